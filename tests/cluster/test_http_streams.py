@@ -113,9 +113,33 @@ def check_key_and_stream_survive_their_leader(c, nodes):
         eventually(lambda: not stream.next_event())
 
 
+def check_event_source_is_not_turned_away(api):
+    headers = {"Accept": "text/event-stream"}
+    api("GET", "/topics/none/events", status=404, headers=headers)
+    with contextlib.ExitStack() as stack:
+        last_id = stack.enter_context(Stream(api, "t")).next_event()["id"]
+        for _ in range(100):
+            connection = stack.enter_context(contextlib.closing(api.connect()))
+            connection.request("GET", "/v1/topics/t/events")
+            if stack.enter_context(connection.getresponse()).status == 429:
+                break
+        api = Client(api.address)
+        api.headers.update(headers)
+        with Stream(api, "t", last_id=last_id) as stream:
+            assert stream.next_data("problem")["status"] == 429 and stream.id == last_id and not stream.next_event()
+
+
+def check_mistakes_are_explained(c, nodes):
+    api = nodes[0]
+    for path in ("/topics/t/records", "/queues/quiet/messages", "/queues/quiet/requests", "/exchanges/amq.topic/messages"):
+        assert "empty" in api("POST", path, status=400)["detail"]
+        assert "omit" in api("POST", path, {"value": None}, 400)["detail"]
+    assert "0 and ends at 1" in api("GET", "/topics/quiet/partitions/0/records?offset=9", status=400)["detail"]
+
+
 def check_all(c):
     nodes = [Client(address) for address in c.addresses]
-    for check in (check_start_and_resumption, check_slow_reader_is_not_read_ahead_of, check_hangup_ends_a_wait,
+    for check in (check_start_and_resumption, check_slow_reader_is_not_read_ahead_of, check_hangup_ends_a_wait, check_mistakes_are_explained,
                   check_quota_is_charged_on_the_leader, check_key_and_stream_survive_their_leader):
         print(" ", check.__name__, flush=True)
         check(c, nodes)
@@ -126,12 +150,19 @@ def test_open_cluster():
         check_all(c)
 
 
+def test_stream_limit():
+    with cluster("--nodes", "1") as c:
+        c.tool("topic", "create", "t")
+        c.tool("consume", "t", "--last", "1")  # Waits for the leaders.
+        check_event_source_is_not_turned_away(Client(c.addresses[0]))
+
+
 def check_host_rule_applies_to_the_client(c, admin, clients):
     """The nodes connect to each other from 127.0.0.1."""
     def status_from(api, host):
         connection = api.connect()
         connection.source_address = (host, 0)
-        connection.request("POST", "/v1/topics/t/records", headers=api.headers)
+        connection.request("POST", "/v1/topics/t/records", b"{}", headers=api.headers)
         return connection.getresponse().status
 
     admin("POST", "/acls", {"rules": [{"principal": "User:ann", "operation": "write", "resource": "topic", "name": "t", "host": "127.0.0.9"}]})

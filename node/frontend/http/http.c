@@ -636,6 +636,7 @@ static struct http_call *call_create(struct http *h, struct MHD_Connection *conn
     call->request.origin = header_of(connection, "Origin");
     call->request.fetch_site = header_of(connection, "Sec-Fetch-Site");
     call->request.idempotency_key = header_of(connection, "Idempotency-Key");
+    call->request.accept = header_of(connection, MHD_HTTP_HEADER_ACCEPT);
     call->request.if_none_match = header_of(connection, MHD_HTTP_HEADER_IF_NONE_MATCH);
     call->request.last_event_id = header_of(connection, "Last-Event-ID");
     call->request.requested_with = header_of(connection, "X-Requested-With");

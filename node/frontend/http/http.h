@@ -39,7 +39,7 @@ struct http_request {
     /* The values of these headers, or NULL. `fetch_site` is Sec-Fetch-Site, and `requested_with` is
      * X-Requested-With. */
     const char *authorization, *host, *origin, *fetch_site, *idempotency_key;
-    const char *if_none_match, *last_event_id, *requested_with;
+    const char *accept, *if_none_match, *last_event_id, *requested_with;
     bool is_loopback;
     bool is_encrypted;
     /* When the client's verified certificate expires, in milliseconds since the epoch; 0 if there is none. */

@@ -9,6 +9,8 @@
 #include "node/service/metadata_view.h"
 #include <stdlib.h>
 
+#define EVENT_STREAM_TYPE "text/event-stream"
+
 /* A request in progress. */
 struct api_request {
     struct api *api;
@@ -109,9 +111,28 @@ static void write_events(struct api *api, struct http_response *response, json_t
         write_error(response, ERR_OVERLOADED, "too many streams are open on this node; use another node");
         return;
     }
-    response->content_type = "text/event-stream";
+    response->content_type = EVENT_STREAM_TYPE;
     http_add_header(response, "X-Accel-Buffering", "no"); /* nginx would otherwise hold events back. */
     api->events += json_array_size(events);
+}
+
+/* An EventSource gives up after any status but 200, and reconnects after the end of a stream (HTML Standard,
+ * section 9.2.3). A temporary error therefore becomes a stream with one event. */
+static void keep_event_source_trying(const struct http_request *request, struct http_response *response)
+{
+    bool is_temporary = response->status == 429 || response->status == 503 || response->status == 504;
+    if (!is_temporary || !http_is_read(request) || request->accept == NULL ||
+        strcmp(request->accept, EVENT_STREAM_TYPE) != 0)
+        return;
+    json_t *problem = json_loadb((const char *)response->body.data, response->body.size, 0, NULL);
+    bytes_close(&response->body);
+    response->status = 200;
+    response->content_type = EVENT_STREAM_TYPE;
+    /* The standard lets an event without a preceding id reset the position of the client. */
+    if (request->last_event_id != NULL)
+        write_event(response, "id", request->last_event_id, NULL);
+    write_event(response, "event", "problem", problem);
+    json_decref(problem);
 }
 
 void api_describe(struct http_response *response)
@@ -257,8 +278,10 @@ bool api_handle(struct api *api, const struct http_request *request, struct http
     /* Only the result of a read can be dropped, because a client must learn the outcome of a change. */
     if (http_is_read(request) && response->continuation == NULL)
         (void)limit_memory(response);
-    if (!continues_stream)
+    if (!continues_stream) {
         api->responses[(response->status >= 400) + (response->status >= 500)]++;
+        keep_event_source_trying(request, response);
+    }
     return true;
 }
 

@@ -90,9 +90,14 @@ static bool add_query_parameters(json_t *parameters, const struct api_operation 
     return true;
 }
 
-/* The Content-Type is not checked, because `curl -d` sends a wrong one. An empty body counts as {}. */
+/* The Content-Type is not checked, because `curl -d` sends a wrong one. An empty body counts as {}, except
+ * where that would store an empty message. */
 static bool add_body(json_t *arguments, const struct api_operation *o, const struct bytes *text, char *reason)
 {
+    if (text->size == 0 && schema_find(o->body, "value") != NULL) {
+        snprintf(reason, SCHEMA_REASON_SIZE, "the body is empty; send JSON such as {\"value\": \"text\"}");
+        return false;
+    }
     json_error_t error;
     json_t *body = text->size == 0
                        ? json_object()

@@ -51,6 +51,8 @@ static bool check_object(const struct field *fields, json_t *object, const char 
 
 static bool check_value(const struct field *f, json_t *value, const char *path, char *reason)
 {
+    if (json_is_null(value) && !(f->flags & REQUIRED))
+        return reject(reason, "%s cannot be null; omit it instead", path);
     switch (f->type) {
     case FIELD_STRING:
         if (!json_is_string(value))

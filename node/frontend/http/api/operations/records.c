@@ -5,6 +5,8 @@
 #include "node/service/data/positions.h"
 #include "node/service/data/produce.h"
 #include "proto/partitioner.h"
+#include <inttypes.h>
+#include <stdio.h>
 
 enum {
     READ_BYTES = 1024 * 1024, /* A response ends with the record that exceeds this size. */
@@ -243,6 +245,14 @@ static const struct field read_fields[] = {
 
 static void start_fetch(struct api_call *call, struct partition_id id, int64_t offset);
 
+static void fail_out_of_range(struct api_call *call, const struct fetch_partition *p)
+{
+    char detail[128];
+    snprintf(detail, sizeof(detail), "the partition starts at offset %" PRId64 " and ends at %" PRId64,
+             p->log_start_offset, p->readable_end);
+    api_fail(call, ERR_OFFSET_OUT_OF_RANGE, detail);
+}
+
 static void on_read(struct api_call *call, json_t *records)
 {
     const struct fetch_partition *p = ((struct record_fetch *)call->state)->fetch.partitions;
@@ -254,6 +264,8 @@ static void on_read(struct api_call *call, json_t *records)
     else if (p->status == ERR_OFFSET_OUT_OF_RANGE && p->offset < p->log_start_offset &&
              api_integer(call, "offset", -1) < 0)
         start_fetch(call, p->id, p->log_start_offset);
+    else if (p->status == ERR_OFFSET_OUT_OF_RANGE)
+        fail_out_of_range(call, p);
     else
         fail_or_forward(call, p->status, &p->route, records_explain(p->status));
 }
