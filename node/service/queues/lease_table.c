@@ -3,6 +3,7 @@
 #include "node/base/hash.h"
 #include "node/base/memory.h"
 #include "node/config/config.h"
+#include "node/env/sabotage.h"
 #include "proto/error.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
@@ -229,11 +230,13 @@ struct commit_wait {
 static void on_flushed(struct receiver_req *req, int status)
 {
     struct commit_wait *w = container_of(req, struct commit_wait, flush);
+    bool is_lost =
+        w->lease->state == LEASE_ENDED && !env_sabotaged(env_of(w->batch), SABOTAGE_LOST_LEASE_CONFIRMED);
     env_timer_stop(env_of(w->batch), &w->timer);
     if (w->done != NULL && (status != 0 || w->batch->receiver == NULL))
         w->done(w->data, ERR_OUTCOME_UNKNOWN, "the queue was deleted or the node is stopping");
     else if (w->done != NULL)
-        w->done(w->data, w->lease->state == LEASE_ENDED ? ERR_LEASE_LOST : 0, NULL);
+        w->done(w->data, is_lost ? ERR_LEASE_LOST : 0, NULL);
     w->batch->pending--;
     close_if_unused(w->batch);
     free(w);
@@ -255,7 +258,9 @@ int lease_table_settle(struct lease_table *table, const struct session *session,
     if (batch == NULL || receipt.index >= batch->count || batch->leases[receipt.index].state != LEASE_HELD ||
         batch->queue_id != settlement->queue_id || strcmp(batch->session.user, session->user) != 0)
         return ERR_LEASE_LOST;
-    struct lease *lease = &batch->leases[receipt.index];
+    struct lease *lease =
+        &batch->leases[env_sabotaged(env_of(batch), SABOTAGE_SETTLEMENT_MISDIRECTED) ? batch->count - 1
+                                                                                     : receipt.index];
     int rv = receiver_settle(batch->receiver, lease->ref, settlement->outcome, settlement->delay_ms,
                              settlement->error);
     if (rv != 0)

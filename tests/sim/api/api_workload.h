@@ -8,15 +8,18 @@
 
 struct api_workload;
 
-/* Call it after any other observer of the cluster has been set. All other functions accept NULL. */
-struct api_workload *api_workload_create(struct sim_cluster *cluster, struct workload *workload);
+/* Call it after any other observer of the cluster has been set. `uses_queue` must be false beside the queue
+ * workload, whose checker must know the cause of every settlement. All other functions accept NULL. */
+struct api_workload *api_workload_create(struct sim_cluster *cluster, struct workload *workload,
+                                         bool uses_queue);
 /* Creates the topic. Returns true once it exists, and the clients have started. */
 bool api_workload_set_up(struct api_workload *w);
 /* Call it after each cluster_step. */
 void api_workload_step(struct api_workload *w);
 /* Lets the clients finish. The faults must have ended. */
 void api_workload_end(struct api_workload *w);
-/* Returns true once the follower has all records and no call is pending. Otherwise sets `why`. */
+/* Returns true once the follower has all records, the workers have finished, and no call is pending.
+ * Otherwise sets `why`. */
 bool api_workload_is_settled(struct api_workload *w, char *why, size_t why_size);
 
 #endif

@@ -1,0 +1,173 @@
+/* A message's body is its number. The leases are so short that many of them end during a settlement. */
+#include "tests/sim/api/lease_clients.h"
+#include "node/base/memory.h"
+#include "proto/util/units.h"
+#include <stdlib.h>
+
+#define QUEUE "leased"
+
+enum { MESSAGES_MAX = 1000, BACKLOG_MAX = 8, RECEIVE_LIMIT = 3, WAIT_MS = 200, LEASE_MAX_MS = 400 };
+
+struct message {
+    bool is_confirmed;
+    bool may_be_done; /* True once a worker has sent `done`. */
+    uint64_t done_ms; /* The time of the first confirmation of `done`, or 0. */
+};
+
+enum outcome { DONE, RETRY, RELEASE, EXTEND, OUTCOMES };
+
+struct worker {
+    struct lease_clients *clients;
+    json_t *deliveries; /* The worker settles the first one. */
+    enum outcome outcome;
+    bool is_receipt_used;
+};
+
+struct lease_clients {
+    struct sim_cluster *cluster;
+    struct history *history;
+    struct caller *callers; /* The workers, and then the sender. */
+    struct worker workers[LEASE_WORKERS];
+    struct message messages[MESSAGES_MAX];
+    unsigned count;
+    unsigned backlog; /* The confirmed messages without `may_be_done`. */
+    bool has_queue;
+};
+
+static uint64_t draw(const struct lease_clients *l, uint64_t limit)
+{
+    return sim_random(l->cluster->sim, limit);
+}
+
+/* ---- the sender ---- */
+
+static void on_declared(struct caller *c, unsigned status, json_t *body)
+{
+    (void)body;
+    ((struct lease_clients *)c->owner)->has_queue = status < 300;
+}
+
+static void on_published(struct caller *c, unsigned status, json_t *body)
+{
+    struct lease_clients *l = c->owner;
+    struct message *m = &l->messages[l->count - 1];
+    (void)body;
+    m->is_confirmed = status < 300;
+    l->backlog += m->is_confirmed && !m->may_be_done;
+}
+
+static void send_next(struct lease_clients *l, struct caller *c)
+{
+    if (l->has_queue)
+        caller_start(c, "publishToQueue",
+                     json_pack("{ss so}", "queue", QUEUE, "value", json_sprintf("%u", l->count++)),
+                     on_published);
+    else
+        caller_start(c, "putQueue",
+                     json_pack("{ss s{ss ss ss ss}}", "queue", QUEUE, "settings", "partitions", "2",
+                               "max-attempts", "none", "backoff-min", "1ms", "backoff-max", "5ms"),
+                     on_declared);
+}
+
+/* ---- the workers ---- */
+
+static int number_of(const struct worker *w, size_t index)
+{
+    return atoi(json_string_value(json_object_get(json_array_get(w->deliveries, index), "value")));
+}
+
+static void check_received(struct caller *c, unsigned status, json_t *body)
+{
+    struct worker *w = c->owner;
+    if (status < 300)
+        json_array_extend(w->deliveries, json_object_get(body, "messages"));
+    for (size_t i = 0; i < json_array_size(w->deliveries); i++) {
+        uint64_t done_ms = w->clients->messages[number_of(w, i)].done_ms;
+        if (done_ms != 0 && done_ms < c->started_ms)
+            history_fail(w->clients->history,
+                         "message %d of " QUEUE " was delivered after its confirmed acknowledgement",
+                         number_of(w, i));
+    }
+}
+
+/* Whatever the outcome, the worker sometimes uses the receipt again. */
+static void check_settled(struct caller *c, unsigned status, json_t *body)
+{
+    struct worker *w = c->owner;
+    struct lease_clients *l = w->clients;
+    struct message *m = &l->messages[number_of(w, 0)];
+    (void)body;
+    counters_add(l->cluster->counters, "api_leases_lost", status == 409 && !w->is_receipt_used);
+    if (status < 300) {
+        if (w->is_receipt_used)
+            history_fail(l->history, "a receipt of message %d of " QUEUE " was accepted twice",
+                         number_of(w, 0));
+        if (w->outcome == DONE && m->done_ms == 0)
+            m->done_ms = sim_now_ns(l->cluster->sim) / NS_PER_MS;
+        w->is_receipt_used = w->outcome != EXTEND;
+        counters_add(l->cluster->counters, "api_settlements", 1);
+    }
+    if (draw(l, 4) > 0) {
+        json_array_remove(w->deliveries, 0);
+        w->is_receipt_used = false;
+    }
+}
+
+static void settle(struct worker *w, struct caller *c)
+{
+    static const char *const names[OUTCOMES] = {"done", "retry", "release", "extend"};
+    struct lease_clients *l = w->clients;
+    struct message *m = &l->messages[number_of(w, 0)];
+    w->outcome = draw(l, 3) == 0 ? DONE : (enum outcome)draw(l, OUTCOMES);
+    if (w->outcome == DONE && !w->is_receipt_used && !m->may_be_done) {
+        m->may_be_done = true;
+        l->backlog -= m->is_confirmed;
+    }
+    caller_start(c, "settleMessage",
+                 json_pack("{ss sO ss si}", "queue", QUEUE, "receipt",
+                           json_object_get(json_array_get(w->deliveries, 0), "receipt"), "outcome",
+                           names[w->outcome], "delay_ms", 1 + (int)draw(l, LEASE_MAX_MS)),
+                 check_settled);
+}
+
+static void work(struct worker *w, struct caller *c)
+{
+    if (json_array_size(w->deliveries) > 0)
+        settle(w, c);
+    else
+        caller_start(c, "receiveMessages",
+                     json_pack("{ss si si si}", "queue", QUEUE, "limit", RECEIVE_LIMIT, "wait_ms", WAIT_MS,
+                               "lease_ms", 1 + (int)draw(w->clients, LEASE_MAX_MS)),
+                     check_received);
+}
+
+/* ---- phases ---- */
+
+struct lease_clients *lease_clients_create(struct caller callers[LEASE_CALLERS], struct history *history)
+{
+    struct lease_clients *l = memory_alloc(sizeof(*l));
+    *l = (struct lease_clients){callers->cluster, history, .callers = callers};
+    for (unsigned i = 0; i < LEASE_WORKERS; i++) {
+        l->workers[i] = (struct worker){l, .deliveries = json_array()};
+        callers[i].owner = &l->workers[i];
+    }
+    callers[LEASE_WORKERS].owner = l;
+    return l;
+}
+
+void lease_clients_step(struct lease_clients *l, bool has_ended)
+{
+    struct caller *sender = &l->callers[LEASE_WORKERS];
+    if (!has_ended && l->count < MESSAGES_MAX && l->backlog < BACKLOG_MAX && caller_connect_if_due(sender))
+        send_next(l, sender);
+    if (!l->has_queue || (has_ended && lease_clients_have_finished(l)))
+        return;
+    for (unsigned i = 0; i < LEASE_WORKERS; i++)
+        if (caller_connect_if_due(&l->callers[i]))
+            work(&l->workers[i], &l->callers[i]);
+}
+
+bool lease_clients_have_finished(const struct lease_clients *l)
+{
+    return l->backlog == 0;
+}
