@@ -1,11 +1,13 @@
 #!/usr/bin/env python3
 """test_console.py BUILD_DIR [CASE...]: uses the console in headless Chromium, on real clusters."""
 import json
+import os
 import re
 import socket
 import sys
 import time
 import urllib.parse
+import uuid
 
 sys.dont_write_bytecode = True
 from browser import console, expect
@@ -71,6 +73,18 @@ def report_delay(tab, text):
     print(f"'{text}' appeared after {time.monotonic() - start:.1f} s")
 
 
+def check_unknown_is_not_empty(c, tab):
+    for node in "23":
+        c.local("kill", node)
+    tab.shows("Nodes 2 and 3 are down")
+    eventually(lambda: not Client(c.addresses[0])("GET", "/groups?figures=true")["items"])
+    tab.open("groups")
+    tab.shows("Groups may be missing")
+    expect(tab.main).not_to_contain_text("No consumer groups")
+    tab.open("trace/unknown")
+    tab.shows("No message was found so far")
+
+
 def test_story():
     with cluster() as c, console("http://" + c.addresses[0]) as tab:
         api = Client(c.addresses[0])
@@ -98,6 +112,7 @@ def test_story():
         tab.shows("The state of the cluster is unknown")
         c.local("restart", "1")
         tab.shows("All 3 nodes are up")
+        check_unknown_is_not_empty(c, tab)
 
 
 def check_browser(c, tab, api):
@@ -217,6 +232,32 @@ def check_connection_can_be_closed(c, tab, api):
         assert client.recv(65536) == b""
 
 
+def check_tombstone_and_binary_id(c, tab, api):
+    binary_id = os.fsdecode(uuid.UUID("f81d4fae-7dec-41d0-a765-0aa0c91e6bf6").bytes)
+    api("POST", "/topics", {"name": "spring", "partitions": 1})
+    api("POST", "/topics/spring/records", {"key": "k"})
+    c.tool("produce", "spring", "ping", "--header", "parent-correlation-id=unindexed", "--header", "kafka_correlationId=" + binary_id)
+    api("POST", "/topics/spring/records", {"value": ""})
+    tab.open("topics/spring")
+    tab.shows("Empty value")
+    tab.shows("No value")
+    tab.main.get_by_text("ping").click()
+    tab.click("Trace this message")
+    tab.shows("Published to topic spring")
+
+
+def check_virtual_hosts(c, tab, api):
+    tab.open("queues?vhost=eu")
+    expect(tab.main.get_by_label("Virtual host")).to_have_value("eu")
+    tab.main.get_by_label("Virtual host").select_option("/")
+    tab.shows("q.dead")
+    c.tool("vhost", "create", "eu")
+    c.tool("queue", "create", "q", "--vhost", "eu")
+    api("POST", "/queues/q/messages?vhost=eu", {"value": "v", "headers": {"correlation-id": "abroad"}})
+    tab.open("trace/abroad")
+    tab.shows("Published to queue q in eu")
+
+
 def check_keyboard(c, tab, api):
     tab.open("topics")
     tab.shows("Create topic")
@@ -258,7 +299,7 @@ def test_pages():
     with cluster("--nodes", "1") as c, console("http://" + c.addresses[0]) as tab:
         for check in (check_browser, check_reset_has_preview, check_change_and_delete, check_redrive_of_one_and_some,
                       check_hostile_text_stays_text, check_connection_can_be_closed, check_keyboard, check_narrow_screen,
-                      check_other_site_cannot_attack):
+                      check_tombstone_and_binary_id, check_virtual_hosts, check_other_site_cannot_attack):
             check(c, tab, Client(c.addresses[0]))
 
 
@@ -294,7 +335,7 @@ def test_login():
         tab.shows("visible")
         expect(tab.main).not_to_contain_text("secret")
         c.tool("user", "delete", "ada")
-        tab.shows("Log in to Flotilla")
+        tab.shows("Your login is no longer valid")
 
 
 for case in sys.argv[2:] or ["story", "pages", "login"]:

@@ -1,16 +1,22 @@
 // Shows, searches and publishes messages, for topics and queues alike.
 import { change, session } from '../core/api.js';
-import { hexDump, jsonTokens } from '../core/format.js';
+import { hex, hexDump, jsonTokens } from '../core/format.js';
 import { ask } from './dialog.js';
 
 const SHOWN_BYTES_MAX = 64 * 1024; // A larger value would make the page slow. The user can download it.
 const PAGE_MESSAGES = 25;
 const PAGE_REQUESTS_MAX = 20; // A search pauses after this many steps, so that a forgotten tab does not read a whole topic.
 
+// The headers that the node indexes (docs/how-to/trace.md), without their separators.
+const ID_HEADER = /^((x|kafka|amqp|jms)?correlationid|x?requestid|traceparent)$/i;
+const BINARY_UUID = /^.{8}[\x80-\xbf].{7}$/s; // 16 bytes with the variant bits of RFC 9562.
+
 /** Returns the id by which a header's message can be traced, or undefined. */
-function traceId({ name = '', value }) {
-  if (/^traceparent$/i.test(name)) return value?.split('-')[1];
-  return /(correlation|^(x.?)?request).?id$/i.test(name) ? value : undefined;
+function traceId({ name = '', value, value_base64: base64 = '' }) {
+  if (!ID_HEADER.test(name.replace(/[-_.]/g, ''))) return undefined;
+  const binary = atob(base64);
+  if (BINARY_UUID.test(binary)) return hex(binary).replaceAll(' ', '').replace(/(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-');
+  return /^traceparent$/i.test(name) ? value?.split('-')[1] : value;
 }
 
 /** The headers and the value of a message. The slot holds further actions. */
@@ -72,7 +78,7 @@ const MessageRow = {
         <span class="muted">{{ fmt.time(message.timestamp_ms) }}</span>
         <span>{{ message.partition }} / {{ message.offset }}</span>
         <span class="mono">{{ fmt.excerpt(message, 'key') }}</span>
-        <span class="mono">{{ fmt.excerpt(message, 'value') }}</span>
+        <span class="mono" :class="{ muted: !message.value && !message.value_base64 }">{{ fmt.valueLine(message) }}</span>
       </summary>
       <message-detail v-if="open" :message="message"><slot/></message-detail>
     </details>`,

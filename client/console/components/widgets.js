@@ -136,9 +136,14 @@ Vue.component('search-box', {
 
 Vue.component('vhost-select', {
   resources: { vhosts: { url: () => 'vhosts?limit=1000' } },
+  computed: {
+    current() { return this.route.query.vhost || '/'; },
+    // Includes a virtual host that only the address names, so that the user can leave it.
+    names() { return [...new Set([...(this.vhosts.data?.items ?? []).map(({ name }) => name), this.current])]; },
+  },
   methods: { choose: event => setQuery({ vhost: event.target.value, skip: '' }) },
   template: `
-    <select v-if="vhosts.data && vhosts.data.items.some(vhost => vhost.name !== '/')" aria-label="Virtual host" @change="choose">
-      <option v-for="{ name } in vhosts.data.items" :value="name" :selected="name === (route.query.vhost || '/')">Virtual host {{ name }}</option>
+    <select v-if="names.some(name => name !== '/')" aria-label="Virtual host" @change="choose">
+      <option v-for="name in names" :key="name" :value="name" :selected="name === current">Virtual host {{ name }}</option>
     </select>`,
 });

@@ -38,6 +38,9 @@ export function excerpt(object, name, limit = 200) {
   return text?.length > limit ? `${text.slice(0, limit)}…` : text;
 }
 
+/** Summarizes a message's value, and distinguishes a tombstone from an empty value. */
+export const valueLine = message => excerpt(message, 'value') || (message.value === '' ? 'Empty value' : 'No value');
+
 const JSON_TOKEN = /("(?:[^"\\]|\\.)*")(\s*:)?|\{\s*\}|\[\s*\]|[{}[\],]|[^\s{}[\],]+/g;
 const INDENT_MAX = 32;
 

@@ -12,7 +12,8 @@ export const Groups = {
       <page-header title="Consumer groups"><search-box label="Search groups"/></page-header>
       <when-loaded :resource="groups" v-slot="{ data }">
         <p v-if="data.incomplete" class="note warn">Groups may be missing, because a coordinator is unavailable.</p>
-        <data-table columns="Name, State, Topics, #Members, #Lag in records, #Lag in time" :rows="data.items" :total="data.total">
+        <data-table v-if="data.total || !data.incomplete"
+                    columns="Name, State, Topics, #Members, #Lag in records, #Lag in time" :rows="data.items" :total="data.total">
           <template #default="{ row }">
             <td class="name"><a :href="link('groups', row.name)">{{ row.name }}</a></td>
             <td><span class="badge" :class="tone(row.state)">{{ row.state }}</span></td>

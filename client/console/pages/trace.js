@@ -24,13 +24,16 @@ const TraceStep = {
       return kind === 'topic' ? link('topics', name, { partition, offset }) : link('queues', name, { vhost, tab: this.isDead ? 'dead' : '' });
     },
   },
-  methods: { tone: state => TONES[state] ?? 'info' },
+  methods: {
+    tone: state => TONES[state] ?? 'info',
+    inVhost: ({ vhost }) => (vhost && vhost !== '/' ? ` in ${vhost}` : ''),
+  },
   template: `
     <li :class="{ failed: isDead }">
       <span class="elapsed">+{{ fmt.duration(message.timestamp_ms - startMs) }}</span>
       <div class="card stack">
         <div class="section-header">
-          <h2>{{ verb }} {{ message.kind }} <a :href="place">{{ message.name }}</a></h2>
+          <h2>{{ verb }} {{ message.kind }} <a :href="place">{{ message.name }}</a>{{ inVhost(message) }}</h2>
           <span class="muted">partition {{ message.partition }}, offset {{ message.offset }} · {{ fmt.time(message.timestamp_ms) }}</span>
         </div>
         <p v-if="death" :class="isDead ? 'note bad' : 'muted'">{{ death }}</p>
@@ -41,13 +44,13 @@ const TraceStep = {
             <span class="badge" :class="group.passed ? 'good' : 'warn'">{{ group.passed ? 'passed' : 'not yet read' }}</span>
           </span>
           <span v-for="queue in message.queues">
-            Queue <a :href="link('queues', queue.name, { vhost: queue.vhost })">{{ queue.name }}</a>
+            Queue <a :href="link('queues', queue.name, { vhost: queue.vhost })">{{ queue.name }}</a>{{ inVhost(queue) }}
             <span class="badge" :class="tone(queue.state)">{{ fmt.words(queue.state) }}</span>
             <span v-if="queue.deliveries" class="muted">delivered {{ fmt.plural(queue.deliveries, 'time') }}{{ queue.failures ? ', ' + fmt.plural(queue.failures, 'failure') : '' }}</span>
           </span>
         </div>
         <details @toggle="open = $event.target.open">
-          <summary class="mono muted">{{ fmt.excerpt(message, 'value') || 'No value' }}</summary>
+          <summary class="mono muted">{{ fmt.valueLine(message) }}</summary>
           <message-detail v-if="open" :message="message"/>
         </details>
       </div>
@@ -78,7 +81,7 @@ export const Trace = {
         <ol v-if="data.messages.length" class="timeline">
           <trace-step v-for="(message, i) in data.messages" :key="i" :message="message" :start-ms="data.messages[0].timestamp_ms"/>
         </ol>
-        <empty-state v-else title="No message has this id">
+        <empty-state v-else :title="data.complete ? 'No message has this id' : 'No message was found so far'">
           A trace finds the messages that are still stored and that you may read. <a :href="manualLink('how-to/trace.md')">Read about tracing.</a>
         </empty-state>
       </when-loaded>
