@@ -490,6 +490,8 @@ access_metrics = provoke_access_alerts()
 queue_metrics = provoke_queue_alerts()
 trigger = f"{directory}/disk"
 preload = {"LD_PRELOAD": f"{build}/disk_fault.so", "DISK_FAULT_TRIGGER": trigger}
+if not os.path.exists(preload["LD_PRELOAD"]):
+    fail("disk_fault.so is missing; build the target disk_fault")
 provoke_compaction_alerts()
 local("start", "--nodes", "3", "--node-option", "--max-connections=20",
       "--node-option", "--wal-checkpoint=100ms", environment=preload)
