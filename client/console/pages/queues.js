@@ -39,7 +39,8 @@ export const Queues = {
         <data-table columns="Name, #Ready, #In flight, #Delayed, #Consumers, #Published, #Acknowledged, #Oldest, #Dead letters" :rows="data.items" :total="data.total">
           <template #default="{ row }">
             <td class="name">
-              <a :href="link('queues', row.name, { tab: holdsDeadLetters(row) ? 'dead' : '' })">{{ row.name }}</a>
+              <a :href="link('queues', row.name, { tab: holdsDeadLetters(row) ? 'dead' : '' })">{{ row.name.trim() || '(blank name)' }}</a>
+              <span v-if="row.ready === undefined" class="badge bad">unavailable</span>
               <span v-if="isPaused(row)" class="badge warn">paused</span>
               <span v-if="row.topic" class="badge">reads {{ row.topic }}</span>
               <span v-if="row.settings['webhook-url']" class="badge">webhook</span>
