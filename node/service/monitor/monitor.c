@@ -363,6 +363,28 @@ static int authorize_query(const struct session *session)
     return authorize(session, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME);
 }
 
+int monitor_cluster_status(const struct session *session, struct cluster_status *status,
+                           struct node_view *nodes, size_t node_count)
+{
+    struct observer *o = &session->service->monitor->observer;
+    int denial = authorize_query(session);
+    if (denial != 0)
+        return denial;
+    observer_refresh(o);
+    *status = o->status;
+    status->uptime_ms = uptime_ms(session->service->monitor);
+    for (struct node_view *node = nodes; node < nodes + node_count; node++) {
+        for (const struct node_view *counted = o->nodes; counted < o->nodes + o->node_count; counted++) {
+            if (counted->id != node->id)
+                continue;
+            node->replicas = counted->replicas;
+            node->leaders = counted->leaders;
+            node->preferred_leaders = counted->preferred_leaders;
+        }
+    }
+    return 0;
+}
+
 static struct node_figures figures_of(const struct monitor *m, const struct member *member)
 {
     const Flotilla__Monitor__Report *r = current_report(m, member);

@@ -10,6 +10,7 @@
 #ifndef SERVICE_MONITOR_MONITOR_H
 #define SERVICE_MONITOR_MONITOR_H
 
+#include "node/service/metadata_view.h"
 #include "node/service/monitor/alert.h"
 #include "node/service/monitor/history.h"
 #include "node/service/service.h"
@@ -20,6 +21,11 @@ struct monitor *monitor_create(struct service *s);
 void monitor_stop(struct monitor *m);
 /* The lower layers must have closed, which completes the monitor's requests. */
 void monitor_destroy(struct monitor *m);
+
+/* Works like view_cluster_status, for clients that poll. The problems and the count of under-replicated
+ * partitions may be half a millisecond per partition old. */
+int monitor_cluster_status(const struct session *session, struct cluster_status *status,
+                           struct node_view *nodes, size_t node_count);
 
 struct node_figures {
     uint32_t id;

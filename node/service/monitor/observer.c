@@ -13,7 +13,12 @@
 
 /* A health check visits every partition. In a stable cluster, its interval grows with their number, so that
  * the cost of an idle node does not. */
-enum { CHECK_MIN_MS = 900, CHECK_MS_PER_PARTITION = 3 };
+enum {
+    CHECK_MIN_MS = 900,
+    HEALTHY_US_PER_PARTITION = 3000,
+    RECENT_US_PER_PARTITION = 500, /* For clients, and for a lasting problem. */
+    LASTING_MS = 35000, /* Exceeds the for_ms of every rule, so that one result cannot fire an alert. */
+};
 /* One dead letter is reported for this long, so that it also reaches a writer of events that starts later. */
 enum { DEAD_LETTER_WINDOW_MS = 50000 };
 
@@ -143,19 +148,50 @@ static bool is_stable(const struct observer *o)
            status->leaderless == 0 && status->under_replicated == 0;
 }
 
+static void check_health(struct observer *o)
+{
+    const struct service *s = o->service;
+    o->checked_ms = env_now_ms(s->env);
+    if (is_stable(o) || o->checked_version != view_version(s))
+        o->changed_ms = o->checked_ms;
+    o->checked_version = view_version(s);
+    o->has_new_check = true;
+    o->nodes = memory_realloc(o->nodes, view_max_nodes(s) * sizeof(*o->nodes));
+    o->node_count = view_nodes(s, o->nodes);
+    view_health(s, &o->status, o->nodes, o->node_count);
+}
+
+static bool is_outdated(const struct observer *o, uint64_t us_per_partition)
+{
+    uint64_t age_ms = env_now_ms(o->service->env) - o->checked_ms;
+    return o->checked_version != view_version(o->service) ||
+           age_ms >= o->status.partitions * us_per_partition / 1000;
+}
+
+void observer_refresh(struct observer *o)
+{
+    if (is_outdated(o, RECENT_US_PER_PARTITION))
+        check_health(o);
+}
+
+static bool check_is_due(const struct observer *o, uint64_t now_ms, bool has_sampled)
+{
+    if (now_ms - o->checked_ms < CHECK_MIN_MS)
+        return false;
+    if (is_stable(o))
+        return has_sampled && is_outdated(o, HEALTHY_US_PER_PARTITION);
+    return now_ms - o->changed_ms < LASTING_MS || is_outdated(o, RECENT_US_PER_PARTITION);
+}
+
 bool observer_update(struct observer *o)
 {
-    uint64_t now_ms = env_now_ms(o->service->env), age_ms = now_ms - o->checked_ms;
+    uint64_t now_ms = env_now_ms(o->service->env);
     bool has_sampled = sample_if_due(o, now_ms);
-    bool checks = is_stable(o)
-                      ? has_sampled && age_ms >= (uint64_t)o->status.partitions * CHECK_MS_PER_PARTITION
-                      : age_ms >= CHECK_MIN_MS;
-    if (checks) {
-        view_health(o->service, &o->status, NULL, 0);
-        o->checked_ms = now_ms;
-        o->checked_version = view_version(o->service);
-    }
-    return has_sampled || checks;
+    if (check_is_due(o, now_ms, has_sampled))
+        check_health(o);
+    bool has_changed = has_sampled || o->has_new_check;
+    o->has_new_check = false;
+    return has_changed;
 }
 
 /* ---- the report ---- */
@@ -257,6 +293,7 @@ void observer_start(struct observer *o, struct service *s, const struct alert_ta
 void observer_stop(struct observer *o)
 {
     consumer_lag_stop(&o->lag);
+    free(o->nodes);
     while (o->watched != NULL)
         unwatch(o, o->watched);
 }

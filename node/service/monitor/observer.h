@@ -12,12 +12,17 @@
 enum { REPORT_CONDITIONS_MAX = 100, REPORT_BYTES_MAX = 128 * 1024 };
 
 struct observer {
-    struct cluster_status status; /* Read-only: the result of the last health check. */
+    /* Read-only: the result of the last health check. Of `nodes`, only the ids and the counts stay valid. */
+    struct cluster_status status;
+    struct node_view *nodes;
+    size_t node_count;
 
     struct service *service; /* The remaining fields are private. */
     const struct alert_table *alerts;
     struct consumer_lag lag;
     uint64_t checked_ms, checked_version;
+    uint64_t changed_ms; /* The last check that followed a change or a healthy result. */
+    bool has_new_check;
 
     struct sample sample;
     uint64_t sampled_ms;
@@ -30,8 +35,10 @@ struct observer {
 /* `o` must be zeroed, and stay in place until the RPC layer has closed. */
 void observer_start(struct observer *o, struct service *s, const struct alert_table *alerts);
 void observer_stop(struct observer *o);
-/* Takes a sample and checks the health, if they are due. Returns true if either was. */
+/* Takes a sample and checks the health, if they are due. Returns true if either is new. */
 bool observer_update(struct observer *o);
+/* Checks the health now, unless the last result is recent and no node, leader or topic has changed since. */
+void observer_refresh(struct observer *o);
 /* Returns a packed Report (monitor_peer.proto), which the caller must free. */
 void *observer_pack_report(struct observer *o, size_t *size);
 

@@ -2,7 +2,7 @@
 #include "node/config/config.h"
 #include "node/frontend/http/api/operations.h"
 #include "node/frontend/http/api/values.h"
-#include "node/service/metadata_view.h"
+#include "node/service/monitor/monitor.h"
 
 static const struct field node_fields[] = {
     INTEGER("id", REQUIRED, "The node's id."),
@@ -75,7 +75,7 @@ static void get_cluster(struct api_call *call)
     struct node_view *nodes = api_allocate(call, view_max_nodes(s) * sizeof(*nodes));
     struct cluster_status *status = api_allocate(call, sizeof(*status));
     size_t count = view_nodes(s, nodes);
-    int rv = view_cluster_status(call->session, status, nodes, count);
+    int rv = monitor_cluster_status(call->session, status, nodes, count);
     if (rv != 0) {
         api_fail(call, rv, NULL);
         return;
