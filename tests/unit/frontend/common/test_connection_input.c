@@ -164,6 +164,7 @@ static int set_up(void **state)
     client_count = 0;
     frame_ms = 0;
     read_pool_init(&server.pool);
+    list_init(&service.clients);
     list_init(&server.connections);
     list_init(&server.deferred_input);
     list_init(&server.slow_senders);
