@@ -37,6 +37,6 @@ if [ -z "${OLD_BINARIES:-}" ] && [ ! -x "$old/flotillad" ]; then
     fi
 fi
 # The old nodes would take the tool's newer variables for unknown settings.
-unset FLOTILLA_{CONTEXT,CA_FILE,SERVER_NAME,CERT_FILE,KEY_FILE,USER,PASSWORD_FILE,TOKEN_FILE,MECHANISM}
+unset FLOTILLA_{CONTEXT,LOCAL_DIR,CA_FILE,SERVER_NAME,CERT_FILE,KEY_FILE,USER,PASSWORD_FILE,TOKEN_FILE,MECHANISM}
 export XDG_CONFIG_HOME=/nonexistent
 exec "$build/$TEST" "$old"
