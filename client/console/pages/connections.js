@@ -16,6 +16,7 @@ export const Connections = {
     <div class="stack">
       <page-header title="Connections"><search-box label="Search connections"/></page-header>
       <when-loaded :resource="connections" v-slot="{ data }">
+        <p v-if="data.missing_nodes.length" class="note warn">The list lacks the clients of the nodes that did not respond: {{ data.missing_nodes.join(', ') }}.</p>
         <data-table columns="Address, Client, User, Protocol, #Node, #Received, #Sent, #Opened, Actions" :rows="data.items" :total="data.total">
           <template #default="{ row }">
             <td class="mono">{{ row.peer }}</td>
