@@ -52,12 +52,19 @@ static void on_scanned(struct inspect_req *scan, int status)
     }
 }
 
+/* A time that no majority confirms may be far ahead (docs/decisions/0029). */
+static bool has_expired(const struct result_req *req)
+{
+    const struct cluster *cluster = req->session->service->cluster;
+    return cluster_clock_trusted(cluster) && cluster_time_ms(cluster) >= req->address.expires_ms;
+}
+
 static void scan_next(struct result_req *req)
 {
     const struct scan scan = {SCAN_LIST, req->cursor, req->selector, .max_messages = 1, .each = on_reply};
     if (req->is_canceled)
         finish(req, ERR_CANCELED, error_text(ERR_CANCELED));
-    else if (cluster_time_ms(req->session->service->cluster) >= req->address.expires_ms)
+    else if (has_expired(req))
         finish(req, ERR_NOT_FOUND, "the result has expired");
     else
         queue_scan(&req->internal, &req->scan, req->definition.queue_id, &scan, on_scanned);

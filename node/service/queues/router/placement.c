@@ -3,7 +3,7 @@
 #include "node/base/memory.h"
 #include "node/config/config.h"
 #include "node/service/queues/queue_access.h"
-#include "node/service/requests/result_address.h"
+#include "node/service/requests/requests.h"
 #include "proto/partitioner.h"
 #include "proto/queue/death.h"
 #include <inttypes.h>
@@ -382,7 +382,10 @@ static void build_result(struct attempt *a, const struct result_address *address
     record.timestamp_ms = cluster_time_ms(p->router->service->cluster);
     record.key = (const unsigned char *)a->publication->routing_key;
     record.key_size = strlen(a->publication->routing_key);
-    int64_t ttl_ms = address->expires_ms - record.timestamp_ms;
+    /* A time that no majority confirms may be far ahead. The queue's leader counts the TTL from its own time,
+     * and would drop the reply early. */
+    bool is_trusted = cluster_clock_trusted(p->router->service->cluster);
+    int64_t ttl_ms = is_trusted ? address->expires_ms - record.timestamp_ms : RESULT_TTL_MAX_MS;
     snprintf(p->ttl, sizeof p->ttl, "%" PRId64, ttl_ms > 0 ? ttl_ms : 0);
     add_header(p, HEADER_TTL, p->ttl);
     set_record(a, record);
