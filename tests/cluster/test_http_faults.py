@@ -47,6 +47,8 @@ def checked_cluster(*options):
 
 def send(api, request, *headers, body=b""):
     """Returns the connection without waiting for the response."""
+    if request.startswith("POST") and not headers:
+        headers, body = ["Content-Length: 2"], b"{}"
     connection = socket.create_connection(api.address.split(":"), timeout=60)
     connection.sendall("\r\n".join([request + " HTTP/1.1", "Host: localhost", *headers, "", ""]).encode() + body)
     return connection
