@@ -21,6 +21,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 from browser import console
 from test_http_api import Client, cluster, eventually
 
+IDLE_PERCENT = 3
 # The address of each page, and a text that appears with its data.
 PAGES = {"": "nodes are up", "topics": "orders-9", "topics/orders-0": "25 messages", "topics/orders-0?tab=partitions": "Node",
          "groups": "billing", "groups/billing": "orders-0", "queues": "mail", "flows": "billing", "trace/A17": "Published to"}
@@ -46,7 +47,15 @@ def fill(c):
     c.tool("group", "reset", "billing", "--topic", "orders-0", "--to", "beginning")
     c.tool("queue", "create", "mail")
     api("POST", "/topics/orders-0/records", {"value": "traced", "headers": {"correlation-id": "A17"}})
-    time.sleep(3 * options.seconds)  # The partitions become idle.
+
+
+def wait_until_idle(pids):
+    """New partitions cause background work for a while. Returns the CPU time of the nodes after it."""
+    for _ in range(50):
+        if max(idle := cpu_percent(pids)) < IDLE_PERCENT:
+            return cpu_percent(pids)
+        print(f"waiting for the nodes to become idle: {max(idle):.0f} % of a core", file=sys.stderr)
+    sys.exit("the nodes did not become idle, so the cost of the console cannot be measured")
 
 
 def report(page, load_ms, percent):
@@ -57,7 +66,7 @@ def report(page, load_ms, percent):
 with cluster() as c, console("http://" + c.addresses[0]) as tab:
     fill(c)
     pids = [pathlib.Path(path).read_text().split()[0] for path in glob.glob(c.directory + "/node-*/pid")]
-    idle = cpu_percent(pids)
+    idle = wait_until_idle(pids)
     if not options.json:
         print(f"{'PAGE':34}{'LOAD MS':>8}{'CPU %':>8}")
     report("(an idle node)", 0, max(idle))
