@@ -22,6 +22,7 @@ from browser import console
 from test_http_api import Client, cluster, eventually
 
 IDLE_PERCENT = 3
+WAL_CHECKPOINT_SECONDS = 30
 # The address of each page, and a text that appears with its data.
 PAGES = {"": "nodes are up", "topics": "orders-9", "topics/orders-0": "25 messages", "topics/orders-0?tab=partitions": "Node",
          "groups": "billing", "groups/billing": "orders-0", "queues": "mail", "flows": "billing", "trace/A17": "Published to"}
@@ -50,7 +51,8 @@ def fill(c):
 
 
 def wait_until_idle(pids):
-    """New partitions cause background work for a while. Returns the CPU time of the nodes after it."""
+    """Waits for the checkpoint that writes the new partitions' files, and returns the CPU time of the nodes after it."""
+    time.sleep(WAL_CHECKPOINT_SECONDS)
     for _ in range(50):
         if max(idle := cpu_percent(pids)) < IDLE_PERCENT:
             return cpu_percent(pids)
