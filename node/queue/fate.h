@@ -1,4 +1,4 @@
-/* What has become of a record in one queue. */
+/* The state of a record in one queue, as a trace reports it. */
 #ifndef QUEUE_FATE_H
 #define QUEUE_FATE_H
 
