@@ -53,9 +53,16 @@ enum feature_level {
 
     FEATURE_IDEMPOTENCY_KEYS = 8, /* Partitions keep idempotency keys, and have EXPIRE_KEYS commands. */
 
+    /* Level 9. */
+    FEATURE_SHARE_GROUPS = 9,    /* Kafka share groups, their settings and their queues. */
+    FEATURE_DETACHED_LEASES = 9, /* Leases that have no holder, which any node can settle. */
+    FEATURE_SQS = 9,             /* SQS listeners, access keys, and the queue settings that SQS needs. */
+    FEATURE_NATS = 9,            /* NATS listeners, subjects between nodes, and streams. */
+    FEATURE_JMS_SELECTORS = 9,   /* Exchanges whose bindings have selectors. */
+
     /* The range that this binary supports. */
     FEATURE_LEVEL_MIN = 1,
-    FEATURE_LEVEL_MAX = 8,
+    FEATURE_LEVEL_MAX = 9,
 };
 
 /* An inclusive range of levels. */

@@ -1,0 +1,20 @@
+/* The queues of Kafka share groups (KIP-932). A share group reads a topic through the attached queue
+ * GROUP@TOPIC in the default virtual host. A topic's name cannot contain '@', so the last one separates the
+ * two. An operator may create that queue in advance, with any settings.
+ *
+ * As in Kafka, the rights to read the group and the topic suffice to consume. */
+#ifndef SERVICE_SHARE_SHARE_QUEUES_H
+#define SERVICE_SHARE_SHARE_QUEUES_H
+
+#include "node/service/queues/definitions.h"
+
+/* Returns the queue in this node's view, or NULL if there is none or it is not attached to the topic. Checks
+ * no right. The pointer is valid during the loop iteration. */
+const struct queue_meta *share_queue(const struct service *s, const char *group, const char *topic);
+
+/* Finds the queue, or creates it with the group's settings, and sets `req->queue_id`. The rules of
+ * definitions.h apply to the request. */
+void share_queue_open(const struct session *session, struct definition_req *req, const char *group,
+                      const char *topic, definition_cb cb);
+
+#endif
