@@ -1,0 +1,99 @@
+/* Detached leases, for protocols that have no connection to which a lease could belong. Such a lease exists
+ * only in the queue's replicated state. It ends by a settlement or at its deadline, and not when a node
+ * stops. Any node settles it, for any session that may read the queue (docs/internals/queues.md).
+ *
+ * A waiting receive is not a consumer. A consumer that comes and goes with each request would delete an
+ * auto-delete queue, and take the turn of a single active consumer.
+ *
+ * lease_receive and lease_settle return 0, and then call back exactly once, never from inside a call to this
+ * module. Otherwise they return one of these errors, and do not call back: ERR_INVALID_ARGUMENT,
+ * ERR_UNKNOWN_QUEUE, ERR_QUEUE_DENIED, ERR_QUEUE_LOCKED, ERR_OVERLOADED, ERR_SHUTTING_DOWN, ERR_UNSUPPORTED
+ * below FEATURE_DETACHED_LEASES, or a retriable error while the node's metadata is stale. */
+#ifndef SERVICE_QUEUES_LEASES_H
+#define SERVICE_QUEUES_LEASES_H
+
+#include "node/service/queues/receiver.h"
+
+enum {
+    LEASE_RECEIVE_MAX = 1024,
+    LEASE_MAX_MS = 12 * 3600 * 1000,
+    LEASE_FROM_SETTINGS = -1,
+    LEASE_RECEIPT_SIZE = 56,
+};
+
+/* May call any function of the service. */
+typedef void (*lease_cb)(void *data, int status);
+/* Returns a static explanation of an error of this module. */
+const char *lease_error_text(int status);
+
+/* ---- receiving ---- */
+
+/* The caller keeps this in place until `done` or lease_abandon. */
+struct lease_receive {
+    uint64_t queue_id;     /* From queue_find (definitions.h). */
+    uint32_t max_messages; /* 1 to LEASE_RECEIVE_MAX. The result can have fewer although more are ready. */
+    /* Positive. The result ends with the encoded record that reaches this size. Each partition contributes at
+     * most about 1 MiB. */
+    size_t max_bytes;
+    uint64_t wait_ms; /* Limit on the wait for the first message. */
+    int64_t lease_ms; /* 0 to LEASE_MAX_MS, or LEASE_FROM_SETTINGS. */
+    /* With order by key, the result may have consecutive messages of one key. No message of that key is
+     * leased again until all of these leases have ended. */
+    bool takes_key_runs;
+
+    void *data;
+    /* Runs for each message, immediately before a `done` without an error. If it returns false, this message
+     * and the following ones return to the queue uncounted. It must not abandon its own request. */
+    bool (*deliver)(void *data, const struct delivery *delivery);
+    /* Reports 0, also without messages; ERR_LEADER_NOT_AVAILABLE if there is no message and a partition has
+     * not responded for 10 seconds; or one of the errors above, for example after the queue's deletion. */
+    lease_cb done;
+
+    /* These results are set before the first `deliver`: the messages that it will be offered, and the ready
+     * ones that remain according to the last response of each partition to this node. */
+    uint32_t count;
+    uint64_t remaining;
+
+    struct lease_poll *poll; /* Private. */
+};
+
+/* Copies the session, waits out the delay of its fetch quota, and charges the delivered bytes. */
+int lease_receive(const struct session *session, struct lease_receive *req);
+/* Ends a pending request without a callback. Its messages return to the queue uncounted. */
+void lease_abandon(struct lease_receive *req);
+
+/* ---- settling ---- */
+
+struct lease_ref {
+    uint64_t queue_id;
+    struct message_ref message;
+};
+
+/* A receipt is a reference as text, of hexadecimal digits and hyphens. It is not a secret. */
+void lease_receipt_format(struct lease_ref ref, char receipt[LEASE_RECEIPT_SIZE]);
+/* Returns false if the text is not a receipt. */
+bool lease_receipt_parse(const char *receipt, struct lease_ref *ref);
+
+struct lease_settlement {
+    struct lease_ref ref;
+    enum message_outcome outcome; /* Not OUTCOME_UNSENT. */
+    /* The back-off, or the new duration of the lease up to LEASE_MAX_MS. LEASE_FROM_SETTINGS selects the
+     * queue's back-off, or the lease's last duration. */
+    int64_t delay_ms;
+    const char *error; /* May be NULL. */
+};
+
+/* Copies the settlement. A node's settlements for one partition take effect in the order of the calls, and
+ * those of one loop iteration share a frame. `done` may be NULL. It cannot be canceled, and reports:
+ *
+ *   0                    The outcome is committed. OUTCOME_DONE also succeeds after the lease's end unless
+ * the message was leased again, and without an effect if the message has left the queue. ERR_LEASE_LOST The
+ * settlement has no effect. After a purge or a carry, this can also be the result of a repeated OUTCOME_DONE.
+ *   ERR_UNKNOWN_QUEUE    The queue has been deleted.
+ *   ERR_TIMED_OUT        No leader has responded for 10 seconds. The node keeps trying.
+ *   ERR_OUTCOME_UNKNOWN  The node stops; or the lease has ended, perhaps by an attempt whose result was lost.
+ */
+int lease_settle(const struct session *session, const struct lease_settlement *settlement, lease_cb done,
+                 void *data);
+
+#endif
