@@ -60,6 +60,9 @@ enum feature_level {
     FEATURE_NATS = 9,            /* NATS listeners, subjects between nodes, and streams. */
     FEATURE_JMS_SELECTORS = 9,   /* Exchanges whose bindings have selectors. */
 
+    FEATURE_TOPIC_PUBLISHERS = 9,  /* Publishes to topics, dedup.window.ms and HEADER_DEDUP_ID. */
+    FEATURE_PARTITION_QUERIES = 9, /* Any node passes a query to a partition's leader. */
+
     /* The range that this binary supports. */
     FEATURE_LEVEL_MIN = 1,
     FEATURE_LEVEL_MAX = 9,

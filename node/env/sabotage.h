@@ -62,6 +62,8 @@
     X(KEY_FREED_ON_RETRY, "a key is unblocked while its message waits for a retry")                          \
     X(MOVE_REPEATED, "a target stores a moved message twice")                                                \
     X(DELIVERED_EARLY, "a delayed message is leased before it is due")                                       \
+    X(RESENT_OFFSET_WRONG, "a resent publish is confirmed with the offset of the log's end")                 \
+    X(TOPIC_IDS_FORGOTTEN, "a topic's new leader does not read the recent ids")                              \
     X(PUBLISH_REPEATED, "a resent publish is appended twice")                                                \
     X(ABORTED_QUEUED, "an attached queue takes aborted records for messages")                                \
     X(HORIZON_BY_TIME, "tombstones are removed before every replica has cleaned past them")                  \

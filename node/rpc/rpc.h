@@ -215,6 +215,7 @@ enum rpc_request_type {
     RPC_REQUEST_HISTORY = 17,           /* safe at any feature level: no request header, monitor.History */
     RPC_REQUEST_CONNECTIONS = 18,       /* safe at any feature level: those of LIST_CONNECTIONS */
     RPC_REQUEST_DISCONNECT = 19,        /* safe at any feature level: DisconnectRequest, no response header */
+    RPC_REQUEST_PARTITION = 20,         /* level 9: like RPC_REQUEST_RELAY */
     RPC_REQUEST_TYPE_END
 };
 

@@ -10,8 +10,9 @@
 
 enum { CANCEL_TIMEOUT_MS = 1000 };
 
-static const enum rpc_request_type request_types[] = {
-    [RELAY_API] = RPC_REQUEST_RELAY, [RELAY_TRACE] = RPC_REQUEST_TRACE};
+static const enum rpc_request_type request_types[] = {[RELAY_API] = RPC_REQUEST_RELAY,
+                                                      [RELAY_TRACE] = RPC_REQUEST_TRACE,
+                                                      [RELAY_PARTITION] = RPC_REQUEST_PARTITION};
 
 struct sent_request {
     struct rpc_request rpc;

@@ -10,7 +10,7 @@
 #include "node/service/service.h"
 
 /* Each channel has its own server and its own format of requests. */
-enum relay_channel { RELAY_API, RELAY_TRACE };
+enum relay_channel { RELAY_API, RELAY_TRACE, RELAY_PARTITION };
 
 /* Identifies a request that was sent. */
 struct relay_ticket {

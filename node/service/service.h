@@ -28,6 +28,7 @@ struct metrics;
 struct monitor;
 struct node_config;
 struct oauth;
+struct partition_queries;
 struct queue_definitions;
 struct queue_host;
 struct queue_router;
@@ -76,6 +77,7 @@ struct service {
     uint64_t sessions;                           /* Number of sessions so far. */
     struct logins *logins;                       /* See access/login.h. */
     struct tracer *tracer;                       /* See trace/trace.h. */
+    struct partition_queries *partition_queries; /* See data/partition_query.h. */
     struct queue_definitions *queue_definitions; /* See queues/definitions.h. */
     struct queue_router *queue_router;           /* See queues/queue_router.h. */
     struct wait_queues waits;

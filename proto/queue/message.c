@@ -20,6 +20,14 @@ const struct record_header *message_header(const struct record *record, const ch
     return NULL;
 }
 
+const struct record_header *message_dedup_id(const struct record *record)
+{
+    const struct record_header *id = message_header(record, HEADER_DEDUP_ID);
+    if (id == NULL)
+        id = message_header(record, HEADER_MESSAGE_ID);
+    return id != NULL && id->value_size > 0 ? id : NULL;
+}
+
 bool message_header_number(const struct record_header *header, int64_t *value)
 {
     if (header == NULL || header->value_size == 0)

@@ -23,6 +23,7 @@
 #define HEADER_DUE             "flotilla-due"         /* Earliest delivery, in ms since the epoch. */
 #define HEADER_PRIORITY        "flotilla-priority"    /* 0 to 255. Higher priorities are delivered first. */
 #define HEADER_TTL             "flotilla-ttl"         /* Lifetime in ms, from the append or the due time. */
+#define HEADER_DEDUP_ID        "flotilla-dedup-id"    /* See message_dedup_id. */
 #define HEADER_USER            "flotilla-user"        /* The publisher's user. See below. */
 /* The broker verifies HEADER_USER for queue publishers only. A producer of a topic can write any header. */
 
@@ -88,6 +89,9 @@ void message_facts_of(const struct record *record, struct message_facts *facts);
 
 /* Returns the first header with this name, or NULL. */
 const struct record_header *message_header(const struct record *record, const char *name);
+/* Returns the header by which duplicates are detected: HEADER_DEDUP_ID if it is present, and otherwise
+ * HEADER_MESSAGE_ID. Returns NULL if that header is missing or empty. */
+const struct record_header *message_dedup_id(const struct record *record);
 /* Stores the value of a header that holds a non-negative decimal number. Returns false otherwise, and for
  * NULL. */
 bool message_header_number(const struct record_header *header, int64_t *value);

@@ -41,6 +41,7 @@ struct topic_config {
     int64_t max_compaction_lag_ms; /* INT64_MAX means no limit. */
     int64_t delete_retention_ms;
     uint32_t min_dirty_ratio; /* From 0 to TOPIC_RATIO_ONE. */
+    int64_t dedup_window_ms;  /* 0 if publishers' duplicates are stored. */
     /* These have no effect. Binaries below FEATURE_CLUSTER_SETTINGS accept only false. */
     bool wants_remote_storage;
     bool wants_unclean_election;
@@ -71,6 +72,7 @@ enum topic_config_support {
     /* The setting has no effect and is described only if set. It is internal to Kafka or was removed in Kafka
      * 4.0. */
     TOPIC_CONFIG_UNLISTED,
+    TOPIC_CONFIG_OWN, /* Kafka lacks the setting, so it is described only if set. */
 };
 
 struct topic_config_key {
@@ -90,6 +92,14 @@ struct topic_config_key {
     size_t field_offset; /* Offset of the setting's field in struct topic_config. */
     size_t field_size;   /* Size of the field, or 0 if the setting has none. */
 };
+
+#define TOPIC_CONFIG_DEDUP_WINDOW "dedup.window.ms"
+
+/* Returns true if Kafka describes the setting also for a topic that does not set it. */
+static inline bool topic_config_is_listed(const struct topic_config_key *key)
+{
+    return key->support != TOPIC_CONFIG_UNLISTED && key->support != TOPIC_CONFIG_OWN;
+}
 
 /* Returns all keys, in name order. */
 const struct topic_config_key *topic_config_keys(size_t *count);

@@ -93,6 +93,11 @@ struct queue_log_ops {
     /* These two return cluster_time_ms and cluster_clock_trusted. */
     int64_t (*time_ms)(const struct queue_log *log);
     bool (*clock_trusted)(const struct queue_log *log);
+
+    /* A private log need not have the remaining operations. */
+    int64_t (*high_watermark)(const struct queue_log *log);
+    /* Returns an offset below which all records are older than `time_ms`. It reads no file. */
+    int64_t (*offset_before)(const struct queue_log *log, int64_t time_ms);
 };
 
 /* All fields are read-only for the engine. */

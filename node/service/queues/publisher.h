@@ -1,6 +1,7 @@
 /* A publisher sends one client's messages through exchanges to queues. Each message is stored exactly once in
  * every queue that it is routed to, in the publisher's order, also across elections. A message for several
- * queues is not stored atomically. Queues that are attached to the same topic share one copy.
+ * queues is not stored atomically. Queues that are attached to the same topic share one copy. A message
+ * can also go directly to a partition of a topic, with the same guarantees (decision 94).
  *
  * Callbacks never run from inside a call to this module. They may call any function of the service. */
 #ifndef SERVICE_QUEUES_PUBLISHER_H
@@ -10,6 +11,18 @@
 #include "proto/queue/message.h"
 
 struct publisher;
+
+/* Selects the partition by the key, else by the id if the topic drops duplicates, else at random. */
+enum { PUBLISH_ANY_PARTITION = -1 };
+
+struct topic_destination {
+    const char *name;
+    int32_t partition; /* Or PUBLISH_ANY_PARTITION. */
+    /* If true, the message is stored only at `expected_offset`. It needs a batch of its own. A duplicate is
+     * reported as such regardless of the condition. */
+    bool has_expected_offset;
+    int64_t expected_offset;
+};
 
 struct publication {
     /* Empty for the default exchange, whose routing key is a queue or a reply address. */
@@ -22,6 +35,9 @@ struct publication {
     struct record record;
     int64_t delay_ms;  /* If positive, the publisher sets HEADER_DUE by the cluster's clock. */
     bool is_mandatory; /* Report ERR_NO_ROUTE instead of success if no queue gets the message. */
+    /* If `topic.name` is not NULL, the message is not routed, and needs the right to write to that topic.
+     * `exchange` must then be "". `routing_key` is only stored, unless it is "" too. */
+    struct topic_destination topic;
 };
 
 struct publish_result {
@@ -30,6 +46,9 @@ struct publish_result {
      *   ERR_NO_ROUTE          `returned` is the message
      *   ERR_QUEUE_FULL        at least one queue rejected it
      *   ERR_UNKNOWN_EXCHANGE, ERR_UNKNOWN_VHOST, ERR_TOO_LARGE, a denial
+     *   ERR_UNKNOWN_TOPIC, ERR_UNKNOWN_PARTITION, ERR_INVALID_TOPIC for an internal topic
+     *   ERR_CONFLICT          the message would have had `offset` instead of `expected_offset`
+     *   ERR_UPGRADE_BLOCKED   a topic or HEADER_DEDUP_ID needs FEATURE_TOPIC_PUBLISHERS
      *   ERR_RESERVED_NAME     the exchange is internal
      *   ERR_INVALID_ARGUMENT  HEADER_USER is not the session's user, or a queue excludes the message
      *   ERR_READ_ONLY         a disk is full, and the publisher does not wait
@@ -37,7 +56,11 @@ struct publish_result {
      *   ERR_TIMED_OUT, ERR_SHUTTING_DOWN   the outcome is unknown */
     int status;
     const char *message; /* Explains an error; never NULL. */
-    bool is_duplicate;   /* True if a queue dropped the message because it had its id already. */
+    bool is_duplicate;   /* True if a queue or topic dropped the message because it had its id already. */
+    /* Where the message was stored or, for a duplicate, its original. The offset is -1 after an error, and
+     * if the message went to several logs, to none, or to a queue that was deleted meanwhile. */
+    uint32_t partition;
+    int64_t offset;
     const struct publication *returned;
 };
 

@@ -1,0 +1,60 @@
+/* Describes a partition, reads one record, or deletes records, from any node. These calls serve frontends
+ * whose clients do not follow leaders. A query runs on the partition's leader (relay.h), and is repeated
+ * after an election. Its result includes every write that was confirmed before the call.
+ *
+ * The callback runs exactly once unless the query is canceled, and never from inside a call to this module.
+ * Any query can fail with ERR_TOPIC_DENIED, ERR_UNKNOWN_TOPIC, ERR_UNKNOWN_PARTITION, ERR_SHUTTING_DOWN,
+ * ERR_UPGRADE_BLOCKED below FEATURE_PARTITION_QUERIES, ERR_OVERLOADED if the node has PARTITION_QUERIES_MAX
+ * pending, and ERR_TIMED_OUT after PARTITION_QUERY_TIMEOUT_MS. */
+#ifndef SERVICE_DATA_PARTITION_QUERY_H
+#define SERVICE_DATA_PARTITION_QUERY_H
+
+#include "node/service/service.h"
+#include "proto/batch.h"
+
+enum { PARTITION_QUERY_TIMEOUT_MS = 10000, PARTITION_QUERIES_MAX = 4096 };
+
+struct partition_summary {
+    int64_t start_offset;
+    int64_t end_offset;  /* The high watermark. */
+    uint64_t size_bytes; /* Of the leader's segments, including deleted records that they still contain. */
+    /* The first record's timestamp, and the highest one. Both are -1 if the partition is empty. */
+    int64_t first_timestamp_ms, last_timestamp_ms;
+};
+
+/* The caller owns the query, and keeps it and the session valid until the callback or the cancellation. */
+struct partition_query {
+    /* Set by the caller. */
+    void *data;
+    const char *topic; /* Needed only during the submitting call. */
+    uint32_t partition;
+
+    /* Results. */
+    struct partition_summary summary;
+    struct record record; /* Valid during the callback. */
+
+    struct pending_query *pending; /* Private. */
+};
+typedef void (*partition_query_cb)(struct partition_query *query, int status);
+
+/* Sets `summary`. Needs the right to describe the topic. */
+void partition_query_describe(const struct session *session, struct partition_query *query,
+                              partition_query_cb cb);
+/* Sets `record`, or fails with ERR_NOT_FOUND if a read_committed consumer would get no record at `offset`.
+ * Needs the right to read the topic. The size limit of search.h applies. */
+void partition_query_read(const struct session *session, struct partition_query *query, int64_t offset,
+                          partition_query_cb cb);
+/* Deletes the records below `offset`, or all with -1, and sets `summary.start_offset`. The right and the
+ * errors are those of admin_delete_records. */
+void partition_query_delete(const struct session *session, struct partition_query *query, int64_t offset,
+                            partition_query_cb cb);
+/* Prevents the callback. A deletion may still happen. Has no effect on a zeroed or completed query. */
+void partition_query_cancel(struct partition_query *query);
+
+/* ---- for the node ---- */
+
+void partition_queries_start(struct service *s);
+/* Fails the pending queries with ERR_SHUTTING_DOWN. Their callbacks must not start another one. */
+void partition_queries_stop(struct service *s);
+
+#endif
