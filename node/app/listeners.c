@@ -118,6 +118,8 @@ int listeners_open(struct node *n, char *message, size_t message_size)
         struct listener_config *l = &n->listeners.items[i];
         char label[LISTENER_LABEL_SIZE];
         uint16_t port = l->bind.port;
+        if (l->advertised.protocol == LISTENER_SQS || l->advertised.protocol == LISTENER_NATS)
+            continue; /* These protocols have no frontend yet. */
         int rv = l->advertised.protocol == LISTENER_HTTP
                      ? listen_http(n, l, &port)
                      : server_listen(&n->server, protocols[l->advertised.protocol], l, &port);

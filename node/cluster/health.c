@@ -123,7 +123,7 @@ static bool advertises(const struct node_meta *node, const char *host, uint16_t 
            strcasecmp(node->client_host, host) == 0;
 }
 
-/* HTTP and AMQP listeners are not checked, because their clients are never redirected to another node. */
+/* Only the listeners whose clients can be redirected to another node are checked. */
 static void check_listeners(const struct cluster *c, struct problem_list *list)
 {
     const struct metadata *m = c->metadata_log.metadata;

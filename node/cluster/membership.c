@@ -36,7 +36,7 @@ static bool has_own_levels(const struct cluster *c, const struct node_meta *node
 
 /* Returns this node's description as the current level can store it. Binaries below FEATURE_TLS_LISTENERS
  * reject a record with a TLS listener, so such a listener is published as plaintext. Clients still reach it,
- * because they receive only its address. An AMQP listener is omitted below FEATURE_AMQP_LISTENERS. */
+ * because they receive only its address. A listener whose protocol needs a higher level is omitted. */
 static struct node_meta published_self(const struct cluster *c, struct endpoint listeners[LISTENERS_MAX])
 {
     struct node_meta self = c->self;
@@ -48,7 +48,7 @@ static struct node_meta published_self(const struct cluster *c, struct endpoint 
         if (level < FEATURE_TLS_LISTENERS) {
             listener.security = LISTENER_PLAINTEXT;
         }
-        if (listener.protocol != LISTENER_AMQP || level >= FEATURE_AMQP_LISTENERS) {
+        if (level >= listener_protocol_level(listener.protocol)) {
             listeners[self.listener_count++] = listener;
         }
     }

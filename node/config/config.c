@@ -272,10 +272,9 @@ static void complete_hosts(struct node_config *config)
 /* ---- listeners ---- */
 
 /* The settings that define the listeners if `listeners` is empty. */
-static const char *const port_settings[LISTENER_PROTOCOLS] = {[LISTENER_NATIVE] = "client-port",
-                                                              [LISTENER_KAFKA] = "kafka-port",
-                                                              [LISTENER_HTTP] = "http-port",
-                                                              [LISTENER_AMQP] = "amqp-port"};
+static const char *const port_settings[LISTENER_PROTOCOLS] = {
+    [LISTENER_NATIVE] = "client-port", [LISTENER_KAFKA] = "kafka-port", [LISTENER_HTTP] = "http-port",
+    [LISTENER_AMQP] = "amqp-port",     [LISTENER_SQS] = "sqs-port",     [LISTENER_NATS] = "nats-port"};
 
 static void add_default_listener(struct listener_list *list, enum listener_protocol protocol, uint16_t port)
 {
@@ -309,6 +308,10 @@ void config_listeners(const struct node_config *config, struct listener_list *li
         add_default_listener(list, LISTENER_KAFKA, config->kafka_port);
         add_default_listener(list, LISTENER_HTTP, config->http_port);
         add_default_listener(list, LISTENER_AMQP, config->amqp_port);
+        if (config->sqs_port != 0)
+            add_default_listener(list, LISTENER_SQS, config->sqs_port);
+        if (config->nats_port != 0)
+            add_default_listener(list, LISTENER_NATS, config->nats_port);
     }
     for (unsigned i = 0; i < list->count; i++)
         resolve_listener(config, &list->items[i]);

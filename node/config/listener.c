@@ -1,6 +1,7 @@
 /* Parses and validates listener definitions. */
 #include "node/config/listener.h"
 #include "node/base/assert.h"
+#include "node/base/feature_level.h"
 #include "proto/error.h"
 #include <stdio.h>
 #include <string.h>
@@ -11,8 +12,23 @@ enum key { KEY_NAME, KEY_PROTOCOL, KEY_BIND, KEY_ADVERTISE, KEY_SECURITY, KEYS }
 enum { COMPACT_FORM_SIZE = 2 * ADDRESS_TEXT_SIZE + 128 };
 
 static const char *const key_names[KEYS] = {"name", "protocol", "bind", "advertise", "security"};
-static const char *const protocol_names[LISTENER_PROTOCOLS] = {"native", "kafka", "http", "amqp"};
+static const char *const protocol_names[LISTENER_PROTOCOLS] = {"native", "kafka", "http",
+                                                               "amqp",   "sqs",   "nats"};
 static const char *const security_names[LISTENER_SECURITIES] = {"plaintext", "tls", "mtls"};
+
+uint32_t listener_protocol_level(enum listener_protocol protocol)
+{
+    switch (protocol) {
+    case LISTENER_AMQP:
+        return FEATURE_AMQP_LISTENERS;
+    case LISTENER_SQS:
+        return FEATURE_SQS;
+    case LISTENER_NATS:
+        return FEATURE_NATS;
+    default:
+        return FEATURE_BASE;
+    }
+}
 
 const char *listener_protocol_name(enum listener_protocol protocol)
 {

@@ -17,7 +17,15 @@
 enum { LISTENERS_MAX = 16, LISTENER_NAME_SIZE = 32 };
 
 /* The values of both enums are stored in the metadata log and must not change. */
-enum listener_protocol { LISTENER_NATIVE, LISTENER_KAFKA, LISTENER_HTTP, LISTENER_AMQP, LISTENER_PROTOCOLS };
+enum listener_protocol {
+    LISTENER_NATIVE,
+    LISTENER_KAFKA,
+    LISTENER_HTTP,
+    LISTENER_AMQP,
+    LISTENER_SQS,
+    LISTENER_NATS,
+    LISTENER_PROTOCOLS
+};
 enum listener_security {
     LISTENER_PLAINTEXT,
     LISTENER_TLS,  /* A client certificate is optional if tls-client-ca-file is set, and ignored otherwise. */
@@ -54,6 +62,8 @@ static inline bool listener_protocol_redirects(enum listener_protocol protocol)
     return protocol == LISTENER_NATIVE || protocol == LISTENER_KAFKA;
 }
 
+/* Returns the feature level from which the cluster metadata may hold a listener of the protocol. */
+uint32_t listener_protocol_level(enum listener_protocol protocol);
 const char *listener_protocol_name(enum listener_protocol protocol);
 const char *listener_security_name(enum listener_security security);
 

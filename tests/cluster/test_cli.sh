@@ -30,6 +30,8 @@ FLOTILLA_RACK=zone-a expect 0 'running' flotilla local start --nodes 3 --dir "$d
 eval "$(flotilla local env --dir "$directory/c")"
 expect 0 'FLOTILLA_HTTP=http' flotilla local env --dir "$directory/c"
 expect 0 'AMQP_URL=amqp://guest:guest@127.0.0.1:[0-9]*,amqp://' flotilla local env --dir "$directory/c"
+expect 0 'SQS_ENDPOINT=http://127.0.0.1:[0-9]*,http://' flotilla local env --dir "$directory/c"
+expect 0 'NATS_URL=nats://127.0.0.1:[0-9]*,nats://' flotilla local env --dir "$directory/c"
 expect 0 '^ *1 +running' flotilla local status --dir "$directory/c"
 
 expect 0 'created orders' flotilla topic create orders --partitions 6 --replicas 3 --config retention.ms=3600000

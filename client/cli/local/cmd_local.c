@@ -148,11 +148,12 @@ static void print_status_json(const struct local_cluster *c)
         pid_t pid = 0;
         enum local_state state = local_node_state(c, n->id, &pid);
         json_array_append_new(nodes,
-                              json_pack("{s:i, s:s, s:i, s:I, s:i, s:i, s:i, s:i, s:i}", "id", (int)n->id,
-                                        "state", state_name(n, state), "pid", (int)pid, "rss_bytes",
-                                        (json_int_t)(pid != 0 ? resident_bytes(pid) : 0), "client_port",
-                                        n->client_port, "kafka_port", n->kafka_port, "amqp_port",
-                                        n->amqp_port, "peer_port", n->peer_port, "http_port", n->http_port));
+                              json_pack("{s:i, s:s, s:i, s:I, s:i, s:i, s:i, s:i, s:i, s:i, s:i}", "id",
+                                        (int)n->id, "state", state_name(n, state), "pid", (int)pid,
+                                        "rss_bytes", (json_int_t)(pid != 0 ? resident_bytes(pid) : 0),
+                                        "client_port", n->client_port, "kafka_port", n->kafka_port,
+                                        "amqp_port", n->amqp_port, "sqs_port", n->sqs_port, "nats_port",
+                                        n->nats_port, "peer_port", n->peer_port, "http_port", n->http_port));
     }
     json_t *root = json_pack("{s:s, s:s, s:b, s:o}", "directory", c->directory, "cluster_id", c->cluster_id,
                              "secure", c->secure, "nodes", nodes);
@@ -167,9 +168,9 @@ static void print_status_json(const struct local_cluster *c)
 
 static void print_status(const struct local_cluster *c)
 {
-    static const char *const headings[] = {"NODE",  "STATE", "PID",   "MEMORY", "CLIENTS",
-                                           "KAFKA", "AMQP",  "PEERS", "HTTP"};
-    static const bool right[] = {true, false, true, true, true, true, true, true, true};
+    static const char *const headings[] = {"NODE", "STATE", "PID",  "MEMORY", "CLIENTS", "KAFKA",
+                                           "AMQP", "SQS",   "NATS", "PEERS",  "HTTP"};
+    static const bool right[] = {true, false, true, true, true, true, true, true, true, true, true};
     struct cli_table *table = cli_table_create(headings, right, CLI_COUNT(headings));
     for (unsigned i = 0; i < c->count; i++) {
         const struct local_node *n = &c->nodes[i];
@@ -186,6 +187,8 @@ static void print_status(const struct local_cluster *c)
         cli_table_cell(table, "%u", n->client_port);
         cli_table_cell(table, "%u", n->kafka_port);
         cli_table_cell(table, "%u", n->amqp_port);
+        cli_table_cell(table, "%u", n->sqs_port);
+        cli_table_cell(table, "%u", n->nats_port);
         cli_table_cell(table, "%u", n->peer_port);
         cli_table_cell(table, "%u", n->http_port);
     }
@@ -359,15 +362,30 @@ static void print_credentials(const struct local_cluster *c)
 
 /* The shell reads a secure cluster's password from its file, so the output does not contain it. The password
  * is hexadecimal and needs no escaping in a URL. */
-static void print_amqp_urls(const struct local_cluster *c)
+#define ADMIN_LOGIN CLUSTER_ADMIN_USER ":$(cat \"$FLOTILLA_PASSWORD_FILE\")@"
+
+/* Exports one address per node. `port_field` is the offset of a port in struct local_node. */
+static void print_addresses(const struct local_cluster *c, const char *variable, const char *prefix,
+                            size_t port_field)
 {
-    const char *prefix = c->secure ? "amqps://" CLUSTER_ADMIN_USER ":$(cat \"$FLOTILLA_PASSWORD_FILE\")"
-                                   : "amqp://guest:guest";
-    printf("export AMQP_URL=%s", c->secure ? "\"" : "");
+    const char *quote = strchr(prefix, '$') != NULL ? "\"" : "";
+    printf("export %s=%s", variable, quote);
     for (unsigned i = 0; i < c->count; i++) {
-        printf("%s%s@%s:%u", i > 0 ? "," : "", prefix, c->nodes[i].host, c->nodes[i].amqp_port);
+        uint16_t port;
+        memcpy(&port, (const char *)&c->nodes[i] + port_field, sizeof(port));
+        printf("%s%s%s:%u", i > 0 ? "," : "", prefix, c->nodes[i].host, port);
     }
-    printf("%s\n", c->secure ? "\"" : "");
+    printf("%s\n", quote);
+}
+
+static void print_protocol_urls(const struct local_cluster *c)
+{
+    print_addresses(c, "AMQP_URL", c->secure ? "amqps://" ADMIN_LOGIN : "amqp://guest:guest@",
+                    offsetof(struct local_node, amqp_port));
+    print_addresses(c, "SQS_ENDPOINT", c->secure ? "https://" : "http://",
+                    offsetof(struct local_node, sqs_port));
+    print_addresses(c, "NATS_URL", c->secure ? "tls://" ADMIN_LOGIN : "nats://",
+                    offsetof(struct local_node, nats_port));
 }
 
 /* Leaves only the nodes that a client can connect to. Their positions no longer match their ids. */
@@ -392,12 +410,10 @@ static int environment(const struct cli_command *self, int argc, char **argv)
     char bootstrap[256];
     drop_retired(&t.cluster);
     local_bootstrap(&t.cluster, bootstrap, sizeof(bootstrap));
-    printf("export FLOTILLA_BOOTSTRAP=%s\nexport KAFKA_BOOTSTRAP=", bootstrap);
-    for (unsigned i = 0; i < t.cluster.count; i++) {
-        printf("%s%s:%u", i > 0 ? "," : "", t.cluster.nodes[i].host, t.cluster.nodes[i].kafka_port);
-    }
-    printf("\nexport FLOTILLA_HTTP=%s://%s:%u\n", t.cluster.secure ? "https" : "http",
-           t.cluster.nodes[0].host, t.cluster.nodes[0].http_port);
+    printf("export FLOTILLA_BOOTSTRAP=%s\n", bootstrap);
+    print_addresses(&t.cluster, "KAFKA_BOOTSTRAP", "", offsetof(struct local_node, kafka_port));
+    printf("export FLOTILLA_HTTP=%s://%s:%u\n", t.cluster.secure ? "https" : "http", t.cluster.nodes[0].host,
+           t.cluster.nodes[0].http_port);
     printf("export " DIRECTORY_VARIABLE "=");
     cli_print_shell_word(t.cluster.directory);
     putchar('\n');
@@ -405,7 +421,7 @@ static int environment(const struct cli_command *self, int argc, char **argv)
     if (t.cluster.secure) {
         print_credentials(&t.cluster);
     }
-    print_amqp_urls(&t.cluster);
+    print_protocol_urls(&t.cluster);
     return CLI_OK;
 }
 

@@ -14,7 +14,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { PORT_FIRST = 19000, PORT_LAST = 31000, PORTS_PER_NODE = 10, AMQP_PORT_OFFSET = 4 };
+enum { PORT_FIRST = 19000, PORT_LAST = 31000, PORTS_PER_NODE = 10 };
+enum { AMQP_PORT_OFFSET = 4, SQS_PORT_OFFSET = 5, NATS_PORT_OFFSET = 6 };
 
 #define LOOPBACK "127.0.0.1"
 
@@ -68,7 +69,9 @@ static struct local_node node_with_ports(unsigned id, int64_t first)
                                .peer_port = (uint16_t)(first + 1),
                                .http_port = (uint16_t)(first + 2),
                                .kafka_port = (uint16_t)(first + 3),
-                               .amqp_port = (uint16_t)(first + AMQP_PORT_OFFSET)};
+                               .amqp_port = (uint16_t)(first + AMQP_PORT_OFFSET),
+                               .sqs_port = (uint16_t)(first + SQS_PORT_OFFSET),
+                               .nats_port = (uint16_t)(first + NATS_PORT_OFFSET)};
 }
 
 static void assign_ports(struct local_cluster *c, int64_t base)
@@ -80,7 +83,8 @@ static void assign_ports(struct local_cluster *c, int64_t base)
 
 static bool node_ports_free(const struct local_node *n, uint16_t *taken)
 {
-    const uint16_t ports[] = {n->client_port, n->peer_port, n->http_port, n->kafka_port, n->amqp_port};
+    const uint16_t ports[] = {n->client_port, n->peer_port, n->http_port, n->kafka_port,
+                              n->amqp_port,   n->sqs_port,  n->nats_port};
     for (size_t i = 0; i < CLI_COUNT(ports); i++) {
         if (!port_free(ports[i])) {
             *taken = ports[i];
@@ -157,6 +161,8 @@ static bool load_node(json_t *json, struct local_node *n, unsigned expected_id)
     if (!port_of(json, "amqp_port", &n->amqp_port)) { /* An older version created the cluster. */
         n->amqp_port = (uint16_t)(n->client_port + AMQP_PORT_OFFSET);
     }
+    n->sqs_port = (uint16_t)(n->client_port + SQS_PORT_OFFSET);
+    n->nats_port = (uint16_t)(n->client_port + NATS_PORT_OFFSET);
     return n->id == expected_id && has_client_port && port_of(json, "peer_port", &n->peer_port) &&
            port_of(json, "http_port", &n->http_port) && port_of(json, "kafka_port", &n->kafka_port);
 }

@@ -242,6 +242,8 @@ static void node_arguments(const struct local_cluster *c, const struct local_nod
         join_arguments(c, n, a);
     }
     if (!is_other) { /* An older program does not know these settings. */
+        argument(a, "--sqs-port=%u", n->sqs_port);
+        argument(a, "--nats-port=%u", n->nats_port);
         webhook_argument(c, n, a);
         memory_argument(c, a);
     }

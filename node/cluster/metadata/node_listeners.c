@@ -33,7 +33,7 @@ bool node_listeners_are_valid(const Flotilla__NodeRecord *record, uint32_t featu
     for (size_t i = 0; i < record->n_listeners; i++) {
         const Flotilla__ListenerRecord *r = record->listeners[i];
         if (!is_valid(r) || (r->security != LISTENER_PLAINTEXT && feature_level < FEATURE_TLS_LISTENERS) ||
-            (r->protocol == LISTENER_AMQP && feature_level < FEATURE_AMQP_LISTENERS)) {
+            feature_level < listener_protocol_level(r->protocol)) {
             return false;
         }
     }

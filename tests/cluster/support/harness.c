@@ -379,7 +379,8 @@ void scenario_start_node(struct scenario *s, unsigned node)
     const char *program = s->programs[node - 1];
     /* An older program does not know these settings. */
     const char *script = "shift; for a; do shift; case $a in "
-                         "--amqp-port=*|--memory-bytes=*|--webhook-hosts=*) ;; *) set -- \"$@\" \"$a\" ;; "
+                         "--amqp-port=*|--sqs-port=*|--nats-port=*|"
+                         "--memory-bytes=*|--webhook-hosts=*) ;; *) set -- \"$@\" \"$a\" ;; "
                          "esac; done; exec \"$0\" \"$@\"";
     const char *const replace_program[] = {"sh", "-c", script, program, NULL};
     if (!local_start_node_under(&s->cluster, node, program != NULL ? replace_program : wrapper)) {
