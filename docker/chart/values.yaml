@@ -16,6 +16,9 @@ secretName: ""
 # Settings of flotillad (docs/reference/configuration.md), such as `memory-bytes: 1GiB`. A change restarts the pods one at a time.
 settings: {}
 
+# The ports of the optional protocols, for clients inside Kubernetes: `sqs: 9324`, `nats: 4222`, or both.
+protocols: {}
+
 # Kubernetes does not allow changing these after the first install.
 storage:
   size: 100Gi

@@ -63,6 +63,14 @@ def check_outside(values, advertised):
         check(re.findall(r"outside=\w+://:(\d+)\?advertise=(\S+)", listeners) == expected, f"pod {index} advertises {listeners}")
 
 
+def check_protocols():
+    specs = render("protocols.sqs=9324,protocols.nats=4222")
+    for name, port in (("sqs", 9324), ("nats", 4222)):
+        check(f"{name}://:{port}" in variables(specs)["FLOTILLA_LISTENERS"].split(), f"the pods have no {name} listener")
+        check({"name": name, "port": port} in specs["Service/flotilla"]["ports"], f"the service has no {name} port")
+
+
+check_protocols()
 for anti_affinity in ("required", "preferred"):
     check_pod(render("antiAffinity=" + anti_affinity))
 check_growth("outside.type=None")

@@ -6,6 +6,7 @@
 {{/* The value of the setting `listeners`. AMQP gives clients no addresses, so it needs no listener for those outside. */}}
 {{- define "flotilla.listeners" -}}
 native://:9192 kafka://:9092 amqp://:5672 http://:9392
+{{- range $protocol, $port := .Values.protocols }} {{ $protocol }}://:{{ $port }}{{ end }}
 {{- if eq .Values.outside.type "NodePort" }}
 {{- print " outside=native://:19192?advertise=$(HOST_IP):3019$(POD_INDEX)" }}
 {{- print " outside=kafka://:19092?advertise=$(HOST_IP):3009$(POD_INDEX)" }}
@@ -18,7 +19,7 @@ native://:9192 kafka://:9092 amqp://:5672 http://:9392
 
 {{/* The variables for .Values.settings. toJson keeps large numbers out of the exponent notation. */}}
 {{- define "flotilla.settings" -}}
-{{- $reserved := list "node-id" "peers" "join" "replaces" "data-dir" "advertise-host" "listeners" "peer-port" "client-port" "kafka-port" "amqp-port" "http-port" }}
+{{- $reserved := list "node-id" "peers" "join" "replaces" "data-dir" "advertise-host" "listeners" "peer-port" "client-port" "kafka-port" "amqp-port" "sqs-port" "nats-port" "http-port" }}
 {{- range $name, $value := .Values.settings }}
 {{- if has $name $reserved }}
 {{- fail (printf "settings.%s: the chart determines the ids, addresses and directory of each pod; remove this setting" $name) }}

@@ -13,6 +13,9 @@ spec:
     - {name: clients, port: 9192}
     - {name: kafka, port: 9092}
     - {name: amqp, port: 5672}
+    {{- range $protocol, $port := .Values.protocols }}
+    - {name: {{ $protocol }}, port: {{ $port }}}
+    {{- end }}
     - {name: http, port: 9392}
 ---
 apiVersion: v1
@@ -26,3 +29,6 @@ spec:
     - {name: clients, port: 9192}
     - {name: kafka, port: 9092}
     - {name: amqp, port: 5672}
+    {{- range $protocol, $port := .Values.protocols }}
+    - {name: {{ $protocol }}, port: {{ $port }}}
+    {{- end }}
