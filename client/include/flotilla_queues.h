@@ -57,10 +57,12 @@ struct flotilla_outgoing {
     size_t key_size;
     const struct flotilla_header *headers; /* At most 256 KiB together with the key. */
     size_t header_count;
-    const char *id;   /* The message-id header. A queue with a dedup-window drops repeated ids. */
-    int64_t delay_ms; /* Delays the delivery by this long, by the cluster's clock. */
-    int64_t due_ms;   /* Delays the delivery until this time in ms since the epoch. Excludes delay_ms. */
-    int64_t ttl_ms;   /* The message expires if it has been ready for this long. */
+    const char *id; /* The message-id header. A queue with a dedup-window drops repeated ids. */
+    /* Delays the delivery by this long, by the cluster's clock. 0 selects the queue's delay setting, and
+     * FLOTILLA_DELAY_ZERO no delay. */
+    int64_t delay_ms;
+    int64_t due_ms; /* Delays the delivery until this time in ms since the epoch. Excludes delay_ms. */
+    int64_t ttl_ms; /* The message expires if it has been ready for this long. */
     /* 1 to 255, where higher is earlier. 0 selects the queue's default-priority, and FLOTILLA_PRIORITY_ZERO
      * the lowest priority. */
     int priority;
@@ -68,6 +70,8 @@ struct flotilla_outgoing {
      * the exchange discards it. */
     int mandatory;
 };
+
+#define FLOTILLA_DELAY_ZERO INT64_MIN
 
 enum flotilla_message_state {
     FLOTILLA_MESSAGE_READY = 1,
@@ -259,6 +263,11 @@ enum flotilla_queue_storage {
     FLOTILLA_STORAGE_ATTACHED, /* The queue reads a topic. */
     FLOTILLA_STORAGE_TRANSIENT /* The queue is in the memory of one node. */
 };
+struct flotilla_queue_position {
+    int64_t ack_floor;   /* No message below this offset is unsettled. */
+    int64_t next_offset; /* The first offset that the queue has not examined. */
+    int64_t end_offset;
+};
 struct flotilla_queue_stats {
     /* The unsettled messages. Each is in exactly one of these four counts. */
     uint64_t ready;
@@ -278,6 +287,10 @@ struct flotilla_queue_stats {
     uint64_t lost;       /* Deleted from an attached topic before they were settled. */
     int is_state_full;   /* Nonzero while too many scattered messages are unsettled to lease new ones. */
     const char *hot_key; /* With is_state_full and order=key: the key that blocks the most; otherwise "". */
+    uint64_t delivered;  /* The total of deliveries, with repeated ones. */
+    /* One per partition from flotilla_queue_describe. A list of queues may have none. */
+    const struct flotilla_queue_position *positions;
+    size_t position_count;
 };
 struct flotilla_binding {
     const char *exchange; /* The source. */
@@ -301,10 +314,12 @@ struct flotilla_queue_info {
      * if the number is unknown. */
     int64_t dead_letters;
     /* Only flotilla_queue_describe fills the remaining fields. */
-    const struct flotilla_config_entry *const *settings; /* All settings, including the defaults. */
+    const struct flotilla_config_entry *const *settings; /* All settings and the labels. */
     size_t setting_count;
     const struct flotilla_binding *const *bindings; /* The bindings that lead to the queue. */
     size_t binding_count;
+    /* The times of the creation and of the last change of a setting, in ms since the epoch; 0 if unknown. */
+    int64_t created_ms, changed_ms;
 };
 struct flotilla_queues {
     const struct flotilla_queue_info *const *queues; /* Sorted by name. */
@@ -327,6 +342,10 @@ int flotilla_queue_describe(struct flotilla_client *client, const char *queue, i
 /* Removes all messages that are not leased. `count` (may be NULL) receives their number. */
 int flotilla_queue_purge(struct flotilla_client *client, const char *queue, int timeout_ms, uint64_t *count,
                          char *error, size_t error_size);
+/* Restarts an attached queue in one partition at `*offset`, which is limited to the partition's range and
+ * receives the result. Fails with FLOTILLA_ERR_IN_USE while the queue has consumers. */
+int flotilla_queue_seek(struct flotilla_client *client, const char *queue, uint32_t partition,
+                        int64_t *offset, int timeout_ms, char *error, size_t error_size);
 
 enum {
     FLOTILLA_IF_UNUSED = 1, /* Fail with FLOTILLA_ERR_IN_USE if there are consumers or bindings. */

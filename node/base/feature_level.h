@@ -62,6 +62,8 @@ enum feature_level {
 
     FEATURE_TOPIC_PUBLISHERS = 9,  /* Publishes to topics, dedup.window.ms and HEADER_DEDUP_ID. */
     FEATURE_PARTITION_QUERIES = 9, /* Any node passes a query to a partition's leader. */
+    FEATURE_QUEUE_POSITIONS = 9, /* Attached queues can seek, and queues count their deliveries. */
+    FEATURE_LABELS = 9,          /* Queues and topics have labels, and queues the times of their changes. */
 
     /* The range that this binary supports. */
     FEATURE_LEVEL_MIN = 1,

@@ -66,6 +66,9 @@
     X(TOPIC_IDS_FORGOTTEN, "a topic's new leader does not read the recent ids")                              \
     X(PUBLISH_REPEATED, "a resent publish is appended twice")                                                \
     X(ABORTED_QUEUED, "an attached queue takes aborted records for messages")                                \
+    X(IN_FLIGHT_UNLIMITED, "a queue leases more messages than max-in-flight")                                \
+    X(SEEK_ONLY_FORWARD, "a seek does not return to messages that are settled")                              \
+    X(QUEUE_DELAY_IGNORED, "a message does not get the delay of its queue")                                  \
     X(HORIZON_BY_TIME, "tombstones are removed before every replica has cleaned past them")                  \
     X(SWAP_BEFORE_SYNC, "a cleaned segment replaces the old one before it is synced")                        \
     X(ABORTED_SUPERSEDES, "the cleaner lets an aborted record supersede a committed one")                    \

@@ -23,7 +23,8 @@ struct key {
     size_t offset, size; /* Of the field in struct queue_settings. */
     int64_t min, max;    /* The range of the value, or of a text's length. */
     bool allows_none;
-    bool is_secret, needs_webhooks;
+    bool is_secret;
+    uint32_t level;         /* The feature level, if the setting is newer than queues are. */
     const char *choices[5]; /* In the order of the field's enum, followed by NULL. */
 };
 
@@ -105,15 +106,15 @@ static const struct key keys[] = {
      CHOICE, FIELD(paused), .choices = {"false", "true", "breaker"}},
 
     {{"webhook-url", "", "The URL to which the cluster posts each message. The nodes' webhook-hosts must allow it.", false},
-     TEXT, FIELD(webhook_url), RANGE(1, QUEUE_SETTING_VALUE_MAX), .needs_webhooks = true},
+     TEXT, FIELD(webhook_url), RANGE(1, QUEUE_SETTING_VALUE_MAX), .level = 8},
     {{"webhook-secret", "", "Signs the webhook's requests. It is never shown.", false},
-     TEXT, FIELD(webhook_secret), SECRET, .needs_webhooks = true},
+     TEXT, FIELD(webhook_secret), SECRET, .level = 8},
     {{"webhook-timeout", "15s", "The time that the webhook has to respond.", false},
-     DURATION, FIELD(webhook_timeout_ms), RANGE(1, 15 * MS_PER_MINUTE), .needs_webhooks = true},
+     DURATION, FIELD(webhook_timeout_ms), RANGE(1, 15 * MS_PER_MINUTE), .level = 8},
     {{"webhook-concurrency", "8", "The limit on the webhook's requests in flight.", false},
-     NUMBER, FIELD(webhook_concurrency), RANGE(1, 64), .needs_webhooks = true},
+     NUMBER, FIELD(webhook_concurrency), RANGE(1, 64), .level = 8},
     {{"callback-secret", "", "Lets HTTP requests name a callback URL, and signs the callbacks. It is never shown.", false},
-     TEXT, FIELD(callback_secret), SECRET, .needs_webhooks = true},
+     TEXT, FIELD(callback_secret), SECRET, .level = 8},
 };
 /* clang-format on */
 
@@ -139,10 +140,13 @@ const struct queue_setting_key *queue_setting_find(const char *name)
     return key != NULL ? &key->public : NULL;
 }
 
-bool queue_setting_needs_webhooks(const char *name)
+uint32_t queue_setting_level(const char *name)
 {
+    enum { LABELS_LEVEL = 9 };
+    if (label_key(name) != NULL)
+        return LABELS_LEVEL;
     const struct key *key = find_key(name);
-    return key != NULL && key->needs_webhooks;
+    return key != NULL ? key->level : 0;
 }
 
 bool queue_setting_is_secret(const char *name)

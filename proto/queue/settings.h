@@ -1,18 +1,20 @@
 /* The settings of a queue. One table defines their names, syntax and defaults for all protocols and the tool
  * (docs/reference/queue-settings.md). The metadata stores them as text, and `struct queue_settings` holds the
  * parsed result. A duration is a number with a unit, such as "250ms" or "30s". A limit of "none" has no
- * effect.
+ * effect. Besides the names of the table, a queue accepts labels (proto/label.h).
  *
  * All functions are pure and may be called on any thread. */
 #ifndef PROTO_QUEUE_SETTINGS_H
 #define PROTO_QUEUE_SETTINGS_H
 
+#include "proto/label.h"
 #include "proto/queue/message.h"
 
 enum {
     QUEUE_NO_LIMIT = -1,
-    QUEUE_SETTINGS_MAX = 64,        /* Limit on the settings in one declaration or change. */
-    QUEUE_SETTING_VALUE_MAX = 1024, /* Limit in bytes on the longest value, which is that of `filter`. */
+    /* Limit on the settings in one declaration or change, which can replace all labels. */
+    QUEUE_SETTINGS_MAX = 64 + 2 * LABELS_MAX,
+    QUEUE_SETTING_VALUE_MAX = 1024, /* Limit in bytes on a value, except that of a label. */
 };
 
 enum queue_start { QUEUE_START_LATEST, QUEUE_START_EARLIEST };
@@ -21,6 +23,8 @@ enum queue_backoff { BACKOFF_EXPONENTIAL, BACKOFF_LINEAR };
 enum queue_backoff_on { BACKOFF_ON_FAILED, BACKOFF_ON_RELEASED, BACKOFF_ON_ALL, BACKOFF_ON_NONE };
 enum queue_overflow { OVERFLOW_DROP_HEAD, OVERFLOW_REJECT_PUBLISH, OVERFLOW_REJECT_PUBLISH_DLX };
 enum queue_dead_letter { DEAD_LETTER_QUEUE, DEAD_LETTER_EXCHANGE, DEAD_LETTER_DROP };
+/* With DEAD_LETTER_ON_FAILED, the messages that expire or exceed a length limit are dropped. */
+enum queue_dead_letter_on { DEAD_LETTER_ON_ALL, DEAD_LETTER_ON_FAILED };
 enum queue_paused { QUEUE_RUNNING, QUEUE_PAUSED_BY_USER, QUEUE_PAUSED_BY_BREAKER };
 
 /* Each comment gives the setting's name, its values and, in brackets, its default. Strings point to the text
@@ -72,6 +76,14 @@ struct queue_settings {
     int64_t webhook_timeout_ms;   /* webhook-timeout [15s] */
     uint32_t webhook_concurrency; /* webhook-concurrency [8] */
     const char *callback_secret;  /* callback-secret [no callbacks] */
+
+    /* These settings need feature level 9. The first two are fixed, and only for attached queues. */
+    const char *start_offsets; /* start-offsets: such as "0:120,3:77"; overrides start and start-time */
+    int64_t start_time_ms;     /* start-time: in ms since the epoch; excludes start=earliest [none] */
+    int64_t max_in_flight;     /* max-in-flight: limit on leased messages, per partition [none] */
+    int64_t delay_ms;          /* delay: for messages without their own; only for own storage [0] */
+    int64_t max_message_bytes; /* max-message-bytes: limit on a body; only for own storage [none] */
+    enum queue_dead_letter_on dead_letter_on; /* dead-letter-on: all, failed [all] */
 };
 
 struct queue_setting {
@@ -87,11 +99,12 @@ struct queue_setting_key {
 };
 /* Returns the key with this position in the documentation's order, or NULL after the last one. */
 const struct queue_setting_key *queue_setting_key(size_t index);
-const struct queue_setting_key *queue_setting_find(const char *name); /* NULL for an unknown name. */
+/* Returns NULL for a label or an unknown name. */
+const struct queue_setting_key *queue_setting_find(const char *name);
 /* Writes a description of the values that the key allows, such as "1 to 32". */
 void queue_setting_allowed(const struct queue_setting_key *key, char *text, size_t size);
 /* These accept any name. */
-bool queue_setting_needs_webhooks(const char *name); /* True if it needs FEATURE_WEBHOOKS. */
+uint32_t queue_setting_level(const char *name); /* The feature level that it needs, or 0 for any. */
 bool queue_setting_is_secret(const char *name);
 /* Returns `value`, which may be NULL, or a placeholder for a secret. Every value that is sent to a client,
  * printed or logged must pass through this function. */
@@ -103,8 +116,12 @@ const char *queue_setting_shown(const char *name, const char *value);
  * Setting dead-letter-exchange changes the default of dead-letter to exchange. */
 int queue_settings_parse(struct queue_settings *settings, const struct queue_setting *set, size_t count,
                          char *reason, size_t reason_size);
-/* Returns true if the setting `name`, which must exist, has the same value in both. */
+/* Returns true if the setting `name`, which must be in the table, has the same value in both. */
 bool queue_settings_agree(const struct queue_settings *a, const struct queue_settings *b, const char *name);
+/* Returns the last value that the list has for a setting or a label, or NULL. */
+const char *queue_setting_value(const struct queue_setting *set, size_t count, const char *name);
+/* Returns the partition's entry in `start-offsets`, or -1 if it has none. */
+int64_t queue_settings_start_offset(const struct queue_settings *s, uint32_t partition);
 /* Writes the name of the queue that receives the dead letters of `queue` under DEAD_LETTER_QUEUE. */
 void queue_dead_letter_name(const char *queue, const struct queue_settings *settings,
                             char name[QUEUE_NAME_MAX + 1]);

@@ -5,6 +5,13 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+/* The progress of a queue in one partition. No offset is above the one that follows it here. */
+struct queue_position {
+    int64_t ack_floor;   /* No message below this offset is unsettled. */
+    int64_t next_offset; /* The first offset that the queue has not examined at every priority. */
+    int64_t end_offset;  /* The offset after the last record that the queue can read. */
+};
+
 struct queue_stats {
     /* The unsettled messages. Each is in exactly one of these four counts. */
     uint64_t ready;
@@ -21,6 +28,10 @@ struct queue_stats {
     uint64_t acknowledged, retried, dead_lettered, expired, dropped, purged;
     uint64_t inherited_dead_lettered; /* Known only on the leader: `dead_lettered` at its election. */
     uint64_t lost;                    /* Deleted from an attached topic before they were settled. */
+    /* Deliveries at feature level 9 or above, with repeated ones. OUTCOME_UNSENT takes a delivery back. */
+    uint64_t delivered;
+
+    struct queue_position position; /* Zero in a sum over partitions. */
 
     bool is_state_full; /* True while the limit on unsettled ranges keeps new messages from being leased. */
     char hot_key[64];   /* With is_state_full and order by key: the key that blocks the most ranges. */

@@ -111,7 +111,7 @@ struct topic_meta {
      * decommission. The topic grows to it as nodes join. */
     uint32_t wanted_replicas;
     struct topic_config config;
-    struct settings settings; /* The settings that were set for this topic. */
+    struct settings settings; /* The settings that were set for this topic, and its labels. */
     /* Producers with an id below this may have written to a deleted topic of the same name. Kafka clients
      * continue their sequences in the new topic, so these producers need not start at sequence 0. */
     int64_t inherited_producer_ids;

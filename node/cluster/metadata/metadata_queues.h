@@ -67,10 +67,13 @@ struct queue_meta {
     uint8_t topic_id[TOPIC_ID_SIZE]; /* Unused for a transient queue. */
     struct queue_owner owner;        /* Only for a transient queue. */
     struct queue_settings settings;
-    const struct queue_setting *set; /* The settings that were set explicitly, in name order. */
+    const struct queue_setting *set; /* The explicit settings and the labels, in name order. */
     size_t set_count;
     struct declaration declaration;
     uint64_t changed; /* The metadata_queues_version in which the queue last changed. */
+    /* The cluster's time at the creation and at the last change of a setting or a label. Each is 0 if that
+     * happened below FEATURE_LABELS. */
+    int64_t created_ms, changed_ms;
 };
 
 const struct queue_meta *metadata_queue(const struct metadata *m, const char *vhost, const char *name);

@@ -11,7 +11,7 @@
 #include <stdint.h>
 
 enum {
-    TOPIC_CONFIG_ENTRIES_MAX = 64, /* Limit on settings per topic and per request. */
+    TOPIC_CONFIG_ENTRIES_MAX = 64, /* Limit on settings per topic and per request, without labels. */
     TOPIC_CONFIG_VALUE_MAX = 1024, /* Limit on the length of a value, in bytes. */
     TOPIC_COMPRESSION_PRODUCER = -1,
     TOPIC_RATIO_ONE = 1000000, /* A ratio is stored in millionths. */
@@ -112,7 +112,7 @@ int topic_config_parse(const struct topic_config_key *key, const char *text, int
                        size_t reason_size);
 /* Parses `value` and sets one key; a NULL value selects the default. Returns 0, or ERR_INVALID_CONFIG with
  * `config` unchanged. The reason names the key, the value and the allowed values; for an unknown key, it
- * suggests the most similar name. */
+ * suggests the most similar name. A label (proto/label.h) is only checked. */
 int topic_config_set(struct topic_config *config, const char *name, const char *value, char *reason,
                      size_t reason_size);
 /* Checks the rules that involve several keys. Returns 0, or ERR_INVALID_CONFIG with a reason. */

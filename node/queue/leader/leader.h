@@ -23,7 +23,8 @@ struct leader {
     struct queue_plan plan;
     struct outputs outputs;
     struct record_cache *records;
-    struct sorted_set queues; /* struct served_queue, by id. */
+    struct sorted_set queues;         /* struct served_queue, by id. */
+    struct time_search *start_search; /* For the queues with `start-time`. */
 
     struct env_task task;
     struct env_timer timer;

@@ -112,7 +112,8 @@ static inline struct range range_in_state(const struct range *r, int64_t first, 
 /* Adds an operation to the plan. This invalidates pointers to the queue's ranges. */
 #define PLAN(q, type, ...) plan_add(&(q)->leader->plan, &(struct operation){type, (q)->id, __VA_ARGS__})
 
-/* Creates the queue in the table if it is not there. Returns NULL if this node cannot compile the filter. */
+/* Creates the queue in the table if it is not there. Returns NULL if its start is not known yet, or if this
+ * node cannot compile the filter. */
 struct served_queue *served_queue_create(struct leader *l, const struct queue_meta *meta,
                                          uint32_t partitions);
 void served_queue_configure(struct served_queue *q, const struct queue_meta *meta, uint32_t partitions);
@@ -145,5 +146,9 @@ uint64_t open_messages_limit(const struct env *env);
 /* Returns the number of further messages that the queue may open. */
 uint64_t served_queue_capacity(const struct served_queue *q);
 void served_queue_set_flag(struct served_queue *q, enum queue_flag flag, bool value);
+/* Adds to TOTAL_LEASED or TOTAL_UNSENT, if the cluster's feature level has them. */
+void served_queue_count_deliveries(struct served_queue *q, enum queue_total total, uint64_t count);
+/* Discards the local state that depends on the cursors. */
+void served_queue_reset_position(struct served_queue *q);
 
 #endif

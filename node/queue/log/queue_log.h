@@ -64,6 +64,12 @@ struct queue_read {
     void *private_;
 };
 
+/* The caller owns the request and keeps it in place until the callback. */
+struct queue_search {
+    void (*cb)(struct queue_search *search, int status, int64_t offset);
+    void *private_;
+};
+
 struct queue_log_ops {
     /* Proposes a state entry of at most QUEUE_STATE_ENTRY_MAX bytes, which is copied. The limits on bytes in
      * flight and the disk's reserve do not apply. Returns 0, after which the entry is applied in the order of
@@ -98,6 +104,10 @@ struct queue_log_ops {
     int64_t (*high_watermark)(const struct queue_log *log);
     /* Returns an offset below which all records are older than `time_ms`. It reads no file. */
     int64_t (*offset_before)(const struct queue_log *log, int64_t time_ms);
+    /* Finds the first stable record with a timestamp at or after `time_ms`, or else the stable offset. Only
+     * the leader of a log that is not private may call it. The rules of `read` and `cancel_read` apply. */
+    void (*search)(struct queue_log *log, struct queue_search *search, int64_t time_ms);
+    void (*cancel_search)(struct queue_log *log, struct queue_search *search);
 };
 
 /* All fields are read-only for the engine. */

@@ -22,6 +22,7 @@ enum operation_type {
     OPERATION_KEEP,   /* Sets the start of the window for duplicate detection. */
     OPERATION_CARRY,  /* Voids everything below an offset, including `count` deferred records. */
     OPERATION_OWNER,  /* Names the exclusive or the single active consumer. */
+    OPERATION_SEEK,   /* Restarts the queue at an offset, without open messages. Needs level 9. */
     OPERATION_TYPES,
 };
 
@@ -58,7 +59,7 @@ struct operation {
         struct {
             int64_t node_id, boot, number, is_exclusive;
         } owner;
-        int64_t offset;       /* PURGE and KEEP. */
+        int64_t offset;       /* PURGE, KEEP and SEEK. */
         int64_t arguments[4]; /* Private: the encoding's view of the members above. */
         struct range range;   /* PUT and SKIP. */
     };

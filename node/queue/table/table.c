@@ -349,7 +349,8 @@ static void snapshot_queue(const struct queue_state *q, struct bytes *out)
                .defer = {s->first, s->last.due_ms, s->last.offset, i == 0 ? (int64_t)q->deferred : 0});
     }
     for (unsigned total = 0; total < QUEUE_TOTALS; total++)
-        ENCODE(OPERATION_COUNT, .count = {total, (int64_t)q->totals[total]});
+        if (total < TOTAL_LEASED || q->totals[total] > 0)
+            ENCODE(OPERATION_COUNT, .count = {total, (int64_t)q->totals[total]});
 #undef ENCODE
     struct operation owner = queue_owner_operation(q->id, q->owner, q->owner_is_exclusive);
     if (q->owner.node_id != 0)

@@ -33,6 +33,10 @@ struct inspect_req {
     int64_t end_offset;        /* The offset at which the scan of the step's partition ends. */
     bool is_complete;          /* True if the scan has reached the end. */
     char message[512];
+    /* The counts and the position of each partition, after a successful queue_describe. The array is valid
+     * during the callback. */
+    const struct queue_stats *partitions;
+    uint32_t partition_count;
 
     struct inspect_op *op; /* Private. */
 };
@@ -41,11 +45,20 @@ typedef void (*inspect_cb)(struct inspect_req *req, int status);
 /* Makes a pending call complete soon, and detaches it from its session. */
 void inspect_req_cancel(struct inspect_req *req);
 
-/* Sets `stats`. With `counts_as_use`, it restarts the timer of the queue's `expires` setting. */
+/* Sets `stats` and `partitions`. With `counts_as_use`, it restarts the timer of the queue's `expires`
+ * setting. */
 void queue_describe(const struct session *session, struct inspect_req *req, uint64_t queue_id,
                     bool counts_as_use, inspect_cb cb);
 /* Removes all messages that are not leased, and sets `count`. */
 void queue_purge(const struct session *session, struct inspect_req *req, uint64_t queue_id, inspect_cb cb);
+/* Restarts an attached queue in one partition at `offset`, which is limited to the partition's range, and
+ * sets `cursor.offset` to the result. The messages below it are skipped, and the others are delivered as new
+ * ones. The settings and the totals stay. It waits for the messages that are moving, and needs the rights to
+ * read the queue and its topic. Errors: ERR_IN_USE while the queue has a consumer or a receiver holds one of
+ * the partition's messages, ERR_UNKNOWN_PARTITION, ERR_TOPIC_DENIED, ERR_INVALID_ARGUMENT for a negative
+ * offset or another kind of queue, and ERR_UNSUPPORTED below FEATURE_QUEUE_POSITIONS. */
+void queue_seek(const struct session *session, struct inspect_req *req, uint64_t queue_id, uint32_t partition,
+                int64_t offset, inspect_cb cb);
 /* Deletes the queue and sets `count` to its ready messages. Fails with ERR_IN_USE or ERR_QUEUE_NOT_EMPTY if a
  * condition does not hold. The check and the deletion are not atomic. */
 void queue_delete_if(const struct session *session, struct inspect_req *req, uint64_t queue_id,

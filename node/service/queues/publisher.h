@@ -38,6 +38,8 @@ struct publication {
     /* If `topic.name` is not NULL, the message is not routed, and needs the right to write to that topic.
      * `exchange` must then be "". `routing_key` is only stored, unless it is "" too. */
     struct topic_destination topic;
+    /* A message without a positive delay_ms or HEADER_DUE gets each queue's `delay`, unless this is set. */
+    bool has_delay;
 };
 
 struct publish_result {

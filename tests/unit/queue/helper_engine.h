@@ -72,7 +72,7 @@ struct rig {
     bool router_has_ended;
     int64_t clock_shift_ms;
     int64_t start_offset;
-    int propose_error;
+    int propose_error, search_error;
     uint32_t partitions;
     uint64_t queue_id; /* The queue that the requests address. */
     void (*on_delivery)(struct rig *r, const struct rig_delivery *delivery);

@@ -280,6 +280,42 @@ static void op_cancel_read(struct queue_log *log, struct queue_read *read)
     free(read->private_);
 }
 
+struct rig_search {
+    struct env_timer timer;
+    struct queue_search *search;
+    int status;
+    int64_t offset;
+};
+
+static void on_searched(struct env_timer *timer)
+{
+    struct rig_search job = *container_of(timer, struct rig_search, timer);
+    free(job.search->private_);
+    job.search->cb(job.search, job.status, job.offset);
+}
+
+/* The records of a batch have the same timestamp. */
+static void op_search(struct queue_log *log, struct queue_search *search, int64_t time_ms)
+{
+    const struct rig *r = rig_of(log);
+    struct rig_search *job = search->private_ = memory_alloc(sizeof(*job));
+    *job = (struct rig_search){
+        .search = search, .status = r->search_error, .offset = log->ops->stable_offset(log)};
+    for (size_t i = 0; i < r->committed; i++) {
+        const struct batch_header *header = &r->entries[i].header;
+        if (r->entries[i].kind == RIG_BATCH && header->max_timestamp_ms >= time_ms &&
+            header->base_offset < job->offset)
+            job->offset = header->base_offset;
+    }
+    env_timer_start(log->env, &job->timer, READ_NS, on_searched);
+}
+
+static void op_cancel_search(struct queue_log *log, struct queue_search *search)
+{
+    env_timer_stop(log->env, &((struct rig_search *)search->private_)->timer);
+    free(search->private_);
+}
+
 static int64_t op_start_offset(const struct queue_log *log)
 {
     return rig_of(log)->start_offset;
@@ -320,6 +356,19 @@ static const struct queue_log_ops ops = {.propose = op_propose,
                                          .stable_offset = op_stable_offset,
                                          .time_ms = op_time_ms,
                                          .clock_trusted = op_clock_trusted};
+static const struct queue_log_ops ops = {
+    .propose = op_propose,
+    .propose_tied = op_propose_tied,
+    .append = op_append,
+    .read = op_read,
+    .cancel_read = op_cancel_read,
+    .start_offset = op_start_offset,
+    .stable_offset = op_stable_offset,
+    .time_ms = op_time_ms,
+    .clock_trusted = op_clock_trusted,
+    .search = op_search,
+    .cancel_search = op_cancel_search,
+};
 
 /* ---- the host ---- */
 

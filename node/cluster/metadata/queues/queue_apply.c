@@ -46,8 +46,8 @@ static bool merge_settings(struct setting_list *list, Flotilla__QueueSettingReco
 /* Below its feature level, a setting must fail as it does on a node that does not know it. */
 static bool are_enabled(const struct metadata *m, Flotilla__QueueSettingRecord *const *settings, size_t count)
 {
-    for (size_t i = 0; i < count && metadata_feature_level(m) < FEATURE_WEBHOOKS; i++)
-        if (queue_setting_needs_webhooks(settings[i]->name))
+    for (size_t i = 0; i < count; i++)
+        if (metadata_feature_level(m) < queue_setting_level(settings[i]->name))
             return false;
     return true;
 }

@@ -31,11 +31,14 @@ static int parse_settings(struct definition_op *op, const struct queue_setting *
         return fail_for_queue(op, rc, reason);
     if (settings->dead_letter_queue != NULL && strcmp(settings->dead_letter_queue, op->name) == 0)
         return fail_for_queue(op, ERR_INVALID_CONFIG, "dead-letter-queue must be another queue");
-    for (size_t i = 0; i < count && metadata_feature_level(op_metadata(op)) < FEATURE_WEBHOOKS; i++)
-        if (queue_setting_needs_webhooks(set[i].name))
-            return op_confirm(
-                op, fail_for_queue(op, ERR_UNSUPPORTED,
-                                   "webhooks need feature level 8; run `flotilla cluster upgrade`"));
+    for (size_t i = 0; i < count; i++) {
+        unsigned level = queue_setting_level(set[i].name);
+        if (metadata_feature_level(op_metadata(op)) >= level)
+            continue;
+        snprintf(reason, sizeof(reason), "%.64s needs feature level %u; run `flotilla cluster upgrade`",
+                 set[i].name, level);
+        return op_confirm(op, fail_for_queue(op, ERR_UNSUPPORTED, reason));
+    }
     return 0;
 }
 

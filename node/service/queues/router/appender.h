@@ -29,6 +29,7 @@ struct append_target {
     uint64_t attached_queue_id; /* The newest attached queue that the message is routed to, or 0. */
     size_t max_batch_bytes;
     bool is_screened; /* See queue_settings_screen_publishes. */
+    int64_t delay_ms; /* The queue's `delay`, if it applies to the message; see placer_copy_for. */
 };
 
 /* Copies the record. `size` is its batch_record_size_bound. */

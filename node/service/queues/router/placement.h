@@ -39,5 +39,9 @@ void placer_destroy(struct placer *p);
  * no queue returns ERR_NO_ROUTE. */
 int placer_place(struct placer *p, const struct session *session, struct write_rights *rights,
                  const char *vhost, const struct publication *publication, struct placement *placement);
+/* Returns the record to store in one of the placement's targets, and sets `size` to its
+ * batch_record_size_bound. The record is valid until the next call. */
+const struct record *placer_copy_for(struct placer *p, const struct placement *placement,
+                                     const struct append_target *target, size_t *size);
 
 #endif
