@@ -46,6 +46,7 @@ function(optimise_across_files program)
   if(FLOTILLA_LTO)
     get_target_property(options ${program} LINK_OPTIONS)
     list(REMOVE_ITEM options -fno-lto) # in any position, this option disables gcc's linker plugin
+    list(REMOVE_ITEM options -fuse-ld=mold) # mold would link the ordinary code
     set_target_properties(${program} PROPERTIES LINK_OPTIONS "${options};-flto=auto")
   endif()
 endfunction()

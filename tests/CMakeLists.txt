@@ -1,5 +1,12 @@
 # Tests with the label `long` run only in `./run test --all`. Give it to a test that takes more than a few seconds.
 
+# With the default linker, the hundreds of test programs take longer to link than the node takes to compile.
+include(CheckLinkerFlag)
+check_linker_flag(C -fuse-ld=mold HAS_MOLD)
+if(HAS_MOLD)
+  add_link_options(-fuse-ld=mold)
+endif()
+
 # tests/unit mirrors node/. Each tests/unit/LAYER/**/test_*.c is one cmocka program that links that layer and the
 # helper_*.c files at the top of its folder.
 find_library(CMOCKA_LIBRARY cmocka REQUIRED)
