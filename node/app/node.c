@@ -7,6 +7,7 @@
 #include "node/config/identify.h"
 #include "node/config/memory_budget.h"
 #include "node/queue/host.h"
+#include "node/service/data/partition_query.h"
 #include "node/service/groups/coordinators.h"
 #include "node/service/monitor/clients.h"
 #include "node/service/monitor/monitor.h"
@@ -497,6 +498,7 @@ int node_start(struct env *env, const struct node_config *config, struct node **
     }
     node_metrics_add(s.node);
     tracer_start(&s.node->service);
+    partition_queries_start(&s.node->service);
     s.node->service.monitor = monitor_create(&s.node->service);
     clients_start(&s.node->service);
     s.node->started = true;

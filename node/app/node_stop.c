@@ -6,6 +6,7 @@
  *      -> free the node */
 #include "node/app/node_internal.h"
 #include "node/queue/host.h"
+#include "node/service/data/partition_query.h"
 #include "node/service/groups/coordinators.h"
 #include "node/service/monitor/clients.h"
 #include "node/service/monitor/monitor.h"
@@ -126,6 +127,7 @@ static void close_cluster(void *data)
     api_stop(&n->endpoints.api);
     tracer_stop(&n->service);
     if (n->started) {
+        partition_queries_stop(&n->service);
         clients_stop(&n->service);
         monitor_stop(n->service.monitor);
     }

@@ -38,6 +38,7 @@ struct search_op {
     struct fetch_partition partition;
     struct fetch_call fetch;
     int64_t start_offset, end_offset; /* The partition's range. */
+    enum { LOOKING_UP, FETCHING, EXAMINING, CANCELED } stage;
 
     /* While the job runs, it owns the remaining fields and the step. */
     struct env_work job;
@@ -63,6 +64,8 @@ static void finish(struct search_op *op, int status)
         list_remove(&m->node);
         free(m);
     }
+    if (op->stage == CANCELED)
+        status = ERR_CANCELED;
     free(op->excess);
     free(op);
     cb(step, status);
@@ -227,6 +230,8 @@ static void on_examined(struct env_work *job)
     for (unsigned i = 0; i < op->fetch.chunk_count; i++)
         slice_unref(&op->chunks[i]);
     free(op->chunks);
+    if (op->stage == CANCELED)
+        op->status = ERR_CANCELED;
     if (op->status == 0 && op->step->is_backward && op->reached < op->to)
         op->step->window = MIN(op->to - op->reached, (op->reached - op->from) / 2 + 1);
     else if (op->status == 0)
@@ -248,6 +253,7 @@ static void on_fetched(struct fetch_call *fetch, int status)
     op->chunks = memory_alloc((fetch->chunk_count + 1) * sizeof(*op->chunks));
     for (unsigned i = 0; i < fetch->chunk_count; i++)
         op->chunks[i] = fetch->chunks[i];
+    op->stage = EXAMINING;
     env_work(op->session->service->env, &op->job, examine, on_examined);
 }
 
@@ -271,6 +277,7 @@ static void read_from(struct search_op *op, int64_t position)
                                     .partition_count = 1,
                                     .max_bytes = max_bytes,
                                     .isolation = committed_records};
+    op->stage = FETCHING;
     service_fetch(op->session, &op->fetch, on_fetched);
 }
 
@@ -285,10 +292,11 @@ static void look_up(struct search_op *op, int64_t target_ms, void (*cb)(struct l
 
 static void on_time_found(struct list_offset_call *lookup, int status)
 {
-    if (status != 0)
-        finish(lookup->data, status);
+    struct search_op *op = lookup->data;
+    if (status != 0 || op->stage == CANCELED)
+        finish(op, status);
     else
-        read_from(lookup->data, lookup->offset >= 0 ? lookup->offset : lookup->end_offset);
+        read_from(op, lookup->offset >= 0 ? lookup->offset : lookup->end_offset);
 }
 
 static void on_range_found(struct list_offset_call *lookup, int status)
@@ -297,7 +305,7 @@ static void on_range_found(struct list_offset_call *lookup, int status)
     const struct search_step *step = op->step;
     op->start_offset = lookup->offset;
     op->end_offset = lookup->end_offset;
-    if (status != 0)
+    if (status != 0 || op->stage == CANCELED)
         finish(op, status);
     else if (step->position != SEARCH_UNSTARTED)
         read_from(op, step->position);
@@ -315,8 +323,19 @@ void service_search(const struct session *session, struct search_step *step,
     list_init(&op->matches);
     step->is_complete = step->has_timestamp = false;
     step->scanned = 0;
+    step->op = op;
     /* Unlike POSITION_END, this lookup returns both ends without waking an idle partition. */
     look_up(op, POSITION_START, on_range_found);
+}
+
+void service_search_cancel(struct search_step *step)
+{
+    struct search_op *op = step->op;
+    if (op->stage == LOOKING_UP)
+        partition_call_cancel(&op->lookup.partition);
+    else if (op->stage == FETCHING)
+        service_fetch_cancel(&op->fetch);
+    op->stage = CANCELED;
 }
 
 int search_check_filter(const char *filter, char *message, size_t message_size)

@@ -41,6 +41,8 @@ struct search_step {
     /* The timestamp of a record next to the new position, if the step has seen one. */
     bool has_timestamp;
     int64_t timestamp_ms;
+
+    struct search_op *op; /* Private. */
 };
 
 /* Returns 0, or ERR_INVALID_SELECTOR and a message. */
@@ -48,5 +50,7 @@ int search_check_filter(const char *filter, char *message, size_t message_size);
 /* Performs one step on the local leader. Needs the right to read the topic, and charges the fetch quota. */
 void service_search(const struct session *session, struct search_step *step,
                     void (*cb)(struct search_step *step, int status));
+/* Detaches a pending step from its session. The callback still runs, with ERR_CANCELED. */
+void service_search_cancel(struct search_step *step);
 
 #endif

@@ -1,0 +1,305 @@
+/* Takes each query to the partition's leader, where query_execution.h runs it. All queries may be repeated.
+ */
+#include "node/service/data/partition_query.h"
+
+#include "node/base/memory.h"
+#include "node/service/data/query_execution.h"
+#include "node/service/metadata_view.h"
+#include "node/service/relay.h"
+#include "node/service/router.h"
+#include "proto/error.h"
+#include "proto/util/units.h"
+#include <stdlib.h>
+
+enum {
+    RETRY_MS = 50,
+    RELAY_TIMEOUT_MS = 3000, /* Leaves time to ask the successor of a leader that does not respond. */
+    EXECUTIONS_MAX = 64,     /* Each may hold a batch in memory. Further queries are repeated later. */
+};
+
+struct partition_queries {
+    struct list pending, served;
+    size_t pending_count, execution_count;
+    struct relay_server relay;
+};
+
+struct pending_query {
+    struct list node;
+    struct partition_query *query; /* NULL once the query has ended. The relay's callback then frees this. */
+    partition_query_cb cb;
+    const struct session *session;
+    char *topic;
+    enum acl_operation operation;
+    Flotilla__Query__Request request; /* Its topic id is empty until the name is resolved. */
+    uint8_t topic_id[PARTITION_ID_TOPIC_SIZE];
+    struct env_timer retry, deadline;
+    int deadline_status;
+    struct query_execution *execution; /* Not NULL while this node runs the query. */
+    bool is_relayed;
+};
+
+/* The query of another node. */
+struct served_query {
+    struct list node;
+    struct partition_queries *all;
+    struct relayed_request *request;
+    struct query_execution *execution;
+};
+
+static struct slice pack(const ProtobufCMessage *message)
+{
+    unsigned char *data = memory_alloc(protobuf_c_message_get_packed_size(message) + 1);
+    size_t size = protobuf_c_message_pack(message, data);
+    struct slice packed = size > 0 ? slice_copy(data, size) : slice_none();
+    free(data);
+    return packed;
+}
+
+/* ---- results ---- */
+
+void partition_query_cancel(struct partition_query *query)
+{
+    struct pending_query *p = query->pending;
+    if (p == NULL)
+        return;
+    struct service *s = p->session->service;
+    env_timer_stop(s->env, &p->retry);
+    env_timer_stop(s->env, &p->deadline);
+    if (p->execution != NULL) {
+        query_execution_cancel(p->execution);
+        s->partition_queries->execution_count--;
+    }
+    list_remove(&p->node);
+    s->partition_queries->pending_count--;
+    query->pending = NULL;
+    p->query = NULL;
+    free(p->topic);
+    if (!p->is_relayed)
+        free(p);
+}
+
+static void finish(struct pending_query *p, int status)
+{
+    struct partition_query *query = p->query;
+    partition_query_cb cb = p->cb;
+    partition_query_cancel(query);
+    cb(query, status);
+}
+
+static void finish_read(struct pending_query *p, ProtobufCBinaryData batch)
+{
+    struct batch_reader reader;
+    if (batch_reader_init(&reader, batch.data, batch.len, batch.len) != 0) {
+        finish(p, ERR_PROTOCOL);
+        return;
+    }
+    int status = batch_reader_next(&reader, &p->query->record) == 1 ? 0 : ERR_PROTOCOL;
+    p->query->record.offset = p->request.offset;
+    finish(p, status);
+    batch_reader_close(&reader);
+}
+
+static void on_retry(struct env_timer *timer);
+
+static void retry_or_fail(struct pending_query *p, int status)
+{
+    const struct service *s = p->session->service;
+    enum error_class class = error_class_of(status);
+    if (class != ERROR_RETRIABLE && class != ERROR_OUTCOME_UNKNOWN)
+        finish(p, status);
+    else if (s->draining)
+        finish(p, ERR_SHUTTING_DOWN);
+    else
+        env_timer_start(s->env, &p->retry, RETRY_MS * NS_PER_MS, on_retry);
+}
+
+static void handle_response(struct pending_query *p, int status, const Flotilla__Query__Response *r)
+{
+    if (status != 0) {
+        retry_or_fail(p, status);
+    } else if (p->request.action == FLOTILLA__QUERY__ACTION__READ) {
+        finish_read(p, r->batch);
+    } else {
+        p->query->summary = (struct partition_summary){r->start_offset, r->end_offset, r->size_bytes,
+                                                       r->first_timestamp_ms, r->last_timestamp_ms};
+        finish(p, 0);
+    }
+}
+
+static void on_executed(void *data, int status, const Flotilla__Query__Response *response)
+{
+    struct pending_query *p = data;
+    p->execution = NULL;
+    p->session->service->partition_queries->execution_count--;
+    handle_response(p, status, response);
+}
+
+static void on_relayed(void *data, int status, struct slice packed)
+{
+    struct pending_query *p = data;
+    p->is_relayed = false;
+    if (p->query == NULL) {
+        free(p);
+        return;
+    }
+    Flotilla__Query__Response *response = flotilla__query__response__unpack(NULL, packed.size, packed.data);
+    handle_response(p, response != NULL ? status : ERR_PROTOCOL, response);
+    flotilla__query__response__free_unpacked(response, NULL);
+}
+
+/* ---- attempts ---- */
+
+static int find_route(struct pending_query *p, struct route *route)
+{
+    const struct service *s = p->session->service;
+    const struct topic_meta *topic;
+    /* A repeated deletion must not reach a new topic of the same name. */
+    int status = p->request.topic_id.len > 0
+                     ? view_topic_by_id(p->session, p->operation, p->topic_id, &topic)
+                     : view_topic_by_name(p->session, p->operation, p->topic, strlen(p->topic), &topic);
+    if (status != 0)
+        return status;
+    if (topic == NULL || p->request.partition >= topic->partition_count)
+        return view_missing_error(s, topic == NULL ? ERR_UNKNOWN_TOPIC : ERR_UNKNOWN_PARTITION);
+    if (view_feature_level(s) < FEATURE_PARTITION_QUERIES)
+        return view_missing_error(s, ERR_UPGRADE_BLOCKED);
+    memcpy(p->topic_id, topic->id, sizeof p->topic_id);
+    p->request.topic_id = (ProtobufCBinaryData){sizeof p->topic_id, p->topic_id};
+    *route = router_route(s, topic->partitions[p->request.partition].raft_group_id);
+    return route->kind == ROUTE_NO_LEADER ? ERR_LEADER_NOT_AVAILABLE : 0;
+}
+
+static int attempt(struct pending_query *p)
+{
+    struct partition_queries *all = p->session->service->partition_queries;
+    struct route route = {0};
+    struct relay_ticket ticket;
+    int status = find_route(p, &route);
+    if (status != 0)
+        return status;
+    if (route.kind == ROUTE_REMOTE) {
+        status = relay_send(p->session, RELAY_PARTITION, route.leader_id, pack(&p->request.base),
+                            RELAY_TIMEOUT_MS, &ticket, on_relayed, p);
+        p->is_relayed = status == 0;
+        return status;
+    }
+    if (all->execution_count == EXECUTIONS_MAX)
+        return ERR_OVERLOADED;
+    all->execution_count++;
+    p->execution = query_execute(p->session, &p->request, on_executed, p);
+    return 0;
+}
+
+static void on_retry(struct env_timer *timer)
+{
+    struct pending_query *p = container_of(timer, struct pending_query, retry);
+    int status = attempt(p);
+    if (status != 0)
+        retry_or_fail(p, status);
+}
+
+static void on_deadline(struct env_timer *timer)
+{
+    struct pending_query *p = container_of(timer, struct pending_query, deadline);
+    finish(p, p->deadline_status);
+}
+
+static void start(const struct session *session, struct partition_query *query,
+                  Flotilla__Query__Action action, enum acl_operation operation, int64_t offset,
+                  partition_query_cb cb)
+{
+    struct service *s = session->service;
+    bool is_admitted = s->partition_queries->pending_count++ < PARTITION_QUERIES_MAX;
+    struct pending_query *p = query->pending = memory_alloc(sizeof *p);
+    *p = (struct pending_query){.query = query,
+                                .cb = cb,
+                                .session = session,
+                                .topic = memory_strdup(query->topic),
+                                .operation = operation,
+                                .request = FLOTILLA__QUERY__REQUEST__INIT,
+                                .deadline_status = is_admitted ? ERR_TIMED_OUT : ERR_OVERLOADED};
+    p->request.action = action;
+    p->request.partition = query->partition;
+    p->request.offset = offset;
+    p->request.is_internal = session->is_internal;
+    list_push(&s->partition_queries->pending, &p->node);
+    env_timer_start(s->env, &p->deadline, is_admitted ? PARTITION_QUERY_TIMEOUT_MS * NS_PER_MS : 0,
+                    on_deadline);
+    if (is_admitted)
+        env_timer_start(s->env, &p->retry, 0, on_retry);
+}
+
+void partition_query_describe(const struct session *session, struct partition_query *query,
+                              partition_query_cb cb)
+{
+    start(session, query, FLOTILLA__QUERY__ACTION__DESCRIBE, ACL_DESCRIBE, 0, cb);
+}
+
+void partition_query_read(const struct session *session, struct partition_query *query, int64_t offset,
+                          partition_query_cb cb)
+{
+    start(session, query, FLOTILLA__QUERY__ACTION__READ, ACL_READ, offset, cb);
+}
+
+void partition_query_delete(const struct session *session, struct partition_query *query, int64_t offset,
+                            partition_query_cb cb)
+{
+    start(session, query, FLOTILLA__QUERY__ACTION__DELETE, ACL_DELETE, offset, cb);
+}
+
+/* ---- the queries of other nodes ---- */
+
+static void respond(void *data, int status, const Flotilla__Query__Response *response)
+{
+    struct served_query *q = data;
+    relay_respond(q->request, status, status == 0 ? pack(&response->base) : slice_none());
+    list_remove(&q->node);
+    q->all->execution_count--;
+    free(q);
+}
+
+static void serve(void *data, struct relayed_request *r, const struct session *session, struct slice packed)
+{
+    struct partition_queries *all = data;
+    Flotilla__Query__Request *request = flotilla__query__request__unpack(NULL, packed.size, packed.data);
+    if (request == NULL || request->topic_id.len != PARTITION_ID_TOPIC_SIZE ||
+        (unsigned)request->action > FLOTILLA__QUERY__ACTION__DELETE) {
+        relay_respond(r, ERR_PROTOCOL, slice_none());
+    } else if (all->execution_count == EXECUTIONS_MAX) {
+        relay_respond(r, ERR_OVERLOADED, slice_none());
+    } else {
+        struct served_query *q = memory_alloc(sizeof *q);
+        *q = (struct served_query){.all = all, .request = r};
+        list_push(&all->served, &q->node);
+        all->execution_count++;
+        q->execution = query_execute(session, request, respond, q);
+    }
+    flotilla__query__request__free_unpacked(request, NULL);
+}
+
+/* ---- lifecycle ---- */
+
+void partition_queries_start(struct service *s)
+{
+    struct partition_queries *all = s->partition_queries = memory_zalloc(sizeof *all);
+    list_init(&all->pending);
+    list_init(&all->served);
+    all->relay =
+        (struct relay_server){.service = s, .channel = RELAY_PARTITION, .handler = serve, .data = all};
+    relay_start(&all->relay);
+}
+
+void partition_queries_stop(struct service *s)
+{
+    struct partition_queries *all = s->partition_queries;
+    while (!list_empty(&all->pending))
+        finish(LIST_ITEM(list_first(&all->pending), struct pending_query, node), ERR_SHUTTING_DOWN);
+    while (!list_empty(&all->served)) {
+        struct served_query *q = LIST_ITEM(list_first(&all->served), struct served_query, node);
+        query_execution_cancel(q->execution);
+        respond(q, ERR_SHUTTING_DOWN, NULL);
+    }
+    relay_stop(&all->relay);
+    free(all);
+    s->partition_queries = NULL;
+}

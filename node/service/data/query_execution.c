@@ -1,0 +1,179 @@
+/* Every execution starts with a linearizable lookup, so a deposed leader reports nothing, and deletes nothing
+ * by its old high watermark. */
+#include "node/service/data/query_execution.h"
+
+#include "node/base/memory.h"
+#include "node/service/admin/admin.h"
+#include "node/service/data/partition_query.h"
+#include "node/service/data/positions.h"
+#include "node/service/data/search.h"
+#include "node/service/metadata_view.h"
+#include "proto/error.h"
+#include <stdlib.h>
+#include <sys/param.h>
+
+struct query_execution {
+    struct session session;
+    Flotilla__Query__Action action;
+    struct partition_id id;
+    int64_t offset;
+    query_execution_cb cb; /* NULL after a cancellation. The pending call then frees the execution. */
+    void *data;
+
+    enum { LOOKING_UP, SEARCHING, DELETING } stage;
+    struct list_offset_call lookup;
+    struct search_step search;
+    struct admin_req admin;
+    struct record_deletion deletion;
+    char *topic_name;
+    struct bytes batch;
+    Flotilla__Query__Response response;
+};
+
+static void finish(struct query_execution *e, int status)
+{
+    if (e->cb != NULL)
+        e->cb(e->data, status, &e->response);
+    bytes_close(&e->batch);
+    free(e->topic_name);
+    free(e);
+}
+
+static void look_up(struct query_execution *e, int64_t target_ms, void (*cb)(struct list_offset_call *, int))
+{
+    e->lookup = (struct list_offset_call){.data = e, .target_ms = target_ms};
+    partition_call_init(&e->lookup.partition, e->id);
+    service_list_offset(&e->session, &e->lookup, cb);
+}
+
+/* Returns the topic after a lookup, or finishes the execution and returns NULL if it cannot continue. */
+static const struct topic_meta *resume(struct query_execution *e, int status)
+{
+    const struct topic_meta *topic =
+        status == 0 && e->cb != NULL ? view_visible_topic_by_id(&e->session, e->id.topic) : NULL;
+    if (topic == NULL)
+        finish(e, status != 0 ? status : ERR_UNKNOWN_TOPIC);
+    return topic;
+}
+
+/* ---- describing ---- */
+
+static void on_first_found(struct list_offset_call *lookup, int status)
+{
+    struct query_execution *e = lookup->data;
+    const struct topic_meta *topic = resume(e, status);
+    struct replica_view replica;
+    if (topic == NULL)
+        return;
+    if (!view_local_replica(e->session.service, &topic->partitions[e->id.index], &replica)) {
+        finish(e, ERR_NOT_LEADER);
+        return;
+    }
+    /* Records may have been appended or deleted since the first lookup. */
+    Flotilla__Query__Response *r = &e->response;
+    r->start_offset = MIN(replica.start_offset, r->end_offset);
+    r->size_bytes = replica.size_bytes;
+    r->first_timestamp_ms = lookup->timestamp_ms;
+    if (r->start_offset == r->end_offset)
+        r->first_timestamp_ms = r->last_timestamp_ms = -1;
+    finish(e, 0);
+}
+
+static void describe(struct query_execution *e)
+{
+    e->response.end_offset = e->lookup.end_offset;
+    e->response.last_timestamp_ms = e->lookup.timestamp_ms;
+    look_up(e, 0, on_first_found);
+}
+
+/* ---- reading ---- */
+
+static void on_record(struct search_step *step, const struct record *r)
+{
+    static const struct batch_options options = {
+        .producer_id = -1, .producer_epoch = -1, .base_sequence = -1};
+    struct query_execution *e = container_of(step, struct query_execution, search);
+    struct batch_builder builder = {0};
+    if (r->offset != e->offset)
+        return;
+    batch_builder_add(&builder, r->timestamp_ms, r->key, r->key_size, r->value, r->value_size, r->headers,
+                      r->header_count);
+    batch_builder_finish_into(&builder, &options, &e->batch);
+    batch_builder_close(&builder);
+    e->response.batch = (ProtobufCBinaryData){e->batch.size, e->batch.data};
+}
+
+static void on_searched(struct search_step *step, int status)
+{
+    struct query_execution *e = container_of(step, struct query_execution, search);
+    finish(e, status == 0 && e->batch.size == 0 ? ERR_NOT_FOUND : status);
+}
+
+static void read_record(struct query_execution *e)
+{
+    e->stage = SEARCHING;
+    e->search = (struct search_step){
+        .id = e->id, .filter = "", .max_records = 1, .each = on_record, .position = MAX(e->offset, 0)};
+    service_search(&e->session, &e->search, on_searched);
+}
+
+/* ---- deleting ---- */
+
+static void on_deleted(struct admin_req *req, int status)
+{
+    struct query_execution *e = container_of(req, struct query_execution, admin);
+    e->response.start_offset = e->deletion.start_offset;
+    finish(e, e->deletion.status != 0 ? e->deletion.status : status);
+}
+
+static void delete_records(struct query_execution *e, const struct topic_meta *topic)
+{
+    e->stage = DELETING;
+    e->topic_name = memory_strdup(topic->name);
+    e->admin.timeout_ms = PARTITION_QUERY_TIMEOUT_MS;
+    e->deletion = (struct record_deletion){.partition = (int32_t)e->id.index, .offset = e->offset};
+    admin_delete_records(&e->session, &e->admin, e->topic_name, &e->deletion, 1, on_deleted);
+}
+
+/* ---- the interface ---- */
+
+static void on_leadership_confirmed(struct list_offset_call *lookup, int status)
+{
+    struct query_execution *e = lookup->data;
+    const struct topic_meta *topic = resume(e, status);
+    if (topic == NULL)
+        return;
+    if (e->action == FLOTILLA__QUERY__ACTION__DESCRIBE)
+        describe(e);
+    else if (e->action == FLOTILLA__QUERY__ACTION__READ)
+        read_record(e);
+    else
+        delete_records(e, topic);
+}
+
+struct query_execution *query_execute(const struct session *session, const Flotilla__Query__Request *request,
+                                      query_execution_cb cb, void *data)
+{
+    struct query_execution *e = memory_alloc(sizeof *e);
+    *e = (struct query_execution){.session = *session,
+                                  .action = request->action,
+                                  .id = partition_id_of(request->topic_id.data, request->partition),
+                                  .offset = request->offset,
+                                  .cb = cb,
+                                  .data = data,
+                                  .response = FLOTILLA__QUERY__RESPONSE__INIT};
+    if (request->is_internal)
+        session_init_internal(&e->session, session->service);
+    look_up(e, e->action == FLOTILLA__QUERY__ACTION__DESCRIBE ? POSITION_MAX_TIMESTAMP : POSITION_END,
+            on_leadership_confirmed);
+    return e;
+}
+
+void query_execution_cancel(struct query_execution *e)
+{
+    e->cb = NULL;
+    if (e->stage == LOOKING_UP)
+        partition_call_cancel(&e->lookup.partition);
+    else if (e->stage == SEARCHING)
+        service_search_cancel(&e->search);
+}
