@@ -16,7 +16,8 @@ struct append {
     struct queue_engine *engine; /* NULL after the engine was destroyed. */
     struct recipient from;
     uint64_t number;
-    struct bytes verdicts;
+    struct screening screening;
+    struct topic_append topic; /* Zeroed unless a topic must screen the batch. */
 };
 
 struct queue_engine {
@@ -31,7 +32,8 @@ struct queue_engine {
     uint64_t term;
     struct leader *leader; /* NULL unless it leads and the log has had a queue or a move in this term. */
     struct list appends;
-    struct append *screened;      /* An admitted append with verdicts, whose batch is proposed next. */
+    struct append *screened; /* An append that has passed screening, whose batch is proposed next. */
+    struct topic_screen topic_screen;
     struct queue_table kept_plan; /* Only for SABOTAGE_PLAN_KEPT. */
 };
 
@@ -294,6 +296,7 @@ static void start_leader(struct queue_engine *e)
 
 static void stop_leader(struct queue_engine *e)
 {
+    topic_screen_reset(&e->topic_screen);
     if (e->leader == NULL)
         return;
     if (env_sabotaged(e->replica.log->env, SABOTAGE_PLAN_KEPT))
@@ -344,8 +347,16 @@ static void complete_append(struct queue_engine *e, struct append *a, int status
     result.error = status;
     result.message = a->req.message;
     result.base_offset = a->req.base_offset;
-    if (status == 0 || status == ERR_QUEUE_FULL)
-        result.verdicts = (ProtobufCBinaryData){a->verdicts.size, a->verdicts.data};
+    if (a->req.duplicate && env_sabotaged(e->replica.log->env, SABOTAGE_RESENT_OFFSET_WRONG))
+        result.base_offset = e->replica.proposed_end;
+    if (status == ERR_CONFLICT)
+        result.end_offset = a->topic.offset;
+    if (status == 0 || status == ERR_QUEUE_FULL) {
+        const struct screening *s = &a->screening;
+        result.verdicts = (ProtobufCBinaryData){s->verdicts.size, s->verdicts.data};
+        result.originals = (int64_t *)s->originals.data;
+        result.n_originals = s->originals.size / sizeof *result.originals;
+    }
     send_result(e, &a->from, &result);
 
     list_remove(&a->node);
@@ -362,13 +373,20 @@ static void on_appended(struct produce_req *req, int status)
     struct append *a = container_of(req, struct append, req);
     if (a->engine != NULL)
         complete_append(a->engine, a, status);
-    bytes_close(&a->verdicts);
+    screening_close(&a->screening);
+    slice_unref(&a->topic.batch);
     free(a);
 }
 
-static void append(struct queue_engine *e, const struct recipient *from, const struct slice *batch)
+static void append(struct queue_engine *e, const struct recipient *from, const Flotilla__QueueAppend *request,
+                   const struct slice *batch)
 {
     struct append *a = memory_zalloc(sizeof(*a));
+    if (!e->replica.log->is_private && (request->dedup_window_ms > 0 || request->has_expected_offset))
+        a->topic = (struct topic_append){.dedup_window_ms = request->dedup_window_ms,
+                                         .has_expected_offset = request->has_expected_offset,
+                                         .expected_offset = request->expected_offset,
+                                         .batch = slice_ref(*batch)};
     a->req.data = e;
     a->engine = e;
     a->from = *from;
@@ -377,17 +395,29 @@ static void append(struct queue_engine *e, const struct recipient *from, const s
     e->replica.log->ops->append(e->replica.log, &a->req, batch, on_appended);
 }
 
+static int admit_to_topic(struct queue_engine *e, struct append *a, const struct batch_header *header)
+{
+    const struct queue_replica *r = &e->replica;
+    int64_t high_watermark = r->log->ops->high_watermark(r->log);
+    a->topic.offset = r->proposed_end > high_watermark ? r->proposed_end : high_watermark;
+    return topic_screen_admit(&e->topic_screen, r->log, &a->topic, header, &a->screening);
+}
+
 static int on_admit(void *data, struct produce_req *req, const struct batch_header *header,
                     const struct slice *batch)
 {
     struct queue_engine *e = data;
     e->screened = NULL;
-    if (req->data != e || e->leader == NULL) /* Only a router's append is screened. */
+    if (req->data != e) /* Only a router's append is screened. */
         return 0;
     struct append *a = container_of(req, struct append, req);
-    bytes_clear(&a->verdicts);
-    int status = leader_admit(e->leader, header, batch, &a->verdicts);
-    if (status == 0 && a->verdicts.size > 0)
+    screening_clear(&a->screening);
+    int status = 0;
+    if (a->topic.batch.size > 0)
+        status = admit_to_topic(e, a, header);
+    else if (e->leader != NULL)
+        status = leader_admit(e->leader, header, batch, &a->screening);
+    if (status == 0)
         e->screened = a;
     return status;
 }
@@ -401,9 +431,13 @@ static void on_batch_proposed(void *data, const struct batch_header *header, con
     else if (header->base_offset > r->proposed_end) /* The term began with an open transaction. */
         r->undecided_end = header->base_offset;
     r->proposed_end = batch_next_offset(header);
-    bool is_screened = e->screened != NULL && e->screened->verdicts.size == (size_t)header->record_count;
+    /* If the proposal of the screened append has failed, this can be a tied batch or a marker. */
+    const struct append *a = e->screened;
+    if (a != NULL && header->producer_id >= 0 && !batch_is_transactional(header))
+        topic_screen_proposed(&e->topic_screen, &a->topic, header);
+    bool has_verdicts = a != NULL && a->screening.verdicts.size == (size_t)header->record_count;
     if (e->leader != NULL)
-        leader_batch_proposed(e->leader, header, batch, is_screened ? &e->screened->verdicts : NULL);
+        leader_batch_proposed(e->leader, header, batch, has_verdicts ? &a->screening.verdicts : NULL);
     e->screened = NULL;
 }
 
@@ -545,7 +579,7 @@ void queue_engine_receive(struct queue_engine *e, struct queue_peer from, const 
     if (status != 0)
         reject(e, from, frame, status);
     else if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_APPEND)
-        append(e, &sender, payload);
+        append(e, &sender, frame->append, payload);
     else
         leader_receive(e->leader, from, frame);
 }

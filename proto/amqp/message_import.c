@@ -130,7 +130,7 @@ static void import_reserved(struct amqp_import *import, struct amqp_text name, s
     if (amqp_text_is(name, HEADER_KEY)) {
         import->record.key = (const unsigned char *)text.data;
         import->record.key_size = text.size;
-    } else if (amqp_text_is(name, HEADER_DUE)) {
+    } else if (amqp_text_is(name, HEADER_DUE) || amqp_text_is(name, HEADER_DEDUP_ID)) {
         add_header(import, name, text);
     }
 }

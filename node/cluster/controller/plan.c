@@ -149,6 +149,12 @@ static int check_settings(struct controller_request *r, struct topic_config *con
     char reason[256];
     int rc = 0;
     for (size_t i = 0; i < count && rc == 0; i++) {
+        if (strcmp(settings[i]->name, TOPIC_CONFIG_DEDUP_WINDOW) == 0 &&
+            metadata_feature_level(r->cluster->metadata_log.metadata) < FEATURE_TOPIC_PUBLISHERS) {
+            return controller_reject(r, ERR_INVALID_CONFIG,
+                                     "%s needs feature level %d: run flotilla cluster upgrade",
+                                     TOPIC_CONFIG_DEDUP_WINDOW, FEATURE_TOPIC_PUBLISHERS);
+        }
         rc = topic_config_set(config, settings[i]->name, settings[i]->value, reason, sizeof reason);
     }
     if (rc == 0) {

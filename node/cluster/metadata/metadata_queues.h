@@ -28,7 +28,7 @@ struct definition_counts metadata_definition_counts(const struct metadata *m);
 const Flotilla__QueueReceipt *metadata_queue_receipt(const struct metadata *m, uint64_t sender);
 
 /* Returns a number that increases when a definition changes, when the topic of a queue gains partitions, and
- * when a snapshot is restored. */
+ * when a topic is deleted or a snapshot is restored. */
 uint64_t metadata_queues_version(const struct metadata *m);
 
 /* ---- virtual hosts ---- */

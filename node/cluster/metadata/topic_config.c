@@ -220,6 +220,8 @@ static const struct topic_config_key keys[] = {
                "Codec of stored batches: producer (as sent), uncompressed, gzip, snappy, lz4, zstd")},
     {"compression.zstd.level", "compression.zstd.level", INT("3", -131072, 22),
      SUPPORTED(zstd_level, "Level for compression.type=zstd: -131072 to 22")},
+    {TOPIC_CONFIG_DEDUP_WINDOW, NULL, LONG("0", 0), FIELD(dedup_window_ms), .support = TOPIC_CONFIG_OWN,
+     .help = "Time within which a published message with a repeated id is dropped; 0: never"},
     {"delete.retention.ms", "log.cleaner.delete.retention.ms", LONG("86400000", 0),
      SUPPORTED(delete_retention_ms, "How long a tombstone stays readable after its first compaction")},
     {"file.delete.delay.ms", "log.segment.delete.delay.ms", LONG("60000", 0),

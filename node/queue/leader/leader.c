@@ -315,10 +315,10 @@ void leader_each_stats(struct leader *l,
 }
 
 int leader_admit(struct leader *l, const struct batch_header *header, const struct slice *batch,
-                 struct bytes *verdicts)
+                 struct screening *screening)
 {
     struct served_queue *q = private_queue(l);
-    return q != NULL ? limits_admit(q, header, batch, verdicts) : 0;
+    return q != NULL ? limits_admit(q, header, batch, screening) : 0;
 }
 
 void leader_batch_proposed(struct leader *l, const struct batch_header *header, const struct slice *batch,

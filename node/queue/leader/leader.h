@@ -8,6 +8,7 @@
 
 #include "node/queue/leader/outputs.h"
 #include "node/queue/replica.h"
+#include "node/queue/screening.h"
 
 /* Only the files of this folder change the fields. */
 struct leader {
@@ -53,10 +54,10 @@ void leader_each_stats(struct leader *l,
                        void (*each)(void *data, uint64_t queue_id, const struct queue_stats *stats),
                        void *data);
 
-/* Decides about each record of a publish. Leaves `verdicts` empty if it accepts all. Returns 0,
+/* Decides about each record of a publish. Leaves `screening` empty if it accepts all. Returns 0,
  * ERR_QUEUE_FULL or ERR_QUEUE_LOADING, as QueueAppend in queue_peer.proto describes. */
 int leader_admit(struct leader *l, const struct batch_header *header, const struct slice *batch,
-                 struct bytes *verdicts);
+                 struct screening *screening);
 /* `verdicts` are those of leader_admit for this batch, or NULL. */
 void leader_batch_proposed(struct leader *l, const struct batch_header *header, const struct slice *batch,
                            const struct bytes *verdicts);

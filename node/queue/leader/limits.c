@@ -214,22 +214,6 @@ static struct message_facts *facts_of_batch(const struct batch_header *header, c
     return NULL;
 }
 
-/* Marks the duplicates, and returns their number or an error. */
-static int64_t find_duplicates(struct served_queue *q, const struct batch_header *header,
-                               const struct slice *batch, unsigned char *verdicts)
-{
-    bool *is_duplicate = memory_zalloc((size_t)header->record_count * sizeof(*is_duplicate));
-    int status = recent_ids_check(q->limits->ids, header, batch, is_duplicate);
-    int64_t count = 0;
-    for (int32_t i = 0; status == 0 && i < header->record_count; i++)
-        if (is_duplicate[i]) {
-            verdicts[i] = FLOTILLA__APPEND_VERDICT__VERDICT_DUPLICATE;
-            count++;
-        }
-    free(is_duplicate);
-    return status != 0 ? status : count;
-}
-
 /* Marks the records that do not fit, and returns their number or an error. */
 static int64_t find_overflow(struct served_queue *q, const struct batch_header *header,
                              const struct slice *batch, unsigned char *verdicts)
@@ -290,27 +274,30 @@ static bool can_dead_letter(const struct served_queue *q, int64_t count)
 }
 
 int limits_admit(struct served_queue *q, const struct batch_header *header, const struct slice *batch,
-                 struct bytes *verdicts)
+                 struct screening *screening)
 {
     if (q->limits->ids == NULL && !screens_length(q))
         return 0;
     if (batch_codec_of(header) != BATCH_NONE)
         return ERR_INVALID_ARGUMENT;
-    size_t size = (size_t)header->record_count;
-    unsigned char *each =
-        memset(bytes_extend(verdicts, size), FLOTILLA__APPEND_VERDICT__VERDICT_ACCEPTED, size);
-    int64_t duplicates = q->limits->ids != NULL ? find_duplicates(q, header, batch, each) : 0;
-    bool is_dead_lettering =
-        q->settings.overflow == OVERFLOW_REJECT_PUBLISH_DLX && q->settings.dead_letter != DEAD_LETTER_DROP;
     /* The length is screened when the router has removed the duplicates. The original of a duplicate could
      * otherwise be rejected in the same result, and the records to dead-letter could not be stored. */
-    bool screens = duplicates == 0 && screens_length(q);
-    int64_t overflow = screens ? find_overflow(q, header, batch, each) : 0;
-    if (duplicates < 0 || overflow < 0 || duplicates + overflow == 0) {
-        bytes_clear(verdicts);
-        return (int)min_i64(duplicates, overflow);
+    struct recent_ids *ids = q->limits->ids;
+    int duplicates = ids != NULL ? screening_find_duplicates(screening, ids, header, batch) : 0;
+    if (duplicates != 0 || !screens_length(q))
+        return duplicates > 0 ? ERR_QUEUE_FULL : duplicates;
+
+    size_t size = (size_t)header->record_count;
+    unsigned char *each =
+        memset(bytes_extend(&screening->verdicts, size), FLOTILLA__APPEND_VERDICT__VERDICT_ACCEPTED, size);
+    int64_t overflow = find_overflow(q, header, batch, each);
+    if (overflow <= 0) {
+        screening_clear(screening);
+        return (int)overflow;
     }
-    return duplicates == 0 && is_dead_lettering && can_dead_letter(q, overflow) ? 0 : ERR_QUEUE_FULL;
+    bool is_dead_lettering =
+        q->settings.overflow == OVERFLOW_REJECT_PUBLISH_DLX && q->settings.dead_letter != DEAD_LETTER_DROP;
+    return is_dead_lettering && can_dead_letter(q, overflow) ? 0 : ERR_QUEUE_FULL;
 }
 
 void limits_batch_proposed(struct served_queue *q, const struct batch_header *header,

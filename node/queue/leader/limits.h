@@ -24,7 +24,7 @@ void limits_recount(struct served_queue *q);
 
 /* These work like leader_admit and leader_batch_proposed, for the queue of a private log. */
 int limits_admit(struct served_queue *q, const struct batch_header *header, const struct slice *batch,
-                 struct bytes *verdicts);
+                 struct screening *screening);
 void limits_batch_proposed(struct served_queue *q, const struct batch_header *header,
                            const struct slice *batch, const struct bytes *verdicts);
 /* Returns how many of the first records of a mover's batch the queue accepts. */

@@ -219,6 +219,17 @@ static bool op_clock_trusted(const struct queue_log *log)
     return partition_clock_trusted(partition_of(log));
 }
 
+static int64_t op_high_watermark(const struct queue_log *log)
+{
+    return partition_high_watermark(partition_of(log));
+}
+
+static int64_t op_offset_before(const struct queue_log *log, int64_t time_ms)
+{
+    const struct log *storage = partition_storage(partition_of(log));
+    return storage != NULL ? log_retention_offset(storage, -1, time_ms, op_stable_offset(log)) : 0;
+}
+
 static const struct queue_log_ops ops = {
     .propose = op_propose,
     .propose_tied = op_propose_tied,
@@ -229,6 +240,8 @@ static const struct queue_log_ops ops = {
     .stable_offset = op_stable_offset,
     .time_ms = op_time_ms,
     .clock_trusted = op_clock_trusted,
+    .high_watermark = op_high_watermark,
+    .offset_before = op_offset_before,
 };
 
 /* ---- leadership ---- */

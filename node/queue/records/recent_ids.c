@@ -4,12 +4,14 @@
 #include "node/queue/records/recent_ids.h"
 
 #include "node/base/memory.h"
+#include "node/env/sabotage.h"
 #include "node/queue/records/log_scan.h"
 #include "proto/queue/message.h"
+#include "proto/util/units.h"
 #include <sodium/crypto_shorthash_siphash24.h>
 #include <stdlib.h>
 
-enum { CAPACITY_MIN = 16, COMMIT_POLL_MS = 5 };
+enum { CAPACITY_MIN = 16, COMMIT_POLL_MS = 5, SWEEP_MS = 10000 };
 
 struct recent_id {
     uint64_t hash[2]; /* With 128 bits and a secret key, equal hashes are treated as equal ids. */
@@ -32,9 +34,11 @@ struct recent_ids {
     unsigned char key[crypto_shorthash_siphashx24_KEYBYTES];
     int64_t window_ms;
     int64_t end_offset;      /* The records below it have been added. */
-    int64_t proposed_offset; /* The end of the last proposed batch. */
+    int64_t proposed_offset; /* The end of the last proposed batch that the table must include. */
+    bool is_for_topic;
     struct log_scan scan;
     struct env_timer timer;
+    struct env_timer sweep; /* Frees the ids of a topic that no longer receives any. */
     struct run_reader reader;
     void (*loaded)(void *data);
     void *data;
@@ -114,6 +118,21 @@ static int64_t expire(struct recent_ids *ids)
     return expired_ms;
 }
 
+static void on_sweep(struct env_timer *timer);
+
+static void sweep_later(struct recent_ids *ids)
+{
+    if (ids->is_for_topic && table_count(&ids->table) > 0 && !env_timer_running(&ids->sweep))
+        env_timer_start(ids->log->env, &ids->sweep, SWEEP_MS * NS_PER_MS, on_sweep);
+}
+
+static void on_sweep(struct env_timer *timer)
+{
+    struct recent_ids *ids = container_of(timer, struct recent_ids, sweep);
+    expire(ids);
+    sweep_later(ids);
+}
+
 static void start_batch(struct recent_ids *ids, const struct batch_header *header, const struct slice *batch)
 {
     struct record_run run = record_run_of_batch(header);
@@ -125,8 +144,8 @@ static void start_batch(struct recent_ids *ids, const struct batch_header *heade
 static bool next_id(struct recent_ids *ids, struct recent_id *id)
 {
     for (struct record record; run_reader_next(&ids->reader, &record) == 1;) {
-        const struct record_header *header = message_header(&record, HEADER_MESSAGE_ID);
-        if (header == NULL || header->value_size == 0)
+        const struct record_header *header = message_dedup_id(&record);
+        if (header == NULL)
             continue;
         *id = (struct recent_id){.timestamp_ms = record.timestamp_ms, .offset = record.offset};
         crypto_shorthash_siphashx24((unsigned char *)id->hash, header->value, header->value_size, ids->key);
@@ -139,10 +158,15 @@ static void add_batch(struct recent_ids *ids, const struct batch_header *header,
 {
     int64_t expired_ms = expire(ids);
     start_batch(ids, header, batch);
-    for (struct recent_id id; next_id(ids, &id);)
+    for (struct recent_id id; header->max_timestamp_ms > expired_ms && next_id(ids, &id);) {
+        /* Ids expire in log order, so a producer's timestamp in the future would keep all later ones. */
+        if (ids->is_for_topic && id.timestamp_ms > expired_ms + ids->window_ms)
+            id.timestamp_ms = expired_ms + ids->window_ms;
         if (id.timestamp_ms > expired_ms)
             table_add(&ids->table, &id);
+    }
     ids->end_offset = batch_next_offset(header);
+    sweep_later(ids);
 }
 
 /* ---- loading ---- */
@@ -161,6 +185,8 @@ static void load(struct recent_ids *ids)
     struct queue_log *log = ids->log;
     if (ids->end_offset < log->ops->start_offset(log))
         ids->end_offset = log->ops->start_offset(log);
+    if (ids->is_for_topic && ids->end_offset >= ids->proposed_offset)
+        return;
     if (ids->end_offset < log->ops->stable_offset(log))
         log_scan_step(&ids->scan, ids->end_offset, false);
     else if (ids->end_offset < ids->proposed_offset)
@@ -210,8 +236,18 @@ struct recent_ids *recent_ids_create(struct queue_log *log, int64_t window_ms, v
     return ids;
 }
 
+struct recent_ids *recent_ids_create_for_topic(struct queue_log *log, int64_t window_ms, int64_t end_offset)
+{
+    struct recent_ids *ids = recent_ids_create(log, window_ms, NULL, NULL);
+    ids->is_for_topic = true;
+    ids->end_offset = log->ops->offset_before(log, log->ops->time_ms(log) - window_ms);
+    ids->proposed_offset = env_sabotaged(log->env, SABOTAGE_TOPIC_IDS_FORGOTTEN) ? 0 : end_offset;
+    return ids;
+}
+
 void recent_ids_destroy(struct recent_ids *ids)
 {
+    env_timer_stop(ids->log->env, &ids->sweep);
     log_scan_stop(&ids->scan);
     env_timer_stop(ids->log->env, &ids->timer);
     run_reader_close(&ids->reader);
@@ -225,35 +261,44 @@ void recent_ids_set_window(struct recent_ids *ids, int64_t window_ms)
 }
 
 int recent_ids_check(struct recent_ids *ids, const struct batch_header *header, const struct slice *batch,
-                     bool *is_duplicate)
+                     int64_t *originals)
 {
+    const struct queue_log *log = ids->log;
     int64_t expired_ms = expire(ids);
-    int64_t stable_offset = ids->log->ops->stable_offset(ids->log);
-    if (ids->end_offset < stable_offset)
+    int64_t committed_end = ids->is_for_topic ? log->ops->high_watermark(log) : log->ops->stable_offset(log);
+    if (!ids->is_for_topic && ids->end_offset < committed_end)
         start_loading(ids);
 
     struct id_table new_ids = {0};
     bool must_wait = false;
-    memset(is_duplicate, 0, (size_t)header->record_count * sizeof *is_duplicate);
+    int duplicates = 0;
+    for (int32_t i = 0; i < header->record_count; i++)
+        originals[i] = ORIGINAL_NONE;
     start_batch(ids, header, batch);
     for (struct recent_id id; !must_wait && next_id(ids, &id);) {
-        const struct recent_id *stored = table_find(&ids->table, &id);
-        bool is_recent = stored != NULL && stored->timestamp_ms > expired_ms;
-        if (is_recent || table_find(&new_ids, &id) != NULL)
-            is_duplicate[(uint64_t)id.offset - (uint64_t)header->base_offset] = true;
-        else
+        uint64_t index = (uint64_t)id.offset - (uint64_t)header->base_offset;
+        const struct recent_id *original = table_find(&ids->table, &id);
+        if (original == NULL || original->timestamp_ms <= expired_ms)
+            original = table_find(&new_ids, &id);
+        if (original != NULL) {
+            originals[index] = original->offset;
+            duplicates++;
+        } else {
+            id.offset = original_in_batch(index);
             table_add(&new_ids, &id);
-        must_wait = is_loading(ids) || (is_recent && stored->offset >= stable_offset) ||
+        }
+        must_wait = is_loading(ids) || originals[index] >= committed_end ||
                     table_count(&ids->table) + table_count(&new_ids) > RECENT_IDS_MAX;
     }
     table_close(&new_ids);
-    return must_wait ? ERR_QUEUE_LOADING : 0;
+    return must_wait ? ERR_QUEUE_LOADING : duplicates;
 }
 
 void recent_ids_add(struct recent_ids *ids, const struct batch_header *header, const struct slice *batch)
 {
+    bool is_next = ids->is_for_topic ? !is_loading(ids) : header->base_offset == ids->end_offset;
     ids->proposed_offset = batch_next_offset(header);
-    if (header->base_offset == ids->end_offset && batch_codec_of(header) == BATCH_NONE)
+    if (is_next && batch_codec_of(header) == BATCH_NONE)
         add_batch(ids, header, batch);
     else
         start_loading(ids);

@@ -1,10 +1,11 @@
-/* The message ids of the records that a private log has received within a time window, for detecting
+/* The ids (message_dedup_id) of the records that a log has received within a time window, for detecting
  * duplicates. Only the leader has this table. It is derived from the log, so a new leader rebuilds it, and
- * the log must be kept from recent_ids_first_offset on. */
+ * knows only the records that the log has kept. */
 #ifndef QUEUE_RECORDS_RECENT_IDS_H
 #define QUEUE_RECORDS_RECENT_IDS_H
 
 #include "node/queue/log/queue_log.h"
+#include "node/queue/records/original.h"
 
 enum { RECENT_IDS_MAX = 1 << 20 };
 
@@ -14,15 +15,18 @@ struct recent_ids;
  * does both again if a proposed batch is compressed or is not passed to recent_ids_add. */
 struct recent_ids *recent_ids_create(struct queue_log *log, int64_t window_ms, void (*loaded)(void *data),
                                      void *data);
+/* Creates the table of a topic's partition, which reads only the recent records below `end_offset`. Of the
+ * later batches it knows those that are passed to recent_ids_add, so all others cost nothing. */
+struct recent_ids *recent_ids_create_for_topic(struct queue_log *log, int64_t window_ms, int64_t end_offset);
 void recent_ids_destroy(struct recent_ids *ids);
 void recent_ids_set_window(struct recent_ids *ids, int64_t window_ms);
 
-/* Sets `is_duplicate[i]` for each record of an uncompressed batch whose id is committed or occurs earlier in
- * the batch. Returns 0, or ERR_QUEUE_LOADING if the caller must try again later: the table is still being
- * built, it is full, or an id belongs to a record that is not committed yet. A batch without ids never
- * has to wait. */
+/* Sets `originals[i]` for each record of an uncompressed batch: ORIGINAL_NONE, unless its id is committed or
+ * occurs earlier in the batch. Returns the number of duplicates, or ERR_QUEUE_LOADING if the caller must try
+ * again later: the table is still being built, it is full, or an id belongs to a record that is not committed
+ * yet. A batch without ids never has to wait. */
 int recent_ids_check(struct recent_ids *ids, const struct batch_header *header, const struct slice *batch,
-                     bool *is_duplicate);
+                     int64_t *originals);
 /* Adds the ids of a proposed batch. */
 void recent_ids_add(struct recent_ids *ids, const struct batch_header *header, const struct slice *batch);
 /* Returns an offset below which no record is within the window. */

@@ -347,15 +347,6 @@ static bool op_clock_trusted(const struct queue_log *log)
     return !rig_of(log)->clock_is_untrusted;
 }
 
-static const struct queue_log_ops ops = {.propose = op_propose,
-                                         .propose_tied = op_propose_tied,
-                                         .append = op_append,
-                                         .read = op_read,
-                                         .cancel_read = op_cancel_read,
-                                         .start_offset = op_start_offset,
-                                         .stable_offset = op_stable_offset,
-                                         .time_ms = op_time_ms,
-                                         .clock_trusted = op_clock_trusted};
 static const struct queue_log_ops ops = {
     .propose = op_propose,
     .propose_tied = op_propose_tied,

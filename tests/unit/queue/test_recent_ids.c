@@ -52,13 +52,13 @@ static void commit(struct fixture *f)
 /* `expected` has a D for each duplicate and a dot for each other record, or is "wait". */
 static void check(struct fixture *f, const char *ids, const char *expected)
 {
-    bool is_duplicate[16];
+    int64_t originals[16];
     char result[16] = "";
     add_records(f, ids);
     struct array_batch batch = array_log_build(&f->log, BATCH_NONE);
-    int status = recent_ids_check(f->ids, &batch.header, &batch.bytes, is_duplicate);
+    int status = recent_ids_check(f->ids, &batch.header, &batch.bytes, originals);
     for (size_t i = 0; i < strlen(ids); i++)
-        result[i] = is_duplicate[i] ? 'D' : '.';
+        result[i] = originals[i] != ORIGINAL_NONE ? 'D' : '.';
     assert_string_equal(status == ERR_QUEUE_LOADING ? "wait" : result, expected);
     slice_unref(&batch.bytes);
 }

@@ -134,6 +134,8 @@ static void on_completed(void *data, const struct publish_result *result)
     if (result->status == ERR_NO_ROUTE)
         assert_int_equal(message_number(&result->returned->record), p->completed);
     p->status[p->completed] = result->status;
+    p->partition[p->completed] = result->partition;
+    p->offset[p->completed] = result->offset;
     p->is_duplicate[p->completed++] = result->is_duplicate;
 }
 

@@ -48,6 +48,8 @@ struct test_publisher {
     unsigned sent, completed; /* A message's number is the count of the earlier ones. */
     int status[RECORDED_MAX];
     bool is_duplicate[RECORDED_MAX];
+    uint32_t partition[RECORDED_MAX];
+    int64_t offset[RECORDED_MAX];
     unsigned writable_calls;
     bool is_blocked;
     size_t padding; /* Bytes that follow the number in each body. */

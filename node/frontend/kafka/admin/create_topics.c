@@ -109,7 +109,7 @@ static bool fill_configs(struct request *r, const struct kafka_create_topics_req
     for (size_t i = 0; i < count; i++) {
         enum config_source source;
         const char *value = requested_value(r, requested, &keys[i], &source);
-        if (source != CONFIG_SOURCE_TOPIC && keys[i].support == TOPIC_CONFIG_UNLISTED)
+        if (source != CONFIG_SOURCE_TOPIC && !topic_config_is_listed(&keys[i]))
             continue;
         struct kafka_create_topics_response_config *c = &t->configs.items[t->configs.count++];
         c->name = kafka_string_of(keys[i].name);

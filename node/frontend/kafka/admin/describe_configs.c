@@ -115,8 +115,7 @@ static void describe_topic(struct description *d)
     if (!allocate_configs(d, count))
         return;
     for (size_t i = 0; i < count && !d->full; i++) {
-        bool is_listed =
-            keys[i].support != TOPIC_CONFIG_UNLISTED || topic_setting(topic, keys[i].name) != NULL;
+        bool is_listed = topic_config_is_listed(&keys[i]) || topic_setting(topic, keys[i].name) != NULL;
         if (is_listed && is_wanted(d, keys[i].name))
             add_layered(d, topic, &keys[i], true);
     }

@@ -10,6 +10,7 @@
 #include "node/base/memory.h"
 #include "node/env/sabotage.h"
 #include "node/partition/producer_state.h"
+#include "node/queue/records/original.h"
 #include <stdlib.h>
 
 enum { BATCH_TARGET_BYTES = 512 * 1024, BATCH_RECORDS_MAX = 4096 };
@@ -18,8 +19,13 @@ enum { BATCH_TARGET_BYTES = 512 * 1024, BATCH_RECORDS_MAX = 4096 };
 #define PIPELINE_NS UINT64_C(1000000000)
 #define SWEEP_NS    UINT64_C(1000000000)
 
+struct entry {
+    struct append_req *req;
+    int64_t record; /* The message's record or its original, encoded as in original.h. */
+};
+
 struct req_array {
-    struct append_req **items;
+    struct entry *items;
     size_t count, capacity;
 };
 
@@ -35,6 +41,8 @@ struct outgoing_batch {
     struct batch_builder builder; /* Holds the records until the batch is sealed. */
     struct slice sealed;
     int32_t sequence; /* -1 until one is assigned. */
+    Flotilla__QueueAppend append;
+    bool is_for_all_queues;
     bool waits_for_disk;
     bool is_closed; /* No message may be added. */
     bool was_sent;  /* Its present records have been sent before. */
@@ -67,26 +75,34 @@ static void send_soon(struct appender *a)
 
 /* ---- batches ---- */
 
-static void req_array_push(struct req_array *array, struct append_req *req)
+static void req_array_push(struct req_array *array, struct append_req *req, int64_t record)
 {
     if (array->count == array->capacity) {
         array->capacity = array->capacity > 0 ? 2 * array->capacity : 8;
         array->items = memory_realloc(array->items, array->capacity * sizeof *array->items);
     }
-    array->items[array->count++] = req;
+    array->items[array->count++] = (struct entry){req, record};
 }
 
-static void req_array_complete(struct req_array *array, const struct append_outcome *outcome)
+/* The offset of `outcome` is that of the batch's first record, or -1. */
+static void req_array_complete(struct req_array *array, struct append_outcome outcome)
 {
-    for (size_t i = 0; i < array->count; i++)
-        array->items[i]->done(array->items[i], outcome);
+    int64_t base_offset = outcome.offset;
+    for (size_t i = 0; i < array->count; i++) {
+        const struct entry *e = &array->items[i];
+        if (original_is_in_batch(e->record))
+            outcome.offset = base_offset >= 0 ? base_offset + (int64_t)original_index(e->record) : -1;
+        else
+            outcome.offset = outcome.status == 0 ? e->record : -1;
+        e->req->done(e->req, &outcome);
+    }
     array->count = 0;
 }
 
 static bool req_array_is_abandoned(const struct req_array *array)
 {
     for (size_t i = 0; i < array->count; i++)
-        if (!array->items[i]->is_abandoned)
+        if (!array->items[i].req->is_abandoned)
             return false;
     return true;
 }
@@ -96,10 +112,11 @@ static struct outgoing_batch *batch_of(struct list *node)
     return LIST_ITEM(node, struct outgoing_batch, node);
 }
 
-static void finish_batch(struct outgoing_batch *b, int status, const char *text)
+static void complete_batch(struct outgoing_batch *b, struct append_outcome outcome)
 {
-    req_array_complete(&b->reqs, &(struct append_outcome){status, text, false});
-    req_array_complete(&b->duplicates, &(struct append_outcome){status, text, status == 0});
+    req_array_complete(&b->reqs, outcome);
+    outcome.is_duplicate = outcome.status == 0;
+    req_array_complete(&b->duplicates, outcome);
     log_client_cancel(&b->appender->client, &b->request);
     list_remove(&b->node);
     batch_builder_close(&b->builder);
@@ -107,6 +124,12 @@ static void finish_batch(struct outgoing_batch *b, int status, const char *text)
     free(b->reqs.items);
     free(b->duplicates.items);
     free(b);
+}
+
+/* Completes a batch that has no offset. */
+static void finish_batch(struct outgoing_batch *b, int status, const char *text)
+{
+    complete_batch(b, (struct append_outcome){.status = status, .text = text, .offset = -1});
 }
 
 static void add_record(struct outgoing_batch *b, const struct record *record)
@@ -204,8 +227,15 @@ static void allocate_producer_id(struct appender *a)
 
 /* ---- results ---- */
 
-static const struct append_outcome queue_full = {ERR_QUEUE_FULL, "the queue has reached its length limit",
-                                                 false};
+static const struct append_outcome queue_full = {
+    .status = ERR_QUEUE_FULL, .text = "the queue has reached its length limit", .offset = -1};
+
+/* Returns the original of the duplicate at `index`. The leader of an older version reports none. */
+static int64_t original_of(const Flotilla__QueueResult *result, size_t index)
+{
+    int64_t original = index < result->n_originals ? result->originals[index] : ORIGINAL_NONE;
+    return original_is_in_batch(original) && original_index(original) >= index ? ORIGINAL_NONE : original;
+}
 
 /* Completes the messages that a queue has no room for, and moves the duplicates aside. Returns false if the
  * result has no verdict for each record, or if it accepts all of them. */
@@ -215,24 +245,51 @@ static bool apply_verdicts(struct outgoing_batch *b, const Flotilla__QueueResult
     if (result->verdicts.len != count)
         return false;
     const uint8_t *verdicts = result->verdicts.data;
+    /* Another node may have stored the id of an original since the last screening. */
+    for (size_t i = 0; i < b->duplicates.count; i++) {
+        int64_t *record = &b->duplicates.items[i].record;
+        if (original_is_in_batch(*record) &&
+            verdicts[original_index(*record)] == FLOTILLA__APPEND_VERDICT__VERDICT_DUPLICATE)
+            *record = original_of(result, original_index(*record));
+    }
     b->reqs.count = b->blocked_count = 0;
     for (size_t i = 0; i < count; i++) {
-        struct append_req *req = b->reqs.items[i];
+        struct append_req *req = b->reqs.items[i].req;
         if (verdicts[i] == FLOTILLA__APPEND_VERDICT__VERDICT_ACCEPTED)
-            req_array_push(&b->reqs, req);
+            req_array_push(&b->reqs, req, original_in_batch(i));
         else if (verdicts[i] == FLOTILLA__APPEND_VERDICT__VERDICT_DUPLICATE)
-            req_array_push(&b->duplicates, req);
+            req_array_push(&b->duplicates, req, original_of(result, i));
         else
             req->done(req, &queue_full);
     }
     /* A duplicate may repeat a record of this batch that is rejected, so it must not be confirmed. */
     if (memchr(verdicts, FLOTILLA__APPEND_VERDICT__VERDICT_FULL, count) != NULL)
-        req_array_complete(&b->duplicates, &queue_full);
+        req_array_complete(&b->duplicates, queue_full);
     return b->reqs.count < count;
 }
 
-static void keep_accepted_records(struct outgoing_batch *b, const uint8_t *verdicts)
+/* Updates the entries for a batch that has only the accepted records of the screened one. */
+static void move_entries(struct outgoing_batch *b, size_t screened_count)
 {
+    int64_t *moved = memory_alloc(screened_count * sizeof *moved);
+    for (size_t i = 0; i < screened_count; i++)
+        moved[i] = ORIGINAL_NONE;
+    for (size_t i = 0; i < b->reqs.count; i++) {
+        moved[original_index(b->reqs.items[i].record)] = original_in_batch(i);
+        b->reqs.items[i].record = original_in_batch(i);
+    }
+    for (size_t i = 0; i < b->duplicates.count; i++) {
+        int64_t *record = &b->duplicates.items[i].record;
+        if (original_is_in_batch(*record))
+            *record = moved[original_index(*record)];
+    }
+    free(moved);
+}
+
+static void keep_accepted_records(struct outgoing_batch *b, const Flotilla__QueueResult *result)
+{
+    const uint8_t *verdicts = result->verdicts.data;
+    move_entries(b, result->verdicts.len);
     struct batch_reader reader;
     struct record record;
     batch_reader_init(&reader, b->sealed.data, b->sealed.size, b->sealed.size);
@@ -253,7 +310,7 @@ static void handle_screened(struct appender *a, struct outgoing_batch *b, const 
     else if (b->reqs.count == 0)
         finish_batch(b, 0, "");
     else
-        keep_accepted_records(b, result->verdicts.data);
+        keep_accepted_records(b, result);
 }
 
 static void report_blocked(struct appender *a)
@@ -261,7 +318,7 @@ static void report_blocked(struct appender *a)
     LIST_FOR_EACH (node, &a->batches) {
         struct outgoing_batch *b = batch_of(node);
         for (; b->waits_for_disk && b->blocked_count < b->reqs.count; b->blocked_count++)
-            b->reqs.items[b->blocked_count]->blocked(b->reqs.items[b->blocked_count]);
+            b->reqs.items[b->blocked_count].req->blocked(b->reqs.items[b->blocked_count].req);
     }
 }
 
@@ -274,6 +331,11 @@ static void handle_error(struct appender *a, struct outgoing_batch *b, const Flo
         log_client_retry(&a->client);
     } else if (status == ERR_QUEUE_FULL) {
         handle_screened(a, b, result);
+    } else if (status == ERR_CONFLICT) {
+        renumber(a, b->sequence); /* The rejection is certain, as in handle_screened. */
+        complete_batch(b, (struct append_outcome){.status = status,
+                                                  .text = "the partition does not end at the expected offset",
+                                                  .offset = result->end_offset});
     } else if (is_disk_full && !b->waits_for_disk) {
         finish_batch(b, ERR_READ_ONLY, log_result_text(result));
     } else if (log_error_is_temporary(status) || status == ERR_UNKNOWN_QUEUE) {
@@ -299,13 +361,29 @@ static void on_result(struct log_request *req, const Flotilla__QueueResult *resu
         handle_error(a, b, result);
     } else {
         apply_verdicts(b, result);
-        finish_batch(b, 0, "");
+        complete_batch(b, (struct append_outcome){.text = "", .offset = result->base_offset});
         a->pipeline_until_ns = env_now_ns(a->client.router->env) + PIPELINE_NS;
         send_soon(a);
     }
 }
 
 /* ---- sending ---- */
+
+static void note_queue(void *data, const struct queue_meta *q)
+{
+    struct appender *a = data;
+    if (q->id > a->attached_queue_id)
+        a->attached_queue_id = q->id;
+}
+
+static void note_all_queues(struct appender *a)
+{
+    const struct metadata *m = router_metadata(a->client.router);
+    const struct partition_meta *partition;
+    const struct topic_meta *topic = metadata_topic_by_group(m, a->client.log_id, &partition);
+    if (topic != NULL)
+        metadata_each_queue_of_topic(m, topic->id, note_queue, a);
+}
 
 static void send_batch(struct appender *a, struct outgoing_batch *b)
 {
@@ -314,10 +392,11 @@ static void send_batch(struct appender *a, struct outgoing_batch *b)
     if (b->was_sent)
         a->client.router->counters.resends++;
     b->is_closed = b->was_sent = true;
-    Flotilla__QueueAppend append = FLOTILLA__QUEUE_APPEND__INIT;
+    if (b->is_for_all_queues)
+        note_all_queues(a);
     Flotilla__QueueFrame frame = FLOTILLA__QUEUE_FRAME__INIT;
     frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_APPEND;
-    frame.append = &append;
+    frame.append = &b->append;
     frame.queue_id = a->attached_queue_id;
     log_client_request(&a->client, &b->request, &frame, &b->sealed, on_result);
 }
@@ -385,8 +464,8 @@ static struct appender *find_or_create(struct queue_router *r, uint64_t log_id)
 static bool has_room(const struct outgoing_batch *b, const struct append_target *target, size_t size)
 {
     size_t total = batch_builder_size(&b->builder) + size;
-    return !b->is_closed && b->reqs.count < BATCH_RECORDS_MAX && total <= BATCH_TARGET_BYTES &&
-           total <= target->max_batch_bytes;
+    return !b->is_closed && !target->has_expected_offset && b->reqs.count < BATCH_RECORDS_MAX &&
+           total <= BATCH_TARGET_BYTES && total <= target->max_batch_bytes;
 }
 
 void appender_add(struct queue_router *r, const struct append_target *target, const struct record *record,
@@ -402,20 +481,28 @@ void appender_add(struct queue_router *r, const struct append_target *target, co
         b = memory_zalloc(sizeof *b);
         b->appender = a;
         b->sequence = -1;
+        flotilla__queue_append__init(&b->append);
+        b->append.has_expected_offset = b->is_closed = target->has_expected_offset;
+        b->append.expected_offset = target->expected_offset;
         b->waits_for_disk = req->waits_for_disk;
         list_push(&a->batches, &b->node);
         send_soon(a);
         if (!env_timer_running(&a->sweep))
             env_timer_start(r->env, &a->sweep, SWEEP_NS, on_sweep);
     }
+    if (target->dedup_window_ms > 0)
+        b->append.dedup_window_ms = target->dedup_window_ms;
+    b->is_for_all_queues |= target->is_for_all_queues;
     add_record(b, record);
-    req_array_push(&b->reqs, req);
+    req_array_push(&b->reqs, req, original_in_batch(b->reqs.count));
 }
 
 static void close_appender(struct queue_router *r, struct appender *a, int status)
 {
+    const struct append_outcome outcome = {
+        .status = status, .text = error_text(status), .is_log_deleted = status == 0, .offset = -1};
     while (!list_empty(&a->batches))
-        finish_batch(batch_of(list_first(&a->batches)), status, error_text(status));
+        complete_batch(batch_of(list_first(&a->batches)), outcome);
     HASH_DEL(r->appenders, a);
     log_client_close(&a->client);
     env_task_cancel(r->env, &a->send);

@@ -12,6 +12,8 @@ struct append_outcome {
     int status;
     const char *text; /* Explains an error. */
     bool is_duplicate;
+    bool is_log_deleted; /* The message succeeded only in the sense of appenders_check_logs. */
+    int64_t offset;      /* As in struct publish_result. */
 };
 
 /* A wait for one message. It may be added to several appenders, and each of them calls `done` once, never
@@ -26,9 +28,16 @@ struct append_req {
 /* The queue log that a message goes to. */
 struct append_target {
     uint64_t log_id;
+    uint32_t partition;
     uint64_t attached_queue_id; /* The newest attached queue that the message is routed to, or 0. */
     size_t max_batch_bytes;
     bool is_screened; /* See queue_settings_screen_publishes. */
+
+    /* These fields apply only to a topic. */
+    bool is_for_all_queues;  /* Every attached queue that this node knows must get the message. */
+    int64_t dedup_window_ms; /* 0 unless the topic must check the message's id. */
+    bool has_expected_offset;
+    int64_t expected_offset;
     int64_t delay_ms; /* The queue's `delay`, if it applies to the message; see placer_copy_for. */
 };
 

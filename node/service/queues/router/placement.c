@@ -98,20 +98,23 @@ static int authorize_source(struct attempt *a)
     return 0;
 }
 
-static int authorize_topic(struct attempt *a, const struct queue_meta *q, const struct topic_meta *topic)
+static int authorize_topic(struct attempt *a, const char *name)
 {
-    if (topic->internal)
-        return reject(a, ERR_INVALID_TOPIC,
-                      "queue '%s' reads the internal topic '%s', to which only the nodes write", q->name,
-                      topic->name);
-    int status = authorize_again(a->session, cached_decision(a->rights, ACL_TOPIC, topic->name), ACL_WRITE,
-                                 ACL_TOPIC, topic->name);
+    int status =
+        authorize_again(a->session, cached_decision(a->rights, ACL_TOPIC, name), ACL_WRITE, ACL_TOPIC, name);
     return status == 0 ? 0
-                       : reject(a, status, "user '%s' may not write to topic '%s', which stores queue '%s'",
-                                a->session->user, topic->name, q->name);
+                       : reject(a, status, "user '%s' may not write to topic '%s'", a->session->user, name);
 }
 
 /* ---- the message ---- */
+
+static int check_level(struct attempt *a, const char *feature)
+{
+    if (metadata_feature_level(a->metadata) >= FEATURE_TOPIC_PUBLISHERS)
+        return 0;
+    return reject(a, ERR_UPGRADE_BLOCKED, "%s needs feature level %d; run `flotilla cluster upgrade`",
+                  feature, FEATURE_TOPIC_PUBLISHERS);
+}
 
 static int check_header(struct attempt *a, const struct record_header *h)
 {
@@ -127,7 +130,7 @@ static int check_header(struct attempt *a, const struct record_header *h)
         (h->value == NULL || h->value_size > QUEUE_NAME_MAX || memchr(h->value, 0, h->value_size) != NULL))
         return reject(a, ERR_INVALID_ARGUMENT, "a CC routing key must be text of at most %d bytes",
                       QUEUE_NAME_MAX);
-    return 0;
+    return is_named(h, HEADER_DEDUP_ID) ? check_level(a, "the header " HEADER_DEDUP_ID) : 0;
 }
 
 static int check_message(struct attempt *a)
@@ -166,9 +169,12 @@ static bool is_replaced(const struct record_header *h, const struct publication 
            (pub->delay_ms > 0 && is_named(h, HEADER_DUE));
 }
 
-/* Returns true if the only reader of the message is the queue that its routing key names. */
+/* Returns true if the only reader of the message is the queue that its routing key names, or if a message
+ * for a topic has no routing key. */
 static bool routing_key_is_implied(const struct attempt *a)
 {
+    if (a->publication->topic.name != NULL)
+        return a->publication->routing_key[0] == '\0';
     return a->input.exchange[0] == '\0' && !a->placement->is_reply && a->input.routing_key_count == 1 &&
            a->placer->routing.queues[0]->storage != QUEUE_ATTACHED;
 }
@@ -278,17 +284,15 @@ static uint32_t sticky_partition(struct placer *p, uint32_t partitions)
 }
 
 /* Returns the same partition for all queues that are attached to one topic. */
-static uint32_t choose_partition(struct attempt *a, const struct queue_meta *q)
+static uint32_t choose_partition(struct attempt *a, uint32_t partitions, bool drops_duplicates)
 {
-    uint32_t partitions = queue_partition_count(a->metadata, q);
     const struct record *record = &a->placement->record;
     if (partitions == 1)
         return 0;
     if (record->key != NULL)
         return partition_for_key(record->key, record->key_size, partitions);
-    const struct record_header *id =
-        q->settings.dedup_window_ms != QUEUE_NO_LIMIT ? message_header(record, HEADER_MESSAGE_ID) : NULL;
-    if (id != NULL && id->value_size > 0)
+    const struct record_header *id = drops_duplicates ? message_dedup_id(record) : NULL;
+    if (id != NULL)
         return partition_for_key(id->value, id->value_size, partitions);
     return sticky_partition(a->placer, partitions);
 }
@@ -309,15 +313,49 @@ static struct append_target *find_target(const struct placer *p, uint64_t log_id
     return NULL;
 }
 
+/* Checks the message against the topic's settings, and completes the target. The partition would reject the
+ * entire batch, which also has other publishers' messages. */
+static int fit_to_topic(struct attempt *a, const struct topic_meta *topic, struct append_target *target)
+{
+    const struct record *record = &a->placement->record;
+    size_t size = BATCH_HEADER_SIZE + a->placement->size;
+    target->max_batch_bytes = topic->config.max_message_bytes;
+    if (topic->internal)
+        return reject(a, ERR_INVALID_TOPIC, "only the nodes write to the internal topic '%s'", topic->name);
+    if (record->key == NULL && topic_config_compacts(&topic->config))
+        return reject(a, ERR_INVALID_ARGUMENT, "the message needs a key for the compacted topic '%s'",
+                      topic->name);
+    if (size > target->max_batch_bytes)
+        return reject(a, ERR_TOO_LARGE, "a message of %zu bytes is over max.message.bytes=%zu of topic '%s'",
+                      size, target->max_batch_bytes, topic->name);
+    if (topic->config.dedup_window_ms > 0 && message_dedup_id(record) != NULL)
+        target->dedup_window_ms = topic->config.dedup_window_ms;
+    return 0;
+}
+
+/* Continues an error that ends with the name of the queue's topic. */
+static int reject_for_queue(struct attempt *a, int status, const struct queue_meta *q)
+{
+    size_t used = strlen(a->placer->error);
+    snprintf(a->placer->error + used, sizeof a->placer->error - used, ", which stores queue '%s'", q->name);
+    return status;
+}
+
 static int add_target(struct attempt *a, const struct queue_meta *q)
 {
     if (q->settings.ordered_by_key && is_delayed(&a->placement->record))
         return reject(a, ERR_INVALID_ARGUMENT,
                       "queue '%s' is ordered by key, so it does not accept delayed messages", q->name);
-    struct append_target target = {.log_id = queue_log_id(a->metadata, q, choose_partition(a, q)),
+    const struct topic_meta *topic =
+        q->storage == QUEUE_ATTACHED ? metadata_topic_by_id(a->metadata, q->topic_id) : NULL;
+    bool drops_duplicates =
+        topic != NULL ? topic->config.dedup_window_ms > 0 : q->settings.dedup_window_ms != QUEUE_NO_LIMIT;
+    uint32_t partition = choose_partition(a, queue_partition_count(a->metadata, q), drops_duplicates);
+    struct append_target target = {.log_id = queue_log_id(a->metadata, q, partition),
+                                   .partition = partition,
                                    .max_batch_bytes = BATCH_MAX_SIZE,
                                    .is_screened = queue_settings_screen_publishes(&q->settings)};
-    if (q->storage == QUEUE_ATTACHED) {
+    if (topic != NULL) {
         struct append_target *shared = find_target(a->placer, target.log_id);
         if (shared != NULL) {
             if (q->id > shared->attached_queue_id)
@@ -325,23 +363,11 @@ static int add_target(struct attempt *a, const struct queue_meta *q)
             return 0;
         }
         target.attached_queue_id = q->id;
-        const struct topic_meta *topic = metadata_topic_by_id(a->metadata, q->topic_id);
-        int status = authorize_topic(a, q, topic);
+        int status = authorize_topic(a, topic->name);
+        if (status == 0)
+            status = fit_to_topic(a, topic, &target);
         if (status != 0)
-            return status;
-        /* The partition would reject the entire batch, which also has other publishers' messages. */
-        if (a->placement->record.key == NULL && topic_config_compacts(&topic->config))
-            return reject(
-                a, ERR_INVALID_ARGUMENT,
-                "the message needs a key, because topic '%s', which stores queue '%s', is compacted",
-                topic->name, q->name);
-        target.max_batch_bytes = topic->config.max_message_bytes;
-        if (BATCH_HEADER_SIZE + a->placement->size > target.max_batch_bytes)
-            return reject(a, ERR_TOO_LARGE,
-                          "a message of %zu bytes is over max.message.bytes=%zu of topic '%s', which stores "
-                          "queue '%s'",
-                          BATCH_HEADER_SIZE + a->placement->size, target.max_batch_bytes, topic->name,
-                          q->name);
+            return reject_for_queue(a, status, q);
     }
     bytes_append(&a->placer->targets, &target, sizeof target);
     return 0;
@@ -369,6 +395,48 @@ static int place_in_queues(struct attempt *a)
                       "to one topic, where they share a copy",
                       a->placement->target_count, a->placement->size, COPIES_BYTES_MAX);
     return status;
+}
+
+/* ---- topics ---- */
+
+static int find_topic(struct attempt *a, const struct topic_meta **topic)
+{
+    const struct topic_destination *to = &a->publication->topic;
+    int status = authorize_topic(a, to->name);
+    if (status != 0)
+        return status;
+    *topic = metadata_topic(a->metadata, to->name);
+    if (*topic == NULL)
+        return reject(a, ERR_UNKNOWN_TOPIC, "no topic '%s'", to->name);
+    if (to->partition != PUBLISH_ANY_PARTITION && (uint32_t)to->partition >= (*topic)->partition_count)
+        return reject(a, ERR_UNKNOWN_PARTITION, "topic '%s' has no partition %" PRId32, to->name,
+                      to->partition);
+    return check_level(a, "publishing to a topic");
+}
+
+static int place_in_topic(struct attempt *a)
+{
+    struct placer *p = a->placer;
+    const struct topic_destination *to = &a->publication->topic;
+    const struct topic_meta *topic = NULL;
+    int status = find_topic(a, &topic);
+    if (status != 0)
+        return status;
+    build_record(a);
+    uint32_t partition = to->partition != PUBLISH_ANY_PARTITION
+                             ? (uint32_t)to->partition
+                             : choose_partition(a, topic->partition_count, topic->config.dedup_window_ms > 0);
+    p->sticky_bytes += a->placement->size;
+    bytes_clear(&p->targets);
+    struct append_target *target = (struct append_target *)bytes_extend(&p->targets, sizeof *target);
+    *target = (struct append_target){.log_id = topic->partitions[partition].raft_group_id,
+                                     .partition = partition,
+                                     .is_for_all_queues = true,
+                                     .has_expected_offset = to->has_expected_offset,
+                                     .expected_offset = to->expected_offset};
+    a->placement->targets = target;
+    a->placement->target_count = 1;
+    return fit_to_topic(a, topic, target);
 }
 
 /* ---- the replies to stored requests ---- */
@@ -425,7 +493,8 @@ static int place_result(struct attempt *a)
 
 static bool is_addressed_to(const struct publication *pub, const char *prefix)
 {
-    return pub->exchange[0] == '\0' && strncmp(pub->routing_key, prefix, strlen(prefix)) == 0;
+    return pub->topic.name == NULL && pub->exchange[0] == '\0' &&
+           strncmp(pub->routing_key, prefix, strlen(prefix)) == 0;
 }
 
 int placer_place(struct placer *p, const struct session *session, struct write_rights *rights,
@@ -444,6 +513,8 @@ int placer_place(struct placer *p, const struct session *session, struct write_r
     int status = check_message(&a);
     if (status != 0)
         return status;
+    if (publication->topic.name != NULL)
+        return place_in_topic(&a);
     if (is_addressed_to(publication, RESULT_ADDRESS_PREFIX))
         return place_result(&a);
     if (!placement->is_reply)

@@ -33,6 +33,10 @@ struct message {
     uint32_t open_appends; /* The number of appenders that are not done with it. */
     int status;
     char *error;
+    int64_t offset;
+    uint32_t partition;
+    bool has_one_log;
+    bool is_for_topic;
     bool is_duplicate;
     bool is_blocked;
     struct publication *copy; /* Set if the message is or was held. */
@@ -86,6 +90,8 @@ static size_t publication_size(const struct publication *pub)
     const struct record *record = &pub->record;
     size_t size = sizeof *pub + strlen(pub->exchange) + 1 + strlen(pub->routing_key) + 1 + record->key_size +
                   record->value_size;
+    if (pub->topic.name != NULL)
+        size += strlen(pub->topic.name) + 1;
     for (size_t i = 0; i < record->header_count; i++)
         size += sizeof record->headers[i] + record->headers[i].key_size + record->headers[i].value_size;
     for (size_t i = 0; i < pub->hidden_key_count; i++)
@@ -111,6 +117,8 @@ static struct publication *publication_copy(const struct publication *pub)
     copy->hidden_keys = keys;
     copy->exchange = copy_to(&at, pub->exchange, strlen(pub->exchange) + 1);
     copy->routing_key = copy_to(&at, pub->routing_key, strlen(pub->routing_key) + 1);
+    if (pub->topic.name != NULL)
+        copy->topic.name = copy_to(&at, pub->topic.name, strlen(pub->topic.name) + 1);
     copy->record.key = copy_to(&at, record->key, record->key_size);
     copy->record.value = copy_to(&at, record->value, record->value_size);
     return copy;
@@ -173,6 +181,10 @@ static void on_appended(struct append_req *req, const struct append_outcome *out
     struct message *m = container_of(req, struct message, append);
     if (outcome->status != 0)
         set_error(m, outcome->status, outcome->text);
+    if (outcome->is_log_deleted && m->is_for_topic)
+        set_error(m, ERR_UNKNOWN_TOPIC, "the topic has been deleted");
+    if (m->has_one_log && !outcome->is_log_deleted)
+        m->offset = outcome->offset;
     m->is_duplicate |= outcome->is_duplicate;
     if (--m->open_appends > 0)
         return;
@@ -194,7 +206,11 @@ static void on_blocked(struct append_req *req)
 
 static struct publish_result result_of(const struct message *m)
 {
-    struct publish_result result = {.sequence = m->sequence, .message = "", .is_duplicate = m->is_duplicate};
+    struct publish_result result = {.sequence = m->sequence,
+                                    .message = "",
+                                    .is_duplicate = m->is_duplicate,
+                                    .partition = m->partition,
+                                    .offset = m->offset};
     if (m->status == ERR_NO_ROUTE && !m->copy->is_mandatory)
         return result;
     result.status = m->status;
@@ -296,6 +312,9 @@ static void store(struct message *m, const struct publication *pub, const struct
         replies_send(m->router, pub->routing_key, &placement->record);
         return;
     }
+    m->is_for_topic = pub->topic.name != NULL;
+    m->has_one_log = placement->target_count == 1;
+    m->partition = m->has_one_log ? placement->targets[0].partition : 0;
     m->open_appends = (uint32_t)placement->target_count;
     charge(m, placement->size * placement->target_count);
     for (size_t i = 0; i < placement->target_count; i++)
@@ -313,7 +332,10 @@ static bool needs_catch_up(int status, enum knowledge knowledge)
 {
     if (status == ERR_NO_ROUTE)
         return knowledge == MAY_BE_STALE;
-    return (status == ERR_UNKNOWN_EXCHANGE || status == ERR_UNKNOWN_VHOST) && knowledge != CAUGHT_UP;
+    bool is_missing = status == ERR_UNKNOWN_EXCHANGE || status == ERR_UNKNOWN_VHOST ||
+                      status == ERR_UNKNOWN_TOPIC || status == ERR_UNKNOWN_PARTITION ||
+                      status == ERR_UPGRADE_BLOCKED;
+    return is_missing && knowledge != CAUGHT_UP;
 }
 
 /* Stores or fails the message. Returns false, without an effect, if that needs a catch-up first. */
@@ -395,6 +417,7 @@ uint64_t publisher_send(struct publisher *p, const struct publication *publicati
         .append = {.done = on_appended, .blocked = on_blocked, .waits_for_disk = p->options.waits_for_disk},
         .publisher = p,
         .router = r,
+        .offset = -1,
         .sequence = ++p->sent,
         .sent_ns = env_now_ns(r->env)};
     list_init(&m->held_node);

@@ -1,5 +1,6 @@
 /* Tests the rights and quotas that the queue router applies. */
 #include "node/service/access/access_admin.h"
+#include "node/service/data/partition_query.h"
 #include "tests/unit/support/access_node.h"
 #include "tests/unit/support/router_fixture.h"
 #include <setjmp.h>
@@ -99,6 +100,42 @@ static void test_publish_to_attached_queue_needs_write_on_topic(void **state)
     assert_int_equal(publish("", "q"), 0);
 }
 
+static void on_queried(struct partition_query *query, int status)
+{
+    (void)query;
+    outcome = (struct call_outcome){true, status};
+}
+
+static void test_topic_publish_and_queries_need_their_rights(void **state)
+{
+    (void)state;
+    static const enum acl_operation operations[] = {ACL_DESCRIBE, ACL_WRITE, ACL_READ, ACL_DELETE};
+    struct partition_query query = {.topic = "t"};
+    struct admin_req req = {0};
+    declare_for_alice("");
+    admin_create_topic(&f.at[f.follower].session, &req, &(struct topic_spec){.name = "t"}, on_changed);
+    assert_int_equal(await_call(cluster, &outcome), 0);
+    for (unsigned granted = 0; granted <= 4; granted++) {
+        if (granted > 0)
+            allow(operations[granted - 1], ACL_TOPIC, "t");
+        router_fixture_run(&f, SETTLE_MS);
+        partition_query_describe(&alice.session, &query, on_queried);
+        assert_int_equal(await_call(cluster, &outcome), granted > 0 ? 0 : ERR_TOPIC_DENIED);
+        test_publish_one(p, (struct publication){.routing_key = "", .topic.name = "t"});
+        assert_int_equal(test_publisher_await(p), granted > 1 ? 0 : ERR_TOPIC_DENIED);
+        partition_query_read(&alice.session, &query, 0, on_queried);
+        assert_int_equal(await_call(cluster, &outcome), granted > 2 ? 0 : ERR_TOPIC_DENIED);
+        partition_query_delete(&alice.session, &query, 1, on_queried);
+        assert_int_equal(await_call(cluster, &outcome), granted > 3 ? 0 : ERR_TOPIC_DENIED);
+    }
+    for (unsigned node = 0; node < LOCAL_NODES_MAX; node++) {
+        struct session internal;
+        session_init_internal(&internal, f.at[node].session.service);
+        partition_query_describe(&internal, &query, on_queried);
+        assert_int_equal(await_call(cluster, &outcome), 0);
+    }
+}
+
 static void test_receiver_ends_when_read_is_revoked(void **state)
 {
     (void)state;
@@ -185,6 +222,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_publish_needs_write_on_exchange_or_queue, set_up,
                                         router_fixture_tear_down),
         cmocka_unit_test_setup_teardown(test_publish_to_attached_queue_needs_write_on_topic, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_topic_publish_and_queries_need_their_rights, set_up,
                                         router_fixture_tear_down),
         cmocka_unit_test_setup_teardown(test_receiver_ends_when_read_is_revoked, set_up,
                                         router_fixture_tear_down),
