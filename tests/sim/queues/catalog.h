@@ -35,6 +35,7 @@ struct destination {
     enum sim_exchange exchange;
     unsigned key;                    /* For BY_DIRECT and BY_TOPIC. */
     char queue[SIM_QUEUE_NAME_SIZE]; /* For BY_NAME, and in a route. */
+    bool is_topic;                   /* With BY_NAME: `queue` names a topic. */
 };
 
 struct route {

@@ -4,6 +4,7 @@
 #include "node/base/memory.h"
 #include "proto/error.h"
 #include "proto/queue/death.h"
+#include "tests/sim/queues/plan.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -14,6 +15,9 @@ static const uint64_t OWN_ID = UINT64_C(1) << 31;
 enum tally_kind {
     PUBLISHED,        /* Copies in `store`. */
     DEDUP_UNTIL_MS,   /* On an original: until when `store` must drop the id. */
+    STORED_AT,        /* Copies at the offset `queue` of the partition `store`. */
+    ID_STORED_AT,     /* On an original: the same, for all messages with its id. */
+    IN_DEDUP_TOPIC,   /* On an original: the records of that topic with its id. */
     DIED,             /* Departures from `queue`. */
     DEAD_ARRIVED,     /* Dead letters of `queue` in `store`. */
     DEAD_COMPLETED,   /* Departures that `queue` has settled as stored. */
@@ -139,6 +143,15 @@ static void check_duplicate(struct queue_verifier *v, struct tracked_message *m,
     *until_ms = a->record->timestamp_ms + a->owner->settings.dedup_window_ms;
 }
 
+static void check_topic_record(struct queue_verifier *v, struct tracked_message *m, int64_t offset)
+{
+    if (m->has_expected_offset && offset != m->expected_offset)
+        VERIFIER_FAIL(v, "message %" PRIx64 " is stored at offset %" PRId64 " instead of %" PRId64, m->id,
+                      offset, m->expected_offset);
+    if (strcmp(m->to.queue, DEDUP_TOPIC) == 0 && ++*tally(m->original, IN_DEDUP_TOPIC, 0, SHARED_STORE) > 1)
+        VERIFIER_FAIL(v, "topic " DEDUP_TOPIC " stores the id of message %" PRIx64 " twice", m->original->id);
+}
+
 static void on_published(struct queue_verifier *v, struct tracked_message *m, const struct arrival *a)
 {
     const char *name = a->owner != NULL ? a->owner->name : "the shared topic";
@@ -154,6 +167,8 @@ static void on_published(struct queue_verifier *v, struct tracked_message *m, co
         check_duplicate(v, m, a);
     if (m->original != m)
         ++*tally(m->original, PUBLISHED, m->original->id, store_of(a->owner));
+    if (m->to.is_topic)
+        check_topic_record(v, m, a->record->offset);
     check_order(v, m, a->log_id);
 }
 
@@ -166,7 +181,8 @@ static bool is_stored(struct tracked_message *m, const struct definition *d, boo
     /* A moved message also occupies its id. */
     for (size_t at = 0; at < m->original->tallies.size; at += sizeof(struct tally)) {
         const struct tally *t = (const struct tally *)(m->original->tallies.data + at);
-        if (t->store == d->id && t->value > 0 && t->kind != DEDUP_UNTIL_MS)
+        if (t->store == d->id && t->value > 0 && t->kind != DEDUP_UNTIL_MS && t->kind != STORED_AT &&
+            t->kind != ID_STORED_AT)
             return true;
     }
     return false;
@@ -197,6 +213,36 @@ void messages_confirmed(struct queue_verifier *v, struct tracked_message *m, int
             VERIFIER_FAIL(v, "message %" PRIx64 " was %s, but is not in queue %s, which was bound", m->id,
                           status == 0 ? "confirmed" : "returned", d->name);
     }
+}
+
+void messages_stored_at(struct tracked_message *m, uint32_t partition, int64_t offset)
+{
+    if (m->source == NULL)
+        return;
+    ++*tally(m, STORED_AT, (uint64_t)offset, partition);
+    ++*tally(m->original, ID_STORED_AT, (uint64_t)offset, partition);
+}
+
+void messages_located(struct queue_verifier *v, struct tracked_message *m,
+                      const struct publish_result *result)
+{
+    if (result->status == ERR_CONFLICT) {
+        verifier_count(v, "queue_topic_conflicts", 1);
+        if (!m->has_expected_offset || result->offset == m->expected_offset ||
+            *tally(m, PUBLISHED, 0, SHARED_STORE) > 0)
+            VERIFIER_FAIL(v, "message %" PRIx64 " is reported as a conflict without being one", m->id);
+        m->expected_offset = -1;
+    }
+    if (result->status != 0 || (result->offset < 0 && !m->to.is_topic))
+        return;
+    verifier_count(v, m->to.is_topic ? "queue_topic_offsets_checked" : "queue_offsets_checked", 1);
+    uint64_t offset = (uint64_t)result->offset;
+    const int64_t *copies = result->is_duplicate ? tally(m->original, ID_STORED_AT, offset, result->partition)
+                                                 : tally(m, STORED_AT, offset, result->partition);
+    if (*copies == 0)
+        VERIFIER_FAIL(v,
+                      "message %" PRIx64 " is not at its reported offset %" PRId64 " of partition %" PRIu32,
+                      m->id, result->offset, result->partition);
 }
 
 /* ---- moves ---- */

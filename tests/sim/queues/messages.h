@@ -5,13 +5,16 @@
  *   a client that has repeated a request may cause a second copy.
  * - A confirmed message is in every queue whose route its node had from before the publish to the
  *   confirmation.
- * - A queue with a dedup-window stores no id twice within it.
+ * - A queue or topic with a dedup-window stores no id twice within it.
+ * - A reported offset holds the message or, for a duplicate, one with its id. A message with an expected
+ *   offset is stored nowhere else, and not at all if it was reported as a conflict.
  * - A target stores no more copies of a message than have departed for it, and a source completes no more
  *   moves than the target has stored. */
 #ifndef SIM_QUEUES_MESSAGES_H
 #define SIM_QUEUES_MESSAGES_H
 
 #include "node/base/hash.h"
+#include "node/service/queues/publisher.h"
 #include "tests/sim/queues/verifier.h"
 
 enum { MESSAGE_BODY_SIZE_MAX = 6000, MESSAGE_HEADERS_MAX = 5 };
@@ -36,8 +39,10 @@ struct tracked_message {
     uint64_t sent_ns;
     uint64_t repetitions;             /* The source's counter when the message was sent. */
     struct tracked_message *original; /* The first message with the same message-id header. */
-    bool has_timed_out;   /* The publisher has given up, so the message may be stored after later ones. */
-    struct bytes tallies; /* Private. */
+    bool has_timed_out; /* The publisher has given up, so the message may be stored after later ones. */
+    bool has_expected_offset;
+    int64_t expected_offset; /* -1 after a conflict. */
+    struct bytes tallies;    /* Private. */
     UT_hash_handle hh;
 };
 
@@ -50,6 +55,11 @@ void message_write_body(const struct tracked_message *m, unsigned char *body, si
 struct tracked_message *messages_identify(struct queue_verifier *v, const void *body, size_t size);
 /* Checks the result of a publish. */
 void messages_confirmed(struct queue_verifier *v, struct tracked_message *m, int status, bool is_duplicate);
+/* Checks the position in the result of a local publisher. */
+void messages_located(struct queue_verifier *v, struct tracked_message *m,
+                      const struct publish_result *result);
+/* Records the position of a committed copy of any origin. */
+void messages_stored_at(struct tracked_message *m, uint32_t partition, int64_t offset);
 
 /* A committed record. */
 struct arrival {

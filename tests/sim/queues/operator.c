@@ -1,6 +1,7 @@
 /* Sends the operator's requests. The checkers read their effects from the nodes' metadata (catalog.h). */
 #include "tests/sim/queues/operator.h"
 #include "node/base/memory.h"
+#include "node/service/metadata_view.h"
 #include "node/service/queues/definitions.h"
 #include "node/service/queues/inspect.h"
 #include "proto/error.h"
@@ -123,6 +124,36 @@ static void create_shared_topic(struct queue_operator *o)
     m.replicas = o->workload->replicas;
     m.timeout_ms = CALL_MS;
     begin(o, "queue_topics_created", m.name, on_setup_step);
+    send_request(o, FRAME_CREATE_TOPIC, &m.base);
+}
+
+static void on_dedup_topic_created(struct queue_operator *o)
+{
+    o->has_dedup_topic = true;
+}
+
+static bool needs_dedup_topic(const struct queue_operator *o)
+{
+    const struct sim_node *n = o->has_dedup_topic ? NULL : cluster_controller_node(o->verifier->cluster);
+    return n != NULL && view_feature_level(&n->node->service) >= FEATURE_TOPIC_PUBLISHERS;
+}
+
+static void create_dedup_topic(struct queue_operator *o)
+{
+    Flotilla__CreateTopicRequest m = FLOTILLA__CREATE_TOPIC_REQUEST__INIT;
+    Flotilla__ConfigEntry window = FLOTILLA__CONFIG_ENTRY__INIT, retention = window;
+    Flotilla__ConfigEntry *config[] = {&window, &retention};
+    window.name = TEXT(TOPIC_CONFIG_DEDUP_WINDOW);
+    window.value = TEXT("9000000000000");
+    retention.name = TEXT("retention.ms");
+    retention.value = TEXT("-1");
+    m.name = TEXT(DEDUP_TOPIC);
+    m.partitions = 1;
+    m.replicas = o->workload->replicas;
+    m.config = config;
+    m.n_config = 2;
+    m.timeout_ms = CALL_MS;
+    begin(o, "queue_topics_created", m.name, on_dedup_topic_created);
     send_request(o, FRAME_CREATE_TOPIC, &m.base);
 }
 
@@ -252,6 +283,8 @@ bool operator_set_up(struct queue_operator *o)
         create_shared_topic(o);
     } else if (o->setup_steps < SIM_EXCHANGES) {
         create_exchange(o, o->setup_steps);
+    } else if (needs_dedup_topic(o)) {
+        create_dedup_topic(o);
     } else if ((s = missing_slot(o)) != NULL) {
         create_queue(o, s);
     } else if (o->bindings_due > 0) {

@@ -13,7 +13,8 @@ struct queue_operator {
     struct workload *workload;
     unsigned setup_steps;  /* The number of confirmed steps that precede the queues. */
     unsigned bindings_due; /* The number of bindings to add before the next other change. */
-    bool has_faults;       /* False until the first fault may have been injected. */
+    bool has_dedup_topic;
+    bool has_faults; /* False until the first fault may have been injected. */
     uint64_t next_ns;
 
     /* The request in flight. */

@@ -7,6 +7,8 @@
 
 /* The topic of the attached queues that receive publishes. */
 #define SHARED_TOPIC "topicq"
+/* A topic without queues. It keeps all records, and all ids whatever the clocks do. */
+#define DEDUP_TOPIC "topicd"
 
 enum { SLOTS_MAX = 7, SLOT_SETTINGS_MAX = 24 };
 enum slot_kind {

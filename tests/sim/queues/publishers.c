@@ -2,6 +2,7 @@
 #include "tests/sim/queues/publishers.h"
 #include "client/core/queues/send_buffer.h"
 #include "node/base/memory.h"
+#include "node/service/metadata_view.h"
 #include "node/service/queues/publisher.h"
 #include "proto/util/units.h"
 #include "tests/sim/queues/messages.h"
@@ -27,6 +28,7 @@ struct sim_publisher {
 
     struct session session;
     struct publisher *publisher;
+    int64_t topic_end; /* A guess at the end of DEDUP_TOPIC. */
 };
 
 struct draft {
@@ -39,6 +41,7 @@ struct draft {
     struct record record;
     int64_t delay_ms;
     bool is_mandatory;
+    struct topic_destination topic;
 };
 
 static unsigned draw(const struct sim_publisher *p, size_t limit)
@@ -64,11 +67,20 @@ static void complete(struct sim_publisher *p, int status, bool is_duplicate)
 
 /* ---- messages ---- */
 
+static bool can_publish_to_topics(const struct sim_publisher *p)
+{
+    return p->client == NULL && metadata_topic(view_metadata(p->session.service), DEDUP_TOPIC) != NULL;
+}
+
 static struct tracked_message *add_message(struct sim_publisher *p)
 {
     struct destination to = {.exchange = draw(p, 2) == 0 ? BY_NAME : BY_DIRECT + draw(p, 3),
                              .key = draw(p, ROUTING_KEYS)};
     memcpy(to.queue, plan_any_target(p->all->plan)->name, sizeof(to.queue));
+    if (can_publish_to_topics(p) && draw(p, 4) == 0) {
+        to = (struct destination){.exchange = BY_NAME, .is_topic = true};
+        strcpy(to.queue, draw(p, 4) == 0 ? SHARED_TOPIC : DEDUP_TOPIC);
+    }
     struct tracked_message *original = NULL;
     if (p->source.sent > 0 && draw(p, 8) == 0) {
         original = sent_message(p, p->source.sent - 1 - draw(p, p->source.sent < 20 ? p->source.sent : 20));
@@ -87,28 +99,39 @@ static void add_header(struct draft *d, const char *name, uint64_t number)
         (struct record_header){name, strlen(name), (unsigned char *)value, size};
 }
 
+static struct topic_destination topic_of(const struct sim_publisher *p, struct tracked_message *m)
+{
+    if (!m->to.is_topic)
+        return (struct topic_destination){0};
+    m->has_expected_offset = strcmp(m->to.queue, DEDUP_TOPIC) == 0 && draw(p, 8) == 0;
+    m->expected_offset = p->topic_end;
+    return (struct topic_destination){m->to.queue, PUBLISH_ANY_PARTITION, m->has_expected_offset,
+                                      m->expected_offset};
+}
+
 static void compose(struct sim_publisher *p, struct draft *d)
 {
     const struct plan *plan = p->all->plan;
-    const struct tracked_message *m = add_message(p);
+    struct tracked_message *m = add_message(p);
     size_t size =
         sizeof(m->id) + draw(p, draw(p, 50) == 0 ? sizeof(d->body) - sizeof(m->id) : plan->body_bytes);
     message_write_body(m, d->body, size);
     destination_routing_key(&m->to, false, d->routing_key);
     d->exchange = sim_exchange_name(m->to.exchange);
     d->record = (struct record){.value = d->body, .value_size = size, .headers = d->headers};
-    d->delay_ms = draw(p, plan->delay_one_in) == 0 ? 1 + draw(p, DELAY_MAX_MS) : 0;
+    d->topic = topic_of(p, m);
+    d->delay_ms = !m->to.is_topic && draw(p, plan->delay_one_in) == 0 ? 1 + draw(p, DELAY_MAX_MS) : 0;
     d->is_mandatory = draw(p, 2) == 0;
     if (draw(p, 4) != 0) {
         d->record.key = (unsigned char *)d->key;
         d->record.key_size = (size_t)snprintf(d->key, sizeof(d->key), "key%u", draw(p, KEYS));
     }
     add_header(d, HEADER_COLOR, draw(p, COLORS));
-    add_header(d, HEADER_MESSAGE_ID, m->original->id);
+    add_header(d, m->to.is_topic && draw(p, 2) == 0 ? HEADER_DEDUP_ID : HEADER_MESSAGE_ID, m->original->id);
     if (draw(p, 2) == 0)
         add_header(d, HEADER_PRIORITY, draw(p, 5));
     /* A sink has no dead letters, and a message for an exchange may reach one. */
-    if (m->to.exchange == BY_NAME && !plan_is_sink(plan, m->to.queue) && draw(p, 8) == 0)
+    if (m->to.exchange == BY_NAME && !m->to.is_topic && !plan_is_sink(plan, m->to.queue) && draw(p, 8) == 0)
         add_header(d, HEADER_TTL, draw(p, 500));
 }
 
@@ -172,7 +195,12 @@ static void on_iteration_end(void *data)
 
 static void on_completed(void *data, const struct publish_result *result)
 {
-    complete(data, result->status, result->is_duplicate);
+    struct sim_publisher *p = data;
+    struct tracked_message *m = sent_message(p, p->completed);
+    if (strcmp(m->to.queue, DEDUP_TOPIC) == 0 && result->offset >= p->topic_end)
+        p->topic_end = result->offset + (result->status == 0);
+    messages_located(p->all->verifier, m, result);
+    complete(p, result->status, result->is_duplicate);
 }
 
 static void on_writable(void *data)
@@ -191,7 +219,8 @@ static void send_locally(struct sim_publisher *p, const struct draft *d)
                                                        .routing_key = d->routing_key,
                                                        .record = d->record,
                                                        .delay_ms = d->delay_ms,
-                                                       .is_mandatory = d->is_mandatory});
+                                                       .is_mandatory = d->is_mandatory,
+                                                       .topic = d->topic});
 }
 
 void publishers_close_local(struct sim_publisher *p)

@@ -255,6 +255,8 @@ static void add_record(struct log_model *log, const struct record *record, struc
     bool is_carried = message_header_number(message_header(record, HEADER_CARRIED), &r.facts.timestamp_ms);
     bytes_append(&log->records, &r, sizeof(r));
     arrival->record = record;
+    if (r.message != NULL)
+        messages_stored_at(r.message, log->partition, record->offset);
     if (is_carried && log->queues.count > 0)
         fates_carry(log->queues.items[0], record->offset);
     else if (!is_carried && r.message != NULL && (arrival->owner != NULL || !log->is_private))
