@@ -76,6 +76,17 @@ void cluster_delete_queue(struct cluster *c, struct cluster_op *op, uint64_t que
     queue_batches_add(c, op, CHANGE(DELETE_QUEUE, delete_queue, queue_id), cb);
 }
 
+void cluster_alter_group(struct cluster *c, struct cluster_op *op, const char *group,
+                         const struct queue_setting *changes, size_t count, void (*cb)(struct cluster_op *op))
+{
+    Flotilla__GroupSettingsRecord alter = FLOTILLA__GROUP_SETTINGS_RECORD__INIT;
+    alter.group = (char *)group;
+    alter.settings = encode_settings(changes, count);
+    alter.n_settings = count;
+    queue_batches_add(c, op, CHANGE(ALTER_GROUP, alter_group, &alter), cb);
+    free(alter.settings);
+}
+
 /* ---- the transient queues of sessions and processes that have ended ---- */
 
 static void end_owner(struct cluster *c, struct cluster_op *op, const struct queue_owner *owner,

@@ -33,6 +33,10 @@ void cluster_alter_queue(struct cluster *c, struct cluster_op *op, uint64_t queu
                          void (*cb)(struct cluster_op *op));
 void cluster_delete_queue(struct cluster *c, struct cluster_op *op, uint64_t queue_id,
                           void (*cb)(struct cluster_op *op));
+/* Changes the stored settings of a share group. The caller must have checked FEATURE_SHARE_GROUPS. */
+void cluster_alter_group(struct cluster *c, struct cluster_op *op, const char *group,
+                         const struct queue_setting *changes, size_t count,
+                         void (*cb)(struct cluster_op *op));
 /* Deletes the queues that are exclusive to a session of this process. */
 void cluster_delete_session_queues(struct cluster *c, struct cluster_op *op, uint64_t session_id,
                                    void (*cb)(struct cluster_op *op));

@@ -62,7 +62,13 @@ enum { KAFKA_NEVER = INT8_MAX }; /* A version number greater than every real ver
     X(LIST_TRANSACTIONS, list_transactions, "ListTransactions", 66, 0, 1, 0)                                 \
     X(CONSUMER_GROUP_HEARTBEAT, consumer_heartbeat, "ConsumerGroupHeartbeat", 68, 0, 1, 0)                   \
     X(CONSUMER_GROUP_DESCRIBE, consumer_describe, "ConsumerGroupDescribe", 69, 0, 1, 0)                      \
-    X(DESCRIBE_TOPIC_PARTITIONS, describe_topic_partitions, "DescribeTopicPartitions", 75, 0, 0, 0)
+    X(LIST_CONFIG_RESOURCES, list_config_resources, "ListConfigResources", 74, 0, 1, 0)                      \
+    X(DESCRIBE_TOPIC_PARTITIONS, describe_topic_partitions, "DescribeTopicPartitions", 75, 0, 0, 0)          \
+    X(SHARE_GROUP_HEARTBEAT, share_heartbeat, "ShareGroupHeartbeat", 76, 1, 1, 0)                            \
+    X(SHARE_GROUP_DESCRIBE, share_describe, "ShareGroupDescribe", 77, 1, 1, 0)                               \
+    X(DESCRIBE_SHARE_OFFSETS, describe_share_offsets, "DescribeShareGroupOffsets", 90, 0, 1, 0)              \
+    X(ALTER_SHARE_OFFSETS, alter_share_offsets, "AlterShareGroupOffsets", 91, 0, 0, 0)                       \
+    X(DELETE_SHARE_OFFSETS, delete_share_offsets, "DeleteShareGroupOffsets", 92, 0, 0, 0)
 
 enum kafka_api_key {
 #define X(ENUM, message, name, key, oldest, newest, flexible) KAFKA_API_##ENUM = key,

@@ -75,6 +75,25 @@ void metadata_each_queue_of_vhost(const struct metadata *m, const char *vhost,
         each_queue(&v->queues, each, data);
 }
 
+static int compare_queue_name(const void *name, const void *queue)
+{
+    return strcmp(name, ((const struct queue_meta *)queue)->name);
+}
+
+void metadata_each_queue_with_prefix(const struct metadata *m, const char *vhost, const char *prefix,
+                                     void (*each)(void *data, const struct queue_meta *q), void *data)
+{
+    const struct vhost_entry *v = tables_vhost(&m->queues, vhost);
+    if (v == NULL)
+        return;
+    for (size_t i = sorted_set_position(&v->queues, prefix, compare_queue_name); i < v->queues.count; i++) {
+        const struct queue_meta *q = v->queues.items[i];
+        if (strncmp(q->name, prefix, strlen(prefix)) != 0)
+            break;
+        each(data, q);
+    }
+}
+
 void metadata_each_queue_of_topic(const struct metadata *m, const uint8_t topic_id[TOPIC_ID_SIZE],
                                   void (*each)(void *data, const struct queue_meta *q), void *data)
 {
@@ -154,4 +173,20 @@ void metadata_each_binding(const struct metadata *m, const struct exchange_meta 
     const struct exchange_entry *e = tables_exchange(tables_vhost(&m->queues, source->vhost), source->name);
     for (size_t i = 0; e != NULL && i < e->bindings.count; i++)
         each(data, e->bindings.items[i]);
+}
+
+const char *metadata_group_setting(const struct metadata *m, const char *group, const char *name)
+{
+    const Flotilla__GroupSettingsRecord *record = tables_group(&m->queues, group);
+    for (size_t i = 0; record != NULL && i < record->n_settings; i++)
+        if (strcmp(record->settings[i]->name, name) == 0)
+            return record->settings[i]->value;
+    return NULL;
+}
+
+void metadata_each_configured_group(const struct metadata *m, void (*each)(void *data, const char *group),
+                                    void *data)
+{
+    for (size_t i = 0; i < m->queues.groups.count; i++)
+        each(data, ((const Flotilla__GroupSettingsRecord *)m->queues.groups.items[i])->group);
 }

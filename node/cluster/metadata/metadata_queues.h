@@ -86,6 +86,8 @@ void metadata_each_queue(const struct metadata *m, void (*each)(void *data, cons
 /* Calls `each` for the queues of the virtual host, in name order. */
 void metadata_each_queue_of_vhost(const struct metadata *m, const char *vhost,
                                   void (*each)(void *data, const struct queue_meta *q), void *data);
+void metadata_each_queue_with_prefix(const struct metadata *m, const char *vhost, const char *prefix,
+                                     void (*each)(void *data, const struct queue_meta *q), void *data);
 /* Calls `each` for every process that owns a transient queue. */
 void metadata_each_queue_process(const struct metadata *m,
                                  void (*each)(void *data, const struct queue_owner *process), void *data);
@@ -99,6 +101,14 @@ void metadata_each_queue_of_topic(const struct metadata *m, const uint8_t topic_
 uint32_t queue_partition_count(const struct metadata *m, const struct queue_meta *q);
 uint64_t queue_log_id(const struct metadata *m, const struct queue_meta *q, uint32_t partition);
 bool metadata_queue_log_was_deleted(const struct metadata *m, uint64_t log_id);
+
+/* ---- the settings of share groups, which the metadata stores and does not interpret ---- */
+
+/* Returns the value, or NULL if it is not set. */
+const char *metadata_group_setting(const struct metadata *m, const char *group, const char *name);
+/* Calls `each` for the groups that have a setting, in name order. */
+void metadata_each_configured_group(const struct metadata *m, void (*each)(void *data, const char *group),
+                                    void *data);
 
 /* ---- exchanges and bindings ---- */
 

@@ -11,7 +11,7 @@
 
 enum {
     /* Size of the arrays that are indexed by API key. Entries of unsupported APIs stay zero. */
-    KAFKA_KEYS = KAFKA_API_DESCRIBE_TOPIC_PARTITIONS + 1,
+    KAFKA_KEYS = KAFKA_API_DELETE_SHARE_OFFSETS + 1,
 };
 
 struct kafka_frontend_metrics;

@@ -218,6 +218,26 @@ static int delete_vhost(struct queue_tables *t, const char *name)
     return 0;
 }
 
+/* ---- share groups ---- */
+
+static int alter_group(struct metadata *m, const Flotilla__GroupSettingsRecord *change)
+{
+    struct queue_tables *t = &m->queues;
+    const Flotilla__GroupSettingsRecord *old = tables_group(t, change->group);
+    struct setting_list set = {.count = 0};
+    if (metadata_feature_level(m) < FEATURE_SHARE_GROUPS)
+        return ERR_UNSUPPORTED;
+    if ((old != NULL && !merge_settings(&set, old->settings, old->n_settings)) ||
+        !merge_settings(&set, change->settings, change->n_settings))
+        return ERR_INVALID_CONFIG;
+    Flotilla__GroupSettingsRecord record = *change;
+    record.settings = set.items;
+    record.n_settings = set.count;
+    if (set.count > 0 && (!has_space(t, &record.base) || (old == NULL && t->groups.count >= QUEUES_MAX)))
+        return ERR_TOO_LARGE;
+    return tables_put_group(t, &record);
+}
+
 /* ---- the command ---- */
 
 static int apply_change(struct metadata *m, const Flotilla__QueueChange *change, uint64_t *queue_id)
@@ -240,6 +260,8 @@ static int apply_change(struct metadata *m, const Flotilla__QueueChange *change,
         return add_binding(t, change->add_binding);
     case FLOTILLA__QUEUE_CHANGE__CHANGE_REMOVE_BINDING:
         return remove_binding(t, change->remove_binding);
+    case FLOTILLA__QUEUE_CHANGE__CHANGE_ALTER_GROUP:
+        return alter_group(m, change->alter_group);
     case FLOTILLA__QUEUE_CHANGE__CHANGE_CREATE_VHOST:
         return create_vhost(t, change->create_vhost);
     default:

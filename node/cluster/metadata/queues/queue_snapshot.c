@@ -31,6 +31,8 @@ void queues_pack_init(Flotilla__QueuesSnapshot *s, const struct queue_tables *t)
         pack_vhost(s, t->vhosts.items[i]);
     for (size_t i = 0; i < t->queues.count; i++)
         s->queues[s->n_queues++] = ((const struct queue_entry *)t->queues.items[i])->record;
+    s->groups = (Flotilla__GroupSettingsRecord **)t->groups.items;
+    s->n_groups = t->groups.count;
     s->receipts = (Flotilla__QueueReceipt **)t->receipts;
     s->n_receipts = t->receipt_count;
 }
@@ -55,6 +57,8 @@ int queue_tables_restore(struct metadata *m, const Flotilla__QueuesSnapshot *s)
         is_valid = tables_add_exchange(t, s->exchanges[i]) == 0;
     for (size_t i = 0; is_valid && i < s->n_bindings; i++)
         is_valid = tables_add_binding(t, s->bindings[i]) == 0;
+    for (size_t i = 0; is_valid && i < s->n_groups; i++)
+        is_valid = tables_put_group(t, s->groups[i]) == 0;
     for (size_t i = 0; is_valid && i < s->n_receipts; i++) {
         is_valid = s->receipts[i]->n_errors == s->receipts[i]->n_queue_ids;
         t->receipts[t->receipt_count++] = definition_copy(&s->receipts[i]->base);

@@ -466,6 +466,11 @@ void tables_remove_vhost(struct queue_tables *t, struct vhost_entry *vhost)
 
 /* ---- all tables ---- */
 
+static void group_destroy(void *record)
+{
+    protobuf_c_message_free_unpacked(record, NULL);
+}
+
 void queue_tables_init(struct queue_tables *t)
 {
     *t = (struct queue_tables){0};
@@ -477,6 +482,7 @@ void queue_tables_close(struct queue_tables *t)
     sorted_set_clear(&t->vhosts, vhost_destroy);
     sorted_set_clear(&t->queues, queue_destroy);
     sorted_set_clear(&t->transient, NULL);
+    sorted_set_clear(&t->groups, group_destroy);
     for (size_t i = 0; i < t->receipt_count; i++)
         flotilla__queue_receipt__free_unpacked(t->receipts[i], NULL);
 }
@@ -486,4 +492,34 @@ void queue_tables_set_version(struct queue_tables *t, uint64_t version)
     t->version = version;
     for (size_t i = 0; i < t->queues.count; i++)
         ((struct queue_meta *)t->queues.items[i])->changed = version;
+}
+
+/* ---- the settings of share groups ---- */
+
+static int compare_group(const void *name, const void *record)
+{
+    return strcmp(name, ((const Flotilla__GroupSettingsRecord *)record)->group);
+}
+
+const Flotilla__GroupSettingsRecord *tables_group(const struct queue_tables *t, const char *name)
+{
+    return sorted_set_find(&t->groups, name, compare_group);
+}
+
+int tables_put_group(struct queue_tables *t, const Flotilla__GroupSettingsRecord *record)
+{
+    if (record->group[0] == '\0' || strlen(record->group) > QUEUE_NAME_MAX)
+        return ERR_INVALID_GROUP;
+    Flotilla__GroupSettingsRecord *old = tables_group(t, record->group) != NULL
+                                             ? sorted_set_remove(&t->groups, record->group, compare_group)
+                                             : NULL;
+    if (record->n_settings > 0) {
+        sorted_set_insert(&t->groups, record->group, compare_group, definition_copy(&record->base));
+        t->bytes += definition_size(&record->base);
+    }
+    if (old != NULL) { /* `record` may point into it. */
+        t->bytes -= definition_size(&old->base);
+        group_destroy(old);
+    }
+    return 0;
 }

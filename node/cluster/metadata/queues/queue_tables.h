@@ -57,6 +57,7 @@ struct queue_tables {
     struct sorted_set vhosts;    /* By name. */
     struct sorted_set queues;    /* By id. */
     struct sorted_set transient; /* The transient queues, by owner and id. */
+    struct sorted_set groups;    /* Flotilla__GroupSettingsRecord, by name. */
     size_t exchange_count, binding_count;
     size_t bytes; /* The total size of the records; see DEFINITIONS_BYTES_MAX. */
     Flotilla__QueueReceipt *receipts[RECEIPTS_MAX]; /* From oldest to newest. */
@@ -106,6 +107,10 @@ int tables_add_binding(struct queue_tables *t, const Flotilla__BindingRecord *re
 /* Like the removal of a queue or an exchange, this also removes the auto-delete exchanges that lose their
  * last binding. */
 void tables_remove_binding(struct queue_tables *t, struct binding_entry *binding);
+
+const Flotilla__GroupSettingsRecord *tables_group(const struct queue_tables *t, const char *name);
+/* Replaces the settings of a group. A record without settings removes the entry. */
+int tables_put_group(struct queue_tables *t, const Flotilla__GroupSettingsRecord *record);
 
 /* ---- queue_apply.c ---- */
 
