@@ -17,6 +17,7 @@ struct feature {
 static const struct feature features[] = {
     {"group.version", 0, 1, FEATURE_CONSUMER_PROTOCOL},
     {"metadata.version", KAFKA_METADATA_VERSION, KAFKA_METADATA_VERSION, FEATURE_BASE},
+    {"share.version", 0, 1, FEATURE_SHARE_GROUPS},
     {"transaction.version", 0, 2, FEATURE_TRANSACTIONS},
 };
 

@@ -30,8 +30,11 @@ static void run_join(struct group_req *base, struct partition *partition, struct
 
 void group_classic_join(const struct session *session, struct classic_join_req *req, group_cb cb)
 {
-    static const struct group_op op = {
-        .operation = ACL_READ, .defers_start = true, .run = run_join, .abandon = abandon};
+    static const struct group_op op = {.operation = ACL_READ,
+                                       .defers_start = true,
+                                       .creates_group = true,
+                                       .run = run_join,
+                                       .abandon = abandon};
     req->host[0] = '/'; /* Kafka's tools show hosts as "/10.0.0.7". */
     session_peer_host(session, req->host + 1);
     req->join.group = req->base.group;

@@ -159,11 +159,14 @@ static void run_commit(struct group_req *base, struct partition *partition, stru
 
 void group_commit_offsets(const struct session *session, struct group_commit_req *req, group_cb cb)
 {
-    static const struct group_op native = {
-        .operation = ACL_READ, .authorize_topics = authorize_commit, .run = run_commit};
+    static const struct group_op native = {.operation = ACL_READ,
+                                           .authorize_topics = authorize_commit,
+                                           .creates_group = true,
+                                           .run = run_commit};
     static const struct group_op classic = {.operation = ACL_READ,
                                             .authorize_topics = authorize_commit,
                                             .name_rule = GROUP_NAME_MAY_BE_EMPTY,
+                                            .creates_group = true,
                                             .run = run_commit};
     int denial = is_transactional(req)
                      ? authorize(session, ACL_WRITE, ACL_TRANSACTIONAL_ID, req->transaction.transactional_id)

@@ -4,6 +4,7 @@
 #include "node/config/config.h"
 #include "node/service/access/authorize.h"
 #include "node/service/groups/group_op.h"
+#include "node/service/share/share_members.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -32,6 +33,7 @@ struct topic_label {
 struct coordinators {
     struct service *service;
     struct groups *groups;
+    struct share_members *share_members;
     /* The metadata version of `view`, or 0 if there is no view yet. */
     uint64_t version;
     struct engine_topic *topics;
@@ -182,6 +184,7 @@ struct coordinators *coordinators_create(struct service *s)
         .data = c,
     };
     c->groups = groups_create(&options);
+    c->share_members = share_members_create(s);
     broker_register_state_machine(s->broker, OFFSETS_TOPIC, groups_state_machine(c->groups));
     return c;
 }
@@ -191,6 +194,7 @@ void coordinators_destroy(struct coordinators *c)
     if (c == NULL)
         return;
     groups_destroy(c->groups);
+    share_members_destroy(c->share_members);
     free(c->topics);
     free(c->labels);
     free(c);
@@ -199,4 +203,9 @@ void coordinators_destroy(struct coordinators *c)
 struct groups *coordinators_groups(struct coordinators *c)
 {
     return c->groups;
+}
+
+struct share_members *coordinators_share_members(struct coordinators *c)
+{
+    return c->share_members;
 }

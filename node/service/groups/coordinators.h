@@ -10,6 +10,7 @@
 #include "node/service/service.h"
 
 struct groups;
+struct share_members;
 
 /* Registers the state machine of __consumer_offsets with `s->broker`, which must not have started a replica.
  */
@@ -17,5 +18,6 @@ struct coordinators *coordinators_create(struct service *s);
 /* Frees the coordinators. The broker must have been destroyed. Accepts NULL. */
 void coordinators_destroy(struct coordinators *c);
 struct groups *coordinators_groups(struct coordinators *c);
+struct share_members *coordinators_share_members(struct coordinators *c);
 
 #endif

@@ -20,6 +20,8 @@ struct group_op {
     int (*authorize_topics)(struct group_req *req);
     const char *change; /* If not NULL, the outcome is written to the audit log under this name. */
     enum group_name_rule name_rule;
+    /* True if the call can create a consumer group. It fails with ERR_UNKNOWN_GROUP for a share group. */
+    bool creates_group;
     /* True if `run` must be deferred until the submitting function has returned. This is needed if the result
      * is valid only while `run` executes. */
     bool defers_start;
@@ -35,6 +37,8 @@ struct group_op {
 /* Returns the partition whose leader coordinates the group, or NULL while __consumer_offsets does not exist.
  */
 const struct partition_meta *group_partition(const struct service *s, const char *group);
+/* Returns the group's coordinator if it runs on this node, and otherwise NULL. */
+struct coordinator *group_local_coordinator(const struct service *s, const char *group);
 
 /* Starts a call about a named group. Every such call passes through here, and is checked against `op`. */
 void group_req_start(const struct session *session, struct group_req *req, const struct group_op *op,

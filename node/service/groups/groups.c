@@ -6,6 +6,7 @@
 #include "node/service/groups/group_op.h"
 #include "node/service/metadata_view.h"
 #include "node/service/router.h"
+#include "node/service/share/share_groups.h"
 #include "proto/error.h"
 #include <string.h>
 
@@ -19,6 +20,13 @@ const struct partition_meta *group_partition(const struct service *s, const char
 {
     const struct topic_meta *topic = offsets_topic(s);
     return topic != NULL ? &topic->partitions[offsets_partition_for(group, topic->partition_count)] : NULL;
+}
+
+struct coordinator *group_local_coordinator(const struct service *s, const char *group)
+{
+    const struct partition_meta *meta = group_partition(s, group);
+    struct partition *partition = meta != NULL ? broker_partition(s->broker, meta->raft_group_id) : NULL;
+    return partition != NULL ? coordinator_of(partition) : NULL;
 }
 
 int group_find_coordinator(const struct session *session, const char *group, uint32_t *node_id)
@@ -134,6 +142,11 @@ static void run_on_leader(struct partition_call *call, struct partition *partiti
     if (coordinator == NULL) {
         /* The coordinator starts shortly after the election. */
         router_retry_or_finish(call, ERR_LEADER_NOT_AVAILABLE);
+        return;
+    }
+    if (req->op->creates_group && share_group_exists(req->service, req->group)) {
+        req->message = "the group is a share group, not a consumer group; use another group id";
+        group_req_finish(req, ERR_UNKNOWN_GROUP);
         return;
     }
     req->waits_at_coordinator = req->op->abandon != NULL;

@@ -2,8 +2,10 @@
 #include "node/service/groups/inspect.h"
 #include "node/base/memory.h"
 #include "node/config/config.h"
+#include "node/service/groups/coordinators.h"
 #include "node/service/groups/group_op.h"
 #include "node/service/metadata_view.h"
+#include "node/service/share/share_members.h"
 #include "proto/error.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
@@ -47,6 +49,19 @@ static struct group_summary summarize_classic(const struct classic_view *view)
                                   .member_count = view->member_count};
 }
 
+/* `g` is NULL if the group has only queues. */
+static struct group_summary summarize_share(const char *name, const struct share_group *g)
+{
+    size_t members = g != NULL ? g->members.count : 0;
+    return (struct group_summary){.name = name,
+                                  .kind = GROUP_KIND_SHARE,
+                                  .phase = members > 0 ? GROUP_PHASE_STABLE : GROUP_PHASE_EMPTY,
+                                  .protocol_type = "share",
+                                  .assignor = "simple",
+                                  .epoch = members > 0 ? g->epoch : 0,
+                                  .member_count = members};
+}
+
 static const struct classic *classic_groups(struct coordinator *coordinator)
 {
     return classic_coordinator_groups(coordinator_classic(coordinator));
@@ -88,6 +103,11 @@ static void list_classic(void *data, const struct classic_view *view)
     report(listing, summarize_classic(view));
 }
 
+static void list_share(void *data, const struct share_group *g)
+{
+    report(data, summarize_share(g->name, g));
+}
+
 /* Returns true if the partition has a replica on this node and no coordinator anywhere. */
 static bool lacks_coordinator(const struct service *s, const struct partition_meta *partition)
 {
@@ -127,6 +147,9 @@ int group_list_available(const struct session *session,
         classic_each(classic_groups(listing.coordinator), list_classic, &listing);
         coordinator_each_group(listing.coordinator, list_native, &listing);
     }
+    if (partition_count > 0)
+        share_members_each_group(coordinators_share_members(s->coordinators), list_share,
+                                 &(struct listing){session, sees_all, NULL, each, data});
     return check_coordinators(s);
 }
 
@@ -297,6 +320,30 @@ static void describe_classic(struct group_read_req *req, const struct classic_vi
     finish_description(req, summarize_classic(view), members);
 }
 
+static void describe_share(struct group_read_req *req)
+{
+    const struct service *s = req->base.service;
+    const struct share_group *g =
+        share_members_find(coordinators_share_members(s->coordinators), req->base.group);
+    struct group_summary summary = summarize_share(req->base.group, g);
+    struct group_member_view *members = memory_alloc((summary.member_count + 1) * sizeof(*members));
+    for (size_t i = 0; i < summary.member_count; i++) {
+        const struct share_member *m = g->members.items[i];
+        members[i] = (struct group_member_view){.id = m->id,
+                                                .client_id = m->client_id,
+                                                .host = m->host,
+                                                .epoch = m->epoch,
+                                                .heartbeat_age_ms = env_now_ms(s->env) - m->heartbeat_ms,
+                                                .rack = m->rack,
+                                                .topics = (const char *const *)m->topics.items,
+                                                .topic_count = m->topics.count,
+                                                .pattern = "",
+                                                .assigned = &m->assigned,
+                                                .target = &m->assigned};
+    }
+    finish_native_description(req, summary, members);
+}
+
 static void describe(struct group_read_req *req)
 {
     struct coordinator *coordinator = coordinator_of(req->partition);
@@ -308,6 +355,8 @@ static void describe(struct group_read_req *req)
         classic_view_close(&classic);
     } else if (is_native) {
         describe_native(req, coordinator, &native);
+    } else if (share_group_exists(req->base.service, req->base.group)) {
+        describe_share(req);
     } else {
         group_req_finish(&req->base, ERR_UNKNOWN_GROUP);
     }

@@ -157,6 +157,7 @@ void group_join(const struct session *session, struct member_req *req, struct me
 {
     static const struct group_op op = {.operation = ACL_READ,
                                        .authorize_topics = authorize_subscription,
+                                       .creates_group = true,
                                        .run = run_join,
                                        .responded = on_responded};
     const char *problem = check_join(req);

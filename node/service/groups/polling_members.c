@@ -114,8 +114,10 @@ static int authorize_subscription(struct group_req *base)
 
 void group_poll(const struct session *session, struct group_poll_req *req, group_cb cb)
 {
-    static const struct group_op op = {
-        .operation = ACL_READ, .authorize_topics = authorize_subscription, .run = run_poll};
+    static const struct group_op op = {.operation = ACL_READ,
+                                       .authorize_topics = authorize_subscription,
+                                       .creates_group = true,
+                                       .run = run_poll};
     const char *problem = check_poll(&req->poll);
     if (problem != NULL)
         group_req_reject(session, &req->read.base, ERR_INVALID_ARGUMENT, problem, cb);

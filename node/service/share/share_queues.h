@@ -12,6 +12,12 @@
  * no right. The pointer is valid during the loop iteration. */
 const struct queue_meta *share_queue(const struct service *s, const char *group, const char *topic);
 
+/* Returns true if the queue belongs to a share group, and copies the group's name. */
+bool share_queue_group(const struct queue_meta *q, char group[QUEUE_NAME_MAX + 1]);
+/* Calls `each`, unless it is NULL, for the group's queues in name order. Returns their number. */
+size_t share_each_queue(const struct service *s, const char *group,
+                        void (*each)(void *data, const struct queue_meta *q), void *data);
+
 /* Finds the queue, or creates it with the group's settings, and sets `req->queue_id`. The rules of
  * definitions.h apply to the request. */
 void share_queue_open(const struct session *session, struct definition_req *req, const char *group,

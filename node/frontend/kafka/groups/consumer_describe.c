@@ -1,4 +1,5 @@
-/* Handles ConsumerGroupDescribe (KIP-848), which describes native groups. */
+/* Handles ConsumerGroupDescribe (KIP-848), which describes native groups, and ShareGroupDescribe (KIP-932),
+ * whose response has a subset of the same fields. */
 #include "node/base/memory.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/groups/groups.h"
@@ -11,6 +12,8 @@ enum { MEMBER_TYPE_CONSUMER = 1 };
 
 struct describe_call {
     struct group_batch batch;
+    enum group_kind kind;
+    bool includes_operations;
     struct kafka_consumer_describe_response response;
 };
 
@@ -88,20 +91,22 @@ static void on_described(struct group_req *base, int status)
     struct kafka_consumer_describe_group *g = item->result;
     struct group_batch *batch = base->data;
     struct request *r = batch->request;
-    const struct kafka_consumer_describe_request *m = r->message;
+    const struct describe_call *call = container_of(batch, struct describe_call, batch);
     if (kafka_string_is_empty(g->group_id) && (status == 0 || status == ERR_UNKNOWN_GROUP))
         status = ERR_INVALID_GROUP; /* Only a classic group can have the empty id. */
     if (status != 0) {
         g->error_code = kafka_group_error(base, status);
         g->error_message = kafka_string_of(error_text(status));
-    } else if (item->req.description->summary.kind != GROUP_KIND_NATIVE) {
+    } else if (item->req.description->summary.kind != call->kind) {
         /* Tools try DescribeGroups only after this error. */
         g->error_code = KAFKA_ERR_GROUP_ID_NOT_FOUND;
-        g->error_message = kafka_string_of("the group is a classic group");
+        g->error_message =
+            kafka_string_of(call->kind == GROUP_KIND_SHARE ? "the group is not a share group"
+                                                           : "the group is a classic group or a share group");
     } else if (!r->arena.ran_out) {
         encode_group(r, item->req.description, g);
     }
-    if (g->error_code == KAFKA_ERR_NONE && m->include_authorized_operations && r->connection != NULL)
+    if (g->error_code == KAFKA_ERR_NONE && call->includes_operations && r->connection != NULL)
         g->authorized_operations = (int32_t)authorize_operations(request_session(r), ACL_GROUP, base->group);
     group_batch_release(batch);
 }
@@ -111,20 +116,77 @@ static void respond(struct group_batch *batch)
     kafka_respond(batch->request, &container_of(batch, struct describe_call, batch)->response);
 }
 
-void kafka_consumer_describe(struct request *r)
+static struct kafka_share_describe_group to_share_group(struct request *r,
+                                                        const struct kafka_consumer_describe_group *g)
 {
-    const struct kafka_consumer_describe_request *m = r->message;
-    struct describe_call *call = group_batch_create(r, sizeof(*call), (size_t)m->group_ids.count, respond);
+    struct kafka_share_describe_member *members =
+        KAFKA_NEW(&r->arena, share_describe_member, (size_t)g->members.count);
+    for (int32_t i = 0; members != NULL && i < g->members.count; i++) {
+        const struct kafka_consumer_describe_member *m = &g->members.items[i];
+        members[i] = (struct kafka_share_describe_member){
+            m->member_id,
+            m->rack_id,
+            m->member_epoch,
+            m->client_id,
+            m->client_host,
+            {.items = m->subscribed_topic_names.items, .count = m->subscribed_topic_names.count},
+            m->assignment};
+    }
+    return (struct kafka_share_describe_group){g->error_code,
+                                               g->error_message,
+                                               g->group_id,
+                                               g->group_state,
+                                               g->group_epoch,
+                                               g->assignment_epoch,
+                                               g->assignor_name,
+                                               {.items = members, .count = g->members.count},
+                                               g->authorized_operations};
+}
+
+static void respond_share(struct group_batch *batch)
+{
+    struct request *r = batch->request;
+    const struct kafka_consumer_describe_response *from =
+        &container_of(batch, struct describe_call, batch)->response;
+    struct kafka_share_describe_response response = kafka_share_describe_response_default;
+    response.groups.items = KAFKA_NEW(&r->arena, share_describe_group, (size_t)from->groups.count);
+    for (int32_t i = 0; i < from->groups.count && !r->arena.ran_out; i++)
+        response.groups.items[response.groups.count++] = to_share_group(r, &from->groups.items[i]);
+    if (r->arena.ran_out)
+        kafka_reject_too_large(r);
+    else
+        kafka_respond(r, &response);
+}
+
+static void describe(struct request *r, enum group_kind kind, const struct kafka_string *ids, int32_t count,
+                     bool includes_operations)
+{
+    struct describe_call *call = group_batch_create(r, sizeof(*call), (size_t)count,
+                                                    kind == GROUP_KIND_SHARE ? respond_share : respond);
+    call->kind = kind;
+    call->includes_operations = includes_operations;
     call->response = kafka_consumer_describe_response_default;
-    call->response.groups.items = KAFKA_NEW(&r->arena, consumer_describe_group, (size_t)m->group_ids.count);
+    call->response.groups.items = KAFKA_NEW(&r->arena, consumer_describe_group, (size_t)count);
     call->batch.full |= call->response.groups.items == NULL;
-    for (int32_t i = 0; i < m->group_ids.count; i++) {
-        struct describe_item *item = group_batch_add(&call->batch, sizeof(*item), m->group_ids.items[i]);
+    for (int32_t i = 0; i < count; i++) {
+        struct describe_item *item = group_batch_add(&call->batch, sizeof(*item), ids[i]);
         if (item == NULL)
             break;
         item->result = &call->response.groups.items[call->response.groups.count++];
-        item->result->group_id = m->group_ids.items[i];
+        item->result->group_id = ids[i];
         group_describe(request_session(r), &item->req, on_described);
     }
     group_batch_release(&call->batch);
+}
+
+void kafka_consumer_describe(struct request *r)
+{
+    const struct kafka_consumer_describe_request *m = r->message;
+    describe(r, GROUP_KIND_NATIVE, m->group_ids.items, m->group_ids.count, m->include_authorized_operations);
+}
+
+void kafka_share_describe(struct request *r)
+{
+    const struct kafka_share_describe_request *m = r->message;
+    describe(r, GROUP_KIND_SHARE, m->group_ids.items, m->group_ids.count, m->include_authorized_operations);
 }

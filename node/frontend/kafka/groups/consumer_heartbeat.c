@@ -1,9 +1,11 @@
 /* Handles ConsumerGroupHeartbeat (KIP-848), with which a consumer joins a native group, receives its
- * assignments, reports its partitions and leaves. */
+ * assignments, reports its partitions and leaves, and ShareGroupHeartbeat (KIP-932), which has a subset of
+ * its fields. */
 #include "node/base/memory.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/groups/groups.h"
 #include "node/service/groups/polling_members.h"
+#include "node/service/share/share_groups.h"
 #include "proto/error.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -98,17 +100,22 @@ static bool decode_text(struct request *r, struct kafka_string from, const char 
     return kafka_string_is_null(from) || (*to = kafka_request_text(r, from)) != NULL;
 }
 
+/* Returns NULL if a name contains a zero byte, or the arena is full. */
+static char **decode_names(struct request *r, const struct kafka_string *from, size_t count)
+{
+    char **names = arena_alloc(&r->arena, (count + 1) * sizeof(names[0]));
+    for (size_t i = 0; names != NULL && i < count; i++)
+        if ((names[i] = (char *)(uintptr_t)kafka_request_text(r, from[i])) == NULL)
+            return NULL;
+    return names;
+}
+
 static bool decode_topics(struct request *r, struct engine_poll *poll)
 {
     const struct kafka_consumer_heartbeat_request *m = r->message;
     poll->has_topics = m->subscribed_topic_names.count >= 0;
     poll->topic_count = poll->has_topics ? (size_t)m->subscribed_topic_names.count : 0;
-    poll->topics = arena_alloc(&r->arena, (poll->topic_count + 1) * sizeof(poll->topics[0]));
-    for (size_t i = 0; poll->topics != NULL && i < poll->topic_count; i++) {
-        poll->topics[i] = (char *)(uintptr_t)kafka_request_text(r, m->subscribed_topic_names.items[i]);
-        if (poll->topics[i] == NULL)
-            return false;
-    }
+    poll->topics = decode_names(r, m->subscribed_topic_names.items, poll->topic_count);
     return poll->topics != NULL;
 }
 
@@ -167,5 +174,46 @@ void kafka_consumer_heartbeat(struct request *r)
         poll->revocation_timeout_ms = m->rebalance_timeout_ms > 0 ? (uint32_t)m->rebalance_timeout_ms : 0;
         decode_owned(m, poll);
         group_poll(request_session(r), &call->req, on_polled);
+    }
+}
+
+/* ---- share groups ---- */
+
+static void on_share_heartbeat(struct group_req *base, int status)
+{
+    struct request *r = base->data;
+    const struct share_heartbeat_req *req = container_of(base, struct share_heartbeat_req, base);
+    struct kafka_share_heartbeat_response response = kafka_share_heartbeat_response_default;
+    if (status != 0) {
+        bool has_message = base->message != NULL && base->message[0] != '\0';
+        response.error_code =
+            status == ERR_INVALID_GROUP ? KAFKA_ERR_INVALID_REQUEST : kafka_share_group_error(base, status);
+        response.error_message = kafka_string_of(has_message ? base->message : error_text(status));
+    } else {
+        response.member_id = kafka_string_of(req->member_id);
+        response.member_epoch = req->new_epoch;
+        response.heartbeat_interval_ms = (int32_t)req->interval_ms;
+        response.assignment = req->assigned != NULL ? encode_assignment(r, req->assigned) : NULL;
+    }
+    if (r->arena.ran_out)
+        kafka_reject_too_large(r);
+    else
+        kafka_respond(r, &response);
+}
+
+void kafka_share_heartbeat(struct request *r)
+{
+    const struct kafka_share_heartbeat_request *m = r->message;
+    struct share_heartbeat_req *req = kafka_group_call(r, sizeof(*req), m->group_id);
+    req->epoch = m->member_epoch;
+    req->has_topics = m->subscribed_topic_names.count >= 0;
+    req->topic_count = req->has_topics ? (size_t)m->subscribed_topic_names.count : 0;
+    req->topics = decode_names(r, m->subscribed_topic_names.items, req->topic_count);
+    if (req->topics != NULL && decode_text(r, m->member_id, &req->member_id) &&
+        decode_text(r, m->rack_id, &req->rack)) {
+        share_heartbeat(request_session(r), req, on_share_heartbeat);
+    } else {
+        req->base.message = "a string contains a zero byte, or is too long";
+        on_share_heartbeat(&req->base, ERR_INVALID_ARGUMENT);
     }
 }

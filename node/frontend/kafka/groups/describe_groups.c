@@ -110,7 +110,8 @@ static void on_described(struct group_req *base, int status)
     struct group_batch *batch = base->data;
     struct request *r = batch->request;
     const struct kafka_describe_groups_request *m = r->message;
-    if (status == ERR_UNKNOWN_GROUP)
+    if (status == ERR_UNKNOWN_GROUP ||
+        (status == 0 && item->req.description->summary.kind == GROUP_KIND_SHARE))
         item->result->group_state = kafka_string_of("Dead");
     else if (status != 0)
         item->result->error_code = kafka_group_error(base, status);

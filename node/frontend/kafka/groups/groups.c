@@ -25,6 +25,17 @@ int16_t kafka_group_error(const struct group_req *req, int status)
     }
 }
 
+int16_t kafka_share_group_error(const struct group_req *req, int status)
+{
+    if (status == ERR_TOO_LARGE || status == ERR_INVALID_CONFIG)
+        return KAFKA_ERR_INVALID_REQUEST;
+    int16_t error = kafka_group_error(req, status);
+    /* Clients retry these requests only after an error of the coordinator. */
+    return error == KAFKA_ERR_REQUEST_TIMED_OUT || error == KAFKA_ERR_NOT_CONTROLLER
+               ? KAFKA_ERR_COORDINATOR_NOT_AVAILABLE
+               : error;
+}
+
 /* ---- requests about one group ---- */
 
 static void cancel_call(struct request *r)

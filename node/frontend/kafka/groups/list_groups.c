@@ -8,7 +8,7 @@
 struct listing {
     struct request *request;
     bool wants[GROUP_PHASE_STABLE + 1]; /* True for each phase that passes the request's filter. */
-    bool wants_classic, wants_consumer;
+    bool wants_kind[GROUP_KIND_SHARE + 1];
     struct kafka_list_groups_response_group *groups; /* Allocated in the arena. */
     size_t count, capacity;
     bool full;
@@ -36,11 +36,15 @@ static bool is_in(const struct kafka_string *list, int32_t count, const char *va
     return count <= 0;
 }
 
+static const char *type_name(enum group_kind kind)
+{
+    return kind == GROUP_KIND_SHARE ? "share" : kind == GROUP_KIND_NATIVE ? "consumer" : "classic";
+}
+
 static void add_group(void *data, const struct group_summary *group)
 {
     struct listing *l = data;
-    bool is_consumer = group->kind == GROUP_KIND_NATIVE;
-    if (!l->wants[group->phase] || !(is_consumer ? l->wants_consumer : l->wants_classic))
+    if (!l->wants[group->phase] || !l->wants_kind[group->kind])
         return;
     l->full = l->full || (l->count == l->capacity && !grow(l));
     if (l->full)
@@ -49,7 +53,7 @@ static void add_group(void *data, const struct group_summary *group)
     g->group_id = kafka_string_of(group->name);
     g->protocol_type = kafka_string_of(kafka_group_protocol_type(group));
     g->group_state = kafka_string_of(kafka_group_state(group->phase));
-    g->group_type = kafka_string_of(is_consumer ? "consumer" : "classic");
+    g->group_type = kafka_string_of(type_name(group->kind));
 }
 
 void kafka_list_groups(struct request *r)
@@ -57,8 +61,8 @@ void kafka_list_groups(struct request *r)
     const struct kafka_list_groups_request *m = r->message;
     struct kafka_list_groups_response response = kafka_list_groups_response_default;
     struct listing l = {.request = r};
-    l.wants_classic = is_in(m->types_filter.items, m->types_filter.count, "classic");
-    l.wants_consumer = is_in(m->types_filter.items, m->types_filter.count, "consumer");
+    for (enum group_kind kind = 0; kind <= GROUP_KIND_SHARE; kind++)
+        l.wants_kind[kind] = is_in(m->types_filter.items, m->types_filter.count, type_name(kind));
     for (enum group_phase phase = GROUP_PHASE_EMPTY; phase <= GROUP_PHASE_STABLE; phase++)
         l.wants[phase] = is_in(m->states_filter.items, m->states_filter.count, kafka_group_state(phase));
 

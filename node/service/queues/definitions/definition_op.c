@@ -99,7 +99,7 @@ static void fail_with_change(struct definition_op *op)
 
 /* ---- missing objects ---- */
 
-static void on_caught_up(struct cluster_op *change)
+void op_on_step(struct cluster_op *change)
 {
     struct definition_op *op = change->data;
     op->has_caught_up = true;
@@ -113,13 +113,13 @@ int op_confirm(struct definition_op *op, int status)
 {
     if (op->has_caught_up)
         return status;
-    cluster_catch_up(op->service->cluster, &op->change, on_caught_up);
+    cluster_catch_up(op->service->cluster, &op->change, op_on_step);
     return OP_PENDING;
 }
 
 int op_create_events_topic(struct definition_op *op)
 {
-    cluster_create_internal_topic(op->service->cluster, &op->change, EVENTS_TOPIC, 1, 0, on_caught_up);
+    cluster_create_internal_topic(op->service->cluster, &op->change, EVENTS_TOPIC, 1, 0, op_on_step);
     return OP_PENDING;
 }
 
@@ -154,8 +154,9 @@ int op_require(struct definition_op *op, enum acl_operation operation, enum acl_
     const char *verb = acl_operation_name(operation), *type = acl_resource_name(resource);
     if (resource == ACL_CLUSTER)
         return op_fail(op, denial, "user %s lacks the right to %s on the cluster", session->user, verb);
-    if (resource == ACL_TOPIC)
-        return op_fail(op, denial, "user %s lacks the right to %s on topic '%s'", session->user, verb, name);
+    if (resource == ACL_TOPIC || resource == ACL_GROUP)
+        return op_fail(op, denial, "user %s lacks the right to %s on %s '%s'", session->user, verb, type,
+                       name);
     return op_fail(op, denial, "user %s lacks the right to %s on %s '%s' in vhost '%s'", session->user, verb,
                    type, name, op->vhost);
 }

@@ -16,7 +16,7 @@
 enum { OP_PENDING = 1 }; /* Unlike a result, it is positive. */
 
 struct definition_op {
-    /* The caller of definition_op_start sets these fields. `kind` is "queue", "exchange" or "vhost". */
+    /* The caller of definition_op_start sets these fields. `kind` is "queue", "group" and so on. */
     int (*evaluate)(struct definition_op *op); /* Returns the result or OP_PENDING. */
     const char *kind, *vhost, *name;
     union {
@@ -27,6 +27,10 @@ struct definition_op {
             const struct queue_setting *changes;
             size_t count;
         } alter;
+        struct {
+            const struct share_settings_change *change;
+            uint64_t last_queue_id;
+        } share;
         enum acl_operation operation;
         bool if_unused;
     };
@@ -79,6 +83,8 @@ void op_begin_change(struct definition_op *op, const char *operation, const char
 /* Works like op_begin_change for a change that creates the object. */
 void op_begin_creation(struct definition_op *op, const char *operation, const char *detail);
 void op_on_changed(struct cluster_op *change);
+/* The callback of a change that is not the last one. It evaluates the call again. */
+void op_on_step(struct cluster_op *change);
 
 /* Returns true if both declarations exist. They then decide whether two definitions are equivalent. */
 static inline bool declarations_are_comparable(struct declaration a, struct declaration b)
@@ -86,6 +92,12 @@ static inline bool declarations_are_comparable(struct declaration a, struct decl
     return a.size > 0 && b.size > 0;
 }
 bool declarations_equal(struct declaration a, struct declaration b);
+
+/* ---- queue_calls.c ---- */
+
+/* Checks and creates `op->queue`, without requiring a right on the queue itself. */
+int op_create_queue(struct definition_op *op);
+void op_describe_settings(const struct queue_setting *set, size_t count, char detail[AUDITED_DETAIL_SIZE]);
 
 /* ---- exclusive_queues.c ---- */
 

@@ -99,7 +99,7 @@ static bool is_dead_letter_target(const struct definition_op *op)
     return search.is_found;
 }
 
-static void describe_settings(const struct queue_setting *set, size_t count, char detail[AUDITED_DETAIL_SIZE])
+void op_describe_settings(const struct queue_setting *set, size_t count, char detail[AUDITED_DETAIL_SIZE])
 {
     detail[0] = '\0';
     for (size_t i = 0, used = 0; i < count && used < AUDITED_DETAIL_SIZE; i++)
@@ -213,10 +213,19 @@ static int create_queue(struct definition_op *op)
                                           d->is_exclusive ? op->session->id : 0};
     if (d->is_exclusive)
         exclusive_queues_note_owner(op->session);
-    describe_settings(d->settings, d->setting_count, detail);
+    op_describe_settings(d->settings, d->setting_count, detail);
     op_begin_creation(op, "create-queue", detail);
     cluster_create_queue(s->cluster, &op->change, &spec, op_on_changed);
     return OP_PENDING;
+}
+
+int op_create_queue(struct definition_op *op)
+{
+    struct queue_settings settings;
+    int rc = parse_settings(op, op->queue.settings, op->queue.setting_count, &settings);
+    if (rc == 0)
+        rc = check_new_queue(op, &settings);
+    return rc != 0 ? rc : create_queue(op);
 }
 
 static int evaluate_declare(struct definition_op *op)
@@ -357,7 +366,7 @@ static int evaluate_alter(struct definition_op *op)
         return rc;
     if (!changes_anything(op, q))
         return op_confirm(op, 0);
-    describe_settings(op->alter.changes, op->alter.count, detail);
+    op_describe_settings(op->alter.changes, op->alter.count, detail);
     op_begin_change(op, "alter-queue", detail);
     cluster_alter_queue(op->service->cluster, &op->change, q->id, op->alter.changes, op->alter.count,
                         op_on_changed);

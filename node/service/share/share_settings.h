@@ -1,0 +1,47 @@
+/* The settings of share groups, under Kafka's names. The cluster metadata stores them whether or not the
+ * group exists. Some of them stand for a setting of the group's queues. */
+#ifndef SERVICE_SHARE_SHARE_SETTINGS_H
+#define SERVICE_SHARE_SHARE_SETTINGS_H
+
+#include "node/service/queues/definitions.h"
+
+enum { SHARE_SETTINGS = 8 };
+
+struct share_setting_view {
+    const char *name, *help, *default_value;
+    const char *own; /* The group's value, or NULL. Valid during the loop iteration. */
+    bool is_number;
+};
+/* Returns 0, ERR_GROUP_DENIED or ERR_INVALID_GROUP. */
+int share_settings_describe(const struct session *session, const char *group,
+                            struct share_setting_view views[SHARE_SETTINGS]);
+
+struct share_settings_change {
+    const struct queue_setting *items; /* A NULL value restores the default. */
+    size_t count;
+    bool replaces_all; /* Restores the default of the other settings. */
+    bool only_check;
+};
+/* Changes the group's settings and those of its queues. The rules of definitions.h apply. After a timeout,
+ * the change may have reached only some queues, and can be repeated. Errors: ERR_GROUP_DENIED,
+ * ERR_INVALID_GROUP, ERR_INVALID_CONFIG, ERR_UNSUPPORTED. */
+void share_settings_alter(const struct session *session, struct definition_req *req, const char *group,
+                          const struct share_settings_change *change, definition_cb cb);
+
+/* ---- for the service layer ---- */
+
+#define SHARE_LEVEL_MESSAGE "share groups need feature level 9: run `flotilla cluster upgrade`"
+
+uint32_t share_session_timeout_ms(const struct service *s, const char *group);
+uint32_t share_heartbeat_interval_ms(const struct service *s, const char *group);
+
+struct share_queue_settings {
+    struct queue_setting items[2 * SHARE_SETTINGS];
+    char values[2 * SHARE_SETTINGS][32];
+    size_t count;
+};
+/* Writes the settings of a new queue. They point to `topic`. */
+void share_settings_for_queue(const struct service *s, const char *group, const char *topic,
+                              struct share_queue_settings *out);
+
+#endif
