@@ -8,6 +8,7 @@
 #include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #define MS_PER_MINUTE INT64_C(60000)
@@ -23,7 +24,7 @@ struct key {
     size_t offset, size; /* Of the field in struct queue_settings. */
     int64_t min, max;    /* The range of the value, or of a text's length. */
     bool allows_none;
-    bool is_secret;
+    bool is_secret, lists_offsets;
     uint32_t level;         /* The feature level, if the setting is newer than queues are. */
     const char *choices[5]; /* In the order of the field's enum, followed by NULL. */
 };
@@ -43,6 +44,10 @@ static const struct key keys[] = {
      TEXT, FIELD(filter), RANGE(1, QUEUE_SETTING_VALUE_MAX)},
     {{"start", "latest", "The position in the topic at which an attached queue starts.", true},
      CHOICE, FIELD(start), .choices = {"latest", "earliest"}},
+    {{"start-time", "none", "Starts an attached queue at the first record from this time on, in ms since the epoch.", true},
+     NUMBER, FIELD(start_time_ms), LIMIT(0, INT64_MAX), .level = 9},
+    {{"start-offsets", "", "The offsets at which an attached queue starts in the listed partitions.", true},
+     TEXT, FIELD(start_offsets), RANGE(1, QUEUE_SETTING_VALUE_MAX), .lists_offsets = true, .level = 9},
     {{"partitions", "1", "The number of partitions of the queue's own storage.", true},
      NUMBER, FIELD(partitions), RANGE(1, 256)},
     {{"replicas", "0", "The initial number of replicas of the queue's own storage; 0 is the cluster's default.", true},
@@ -74,6 +79,8 @@ static const struct key keys[] = {
      DURATION, FIELD(backoff_max_ms), RANGE(0, DURATION_MAX_MS)},
     {{"jitter", "20", "Shortens each wait by a random share of up to this percentage.", false},
      NUMBER, FIELD(jitter_percent), RANGE(0, 100)},
+    {{"delay", "0s", "The delay of a message that is published without its own.", false},
+     DURATION, FIELD(delay_ms), RANGE(0, DURATION_MAX_MS), .level = 9},
     {{"ttl", "none", "The time after which a message that was not delivered expires.", false},
      DURATION, FIELD(ttl_ms), LIMIT(0, DURATION_MAX_MS)},
     {{"expires", "none", "Deletes the queue after it was unused for this long.", false},
@@ -84,6 +91,10 @@ static const struct key keys[] = {
      SIZE, FIELD(max_bytes), LIMIT(0, INT64_MAX)},
     {{"overflow", "drop-head", "The action when a message exceeds max-length or max-bytes.", false},
      CHOICE, FIELD(overflow), .choices = {"drop-head", "reject-publish", "reject-publish-dlx"}},
+    {{"max-message-bytes", "none", "The limit on the body of a published message.", false},
+     SIZE, FIELD(max_message_bytes), LIMIT(0, INT64_MAX), .level = 9},
+    {{"max-in-flight", "none", "The limit on leased messages in each partition.", false},
+     NUMBER, FIELD(max_in_flight), LIMIT(1, INT64_MAX), .level = 9},
     {{"single-active-consumer", "false", "Delivers to one consumer at a time.", false},
      CHOICE, FIELD(single_active_consumer), BOOLEAN},
     {{"rate", "none", "The limit on deliveries per second, over all partitions.", false},
@@ -92,6 +103,8 @@ static const struct key keys[] = {
      DURATION, FIELD(dedup_window_ms), LIMIT(1, DURATION_MAX_MS)},
     {{"dead-letter", "queue", "The destination of dead letters.", false},
      CHOICE, FIELD(dead_letter), .choices = {"queue", "exchange", "drop"}},
+    {{"dead-letter-on", "all", "With failed, messages that expire or exceed a length limit are dropped instead.", false},
+     CHOICE, FIELD(dead_letter_on), .choices = {"all", "failed"}, .level = 9},
     {{"dead-letter-queue", "", "The queue for dead letters, instead of NAME.dead. It is created on demand.", false},
      TEXT, FIELD(dead_letter_queue), RANGE(1, QUEUE_NAME_MAX)},
     {{"dead-letter-exchange", "", "The exchange for dead letters. An empty name is the default exchange.", false},
@@ -119,7 +132,7 @@ static const struct key keys[] = {
 /* clang-format on */
 
 enum { KEY_COUNT = sizeof keys / sizeof keys[0] };
-_Static_assert((int)KEY_COUNT <= (int)QUEUE_SETTINGS_MAX, "a queue must be able to set every setting");
+_Static_assert(KEY_COUNT + 2 * LABELS_MAX <= QUEUE_SETTINGS_MAX, "a queue must be able to set every setting");
 
 const struct queue_setting_key *queue_setting_key(size_t index)
 {
@@ -160,6 +173,47 @@ const char *queue_setting_shown(const char *name, const char *value)
     return value != NULL && queue_setting_is_secret(name) ? "(hidden)" : value;
 }
 
+const char *queue_setting_value(const struct queue_setting *set, size_t count, const char *name)
+{
+    while (count-- > 0)
+        if (strcmp(set[count].name, name) == 0)
+            return set[count].value;
+    return NULL;
+}
+
+/* ---- lists of offsets ---- */
+
+/* Reads a decimal number and advances `text`. Returns -1 if there is none, or if it could overflow. */
+static int64_t read_number(const char **text)
+{
+    enum { DIGITS_MAX = 18 };
+    size_t digits = strspn(*text, "0123456789");
+    int64_t value = digits > 0 && digits <= DIGITS_MAX ? strtoll(*text, NULL, 10) : -1;
+    *text += digits;
+    return value;
+}
+
+/* Sets `offset` if the list has an entry for the partition. Returns false if the list is malformed. */
+static bool find_offset(const char *list, uint32_t partition, int64_t *offset)
+{
+    for (;; list++) {
+        int64_t index = read_number(&list);
+        int64_t value = index >= 0 && *list++ == ':' ? read_number(&list) : -1;
+        if (value < 0)
+            return false;
+        if (index == partition)
+            *offset = value;
+        if (*list != ',')
+            return *list == '\0';
+    }
+}
+
+int64_t queue_settings_start_offset(const struct queue_settings *s, uint32_t partition)
+{
+    int64_t offset = -1;
+    return s->start_offsets != NULL && find_offset(s->start_offsets, partition, &offset) ? offset : -1;
+}
+
 /* ---- one setting ---- */
 
 static bool parse_choice(const struct key *key, const char *text, int64_t *value)
@@ -196,7 +250,9 @@ static bool assign(struct queue_settings *settings, const struct key *key, const
     int64_t value = (int64_t)strlen(text);
     if (key->syntax == TEXT) {
         memcpy(field, &text, sizeof text);
-        return value >= key->min && value <= key->max && (!key->is_secret || webhook_secrets_are_valid(text));
+        return value >= key->min && value <= key->max &&
+               (!key->is_secret || webhook_secrets_are_valid(text)) &&
+               (!key->lists_offsets || find_offset(text, 0, &value));
     }
     if (value > QUEUE_NAME_MAX || !parse_value(key, text, &value))
         return false;
@@ -217,6 +273,8 @@ void queue_setting_allowed(const struct queue_setting_key *public, char *text, s
     case TEXT:
         if (key->is_secret)
             snprintf(text, size, "whsec_ and 24 to 64 bytes in base64");
+        else if (key->lists_offsets)
+            snprintf(text, size, "a list such as 0:120,3:77, of up to %" PRId64 " bytes", key->max);
         else
             snprintf(text, size, "%" PRId64 " to %" PRId64 " bytes", key->min, key->max);
         break;
@@ -271,6 +329,8 @@ static int reject_value(const struct key *key, const char *value, char *reason, 
 static const char *check_storage(const struct queue_settings *s)
 {
     if (s->topic == NULL) {
+        if (s->start_offsets != NULL || s->start_time_ms != QUEUE_NO_LIMIT)
+            return "start-time and start-offsets apply only to an attached queue; set topic too";
         bool is_misplaced = s->filter != NULL || s->start != QUEUE_START_LATEST || !s->hold;
         return is_misplaced ? "filter, start and hold apply only to an attached queue; set topic too" : NULL;
     }
@@ -280,6 +340,10 @@ static const char *check_storage(const struct queue_settings *s)
         return "an attached queue cannot reject the topic's records; overflow must be drop-head";
     if (s->dedup_window_ms != QUEUE_NO_LIMIT)
         return "an attached queue cannot drop the topic's records; dedup-window must be none";
+    if (s->delay_ms != 0 || s->max_message_bytes != QUEUE_NO_LIMIT)
+        return "an attached queue takes the topic's records as they are; remove delay and max-message-bytes";
+    if (s->start != QUEUE_START_LATEST && s->start_time_ms != QUEUE_NO_LIMIT)
+        return "start-time excludes start=earliest; remove one of them";
     return NULL;
 }
 
@@ -298,6 +362,8 @@ static const char *check_delivery(const struct queue_settings *s)
 
 static const char *check_dead_letters(const struct queue_settings *s)
 {
+    if (s->dead_letter_on == DEAD_LETTER_ON_FAILED && s->overflow == OVERFLOW_REJECT_PUBLISH_DLX)
+        return "dead-letter-on=failed excludes overflow=reject-publish-dlx; use reject-publish";
     if (s->dead_letter != DEAD_LETTER_QUEUE && s->dead_letter_queue != NULL)
         return "dead-letter-queue needs dead-letter=queue";
     if (s->dead_letter == DEAD_LETTER_EXCHANGE)
@@ -307,12 +373,32 @@ static const char *check_dead_letters(const struct queue_settings *s)
     return NULL;
 }
 
+static bool is_repeated_later(const struct queue_setting *set, size_t count, size_t index)
+{
+    for (size_t i = index + 1; i < count; i++)
+        if (strcmp(set[i].name, set[index].name) == 0)
+            return true;
+    return false;
+}
+
+static int check_labels(const struct queue_setting *set, size_t count, char *reason, size_t reason_size)
+{
+    struct label_usage usage = {0};
+    int rc = 0;
+    for (size_t i = 0; i < count && rc == 0; i++)
+        if (label_key(set[i].name) != NULL && set[i].value != NULL && !is_repeated_later(set, count, i))
+            rc = label_usage_add(&usage, set[i].name, set[i].value, reason, reason_size);
+    return rc;
+}
+
 int queue_settings_parse(struct queue_settings *settings, const struct queue_setting *set, size_t count,
                          char *reason, size_t reason_size)
 {
     const char *values[KEY_COUNT] = {NULL};
     *settings = (struct queue_settings){0};
     for (size_t i = 0; i < count; i++) {
+        if (label_key(set[i].name) != NULL)
+            continue;
         const struct key *key = find_key(set[i].name);
         if (key == NULL)
             return reject_name(set[i].name, reason, reason_size);
@@ -332,7 +418,7 @@ int queue_settings_parse(struct queue_settings *settings, const struct queue_set
     fault = fault != NULL ? fault : check_dead_letters(settings);
     if (fault != NULL)
         snprintf(reason, reason_size, "%s", fault);
-    return fault != NULL ? ERR_INVALID_CONFIG : 0;
+    return fault != NULL ? ERR_INVALID_CONFIG : check_labels(set, count, reason, reason_size);
 }
 
 bool queue_settings_agree(const struct queue_settings *a, const struct queue_settings *b, const char *name)

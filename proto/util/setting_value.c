@@ -1,4 +1,5 @@
 #include "proto/util/setting_value.h"
+#include "proto/label.h"
 #include "proto/util/units.h"
 #include <ctype.h>
 #include <inttypes.h>
@@ -18,7 +19,7 @@ const char *setting_convert(const char *name, const char *value, char number[SET
     size_t size = strlen(value);
     bool has_unit = size > 0 && isalpha((unsigned char)value[size - 1]);
     int64_t plain;
-    if (!has_unit || !(is_duration || has_suffix(name, ".bytes"))) {
+    if (!has_unit || label_key(name) != NULL || !(is_duration || has_suffix(name, ".bytes"))) {
         return value;
     }
     if (!(is_duration ? units_parse_duration : units_parse_size)(value, &plain)) {

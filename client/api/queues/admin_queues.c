@@ -65,6 +65,23 @@ int flotilla_queue_purge(struct flotilla_client *client, const char *queue, int 
     return rc != 0 ? rc : queue_admin_change(&call, &m, 0, NULL, count);
 }
 
+int flotilla_queue_seek(struct flotilla_client *client, const char *queue, uint32_t partition,
+                        int64_t *offset, int timeout_ms, char *error, size_t error_size)
+{
+    const struct queue_admin call = queue_admin_start(client, timeout_ms, error, error_size);
+    Flotilla__Queues__ChangeRequest m = FLOTILLA__QUEUES__CHANGE_REQUEST__INIT;
+    uint64_t reached;
+    int rc = queue_admin_check_name("queue", queue, error, error_size);
+
+    m.action = FLOTILLA__QUEUES__ACTION__SEEK_QUEUE;
+    m.name = wire_text(queue);
+    m.partition = partition;
+    m.offset = *offset;
+    if (rc == 0 && (rc = queue_admin_change(&call, &m, 0, NULL, &reached)) == 0)
+        *offset = (int64_t)reached;
+    return rc;
+}
+
 int flotilla_queue_delete(struct flotilla_client *client, const char *queue, unsigned conditions,
                           int timeout_ms, char *error, size_t error_size)
 {
@@ -88,6 +105,12 @@ static void set_stats(void *result, struct flotilla_queue_info *info, const Flot
     if (m->error != 0)
         return;
     struct flotilla_queue_stats *stats = client_result_alloc(result, sizeof(*stats));
+    struct flotilla_queue_position *positions =
+        client_result_alloc(result, m->n_positions * sizeof(*positions));
+    for (size_t i = 0; i < m->n_positions; i++) {
+        const Flotilla__Queues__Position *p = m->positions[i];
+        positions[i] = (struct flotilla_queue_position){p->ack_floor, p->next_offset, p->end_offset};
+    }
     *stats = (struct flotilla_queue_stats){
         .ready = m->ready,
         .in_flight = m->in_flight,
@@ -105,6 +128,9 @@ static void set_stats(void *result, struct flotilla_queue_info *info, const Flot
         .lost = m->lost,
         .is_state_full = m->is_state_full,
         .hot_key = m->hot_key,
+        .delivered = m->delivered,
+        .positions = positions,
+        .position_count = m->n_positions,
     };
     info->stats = stats;
     info->leader_id = m->leader_id;
@@ -170,6 +196,8 @@ static void unpack_queue(void *result, struct flotilla_queue_info *info, const F
     info->dead_letters = -1;
     info->settings = (const struct flotilla_config_entry *const *)settings;
     info->setting_count = m->n_settings;
+    info->created_ms = m->created_ms;
+    info->changed_ms = m->changed_ms;
 }
 
 static int compare_queues(const void *left, const void *right)

@@ -54,7 +54,7 @@ static void check_topic_property(struct mistakes *m, struct definitions *set, st
         check_count(m, p, nearest == counts[0] ? PARTITIONS_LIMIT : CLI_REPLICAS_MAX);
     else if (nearest != NULL)
         mistake(m, p->line, "unknown setting %s, did you mean %s?", p->name, nearest);
-    else if (strlen(p->value) > TOPIC_CONFIG_VALUE_MAX)
+    else if (label_key(p->name) == NULL && strlen(p->value) > TOPIC_CONFIG_VALUE_MAX)
         mistake(m, p->line, "%s is too long; allowed: %d bytes", p->name, TOPIC_CONFIG_VALUE_MAX);
     else
         check_topic_setting(m, set, p, config);
@@ -106,7 +106,7 @@ bool check_queue_settings(const struct definition *queue, struct queue_settings 
 static size_t line_of_reason(const struct definition *d, const char *reason)
 {
     for (size_t i = 0; i < d->property_count; i++)
-        if (queue_setting_find(d->properties[i].name) == NULL)
+        if (queue_setting_find(d->properties[i].name) == NULL && label_key(d->properties[i].name) == NULL)
             return d->properties[i].line;
     char name[64] = "";
     sscanf(reason, "%63[a-z-]", name);

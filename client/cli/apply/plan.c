@@ -93,6 +93,22 @@ static void compare_topic(struct planner *p)
     }
 }
 
+static void compare_labels(struct planner *p)
+{
+    const struct definition *d = p->step->definition;
+    for (size_t i = 0; i < d->property_count; i++) {
+        const struct property *label = &d->properties[i];
+        const char *old = definition_get(p->old, label->name);
+        if (label_key(label->name) != NULL && (old == NULL || strcmp(old, label->value) != 0))
+            add_change(p, label->name);
+    }
+    for (size_t i = 0; i < p->old->property_count; i++) {
+        const char *name = p->old->properties[i].name;
+        if (label_key(name) != NULL && definition_get(d, name) == NULL)
+            add_change(p, name);
+    }
+}
+
 static void compare_queue(struct planner *p)
 {
     const struct definition *d = p->step->definition;
@@ -118,6 +134,7 @@ static void compare_queue(struct planner *p)
         else
             add_change(p, key->name);
     }
+    compare_labels(p);
 }
 
 static void compare_exchange(struct planner *p)

@@ -36,6 +36,7 @@ const struct cli_command *const cli_commands[] = {
     &cmd_queue_pause,
     &cmd_queue_resume,
     &cmd_queue_purge,
+&cmd_queue_seek,
     &cmd_queue_delete,
     &cmd_queue_dead_list,
     &cmd_queue_dead_show,

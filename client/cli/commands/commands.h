@@ -14,7 +14,7 @@ extern const struct cli_command cmd_group_list, cmd_group_describe, cmd_group_me
 extern const struct cli_command cmd_transaction_list, cmd_transaction_describe, cmd_transaction_abort;
 extern const struct cli_command cmd_queue_create, cmd_queue_list, cmd_queue_describe, cmd_queue_alter,
     cmd_queue_send, cmd_queue_receive, cmd_queue_peek, cmd_queue_work, cmd_queue_pause, cmd_queue_resume,
-    cmd_queue_purge, cmd_queue_delete;
+    cmd_queue_purge, cmd_queue_seek, cmd_queue_delete;
 extern const struct cli_command cmd_queue_dead_list, cmd_queue_dead_show, cmd_queue_dead_redrive,
     cmd_queue_dead_purge;
 extern const struct cli_command cmd_exchange_create, cmd_exchange_list, cmd_exchange_describe,

@@ -1,4 +1,4 @@
-/* The commands that change a queue: create, alter, pause, resume, purge and delete. */
+/* The commands that change a queue: create, alter, pause, resume, purge, seek and delete. */
 #include "client/cli/commands/commands.h"
 #include "client/cli/queues/session.h"
 #include "client/cli/usage/deletion.h"
@@ -6,6 +6,7 @@
 
 #include "proto/queue/settings.h"
 #include <ctype.h>
+#include <inttypes.h>
 
 enum { HELP_SIZE = 256, DEFAULT_SIZE = 32, OTHER_OPTIONS_MAX = 20 };
 
@@ -16,6 +17,8 @@ struct setting_options {
     const char *values[QUEUE_SETTINGS_MAX]; /* Each points into `defaults` until the option is given. */
     char defaults[QUEUE_SETTINGS_MAX][DEFAULT_SIZE];
     char help[QUEUE_SETTINGS_MAX][HELP_SIZE];
+    struct cli_list labels; /* Each is KEY=VALUE. */
+    char label_names[LABELS_MAX][sizeof(LABEL_PREFIX) + LABEL_KEY_MAX];
 };
 
 static void add_options(struct setting_options *o, bool includes_fixed, const struct cli_option *others,
@@ -41,8 +44,28 @@ static void add_options(struct setting_options *o, bool includes_fixed, const st
                                                      0,
                                                      0};
     }
+    o->options[o->count++] = (struct cli_option){
+        "label", 0, CLI_LIST, &o->labels, "KEY=VALUE", "set the label label.KEY; repeatable", 0, 0};
     memcpy(o->options + o->count, others, other_count * sizeof(*others));
     o->count += other_count;
+}
+
+/* Works like cli_parse for a command whose argument is a queue. The caller frees o->labels. */
+static int parse_options(const struct cli_command *self, struct cli_session *s, struct setting_options *o,
+                         int argc, char **argv)
+{
+    int status = cli_parse(self, o->options, o->count, argc, argv, &s->rest, 1, &s->rest_count, 1);
+    for (size_t i = 0; status < 0 && i < o->labels.count; i++) {
+        const char *label = o->labels.items[i];
+        size_t key_size = strcspn(label, "=");
+        if (i == LABELS_MAX || key_size > LABEL_KEY_MAX || label[key_size] != '=') {
+            cli_error(self, "--label takes KEY=VALUE with a key of up to %d bytes, at most %d times",
+                      LABEL_KEY_MAX, LABELS_MAX);
+            return CLI_USAGE;
+        }
+        snprintf(o->label_names[i], sizeof(o->label_names[i]), LABEL_PREFIX "%.*s", (int)key_size, label);
+    }
+    return status;
 }
 
 /* Writes the settings that were given as pairs of name and value, and returns their number. */
@@ -56,6 +79,10 @@ static size_t given_settings(const struct setting_options *o, const char **pairs
         pairs[2 * count] = key->name;
         pairs[2 * count++ + 1] = o->values[i];
     }
+    for (size_t i = 0; i < o->labels.count; i++) {
+        pairs[2 * count] = o->label_names[i];
+        pairs[2 * count++ + 1] = strchr(o->labels.items[i], '=') + 1;
+    }
     return count;
 }
 
@@ -66,11 +93,12 @@ static int create(const struct cli_command *self, int argc, char **argv)
     struct cli_option others[] = {IF_NOT_EXISTS_OPTION(if_not_exists), QUEUE_TARGET_OPTIONS(s.target)};
     struct setting_options o = {0};
     add_options(&o, true, others, CLI_COUNT(others));
-    int status = cli_begin(self, &s, o.options, o.count, argc, argv, 1, 1);
-    if (status >= 0)
-        return status;
+    int status = parse_options(self, &s, &o, argc, argv);
     const char *pairs[2 * QUEUE_SETTINGS_MAX];
-    size_t count = given_settings(&o, pairs);
+    size_t count = status < 0 ? given_settings(&o, pairs) : 0;
+    cli_list_free(&o.labels);
+    if (status >= 0 || (status = cli_open(self, &s)) >= 0)
+        return status;
     int created = 0;
     int rc =
         flotilla_queue_create(s.client, s.rest[0], pairs, count, session_timeout(&s), &created, CLI_ERROR(s));
@@ -152,18 +180,19 @@ static int alter(const struct cli_command *self, int argc, char **argv)
         {"replicas", 'r', CLI_NUMBER, &replicas, "N",
          "change the number of replicas of the queue's own storage", 1, CLI_REPLICAS_MAX},
         CLI_NO_WAIT_OPTION(placed),
-        {"reset", 0, CLI_LIST, &reset, "NAME", "reset a setting to its default; repeatable", 0, 0},
+        {"reset", 0, CLI_LIST, &reset, "NAME", "reset a setting, or remove label.KEY; repeatable", 0, 0},
         QUEUE_TARGET_OPTIONS(s.target),
     };
     struct setting_options o = {0};
     add_options(&o, false, others, CLI_COUNT(others));
     if (has_fixed_option(self, argc, argv))
         return CLI_USAGE;
-    int status = cli_parse(self, o.options, o.count, argc, argv, &s.rest, 1, &s.rest_count, 1);
+    int status = parse_options(self, &s, &o, argc, argv);
     if (status < 0)
         status = replicas != 0 ? alter_replicas(self, &placed, replicas, &o, &reset)
                                : alter_settings(self, &s, &o, &reset);
     cli_list_free(&reset);
+    cli_list_free(&o.labels);
     return status;
 }
 
@@ -200,6 +229,36 @@ static int purge(const struct cli_command *self, int argc, char **argv)
     else
         cli_line(stdout, "purged %s message%s from %s", cli_count(text, sizeof(text), count), plural(count),
                  s.rest[0]);
+    return CLI_OK;
+}
+
+static int seek(const struct cli_command *self, int argc, char **argv)
+{
+    struct cli_session s = CLI_SESSION;
+    int64_t partition = -1, offset = -1;
+    struct cli_option options[] = {
+        {"partition", 'p', CLI_NUMBER, &partition, "N", "the partition", 0, INT32_MAX},
+        {"offset", 0, CLI_NUMBER, &offset, "N", "the next message, limited to the partition's range", 0,
+         INT64_MAX},
+        QUEUE_TARGET_OPTIONS(s.target),
+    };
+    int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 1, &s.rest_count, 1);
+    if (status < 0 && (partition < 0 || offset < 0)) {
+        cli_error(self, "give --partition and --offset; `flotilla queue describe` shows the positions");
+        return CLI_USAGE;
+    }
+    if (status >= 0 || (status = cli_open(self, &s)) >= 0)
+        return status;
+    int rc = flotilla_queue_seek(s.client, s.rest[0], (uint32_t)partition, &offset, session_timeout(&s),
+                                 CLI_ERROR(s));
+    if ((status = cli_end(self, &s, rc)) >= 0)
+        return status;
+    if (s.target.json)
+        cli_print_json(json_pack("{s:o, s:I, s:I}", "queue", cli_json_text(s.rest[0]), "partition",
+                                 (json_int_t)partition, "offset", (json_int_t)offset));
+    else
+        cli_line(stdout, "%s continues at offset %" PRId64 " of partition %" PRId64, s.rest[0], offset,
+                 partition);
     return CLI_OK;
 }
 
@@ -264,6 +323,14 @@ const struct cli_command cmd_queue_purge = {
     .summary = "Remove all messages of a queue that are not in flight",
     .examples = "  flotilla queue purge emails",
     .run = purge,
+};
+
+const struct cli_command cmd_queue_seek = {
+    .name = "queue seek",
+    .arguments = "QUEUE",
+    .summary = "Restart an attached queue without consumers at an offset",
+    .examples = "  flotilla queue seek large-orders --partition 0 --offset 1200",
+    .run = seek,
 };
 
 const struct cli_command cmd_queue_delete = {

@@ -31,6 +31,7 @@ static json_t *stats_json(const struct flotilla_queue_stats *s)
         {"moving", s->moving},
         {"oldest_age_ms", s->oldest_age_ms},
         {"consumers", s->consumers},
+        {"delivered", s->delivered},
         {"acknowledged", s->acknowledged},
         {"retried", s->retried},
         {"dead_lettered", s->dead_lettered},
@@ -57,12 +58,27 @@ static json_t *queue_json(const struct flotilla_queue_info *q)
                      q->stats != NULL ? stats_json(q->stats) : json_null());
 }
 
+static json_t *positions_json(const struct flotilla_queue_stats *s)
+{
+    json_t *root = json_array();
+    for (size_t i = 0; i < s->position_count; i++) {
+        const struct flotilla_queue_position *p = &s->positions[i];
+        json_array_append_new(root, json_pack("{s:I, s:I, s:I}", "ack_floor", (json_int_t)p->ack_floor,
+                                              "next_offset", (json_int_t)p->next_offset, "end_offset",
+                                              (json_int_t)p->end_offset));
+    }
+    return root;
+}
+
 static json_t *description_json(const struct flotilla_queue_info *q)
 {
     json_t *root = queue_json(q), *settings = json_object();
     for (size_t i = 0; i < q->setting_count; i++)
         json_object_set_new(settings, q->settings[i]->name, cli_json_text(q->settings[i]->value));
     json_object_set_new(root, "settings", settings);
+    json_object_set_new(root, "created_ms", q->created_ms != 0 ? json_integer(q->created_ms) : json_null());
+    json_object_set_new(root, "changed_ms", q->changed_ms != 0 ? json_integer(q->changed_ms) : json_null());
+    json_object_set_new(root, "positions", q->stats != NULL ? positions_json(q->stats) : json_null());
     json_object_set_new(root, "bindings", display_bindings_json(q->bindings, q->binding_count));
     return root;
 }
@@ -219,6 +235,7 @@ static void print_counts(const struct flotilla_queue_info *q)
     display_field("Oldest", "%s",
                   s->ready + s->in_flight > 0 ? display_age(text, (int64_t)s->oldest_age_ms) : "-");
     print_count("Consumers", s->consumers);
+    print_count("Deliveries", s->delivered);
     print_totals(s);
 }
 
@@ -239,6 +256,29 @@ static void print_settings(const struct flotilla_queue_info *q)
     cli_table_destroy(table);
 }
 
+static void print_positions(const struct flotilla_queue_stats *s)
+{
+    static const char *const headings[] = {"PARTITION", "ACK FLOOR", "NEXT", "END"};
+    struct cli_table *table = cli_table_create(headings, NULL, CLI_COUNT(headings));
+    for (size_t i = 0; i < s->position_count; i++) {
+        cli_table_cell(table, "%zu", i);
+        cli_table_cell(table, "%" PRId64, s->positions[i].ack_floor);
+        cli_table_cell(table, "%" PRId64, s->positions[i].next_offset);
+        cli_table_cell(table, "%" PRId64, s->positions[i].end_offset);
+    }
+    cli_table_print(table, stdout);
+    cli_table_destroy(table);
+}
+
+static void print_times(const struct flotilla_queue_info *q)
+{
+    char text[DISPLAY_TEXT_SIZE];
+    if (q->created_ms != 0)
+        display_field("Created", "%s", display_time(text, q->created_ms));
+    if (q->changed_ms != q->created_ms)
+        display_field("Changed", "%s", display_time(text, q->changed_ms));
+}
+
 static void print_description(const struct flotilla_queue_info *q)
 {
     display_field("Queue", "%s", q->name);
@@ -248,6 +288,11 @@ static void print_description(const struct flotilla_queue_info *q)
         print_counts(q);
     else
         display_field("Counts", "unknown, because a leader did not respond; see `flotilla cluster status`");
+    print_times(q);
+    if (q->storage == FLOTILLA_STORAGE_ATTACHED && q->stats != NULL && q->stats->position_count > 0) {
+        putchar('\n');
+        print_positions(q->stats);
+    }
     if (q->binding_count > 0) {
         putchar('\n');
         display_bindings(q->bindings, q->binding_count);

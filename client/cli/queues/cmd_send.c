@@ -23,7 +23,7 @@ struct message_options {
 
 #define MESSAGE_OPTIONS_DEFAULT                                                                              \
     {                                                                                                        \
-        .priority = -1                                                                                       \
+        .delay_ms = -1, .priority = -1                                                                       \
     }
 /* clang-format off */
 #define MESSAGE_OPTIONS(o)                                                                                   \
@@ -46,8 +46,10 @@ static bool prepare(const struct cli_command *self, const struct message_options
     *message = (struct flotilla_outgoing){.key = o->key,
                                           .key_size = o->key != NULL ? strlen(o->key) : 0,
                                           .id = o->id,
-                                          .delay_ms = o->delay_ms,
+
                                           .ttl_ms = o->ttl_ms};
+    if (o->delay_ms >= 0)
+        message->delay_ms = o->delay_ms > 0 ? o->delay_ms : FLOTILLA_DELAY_ZERO;
     if (o->priority >= 0)
         message->priority = o->priority > 0 ? (int)o->priority : FLOTILLA_PRIORITY_ZERO;
     if (o->file != NULL && body_count > 0)

@@ -64,7 +64,7 @@ static const char *check_fields(const struct send_message *m)
         return "a queue name, exchange name or routing key may have at most 255 bytes";
     if (m->exchange[0] == '\0' && m->routing_key[0] == '\0')
         return "a message needs a queue or an exchange";
-    if (c->delay_ms < 0 || c->due_ms < 0 || c->ttl_ms < 0)
+    if ((c->delay_ms < 0 && c->delay_ms != FLOTILLA_DELAY_ZERO) || c->due_ms < 0 || c->ttl_ms < 0)
         return "delay_ms, due_ms and ttl_ms must not be negative";
     if (c->delay_ms > 0 && c->due_ms > 0)
         return "a message may have delay_ms or due_ms, but not both";
@@ -161,7 +161,9 @@ static void add_record(struct send_buffer *buffer, struct send_batch *b, const s
 
 static bool route_matches(const Flotilla__Queues__Route *route, const struct send_message *m)
 {
-    return route->delay_ms == m->content->delay_ms && route->is_mandatory == m->is_mandatory &&
+    int64_t delay_ms = route->has_delay ? FLOTILLA_DELAY_ZERO : route->delay_ms;
+
+    return delay_ms == m->content->delay_ms && route->is_mandatory == m->is_mandatory &&
            route->wants_reply == (m->replied != NULL) && strcmp(route->routing_key, m->routing_key) == 0 &&
            strcmp(route->exchange, m->exchange) == 0;
 }
@@ -181,7 +183,8 @@ static void add_route(struct send_batch *b, const struct send_message *m)
     route->count = 1;
     route->exchange = memcpy(route + 1, m->exchange, exchange_size);
     route->routing_key = memcpy(route->exchange + exchange_size, m->routing_key, key_size);
-    route->delay_ms = m->content->delay_ms;
+    route->has_delay = m->content->delay_ms == FLOTILLA_DELAY_ZERO;
+    route->delay_ms = route->has_delay ? 0 : m->content->delay_ms;
     route->is_mandatory = m->is_mandatory;
     route->wants_reply = m->replied != NULL;
     bytes_append(&b->routes, &route, sizeof(route));

@@ -3,6 +3,7 @@
 #include "node/cluster/controller/candidates.h"
 #include "node/cluster/metadata/queues/queue_tables.h"
 #include "proto/error.h"
+#include "proto/label.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -142,6 +143,82 @@ void plan_free(struct plan *plan)
 
 /* ---- checks ---- */
 
+/* Limit on the labels of all topics, which every snapshot of the metadata contains. */
+enum { TOPIC_LABELS_BYTES_MAX = 4 << 20 };
+
+static int measure_labels(const struct settings *s, struct label_usage *usage, char *reason,
+                          size_t reason_size)
+{
+    int rc = 0;
+    *usage = (struct label_usage){0};
+    for (size_t i = 0; i < s->count && rc == 0; i++) {
+        if (label_key(s->names[i]) != NULL) {
+            rc = label_usage_add(usage, s->names[i], s->values[i], reason, reason_size);
+        }
+    }
+    return rc;
+}
+
+static size_t stored_label_bytes(const struct settings *s)
+{
+    enum { OVERHEAD_BYTES = 16 }; /* The prefix and the framing. */
+    struct label_usage usage;
+    (void)measure_labels(s, &usage, NULL, 0);
+    return usage.bytes + usage.count * OVERHEAD_BYTES;
+}
+
+static void add_label_bytes(void *sum, const struct topic_meta *topic)
+{
+    *(size_t *)sum += stored_label_bytes(&topic->settings);
+}
+
+static int check_label_space(struct controller_request *r, const struct settings *before,
+                             const struct settings *after)
+{
+    const struct metadata *m = r->cluster->metadata_log.metadata;
+    struct label_usage usage;
+    char reason[256];
+    if (measure_labels(after, &usage, reason, sizeof reason) != 0) {
+        return controller_reject(r, ERR_INVALID_CONFIG, "%s", reason);
+    }
+    size_t bytes = stored_label_bytes(after), replaced = stored_label_bytes(before);
+    if (bytes <= replaced) {
+        return 0;
+    }
+    if (metadata_feature_level(m) < FEATURE_LABELS) {
+        return controller_reject(r, ERR_INVALID_CONFIG,
+                                 "labels need feature level %d: run flotilla cluster upgrade",
+                                 FEATURE_LABELS);
+    }
+    metadata_each_topic(m, add_label_bytes, &bytes);
+    if (bytes - replaced > TOPIC_LABELS_BYTES_MAX) {
+        return controller_reject(r, ERR_INVALID_CONFIG,
+                                 "the labels of all topics would exceed %d bytes; remove some first",
+                                 TOPIC_LABELS_BYTES_MAX);
+    }
+    return 0;
+}
+
+/* Checks the labels that a topic has after a change. Each one by itself must be valid. */
+static int check_labels(struct controller_request *r, const struct settings *before,
+                        Flotilla__TopicConfigRecord *const *set, size_t set_count, char *const *reset,
+                        size_t reset_count)
+{
+    struct settings after = settings_copy(before);
+    bool fits = true;
+    for (size_t i = 0; i < reset_count; i++) {
+        settings_remove(&after, reset[i]);
+    }
+    for (size_t i = 0; i < set_count && fits; i++) {
+        fits = label_key(set[i]->name) == NULL || settings_put(&after, set[i]->name, set[i]->value) == 0;
+    }
+    int rc = fits ? check_label_space(r, before, &after)
+                  : controller_reject(r, ERR_INVALID_CONFIG,
+                                      "too many labels; allowed: %d; remove some first", LABELS_MAX);
+    settings_clear(&after);
+    return rc;
+}
+
 /* Applies the settings to `config` and checks the result. */
 static int check_settings(struct controller_request *r, struct topic_config *config,
                           Flotilla__TopicConfigRecord *const *settings, size_t count)
@@ -265,7 +342,8 @@ static int check_create(struct controller_request *r, const Flotilla__CreateTopi
         return controller_reject(r, ERR_PROTOCOL, "the topic's id has %zu bytes", request->id.len);
     }
     struct topic_config config = metadata_defaults(r->cluster->metadata_log.metadata)->topic;
-    return check_settings(r, &config, request->config, request->n_config);
+    int rc = check_settings(r, &config, request->config, request->n_config);
+    return rc != 0 ? rc : check_labels(r, &(struct settings){0}, request->config, request->n_config, NULL, 0);
 }
 
 static void fill_create(struct plan *plan, const char *name, const uint8_t id[TOPIC_ID_SIZE],
@@ -489,6 +567,10 @@ static int plan_settings(struct controller_request *r, const struct topic_meta *
         planned->record.name = asked->name;
         planned->record.value = planned->value;
         plan->setting_list[i] = &planned->record;
+        if (label_key(asked->name) != NULL && asked->operation == TOPIC_CONFIG_SET) {
+            planned->record.value = asked->value;
+            continue;
+        }
         const char *own = topic_setting(topic, asked->name);
         rc = topic_config_resolve(asked->name, own != NULL ? own : inherited_value(r, topic, asked->name),
                                   asked->operation, asked->value, planned->value, reason, sizeof reason);
@@ -500,7 +582,10 @@ static int plan_settings(struct controller_request *r, const struct topic_meta *
     if (rc != 0) {
         return controller_reject(r, rc, "%s", reason);
     }
-    return check_settings(r, &config, plan->setting_list, request->n_set);
+    rc = check_settings(r, &config, plan->setting_list, request->n_set);
+    return rc != 0 ? rc
+                   : check_labels(r, &topic->settings, plan->setting_list, request->n_set, request->reset,
+                                  request->n_reset);
 }
 
 static int check_alter(struct controller_request *r, const struct topic_meta *topic)

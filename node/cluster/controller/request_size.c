@@ -4,6 +4,7 @@
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/moves/partition_change.h"
 #include "proto/error.h"
+#include "proto/label.h"
 #include <stdio.h>
 #include <string.h>
 
@@ -21,6 +22,9 @@ static int check_topic_name(const char *name, int error, char *reason, size_t re
 
 static int check_setting(const char *name, const char *value, char *reason, size_t reason_size)
 {
+    if (label_key(name) != NULL) {
+        return label_usage_add(&(struct label_usage){0}, name, value, reason, reason_size);
+    }
     if (strlen(name) > TOPIC_NAME_MAX) {
         (void)snprintf(reason, reason_size, "unknown setting %.64s...", name);
         return ERR_INVALID_CONFIG;
@@ -38,9 +42,16 @@ static int check_setting(const char *name, const char *value, char *reason, size
 static int check_settings(Flotilla__TopicConfigRecord *const *set, size_t set_count, char *const *reset,
                           size_t reset_count, char *reason, size_t reason_size)
 {
-    if (set_count + reset_count > TOPIC_CONFIG_ENTRIES_MAX) {
-        (void)snprintf(reason, reason_size, "%zu settings in one change, allowed: at most %d; name each once",
-                       set_count + reset_count, TOPIC_CONFIG_ENTRIES_MAX);
+    size_t labels = 0;
+    for (size_t i = 0; i < set_count + reset_count; i++) {
+        labels += label_key(i < set_count ? set[i]->name : reset[i - set_count]) != NULL;
+    }
+    /* One change can replace all labels. */
+    size_t limit = TOPIC_CONFIG_ENTRIES_MAX + (labels < 2 * LABELS_MAX ? labels : 2 * LABELS_MAX);
+    if (set_count + reset_count > limit) {
+        (void)snprintf(reason, reason_size,
+                       "%zu settings in one change, allowed: at most %zu; name each once",
+                       set_count + reset_count, limit);
         return ERR_INVALID_CONFIG;
     }
     int rc = 0;

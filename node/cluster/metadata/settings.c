@@ -3,6 +3,7 @@
 #include "node/base/memory.h"
 #include "node/cluster/metadata/metadata.h"
 #include "proto/error.h"
+#include "proto/label.h"
 #include <stdlib.h>
 #include <string.h>
 
@@ -37,12 +38,24 @@ static void insert(struct settings *s, size_t at, const char *name, const char *
     s->count++;
 }
 
+/* Labels and the other settings have separate limits. */
+static bool has_capacity(const struct settings *s, bool is_label)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < s->count; i++) {
+        count += (label_key(s->names[i]) != NULL) == is_label;
+    }
+    return count < (is_label ? LABELS_MAX : TOPIC_CONFIG_ENTRIES_MAX);
+}
+
 int settings_put(struct settings *s, const char *name, const char *value)
 {
     bool found;
     size_t at = position(s, name, &found), name_size = strlen(name);
-    if (name_size == 0 || name_size > TOPIC_NAME_MAX || strlen(value) > TOPIC_CONFIG_VALUE_MAX ||
-        (!found && s->count == TOPIC_CONFIG_ENTRIES_MAX)) {
+    bool is_label = label_key(name) != NULL;
+    if (name_size == 0 || name_size > TOPIC_NAME_MAX ||
+        strlen(value) > (is_label ? LABEL_VALUE_MAX : TOPIC_CONFIG_VALUE_MAX) ||
+        (!found && !has_capacity(s, is_label))) {
         return ERR_INVALID_CONFIG;
     }
     if (found) {

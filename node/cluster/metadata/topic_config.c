@@ -2,6 +2,7 @@
 #include "node/cluster/metadata/topic_config.h"
 #include "proto/batch.h"
 #include "proto/error.h"
+#include "proto/label.h"
 #include "proto/util/nearest.h"
 #include <errno.h>
 #include <inttypes.h>
@@ -366,6 +367,10 @@ int topic_config_parse(const struct topic_config_key *key, const char *text, int
 int topic_config_set(struct topic_config *config, const char *name, const char *value, char *reason,
                      size_t reason_size)
 {
+    if (label_key(name) != NULL) {
+        return value != NULL ? label_usage_add(&(struct label_usage){0}, name, value, reason, reason_size)
+                             : 0;
+    }
     const struct topic_config_key *key = topic_config_key(name);
     if (key == NULL) {
         return reject_unknown(name, reason, reason_size);

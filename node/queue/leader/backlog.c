@@ -229,7 +229,7 @@ enum purpose { TO_LEASE, TO_DEAD_LETTER };
 /* Returns the number of records that a run may take at a cursor. Dropping them needs no state. */
 static uint64_t capacity_for(const struct served_queue *q, enum purpose purpose)
 {
-    bool drops = purpose == TO_DEAD_LETTER && q->settings.dead_letter == DEAD_LETTER_DROP;
+    bool drops = purpose == TO_DEAD_LETTER && leases_drops_dead(q, DEATH_EXPIRED);
     return drops ? OPEN_MESSAGES_MAX : cursor_capacity(q);
 }
 

@@ -1,4 +1,5 @@
 #include "node/queue/leader/dispatch.h"
+#include "node/env/sabotage.h"
 #include "node/queue/leader/backlog.h"
 #include "node/queue/leader/holders.h"
 #include "node/queue/leader/leases.h"
@@ -109,6 +110,22 @@ static void wait_for_token(struct served_queue *q)
 
 /* ---- leasing ---- */
 
+/* Returns the number of further leases that max-in-flight allows. */
+static uint64_t in_flight_allowance(const struct served_queue *q)
+{
+    if (q->settings.max_in_flight == QUEUE_NO_LIMIT ||
+        env_sabotaged(q->leader->log->env, SABOTAGE_IN_FLIGHT_UNLIMITED))
+        return UINT32_MAX;
+    return (uint64_t)max_i64(0,
+                             q->settings.max_in_flight - (int64_t)q->state->open.messages_in[MESSAGE_LEASED]);
+}
+
+static uint64_t allowance(const struct served_queue *q)
+{
+    uint64_t by_rate = rate_allowance(q), by_leases = in_flight_allowance(q);
+    return by_rate < by_leases ? by_rate : by_leases;
+}
+
 static bool is_paused(const struct served_queue *q)
 {
     return q->settings.paused != QUEUE_RUNNING || (q->state->flags & QUEUE_TRIPPED) != 0;
@@ -132,7 +149,7 @@ static bool awaits_predecessor(struct served_queue *q)
 /* Finds the next message if the queue may lease one now. */
 static bool find_leasable(struct served_queue *q, struct run *run)
 {
-    if (is_paused(q) || awaits_predecessor(q) || !backlog_find(q, run))
+    if (is_paused(q) || awaits_predecessor(q) || in_flight_allowance(q) == 0 || !backlog_find(q, run))
         return false;
     if (rate_allowance(q) > 0)
         return true;
@@ -158,8 +175,8 @@ static uint64_t lease_run(struct served_queue *q, struct holder *h, struct run *
 
     struct output *delivery = delivery_for(q, h);
     struct credit *credit = usable_credit(h);
-    if (limit > rate_allowance(q))
-        limit = rate_allowance(q);
+    if (limit > allowance(q))
+        limit = allowance(q);
     do {
         output_add_record(delivery, &run->record, &lease);
         credit->messages--;
@@ -170,6 +187,7 @@ static uint64_t lease_run(struct served_queue *q, struct holder *h, struct run *
     run_take(q, run);
     lease.end = run->range.end;
     PLAN(q, OPERATION_PUT, .range = lease);
+    served_queue_count_deliveries(q, TOTAL_LEASED, range_count(&lease));
 
     if (q->settings.rate != QUEUE_NO_LIMIT)
         q->holders->tokens -= (double)range_count(&lease);
@@ -188,7 +206,7 @@ static uint64_t share_per_turn(const struct served_queue *q)
     if (holders <= 1)
         return UINT64_MAX;
     uint64_t available = (uint64_t)(q->leader->end - s->passed) + s->open.messages_in[MESSAGE_READY];
-    uint64_t share = (available < rate_allowance(q) ? available : rate_allowance(q)) / holders;
+    uint64_t share = (available < allowance(q) ? available : allowance(q)) / holders;
     if (share < RUN_MIN || q->filter != NULL ||
         q->settings.ordered_by_key) /* `available` may be far too high. */
         return 1;
@@ -263,7 +281,7 @@ uint64_t dispatch_demand(const struct served_queue *q)
     if (is_paused(q) || hs->active_must_wait || q->settings.ordered_by_key)
         return 0;
     uint64_t demand = 0;
-    for (size_t i = 0; i < hs->eligible.count && demand < rate_allowance(q); i++)
+    for (size_t i = 0; i < hs->eligible.count && demand < allowance(q); i++)
         demand += (uint64_t)usable_credit(hs->eligible.items[i])->messages;
-    return demand < rate_allowance(q) ? demand : rate_allowance(q);
+    return demand < allowance(q) ? demand : allowance(q);
 }

@@ -6,6 +6,7 @@
 #include "node/queue/leader/limits.h"
 #include "node/queue/leader/requests.h"
 #include "node/queue/leader/stats.h"
+#include "node/queue/log/time_search.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
 
@@ -66,6 +67,11 @@ static void advance_end(struct leader *l)
     l->end = max_i64(l->end, stable);
     if (stable >= l->replica->undecided_end)
         l->end = max_i64(l->end, l->replica->proposed_end);
+}
+
+int64_t leader_limit_offset(const struct leader *l, int64_t offset)
+{
+    return max_i64(min_i64(offset, l->end), l->log->ops->start_offset(l->log));
 }
 
 static void read_clock(struct leader *l)
@@ -195,6 +201,11 @@ int leader_propose_tied(struct leader *l, const struct state_entry *tied, const 
 
 /* ---- life cycle and definitions ---- */
 
+static void on_start_searched(void *data)
+{
+    leader_read_definitions(data);
+}
+
 struct leader *leader_create(struct queue_replica *replica, uint64_t term, const struct queue_table *table)
 {
     struct leader *l = memory_zalloc(sizeof(*l));
@@ -209,6 +220,7 @@ struct leader *leader_create(struct queue_replica *replica, uint64_t term, const
     plan_init(&l->plan, l->log, table);
     outputs_init(&l->outputs, &l->plan, l->log, replica->host);
     l->records = record_cache_create(l->log, replica->host->records, on_records_loaded, l);
+    l->start_search = time_search_create(l->log, on_start_searched, l);
     return l;
 }
 
@@ -222,6 +234,7 @@ void leader_destroy(struct leader *l)
     sorted_set_clear(&l->queues, destroy_queue);
     outputs_close(&l->outputs);
     record_cache_destroy(l->records);
+    time_search_destroy(l->start_search);
     plan_close(&l->plan);
     env_task_cancel(l->log->env, &l->task);
     env_timer_stop(l->log->env, &l->timer);
@@ -272,6 +285,7 @@ void leader_receive(struct leader *l, struct queue_peer from, const Flotilla__Qu
     switch (frame->body_case) {
     case FLOTILLA__QUEUE_FRAME__BODY_DESCRIBE:
     case FLOTILLA__QUEUE_FRAME__BODY_PURGE:
+    case FLOTILLA__QUEUE_FRAME__BODY_SEEK:
     case FLOTILLA__QUEUE_FRAME__BODY_SCAN:
         requests_receive(q, &sender, frame);
         break;

@@ -45,6 +45,8 @@ void leader_read_definitions(struct leader *l);
 /* Executes a router's frame, except an append, for one of the queues. */
 void leader_receive(struct leader *l, struct queue_peer from, const Flotilla__QueueFrame *frame);
 bool leader_has_queues(const struct leader *l);
+/* Returns the nearest offset between the log's start and the queues' end. */
+int64_t leader_limit_offset(const struct leader *l, int64_t offset);
 bool leader_serves(const struct leader *l, uint64_t queue_id);
 struct message_fate leader_fate(const struct leader *l, uint64_t queue_id, const struct record *record);
 bool leader_is_unused(const struct leader *l, uint64_t queue_id);

@@ -17,10 +17,17 @@ static uint32_t error_size(const char *error)
     return (uint32_t)size;
 }
 
+bool leases_drops_dead(const struct served_queue *q, enum death_reason reason)
+{
+    bool has_failed = reason == DEATH_REJECTED || reason == DEATH_DELIVERY_LIMIT;
+    return q->settings.dead_letter == DEAD_LETTER_DROP ||
+           (q->settings.dead_letter_on == DEAD_LETTER_ON_FAILED && !has_failed);
+}
+
 void leases_dead_letter(struct served_queue *q, const struct range *range, enum death_reason reason,
                         const char *error)
 {
-    if (q->settings.dead_letter == DEAD_LETTER_DROP) {
+    if (leases_drops_dead(q, reason)) {
         PLAN(q, OPERATION_SETTLE, .settle = {range->first, range->end, TOTAL_DROPPED});
         return;
     }
@@ -241,6 +248,7 @@ static void end_lease(struct served_queue *q, const struct settling *s, const st
         break;
     default:
         range.deliveries--;
+        served_queue_count_deliveries(q, TOTAL_UNSENT, range_count(&range));
         put_back(q, range, 0);
     }
 }

@@ -122,6 +122,10 @@ static void encode_stats(struct queue_stats *stats, Flotilla__QueueStats *out)
     out->lost = stats->lost;
     out->is_state_full = stats->is_state_full;
     out->hot_key = stats->hot_key;
+    out->delivered = stats->delivered;
+    out->ack_floor = stats->position.ack_floor;
+    out->next_offset = stats->position.next_offset;
+    out->end_offset = stats->position.end_offset;
 }
 
 static void send_and_destroy(struct outputs *outputs, struct output *o)

@@ -1,6 +1,8 @@
 #include "node/queue/leader/requests.h"
 #include "node/base/memory.h"
+#include "node/env/sabotage.h"
 #include "node/queue/leader/holders.h"
+#include "node/queue/leader/leases.h"
 #include "node/queue/leader/limits.h"
 #include "node/queue/leader/scan.h"
 #include "node/queue/leader/stats.h"
@@ -20,6 +22,7 @@ struct request {
     uint64_t after_append;
     uint64_t received_ns;
     struct scan *scan;
+    int64_t seek_offset;
 };
 
 static void destroy_request(struct served_queue *q, struct request *r)
@@ -50,6 +53,8 @@ void requests_receive(struct served_queue *q, const struct recipient *from, cons
                           .after_append = l->replica->appends_received,
                           .received_ns = env_now_ns(l->log->env),
                           .scan = scan};
+    if (r->kind == FLOTILLA__QUEUE_FRAME__BODY_SEEK)
+        r->seek_offset = frame->seek->offset;
     list_push(&q->requests, &r->node);
     q->request_count++;
 }
@@ -83,9 +88,59 @@ static struct output *purge(struct served_queue *q, const struct request *r)
     return o;
 }
 
+/* Delivery numbers start again after a seek, so a holder could not tell an old lease from a new one. */
+static bool is_in_use(const struct served_queue *q)
+{
+    const struct sorted_set *holders = &q->holders->all;
+    for (size_t i = 0; i < holders->count; i++)
+        if (leases_of(q, &((const struct holder *)holders->items[i])->id, 0) != NULL)
+            return true;
+    return q->holders->consumers > 0;
+}
+
+static int check_seek(const struct served_queue *q)
+{
+    if (q->leader->log->is_private)
+        return ERR_INVALID_ARGUMENT;
+    if (is_in_use(q))
+        return ERR_IN_USE;
+    /* The router retries. A request that waited here could take effect long after its caller has timed out.
+     */
+    return q->state->open.messages_in[MESSAGE_MOVING] > 0 ? ERR_QUEUE_LOADING : 0;
+}
+
+static struct output *seek(struct served_queue *q, const struct request *r)
+{
+    struct output *o = output_create(&r->from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
+    o->result.error = check_seek(q);
+    if (o->result.error != 0)
+        return o;
+    int64_t offset = o->result.next_offset = leader_limit_offset(q->leader, r->seek_offset);
+    if (env_sabotaged(q->leader->log->env, SABOTAGE_SEEK_ONLY_FORWARD))
+        offset = queue_state_next_unsettled(q->state, offset);
+    PLAN(q, OPERATION_SEEK, .offset = offset);
+    served_queue_reset_position(q);
+    leader_wake_in(q->leader, 0);
+    return o;
+}
+
+static struct output *execute(struct served_queue *q, const struct request *r, bool is_unsettled)
+{
+    switch (r->kind) {
+    case FLOTILLA__QUEUE_FRAME__BODY_DESCRIBE:
+        return describe(q, r, is_unsettled);
+    case FLOTILLA__QUEUE_FRAME__BODY_PURGE:
+        return purge(q, r);
+    case FLOTILLA__QUEUE_FRAME__BODY_SEEK:
+        return seek(q, r);
+    default:
+        return scan_step(q, r->scan, &r->from);
+    }
+}
+
 void requests_plan(struct served_queue *q, bool is_unsettled, unsigned records)
 {
-    uint64_t visited_ranges = 0; /* A describe or a purge may visit all open ranges. */
+    uint64_t visited_ranges = 0; /* Every request but a scan may visit all open ranges. */
     served_queue_begin_step(q, records);
     for (struct list *node = list_first(&q->requests), *next; node != &q->requests; node = next) {
         next = node->next;
@@ -99,10 +154,7 @@ void requests_plan(struct served_queue *q, bool is_unsettled, unsigned records)
         if (r->kind != FLOTILLA__QUEUE_FRAME__BODY_SCAN)
             visited_ranges += q->state->open.count;
         q->is_waiting = false;
-        struct output *result = r->kind == FLOTILLA__QUEUE_FRAME__BODY_DESCRIBE ? describe(q, r, is_unsettled)
-                                : r->kind == FLOTILLA__QUEUE_FRAME__BODY_PURGE
-                                    ? purge(q, r)
-                                    : scan_step(q, r->scan, &r->from);
+        struct output *result = execute(q, r, is_unsettled);
         if (result != NULL) {
             outputs_push(&q->leader->outputs, result);
             plan_checkpoint(&q->leader->plan);

@@ -9,14 +9,28 @@
 #include "node/queue/leader/limits.h"
 #include "node/queue/leader/requests.h"
 #include "node/queue/leader/timer.h"
+#include "node/queue/log/time_search.h"
 #include "node/queue/records/selector.h"
 #include <inttypes.h>
 #include <stdlib.h>
 
+/* Returns -1 while the search for `start-time` is pending. */
+static int64_t find_start(struct leader *l, const struct queue_settings *s)
+{
+    int64_t offset = queue_settings_start_offset(s, l->log->partition);
+    if (offset >= 0)
+        return offset;
+    if (l->log->is_private || s->start == QUEUE_START_EARLIEST)
+        return 0;
+    return s->start_time_ms != QUEUE_NO_LIMIT ? time_search_find(l->start_search, s->start_time_ms) : l->end;
+}
+
 static const struct queue_state *create_state(struct leader *l, const struct queue_meta *meta)
 {
-    bool from_start = l->log->is_private || meta->settings.start == QUEUE_START_EARLIEST;
-    int64_t offset = from_start ? l->log->ops->start_offset(l->log) : l->end;
+    int64_t offset = find_start(l, &meta->settings);
+    if (offset < 0)
+        return NULL;
+    offset = leader_limit_offset(l, offset);
     plan_add(&l->plan,
              &(struct operation){OPERATION_CREATE, meta->id, .create = {meta->settings.priorities, offset}});
     return queue_table_find(&l->plan.ahead, meta->id);
@@ -26,13 +40,22 @@ static void apply_settings(struct served_queue *q, const struct queue_meta *meta
 {
     q->changed = meta->changed;
     q->settings = meta->settings;
-    q->settings.topic = q->settings.filter = q->settings.dead_letter_queue = NULL;
+    q->settings.topic = q->settings.filter = q->settings.start_offsets = q->settings.dead_letter_queue = NULL;
     q->settings.dead_letter_exchange = q->settings.dead_letter_routing_key = NULL;
     q->settings.webhook_url = q->settings.webhook_secret = q->settings.callback_secret = NULL;
     q->has_webhook = meta->settings.webhook_url != NULL;
     served_queue_set_flag(q, QUEUE_HOLDS_LOG, q->settings.hold || q->leader->log->is_private);
     limits_configure(q);
     holders_configure(q);
+}
+
+void served_queue_reset_position(struct served_queue *q)
+{
+    q->unparsable_end = q->oldest_open.offset = -1;
+    for (unsigned level = 0; level < q->state->levels; level++)
+        q->heads[level].ready.offset = q->heads[level].cursor.offset = -1;
+    timer_start(q);
+    limits_recount(q);
 }
 
 struct served_queue *served_queue_create(struct leader *l, const struct queue_meta *meta, uint32_t partitions)
@@ -49,6 +72,10 @@ struct served_queue *served_queue_create(struct leader *l, const struct queue_me
     const struct queue_state *state = queue_table_find(&l->plan.ahead, meta->id);
     if (state == NULL)
         state = create_state(l, meta);
+    if (state == NULL) {
+        selector_destroy(filter);
+        return NULL;
+    }
 
     struct served_queue *q = memory_zalloc(sizeof(*q) + state->levels * sizeof(q->heads[0]));
     q->leader = l;
@@ -58,13 +85,10 @@ struct served_queue *served_queue_create(struct leader *l, const struct queue_me
     q->filter = filter;
     q->partitions = partitions > 0 ? partitions : 1;
     q->last_pass_ms = l->now_ms;
-    q->unparsable_end = q->oldest_open.offset = -1;
-    for (unsigned level = 0; level < state->levels; level++)
-        q->heads[level].ready.offset = q->heads[level].cursor.offset = -1;
     list_init(&q->requests);
     q->limits = limits_create();
     q->holders = holders_create(q);
-    timer_start(q);
+    served_queue_reset_position(q);
     leases_limit_waits(q);
     apply_settings(q, meta);
     holders_inherit_trip(q);
@@ -96,6 +120,13 @@ void served_queue_set_flag(struct served_queue *q, enum queue_flag flag, bool va
     unsigned flags = value ? q->state->flags | flag : q->state->flags & ~(unsigned)flag;
     if (flags != q->state->flags)
         PLAN(q, OPERATION_FLAGS, .flags = flags);
+}
+
+void served_queue_count_deliveries(struct served_queue *q, enum queue_total total, uint64_t count)
+{
+    const struct queue_engine_host *host = q->leader->replica->host;
+    if (metadata_feature_level(host->metadata(host->data)) >= FEATURE_QUEUE_POSITIONS)
+        PLAN(q, OPERATION_COUNT, .count = {total, (int64_t)count});
 }
 
 void served_queue_begin_step(struct served_queue *q, unsigned records)

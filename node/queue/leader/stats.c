@@ -69,22 +69,27 @@ void stats_collect(struct served_queue *q, struct queue_stats *stats)
     int64_t since_ms = oldest_since_ms(q);
     uint64_t age_ms =
         since_ms > 0 && since_ms < q->leader->now_ms ? (uint64_t)(q->leader->now_ms - since_ms) : 0;
+    /* A lease from before FEATURE_QUEUE_POSITIONS can be returned without having been counted. */
+    uint64_t leased = s->totals[TOTAL_LEASED], unsent = s->totals[TOTAL_UNSENT];
+    int64_t next = queue_state_lowest_cursor(s);
     *stats = (struct queue_stats){
         .ready = count_ready(q, delayed_backlog),
         .in_flight = s->open.messages_in[MESSAGE_LEASED],
         .delayed = delayed_backlog + s->open.messages_in[MESSAGE_DELAYED],
         .moving = s->open.messages_in[MESSAGE_MOVING],
-        .is_estimate = (q->filter != NULL || q->leader->log->has_holes) && s->passed < q->leader->end,
-        .oldest_age_ms = age_ms,
-        .consumers = q->holders->consumers,
-        .acknowledged = s->totals[TOTAL_ACKNOWLEDGED],
-        .retried = s->totals[TOTAL_RETRIED],
-        .dead_lettered = s->totals[TOTAL_DEAD_LETTERED],
-        .inherited_dead_lettered = q->inherited_dead_lettered,
-        .expired = s->totals[TOTAL_EXPIRED],
-        .dropped = s->totals[TOTAL_DROPPED],
-        .purged = s->totals[TOTAL_PURGED],
-        .lost = s->totals[TOTAL_LOST],
+        .is_estimate =
+            (q->filter != NULL || q->leader->log->has_holes) &&
+                    s->passed<
+                        q->leader->end, .oldest_age_ms = age_ms, .consumers = q->holders->consumers,
+                        .acknowledged = s->totals[TOTAL_ACKNOWLEDGED], .retried = s->totals[TOTAL_RETRIED],
+                        .dead_lettered = s->totals[TOTAL_DEAD_LETTERED],
+                        .inherited_dead_lettered = q->inherited_dead_lettered,
+                        .expired = s->totals[TOTAL_EXPIRED], .dropped = s->totals[TOTAL_DROPPED],
+                        .purged = s->totals[TOTAL_PURGED], .lost = s->totals[TOTAL_LOST], .delivered = leased>
+                        unsent
+                ? leased - unsent
+                : 0,
+        .position = {queue_state_next_unsettled(s, 0), next, max_i64(next, q->leader->end)},
         .is_state_full = served_queue_capacity(q) == 0,
     };
     if (stats->is_state_full)

@@ -30,8 +30,7 @@ void deferred_records_add(struct deferred_records *records, struct due_position 
 void timer_start(struct served_queue *q)
 {
     q->timer.older = q->timer.newer = (struct unindexed){0, LAST_POSITION};
-    if (q->state->span_count > 0)
-        q->timer.indexed_end = queue_state_highest_cursor(q->state);
+    q->timer.indexed_end = q->state->span_count > 0 ? queue_state_highest_cursor(q->state) : 0;
 }
 
 /* A queue with order by key keeps a range for each delayed message instead, which blocks the key. */

@@ -179,6 +179,31 @@ static void op_cancel_read(struct queue_log *log, struct queue_read *read)
     read_finish(r, ERR_CANCELED);
 }
 
+/* ---- searches ---- */
+
+/* The partition cannot cancel a lookup, so it has its own memory. Its `data` is NULL after a cancellation. */
+static void on_searched(struct list_offset_req *req, int status)
+{
+    struct queue_search *search = req->data;
+    if (search != NULL)
+        search->cb(search, status, req->offset >= 0 ? req->offset : req->end_offset);
+    free(req);
+}
+
+static void op_search(struct queue_log *log, struct queue_search *search, int64_t time_ms)
+{
+    struct list_offset_req *req = search->private_ = memory_zalloc(sizeof *req);
+    req->data = search;
+    req->isolation.read_committed = true;
+    partition_list_offset(partition_of(log), req, time_ms, on_searched);
+}
+
+static void op_cancel_search(struct queue_log *log, struct queue_search *search)
+{
+    (void)log;
+    ((struct list_offset_req *)search->private_)->data = NULL;
+}
+
 /* ---- the other operations ---- */
 
 static int op_propose(struct queue_log *log, const void *entry, size_t size)
@@ -236,6 +261,8 @@ static const struct queue_log_ops ops = {
     .append = op_append,
     .read = op_read,
     .cancel_read = op_cancel_read,
+    .search = op_search,
+    .cancel_search = op_cancel_search,
     .start_offset = op_start_offset,
     .stable_offset = op_stable_offset,
     .time_ms = op_time_ms,

@@ -204,6 +204,26 @@ static int put(const struct queue_state *q, struct range_set *set, const struct 
     return 0;
 }
 
+static void restart_backlog(struct queue_state *q, int64_t offset)
+{
+    range_set_clear(&q->skipped);
+    remove_spans(q, 0, q->span_count);
+    q->deferred = 0;
+    q->floor = q->passed = offset;
+    for (unsigned level = 0; level < q->levels; level++)
+        q->next[level] = offset;
+}
+
+static int seek(struct queue_state *q, int64_t offset)
+{
+    if (q->open.messages_in[MESSAGE_MOVING] > 0) /* The mover's state refers to them. */
+        return ERR_CORRUPT;
+    range_set_clear(&q->open);
+    q->timer = (struct due_position){0};
+    restart_backlog(q, offset);
+    return 0;
+}
+
 static int purge(struct queue_state *q, int64_t end)
 {
     if (end < queue_state_highest_cursor(q))
@@ -217,12 +237,7 @@ static int purge(struct queue_state *q, int64_t end)
             range_set_remove(&q->open, r->first, r->end);
         }
     }
-    range_set_clear(&q->skipped);
-    remove_spans(q, 0, q->span_count);
-    q->deferred = 0;
-    q->floor = q->passed = end;
-    for (unsigned level = 0; level < q->levels; level++)
-        q->next[level] = end;
+    restart_backlog(q, end);
     return 0;
 }
 
@@ -295,6 +310,8 @@ int queue_table_execute(struct queue_table *t, const struct operation *op)
         return add_to_total(q, op->count.total, op->count.count);
     case OPERATION_PURGE:
         return purge(q, op->offset);
+    case OPERATION_SEEK:
+        return seek(q, op->offset);
     case OPERATION_KEEP:
         q->keep_from = op->offset;
         return 0;

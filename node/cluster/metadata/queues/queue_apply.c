@@ -116,9 +116,12 @@ static int alter_queue(struct metadata *m, const Flotilla__AlterQueue *change)
     struct setting_list set = {.count = 0};
     if (q == NULL)
         return ERR_UNKNOWN_QUEUE;
+    bool sets_label = false;
     for (size_t i = 0; i < change->n_settings; i++) {
         const struct queue_setting_key *key = queue_setting_find(change->settings[i]->name);
-        if (key == NULL || key->is_fixed)
+        if (label_key(change->settings[i]->name) != NULL)
+            sets_label |= !change->settings[i]->is_reset;
+        else if (key == NULL || key->is_fixed)
             return ERR_INVALID_CONFIG;
     }
     if (!are_enabled(m, change->settings, change->n_settings) ||
@@ -128,9 +131,11 @@ static int alter_queue(struct metadata *m, const Flotilla__AlterQueue *change)
     Flotilla__QueueRecord record = *q->record;
     record.settings = set.items;
     record.n_settings = set.count;
+    record.changed_ms = change->time_ms;
     /* The extra space lets the breaker and the operator pause a queue while the tables are full. */
+    size_t extra = sets_label ? 0 : DEFINITIONS_BYTES_MAX / 16;
     if (t->bytes + definition_size(&record.base) >
-        DEFINITIONS_BYTES_MAX + DEFINITIONS_BYTES_MAX / 16 + definition_size(&q->record->base))
+        DEFINITIONS_BYTES_MAX + extra + definition_size(&q->record->base))
         return ERR_TOO_LARGE;
     return tables_update_queue(t, q, &record);
 }

@@ -1,5 +1,6 @@
 /* Builds the list of setting changes for one topic. */
 #include "node/frontend/kafka/admin/config_change.h"
+#include "proto/label.h"
 
 bool config_change_init(struct config_change *c, struct admin_item *item, size_t capacity)
 {
@@ -34,7 +35,7 @@ bool config_change_reset(struct config_change *c, struct kafka_string name)
     const char *text = kafka_request_text(c->item->call->request, name);
     if (text == NULL)
         return reject(c, "a setting contains a zero byte or is too large");
-    if (c->item->name == NULL || topic_config_key(text) != NULL)
+    if (c->item->name == NULL || topic_config_key(text) != NULL || label_key(text) != NULL)
         c->entries[c->count++] = (struct topic_config_entry){.name = text};
     return true;
 }

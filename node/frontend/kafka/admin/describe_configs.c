@@ -4,6 +4,7 @@
 #include "node/frontend/kafka/lookup.h"
 #include "node/frontend/kafka/release.h"
 #include "proto/error.h"
+#include "proto/label.h"
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -112,12 +113,18 @@ static void describe_topic(struct description *d)
         reject(d, kafka_missing_topic(d->request, d->requested->resource_name), "there is no such topic");
         return;
     }
-    if (!allocate_configs(d, count))
+    if (!allocate_configs(d, count + topic->settings.count))
         return;
     for (size_t i = 0; i < count && !d->full; i++) {
         bool is_listed = topic_config_is_listed(&keys[i]) || topic_setting(topic, keys[i].name) != NULL;
         if (is_listed && is_wanted(d, keys[i].name))
             add_layered(d, topic, &keys[i], true);
+    }
+    for (size_t i = 0; i < topic->settings.count; i++) {
+        const char *name = topic->settings.names[i];
+        if (label_key(name) != NULL && is_wanted(d, name))
+            add(d, name, topic->settings.values[i], CONFIG_TYPE_STRING, CONFIG_SOURCE_TOPIC)->documentation =
+                kafka_string_null();
     }
 }
 

@@ -6,6 +6,7 @@
 #include "node/service/addresses.h"
 #include "node/service/admin/admin.h"
 #include "proto/error.h"
+#include "proto/label.h"
 #include <stdio.h>
 #include <string.h>
 
@@ -146,10 +147,19 @@ static bool fill_config(struct request *r, const struct topic_meta *topic,
 {
     size_t count;
     const struct topic_config_key *keys = topic_config_keys(&count);
-    response->config = request_array(r, count, sizeof(*response->config));
-    bool fits = response->config != NULL;
+    response->config = request_array(r, count + topic->settings.count, sizeof(*response->config));
+    Flotilla__ConfigEntry *labels = request_array(r, topic->settings.count, sizeof(*labels));
+    bool fits = response->config != NULL && labels != NULL;
     for (size_t i = 0; i < count && fits; i++)
         fits = add_setting(r, topic, &keys[i], response->config, &response->n_config);
+    for (size_t i = 0; i < topic->settings.count && fits; i++) {
+        if (label_key(topic->settings.names[i]) == NULL)
+            continue;
+        flotilla__config_entry__init(&labels[i]);
+        labels[i].name = topic->settings.names[i];
+        labels[i].value = topic->settings.values[i];
+        response->config[response->n_config++] = &labels[i];
+    }
     return fits;
 }
 

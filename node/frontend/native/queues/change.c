@@ -89,6 +89,12 @@ static void alter_queue(struct request *r, struct change *c, const Flotilla__Que
                     m->n_settings, on_changed);
 }
 
+static void on_sought(struct inspect_req *req, int status)
+{
+    req->count = (uint64_t)req->cursor.offset;
+    on_inspected(req, status);
+}
+
 static void on_found(struct definition_req *req, int status)
 {
     struct request *r = req->data;
@@ -98,6 +104,8 @@ static void on_found(struct definition_req *req, int status)
     struct inspect_req *inspect = queue_call_inspect(r->state);
     if (m->action == FLOTILLA__QUEUES__ACTION__PURGE_QUEUE)
         queue_purge(request_session(r), inspect, req->queue_id, on_inspected);
+    else if (m->action == FLOTILLA__QUEUES__ACTION__SEEK_QUEUE)
+        queue_seek(request_session(r), inspect, req->queue_id, m->partition, m->offset, on_sought);
     else
         queue_delete_if(request_session(r), inspect, req->queue_id, m->if_unused, m->if_empty, on_inspected);
 }
@@ -105,6 +113,11 @@ static void on_found(struct definition_req *req, int status)
 static void purge_queue(struct request *r, struct change *c, const Flotilla__Queues__ChangeRequest *m)
 {
     queue_find(request_session(r), queue_call_definition(&c->call), m->vhost, m->name, ACL_DELETE, on_found);
+}
+
+static void seek_queue(struct request *r, struct change *c, const Flotilla__Queues__ChangeRequest *m)
+{
+    queue_find(request_session(r), queue_call_definition(&c->call), m->vhost, m->name, ACL_READ, on_found);
 }
 
 /* Only a condition needs the queue's leaders, so a queue that has none can still be deleted. */
@@ -191,6 +204,7 @@ void native_queue_change(struct request *r, const ProtobufCMessage *message)
         [FLOTILLA__QUEUES__ACTION__CREATE_QUEUE] = create_queue,
         [FLOTILLA__QUEUES__ACTION__ALTER_QUEUE] = alter_queue,
         [FLOTILLA__QUEUES__ACTION__PURGE_QUEUE] = purge_queue,
+        [FLOTILLA__QUEUES__ACTION__SEEK_QUEUE] = seek_queue,
         [FLOTILLA__QUEUES__ACTION__DELETE_QUEUE] = delete_queue,
         [FLOTILLA__QUEUES__ACTION__CREATE_EXCHANGE] = create_exchange,
         [FLOTILLA__QUEUES__ACTION__DELETE_EXCHANGE] = delete_exchange,

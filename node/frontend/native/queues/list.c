@@ -36,28 +36,27 @@ static void add_vhost(void *data, const char *vhost)
         entry->name = text(vhost);
 }
 
-/* Returns NULL if the setting has its default value. */
-static const char *explicit_value(const struct queue_meta *q, const char *name)
-{
-    for (size_t i = 0; i < q->set_count; i++)
-        if (strcmp(q->set[i].name, name) == 0)
-            return queue_setting_shown(name, q->set[i].value);
-    return NULL;
-}
-
 static void add_settings(struct page *page, Flotilla__Queues__Queue *entry, const struct queue_meta *q)
 {
     size_t count = 0;
     while (queue_setting_key(count) != NULL)
         count++;
-    entry->settings = message_array(page, count, &flotilla__queues__setting__descriptor);
+    entry->settings = message_array(page, count + q->set_count, &flotilla__queues__setting__descriptor);
     for (size_t i = 0; entry->settings != NULL && i < count; i++) {
         const struct queue_setting_key *key = queue_setting_key(i);
-        const char *value = explicit_value(q, key->name);
+        const char *value =
+            queue_setting_shown(key->name, queue_setting_value(q->set, q->set_count, key->name));
         Flotilla__Queues__Setting *setting = entry->settings[entry->n_settings++];
         setting->name = text(key->name);
         setting->value = text(value != NULL ? value : key->default_value);
         setting->is_default = value == NULL;
+    }
+    for (size_t i = 0; entry->settings != NULL && i < q->set_count; i++) {
+        if (label_key(q->set[i].name) == NULL)
+            continue;
+        Flotilla__Queues__Setting *label = entry->settings[entry->n_settings++];
+        label->name = text(q->set[i].name);
+        label->value = text(q->set[i].value);
     }
 }
 
@@ -81,6 +80,8 @@ static void add_queue(void *data, const struct queue_meta *q)
         return;
     entry->name = text(q->name);
     entry->storage = q->storage;
+    entry->created_ms = q->created_ms;
+    entry->changed_ms = q->changed_ms;
     entry->topic = text(q->settings.topic);
     entry->partition_count = partition_count(request_session(page->request), q);
     entry->paused = text(paused[q->settings.paused]);

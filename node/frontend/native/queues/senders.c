@@ -154,6 +154,7 @@ static void publish(struct sender *s, const Flotilla__Queues__Route *route, cons
         .routing_key = route->routing_key,
         .record = *record,
         .delay_ms = route->delay_ms,
+        .has_delay = route->has_delay,
         .is_mandatory = route->is_mandatory,
     };
     if (route->wants_reply)

@@ -54,18 +54,41 @@ static void encode(Flotilla__Queues__Stats *wire, struct queue_stats *stats)
     wire->dropped = stats->dropped;
     wire->purged = stats->purged;
     wire->lost = stats->lost;
+    wire->delivered = stats->delivered;
     wire->is_state_full = stats->is_state_full;
     wire->hot_key = stats->hot_key;
+}
+
+/* Returns 0, or ERR_TOO_LARGE if the request's memory is exhausted. */
+static int encode_positions(struct request *r, Flotilla__Queues__Stats *wire, const struct inspect_req *req)
+{
+    Flotilla__Queues__Position *items = request_array(r, req->partition_count, sizeof(*items));
+    wire->positions = request_array(r, req->partition_count, sizeof(*wire->positions));
+    if (items == NULL || wire->positions == NULL)
+        return ERR_TOO_LARGE;
+    for (uint32_t i = 0; i < req->partition_count; i++) {
+        const struct queue_position *position = &req->partitions[i].position;
+        flotilla__queues__position__init(&items[i]);
+        items[i].ack_floor = position->ack_floor;
+        items[i].next_offset = position->next_offset;
+        items[i].end_offset = position->end_offset;
+        wire->positions[wire->n_positions++] = &items[i];
+    }
+    return 0;
 }
 
 static void on_described(struct inspect_req *req, int status)
 {
     struct stats_entry *entry = container_of(req, struct stats_entry, call.inspect);
+    struct request *r = req->data;
+    const struct stats_request *state = r->state;
     if (status == 0) {
         entry->wire.leader_id = req->leader_id;
         encode(&entry->wire, &req->stats);
+        if (entry == &state->entries[0])
+            status = encode_positions(r, &entry->wire, req);
     }
-    finish_entry(req->data, entry, status);
+    finish_entry(r, entry, status);
 }
 
 static void on_found(struct definition_req *req, int status)

@@ -108,15 +108,6 @@ void op_describe_settings(const struct queue_setting *set, size_t count, char de
             set[i].value != NULL ? queue_setting_shown(set[i].name, set[i].value) : "default");
 }
 
-/* Returns the value that was set for the queue, or NULL. */
-static const char *explicit_value(const struct queue_meta *q, const char *name)
-{
-    for (size_t i = 0; i < q->set_count; i++)
-        if (strcmp(q->set[i].name, name) == 0)
-            return q->set[i].value;
-    return NULL;
-}
-
 /* ---- declaring ---- */
 
 static bool is_transient(const struct queue_declaration *d)
@@ -124,12 +115,21 @@ static bool is_transient(const struct queue_declaration *d)
     return d->is_transient || d->is_exclusive;
 }
 
+static bool has_value(const struct queue_meta *q, const struct queue_setting *setting)
+{
+    const char *value = queue_setting_value(q->set, q->set_count, setting->name);
+    return value == NULL || setting->value == NULL ? value == setting->value
+                                                   : strcmp(value, setting->value) == 0;
+}
+
 /* Returns the name of the first of `count` declared settings in which the queue differs, or NULL. */
 static const char *find_difference(const struct queue_meta *q, const struct queue_declaration *d,
                                    const struct queue_settings *settings, size_t count)
 {
     for (size_t i = 0; i < count && i < d->setting_count; i++)
-        if (!queue_settings_agree(&q->settings, settings, d->settings[i].name))
+        if (label_key(d->settings[i].name) != NULL
+                ? !has_value(q, &d->settings[i])
+                : !queue_settings_agree(&q->settings, settings, d->settings[i].name))
             return d->settings[i].name;
     return NULL;
 }
@@ -157,10 +157,12 @@ static int compare_existing(struct definition_op *op, const struct queue_meta *q
         return 0;
     if (name == NULL)
         return fail_for_queue(op, ERR_DEFINITION_DIFFERS, "it exists with inequivalent flags or arguments");
-    const char *value = queue_setting_shown(name, explicit_value(q, name));
+    const char *value = queue_setting_shown(name, queue_setting_value(q->set, q->set_count, name));
+    if (value == NULL)
+        value = label_key(name) != NULL ? "" : queue_setting_find(name)->default_value;
     return op_fail(op, ERR_DEFINITION_DIFFERS,
                    "inequivalent setting '%s' for queue '%s' in vhost '%s': its value is '%s'", name,
-                   op->name, op->vhost, value != NULL ? value : queue_setting_find(name)->default_value);
+                   op->name, op->vhost, value);
 }
 
 static int check_attachment(struct definition_op *op, const struct queue_settings *settings)
@@ -348,12 +350,9 @@ static int check_changes(struct definition_op *op, const struct queue_meta *q)
 
 static bool changes_anything(const struct definition_op *op, const struct queue_meta *q)
 {
-    for (size_t i = 0; i < op->alter.count; i++) {
-        const char *before = explicit_value(q, op->alter.changes[i].name),
-                   *after = op->alter.changes[i].value;
-        if (before == NULL || after == NULL ? before != after : strcmp(before, after) != 0)
+    for (size_t i = 0; i < op->alter.count; i++)
+        if (!has_value(q, &op->alter.changes[i]))
             return true;
-    }
     return false;
 }
 

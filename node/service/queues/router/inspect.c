@@ -14,7 +14,7 @@
 enum { DELETE_COUNT_TIMEOUT_MS = 2000 };
 #define NS_PER_MS UINT64_C(1000000)
 
-enum inspect_kind { INSPECT_DESCRIBE, INSPECT_PURGE, INSPECT_DELETE, INSPECT_SCAN };
+enum inspect_kind { INSPECT_DESCRIBE, INSPECT_PURGE, INSPECT_DELETE, INSPECT_SCAN, INSPECT_SEEK };
 
 struct part {
     struct inspect_op *op;
@@ -35,8 +35,10 @@ struct inspect_op {
     struct access_decision access;
     bool counts_as_use, if_unused, if_empty;
     struct scan scan;
+    struct scan_cursor target; /* Of a seek. */
 
     struct part *parts;
+    struct queue_stats *partitions; /* For a describe: one per part. */
     uint32_t part_count, open_parts;
     struct env_timer timeout;
     struct env_task complete;
@@ -54,6 +56,11 @@ static void on_complete(struct env_task *task)
     struct inspect_req *req = op->req;
     inspect_cb cb = op->cb;
     int status = op->status;
+    struct queue_stats *partitions = op->partitions;
+    if (status == 0 && partitions != NULL) {
+        req->partitions = partitions;
+        req->partition_count = op->part_count;
+    }
     list_remove(&op->node);
     free(op->parts);
     free(op->vhost);
@@ -61,6 +68,7 @@ static void on_complete(struct env_task *task)
     free(op);
     req->op = NULL;
     cb(req, status);
+    free(partitions);
 }
 
 static void stop_waiting(struct inspect_op *op)
@@ -171,9 +179,16 @@ static void add_stats(struct queue_stats *sum, const Flotilla__QueueStats *part)
     sum->dropped += part->dropped;
     sum->purged += part->purged;
     sum->lost += part->lost;
+    sum->delivered += part->delivered;
     sum->is_state_full |= part->is_state_full != 0;
     if (sum->hot_key[0] == '\0')
         snprintf(sum->hot_key, sizeof sum->hot_key, "%s", part->hot_key);
+}
+
+static void store_partition(struct queue_stats *stats, const Flotilla__QueueStats *part)
+{
+    add_stats(stats, part);
+    stats->position = (struct queue_position){part->ack_floor, part->next_offset, part->end_offset};
 }
 
 static int list_run(struct inspect_op *op, const Flotilla__RecordRun *wire, const unsigned char *bytes)
@@ -237,6 +252,10 @@ static void on_result(struct log_request *request, const Flotilla__QueueResult *
         log_client_retry(&part->client);
         return;
     }
+    if (result->error == ERR_IN_USE) {
+        finish(op, ERR_IN_USE, "the queue has consumers or leased messages; stop its consumers first");
+        return;
+    }
     if (result->error != 0) {
         finish(op, result->error, "%s", log_result_text(result));
         return;
@@ -247,6 +266,10 @@ static void on_result(struct log_request *request, const Flotilla__QueueResult *
     op->req->count += result->count;
     if (result->stats != NULL)
         add_stats(&op->req->stats, result->stats);
+    if (result->stats != NULL && op->partitions != NULL)
+        store_partition(&op->partitions[part->partition], result->stats);
+    if (op->kind == INSPECT_SEEK)
+        op->req->cursor = (struct scan_cursor){part->partition, .offset = result->next_offset};
     if (--op->open_parts > 0)
         return;
     if (op->kind == INSPECT_SCAN)
@@ -284,6 +307,7 @@ static void on_connected(struct log_client *c)
     const struct inspect_op *op = part->op;
     Flotilla__QueueDescribe describe = FLOTILLA__QUEUE_DESCRIBE__INIT;
     Flotilla__QueuePurge purge = FLOTILLA__QUEUE_PURGE__INIT;
+    Flotilla__QueueSeek seek = FLOTILLA__QUEUE_SEEK__INIT;
     Flotilla__QueueScan scan = encode_scan(&op->scan);
     Flotilla__QueueFrame frame = FLOTILLA__QUEUE_FRAME__INIT;
     frame.queue_id = op->queue_id;
@@ -293,6 +317,10 @@ static void on_connected(struct log_client *c)
     } else if (op->kind == INSPECT_PURGE) {
         frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_PURGE;
         frame.purge = &purge;
+    } else if (op->kind == INSPECT_SEEK) {
+        seek.offset = op->target.offset;
+        frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_SEEK;
+        frame.seek = &seek;
     } else {
         describe.counts_as_use = op->counts_as_use;
         frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_DESCRIBE;
@@ -316,6 +344,8 @@ static void ask_leaders(struct inspect_op *op, const struct queue_meta *q, uint3
     struct queue_router *r = op->router;
     op->parts = memory_zalloc(count * sizeof *op->parts);
     op->part_count = op->open_parts = count;
+    if (op->kind == INSPECT_DESCRIBE)
+        op->partitions = memory_zalloc(count * sizeof *op->partitions);
     for (uint32_t i = 0; i < count; i++) {
         op->parts[i].op = op;
         op->parts[i].partition = first + i;
@@ -366,6 +396,27 @@ static void start_scan(struct inspect_op *op, const struct queue_meta *q, uint32
     }
 }
 
+/* A seek exposes records from before the queue's start, so it needs the same right as attaching a queue. */
+static void start_seek(struct inspect_op *op, const struct queue_meta *q, uint32_t partitions)
+{
+    int denial =
+        q->storage == QUEUE_ATTACHED ? authorize(op->session, ACL_READ, ACL_TOPIC, q->settings.topic) : 0;
+    if (denial != 0)
+        finish(op, denial, "user '%s' may not read the topic of queue '%s'", op->session->user, q->name);
+    else if (metadata_feature_level(router_metadata(op->router)) < FEATURE_QUEUE_POSITIONS)
+        finish(op, ERR_UNSUPPORTED, "a seek needs feature level %d; run `flotilla cluster upgrade`",
+               FEATURE_QUEUE_POSITIONS);
+    else if (q->storage != QUEUE_ATTACHED)
+        finish(op, ERR_INVALID_ARGUMENT, "queue '%s' cannot seek, because it is not attached to a topic",
+               q->name);
+    else if (op->target.offset < 0)
+        finish(op, ERR_INVALID_ARGUMENT, "the offset of a seek must not be negative");
+    else if (op->target.partition >= partitions)
+        finish(op, ERR_UNKNOWN_PARTITION, "queue '%s' has the partitions 0 to %u", q->name, partitions - 1);
+    else
+        ask_leaders(op, q, op->target.partition, 1);
+}
+
 static void start(const struct session *session, struct inspect_req *req, uint64_t queue_id,
                   const struct inspect_op *arguments, inspect_cb cb)
 {
@@ -387,6 +438,8 @@ static void start(const struct session *session, struct inspect_req *req, uint64
     uint32_t partitions = queue_partition_count(router_metadata(op->router), q);
     if (op->kind == INSPECT_SCAN)
         start_scan(op, q, partitions);
+    else if (op->kind == INSPECT_SEEK)
+        start_seek(op, q, partitions);
     else
         ask_leaders(op, q, 0, partitions);
 }
@@ -403,6 +456,13 @@ void queue_describe(const struct session *session, struct inspect_req *req, uint
 void queue_purge(const struct session *session, struct inspect_req *req, uint64_t queue_id, inspect_cb cb)
 {
     struct inspect_op op = {.kind = INSPECT_PURGE, .right = ACL_DELETE};
+    start(session, req, queue_id, &op, cb);
+}
+
+void queue_seek(const struct session *session, struct inspect_req *req, uint64_t queue_id, uint32_t partition,
+                int64_t offset, inspect_cb cb)
+{
+    struct inspect_op op = {.kind = INSPECT_SEEK, .right = ACL_READ, .target = {partition, .offset = offset}};
     start(session, req, queue_id, &op, cb);
 }
 

@@ -2,6 +2,7 @@
 
 #include "node/base/memory.h"
 #include "node/config/config.h"
+#include "node/env/sabotage.h"
 #include "node/service/queues/queue_access.h"
 #include "node/service/requests/requests.h"
 #include "proto/partitioner.h"
@@ -24,6 +25,8 @@ struct placer {
     struct bytes cc_text; /* The values of HEADER_CC, each with a terminating zero. */
     struct bytes targets; /* An array of struct append_target. */
     char due[24], ttl[24];
+    struct record delayed; /* The result of placer_copy_for, with `delayed_headers`. */
+    struct bytes delayed_headers;
     char error[1024];
 
     uint32_t sticky;
@@ -341,11 +344,24 @@ static int reject_for_queue(struct attempt *a, int status, const struct queue_me
     return status;
 }
 
+static int64_t default_delay_ms(const struct attempt *a, const struct queue_meta *q)
+{
+    if (q->settings.delay_ms == 0 || a->publication->has_delay ||
+        env_sabotaged(a->placer->router->env, SABOTAGE_QUEUE_DELAY_IGNORED))
+        return 0;
+    return message_header(&a->placement->record, HEADER_DUE) == NULL ? q->settings.delay_ms : 0;
+}
+
 static int add_target(struct attempt *a, const struct queue_meta *q)
 {
     if (q->settings.ordered_by_key && is_delayed(&a->placement->record))
         return reject(a, ERR_INVALID_ARGUMENT,
                       "queue '%s' is ordered by key, so it does not accept delayed messages", q->name);
+    size_t body_size = a->placement->record.value_size;
+    if (q->settings.max_message_bytes != QUEUE_NO_LIMIT && (int64_t)body_size > q->settings.max_message_bytes)
+        return reject(a, ERR_TOO_LARGE,
+                      "a body of %zu bytes is over max-message-bytes=%" PRId64 " of queue '%s'", body_size,
+                      q->settings.max_message_bytes, q->name);
     const struct topic_meta *topic =
         q->storage == QUEUE_ATTACHED ? metadata_topic_by_id(a->metadata, q->topic_id) : NULL;
     bool drops_duplicates =
@@ -354,6 +370,7 @@ static int add_target(struct attempt *a, const struct queue_meta *q)
     struct append_target target = {.log_id = queue_log_id(a->metadata, q, partition),
                                    .partition = partition,
                                    .max_batch_bytes = BATCH_MAX_SIZE,
+                                   .delay_ms = default_delay_ms(a, q),
                                    .is_screened = queue_settings_screen_publishes(&q->settings)};
     if (topic != NULL) {
         struct append_target *shared = find_target(a->placer, target.log_id);
@@ -523,6 +540,25 @@ int placer_place(struct placer *p, const struct session *session, struct write_r
     return 0;
 }
 
+const struct record *placer_copy_for(struct placer *p, const struct placement *placement,
+                                     const struct append_target *target, size_t *size)
+{
+    *size = placement->size;
+    if (target->delay_ms == 0)
+        return &placement->record;
+    struct record *copy = &p->delayed;
+    *copy = placement->record;
+    snprintf(p->due, sizeof p->due, "%" PRId64, copy->timestamp_ms + target->delay_ms);
+    struct record_header due = {HEADER_DUE, strlen(HEADER_DUE), (const unsigned char *)p->due,
+                                strlen(p->due)};
+    bytes_clear(&p->delayed_headers);
+    bytes_append(&p->delayed_headers, copy->headers, copy->header_count++ * sizeof due);
+    bytes_append(&p->delayed_headers, &due, sizeof due);
+    copy->headers = (const struct record_header *)p->delayed_headers.data;
+    *size = batch_record_size_bound(copy->key_size, copy->value_size, copy->headers, copy->header_count);
+    return copy;
+}
+
 struct placer *placer_create(struct queue_router *r)
 {
     struct placer *p = memory_zalloc(sizeof *p);
@@ -534,6 +570,7 @@ void placer_destroy(struct placer *p)
 {
     routing_close(&p->routing);
     bytes_close(&p->headers);
+    bytes_close(&p->delayed_headers);
     bytes_close(&p->keys);
     bytes_close(&p->cc_text);
     bytes_close(&p->targets);

@@ -317,8 +317,12 @@ static void store(struct message *m, const struct publication *pub, const struct
     m->partition = m->has_one_log ? placement->targets[0].partition : 0;
     m->open_appends = (uint32_t)placement->target_count;
     charge(m, placement->size * placement->target_count);
-    for (size_t i = 0; i < placement->target_count; i++)
-        appender_add(m->router, &placement->targets[i], &placement->record, placement->size, &m->append);
+    for (size_t i = 0; i < placement->target_count; i++) {
+        size_t size;
+        const struct record *copy =
+            placer_copy_for(m->router->placer, placement, &placement->targets[i], &size);
+        appender_add(m->router, &placement->targets[i], copy, size, &m->append);
+    }
 }
 
 /* This node's knowledge of the definitions that existed when a message was sent. */

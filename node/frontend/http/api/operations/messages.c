@@ -58,6 +58,7 @@ static void publish(struct api_call *call, const char *exchange, const char *rou
     struct publication publication = {.exchange = exchange,
                                       .routing_key = routing_key,
                                       .delay_ms = api_integer(call, "delay_ms", 0),
+                                      .has_delay = api_integer(call, "delay_ms", -1) >= 0,
                                       .is_mandatory = !api_boolean(call, "allow_unrouted")};
     const char *reason = decode_message(call, &publication.record);
     if (reason != NULL) {

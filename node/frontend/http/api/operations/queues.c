@@ -87,13 +87,27 @@ static void delete_vhost(struct api_call *call)
 #define SUMMARY_FIELDS                                                                                       \
     STRING("name", REQUIRED, "The queue's name."),                                                           \
         BOOLEAN("transient", REQUIRED, "True if the queue is only in one node's memory."),                   \
-        MAP("settings", REQUIRED, "The settings that were set for this queue."),                             \
+        MAP("settings", REQUIRED, "The settings that were set for this queue, and its labels."),             \
+        INTEGER("created_ms", OPTIONAL, "The time of its creation."),                                        \
+        INTEGER("changed_ms", OPTIONAL, "The time of the last change of a setting."),                        \
         STRING("topic", OPTIONAL, "The topic to which the queue is attached."),                              \
         STRING("dead_letter_queue", OPTIONAL, "The queue that receives its dead letters."),                  \
         STRING("dead_letters_of", OPTIONAL | LIST, "The queues whose dead letters it receives.")
 
 static const struct field summary_fields[] = {SUMMARY_FIELDS, QUEUE_FIGURE_FIELDS(OPTIONAL), {0}};
-static const struct field queue_fields[] = {SUMMARY_FIELDS, QUEUE_FIGURE_FIELDS(REQUIRED), {0}};
+static const struct field position_fields[] = {
+    INTEGER("ack_floor", REQUIRED, "No message below this offset is unsettled."),
+    INTEGER("next_offset", REQUIRED, "The first offset that the queue has not examined."),
+    INTEGER("end_offset", REQUIRED, "The offset after the last record."),
+    {0},
+};
+static const struct field queue_fields[] = {
+    SUMMARY_FIELDS,
+    QUEUE_FIGURE_FIELDS(REQUIRED),
+    INTEGER("delivered", REQUIRED, "The total of deliveries, with repeated ones."),
+    OBJECT("positions", REQUIRED | LIST, position_fields, "The progress in each partition."),
+    {0},
+};
 
 bool api_dead_letter_queue(const struct queue_meta *q, char name[QUEUE_NAME_MAX + 1])
 {
@@ -118,6 +132,10 @@ static json_t *summarize(const struct queue_meta *q)
                             value_of_text(queue_setting_shown(q->set[i].name, q->set[i].value)));
     json_t *result = json_pack("{so sb so}", "name", value_of_text(q->name), "transient",
                                q->storage == QUEUE_TRANSIENT, "settings", settings);
+    if (q->created_ms != 0)
+        json_object_set_new(result, "created_ms", json_integer(q->created_ms));
+    if (q->changed_ms != 0)
+        json_object_set_new(result, "changed_ms", json_integer(q->changed_ms));
     if (q->settings.topic != NULL)
         json_object_set_new(result, "topic", value_of_text(q->settings.topic));
     if (api_dead_letter_queue(q, dead))
@@ -174,6 +192,19 @@ static void list_queues(struct api_call *call)
     vhost_find(call->session, api_definition_req(call), api_vhost(call), on_queues_current);
 }
 
+static void add_progress(json_t *result, const struct inspect_req *req)
+{
+    json_t *positions = json_array();
+    for (uint32_t i = 0; i < req->partition_count; i++) {
+        const struct queue_position *p = &req->partitions[i].position;
+        json_array_append_new(positions,
+                              json_pack("{sI sI sI}", "ack_floor", (json_int_t)p->ack_floor, "next_offset",
+                                        (json_int_t)p->next_offset, "end_offset", (json_int_t)p->end_offset));
+    }
+    json_object_set_new(result, "positions", positions);
+    json_object_set_new(result, "delivered", json_integer((json_int_t)req->stats.delivered));
+}
+
 static void on_described(struct inspect_req *req, int status)
 {
     struct api_call *call = req->data;
@@ -186,6 +217,7 @@ static void on_described(struct inspect_req *req, int status)
     json_t *result = summarize(q), *items = api_keep(call, json_pack("[O]", result));
     add_origins(call, items);
     figures_set_queue(result, req);
+    add_progress(result, req);
     figures_respond_queues(call, items, result);
 }
 
@@ -249,6 +281,35 @@ static void alter_queue(struct api_call *call)
                 settings, count, api_finish_definition);
 }
 
+static const struct field seek_body[] = {
+    INTEGER_IN("partition", REQUIRED, 0, TOPIC_PARTITIONS_MAX - 1, "The partition."),
+    INTEGER_IN("offset", REQUIRED, 0, INT64_MAX, "The offset of the next message."),
+    {0},
+};
+static const struct field seek_result[] = {
+    INTEGER("offset", REQUIRED, "That offset, limited to the partition's range."), {0}};
+
+static void on_sought(struct inspect_req *req, int status)
+{
+    if (status != 0)
+        api_fail(req->data, status, req->message);
+    else
+        api_respond(req->data, json_pack("{sI}", "offset", (json_int_t)req->cursor.offset));
+}
+
+static void on_found_for_seek(struct definition_req *req, int status)
+{
+    struct api_call *call = req->data;
+    if (!api_definition_failed(req, status))
+        queue_seek(call->session, api_inspect_req(call), req->queue_id,
+                   (uint32_t)api_integer(call, "partition", 0), api_integer(call, "offset", 0), on_sought);
+}
+
+static void seek_queue(struct api_call *call)
+{
+    api_find_queue(call, ACL_READ, on_found_for_seek);
+}
+
 static void on_deleted(struct inspect_req *req, int status)
 {
     api_finish(req->data, status, req->message);
@@ -299,6 +360,9 @@ const struct api_operation queue_operations[] = {
      "create on the queue", .parameters = queue_parameters, .body = settings_body, .run = put_queue},
     {"alterQueue", "PATCH", "/v1/queues/{queue}", "Change a queue's settings, or pause or resume it",
      "alter on the queue", .parameters = queue_parameters, .body = settings_body, .run = alter_queue},
+    {"seekQueue", "POST", "/v1/queues/{queue}/seek",
+     "Restart an attached queue at an offset of one partition", "read on the queue and its topic",
+     .parameters = queue_parameters, .body = seek_body, .result = seek_result, .run = seek_queue},
     {"deleteQueue", "DELETE", "/v1/queues/{queue}", "Delete a queue with its messages", "delete on the queue",
      .parameters = delete_parameters, .run = delete_queue},
     {0},

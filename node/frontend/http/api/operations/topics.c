@@ -4,6 +4,7 @@
 #include "node/frontend/http/api/operations/browse/figures.h"
 #include "node/frontend/http/api/values.h"
 #include "node/service/access/authorize.h"
+#include "proto/label.h"
 #include <string.h>
 
 static void on_events_topic_created(struct admin_req *req, int status)
@@ -96,6 +97,13 @@ static void add_settings(json_t *result, const struct service *s, const struct t
         json_object_set_new(settings, keys[i].name, value_of_text(setting_view_value(&view)));
         if (view.own != NULL)
             json_array_append_new(overridden, json_string(keys[i].name));
+    }
+    for (size_t i = 0; i < topic->settings.count; i++) {
+        const char *name = topic->settings.names[i];
+        if (label_key(name) == NULL)
+            continue;
+        json_object_set_new(settings, name, value_of_text(topic->settings.values[i]));
+        json_array_append_new(overridden, value_of_text(name));
     }
     json_object_set_new(result, "settings", settings);
     json_object_set_new(result, "overridden", overridden);
