@@ -252,6 +252,13 @@ def check_queues_and_exchanges(c, nodes):
 
     assert api("DELETE", queue + vhost + "&if_empty=true", status=409)["code"] == "queue_not_empty"
     assert api("POST", queue + "/purge" + vhost)["count"] == 2
+    api("POST", "/topics", {"name": "labelled", "partitions": 2, "settings": {"label.team": "core"}})
+    assert api("GET", "/topics/labelled")["settings"]["label.team"] == "core"
+    api("PUT", "/queues/reader" + vhost, {"settings": {"topic": "labelled", "label.team": "shop"}})
+    assert api("POST", "/queues/reader/seek" + vhost, {"partition": 1, "offset": 7}) == {"offset": 0}
+    reader = api("GET", "/queues/reader" + vhost)
+    assert reader["settings"]["label.team"] == "shop" and len(reader["positions"]) == 2 and reader["created_ms"] > 0
+    api("DELETE", "/topics/labelled")
     api("POST", "/exchanges/x/unbind" + vhost, binding)
     api("DELETE", "/exchanges/x" + vhost + "&if_unused=true")
     for q in api("GET", "/queues" + vhost)["items"]:

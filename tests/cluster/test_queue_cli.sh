@@ -190,6 +190,35 @@ prints 'sent' queue send upper plain
 eventually prints 'not a request' queue dead list upper
 finish $!
 
+# ---- labels, positions and the defaults for messages ----
+
+prints 'created' topic create events --partitions 1 --config label.team=core --config label.max.ms=high
+prints 'events' topic alter events --config "label.long=$(printf %04096d 0)" --reset label.team
+prints 'label.long 0{4096} .*label.max.ms high' topic describe events
+! grep -q label.team out || fail "a removed label is still shown"
+# shellcheck disable=SC2046  # Each label is an argument.
+exits 1 'too many labels' topic alter events $(seq -f '--config=label.%g=x' 63)
+seq 0 4 | flotilla produce events >/dev/null
+prints 'created' queue create replay --topic events --start-time 1 --label a=1 --label b=x=y
+exits 1 "label.a.*its value is '1'" queue create replay --label a=2
+prints 'altered' queue alter replay --label c= --reset label.a
+has replay '"","label.b":"x=y","label.c":""},"created_ms":[0-9]{13},"changed_ms":[0-9]{13}'
+prints '^0 1 2 $' queue receive replay --count 3
+eventually prints 'continues at offset 1 ' queue seek replay --partition 0 --offset 1
+prints 'Deliveries 3 .* ACK FLOOR NEXT END 0 1 1 5 ' queue describe replay
+prints '^1 $' queue receive replay
+exits 1 'partitions 0 to 0' queue seek replay --partition 1 --offset 0
+
+prints 'created' queue create slow --delay 1h --max-message-bytes 5
+prints 'created' queue create prompt
+exits 1 'not attached' queue seek slow --partition 0 --offset 0
+exits 1 'max-message-bytes=5' queue send slow 123456
+prints 'sent' queue send slow later --header flotilla-cc=prompt
+prints 'sent' queue send slow now --delay 0
+has slow '"ready":1,"in_flight":0,"delayed":1'
+prints '^now $' queue receive slow
+prints '^later $' queue receive prompt
+
 # ---- virtual hosts ----
 
 prints 'created staging' vhost create staging

@@ -28,7 +28,8 @@ struct definition {
     int color; /* The color that the filter selects, or -1. */
     uint32_t partitions;
     uint64_t log_ids[HISTORY_PARTITIONS];
-    bool is_deleted; /* True once some node has applied the deletion. */
+    bool is_deleted;    /* True once some node has applied the deletion. */
+    int64_t seek_limit; /* All offsets that the operator has requested in seeks are below it. */
 };
 
 struct destination {

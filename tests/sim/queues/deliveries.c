@@ -124,6 +124,8 @@ void deliveries_received(struct queue_verifier *v, const struct receipt *receipt
         return;
     }
     struct copy *c = replay_copy(q, ref->offset);
+    if (ref->delivery > 0 && ref->delivery <= c->deliveries_before_seek)
+        return;
     uint64_t bit = ref->delivery < 64 ? UINT64_C(1) << ref->delivery : 0;
     if (ref->delivery == 0 || ref->delivery > c->deliveries || (c->received & bit) != 0)
         replay_fail(q, ref->offset, "reaches an application as delivery %u twice, or without that lease",

@@ -101,6 +101,13 @@ static bool may_die(struct queue_model *q, int64_t offset, enum death_reason rea
     return false;
 }
 
+static bool is_dropped_for(const struct queue_model *q, enum death_reason reason)
+{
+    const struct queue_settings *s = &q->definition->settings;
+    return s->dead_letter == DEAD_LETTER_DROP || (s->dead_letter_on == DEAD_LETTER_ON_FAILED &&
+                                                  (reason == DEATH_EXPIRED || reason == DEATH_MAXLEN));
+}
+
 static void depart(struct queue_model *q, int64_t offset, const struct range *range)
 {
     static const char *const counters[] = {"queue_redrives", "queue_deaths_rejected", "queue_deaths_expired",
@@ -111,6 +118,8 @@ static void depart(struct queue_model *q, int64_t offset, const struct range *ra
     else if (range->reason != 0 && !may_die(q, offset, range->reason, range->failures))
         replay_fail(q, offset, "is dead-lettered as '%s' without that cause",
                     death_reason_name(range->reason));
+    else if (range->reason != 0 && is_dropped_for(q, range->reason))
+        replay_fail(q, offset, "is dead-lettered, although the settings drop it");
     c->move = (struct move_facts){q->definition, range->target_queue_id, q->log->rest_ns};
     messages_departed(q->log->verifier, replay_record(q->log, offset)->message, &c->move);
     count(q, counters[range->reason], true);
@@ -121,7 +130,7 @@ static bool may_drop(struct queue_model *q, int64_t offset)
     uint32_t failures = replay_copy(q, offset)->failures + 1;
     for (enum death_reason reason = DEATH_REJECTED; reason <= DEATH_DELIVERY_LIMIT; reason++)
         if (may_die(q, offset, reason, failures))
-            return q->definition->settings.dead_letter == DEAD_LETTER_DROP;
+            return is_dropped_for(q, reason);
     return false;
 }
 
@@ -186,6 +195,22 @@ void fates_carry(struct queue_model *q, int64_t offset)
     *replay_copy(q, offset) = *original;
     original->fate = FATE_SETTLED;
     count(q, "queue_messages_carried", true);
+}
+
+void fates_seek(struct queue_model *q, int64_t offset)
+{
+    if (offset >= q->definition->seek_limit)
+        replay_fail(q, offset, "is the target of a seek, but is above all requested offsets");
+    for (int64_t at = 0; at < replay_end(q->log); at++) {
+        struct copy *c = replay_copy(q, at);
+        if (c->deliveries > c->deliveries_before_seek)
+            c->deliveries_before_seek = c->deliveries;
+        c->fate = FATE_BACKLOG;
+        c->deliveries = c->failures = 0;
+        c->received = 0;
+    }
+    count(q, "queue_seeks_backward", offset < q->unsettled_from);
+    q->unsettled_from = offset;
 }
 
 void fates_allow_purge(struct queue_verifier *v, const char *queue)

@@ -359,10 +359,31 @@ static void describe(struct queue_operator *o, const struct definition *d)
     send_request(o, FRAME_QUEUE_STATS, &m.base);
 }
 
+/* Retention could race with a seek in the producers' topics, so only the shared topic has seeks. */
+static bool may_seek(const struct queue_operator *o, const struct definition *d)
+{
+    for (const struct slot *s = o->plan->slots; s < o->plan->slots + o->plan->count; s++)
+        if (strcmp(s->name, d->name) == 0)
+            return s->kind == SLOT_SHARED && d->storage == QUEUE_ATTACHED;
+    return false;
+}
+
+static void seek(struct queue_operator *o, struct definition *d)
+{
+    Flotilla__Queues__ChangeRequest m = change_request(FLOTILLA__QUEUES__ACTION__SEEK_QUEUE, d->name);
+    m.partition = draw(o, d->partitions);
+    m.offset = draw(o, 40);
+    d->seek_limit = m.offset >= d->seek_limit ? m.offset + 1 : d->seek_limit;
+    begin(o, "queue_seeks", d->name, NULL);
+    send_request(o, FRAME_QUEUE_CHANGE, &m.base);
+}
+
 static void change_at_random(struct queue_operator *o, const struct definition *d)
 {
     unsigned choice = draw(o, 24);
-    if (choice < 3) {
+    if (may_seek(o, d) && draw(o, 3) == 0) {
+        seek(o, catalog_find(&o->verifier->catalog, d->id));
+    } else if (choice < 3) {
         add_binding(o);
     } else if (choice < 6) {
         remove_binding(o);

@@ -34,6 +34,8 @@ static void draw_storage(const struct plan *p, struct slot *s)
     if (s->kind == SLOT_OWN || s->kind == SLOT_TRANSIENT) {
         if (one_in(p, 4))
             set(s, "dedup-window", "%ums", 200 + draw(p, 3000));
+        if (one_in(p, 4))
+            set(s, "delay", "%ums", 1 + draw(p, 500));
         return;
     }
     history_topic_name(draw(p, HISTORY_TOPICS), topic);
@@ -42,6 +44,10 @@ static void draw_storage(const struct plan *p, struct slot *s)
         set(s, "filter", HEADER_COLOR " = '%u'", draw(p, COLORS));
     if (one_in(p, 2))
         set(s, "start", "earliest");
+    else if (one_in(p, 3))
+        set(s, "start-time", "1");
+    if (one_in(p, 4))
+        set(s, "start-offsets", "0:%u", draw(p, 50));
 }
 
 static void draw_delivery(const struct plan *p, struct slot *s)
@@ -57,6 +63,8 @@ static void draw_delivery(const struct plan *p, struct slot *s)
         set(s, "single-active-consumer", "true");
     if (one_in(p, 5))
         set(s, "rate", "%u", 10 + draw(p, 100));
+    if (one_in(p, 4))
+        set(s, "max-in-flight", "%u", 2 + draw(p, 10));
     set(s, "lease", "%ums", one_in(p, 3) ? 12000 : 100 + draw(p, 1500));
     set(s, "backoff", "%s", one_in(p, 2) ? "linear" : "exponential");
     set(s, "backoff-on", "%s", one_in(p, 4) ? "all" : "failed");
@@ -76,6 +84,8 @@ static void draw_deaths(const struct plan *p, struct slot *s)
         set(s, by_length ? "max-length" : "max-bytes", "%u",
             by_length ? 1 + draw(p, 30) : 100 + draw(p, 20000));
         set(s, "overflow", "%s", overflows[s->kind >= SLOT_SHARED ? 0 : draw(p, 3)]);
+    } else if (one_in(p, 3)) {
+        set(s, "dead-letter-on", "failed");
     }
     if (one_in(p, 10)) {
         set(s, "breaker", "%u", 10 + draw(p, 40));

@@ -10,7 +10,7 @@
 /* A topic without queues. It keeps all records, and all ids whatever the clocks do. */
 #define DEDUP_TOPIC "topicd"
 
-enum { SLOTS_MAX = 7, SLOT_SETTINGS_MAX = 24 };
+enum { SLOTS_MAX = 7, SLOT_SETTINGS_MAX = 32 };
 enum slot_kind {
     SLOT_OWN,
     SLOT_TRANSIENT,

@@ -149,6 +149,8 @@ static void add_queue(struct log_model *log, const struct operation *op)
     sorted_set_insert(&log->queues, &d->id, compare_queue, q);
     if (log->is_private && op->create.offset != 0)
         replay_fail(q, op->create.offset, "is the start of a new private queue");
+    if (d->settings.start_time_ms != QUEUE_NO_LIMIT)
+        verifier_count(log->verifier, "queues_started_by_time", 1);
 }
 
 static bool is_committed(const struct queue_model *q, int64_t end)
@@ -170,6 +172,8 @@ static void change_fates(struct queue_model *q, const struct operation *op)
         for (int64_t offset = q->unsettled_from; offset < op->carry.end; offset++)
             if (replay_is_unsettled(q, offset))
                 replay_fail(q, offset, "is voided by a carry without a copy");
+    } else if (op->type == OPERATION_SEEK && is_committed(q, op->offset)) {
+        fates_seek(q, op->offset);
     } else if (op->type == OPERATION_PURGE && is_committed(q, op->offset)) {
         for (int64_t offset = q->unsettled_from; offset < op->offset; offset++) {
             int fate = replay_copy(q, offset)->fate;
@@ -205,6 +209,10 @@ static void check_queue(struct queue_model *q)
     /* With key ordering, a cursor may exceed the limit by one message (cursor_capacity). */
     if (s->open.messages > log->open_limit + q->definition->settings.ordered_by_key)
         replay_fail(q, q->unsettled_from, "is one of %" PRIu64 " open messages", s->open.messages);
+    int64_t in_flight = (int64_t)s->open.messages_in[MESSAGE_LEASED],
+            limit = q->definition->settings.max_in_flight;
+    if (limit != QUEUE_NO_LIMIT && in_flight > limit)
+        replay_fail(q, q->unsettled_from, "starts %" PRId64 " leases, which exceed max-in-flight", in_flight);
     if (log->index % CURSOR_CHECK_INTERVAL == 0)
         replay_check_cursors(q);
 }
@@ -257,6 +265,10 @@ static void add_record(struct log_model *log, const struct record *record, struc
     arrival->record = record;
     if (r.message != NULL)
         messages_stored_at(r.message, log->partition, record->offset);
+    if (!arrival->is_move && arrival->owner != NULL && arrival->owner->settings.delay_ms > 0 &&
+        r.facts.due_ms == 0)
+        VERIFIER_FAIL(log->verifier, "log %s: offset %" PRId64 " lacks the delay of its queue", log->name,
+                      record->offset);
     if (is_carried && log->queues.count > 0)
         fates_carry(log->queues.items[0], record->offset);
     else if (!is_carried && r.message != NULL && (arrival->owner != NULL || !log->is_private))

@@ -8,6 +8,8 @@
  *   while another single active consumer has leases.
  * - A lease ends only by a settlement, at its deadline, or together with its holder (holders.h).
  * - A carried message is live exactly once, and keeps its counts.
+ * - A seek skips no more than was requested, and the messages from its offset on are new again.
+ * - No lease exceeds max-in-flight, and a queue with a delay stores no published message without a due time.
  * - The log never starts above an unsettled message, unless it has a size limit. */
 #ifndef SIM_QUEUES_REPLAY_H
 #define SIM_QUEUES_REPLAY_H
@@ -38,6 +40,7 @@ struct copy {
     uint64_t received; /* A bit for each of the first delivery numbers that an application has seen. */
     bool is_acknowledged, is_rejected; /* By an application. */
     bool has_settlement;               /* A router has sent one during the current lease. */
+    uint32_t deliveries_before_seek;   /* The highest such number. An application may still receive them. */
 };
 
 struct queue_model {
@@ -103,6 +106,7 @@ void fates_open(struct queue_model *q, int64_t offset, const struct range *range
 void fates_settle(struct queue_model *q, int64_t offset, enum queue_total cause);
 /* Passes the fate of a waiting message on to its copy at `offset`. */
 void fates_carry(struct queue_model *q, int64_t offset);
+void fates_seek(struct queue_model *q, int64_t offset);
 /* Allows the queue with this name to purge and discard messages. */
 void fates_allow_purge(struct queue_verifier *v, const char *queue);
 

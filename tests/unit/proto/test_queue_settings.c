@@ -122,6 +122,40 @@ static void test_reference_matches_the_table(void **state)
     assert_null(strstr(at + 1, "\n| `"));
 }
 
+static void test_start_offsets_must_be_a_list_of_pairs(void **state)
+{
+    static const char *const invalid[] = {"0", "0:", ":1", "0:1,", "0:-1", "0:1x", "0:9999999999999999999"};
+    struct queue_settings s;
+    (void)state;
+    assert_int_equal(parse("topic=t start-offsets=3:77,0:0", &s), 0);
+    assert_true(queue_settings_start_offset(&s, 3) == 77 && queue_settings_start_offset(&s, 0) == 0 &&
+                queue_settings_start_offset(&s, 1) == -1);
+    for (size_t i = 0; i < COUNT(invalid); i++) {
+        const struct queue_setting set[] = {{"topic", "t"}, {"start-offsets", invalid[i]}};
+        assert_int_equal(queue_settings_parse(&s, set, COUNT(set), NULL, 0), ERR_INVALID_CONFIG);
+    }
+}
+
+static void test_labels_are_limited_after_their_changes(void **state)
+{
+    char names[LABELS_MAX + 1][16], value[LABEL_VALUE_MAX + 2] = "";
+    struct queue_setting set[LABELS_MAX + 2] = {[LABELS_MAX + 1] = {"label.0", NULL}};
+    struct queue_settings s;
+    (void)state;
+    for (unsigned i = 0; i <= LABELS_MAX; i++) {
+        snprintf(names[i], sizeof names[i], "label.%u", i);
+        set[i] = (struct queue_setting){names[i], value};
+    }
+    assert_int_equal(queue_settings_parse(&s, set, LABELS_MAX + 1, NULL, 0), ERR_INVALID_CONFIG);
+    assert_int_equal(queue_settings_parse(&s, set, LABELS_MAX + 2, NULL, 0), 0);
+    memset(value, 'x', LABEL_VALUE_MAX);
+    assert_int_equal(queue_settings_parse(&s, set, 15, NULL, 0), 0);
+    assert_int_equal(queue_settings_parse(&s, set, 16, NULL, 0), ERR_INVALID_CONFIG);
+    value[LABEL_VALUE_MAX] = 'x';
+    assert_int_equal(queue_settings_parse(&s, set, 1, NULL, 0), ERR_INVALID_CONFIG);
+    assert_int_equal(parse("label.=x", &s), ERR_INVALID_CONFIG);
+}
+
 static void test_resource_names_keep_virtual_hosts_apart(void **state)
 {
     static const char *const cases[][3] = {
@@ -147,6 +181,8 @@ int main(void)
         cmocka_unit_test(test_settings_that_are_invalid_are_explained),
         cmocka_unit_test(test_dead_letter_name_of_longest_queue_stays_distinct),
         cmocka_unit_test(test_reference_matches_the_table),
+        cmocka_unit_test(test_start_offsets_must_be_a_list_of_pairs),
+        cmocka_unit_test(test_labels_are_limited_after_their_changes),
         cmocka_unit_test(test_resource_names_keep_virtual_hosts_apart),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -171,6 +171,29 @@ static int purge(void)
     return await_call(cluster, &outcome);
 }
 
+static int seek(void)
+{
+    struct inspect_req req = {.data = &outcome};
+    queue_seek(&alice.session, &req, f.queue_id, 0, 0, on_inspected);
+    return await_call(cluster, &outcome);
+}
+
+static void test_seek_needs_read_on_queue_and_topic(void **state)
+{
+    (void)state;
+    struct client c;
+    uint8_t id[TOPIC_ID_SIZE];
+    local_nodes_connect(cluster, 0, &c);
+    create_topic(&c, "t", 1, 3, id);
+    client_close(&c);
+    declare_for_alice("topic=t");
+    assert_int_equal(seek(), ERR_QUEUE_DENIED);
+    allow(ACL_READ, ACL_QUEUE, "q");
+    assert_int_equal(seek(), ERR_TOPIC_DENIED);
+    allow(ACL_READ, ACL_TOPIC, "t");
+    assert_int_equal(seek(), 0);
+}
+
 static void test_inspection_needs_the_right_of_its_action(void **state)
 {
     (void)state;
@@ -226,6 +249,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_topic_publish_and_queries_need_their_rights, set_up,
                                         router_fixture_tear_down),
         cmocka_unit_test_setup_teardown(test_receiver_ends_when_read_is_revoked, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_seek_needs_read_on_queue_and_topic, set_up,
                                         router_fixture_tear_down),
         cmocka_unit_test_setup_teardown(test_inspection_needs_the_right_of_its_action, set_up,
                                         router_fixture_tear_down),

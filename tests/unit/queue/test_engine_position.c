@@ -1,0 +1,191 @@
+/* Tests where a queue starts, seeks, the reported positions, max-in-flight and dead-letter-on. */
+#include "tests/unit/queue/helper_engine.h"
+#include <inttypes.h>
+#include <stdio.h>
+
+static const Flotilla__QueueResult *seek(struct rig *r, int64_t offset)
+{
+    Flotilla__QueueSeek body =
+        PROTOBUF(Flotilla__QueueSeek, flotilla__queue_seek__descriptor, .offset = offset);
+    Flotilla__QueueFrame frame = FLOTILLA__QUEUE_FRAME__INIT;
+    frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_SEEK;
+    frame.seek = &body;
+    rig_send(r, 0, &frame, NULL);
+    return rig_await(r);
+}
+
+static void assert_position(struct rig *r, int64_t ack_floor, int64_t next_offset, int64_t end_offset)
+{
+    const Flotilla__QueueStats *stats = rig_describe(r);
+    assert_int_equal(stats->ack_floor, ack_floor);
+    assert_int_equal(stats->next_offset, next_offset);
+    assert_int_equal(stats->end_offset, end_offset);
+}
+
+static void raise_level(struct rig *r)
+{
+    Flotilla__RaiseFeatureLevel raise = FLOTILLA__RAISE_FEATURE_LEVEL__INIT;
+    Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
+    uint8_t packed[16];
+    raise.level = FEATURE_QUEUE_POSITIONS;
+    command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_RAISE_FEATURE_LEVEL;
+    command.raise_feature_level = &raise;
+    assert_int_equal(metadata_apply(r->metadata, packed, flotilla__metadata_command__pack(&command, packed)),
+                     0);
+}
+
+static void test_start_offset_is_limited_to_the_log(void **state)
+{
+    static const struct {
+        const char *settings;
+        int64_t start;
+    } cases[] = {{"topic=t;start-offsets=1:3,0:5", 5},
+                 {"topic=t;start-offsets=0:1", 2},
+                 {"topic=t;start-offsets=0:99", 10},
+                 {"topic=t;start-offsets=1:5;start=earliest", 2}};
+    (void)state;
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        struct rig *r = rig_start(NULL);
+        rig_publish(r, 10, MESSAGE(0));
+        rig_run(r, 5);
+        r->start_offset = 2;
+        rig_define(r, 1, cases[i].settings);
+        assert_position(r, cases[i].start, cases[i].start, 10);
+        rig_stop(r);
+    }
+}
+
+static void test_start_time_is_found_after_an_election_and_an_error(void **state)
+{
+    struct rig *r = rig_start(NULL);
+    char settings[64];
+    (void)state;
+    rig_publish(r, 3, MESSAGE(0));
+    rig_run(r, 100);
+    snprintf(settings, sizeof(settings), "topic=t;start-time=%" PRId64, rig_now_ms(r));
+    rig_publish(r, 2, MESSAGE(0));
+    rig_run(r, 100);
+    r->search_error = ERR_REPLICA_FAILED;
+    rig_define(r, 1, settings);
+    rig_define(r, 2, "topic=t;start-time=0");
+    rig_elect(r, 1);
+    rig_run(r, 500);
+    assert_false(queue_engine_serves(r->leader->engine, 1));
+    r->search_error = 0;
+    rig_run(r, 500);
+    assert_position(r, 3, 3, 5);
+    r->queue_id = 2;
+    assert_position(r, 0, 0, 5);
+    rig_stop(r);
+}
+
+static void test_seek_backward_delivers_settled_open_and_delayed_messages_as_new(void **state)
+{
+    struct rig *r = rig_start("topic=t");
+    (void)state;
+    rig_publish(r, 4, MESSAGE(0));
+    rig_publish(r, 1, MESSAGE(.due_in_ms = 50));
+    rig_publish(r, 1, MESSAGE(.due_in_ms = 5000));
+    rig_consume(r, 1, 10);
+    assert_received_after(r, 100, 1, "0-4");
+    rig_settle(r, 1, OUTCOME_DONE, 0, 2, 1);
+    rig_settle(r, 1, OUTCOME_RETRY, 2, 1, 1);
+    rig_settle(r, 1, OUTCOME_DONE, 4, 1, 1);
+    rig_detach(r, 1);
+    assert_int_equal(seek(r, 1)->next_offset, 1);
+    assert_position(r, 1, 1, 6);
+    rig_restart_from_snapshot(r, 1);
+    rig_consume(r, 2, 10);
+    assert_received_after(r, 100, 2, "1-4");
+    assert_received_after(r, 5000, 2, "5");
+    assert_int_equal(rig_describe(r)->acknowledged, 3);
+    rig_detach(r, 2);
+    assert_int_equal(seek(r, 99)->next_offset, 6);
+    rig_elect(r, 1);
+    assert_position(r, 6, 6, 6);
+    rig_stop(r);
+}
+
+static void test_seek_is_rejected_with_a_consumer_a_lease_or_a_move(void **state)
+{
+    struct rig *r = rig_start("topic=t");
+    (void)state;
+    rig_consume(r, 1, 1);
+    assert_int_equal(seek(r, 0)->error, ERR_IN_USE);
+    rig_publish(r, 1, MESSAGE(0));
+    assert_received(r, 1, "0");
+    rig_cancel(r, 1);
+    assert_int_equal(seek(r, 0)->error, ERR_IN_USE);
+    rig_settle(r, 1, OUTCOME_DEAD, 0, 1, 1);
+    assert_int_equal(seek(r, 0)->error, ERR_QUEUE_LOADING);
+    rig_stop(r);
+}
+
+static void test_deliveries_are_counted_from_their_level_on_and_survive_an_election(void **state)
+{
+    struct rig *r = rig_start("");
+    (void)state;
+    rig_publish(r, 10, MESSAGE(0));
+    rig_consume(r, 1, 1);
+    assert_received(r, 1, "0");
+    assert_int_equal(rig_describe(r)->delivered, 0);
+    raise_level(r);
+    rig_settle(r, 1, OUTCOME_RELEASE, 0, 1, 1);
+    rig_credit(r, 1, 5);
+    assert_received(r, 1, "0#2 1-4");
+    rig_settle(r, 1, OUTCOME_DONE, 0, 1, 2);
+    rig_settle(r, 1, OUTCOME_DONE, 2, 1, 1);
+    rig_settle(r, 1, OUTCOME_UNSENT, 4, 1, 1);
+    assert_position(r, 1, 5, 10);
+    rig_restart_from_snapshot(r, 1);
+    rig_elect(r, 1);
+    assert_int_equal(rig_describe(r)->delivered, 4);
+    rig_stop(r);
+}
+
+static void test_max_in_flight_limits_all_holders_across_an_election(void **state)
+{
+    struct rig *r = rig_start("max-in-flight=3");
+    (void)state;
+    rig_publish(r, 10, MESSAGE(0));
+    rig_consume(r, 1, 10);
+    assert_received(r, 1, "0-2");
+    rig_settle(r, 1, OUTCOME_DONE, 1, 1, 1);
+    assert_received(r, 1, "3");
+    rig_define(r, 1, "max-in-flight=2");
+    rig_elect(r, 1);
+    rig_consume(r, 2, 10);
+    assert_received(r, 2, "");
+    rig_define(r, 1, "max-in-flight=5");
+    assert_received(r, 2, "4-5");
+    rig_stop(r);
+}
+
+static void test_dead_letter_on_failed_drops_expired_and_excess_messages(void **state)
+{
+    struct rig *r = rig_start("dead-letter-on=failed;ttl=1s;max-length=2;max-attempts=1");
+    (void)state;
+    rig_consume(r, 1, 2);
+    rig_publish(r, 5, MESSAGE(0));
+    assert_received(r, 1, "0-1");
+    rig_settle(r, 1, OUTCOME_RETRY, 0, 1, 1);
+    rig_settle(r, 1, OUTCOME_DEAD, 1, 1, 1);
+    rig_run(r, 1100);
+    const Flotilla__QueueStats *stats = rig_describe(r);
+    assert_true(stats->moving == 2 && stats->expired == 2 && stats->dropped == 3);
+    rig_stop(r);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_start_offset_is_limited_to_the_log),
+        cmocka_unit_test(test_start_time_is_found_after_an_election_and_an_error),
+        cmocka_unit_test(test_seek_backward_delivers_settled_open_and_delayed_messages_as_new),
+        cmocka_unit_test(test_seek_is_rejected_with_a_consumer_a_lease_or_a_move),
+        cmocka_unit_test(test_deliveries_are_counted_from_their_level_on_and_survive_an_election),
+        cmocka_unit_test(test_max_in_flight_limits_all_holders_across_an_election),
+        cmocka_unit_test(test_dead_letter_on_failed_drops_expired_and_excess_messages),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
