@@ -1,6 +1,6 @@
 /* Dispatches compression and decompression to the individual codecs. */
 #include "proto/codec.h"
-#include "proto/codec_internal.h"
+#include "proto/codecs/codec_internal.h"
 #include "proto/error.h"
 #include <stdlib.h>
 #include <string.h>

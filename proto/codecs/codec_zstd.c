@@ -1,5 +1,5 @@
 /* The Zstandard codec, based on libzstd. */
-#include "proto/codec_internal.h"
+#include "proto/codecs/codec_internal.h"
 #include "proto/error.h"
 
 enum {

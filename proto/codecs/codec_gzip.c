@@ -1,5 +1,5 @@
 /* The gzip codec, based on zlib. */
-#include "proto/codec_internal.h"
+#include "proto/codecs/codec_internal.h"
 #include "proto/error.h"
 #include <limits.h>
 

@@ -1,7 +1,7 @@
 /* The snappy codec, framed as by Kafka's Java client (xerial's SnappyOutputStream): an 8-byte magic, two
  * 4-byte versions, and blocks that are each preceded by their big-endian compressed size. librdkafka writes
  * one bare snappy block instead. Every client reads both forms. */
-#include "proto/codec_internal.h"
+#include "proto/codecs/codec_internal.h"
 #include "proto/error.h"
 #include <snappy-c.h>
 

@@ -1,5 +1,5 @@
 /* The LZ4 codec, based on liblz4's frame format. */
-#include "proto/codec_internal.h"
+#include "proto/codecs/codec_internal.h"
 #include "proto/error.h"
 #include <lz4frame.h>
 

@@ -1,7 +1,7 @@
 /* Private interface of the individual codecs. Each has a pair of functions with the contracts of
  * codec_compress and codec_decompress. */
-#ifndef PROTO_CODEC_INTERNAL_H
-#define PROTO_CODEC_INTERNAL_H
+#ifndef PROTO_CODECS_CODEC_INTERNAL_H
+#define PROTO_CODECS_CODEC_INTERNAL_H
 
 #include "proto/bytes.h"
 #include <stdbool.h>
