@@ -26,7 +26,8 @@
     X(STALE_LEADER_READS, "a leader reports the end offset without confirming its leadership")               \
     X(UNCOMMITTED_SERVED, "records are served before they are committed")                                    \
     X(KEY_NOT_REPLICATED, "only the leader remembers an idempotency key")                                    \
-    X(SETTLEMENT_MISDIRECTED, "a receipt settles the last message of its response")                          \
+    X(SETTLEMENT_MISDIRECTED, "a receipt settles the message after its own")                                 \
+    X(DETACHED_LEASE_REVOKED, "a new leader ends the leases that have no holder")                            \
     X(LOST_LEASE_CONFIRMED, "a settlement is confirmed although its lease has ended")                        \
     X(EVENT_SKIPPED, "an event's id resumes its stream one record too late")                                 \
     X(CANCEL_NOT_RELAYED, "the cancellation of a relayed request is not passed on")                          \

@@ -398,7 +398,7 @@ def check_receive_and_settle(c, nodes):
     assert settle(2, first, 409, queue="other")["code"] == "lease_lost"
     settle(2, first, outcome="extend", delay_ms=60000)
     settle(0, first, outcome="retry", delay_ms=0)
-    assert settle(1, first, 409)["code"] == "lease_lost"
+    assert settle(1, first, 409, outcome="retry")["code"] == "lease_lost"
     [second] = receive(2, wait_ms=10000, lease_ms=100)
     assert (second["value"], second["deliveries"], second["failures"]) == ("a", 2, 1)
     [third] = receive(0, wait_ms=10000)
@@ -409,21 +409,38 @@ def check_receive_and_settle(c, nodes):
 
     for value in "bcd":
         nodes[0]("POST", "/queues/jobs/messages", {"value": value})
-    batch = receive(0, limit=10)
+    batch = receive(0, limit=1024, lease_ms=600000)
     assert values(batch) == ["b", "c", "d"]
     for node in (0, 1):
         settle(node, batch[node])
     assert [nodes[2]("GET", "/queues/jobs")[name] for name in ("acknowledged", "in_flight")] == [2, 1]
+    c.local("kill", "1")
+    settle(1, batch[2], outcome="extend")
+    assert receive(2) == []
     c.local("restart", "1")
-    [returned] = receive(1, wait_ms=10000)
-    assert (returned["value"], returned["deliveries"]) == ("d", 2)
-    assert settle(1, batch[2], 409)["code"] == "lease_lost"
+    assert receive(0) == []
+    for node in (2, 0):
+        settle(node, batch[2])
+    assert [nodes[2]("GET", "/queues/jobs")[name] for name in ("acknowledged", "in_flight")] == [3, 0]
+    settle(0, {"receipt": "nonsense"}, 400)
     for _ in range(2):
         nodes[1]("POST", "/queues/jobs/messages", {"value": "v" * 600000})
     nodes[1]("POST", "/queues/jobs/messages", {"value": "beyond the size of a response"})
     assert len(receive(1, limit=10)) == 2 and receive(1, wait_ms=10000)[0]["deliveries"] == 1
-    nodes[1]("DELETE", "/queues/jobs")
-    settle(1, returned, 404)
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        poll = pool.submit(nodes[2], "POST", "/queues/jobs/receive", {"wait_ms": 10000}, 404)
+        time.sleep(0.2)
+        nodes[1]("DELETE", "/queues/jobs")
+        poll.result()
+    settle(1, first, 404)
+
+    nodes[0]("PUT", "/queues/jobs", {"settings": {"order": "key"}})
+    for value in "efg":
+        nodes[0]("POST", "/queues/jobs/messages", {"key": "k", "value": value})
+    [single] = receive(0, limit=10)
+    settle(0, single)
+    assert values(receive(0, limit=10, key_runs=True)) == ["f", "g"]
+    nodes[0]("DELETE", "/queues/jobs")
 
 
 def check_defaults_and_upgrade(c, nodes):

@@ -395,7 +395,7 @@ static void set_up(struct run *r, struct run_result *result)
     if (has_webhooks(r->options))
         r->webhooks = webhook_workload_create(&r->cluster, &r->history);
     if (has_api(r->options))
-        r->api = api_workload_create(&r->cluster, &r->workload, !has_queues(r->options));
+        r->api = api_workload_create(&r->cluster, &r->workload);
 }
 
 /* In every fourth run, nodes lose power while they bootstrap the cluster. */

@@ -281,7 +281,8 @@ static const struct range *first_leasable(const struct served_queue *q, unsigned
     if (r == NULL || !awaits_cursor(q, r))
         return r;
     r = range_set_from(&q->state->open, 0);
-    return r->state == MESSAGE_READY && !awaits_cursor(q, r) ? r : NULL;
+    bool is_blocked = awaits_cursor(q, r) || range_set_blocks_key(&q->state->open, r->key_hash, r->first);
+    return r->state == MESSAGE_READY && !is_blocked ? r : NULL;
 }
 
 static bool find_by_priority(struct served_queue *q, enum purpose purpose, struct run *run)
@@ -420,13 +421,36 @@ void backlog_expire(struct served_queue *q)
 
 /* ---- the head ---- */
 
-bool backlog_find(struct served_queue *q, struct run *run)
+/* Finds the open message that follows a lease in the order of its key, if that message is ready. */
+static bool find_successor(struct served_queue *q, const struct range *lease, struct run *run)
 {
+    const struct range *r =
+        lease->key_hash != 0 ? range_set_next(&q->state->open, RANGES_BY_KEY, lease) : NULL;
+    return r != NULL && r->key_hash == lease->key_hash && r->state == MESSAGE_READY && !awaits_cursor(q, r) &&
+           find_in_range(q, r, run) && !backlog_is_stale(q, &run->record);
+}
+
+/* A take leases a key from its oldest message on, so it has all earlier messages if it has the preceding one.
+ */
+static bool is_blocked_at_cursor(const struct served_queue *q, const struct range *r,
+                                 const struct range *after)
+{
+    if (!range_set_blocks_key(&q->state->open, r->key_hash, r->first))
+        return false;
+    const struct range *previous =
+        after != NULL ? range_set_previous(&q->state->open, RANGES_BY_KEY, r) : NULL;
+    return previous == NULL || previous->key_hash != r->key_hash || previous->state != MESSAGE_LEASED ||
+           holder_id_compare(&previous->holder, &after->holder) != 0;
+}
+
+bool backlog_find(struct served_queue *q, const struct range *after, struct run *run)
+{
+    if (after != NULL && find_successor(q, after, run))
+        return true;
     while (find_by_priority(q, TO_LEASE, run)) {
         if (backlog_is_stale(q, &run->record)) {
             expire_run(q, run, backlog_is_stale);
-        } else if (!run->is_open &&
-                   range_set_blocks_key(&q->state->open, run->range.key_hash, run->range.first)) {
+        } else if (!run->is_open && is_blocked_at_cursor(q, &run->range, after)) {
             run_add(q, run);
             run_take(q, run);
             PLAN(q, OPERATION_PUT, .range = run->range);

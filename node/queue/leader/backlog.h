@@ -8,7 +8,7 @@
 
 /* Consecutive ready messages with the same state, which the caller collects and then takes:
  *
- *      if (backlog_find(q, &run)) {
+ *      if (backlog_find(q, NULL, &run)) {
  *          do
  *              run_add(q, &run);
  *          while (run_find_more(q, &run) && the caller wants run.record);
@@ -22,8 +22,10 @@ struct run {
     int64_t limit;               /* Private: the run must end here. */
 };
 
-/* Finds the message that is to be leased next. Returns false if there is none, or the step must wait. */
-bool backlog_find(struct served_queue *q, struct run *run);
+/* Finds the message that is to be leased next. Returns false if there is none, or the step must wait.
+ * `after` is NULL, or the lease that a take has just got. That take's leases then do not block their keys,
+ * and the key of `after` comes first. */
+bool backlog_find(struct served_queue *q, const struct range *after, struct run *run);
 /* Finds the message that `drop-head` removes next. `from` is 0, or the end of the run that the same step
  * removed before. */
 bool backlog_find_oldest(struct served_queue *q, int64_t from, struct run *run);

@@ -4,6 +4,7 @@
 #include "node/queue/leader/holders.h"
 #include "node/queue/leader/leases.h"
 #include "node/queue/leader/stats.h"
+#include "node/queue/leader/takes.h"
 #include "proto/util/units.h"
 
 enum {
@@ -35,7 +36,7 @@ static struct output *delivery_for(struct served_queue *q, struct holder *h)
     return h->delivery;
 }
 
-static bool outputs_have_capacity(struct served_queue *q)
+bool dispatch_has_capacity(struct served_queue *q)
 {
     if (q->leader->outputs.payload_bytes < OUTPUT_BYTES_MAX)
         return true;
@@ -48,7 +49,7 @@ static bool outputs_have_capacity(struct served_queue *q)
 static void resend(struct served_queue *q, struct holder *h)
 {
     const struct range *unsent;
-    while ((unsent = range_set_from(&h->unsent, 0)) != NULL && outputs_have_capacity(q)) {
+    while ((unsent = range_set_from(&h->unsent, 0)) != NULL && dispatch_has_capacity(q)) {
         int64_t offset = unsent->first;
         struct cached_record record;
         enum read_result result = served_queue_read(q, offset, &record);
@@ -146,10 +147,9 @@ static bool awaits_predecessor(struct served_queue *q)
     return hs->active_must_wait;
 }
 
-/* Finds the next message if the queue may lease one now. */
-static bool find_leasable(struct served_queue *q, struct run *run)
+bool dispatch_find(struct served_queue *q, const struct range *after, struct run *run)
 {
-    if (is_paused(q) || awaits_predecessor(q) || in_flight_allowance(q) == 0 || !backlog_find(q, run))
+    if (is_paused(q) || awaits_predecessor(q) || in_flight_allowance(q) == 0 || !backlog_find(q, after, run))
         return false;
     if (rate_allowance(q) > 0)
         return true;
@@ -164,17 +164,15 @@ static struct credit *usable_credit(struct holder *h)
     return credit_is_left(&h->credit) ? &h->credit : NULL;
 }
 
-/* Leases at most `limit` messages of the run, and returns their number. */
-static uint64_t lease_run(struct served_queue *q, struct holder *h, struct run *run, uint64_t limit)
+struct range dispatch_lease(struct served_queue *q, const struct lease_terms *terms, struct credit *credit,
+                            struct output *delivery, struct run *run, uint64_t limit)
 {
     struct range lease = range_in_state(&run->range, run->range.first, run->range.end, MESSAGE_LEASED);
     lease.deliveries += lease.deliveries < UINT32_MAX;
-    lease.holder = h->id;
-    lease.duration_ms = h->lease_ms;
-    lease.time_ms = h->lease_ms > 0 ? time_after(q->leader->now_ms, h->lease_ms) : 0;
+    lease.holder = terms->holder;
+    lease.duration_ms = terms->duration_ms;
+    lease.time_ms = terms->has_deadline ? time_after(q->leader->now_ms, terms->duration_ms) : 0;
 
-    struct output *delivery = delivery_for(q, h);
-    struct credit *credit = usable_credit(h);
     if (limit > allowance(q))
         limit = allowance(q);
     do {
@@ -193,7 +191,15 @@ static uint64_t lease_run(struct served_queue *q, struct holder *h, struct run *
         q->holders->tokens -= (double)range_count(&lease);
     if (lease.time_ms != 0)
         leader_wake_at(q->leader, lease.time_ms);
-    if (output_is_full(delivery))
+    return lease;
+}
+
+/* Leases at most `limit` messages of the run, and returns their number. */
+static uint64_t lease_run(struct served_queue *q, struct holder *h, struct run *run, uint64_t limit)
+{
+    const struct lease_terms terms = {h->id, h->lease_ms > 0, h->lease_ms};
+    struct range lease = dispatch_lease(q, &terms, usable_credit(h), delivery_for(q, h), run, limit);
+    if (output_is_full(h->delivery))
         end_delivery(q, h);
     return range_count(&lease);
 }
@@ -218,7 +224,7 @@ static void lease_messages(struct served_queue *q)
     struct holders *hs = q->holders;
     uint64_t share = share_per_turn(q), taken = 0;
     struct run run;
-    while (hs->eligible.count > 0 && outputs_have_capacity(q) && find_leasable(q, &run)) {
+    while (hs->eligible.count > 0 && dispatch_has_capacity(q) && dispatch_find(q, NULL, &run)) {
         struct holder *h = hs->eligible.items[0];
         taken += lease_run(q, h, &run, share - taken);
         plan_checkpoint(&q->leader->plan);
@@ -237,7 +243,7 @@ static void announce_messages(struct served_queue *q)
 {
     struct list *awaiting = &q->holders->awaiting;
     struct run run;
-    if (list_empty(awaiting) || !find_leasable(q, &run))
+    if (list_empty(awaiting) || !dispatch_find(q, NULL, &run))
         return;
     for (struct list *node = list_first(awaiting), *next; node != awaiting; node = next) {
         next = node->next;
@@ -256,8 +262,10 @@ void dispatch_messages(struct served_queue *q)
     while (!list_empty(resending) && !q->is_waiting)
         resend(q, LIST_ITEM(list_first(resending), struct holder, resending));
     refill(q);
+    takes_serve(q); /* Consumers with standing credit would leave nothing. */
     lease_messages(q);
     announce_messages(q);
+    takes_announce(q);
 }
 
 void dispatch_finish_polls(struct served_queue *q, bool is_waiting)

@@ -2,7 +2,8 @@
 #ifndef QUEUE_LEADER_DISPATCH_H
 #define QUEUE_LEADER_DISPATCH_H
 
-#include "node/queue/leader/served_queue.h"
+#include "node/queue/leader/backlog.h"
+#include "node/queue/leader/holders.h"
 
 void dispatch_messages(struct served_queue *q);
 /* Responds to the polls that can get nothing more. `is_waiting` is true if this pass may have missed
@@ -10,5 +11,22 @@ void dispatch_messages(struct served_queue *q);
 void dispatch_finish_polls(struct served_queue *q, bool is_waiting);
 /* Returns the number of messages for which holders have credit that they may use immediately. */
 uint64_t dispatch_demand(const struct served_queue *q);
+
+/* ---- the steps of a lease, for holders and takes ---- */
+
+struct lease_terms {
+    struct holder_id holder;
+    bool has_deadline;
+    int64_t duration_ms;
+};
+
+/* Returns false, and schedules another pass, if too many deliveries wait for a commit. */
+bool dispatch_has_capacity(struct served_queue *q);
+/* Works like backlog_find, but returns false unless the queue may lease a message now. */
+bool dispatch_find(struct served_queue *q, const struct range *after, struct run *run);
+/* Leases 1 to `limit` messages of the run, charges the credit, and adds them to `delivery`. Returns the
+ * lease. */
+struct range dispatch_lease(struct served_queue *q, const struct lease_terms *terms, struct credit *credit,
+                            struct output *delivery, struct run *run, uint64_t limit);
 
 #endif

@@ -203,7 +203,9 @@ struct holders *holders_create(struct served_queue *q)
     if (q->state->flags & QUEUE_HAD_CONSUMER)
         hs->consumers_expected_until_ns = now_ns(q) + HOLDER_GRACE_MS * NS_PER_MS;
     const struct range_set *open = &q->state->open;
-    for (const struct range *r = range_set_first(open, RANGES_BY_HOLDER); r != NULL;
+    /* Detached leases sort first, and have no holder to wait for. */
+    const struct range first_held = {.holder.node_id = 1};
+    for (const struct range *r = range_set_seek(open, RANGES_BY_HOLDER, &first_held); r != NULL;
          r = range_set_next(open, RANGES_BY_HOLDER, &(struct range){.holder = r->holder, .first = INT64_MAX}))
         begin_grace(q, hs, add_holder(hs, &r->holder));
     if (q->state->owner.node_id != 0 && hs->absent_owner == NULL)

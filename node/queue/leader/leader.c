@@ -6,6 +6,7 @@
 #include "node/queue/leader/limits.h"
 #include "node/queue/leader/requests.h"
 #include "node/queue/leader/stats.h"
+#include "node/queue/leader/takes.h"
 #include "node/queue/log/time_search.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
@@ -289,6 +290,11 @@ void leader_receive(struct leader *l, struct queue_peer from, const Flotilla__Qu
     case FLOTILLA__QUEUE_FRAME__BODY_SCAN:
         requests_receive(q, &sender, frame);
         break;
+    case FLOTILLA__QUEUE_FRAME__BODY_TAKE:
+    case FLOTILLA__QUEUE_FRAME__BODY_WATCH:
+    case FLOTILLA__QUEUE_FRAME__BODY_SETTLE_DETACHED:
+        takes_receive(q, &sender, frame);
+        break;
     default:
         holders_receive(q, &sender, frame);
     }
@@ -299,6 +305,7 @@ void leader_link_reset(struct leader *l, uint32_t node_id)
 {
     for (size_t i = 0; i < l->queues.count; i++) {
         holders_link_reset(l->queues.items[i], node_id);
+        takes_link_reset(l->queues.items[i], node_id);
         requests_link_reset(l->queues.items[i], node_id);
     }
     leader_wake(l);

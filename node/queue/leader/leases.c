@@ -8,6 +8,11 @@ enum { DELAY_FROM_SETTINGS = -1 };
 /* In a queue with this many ranges, groups of adjacent messages share their jitter and thus one range. */
 enum { CROWDED_RANGES = 8192, JITTER_GROUP = 64 };
 
+static bool is_detached(const struct range *r)
+{
+    return r->state == MESSAGE_LEASED && r->holder.node_id == 0;
+}
+
 /* Returns the size to which the text is truncated, without splitting a UTF-8 sequence. */
 static uint32_t error_size(const char *error)
 {
@@ -161,7 +166,10 @@ void leases_limit_waits(struct served_queue *q)
     for (int64_t offset = 0; (r = range_set_from(&q->state->open, offset)) != NULL;) {
         offset = r->end;
         int64_t latest_ms = time_after(q->leader->now_ms, r->duration_ms);
-        if (r->state != MESSAGE_MOVING && r->duration_ms > 0 && r->time_ms > latest_ms) {
+        if (is_detached(r) && env_sabotaged(q->leader->log->env, SABOTAGE_DETACHED_LEASE_REVOKED))
+            latest_ms = q->leader->now_ms;
+        bool is_timed = r->state == MESSAGE_LEASED || (r->state != MESSAGE_MOVING && r->duration_ms > 0);
+        if (is_timed && r->time_ms > latest_ms) {
             struct range range = *r;
             range.time_ms = latest_ms;
             PLAN(q, OPERATION_PUT, .range = range);
@@ -318,4 +326,52 @@ void leases_return_unsent(struct served_queue *q, const struct holder_id *holder
     settlement.outcome = OUTCOME_UNSENT;
     for (const struct range *r = range_set_from(unsent, 0); r != NULL; r = range_set_from(unsent, r->end))
         settle_range(q, &(struct settling){holder, 0, &settlement, r->deliveries}, r->first, r->end, NULL);
+}
+
+/* ---- detached leases ---- */
+
+/* Decides about a delivered message that is not open. Below the floor, a carry may have given it a new
+ * offset, and a seek may have returned it to the backlog. */
+static bool has_left_queue(const struct queue_state *s, int64_t offset)
+{
+    return offset >= s->floor &&
+           (offset < queue_state_highest_cursor(s) || range_set_at(&s->skipped, offset) != NULL);
+}
+
+bool leases_settle_detached(struct served_queue *q, const struct holder_id *take,
+                            const Flotilla__DetachedSettlement *settlement)
+{
+    int64_t offset = settlement->offset;
+    bool is_done = settlement->outcome == OUTCOME_DONE;
+    const struct range *r = range_set_at(&q->state->open, offset);
+    if (r == NULL)
+        return is_done && has_left_queue(q->state, offset);
+    if (r->deliveries != settlement->delivery || (!is_done && !is_detached(r)) ||
+        (settlement->outcome == OUTCOME_UNSENT && holder_id_compare(&r->holder, take) != 0))
+        return false;
+
+    struct range part = *r;
+    part.first = offset;
+    part.end = offset + 1;
+    /* The take matters only until a client has the receipt. Without it, the settled ranges can merge. */
+    const struct holder_id none = {0};
+    if (is_detached(r))
+        part.holder = none;
+    Flotilla__QueueSettlement outcome = FLOTILLA__QUEUE_SETTLEMENT__INIT;
+    outcome.outcome = settlement->outcome;
+    outcome.delay_ms = settlement->delay_ms;
+    outcome.error = settlement->error;
+    return settle_part(q, &(struct settling){&none, part.duration_ms, &outcome, part.deliveries}, &part);
+}
+
+void leases_return_take(struct served_queue *q, const struct holder_id *take)
+{
+    const struct range *r;
+    while ((r = leases_of(q, take, 0)) != NULL) {
+        struct range range = range_in_state(r, r->first, r->end, MESSAGE_READY);
+        range.deliveries--;
+        served_queue_count_deliveries(q, TOTAL_UNSENT, range_count(&range));
+        put_back(q, range, 0);
+        plan_checkpoint(&q->leader->plan);
+    }
 }

@@ -23,6 +23,12 @@ void leases_revoke(struct served_queue *q, const struct holder_id *holder);
 /* Takes back the holder's leases among `unsent`, without counting their delivery. */
 void leases_return_unsent(struct served_queue *q, const struct holder_id *holder,
                           const struct range_set *unsent);
+/* Executes a settlement with a valid outcome, and returns false if the lease is lost. OUTCOME_UNSENT applies
+ * only to the leases of `take`. */
+bool leases_settle_detached(struct served_queue *q, const struct holder_id *take,
+                            const Flotilla__DetachedSettlement *settlement);
+/* Takes back all leases of a take, without counting their delivery. */
+void leases_return_take(struct served_queue *q, const struct holder_id *take);
 /* Returns the holder's first lease that begins at or after `offset`, or NULL. */
 const struct range *leases_of(const struct served_queue *q, const struct holder_id *holder, int64_t offset);
 

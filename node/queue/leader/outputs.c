@@ -34,6 +34,7 @@ void output_destroy(struct output *o)
         return;
     for (size_t i = 0; i < COUNT_OF(o->slices, struct slice); i++)
         slice_unref((struct slice *)o->slices.data + i);
+    bytes_close(&o->verdicts);
     bytes_close(&o->ranges);
     bytes_close(&o->runs);
     bytes_close(&o->slices);
@@ -169,6 +170,7 @@ static void send_and_destroy(struct outputs *outputs, struct output *o)
             encode_stats(o->stats, &stats);
             result->stats = &stats;
         }
+        result->verdicts = (ProtobufCBinaryData){o->verdicts.size, o->verdicts.data};
         frame.result = result;
     }
     recipient_send(&o->to, outputs->host, outputs->log->id, &frame, (struct slice *)o->slices.data,

@@ -29,6 +29,7 @@ struct output {
     Flotilla__QueueResult result; /* Its scalar fields. `result.error` also serves a `detached` frame. */
     char *message;                /* Owned; may be NULL. */
     struct queue_stats *stats;    /* Owned; may be NULL. */
+    struct bytes verdicts;
     bool is_repeated;
     size_t payload_bytes; /* Read-only. */
 

@@ -8,6 +8,7 @@
 #include "node/queue/leader/leases.h"
 #include "node/queue/leader/limits.h"
 #include "node/queue/leader/requests.h"
+#include "node/queue/leader/takes.h"
 #include "node/queue/leader/timer.h"
 #include "node/queue/log/time_search.h"
 #include "node/queue/records/selector.h"
@@ -86,6 +87,8 @@ struct served_queue *served_queue_create(struct leader *l, const struct queue_me
     q->partitions = partitions > 0 ? partitions : 1;
     q->last_pass_ms = l->now_ms;
     list_init(&q->requests);
+    list_init(&q->takes);
+    list_init(&q->watches);
     q->limits = limits_create();
     q->holders = holders_create(q);
     served_queue_reset_position(q);
@@ -109,6 +112,7 @@ void served_queue_configure(struct served_queue *q, const struct queue_meta *met
 void served_queue_destroy(struct served_queue *q, int error)
 {
     requests_fail(q, error);
+    takes_fail(q, error);
     holders_destroy(q, error);
     limits_destroy(q->limits);
     selector_destroy(q->filter);
@@ -164,6 +168,7 @@ void served_queue_plan(struct served_queue *q, unsigned records)
     }
     served_queue_begin_step(q, records);
     dispatch_finish_polls(q, is_waiting || q->is_dispatching);
+    takes_finish(q, is_waiting || q->is_dispatching);
     requests_plan(q, is_waiting, records);
     run_step(q, records, carry_plan);
     holders_check_unused(q);

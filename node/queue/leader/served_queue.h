@@ -74,6 +74,8 @@ struct served_queue {
     struct limits *limits;
     struct list requests;
     size_t request_count;
+    struct list takes, watches;
+    size_t take_count; /* In both lists. */
 
     struct head oldest_open;
     struct level_heads {

@@ -26,7 +26,7 @@ int holder_id_compare(const struct holder_id *a, const struct holder_id *b)
 static int compare(enum range_order order, const struct range *a, const struct range *b)
 {
     int result = 0;
-    if (order == RANGES_BY_KEY)
+    if (order == RANGES_BY_KEY || order == RANGES_LEASED_BY_KEY)
         result = COMPARE(a->key_hash, b->key_hash);
     else if (order == RANGES_BY_HOLDER)
         result = holder_id_compare(&a->holder, &b->holder);
@@ -148,12 +148,32 @@ const struct range *range_set_next(const struct range_set *set, enum range_order
     return range_of(tree_seek(set, order, range, 1));
 }
 
+const struct range *range_set_previous(const struct range_set *set, enum range_order order,
+                                       const struct range *probe)
+{
+    struct range_node *found = NULL;
+    for (struct range_node *node = set->roots[order]; node != NULL;) {
+        bool qualifies = compare(order, &node->range, probe) < 0;
+        if (qualifies)
+            found = node;
+        node = *child(node, order, qualifies ? RIGHT : LEFT);
+    }
+    return range_of(found);
+}
+
+static struct range_node *first_of_key(const struct range_set *set, enum range_order order, uint64_t key_hash)
+{
+    struct range_node *node = tree_seek(set, order, &(struct range){.key_hash = key_hash}, 0);
+    return node != NULL && node->range.key_hash == key_hash ? node : NULL;
+}
+
 bool range_set_blocks_key(const struct range_set *set, uint64_t key_hash, int64_t offset)
 {
     if (key_hash == 0)
         return false;
-    const struct range *oldest = range_set_seek(set, RANGES_BY_KEY, &(struct range){.key_hash = key_hash});
-    return oldest != NULL && oldest->key_hash == key_hash && oldest->first < offset;
+    const struct range_node *oldest = first_of_key(set, RANGES_BY_KEY, key_hash);
+    return oldest != NULL &&
+           (oldest->range.first < offset || first_of_key(set, RANGES_LEASED_BY_KEY, key_hash) != NULL);
 }
 
 /* ---- changes ---- */
@@ -163,6 +183,8 @@ static bool belongs(const struct range_set *set, enum range_order order, const s
     switch (order) {
     case RANGES_BY_KEY:
         return r->key_hash != 0;
+    case RANGES_LEASED_BY_KEY:
+        return r->key_hash != 0 && r->state == MESSAGE_LEASED;
     case RANGES_BY_TIME:
         return r->state == MESSAGE_DELAYED || (r->state == MESSAGE_LEASED && r->time_ms != 0);
     case RANGES_BY_HOLDER:
@@ -176,15 +198,25 @@ static bool belongs(const struct range_set *set, enum range_order order, const s
     }
 }
 
-/* Blocks or unblocks the next range of the same key, after `r` has been added or removed. */
-static void update_successor(struct range_set *set, const struct range *r)
+static void update_readiness(struct range_set *set, struct range_node *node)
 {
-    struct range_node *next = r->key_hash != 0 ? tree_seek(set, RANGES_BY_KEY, r, 1) : NULL;
-    if (next == NULL || next->range.key_hash != r->key_hash || next->range.state != MESSAGE_READY)
+    if (node == NULL || node->range.state != MESSAGE_READY)
         return;
-    tree_remove(set, RANGES_READY, next);
-    if (belongs(set, RANGES_READY, &next->range))
-        tree_insert(set, RANGES_READY, next);
+    tree_remove(set, RANGES_READY, node);
+    if (belongs(set, RANGES_READY, &node->range))
+        tree_insert(set, RANGES_READY, node);
+}
+
+/* Blocks or unblocks the other ranges of the same key, after `r` has been added or removed. */
+static void update_key(struct range_set *set, const struct range *r)
+{
+    if (r->key_hash == 0)
+        return;
+    struct range_node *next = tree_seek(set, RANGES_BY_KEY, r, 1);
+    if (next != NULL && next->range.key_hash == r->key_hash)
+        update_readiness(set, next);
+    if (r->state == MESSAGE_LEASED)
+        update_readiness(set, first_of_key(set, RANGES_BY_KEY, r->key_hash));
 }
 
 /* `sign` is 1 or -1. */
@@ -217,7 +249,7 @@ static void add(struct range_set *set, const struct range *r, int64_t first, int
         if (belongs(set, order, &node->range))
             tree_insert(set, order, node);
     account(set, &node->range, 1);
-    update_successor(set, &node->range);
+    update_key(set, &node->range);
 }
 
 static void detach(struct range_set *set, struct range_node *node)
@@ -226,7 +258,7 @@ static void detach(struct range_set *set, struct range_node *node)
         if (belongs(set, order, &node->range))
             tree_remove(set, order, node);
     account(set, &node->range, -1);
-    update_successor(set, &node->range);
+    update_key(set, &node->range);
 }
 
 void range_set_remove(struct range_set *set, int64_t first, int64_t end)

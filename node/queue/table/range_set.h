@@ -8,7 +8,8 @@
 
 #include "proto/queue/message.h"
 
-/* Identifies the owner of a lease. A node id of 0 means none. */
+/* Identifies the owner of a lease. A node id of 0 means none. The lease is then *detached*, and the other
+ * fields identify the take that began it. */
 struct holder_id {
     uint32_t node_id;
     uint64_t boot;
@@ -45,11 +46,12 @@ static inline uint64_t range_count(const struct range *r)
 
 /* Each order contains some of the ranges. The offset breaks ties. */
 enum range_order {
-    RANGES_BY_OFFSET, /* All ranges. */
-    RANGES_BY_KEY,    /* Those with a key hash. */
-    RANGES_BY_TIME,   /* Delayed ones, and leases with a deadline. */
-    RANGES_BY_HOLDER, /* Leased ones. */
-    RANGES_READY,     /* Ready ones that no earlier range of their key blocks, by level and time. */
+    RANGES_BY_OFFSET,     /* All ranges. */
+    RANGES_BY_KEY,        /* Those with a key hash. */
+    RANGES_LEASED_BY_KEY, /* Those of them that are leased. */
+    RANGES_BY_TIME,       /* Delayed ones, and leases with a deadline. */
+    RANGES_BY_HOLDER,     /* Leased ones. */
+    RANGES_READY, /* Ready ones that no earlier or leased range of their key blocks, by level and time. */
     RANGES_MOVING,
     RANGE_ORDERS,
 };
@@ -81,8 +83,11 @@ const struct range *range_set_first(const struct range_set *set, enum range_orde
 /* Returns the successor of `range`, which may be the copy of a range that has since been removed. */
 const struct range *range_set_next(const struct range_set *set, enum range_order order,
                                    const struct range *range);
+/* Returns the last range that sorts before `probe`. */
+const struct range *range_set_previous(const struct range_set *set, enum range_order order,
+                                       const struct range *probe);
 
-/* Returns true if a range below `offset` has the key hash, and the hash is not 0. */
+/* Returns true if a leased range or one below `offset` has the key hash, and the hash is not 0. */
 bool range_set_blocks_key(const struct range_set *set, uint64_t key_hash, int64_t offset);
 
 #endif

@@ -35,7 +35,7 @@ struct lease_receive {
     /* Positive. The result ends with the encoded record that reaches this size. Each partition contributes at
      * most about 1 MiB. */
     size_t max_bytes;
-    uint64_t wait_ms; /* Limit on the wait for the first message. */
+    uint64_t wait_ms; /* Limit on the wait for the first message. More than 49 days count as 49. */
     int64_t lease_ms; /* 0 to LEASE_MAX_MS, or LEASE_FROM_SETTINGS. */
     /* With order by key, the result may have consecutive messages of one key. No message of that key is
      * leased again until all of these leases have ended. */
@@ -59,7 +59,8 @@ struct lease_receive {
 
 /* Copies the session, waits out the delay of its fetch quota, and charges the delivered bytes. */
 int lease_receive(const struct session *session, struct lease_receive *req);
-/* Ends a pending request without a callback. Its messages return to the queue uncounted. */
+/* Ends a pending request without a callback. Its messages return to the queue uncounted, unless their
+ * leases have already expired. */
 void lease_abandon(struct lease_receive *req);
 
 /* ---- settling ---- */

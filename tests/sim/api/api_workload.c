@@ -155,12 +155,10 @@ static void on_node_stopping(void *data, struct sim_node *n)
         w->next_observer.stopping(w->next_observer.data, n);
 }
 
-struct api_workload *api_workload_create(struct sim_cluster *cluster, struct workload *workload,
-                                         bool uses_queue)
+struct api_workload *api_workload_create(struct sim_cluster *cluster, struct workload *workload)
 {
     struct api_workload *w = memory_alloc(sizeof(*w));
-    *w = (struct api_workload){cluster, workload, .next_observer = cluster->observer,
-                               .uses_queue = uses_queue};
+    *w = (struct api_workload){cluster, workload, .next_observer = cluster->observer};
     for (unsigned i = 0; i < CALLERS; i++)
         w->callers[i] = (struct caller){cluster, .owner = w};
     w->leases = lease_clients_create(&w->callers[FIRST_LEASE_CALLER], workload->history);
@@ -189,8 +187,7 @@ void api_workload_step(struct api_workload *w)
         caller_cancel_if_due(c);
     if (!w->has_topic)
         return;
-    if (w->uses_queue)
-        lease_clients_step(w->leases, w->has_ended);
+    lease_clients_step(w->leases, w->has_ended);
     for (int partition = 0; partition < WRITERS; partition++)
         produce(w, partition);
     if (!has_followed_all(w) && caller_connect_if_due(&w->callers[FOLLOWER]))

@@ -1,5 +1,5 @@
 /* Runs operations of the HTTP API on random nodes, without HTTP, and checks their results
- * (docs/internals/simulation.md). The cluster must be at feature level 8. */
+ * (docs/internals/simulation.md). The cluster must be at feature level 9. */
 #ifndef SIM_API_API_WORKLOAD_H
 #define SIM_API_API_WORKLOAD_H
 
@@ -8,10 +8,8 @@
 
 struct api_workload;
 
-/* Call it after any other observer of the cluster has been set. `uses_queue` must be false beside the queue
- * workload, whose checker must know the cause of every settlement. All other functions accept NULL. */
-struct api_workload *api_workload_create(struct sim_cluster *cluster, struct workload *workload,
-                                         bool uses_queue);
+/* Call it after any other observer of the cluster has been set. All other functions accept NULL. */
+struct api_workload *api_workload_create(struct sim_cluster *cluster, struct workload *workload);
 /* Creates the topic. Returns true once it exists, and the clients have started. */
 bool api_workload_set_up(struct api_workload *w);
 /* Call it after each cluster_step. */

@@ -1,17 +1,19 @@
-/* A message's body is its number. The leases are so short that many of them end during a settlement. */
+/* A message's body is its number. Most leases are so short that many end during a settlement. The others are
+ * long enough to span an election, and are left to expire. */
 #include "tests/sim/api/lease_clients.h"
 #include "node/base/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
 
-#define QUEUE "leased"
-
 enum { MESSAGES_MAX = 1000, BACKLOG_MAX = 8, RECEIVE_LIMIT = 3, WAIT_MS = 200, LEASE_MAX_MS = 400 };
+enum { LONG_LEASE_MS = 3000, LONG_LEASE_ONE_IN = 16 };
 
 struct message {
     bool is_confirmed;
-    bool may_be_done; /* True once a worker has sent `done`. */
-    uint64_t done_ms; /* The time of the first confirmation of `done`, or 0. */
+    bool may_be_done;         /* True once a worker has sent `done`. */
+    uint64_t done_ms;         /* The time of the first confirmation of `done`, or 0. */
+    json_int_t kept_delivery; /* The last delivery with a long lease. */
+    int64_t kept_until_ms;    /* The earliest end of that lease, if all clocks are right. */
 };
 
 enum outcome { DONE, RETRY, RELEASE, EXTEND, OUTCOMES };
@@ -20,7 +22,7 @@ struct worker {
     struct lease_clients *clients;
     json_t *deliveries; /* The worker settles the first one. */
     enum outcome outcome;
-    bool is_receipt_used;
+    bool is_receipt_used, has_long_lease;
 };
 
 struct lease_clients {
@@ -32,11 +34,30 @@ struct lease_clients {
     unsigned count;
     unsigned backlog; /* The confirmed messages without `may_be_done`. */
     bool has_queue;
+    int64_t min_clock_offset_ms, max_clock_offset_ms; /* Of all wall clocks so far, from the true time. */
 };
 
 static uint64_t draw(const struct lease_clients *l, uint64_t limit)
 {
     return sim_random(l->cluster->sim, limit);
+}
+
+static int64_t now_ms(const struct lease_clients *l)
+{
+    return (int64_t)(sim_now_ns(l->cluster->sim) / NS_PER_MS);
+}
+
+static void read_clocks(struct lease_clients *l)
+{
+    for (const struct sim_node *n = l->cluster->nodes; n < l->cluster->nodes + l->cluster->count; n++) {
+        if (n->node == NULL)
+            continue;
+        int64_t offset_ms = env_wall_ms(n->node->env) - now_ms(l);
+        if (offset_ms < l->min_clock_offset_ms)
+            l->min_clock_offset_ms = offset_ms;
+        if (offset_ms > l->max_clock_offset_ms)
+            l->max_clock_offset_ms = offset_ms;
+    }
 }
 
 /* ---- the sender ---- */
@@ -60,11 +81,11 @@ static void send_next(struct lease_clients *l, struct caller *c)
 {
     if (l->has_queue)
         caller_start(c, "publishToQueue",
-                     json_pack("{ss so}", "queue", QUEUE, "value", json_sprintf("%u", l->count++)),
+                     json_pack("{ss so}", "queue", LEASE_QUEUE, "value", json_sprintf("%u", l->count++)),
                      on_published);
     else
         caller_start(c, "putQueue",
-                     json_pack("{ss s{ss ss ss ss}}", "queue", QUEUE, "settings", "partitions", "2",
+                     json_pack("{ss s{ss ss ss ss}}", "queue", LEASE_QUEUE, "settings", "partitions", "2",
                                "max-attempts", "none", "backoff-min", "1ms", "backoff-max", "5ms"),
                      on_declared);
 }
@@ -76,6 +97,24 @@ static int number_of(const struct worker *w, size_t index)
     return atoi(json_string_value(json_object_get(json_array_get(w->deliveries, index), "value")));
 }
 
+static void check_long_lease(const struct worker *w, const struct caller *c, size_t index)
+{
+    struct lease_clients *l = w->clients;
+    struct message *m = &l->messages[number_of(w, index)];
+    json_int_t delivery =
+        json_integer_value(json_object_get(json_array_get(w->deliveries, index), "deliveries"));
+    read_clocks(l);
+    int64_t skew_ms = l->max_clock_offset_ms - l->min_clock_offset_ms + 1;
+    if (delivery >= m->kept_delivery && now_ms(l) + skew_ms < m->kept_until_ms)
+        history_fail(l->history, "message %d of " LEASE_QUEUE " was delivered during an earlier lease",
+                     number_of(w, index));
+    if (w->has_long_lease) {
+        m->kept_delivery = delivery;
+        m->kept_until_ms = (int64_t)c->started_ms + LONG_LEASE_MS;
+        counters_add(l->cluster->counters, "api_long_leases", 1);
+    }
+}
+
 static void check_received(struct caller *c, unsigned status, json_t *body)
 {
     struct worker *w = c->owner;
@@ -85,9 +124,12 @@ static void check_received(struct caller *c, unsigned status, json_t *body)
         uint64_t done_ms = w->clients->messages[number_of(w, i)].done_ms;
         if (done_ms != 0 && done_ms < c->started_ms)
             history_fail(w->clients->history,
-                         "message %d of " QUEUE " was delivered after its confirmed acknowledgement",
+                         "message %d of " LEASE_QUEUE " was delivered after its confirmed acknowledgement",
                          number_of(w, i));
+        check_long_lease(w, c, i);
     }
+    if (w->has_long_lease)
+        json_array_clear(w->deliveries);
 }
 
 /* Whatever the outcome, the worker sometimes uses the receipt again. */
@@ -99,8 +141,8 @@ static void check_settled(struct caller *c, unsigned status, json_t *body)
     (void)body;
     counters_add(l->cluster->counters, "api_leases_lost", status == 409 && !w->is_receipt_used);
     if (status < 300) {
-        if (w->is_receipt_used)
-            history_fail(l->history, "a receipt of message %d of " QUEUE " was accepted twice",
+        if (w->is_receipt_used && w->outcome != DONE)
+            history_fail(l->history, "a receipt of message %d of " LEASE_QUEUE " was accepted twice",
                          number_of(w, 0));
         if (w->outcome == DONE && m->done_ms == 0)
             m->done_ms = sim_now_ns(l->cluster->sim) / NS_PER_MS;
@@ -119,12 +161,12 @@ static void settle(struct worker *w, struct caller *c)
     struct lease_clients *l = w->clients;
     struct message *m = &l->messages[number_of(w, 0)];
     w->outcome = draw(l, 3) == 0 ? DONE : (enum outcome)draw(l, OUTCOMES);
-    if (w->outcome == DONE && !w->is_receipt_used && !m->may_be_done) {
+    if (w->outcome == DONE && !m->may_be_done) {
         m->may_be_done = true;
         l->backlog -= m->is_confirmed;
     }
     caller_start(c, "settleMessage",
-                 json_pack("{ss sO ss si}", "queue", QUEUE, "receipt",
+                 json_pack("{ss sO ss si}", "queue", LEASE_QUEUE, "receipt",
                            json_object_get(json_array_get(w->deliveries, 0), "receipt"), "outcome",
                            names[w->outcome], "delay_ms", 1 + (int)draw(l, LEASE_MAX_MS)),
                  check_settled);
@@ -132,13 +174,16 @@ static void settle(struct worker *w, struct caller *c)
 
 static void work(struct worker *w, struct caller *c)
 {
-    if (json_array_size(w->deliveries) > 0)
+    if (json_array_size(w->deliveries) > 0) {
         settle(w, c);
-    else
-        caller_start(c, "receiveMessages",
-                     json_pack("{ss si si si}", "queue", QUEUE, "limit", RECEIVE_LIMIT, "wait_ms", WAIT_MS,
-                               "lease_ms", 1 + (int)draw(w->clients, LEASE_MAX_MS)),
-                     check_received);
+        return;
+    }
+    w->has_long_lease = draw(w->clients, LONG_LEASE_ONE_IN) == 0;
+    caller_start(c, "receiveMessages",
+                 json_pack("{ss si si si}", "queue", LEASE_QUEUE, "limit", RECEIVE_LIMIT, "wait_ms", WAIT_MS,
+                           "lease_ms",
+                           w->has_long_lease ? LONG_LEASE_MS : 1 + (int)draw(w->clients, LEASE_MAX_MS)),
+                 check_received);
 }
 
 /* ---- phases ---- */
@@ -146,7 +191,8 @@ static void work(struct worker *w, struct caller *c)
 struct lease_clients *lease_clients_create(struct caller callers[LEASE_CALLERS], struct history *history)
 {
     struct lease_clients *l = memory_alloc(sizeof(*l));
-    *l = (struct lease_clients){callers->cluster, history, .callers = callers};
+    *l = (struct lease_clients){callers->cluster, history, .callers = callers,
+                                .min_clock_offset_ms = INT64_MAX, .max_clock_offset_ms = INT64_MIN};
     for (unsigned i = 0; i < LEASE_WORKERS; i++) {
         l->workers[i] = (struct worker){l, .deliveries = json_array()};
         callers[i].owner = &l->workers[i];
@@ -158,6 +204,7 @@ struct lease_clients *lease_clients_create(struct caller callers[LEASE_CALLERS],
 void lease_clients_step(struct lease_clients *l, bool has_ended)
 {
     struct caller *sender = &l->callers[LEASE_WORKERS];
+    read_clocks(l);
     if (!has_ended && l->count < MESSAGES_MAX && l->backlog < BACKLOG_MAX && caller_connect_if_due(sender))
         send_next(l, sender);
     if (!l->has_queue || (has_ended && lease_clients_have_finished(l)))

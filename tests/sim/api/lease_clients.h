@@ -1,10 +1,13 @@
 /* The clients of the API workload that publish to a queue, and receive and settle its messages. They check
- * node/service/queues/lease_table.h (docs/internals/simulation.md). */
+ * node/service/queues/leases.h (docs/internals/simulation.md). */
 #ifndef SIM_API_LEASE_CLIENTS_H
 #define SIM_API_LEASE_CLIENTS_H
 
 #include "tests/sim/api/caller.h"
 #include "tests/sim/clients/workload.h"
+
+/* The queue workload leaves this queue alone. */
+#define LEASE_QUEUE "leased"
 
 enum { LEASE_WORKERS = 4, LEASE_CALLERS = LEASE_WORKERS + 1 };
 

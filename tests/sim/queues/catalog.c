@@ -2,6 +2,7 @@
 #include "tests/sim/queues/catalog.h"
 #include "node/base/memory.h"
 #include "node/cluster/cluster.h"
+#include "tests/sim/api/lease_clients.h"
 #include <stdio.h>
 #include <string.h>
 
@@ -62,6 +63,8 @@ struct reading {
 static void read_queue(void *data, const struct queue_meta *q)
 {
     const struct reading *r = data;
+    if (strcmp(q->name, LEASE_QUEUE) == 0)
+        return;
     struct definition *d = catalog_find(r->catalog, q->id);
     if (d == NULL)
         d = add_definition(r->catalog, q);

@@ -3,6 +3,7 @@
 #include "node/base/memory.h"
 #include "node/cluster/cluster.h"
 #include "proto/util/units.h"
+#include "tests/sim/api/lease_clients.h"
 #include "tests/sim/queues/operator.h"
 #include "tests/sim/queues/publishers.h"
 #include "tests/sim/queues/replay.h"
@@ -118,7 +119,7 @@ static void release_queue(void *data, const struct queue_meta *meta)
     struct workers *workers = any_workers(q);
     if (meta->settings.paused != QUEUE_RUNNING || meta->settings.rate != QUEUE_NO_LIMIT)
         operator_release(&q->operator, meta->name);
-    if (workers != NULL && !has_worker(q, meta->name))
+    if (workers != NULL && strcmp(meta->name, LEASE_QUEUE) != 0 && !has_worker(q, meta->name))
         workers_add(workers, meta->name, false);
 }
 

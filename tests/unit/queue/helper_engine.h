@@ -170,6 +170,9 @@ const char *rig_received(struct rig *r, uint64_t holder);
              .delivery = delivery_)
 #define SETTLEMENT(...)                                                                                      \
     PROTOBUF(Flotilla__QueueSettlement, flotilla__queue_settlement__descriptor, __VA_ARGS__)
+#define FRAME(name, member, value)                                                                           \
+    PROTOBUF(Flotilla__QueueFrame, flotilla__queue_frame__descriptor,                                        \
+             .body_case = FLOTILLA__QUEUE_FRAME__BODY_##name, .member = value)
 #define SCAN(name, ...)                                                                                      \
     PROTOBUF(Flotilla__QueueScan, flotilla__queue_scan__descriptor,                                          \
              .action = FLOTILLA__SCAN_ACTION__SCAN_##name, __VA_ARGS__)

@@ -4,10 +4,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define FRAME(name, member, value)                                                                           \
-    PROTOBUF(Flotilla__QueueFrame, flotilla__queue_frame__descriptor,                                        \
-             .body_case = FLOTILLA__QUEUE_FRAME__BODY_##name, .member = value)
-
 /* ---- frames from the engines ---- */
 
 /* Parses the payload, which must hold exactly the records that the runs describe. */

@@ -18,8 +18,9 @@ static struct range random_range(struct prng *p)
 
 static bool is_blocked(const struct range *model, int64_t offset)
 {
-    for (int64_t i = 0; i < offset; i++)
-        if (model[i].key_hash != 0 && model[i].key_hash == model[offset].key_hash)
+    for (int64_t i = 0; i < OFFSETS; i++)
+        if (model[i].key_hash != 0 && model[i].key_hash == model[offset].key_hash &&
+            (i < offset || model[i].state == MESSAGE_LEASED))
             return true;
     return false;
 }

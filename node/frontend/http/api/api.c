@@ -313,7 +313,6 @@ void api_stop(struct api *api)
         return;
     relay_stop(&api->relay);
     metrics_remove(&api->events_metric);
-    lease_table_close(&api->leases);
     for (unsigned i = 0; i < API_STATUS_CLASSES; i++)
         metrics_remove(&api->response_metrics[i]);
     api->service = NULL;

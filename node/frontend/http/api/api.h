@@ -8,7 +8,6 @@
 #define FRONTEND_HTTP_API_API_H
 
 #include "node/frontend/http/http_login.h"
-#include "node/service/queues/lease_table.h"
 #include "node/service/relay.h"
 
 #define API_PREFIX "/v1/"
@@ -25,7 +24,6 @@ struct api {
     struct service *service; /* NULL while the API is stopped. */
     struct relay_server relay;
     unsigned requests;
-    struct lease_table leases;
     uint64_t events;
     struct metric events_metric;
     uint64_t responses[API_STATUS_CLASSES];

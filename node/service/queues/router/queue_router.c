@@ -34,7 +34,9 @@ static void on_link_reset(void *data, uint32_t node_id)
 
 static void on_access_changed(struct access_observer *observer)
 {
-    receivers_check_access(container_of(observer, struct queue_router, access_observer));
+    struct queue_router *r = container_of(observer, struct queue_router, access_observer);
+    receivers_check_access(r);
+    lease_clients_check_access(r);
 }
 
 static void check_definitions(struct env_task *task)
@@ -42,6 +44,7 @@ static void check_definitions(struct env_task *task)
     struct queue_router *r = container_of(task, struct queue_router, definitions_task);
     appenders_check_logs(r);
     receivers_check_queues(r);
+    lease_clients_check_queues(r);
     inspections_check_queues(r);
 }
 
@@ -91,6 +94,11 @@ static void add_metrics(struct queue_router *r)
                       &r->buffered_bytes);
     metrics_add_gauge(m, next++, "flotilla_queue_receivers", "Consumers and pollers of queues on this node",
                       NULL, read_size, &r->receiver_count);
+    metrics_add_gauge(m, next++, "flotilla_queue_pending_receives",
+                      "Receive requests on this node, including long polls", NULL, read_size, &r->poll_count);
+    metrics_add_counter(m, next++, "flotilla_queue_late_settlements_total",
+                        "Settlements by receipt that had no effect because the lease had ended", NULL,
+                        &c->late_settlements);
     ASSERT(next == r->metrics + ROUTER_METRICS);
 }
 
@@ -131,6 +139,7 @@ void queue_router_stop(struct queue_router *r)
     appenders_stop(r);
     publishers_stop(r);
     receivers_stop(r);
+    lease_clients_stop(r);
     inspections_stop(r);
 }
 

@@ -2,6 +2,7 @@
  *
  *      publisher.c -> placement.c -> appender.c --+
  *      receiver.c  -> holder.c -------------------+--> log_client.c -> node/queue/link.h
+ *      leases/ -----------------------------------+
  *      inspect.c ---------------------------------+
  */
 #ifndef SERVICE_QUEUES_ROUTER_ROUTER_H
@@ -12,11 +13,11 @@
 #include "node/service/access/access.h"
 #include "node/service/queues/queue_router.h"
 
-enum { ROUTER_METRICS = 10 };
+enum { ROUTER_METRICS = 12 };
 
 struct router_counters {
     uint64_t published, confirmed, rejected, unroutable;
-    uint64_t delivered, delivered_bytes, resends, dropped_replies;
+    uint64_t delivered, delivered_bytes, resends, dropped_replies, late_settlements;
 };
 
 struct queue_router {
@@ -43,6 +44,10 @@ struct queue_router {
     struct holder *holders; /* By holder id. */
     size_t buffered_bytes;  /* Leased messages that no frontend has taken yet. */
 
+    struct lease_client *lease_clients; /* By queue id. */
+    size_t poll_count;
+    size_t settlement_bytes; /* Memory of the uncommitted settlements of detached leases. */
+
     struct list inspections;
 
     struct reply_address *reply_addresses; /* By token. */
@@ -66,6 +71,10 @@ void receivers_check_queues(struct queue_router *r);
 void receivers_check_access(struct queue_router *r);
 void receivers_stop(struct queue_router *r);
 void receivers_destroy(struct queue_router *r);
+
+void lease_clients_check_queues(struct queue_router *r);
+void lease_clients_check_access(struct queue_router *r);
+void lease_clients_stop(struct queue_router *r);
 
 void inspections_check_queues(struct queue_router *r);
 void inspections_stop(struct queue_router *r);

@@ -1,12 +1,10 @@
 /* The operations that receive messages from a queue and settle them. */
-#include "node/config/config.h"
+#include "node/service/queues/leases.h"
 #include "node/frontend/http/api/api.h"
 #include "node/frontend/http/api/operations/queues.h"
 #include "node/frontend/http/api/values.h"
-#include "node/service/metadata_view.h"
 #include <string.h>
 
-enum { LEASE_MAX_MS = 12 * 3600 * 1000 };
 enum { RESPONSE_BYTES = 1024 * 1024 }; /* A response ends with the message that exceeds this size. */
 
 /* ---- receiving ---- */
@@ -16,28 +14,31 @@ struct receiving {
     json_t *messages;
 };
 
-static void on_deliver(void *data, const struct delivery *d, const char *receipt)
+static bool on_deliver(void *data, const struct delivery *d)
 {
     struct receiving *r = ((struct api_call *)data)->state;
+    char receipt[LEASE_RECEIPT_SIZE];
+    lease_receipt_format((struct lease_ref){r->req.queue_id, d->ref}, receipt);
     json_t *message = value_of_record(&d->record);
     json_object_update_new(
         message, json_pack("{ss sI sI sI}", "receipt", receipt, "partition", (json_int_t)d->ref.partition,
                            "deliveries", (json_int_t)d->ref.delivery, "failures", (json_int_t)d->failures));
     json_array_append_new(r->messages, message);
+    return true;
 }
 
-static void on_received(void *data, int status, const char *message)
+static void on_received(void *data, int status)
 {
     struct api_call *call = data;
     if (status != 0)
-        api_fail(call, status, message);
+        api_fail(call, status, lease_error_text(status));
     else
         api_respond(call, json_pack("{sO}", "messages", ((struct receiving *)call->state)->messages));
 }
 
 static void abandon(struct api_call *call)
 {
-    lease_table_abandon(&((struct receiving *)call->state)->req);
+    lease_abandon(&((struct receiving *)call->state)->req);
     api_respond(call, json_pack("{s[]}", "messages"));
 }
 
@@ -52,13 +53,14 @@ static void on_found_for_receive(struct definition_req *req, int status)
                                     .max_messages = (uint32_t)api_integer(call, "limit", 1),
                                     .max_bytes = RESPONSE_BYTES,
                                     .wait_ms = (uint64_t)api_integer(call, "wait_ms", 0),
-                                    .lease_ms = api_integer(call, "lease_ms", 0),
+                                    .lease_ms = api_integer(call, "lease_ms", LEASE_FROM_SETTINGS),
+                                    .takes_key_runs = api_boolean(call, "key_runs"),
                                     .data = call,
                                     .deliver = on_deliver,
                                     .done = on_received};
-    int rv = lease_table_receive(&call->api->leases, call->session, &r->req);
+    int rv = lease_receive(call->session, &r->req);
     if (rv != 0)
-        api_fail(call, rv, "too many messages that this node has delivered are not settled");
+        api_fail(call, rv, lease_error_text(rv));
     else
         api_on_cancel(call, abandon);
 }
@@ -70,11 +72,9 @@ static void receive(struct api_call *call)
 
 /* ---- settling ---- */
 
-static void on_settled(void *data, int status, const char *message)
+static void on_settled(void *data, int status)
 {
-    if (status == ERR_LEASE_LOST)
-        message = "the message is settled already, or its lease has ended and it is delivered again";
-    api_finish(data, status, message);
+    api_finish(data, status, status != 0 ? lease_error_text(status) : NULL);
 }
 
 /* Returns 0 for an unknown name. */
@@ -96,21 +96,17 @@ static void on_found_for_settle(struct definition_req *req, int status)
     struct api_call *call = req->data;
     if (api_definition_failed(req, status))
         return;
-    const struct lease_settlement settlement = {.queue_id = req->queue_id,
-                                                .receipt = api_string(call, "receipt", NULL),
-                                                .outcome = parse_outcome(api_string(call, "outcome", "done")),
-                                                .delay_ms = api_integer(call, "delay_ms", -1),
-                                                .error = api_string(call, "error", NULL)};
-    uint32_t node_id = lease_receipt_node(settlement.receipt);
+    struct lease_settlement settlement = {.outcome = parse_outcome(api_string(call, "outcome", "done")),
+                                          .delay_ms = api_integer(call, "delay_ms", LEASE_FROM_SETTINGS),
+                                          .error = api_string(call, "error", NULL)};
     if (settlement.outcome == 0)
         api_fail(call, ERR_INVALID_ARGUMENT, "outcome must be done, retry, release, dead or extend");
-    else if (node_id == 0)
+    else if (!lease_receipt_parse(api_string(call, "receipt", NULL), &settlement.ref))
         api_fail(call, ERR_INVALID_ARGUMENT, "receipt must come from a received message");
-    else if (node_id != call->service->config->node_id && view_node(call->service, node_id) != NULL)
-        api_forward(call, node_id);
-    else if ((status =
-                  lease_table_settle(&call->api->leases, call->session, &settlement, on_settled, call)) != 0)
-        on_settled(call, status, NULL);
+    else if (settlement.ref.queue_id != req->queue_id)
+        api_fail(call, ERR_LEASE_LOST, "the receipt belongs to another queue, or to a deleted one");
+    else if ((status = lease_settle(call->session, &settlement, on_settled, call)) != 0)
+        on_settled(call, status);
 }
 
 static void settle(struct api_call *call)
@@ -123,11 +119,12 @@ static const struct field receive_body[] = {
     INTEGER_IN("wait_ms", OPTIONAL, 0, API_TIMEOUT_MS, "The time to wait if no message is ready."),
     INTEGER_IN("lease_ms", OPTIONAL, 1, LEASE_MAX_MS,
                "The time to settle each message, instead of the queue's lease."),
+    BOOLEAN("key_runs", OPTIONAL, "With order by key, allows several consecutive messages of one key."),
     {0},
 };
 
 static const struct field delivery_fields[] = {
-    STRING("receipt", REQUIRED, "Identifies this delivery when the same user settles it."),
+    STRING("receipt", REQUIRED, "Identifies this delivery when it is settled, on any node."),
     INTEGER("partition", REQUIRED, "The queue's partition."),
     RECORD_FIELDS,
     INTEGER("deliveries", REQUIRED, "The number of deliveries, including this one."),

@@ -1,0 +1,219 @@
+#include "node/queue/leader/takes.h"
+#include "node/base/memory.h"
+#include "node/queue/leader/dispatch.h"
+#include "node/queue/leader/leases.h"
+#include "node/queue/leader/stats.h"
+#include <stdlib.h>
+
+enum { TAKES_MAX = 65536 /* Per queue. */ };
+
+/* A take, or a watch, which uses only the first three fields. */
+struct take {
+    struct list node;
+    struct recipient from;
+    struct output *result; /* Set in the pass that responds. The outputs send it after takes_finish. */
+    struct lease_terms terms;
+    struct credit credit;
+    bool takes_key_runs;
+};
+
+static struct take *take_of(struct list *node)
+{
+    return LIST_ITEM(node, struct take, node);
+}
+
+static struct take *add_take(struct served_queue *q, struct list *list, const struct recipient *from)
+{
+    struct take *t = memory_zalloc(sizeof(*t));
+    t->from = *from;
+    list_push(list, &t->node);
+    q->take_count++;
+    return t;
+}
+
+static void destroy_take(struct served_queue *q, struct take *t)
+{
+    list_remove(&t->node);
+    q->take_count--;
+    free(t);
+}
+
+static void drop_from_node(struct served_queue *q, struct list *list, uint32_t node_id)
+{
+    for (struct list *node = list_first(list), *next; node != list; node = next) {
+        next = node->next;
+        if (take_of(node)->from.peer.node_id == node_id)
+            destroy_take(q, take_of(node));
+    }
+}
+
+void takes_link_reset(struct served_queue *q, uint32_t node_id)
+{
+    drop_from_node(q, &q->takes, node_id);
+    drop_from_node(q, &q->watches, node_id);
+}
+
+static void fail_all(struct served_queue *q, struct list *list, int error)
+{
+    while (!list_empty(list)) {
+        outputs_push_result(&q->leader->outputs, &take_of(list_first(list))->from, error, NULL);
+        destroy_take(q, take_of(list_first(list)));
+    }
+}
+
+void takes_fail(struct served_queue *q, int error)
+{
+    fail_all(q, &q->takes, error);
+    fail_all(q, &q->watches, error);
+}
+
+/* ---- requests. Each returns 0, or the error with which the request fails. ---- */
+
+static int on_take(struct served_queue *q, const struct recipient *from, const Flotilla__QueueTake *request)
+{
+    if (request->messages == 0 || request->bytes == 0)
+        return ERR_INVALID_ARGUMENT;
+    if (q->take_count >= TAKES_MAX)
+        return ERR_OVERLOADED;
+    struct take *t = add_take(q, &q->takes, from);
+    t->terms = (struct lease_terms){{0, from->peer.boot, from->request_id}, true, request->lease_ms};
+    t->credit =
+        (struct credit){request->messages, request->bytes < INT64_MAX ? (int64_t)request->bytes : INT64_MAX};
+    t->takes_key_runs = request->takes_key_runs;
+    holders_note_use(q);
+    return 0;
+}
+
+static int on_watch(struct served_queue *q, const struct recipient *from)
+{
+    drop_from_node(q, &q->watches, from->peer.node_id);
+    add_take(q, &q->watches, from);
+    return 0;
+}
+
+static void return_take(struct served_queue *q, const struct holder_id *id)
+{
+    LIST_FOR_EACH (node, &q->takes) {
+        if (holder_id_compare(&take_of(node)->terms.holder, id) == 0) {
+            destroy_take(q, take_of(node));
+            return;
+        }
+    }
+    leases_return_take(q, id);
+}
+
+static int on_settle(struct served_queue *q, const struct recipient *from,
+                     const Flotilla__QueueSettleDetached *request)
+{
+    struct queue_plan *plan = &q->leader->plan;
+    bool is_urgent = plan->is_urgent || request->is_awaited;
+    for (size_t i = 0; i < request->n_settlements; i++) {
+        const Flotilla__DetachedSettlement *s = request->settlements[i];
+        if (s->outcome < OUTCOME_DONE || s->outcome > OUTCOME_UNSENT)
+            return ERR_INVALID_ARGUMENT;
+        is_urgent |= s->outcome != OUTCOME_DONE;
+    }
+    struct output *result = output_create(from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
+    for (size_t i = 0; i < request->n_settlements; i++) {
+        const Flotilla__DetachedSettlement *s = request->settlements[i];
+        const struct holder_id take = {0, from->peer.boot, s->take};
+        bool is_whole_take = s->outcome == OUTCOME_UNSENT && s->delivery == 0;
+        if (is_whole_take)
+            return_take(q, &take);
+        bytes_put_u8(&result->verdicts, !is_whole_take && !leases_settle_detached(q, &take, s));
+        /* The lease may come from a successor that this leader does not know yet. Only a commit proves that
+         * a verdict without an effect is based on the current state. */
+        if (s->outcome != OUTCOME_UNSENT && !plan_is_pending(plan))
+            PLAN(q, OPERATION_COUNT, .count = {TOTAL_ACKNOWLEDGED, 0});
+        plan_checkpoint(plan);
+    }
+    outputs_push(&q->leader->outputs, result);
+    plan->is_urgent = is_urgent;
+    return 0;
+}
+
+void takes_receive(struct served_queue *q, const struct recipient *from, const Flotilla__QueueFrame *frame)
+{
+    int status;
+    if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_TAKE)
+        status = on_take(q, from, frame->take);
+    else if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_WATCH)
+        status = on_watch(q, from);
+    else
+        status = on_settle(q, from, frame->settle_detached);
+    if (status != 0)
+        outputs_push_result(&q->leader->outputs, from, status, NULL);
+}
+
+/* ---- passes ---- */
+
+static bool has_active_consumer(const struct served_queue *q)
+{
+    return q->holders->active != NULL ||
+           (q->settings.single_active_consumer && q->holders->absent_owner != NULL);
+}
+
+/* Returns false if no message can be leased. */
+static bool serve(struct served_queue *q, struct take *t)
+{
+    struct run run;
+    if (!dispatch_has_capacity(q) || !dispatch_find(q, NULL, &run))
+        return false;
+    t->result = output_create(&t->from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
+    struct range lease;
+    do {
+        lease = dispatch_lease(q, &t->terms, &t->credit, t->result, &run, UINT64_MAX);
+        plan_checkpoint(&q->leader->plan);
+    } while (credit_is_left(&t->credit) && !output_is_full(t->result) &&
+             dispatch_find(q, t->takes_key_runs ? &lease : NULL, &run));
+    outputs_push(&q->leader->outputs, t->result);
+    return true;
+}
+
+void takes_serve(struct served_queue *q)
+{
+    LIST_FOR_EACH (node, &q->takes)
+        if (has_active_consumer(q) || !serve(q, take_of(node)))
+            return;
+}
+
+static void respond_without_messages(struct served_queue *q, struct list *list)
+{
+    LIST_FOR_EACH (node, list) {
+        struct take *t = take_of(node);
+        if (t->result == NULL) {
+            t->result = output_create(&t->from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
+            outputs_push(&q->leader->outputs, t->result);
+        }
+    }
+}
+
+void takes_announce(struct served_queue *q)
+{
+    struct run run;
+    if (!list_empty(&q->watches) && !has_active_consumer(q) && dispatch_find(q, NULL, &run))
+        respond_without_messages(q, &q->watches);
+}
+
+/* The requests with a response are at the start of their list. */
+static bool has_response(const struct list *list)
+{
+    return !list_empty(list) && take_of(list_first(list))->result != NULL;
+}
+
+static void complete_responses(struct served_queue *q, struct list *list)
+{
+    uint64_t ready = has_response(list) ? stats_ready(q) : 0;
+    while (has_response(list)) {
+        take_of(list_first(list))->result->result.count = ready;
+        destroy_take(q, take_of(list_first(list)));
+    }
+}
+
+void takes_finish(struct served_queue *q, bool is_waiting)
+{
+    if (!is_waiting || has_active_consumer(q))
+        respond_without_messages(q, &q->takes);
+    complete_responses(q, &q->takes);
+    complete_responses(q, &q->watches);
+}

@@ -1,0 +1,285 @@
+/* Compares detached leases with an exact model, under random takes, late and repeated settlements, deadlines,
+ * elections, snapshots and deaths of the router. The clock jumps by whole ticks, and leases end between them.
+ */
+#include "tests/unit/queue/helper_engine.h"
+
+#include <inttypes.h>
+
+enum { MESSAGES_MAX = 128, KEYS = 3, STEPS = 300, SEEDS = 12, TICK_MS = 3600 * 1000 };
+
+#define TAKE(...)                                                                                            \
+    PROTOBUF(Flotilla__QueueTake, flotilla__queue_take__descriptor, .bytes = UINT64_MAX, __VA_ARGS__)
+#define DETACHED(...)                                                                                        \
+    PROTOBUF(Flotilla__DetachedSettlement, flotilla__detached_settlement__descriptor, __VA_ARGS__)
+
+static void send_take(struct rig *r, Flotilla__QueueTake take)
+{
+    rig_send(r, 0, &FRAME(TAKE, take, &take), NULL);
+}
+
+static void send_settlement(struct rig *r, Flotilla__DetachedSettlement settlement)
+{
+    Flotilla__QueueSettleDetached request = FLOTILLA__QUEUE_SETTLE_DETACHED__INIT;
+    request.n_settlements = 1;
+    request.settlements = (Flotilla__DetachedSettlement *[]){&settlement};
+    rig_send(r, 0, &FRAME(SETTLE_DETACHED, settle_detached, &request), NULL);
+}
+
+/* Returns false if the lease is lost. */
+static bool settle(struct rig *r, Flotilla__DetachedSettlement settlement)
+{
+    send_settlement(r, settlement);
+    assert_int_equal(rig_await(r)->verdicts.len, 1);
+    return r->result->result->verdicts.data[0] == 0;
+}
+
+/* ---- the model ---- */
+
+struct message {
+    enum { READY, LEASED, GONE } state;
+    uint64_t key, take, ticks_left;
+    uint32_t deliveries, failures;
+};
+
+struct model {
+    struct rig *rig;
+    bool is_ordered;
+    const char *violation;
+    size_t count;
+    struct message messages[MESSAGES_MAX];
+};
+
+static void check(struct model *m, bool holds, const char *invariant)
+{
+    if (!holds && m->violation == NULL)
+        m->violation = invariant;
+}
+
+static uint64_t draw(struct model *m, uint64_t limit)
+{
+    return sim_random(m->rig->sim, limit);
+}
+
+/* The leases of the take `own` block no key. */
+static bool is_leasable(const struct model *m, const struct message *message, uint64_t own)
+{
+    for (const struct message *other = m->messages; m->is_ordered && other < m->messages + m->count; other++)
+        if (other->key == message->key &&
+            (other->state == LEASED ? other->take != own : other->state == READY && other < message))
+            return false;
+    return message->state == READY;
+}
+
+static void publish(struct model *m)
+{
+    static const char *const keys[KEYS] = {"a", "b", "c"};
+    m->messages[m->count].key = draw(m, KEYS);
+    rig_publish(m->rig, 1, MESSAGE(.key = keys[m->messages[m->count++].key]));
+}
+
+static void take_some(struct model *m)
+{
+    uint32_t wanted = 1 + (uint32_t)draw(m, 6), ticks = 1 + (uint32_t)draw(m, 3), taken = 0;
+    bool takes_runs = draw(m, 2);
+    send_take(m->rig, TAKE(.messages = wanted, .lease_ms = ticks * TICK_MS - TICK_MS / 2,
+                           .takes_key_runs = takes_runs));
+    const Flotilla__QueueResult *result = rig_await(m->rig);
+    uint64_t own = takes_runs ? m->rig->request_id : UINT64_MAX, ready = 0;
+    for (size_t i = 0; i < result->n_runs; i++) {
+        const Flotilla__RecordRun *run = result->runs[i];
+        for (uint32_t k = 0; k < run->count; k++, taken++) {
+            struct message *message = &m->messages[run->first + k];
+            check(m, is_leasable(m, message, own), "a message is leased, settled or blocked by its key");
+            check(m, run->deliveries == message->deliveries + 1 && run->failures == message->failures,
+                  "the counts of a delivery are wrong");
+            *message = (struct message){LEASED, message->key,    m->rig->request_id,
+                                        ticks,  run->deliveries, run->failures};
+        }
+    }
+    for (size_t i = 0; i < m->count; i++) {
+        check(m, taken > 0 || !is_leasable(m, &m->messages[i], own), "an empty take leaves a message");
+        ready += m->messages[i].state == READY;
+    }
+    check(m, taken <= wanted && result->count == ready, "the counts of a take are wrong");
+}
+
+/* The take may be pending, uncommitted or complete when the router loses its connection. */
+static void lose_take(struct model *m)
+{
+    struct rig *r = m->rig;
+    r->holds_commits = draw(m, 2);
+    send_take(r, TAKE(.messages = 4, .lease_ms = TICK_MS, .takes_key_runs = true));
+    uint64_t take = r->request_id;
+    if (draw(m, 3) > 0)
+        rig_run(r, 5);
+    r->holds_commits = false;
+    if (draw(m, 2))
+        rig_elect(r, (unsigned)draw(m, RIG_REPLICAS));
+    settle(r, DETACHED(.outcome = OUTCOME_UNSENT, .take = take));
+    take_some(m);
+    settle(r, DETACHED(.outcome = OUTCOME_UNSENT, .take = take));
+}
+
+static void settle_one(struct model *m)
+{
+    size_t offset = draw(m, m->count);
+    for (int i = 0; i < 8 && m->messages[offset].state != LEASED; i++)
+        offset = draw(m, m->count);
+    struct message *message = &m->messages[offset];
+    if (message->deliveries == 0)
+        return;
+    uint32_t outcome = OUTCOME_DONE + (uint32_t)draw(m, OUTCOME_UNSENT);
+    bool is_old = message->deliveries > 1 && draw(m, 4) == 0;
+    bool is_foreign = outcome == OUTCOME_UNSENT && (message->take == 0 || draw(m, 2));
+    bool counts = outcome == OUTCOME_DONE ? !is_old || message->state == GONE
+                                          : !is_old && !is_foreign && message->state == LEASED;
+    bool has_counted =
+        settle(m->rig, DETACHED(.offset = (int64_t)offset, .delivery = message->deliveries - is_old,
+                                .outcome = outcome, .take = message->take + is_foreign,
+                                .delay_ms = outcome == OUTCOME_EXTEND ? 4 * TICK_MS - TICK_MS / 2 : 0));
+    check(m, has_counted == counts, "a settlement has the wrong verdict");
+    if (!counts)
+        return;
+    message->take = 0;
+    message->failures += outcome == OUTCOME_RETRY;
+    message->deliveries -= outcome == OUTCOME_UNSENT;
+    if (outcome == OUTCOME_EXTEND)
+        message->ticks_left = 4;
+    else
+        message->state = outcome == OUTCOME_DONE || outcome == OUTCOME_DEAD ? GONE : READY;
+}
+
+static void tick(struct model *m)
+{
+    m->rig->clock_shift_ms += TICK_MS;
+    rig_describe(m->rig);
+    for (struct message *message = m->messages; message < m->messages + m->count; message++) {
+        if (message->state == LEASED && --message->ticks_left == 0) {
+            message->state = READY;
+            message->failures++;
+        }
+    }
+}
+
+static void kill_nodes(struct model *m)
+{
+    struct rig *r = m->rig;
+    unsigned replica = (unsigned)draw(m, RIG_REPLICAS);
+    if (&r->replicas[replica] != r->leader)
+        rig_restart_from_snapshot(r, replica);
+    r->router_has_ended = true;
+    rig_elect(r, replica);
+    queue_engine_node_died(r->leader->engine, RIG_ROUTER_NODE, 0);
+}
+
+/* Returns the first violated invariant, or NULL. `sabotage` is SABOTAGES for none. */
+static const char *run_model(uint64_t seed, enum sabotage sabotage)
+{
+#define SETTINGS "max-attempts=none;dead-letter=drop;backoff-min=1ms;backoff-max=1ms"
+    struct model m = {.is_ordered = seed % 3 != 0};
+    m.rig = rig_start_seeded(m.is_ordered ? SETTINGS ";order=key" : SETTINGS, seed);
+    if (sabotage != SABOTAGES)
+        rig_sabotage(m.rig, sabotage);
+    for (int i = 0; i < STEPS && m.violation == NULL; i++) {
+        uint64_t choice = draw(&m, 100);
+        if (m.count == 0 || (choice < 20 && m.count < MESSAGES_MAX))
+            publish(&m);
+        else if (choice < 40)
+            take_some(&m);
+        else if (choice < 85)
+            settle_one(&m);
+        else if (choice < 90)
+            lose_take(&m);
+        else if (choice < 96)
+            tick(&m);
+        else
+            kill_nodes(&m);
+        rig_run(m.rig, 10);
+    }
+    rig_stop(m.rig);
+    return m.violation;
+}
+
+static void test_takes_with_random_faults_match_the_model(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 0; seed < SEEDS; seed++) {
+        const char *violation = run_model(seed, SABOTAGES);
+        if (violation != NULL)
+            fail_msg("seed %" PRIu64 ": %s", seed, violation);
+    }
+    assert_non_null(run_model(0, SABOTAGE_DETACHED_LEASE_REVOKED));
+}
+
+/* ---- single cases ---- */
+
+static uint32_t count_taken(struct rig *r, Flotilla__QueueTake take)
+{
+    send_take(r, take);
+    const Flotilla__QueueResult *result = rig_await(r);
+    uint32_t count = 0;
+    for (size_t i = 0; i < result->n_runs; i++)
+        count += result->runs[i]->count;
+    return count;
+}
+
+static void test_key_run_blocks_its_key_until_the_last_lease_ends(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("order=key");
+    const Flotilla__QueueTake take = TAKE(.messages = 3, .lease_ms = TICK_MS, .takes_key_runs = true);
+    rig_publish(r, 5, MESSAGE(.key = "a"));
+    rig_await(r);
+    assert_int_equal(count_taken(r, take), 3);
+    for (int64_t offset = 0; offset < 3; offset++) {
+        assert_int_equal(count_taken(r, take), 0);
+        assert_true(settle(r, DETACHED(.offset = offset, .delivery = 1, .outcome = OUTCOME_RELEASE)));
+    }
+    assert_int_equal(count_taken(r, take), 3);
+    assert_int_equal(r->result->result->runs[0]->first, 0);
+    rig_stop(r);
+}
+
+static void test_empty_take_and_watch_write_nothing(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("");
+    rig_run(r, 10);
+    size_t entries = r->entry_count;
+    assert_int_equal(count_taken(r, TAKE(.messages = 1)), 0);
+    rig_send(r, 0, &FRAME(WATCH, watch, &(Flotilla__QueueWatch)FLOTILLA__QUEUE_WATCH__INIT), NULL);
+    rig_run(r, 100);
+    assert_null(r->result);
+    assert_int_equal(r->entry_count, entries);
+    rig_delete(r, 1);
+    assert_int_equal(rig_await(r)->error, ERR_UNKNOWN_QUEUE);
+    rig_stop(r);
+}
+
+/* A deposed leader sees a message in its backlog that its successor has leased. */
+static void test_settlement_without_an_effect_waits_for_a_commit(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("");
+    rig_publish(r, 1, MESSAGE(.key = "a"));
+    rig_run(r, 10);
+    r->holds_commits = true;
+    send_settlement(r, DETACHED(.delivery = 1, .outcome = OUTCOME_DONE));
+    rig_run(r, 100);
+    assert_null(r->result);
+    r->holds_commits = false;
+    rig_elect(r, 1);
+    assert_int_equal(rig_await(r)->error, ERR_OUTCOME_UNKNOWN);
+    rig_stop(r);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_takes_with_random_faults_match_the_model),
+        cmocka_unit_test(test_key_run_blocks_its_key_until_the_last_lease_ends),
+        cmocka_unit_test(test_empty_take_and_watch_write_nothing),
+        cmocka_unit_test(test_settlement_without_an_effect_waits_for_a_commit),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
