@@ -1,5 +1,5 @@
 #include "node/queue/leader/backlog.h"
-#include "node/queue/leader/leases.h"
+#include "node/queue/leader/delivery/leases.h"
 #include "node/queue/leader/limits.h"
 #include "node/queue/leader/timer.h"
 

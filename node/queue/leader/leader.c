@@ -2,11 +2,11 @@
 #include "node/base/memory.h"
 #include "node/queue/leader/backlog.h"
 #include "node/queue/leader/carry.h"
-#include "node/queue/leader/holders.h"
+#include "node/queue/leader/delivery/holders.h"
+#include "node/queue/leader/delivery/takes.h"
 #include "node/queue/leader/limits.h"
 #include "node/queue/leader/requests.h"
 #include "node/queue/leader/stats.h"
-#include "node/queue/leader/takes.h"
 #include "node/queue/log/time_search.h"
 #include "proto/util/units.h"
 #include <stdlib.h>

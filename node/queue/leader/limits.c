@@ -1,8 +1,8 @@
 #include "node/queue/leader/limits.h"
 #include "node/base/memory.h"
 #include "node/queue/leader/backlog.h"
-#include "node/queue/leader/dispatch.h"
-#include "node/queue/leader/leases.h"
+#include "node/queue/leader/delivery/dispatch.h"
+#include "node/queue/leader/delivery/leases.h"
 #include "node/queue/records/recent_ids.h"
 #include "proto/util/units.h"
 #include <stdlib.h>

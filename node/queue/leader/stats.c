@@ -1,6 +1,6 @@
 #include "node/queue/leader/stats.h"
 #include "node/queue/leader/backlog.h"
-#include "node/queue/leader/holders.h"
+#include "node/queue/leader/delivery/holders.h"
 #include "node/queue/leader/timer.h"
 
 static uint64_t count_ready(const struct served_queue *q, uint64_t delayed_backlog)

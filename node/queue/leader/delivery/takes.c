@@ -1,7 +1,7 @@
-#include "node/queue/leader/takes.h"
+#include "node/queue/leader/delivery/takes.h"
 #include "node/base/memory.h"
-#include "node/queue/leader/dispatch.h"
-#include "node/queue/leader/leases.h"
+#include "node/queue/leader/delivery/dispatch.h"
+#include "node/queue/leader/delivery/leases.h"
 #include "node/queue/leader/stats.h"
 #include <stdlib.h>
 

@@ -1,4 +1,4 @@
-#include "node/queue/leader/breaker.h"
+#include "node/queue/leader/delivery/breaker.h"
 #include "node/base/memory.h"
 #include <stdlib.h>
 

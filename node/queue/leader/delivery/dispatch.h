@@ -1,9 +1,9 @@
 /* Leases messages to the holders that have credit, and builds their deliveries. */
-#ifndef QUEUE_LEADER_DISPATCH_H
-#define QUEUE_LEADER_DISPATCH_H
+#ifndef QUEUE_LEADER_DELIVERY_DISPATCH_H
+#define QUEUE_LEADER_DELIVERY_DISPATCH_H
 
 #include "node/queue/leader/backlog.h"
-#include "node/queue/leader/holders.h"
+#include "node/queue/leader/delivery/holders.h"
 
 void dispatch_messages(struct served_queue *q);
 /* Responds to the polls that can get nothing more. `is_waiting` is true if this pass may have missed

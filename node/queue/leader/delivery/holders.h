@@ -1,10 +1,10 @@
 /* The holders of a queue, and their requests. A holder is attached while its router can reach this leader.
  * After an election or a reset of the link it is in its grace period, and keeps its leases until that ends.
  */
-#ifndef QUEUE_LEADER_HOLDERS_H
-#define QUEUE_LEADER_HOLDERS_H
+#ifndef QUEUE_LEADER_DELIVERY_HOLDERS_H
+#define QUEUE_LEADER_DELIVERY_HOLDERS_H
 
-#include "node/queue/leader/breaker.h"
+#include "node/queue/leader/delivery/breaker.h"
 #include "node/queue/leader/served_queue.h"
 
 struct credit {

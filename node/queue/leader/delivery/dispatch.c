@@ -1,10 +1,10 @@
-#include "node/queue/leader/dispatch.h"
+#include "node/queue/leader/delivery/dispatch.h"
 #include "node/env/sabotage.h"
 #include "node/queue/leader/backlog.h"
-#include "node/queue/leader/holders.h"
-#include "node/queue/leader/leases.h"
+#include "node/queue/leader/delivery/holders.h"
+#include "node/queue/leader/delivery/leases.h"
+#include "node/queue/leader/delivery/takes.h"
 #include "node/queue/leader/stats.h"
-#include "node/queue/leader/takes.h"
 #include "proto/util/units.h"
 
 enum {

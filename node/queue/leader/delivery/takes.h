@@ -1,7 +1,7 @@
 /* The requests for detached leases: takes, watches and settlements. A take gets all of its messages in one
  * pass and one frame. From then on, the leader keeps nothing about them outside the table. */
-#ifndef QUEUE_LEADER_TAKES_H
-#define QUEUE_LEADER_TAKES_H
+#ifndef QUEUE_LEADER_DELIVERY_TAKES_H
+#define QUEUE_LEADER_DELIVERY_TAKES_H
 
 #include "node/queue/leader/served_queue.h"
 

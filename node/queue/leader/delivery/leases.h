@@ -1,7 +1,7 @@
 /* The end of a lease: settlements, deadlines and lost holders, and the back-off or dead letter that follows.
  */
-#ifndef QUEUE_LEADER_LEASES_H
-#define QUEUE_LEADER_LEASES_H
+#ifndef QUEUE_LEADER_DELIVERY_LEASES_H
+#define QUEUE_LEADER_DELIVERY_LEASES_H
 
 #include "node/queue/leader/served_queue.h"
 

@@ -1,7 +1,7 @@
 /* A sliding window over the outcomes of the most recent messages, which detects a high share of dead letters.
  * A zeroed struct is an empty window. */
-#ifndef QUEUE_LEADER_BREAKER_H
-#define QUEUE_LEADER_BREAKER_H
+#ifndef QUEUE_LEADER_DELIVERY_BREAKER_H
+#define QUEUE_LEADER_DELIVERY_BREAKER_H
 
 #include <stdbool.h>
 #include <stdint.h>

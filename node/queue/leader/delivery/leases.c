@@ -1,6 +1,6 @@
-#include "node/queue/leader/leases.h"
+#include "node/queue/leader/delivery/leases.h"
 #include "node/env/sabotage.h"
-#include "node/queue/leader/holders.h"
+#include "node/queue/leader/delivery/holders.h"
 
 /* Beyond this limit on the error texts of a queue's waiting dead letters, further ones have no text. */
 enum { ERROR_BYTES_MAX = 2 * 1024 * 1024 };

@@ -1,6 +1,6 @@
-#include "node/queue/leader/holders.h"
+#include "node/queue/leader/delivery/holders.h"
 #include "node/base/memory.h"
-#include "node/queue/leader/leases.h"
+#include "node/queue/leader/delivery/leases.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
 
