@@ -125,7 +125,7 @@ public class MakeKafkaMessages {
         crc.update(text);
         long number = crc.getValue();
         if (type == boolean.class) return (number & 1) != 0;
-        if (type == byte.class) return (byte) number;
+        if (type == byte.class || type == Byte.class) return (byte) number;
         if (type == short.class || type == Short.class) return (short) number;
         if (type == int.class || type == Integer.class) return (int) number;
         if (type == long.class || type == Long.class) return number << 32 | number;

@@ -5,6 +5,8 @@
 #include "node/partition/transactions/transactions.h"
 #include "node/service/groups/group_op.h"
 #include "node/service/metadata_view.h"
+#include "node/service/share/share_groups.h"
+#include "node/service/share/share_offsets.h"
 #include "proto/error.h"
 #include "proto/kafka/errors.h"
 #include <stdlib.h>
@@ -345,7 +347,10 @@ static void run_delete(struct group_req *base, struct partition *partition, stru
 {
     struct group_delete_req *req = container_of(base, struct group_delete_req, base);
     (void)partition;
-    coordinator_delete(coordinator, base->group, NULL, create_deletion(req), on_deleted);
+    if (share_group_exists(base->service, base->group))
+        share_offsets_delete_all(base);
+    else
+        coordinator_delete(coordinator, base->group, NULL, create_deletion(req), on_deleted);
 }
 
 void group_delete(const struct session *session, struct group_delete_req *req, group_cb cb)

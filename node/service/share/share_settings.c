@@ -35,7 +35,7 @@ static const struct key keys[SHARE_SETTINGS] = {
     [OFFSET_RESET] = {"share.auto.offset.reset", "latest",
         .help = "Where the group starts in a topic: latest, earliest or by_duration:PnDTnHnMn.nS"},
     [DELIVERY_LIMIT] = {"share.delivery.count.limit", "5",
-        "The limit on the deliveries of a record", 1, INT16_MAX, "max-deliveries", ""},
+        "The limit on the deliveries of a record", 1, INT16_MAX, "max-attempts", ""},
     [HEARTBEAT] = {"share.heartbeat.interval.ms", "5000",
         "The heartbeat interval, capped at a third of the session timeout", .min = 100, .max = 600000},
     [ISOLATION] = {"share.isolation.level", "read_committed",
@@ -120,7 +120,7 @@ static void add_number(struct share_queue_settings *out, const char *name, int64
 
 static void translate(struct share_queue_settings *out, const struct key *key, const char *value)
 {
-    if (key->queue_name != NULL && queue_setting_find(key->queue_name) != NULL)
+    if (key->queue_name != NULL)
         add_number(out, key->queue_name, strtoll(value != NULL ? value : key->default_value, NULL, 10),
                    key->unit);
 }
@@ -130,7 +130,7 @@ void share_settings_for_queue(const struct service *s, const char *group, const 
 {
     const struct queue_setting fixed[] = {{"topic", topic},
                                           {"hold", "false"},
-                                          {"max-attempts", "5"},
+
                                           {"backoff-on", "none"},
                                           {"dead-letter", "drop"}};
     memcpy(out->items, fixed, sizeof(fixed));

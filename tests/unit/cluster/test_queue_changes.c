@@ -283,12 +283,15 @@ static void test_snapshot_restores_every_kind_of_definition(void **state)
     assert_int_equal(await_operation(f, &o), 0);
     cluster_delete_vhost(c, &o.op, "v", on_done);
     assert_int_equal(await_operation(f, &o), ERR_IN_USE);
+    cluster_alter_group(c, &o.op, "g", &(struct queue_setting){"name", "value"}, 1, on_done);
+    assert_int_equal(await_operation(f, &o), 0);
     assert_snapshot_round_trips();
 
     uint64_t before = f->nodes[2].queues_version;
     fake_world_reload(&f->world, 3);
     RUN_UNTIL(f, f->nodes[2].queues_version > before);
     assert_true(queue_on(3, "own")->changed > before);
+    assert_string_equal(metadata_group_setting(cluster_metadata(cluster_of(f, 3)), "g", "name"), "value");
 }
 
 static void test_bindings_beyond_the_limit_are_rejected(void **state)

@@ -1,9 +1,11 @@
 /* Implements the Kafka test client: framing, encoding and common topic requests. */
 #include "tests/unit/support/kafka_client.h"
 #include "proto/kafka/errors.h"
+#include "tests/unit/support/message_text.h"
 #include "tests/unit/support/sasl_client.h"
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -222,4 +224,20 @@ int32_t kafka_client_send_batch(struct kafka_client *c, int16_t version, const c
     request.timeout_ms = c->produce_timeout_ms != 0 ? c->produce_timeout_ms : WAIT_MS;
     SET_ITEMS(request.topic_data, &to, 1);
     return kafka_client_send(c, KAFKA_API_PRODUCE, version, &request);
+}
+
+void *kafka_client_call_text(struct kafka_client *c, int16_t key, int16_t version, const char *format, ...)
+{
+    static max_align_t response[32];
+    char text[512];
+    struct arena arena;
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(text, sizeof(text), format, arguments);
+    va_end(arguments);
+    arena_init(&arena, 1 << 20);
+    assert_true(kafka_message_size(KAFKA_RESPONSE, key) <= sizeof(response));
+    kafka_client_call(c, key, version, kafka_request_from_text(&arena, key, version, text, NULL), response);
+    arena_close(&arena);
+    return response;
 }

@@ -34,6 +34,9 @@ void kafka_client_wait(struct kafka_client *c, int32_t correlation, int16_t key,
 /* Sends a request and waits for its response. */
 void kafka_client_call(struct kafka_client *c, int16_t key, int16_t version, const void *request,
                        void *response);
+/* Sends a request that is given as text (message_text.h). The response is valid until the next call. */
+__attribute__((format(printf, 4, 5))) void *kafka_client_call_text(struct kafka_client *c, int16_t key,
+                                                                   int16_t version, const char *format, ...);
 /* Waits until the server has closed the connection. */
 void kafka_client_wait_end(struct kafka_client *c);
 

@@ -1,8 +1,9 @@
-/* Handles AlterConfigs, which replaces all settings of a topic or all cluster-wide defaults, and
+/* Handles AlterConfigs, which replaces all settings of a topic or a group, or all cluster-wide defaults, and
  * IncrementalAlterConfigs, which changes only the listed ones. */
 #include "node/frontend/kafka/admin/config_change.h"
 #include "node/frontend/kafka/admin/config_view.h"
 #include "node/frontend/kafka/dispatch.h"
+#include "node/service/share/share_settings.h"
 #include <string.h>
 
 /* Kafka's wire codes for the operations on a setting. */
@@ -43,12 +44,14 @@ static void set_resource(struct admin_call *call, size_t index, int8_t type, str
         item->key = kafka_string_of("<defaults>"); /* No topic can have this name. */
         return;
     }
+    if (type == CONFIG_RESOURCE_GROUP)
+        return;
     if (type != CONFIG_RESOURCE_TOPIC) {
         admin_reject(item, KAFKA_ERR_INVALID_REQUEST,
                      type == CONFIG_RESOURCE_BROKER
                          ? "a node's own settings are in its configuration file; to change a default for all "
                            "nodes, leave the broker's name empty (--entity-default)"
-                         : "only topics and the defaults of brokers can be altered");
+                         : "only topics, groups and the defaults of brokers can be altered");
         return;
     }
     admin_item_set_topic(item, name,
@@ -89,11 +92,54 @@ static bool has_duplicates(const struct config_change *c)
     return false;
 }
 
+struct group_alteration {
+    struct definition_req req;
+    struct share_settings_change change;
+    struct queue_setting settings[];
+};
+
+static void on_group_altered(struct definition_req *req, int status)
+{
+    struct admin_item *item = req->data;
+    item->req.message = req->message;
+    admin_item_done(&item->req, status);
+}
+
+static void alter_group(const struct config_change *c, struct kafka_string name, bool reset_others,
+                        bool validate_only)
+{
+    struct admin_call *call = c->item->call;
+    const char *group = kafka_request_text(call->request, name);
+    struct group_alteration *a =
+        arena_alloc(&call->request->arena, sizeof(*a) + c->count * sizeof(a->settings[0]));
+    if (group == NULL || a == NULL) {
+        admin_reject(c->item, KAFKA_ERR_INVALID_REQUEST,
+                     "the group id contains a zero byte, or the request is too large");
+        return;
+    }
+    for (size_t i = 0; i < c->count; i++) {
+        if (c->entries[i].operation != TOPIC_CONFIG_SET) {
+            admin_reject(c->item, KAFKA_ERR_INVALID_CONFIG, "no group setting is a list; use SET or DELETE");
+            return;
+        }
+        a->settings[i] = (struct queue_setting){c->entries[i].name, c->entries[i].value};
+    }
+    a->req.data = c->item;
+    a->change = (struct share_settings_change){a->settings, c->count, reset_others, validate_only};
+    share_settings_alter(&call->session, &a->req, group, &a->change, on_group_altered);
+}
+
 static void alter(const struct config_change *c, bool reset_others, bool validate_only)
 {
     struct admin_item *item = c->item;
     if (has_duplicates(c)) {
         admin_reject(item, KAFKA_ERR_INVALID_REQUEST, "a setting is named more than once");
+        return;
+    }
+    const struct kafka_alter_configs_response_resource *resource =
+        &results_of(item->call)[item - item->call->items];
+    if (resource->resource_type == CONFIG_RESOURCE_GROUP) {
+        alter_group(c, resource->resource_name, reset_others, validate_only);
         return;
     }
     const struct topic_spec spec = {.name = item->name,

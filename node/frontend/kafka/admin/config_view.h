@@ -5,12 +5,13 @@
 #include "node/service/metadata_view.h"
 
 /* The values of these enums are defined by Kafka's wire protocol. */
-enum config_resource { CONFIG_RESOURCE_TOPIC = 2, CONFIG_RESOURCE_BROKER = 4 };
+enum config_resource { CONFIG_RESOURCE_TOPIC = 2, CONFIG_RESOURCE_BROKER = 4, CONFIG_RESOURCE_GROUP = 32 };
 enum config_source {
     CONFIG_SOURCE_TOPIC = 1,
     CONFIG_SOURCE_CLUSTER = 3,
     CONFIG_SOURCE_BROKER = 4,
-    CONFIG_SOURCE_DEFAULT = 5
+    CONFIG_SOURCE_DEFAULT = 5,
+    CONFIG_SOURCE_GROUP = 8
 };
 enum config_type {
     CONFIG_TYPE_BOOLEAN = 1,

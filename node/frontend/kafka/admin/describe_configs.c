@@ -1,8 +1,9 @@
-/* Handles DescribeConfigs, which returns the settings of topics and this node, and cluster-wide defaults. */
+/* Handles DescribeConfigs, which returns the settings of topics, groups and this node, and the defaults. */
 #include "node/frontend/kafka/admin/config_view.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/lookup.h"
 #include "node/frontend/kafka/release.h"
+#include "node/service/share/share_settings.h"
 #include "proto/error.h"
 #include "proto/label.h"
 #include <inttypes.h>
@@ -128,6 +129,30 @@ static void describe_topic(struct description *d)
     }
 }
 
+/* ---- groups ---- */
+
+static void describe_group(struct description *d)
+{
+    struct share_setting_view views[SHARE_SETTINGS];
+    const char *group = kafka_request_text(d->request, d->requested->resource_name);
+    int status = share_settings_describe(request_session(d->request), group != NULL ? group : "", views);
+    if (status != 0) {
+        reject(d, kafka_error_from(status), error_text(status));
+        return;
+    }
+    if (!allocate_configs(d, SHARE_SETTINGS))
+        return;
+    for (const struct share_setting_view *v = views; v < views + SHARE_SETTINGS; v++) {
+        if (!is_wanted(d, v->name))
+            continue;
+        struct kafka_describe_configs_response_config *c =
+            add(d, v->name, v->own != NULL ? v->own : v->default_value,
+                v->is_number ? CONFIG_TYPE_INT : CONFIG_TYPE_STRING,
+                v->own != NULL ? CONFIG_SOURCE_GROUP : CONFIG_SOURCE_DEFAULT);
+        c->documentation = kafka_string_of(d->message->include_documentation ? v->help : NULL);
+    }
+}
+
 /* ---- the node ---- */
 
 __attribute__((format(printf, 4, 5))) static void add_setting(struct description *d, const char *name,
@@ -211,8 +236,10 @@ static void describe(struct description *d)
         describe_topic(d);
     else if (d->requested->resource_type == CONFIG_RESOURCE_BROKER)
         describe_broker(d);
+    else if (d->requested->resource_type == CONFIG_RESOURCE_GROUP)
+        describe_group(d);
     else
-        reject(d, KAFKA_ERR_INVALID_REQUEST, "only topics and brokers have settings");
+        reject(d, KAFKA_ERR_INVALID_REQUEST, "only topics, groups and brokers have settings");
 }
 
 void kafka_describe_configs(struct request *r)

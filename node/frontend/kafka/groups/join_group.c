@@ -105,7 +105,9 @@ static bool decode(struct request *r, const struct kafka_join_group_request *m, 
 
 static void on_joined(struct group_req *base, int status)
 {
-    if (status != 0)
+    if (status == ERR_UNKNOWN_GROUP) /* The id belongs to a share group. */
+        respond_error(base->data, KAFKA_ERR_INCONSISTENT_GROUP_PROTOCOL);
+    else if (status != 0)
         respond_error(base->data, kafka_group_error(base, status));
     else
         respond(base->data, container_of(base, struct classic_join_req, base)->result);

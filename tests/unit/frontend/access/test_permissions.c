@@ -52,7 +52,7 @@ struct rule_row {
     struct right alternative;        /* A right that can replace the last one. */
     /* If set, a missing right need not cause an error, but the response must then lack this variable. */
     const char *reveals;
-    bool topic_is_new;
+    bool topic_is_new, group_is_new;
     int result;           /* The error code if the request is allowed. */
     int16_t since, until; /* The range of Kafka versions; `until` may be NEWEST. */
 };
@@ -266,6 +266,19 @@ static const struct rule_row kafka_rows[] = {
     {KAFKA_API_CONSUMER_GROUP_HEARTBEAT, "group_id=$GROUP member_id=m member_epoch=1 subscribed_topic_names=$TOPIC",
      {GROUP(READ), TOPIC(DESCRIBE)}, .result = KAFKA_ERR_UNKNOWN_MEMBER_ID},
     {KAFKA_API_CONSUMER_GROUP_DESCRIBE, "group_ids=$GROUP", {GROUP(DESCRIBE)}, .result = KAFKA_ERR_GROUP_ID_NOT_FOUND},
+    {KAFKA_API_SHARE_GROUP_HEARTBEAT, "group_id=$GROUP member_id=m subscribed_topic_names=$TOPIC",
+     {GROUP(READ), TOPIC(READ)}, .group_is_new = true},
+    {KAFKA_API_SHARE_GROUP_DESCRIBE, "group_ids=$GROUP", {GROUP(DESCRIBE)}, .result = KAFKA_ERR_GROUP_ID_NOT_FOUND},
+    {KAFKA_API_DESCRIBE_SHARE_OFFSETS, "groups.group_id=$GROUP groups.topics.topic_name=$TOPIC groups.topics.partitions=0",
+     {GROUP(DESCRIBE), TOPIC(DESCRIBE)}, .group_is_new = true},
+    {KAFKA_API_ALTER_SHARE_OFFSETS, "group_id=$GROUP topics.topic_name=$TOPIC topics.partitions.start_offset=0",
+     {GROUP(READ), TOPIC(READ)}, .group_is_new = true},
+    {KAFKA_API_DELETE_SHARE_OFFSETS, "group_id=$GROUP topics.topic_name=$TOPIC", {GROUP(DELETE)},
+     .result = KAFKA_ERR_GROUP_ID_NOT_FOUND},
+    {KAFKA_API_DESCRIBE_CONFIGS, "resources.resource_type=32 resources.resource_name=$GROUP", {GROUP(DESCRIBE_CONFIGS)}},
+    {KAFKA_API_ALTER_CONFIGS, "resources.resource_type=32 resources.resource_name=$GROUP", {GROUP(ALTER_CONFIGS)}},
+    {KAFKA_API_INCREMENTAL_ALTER_CONFIGS, "resources.resource_type=32 resources.resource_name=$GROUP", {GROUP(ALTER_CONFIGS)}},
+    {KAFKA_API_LIST_CONFIG_RESOURCES, "", {CLUSTER(DESCRIBE_CONFIGS)}},
     {KAFKA_API_DELETE_GROUPS, "groups_names=$GROUP", {GROUP(DELETE)}},
     {KAFKA_API_DESCRIBE_LOG_DIRS, "topics=null", {CLUSTER(DESCRIBE)}, .reveals = "$TOPIC"},
     {KAFKA_API_DESCRIBE_LOG_DIRS, "topics.topic=$TOPIC topics.partitions=0", {CLUSTER(DESCRIBE)}, .since = 3},
@@ -540,7 +553,8 @@ static void create_resources(struct trial *t)
         return;
     }
     create_topic(&node.admin, t->topic, 1, 1, t->id);
-    access_node_commit(&node, t->group, t->id);
+    if (!t->row->group_is_new)
+        access_node_commit(&node, t->group, t->id);
     if (t->row->type == (t->is_kafka ? KAFKA_API_LIST_TRANSACTIONS : FRAME_TRANSACTION_LIST))
         create_transactional_id(t);
 }

@@ -16,26 +16,9 @@ static struct kafka_client *client_of(void **state)
     return &((struct kafka_node *)*state)->client;
 }
 
-/* Sends a request that is given as text (message_text.h). The response is valid until the next call. */
-__attribute__((format(printf, 4, 5))) static void *call(struct kafka_client *c, int16_t key, int16_t version,
-                                                        const char *format, ...)
-{
-    static max_align_t response[32];
-    char text[512];
-    struct arena arena;
-    va_list arguments;
-    va_start(arguments, format);
-    vsnprintf(text, sizeof(text), format, arguments);
-    va_end(arguments);
-    arena_init(&arena, 1 << 20);
-    assert_true(kafka_message_size(KAFKA_RESPONSE, key) <= sizeof(response));
-    kafka_client_call(c, key, version, kafka_request_from_text(&arena, key, version, text, NULL), response);
-    arena_close(&arena);
-    return response;
-}
-
 #define ERROR_OF(c, api, version, ...)                                                                       \
-    kafka_response_first_error(KAFKA_API_##api, call(c, KAFKA_API_##api, version, __VA_ARGS__))
+    kafka_response_first_error(KAFKA_API_##api,                                                              \
+                               kafka_client_call_text(c, KAFKA_API_##api, version, __VA_ARGS__))
 
 /* Joins as the member "m", and subscribes to the topics that the regular expression selects. */
 static struct kafka_consumer_heartbeat_response join(struct kafka_client *c, const char *group,
@@ -68,7 +51,8 @@ static int16_t commit(struct kafka_client *c, const char *group, const char *mem
 
 static bool is_listed(struct kafka_client *c, const char *group, const char *filter)
 {
-    const struct kafka_list_groups_response *r = call(c, KAFKA_API_LIST_GROUPS, 5, "%s", filter);
+    const struct kafka_list_groups_response *r =
+        kafka_client_call_text(c, KAFKA_API_LIST_GROUPS, 5, "%s", filter);
     for (int32_t i = 0; i < r->groups.count; i++)
         if (kafka_string_is(r->groups.items[i].group_id, group))
             return true;
@@ -117,7 +101,7 @@ static void test_group_converts_only_when_empty_and_keeps_offsets(void **state)
     assert_int_equal(join_classic(c, "converts"), KAFKA_ERR_INCONSISTENT_GROUP_PROTOCOL);
     assert_true(is_listed(c, "converts", "types_filter=consumer states_filter=stable"));
     const struct kafka_describe_groups_response *described =
-        call(c, KAFKA_API_DESCRIBE_GROUPS, 5, "groups=converts");
+        kafka_client_call_text(c, KAFKA_API_DESCRIBE_GROUPS, 5, "groups=converts");
     assert_true(kafka_string_is(described->groups.items[0].protocol_data, "uniform"));
     leave(c, "converts");
     assert_true(is_listed(c, "converts", "types_filter=consumer states_filter=empty"));
@@ -125,8 +109,8 @@ static void test_group_converts_only_when_empty_and_keeps_offsets(void **state)
 
     assert_int_equal(join_classic(c, "converts"), 0);
     assert_false(is_listed(c, "converts", "types_filter=consumer"));
-    const struct kafka_offset_fetch_response *r =
-        call(c, KAFKA_API_OFFSET_FETCH, 7, "group_id=converts topics.name=orders topics.partition_indexes=0");
+    const struct kafka_offset_fetch_response *r = kafka_client_call_text(
+        c, KAFKA_API_OFFSET_FETCH, 7, "group_id=converts topics.name=orders topics.partition_indexes=0");
     assert_int_equal(r->topics.items[0].partitions.items[0].committed_offset, 7);
 }
 
@@ -157,8 +141,8 @@ static void test_membership_survives_restart_and_deleted_topic_is_revoked(void *
     assert_int_equal(kafka_client_delete_topic(c, "brief"), 0);
     const struct kafka_consumer_heartbeat_response *r;
     do /* The coordinator must load, and notice the deletion. */
-        r = call(c, KAFKA_API_CONSUMER_GROUP_HEARTBEAT, 1, "group_id=restarts member_id=m member_epoch=%d",
-                 joined.member_epoch);
+        r = kafka_client_call_text(c, KAFKA_API_CONSUMER_GROUP_HEARTBEAT, 1,
+                                   "group_id=restarts member_id=m member_epoch=%d", joined.member_epoch);
     while (r->error_code == KAFKA_ERR_COORDINATOR_LOAD_IN_PROGRESS ||
            (r->error_code == 0 && r->assignment == NULL));
     assert_int_equal(r->error_code, 0);
