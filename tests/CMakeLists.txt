@@ -353,6 +353,10 @@ add_test(NAME compat/fast COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/compat/run --fast 
 add_test(NAME compat/amqp_fast COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/compat/amqp/run --fast --build ${CMAKE_BINARY_DIR})
 set_tests_properties(compat/fast compat/amqp_fast PROPERTIES TIMEOUT 240 RUN_SERIAL ON SKIP_RETURN_CODE 77)
 
+# Share groups with the Java client, franz-go and Kafka's tools.
+add_test(NAME compat/share COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/compat/share/run --build ${CMAKE_BINARY_DIR})
+set_tests_properties(compat/share PROPERTIES LABELS long TIMEOUT 900 RUN_SERIAL ON SKIP_RETURN_CODE 77)
+
 # Kafka Streams, Kafka Connect, Debezium and MirrorMaker 2, which Maven downloads on the first run.
 foreach(scenario streams connect outbox mirror)
     add_test(NAME compat/ecosystem_${scenario}

@@ -58,6 +58,23 @@ def npm(package, *options):
     return install
 
 
+def go(module, version="latest", directory="go"):
+    def install():
+        needs("go", "golang-go")
+        workdir = os.path.join(CACHE, directory)
+        os.makedirs(workdir, exist_ok=True)
+        if not os.path.exists(os.path.join(workdir, "go.mod")):
+            shell(["go", "mod", "init", "compat"], cwd=workdir)
+        for name in os.listdir(os.path.join(HERE, "go")):
+            shutil.copy(os.path.join(HERE, "go", name), workdir)
+        if module not in open(os.path.join(workdir, "go.mod")).read():
+            shell(["go", "get", module + "@" + version], cwd=workdir)
+        shell(["go", "mod", "tidy"], cwd=workdir)
+        shell(["go", "build", "-o", "compat", "."], cwd=workdir)
+        return shell(["go", "list", "-m", "-f", "{{.Version}}", module], cwd=workdir).strip()
+    return install
+
+
 def maven(project, directory, artifact):
     """Returns an installer that copies the project's jars to `directory` and returns the version of
     `artifact`."""

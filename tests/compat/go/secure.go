@@ -72,6 +72,8 @@ func runCommand(c client, command string, arguments []string) error {
 	switch command {
 	case "transact":
 		return c.(transactor).transact(arguments[0])
+	case "share":
+		return runFranzShare()
 	case "copy":
 		return c.(transactor).copy(arguments[0], arguments[1], arguments[2])
 	}

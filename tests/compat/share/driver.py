@@ -1,0 +1,111 @@
+"""Controls a client's program, which hosts any number of share consumers.
+
+The program reads lines "ID COMMAND WORD...", runs them concurrently, and prints "ID ok WORD..." or "ID error TEXT".
+A record's value is PARTITION-KEY-NUMBER, and is unique in its topic. ../secure.py defines COMPAT_SECURITY.
+
+    open NAME GROUP TOPIC implicit|explicit LIMIT     LIMIT is a strict limit on the records of a fetch, or 0
+    poll NAME                                         returns VALUE=DELIVERY_COUNT for each record
+    ack NAME accept|release|reject|renew VALUE...
+    commit NAME                                       returns PARTITION=ok or PARTITION=ERROR for the acknowledgements
+    close NAME
+
+The Java program also prepares and inspects the cluster for all clients:
+
+    create TOPIC PARTITIONS
+    configure GROUP NAME=VALUE...
+    produce TOPIC CODEC plain|commit|abort VALUE...
+    lag GROUP                                         returns the lag of each partition
+    tool CLASS ARGUMENT...                            returns the output of one of Kafka's tools"""
+import contextlib
+import itertools
+import queue
+import threading
+import time
+
+from secure import Failure, Process, check
+
+TIMEOUT_S = 70
+numbers = itertools.count()
+
+
+def until_timeout(describe):
+    """Yields without end, but fails with describe() after TIMEOUT_S."""
+    deadline = time.monotonic() + TIMEOUT_S
+    while time.monotonic() < deadline:
+        yield
+    raise Failure(describe())
+
+
+def same(actual, expected):
+    check(actual == expected, "got %.300s instead of %.300s" % (actual, expected))
+
+
+class Program(Process):
+    """Any thread may call()."""
+
+    def __init__(self, name, command, environment):
+        self.name, self.responses, self.lock = name, {}, threading.Lock()
+        super().__init__(command, environment)
+
+    def read(self):
+        for line in self.process.stdout:
+            number, _, response = line.partition(" ")
+            if number in self.responses:
+                self.responses.pop(number).put(response.split())
+            else:
+                self.lines.append(line)
+
+    def call(self, *words):
+        number = str(next(numbers))
+        response = self.responses[number] = queue.SimpleQueue()
+        with self.lock:
+            print(number, *words, file=self.process.stdin, flush=True)
+        try:
+            verdict, *result = response.get(timeout=TIMEOUT_S)
+        except queue.Empty:
+            raise Failure("no response to %s: %s" % (words[0], self.messages())) from None
+        check(verdict == "ok", "%s: %s" % (words[0], " ".join(result)))
+        return result
+
+
+class Consumer(contextlib.AbstractContextManager):
+    """A delivery is a pair of a value and its delivery count."""
+
+    def __init__(self, program, group, topic, mode="explicit", limit=0):
+        self.program, self.name = program, "consumer-%d" % next(numbers)
+        self.call("open", group, topic, mode, limit)
+
+    def __exit__(self, *_):
+        self.call("close")
+
+    def call(self, command, *words):
+        return [word.split("=", 1) for word in self.program.call(command, self.name, *words)]
+
+    def poll(self):
+        return [(value, int(count)) for value, count in self.call("poll")]
+
+    def receive(self):
+        """Returns the deliveries of the first poll that has any."""
+        for _ in until_timeout(lambda: "no record arrived"):
+            if deliveries := self.poll():
+                return deliveries
+
+    def try_settle(self, **values_by_type):
+        """Acknowledges and commits. Returns pairs of a partition and its result."""
+        for kind, values in values_by_type.items():
+            self.call("ack", kind, *values)
+        return self.call("commit")
+
+    def settle(self, **values_by_type):
+        same({result for _, result in self.try_settle(**values_by_type)}, {"ok"})
+
+    def expect(self, values, count=1, then="accept"):
+        """Receives exactly these values with this delivery count, and acknowledges them unless `then` is None."""
+        missing = {(value, count) for value in values}
+        while missing:
+            deliveries = self.receive()
+            for delivery in deliveries:
+                check(delivery in missing, "received %s while waiting for %s" % (delivery, sorted(missing)[:5]))
+                missing.remove(delivery)
+            if then:
+                self.settle(**{then: dict(deliveries)})
