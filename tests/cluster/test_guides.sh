@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# test_guides.sh BUILD_DIR: runs the commands and programs of docs/queues. The guides use different names, so they run
+# test_guides.sh BUILD_DIR: runs the commands and programs of the queue guides. The guides use different names, so they run
 # concurrently on the one cluster that their introduction starts.
 set -euo pipefail
 PATH=$(realpath "$1"):$PATH
@@ -13,7 +13,7 @@ sed "s/flotilla local start/& ${PORT_BASE:+--port-base $PORT_BASE}/" "$root/docs
 eval "$(flotilla local env --dir queues)"
 
 declare -A pids
-for guide in "$root"/docs/queues/*.md; do
+for guide in "$root"/docs/queues/*.md "$root/docs/how-to/share-groups.md"; do
     name=$(basename "$guide")
     [ "$name" != README.md ] || continue
     timeout 120 "$run_markdown" <"$guide" >"$name.out" 2>&1 &
@@ -21,7 +21,7 @@ for guide in "$root"/docs/queues/*.md; do
 done
 status=0
 for name in "${!pids[@]}"; do
-    wait "${pids[$name]}" || { cat "$name.out"; echo "FAILED: docs/queues/$name"; status=1; }
+    wait "${pids[$name]}" || { cat "$name.out"; echo "FAILED: $name"; status=1; }
 done
 grep -h '^skipped' ./*.out || true
 [ $status = 0 ] && echo "the guides work"
