@@ -66,6 +66,8 @@ enum { KAFKA_NEVER = INT8_MAX }; /* A version number greater than every real ver
     X(DESCRIBE_TOPIC_PARTITIONS, describe_topic_partitions, "DescribeTopicPartitions", 75, 0, 0, 0)          \
     X(SHARE_GROUP_HEARTBEAT, share_heartbeat, "ShareGroupHeartbeat", 76, 1, 1, 0)                            \
     X(SHARE_GROUP_DESCRIBE, share_describe, "ShareGroupDescribe", 77, 1, 1, 0)                               \
+    X(SHARE_FETCH, share_fetch, "ShareFetch", 78, 1, 2, 0)                                                   \
+    X(SHARE_ACKNOWLEDGE, share_acknowledge, "ShareAcknowledge", 79, 1, 2, 0)                                 \
     X(DESCRIBE_SHARE_OFFSETS, describe_share_offsets, "DescribeShareGroupOffsets", 90, 0, 1, 0)              \
     X(ALTER_SHARE_OFFSETS, alter_share_offsets, "AlterShareGroupOffsets", 91, 0, 0, 0)                       \
     X(DELETE_SHARE_OFFSETS, delete_share_offsets, "DeleteShareGroupOffsets", 92, 0, 0, 0)

@@ -82,7 +82,7 @@
     X(QUEUE_NOT_EMPTY, INVALID_REQUEST)                                                                      \
     X(QUEUE_FULL, REQUEST_TIMED_OUT)                                                                         \
     X(NO_ROUTE, INVALID_REQUEST)                                                                             \
-    X(LEASE_LOST, INVALID_REQUEST)                                                                           \
+    X(LEASE_LOST, INVALID_RECORD_STATE)                                                                      \
     X(INVALID_SELECTOR, INVALID_REQUEST)                                                                     \
     X(QUEUE_STATE_FULL, REQUEST_TIMED_OUT)                                                                   \
     X(QUEUE_LOADING, REQUEST_TIMED_OUT)                                                                      \

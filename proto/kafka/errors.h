@@ -107,8 +107,12 @@
     X(MISMATCHED_ENDPOINT_TYPE, 114)                                                                         \
     X(UNSUPPORTED_ENDPOINT_TYPE, 115)                                                                        \
     X(TRANSACTION_ABORTABLE, 120)                                                                            \
+    X(INVALID_RECORD_STATE, 121)                                                                             \
+    X(SHARE_SESSION_NOT_FOUND, 122)                                                                          \
+    X(INVALID_SHARE_SESSION_EPOCH, 123)                                                                      \
     X(INVALID_REGULAR_EXPRESSION, 128)                                                                       \
-    X(REBOOTSTRAP_REQUIRED, 129)
+    X(REBOOTSTRAP_REQUIRED, 129)                                                                             \
+    X(SHARE_SESSION_LIMIT_REACHED, 133)
 
 enum kafka_error {
 #define X(name, code) KAFKA_ERR_##name = code,

@@ -215,3 +215,28 @@ void run_reader_close(struct run_reader *r)
     free(r->headers);
     *r = (struct run_reader){0};
 }
+
+void record_run_to_batch(const struct record_run *run, const void *bytes, size_t size, unsigned char *batch)
+{
+    struct batch_header header = {.size = (uint32_t)(BATCH_HEADER_SIZE + size),
+                                  .leader_epoch = -1,
+                                  .base_timestamp_ms = run->base_timestamp_ms,
+                                  .max_timestamp_ms = BATCH_NO_TIMESTAMP,
+                                  .producer_id = -1,
+                                  .producer_epoch = -1,
+                                  .base_sequence = -1,
+                                  .record_count = (int32_t)run->count};
+    struct run_reader r = {0};
+    struct record_fields f;
+    run_reader_start(&r, run, bytes, size);
+    while (run_reader_read(&r, &f) == 1) {
+        header.last_offset_delta = (int32_t)f.offset_delta;
+        if (run_timestamp_ms(run, &f) > header.max_timestamp_ms)
+            header.max_timestamp_ms = run_timestamp_ms(run, &f);
+    }
+    header.base_offset = run->first_offset + run->count - 1 - header.last_offset_delta;
+    memcpy(batch + BATCH_HEADER_SIZE, bytes, size);
+    batch_seal(batch, &header);
+    if (run->is_log_append_time)
+        batch_set_log_append_time(batch, header.size, run->base_timestamp_ms);
+}

@@ -109,6 +109,9 @@ struct record_run {
 
 /* Returns the run of all records of a batch. */
 struct record_run record_run_of_batch(const struct batch_header *header);
+/* Writes the run as a batch of BATCH_HEADER_SIZE + `size` bytes, without a producer or a leader epoch. The
+ * records keep their deltas, so the result resembles the original batch after a compaction. */
+void record_run_to_batch(const struct record_run *run, const void *bytes, size_t size, unsigned char *batch);
 
 /* Iterates over a run. The bytes need not be trusted. Start with a zeroed struct, which can be reused for any
  * number of runs. */

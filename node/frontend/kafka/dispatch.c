@@ -9,6 +9,8 @@ typedef void handler(struct request *r);
 static handler *const handlers[KAFKA_KEYS] = {
     [KAFKA_API_PRODUCE] = kafka_produce,
     [KAFKA_API_FETCH] = kafka_fetch,
+    [KAFKA_API_SHARE_FETCH] = kafka_share_fetch,
+    [KAFKA_API_SHARE_ACKNOWLEDGE] = kafka_share_acknowledge,
     [KAFKA_API_LIST_OFFSETS] = kafka_list_offsets,
     [KAFKA_API_METADATA] = kafka_metadata,
     [KAFKA_API_OFFSET_COMMIT] = kafka_offset_commit,

@@ -15,6 +15,8 @@ bool kafka_is_supported(int16_t key);
 void kafka_api_versions(struct request *r);
 void kafka_produce(struct request *r);
 void kafka_fetch(struct request *r);
+void kafka_share_fetch(struct request *r);
+void kafka_share_acknowledge(struct request *r);
 void kafka_list_offsets(struct request *r);
 void kafka_metadata(struct request *r);
 void kafka_find_coordinator(struct request *r);

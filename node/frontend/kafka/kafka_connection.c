@@ -2,6 +2,7 @@
 #include "node/frontend/kafka/kafka_connection.h"
 #include "node/base/memory.h"
 #include "node/frontend/kafka/dispatch.h"
+#include "node/service/share/share_fetch.h"
 #include "proto/error.h"
 #include "proto/frame.h"
 #include "proto/util/units.h"
@@ -52,6 +53,7 @@ static void open(struct connection *base)
         session_set_local_host(&base->session, env_stream_local_host(base->stream));
     list_init(&c->waiting);
     list_init(&c->running);
+    list_init(&c->share_sessions);
     unacked_table_init(&c->unacked, &kafka_frontend(base->server)->unacked);
 }
 
@@ -211,6 +213,7 @@ static void detach(struct connection *base)
     struct kafka_connection *c = kafka_connection_of(base);
     env_timer_stop(base->server->env, &c->muted);
     kafka_request_detach_all(c);
+    share_sessions_end(&c->share_sessions);
     unacked_table_close(&c->unacked);
     env_task_cancel(base->server->env, &c->later);
 }

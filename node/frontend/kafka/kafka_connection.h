@@ -25,6 +25,7 @@ struct kafka_connection {
     struct list running;
     unsigned running_others; /* Number of running requests that are not Produce requests. */
     struct unacked_table unacked;
+    struct list share_sessions; /* The share sessions that end with this connection. */
     bool advancing;
     struct env_task later;
     struct env_timer muted; /* The connection is muted while this timer runs. */

@@ -2,6 +2,7 @@
 #include "node/frontend/kafka/kafka_frontend.h"
 #include "node/base/memory.h"
 #include "node/frontend/kafka/dispatch.h"
+#include "node/service/share/share_fetch.h"
 #include "proto/kafka/apis.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -54,6 +55,7 @@ void *kafka_frontend_start(struct server *s)
                                                 .max_count = s->config->max_fetch_sessions,
                                                 .max_bytes = s->config->fetch_sessions_bytes};
     fetch_sessions_init(&k->fetch_sessions, s->metrics);
+    k->share_sessions = share_sessions_create(s->service);
     add_metrics(s, k);
     return k;
 }
@@ -64,6 +66,7 @@ void kafka_frontend_stop(struct server *s, void *state)
     (void)s;
     remove_metrics(k->registered);
     fetch_sessions_close(&k->fetch_sessions);
+    share_sessions_destroy(k->share_sessions);
     bytes_close(&k->scratch);
     free(k);
 }

@@ -24,6 +24,7 @@ struct kafka_frontend {
     struct histogram fetch_ns;
     struct unacked_pool unacked;
     struct fetch_sessions fetch_sessions;
+    struct share_sessions *share_sessions;
     struct kafka_frontend_metrics *registered;
 };
 

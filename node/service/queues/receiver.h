@@ -1,4 +1,4 @@
-/* A receiver leases messages of one queue for one client, from all of the queue's partitions, and settles
+/* A receiver leases messages of one queue for one client, from one or all of its partitions, and settles
  * them. It holds its leases across elections. They end when it closes or when this node dies.
  *
  * Callbacks never run from inside a call to this module. They may call any function of the service, including
@@ -6,6 +6,7 @@
 #ifndef SERVICE_QUEUES_RECEIVER_H
 #define SERVICE_QUEUES_RECEIVER_H
 
+#include "node/base/buf.h"
 #include "node/service/service.h"
 #include "proto/queue/message.h"
 
@@ -28,15 +29,26 @@ struct delivery {
     struct buf *owner; /* Holds the record's bytes. A reference lets the frontend send them without a copy. */
 };
 
+/* Consecutive messages with the same delivery number, which are not decoded. */
+struct delivered_run {
+    uint32_t partition, delivery;
+    struct record_run run;
+    struct slice bytes;
+};
+
 enum receiver_lease {
     LEASE_EXTENDABLE, /* The queue's `lease` setting applies. */
     LEASE_FIXED,      /* The queue's `consumer-timeout` setting applies. */
 };
 
 struct receiver_options {
-    uint64_t queue_id; /* From queue_find (definitions.h). */
+    uint64_t queue_id;  /* From queue_find (definitions.h). */
+    bool has_partition; /* The receiver reads only `partition`, which must exist. */
+    uint32_t partition;
+    bool is_authorized; /* The caller is a service that checks other rights in place of those on the queue. */
     /* A consumer gets messages as they become ready. Any other receiver gets them only from receiver_poll. */
     bool is_consumer;
+    bool polls_as_consumer; /* The queue counts the receiver as a consumer, although it polls. */
     bool is_exclusive;
     int32_t priority;
     uint32_t prefetch;          /* Limit on a consumer's unsettled messages; 0 selects PREFETCH_MAX. */
@@ -50,6 +62,8 @@ struct receiver_options {
     /* Reports that every partition has accepted the receiver. It precedes the first delivery. */
     void (*opened)(void *data);
     void (*deliver)(void *data, const struct delivery *delivery);
+    /* Replaces `deliver` if it is set, for a receiver that polls and settles. It takes over `run->bytes`. */
+    void (*deliver_run)(void *data, struct delivered_run *run);
     /* Reports a lease that ended before it was settled: with ERR_TIMED_OUT at its deadline, otherwise with
      * ERR_LEASE_LOST. The message counts against the prefetch until the client settles it. May be NULL. */
     void (*lease_lost)(void *data, struct message_ref ref, int cause);
@@ -76,6 +90,15 @@ void receiver_pause(struct receiver *r, bool paused);
 int receiver_settle(struct receiver *r, struct message_ref ref, enum message_outcome outcome,
                     int64_t delay_ms, const char *error);
 
+/* Returns true if all messages in [first, end) are delivered, unsettled and not known to have lost their
+ * lease. */
+bool receiver_holds(const struct receiver *r, uint32_t partition, int64_t first, int64_t end);
+/* Works like receiver_settle with the queue's delay, for the messages in [first, end) that the receiver
+ * holds, whatever their delivery numbers. It skips the others. */
+int receiver_settle_range(struct receiver *r, uint32_t partition, int64_t first, int64_t end,
+                          enum message_outcome outcome, const char *error);
+uint32_t receiver_unsettled(const struct receiver *r);
+
 /* A wait for one of the operations below. The caller keeps it in place until the callback, which runs exactly
  * once, even if the receiver is closed meanwhile. */
 struct receiver_req {
@@ -95,6 +118,8 @@ typedef void (*receiver_cb)(struct receiver_req *req, int status);
  * consumer cannot poll. Fails with the status of `ended`, with ERR_CANCELED, or with ERR_OVERLOADED while
  * PREFETCH_MAX messages are unsettled. */
 void receiver_poll(struct receiver *r, struct receiver_req *req, uint32_t max, receiver_cb cb);
+/* Limits the bytes that later polls lease from a partition. The last message may exceed the limit. */
+void receiver_limit_polls(struct receiver *r, size_t max_bytes);
 /* Calls back when the earlier settlements are committed. `lease_lost` has reported those without an effect.
  */
 void receiver_flush(struct receiver *r, struct receiver_req *req, receiver_cb cb);

@@ -120,18 +120,18 @@ bool credit_allows_delivery(const struct receiver *r)
     return r->unsettled < prefetch_of(r) && (!has_limited_pool(r) || r->pool->unsettled < r->pool->limit);
 }
 
-void credit_delivered(struct receiver *r)
+void credit_delivered(struct receiver *r, uint32_t count)
 {
-    r->unsettled++;
+    r->unsettled += count;
     if (r->pool != NULL)
-        r->pool->unsettled++;
+        r->pool->unsettled += count;
 }
 
-void credit_settled(struct receiver *r)
+void credit_settled(struct receiver *r, uint32_t count)
 {
-    r->unsettled--;
+    r->unsettled -= count;
     if (r->pool != NULL) {
-        r->pool->unsettled--;
+        r->pool->unsettled -= count;
         r->pool->has_more_room = true;
     }
 }

@@ -249,7 +249,12 @@ static void send_settlements(struct holder *h, bool is_awaited)
 int holder_settle(struct holder *h, struct message_ref ref, enum message_outcome outcome, int64_t delay_ms,
                   const char *error)
 {
-    struct lease_range range = checked_range(ref.offset, 1, ref.delivery);
+    return holder_settle_range(h, checked_range(ref.offset, 1, ref.delivery), outcome, delay_ms, error);
+}
+
+int holder_settle_range(struct holder *h, struct lease_range range, enum message_outcome outcome,
+                        int64_t delay_ms, const char *error)
+{
     bool is_held = lease_set_overlaps(&h->held, range);
     if (!is_held && !lease_set_overlaps(&h->lost, range))
         return ERR_INVALID_ARGUMENT;
@@ -365,6 +370,46 @@ bool holder_take(struct holder *h, struct delivery *delivery)
         delivery->failures = run->failures;
         delivery->owner = run->bytes.owner;
         return true;
+    }
+    return false;
+}
+
+/* Stores a reference to the bytes of a part of the run. Returns false if the run is malformed. */
+static bool slice_run(const struct buffered_run *run, struct lease_range part, struct slice *bytes)
+{
+    struct run_reader reader = {0};
+    run_reader_start(&reader, &run->run, run->bytes.data, run->bytes.size);
+    if (run_reader_skip(&reader, (uint32_t)(part.first - run->run.first_offset)) != 0)
+        return false;
+    const unsigned char *start = run_reader_position(&reader);
+    if (run_reader_skip(&reader, part.count) != 0)
+        return false;
+    *bytes = slice_sub(run->bytes, (size_t)(start - run->bytes.data),
+                       (size_t)(run_reader_position(&reader) - start));
+    return true;
+}
+
+bool holder_take_run(struct holder *h, uint32_t max, struct delivered_run *out)
+{
+    for (; !list_empty(&h->runs); drop_first_run(h)) {
+        const struct buffered_run *run = first_run(h);
+        struct lease_range range = {run->run.first_offset, run->run.count, run->delivery}, taken;
+        if (!lease_set_take(&h->buffered, range, &taken))
+            continue;
+        if (taken.count > max) {
+            lease_set_add(&h->buffered,
+                          (struct lease_range){taken.first + max, taken.count - max, taken.delivery});
+            taken.count = max;
+        }
+        *out = (struct delivered_run){.partition = h->partition, .delivery = taken.delivery, .run = run->run};
+        out->run.first_offset = taken.first;
+        out->run.count = taken.count;
+        if (slice_run(run, taken, &out->bytes)) {
+            lease_set_add(&h->held, taken);
+            return true;
+        }
+        lease_set_add(&h->buffered, taken);
+        fail_rest_of_run(h, run);
     }
     return false;
 }

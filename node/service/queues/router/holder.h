@@ -81,11 +81,17 @@ bool holder_take(struct holder *h, struct delivery *delivery);
 void holder_release_taken(struct holder *h);
 /* Settles the buffered messages with OUTCOME_UNSENT. */
 void holder_return_buffered(struct holder *h);
+/* Takes up to `max` buffered messages, or returns false. The caller owns `out->bytes`. A holder serves either
+ * this function or holder_take. */
+bool holder_take_run(struct holder *h, uint32_t max, struct delivered_run *out);
 /* Settles the held messages with OUTCOME_RELEASE. */
 void holder_release_held(struct holder *h);
 /* Works like receiver_settle. */
 int holder_settle(struct holder *h, struct message_ref ref, enum message_outcome outcome, int64_t delay_ms,
                   const char *error);
+/* Works like holder_settle for a range that is completely in `held`, or completely in `lost`. */
+int holder_settle_range(struct holder *h, struct lease_range range, enum message_outcome outcome,
+                        int64_t delay_ms, const char *error);
 /* Returns true if the settlements up to this value of `settle_position` are committed or dropped. */
 bool holder_has_settled(const struct holder *h, uint64_t position);
 

@@ -81,6 +81,22 @@ bool lease_set_overlaps(const struct lease_set *set, struct lease_range range)
     return overlaps_at(set, position_of(set, range), range);
 }
 
+bool lease_set_find(const struct lease_set *set, int64_t first, int64_t end, struct lease_range *found)
+{
+    *found = (struct lease_range){.first = end};
+    for (size_t next = 0; next < set->range_count && found->first > first;) {
+        uint32_t delivery = set->ranges[next].delivery;
+        size_t index = position_of(set, (struct lease_range){first, 0, delivery});
+        next = position_of(set, (struct lease_range){INT64_MAX, 0, delivery});
+        if (index == next || set->ranges[index].first >= found->first)
+            continue;
+        struct lease_range r = set->ranges[index];
+        int64_t from = r.first > first ? r.first : first, to = end_of(r) < end ? end_of(r) : end;
+        *found = (struct lease_range){from, (uint32_t)(to - from), delivery};
+    }
+    return found->count > 0;
+}
+
 bool lease_set_take(struct lease_set *set, struct lease_range range, struct lease_range *taken)
 {
     size_t index = position_of(set, range);

@@ -25,6 +25,9 @@ struct lease_set {
 void lease_set_clear(struct lease_set *set); /* Also frees the memory. */
 void lease_set_add(struct lease_set *set, struct lease_range range);
 bool lease_set_overlaps(const struct lease_set *set, struct lease_range range);
+/* Finds the consecutive members with the lowest offsets in [first, end), of any delivery number. Returns
+ * false if there are none. */
+bool lease_set_find(const struct lease_set *set, int64_t first, int64_t end, struct lease_range *found);
 /* Removes the first consecutive members that lie within `range`, and stores them in `taken` unless it is
  * NULL. Returns false if there are none. */
 bool lease_set_take(struct lease_set *set, struct lease_range range, struct lease_range *taken);

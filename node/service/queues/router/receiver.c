@@ -27,6 +27,18 @@ void receiver_wake(struct receiver *r)
     env_defer(r->owner.router->env, &r->run, on_run);
 }
 
+static uint32_t first_partition(const struct receiver *r)
+{
+    return r->options.has_partition ? r->options.partition : 0;
+}
+
+/* Returns NULL if the receiver does not read the partition, or is leaving. */
+static struct holder *holder_of(const struct receiver *r, uint32_t partition)
+{
+    uint32_t index = partition - first_partition(r);
+    return index < r->holder_count && r->goal != HOLDER_LEAVE ? r->holders[index] : NULL;
+}
+
 /* ---- ending ---- */
 
 static void end_holders(struct receiver *r, int leave_status)
@@ -113,8 +125,29 @@ static bool wants_delivery(const struct receiver *r)
     return r->poll != NULL ? r->poll->delivered < r->poll->position : r->options.is_consumer && !r->is_paused;
 }
 
-/* Returns the number of bytes that it delivered. */
-static size_t deliver_from(struct receiver *r, struct holder *h)
+/* Returns the number of messages that the pending poll may still deliver. */
+static uint32_t poll_wanted(const struct receiver *r)
+{
+    uint32_t wanted = (uint32_t)r->poll->position - r->poll->delivered;
+    return wanted < PREFETCH_MAX - r->unsettled ? wanted : PREFETCH_MAX - r->unsettled;
+}
+
+/* This function and the next two return the number of bytes that they delivered. */
+static size_t deliver_runs(struct receiver *r, struct holder *h)
+{
+    size_t bytes = 0;
+    struct delivered_run run;
+    while (wants_delivery(r) && holder_take_run(h, poll_wanted(r), &run)) {
+        bytes += run.bytes.size;
+        r->owner.router->counters.delivered += run.run.count;
+        r->poll->delivered += run.run.count;
+        credit_delivered(r, run.run.count);
+        r->options.deliver_run(r->options.data, &run);
+    }
+    return bytes;
+}
+
+static size_t deliver_messages(struct receiver *r, struct holder *h)
 {
     size_t bytes = 0;
     struct delivery delivery;
@@ -126,11 +159,17 @@ static size_t deliver_from(struct receiver *r, struct holder *h)
         if (r->poll != NULL)
             r->poll->delivered++;
         if (!r->options.settles_on_delivery)
-            credit_delivered(r);
+            credit_delivered(r, 1);
         r->options.deliver(r->options.data, &delivery);
         if (r->options.settles_on_delivery)
             holder_settle(h, delivery.ref, OUTCOME_DONE, -1, NULL);
     }
+    return bytes;
+}
+
+static size_t deliver_from(struct receiver *r, struct holder *h)
+{
+    size_t bytes = r->options.deliver_run != NULL ? deliver_runs(r, h) : deliver_messages(r, h);
     r->owner.router->counters.delivered_bytes += bytes;
     holder_release_taken(h);
     return bytes;
@@ -180,9 +219,7 @@ static void advance_poll(struct receiver *r)
         is_complete &= r->holders[i]->was_polled && r->holders[i]->buffered.size == 0;
     }
     uint32_t delivered = r->poll->delivered;
-    uint32_t wanted = (uint32_t)r->poll->position - delivered;
-    if (wanted > PREFETCH_MAX - r->unsettled)
-        wanted = PREFETCH_MAX - r->unsettled;
+    uint32_t wanted = poll_wanted(r);
     if (is_complete || wanted == 0) {
         complete_poll(r, is_complete || delivered > 0 || r->poll->position == 0 ? 0 : ERR_OVERLOADED);
         return;
@@ -190,7 +227,9 @@ static void advance_poll(struct receiver *r)
     for (uint32_t i = 0; i < r->holder_count && wants_delivery(r); i++) {
         struct holder *h = r->holders[r->next_poll++ % r->holder_count];
         if (h->is_attached && !h->was_polled) {
-            holder_poll(h, wanted, credit_window_bytes(r), r->options.available != NULL);
+            size_t bytes = credit_window_bytes(r);
+            holder_poll(h, wanted, bytes < r->poll_max_bytes ? bytes : r->poll_max_bytes,
+                        r->options.available != NULL);
             return;
         }
     }
@@ -333,13 +372,14 @@ static void follow_queue(struct receiver *r, const struct queue_meta *q)
     r->owner.lease_ms = lease_ms;
 
     const struct metadata *m = router_metadata(r->owner.router);
-    uint32_t partitions = queue_partition_count(m, q);
+    uint32_t partitions = r->options.has_partition ? 1 : queue_partition_count(m, q);
     if (partitions <= r->holder_count)
         return;
     r->holders = memory_realloc(r->holders, partitions * sizeof *r->holders);
-    for (; r->holder_count < partitions; r->holder_count++)
-        r->holders[r->holder_count] =
-            holder_create(&r->owner, queue_log_id(m, q, r->holder_count), r->holder_count);
+    for (; r->holder_count < partitions; r->holder_count++) {
+        uint32_t partition = first_partition(r) + r->holder_count;
+        r->holders[r->holder_count] = holder_create(&r->owner, queue_log_id(m, q, partition), partition);
+    }
     receiver_wake(r);
 }
 
@@ -356,7 +396,8 @@ static const struct queue_meta *find_queue(struct receiver *r)
 
 static void check_access(struct receiver *r, const struct queue_meta *q)
 {
-    int status = authorize_queue(r->session, &r->access, ACL_READ, q->vhost, q->name);
+    int status =
+        r->options.is_authorized ? 0 : authorize_queue(r->session, &r->access, ACL_READ, q->vhost, q->name);
     if (status != 0)
         end(r, status, "user '%s' may not read queue '%s' in vhost '%s'", r->session->user, q->name,
             q->vhost);
@@ -432,7 +473,7 @@ struct receiver *receiver_open(const struct session *session, const struct recei
     struct receiver *r = memory_zalloc(sizeof *r);
     r->owner = (struct holder_owner){.router = router,
                                      .queue_id = options->queue_id,
-                                     .is_consumer = options->is_consumer,
+                                     .is_consumer = options->is_consumer || options->polls_as_consumer,
                                      .is_exclusive = options->is_exclusive,
                                      .priority = options->priority,
                                      .changed = on_holder_changed,
@@ -440,6 +481,7 @@ struct receiver *receiver_open(const struct session *session, const struct recei
                                      .failed = on_holder_failed};
     r->session = session;
     r->options = *options;
+    r->poll_max_bytes = SIZE_MAX;
     list_init(&r->requests);
     list_push(&router->receivers, &r->node);
     router->receiver_count++;
@@ -460,14 +502,50 @@ int receiver_settle(struct receiver *r, struct message_ref ref, enum message_out
 {
     if (r->goal == HOLDER_LEAVE)
         return 0;
-    if (ref.partition >= r->holder_count || outcome < OUTCOME_DONE || outcome > OUTCOME_UNSENT ||
-        delay_ms < -1 || r->options.settles_on_delivery)
+    struct holder *h = holder_of(r, ref.partition);
+    if (h == NULL || outcome < OUTCOME_DONE || outcome > OUTCOME_UNSENT || delay_ms < -1 ||
+        r->options.settles_on_delivery)
         return ERR_INVALID_ARGUMENT;
-    int status = holder_settle(r->holders[ref.partition], ref, outcome, delay_ms, error);
+    int status = holder_settle(h, ref, outcome, delay_ms, error);
     if (status == 0 && outcome != OUTCOME_EXTEND)
-        credit_settled(r);
+        credit_settled(r, 1);
     receiver_wake(r);
     return status;
+}
+
+bool receiver_holds(const struct receiver *r, uint32_t partition, int64_t first, int64_t end)
+{
+    const struct holder *h = holder_of(r, partition);
+    struct lease_range range;
+    while (h != NULL && lease_set_find(&h->held, first, end, &range) && range.first == first)
+        first += range.count;
+    return first >= end;
+}
+
+int receiver_settle_range(struct receiver *r, uint32_t partition, int64_t first, int64_t end,
+                          enum message_outcome outcome, const char *error)
+{
+    struct holder *h = holder_of(r, partition);
+    struct lease_range range;
+    receiver_wake(r);
+    for (; h != NULL && lease_set_find(&h->held, first, end, &range); first = range.first + range.count) {
+        int status = holder_settle_range(h, range, outcome, -1, error);
+        if (status != 0)
+            return status;
+        if (outcome != OUTCOME_EXTEND)
+            credit_settled(r, range.count);
+    }
+    return 0;
+}
+
+uint32_t receiver_unsettled(const struct receiver *r)
+{
+    return r->unsettled;
+}
+
+void receiver_limit_polls(struct receiver *r, size_t max_bytes)
+{
+    r->poll_max_bytes = max_bytes;
 }
 
 void receiver_poll(struct receiver *r, struct receiver_req *req, uint32_t max, receiver_cb cb)

@@ -14,12 +14,13 @@ struct receiver {
     struct env_task run;
     struct env_timer quota_delay, leave_timeout;
 
-    struct holder **holders; /* By partition. */
+    struct holder **holders; /* In the order of their partitions. */
     uint32_t holder_count;
     uint32_t next_delivery, next_poll; /* The partitions take turns. */
 
     struct list requests;      /* The receiver_reqs other than the poll. */
     struct receiver_req *poll; /* Its `position` is the number of messages that it asks for. */
+    size_t poll_max_bytes;
 
     enum holder_goal goal;
     bool is_opened, is_paused, is_closed;
@@ -46,8 +47,8 @@ void credit_close(struct receiver *r); /* Leaves the pool. May be called more th
 bool credit_allows_delivery(const struct receiver *r);
 /* Returns true if a paused consumer must return the holder's buffered messages, to free the node's memory. */
 bool credit_evicts_buffered(const struct receiver *r, const struct holder *h);
-void credit_delivered(struct receiver *r);
-void credit_settled(struct receiver *r);
+void credit_delivered(struct receiver *r, uint32_t count);
+void credit_settled(struct receiver *r, uint32_t count);
 /* Asks the leaders for as many messages as a consumer has room for. */
 void credit_replenish(struct receiver *r);
 /* Returns the number of bytes that the receiver may have in its buffers and in flight. */
