@@ -258,7 +258,10 @@ void group_each_offset(const struct group_read_req *req,
                        void (*each)(void *data, const struct offset_commit *offset), void *data)
 {
     struct offset_filter filter = {req, each, data};
-    (void)offsets_each(req->partition, req->base.group, req->topic_id, filter_offset, &filter);
+    if (req->positions != NULL)
+        share_offsets_each(req, filter_offset, &filter);
+    else
+        (void)offsets_each(req->partition, req->base.group, req->topic_id, filter_offset, &filter);
 }
 
 bool group_find_offset(const struct group_read_req *req, const uint8_t *topic_id, uint32_t partition,

@@ -50,10 +50,12 @@ struct group_read_req {
      * ended. NULL for other callers. */
     const char *member_id;
     int64_t member_epoch;
+    bool skips_offsets; /* Keeps group_describe from waiting for the queues of a share group. */
     const struct group_description *description; /* The result of group_describe (inspect.h). */
 
     /* Private. */
     struct partition *partition;
+    struct share_positions *positions;
     void (*read)(struct group_read_req *req);
 };
 

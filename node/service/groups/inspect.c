@@ -6,6 +6,7 @@
 #include "node/service/groups/group_op.h"
 #include "node/service/metadata_view.h"
 #include "node/service/share/share_members.h"
+#include "node/service/share/share_offsets.h"
 #include "proto/error.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
@@ -356,7 +357,10 @@ static void describe(struct group_read_req *req)
     } else if (is_native) {
         describe_native(req, coordinator, &native);
     } else if (share_group_exists(req->base.service, req->base.group)) {
-        describe_share(req);
+        if (req->skips_offsets || req->positions != NULL)
+            describe_share(req);
+        else
+            share_offsets_load(req);
     } else {
         group_req_finish(&req->base, ERR_UNKNOWN_GROUP);
     }

@@ -38,7 +38,8 @@ bool share_group_has_members(const struct service *s, const char *group)
 bool share_group_exists(const struct service *s, const char *group)
 {
     if (view_feature_level(s) < FEATURE_SHARE_GROUPS ||
-        (!share_group_has_members(s, group) && share_each_queue(s, group, NULL, NULL) == 0))
+        (!share_group_has_members(s, group) && share_each_queue(s, group, NULL, NULL) == 0 &&
+         metadata_group_setting(view_metadata(s), group, SHARE_KEPT_MARK) == NULL))
         return false;
     struct coordinator *coordinator = group_local_coordinator(s, group);
     return coordinator != NULL && !is_consumer_group(coordinator, group);

@@ -1,7 +1,7 @@
 /* Membership in Kafka share groups (KIP-932). groups/groups.h has the rules for requests and callbacks.
  *
- * A share group exists while it has a member or a queue (share_queues.h). It shares its name space with the
- * consumer groups: group_list, group_describe and group_delete cover both. */
+ * A share group exists while it has a member, a queue (share_queues.h) or SHARE_KEPT_MARK. It shares its name
+ * space with the consumer groups: group_list, group_describe and group_delete cover both. */
 #ifndef SERVICE_SHARE_SHARE_GROUPS_H
 #define SERVICE_SHARE_SHARE_GROUPS_H
 
@@ -39,6 +39,9 @@ struct share_heartbeat_req {
 void share_heartbeat(const struct session *session, struct share_heartbeat_req *req, group_cb cb);
 
 /* ---- for the service layer, on the group's coordinator ---- */
+
+/* A hidden group setting. As in Kafka, a group whose offsets were deleted exists until it is deleted too. */
+#define SHARE_KEPT_MARK "kept"
 
 /* Returns true for a share group that this node coordinates. A consumer group keeps its name even if a queue
  * is created that would belong to a share group of that name. */

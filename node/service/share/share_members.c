@@ -116,18 +116,25 @@ static struct share_group *find_or_add_group(struct share_members *t, const char
     return g;
 }
 
-static void add_group_of_queue(void *data, const struct queue_meta *q)
+static void add_local_group(void *data, const char *group)
 {
     struct share_members *t = data;
-    char group[QUEUE_NAME_MAX + 1];
-    if (share_queue_group(q, group) && group_local_coordinator(t->service, group) != NULL)
+    if (share_members_find(t, group) == NULL && share_group_exists(t->service, group))
         (void)find_or_add_group(t, group);
+}
+
+static void add_group_of_queue(void *data, const struct queue_meta *q)
+{
+    char group[QUEUE_NAME_MAX + 1];
+    if (share_queue_group(q, group))
+        add_local_group(data, group);
 }
 
 void share_members_each_group(struct share_members *t, void (*each)(void *data, const struct share_group *g),
                               void *data)
 {
     metadata_each_queue_of_vhost(view_metadata(t->service), VHOST_DEFAULT, add_group_of_queue, t);
+    metadata_each_configured_group(view_metadata(t->service), add_local_group, t);
     for (size_t i = 0; i < t->groups.count; i++) {
         const struct share_group *g = t->groups.items[i];
         if (share_group_exists(t->service, g->name))

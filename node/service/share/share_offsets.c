@@ -1,6 +1,7 @@
 /* Runs the calls of share_offsets.h as a sequence of calls on the group's queues. */
 #include "node/service/share/share_offsets.h"
 #include "node/base/memory.h"
+#include "node/cluster/queue_changes.h"
 #include "node/service/groups/group_op.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queues/inspect.h"
@@ -10,18 +11,20 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { STEP_TIMEOUT_MS = 10000 };
+enum { STEP_TIMEOUT_MS = 10000, POSITIONS_BYTES_MAX = 16 << 20 };
 
 struct job {
     struct group_req *req;
     /* Submits the next call on a queue. Returns false if there is none. */
     bool (*step)(struct job *job);
+    group_cb done;
     struct share_topic_offsets *topic; /* The current one. */
     size_t topics_left;
     size_t next_offset;     /* An index into the current topic's offsets. */
     struct session session; /* Has every right, and the client's identity for the audit log. */
     struct inspect_req inspect;
     struct definition_req creation;
+    struct cluster_op change;
 };
 
 static void advance(struct job *job, int status)
@@ -37,21 +40,22 @@ static void advance(struct job *job, int status)
         status = ERR_GROUP_NOT_EMPTY;
     if (status == 0 && job->step(job))
         return;
-    group_req_finish(req, status);
+    job->done(req, status);
     free(job);
 }
 
 static void start_job(struct group_req *req, bool (*step)(struct job *job),
-                      struct share_topic_offsets *topics, size_t count)
+                      struct share_topic_offsets *topics, size_t count, group_cb done)
 {
     struct job *job = memory_zalloc(sizeof(*job));
     job->req = req;
     job->step = step;
+    job->done = done;
     job->topic = topics;
     job->topics_left = count;
     job->session = *req->session;
     job->session.is_internal = true;
-    job->inspect.data = job->creation.data = job;
+    job->inspect.data = job->creation.data = job->change.data = job;
     job->inspect.timeout_ms = STEP_TIMEOUT_MS;
     advance(job, 0);
 }
@@ -115,18 +119,37 @@ static bool describe_next(struct job *job)
     return false;
 }
 
+struct share_positions {
+    const struct session *session;
+    struct arena *arena;
+    struct share_topic_offsets *topics;
+    size_t count;
+};
+
 static void add_visible_topic(void *data, const struct queue_meta *q)
 {
-    struct share_offsets_req *req = data;
-    const struct topic_meta *topic = view_visible_topic_by_id(req->base.session, q->topic_id);
-    if (topic == NULL || req->all_topics->ran_out)
+    struct share_positions *p = data;
+    const struct topic_meta *topic = view_visible_topic_by_id(p->session, q->topic_id);
+    if (topic == NULL || p->arena->ran_out)
         return;
-    struct share_topic_offsets t = {.name = arena_strndup(req->all_topics, topic->name, strlen(topic->name)),
+    struct share_topic_offsets t = {.name = arena_strndup(p->arena, topic->name, strlen(topic->name)),
                                     .count = topic->partition_count};
-    t.offsets = arena_alloc(req->all_topics, t.count * sizeof(t.offsets[0]));
+    t.offsets = arena_alloc(p->arena, t.count * sizeof(t.offsets[0]));
     for (uint32_t i = 0; t.offsets != NULL && i < t.count; i++)
         t.offsets[i] = (struct share_offset){i, .start_offset = -1, .lag = -1};
-    req->topics[req->count++] = t;
+    p->topics[p->count++] = t;
+}
+
+/* Lists the group's visible topics. The list is empty if the arena runs out. */
+static struct share_positions list_topics(const struct group_req *req, struct arena *arena)
+{
+    struct share_positions p = {.session = req->session, .arena = arena};
+    p.topics =
+        arena_alloc(arena, share_each_queue(req->service, req->group, NULL, NULL) * sizeof(p.topics[0]));
+    (void)share_each_queue(req->service, req->group, add_visible_topic, &p);
+    if (arena->ran_out)
+        p.count = 0;
+    return p;
 }
 
 static void run_describe(struct group_req *base, struct partition *partition, struct coordinator *coordinator)
@@ -135,21 +158,65 @@ static void run_describe(struct group_req *base, struct partition *partition, st
     (void)partition;
     (void)coordinator;
     if (req->all_topics != NULL) {
-        size_t count = share_each_queue(base->service, base->group, NULL, NULL);
-        req->topics = arena_alloc(req->all_topics, count * sizeof(req->topics[0]));
-        (void)share_each_queue(base->service, base->group, add_visible_topic, req);
-        if (req->all_topics->ran_out) {
-            group_req_finish(base, ERR_TOO_LARGE);
-            return;
-        }
+        struct share_positions all = list_topics(base, req->all_topics);
+        req->topics = all.topics;
+        req->count = all.count;
     }
-    start_job(base, describe_next, req->topics, req->count);
+    start_job(base, describe_next, req->topics, req->count, group_req_finish);
 }
 
 void share_offsets_describe(const struct session *session, struct share_offsets_req *req, group_cb cb)
 {
     static const struct group_op op = {.operation = ACL_DESCRIBE, .run = run_describe};
     group_req_start(session, &req->base, &op, cb);
+}
+
+/* ---- positions as committed offsets ---- */
+
+struct loading {
+    struct share_positions positions;
+    struct arena arena;
+};
+
+static void on_loaded(struct group_req *base, int status)
+{
+    struct group_read_req *req = container_of(base, struct group_read_req, base);
+    struct loading *l = container_of(req->positions, struct loading, positions);
+    req->partition = status == 0 ? group_req_partition(base) : NULL;
+    if (req->partition != NULL)
+        req->read(req);
+    else
+        group_req_finish(base, status != 0 ? status : ERR_NOT_LEADER);
+    arena_close(&l->arena);
+    free(l);
+}
+
+void share_offsets_load(struct group_read_req *req)
+{
+    struct loading *l = memory_alloc(sizeof(*l));
+    arena_init(&l->arena, POSITIONS_BYTES_MAX);
+    l->positions = list_topics(&req->base, &l->arena);
+    req->positions = &l->positions;
+    if (l->arena.ran_out)
+        on_loaded(&req->base, ERR_TOO_LARGE);
+    else
+        start_job(&req->base, describe_next, l->positions.topics, l->positions.count, on_loaded);
+}
+
+void share_offsets_each(const struct group_read_req *req,
+                        void (*each)(void *data, const struct offset_commit *offset), void *data)
+{
+    for (size_t i = 0; i < req->positions->count; i++) {
+        const struct share_topic_offsets *t = &req->positions->topics[i];
+        struct offset_commit commit = {.commit_time_ms = cluster_time_ms(req->base.service->cluster)};
+        memcpy(commit.topic_id, t->id, TOPIC_ID_SIZE);
+        for (size_t k = 0; t->status == 0 && k < t->count; k++) {
+            commit.partition = t->offsets[k].partition;
+            commit.offset = t->offsets[k].start_offset;
+            commit.leader_epoch = t->offsets[k].leader_epoch;
+            each(data, &commit);
+        }
+    }
 }
 
 /* ---- alter ---- */
@@ -194,7 +261,7 @@ static void run_alter(struct group_req *base, struct partition *partition, struc
     struct share_offsets_req *req = container_of(base, struct share_offsets_req, base);
     (void)partition;
     (void)coordinator;
-    start_job(base, alter_next, req->topics, req->count);
+    start_job(base, alter_next, req->topics, req->count, group_req_finish);
 }
 
 void share_offsets_alter(const struct session *session, struct share_offsets_req *req, group_cb cb)
@@ -217,8 +284,26 @@ static bool delete_queue(struct job *job, const struct queue_meta *q)
     return q != NULL;
 }
 
+static void on_marked(struct cluster_op *change)
+{
+    advance(change->data, change->status);
+}
+
+/* Sets or clears SHARE_KEPT_MARK. Returns false if there is nothing to change. */
+static bool mark_as_kept(struct job *job, bool is_kept)
+{
+    const struct service *s = job->req->service;
+    const struct queue_setting mark = {SHARE_KEPT_MARK, is_kept ? "true" : NULL};
+    if (is_kept == (metadata_group_setting(view_metadata(s), job->req->group, mark.name) != NULL))
+        return false;
+    cluster_alter_group(s->cluster, &job->change, job->req->group, &mark, 1, on_marked);
+    return true;
+}
+
 static bool delete_next(struct job *job)
 {
+    if (mark_as_kept(job, true))
+        return true;
     const struct queue_meta *q = NULL;
     for (; q == NULL && job->topics_left > 0; next_topic(job))
         if (find_topic(job, ACL_READ) != NULL && (q = current_queue(job)) == NULL)
@@ -232,7 +317,7 @@ static void run_delete(struct group_req *base, struct partition *partition, stru
     (void)partition;
     (void)coordinator;
     if (share_group_exists(base->service, base->group))
-        start_job(base, delete_next, req->topics, req->count);
+        start_job(base, delete_next, req->topics, req->count, group_req_finish);
     else
         group_req_finish(base, view_missing_error(base->service, ERR_UNKNOWN_GROUP));
 }
@@ -253,10 +338,10 @@ static bool delete_any(struct job *job)
 {
     const struct queue_meta *q = NULL;
     (void)share_each_queue(job->req->service, job->req->group, note_queue, &q);
-    return delete_queue(job, q);
+    return delete_queue(job, q) || mark_as_kept(job, false);
 }
 
 void share_offsets_delete_all(struct group_req *req)
 {
-    start_job(req, delete_any, NULL, 0);
+    start_job(req, delete_any, NULL, 0, group_req_finish);
 }

@@ -4,7 +4,7 @@
 #ifndef SERVICE_SHARE_SHARE_OFFSETS_H
 #define SERVICE_SHARE_SHARE_OFFSETS_H
 
-#include "node/service/groups/groups.h"
+#include "node/service/groups/committed.h"
 #include "proto/arena.h"
 
 struct share_offset {
@@ -29,7 +29,8 @@ struct share_offsets_req {
     struct group_req base;
     struct share_topic_offsets *topics;
     size_t count;
-    /* If set, share_offsets_describe allocates `topics` here, for all visible topics of the group. */
+    /* If set, share_offsets_describe allocates `topics` here, for all visible topics of the group. The caller
+     * must check whether the arena has run out. */
     struct arena *all_topics;
 };
 
@@ -40,6 +41,13 @@ void share_offsets_alter(const struct session *session, struct share_offsets_req
 /* Deletes the queues of the topics. Fails with ERR_GROUP_NOT_EMPTY or ERR_UNKNOWN_GROUP. */
 void share_offsets_delete(const struct session *session, struct share_offsets_req *req, group_cb cb);
 
+/* ---- for the service layer ---- */
+
+/* Continues group_describe for a share group: sets `positions`, and calls `read` again. */
+void share_offsets_load(struct group_read_req *req);
+/* Reports each of those start offsets as if it had just been committed. */
+void share_offsets_each(const struct group_read_req *req,
+                        void (*each)(void *data, const struct offset_commit *offset), void *data);
 /* Continues group_delete for a share group: deletes all of its queues, and finishes the call. */
 void share_offsets_delete_all(struct group_req *req);
 

@@ -109,6 +109,13 @@ int share_settings_describe(const struct session *session, const char *group,
     return group[0] != '\0' ? 0 : ERR_INVALID_GROUP;
 }
 
+void share_settings_each_group(const struct session *session, void (*each)(void *data, const char *group),
+                               void *data)
+{
+    if (authorize_permits(session, ACL_DESCRIBE_CONFIGS, ACL_CLUSTER, ACL_CLUSTER_NAME))
+        metadata_each_configured_group(view_metadata(session->service), each, data);
+}
+
 /* ---- queue settings ---- */
 
 static void add_number(struct share_queue_settings *out, const char *name, int64_t value, const char *unit)

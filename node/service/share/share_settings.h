@@ -15,6 +15,9 @@ struct share_setting_view {
 /* Returns 0, ERR_GROUP_DENIED or ERR_INVALID_GROUP. */
 int share_settings_describe(const struct session *session, const char *group,
                             struct share_setting_view views[SHARE_SETTINGS]);
+/* Visits the groups that have a setting, if the session may describe the cluster's settings. */
+void share_settings_each_group(const struct session *session, void (*each)(void *data, const char *group),
+                               void *data);
 
 struct share_settings_change {
     const struct queue_setting *items; /* A NULL value restores the default. */

@@ -1,7 +1,7 @@
 /* Handles ListConfigResources, which lists the topics, the brokers, and the groups that have a setting. */
-#include "node/cluster/metadata/metadata_queues.h"
 #include "node/frontend/kafka/admin/config_view.h"
 #include "node/frontend/kafka/dispatch.h"
+#include "node/service/share/share_settings.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -46,7 +46,7 @@ static bool wants(const struct request *r, enum config_resource type)
             memchr(m->resource_types.items, (int)type, (size_t)m->resource_types.count) != NULL);
 }
 
-static void list(struct listing *l, const struct metadata *metadata)
+static void list(struct listing *l)
 {
     const struct session *session = request_session(l->request);
     l->count = 0;
@@ -55,7 +55,7 @@ static void list(struct listing *l, const struct metadata *metadata)
     if (wants(l->request, CONFIG_RESOURCE_BROKER))
         view_each_node(session->service, add_node, l);
     if (wants(l->request, CONFIG_RESOURCE_GROUP))
-        metadata_each_configured_group(metadata, add_group, l);
+        share_settings_each_group(session, add_group, l);
 }
 
 void kafka_list_config_resources(struct request *r)
@@ -66,9 +66,9 @@ void kafka_list_config_resources(struct request *r)
     response.error_code =
         kafka_error_from(view_whole_cluster(request_session(r), ACL_DESCRIBE_CONFIGS, &metadata));
     if (response.error_code == KAFKA_ERR_NONE) {
-        list(&l, metadata);
+        list(&l);
         l.resources = KAFKA_NEW(&r->arena, config_resource, (size_t)l.count);
-        list(&l, metadata);
+        list(&l);
     }
     response.config_resources.items = l.resources;
     response.config_resources.count = l.count;

@@ -174,6 +174,7 @@ static void describe(struct request *r, enum group_kind kind, const struct kafka
             break;
         item->result = &call->response.groups.items[call->response.groups.count++];
         item->result->group_id = ids[i];
+        item->req.skips_offsets = true;
         group_describe(request_session(r), &item->req, on_described);
     }
     group_batch_release(&call->batch);

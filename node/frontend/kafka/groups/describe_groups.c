@@ -143,6 +143,7 @@ void kafka_describe_groups(struct request *r)
             break;
         item->result = &call->response.groups.items[call->response.groups.count++];
         item->result->group_id = m->groups.items[i];
+        item->req.skips_offsets = true;
         group_describe(request_session(r), &item->req, on_described);
     }
     group_batch_release(&call->batch);

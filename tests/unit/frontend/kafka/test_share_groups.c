@@ -1,5 +1,6 @@
 /* Tests the members, settings and offsets of share groups on a simulated node. */
 #include "node/app/node_internal.h"
+#include "node/service/groups/inspect.h"
 #include "node/service/share/share_queues.h"
 #include "proto/kafka/errors.h"
 #include "proto/util/units.h"
@@ -75,12 +76,36 @@ static int32_t count_listed(const char *filter)
     return r->groups.count;
 }
 
+static void note_offset(void *data, const struct offset_commit *commit)
+{
+    *(int64_t *)data = commit->offset;
+}
+
+static void on_described(struct group_req *req, int status)
+{
+    assert_int_equal(status, 0);
+    group_each_offset((struct group_read_req *)req, note_offset, req->data);
+}
+
+/* Returns the offset that the native protocol and the HTTP API show. */
+static int64_t described_offset(void)
+{
+    int64_t offset = -1;
+    struct session session;
+    struct group_read_req req = {.base = {.data = &offset, .group = "g"}};
+    session_init_internal(&session, &node.cluster.nodes[0]->service);
+    group_describe(&session, &req, on_described);
+    wait_ms(1000);
+    return offset;
+}
+
 static void assert_position(int64_t start_offset, int64_t lag)
 {
     const struct kafka_describe_share_offsets_response *r = CALL(DESCRIBE_SHARE_OFFSETS, "groups.group_id=g");
     assert_int_equal(r->groups.items[0].topics.count, 1);
     assert_int_equal(r->groups.items[0].topics.items[0].partitions.items[0].start_offset, start_offset);
     assert_int_equal(r->groups.items[0].topics.items[0].partitions.items[0].lag, lag);
+    assert_int_equal(described_offset(), start_offset);
 }
 
 static int16_t seek(int partition, int offset)
@@ -183,6 +208,9 @@ static void test_offsets_change_only_without_members_and_keep_the_queue(void **s
     assert_int_equal(queue()->id, id);
     assert_int_equal(ERROR_OF(DELETE_SHARE_OFFSETS, "group_id=g topics.topic_name=t"), 0);
     assert_null(queue());
+    assert_int_equal(count_listed("types_filter=share"), 1);
+    assert_int_equal(ERROR_OF(DELETE_GROUPS, "groups_names=g"), 0);
+    assert_int_equal(count_listed(""), 0);
     assert_int_equal(seek(0, 2), 0);
     assert_position(2, 11);
 }
