@@ -283,15 +283,21 @@ static void test_snapshot_restores_every_kind_of_definition(void **state)
     assert_int_equal(await_operation(f, &o), 0);
     cluster_delete_vhost(c, &o.op, "v", on_done);
     assert_int_equal(await_operation(f, &o), ERR_IN_USE);
-    cluster_alter_group(c, &o.op, "g", &(struct queue_setting){"name", "value"}, 1, on_done);
-    assert_int_equal(await_operation(f, &o), 0);
     assert_snapshot_round_trips();
 
     uint64_t before = f->nodes[2].queues_version;
     fake_world_reload(&f->world, 3);
     RUN_UNTIL(f, f->nodes[2].queues_version > before);
     assert_true(queue_on(3, "own")->changed > before);
+}
+
+static void test_snapshot_restores_group_settings(void **state)
+{
+    f = *state;
+    cluster_alter_group(cluster_of(f, 1), &o.op, "g", &(struct queue_setting){"name", "value"}, 1, on_done);
+    assert_int_equal(await_operation(f, &o), 0);
     assert_string_equal(metadata_group_setting(cluster_metadata(cluster_of(f, 3)), "g", "name"), "value");
+    assert_snapshot_round_trips();
 }
 
 static void test_bindings_beyond_the_limit_are_rejected(void **state)
@@ -359,6 +365,8 @@ int main(void)
         WITH_CLUSTER(test_change_below_the_level_asks_for_an_upgrade),
         TEST(test_transient_queues_end_with_their_session_or_process),
         TEST(test_snapshot_restores_every_kind_of_definition),
+        cmocka_unit_test_setup_teardown(test_snapshot_restores_group_settings, fixture_open_with_share_groups,
+                                        fixture_close),
         TEST(test_bindings_beyond_the_limit_are_rejected),
         TEST(test_definitions_beyond_the_size_limits_are_rejected),
         TEST(test_webhook_setting_is_rejected_below_its_feature_level),
