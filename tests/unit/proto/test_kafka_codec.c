@@ -49,12 +49,13 @@ static void test_message_table_is_consistent(void **state)
 /* docs/reference/kafka.md must list every supported API with its version range. */
 static void test_documentation_lists_every_api_version(void **state)
 {
-    char *text = calloc(1, GOLDEN_MAX_SIZE), row[128];
+    enum { PAGE_MAX_SIZE = 1024 * 1024 };
+    char *text = calloc(1, PAGE_MAX_SIZE), row[128];
     FILE *file = fopen(GOLDEN_DIR "/../../docs/reference/kafka.md", "r");
 
     (void)state;
     assert_non_null(file);
-    assert_in_range(fread(text, 1, GOLDEN_MAX_SIZE - 1, file), 1, GOLDEN_MAX_SIZE - 2);
+    assert_in_range(fread(text, 1, PAGE_MAX_SIZE - 1, file), 1, PAGE_MAX_SIZE - 2);
     fclose(file);
     for (size_t i = 0; i < kafka_api_count(); i++) {
         const struct kafka_api *api = kafka_api_at(i);

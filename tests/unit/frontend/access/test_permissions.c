@@ -220,6 +220,11 @@ static const struct rule_row kafka_rows[] = {
     {KAFKA_API_LIST_TRANSACTIONS, "", {TRANSACTION(DESCRIBE)}, .reveals = "$TOPIC"},
     {KAFKA_API_FETCH, "topics.topic=$TOPIC topics.partitions.partition=0", {TOPIC(READ)}, .until = 12},
     {KAFKA_API_FETCH, "topics.topic_id=$ID topics.partitions.partition=0", {TOPIC(READ)}, .since = 13},
+    {KAFKA_API_SHARE_FETCH, "group_id=$GROUP member_id=m topics.topic_id=$ID topics.partitions.partition_index=0",
+     {GROUP(READ), TOPIC(READ)}},
+    /* The right to the topic needs a session; see kafka/test_share_fetch.c. */
+    {KAFKA_API_SHARE_ACKNOWLEDGE, "group_id=$GROUP member_id=other share_session_epoch=1", {GROUP(READ)},
+     .result = KAFKA_ERR_SHARE_SESSION_NOT_FOUND},
     {KAFKA_API_LIST_OFFSETS, "topics.name=$TOPIC topics.partitions.timestamp=-1", {TOPIC(DESCRIBE)}},
     {KAFKA_API_OFFSET_FOR_LEADER_EPOCH, "topics.topic=$TOPIC topics.partitions.partition=0", {TOPIC(DESCRIBE)}},
     {KAFKA_API_CREATE_TOPICS, "topics.name=$TOPIC topics.num_partitions=1 topics.replication_factor=1",
