@@ -1,6 +1,7 @@
 /* Handles ApiVersions, which lists the supported APIs, their version ranges, and Kafka's features. */
 #include "node/base/feature_level.h"
 #include "node/frontend/kafka/dispatch.h"
+#include "node/frontend/kafka/kafka_connection.h"
 #include "node/frontend/kafka/release.h"
 #include "node/service/metadata_view.h"
 
@@ -53,13 +54,16 @@ static bool name_is_valid(struct kafka_string name)
     return true;
 }
 
-static int16_t check_software(const struct request *r)
+static int16_t identify_software(const struct request *r)
 {
     const struct kafka_api_versions_request *m = r->message;
-    if (r->version < 3 ||
-        (name_is_valid(m->client_software_name) && name_is_valid(m->client_software_version)))
+    if (r->version < 3)
         return KAFKA_ERR_NONE;
-    return KAFKA_ERR_INVALID_REQUEST;
+    if (!name_is_valid(m->client_software_name) || !name_is_valid(m->client_software_version))
+        return KAFKA_ERR_INVALID_REQUEST;
+    kafka_connection_of(r->connection)->is_java_client =
+        kafka_string_is(m->client_software_name, "apache-kafka-java");
+    return KAFKA_ERR_NONE;
 }
 
 /* The response's lists must have room for FEATURE_COUNT items. */
@@ -86,7 +90,7 @@ void kafka_api_versions(struct request *r)
     struct kafka_api_versions_response response = kafka_api_versions_response_default;
     response.error_code = check_version(r);
     if (response.error_code == KAFKA_ERR_NONE)
-        response.error_code = check_software(r);
+        response.error_code = identify_software(r);
     response.api_keys.items = KAFKA_NEW(&r->arena, api_versions_response_api_key, kafka_api_count());
     if (response.api_keys.items == NULL) {
         kafka_reject_too_large(r);

@@ -26,6 +26,7 @@ struct kafka_connection {
     unsigned running_others; /* Number of running requests that are not Produce requests. */
     struct unacked_table unacked;
     struct list share_sessions; /* The share sessions that end with this connection. */
+    bool is_java_client;        /* ApiVersions has named Apache Kafka's Java client. */
     bool advancing;
     struct env_task later;
     struct env_timer muted; /* The connection is muted while this timer runs. */

@@ -4,6 +4,7 @@
 #include "node/frontend/kafka/cluster_view.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/duplicate_names.h"
+#include "node/frontend/kafka/kafka_connection.h"
 #include "node/frontend/kafka/lookup.h"
 #include "node/service/discovery.h"
 #include "proto/error.h"
@@ -13,7 +14,8 @@
 enum {
     /* How long a node that is down stays in the broker list. librdkafka (2.10 to 2.16) drops a broker that is
      * not listed. If the same response also moves a partition away from that broker, librdkafka loses the
-     * partition's leader for up to a second. */
+     * partition's leader for up to a second. The Java client needs the opposite: its share consumer (4.4)
+     * keeps fetching from an unreachable leader for as long as that broker is listed. */
     DOWN_NODE_LISTED_S = 30,
 };
 
@@ -36,7 +38,9 @@ static void add_broker(void *data, const struct node_meta *node)
     struct brokers *b = data;
     struct request *r = b->call->request;
     struct node_address address = kafka_node_address(r, node->id);
-    if (address.port == 0 || view_node_is_down(r->server->service, node->id, DOWN_NODE_LISTED_S * NS_PER_S))
+    uint64_t listed_ns =
+        kafka_connection_of(r->connection)->is_java_client ? 0 : DOWN_NODE_LISTED_S * NS_PER_S;
+    if (address.port == 0 || view_node_is_down(r->server->service, node->id, listed_ns))
         return;
     struct kafka_metadata_response_broker *broker = &b->response->brokers.items[b->response->brokers.count++];
     broker->node_id = (int32_t)node->id;

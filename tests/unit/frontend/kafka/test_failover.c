@@ -107,6 +107,24 @@ static void test_dead_broker_stays_in_metadata_for_a_grace_period(void **state)
     stop(&c);
 }
 
+/* Its share consumer does not leave a dead leader that is still listed. */
+static void test_dead_broker_is_omitted_immediately_for_java_client(void **state)
+{
+    (void)state;
+    struct kafka_client c;
+    uint32_t dead = start(&c, 1);
+    struct kafka_api_versions_request request = kafka_api_versions_request_default;
+    struct kafka_api_versions_response response;
+    request.client_software_name = kafka_string_of("apache-kafka-java");
+    request.client_software_version = kafka_string_of("4.4.0");
+    kafka_client_call(&c, KAFKA_API_API_VERSIONS, 3, &request, &response);
+    assert_int_equal(count_nodes(&c), NODES);
+    local_nodes_kill_node(&cluster, dead - 1);
+    sim_run_for(cluster.sim, 1000000000);
+    assert_int_equal(count_nodes(&c), NODES - 1);
+    stop(&c);
+}
+
 /* A group coordinator is a partition leader, so FindCoordinator must not return a dead node either. */
 static void test_find_coordinator_does_not_return_crashed_node(void **state)
 {
@@ -314,6 +332,7 @@ int main(void)
         cmocka_unit_test(test_isolated_leader_does_not_report_end_of_own_or_later_epoch),
         cmocka_unit_test(test_describe_groups_fails_on_isolated_coordinator),
         cmocka_unit_test(test_dead_broker_stays_in_metadata_for_a_grace_period),
+        cmocka_unit_test(test_dead_broker_is_omitted_immediately_for_java_client),
         cmocka_unit_test(test_metadata_responds_within_probe_timeout_when_leader_is_frozen),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
