@@ -41,7 +41,8 @@ func (c *shareConsumer) run(command string, arguments []string) (words []string,
 	switch command {
 	case "open": // This client has no modes: a poll accepts the earlier records that were not acknowledged.
 		settings := []kgo.Opt{kgo.ShareGroup(arguments[0]), kgo.ConsumeTopics(arguments[1]), kgo.ShareAckCallback(c.onAcks),
-			kgo.FetchMaxWait(500 * time.Millisecond)}
+			// With a strict limit the client waits at each node in turn, and by default it looks for new leaders every 5 s.
+			kgo.FetchMaxWait(100 * time.Millisecond), kgo.MetadataMinAge(250 * time.Millisecond)}
 		if limit := must(strconv.Atoi(arguments[3])); limit > 0 {
 			settings = append(settings, kgo.ShareMaxRecords(int32(limit)), kgo.ShareMaxRecordsStrict())
 		}
