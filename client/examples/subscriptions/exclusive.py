@@ -2,9 +2,9 @@
 from pika.exceptions import ChannelClosedByBroker
 from subscriber import Subscriber
 
-owner = Subscriber("archive", exclusive=True)
+owner = Subscriber("recorder", exclusive=True)
 try:
-    Subscriber("archive", exclusive=True)
+    Subscriber("recorder", exclusive=True)
 except ChannelClosedByBroker as error:
     print("second consumer: error", error.reply_code)
 
