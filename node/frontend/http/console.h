@@ -3,7 +3,7 @@
 #ifndef FRONTEND_HTTP_CONSOLE_H
 #define FRONTEND_HTTP_CONSOLE_H
 
-#include "node/frontend/http/http.h"
+#include "node/frontend/common/http/http.h"
 
 #define CONSOLE_PREFIX "/console/"
 

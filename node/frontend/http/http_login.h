@@ -6,7 +6,7 @@
 #ifndef FRONTEND_HTTP_HTTP_LOGIN_H
 #define FRONTEND_HTTP_HTTP_LOGIN_H
 
-#include "node/frontend/http/http.h"
+#include "node/frontend/common/http/http.h"
 #include "node/service/service.h"
 
 /* The requests that wait for a check, on all listeners. */

@@ -8,7 +8,7 @@
 #ifndef FRONTEND_HTTP_API_ORIGIN_H
 #define FRONTEND_HTTP_API_ORIGIN_H
 
-#include "node/frontend/http/http.h"
+#include "node/frontend/common/http/http.h"
 
 /* Returns NULL if the request may proceed, and otherwise a static reason. `hosts` is the setting http-hosts.
  */

@@ -2,8 +2,8 @@
 #ifndef FRONTEND_HTTP_API_ROUTER_H
 #define FRONTEND_HTTP_API_ROUTER_H
 
+#include "node/frontend/common/http/http.h"
 #include "node/frontend/http/api/call.h"
-#include "node/frontend/http/http.h"
 
 /* Returns the operation, or NULL. In that case, `allowed` lists the methods that the path has, if any. */
 const struct api_operation *api_route(const struct http_request *request, char allowed[HTTP_ALLOW_SIZE]);

@@ -1,5 +1,5 @@
 /* Tests what an HTTPS handler learns about the client. tests/cluster/test_tls.py covers the TLS policy. */
-#include "node/frontend/http/http.h"
+#include "node/frontend/common/http/http.h"
 #include "proto/util/units.h"
 #include "tests/unit/run_until.h"
 #include "tests/unit/support/certificates.h"

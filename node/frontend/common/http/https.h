@@ -4,10 +4,10 @@
  * libmicrohttpd cannot replace its credentials while it runs. Each connection therefore gets the current
  * `struct https_credentials` before its handshake, and keeps a reference until it closes. This header is
  * private to the HTTP frontend. */
-#ifndef FRONTEND_HTTP_HTTPS_H
-#define FRONTEND_HTTP_HTTPS_H
+#ifndef FRONTEND_COMMON_HTTP_HTTPS_H
+#define FRONTEND_COMMON_HTTP_HTTPS_H
 
-#include "node/frontend/http/http.h"
+#include "node/frontend/common/http/http.h"
 #include <gnutls/gnutls.h>
 
 /* TLS 1.2 and 1.3, ECDHE, AEAD, and keys of at least 112 bits of security. */

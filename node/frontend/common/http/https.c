@@ -1,5 +1,5 @@
 /* Builds GnuTLS credentials and verifies client certificates; see https.h. */
-#include "node/frontend/http/https.h"
+#include "node/frontend/common/http/https.h"
 #include "node/base/memory.h"
 #include <gnutls/x509.h>
 #include <stdatomic.h>

@@ -3,8 +3,8 @@
  *
  * Invariant: the HTTP thread never touches the node's data. A node whose loop is stuck therefore does not
  * respond, which is the failure that a liveness probe must detect. */
-#ifndef FRONTEND_HTTP_HTTP_H
-#define FRONTEND_HTTP_HTTP_H
+#ifndef FRONTEND_COMMON_HTTP_HTTP_H
+#define FRONTEND_COMMON_HTTP_HTTP_H
 
 #include "node/base/logger.h"
 #include "node/env/env.h"
@@ -32,6 +32,9 @@ struct http_request {
     char path[HTTP_PATH_SIZE];
     struct http_parameter query[HTTP_QUERY_MAX];
     unsigned query_count;
+    struct http_parameter
+        *headers; /* All headers in the client's order and spelling, including repeated ones. */
+    unsigned header_count;
     struct bytes body;         /* Empty unless the path begins with http_options.writable_prefix. */
     int body_status;           /* 0, or ERR_TOO_LARGE or ERR_OVERLOADED if the body was discarded. */
     char peer[HTTP_PEER_SIZE]; /* The client's address, in the form of env_stream_peer. */
@@ -103,6 +106,8 @@ bool http_continue(struct http_response *response, const char *cursor);
 /* Adds a copy of a header. All headers together must fit into HTTP_HEADERS_SIZE, so the caller must limit a
  * value that comes from a client. Cache-Control is no-store unless it is added. */
 void http_add_header(struct http_response *response, const char *name, const char *value);
+/* Returns the value of the first header with this name, which is not case-sensitive, or NULL. */
+const char *http_header(const struct http_request *request, const char *name);
 /* Returns true for the methods GET and HEAD. */
 bool http_is_read(const struct http_request *request);
 /* Decodes percent-encoded text. Returns false if the result does not fit, or contains a zero. */

@@ -1,11 +1,11 @@
 /* Passes requests and responses between libmicrohttpd's thread and the event loop, and limits connections and
  * memory. */
-#include "node/frontend/http/http.h"
+#include "node/frontend/common/http/http.h"
 #include "node/base/assert.h"
 #include "node/base/list.h"
 #include "node/base/log_limit.h"
 #include "node/base/memory.h"
-#include "node/frontend/http/https.h"
+#include "node/frontend/common/http/https.h"
 #include "proto/util/units.h"
 #include <errno.h>
 #include <gnutls/abstract.h>
@@ -101,6 +101,7 @@ struct http_call {
     struct http_response response;
     size_t held_bytes;
     struct http_request request;
+    struct http_parameter headers[];
 };
 
 static bool uses_tls(const struct http *h)
@@ -285,6 +286,15 @@ void http_add_header(struct http_response *response, const char *name, const cha
     memcpy(response->headers + response->headers_size, name, name_size);
     memcpy(response->headers + response->headers_size + name_size, value, value_size);
     response->headers_size += name_size + value_size;
+}
+
+const char *http_header(const struct http_request *request, const char *name)
+{
+    for (unsigned i = 0; i < request->header_count; i++) {
+        if (strcasecmp(request->headers[i].name, name) == 0)
+            return request->headers[i].value;
+    }
+    return NULL;
 }
 
 bool http_is_read(const struct http_request *request)
@@ -604,6 +614,14 @@ static enum MHD_Result add_parameter(void *data, enum MHD_ValueKind kind, const 
     return MHD_YES;
 }
 
+static enum MHD_Result add_header(void *data, enum MHD_ValueKind kind, const char *name, const char *value)
+{
+    struct http_request *request = data;
+    (void)kind;
+    request->headers[request->header_count++] = (struct http_parameter){name, value != NULL ? value : ""};
+    return MHD_YES;
+}
+
 /* Leaves the path and the query encoded, so that %2F differs from a separator. */
 static size_t keep_encoded(void *data, struct MHD_Connection *connection, char *text)
 {
@@ -615,7 +633,10 @@ static size_t keep_encoded(void *data, struct MHD_Connection *connection, char *
 static struct http_call *call_create(struct http *h, struct MHD_Connection *connection, const char *method,
                                      const char *path)
 {
-    struct http_call *call = memory_zalloc(sizeof(*call));
+    size_t header_count = (size_t)MHD_get_connection_values(connection, MHD_HEADER_KIND, NULL, NULL);
+    struct http_call *call = memory_zalloc(sizeof(*call) + header_count * sizeof(call->headers[0]));
+    call->request.headers = call->headers;
+    MHD_get_connection_values(connection, MHD_HEADER_KIND, add_header, &call->request);
     const char *prefix = h->options.writable_prefix;
     call->is_writable = prefix != NULL && strncmp(path, prefix, strlen(prefix)) == 0;
     call->response.resume = resume_call;
