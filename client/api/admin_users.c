@@ -207,8 +207,10 @@ int flotilla_user_list(struct flotilla_client *client, const char *name, int tim
     for (size_t i = 0; i < list.count; i++) {
         const Flotilla__UserInfo *u = list.entries[i];
         users[i] = client_result_alloc(result, sizeof(**users));
-        *users[i] =
-            (struct flotilla_user_info){u->name, u->super_user, u->sha256_iterations, u->sha512_iterations};
+        *users[i] = (struct flotilla_user_info){.name = u->name,
+                                                .super_user = u->super_user,
+                                                .sha256_iterations = u->sha256_iterations,
+                                                .sha512_iterations = u->sha512_iterations};
     }
     *result = (struct flotilla_users){(const struct flotilla_user_info *const *)users, list.count};
     *out = result;

@@ -509,11 +509,21 @@ int flotilla_group_delete(struct flotilla_client *client, const char *group, con
 /* The SCRAM mechanisms of a user, as a bit mask. */
 enum { FLOTILLA_SCRAM_SHA_256 = 1, FLOTILLA_SCRAM_SHA_512 = 2, FLOTILLA_SCRAM_BOTH = 3 };
 
+struct flotilla_access_key_info {
+    const char *id;
+    int64_t created_ms; /* Since the epoch. */
+};
+struct flotilla_access_key {
+    const char *id;
+    const char *secret;
+};
 struct flotilla_user_info {
     const char *name;
     int super_user;
     uint32_t sha256_iterations; /* 0 if the user cannot log in with this mechanism. */
     uint32_t sha512_iterations;
+    const struct flotilla_access_key_info *const *access_keys; /* From oldest to newest. */
+    size_t access_key_count;
 };
 struct flotilla_users {
     const struct flotilla_user_info *const *users; /* Sorted by name. */
@@ -545,6 +555,13 @@ int flotilla_user_delete(struct flotilla_client *client, const char *name, int t
  * FLOTILLA_ERR_NOT_FOUND. */
 int flotilla_user_list(struct flotilla_client *client, const char *name, int timeout_ms,
                        const struct flotilla_users **users, char *error, size_t error_size);
+/* Creates an access key, with which SQS clients act as `user`. No later call returns the secret. Returns
+ * FLOTILLA_ERR_NOT_FOUND for an unknown user, and FLOTILLA_ERR_TOO_LARGE if the user has four keys. */
+int flotilla_access_key_create(struct flotilla_client *client, const char *user, int timeout_ms,
+                               const struct flotilla_access_key **key, char *error, size_t error_size);
+/* Deletes one of the user's access keys, or returns FLOTILLA_ERR_NOT_FOUND. */
+int flotilla_access_key_delete(struct flotilla_client *client, const char *user, const char *id,
+                               int timeout_ms, char *error, size_t error_size);
 /* Reports how a node identifies this client. Requires no right, and also works without access control. */
 int flotilla_session_describe(struct flotilla_client *client, int timeout_ms,
                               const struct flotilla_session_info **session, char *error, size_t error_size);

@@ -23,6 +23,7 @@ extern const struct cli_command cmd_request, cmd_reply;
 extern const struct cli_command cmd_vhost_create, cmd_vhost_list, cmd_vhost_delete;
 extern const struct cli_command cmd_user_create, cmd_user_list, cmd_user_describe, cmd_user_password,
     cmd_user_delete, cmd_user_whoami, cmd_user_verifier;
+extern const struct cli_command cmd_user_key_create, cmd_user_key_list, cmd_user_key_delete;
 extern const struct cli_command cmd_acl_grant, cmd_acl_deny, cmd_acl_revoke, cmd_acl_list, cmd_acl_explain;
 extern const struct cli_command cmd_quota_set, cmd_quota_list, cmd_quota_delete;
 extern const struct cli_command cmd_export, cmd_apply;

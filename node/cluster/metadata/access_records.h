@@ -10,6 +10,10 @@ bool verifier_record_is_valid(const Flotilla__VerifierRecord *record);
 /* Copies a valid record. */
 struct scram_verifier verifier_decode(const Flotilla__VerifierRecord *record);
 
+bool key_record_is_valid(const Flotilla__AccessKeyRecord *record);
+/* Copies a valid record. */
+struct access_key key_decode(const Flotilla__AccessKeyRecord *record);
+
 /* The records of a list of users. `list` holds `count` items. Start with a zeroed struct. */
 struct user_records {
     Flotilla__UserRecord **list;
@@ -18,7 +22,7 @@ struct user_records {
 void user_records_add(struct user_records *records, const struct user_meta *user);
 void user_records_close(struct user_records *records);
 bool user_record_is_valid(const Flotilla__UserRecord *record);
-/* Copies a valid record. */
+/* Copies a valid record, except for its access keys. */
 struct user_meta user_decode(const Flotilla__UserRecord *record);
 
 Flotilla__AclRecord acl_encode(const struct acl *rule);

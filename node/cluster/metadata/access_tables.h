@@ -11,6 +11,7 @@ enum { RECENT_CHANGES_MAX = 1024 };
 struct access_tables {
     uint64_t version;         /* See metadata_access_version. It is local to the node. */
     struct sorted_set users;  /* Of struct user_meta, by name. */
+    struct sorted_set keys;   /* Of struct user_key, by id. It is an index into `users`. */
     struct sorted_set seeded; /* Of strings; see metadata_user_was_seeded. */
     struct acl_table *acls;
     struct sorted_set quotas; /* Of struct quota_meta, by entity. */
@@ -34,6 +35,10 @@ bool user_has_verifier(const struct user_meta *user);
 
 /* Adds or replaces a user. A user without a verifier is deleted. */
 void access_tables_put_user(struct access_tables *t, const struct user_meta *user);
+/* Adds a key to an existing user. Returns false if the id is in use or the user has USER_KEYS_MAX keys. */
+bool access_tables_add_key(struct access_tables *t, const char *name, const struct access_key *key);
+/* The key must exist. */
+void access_tables_remove_key(struct access_tables *t, const char *id);
 void access_tables_mark_seeded(struct access_tables *t, const char *name);
 const struct quota_meta *access_tables_quota(const struct access_tables *t,
                                              const struct quota_entity *entity);

@@ -6,12 +6,14 @@
 
 #include "node/cluster/metadata/metadata.h"
 #include "node/security/acl_table.h"
+#include "proto/security/access_key.h"
 #include "proto/security/scram.h"
 
-/* Limits on the tables. Together they keep this part of a snapshot below 24 MiB. Applying a command checks
+/* Limits on the tables. Together they keep this part of a snapshot below 27 MiB. Applying a command checks
  * them, so a different value needs a new feature level. */
 enum {
     USERS_MAX = 10000,
+    USER_KEYS_MAX = 4,
     ACLS_MAX = 100000,
     ACLS_BYTES_MAX = 8 << 20, /* See acl_table_text_bytes. */
     QUOTAS_MAX = 10000,
@@ -27,6 +29,12 @@ int metadata_check_access(const struct metadata *m, const Flotilla__ChangeAccess
 
 /* ---- users ---- */
 
+struct access_key {
+    char id[ACCESS_KEY_ID_LENGTH + 1]; /* Unique in the cluster. */
+    char secret[ACCESS_KEY_SECRET_LENGTH + 1];
+    int64_t created_ms; /* Since the epoch. */
+};
+
 /* A user exists while it has at least one verifier. */
 struct user_meta {
     char name[USER_NAME_MAX + 1];
@@ -38,6 +46,8 @@ struct user_meta {
     uint64_t password_changed;
     /* Indexed by enum scram_mechanism minus 1. The mechanism of an unused entry is 0. */
     struct scram_verifier verifiers[SCRAM_MECHANISMS];
+    struct access_key keys[USER_KEYS_MAX]; /* From oldest to newest. */
+    unsigned key_count;
 };
 
 const struct user_meta *metadata_user(const struct metadata *m, const char *name); /* NULL if unknown. */
@@ -45,6 +55,13 @@ const struct user_meta *metadata_user(const struct metadata *m, const char *name
 void metadata_each_user(const struct metadata *m, void (*each)(void *data, const struct user_meta *user),
                         void *data);
 size_t metadata_user_count(const struct metadata *m);
+
+struct user_key {
+    const struct user_meta *user;
+    const struct access_key *key;
+};
+const struct user_key *metadata_access_key(const struct metadata *m, const char *id); /* NULL if unknown. */
+
 /* Returns true if a node has ever proposed this name as an initial user, even if the user existed already or
  * has been deleted since. Such a name is never seeded again. */
 bool metadata_user_was_seeded(const struct metadata *m, const char *name);

@@ -47,13 +47,23 @@ struct password_change {
  * strings must stay valid until the callback. */
 void admin_set_password(const struct session *session, struct admin_req *req,
                         const struct password_change *change, admin_cb cb);
-/* Deletes a user with all credentials. The user's ACLs and quotas remain. */
+/* Deletes a user with all credentials and access keys. The user's ACLs and quotas remain. */
 void admin_delete_user(const struct session *session, struct admin_req *req, const char *name, admin_cb cb);
+
+/* Gives an existing user an access key, or deletes the key if `secret` is NULL. Adding the same key again
+ * succeeds. Fails with ERR_INVALID_CREDENTIAL (format), ERR_NOT_FOUND (user or key), or ERR_EXISTS. */
+void admin_alter_access_key(const struct session *session, struct admin_req *req, const char *user,
+                            const char *id, const char *secret, admin_cb cb);
 
 struct user_view {
     const char *name;
     bool is_super_user;
     uint32_t iterations[SCRAM_MECHANISMS]; /* Indexed by enum scram_mechanism minus 1; 0 if not set. */
+    struct {
+        const char *id;
+        int64_t created_ms;
+    } keys[USER_KEYS_MAX];
+    unsigned key_count;
 };
 /* Reports the named user, or all users if `name` is NULL. Returns ERR_NOT_FOUND for an unknown name. */
 int admin_describe_users(const struct session *session, const char *name,

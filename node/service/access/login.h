@@ -19,6 +19,7 @@
 
 #include "node/security/sasl.h"
 #include "node/service/access/access.h"
+#include "proto/security/access_key.h"
 
 enum {
     /* A failure is reported this long after its step began, which also hides how long the check took. */
@@ -69,12 +70,13 @@ struct login {
     struct session *session;
     const struct login_callbacks *callbacks;
     bool is_encrypted, is_loopback, is_per_request;
-    bool is_final;                    /* True once the session's user can no longer change. */
-    bool has_unusable_certificate;    /* True until that has been reported. */
-    unsigned method;                  /* The session's enum sasl_mechanism, or LOGIN_CERTIFICATE. */
-    uint64_t user_created;            /* user_meta.created for a login with a password; otherwise 0. */
-    uint64_t certificate_deadline_ms; /* In env_now_ms; 0 if there is no certificate. */
-    struct login_exchange *exchange;  /* Allocated in the states EXCHANGING and CHECKING. */
+    bool is_final;                 /* True once the session's user can no longer change. */
+    bool has_unusable_certificate; /* True until that has been reported. */
+    unsigned method;               /* The session's enum sasl_mechanism, or another method. */
+    uint64_t user_created;         /* user_meta.created for a login with a password; otherwise 0. */
+    char access_key_id[ACCESS_KEY_ID_LENGTH + 1]; /* Empty unless the login used a signature. */
+    uint64_t certificate_deadline_ms;             /* In env_now_ms; 0 if there is no certificate. */
+    struct login_exchange *exchange;              /* Allocated in the states EXCHANGING and CHECKING. */
     struct env_timer expiry;
     struct access_observer observer;
 };
@@ -105,6 +107,13 @@ int login_begin(struct login *l, struct sasl_text mechanism);
 /* Passes the client's next token, which is copied. Requires the state LOGIN_EXCHANGING. `step_done` runs
  * later, never from inside this call. */
 void login_step(struct login *l, struct sasl_text token);
+
+struct sigv4_claim;
+/* Logs in with the signature of one request (security/sigv4.h), instead of login_begin and login_step.
+ * Requires a new login and access control. `step_done` runs later. After ERR_AUTHENTICATION_FAILED, the
+ * claim's `fault` and `reason` may be shown to the client: key ids are random, so they reveal no user.
+ * `claim` must stay valid until then. The session ends when its key is deleted. */
+void login_with_signature(struct login *l, struct sigv4_claim *claim);
 
 int login_admit_first(struct login *l); /* Private. */
 /* Returns 0 if the session may make a request that is not part of a login, or ERR_LOGIN_REQUIRED. A session
