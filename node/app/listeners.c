@@ -9,7 +9,7 @@
 #include <stdio.h>
 #include <string.h>
 
-/* The frontends that run on frontend/common. HTTP has its own server library. */
+/* The frontends that run on frontend/common. HTTP and SQS use common/http instead. */
 static const struct connection_protocol *const protocols[LISTENER_PROTOCOLS] = {
     [LISTENER_NATIVE] = &native_protocol,
     [LISTENER_KAFKA] = &kafka_protocol,
@@ -80,22 +80,36 @@ static unsigned http_connections_max(const struct node *n)
     return count > 0 ? n->files.http_connections / count : 0;
 }
 
+static struct http_options api_options(struct node *n)
+{
+    return (struct http_options){.handler = endpoints_handle,
+                                 .data = &n->endpoints,
+                                 .writable_prefix = API_PREFIX,
+                                 .streams_max = 3 * http_connections_max(n) / 16,
+                                 .connections_max = http_connections_max(n)};
+}
+
+static struct http_options sqs_options(struct node *n)
+{
+    unsigned count = listener_list_count(&n->listeners, LISTENER_SQS);
+    return (struct http_options){.handler = sqs_server_handle,
+                                 .data = &n->sqs,
+                                 .writable_prefix = "",
+                                 .connections_max = n->files.http_connections / count};
+}
+
 static int listen_http(struct node *n, const struct listener_config *l, uint16_t *port)
 {
     if (n->config.http_off)
         return 0;
-    const struct http_options options = {.env = n->env,
-                                         .host = l->bind.host,
-                                         .port = l->bind.port,
-                                         .handler = endpoints_handle,
-                                         .data = &n->endpoints,
-                                         .writable_prefix = API_PREFIX,
-                                         .logger = n->logger,
-                                         .listener = &l->advertised,
-                                         .security = l->advertised.security,
-                                         .keyring = n->keyring,
-                                         .streams_max = 3 * http_connections_max(n) / 16,
-                                         .connections_max = http_connections_max(n)};
+    struct http_options options = l->advertised.protocol == LISTENER_SQS ? sqs_options(n) : api_options(n);
+    options.env = n->env;
+    options.host = l->bind.host;
+    options.port = l->bind.port;
+    options.logger = n->logger;
+    options.listener = &l->advertised;
+    options.security = l->advertised.security;
+    options.keyring = n->keyring;
     int rv = http_start(&options, &n->http[n->http_count]);
     if (rv == 0)
         *port = http_port(n->http[n->http_count++]);
@@ -118,9 +132,9 @@ int listeners_open(struct node *n, char *message, size_t message_size)
         struct listener_config *l = &n->listeners.items[i];
         char label[LISTENER_LABEL_SIZE];
         uint16_t port = l->bind.port;
-        if (l->advertised.protocol == LISTENER_SQS || l->advertised.protocol == LISTENER_NATS)
-            continue; /* These protocols have no frontend yet. */
-        int rv = l->advertised.protocol == LISTENER_HTTP
+        if (l->advertised.protocol == LISTENER_NATS)
+            continue; /* This protocol has no frontend yet. */
+        int rv = l->advertised.protocol == LISTENER_HTTP || l->advertised.protocol == LISTENER_SQS
                      ? listen_http(n, l, &port)
                      : server_listen(&n->server, protocols[l->advertised.protocol], l, &port);
         if (rv != 0)

@@ -401,6 +401,7 @@ static int start_cluster(struct start *s)
     rpc_add_observer(n->rpc, &n->peer_observer);
     n->endpoints.service = &n->service;
     api_start(&n->endpoints.api, &n->service);
+    sqs_server_start(&n->sqs, &n->service);
     broker_set_cluster(n->broker, n->cluster);
     transaction_host_start(n->service.transaction_host, n->cluster);
     queue_host_set_cluster(n->service.queue_host, n->cluster);

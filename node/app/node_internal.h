@@ -8,6 +8,7 @@
 #include "node/frontend/common/file_budget.h"
 #include "node/frontend/common/server.h"
 #include "node/frontend/http/endpoints.h"
+#include "node/frontend/sqs/server.h"
 #include "node/partition/cleaner/cleaner.h"
 #include "node/partition/partition.h"
 #include "node/security/audit.h"
@@ -54,6 +55,7 @@ struct node {
     struct http *http[LISTENERS_MAX];
     unsigned http_count;
     struct endpoints endpoints;
+    struct sqs_server sqs;
     struct node_meta self;
     char peer_address[ADDRESS_TEXT_SIZE];
 

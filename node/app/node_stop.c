@@ -125,6 +125,7 @@ static void close_cluster(void *data)
     struct node *n = data;
     n->endpoints.service = NULL;
     api_stop(&n->endpoints.api);
+    sqs_server_stop(&n->sqs);
     tracer_stop(&n->service);
     if (n->started) {
         partition_queries_stop(&n->service);

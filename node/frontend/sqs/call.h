@@ -9,9 +9,12 @@
 #include "node/service/queues/definitions.h"
 #include <jansson.h>
 
+struct http_request;
+
 /* All pointers are valid until the call ends. */
 struct sqs_call {
     const struct session *session;
+    const struct http_request *request;
     json_t *input; /* An object whose members match the action's parameters. */
     void *state;   /* The action's own memory, initially zeroed. */
     /* The queue of the parameter QueueUrl, if the action has a `right`. */
@@ -39,8 +42,8 @@ struct sqs_action {
 };
 
 struct sqs_error {
-    const char
-        *type; /* A static name, such as "QueueDoesNotExist". errors.c has its status and query code. */
+    /* A static name, such as "QueueDoesNotExist". errors.c has its status and query code. */
+    const char *type;
     char message[512];
 };
 
@@ -53,7 +56,7 @@ json_t *sqs_error_entry(const struct sqs_error *error, const char *id);
 /* Returns false unless `object` is an object without unknown, missing or mistyped members. */
 bool sqs_check_parameters(json_t *object, const struct sqs_parameter *parameters, struct sqs_error *error);
 
-/* Takes over the reference of `output`. */
+/* Takes over the reference of `output`, which must not change afterwards. NULL stands for {}. */
 void sqs_respond(struct sqs_call *call, json_t *output);
 void sqs_fail(struct sqs_call *call, const struct sqs_error *error);
 

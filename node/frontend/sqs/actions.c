@@ -1,0 +1,22 @@
+/* The table of all actions; see actions.h. */
+#include "node/frontend/sqs/actions.h"
+#include <string.h>
+
+const struct sqs_action *const sqs_actions[] = {
+    /* Queues. */
+
+    /* Messages. */
+
+    NULL,
+};
+
+const struct sqs_action *sqs_action_find(const char *target)
+{
+    static const char prefix[] = "AmazonSQS.";
+    if (strncmp(target, prefix, strlen(prefix)) != 0)
+        return NULL;
+    const struct sqs_action *const *action = sqs_actions;
+    while (*action != NULL && strcmp((*action)->name, target + strlen(prefix)) != 0)
+        action++;
+    return *action;
+}

@@ -1,0 +1,91 @@
+/* Parses and checks the parameters of an action; see input.h. */
+#include "node/frontend/sqs/input.h"
+#include <string.h>
+
+/* A parsed value takes up to 80 times the memory of its text. The largest valid batch has about 700 values.
+ */
+enum { VALUES_MAX = 2048 };
+
+static const char *type_name(json_type type)
+{
+    switch (type) {
+    case JSON_OBJECT:
+        return "an object";
+    case JSON_ARRAY:
+        return "a list";
+    case JSON_STRING:
+        return "a string";
+    case JSON_INTEGER:
+        return "an integer";
+    default:
+        return "of another type";
+    }
+}
+
+bool sqs_check_parameters(json_t *object, const struct sqs_parameter *parameters, struct sqs_error *error)
+{
+    if (!json_is_object(object))
+        return sqs_error_set(error, "InvalidParameterValue", "The parameters must be a JSON object.");
+    const char *name;
+    json_t *value;
+    void *next;
+    json_object_foreach_safe (object, next, name, value) {
+        const struct sqs_parameter *p = parameters;
+        while (p->name != NULL && strcmp(p->name, name) != 0)
+            p++;
+        if (json_is_null(value)) /* The protocol treats null as absent. */
+            json_object_del(object, name);
+        else if (p->name == NULL)
+            return sqs_error_set(error, "InvalidParameterValue", "The parameter %.128s is not supported.",
+                                 name);
+        else if (json_typeof(value) != p->type)
+            return sqs_error_set(error, "InvalidParameterValue", "The parameter %s must be %s.", name,
+                                 type_name(p->type));
+    }
+    for (const struct sqs_parameter *p = parameters; p->name != NULL; p++) {
+        if (p->is_required && json_object_get(object, p->name) == NULL)
+            return sqs_error_set(error, "MissingParameter", "The request must contain the parameter %s.",
+                                 p->name);
+    }
+    return true;
+}
+
+/* Returns an upper limit on the number of nested values. Each follows a comma or an opening bracket. */
+static size_t count_values(const struct bytes *text)
+{
+    size_t count = 0;
+    bool is_in_string = false;
+    for (size_t i = 0; i < text->size; i++) {
+        unsigned char c = text->data[i];
+        if (c == '\\')
+            i++;
+        else if (c == '"')
+            is_in_string = !is_in_string;
+        else if (!is_in_string)
+            count += c == ',' || c == '[' || c == '{';
+    }
+    return count;
+}
+
+json_t *sqs_input_parse(const struct bytes *body, const struct sqs_parameter *parameters,
+                        struct sqs_error *error)
+{
+    if (body->size > VALUES_MAX && count_values(body) > VALUES_MAX) {
+        sqs_error_set(error, "InvalidParameterValue", "A request may contain at most %d JSON values.",
+                      VALUES_MAX);
+        return NULL;
+    }
+    json_error_t cause;
+    json_t *input = body->size == 0
+                        ? json_object()
+                        : json_loadb((const char *)body->data, body->size, JSON_REJECT_DUPLICATES, &cause);
+    if (input == NULL && json_error_code(&cause) == json_error_null_character)
+        sqs_error_set(error, "InvalidMessageContents", "The character #x0 is not allowed.");
+    else if (input == NULL)
+        sqs_error_set(error, "SerializationException", "The body is not valid JSON at byte %d: %s",
+                      cause.position, cause.text);
+    else if (sqs_check_parameters(input, parameters, error))
+        return input;
+    json_decref(input);
+    return NULL;
+}

@@ -1,0 +1,12 @@
+/* Parses the body of a request. Internal to the frontend. */
+#ifndef FRONTEND_SQS_INPUT_H
+#define FRONTEND_SQS_INPUT_H
+
+#include "node/frontend/sqs/call.h"
+
+/* Returns a new object that matches `parameters`, or NULL after filling `error`. No string in it contains a
+ * zero. May run on any thread. */
+json_t *sqs_input_parse(const struct bytes *body, const struct sqs_parameter *parameters,
+                        struct sqs_error *error);
+
+#endif

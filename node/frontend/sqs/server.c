@@ -1,0 +1,332 @@
+/* Takes an HTTP request through its checks to an action, and writes the response; see server.h. */
+#include "node/frontend/sqs/server.h"
+#include "node/base/memory.h"
+#include "node/frontend/sqs/actions.h"
+#include "node/frontend/sqs/errors.h"
+#include "node/frontend/sqs/input.h"
+#include "node/frontend/sqs/names.h"
+#include "node/service/access/login.h"
+#include <stdio.h>
+
+/* A worker thread parses or writes JSON above this size, which takes more than half a millisecond. */
+enum { INLINE_JSON_MAX_BYTES = 32 * 1024 };
+
+/* A request in progress. */
+struct sqs_request {
+    struct sqs_call call;
+    struct sqs_server *server;
+    const struct sqs_action *action; /* NULL if the request names none. */
+    struct http_response *response;
+    struct session session;
+    struct login login;
+    struct definition_req find;
+    struct env_work work;
+    struct sqs_error error; /* Its type is NULL unless the request has failed. */
+    json_t *output;
+    bool is_canceled, is_done;
+};
+
+/* ---- metrics ---- */
+
+struct sqs_counter {
+    char labels[128];
+    uint64_t count;
+    struct metric metric;
+    UT_hash_handle hh;
+};
+
+/* Both labels are static names, so a client cannot create more series than there are pairs of them. */
+static void count_response(const struct sqs_request *r)
+{
+    struct sqs_server *server = r->server;
+    struct sqs_counter *counter;
+    char labels[sizeof(counter->labels)];
+    snprintf(labels, sizeof(labels), "action=\"%s\",error=\"%s\"",
+             r->action != NULL ? r->action->name : "unknown", r->error.type != NULL ? r->error.type : "none");
+    HASH_FIND_STR(server->counters, labels, counter);
+    if (counter == NULL) {
+        counter = memory_zalloc(sizeof(*counter));
+        memcpy(counter->labels, labels, sizeof(labels));
+        HASH_ADD_STR(server->counters, labels, counter);
+        metrics_add_counter(server->service->metrics, &counter->metric, "flotilla_sqs_responses_total",
+                            "Responses to SQS requests, by action and error.", labels, &counter->count);
+    }
+    counter->count++;
+}
+
+/* ---- responses ---- */
+
+static int append_text(const char *text, size_t size, void *data)
+{
+    bytes_append(data, text, size);
+    return 0;
+}
+
+/* Takes over the reference of `body`. */
+static void write_json(struct http_response *response, json_t *body)
+{
+    json_dump_callback(body, append_text, &response->body, JSON_COMPACT);
+    json_decref(body);
+}
+
+/* Returns the total size of the strings within `value`. */
+static size_t text_bytes(json_t *value)
+{
+    size_t bytes = json_string_length(value);
+    for (size_t i = 0; i < json_array_size(value); i++)
+        bytes += text_bytes(json_array_get(value, i));
+    for (void *i = json_object_iter(value); i != NULL; i = json_object_iter_next(value, i))
+        bytes += text_bytes(json_object_iter_value(i));
+    return bytes;
+}
+
+static void convert_json(struct sqs_request *r, size_t bytes, void (*convert)(struct env_work *work),
+                         void (*done)(struct env_work *work))
+{
+    if (bytes > INLINE_JSON_MAX_BYTES) {
+        env_work(r->server->service->env, &r->work, convert, done);
+    } else {
+        convert(&r->work);
+        done(&r->work);
+    }
+}
+
+static void write_output(struct env_work *work)
+{
+    struct sqs_request *r = container_of(work, struct sqs_request, work);
+    write_json(r->response, r->output);
+}
+
+static void on_written(struct env_work *work)
+{
+    struct sqs_request *r = container_of(work, struct sqs_request, work);
+    r->is_done = true;
+    if (r->response->waits)
+        http_resume(r->response);
+}
+
+void sqs_respond(struct sqs_call *call, json_t *output)
+{
+    struct sqs_request *r = container_of(call, struct sqs_request, call);
+    call->cancel = NULL;
+    r->output = output != NULL ? output : json_object();
+    convert_json(r, text_bytes(r->output), write_output, on_written);
+}
+
+void sqs_fail(struct sqs_call *call, const struct sqs_error *error)
+{
+    struct sqs_request *r = container_of(call, struct sqs_request, call);
+    r->error.type = error->type;
+    sqs_respond(call, sqs_error_describe(error, r->response));
+}
+
+static void fail_with_status(struct sqs_request *r, int status, const char *message)
+{
+    sqs_error_from_status(&r->error, status, message);
+    sqs_fail(&r->call, &r->error);
+}
+
+/* A client of the query protocol can show an error only if it is XML. */
+static void reject_query_protocol(struct sqs_request *r)
+{
+    static const char body[] =
+        "<?xml version=\"1.0\"?><ErrorResponse><Error><Type>Sender</Type>"
+        "<Code>AWS.SimpleQueueService.UnsupportedOperation</Code>"
+        "<Message>This port serves the JSON protocol of SQS (POST with X-Amz-Target), not the query "
+        "protocol. Upgrade to an AWS SDK from 2024 or later.</Message></Error></ErrorResponse>\n";
+    r->response->status = 400;
+    r->response->content_type = "text/xml";
+    bytes_append(&r->response->body, body, strlen(body));
+    r->error.type = "UnsupportedOperation";
+    r->is_done = true;
+}
+
+static void add_request_id(struct env *env, struct http_response *response)
+{
+    uint16_t n[8];
+    char id[40];
+    env_random_bytes(env, n, sizeof(n));
+    snprintf(id, sizeof(id), "%04x%04x-%04x-%04x-%04x-%04x%04x%04x", n[0], n[1], n[2], n[3], n[4], n[5], n[6],
+             n[7]);
+    http_add_header(response, "x-amzn-RequestId", id);
+}
+
+/* ---- the steps of a request, from the last to the first ---- */
+
+static void run_action(struct sqs_request *r)
+{
+    if (r->is_canceled) {
+        fail_with_status(r, ERR_CANCELED, NULL);
+        return;
+    }
+    if (r->action->state_size > 0)
+        r->call.state = memory_zalloc(r->action->state_size);
+    r->action->run(&r->call);
+}
+
+static void on_queue_found(struct definition_req *req, int status)
+{
+    struct sqs_request *r = container_of(req, struct sqs_request, find);
+    r->call.queue_id = req->queue_id;
+    if (status != 0)
+        fail_with_status(r, status, req->message);
+    else
+        run_action(r);
+}
+
+static void on_parsed(struct env_work *work)
+{
+    struct sqs_request *r = container_of(work, struct sqs_request, work);
+    struct sqs_call *call = &r->call;
+    const char *url = json_string_value(json_object_get(call->input, "QueueUrl"));
+    if (call->input == NULL)
+        sqs_fail(call, &r->error);
+    else if (r->action->right == 0)
+        run_action(r);
+    else if (url == NULL || !sqs_url_queue_name(url, call->queue_name))
+        fail_with_status(r, ERR_UNKNOWN_QUEUE, NULL);
+    else
+        queue_find(call->session, &r->find, VHOST_DEFAULT, call->queue_name, r->action->right,
+                   on_queue_found);
+}
+
+static void parse_input(struct env_work *work)
+{
+    struct sqs_request *r = container_of(work, struct sqs_request, work);
+    r->call.input = sqs_input_parse(&r->call.request->body, r->action->parameters, &r->error);
+}
+
+/* The body is parsed only after the login. */
+static void on_logged_in(struct sqs_request *r, int status)
+{
+    if (status != 0)
+        fail_with_status(r, status, NULL);
+    else
+        convert_json(r, r->call.request->body.size, parse_input, on_parsed);
+}
+
+static void log_in(struct sqs_request *r)
+{
+    const struct http_request *request = r->call.request;
+    const struct login_channel channel = {
+        .is_encrypted = request->is_encrypted, .is_loopback = request->is_loopback, .is_per_request = true};
+    int rv = login_set_channel(&r->login, &channel);
+    on_logged_in(r, rv != 0 ? rv : login_admit(&r->login));
+}
+
+static bool check_headers(struct sqs_request *r, const char *target)
+{
+    const struct http_request *request = r->call.request;
+    /* A browser adds Origin to every POST. A web page could otherwise reach an open cluster by DNS rebinding.
+     */
+    if (request->origin != NULL)
+        return sqs_error_set(&r->error, "AccessDenied", "Requests from web pages are not allowed.");
+    if (r->action == NULL)
+        return sqs_error_set(&r->error, "InvalidAction", "The action %.128s is not supported.", target);
+    if (request->body_status == ERR_TOO_LARGE)
+        return sqs_error_set(&r->error, "InvalidParameterValue",
+                             "The request is too large. Its messages may have 1048576 bytes in total.");
+    if (request->body_status != 0)
+        return sqs_error_from_status(&r->error, request->body_status,
+                                     "Other requests have used up the node's memory limit.");
+    return true;
+}
+
+static void cancel(struct sqs_request *r)
+{
+    void (*cancel_action)(struct sqs_call *) = r->call.cancel;
+    r->is_canceled = true;
+    r->call.cancel = NULL;
+    if (cancel_action != NULL)
+        cancel_action(&r->call);
+}
+
+static void on_abandoned(struct http_response *response)
+{
+    cancel(response->state);
+}
+
+static void on_login_ended(struct login *login, const char *reason)
+{
+    (void)reason;
+    cancel(container_of(login, struct sqs_request, login));
+}
+
+static void request_start(struct sqs_server *server, const struct http_request *request,
+                          struct http_response *response)
+{
+    static const struct login_callbacks callbacks = {.ended = on_login_ended};
+    const char *target = http_header(request, "X-Amz-Target");
+    struct sqs_request *r = memory_zalloc(sizeof(*r));
+    r->call = (struct sqs_call){.session = &r->session, .request = request};
+    r->server = server;
+    r->action = target != NULL ? sqs_action_find(target) : NULL;
+    r->response = response;
+    response->state = r;
+    response->cancel = on_abandoned;
+    session_init(&r->session, server->service, request->listener, request->peer);
+    login_init(&r->login, &r->session, &callbacks);
+    add_request_id(server->service->env, response);
+    if (target == NULL || strcmp(request->method, "POST") != 0)
+        reject_query_protocol(r);
+    else if (!check_headers(r, target))
+        sqs_fail(&r->call, &r->error);
+    else
+        log_in(r);
+}
+
+static void request_finish(struct sqs_request *r)
+{
+    count_response(r);
+    r->response->state = NULL;
+    r->response->cancel = NULL;
+    login_close(&r->login);
+    json_decref(r->call.input);
+    free(r->call.state);
+    free(r);
+}
+
+/* ---- the server ---- */
+
+static void reject_unavailable(struct http_response *response)
+{
+    const struct sqs_error error = {"ServiceUnavailable", "The node is starting or stopping."};
+    http_add_header(response, "Connection", "close"); /* A load balancer can then choose another node. */
+    write_json(response, sqs_error_describe(&error, response));
+}
+
+bool sqs_server_handle(void *data, const struct http_request *request, struct http_response *response)
+{
+    struct sqs_server *server = data;
+    if (response->state == NULL) {
+        response->content_type = "application/x-amz-json-1.0";
+        if (server->service == NULL || server->service->draining) {
+            reject_unavailable(response);
+            return true;
+        }
+        request_start(server, request, response);
+    }
+    struct sqs_request *r = response->state;
+    if (!r->is_done) {
+        http_wait(response);
+        return false;
+    }
+    request_finish(r);
+    return true;
+}
+
+void sqs_server_start(struct sqs_server *server, struct service *service)
+{
+    server->service = service;
+}
+
+void sqs_server_stop(struct sqs_server *server)
+{
+    while (server->counters != NULL) {
+        struct sqs_counter *counter = server->counters;
+        HASH_DEL(server->counters, counter);
+        metrics_remove(&counter->metric);
+        free(counter);
+    }
+    server->service = NULL;
+}
