@@ -7,12 +7,15 @@
 
 enum { ACCESS_KEY_ID_LENGTH = 20, ACCESS_KEY_SECRET_LENGTH = 40 };
 
+/* The prefix distinguishes a key from one of AWS, and from a placeholder. */
+#define ACCESS_KEY_ID_PREFIX       "FLOT"
 #define ACCESS_KEY_ID_ALPHABET     "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567"
 #define ACCESS_KEY_SECRET_ALPHABET "abcdefghijklmnopqrstuvwxyz234567"
 
 static inline bool access_key_id_is_valid(const char *id)
 {
-    return strspn(id, ACCESS_KEY_ID_ALPHABET) == ACCESS_KEY_ID_LENGTH && id[ACCESS_KEY_ID_LENGTH] == '\0';
+    return strncmp(id, ACCESS_KEY_ID_PREFIX, strlen(ACCESS_KEY_ID_PREFIX)) == 0 &&
+           strspn(id, ACCESS_KEY_ID_ALPHABET) == ACCESS_KEY_ID_LENGTH && id[ACCESS_KEY_ID_LENGTH] == '\0';
 }
 
 static inline bool access_key_secret_is_valid(const char *secret)

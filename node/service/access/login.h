@@ -110,9 +110,11 @@ void login_step(struct login *l, struct sasl_text token);
 
 struct sigv4_claim;
 /* Logs in with the signature of one request (security/sigv4.h), instead of login_begin and login_step.
- * Requires a new login and access control. `step_done` runs later. After ERR_AUTHENTICATION_FAILED, the
- * claim's `fault` and `reason` may be shown to the client: key ids are random, so they reveal no user.
- * `claim` must stay valid until then. The session ends when its key is deleted. */
+ * Requires a new login and access control. If the state is then LOGIN_CHECKING, `step_done` runs later, and
+ * `claim` must stay valid until then. Otherwise the session is usable. It ends when its key is deleted.
+ *
+ * After ERR_AUTHENTICATION_FAILED, the claim's `fault` and `reason` may be shown to the client. Key ids are
+ * random, so that reveals no user. */
 void login_with_signature(struct login *l, struct sigv4_claim *claim);
 
 int login_admit_first(struct login *l); /* Private. */
