@@ -1,11 +1,19 @@
 /* The table of all actions; see actions.h. */
 #include "node/frontend/sqs/actions.h"
+#include "node/frontend/sqs/messages/actions.h"
 #include <string.h>
 
 const struct sqs_action *const sqs_actions[] = {
     /* Queues. */
 
     /* Messages. */
+    &sqs_send_message,
+    &sqs_send_message_batch,
+    &sqs_receive_message,
+    &sqs_delete_message,
+    &sqs_delete_message_batch,
+    &sqs_change_message_visibility,
+    &sqs_change_message_visibility_batch,
 
     NULL,
 };
