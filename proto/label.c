@@ -8,6 +8,12 @@ const char *label_key(const char *name)
     return strncmp(name, LABEL_PREFIX, strlen(LABEL_PREFIX)) == 0 ? name + strlen(LABEL_PREFIX) : NULL;
 }
 
+bool label_is_reserved(const char *name)
+{
+    const char *key = label_key(name);
+    return key != NULL && (strncmp(key, "sqs.", 4) == 0 || strncmp(key, "nats.", 5) == 0);
+}
+
 int label_usage_add(struct label_usage *usage, const char *name, const char *value, char *reason,
                     size_t reason_size)
 {

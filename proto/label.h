@@ -6,6 +6,7 @@
 #ifndef PROTO_LABEL_H
 #define PROTO_LABEL_H
 
+#include <stdbool.h>
 #include <stddef.h>
 
 #define LABEL_PREFIX "label."
@@ -19,6 +20,8 @@ enum {
 
 /* Returns the KEY of a setting named "label.KEY", or NULL for any other name. */
 const char *label_key(const char *name);
+/* Returns true for a label in which a frontend keeps attributes: its key begins with "sqs." or "nats.". */
+bool label_is_reserved(const char *name);
 
 /* The size of one object's labels. It starts out zeroed. */
 struct label_usage {

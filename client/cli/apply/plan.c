@@ -88,7 +88,7 @@ static void compare_topic(struct planner *p)
     }
     for (size_t i = 0; i < p->old->property_count; i++) {
         const char *name = p->old->properties[i].name;
-        if (!is_count(name) && definition_get(d, name) == NULL)
+        if (!is_count(name) && !label_is_reserved(name) && definition_get(d, name) == NULL)
             add_change(p, name);
     }
 }
@@ -104,7 +104,7 @@ static void compare_labels(struct planner *p)
     }
     for (size_t i = 0; i < p->old->property_count; i++) {
         const char *name = p->old->properties[i].name;
-        if (label_key(name) != NULL && definition_get(d, name) == NULL)
+        if (label_key(name) != NULL && !label_is_reserved(name) && definition_get(d, name) == NULL)
             add_change(p, name);
     }
 }
