@@ -23,6 +23,7 @@ struct request {
     uint64_t received_ns;
     struct scan *scan;
     int64_t seek_offset;
+    bool includes_detached; /* Of a purge. */
 };
 
 static void destroy_request(struct served_queue *q, struct request *r)
@@ -55,6 +56,8 @@ void requests_receive(struct served_queue *q, const struct recipient *from, cons
                           .scan = scan};
     if (r->kind == FLOTILLA__QUEUE_FRAME__BODY_SEEK)
         r->seek_offset = frame->seek->offset;
+    if (r->kind == FLOTILLA__QUEUE_FRAME__BODY_PURGE)
+        r->includes_detached = frame->purge->includes_detached;
     list_push(&q->requests, &r->node);
     q->request_count++;
 }
@@ -78,10 +81,23 @@ static struct output *describe(struct served_queue *q, const struct request *r, 
     return o;
 }
 
+static void purge_detached_leases(struct served_queue *q)
+{
+    const struct range *range;
+    for (int64_t offset = 0; (range = range_set_from(&q->state->open, offset)) != NULL;) {
+        offset = range->end;
+        if (range->state == MESSAGE_LEASED && range->holder.node_id == 0)
+            PLAN(q, OPERATION_SETTLE, .settle = {range->first, range->end, TOTAL_PURGED});
+        plan_checkpoint(&q->leader->plan);
+    }
+}
+
 static struct output *purge(struct served_queue *q, const struct request *r)
 {
     uint64_t before = q->state->totals[TOTAL_PURGED];
     PLAN(q, OPERATION_PURGE, .offset = q->leader->end);
+    if (r->includes_detached)
+        purge_detached_leases(q);
     limits_recount(q);
     struct output *o = output_create(&r->from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
     o->result.count = q->state->totals[TOTAL_PURGED] - before;

@@ -51,6 +51,9 @@ void queue_describe(const struct session *session, struct inspect_req *req, uint
                     bool counts_as_use, inspect_cb cb);
 /* Removes all messages that are not leased, and sets `count`. */
 void queue_purge(const struct session *session, struct inspect_req *req, uint64_t queue_id, inspect_cb cb);
+/* Works like queue_purge, and also removes the messages whose lease has no holder (leases.h). */
+void queue_purge_with_leases(const struct session *session, struct inspect_req *req, uint64_t queue_id,
+                             inspect_cb cb);
 /* Restarts an attached queue in one partition at `offset`, which is limited to the partition's range, and
  * sets `cursor.offset` to the result. The messages below it are skipped, and the others are delivered as new
  * ones. The settings and the totals stay. It waits for the messages that are moving, and needs the rights to

@@ -33,7 +33,7 @@ struct inspect_op {
     uint64_t queue_id;
     enum acl_operation right;
     struct access_decision access;
-    bool counts_as_use, if_unused, if_empty;
+    bool counts_as_use, if_unused, if_empty, includes_detached;
     struct scan scan;
     struct scan_cursor target; /* Of a seek. */
 
@@ -315,6 +315,7 @@ static void on_connected(struct log_client *c)
         frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_SCAN;
         frame.scan = &scan;
     } else if (op->kind == INSPECT_PURGE) {
+        purge.includes_detached = op->includes_detached;
         frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_PURGE;
         frame.purge = &purge;
     } else if (op->kind == INSPECT_SEEK) {
@@ -456,6 +457,15 @@ void queue_describe(const struct session *session, struct inspect_req *req, uint
 void queue_purge(const struct session *session, struct inspect_req *req, uint64_t queue_id, inspect_cb cb)
 {
     struct inspect_op op = {.kind = INSPECT_PURGE, .right = ACL_DELETE};
+    start(session, req, queue_id, &op, cb);
+}
+
+void queue_purge_with_leases(const struct session *session, struct inspect_req *req, uint64_t queue_id,
+                             inspect_cb cb)
+{
+    struct inspect_op op = {.kind = INSPECT_PURGE, .right = ACL_DELETE};
+    op.includes_detached =
+        metadata_feature_level(router_metadata(session->service->queue_router)) >= FEATURE_DETACHED_LEASES;
     start(session, req, queue_id, &op, cb);
 }
 
