@@ -107,6 +107,12 @@ static void end_owner(struct cluster *c, struct cluster_op *op, const struct que
     queue_batches_add(c, op, CHANGE(END_OWNER, end_owner, &end), cb);
 }
 
+void cluster_put_move_task(struct cluster *c, struct cluster_op *op, const Flotilla__MoveTaskRecord *task,
+                           void (*cb)(struct cluster_op *op))
+{
+    queue_batches_add(c, op, CHANGE(PUT_MOVE_TASK, put_move_task, (Flotilla__MoveTaskRecord *)task), cb);
+}
+
 void cluster_delete_session_queues(struct cluster *c, struct cluster_op *op, uint64_t session_id,
                                    void (*cb)(struct cluster_op *op))
 {

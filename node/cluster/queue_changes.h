@@ -37,6 +37,9 @@ void cluster_delete_queue(struct cluster *c, struct cluster_op *op, uint64_t que
 void cluster_alter_group(struct cluster *c, struct cluster_op *op, const char *group,
                          const struct queue_setting *changes, size_t count,
                          void (*cb)(struct cluster_op *op));
+/* Adds a task or advances its state; see metadata/move_tasks.h. The caller must have checked FEATURE_SQS. */
+void cluster_put_move_task(struct cluster *c, struct cluster_op *op, const Flotilla__MoveTaskRecord *task,
+                           void (*cb)(struct cluster_op *op));
 /* Deletes the queues that are exclusive to a session of this process. */
 void cluster_delete_session_queues(struct cluster *c, struct cluster_op *op, uint64_t session_id,
                                    void (*cb)(struct cluster_op *op));

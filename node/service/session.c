@@ -30,6 +30,19 @@ void session_init_internal(struct session *session, struct service *service)
                                 .listener = "internal"};
 }
 
+void session_init_delegated(struct session *session, struct service *service, const char *user,
+                            const char *peer)
+{
+    *session = (struct session){.service = service,
+                                .id = ++service->sessions,
+                                .user = SESSION_ANONYMOUS,
+                                .frontend = "internal",
+                                .listener = "internal"};
+    snprintf(session->peer, sizeof(session->peer), "%s", peer);
+    if (user[0] != '\0')
+        session_set_user(session, user);
+}
+
 void session_set_user(struct session *session, const char *user)
 {
     snprintf(session->user, sizeof(session->user), "%s", user);

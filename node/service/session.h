@@ -43,6 +43,10 @@ void session_init(struct session *session, struct service *service, const struct
                   const char *peer);
 /* Starts a session for the node's own work. It has every right and no quota. */
 void session_init_internal(struct session *session, struct service *service);
+/* Starts a session for work that continues after a client's request, with that client's rights. `user` is
+ * empty if the client had not logged in. */
+void session_init_delegated(struct session *session, struct service *service, const char *user,
+                            const char *peer);
 /* Marks the session as authenticated. Only access/login.h and tests call this. */
 void session_set_user(struct session *session, const char *user);
 /* Records that the client runs on this node's machine. */

@@ -74,6 +74,8 @@ struct queue_meta {
     /* The cluster's time at the creation and at the last change of a setting or a label. Each is 0 if that
      * happened below FEATURE_LABELS. */
     int64_t created_ms, changed_ms;
+    const Flotilla__MoveTaskRecord *const *move_tasks; /* Newest first; see move_tasks.h. */
+    size_t move_task_count;
 };
 
 const struct queue_meta *metadata_queue(const struct metadata *m, const char *vhost, const char *name);

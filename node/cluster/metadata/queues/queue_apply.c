@@ -4,6 +4,7 @@
  * repeated or delayed batch from being applied. */
 #include "node/base/memory.h"
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/cluster/metadata/move_tasks.h"
 #include "proto/error.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -140,6 +141,35 @@ static int alter_queue(struct metadata *m, const Flotilla__AlterQueue *change)
     return tables_update_queue(t, q, &record);
 }
 
+static int put_move_task(struct metadata *m, Flotilla__MoveTaskRecord *task)
+{
+    struct queue_tables *t = &m->queues;
+    struct queue_entry *q = tables_queue_by_id(t, task->queue_id);
+    if (metadata_feature_level(m) < FEATURE_SQS)
+        return ERR_UNSUPPORTED;
+    if (q == NULL)
+        return ERR_UNKNOWN_QUEUE;
+    const Flotilla__MoveTaskRecord *active = queue_active_move_task(&q->meta);
+    bool is_new = task->state == MOVE_TASK_RUNNING;
+    if (task->state < MOVE_TASK_RUNNING || task->state > MOVE_TASK_FAILED)
+        return ERR_INVALID_ARGUMENT;
+    if (is_new && active != NULL)
+        return ERR_IN_USE;
+    if (!is_new && (active == NULL || active->id != task->id))
+        return ERR_NOT_FOUND;
+
+    Flotilla__MoveTaskRecord *tasks[MOVE_TASKS_KEPT] = {task};
+    Flotilla__QueueRecord record = *q->record;
+    record.move_tasks = tasks;
+    record.n_move_tasks = 1;
+    for (size_t i = is_new ? 0 : 1; i < q->record->n_move_tasks && record.n_move_tasks < MOVE_TASKS_KEPT; i++)
+        tasks[record.n_move_tasks++] = q->record->move_tasks[i];
+    /* A task can end while the tables are full. */
+    if (is_new && !has_space(t, &record.base))
+        return ERR_TOO_LARGE;
+    return tables_update_queue(t, q, &record);
+}
+
 static int delete_queue(struct metadata *m, uint64_t id)
 {
     struct queue_entry *q = tables_queue_by_id(&m->queues, id);
@@ -267,6 +297,8 @@ static int apply_change(struct metadata *m, const Flotilla__QueueChange *change,
         return remove_binding(t, change->remove_binding);
     case FLOTILLA__QUEUE_CHANGE__CHANGE_ALTER_GROUP:
         return alter_group(m, change->alter_group);
+    case FLOTILLA__QUEUE_CHANGE__CHANGE_PUT_MOVE_TASK:
+        return put_move_task(m, change->put_move_task);
     case FLOTILLA__QUEUE_CHANGE__CHANGE_CREATE_VHOST:
         return create_vhost(t, change->create_vhost);
     default:

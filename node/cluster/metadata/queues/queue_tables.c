@@ -331,6 +331,8 @@ static void adopt_record(struct queue_tables *t, struct queue_entry *q, const Fl
     q->meta.set_count = record->n_settings;
     q->meta.declaration = (struct declaration){q->record->declaration.data, q->record->declaration.len};
     q->meta.changed = t->version;
+    q->meta.move_tasks = (const Flotilla__MoveTaskRecord *const *)q->record->move_tasks;
+    q->meta.move_task_count = q->record->n_move_tasks;
     q->meta.created_ms = record->created_ms;
     q->meta.changed_ms = record->changed_ms;
 }
