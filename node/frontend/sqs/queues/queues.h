@@ -1,0 +1,15 @@
+/* The actions that manage queues. Internal to the frontend. */
+#ifndef FRONTEND_SQS_QUEUES_QUEUES_H
+#define FRONTEND_SQS_QUEUES_QUEUES_H
+
+#include "node/frontend/sqs/call.h"
+
+/* queues.c */
+extern const struct sqs_action sqs_create_queue, sqs_delete_queue, sqs_purge_queue, sqs_get_queue_url,
+    sqs_get_queue_attributes, sqs_set_queue_attributes, sqs_tag_queue, sqs_untag_queue, sqs_list_queue_tags;
+/* lists.c */
+extern const struct sqs_action sqs_list_queues, sqs_list_dead_letter_source_queues;
+
+enum { SQS_LEADER_TIMEOUT_MS = 15000 }; /* The time that an action waits for the leaders of a queue. */
+
+#endif

@@ -1,0 +1,438 @@
+#include "node/frontend/sqs/queues/translation.h"
+#include "node/base/memory.h"
+#include "node/frontend/sqs/queues/attributes.h"
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define LABEL_THROUGHPUT_LIMIT LABEL_PREFIX "sqs.FifoThroughputLimit"
+#define LABEL_REDRIVE_ALLOW    LABEL_PREFIX "sqs.RedriveAllowPolicy"
+#define TAG_PREFIX             LABEL_PREFIX "sqs.tag."
+
+enum {
+    MESSAGE_BYTES_MAX = 1 << 20,
+    RETENTION_MAX_S = 14 * 24 * 3600,
+    RECEIVE_COUNT_MAX = 1000,
+    TAGS_MAX = 50,
+    TAG_KEY_MAX = 128, /* In characters, like TAG_VALUE_MAX. */
+    TAG_VALUE_MAX = 256,
+    TAG_NAME_SIZE = sizeof(TAG_PREFIX) + 4 * TAG_KEY_MAX,
+};
+
+/* ---- lists of settings ---- */
+
+/* An attribute occurs once and the tags are limited, so the list cannot overflow. */
+static void add(struct sqs_settings *s, const char *name, const char *value)
+{
+    s->items[s->count++] =
+        (struct queue_setting){memory_strdup(name), value != NULL ? memory_strdup(value) : NULL};
+}
+
+static void add_number(struct sqs_settings *s, const char *name, int64_t number, const char *unit)
+{
+    char text[32];
+    snprintf(text, sizeof(text), "%" PRId64 "%s", number, unit);
+    add(s, name, text);
+}
+
+static void add_default(struct sqs_settings *s, const char *name, const char *value)
+{
+    if (queue_setting_value(s->items, s->count, name) == NULL)
+        add(s, name, value);
+}
+
+void sqs_settings_add_defaults(struct sqs_settings *s, const char *name)
+{
+    add_default(s, "ttl", "4d");
+    add_default(s, "max-message-bytes", "1MiB");
+    add_default(s, "max-attempts", "none");
+    add_default(s, "backoff-on", "none");
+    add_default(s, "dead-letter-on", "failed");
+    if (sqs_name_is_fifo(name))
+        add_default(s, "dedup-window", "5m");
+}
+
+void sqs_settings_close(struct sqs_settings *s)
+{
+    for (size_t i = 0; i < s->count; i++) {
+        free((void *)s->items[i].name);
+        free((void *)s->items[i].value);
+    }
+}
+
+/* ---- setting attributes ----
+ *
+ * A label with its default value is not stored, so that CreateQueue finds an existing queue equivalent
+ * whether or not the default was spelled out. */
+
+struct translation {
+    struct sqs_settings *settings;
+    const struct session *session;
+    bool is_new, is_fifo;
+    struct sqs_error *error;
+};
+
+struct attribute {
+    const char *name;
+    /* NULL if the attribute is read-only. */
+    bool (*set)(const struct translation *t, const struct attribute *a, const char *value);
+    const char *setting, *unit;
+    int64_t min, max;
+    const char *standard, *alternative; /* The default and the other valid value. */
+    const char *advice;                 /* For a feature that is not supported. */
+    bool is_count;
+};
+
+static bool reject_name(struct sqs_error *error, const char *name)
+{
+    return sqs_error_set(error, "InvalidAttributeName", "Unknown Attribute %s.", name);
+}
+
+static bool reject_value(const struct translation *t, const struct attribute *a, const char *reason)
+{
+    return sqs_error_set(t->error, "InvalidAttributeValue", "Invalid value for the parameter %s. Reason: %s.",
+                         a->name, reason);
+}
+
+static bool set_number(const struct translation *t, const struct attribute *a, const char *value)
+{
+    int64_t number;
+    char reason[96];
+    if (!sqs_parse_number(value, a->min, a->max, &number)) {
+        snprintf(reason, sizeof(reason), "Must be an integer from %" PRId64 " to %" PRId64, a->min, a->max);
+        return reject_value(t, a, reason);
+    }
+    if (number == 0 && strcmp(a->setting, "lease") == 0)
+        add_number(t->settings, a->setting, SQS_ZERO_LEASE_MS, "ms");
+    else if (number == 0)
+        add(t->settings, a->setting, NULL);
+    else
+        add_number(t->settings, a->setting, number, a->unit);
+    return true;
+}
+
+static bool set_fifo(const struct translation *t, const struct attribute *a, const char *value)
+{
+    if (strcasecmp(value, t->is_fifo ? "true" : "false") != 0)
+        return reject_value(t, a,
+                            t->is_new ? "Must be true or false" : "Modifying queue type is not supported");
+    if (t->is_new && t->is_fifo)
+        add(t->settings, "order", "key");
+    return true;
+}
+
+static bool set_fifo_option(const struct translation *t, const struct attribute *a, const char *value)
+{
+    char reason[96];
+    bool is_default = strcasecmp(value, a->standard) == 0;
+    if (!t->is_fifo)
+        return is_default || reject_name(t->error, a->name);
+    if (!is_default && strcasecmp(value, a->alternative) != 0) {
+        snprintf(reason, sizeof(reason), "Must be %s or %s", a->standard, a->alternative);
+        return reject_value(t, a, reason);
+    }
+    add(t->settings, a->setting, is_default ? NULL : a->alternative);
+    return true;
+}
+
+/* Accepts only the values that leave the feature off. */
+static bool set_unsupported(const struct translation *t, const struct attribute *a, const char *value)
+{
+    return value[0] == '\0' || (a->standard != NULL && strcasecmp(value, a->standard) == 0) ||
+           sqs_error_set(t->error, "UnsupportedOperation", "The attribute %s is not supported; %s.", a->name,
+                         a->advice);
+}
+
+/* allowAll has no effect. It is stored because Terraform waits until it reads the value back. */
+static bool set_redrive_allow_policy(const struct translation *t, const struct attribute *a,
+                                     const char *value)
+{
+    json_t *policy = json_loads(value, 0, NULL);
+    const char *permission;
+    bool allows_all = json_unpack(policy, "{s:s!}", "redrivePermission", &permission) == 0 &&
+                      strcmp(permission, "allowAll") == 0;
+    json_decref(policy);
+    add(t->settings, a->setting, allows_all ? "{\"redrivePermission\":\"allowAll\"}" : NULL);
+    return allows_all || set_unsupported(t, a, value);
+}
+
+/* Returns NULL, or the reason why the policy is invalid. */
+static const char *add_redrive_policy(const struct translation *t, json_t *policy)
+{
+    const char *arn, *name;
+    const struct queue_meta *target;
+    json_t *limit;
+    if (json_unpack(policy, "{s:s,s:o!}", "deadLetterTargetArn", &arn, "maxReceiveCount", &limit) != 0)
+        return "Must be a JSON object with the members deadLetterTargetArn and maxReceiveCount";
+    int64_t count = json_integer_value(limit);
+    if (json_is_string(limit) ? !sqs_parse_number(json_string_value(limit), 1, RECEIVE_COUNT_MAX, &count)
+                              : count < 1 || count > RECEIVE_COUNT_MAX)
+        return "maxReceiveCount must be an integer from 1 to 1000";
+    if ((name = sqs_arn_queue_name(arn)) == NULL)
+        return "Invalid value for deadLetterTargetArn";
+    if (!view_queue_by_name(t->session, VHOST_DEFAULT, name, &target) || target == NULL)
+        return "Dead letter target does not exist";
+    if (sqs_queue_is_fifo(target) != t->is_fifo)
+        return "Dead-letter queue must be same type of queue as the source";
+    add_number(t->settings, "max-attempts", count, "");
+    add(t->settings, "dead-letter-queue", name);
+    add(t->settings, "dead-letter", NULL);
+    add(t->settings, "dead-letter-exchange", NULL);
+    add(t->settings, "dead-letter-routing-key", NULL);
+    return NULL;
+}
+
+static bool set_redrive_policy(const struct translation *t, const struct attribute *a, const char *value)
+{
+    if (value[0] == '\0' || strcmp(value, "{}") == 0) {
+        add(t->settings, "max-attempts", "none");
+        add(t->settings, "dead-letter-queue", NULL);
+        return true;
+    }
+    json_t *policy = json_loads(value, 0, NULL);
+    const char *reason = add_redrive_policy(t, policy);
+    json_decref(policy);
+    return reason == NULL ||
+           sqs_error_set(t->error, "InvalidParameterValue",
+                         "Value %.300s for parameter %s is invalid. Reason: %s.", value, a->name, reason);
+}
+
+static const char use_acls[] = "grant rights with `flotilla acl`";
+static const char use_encrypted_disks[] = "encrypt the disks of the nodes instead";
+
+static const struct attribute attributes[] = {
+    {"VisibilityTimeout", set_number, "lease", "s", .max = SQS_VISIBILITY_MAX_S},
+    {"DelaySeconds", set_number, "delay", "s", .max = SQS_DELAY_MAX_S},
+    {"MessageRetentionPeriod", set_number, "ttl", "s", .min = 1, .max = RETENTION_MAX_S},
+    {"MaximumMessageSize", set_number, "max-message-bytes", "", .min = 1024, .max = MESSAGE_BYTES_MAX},
+    {"ReceiveMessageWaitTimeSeconds", set_number, SQS_LABEL_RECEIVE_WAIT, "", .max = SQS_WAIT_MAX_S},
+    {"RedrivePolicy", .set = set_redrive_policy},
+    {"FifoQueue", .set = set_fifo},
+    {"ContentBasedDeduplication", set_fifo_option, SQS_LABEL_CONTENT_DEDUPLICATION, .standard = "false",
+     .alternative = "true"},
+    {"DeduplicationScope", set_fifo_option, SQS_LABEL_DEDUPLICATION_SCOPE, .standard = "queue",
+     .alternative = "messageGroup"},
+    {"FifoThroughputLimit", set_fifo_option, LABEL_THROUGHPUT_LIMIT, .standard = "perQueue",
+     .alternative = "perMessageGroupId"},
+    {"RedriveAllowPolicy", set_redrive_allow_policy, LABEL_REDRIVE_ALLOW, .advice = use_acls},
+    {"Policy", set_unsupported, .standard = "{}", .advice = use_acls},
+    {"SqsManagedSseEnabled", set_unsupported, .standard = "false", .advice = use_encrypted_disks},
+    {"KmsMasterKeyId", set_unsupported, .advice = use_encrypted_disks},
+    {"KmsDataKeyReusePeriodSeconds", set_unsupported, .standard = "300", .advice = use_encrypted_disks},
+    {.name = "QueueArn"},
+    {.name = "CreatedTimestamp"},
+    {.name = "LastModifiedTimestamp"},
+    {"ApproximateNumberOfMessages", .is_count = true},
+    {"ApproximateNumberOfMessagesNotVisible", .is_count = true},
+    {"ApproximateNumberOfMessagesDelayed", .is_count = true},
+    {"All", .is_count = true},
+    {0},
+};
+
+static const struct attribute *find_attribute(const char *name)
+{
+    for (const struct attribute *a = attributes; a->name != NULL; a++)
+        if (strcmp(a->name, name) == 0)
+            return a;
+    return NULL;
+}
+
+/* Returns NULL unless the value is a string without zero bytes. */
+static const char *text_of(const json_t *value)
+{
+    const char *text = json_string_value(value);
+    return text != NULL && strlen(text) == json_string_length(value) ? text : NULL;
+}
+
+bool sqs_settings_add_attributes(struct sqs_settings *settings, const struct session *session,
+                                 const char *name, const struct queue_meta *q, json_t *values,
+                                 struct sqs_error *error)
+{
+    const struct translation t = {settings, session, .is_new = q == NULL,
+                                  .is_fifo = q != NULL ? sqs_queue_is_fifo(q) : sqs_name_is_fifo(name),
+                                  .error = error};
+    const char *key;
+    json_t *value;
+    json_object_foreach (values, key, value) {
+        const struct attribute *a = find_attribute(key);
+        if (a == NULL || a->set == NULL)
+            return reject_name(error, key);
+        if (text_of(value) == NULL)
+            return reject_value(&t, a, "Must be a string");
+        if (!a->set(&t, a, text_of(value)))
+            return false;
+    }
+    return true;
+}
+
+/* ---- reading attributes ---- */
+
+bool sqs_check_attribute_names(json_t *names, bool *needs_stats, struct sqs_error *error)
+{
+    *needs_stats = false;
+    for (size_t i = 0; i < json_array_size(names); i++) {
+        const char *name = text_of(json_array_get(names, i));
+        if (name == NULL)
+            return sqs_error_set(error, "InvalidParameterValue", "AttributeNames must be a list of strings.");
+        const struct attribute *a = find_attribute(name);
+        if (a == NULL)
+            return reject_name(error, name);
+        *needs_stats |= a->is_count;
+    }
+    return true;
+}
+
+bool sqs_redrive_target(const struct queue_meta *q, char name[QUEUE_NAME_MAX + 1])
+{
+    queue_dead_letter_name(q->name, &q->settings, name);
+    return q->settings.dead_letter == DEAD_LETTER_QUEUE && q->settings.max_attempts != QUEUE_NO_LIMIT;
+}
+
+static void put_number(json_t *all, const char *name, int64_t number)
+{
+    json_object_set_new(all, name, json_sprintf("%" PRId64, number));
+}
+
+static void put_duration(json_t *all, const char *name, int64_t duration_ms)
+{
+    if (duration_ms != QUEUE_NO_LIMIT)
+        put_number(all, name, (duration_ms + 999) / 1000);
+}
+
+static void put_redrive_policies(json_t *all, const struct sqs_call *call, const struct queue_meta *q)
+{
+    char target[QUEUE_NAME_MAX + 1];
+    const char *allow_policy = queue_setting_value(q->set, q->set_count, LABEL_REDRIVE_ALLOW);
+    if (allow_policy != NULL)
+        json_object_set_new(all, "RedriveAllowPolicy", json_string(allow_policy));
+    if (!sqs_redrive_target(q, target))
+        return;
+    json_t *policy = json_pack("{s:o,s:I}", "deadLetterTargetArn", sqs_queue_arn(call, target),
+                               "maxReceiveCount", (json_int_t)q->settings.max_attempts);
+    char *text = json_dumps(policy, 0);
+    json_object_set_new(all, "RedrivePolicy", json_string(text));
+    free(text);
+    json_decref(policy);
+}
+
+static void put_fifo_options(json_t *all, const struct queue_meta *q)
+{
+    json_object_set_new(all, "FifoQueue", json_string("true"));
+    for (const struct attribute *a = attributes; a->name != NULL; a++) {
+        if (a->set != set_fifo_option)
+            continue;
+        const char *value = queue_setting_value(q->set, q->set_count, a->setting);
+        bool is_set = value != NULL && strcmp(value, a->alternative) == 0;
+        json_object_set_new(all, a->name, json_string(is_set ? a->alternative : a->standard));
+    }
+}
+
+static json_t *all_attributes(const struct sqs_call *call, const struct queue_meta *q,
+                              const struct queue_stats *stats)
+{
+    int64_t max_bytes = q->settings.max_message_bytes;
+    json_t *all = json_object();
+    json_object_set_new(all, "QueueArn", sqs_queue_arn(call, q->name));
+    put_number(all, "ApproximateNumberOfMessages", (int64_t)stats->ready);
+    put_number(all, "ApproximateNumberOfMessagesNotVisible", (int64_t)(stats->in_flight + stats->moving));
+    put_number(all, "ApproximateNumberOfMessagesDelayed", (int64_t)stats->delayed);
+    put_number(all, "CreatedTimestamp", q->created_ms / 1000);
+    put_number(all, "LastModifiedTimestamp", q->changed_ms / 1000);
+    put_number(all, "MaximumMessageSize",
+               max_bytes == QUEUE_NO_LIMIT || max_bytes > MESSAGE_BYTES_MAX ? MESSAGE_BYTES_MAX : max_bytes);
+    put_duration(all, "VisibilityTimeout", sqs_queue_visibility_timeout_ms(q));
+    put_duration(all, "MessageRetentionPeriod", q->settings.ttl_ms);
+    put_duration(all, "DelaySeconds", q->settings.delay_ms);
+    put_duration(all, "ReceiveMessageWaitTimeSeconds", sqs_queue_receive_wait_ms(q));
+    json_object_set_new(all, "SqsManagedSseEnabled", json_string("false"));
+    put_redrive_policies(all, call, q);
+    if (sqs_queue_is_fifo(q))
+        put_fifo_options(all, q);
+    return all;
+}
+
+json_t *sqs_queue_attributes(const struct sqs_call *call, const struct queue_meta *q,
+                             const struct queue_stats *stats, json_t *names)
+{
+    json_t *all = all_attributes(call, q, stats), *selected = json_object();
+    for (size_t i = 0; i < json_array_size(names); i++) {
+        const char *name = json_string_value(json_array_get(names, i));
+        if (strcmp(name, "All") == 0) {
+            json_decref(selected);
+            return all;
+        }
+        if (json_object_get(all, name) != NULL)
+            json_object_set(selected, name, json_object_get(all, name));
+    }
+    json_decref(all);
+    return selected;
+}
+
+/* ---- tags ---- */
+
+json_t *sqs_queue_tags(const struct queue_meta *q)
+{
+    json_t *tags = json_object();
+    for (size_t i = 0; i < q->set_count; i++)
+        if (strncmp(q->set[i].name, TAG_PREFIX, strlen(TAG_PREFIX)) == 0)
+            json_object_set_new(tags, q->set[i].name + strlen(TAG_PREFIX), json_string(q->set[i].value));
+    return tags;
+}
+
+static size_t count_characters(const char *utf8)
+{
+    size_t count = 0;
+    for (; *utf8 != '\0'; utf8++)
+        count += (*utf8 & 0xc0) != 0x80;
+    return count;
+}
+
+static bool reject_tag_key(struct sqs_error *error)
+{
+    return sqs_error_set(error, "InvalidParameterValue",
+                         "Tag keys must be between 1 and %d characters in length.", TAG_KEY_MAX);
+}
+
+static bool add_tag(struct sqs_settings *settings, const char *key, const char *value,
+                    struct sqs_error *error)
+{
+    char name[TAG_NAME_SIZE];
+    if (key == NULL || key[0] == '\0' || count_characters(key) > TAG_KEY_MAX)
+        return reject_tag_key(error);
+    snprintf(name, sizeof(name), TAG_PREFIX "%s", key);
+    add(settings, name, value);
+    return true;
+}
+
+bool sqs_settings_add_tags(struct sqs_settings *settings, const char *name, const struct queue_meta *q,
+                           json_t *tags, struct sqs_error *error)
+{
+    json_t *merged = q != NULL ? sqs_queue_tags(q) : json_object(), *value;
+    json_object_update(merged, tags);
+    size_t count = json_object_size(merged);
+    json_decref(merged);
+    if (count > TAGS_MAX)
+        return sqs_error_set(error, "InvalidParameterValue", "Too many tags added for queue %s.", name);
+    const char *key;
+    json_object_foreach (tags, key, value) {
+        if (text_of(value) == NULL || count_characters(text_of(value)) > TAG_VALUE_MAX)
+            return sqs_error_set(error, "InvalidParameterValue",
+                                 "Tag values must be strings of at most %d characters.", TAG_VALUE_MAX);
+        if (!add_tag(settings, key, text_of(value), error))
+            return false;
+    }
+    return true;
+}
+
+bool sqs_settings_remove_tags(struct sqs_settings *settings, json_t *keys, struct sqs_error *error)
+{
+    if (json_array_size(keys) == 0)
+        return reject_tag_key(error);
+    if (json_array_size(keys) > TAGS_MAX)
+        return sqs_error_set(error, "InvalidParameterValue", "TagKeys may have at most %d keys.", TAGS_MAX);
+    for (size_t i = 0; i < json_array_size(keys); i++)
+        if (!add_tag(settings, text_of(json_array_get(keys, i)), NULL, error))
+            return false;
+    return true;
+}
