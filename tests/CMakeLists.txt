@@ -364,6 +364,10 @@ foreach(scenario streams connect outbox mirror)
     set_tests_properties(compat/ecosystem_${scenario} PROPERTIES LABELS long TIMEOUT 1200 RUN_SERIAL ON SKIP_RETURN_CODE 77)
 endforeach()
 
+# The SQS tests of moto, which pip downloads on the first run.
+add_test(NAME compat/sqs_moto COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/compat/sqs/moto_suite/run --build ${CMAKE_BINARY_DIR})
+set_tests_properties(compat/sqs_moto PROPERTIES LABELS long TIMEOUT 900 RUN_SERIAL ON SKIP_RETURN_CODE 77)
+
 # Sends the same requests to Flotilla and to a real Kafka, which Maven downloads on the first run.
 add_test(NAME differential/kafka COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/differential/run --build ${CMAKE_BINARY_DIR})
 set_tests_properties(differential/kafka PROPERTIES LABELS long TIMEOUT 900 RUN_SERIAL ON SKIP_RETURN_CODE 77)
