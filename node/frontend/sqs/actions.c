@@ -1,10 +1,22 @@
 /* The table of all actions; see actions.h. */
 #include "node/frontend/sqs/actions.h"
 #include "node/frontend/sqs/messages/actions.h"
+#include "node/frontend/sqs/queues/queues.h"
 #include <string.h>
 
 const struct sqs_action *const sqs_actions[] = {
     /* Queues. */
+    &sqs_create_queue,
+    &sqs_delete_queue,
+    &sqs_purge_queue,
+    &sqs_get_queue_url,
+    &sqs_list_queues,
+    &sqs_get_queue_attributes,
+    &sqs_set_queue_attributes,
+    &sqs_tag_queue,
+    &sqs_untag_queue,
+    &sqs_list_queue_tags,
+    &sqs_list_dead_letter_source_queues,
 
     /* Messages. */
     &sqs_send_message,
