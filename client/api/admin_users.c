@@ -1,5 +1,6 @@
 /* Implements the administration calls for users, and flotilla_session_describe. */
 #include "client/api/admin_access.h"
+#include "proto/security/access_key.h"
 #include "proto/security/scram.h"
 #include <openssl/crypto.h>
 #include <openssl/rand.h>
@@ -151,6 +152,77 @@ int flotilla_user_set_password(struct flotilla_client *client, const char *name,
     return rc;
 }
 
+/* ---- access keys ---- */
+
+/* Fills `text` with random characters. The alphabet's size must divide 256. Returns false on failure. */
+static bool randomize(char *text, size_t length, const char *alphabet)
+{
+    if (RAND_bytes((unsigned char *)text, (int)length) != 1)
+        return false;
+    for (size_t i = 0; i < length; i++)
+        text[i] = alphabet[(unsigned char)text[i] % strlen(alphabet)];
+    text[length] = '\0';
+    return true;
+}
+
+static int alter_key(struct access_call *call, const char *user, Flotilla__AccessKeyChange *change)
+{
+    Flotilla__AlterUserRequest m = FLOTILLA__ALTER_USER_REQUEST__INIT;
+    int rc = check_name(user, call->error, call->error_size);
+
+    if (rc != 0)
+        return rc;
+    m.name = (char *)user;
+    m.access_key = change;
+    m.timeout_ms = client_node_timeout_ms(call->timeout_ms);
+    call->request = &m.base;
+    rc = access_call_change(call);
+    call->request = NULL;
+    return rc;
+}
+
+/* The client generates the key, so a retry cannot create a second one, and no node ever returns a secret. */
+int flotilla_access_key_create(struct flotilla_client *client, const char *user, int timeout_ms,
+                               const struct flotilla_access_key **out, char *error, size_t error_size)
+{
+    struct access_call call = {client, FRAME_ALTER_USER, NULL, timeout_ms, error, error_size, false};
+    Flotilla__AccessKeyChange change = FLOTILLA__ACCESS_KEY_CHANGE__INIT;
+    struct flotilla_access_key *key = client_result_create(sizeof(*key));
+    int rc;
+
+    key->id = change.id = client_result_alloc(key, ACCESS_KEY_ID_LENGTH + 1);
+    key->secret = change.secret = client_result_alloc(key, ACCESS_KEY_SECRET_LENGTH + 1);
+    char *suffix = stpcpy(change.id, ACCESS_KEY_ID_PREFIX);
+    if (randomize(suffix, ACCESS_KEY_ID_LENGTH - strlen(ACCESS_KEY_ID_PREFIX), ACCESS_KEY_ID_ALPHABET) &&
+        randomize(change.secret, ACCESS_KEY_SECRET_LENGTH, ACCESS_KEY_SECRET_ALPHABET))
+        rc = access_call_conclude(&call, alter_key(&call, user, &change));
+    else
+        rc = client_error(error, error_size, ERR_UNKNOWN, "cannot generate a random key");
+    *out = rc == 0 ? key : NULL;
+    if (rc != 0)
+        flotilla_result_free(key);
+    return rc == ERR_NOT_FOUND ? name_user(rc, user, error, error_size) : rc;
+}
+
+int flotilla_access_key_delete(struct flotilla_client *client, const char *user, const char *id,
+                               int timeout_ms, char *error, size_t error_size)
+{
+    struct access_call call = {client, FRAME_ALTER_USER, NULL, timeout_ms, error, error_size, false};
+    Flotilla__AccessKeyChange change = FLOTILLA__ACCESS_KEY_CHANGE__INIT;
+
+    if (id == NULL || !access_key_id_is_valid(id))
+        return client_error(error, error_size, ERR_INVALID_ARGUMENT,
+                            "the id of an access key has %d characters and starts with " ACCESS_KEY_ID_PREFIX,
+                            ACCESS_KEY_ID_LENGTH);
+    change.id = (char *)id;
+    change.remove = true;
+    int rc = alter_key(&call, user, &change);
+    if (rc == ERR_NOT_FOUND && call.maybe_applied)
+        return client_error(error, error_size, 0,
+                            "the key is deleted, but not every node has confirmed that");
+    return access_call_conclude(&call, rc);
+}
+
 /* ---- deleting and listing users ---- */
 
 int flotilla_user_delete(struct flotilla_client *client, const char *name, int timeout_ms, char *error,
@@ -181,6 +253,26 @@ static struct access_page page_of_users(const void *response)
     return (struct access_page){m->page, (void **)m->users, m->n_users};
 }
 
+static struct flotilla_user_info *convert_user(void *result, const Flotilla__UserInfo *u)
+{
+    struct flotilla_user_info *user = client_result_alloc(result, sizeof(*user));
+    const struct flotilla_access_key_info **keys =
+        client_result_alloc(result, u->n_access_keys * sizeof(*keys));
+
+    for (size_t i = 0; i < u->n_access_keys; i++) {
+        struct flotilla_access_key_info *key = client_result_alloc(result, sizeof(*key));
+        *key = (struct flotilla_access_key_info){u->access_keys[i]->id, u->access_keys[i]->created_ms};
+        keys[i] = key;
+    }
+    *user = (struct flotilla_user_info){.name = u->name,
+                                        .super_user = u->super_user,
+                                        .sha256_iterations = u->sha256_iterations,
+                                        .sha512_iterations = u->sha512_iterations,
+                                        .access_keys = keys,
+                                        .access_key_count = u->n_access_keys};
+    return user;
+}
+
 int flotilla_user_list(struct flotilla_client *client, const char *name, int timeout_ms,
                        const struct flotilla_users **out, char *error, size_t error_size)
 {
@@ -204,14 +296,8 @@ int flotilla_user_list(struct flotilla_client *client, const char *name, int tim
         return name != NULL ? name_user(rc, name, error, error_size) : rc;
     }
     struct flotilla_user_info **users = client_result_alloc(result, list.count * sizeof(*users));
-    for (size_t i = 0; i < list.count; i++) {
-        const Flotilla__UserInfo *u = list.entries[i];
-        users[i] = client_result_alloc(result, sizeof(**users));
-        *users[i] = (struct flotilla_user_info){.name = u->name,
-                                                .super_user = u->super_user,
-                                                .sha256_iterations = u->sha256_iterations,
-                                                .sha512_iterations = u->sha512_iterations};
-    }
+    for (size_t i = 0; i < list.count; i++)
+        users[i] = convert_user(result, list.entries[i]);
     *result = (struct flotilla_users){(const struct flotilla_user_info *const *)users, list.count};
     *out = result;
     return 0;

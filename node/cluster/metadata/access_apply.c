@@ -4,6 +4,7 @@
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/security/names.h"
 #include "proto/error.h"
+#include <openssl/crypto.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
@@ -133,6 +134,45 @@ static void apply_seed_users(struct metadata *m, const Flotilla__UserList *list)
     }
 }
 
+/* ---- access keys ---- */
+
+static int check_alter_key(const struct check *c, const Flotilla__AlterKey *change)
+{
+    if (c->m->feature_level < FEATURE_SQS)
+        return reject(c, ERR_UNSUPPORTED, "access keys need feature level %d: run flotilla cluster upgrade",
+                      FEATURE_SQS);
+    if (change->key == NULL || (!change->remove && !key_record_is_valid(change->key)))
+        return reject(c, ERR_INVALID_CREDENTIAL, "the id or the secret of the access key is malformed");
+    const struct user_meta *user = metadata_user(c->m, change->user);
+    if (user == NULL)
+        return reject(c, ERR_NOT_FOUND, "there is no such user");
+    const struct user_key *former = metadata_access_key(c->m, change->key->id);
+    bool is_own = former != NULL && former->user == user;
+    if (change->remove)
+        return is_own
+                   ? 0
+                   : reject(c, ERR_NOT_FOUND, "the user has no such access key; see flotilla user key list");
+    if (is_own && CRYPTO_memcmp(former->key->secret, change->key->secret, ACCESS_KEY_SECRET_LENGTH) == 0)
+        return 0; /* A client repeats its request after a lost response. */
+    if (former != NULL)
+        return reject(c, ERR_EXISTS, "another access key has this id");
+    if (user->key_count == USER_KEYS_MAX)
+        return reject(c, ERR_TOO_LARGE,
+                      "a user has at most %d access keys; first delete one with flotilla user key delete",
+                      USER_KEYS_MAX);
+    return 0;
+}
+
+static void apply_alter_key(struct metadata *m, const Flotilla__AlterKey *change)
+{
+    if (change->remove) {
+        access_tables_remove_key(&m->access, change->key->id);
+        return;
+    }
+    const struct access_key key = key_decode(change->key);
+    (void)access_tables_add_key(&m->access, change->user, &key);
+}
+
 /* ---- ACLs ---- */
 
 static int check_rules(const struct check *c, const Flotilla__AclList *list)
@@ -259,6 +299,8 @@ int metadata_check_access(const struct metadata *m, const Flotilla__ChangeAccess
         return check_alter_user(&c, change->alter_user);
     case FLOTILLA__CHANGE_ACCESS__CHANGE_SEED_USERS:
         return check_seed_users(&c, change->seed_users);
+    case FLOTILLA__CHANGE_ACCESS__CHANGE_ALTER_KEY:
+        return check_alter_key(&c, change->alter_key);
     case FLOTILLA__CHANGE_ACCESS__CHANGE_CREATE_ACLS:
         return check_create_acls(&c, change->create_acls);
     case FLOTILLA__CHANGE_ACCESS__CHANGE_DELETE_ACLS:
@@ -287,6 +329,9 @@ int access_apply(struct metadata *m, const Flotilla__MetadataCommand *command)
         break;
     case FLOTILLA__CHANGE_ACCESS__CHANGE_SEED_USERS:
         apply_seed_users(m, change->seed_users);
+        break;
+    case FLOTILLA__CHANGE_ACCESS__CHANGE_ALTER_KEY:
+        apply_alter_key(m, change->alter_key);
         break;
     case FLOTILLA__CHANGE_ACCESS__CHANGE_CREATE_ACLS:
         apply_acls(m, change->create_acls, acl_table_add);

@@ -39,10 +39,34 @@ struct scram_verifier verifier_decode(const Flotilla__VerifierRecord *record)
     return verifier;
 }
 
+static Flotilla__AccessKeyRecord key_encode(const struct access_key *key)
+{
+    Flotilla__AccessKeyRecord record = FLOTILLA__ACCESS_KEY_RECORD__INIT;
+    record.id = (char *)key->id;
+    record.secret = (char *)key->secret;
+    record.created_ms = key->created_ms;
+    return record;
+}
+
+bool key_record_is_valid(const Flotilla__AccessKeyRecord *record)
+{
+    return access_key_id_is_valid(record->id) && access_key_secret_is_valid(record->secret);
+}
+
+struct access_key key_decode(const Flotilla__AccessKeyRecord *record)
+{
+    struct access_key key = {.created_ms = record->created_ms};
+    strcpy(key.id, record->id);
+    strcpy(key.secret, record->secret);
+    return key;
+}
+
 struct user_pack {
     Flotilla__UserRecord record; /* Must be first, because user_records_close frees it. */
     Flotilla__VerifierRecord verifiers[SCRAM_MECHANISMS];
     Flotilla__VerifierRecord *verifier_list[SCRAM_MECHANISMS];
+    Flotilla__AccessKeyRecord keys[USER_KEYS_MAX];
+    Flotilla__AccessKeyRecord *key_list[USER_KEYS_MAX];
 };
 
 void user_records_add(struct user_records *records, const struct user_meta *user)
@@ -58,6 +82,11 @@ void user_records_add(struct user_records *records, const struct user_meta *user
             pack->verifiers[i] = verifier_encode(&user->verifiers[i]);
             pack->verifier_list[pack->record.n_verifiers++] = &pack->verifiers[i];
         }
+    }
+    pack->record.keys = pack->key_list;
+    for (unsigned i = 0; i < user->key_count; i++) {
+        pack->keys[i] = key_encode(&user->keys[i]);
+        pack->key_list[pack->record.n_keys++] = &pack->keys[i];
     }
     if (records->count == records->capacity) {
         records->capacity = 2 * records->capacity + 8;

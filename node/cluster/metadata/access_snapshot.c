@@ -53,6 +53,18 @@ void access_pack_close(struct access_pack *pack)
     free(pack->snapshot.quotas);
 }
 
+static bool restore_keys(struct access_tables *t, const Flotilla__UserRecord *user)
+{
+    for (size_t i = 0; i < user->n_keys; i++) {
+        if (!key_record_is_valid(user->keys[i]))
+            return false;
+        const struct access_key key = key_decode(user->keys[i]);
+        if (!access_tables_add_key(t, user->name, &key))
+            return false;
+    }
+    return true;
+}
+
 static bool restore_users(struct access_tables *t, const Flotilla__AccessSnapshot *snapshot)
 {
     for (size_t i = 0; i < snapshot->n_users; i++) {
@@ -60,6 +72,8 @@ static bool restore_users(struct access_tables *t, const Flotilla__AccessSnapsho
             return false;
         const struct user_meta user = user_decode(snapshot->users[i]);
         access_tables_put_user(t, &user);
+        if (!restore_keys(t, snapshot->users[i]))
+            return false;
     }
     for (size_t i = 0; i < snapshot->n_seeded_users; i++)
         access_tables_mark_seeded(t, snapshot->seeded_users[i]);

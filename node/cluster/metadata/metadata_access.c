@@ -21,6 +21,7 @@ void access_tables_init(struct access_tables *t)
 void access_tables_close(struct access_tables *t)
 {
     sorted_set_clear(&t->users, free);
+    sorted_set_clear(&t->keys, free);
     sorted_set_clear(&t->seeded, free);
     sorted_set_clear(&t->quotas, quota_destroy);
     acl_table_destroy(t->acls);
@@ -38,6 +39,11 @@ static int compare_user(const void *name, const void *item)
     return strcmp(name, ((const struct user_meta *)item)->name);
 }
 
+static int compare_key(const void *id, const void *item)
+{
+    return strcmp(id, ((const struct user_key *)item)->key->id);
+}
+
 static int compare_text(const void *text, const void *item)
 {
     return strcmp(text, item);
@@ -51,11 +57,45 @@ bool user_has_verifier(const struct user_meta *user)
     return false;
 }
 
+static void index_key(struct access_tables *t, const struct user_meta *user, const struct access_key *key)
+{
+    const struct user_key entry = {user, key};
+    sorted_set_insert(&t->keys, key->id, compare_key, memory_dup(&entry, sizeof(entry)));
+}
+
 void access_tables_put_user(struct access_tables *t, const struct user_meta *user)
 {
-    free(sorted_set_remove(&t->users, user->name, compare_user));
-    if (user_has_verifier(user))
-        sorted_set_insert(&t->users, user->name, compare_user, memory_dup(user, sizeof(*user)));
+    struct user_meta *former = sorted_set_remove(&t->users, user->name, compare_user);
+    for (unsigned i = 0; former != NULL && i < former->key_count; i++)
+        free(sorted_set_remove(&t->keys, former->keys[i].id, compare_key));
+    free(former);
+    if (!user_has_verifier(user))
+        return;
+    struct user_meta *copy = memory_dup(user, sizeof(*user));
+    sorted_set_insert(&t->users, copy->name, compare_user, copy);
+    for (unsigned i = 0; i < copy->key_count; i++)
+        index_key(t, copy, &copy->keys[i]);
+}
+
+bool access_tables_add_key(struct access_tables *t, const char *name, const struct access_key *key)
+{
+    struct user_meta *user = sorted_set_find(&t->users, name, compare_user);
+    if (user->key_count == USER_KEYS_MAX || sorted_set_find(&t->keys, key->id, compare_key) != NULL)
+        return false;
+    user->keys[user->key_count] = *key;
+    index_key(t, user, &user->keys[user->key_count++]);
+    return true;
+}
+
+void access_tables_remove_key(struct access_tables *t, const char *id)
+{
+    const struct user_key *found = sorted_set_find(&t->keys, id, compare_key);
+    struct user_meta user = *found->user;
+    user.key_count--;
+    for (size_t i = (size_t)(found->key - found->user->keys); i < user.key_count; i++)
+        user.keys[i] = user.keys[i + 1];
+    user.keys[user.key_count] = (struct access_key){0};
+    access_tables_put_user(t, &user);
 }
 
 void access_tables_mark_seeded(struct access_tables *t, const char *name)
@@ -79,6 +119,11 @@ void metadata_each_user(const struct metadata *m, void (*each)(void *data, const
 size_t metadata_user_count(const struct metadata *m)
 {
     return m->access.users.count;
+}
+
+const struct user_key *metadata_access_key(const struct metadata *m, const char *id)
+{
+    return sorted_set_find(&m->access.keys, id, compare_key);
 }
 
 bool metadata_user_was_seeded(const struct metadata *m, const char *name)

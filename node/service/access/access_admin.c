@@ -268,6 +268,33 @@ void admin_delete_user(const struct session *session, struct admin_req *req, con
     submit_user(c, &body);
 }
 
+void admin_alter_access_key(const struct session *session, struct admin_req *req, const char *user,
+                            const char *id, const char *secret, admin_cb cb)
+{
+    struct change *c = begin(session, req, ACL_ALTER,
+                             secret != NULL ? "create-access-key" : "delete-access-key", "user", cb);
+    if (c == NULL)
+        return;
+    append(c->name, "%s", user);
+    /* A malformed id may be a secret that was pasted in its place. */
+    if (access_key_id_is_valid(id))
+        append(c->detail, "%s", id);
+    Flotilla__AccessKeyRecord key = FLOTILLA__ACCESS_KEY_RECORD__INIT;
+    key.id = (char *)id;
+    if (secret != NULL) {
+        key.secret = (char *)secret;
+        key.created_ms = cluster_time_ms(session->service->cluster);
+    }
+    Flotilla__AlterKey body = FLOTILLA__ALTER_KEY__INIT;
+    body.user = c->name;
+    body.key = &key;
+    body.remove = secret == NULL;
+    Flotilla__ChangeAccess command = FLOTILLA__CHANGE_ACCESS__INIT;
+    command.change_case = FLOTILLA__CHANGE_ACCESS__CHANGE_ALTER_KEY;
+    command.alter_key = &body;
+    submit(c, &command);
+}
+
 struct user_listing {
     const struct service *service;
     void (*each)(void *data, const struct user_view *user);
@@ -281,6 +308,11 @@ static void list_user(void *data, const struct user_meta *user)
                              .is_super_user = authorize_is_super_user(listing->service, user->name)};
     for (unsigned i = 0; i < SCRAM_MECHANISMS; i++)
         view.iterations[i] = user->verifiers[i].iterations;
+    view.key_count = user->key_count;
+    for (unsigned i = 0; i < user->key_count; i++) {
+        view.keys[i].id = user->keys[i].id;
+        view.keys[i].created_ms = user->keys[i].created_ms;
+    }
     listing->each(listing->data, &view);
 }
 

@@ -13,7 +13,8 @@
  * certificate that is valid for centuries. */
 #define LIFETIME_MAX_MS (UINT64_C(365) * 24 * 60 * 60 * 1000)
 
-#define NOT_READY_REASON "the node has not loaded the users and ACLs since it started"
+#define NOT_READY_REASON   "the node has not loaded the users and ACLs since it started"
+#define KEY_DELETED_REASON "the access key was deleted"
 
 static struct service *service_of(const struct login *l)
 {
@@ -66,6 +67,12 @@ static bool is_deleted(const struct service *s, const char *name, uint64_t creat
     return user == NULL || user->created != created;
 }
 
+static bool is_key_deleted(const struct login *l)
+{
+    return metadata_access_key(cluster_metadata(service_of(l)->cluster), l->access_key_id) == NULL &&
+           !env_sabotaged(service_of(l)->env, SABOTAGE_DELETED_USER_SERVED);
+}
+
 /* Returns the earlier of two deadlines, where 0 means none. */
 static uint64_t earlier(uint64_t a_ms, uint64_t b_ms)
 {
@@ -99,6 +106,11 @@ static void on_result(struct env_timer *timer)
     /* The metadata may have changed since the check, and the observer does not watch this user yet. */
     if (x->is_proven && x->user_created != 0 && is_deleted(x->service, x->user, x->user_created)) {
         exchange_reject(x, "the user was deleted");
+        return;
+    }
+    if (x->is_proven && x->mechanism == LOGIN_SIGNATURE && is_key_deleted(l)) {
+        (void)sigv4_reject(x->claim, SIGV4_UNKNOWN_KEY, KEY_DELETED_REASON);
+        exchange_reject(x, KEY_DELETED_REASON);
         return;
     }
     /* A client can learn of a new password slightly before this node has applied it. The failure delay
@@ -225,6 +237,8 @@ static void on_access_changed(struct access_observer *observer)
     if (l->user_created != 0 && is_deleted(service_of(l), l->session->user, l->user_created) &&
         !env_sabotaged(service_of(l)->env, SABOTAGE_DELETED_USER_SERVED))
         end_session(l, SESSION_REVOKED, "the user was deleted");
+    else if (l->method == LOGIN_SIGNATURE && is_key_deleted(l))
+        end_session(l, SESSION_KEY_DELETED, KEY_DELETED_REASON);
     else if (l->exchange != NULL && l->exchange->awaits_ready && access_is_ready(service_of(l)))
         run_step(l->exchange);
 }
@@ -256,6 +270,18 @@ static int reject_begin(struct login *l, enum sasl_mechanism mechanism, int erro
     return error;
 }
 
+static void open_exchange(struct login *l, unsigned mechanism)
+{
+    struct login_exchange *x = l->exchange = memory_zalloc(sizeof(*x));
+    x->login = l;
+    x->service = service_of(l);
+    x->mechanism = mechanism;
+    list_init(&x->password_node);
+    l->state = LOGIN_EXCHANGING;
+    if (!l->is_final)
+        access_add_observer(x->service, &l->observer);
+}
+
 int login_begin(struct login *l, struct sasl_text name)
 {
     enum sasl_mechanism mechanism = sasl_mechanism_find(name);
@@ -270,16 +296,30 @@ int login_begin(struct login *l, struct sasl_text name)
         return reject_begin(l, mechanism, ERR_PROTOCOL, "a login must precede all other requests");
     if (l->is_final && l->method != mechanism)
         return reject_begin(l, mechanism, ERR_PROTOCOL, "a re-authentication must not change the method");
-
-    struct login_exchange *x = l->exchange = memory_zalloc(sizeof(*x));
-    x->login = l;
-    x->service = service_of(l);
-    x->mechanism = mechanism;
-    list_init(&x->password_node);
-    l->state = LOGIN_EXCHANGING;
-    if (!l->is_final)
-        access_add_observer(x->service, &l->observer);
+    open_exchange(l, mechanism);
     return 0;
+}
+
+void login_with_signature(struct login *l, struct sigv4_claim *claim)
+{
+    struct service *s = service_of(l);
+    ASSERT(l->state == LOGIN_IDLE && !l->is_final && access_control_of(l) != ACCESS_OFF);
+    /* The SDKs sign every request. A client that relies on its certificate, or on permissive access control,
+     * signs with a placeholder. */
+    if (claim->key_id[0] == '\0' && !login_is_required(l))
+        return;
+    strcpy(l->access_key_id, claim->key_id);
+    const struct user_meta *user = access_is_ready(s) ? signature_check(s, claim) : NULL;
+    if (user != NULL) {
+        (void)start_session(l, LOGIN_SIGNATURE, user->name, 0);
+        l->is_final = true;
+        access_add_observer(s, &l->observer);
+        return;
+    }
+    /* Only a login that must wait, for the metadata or for the failure delay, needs an exchange. */
+    open_exchange(l, LOGIN_SIGNATURE);
+    l->exchange->claim = claim;
+    login_step(l, (struct sasl_text){NULL, 0});
 }
 
 /* ---- sessions ---- */

@@ -4,15 +4,22 @@
 
 #include "node/security/oauth.h"
 #include "node/security/scram_server.h"
+#include "node/security/sigv4.h"
 #include "node/service/access/login.h"
 #include "node/service/access/recent_logins.h"
 
 #define PASSWORD_CHANGED_REASON "the password changed during the exchange"
 
 /* The methods of login continue enum sasl_mechanism. */
-enum { LOGIN_UNKNOWN_MECHANISM = SASL_MECHANISMS, LOGIN_CERTIFICATE, LOGIN_METHODS };
+enum { LOGIN_UNKNOWN_MECHANISM = SASL_MECHANISMS, LOGIN_CERTIFICATE, LOGIN_SIGNATURE, LOGIN_METHODS };
 enum login_outcome { LOGIN_SUCCESS, LOGIN_FAILURE, LOGIN_NOT_READY, LOGIN_OUTCOMES };
-enum session_end { SESSION_EXPIRED, SESSION_REVOKED, SESSION_CERTIFICATE_REVOKED, SESSION_ENDS };
+enum session_end {
+    SESSION_EXPIRED,
+    SESSION_REVOKED,
+    SESSION_CERTIFICATE_REVOKED,
+    SESSION_KEY_DELETED,
+    SESSION_ENDS
+};
 
 /* The state that all logins of a node share. */
 struct logins {
@@ -35,8 +42,8 @@ struct logins {
 struct login_exchange {
     struct login *login;
     struct service *service;
-    enum sasl_mechanism mechanism;
-    unsigned steps; /* Number of tokens received, including the current one. */
+    unsigned mechanism; /* An enum sasl_mechanism, or LOGIN_SIGNATURE. */
+    unsigned steps;     /* Number of tokens received, including the current one. */
 
     /* The current step. */
     struct bytes token, response;
@@ -59,6 +66,8 @@ struct login_exchange {
     uint64_t password_round;
     char host[SESSION_PEER_SIZE]; /* The client's address, while the exchange is in the password queue. */
     struct oauth_check oauth;
+    struct sigv4_claim *claim;
+    struct key_search *search;
 };
 
 /* ---- login_mechanisms.c ---- */
@@ -71,6 +80,15 @@ bool mechanism_has_outdated_verifier(const struct login_exchange *x);
 void mechanism_close(struct login_exchange *x);
 /* Detaches the running password job, which then frees itself. */
 void mechanism_abandon_job(struct logins *logins);
+
+/* ---- login_signature.c ---- */
+
+/* Returns the user that has signed the request. Returns NULL if this node does not know the key, or if the
+ * claim has a fault afterwards. */
+const struct user_meta *signature_check(const struct service *s, struct sigv4_claim *claim);
+/* The parts of mechanism_step and mechanism_close for `x->claim`. */
+void signature_step(struct login_exchange *x);
+void signature_close(struct login_exchange *x);
 
 /* ---- login.c ---- */
 

@@ -8,6 +8,8 @@ static const char *method_name(unsigned method)
 {
     if (method < SASL_MECHANISMS)
         return sasl_mechanism_name(method);
+    if (method == LOGIN_SIGNATURE)
+        return "access-key";
     return method == LOGIN_CERTIFICATE ? "certificate" : "unknown";
 }
 
@@ -15,7 +17,8 @@ void logins_open(struct service *s)
 {
     static const char *const outcomes[LOGIN_OUTCOMES] = {"success", "failure", "not_ready"};
     static const char *const ends[SESSION_ENDS] = {"reason=\"expired\"", "reason=\"user_deleted\"",
-                                                   "reason=\"certificate_revoked\""};
+                                                   "reason=\"certificate_revoked\"",
+                                                   "reason=\"access_key_deleted\""};
     struct logins *logins = s->logins = memory_zalloc(sizeof(*logins));
     list_init(&logins->password_queue);
     metrics_add_counter(s->metrics, &logins->password_hashes_metric, "flotilla_password_hashes_total",
@@ -33,10 +36,11 @@ void logins_open(struct service *s)
         }
     }
     for (unsigned end = 0; end < SESSION_ENDS; end++)
-        metrics_add_counter(s->metrics, &logins->end_metrics[end], "flotilla_sessions_ended_total",
-                            "Connections closed because their session expired, their user was deleted or "
-                            "their certificate was revoked.",
-                            ends[end], &logins->ends[end]);
+        metrics_add_counter(
+            s->metrics, &logins->end_metrics[end], "flotilla_sessions_ended_total",
+            "Connections closed because their session expired, their user or access key was deleted or "
+            "their certificate was revoked.",
+            ends[end], &logins->ends[end]);
 }
 
 void logins_close(struct service *s)
@@ -53,15 +57,17 @@ void logins_close(struct service *s)
     s->logins = NULL;
 }
 
-/* Returns true if the audit log has a recent success of the same user, method, address and listener. */
-static bool repeats_audited_login(const struct session *session, const char *method)
+/* Returns true if the audit log has a recent success of the same user, method, key, address and listener. */
+static bool repeats_audited_login(const struct login *l, const char *method)
 {
+    const struct session *session = l->session;
     struct env *env = session->service->env;
     struct recent_logins *audited = &session->service->logins->audited;
     char host[SESSION_PEER_SIZE];
     session_peer_host(session, host);
     const struct sasl_text texts[] = {{session->user, strlen(session->user)},
                                       {method, strlen(method)},
+                                      {l->access_key_id, strlen(l->access_key_id)},
                                       {host, strlen(host)},
                                       {session->listener, strlen(session->listener)}};
     return !recent_logins_add(audited, env,
@@ -75,13 +81,19 @@ void login_record(const struct login *l, unsigned method, enum login_outcome out
     struct service *s = session->service;
     char quoted[2 * SASL_NAME_SIZE];
     s->logins->outcomes[method][outcome]++;
-    if (outcome == LOGIN_SUCCESS && l->is_per_request && repeats_audited_login(session, method_name(method)))
+    if (outcome == LOGIN_SUCCESS && l->is_per_request && repeats_audited_login(l, method_name(method)))
         return;
-    access_audit(session, (struct audit_event){.kind = AUDIT_LOGIN,
-                                               .user = user,
-                                               .operation = method_name(method),
-                                               .allowed = outcome == LOGIN_SUCCESS,
-                                               .detail = reason});
+    /* The key's id lets an operator see whether a key is still in use. */
+    char detail[AUDITED_DETAIL_SIZE];
+    snprintf(detail, sizeof(detail), "%s%s%s", l->access_key_id, reason != NULL ? ": " : "",
+             reason != NULL ? reason : "");
+    access_audit(session,
+                 (struct audit_event){
+                     .kind = AUDIT_LOGIN,
+                     .user = user,
+                     .operation = method_name(method),
+                     .allowed = outcome == LOGIN_SUCCESS,
+                     .detail = method == LOGIN_SIGNATURE && l->access_key_id[0] != '\0' ? detail : reason});
     if (outcome == LOGIN_FAILURE)
         LOG_LIMITED(&s->logins->failure_log, env_now_ms(s->env), session->peer, s->logger, LOG_WARN,
                     "a login failed", "peer=%s listener=%s method=%s user=%s reason=\"%s\"", session->peer,

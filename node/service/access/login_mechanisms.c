@@ -246,7 +246,9 @@ static void bearer_step(struct login_exchange *x)
 
 void mechanism_step(struct login_exchange *x)
 {
-    if (x->mechanism == SASL_OAUTHBEARER)
+    if (x->mechanism == LOGIN_SIGNATURE)
+        signature_step(x);
+    else if (x->mechanism == SASL_OAUTHBEARER)
         bearer_step(x);
     else if (x->mechanism == SASL_PLAIN)
         plain_step(x);
@@ -263,5 +265,6 @@ void mechanism_close(struct login_exchange *x)
         job->exchange = NULL;
     list_remove(&x->password_node);
     oauth_check_cancel(&x->oauth);
+    signature_close(x);
     scram_server_close(&x->scram);
 }

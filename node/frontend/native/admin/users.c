@@ -4,9 +4,23 @@
 #include "node/service/access/authorize.h"
 #include "proto/error.h"
 
+static void alter_access_key(struct request *r, const Flotilla__AlterUserRequest *m)
+{
+    const Flotilla__AccessKeyChange *key = m->access_key;
+    if (m->create || m->n_changes > 0)
+        request_fail(r, ERR_INVALID_ARGUMENT, "a request changes either an access key or passwords");
+    else
+        admin_alter_access_key(request_session(r), access_call_create(r, m->timeout_ms), m->name, key->id,
+                               key->remove ? NULL : key->secret, access_call_respond);
+}
+
 void native_alter_user(struct request *r, const ProtobufCMessage *message)
 {
     const Flotilla__AlterUserRequest *m = (const Flotilla__AlterUserRequest *)message;
+    if (m->access_key != NULL) {
+        alter_access_key(r, m);
+        return;
+    }
     struct credential_change *changes = request_array(r, m->n_changes, sizeof(*changes));
     if (changes == NULL) {
         request_fail(r, ERR_TOO_LARGE, NULL);
@@ -33,6 +47,22 @@ void native_delete_user(struct request *r, const ProtobufCMessage *message)
     admin_delete_user(request_session(r), access_call_create(r, m->timeout_ms), m->name, access_call_respond);
 }
 
+static void add_access_keys(struct page *page, const struct user_view *user, Flotilla__UserInfo *info)
+{
+    Flotilla__AccessKeyInfo *keys = request_array(page->request, user->key_count, sizeof(*keys));
+    info->access_keys = request_array(page->request, user->key_count, sizeof(*info->access_keys));
+    if (keys == NULL || info->access_keys == NULL) {
+        page->out_of_memory = true;
+        return;
+    }
+    for (unsigned i = 0; i < user->key_count; i++) {
+        flotilla__access_key_info__init(&keys[i]);
+        keys[i].id = page_copy(page, user->keys[i].id);
+        keys[i].created_ms = user->keys[i].created_ms;
+        info->access_keys[info->n_access_keys++] = &keys[i];
+    }
+}
+
 static void add_user(void *data, const struct user_view *user)
 {
     Flotilla__UserInfo *info = page_add(data, &flotilla__user_info__descriptor);
@@ -42,6 +72,8 @@ static void add_user(void *data, const struct user_view *user)
     info->super_user = user->is_super_user;
     info->sha256_iterations = user->iterations[SCRAM_SHA_256 - 1];
     info->sha512_iterations = user->iterations[SCRAM_SHA_512 - 1];
+    if (user->key_count > 0)
+        add_access_keys(data, user, info);
 }
 
 void native_describe_users(struct request *r, const ProtobufCMessage *message)

@@ -1,0 +1,66 @@
+/* Verifies AWS Signature Version 4 in the Authorization header of an HTTP request, as specified in "Create a
+ * signed AWS API request" of the IAM User Guide. sigv4_parse reduces a request to a small claim, which can be
+ * verified later, when the secret is known.
+ *
+ * Anyone can send this input. The functions are thread-safe, and hash each byte of a request at most once. */
+#ifndef SECURITY_SIGV4_H
+#define SECURITY_SIGV4_H
+
+#include "proto/security/access_key.h"
+#include <stdint.h>
+
+enum {
+    SIGV4_SKEW_MAX_MS = 15 * 60 * 1000,
+    SIGV4_AUTHORIZATION_MAX = 2048, /* Limit in bytes on the header's value. */
+    SIGV4_REGION_MAX = 63,
+    SIGV4_HEX_SIZE = 65, /* A SHA-256 digest as a string. */
+};
+
+struct sigv4_request {
+    const char *service; /* The static name that the signature must be scoped to, such as "sqs". */
+    const char *method;
+    const char *path;  /* As received, without the query. */
+    const char *query; /* Empty if there is none. */
+    /* Returns the value of the index-th header with this lowercase name, or NULL. */
+    const char *(*header)(const void *headers, const char *name, unsigned index);
+    const void *headers;
+    const void *body;
+    size_t body_size;
+};
+
+/* Each fault corresponds to one error code of AWS. */
+enum sigv4_fault {
+    SIGV4_OK,
+    SIGV4_MISSING,     /* The request is not signed. */
+    SIGV4_INCOMPLETE,  /* The signature is malformed, or covers too little. */
+    SIGV4_UNKNOWN_KEY, /* The cluster has not issued the credentials. */
+    SIGV4_SKEWED,      /* The request's time is too far from ours. */
+    SIGV4_MISMATCH,
+};
+
+/* It has no pointers into the request. */
+struct sigv4_claim {
+    enum sigv4_fault fault;
+    const char *reason; /* Explains a fault. It is static, and contains nothing from the request. */
+    char key_id[ACCESS_KEY_ID_LENGTH + 1]; /* Empty unless the request names a key with a valid id. */
+    /* The remaining fields are valid only without a fault. */
+    int64_t time_ms;
+    char time[sizeof("YYYYMMDDTHHMMSSZ")];
+    char region[SIGV4_REGION_MAX + 1];
+    const char *service;
+    char request_hash[SIGV4_HEX_SIZE];
+    char signature[SIGV4_HEX_SIZE];
+};
+
+/* These three return false after they have stored a fault in the claim. */
+
+/* Accepts any region. The signature must cover the body, Host, X-Amz-Date and X-Amz-Target. */
+bool sigv4_parse(const struct sigv4_request *request, struct sigv4_claim *claim);
+/* Checks the signature in constant time, and then its age. Requires a claim without a fault. */
+bool sigv4_verify(struct sigv4_claim *claim, const char *secret, int64_t now_ms);
+bool sigv4_reject(struct sigv4_claim *claim, enum sigv4_fault fault, const char *reason);
+
+/* Computes the signature that sigv4_verify expects. `secret` has at most ACCESS_KEY_SECRET_LENGTH bytes. */
+void sigv4_sign(const struct sigv4_claim *claim, const char *secret, char signature[SIGV4_HEX_SIZE]);
+
+#endif
