@@ -18,7 +18,7 @@
 #define HEX_DIGITS  "0123456789abcdef"
 #define BLANKS      " \t"
 
-enum { DAY_LENGTH = sizeof("YYYYMMDD") - 1 };
+enum { DAY_LENGTH = sizeof("YYYYMMDD") - 1, SIGNED_HEADERS_MAX = 64 };
 
 bool sigv4_reject(struct sigv4_claim *claim, enum sigv4_fault fault, const char *reason)
 {
@@ -29,7 +29,8 @@ bool sigv4_reject(struct sigv4_claim *claim, enum sigv4_fault fault, const char 
 
 static const char *first_header(const struct sigv4_request *request, const char *name)
 {
-    return request->header(request->headers, name, 0);
+    size_t position = 0;
+    return request->next_header(request->headers, name, &position);
 }
 
 static void format_digest(const uint8_t digest[SHA256_DIGEST_LENGTH], char hex[SIGV4_HEX_SIZE])
@@ -158,9 +159,10 @@ static void append_value(struct bytes *out, const char *value)
  */
 static bool append_header(struct bytes *out, const struct sigv4_request *request, const char *name)
 {
-    unsigned count = 0;
+    size_t count = 0, position = 0;
     append(out, name);
-    for (const char *value; (value = request->header(request->headers, name, count)) != NULL; count++) {
+    for (const char *value; (value = request->next_header(request->headers, name, &position)) != NULL;
+         count++) {
         append(out, count == 0 ? ":" : ",");
         append_value(out, value);
     }
@@ -173,12 +175,15 @@ static bool append_headers(struct bytes *out, const struct sigv4_request *reques
 {
     static const char *const required[] = {"host", "x-amz-date", "x-amz-target", NULL};
     const char *const *missing = required;
+    unsigned count = 0;
     char names[SIGV4_AUTHORIZATION_MAX + 1], *rest = strcpy(names, signed_headers);
     for (const char *name, *previous = ""; (name = strsep(&rest, ";")) != NULL; previous = name) {
         /* This also excludes repetitions, with which a small request could have a large canonical form. */
         if (strcmp(previous, name) >= 0 || strpbrk(name, "ABCDEFGHIJKLMNOPQRSTUVWXYZ") != NULL)
             return sigv4_reject(claim, SIGV4_INCOMPLETE,
                                 "SignedHeaders must be lowercase, sorted and distinct");
+        if (++count > SIGNED_HEADERS_MAX)
+            return sigv4_reject(claim, SIGV4_INCOMPLETE, "SignedHeaders lists more than 64 headers");
         if (!append_header(out, request, name))
             return sigv4_reject(claim, SIGV4_MISMATCH, "the request lacks a header that SignedHeaders lists");
         if (*missing != NULL && strcmp(*missing, name) == 0)
@@ -226,7 +231,7 @@ static bool hash_request(const struct sigv4_request *request, const char *signed
 
 static bool check_supported(const struct sigv4_request *request, struct sigv4_claim *claim)
 {
-    if (request->query[0] != '\0')
+    if (request->has_query)
         return sigv4_reject(
             claim, SIGV4_INCOMPLETE,
             "presigned URLs and other query strings are not supported; use the Authorization header");

@@ -19,10 +19,11 @@ enum {
 struct sigv4_request {
     const char *service; /* The static name that the signature must be scoped to, such as "sqs". */
     const char *method;
-    const char *path;  /* As received, without the query. */
-    const char *query; /* Empty if there is none. */
-    /* Returns the value of the index-th header with this lowercase name, or NULL. */
-    const char *(*header)(const void *headers, const char *name, unsigned index);
+    const char *path; /* As received, without the query. */
+    bool has_query;
+    /* Returns the value of the next header with this lowercase name, or NULL, and advances `position`, which
+     * starts at 0. */
+    const char *(*next_header)(const void *headers, const char *name, size_t *position);
     const void *headers;
     const void *body;
     size_t body_size;

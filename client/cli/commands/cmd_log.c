@@ -171,9 +171,10 @@ static void print_text(const unsigned char *data, size_t size)
     putchar('"');
 }
 
-/* Returns true for a metadata command with SCRAM verifiers, which would allow guessing passwords offline. The
- * content decides, because a segment that was copied out of its directory also has the group id 0. */
-static bool holds_verifiers(const struct inspect_batch *batch, const struct record *r)
+/* Returns true for a metadata command with an access key, or with SCRAM verifiers, which would allow guessing
+ * passwords offline. The content decides, because a segment that was copied out of its directory also has the
+ * group id 0. */
+static bool holds_credentials(const struct inspect_batch *batch, const struct record *r)
 {
     if (batch->segment->raft_group_id != 0 || r->key != NULL)
         return false;
@@ -181,6 +182,7 @@ static bool holds_verifiers(const struct inspect_batch *batch, const struct reco
     bool holds = command != NULL &&
                  command->command_case == FLOTILLA__METADATA_COMMAND__COMMAND_CHANGE_ACCESS &&
                  (command->change_access->change_case == FLOTILLA__CHANGE_ACCESS__CHANGE_ALTER_USER ||
+                  command->change_access->change_case == FLOTILLA__CHANGE_ACCESS__CHANGE_ALTER_KEY ||
                   command->change_access->change_case == FLOTILLA__CHANGE_ACCESS__CHANGE_SEED_USERS);
     flotilla__metadata_command__free_unpacked(command, NULL);
     return holds;
@@ -190,7 +192,7 @@ static void print_record(void *data, const struct inspect_batch *batch, const st
 {
     static const unsigned char hidden[] = "(credentials are not shown)";
     struct record redacted = *r;
-    if (holds_verifiers(batch, r)) {
+    if (holds_credentials(batch, r)) {
         redacted.value = hidden;
         redacted.value_size = sizeof(hidden) - 1;
         r = &redacted;

@@ -5,10 +5,11 @@
 #include "node/frontend/sqs/errors.h"
 #include "node/frontend/sqs/input.h"
 #include "node/frontend/sqs/names.h"
+#include "node/frontend/sqs/signature.h"
 #include "node/service/access/login.h"
 #include <stdio.h>
 
-/* A worker thread parses or writes JSON above this size, which takes more than half a millisecond. */
+/* A worker thread hashes, parses or writes JSON above this size, which takes more than half a millisecond. */
 enum { INLINE_JSON_MAX_BYTES = 32 * 1024 };
 
 /* A request in progress. */
@@ -19,11 +20,12 @@ struct sqs_request {
     struct http_response *response;
     struct session session;
     struct login login;
+    struct sigv4_claim claim;
     struct definition_req find;
     struct env_work work;
     struct sqs_error error; /* Its type is NULL unless the request has failed. */
     json_t *output;
-    bool is_canceled, is_done;
+    bool awaits_login, is_canceled, is_done;
 };
 
 /* ---- metrics ---- */
@@ -80,8 +82,8 @@ static size_t text_bytes(json_t *value)
     return bytes;
 }
 
-static void convert_json(struct sqs_request *r, size_t bytes, void (*convert)(struct env_work *work),
-                         void (*done)(struct env_work *work))
+static void run_conversion(struct sqs_request *r, size_t bytes, void (*convert)(struct env_work *work),
+                           void (*done)(struct env_work *work))
 {
     if (bytes > INLINE_JSON_MAX_BYTES) {
         env_work(r->server->service->env, &r->work, convert, done);
@@ -110,7 +112,7 @@ void sqs_respond(struct sqs_call *call, json_t *output)
     struct sqs_request *r = container_of(call, struct sqs_request, call);
     call->cancel = NULL;
     r->output = output != NULL ? output : json_object();
-    convert_json(r, text_bytes(r->output), write_output, on_written);
+    run_conversion(r, text_bytes(r->output), write_output, on_written);
 }
 
 void sqs_fail(struct sqs_call *call, const struct sqs_error *error)
@@ -202,16 +204,50 @@ static void on_logged_in(struct sqs_request *r, int status)
     if (status != 0)
         fail_with_status(r, status, NULL);
     else
-        convert_json(r, r->call.request->body.size, parse_input, on_parsed);
+        run_conversion(r, r->call.request->body.size, parse_input, on_parsed);
+}
+
+static void on_login_step(struct login *login, const struct login_result *result)
+{
+    struct sqs_request *r = container_of(login, struct sqs_request, login);
+    r->awaits_login = false;
+    if (result->status != ERR_AUTHENTICATION_FAILED) {
+        on_logged_in(r, result->status);
+        return;
+    }
+    sqs_signature_error(&r->claim, &r->error);
+    sqs_fail(&r->call, &r->error);
+}
+
+static void on_signature_read(struct env_work *work)
+{
+    struct sqs_request *r = container_of(work, struct sqs_request, work);
+    const struct http_request *request = r->call.request;
+    struct login_channel channel = {.is_encrypted = request->is_encrypted,
+                                    .is_loopback = request->is_loopback,
+                                    .is_per_request = true,
+                                    .certificate_expiry_ms = request->certificate_expiry_ms};
+    snprintf(channel.certificate_name, sizeof(channel.certificate_name), "%s", request->certificate_name);
+    int rv = login_set_channel(&r->login, &channel);
+    if (rv == 0)
+        login_with_signature(&r->login, &r->claim);
+    r->awaits_login = r->login.state == LOGIN_CHECKING;
+    if (!r->awaits_login)
+        on_logged_in(r, rv != 0 ? rv : login_admit(&r->login));
+}
+
+static void read_signature(struct env_work *work)
+{
+    struct sqs_request *r = container_of(work, struct sqs_request, work);
+    sqs_signature_read(r->call.request, &r->claim);
 }
 
 static void log_in(struct sqs_request *r)
 {
-    const struct http_request *request = r->call.request;
-    const struct login_channel channel = {
-        .is_encrypted = request->is_encrypted, .is_loopback = request->is_loopback, .is_per_request = true};
-    int rv = login_set_channel(&r->login, &channel);
-    on_logged_in(r, rv != 0 ? rv : login_admit(&r->login));
+    if (r->server->service->config->security.access_control == ACCESS_OFF)
+        on_logged_in(r, login_admit(&r->login));
+    else
+        run_conversion(r, r->call.request->body.size, read_signature, on_signature_read);
 }
 
 static bool check_headers(struct sqs_request *r, const char *target)
@@ -248,14 +284,17 @@ static void on_abandoned(struct http_response *response)
 
 static void on_login_ended(struct login *login, const char *reason)
 {
-    (void)reason;
-    cancel(container_of(login, struct sqs_request, login));
+    struct sqs_request *r = container_of(login, struct sqs_request, login);
+    if (r->awaits_login) /* The certificate has expired during the step, which now has no result. */
+        fail_with_status(r, ERR_NOT_READY, reason);
+    else
+        cancel(r);
 }
 
 static void request_start(struct sqs_server *server, const struct http_request *request,
                           struct http_response *response)
 {
-    static const struct login_callbacks callbacks = {.ended = on_login_ended};
+    static const struct login_callbacks callbacks = {on_login_step, on_login_ended};
     const char *target = http_header(request, "X-Amz-Target");
     struct sqs_request *r = memory_zalloc(sizeof(*r));
     r->call = (struct sqs_call){.session = &r->session, .request = request};

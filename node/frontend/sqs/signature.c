@@ -1,0 +1,39 @@
+/* Connects HTTP requests and SQS's errors to security/sigv4.h. */
+#include "node/frontend/sqs/signature.h"
+#include "node/base/assert.h"
+#include <strings.h>
+
+static const char *next_header(const void *data, const char *name, size_t *position)
+{
+    const struct http_request *request = data;
+    while (*position < request->header_count) {
+        const struct http_parameter *header = &request->headers[(*position)++];
+        if (strcasecmp(header->name, name) == 0)
+            return header->value;
+    }
+    return NULL;
+}
+
+void sqs_signature_read(const struct http_request *request, struct sigv4_claim *claim)
+{
+    const struct sigv4_request input = {.service = "sqs",
+                                        .method = request->method,
+                                        .path = request->path,
+                                        .has_query = request->query_count > 0,
+                                        .next_header = next_header,
+                                        .headers = request,
+                                        .body = request->body.data,
+                                        .body_size = request->body.size};
+    (void)sigv4_parse(&input, claim);
+}
+
+void sqs_signature_error(const struct sigv4_claim *claim, struct sqs_error *error)
+{
+    static const char *const types[] = {
+        [SIGV4_MISSING] = "MissingAuthenticationToken", [SIGV4_INCOMPLETE] = "IncompleteSignature",
+        [SIGV4_UNKNOWN_KEY] = "InvalidClientTokenId",   [SIGV4_SKEWED] = "RequestExpired",
+        [SIGV4_MISMATCH] = "SignatureDoesNotMatch",
+    };
+    ASSERT(claim->fault != SIGV4_OK);
+    sqs_error_set(error, types[claim->fault], "Authentication failed: %s.", claim->reason);
+}
