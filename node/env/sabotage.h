@@ -50,6 +50,7 @@
     X(LOGIN_BEFORE_READY, "a restarted node checks passwords before it has caught up")                       \
     X(PROOF_IGNORED, "a SCRAM login succeeds without a valid proof")                                         \
     X(DELETED_USER_SERVED, "the sessions of a deleted user continue")                                        \
+    X(SIGNATURE_IGNORED, "a signed request is accepted without a valid signature")                           \
     X(SESSION_NEVER_EXPIRES, "a session continues after its lifetime")                                       \
     X(WRITE_UNCHECKED, "a user without the right to write may produce")                                      \
     X(REVOCATION_IGNORED, "an open subscription is not authorized again")                                    \

@@ -156,6 +156,10 @@ static int check_alter_key(const struct check *c, const Flotilla__AlterKey *chan
         return 0; /* A client repeats its request after a lost response. */
     if (former != NULL)
         return reject(c, ERR_EXISTS, "another access key has this id");
+    if (c->m->access.keys.count >= ACCESS_KEYS_MAX)
+        return reject(c, ERR_TOO_LARGE,
+                      "the cluster has reached its limit of %d access keys; delete unused ones",
+                      ACCESS_KEYS_MAX);
     if (user->key_count == USER_KEYS_MAX)
         return reject(c, ERR_TOO_LARGE,
                       "a user has at most %d access keys; first delete one with flotilla user key delete",

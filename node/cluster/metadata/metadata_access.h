@@ -9,11 +9,12 @@
 #include "proto/security/access_key.h"
 #include "proto/security/scram.h"
 
-/* Limits on the tables. Together they keep this part of a snapshot below 27 MiB. Applying a command checks
+/* Limits on the tables. Together they keep this part of a snapshot below 25 MiB. Applying a command checks
  * them, so a different value needs a new feature level. */
 enum {
     USERS_MAX = 10000,
     USER_KEYS_MAX = 4,
+    ACCESS_KEYS_MAX = 10000,
     ACLS_MAX = 100000,
     ACLS_BYTES_MAX = 8 << 20, /* See acl_table_text_bytes. */
     QUOTAS_MAX = 10000,

@@ -69,8 +69,7 @@ static bool is_deleted(const struct service *s, const char *name, uint64_t creat
 
 static bool is_key_deleted(const struct login *l)
 {
-    return metadata_access_key(cluster_metadata(service_of(l)->cluster), l->access_key_id) == NULL &&
-           !env_sabotaged(service_of(l)->env, SABOTAGE_DELETED_USER_SERVED);
+    return metadata_access_key(cluster_metadata(service_of(l)->cluster), l->access_key_id) == NULL;
 }
 
 /* Returns the earlier of two deadlines, where 0 means none. */

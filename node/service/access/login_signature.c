@@ -28,7 +28,7 @@ const struct user_meta *signature_check(const struct service *s, struct sigv4_cl
     const struct user_key *found = find_key(s, claim);
     if (found == NULL || claim->fault != SIGV4_OK)
         return NULL;
-    bool is_valid = env_sabotaged(s->env, SABOTAGE_PROOF_IGNORED) ||
+    bool is_valid = env_sabotaged(s->env, SABOTAGE_SIGNATURE_IGNORED) ||
                     sigv4_verify(claim, found->key->secret, cluster_time_ms(s->cluster));
     return is_valid ? found->user : NULL;
 }
