@@ -40,6 +40,10 @@ struct lease_receive {
     /* With order by key, the result may have consecutive messages of one key. No message of that key is
      * leased again until all of these leases have ended. */
     bool takes_key_runs;
+    /* If not 0, a client's unique id for this request and its retries at any node. A partition renews and
+     * delivers the attempt's unchanged leases again, if it has any. These leases never return uncounted,
+     * because a retry may have delivered them. */
+    uint64_t attempt;
 
     void *data;
     /* Runs for each message, immediately before a `done` without an error. If it returns false, this message

@@ -39,6 +39,7 @@ struct message {
     enum { READY, LEASED, GONE } state;
     uint64_t key, take, ticks_left;
     uint32_t deliveries, failures;
+    uint64_t attempt; /* Of the lease, or 0. */
 };
 
 struct model {
@@ -77,13 +78,44 @@ static void publish(struct model *m)
     rig_publish(m->rig, 1, MESSAGE(.key = keys[m->messages[m->count++].key]));
 }
 
+/* Returns the attempt's first leased message from `offset` on, or the number of messages. */
+static size_t next_of_attempt(const struct model *m, uint64_t attempt, size_t offset)
+{
+    while (offset < m->count &&
+           (m->messages[offset].state != LEASED || m->messages[offset].attempt != attempt))
+        offset++;
+    return offset;
+}
+
+static void check_retry(struct model *m, const Flotilla__QueueResult *result, uint64_t attempt,
+                        uint32_t wanted, uint32_t ticks)
+{
+    size_t next = next_of_attempt(m, attempt, 0);
+    for (size_t i = 0; i < result->n_runs; i++) {
+        const Flotilla__RecordRun *run = result->runs[i];
+        for (uint32_t k = 0; k < run->count; k++, wanted--) {
+            struct message *message = &m->messages[run->first + k];
+            check(m, wanted > 0 && message == m->messages + next && run->deliveries == message->deliveries,
+                  "a retry gets a lease that its attempt did not have");
+            message->ticks_left = ticks;
+            next = next_of_attempt(m, attempt, next + 1);
+        }
+    }
+    check(m, wanted == 0 || next == m->count, "a retry misses a lease of its attempt");
+}
+
 static void take_some(struct model *m)
 {
     uint32_t wanted = 1 + (uint32_t)draw(m, 6), ticks = 1 + (uint32_t)draw(m, 3), taken = 0;
     bool takes_runs = draw(m, 2);
+    uint64_t attempt = draw(m, 2) ? 0 : 1 + draw(m, 2);
     send_take(m->rig, TAKE(.messages = wanted, .lease_ms = ticks * TICK_MS - TICK_MS / 2,
-                           .takes_key_runs = takes_runs));
+                           .takes_key_runs = takes_runs, .attempt = attempt));
     const Flotilla__QueueResult *result = rig_await(m->rig);
+    if (attempt != 0 && next_of_attempt(m, attempt, 0) < m->count) {
+        check_retry(m, result, attempt, wanted, ticks);
+        return;
+    }
     uint64_t own = takes_runs ? m->rig->request_id : UINT64_MAX, ready = 0;
     for (size_t i = 0; i < result->n_runs; i++) {
         const Flotilla__RecordRun *run = result->runs[i];
@@ -92,8 +124,8 @@ static void take_some(struct model *m)
             check(m, is_leasable(m, message, own), "a message is leased, settled or blocked by its key");
             check(m, run->deliveries == message->deliveries + 1 && run->failures == message->failures,
                   "the counts of a delivery are wrong");
-            *message = (struct message){LEASED, message->key,    m->rig->request_id,
-                                        ticks,  run->deliveries, run->failures};
+            *message = (struct message){
+                LEASED, message->key, m->rig->request_id, ticks, run->deliveries, run->failures, attempt};
         }
     }
     for (size_t i = 0; i < m->count; i++) {
@@ -101,6 +133,8 @@ static void take_some(struct model *m)
         ready += m->messages[i].state == READY;
     }
     check(m, taken <= wanted && result->count == ready, "the counts of a take are wrong");
+    if (attempt != 0 && draw(m, 2)) /* This return must have no effect. */
+        settle(m->rig, DETACHED(.outcome = OUTCOME_UNSENT, .take = m->rig->request_id));
 }
 
 /* The take may be pending, uncommitted or complete when the router loses its connection. */
@@ -130,7 +164,8 @@ static void settle_one(struct model *m)
         return;
     uint32_t outcome = OUTCOME_DONE + (uint32_t)draw(m, OUTCOME_UNSENT);
     bool is_old = message->deliveries > 1 && draw(m, 4) == 0;
-    bool is_foreign = outcome == OUTCOME_UNSENT && (message->take == 0 || draw(m, 2));
+    bool is_foreign =
+        outcome == OUTCOME_UNSENT && (message->take == 0 || message->attempt != 0 || draw(m, 2));
     bool counts = outcome == OUTCOME_DONE ? !is_old || message->state == GONE
                                           : !is_old && !is_foreign && message->state == LEASED;
     bool has_counted =
@@ -140,7 +175,7 @@ static void settle_one(struct model *m)
     check(m, has_counted == counts, "a settlement has the wrong verdict");
     if (!counts)
         return;
-    message->take = 0;
+    message->take = message->attempt = 0;
     message->failures += outcome == OUTCOME_RETRY;
     message->deliveries -= outcome == OUTCOME_UNSENT;
     if (outcome == OUTCOME_EXTEND)

@@ -15,6 +15,10 @@ struct take {
     struct lease_terms terms;
     struct credit credit;
     bool takes_key_runs;
+    bool is_attempt; /* The client has named the take, so an earlier one may have the same holder. */
+    /* The earlier take's messages below `repeat_from`. Reading them can need several passes. */
+    struct output *repeated;
+    int64_t repeat_from;
 };
 
 static struct take *take_of(struct list *node)
@@ -35,6 +39,7 @@ static void destroy_take(struct served_queue *q, struct take *t)
 {
     list_remove(&t->node);
     q->take_count--;
+    output_destroy(t->repeated);
     free(t);
 }
 
@@ -80,6 +85,9 @@ static int on_take(struct served_queue *q, const struct recipient *from, const F
     t->credit =
         (struct credit){request->messages, request->bytes < INT64_MAX ? (int64_t)request->bytes : INT64_MAX};
     t->takes_key_runs = request->takes_key_runs;
+    t->is_attempt = request->attempt != 0;
+    if (t->is_attempt)
+        t->terms.holder = (struct holder_id){.number = request->attempt};
     holders_note_use(q);
     return 0;
 }
@@ -94,7 +102,8 @@ static int on_watch(struct served_queue *q, const struct recipient *from)
 static void return_take(struct served_queue *q, const struct holder_id *id)
 {
     LIST_FOR_EACH (node, &q->takes) {
-        if (holder_id_compare(&take_of(node)->terms.holder, id) == 0) {
+        const struct recipient *from = &take_of(node)->from;
+        if (from->peer.boot == id->boot && from->request_id == id->number) {
             destroy_take(q, take_of(node));
             return;
         }
@@ -170,10 +179,70 @@ static bool serve(struct served_queue *q, struct take *t)
     return true;
 }
 
+/* Sets `lease` to the attempt's next leased message. Returns false if there is none, or no credit for it. */
+static bool find_repeatable(const struct served_queue *q, const struct take *t, struct range *lease)
+{
+    const struct range *r = range_set_at(&q->state->open, t->repeat_from);
+    if (r == NULL || r->state != MESSAGE_LEASED || holder_id_compare(&r->holder, &t->terms.holder) != 0)
+        r = leases_of(q, &t->terms.holder, t->repeat_from);
+    if (r == NULL || !credit_is_left(&t->credit) || (t->repeated != NULL && output_is_full(t->repeated)))
+        return false;
+    *lease = *r;
+    lease->first = max_i64(r->first, t->repeat_from);
+    lease->end = lease->first + 1;
+    return true;
+}
+
+/* Renews the attempt's leases and adds them to `repeated`. Returns false if a later pass must continue. */
+static bool repeat_leases(struct served_queue *q, struct take *t)
+{
+    for (struct range lease; find_repeatable(q, t, &lease); t->repeat_from = lease.end) {
+        struct cached_record record;
+        enum read_result result =
+            dispatch_has_capacity(q) ? served_queue_read(q, lease.first, &record) : READ_LATER;
+        if (result == READ_LATER)
+            return false;
+        if (result != READ_DONE)
+            continue;
+        if (t->repeated == NULL)
+            t->repeated = output_create(&t->from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
+        output_add_record(t->repeated, &record, &lease);
+        t->credit.messages--;
+        t->credit.bytes -= (int64_t)record.encoded.size;
+        lease.duration_ms = t->terms.duration_ms;
+        lease.time_ms = time_after(q->leader->now_ms, lease.duration_ms);
+        PLAN(q, OPERATION_PUT, .range = lease);
+        plan_checkpoint(&q->leader->plan);
+        leader_wake_at(q->leader, lease.time_ms);
+    }
+    return true;
+}
+
+/* Responds to the retries, which need no ready message. Returns false if a later pass must continue. */
+static bool serve_retries(struct served_queue *q)
+{
+    for (struct list *node = list_first(&q->takes), *next; node != &q->takes; node = next) {
+        next = node->next;
+        struct take *t = take_of(node);
+        if (t->is_attempt && !repeat_leases(q, t))
+            return false;
+        if (t->repeated == NULL)
+            continue;
+        t->result = t->repeated;
+        t->repeated = NULL;
+        outputs_push(&q->leader->outputs, t->result);
+        list_remove(node);
+        list_push_front(&q->takes, node); /* See has_response. */
+    }
+    return true;
+}
+
 void takes_serve(struct served_queue *q)
 {
+    if (!serve_retries(q))
+        return;
     LIST_FOR_EACH (node, &q->takes)
-        if (has_active_consumer(q) || !serve(q, take_of(node)))
+        if (take_of(node)->result == NULL && (has_active_consumer(q) || !serve(q, take_of(node))))
             return;
 }
 

@@ -229,6 +229,7 @@ static void send_take(struct lease_poll *poll, struct lease_partition *p, uint64
     take.bytes = poll->max_bytes - poll->bytes;
     take.lease_ms = poll->lease_ms;
     take.takes_key_runs = poll->req->takes_key_runs;
+    take.attempt = poll->req->attempt;
     Flotilla__QueueFrame frame = FLOTILLA__QUEUE_FRAME__INIT;
     frame.queue_id = p->client->queue_id;
     frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_TAKE;
