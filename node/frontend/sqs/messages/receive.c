@@ -7,6 +7,7 @@
 #include "node/frontend/sqs/queues/attributes.h"
 #include "node/service/queues/leases.h"
 #include "proto/queue/death.h"
+#include <openssl/sha.h>
 
 enum {
     RECEIVE_BYTES = 1024 * 1024, /* The response ends with the record that reaches this size. */
@@ -105,15 +106,25 @@ static bool check_names(json_t *input, const char *parameter, struct sqs_error *
                          "The parameter %s must be a list of at most %d strings.", parameter, NAMES_MAX);
 }
 
+/* Returns 0 only for NULL. */
+static uint64_t attempt_of(const char *id)
+{
+    if (id == NULL)
+        return 0;
+    unsigned char digest[SHA256_DIGEST_LENGTH];
+    SHA256((const unsigned char *)id, strlen(id), digest);
+    return load_be64(digest) | 1;
+}
+
 static bool decode_request(struct sqs_call *call, const struct queue_meta *q, struct sqs_error *error)
 {
     struct receive *r = call->state;
     json_t *input = call->input;
     int64_t max_messages = 1, wait_ms = sqs_queue_receive_wait_ms(q),
             lease_ms = sqs_queue_visibility_timeout_ms(q);
-    if (json_is_string(json_object_get(input, "ReceiveRequestAttemptId")))
-        return sqs_error_set(error, "UnsupportedOperation", "ReceiveRequestAttemptId is not supported.");
-    if (!sqs_get_integer(input, "MaxNumberOfMessages", 1, SQS_BATCH_MAX, &max_messages, error) ||
+    const char *attempt_id;
+    if (!sqs_get_token(input, "ReceiveRequestAttemptId", &attempt_id, error) ||
+        !sqs_get_integer(input, "MaxNumberOfMessages", 1, SQS_BATCH_MAX, &max_messages, error) ||
         !sqs_get_seconds(input, "WaitTimeSeconds", SQS_WAIT_MAX_S, &wait_ms, error) ||
         !sqs_get_seconds(input, "VisibilityTimeout", SQS_VISIBILITY_MAX_S, &lease_ms, error) ||
         !check_names(input, "AttributeNames", error) ||
@@ -130,6 +141,7 @@ static bool decode_request(struct sqs_call *call, const struct queue_meta *q, st
                                     .wait_ms = (uint64_t)wait_ms,
                                     .lease_ms = lease_ms,
                                     .takes_key_runs = r->options.is_fifo,
+                                    .attempt = r->options.is_fifo ? attempt_of(attempt_id) : 0,
                                     .data = call,
                                     .deliver = on_delivery,
                                     .done = finish};
