@@ -80,6 +80,12 @@ static unsigned http_connections_max(const struct node *n)
     return count > 0 ? n->files.http_connections / count : 0;
 }
 
+static unsigned sqs_connections_max(const struct node *n)
+{
+    unsigned count = listener_list_count(&n->listeners, LISTENER_SQS);
+    return count > 0 ? n->files.sqs_connections / count : 0;
+}
+
 static struct http_options api_options(struct node *n)
 {
     return (struct http_options){.handler = endpoints_handle,
@@ -95,7 +101,9 @@ static struct http_options sqs_options(struct node *n)
     return (struct http_options){.handler = sqs_server_handle,
                                  .data = &n->sqs,
                                  .writable_prefix = "",
-                                 .connections_max = n->files.http_connections / count};
+                                 .body_max_bytes = SQS_REQUEST_MAX_BYTES,
+                                 .bodies_max_bytes = n->config.requests_bytes / 2 / count,
+                                 .connections_max = sqs_connections_max(n)};
 }
 
 static int listen_http(struct node *n, const struct listener_config *l, uint16_t *port)
@@ -127,6 +135,7 @@ int listeners_open(struct node *n, char *message, size_t message_size)
     http_logins_init(&n->endpoints.logins, (3 * http_connections_max(n) + 2) / 8);
     n->endpoints.api.logins = &n->endpoints.logins;
     n->endpoints.api.requests_max = (3 * http_connections_max(n) + 2) / 8;
+    n->sqs.receives_max = 7 * sqs_connections_max(n) / 8;
     keyring_on_listener_change(n->keyring, on_keys_changed, n);
     for (unsigned i = 0; i < n->listeners.count; i++) {
         struct listener_config *l = &n->listeners.items[i];

@@ -94,7 +94,7 @@ static int close_connection(const struct cli_command *self, int argc, char **arg
 const struct cli_command cmd_connection_list = {
     .name = "connection list",
     .arguments = "",
-    .summary = "List the native, Kafka and AMQP connections of all nodes",
+    .summary = "List the client connections of all nodes",
     .examples = "  flotilla connection list\n  flotilla connection list --search billing",
     .run = list_connections,
 };

@@ -43,7 +43,8 @@ static uint32_t small_share(uint64_t limit, uint32_t wanted)
 static uint64_t additional_files(const struct node_config *config)
 {
     const struct listener_list *list = &config->listeners;
-    uint64_t files = list->count + HTTP_LISTENER_EXTRA_FILES * listener_list_count(list, LISTENER_HTTP);
+    uint64_t files = list->count + HTTP_LISTENER_EXTRA_FILES * (listener_list_count(list, LISTENER_HTTP) +
+                                                                listener_list_count(list, LISTENER_SQS));
     return max_u64(files, DEFAULT_LISTENER_FILES) - DEFAULT_LISTENER_FILES +
            max_u64(config->flush_threads, FOREGROUND_FLUSHES) - FOREGROUND_FLUSHES;
 }
@@ -53,6 +54,23 @@ uint64_t file_budget_minimum(const struct node_config *config)
     /* The factor of 3 leaves descriptors for the connections of HTTP listeners, and for the budget items that
      * grow with the limit. */
     return FILE_LIMIT_MIN + 3 * additional_files(config);
+}
+
+/* SQS needs a connection for each request in progress. It takes them from the segments, which work with any
+ * number of descriptors, so turning SQS on never rejects a client of another protocol. */
+static void add_sqs_share(const struct node_config *config, struct file_budget *b)
+{
+    uint64_t listeners = listener_list_count(&config->listeners, LISTENER_SQS);
+    if (config->listeners.count == 0 && config->sqs_port != 0) {
+        listeners = 1;
+        b->segment_files -= 1 + HTTP_LISTENER_EXTRA_FILES;
+    }
+    if (listeners == 0)
+        return;
+    b->sqs_connections = (uint32_t)max_u64(min_u64(config->max_connections, b->segment_files / 3),
+                                           HTTP_LISTENER_CONNECTIONS_MIN * listeners);
+    ASSERT(b->sqs_connections < b->segment_files);
+    b->segment_files -= b->sqs_connections;
 }
 
 struct file_budget file_budget_divide(const struct node_config *config)
@@ -78,5 +96,6 @@ struct file_budget file_budget_divide(const struct node_config *config)
     uint64_t shared = limit - reserved;
     b.client_connections = (uint32_t)min_u64(config->max_connections, shared * 3 / 5);
     b.segment_files = (uint32_t)(shared - b.client_connections);
+    add_sqs_share(config, &b);
     return b;
 }

@@ -11,6 +11,7 @@ enum { FILE_LIMIT_MIN = 160 };
 /* All fields count descriptors; a connection needs one. */
 struct file_budget {
     uint32_t http_connections;   /* Total for all HTTP listeners, with at least two for each. */
+    uint32_t sqs_connections;    /* Likewise for the SQS listeners. */
     uint32_t peer_handshakes;    /* Connections to the peer port that have not sent HELLO yet. */
     uint32_t client_connections; /* Regular client connections; at most max-connections. */
     /* Connections beyond client_connections, kept until their HELLO shows whether they are administrative. */

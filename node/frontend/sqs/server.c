@@ -2,6 +2,7 @@
 #include "node/frontend/sqs/server.h"
 #include "node/base/memory.h"
 #include "node/frontend/sqs/actions.h"
+#include "node/frontend/sqs/connections.h"
 #include "node/frontend/sqs/errors.h"
 #include "node/frontend/sqs/input.h"
 #include "node/frontend/sqs/names.h"
@@ -26,6 +27,7 @@ struct sqs_request {
     struct sqs_error error; /* Its type is NULL unless the request has failed. */
     json_t *output;
     bool awaits_login, is_canceled, is_done;
+    bool is_receive; /* True if it counts against receives_max. */
 };
 
 /* ---- metrics ---- */
@@ -38,13 +40,13 @@ struct sqs_counter {
 };
 
 /* Both labels are static names, so a client cannot create more series than there are pairs of them. */
-static void count_response(const struct sqs_request *r)
+static struct sqs_counter *counter_of(struct sqs_server *server, const struct sqs_action *action,
+                                      const char *error)
 {
-    struct sqs_server *server = r->server;
     struct sqs_counter *counter;
     char labels[sizeof(counter->labels)];
-    snprintf(labels, sizeof(labels), "action=\"%s\",error=\"%s\"",
-             r->action != NULL ? r->action->name : "unknown", r->error.type != NULL ? r->error.type : "none");
+    snprintf(labels, sizeof(labels), "action=\"%s\",error=\"%s\"", action != NULL ? action->name : "unknown",
+             error != NULL ? error : "none");
     HASH_FIND_STR(server->counters, labels, counter);
     if (counter == NULL) {
         counter = memory_zalloc(sizeof(*counter));
@@ -53,7 +55,12 @@ static void count_response(const struct sqs_request *r)
         metrics_add_counter(server->service->metrics, &counter->metric, "flotilla_sqs_responses_total",
                             "Responses to SQS requests, by action and error.", labels, &counter->count);
     }
-    counter->count++;
+    return counter;
+}
+
+static double read_receives(void *data)
+{
+    return ((const struct sqs_server *)data)->receives;
 }
 
 /* ---- responses ---- */
@@ -155,10 +162,32 @@ static void add_request_id(struct env *env, struct http_response *response)
 
 /* ---- the steps of a request, from the last to the first ---- */
 
+/* Returns NULL if the action may run, and otherwise the reason. A response with messages cannot be dropped
+ * without delaying them, so the memory for responses is checked beforehand. */
+static const char *admit(struct sqs_request *r)
+{
+    struct sqs_server *server = r->server;
+    if (strcmp(r->action->name, "ReceiveMessage") != 0)
+        return NULL;
+    if (server->receives_max != 0 && server->receives >= server->receives_max)
+        return "Too many long polls wait on this node. Use another node, or raise max-connections and the "
+               "limit of open files.";
+    if (r->response->max_body_bytes == 0)
+        return "Unread responses to other clients have used up the node's memory limit.";
+    r->is_receive = true;
+    server->receives++;
+    return NULL;
+}
+
 static void run_action(struct sqs_request *r)
 {
     if (r->is_canceled) {
         fail_with_status(r, ERR_CANCELED, NULL);
+        return;
+    }
+    const char *reason = admit(r);
+    if (reason != NULL) {
+        fail_with_status(r, ERR_OVERLOADED, reason);
         return;
     }
     if (r->action->state_size > 0)
@@ -181,6 +210,7 @@ static void on_parsed(struct env_work *work)
     struct sqs_request *r = container_of(work, struct sqs_request, work);
     struct sqs_call *call = &r->call;
     const char *url = json_string_value(json_object_get(call->input, "QueueUrl"));
+    sqs_connection_record_request(call->request, call->session);
     if (call->input == NULL)
         sqs_fail(call, &r->error);
     else if (r->action->right == 0)
@@ -316,7 +346,9 @@ static void request_start(struct sqs_server *server, const struct http_request *
 
 static void request_finish(struct sqs_request *r)
 {
-    count_response(r);
+    counter_of(r->server, r->action, r->error.type)->count++;
+    sqs_connection_record_response(r->call.request, r->response->body.size);
+    r->server->receives -= r->is_receive;
     r->response->state = NULL;
     r->response->cancel = NULL;
     login_close(&r->login);
@@ -357,10 +389,19 @@ bool sqs_server_handle(void *data, const struct http_request *request, struct ht
 void sqs_server_start(struct sqs_server *server, struct service *service)
 {
     server->service = service;
+    if (server->receives_max == 0)
+        return;
+    for (const struct sqs_action *const *action = sqs_actions; *action != NULL; action++)
+        (void)counter_of(server, *action, NULL);
+    metrics_add_gauge(service->metrics, &server->receives_metric, "flotilla_sqs_receives",
+                      "ReceiveMessage requests in progress, including long polls.", NULL, read_receives,
+                      server);
 }
 
 void sqs_server_stop(struct sqs_server *server)
 {
+    if (server->service != NULL && server->receives_max != 0)
+        metrics_remove(&server->receives_metric);
     while (server->counters != NULL) {
         struct sqs_counter *counter = server->counters;
         HASH_DEL(server->counters, counter);

@@ -14,7 +14,13 @@ enum { SQS_REQUEST_MAX_BYTES = 6 * 1024 * 1024 + 64 * 1024 };
 
 /* A zeroed server is stopped, and responds with ServiceUnavailable. */
 struct sqs_server {
+    /* Set before sqs_server_start. Limit on the ReceiveMessage requests in progress, or 0 if there is no
+     * listener. Long polls would otherwise take the connections of the senders that they wait for. */
+    unsigned receives_max;
+
     /* Private. */
+    unsigned receives;
+    struct metric receives_metric;
     struct service *service;
     struct sqs_counter *counters; /* A hash table, by action and result. */
 };

@@ -118,7 +118,7 @@ enum { FIXED_FILES = 51 };
 
 static uint64_t budget_total(const struct file_budget *b)
 {
-    return (uint64_t)b->http_connections + b->peer_handshakes + b->client_connections +
+    return (uint64_t)b->http_connections + b->sqs_connections + b->peer_handshakes + b->client_connections +
            b->overflow_connections + b->admin_connections + b->segment_files;
 }
 
@@ -165,6 +165,27 @@ static void test_descriptor_budget_accounts_for_every_listener(void **state)
                         2 * CONFIG_PEERS_MAX + FIXED_FILES <=
                     config.file_limit);
         assert_true(b.http_connections >= 2 * http && b.client_connections >= 16);
+    }
+}
+
+static void test_descriptor_budget_with_sqs_keeps_other_connections(void **state)
+{
+    (void)state;
+    struct node_config config;
+    config_defaults(&config);
+    config.peer_count = CONFIG_PEERS_MAX;
+    config.file_limit = FILE_LIMIT_MIN;
+    struct file_budget without = file_budget_divide(&config);
+    config.sqs_port = 9324;
+    struct file_budget with = file_budget_divide(&config);
+    assert_int_equal(without.sqs_connections, 0);
+    assert_int_equal(with.client_connections, without.client_connections);
+    assert_int_equal(budget_total(&with) + 3, budget_total(&without));
+    config.listeners.count = 1;
+    for (unsigned sqs = 1; sqs < LISTENERS_MAX; sqs++) {
+        config.listeners.items[config.listeners.count++].advertised.protocol = LISTENER_SQS;
+        config.file_limit = file_budget_minimum(&config);
+        assert_true(file_budget_divide(&config).sqs_connections >= 2 * sqs);
     }
 }
 
@@ -373,6 +394,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_descriptor_budget_leaves_files_for_nodes_that_join_later),
         cmocka_unit_test(test_descriptor_budget_accounts_for_every_listener),
+        cmocka_unit_test(test_descriptor_budget_with_sqs_keeps_other_connections),
         cmocka_unit_test(test_descriptor_budget_accounts_for_every_flush_thread),
         cmocka_unit_test(test_descriptor_budget_never_exceeds_open_file_limit),
         cmocka_unit_test_setup_teardown(test_new_partitions_are_rejected_beyond_capacity_of_smallest_node,

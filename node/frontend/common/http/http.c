@@ -25,14 +25,16 @@ enum {
     REQUEST_TIMEOUT_MS = 10 * 1000,
     DEADLINE_CHECK_MS = 500,
     HANGUP_CHECK_MS = 100,
+    HANGUP_CHECK_BATCH = 128,
     FLUSH_TIMEOUT_MS = 1000, /* Limit on a stop's wait for clients to read their responses. */
     FLUSH_CHECK_MS = 5,
     NOTICES_MAX = 64,              /* Further notices are dropped until the event loop has logged these. */
     TLS_HANDSHAKE_RECORD = 0x16,   /* The first byte that a TLS client sends. */
     CONNECTION_MEMORY = 16 * 1024, /* Also limits the headers of a request. */
     STREAM_BLOCK_BYTES = 16 * 1024,
-    DISCARDED_BODY_MAX_BYTES = 4096,     /* For a path that accepts no body. */
-    BODIES_MAX_BYTES = 16 * 1024 * 1024, /* Limit on the total size of the request bodies in memory. */
+    DISCARDED_BODY_MAX_BYTES = 4096, /* For a path that accepts no body. */
+    DEFAULT_BODY_MAX_BYTES = 2 * 1024 * 1024,
+    UPLOAD_MAX_BYTES = 16 * 1024 * 1024, /* A larger body is not read to its end. */
     /* Limit on the total size of the responses that are being built or sent, possibly to slow readers. */
     RESPONSES_MAX_BYTES = 64 * 1024 * 1024,
 };
@@ -54,6 +56,8 @@ struct http {
     pthread_mutex_t lock; /* Protects the fields below. */
     /* Connections, ordered by how long they have been idle or busy, longest first. */
     struct list clients;
+    unsigned client_count;      /* The length of `clients`. */
+    struct list closed_clients; /* Their http_connection.closed has not run yet. */
     unsigned posted; /* Number of requests and notices that the event loop has not completed yet. */
     bool stopping;
     unsigned streams;
@@ -66,6 +70,9 @@ struct http {
 struct http_client {
     /* Link in `clients`, until the connection is evicted. The lock protects it, `busy` and `deadline_ns`. */
     struct list node;
+    struct list closed_node; /* Link in `closed_clients`. */
+    struct http *http;
+    struct http_connection connection;
     int fd;
     bool busy;            /* True from the end of a request until its response has been sent. */
     uint64_t deadline_ns; /* Unless it is busy, the connection must send a complete request by this time. */
@@ -109,15 +116,46 @@ static bool uses_tls(const struct http *h)
     return h->options.security != LISTENER_PLAINTEXT;
 }
 
+/* Requires the lock. */
+static void unlink_client(struct http_client *client)
+{
+    client->http->client_count -= !list_empty(&client->node);
+    list_remove(&client->node);
+}
+
 /* Requires the lock, which keeps the descriptor open: libmicrohttpd closes it only after client_destroy. */
 static void evict(struct http_client *client)
 {
-    list_remove(&client->node);
+    unlink_client(client);
     /* libmicrohttpd detects the hangup and closes the descriptor. */
     (void)shutdown(client->fd, SHUT_RDWR);
 }
 
 /* ---- on the loop ---- */
+
+void http_disconnect(struct http_connection *connection)
+{
+    struct http_client *client = container_of(connection, struct http_client, connection);
+    pthread_mutex_lock(&client->http->lock);
+    if (!list_empty(&client->node))
+        evict(client);
+    pthread_mutex_unlock(&client->http->lock);
+}
+
+static void free_closed_clients(struct http *h)
+{
+    pthread_mutex_lock(&h->lock);
+    while (!list_empty(&h->closed_clients)) {
+        struct http_client *client =
+            LIST_ITEM(list_first(&h->closed_clients), struct http_client, closed_node);
+        list_remove(&client->closed_node);
+        pthread_mutex_unlock(&h->lock);
+        client->connection.closed(client->connection.state);
+        free(client);
+        pthread_mutex_lock(&h->lock);
+    }
+    pthread_mutex_unlock(&h->lock);
+}
 
 /* libmicrohttpd's own timeout restarts with every byte, so it does not limit a client that sends slowly. */
 static void check_deadlines(struct env_timer *timer)
@@ -132,28 +170,43 @@ static void check_deadlines(struct env_timer *timer)
             evict(client);
     }
     pthread_mutex_unlock(&h->lock);
+    free_closed_clients(h);
     env_timer_start(h->options.env, timer, DEADLINE_CHECK_MS * NS_PER_MS, check_deadlines);
 }
 
-static bool has_hung_up(int fd)
+static void cancel_call(struct http_call *call)
 {
-    return poll(&(struct pollfd){.fd = fd, .events = POLLRDHUP}, 1, 0) == 1;
+    list_remove(&call->node);
+    call->is_canceled = true;
+    call->response.cancel(&call->response);
+    call->response.cancel = NULL;
+}
+
+/* Checks the waiting calls from `node` on with one system call. Returns the first node that it has left out.
+ */
+static struct list *cancel_abandoned_batch(struct http *h, struct list *node)
+{
+    struct http_call *calls[HANGUP_CHECK_BATCH];
+    struct pollfd sockets[HANGUP_CHECK_BATCH];
+    nfds_t count = 0;
+    for (; node != &h->waiting_calls && count < HANGUP_CHECK_BATCH; node = node->next, count++) {
+        calls[count] = LIST_ITEM(node, struct http_call, node);
+        sockets[count] = (struct pollfd){.fd = calls[count]->fd, .events = POLLRDHUP};
+    }
+    (void)poll(sockets, count, 0);
+    for (nfds_t i = 0; i < count; i++) {
+        if (h->stopping || sockets[i].revents != 0)
+            cancel_call(calls[i]);
+    }
+    return node;
 }
 
 /* libmicrohttpd neither watches nor closes the socket of a suspended connection. */
 static void cancel_abandoned_calls(struct env_timer *timer)
 {
     struct http *h = container_of(timer, struct http, hangup_timer);
-    for (struct list *node = h->waiting_calls.next, *next; node != &h->waiting_calls; node = next) {
-        struct http_call *call = LIST_ITEM(node, struct http_call, node);
-        next = node->next;
-        if (h->stopping || has_hung_up(call->fd)) {
-            list_remove(node);
-            call->is_canceled = true;
-            call->response.cancel(&call->response);
-            call->response.cancel = NULL;
-        }
-    }
+    for (struct list *node = h->waiting_calls.next; node != &h->waiting_calls;)
+        node = cancel_abandoned_batch(h, node);
     if (!list_empty(&h->waiting_calls))
         env_timer_start(h->options.env, timer, HANGUP_CHECK_MS * NS_PER_MS, cancel_abandoned_calls);
 }
@@ -205,6 +258,7 @@ static void finish_stop(struct env_timer *timer)
     void *data = h->stopped_data;
     env_timer_stop(h->options.env, &h->hangup_timer);
     MHD_stop_daemon(h->daemon);
+    free_closed_clients(h);
     http_free(h);
     stopped(data);
 }
@@ -389,6 +443,8 @@ void http_stop(struct http *h, void (*stopped)(void *data), void *data)
  */
 static void evict_if_full(struct http *h, const struct http_client *newcomer)
 {
+    if (h->client_count < h->options.connections_max)
+        return;
     enum { IDLE, SENDING, SUSPENDED, KINDS };
     struct http_client *oldest[KINDS] = {NULL};
     unsigned counts[KINDS] = {0};
@@ -400,7 +456,7 @@ static void evict_if_full(struct http *h, const struct http_client *newcomer)
             oldest[kind] = client;
     }
     struct http_client *victim = oldest[counts[IDLE] > counts[SENDING] ? IDLE : SENDING];
-    if (victim != NULL && counts[IDLE] + counts[SENDING] + counts[SUSPENDED] >= h->options.connections_max)
+    if (victim != NULL)
         evict(victim);
 }
 
@@ -464,6 +520,7 @@ static struct https_credentials *ref_credentials(struct http *h)
 static struct http_client *client_create(struct http *h, struct MHD_Connection *connection)
 {
     struct http_client *client = memory_zalloc(sizeof(*client));
+    client->http = h;
     client->fd = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
     describe_peer(connection, client);
     if (uses_tls(h)) {
@@ -476,6 +533,7 @@ static struct http_client *client_create(struct http *h, struct MHD_Connection *
     client->deadline_ns = request_deadline_ns(h, 0);
     pthread_mutex_lock(&h->lock);
     list_push(&h->clients, &client->node);
+    h->client_count++;
     evict_if_full(h, client);
     pthread_mutex_unlock(&h->lock);
     return client;
@@ -490,9 +548,12 @@ static void client_destroy(struct http *h, struct http_client *client)
         https_session_close(&client->tls);
     }
     pthread_mutex_lock(&h->lock);
-    list_remove(&client->node);
+    unlink_client(client);
+    if (client->connection.closed != NULL)
+        list_push(&h->closed_clients, &client->closed_node);
+    else
+        free(client);
     pthread_mutex_unlock(&h->lock);
-    free(client);
 }
 
 static void on_connection(void *data, struct MHD_Connection *connection, void **context,
@@ -640,6 +701,7 @@ static struct http_call *call_create(struct http *h, struct MHD_Connection *conn
     const char *prefix = h->options.writable_prefix;
     call->is_writable = prefix != NULL && strncmp(path, prefix, strlen(prefix)) == 0;
     call->response.resume = resume_call;
+    call->request.connection = &client_of(connection)->connection;
     call->request.method = method;
     call->http = h;
     call->connection = connection;
@@ -701,9 +763,9 @@ static bool receive_body(struct http_call *call, const char *data, size_t size)
     call->received_bytes += size;
     if (!call->is_writable)
         return call->received_bytes <= DISCARDED_BODY_MAX_BYTES;
-    if (call->received_bytes > HTTP_BODY_MAX_BYTES)
+    if (call->received_bytes > h->options.body_max_bytes)
         discard_body(call, ERR_TOO_LARGE);
-    else if (h->body_bytes + size > BODIES_MAX_BYTES)
+    else if (call->received_bytes > CONNECTION_MEMORY && h->body_bytes + size > h->options.bodies_max_bytes)
         discard_body(call, ERR_OVERLOADED);
     if (call->request.body_status == 0) {
         /* A body with a password fits into this, so growing leaves no copy behind. */
@@ -712,7 +774,7 @@ static bool receive_body(struct http_call *call, const char *data, size_t size)
         bytes_append(&call->request.body, data, size);
         h->body_bytes += size;
     }
-    return call->received_bytes <= BODIES_MAX_BYTES;
+    return call->received_bytes <= UPLOAD_MAX_BYTES;
 }
 
 /* Checks a request before its body arrives. */
@@ -720,7 +782,7 @@ static enum MHD_Result on_headers(struct http_call *call, const char *path)
 {
     struct MHD_Connection *connection = call->connection;
     const char *length = header_of(connection, MHD_HTTP_HEADER_CONTENT_LENGTH);
-    size_t length_max = call->is_writable ? BODIES_MAX_BYTES : DISCARDED_BODY_MAX_BYTES;
+    size_t length_max = call->is_writable ? UPLOAD_MAX_BYTES : DISCARDED_BODY_MAX_BYTES;
     if (uses_tls(call->http) && !accept_https_request(call->http, client_of(connection), &call->request))
         return MHD_NO;
     if (length != NULL && strtoull(length, NULL, 10) > length_max)
@@ -894,7 +956,12 @@ int http_start(const struct http_options *options, struct http **http)
     h->options = *options;
     if (options->request_timeout_ms == 0)
         h->options.request_timeout_ms = REQUEST_TIMEOUT_MS;
+    if (options->body_max_bytes == 0)
+        h->options.body_max_bytes = DEFAULT_BODY_MAX_BYTES;
+    if (options->bodies_max_bytes < UPLOAD_MAX_BYTES)
+        h->options.bodies_max_bytes = UPLOAD_MAX_BYTES;
     list_init(&h->clients);
+    list_init(&h->closed_clients);
     list_init(&h->waiting_calls);
     pthread_mutex_init(&h->lock, NULL);
     if (uses_tls(h))

@@ -19,14 +19,22 @@ enum {
     HTTP_ALLOW_SIZE = 48,
     HTTP_HEADERS_SIZE = 1536,
     HTTP_QUERY_MAX = 16, /* Limit on the number of query parameters. */
-    HTTP_BODY_MAX_BYTES = 2 * 1024 * 1024,
 };
 
 struct http_parameter {
     const char *name, *value;
 };
 
+/* A handler's state for one connection, initially zeroed. */
+struct http_connection {
+    void *state;
+    /* If set, this runs on the event loop within a second after the connection has closed and its last
+     * response is complete. The struct is valid until then. */
+    void (*closed)(void *state);
+};
+
 struct http_request {
+    struct http_connection *connection; /* NULL if a test calls the handler directly. */
     const char *method;
     /* The path and the query are percent-encoded, as the client sent them; see http_decode. */
     char path[HTTP_PATH_SIZE];
@@ -80,6 +88,10 @@ struct http_options {
     void *data;
     /* Paths with this prefix accept every method and a body. Others accept only GET and HEAD. May be NULL. */
     const char *writable_prefix;
+    size_t body_max_bytes; /* Limit on the body of a request. 0 selects 2 MiB. */
+    /* Limit on all request bodies in memory, which is raised to at least 16 MiB. A body of up to 16 KiB is
+     * always accepted, so clients that send large ones slowly cannot block the others. */
+    size_t bodies_max_bytes;
     /* Limit on connections, at least 2. When it is reached, an older connection is closed. */
     unsigned connections_max;
     unsigned streams_max; /* Limit on the responses that use http_continue. */
@@ -103,6 +115,8 @@ void http_resume(struct http_response *response);
  * again, with a copy of `cursor`, and only its body counts. The connection may close instead, so the handler
  * must keep no other state. The body must not be empty. Returns false if there are too many streams. */
 bool http_continue(struct http_response *response, const char *cursor);
+/* Closes the connection, unless it is closed already, and so cancels its request. */
+void http_disconnect(struct http_connection *connection);
 /* Adds a copy of a header. All headers together must fit into HTTP_HEADERS_SIZE, so the caller must limit a
  * value that comes from a client. Cache-Control is no-store unless it is added. */
 void http_add_header(struct http_response *response, const char *name, const char *value);

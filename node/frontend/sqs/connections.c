@@ -1,0 +1,55 @@
+/* Registers HTTP connections with the service; see connections.h. */
+#include "node/frontend/sqs/connections.h"
+#include "node/base/memory.h"
+#include "node/service/monitor/clients.h"
+
+struct sqs_connection {
+    struct client_entry entry;
+    struct session session; /* Only for display. No call uses it. */
+    struct http_connection *http;
+};
+
+static void on_disconnect(struct client_entry *entry, const char *reason)
+{
+    (void)reason;
+    http_disconnect(container_of(entry, struct sqs_connection, entry)->http);
+}
+
+static void on_closed(void *state)
+{
+    struct sqs_connection *c = state;
+    clients_remove(&c->entry);
+    free(c);
+}
+
+static struct sqs_connection *connection_create(const struct http_request *request,
+                                                const struct session *session)
+{
+    const char *agent = http_header(request, "User-Agent");
+    struct sqs_connection *c = memory_alloc(sizeof(*c));
+    *c = (struct sqs_connection){.entry = {&c->session, request->is_encrypted, .disconnect = on_disconnect},
+                                 .session = *session,
+                                 .http = request->connection};
+    if (agent != NULL) /* Its first word is the SDK's name and version. */
+        session_set_client_id(&c->session, agent, strcspn(agent, " "));
+    clients_add(&c->entry);
+    return c;
+}
+
+void sqs_connection_record_request(const struct http_request *request, const struct session *session)
+{
+    if (request->connection == NULL)
+        return;
+    if (request->connection->state == NULL)
+        *request->connection = (struct http_connection){connection_create(request, session), on_closed};
+    struct sqs_connection *c = request->connection->state;
+    memcpy(c->session.user, session->user, sizeof(session->user));
+    c->entry.bytes_in += request->body.size;
+}
+
+void sqs_connection_record_response(const struct http_request *request, size_t bytes)
+{
+    struct sqs_connection *c = request->connection != NULL ? request->connection->state : NULL;
+    if (c != NULL)
+        c->entry.bytes_out += bytes;
+}
