@@ -11,6 +11,7 @@
 #include "node/service/groups/coordinators.h"
 #include "node/service/monitor/clients.h"
 #include "node/service/monitor/monitor.h"
+#include "node/service/queues/move_tasks/runner.h"
 #include "node/service/queues/queue_router.h"
 #include "node/service/trace/trace.h"
 #include "node/service/webhooks/webhooks.h"
@@ -408,6 +409,7 @@ static int start_cluster(struct start *s)
     n->service.queue_router = queue_router_create(&n->service);
     n->serves_queues = true;
     n->webhooks = webhooks_create(&n->service, n->files.webhook_requests);
+    n->move_tasks = move_task_runner_create(&n->service);
     return 0;
 }
 

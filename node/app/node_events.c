@@ -4,6 +4,7 @@
 #include "node/queue/host.h"
 #include "node/service/access/access.h"
 #include "node/service/metadata_view.h"
+#include "node/service/queues/move_tasks/runner.h"
 #include "node/service/queues/queue_router.h"
 #include "node/service/session.h"
 #include "node/service/webhooks/webhooks.h"
@@ -67,6 +68,8 @@ void node_on_leader_changed(void *data, uint64_t group_id, uint32_t node_id, uin
         queue_router_leader_changed(n->service.queue_router, group_id);
     if (n->webhooks != NULL)
         webhooks_review(n->webhooks);
+    if (n->move_tasks != NULL)
+        move_task_runner_review(n->move_tasks);
 }
 
 void node_on_peer_changed(void *data, uint32_t node_id, bool up)
@@ -125,6 +128,8 @@ void node_on_queues_changed(void *data)
     queue_router_definitions_changed(n->service.queue_router);
     if (n->webhooks != NULL)
         webhooks_review(n->webhooks);
+    if (n->move_tasks != NULL)
+        move_task_runner_review(n->move_tasks);
 }
 
 void node_on_cluster_started(void *data, int status, const char *message)

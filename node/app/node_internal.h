@@ -60,8 +60,9 @@ struct node {
     char peer_address[ADDRESS_TEXT_SIZE];
 
     bool started;
-    struct webhooks *webhooks; /* NULL once the node drains its clients. */
-    bool serves_queues;        /* True while the queue host and the queue router receive events. */
+    struct webhooks *webhooks;           /* NULL once the node drains its clients. */
+    struct move_task_runner *move_tasks; /* Likewise. */
+    bool serves_queues;                  /* True while the queue host and the queue router receive events. */
     bool stopping;
     bool clean;
     bool failed;

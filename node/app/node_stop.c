@@ -10,6 +10,7 @@
 #include "node/service/groups/coordinators.h"
 #include "node/service/monitor/clients.h"
 #include "node/service/monitor/monitor.h"
+#include "node/service/queues/move_tasks/runner.h"
 #include "node/service/queues/queue_router.h"
 #include "node/service/trace/trace.h"
 #include "node/service/webhooks/webhooks.h"
@@ -162,6 +163,9 @@ static void drain_clients(struct node *n, uint64_t timeout_ms)
     if (n->webhooks != NULL)
         webhooks_destroy(n->webhooks);
     n->webhooks = NULL;
+    if (n->move_tasks != NULL)
+        move_task_runner_destroy(n->move_tasks);
+    n->move_tasks = NULL;
     api_drain(&n->endpoints.api);
     if (n->server_open)
         server_drain(&n->server, timeout_ms, stop_http, n);

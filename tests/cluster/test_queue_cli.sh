@@ -203,6 +203,10 @@ prints 'created' queue create replay --topic events --start-time 1 --label a=1 -
 exits 1 "label.a.*its value is '1'" queue create replay --label a=2
 prints 'altered' queue alter replay --label c= --reset label.a
 has replay '"","label.b":"x=y","label.c":""},"created_ms":[0-9]{13},"changed_ms":[0-9]{13}'
+prints 'created' queue create tagged --label sqs.tag.a=1 --label plain=2
+printf 'queues:\n  tagged: {}\n' >tagged.yaml
+prints 'label.plain' apply -f tagged.yaml
+has tagged '"label.sqs.tag.a":"1"'
 prints '^0 1 2 $' queue receive replay --count 3
 eventually prints 'continues at offset 1 ' queue seek replay --partition 0 --offset 1
 prints 'Deliveries 3 .* ACK FLOOR NEXT END 0 1 1 5 ' queue describe replay

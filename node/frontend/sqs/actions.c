@@ -17,6 +17,9 @@ const struct sqs_action *const sqs_actions[] = {
     &sqs_untag_queue,
     &sqs_list_queue_tags,
     &sqs_list_dead_letter_source_queues,
+    &sqs_start_message_move_task,
+    &sqs_cancel_message_move_task,
+    &sqs_list_message_move_tasks,
 
     /* Messages. */
     &sqs_send_message,

@@ -238,13 +238,6 @@ static const struct attribute *find_attribute(const char *name)
     return NULL;
 }
 
-/* Returns NULL unless the value is a string without zero bytes. */
-static const char *text_of(const json_t *value)
-{
-    const char *text = json_string_value(value);
-    return text != NULL && strlen(text) == json_string_length(value) ? text : NULL;
-}
-
 bool sqs_settings_add_attributes(struct sqs_settings *settings, const struct session *session,
                                  const char *name, const struct queue_meta *q, json_t *values,
                                  struct sqs_error *error)
@@ -258,9 +251,9 @@ bool sqs_settings_add_attributes(struct sqs_settings *settings, const struct ses
         const struct attribute *a = find_attribute(key);
         if (a == NULL || a->set == NULL)
             return reject_name(error, key);
-        if (text_of(value) == NULL)
+        if (json_string_value(value) == NULL)
             return reject_value(&t, a, "Must be a string");
-        if (!a->set(&t, a, text_of(value)))
+        if (!a->set(&t, a, json_string_value(value)))
             return false;
     }
     return true;
@@ -272,7 +265,7 @@ bool sqs_check_attribute_names(json_t *names, bool *needs_stats, struct sqs_erro
 {
     *needs_stats = false;
     for (size_t i = 0; i < json_array_size(names); i++) {
-        const char *name = text_of(json_array_get(names, i));
+        const char *name = json_string_value(json_array_get(names, i));
         if (name == NULL)
             return sqs_error_set(error, "InvalidParameterValue", "AttributeNames must be a list of strings.");
         const struct attribute *a = find_attribute(name);
@@ -416,10 +409,10 @@ bool sqs_settings_add_tags(struct sqs_settings *settings, const char *name, cons
         return sqs_error_set(error, "InvalidParameterValue", "Too many tags added for queue %s.", name);
     const char *key;
     json_object_foreach (tags, key, value) {
-        if (text_of(value) == NULL || count_characters(text_of(value)) > TAG_VALUE_MAX)
+        if (json_string_value(value) == NULL || count_characters(json_string_value(value)) > TAG_VALUE_MAX)
             return sqs_error_set(error, "InvalidParameterValue",
                                  "Tag values must be strings of at most %d characters.", TAG_VALUE_MAX);
-        if (!add_tag(settings, key, text_of(value), error))
+        if (!add_tag(settings, key, json_string_value(value), error))
             return false;
     }
     return true;
@@ -432,7 +425,7 @@ bool sqs_settings_remove_tags(struct sqs_settings *settings, json_t *keys, struc
     if (json_array_size(keys) > TAGS_MAX)
         return sqs_error_set(error, "InvalidParameterValue", "TagKeys may have at most %d keys.", TAGS_MAX);
     for (size_t i = 0; i < json_array_size(keys); i++)
-        if (!add_tag(settings, text_of(json_array_get(keys, i)), NULL, error))
+        if (!add_tag(settings, json_string_value(json_array_get(keys, i)), NULL, error))
             return false;
     return true;
 }

@@ -1,0 +1,316 @@
+/* A task drains one partition after the other, in *passes*. A pass redrives to one target. A task without a
+ * target of its own first searches for the oldest waiting message, and the pass then takes all messages that
+ * died in the same queue. */
+#include "node/service/queues/move_tasks/runner.h"
+#include "node/base/hash.h"
+#include "node/base/memory.h"
+#include "node/cluster/queue_changes.h"
+#include "node/queue/host.h"
+#include "node/service/access/access.h"
+#include "node/service/metadata_view.h"
+#include "node/service/queues/inspect.h"
+#include "proto/queue/death.h"
+#include "proto/util/units.h"
+#include <stdio.h>
+#include <stdlib.h>
+
+enum {
+    REVIEW_DELAY_MS = 50, /* A review visits every queue, so a burst of elections shares one. */
+    RETRY_DELAY_MS = 100,
+    STEP_MESSAGES = 1024,
+    STEPS_PER_S = 10, /* With a rate limit. */
+    SEARCH_MESSAGES = 64,
+};
+
+struct move_task_runner {
+    struct service *service;
+    struct session session; /* Reads the final counts, even if the user has lost the right. */
+    struct run *runs;       /* By queue id. */
+    struct env_timer review;
+    struct metric runs_metric;
+};
+
+/* A run always waits for exactly one of `timer`, `inspection` and `change`. */
+struct run {
+    struct move_task_runner
+        *runner; /* NULL once that is destroyed. The pending callback then frees the run. */
+    uint64_t queue_id, task_id;
+    uint32_t rate;
+    bool returns_to_origins;
+    struct session session;
+    struct env_timer timer;
+    struct inspect_req inspection;
+    struct cluster_op change;
+    UT_hash_handle hh;
+
+    uint32_t partition;
+    int64_t search_offset, pass_offset;
+    char origin[QUEUE_NAME_MAX + 1]; /* The result of the search. Empty between passes. */
+    uint64_t target_id;              /* Of the last pass. */
+    uint64_t step_started_ns;
+    int error;
+    char error_message[512];
+};
+
+static void on_step(struct env_timer *timer);
+
+uint64_t move_task_progress(const Flotilla__MoveTaskRecord *task, const struct queue_stats *stats)
+{
+    uint64_t taken = stats->acknowledged + stats->moving;
+    uint64_t moved = taken > task->acknowledged ? taken - task->acknowledged : 0;
+    return moved < task->total ? moved : task->total;
+}
+
+static bool runs_here(const struct service *s, const struct queue_meta *q)
+{
+    if (q == NULL || queue_active_move_task(q) == NULL)
+        return false;
+    uint64_t log_id = queue_log_id(view_metadata(s), q, 0);
+    return queue_host_leader(s->queue_host, log_id).node_id == cluster_self(s->cluster);
+}
+
+/* Returns the run's queue, or NULL if the run is over. */
+static const struct queue_meta *queue_of(const struct run *r)
+{
+    if (r->runner == NULL)
+        return NULL;
+    const struct queue_meta *q = metadata_queue_by_id(view_metadata(r->runner->service), r->queue_id);
+    return runs_here(r->runner->service, q) && queue_active_move_task(q)->id == r->task_id ? q : NULL;
+}
+
+static void continue_in(struct run *r, uint64_t delay_ns)
+{
+    if (r->runner != NULL)
+        env_timer_start(r->runner->service->env, &r->timer, delay_ns, on_step);
+    else
+        free(r);
+}
+
+static void set_error(struct run *r, int error, const char *message)
+{
+    r->error = error;
+    snprintf(r->error_message, sizeof(r->error_message), "%s", message);
+}
+
+/* ---- ending a task ---- */
+
+/* The next step either finds that the task has ended, or tries again. */
+static void on_stored(struct cluster_op *change)
+{
+    continue_in(container_of(change, struct run, change), RETRY_DELAY_MS * NS_PER_MS);
+}
+
+static void on_described(struct inspect_req *inspection, int status)
+{
+    struct run *r = container_of(inspection, struct run, inspection);
+    const struct queue_meta *q = queue_of(r);
+    if (q == NULL || status != 0) {
+        continue_in(r, RETRY_DELAY_MS * NS_PER_MS);
+        return;
+    }
+    struct service *s = r->runner->service;
+    Flotilla__MoveTaskRecord task = *queue_active_move_task(q);
+    /* The messages on their way to a deleted target return to the queue. */
+    if (r->error == 0 && r->target_id != 0 && metadata_queue_was_deleted(view_metadata(s), r->target_id))
+        set_error(r, ERR_UNKNOWN_QUEUE, "the target has been deleted");
+    task.state = r->error != 0                       ? MOVE_TASK_FAILED
+                 : task.state == MOVE_TASK_CANCELING ? MOVE_TASK_CANCELED
+                                                     : MOVE_TASK_COMPLETED;
+    task.moved = move_task_progress(&task, &inspection->stats);
+    task.n_end_offsets = 0;
+    task.error = r->error;
+    task.error_message = r->error_message;
+    if (task.state == MOVE_TASK_COMPLETED && inspection->stats.moving > 0)
+        continue_in(r, RETRY_DELAY_MS * NS_PER_MS);
+    else
+        cluster_put_move_task(s->cluster, &r->change, &task, on_stored);
+}
+
+/* ---- scans ---- */
+
+static void on_scan_failed(struct run *r, int status)
+{
+    /* The messages of another target, which a pass leaves behind, can fill the queue's state. */
+    if (status == ERR_QUEUE_STATE_FULL)
+        r->origin[0] = '\0';
+    else if (status != ERR_CANCELED)
+        set_error(r, status, r->inspection.message);
+    continue_in(r, RETRY_DELAY_MS * NS_PER_MS);
+}
+
+static void next_partition(struct run *r)
+{
+    r->partition++;
+    r->search_offset = 0;
+}
+
+static void on_message(struct inspect_req *inspection, const struct scanned_message *m)
+{
+    struct run *r = container_of(inspection, struct run, inspection);
+    if (r->origin[0] != '\0' || r->error != 0 || m->state == MESSAGE_LEASED || m->state == MESSAGE_MOVING)
+        return;
+    r->search_offset = r->pass_offset = m->ref.offset;
+    const struct record_header *h = message_header(&m->record, HEADER_DEAD_QUEUE);
+    if (h == NULL || h->value_size == 0 || h->value_size > QUEUE_NAME_MAX ||
+        memchr(h->value, 0, h->value_size) != NULL)
+        set_error(r, ERR_NO_ROUTE, "a message is not a dead letter; start a task with a target");
+    else
+        snprintf(r->origin, sizeof(r->origin), "%.*s", (int)h->value_size, (const char *)h->value);
+}
+
+static void on_searched(struct inspect_req *inspection, int status)
+{
+    struct run *r = container_of(inspection, struct run, inspection);
+    if (status != 0) {
+        on_scan_failed(r, status);
+        return;
+    }
+    if (r->origin[0] == '\0' && inspection->cursor.partition != r->partition)
+        next_partition(r);
+    else if (r->origin[0] == '\0')
+        r->search_offset = inspection->cursor.offset;
+    continue_in(r, 0);
+}
+
+static void search(struct run *r, int64_t end_offset)
+{
+    const struct scan scan = {SCAN_LIST,
+                              {r->partition, r->search_offset, end_offset},
+                              .max_messages = SEARCH_MESSAGES,
+                              .each = on_message};
+    queue_scan(&r->session, &r->inspection, r->queue_id, &scan, on_searched);
+}
+
+static void on_redriven(struct inspect_req *inspection, int status)
+{
+    struct run *r = container_of(inspection, struct run, inspection);
+    if (status != 0) {
+        on_scan_failed(r, status);
+        return;
+    }
+    r->pass_offset = inspection->cursor.offset;
+    if (inspection->cursor.partition != r->partition) {
+        r->origin[0] = '\0';
+        if (!r->returns_to_origins)
+            next_partition(r);
+    }
+    uint64_t share_ns = r->rate > 0 ? inspection->count * 1000 * NS_PER_MS / r->rate : 0;
+    uint64_t spent_ns = env_now_ns(r->session.service->env) - r->step_started_ns;
+    continue_in(r, share_ns > spent_ns ? share_ns - spent_ns : 0);
+}
+
+static void redrive(struct run *r, const char *vhost, const char *name, int64_t end_offset)
+{
+    struct service *s = r->runner->service;
+    const struct queue_meta *target = metadata_queue(view_metadata(s), vhost, name);
+    if (target == NULL) {
+        set_error(r, ERR_UNKNOWN_QUEUE, "the target does not exist");
+        continue_in(r, 0);
+        return;
+    }
+    const struct scan scan = {SCAN_REDRIVE,
+                              {r->partition, r->pass_offset, end_offset},
+                              .dead_queue = r->returns_to_origins ? r->origin : NULL,
+                              .max_messages = r->rate > 0 ? (r->rate - 1) / STEPS_PER_S + 1 : STEP_MESSAGES,
+                              .target_queue_id = target->id};
+    r->target_id = target->id;
+    r->step_started_ns = env_now_ns(s->env);
+    queue_scan(&r->session, &r->inspection, r->queue_id, &scan, on_redriven);
+}
+
+static void on_step(struct env_timer *timer)
+{
+    struct run *r = container_of(timer, struct run, timer);
+    struct move_task_runner *runner = r->runner;
+    const struct queue_meta *q = queue_of(r);
+    if (q == NULL) {
+        HASH_DEL(runner->runs, r);
+        free(r);
+        move_task_runner_review(runner); /* The queue may have a new task. */
+        return;
+    }
+    const Flotilla__MoveTaskRecord *task = queue_active_move_task(q);
+    /* A scan would take the end offset 0 for the present end. */
+    while (r->partition < task->n_end_offsets && task->end_offsets[r->partition] == 0)
+        next_partition(r);
+    /* A node with stale metadata could miss a cancellation, or a right. */
+    if (!view_is_current(runner->service) || !access_is_ready(runner->service))
+        continue_in(r, RETRY_DELAY_MS * NS_PER_MS);
+    else if (r->error != 0 || task->state == MOVE_TASK_CANCELING || r->partition >= task->n_end_offsets)
+        queue_describe(&runner->session, &r->inspection, r->queue_id, false, on_described);
+    else if (r->returns_to_origins && r->origin[0] == '\0')
+        search(r, task->end_offsets[r->partition]);
+    else
+        redrive(r, q->vhost, r->returns_to_origins ? r->origin : task->target,
+                task->end_offsets[r->partition]);
+}
+
+/* ---- the runner ---- */
+
+static void start_if_missing(void *data, const struct queue_meta *q)
+{
+    struct move_task_runner *runner = data;
+    struct run *r;
+    if (!runs_here(runner->service, q))
+        return;
+    HASH_FIND(hh, runner->runs, &q->id, sizeof(q->id), r);
+    if (r != NULL)
+        return;
+    const Flotilla__MoveTaskRecord *task = queue_active_move_task(q);
+    r = memory_alloc(sizeof(*r));
+    *r = (struct run){runner, q->id, task->id, task->rate, .returns_to_origins = task->target[0] == '\0'};
+    session_init_delegated(&r->session, runner->service, task->user, task->peer);
+    HASH_ADD(hh, runner->runs, queue_id, sizeof(r->queue_id), r);
+    continue_in(r, 0);
+}
+
+static void on_review(struct env_timer *timer)
+{
+    struct move_task_runner *runner = container_of(timer, struct move_task_runner, review);
+    /* A scan can wait indefinitely for a full target. */
+    for (struct run *r = runner->runs; r != NULL; r = r->hh.next) {
+        const struct queue_meta *q = queue_of(r);
+        if (q == NULL || queue_active_move_task(q)->state == MOVE_TASK_CANCELING)
+            inspect_req_cancel(&r->inspection);
+    }
+    metadata_each_queue(view_metadata(runner->service), start_if_missing, runner);
+}
+
+void move_task_runner_review(struct move_task_runner *runner)
+{
+    if (!env_timer_running(&runner->review))
+        env_timer_start(runner->service->env, &runner->review, REVIEW_DELAY_MS * NS_PER_MS, on_review);
+}
+
+static double count_runs(void *data)
+{
+    return HASH_COUNT(((const struct move_task_runner *)data)->runs);
+}
+
+struct move_task_runner *move_task_runner_create(struct service *s)
+{
+    struct move_task_runner *runner = memory_zalloc(sizeof(*runner));
+    runner->service = s;
+    session_init_internal(&runner->session, s);
+    metrics_add_gauge(s->metrics, &runner->runs_metric, "flotilla_queue_move_tasks",
+                      "Move tasks that this node runs.", "", count_runs, runner);
+    return runner;
+}
+
+void move_task_runner_destroy(struct move_task_runner *runner)
+{
+    struct env *env = runner->service->env;
+    while (runner->runs != NULL) {
+        struct run *r = runner->runs;
+        HASH_DEL(runner->runs, r);
+        r->runner = NULL;
+        inspect_req_cancel(&r->inspection);
+        if (env_timer_running(&r->timer)) {
+            env_timer_stop(env, &r->timer);
+            free(r);
+        }
+    }
+    env_timer_stop(env, &runner->review);
+    metrics_remove(&runner->runs_metric);
+    free(runner);
+}
