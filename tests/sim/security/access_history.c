@@ -102,6 +102,10 @@ static unsigned stored_value(const struct metadata *m, const struct target *t, e
         const struct user_meta *user = metadata_user(m, t->name);
         return user != NULL ? stored_password(user) : 0;
     }
+    if (attribute == ATTRIBUTE_KEY) {
+        const struct user_meta *user = metadata_user(m, t->name);
+        return user != NULL ? user->key_count : 0;
+    }
     if (attribute == ATTRIBUTE_QUOTA) {
         const struct quota_meta *quota = metadata_quota_for(m, QUOTA_PRODUCE, t->name, "");
         return quota != NULL ? (unsigned)(quota->bytes_per_s[QUOTA_PRODUCE] / QUOTA_STEP_BYTES_PER_S) : 0;
@@ -114,7 +118,8 @@ static unsigned stored_value(const struct metadata *m, const struct target *t, e
 
 void access_history_check_nodes(const struct access_history *h)
 {
-    static const char *const names[ATTRIBUTES] = {"password", "right to write", "right to read", "quota"};
+    static const char *const names[ATTRIBUTES] = {"password", "right to write", "right to read", "quota",
+                                                  "access key"};
     for (unsigned i = 0; i < h->cluster->count; i++) {
         if (!cluster_node_is_member(&h->cluster->nodes[i]))
             continue;

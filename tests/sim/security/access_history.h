@@ -1,7 +1,7 @@
 /* Records the changes that the administrator makes to some users, the targets, and decides which states a
  * node may legitimately believe.
  *
- * A target has four attributes. For each, `struct access_history` keeps the list of changes, which the
+ * A target has five attributes. For each, `struct access_history` keeps the list of changes, which the
  * administrator makes one at a time. It also keeps each node's floor: a metadata version that the node has
  * applied, or that was acknowledged before the node started. A node may believe the value of
  * - the last change that is known to be included in its floor,
@@ -15,6 +15,9 @@
 
 /* The topic that the rights of the targets apply to. */
 #define TARGET_TOPIC "guarded"
+/* The only access key. It belongs to a target whose user is never deleted. */
+#define TARGET_KEY_ID     "FLOTSIMULATEDKEYAAAA"
+#define TARGET_KEY_SECRET "simulatedsecretaaaaaaaaaaaaaaaaaaaaaaaaa"
 
 enum { TARGETS_MAX = 64, ATTRIBUTE_CHANGES_MAX = 32, QUOTA_STEP_BYTES_PER_S = 1024 };
 
@@ -24,6 +27,7 @@ enum attribute {
     ATTRIBUTE_WRITE,    /* 1 if the right is granted. */
     ATTRIBUTE_READ,
     ATTRIBUTE_QUOTA, /* The produce quota in units of QUOTA_STEP_BYTES_PER_S, or 0 for none. */
+    ATTRIBUTE_KEY,   /* 1 if the user has the access key. */
     ATTRIBUTES
 };
 

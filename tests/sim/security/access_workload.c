@@ -1,7 +1,11 @@
 /* Moves the security workload through its phases; see access_workload.h. */
 #include "tests/sim/security/access_workload.h"
 #include "node/cluster/cluster.h"
+#include "proto/util/units.h"
+#include "tests/sim/security/signatures.h"
 #include <stdio.h>
+
+enum { SIGNATURES_GAP_MS = 200 };
 
 void access_workload_init(struct access_workload *s, struct sim_cluster *cluster, struct workload *workload)
 {
@@ -36,6 +40,11 @@ void access_workload_step(struct access_workload *s)
         administrator_step(&s->administrator);
     if (s->phase >= PHASE_CHANGING)
         probes_step(s->probes);
+    uint64_t now_ns = sim_now_ns(s->history.cluster->sim);
+    if (s->phase == PHASE_CHANGING && now_ns >= s->next_signatures_ns) {
+        s->next_signatures_ns = now_ns + SIGNATURES_GAP_MS * NS_PER_MS;
+        signatures_check(&s->history, s->administrator.targets[ROLE_GRANTED]);
+    }
 }
 
 void access_workload_start(struct access_workload *s)

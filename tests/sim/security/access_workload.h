@@ -21,6 +21,7 @@ struct access_workload {
     struct access_history history;
     struct administrator administrator;
     struct probes *probes;
+    uint64_t next_signatures_ns;
 };
 
 /* Starts the setup. The cluster need not have bootstrapped yet. */

@@ -138,6 +138,19 @@ static void send_password(struct administrator *a, struct target *t, unsigned pa
     send_request(a, FRAME_ALTER_USER, &m.base);
 }
 
+static void send_key(struct administrator *a, struct target *t, bool creates)
+{
+    Flotilla__AlterUserRequest m = FLOTILLA__ALTER_USER_REQUEST__INIT;
+    Flotilla__AccessKeyChange key = FLOTILLA__ACCESS_KEY_CHANGE__INIT;
+    key.id = (char *)(uintptr_t)TARGET_KEY_ID;
+    key.secret = (char *)(uintptr_t)TARGET_KEY_SECRET;
+    key.remove = !creates;
+    m.name = t->name;
+    m.access_key = &key;
+    m.timeout_ms = CALL_MS;
+    send_request(a, FRAME_ALTER_USER, &m.base);
+}
+
 static void send_deletion(struct administrator *a, struct target *t)
 {
     Flotilla__DeleteUserRequest m = FLOTILLA__DELETE_USER_REQUEST__INIT;
@@ -177,6 +190,8 @@ static void change(struct administrator *a, struct target *t, enum attribute att
         return;
     if (attribute == ATTRIBUTE_QUOTA)
         send_quota(a, t, value);
+    else if (attribute == ATTRIBUTE_KEY)
+        send_key(a, t, value != 0);
     else if (attribute != ATTRIBUTE_PASSWORD)
         send_right(a, t, attribute == ATTRIBUTE_READ ? ACL_READ : ACL_WRITE, value != 0);
     else if (value != 0) /* The stranger is only ever created, also when the set-up repeats that step. */
@@ -209,7 +224,7 @@ bool administrator_set_up(struct administrator *a)
 
 static void change_at_random(struct administrator *a, struct target *t)
 {
-    enum attribute attribute = (enum attribute)client_random(a->client, ATTRIBUTES);
+    enum attribute attribute = (enum attribute)client_random(a->client, ATTRIBUTE_QUOTA + 1);
     /* The administrator prefers to add a missing attribute, so that a target is usable most of the time. */
     for (enum attribute missing = ATTRIBUTE_QUOTA; missing-- > 0;)
         if (target_latest(t, missing) == 0 && client_random(a->client, 2) == 0)
@@ -229,6 +244,11 @@ void administrator_step(struct administrator *a)
     if (a->is_busy || now_ns < a->next_ns)
         return;
     a->next_ns = now_ns + client_random(a->client, GAP_MAX_MS * NS_PER_MS);
+    if (client_random(a->client, 8) == 0) {
+        struct target *owner = a->targets[ROLE_GRANTED];
+        change(a, owner, ATTRIBUTE_KEY, target_latest(owner, ATTRIBUTE_KEY) == 0);
+        return;
+    }
     unsigned role = ROLE_CHANGING + (unsigned)client_random(a->client, ROLES - ROLE_CHANGING + 1);
     if (role == ROLES) {
         role = ROLE_SEEDED;

@@ -1,6 +1,6 @@
 /* The super user of a secure run. Over the native protocol, it first grants the accounts their rights and
  * creates TARGET_TOPIC. During the faults, it creates and deletes the targets' users, and changes their
- * passwords, rights and quotas. It records every change in the access history. */
+ * passwords, access keys, rights and quotas. It records every change in the access history. */
 #ifndef SIM_SECURITY_ADMINISTRATOR_H
 #define SIM_SECURITY_ADMINISTRATOR_H
 
@@ -10,7 +10,7 @@
 /* The roles of the targets that are in use, as indexes into `targets`. */
 enum {
     ROLE_SEEDED,   /* An initial user that is changed. */
-    ROLE_GRANTED,  /* An initial user that always has both rights and no quota. */
+    ROLE_GRANTED,  /* An initial user that always has both rights and no quota. Its key changes. */
     ROLE_STRANGER, /* A user that is created, but never gets a right. */
     ROLE_CHANGING, /* This and the remaining targets are changed, and are replaced after some changes. */
     ROLES = ROLE_CHANGING + 2

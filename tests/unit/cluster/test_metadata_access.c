@@ -142,6 +142,72 @@ static void restore(struct metadata *m)
     bytes_close(&after);
 }
 
+/* ---- access keys ---- */
+
+#define SECRET "aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa"
+
+/* The result is valid until the next call. */
+static char *key_id(unsigned number)
+{
+    static char id[] = "FLOTAAAAAAAAAAAAAAAA";
+    for (unsigned i = 1; i <= 3; i++, number /= 26)
+        id[ACCESS_KEY_ID_LENGTH - i] = (char)('A' + number % 26);
+    return id;
+}
+
+/* Deletes the key if `secret` is NULL. */
+static int alter_key(struct metadata *m, const char *user, unsigned number, const char *secret)
+{
+    Flotilla__AccessKeyRecord key = FLOTILLA__ACCESS_KEY_RECORD__INIT;
+    Flotilla__AlterKey body = FLOTILLA__ALTER_KEY__INIT;
+    key.id = key_id(number);
+    key.secret = (char *)secret;
+    key.created_ms = INT64_MAX - number;
+    body.user = (char *)user;
+    body.key = &key;
+    body.remove = secret == NULL;
+    return change(m, 0, FLOTILLA__CHANGE_ACCESS__CHANGE_ALTER_KEY, &body);
+}
+
+static void test_key_changes_are_checked_and_may_be_repeated(void **state)
+{
+    struct metadata *m = *state;
+    seed(m, "a", 1);
+    seed(m, "b", 1);
+    assert_int_equal(alter_key(m, "a", 0, SECRET), ERR_UNSUPPORTED);
+    raise_level(m, FEATURE_SQS);
+    assert_int_equal(alter_key(m, "c", 0, SECRET), ERR_NOT_FOUND);
+    assert_int_equal(alter_key(m, "a", 0, SECRET "a"), ERR_INVALID_CREDENTIAL);
+    for (unsigned i = 0; i < 2 * USER_KEYS_MAX; i++)
+        assert_int_equal(alter_key(m, "a", i / 2, SECRET), 0);
+    assert_int_equal(alter_key(m, "a", USER_KEYS_MAX, SECRET), ERR_TOO_LARGE);
+    assert_int_equal(alter_key(m, "a", 0, &(SECRET "b")[1]), ERR_EXISTS);
+    assert_int_equal(alter_key(m, "b", 0, SECRET), ERR_EXISTS);
+    assert_int_equal(alter_key(m, "b", 0, NULL), ERR_NOT_FOUND);
+}
+
+static void test_keys_survive_snapshots_and_passwords_but_not_their_user(void **state)
+{
+    struct metadata *m = *state;
+    raise_level(m, FEATURE_SQS);
+    seed(m, "a", 1);
+    for (unsigned i = 0; i < 3; i++)
+        assert_int_equal(alter_key(m, "a", i, SECRET), 0);
+    assert_int_equal(alter_key(m, "a", 1, NULL), 0);
+    assert_int_equal(set_password(m, 0, "a", SCRAM_SHA_256, 2, false), 0);
+    restore(m);
+    assert_null(metadata_access_key(m, key_id(1)));
+    const struct user_key *found = metadata_access_key(m, key_id(2));
+    assert_ptr_equal(found->key, &metadata_user(m, "a")->keys[1]);
+    assert_string_equal(found->key->secret, SECRET);
+    assert_int_equal(found->key->created_ms, INT64_MAX - 2);
+
+    assert_int_equal(remove_password(m, 0, "a", SCRAM_SHA_256), 0);
+    assert_int_equal(set_password(m, 0, "a", SCRAM_SHA_256, 2, true), 0);
+    assert_null(metadata_access_key(m, key_id(0)));
+    assert_int_equal(metadata_user(m, "a")->key_count, 0);
+}
+
 /* ---- users ---- */
 
 static void test_user_versions_track_creation_and_replaced_credentials(void **state)
@@ -280,12 +346,16 @@ static void test_full_tables_reject_additions_and_fit_in_snapshot(void **state)
         assert_int_equal(create_acl(m, 0, numbered(name, ACL_WIDTH, i), NULL),
                          i < ACLS_MAX ? 0 : ERR_TOO_LARGE);
     assert_int_equal(create_acl(m, 0, numbered(name, ACL_WIDTH, 0), NULL), 0);
+    raise_level(m, FEATURE_SQS);
+    for (unsigned i = 0; i <= ACCESS_KEYS_MAX; i++)
+        assert_int_equal(alter_key(m, numbered(name, USER_NAME_MAX, i % USERS_MAX), i, SECRET),
+                         i < ACCESS_KEYS_MAX ? 0 : ERR_TOO_LARGE);
     seed(m, "rescue", 1);
 
     struct bytes snapshot;
     bytes_init(&snapshot);
     metadata_snapshot(m, &snapshot);
-    assert_in_range(snapshot.size, 0, 24 << 20);
+    assert_in_range(snapshot.size, 0, 25 << 20);
     assert_int_equal(metadata_restore(m, snapshot.data, snapshot.size), 0);
     bytes_close(&snapshot);
     assert_int_equal(metadata_user_count(m), USERS_MAX + 1);
@@ -357,6 +427,8 @@ static void test_rule_for_a_queue_is_rejected_below_level_4(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        TEST(test_key_changes_are_checked_and_may_be_repeated),
+        TEST(test_keys_survive_snapshots_and_passwords_but_not_their_user),
         TEST(test_user_versions_track_creation_and_replaced_credentials),
         TEST(test_retried_change_succeeds_without_undoing_later_one),
         TEST(test_name_is_seeded_once_and_never_overwrites_user),

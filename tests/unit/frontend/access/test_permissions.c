@@ -127,6 +127,9 @@ static const struct rule_row native_rows[] = {
     {FRAME_NODE_CONTROL, "log_level=error", {CLUSTER(ALTER)}},
     {FRAME_ALTER_USER, "name=$GROUP create=1 changes.mechanism=1 changes.iterations=4096 changes.salt=$KEY "
      "changes.salted_password=$KEY", {CLUSTER(ALTER)}},
+    {FRAME_ALTER_USER, "name=nobody access_key.id=FLOTAAAAAAAAAAAAAAAA "
+     "access_key.secret=aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa", {CLUSTER(ALTER)}, .result = ERR_NOT_FOUND},
+    {FRAME_ALTER_USER, "name=nobody access_key.remove=1", {CLUSTER(ALTER)}, .result = ERR_NOT_FOUND},
     {FRAME_DELETE_USER, "name=nobody", {CLUSTER(ALTER)}, .result = ERR_NOT_FOUND},
     {FRAME_DESCRIBE_USERS, "", {CLUSTER(DESCRIBE)}},
     {FRAME_CREATE_ACLS, NATIVE_ACL("rules."), {CLUSTER(ALTER)}},
