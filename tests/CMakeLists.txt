@@ -359,6 +359,10 @@ set_tests_properties(compat/fast compat/amqp_fast PROPERTIES TIMEOUT 240 RUN_SER
 add_test(NAME compat/share COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/compat/share/run --build ${CMAKE_BINARY_DIR})
 set_tests_properties(compat/share PROPERTIES LABELS long TIMEOUT 900 RUN_SERIAL ON SKIP_RETURN_CODE 77)
 
+# Access keys and signatures with boto3.
+add_test(NAME compat/sqs_access_keys COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/compat/sqs/access_keys.py ${CMAKE_BINARY_DIR})
+set_tests_properties(compat/sqs_access_keys PROPERTIES LABELS long TIMEOUT 300 SKIP_RETURN_CODE 77)
+
 # Kafka Streams, Kafka Connect, Debezium and MirrorMaker 2, which Maven downloads on the first run.
 foreach(scenario streams connect outbox mirror)
     add_test(NAME compat/ecosystem_${scenario}
