@@ -1,6 +1,6 @@
 /* A task drains one partition after the other, in *passes*. A pass redrives to one target. A task without a
- * target of its own first searches for the oldest waiting message, and the pass then takes all messages that
- * died in the same queue. */
+ * target of its own first searches for the oldest waiting message, and the pass then takes the next messages
+ * that died in the same queue. */
 #include "node/service/queues/move_tasks/runner.h"
 #include "node/base/hash.h"
 #include "node/base/memory.h"
@@ -20,6 +20,9 @@ enum {
     STEP_MESSAGES = 1024,
     STEPS_PER_S = 10, /* With a rate limit. */
     SEARCH_MESSAGES = 64,
+    /* The length of a pass to an origin. The messages of other origins separate skipped ranges, of which a
+     * queue has a limited number. */
+    PASS_OFFSETS = 8192,
 };
 
 struct move_task_runner {
@@ -130,10 +133,7 @@ static void on_described(struct inspect_req *inspection, int status)
 
 static void on_scan_failed(struct run *r, int status)
 {
-    /* The messages of another target, which a pass leaves behind, can fill the queue's state. */
-    if (status == ERR_QUEUE_STATE_FULL)
-        r->origin[0] = '\0';
-    else if (status != ERR_CANCELED)
+    if (status != ERR_QUEUE_STATE_FULL && status != ERR_CANCELED)
         set_error(r, status, r->inspection.message);
     continue_in(r, RETRY_DELAY_MS * NS_PER_MS);
 }
@@ -208,6 +208,8 @@ static void redrive(struct run *r, const char *vhost, const char *name, int64_t 
         continue_in(r, 0);
         return;
     }
+    if (r->returns_to_origins && end_offset - r->search_offset > PASS_OFFSETS)
+        end_offset = r->search_offset + PASS_OFFSETS;
     const struct scan scan = {SCAN_REDRIVE,
                               {r->partition, r->pass_offset, end_offset},
                               .dead_queue = r->returns_to_origins ? r->origin : NULL,

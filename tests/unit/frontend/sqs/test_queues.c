@@ -1,5 +1,6 @@
 /* Tests the SQS actions on queues, and move tasks, on three simulated nodes. */
 #include "node/service/access/access_admin.h"
+#include "proto/queue/death.h"
 #include "tests/unit/support/access_node.h"
 #include "tests/unit/support/router_fixture.h"
 #include "tests/unit/support/sqs_client.h"
@@ -247,6 +248,31 @@ static void test_task_without_destination_returns_each_message_to_its_origin(voi
     assert_string_equal(text(newest_task(), "FailureReason"), "CouldNotDetermineMessageSource");
 }
 
+/* Taking all messages of one origin first would exceed the limit on skipped ranges. */
+static void test_task_with_many_interleaved_origins_completes(void **state)
+{
+    enum { BATCHES = 17 };
+    (void)state;
+    open_fixture(false, "replicas=1");
+    uint64_t a = declare("a", "replicas=1");
+    declare("b", "replicas=1");
+    for (unsigned batch = 0; batch < BATCHES; batch++) {
+        for (unsigned i = 0; i < RECORDED_MAX; i++) {
+            struct record_header origin = {(const void *)HEADER_DEAD_QUEUE, strlen(HEADER_DEAD_QUEUE),
+                                           (const void *)(i % 2 ? "a" : "b"), 1};
+            test_publish_one(p, (struct publication){.routing_key = "q",
+                                                     .record = {.headers = &origin, .header_count = 1}});
+        }
+        test_publisher_confirm(p);
+        publisher_destroy(p->publisher);
+        test_publisher_open(p, &f.at[f.follower], (struct publisher_options){0});
+    }
+    CALL("StartMessageMoveTask", "{" SOURCE "}");
+    await_status("COMPLETED");
+    assert_int_equal(ready_in(a), BATCHES * RECORDED_MAX / 2);
+    assert_int_equal(ready_in(f.queue_id), 0);
+}
+
 static void on_allowed(struct admin_req *req, int status)
 {
     *(struct call_outcome *)req->data = (struct call_outcome){true, status};
@@ -291,6 +317,7 @@ int main(void)
         cmocka_unit_test_teardown(test_task_survives_a_restart_and_stops_when_canceled, tear_down),
         cmocka_unit_test_teardown(test_task_without_destination_returns_each_message_to_its_origin,
                                   tear_down),
+        cmocka_unit_test_teardown(test_task_with_many_interleaved_origins_completes, tear_down),
         cmocka_unit_test_teardown(test_task_has_only_the_rights_of_its_user, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
