@@ -14,6 +14,7 @@ frontend_headers=(
     node/cluster/metadata/metadata.h
     node/cluster/metadata/metadata_access.h
     node/cluster/metadata/metadata_queues.h
+    node/cluster/metadata/move_tasks.h
     node/cluster/nodes/departure.h
     node/cluster/recovery/report.h
     node/cluster/metadata/settings.h
