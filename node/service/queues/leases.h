@@ -86,6 +86,9 @@ struct lease_settlement {
      * queue's back-off, or the lease's last duration. */
     int64_t delay_ms;
     const char *error; /* May be NULL. */
+    /* If true, OUTCOME_DONE and OUTCOME_EXTEND also apply after further deliveries, unless a consumer holds
+     * the message or the queue is ordered by key. */
+    bool covers_later_deliveries;
 };
 
 /* Copies the settlement. A node's settlements for one partition take effect in the order of the calls, and

@@ -166,11 +166,15 @@ static void settle_one(struct model *m)
     bool is_old = message->deliveries > 1 && draw(m, 4) == 0;
     bool is_foreign =
         outcome == OUTCOME_UNSENT && (message->take == 0 || message->attempt != 0 || draw(m, 2));
-    bool counts = outcome == OUTCOME_DONE ? !is_old || message->state == GONE
-                                          : !is_old && !is_foreign && message->state == LEASED;
+    bool covers_later = draw(m, 2);
+    bool is_void =
+        is_old && (!covers_later || m->is_ordered || (outcome != OUTCOME_DONE && outcome != OUTCOME_EXTEND));
+    bool counts = outcome == OUTCOME_DONE ? !is_void || message->state == GONE
+                                          : !is_void && !is_foreign && message->state == LEASED;
     bool has_counted =
         settle(m->rig, DETACHED(.offset = (int64_t)offset, .delivery = message->deliveries - is_old,
                                 .outcome = outcome, .take = message->take + is_foreign,
+                                .covers_later_deliveries = covers_later,
                                 .delay_ms = outcome == OUTCOME_EXTEND ? 4 * TICK_MS - TICK_MS / 2 : 0));
     check(m, has_counted == counts, "a settlement has the wrong verdict");
     if (!counts)

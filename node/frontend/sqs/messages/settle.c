@@ -41,7 +41,7 @@ static bool decode_settlement(struct sqs_entry *entry, struct lease_settlement *
 
 static void set_status(const struct settle *s, struct sqs_entry *entry, int status)
 {
-    /* As in SQS, a deletion with an outdated handle succeeds although it has no effect. */
+    /* As in SQS, a deletion with an outdated handle succeeds even if it has no effect. */
     if (status == 0 || (status == ERR_LEASE_LOST && s->outcome == OUTCOME_DONE))
         return;
     if (status == ERR_INVALID_ARGUMENT)
@@ -69,7 +69,8 @@ static void settle_entries(struct settle *s, enum message_outcome outcome)
     s->outcome = outcome;
     for (size_t i = 0; i < s->batch.count; i++) {
         struct sqs_entry *entry = &s->batch.entries[i];
-        struct lease_settlement settlement = {.outcome = outcome, .delay_ms = LEASE_FROM_SETTINGS};
+        struct lease_settlement settlement = {
+            .outcome = outcome, .delay_ms = LEASE_FROM_SETTINGS, .covers_later_deliveries = true};
         if (!decode_settlement(entry, &settlement))
             continue;
         int status = lease_settle(s->batch.call->session, &settlement, on_settled, entry);

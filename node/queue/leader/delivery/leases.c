@@ -338,6 +338,17 @@ static bool has_left_queue(const struct queue_state *s, int64_t offset)
            (offset < queue_state_highest_cursor(s) || range_set_at(&s->skipped, offset) != NULL);
 }
 
+/* A router may repeat a settlement, so only an idempotent outcome can apply to a later delivery. With order
+ * by key, an earlier receiver could unblock a key on which a later one is working. */
+static bool covers_delivery(const struct served_queue *q, const Flotilla__DetachedSettlement *s,
+                            uint32_t delivery)
+{
+    bool is_idempotent = s->outcome == OUTCOME_DONE || s->outcome == OUTCOME_EXTEND;
+    if (s->covers_later_deliveries && is_idempotent && !q->settings.ordered_by_key)
+        return s->delivery <= delivery;
+    return s->delivery == delivery;
+}
+
 bool leases_settle_detached(struct served_queue *q, const struct holder_id *take,
                             const Flotilla__DetachedSettlement *settlement)
 {
@@ -346,7 +357,7 @@ bool leases_settle_detached(struct served_queue *q, const struct holder_id *take
     const struct range *r = range_set_at(&q->state->open, offset);
     if (r == NULL)
         return is_done && has_left_queue(q->state, offset);
-    if (r->deliveries != settlement->delivery || (!is_done && !is_detached(r)) ||
+    if (!covers_delivery(q, settlement, r->deliveries) || (!is_done && !is_detached(r)) ||
         (settlement->outcome == OUTCOME_UNSENT && holder_id_compare(&r->holder, take) != 0))
         return false;
 

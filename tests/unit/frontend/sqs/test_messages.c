@@ -150,7 +150,7 @@ static void test_message_delay_replaces_the_queue_delay(void **state)
     assert_string_equal(receive(3, ""), "c");
 }
 
-static void test_only_the_latest_handle_settles_a_message(void **state)
+static void test_earlier_handle_deletes_but_does_not_return_a_message(void **state)
 {
     (void)state;
     create("handles", "'VisibilityTimeout':'1'");
@@ -160,11 +160,10 @@ static void test_only_the_latest_handle_settles_a_message(void **state)
     assert_string_equal(change_visibility(old, 3), "");
     assert_string_equal(receive(2, ""), "");
     assert_string_equal(receive(2, ""), "a");
-    assert_string_equal(change_visibility(old, 30), "InvalidParameterValue");
-    assert_string_equal(delete_message(old), "");
+    assert_string_equal(change_visibility(old, 0), "InvalidParameterValue");
     assert_string_equal(receive(2, ""), "a");
     assert_text(system_attributes(), "ApproximateReceiveCount", "3");
-    assert_string_equal(delete_message(message(0)), "");
+    assert_string_equal(delete_message(old), "");
     assert_string_equal(receive(2, ""), "");
     create("other", "");
     assert_string_equal(delete_message(old), "ReceiptHandleIsInvalid");
@@ -338,7 +337,7 @@ int main(void)
         cmocka_unit_test(test_attributes_keep_their_types_and_digests),
         cmocka_unit_test(test_invalid_messages_are_rejected_and_not_stored),
         cmocka_unit_test(test_message_delay_replaces_the_queue_delay),
-        cmocka_unit_test(test_only_the_latest_handle_settles_a_message),
+        cmocka_unit_test(test_earlier_handle_deletes_but_does_not_return_a_message),
         cmocka_unit_test(test_visibility_zero_counts_towards_the_dead_letter_queue),
         cmocka_unit_test(test_fifo_queue_drops_duplicates_and_blocks_a_leased_group),
         cmocka_unit_test(test_retried_attempt_gets_the_same_handles_and_a_new_timeout),

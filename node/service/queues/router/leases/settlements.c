@@ -216,6 +216,7 @@ int lease_settle(const struct session *session, const struct lease_settlement *s
     s.wire.delivery = message->delivery;
     s.wire.outcome = settlement->outcome;
     s.wire.delay_ms = settlement->delay_ms;
+    s.wire.covers_later_deliveries = settlement->covers_later_deliveries;
     s.wire.error = copy_error(settlement->error);
     add(c->partitions[message->partition], &s);
     return 0;
