@@ -1,0 +1,130 @@
+#!/usr/bin/env python3
+"""Tests the SQS listener over sockets: its limits, the list of connections, and the stop of a node.
+
+    test_sqs_listener.py BUILD_DIR"""
+import http.client
+import json
+import os
+import re
+import resource
+import signal
+import sys
+import time
+import urllib.request
+
+sys.dont_write_bytecode = True
+sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "compat"))
+from harness import Cluster
+
+FILE_LIMIT = min(resource.getrlimit(resource.RLIMIT_NOFILE)[1], 65536)
+CONNECTIONS = min(2400, FILE_LIMIT // 8)
+POLLS = 7 * CONNECTIONS // 8
+MIB = 1 << 20
+
+
+def send(action, body=None, headers=(), **parameters):
+    connection = http.client.HTTPConnection("127.0.0.1", node["sqs_port"], timeout=60)
+    target = {"X-Amz-Target": "AmazonSQS." + action} if action else {}
+    connection.request("POST", "/", (body or json.dumps(parameters)).encode(), {**target, **dict(headers)})
+    return connection
+
+
+def result(connection):
+    response = connection.getresponse()
+    return response.getheader("x-amzn-query-error"), json.load(response)
+
+
+def call(*arguments, **parameters):
+    return result(send(*arguments, **parameters))
+
+
+def get(path):
+    return urllib.request.urlopen("http://127.0.0.1:%d%s" % (node["http_port"], path), timeout=60).read().decode()
+
+
+def wait_for(condition):
+    deadline = time.monotonic() + 15  # Less than a long poll lasts.
+    while not condition():
+        assert time.monotonic() < deadline
+        time.sleep(0.05)
+
+
+def wait_for_polls(count):
+    wait_for(lambda: re.search(r"^flotilla_sqs_receives %d$" % count, get("/metrics"), re.M))
+
+
+def poll(queue, **more):
+    return send("ReceiveMessage", QueueUrl=queue, WaitTimeSeconds=20, **more)
+
+
+def test_query_protocol_and_web_pages_are_rejected(queue):
+    response = send(None, "Action=ListQueues").getresponse()
+    assert response.status == 400 and response.getheader("x-amzn-RequestId") and b"<Message>This port serves the JSON" in response.read()
+    assert call("PurgeQueue", headers={"Origin": "http://example.org"}, QueueUrl=queue)[0] == "AccessDenied;Sender"
+    assert 'flotilla_sqs_responses_total{action="PurgeQueue",error="AccessDenied"} 1\n' in get("/metrics")
+
+
+def test_largest_message_may_be_fully_escaped(queue):
+    assert call("SendMessage", '{"QueueUrl": "%s", "MessageBody": "%s"}' % (queue, "\\u003c" * MIB))[0] is None
+    assert result(poll(queue))[1]["Messages"][0]["Body"] == "<" * MIB
+    assert call("ListQueues", "{}" + " " * 7 * MIB)[0] == "InvalidParameterValue;Sender"
+
+
+def test_unfinished_bodies_do_not_block_small_requests(queue):
+    stalled = [send("ListQueues", " " * 4 * MIB, {"Content-Length": 5 * MIB}) for _ in range(4)]
+    time.sleep(0.5)  # A probe that overlaps with an upload would cause the upload to be discarded.
+    wait_for(lambda: call("ListQueues", "{}" + " " * 5 * MIB)[0] == "RequestThrottled;Sender")
+    assert call("SendMessage", QueueUrl=queue, MessageBody="small")[0] is None
+    stalled.clear()
+    wait_for(lambda: call("ListQueues", "{}" + " " * 5 * MIB)[0] is None)
+
+
+def test_connection_is_listed_and_can_be_closed(queue):
+    def listed():
+        return json.loads(get("/v1/connections?search=worker/1"))["items"]
+
+    waiting = poll(queue, headers={"User-Agent": "worker/1 os/linux"})
+    wait_for_polls(1)
+    [entry] = listed()
+    assert (entry["protocol"], entry["client_id"]) == ("sqs", "worker/1") and entry["bytes_in"] > 0, entry
+    cluster.flotilla("connection", "close", entry["id"])
+    assert waiting.sock.recv(1) == b""
+    wait_for(lambda: not listed())
+
+
+def test_long_polls_leave_connections_for_senders(queue):
+    polls = [poll(queue) for _ in range(POLLS)]
+    wait_for_polls(POLLS)
+    extra = [poll(queue) for _ in range(CONNECTIONS - POLLS - 8)]
+    assert {result(c)[0] for c in extra} == {"RequestThrottled;Sender"}
+    for _ in range(32):  # These exceed the limit, so idle connections are closed.
+        extra.append(send("ListQueues"))
+        assert result(extra[-1])[0] is None
+    get("/livez")
+    del polls[POLLS // 20 * 10:]
+    wait_for_polls(len(polls))
+    for first in range(0, len(polls), 10):
+        entries = [{"Id": str(i), "MessageBody": str(i)} for i in range(first, first + 10)]
+        assert len(call("SendMessageBatch", QueueUrl=queue, Entries=entries)[1]["Successful"]) == 10
+    assert sorted(int(result(c)[1]["Messages"][0]["Body"]) for c in polls) == list(range(len(polls)))
+
+
+def test_stop_responds_to_long_polls(queue):
+    polls = [poll(queue) for _ in range(POLLS // 4)]
+    wait_for_polls(len(polls))
+    os.kill(node["pid"], signal.SIGTERM)
+    assert {result(c)[0] for c in polls} <= {None, "ServiceUnavailable;Receiver"}
+    log = os.path.join(cluster.environment["COMPAT_CLUSTER"], "node-1", "log")
+    wait_for(lambda: 'msg="stopped"' in open(log).read())
+
+
+resource.setrlimit(resource.RLIMIT_NOFILE, (FILE_LIMIT, FILE_LIMIT))
+cluster = Cluster(sys.argv[1], {}, "--node-option", "--max-connections=%d" % CONNECTIONS, "--node-option", "--memory-bytes=%d" % (512 * MIB))
+try:
+    node = json.loads(cluster.local("status", "--json"))["nodes"][0]
+    for name, test in [item for item in globals().items() if item[0].startswith("test_")]:
+        start = time.monotonic()
+        test(call("CreateQueue", QueueName=name)[1]["QueueUrl"])
+        print("ok %s (%.1f s)" % (name, time.monotonic() - start), flush=True)
+finally:
+    cluster.destroy()

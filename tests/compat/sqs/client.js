@@ -1,0 +1,19 @@
+// Calls the AWS SDK for JavaScript for drivers.py.
+const readline = require('node:readline');
+const sqs = require('@aws-sdk/client-sqs');
+
+const decode = (name, value) => (name === 'BinaryValue' ? Buffer.from(value, 'base64') : value);
+const encode = (name, value) => (name === 'BinaryValue' ? Buffer.from(value).toString('base64') : value);
+
+async function main() {
+  const clients = {};
+  for await (const line of readline.createInterface({ input: process.stdin })) {
+    const { endpoint, action, input } = JSON.parse(line, decode);
+    clients[endpoint] ??= new sqs.SQSClient({ endpoint });
+    const result = await clients[endpoint].send(new sqs[`${action}Command`](input))
+      .catch((e) => ({ error: `${e.constructor.name} ${e.name} ${e.Code} ${e.message}` }));
+    console.log(JSON.stringify(result, encode));
+  }
+}
+
+main();
