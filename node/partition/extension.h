@@ -27,6 +27,7 @@ struct partition_extension {
     void (*role_changed)(void *state);
     /* Returns the lowest offset that the extension still needs, or INT64_MAX (see retention.c). */
     int64_t (*held_offset)(void *state);
+    void (*compacted)(void *state); /* Reports that a pass of the cleaner has rewritten the log. */
 
     /* Returns 0, or the error of a produce request that has passed all other checks and is not a retry. */
     int (*admit)(void *state, struct produce_req *req, const struct batch_header *header,

@@ -270,6 +270,14 @@ static bool on_is_held(void *data, int64_t first, int64_t end)
     return t->queues.count == 0;
 }
 
+/* A cached record would otherwise be delivered after its deletion, and even after that of its tombstone. */
+static void on_compacted(void *data)
+{
+    struct queue_engine *e = data;
+    if (e->leader != NULL)
+        record_cache_invalidate(e->leader->records);
+}
+
 /* ---- leadership ---- */
 
 static void note_queue(void *newest_id, const struct queue_meta *q, uint32_t partitions)
@@ -455,6 +463,7 @@ static const struct queue_log_listener listener = {
     .snapshot = on_snapshot,
     .restore = on_restore,
     .held_offset = on_held_offset,
+    .compacted = on_compacted,
     .is_held = on_is_held,
     .leading = on_leading,
     .admit = on_admit,

@@ -79,6 +79,8 @@ static void on_rewritten(struct log_rewrite_req *req, int status)
     pass->progress.purged_offset = pass->filter.options.horizon_offset;
     /* The files are durable. If a crash loses this record, the pass is merely repeated. */
     log_set_cleaning(log_of(pass), pass->progress);
+    if (pass->partition->extension != NULL)
+        pass->partition->extension->compacted(pass->partition->extension_state);
     pass->cb(pass, 0);
 }
 

@@ -336,6 +336,12 @@ static int64_t on_held_offset(void *state)
     return l->log.listener->held_offset(l->log.listener_data);
 }
 
+static void on_compacted(void *state)
+{
+    struct partition_log *l = state;
+    l->log.listener->compacted(l->log.listener_data);
+}
+
 /* ---- events of the leader ---- */
 
 static int on_admit(void *state, struct produce_req *req, const struct batch_header *header,
@@ -408,6 +414,7 @@ static const struct partition_extension extension = {
     .restore = on_restore,
     .role_changed = on_role_changed,
     .held_offset = on_held_offset,
+    .compacted = on_compacted,
     .admit = on_admit,
     .proposed = on_proposed,
     .before_append = on_before_append,

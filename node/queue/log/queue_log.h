@@ -36,6 +36,8 @@ struct queue_log_listener {
     /* Returns true if committed state needs one of the offsets from `first` to before `end`. Only a log with
      * `has_gaps` asks. */
     bool (*is_held)(void *data, int64_t first, int64_t end);
+    /* Reports that compaction may have removed records, so the results of earlier reads are outdated. */
+    void (*compacted)(void *data);
     /* Reports that the replica has started or stopped being the ready leader. The calls alternate. After a
      * start, every earlier entry is applied. A stop precedes every apply of another leader's entry, and must
      * not propose. */

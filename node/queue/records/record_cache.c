@@ -1,5 +1,5 @@
-/* Implements the record cache. Batches are evicted only by a deferred task, which keeps every record valid
- * until the end of the current callback, and every loaded batch until `loaded` has returned.
+/* Implements the record cache. Lookups evict batches only through a deferred task, which keeps every record
+ * valid until the end of the current callback, and every loaded batch until `loaded` has returned.
  *
  * Read-ahead follows the on-demand algorithm of Linux (Wu et al., "Linux readahead: less tricks for more",
  * 2007). A read that continues an earlier one doubles in size, and the first use of its result starts the
@@ -456,6 +456,22 @@ void record_cache_release_below(struct record_cache *cache, int64_t offset)
     env_defer(cache->log->env, &cache->evict, on_evict);
 }
 
+static void clear(struct record_cache *cache)
+{
+    for (struct stream *s = cache->streams; s < cache->streams + STREAMS; s++) {
+        if (s->is_pending)
+            cache->log->ops->cancel_read(cache->log, &s->read);
+        *s = (struct stream){0};
+    }
+    evict_below(cache, INT64_MAX);
+}
+
+void record_cache_invalidate(struct record_cache *cache)
+{
+    clear(cache);
+    retry_after(cache, 0);
+}
+
 struct record_cache *record_cache_create(struct queue_log *log, struct record_budget *budget,
                                          void (*loaded)(void *data), void *data)
 {
@@ -466,10 +482,7 @@ struct record_cache *record_cache_create(struct queue_log *log, struct record_bu
 
 void record_cache_destroy(struct record_cache *cache)
 {
-    for (struct stream *s = cache->streams; s < cache->streams + STREAMS; s++)
-        if (s->is_pending)
-            cache->log->ops->cancel_read(cache->log, &s->read);
-    evict_below(cache, INT64_MAX);
+    clear(cache);
     env_task_cancel(cache->log->env, &cache->evict);
     env_timer_stop(cache->log->env, &cache->retry);
     run_reader_close(&cache->reader);

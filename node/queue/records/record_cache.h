@@ -31,6 +31,8 @@ void record_cache_add(struct record_cache *cache, const struct batch_header *hea
 void record_cache_committed(struct record_cache *cache);
 /* Evicts the batches that end at or below `offset`, because no queue needs them. */
 void record_cache_release_below(struct record_cache *cache, int64_t offset);
+/* Evicts all batches immediately and cancels the reads. No cached record may be in use. */
+void record_cache_invalidate(struct record_cache *cache);
 
 struct cached_record {
     struct message_facts facts;

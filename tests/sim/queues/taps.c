@@ -149,6 +149,12 @@ static int64_t on_held_offset(void *data)
     return t->listener->held_offset(t->engine);
 }
 
+static void on_compacted(void *data)
+{
+    const struct log_tap *t = data;
+    t->listener->compacted(t->engine);
+}
+
 static bool on_is_held(void *data, int64_t first, int64_t end)
 {
     const struct log_tap *t = data;
@@ -194,6 +200,7 @@ static const struct queue_log_listener listener = {
     .snapshot = on_snapshot,
     .restore = on_restore,
     .held_offset = on_held_offset,
+    .compacted = on_compacted,
     .is_held = on_is_held,
     .leading = on_leading,
     .admit = on_admit,

@@ -199,6 +199,22 @@ static void test_compaction_waits_for_a_backlog_and_a_later_queue_gets_the_rest(
     assert_drained(late, r->count);
 }
 
+static void test_queue_without_hold_does_not_deliver_compacted_records_from_its_cache(void **state)
+{
+    (void)state;
+    compact_topic();
+    router_fixture_declare(&f, "topic=t hold=false");
+    for (unsigned number = 0; number < 3; number++) {
+        publish_key(0);
+        test_publisher_confirm(p);
+    }
+    router_fixture_run(&f, CLEANING_MS);
+    consume(f.queue_id);
+    AWAIT(r->count > 0);
+    assert_int_equal(r->messages[0].number, 2);
+    assert_drained(f.queue_id, 1);
+}
+
 static void test_publish_without_key_to_a_compacted_topic_fails_alone(void **state)
 {
     (void)state;
@@ -244,6 +260,7 @@ int main(void)
         TEST(test_waiting_consumer_gets_only_committed_records_across_a_failover),
         TEST(test_backlog_after_a_restart_has_only_committed_records),
         TEST(test_compaction_waits_for_a_backlog_and_a_later_queue_gets_the_rest),
+        TEST(test_queue_without_hold_does_not_deliver_compacted_records_from_its_cache),
         TEST(test_publish_without_key_to_a_compacted_topic_fails_alone),
         TEST(test_redrive_to_a_compacted_topic_is_rejected),
         TEST(test_dead_letter_without_key_to_a_compacted_topic_is_delivered),
