@@ -115,6 +115,7 @@
     X(OUTDATED_ACCEPTED, "a node that runs on an old copy of its data directory is accepted as a peer")      \
     X(COMPRESSED_UNTRACED, "the trace index omits the ids in compressed batches")                            \
     X(TRACE_FAILURE_HIDDEN, "a trace is reported as complete although a node has not responded")             \
+    X(STALE_MEMBERS_KEPT, "a share group keeps the members of its coordinator's earlier term")               \
     X(COMPLETED_SYNCHRONOUSLY, "an append completes inside the submitting call")                             \
     X(COMPLETED_OUT_OF_ORDER, "appends are reported to libraft out of order")                                \
     X(APPEND_FAILS, "an append is reported to libraft as failed")                                            \

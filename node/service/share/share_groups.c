@@ -64,6 +64,15 @@ int share_group_check(struct group_req *req)
 
 static void process_heartbeat(struct share_heartbeat_req *req);
 
+/* A client whose join fails does not leave, so its member would block resets until the session ends. */
+static void finish_heartbeat(struct share_heartbeat_req *req, int status)
+{
+    if (status != 0 && req->epoch == SHARE_JOIN)
+        share_members_remove(coordinators_share_members(req->base.service->coordinators), req->base.group,
+                             req->member_id);
+    group_req_finish(&req->base, status);
+}
+
 static void on_queue_opened(struct definition_req *creation, int status)
 {
     struct share_heartbeat_req *req = container_of(creation, struct share_heartbeat_req, creation);
@@ -73,7 +82,7 @@ static void on_queue_opened(struct definition_req *creation, int status)
     if (status == 0)
         process_heartbeat(req);
     else
-        group_req_finish(&req->base, status);
+        finish_heartbeat(req, status);
 }
 
 /* Starts to create a queue that the member lacks, and returns true if it did. */
@@ -112,12 +121,12 @@ static void process_heartbeat(struct share_heartbeat_req *req)
         req->interval_ms = share_heartbeat_interval_ms(base->service, base->group);
         if (create_missing_queue(req, m))
             return;
-        share_members_assign(table, base->group, m);
+        status = share_members_assign(table, base->group, m);
         req->new_epoch = m->epoch;
         /* An old epoch shows that the member has missed a response. */
         req->assigned = req->has_topics || req->epoch != m->epoch ? &m->assigned : NULL;
     }
-    group_req_finish(base, status);
+    finish_heartbeat(req, status);
 }
 
 static void run_heartbeat(struct group_req *base, struct partition *partition,

@@ -2,6 +2,7 @@
 #include "node/service/share/share_members.h"
 #include "node/base/memory.h"
 #include "node/config/config.h"
+#include "node/env/sabotage.h"
 #include "node/service/groups/group_op.h"
 #include "node/service/metadata_view.h"
 #include "node/service/share/share_queues.h"
@@ -75,18 +76,42 @@ void share_members_remove(struct share_members *t, const char *group, const char
     member_destroy(sorted_set_remove(&g->members, member_id, compare_member));
 }
 
+/* Returns the leader epoch in which this node coordinates the group, or -1. */
+static int32_t coordinator_epoch(const struct service *s, const char *group)
+{
+    uint32_t leader_id;
+    int32_t epoch = -1;
+    if (group_local_coordinator(s, group) != NULL)
+        (void)partition_check_leader(broker_partition(s->broker, group_partition(s, group)->raft_group_id),
+                                     &leader_id, &epoch);
+    return epoch;
+}
+
+/* The members of an earlier term may have left, or changed their subscription, at another coordinator. */
+static void remove_stale_members(struct share_members *t, struct share_group *g)
+{
+    int32_t epoch = coordinator_epoch(t->service, g->name);
+    if (epoch == g->leader_epoch || env_sabotaged(t->service->env, SABOTAGE_STALE_MEMBERS_KEPT))
+        return;
+    g->leader_epoch = epoch;
+    while (g->members.count > 0) {
+        const struct share_member *last = g->members.items[g->members.count - 1];
+        share_members_remove(t, g->name, last->id);
+    }
+}
+
 static void on_sweep(struct env_timer *timer)
 {
     struct share_members *t = container_of(timer, struct share_members, sweep);
     uint64_t now_ms = env_now_ms(t->service->env);
     for (size_t i = t->groups.count; i-- > 0;) {
         struct share_group *g = t->groups.items[i];
-        bool has_moved = group_local_coordinator(t->service, g->name) == NULL;
+        remove_stale_members(t, g);
         for (size_t k = g->members.count; k-- > 0;) {
             const struct share_member *m = g->members.items[k];
-            if (!has_moved && now_ms < m->deadline_ms)
+            if (now_ms < m->deadline_ms)
                 continue;
-            t->timeouts += !has_moved;
+            t->timeouts++;
             share_members_remove(t, g->name, m->id);
         }
         if (g->members.count == 0)
@@ -98,9 +123,12 @@ static void on_sweep(struct env_timer *timer)
 
 /* ---- groups ---- */
 
-const struct share_group *share_members_find(const struct share_members *t, const char *group)
+const struct share_group *share_members_find(struct share_members *t, const char *group)
 {
-    return sorted_set_find(&t->groups, group, compare_group);
+    struct share_group *g = sorted_set_find(&t->groups, group, compare_group);
+    if (g != NULL)
+        remove_stale_members(t, g);
+    return g;
 }
 
 static struct share_group *find_or_add_group(struct share_members *t, const char *name)
@@ -110,6 +138,7 @@ static struct share_group *find_or_add_group(struct share_members *t, const char
         return g;
     g = memory_zalloc(sizeof(*g));
     g->name = memory_strdup(name);
+    g->leader_epoch = coordinator_epoch(t->service, name);
     sorted_set_insert(&t->groups, name, compare_group, g);
     if (!env_timer_running(&t->sweep))
         env_timer_start(t->service->env, &t->sweep, SWEEP_MS * NS_PER_MS, on_sweep);
@@ -174,6 +203,14 @@ static void subscribe(struct share_member *m, char *const *topics, size_t count)
             sorted_set_insert(&m->topics, topics[i], compare_text, memory_strdup(topics[i]));
 }
 
+static bool adds_topic(const struct share_member *m, const struct share_heartbeat_req *req)
+{
+    for (size_t i = 0; i < req->topic_count; i++)
+        if (sorted_set_find(&m->topics, req->topics[i], compare_text) == NULL)
+            return true;
+    return false;
+}
+
 int share_members_renew(struct share_members *t, const struct share_heartbeat_req *req,
                         struct share_member **member)
 {
@@ -184,7 +221,7 @@ int share_members_renew(struct share_members *t, const struct share_heartbeat_re
     /* A member with a higher epoch may have changed its subscription at another coordinator. */
     if (!req->has_topics && (is_new || req->epoch > m->epoch))
         return ERR_UNKNOWN_MEMBER;
-    if (req->has_topics && t->bytes >= TABLE_BYTES_MAX)
+    if (t->bytes >= TABLE_BYTES_MAX && (is_new || adds_topic(m, req)))
         return ERR_GROUP_FULL;
     if (is_new && (g != NULL ? g->members.count >= s->config->group_max_members
                              : t->groups.count >= s->config->max_groups))
@@ -223,13 +260,17 @@ static void assign_topic(const struct share_group *g, const struct share_member 
         partition_set_append(assigned, topic->id, (uint32_t)((first + i) % total));
 }
 
-void share_members_assign(struct share_members *t, const char *group, struct share_member *m)
+int share_members_assign(struct share_members *t, const char *group, struct share_member *m)
 {
     struct share_group *g = sorted_set_find(&t->groups, group, compare_group);
     struct partition_set assigned = {0};
     for (size_t i = 0; i < m->topics.count; i++)
         if (share_queue(t->service, group, m->topics.items[i]) != NULL)
             assign_topic(g, m, metadata_topic(view_metadata(t->service), m->topics.items[i]), &assigned);
+    if (t->bytes >= TABLE_BYTES_MAX && assigned.count > m->assigned.count) {
+        partition_set_close(&assigned);
+        return ERR_GROUP_FULL;
+    }
     partition_set_sort(&assigned);
     if (m->epoch == SHARE_JOIN || !partition_set_equal(&assigned, &m->assigned)) {
         m->epoch = m->epoch % INT32_MAX + 1;
@@ -239,6 +280,7 @@ void share_members_assign(struct share_members *t, const char *group, struct sha
     if (m->epoch > g->epoch)
         g->epoch = m->epoch;
     partition_set_close(&assigned);
+    return 0;
 }
 
 /* ---- create, destroy ---- */

@@ -22,6 +22,7 @@ struct share_member {
 struct share_group {
     char *name;
     int32_t epoch;             /* The highest epoch of a member so far. */
+    int32_t leader_epoch;      /* The coordinator's term in which the members were added. */
     struct sorted_set members; /* By id. */
 };
 
@@ -29,7 +30,7 @@ struct share_members *share_members_create(struct service *s);
 void share_members_destroy(struct share_members *t);
 
 /* Returns the entry, or NULL. */
-const struct share_group *share_members_find(const struct share_members *t, const char *group);
+const struct share_group *share_members_find(struct share_members *t, const char *group);
 /* Calls `each` for the share groups that this node coordinates, including those that have only queues. */
 void share_members_each_group(struct share_members *t, void (*each)(void *data, const struct share_group *g),
                               void *data);
@@ -38,8 +39,8 @@ void share_members_each_group(struct share_members *t, void (*each)(void *data, 
  * ERR_GROUP_FULL. */
 int share_members_renew(struct share_members *t, const struct share_heartbeat_req *req,
                         struct share_member **member);
-/* Updates the member's assignment from the queues that exist. */
-void share_members_assign(struct share_members *t, const char *group, struct share_member *m);
+/* Updates the member's assignment from the queues that exist. Returns 0 or ERR_GROUP_FULL. */
+int share_members_assign(struct share_members *t, const char *group, struct share_member *m);
 /* Has no effect for an unknown member. */
 void share_members_remove(struct share_members *t, const char *group, const char *member_id);
 

@@ -1,6 +1,8 @@
 /* Tests the members, settings and offsets of share groups on a simulated node. */
 #include "node/app/node_internal.h"
+#include "node/service/groups/coordinators.h"
 #include "node/service/groups/inspect.h"
+#include "node/service/share/share_members.h"
 #include "node/service/share/share_queues.h"
 #include "proto/kafka/errors.h"
 #include "proto/util/units.h"
@@ -10,6 +12,7 @@
 #include "tests/unit/support/message_text.h"
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdio.h>
 #include <string.h>
 
 #include <cmocka.h>
@@ -242,6 +245,49 @@ static void test_settings_reach_new_and_existing_queues(void **state)
         assert_int_equal(configure(invalid[i][0], invalid[i][1]), KAFKA_ERR_INVALID_CONFIG);
 }
 
+static void test_rejected_join_leaves_no_member(void **state)
+{
+    (void)state;
+    /* The name is valid for a group, but too long for its queue. */
+    assert_int_equal(ERROR_OF(SHARE_GROUP_HEARTBEAT, "group_id=%0254d member_id=1 " SUBSCRIBE, 0),
+                     KAFKA_ERR_INVALID_REQUEST);
+    assert_int_equal(count_listed(""), 0);
+}
+
+static void fill_member_table(void)
+{
+    static char topic[1 << 20];
+    char id[16];
+    struct session session;
+    struct share_member *member;
+    struct share_heartbeat_req req = {.base = {.session = &session, .group = "large"},
+                                      .member_id = id,
+                                      .has_topics = true,
+                                      .topics = (char *[]){topic},
+                                      .topic_count = 1};
+    session_init_internal(&session, &node.cluster.nodes[0]->service);
+    memset(topic, 'x', sizeof(topic) - 1);
+    unsigned count = 0;
+    do
+        snprintf(id, sizeof(id), "%u", count++);
+    while (share_members_renew(coordinators_share_members(session.service->coordinators), &req, &member) ==
+           0);
+}
+
+static void test_full_member_table_rejects_only_growth(void **state)
+{
+    (void)state;
+    assert_int_equal(partitions_of(heartbeat(1, 0, SUBSCRIBE)), 1);
+    assert_int_equal(partitions_of(heartbeat(2, 0, "subscribed_topic_names=late")), 0);
+    kafka_client_create_topic(&node.client, "late", 1, 1);
+    fill_member_table();
+    assert_int_equal(heartbeat(2, 1, "")->error_code, KAFKA_ERR_GROUP_MAX_SIZE_REACHED);
+    assert_int_equal(heartbeat(3, 0, SUBSCRIBE)->error_code, KAFKA_ERR_GROUP_MAX_SIZE_REACHED);
+    assert_int_equal(heartbeat(1, 1, "subscribed_topic_names=other")->error_code,
+                     KAFKA_ERR_GROUP_MAX_SIZE_REACHED);
+    assert_int_equal(partitions_of(heartbeat(1, 1, SUBSCRIBE)), 1);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -256,6 +302,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_offsets_change_only_without_members_and_keep_the_queue, set_up,
                                         tear_down),
         cmocka_unit_test_setup_teardown(test_settings_reach_new_and_existing_queues, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_rejected_join_leaves_no_member, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_full_member_table_rejects_only_growth, set_up, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
