@@ -12,6 +12,7 @@
 #include "tests/fuzz/request_generator.h"
 #include "tests/unit/support/kafka_client.h"
 #include "tests/unit/support/local_nodes.h"
+#include "tests/unit/support/message_text.h"
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -66,6 +67,9 @@ static void receive_kafka(struct caller *c)
         int16_t key = (int16_t)(correlation / VERSIONS);
         void *response = arena_alloc(&g->arena, kafka_message_size(KAFKA_RESPONSE, key));
         kafka_client_wait(&c->kafka, correlation, key, (int16_t)(correlation % VERSIONS), response);
+        if (key == KAFKA_API_SHARE_FETCH || key == KAFKA_API_SHARE_ACKNOWLEDGE)
+            g->share_session_epoch =
+                kafka_response_first_error(key, response) == 0 ? g->share_session_epoch + 1 : 0;
         const struct kafka_join_group_response *joined = key == KAFKA_API_JOIN_GROUP ? response : NULL;
         if (joined != NULL && joined->member_id.size > 0) {
             snprintf(g->member_id, sizeof(g->member_id), "%.*s", joined->member_id.size,
@@ -127,6 +131,7 @@ static void step(struct scenario *s, struct reader *input)
     receive_kafka(c);
     arena_reset(&c->generator.arena);
     c->generator.now_ms = env_wall_ms(s->cluster.env);
+    c->generator.resource_is_group = false;
     c->generator.input = *input;
     (action % 2 == 0 ? send_native : send_kafka)(c, choice);
     *input = c->generator.input;

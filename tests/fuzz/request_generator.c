@@ -11,6 +11,7 @@
 #define COUNT(array)   (sizeof(array) / sizeof((array)[0]))
 #define PICK(g, array) (array)[reader_u8(&(g)->input) % COUNT(array)]
 
+enum { RESOURCE_TOPIC = 2, RESOURCE_GROUP = 32 };
 enum { UNUSUAL_THRESHOLD = 208, RAW_TEXT_MAX = 16, NUMBER_TEXT_SIZE = 24 };
 _Static_assert(sizeof(UNRELATED_TOPIC) - 1 > RAW_TEXT_MAX,
                "a generated request could contain this topic name");
@@ -64,8 +65,17 @@ static int64_t unusual_number(struct generator *g)
 
 static int64_t generate_number(struct generator *g, const char *name, int64_t by_default)
 {
-    if (is_unusual(g))
+    uint8_t choice = reader_u8(&g->input);
+    if (choice >= UNUSUAL_THRESHOLD)
         return unusual_number(g);
+    if (matches(name, "resource_type?(s)")) {
+        g->resource_is_group = choice % 4 == 3;
+        return g->resource_is_group ? RESOURCE_GROUP : RESOURCE_TOPIC;
+    }
+    if (matches(name, "share_session_epoch"))
+        return g->share_session_epoch;
+    if (matches(name, "acknowledge_types"))
+        return choice % 5;
     if (matches(name, "@(member_epoch|generation_id*)"))
         return g->member_epoch;
     if (matches(name, "@(*timeout_ms|*max_bytes|credit_bytes)"))
@@ -74,7 +84,7 @@ static int64_t generate_number(struct generator *g, const char *name, int64_t by
         return 1;
     if (matches(name, "@(mechanism|create)"))
         return 1;
-    if (matches(name, "@(count|deliveries|max_messages|prefetch)"))
+    if (matches(name, "@(count|deliveries|max_messages|max_records|prefetch)"))
         return 1;
     if (matches(name, "@(action|kind|mode|outcome)"))
         return reader_u8(&g->input) % 11; /* Each value of the enumerations for queues. */
@@ -86,7 +96,7 @@ static int64_t generate_number(struct generator *g, const char *name, int64_t by
         return 2; /* A topic, or the quota of a named client. */
     if (matches(name, "@(pattern?(_type)|operation|permission?(_type))"))
         return 3; /* A literal rule that allows reading. */
-    return matches(name, "resource_type") ? 2 /* Resource type 2 is a topic. */ : by_default;
+    return by_default;
 }
 
 static const char *number_text(struct generator *g)
@@ -119,6 +129,18 @@ static struct kafka_string generate_text(struct generator *g, const char *type, 
 {
     static const char *const settings[] = {"retention.ms",  "retention.bytes",   "segment.ms",
                                            "segment.bytes", "max.message.bytes", "cleanup.policy"};
+    static const char *const group_settings[] = {
+        "share.auto.offset.reset",        "share.delivery.count.limit",       "share.heartbeat.interval.ms",
+        "share.isolation.level",          "share.partition.max.record.locks", "share.record.lock.duration.ms",
+        "share.renew.acknowledge.enable", "share.session.timeout.ms"};
+    static const char *const group_values[] = {"earliest",
+                                               "1",
+                                               "1000",
+                                               "2147483647",
+                                               "read_committed",
+                                               "true",
+                                               "by_duration:PT0.5S",
+                                               "by_duration:P999999999D"};
     static const char *const queue_settings[] = {
         "max-attempts", "max-length", "rate",  "priorities",       "lease", "ttl", "expires",
         "dedup-window", "paused",     "topic", "dead-letter-queue"};
@@ -128,7 +150,7 @@ static struct kafka_string generate_text(struct generator *g, const char *type, 
         return unusual_text(g);
     if (matches(name, "@(reset|configuration_keys)") ||
         (matches(name, "name") && matches(type, "*[Cc]onfig*")))
-        return kafka_string_of(PICK(g, settings));
+        return kafka_string_of(g->resource_is_group ? PICK(g, group_settings) : PICK(g, settings));
     if (matches(type, "Setting"))
         return kafka_string_of(matches(name, "name") ? PICK(g, queue_settings) : PICK(g, queue_values));
     if (matches(type, "Exchange") && matches(name, "type"))
@@ -138,7 +160,9 @@ static struct kafka_string generate_text(struct generator *g, const char *type, 
     if (matches(name, "@(queue?(s)|target|source|destination|routing_key)"))
         return kafka_string_of(FUZZED_TOPIC);
     if (matches(name, "value"))
-        return kafka_string_of(number_text(g));
+        return kafka_string_of(g->resource_is_group ? PICK(g, group_values) : number_text(g));
+    if (matches(name, "member_id") && matches(type, "*share*"))
+        return kafka_string_of("member"); /* A share consumer chooses its own id. */
     if (matches(name, "member_id"))
         return kafka_string_of(g->member_id);
     if (matches(name, "principal"))

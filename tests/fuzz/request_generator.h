@@ -18,6 +18,8 @@ struct generator {
     uint8_t topic_id[16];
     char member_id[256];
     int64_t member_epoch;
+    int32_t share_session_epoch; /* The next one. */
+    bool resource_is_group;      /* Describes the last generated resource type. */
 };
 
 ProtobufCMessage *generate_native(struct generator *g, const ProtobufCMessageDescriptor *descriptor);
