@@ -10,4 +10,4 @@ except ChannelClosedByBroker as error:
 
 owner.produce("1", "2", "3")
 print("owner:", owner.process(), owner.process(), owner.process())
-owner.close()
+owner.unsubscribe()

@@ -8,4 +8,4 @@ active.produce("1", "2", "3", "4")
 print("active:", active.process(), active.process(), active.receive(), active.receive())
 active.close()  # 3 and 4 are not acknowledged.
 print("standby:", standby.process(), standby.process())
-standby.close()
+standby.unsubscribe()

@@ -10,4 +10,4 @@ fast = Subscriber("meters", {"x-order": "key"})
 print("fast:", fast.process(), fast.process())  # a2 is older than both, but waits for a1.
 slow.close()
 print("then:", fast.process(), fast.process())
-fast.close()
+fast.unsubscribe()

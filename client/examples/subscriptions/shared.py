@@ -11,5 +11,5 @@ holders["3"].acknowledge("3")
 holders.pop("2").close()  # Only the message of the worker that leaves is delivered again.
 print("redelivered:", holders["3"].process())
 holders["1"].acknowledge("1")
-for worker in holders.values():
-    worker.close()
+holders["1"].close()
+holders["3"].unsubscribe()

@@ -44,5 +44,10 @@ class Subscriber:
         self.acknowledge(body)
         return body
 
+    def unsubscribe(self):
+        """Deletes the subscription, which would otherwise keep collecting the topic's messages, and closes."""
+        self.channel.queue_delete(self.subscription)
+        self.close()
+
     def close(self):
         self.connection.close()
