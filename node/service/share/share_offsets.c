@@ -17,6 +17,7 @@ struct job {
     struct group_req *req;
     /* Submits the next call on a queue. Returns false if there is none. */
     bool (*step)(struct job *job);
+    int status; /* The result once `step` has returned false. */
     group_cb done;
     struct share_topic_offsets *topic; /* The current one. */
     size_t topics_left;
@@ -40,7 +41,7 @@ static void advance(struct job *job, int status)
         status = ERR_GROUP_NOT_EMPTY;
     if (status == 0 && job->step(job))
         return;
-    job->done(req, status);
+    job->done(req, status != 0 ? status : job->status);
     free(job);
 }
 
@@ -284,6 +285,13 @@ static bool delete_queue(struct job *job, const struct queue_meta *q)
     return q != NULL;
 }
 
+static bool deny_deletion(struct job *job)
+{
+    job->status = ERR_GROUP_DENIED;
+    job->req->message = SHARE_QUEUE_DENIED_MESSAGE("delete");
+    return false;
+}
+
 static void on_marked(struct cluster_op *change)
 {
     advance(change->data, change->status);
@@ -308,6 +316,8 @@ static bool delete_next(struct job *job)
     for (; q == NULL && job->topics_left > 0; next_topic(job))
         if (find_topic(job, ACL_READ) != NULL && (q = current_queue(job)) == NULL)
             job->topic->status = ERR_UNKNOWN_TOPIC;
+    if (q != NULL && !share_queue_permits(job->req->session, ACL_DELETE, q))
+        return deny_deletion(job);
     return delete_queue(job, q);
 }
 
@@ -337,6 +347,8 @@ static void note_queue(void *data, const struct queue_meta *q)
 static bool delete_any(struct job *job)
 {
     const struct queue_meta *q = NULL;
+    if (!share_queues_permit(job->req->session, ACL_DELETE, job->req->group))
+        return deny_deletion(job);
     (void)share_each_queue(job->req->service, job->req->group, note_queue, &q);
     return delete_queue(job, q) || mark_as_kept(job, false);
 }

@@ -1,6 +1,7 @@
 /* The positions of a share group, which are those of its queues. groups/groups.h has the rules for requests
- * and callbacks. The calls need rights on the group and the topics, and none on the queues. They are not
- * atomic, and can be repeated after an error. Each can fail like share_group_check, or with ERR_TIMED_OUT. */
+ * and callbacks. The calls need rights on the group and the topics. Only a deletion can need one on a
+ * queue (share_queue_permits). They are not atomic, and can be repeated after an error. Each can fail like
+ * share_group_check, or with ERR_TIMED_OUT. */
 #ifndef SERVICE_SHARE_SHARE_OFFSETS_H
 #define SERVICE_SHARE_SHARE_OFFSETS_H
 

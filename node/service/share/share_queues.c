@@ -66,6 +66,33 @@ size_t share_each_queue(const struct service *s, const char *group,
     return v.count;
 }
 
+/* ---- rights ---- */
+
+bool share_queue_permits(const struct session *session, enum acl_operation operation,
+                         const struct queue_meta *q)
+{
+    return !share_settings_are_custom(q) || authorize_queue(session, NULL, operation, q->vhost, q->name) == 0;
+}
+
+struct rights_check {
+    const struct session *session;
+    enum acl_operation operation;
+    bool is_permitted;
+};
+
+static void check_rights(void *data, const struct queue_meta *q)
+{
+    struct rights_check *c = data;
+    c->is_permitted = c->is_permitted && share_queue_permits(c->session, c->operation, q);
+}
+
+bool share_queues_permit(const struct session *session, enum acl_operation operation, const char *group)
+{
+    struct rights_check c = {session, operation, true};
+    (void)share_each_queue(session->service, group, check_rights, &c);
+    return c.is_permitted;
+}
+
 /* ---- creation ---- */
 
 static int create_queue(struct definition_op *op, const char *group, const char *topic)

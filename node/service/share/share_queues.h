@@ -18,6 +18,16 @@ bool share_queue_group(const struct queue_meta *q, char group[QUEUE_NAME_MAX + 1
 size_t share_each_queue(const struct service *s, const char *group,
                         void (*each)(void *data, const struct queue_meta *q), void *data);
 
+/* Returns true if a session that may change or delete the group may do the same to this queue. A queue with
+ * custom settings is an operator's, and needs the right on the queue too. */
+bool share_queue_permits(const struct session *session, enum acl_operation operation,
+                         const struct queue_meta *q);
+/* Returns true if that holds for all queues of the group. */
+bool share_queues_permit(const struct session *session, enum acl_operation operation, const char *group);
+#define SHARE_QUEUE_DENIED_MESSAGE(right)                                                                    \
+    "a queue of the group has custom settings, so this also needs the right to " right                       \
+    " the queue GROUP@TOPIC"
+
 /* Finds the queue, or creates it with the group's settings, and sets `req->queue_id`. The rules of
  * definitions.h apply to the request. */
 void share_queue_open(const struct session *session, struct definition_req *req, const char *group,

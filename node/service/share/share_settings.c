@@ -118,6 +118,10 @@ void share_settings_each_group(const struct session *session, void (*each)(void 
 
 /* ---- queue settings ---- */
 
+static const struct queue_setting fixed[] = {
+    {"hold", "false"}, {"backoff-on", "none"}, {"dead-letter", "drop"}};
+enum { FIXED_COUNT = sizeof(fixed) / sizeof(fixed[0]) };
+
 static void add_number(struct share_queue_settings *out, const char *name, int64_t value, const char *unit)
 {
     char *text = out->values[out->count];
@@ -135,13 +139,9 @@ static void translate(struct share_queue_settings *out, const struct key *key, c
 void share_settings_for_queue(const struct service *s, const char *group, const char *topic,
                               struct share_queue_settings *out)
 {
-    const struct queue_setting fixed[] = {{"topic", topic},
-                                          {"hold", "false"},
-
-                                          {"backoff-on", "none"},
-                                          {"dead-letter", "drop"}};
     memcpy(out->items, fixed, sizeof(fixed));
-    out->count = sizeof(fixed) / sizeof(fixed[0]);
+    out->count = FIXED_COUNT;
+    out->items[out->count++] = (struct queue_setting){"topic", topic};
     for (enum key_index k = 0; k <= SESSION; k++)
         translate(out, &keys[k], own_value(s, group, k));
     const char *reset = value_of(s, group, OFFSET_RESET);
@@ -150,6 +150,34 @@ void share_settings_for_queue(const struct service *s, const char *group, const 
         add_number(out, "start-time", now_ms - age_ms, "");
     else
         out->items[out->count++] = (struct queue_setting){"start", age_ms < 0 ? reset : "earliest"};
+}
+
+static bool is_fixed(const struct queue_setting *setting)
+{
+    for (size_t i = 0; i < FIXED_COUNT; i++)
+        if (strcmp(setting->name, fixed[i].name) == 0)
+            return strcmp(setting->value, fixed[i].value) == 0;
+    return false;
+}
+
+static bool is_chosen_by_group(const char *name)
+{
+    for (enum key_index k = 0; k <= SESSION; k++)
+        if (keys[k].queue_name != NULL && strcmp(name, keys[k].queue_name) == 0)
+            return true;
+    return strcmp(name, "topic") == 0 || strcmp(name, "start") == 0 || strcmp(name, "start-time") == 0;
+}
+
+bool share_settings_are_custom(const struct queue_meta *q)
+{
+    size_t fixed_count = 0;
+    for (size_t i = 0; i < q->set_count; i++) {
+        if (is_fixed(&q->set[i]))
+            fixed_count++;
+        else if (!is_chosen_by_group(q->set[i].name))
+            return true;
+    }
+    return fixed_count < FIXED_COUNT;
 }
 
 /* ---- changes ---- */
@@ -248,6 +276,14 @@ static int submit_next_change(struct definition_op *op, const struct queue_setti
     return OP_PENDING;
 }
 
+static bool changes_queues(const struct queue_setting by_key[SHARE_SETTINGS])
+{
+    for (enum key_index k = 0; k <= SESSION; k++)
+        if (by_key[k].name != NULL && keys[k].queue_name != NULL)
+            return true;
+    return false;
+}
+
 static int evaluate_alter(struct definition_op *op)
 {
     struct queue_setting by_key[SHARE_SETTINGS];
@@ -260,6 +296,8 @@ static int evaluate_alter(struct definition_op *op)
         return op_confirm(op, 0);
     if (view_feature_level(op->service) < FEATURE_SHARE_GROUPS)
         return op_fail(op, ERR_UNSUPPORTED, SHARE_LEVEL_MESSAGE);
+    if (changes_queues(by_key) && !share_queues_permit(op->session, ACL_ALTER, op->name))
+        return op_fail(op, ERR_GROUP_DENIED, SHARE_QUEUE_DENIED_MESSAGE("alter"));
     return op->share.change->only_check ? 0 : submit_next_change(op, by_key);
 }
 

@@ -46,5 +46,7 @@ struct share_queue_settings {
 /* Writes the settings of a new queue. They point to `topic`. */
 void share_settings_for_queue(const struct service *s, const char *group, const char *topic,
                               struct share_queue_settings *out);
+/* Returns true if the queue has a setting that no settings of a group could have given it. */
+bool share_settings_are_custom(const struct queue_meta *q);
 
 #endif

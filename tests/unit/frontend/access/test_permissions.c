@@ -19,6 +19,7 @@
 #include "tests/unit/seed.h"
 #include "tests/unit/support/access_node.h"
 #include "tests/unit/support/message_text.h"
+#include "tests/unit/support/router_clients.h"
 #include "tests/unit/support/sqs_client.h"
 #include <setjmp.h>
 #include <stdarg.h>
@@ -55,8 +56,9 @@ struct rule_row {
     /* If set, a missing right need not cause an error, but the response must then lack this variable. */
     const char *reveals;
     bool topic_is_new, group_is_new;
-    int result;           /* The error code if the request is allowed. */
-    int16_t since, until; /* The range of Kafka versions; `until` may be NEWEST. */
+    const char *share_queue; /* If set, the group is a share group whose queue has these settings. */
+    int result;              /* The error code if the request is allowed. */
+    int16_t since, until;    /* The range of Kafka versions; `until` may be NEWEST. */
 };
 
 /* clang-format off */
@@ -64,6 +66,9 @@ struct rule_row {
                       p "operation=3 " p "permission=3"
 
 #define INIT_FIELDS "transactional_id=$TOPIC transaction_timeout_ms=9000"
+#define AS_IN_KAFKA "hold=false backoff-on=none dead-letter=drop"
+#define DELIVERY_LIMIT "resources.resource_type=32 resources.resource_name=$GROUP " \
+                       "resources.configs.name=share.delivery.count.limit resources.configs.value=1"
 #define BINDING "vhost=/ binding.source=$TOPIC binding.destination=$TOPIC"
 #define SCAN "vhost=/ queue=$TOPIC max_messages=1 timeout_ms=9000 "
 
@@ -104,6 +109,7 @@ static const struct rule_row native_rows[] = {
     {FRAME_DESCRIBE_GROUP, "group=$GROUP", {GROUP(DESCRIBE)}},
     {FRAME_DESCRIBE_GROUP, "group=$GROUP", {GROUP(DESCRIBE), TOPIC(DESCRIBE)}, .reveals = "$ID"},
     {FRAME_DELETE_GROUP, "group=$GROUP", {GROUP(DELETE)}},
+    {FRAME_DELETE_GROUP, "group=$GROUP", {GROUP(DELETE), QUEUE(DELETE)}, .share_queue = ""},
     {FRAME_DELETE_GROUP, "group=$GROUP offsets.topic_id=$ID offsets.partitions=0", {GROUP(DELETE), TOPIC(READ)}},
     {FRAME_CLUSTER_STATUS, "", {CLUSTER(DESCRIBE)}},
     {FRAME_CLUSTER_SETTINGS, "", {CLUSTER(DESCRIBE_CONFIGS)}},
@@ -278,13 +284,20 @@ static const struct rule_row kafka_rows[] = {
     {KAFKA_API_CONSUMER_GROUP_DESCRIBE, "group_ids=$GROUP", {GROUP(DESCRIBE)}, .result = KAFKA_ERR_GROUP_ID_NOT_FOUND},
     {KAFKA_API_SHARE_GROUP_HEARTBEAT, "group_id=$GROUP member_id=m subscribed_topic_names=$TOPIC",
      {GROUP(READ), TOPIC(READ)}, .group_is_new = true},
-    {KAFKA_API_SHARE_GROUP_DESCRIBE, "group_ids=$GROUP", {GROUP(DESCRIBE)}, .result = KAFKA_ERR_GROUP_ID_NOT_FOUND},
+    {KAFKA_API_SHARE_GROUP_DESCRIBE, "group_ids=$GROUP", {GROUP(DESCRIBE)}, .share_queue = ""},
     {KAFKA_API_DESCRIBE_SHARE_OFFSETS, "groups.group_id=$GROUP groups.topics.topic_name=$TOPIC groups.topics.partitions=0",
      {GROUP(DESCRIBE), TOPIC(DESCRIBE)}, .group_is_new = true},
     {KAFKA_API_ALTER_SHARE_OFFSETS, "group_id=$GROUP topics.topic_name=$TOPIC topics.partitions.start_offset=0",
      {GROUP(READ), TOPIC(READ)}, .group_is_new = true},
-    {KAFKA_API_DELETE_SHARE_OFFSETS, "group_id=$GROUP topics.topic_name=$TOPIC", {GROUP(DELETE)},
-     .result = KAFKA_ERR_GROUP_ID_NOT_FOUND},
+    {KAFKA_API_DELETE_SHARE_OFFSETS, "group_id=$GROUP topics.topic_name=$TOPIC", {GROUP(DELETE), TOPIC(READ)},
+     .share_queue = AS_IN_KAFKA},
+    {KAFKA_API_DELETE_SHARE_OFFSETS, "group_id=$GROUP topics.topic_name=$TOPIC", {GROUP(DELETE), TOPIC(READ), QUEUE(DELETE)},
+     .share_queue = AS_IN_KAFKA " order=key"},
+    {KAFKA_API_DELETE_GROUPS, "groups_names=$GROUP", {GROUP(DELETE)}, .share_queue = AS_IN_KAFKA " lease=5s"},
+    {KAFKA_API_DELETE_GROUPS, "groups_names=$GROUP", {GROUP(DELETE), QUEUE(DELETE)}, .share_queue = ""},
+    {KAFKA_API_INCREMENTAL_ALTER_CONFIGS, DELIVERY_LIMIT, {GROUP(ALTER_CONFIGS)}, .share_queue = AS_IN_KAFKA},
+    {KAFKA_API_INCREMENTAL_ALTER_CONFIGS, DELIVERY_LIMIT, {GROUP(ALTER_CONFIGS), QUEUE(ALTER)},
+     .share_queue = "hold=false backoff-on=none dead-letter=queue"},
     {KAFKA_API_DESCRIBE_CONFIGS, "resources.resource_type=32 resources.resource_name=$GROUP", {GROUP(DESCRIBE_CONFIGS)}},
     {KAFKA_API_ALTER_CONFIGS, "resources.resource_type=32 resources.resource_name=$GROUP", {GROUP(ALTER_CONFIGS)}},
     {KAFKA_API_INCREMENTAL_ALTER_CONFIGS, "resources.resource_type=32 resources.resource_name=$GROUP", {GROUP(ALTER_CONFIGS)}},
@@ -335,7 +348,7 @@ struct trial {
     const struct rule_row *row;
     bool is_kafka;
     int16_t version;
-    char topic[32], group[32];
+    char topic[32], group[32], share_queue[64];
     uint8_t id[16];
     struct bytes batch;
     struct text_variable variables[7];
@@ -464,6 +477,8 @@ static size_t count_rights(const struct rule_row *row)
 
 static struct acl rule_for(const struct trial *t, struct right right)
 {
+    if (right.resource == ACL_QUEUE && t->share_queue[0] != '\0')
+        return alice_may(right.operation, ACL_QUEUE, t->share_queue);
     const char *name = right.resource == ACL_CLUSTER ? ACL_CLUSTER_NAME
                        : right.resource == ACL_GROUP ? t->group
                                                      : t->topic;
@@ -522,6 +537,8 @@ static void check_denied(struct trial *t, struct right missing, const char *clie
         [ACL_TOPIC] = ERR_TOPIC_DENIED,     [ACL_GROUP] = ERR_GROUP_DENIED,
         [ACL_CLUSTER] = ERR_CLUSTER_DENIED, [ACL_TRANSACTIONAL_ID] = ERR_TRANSACTIONAL_ID_DENIED,
         [ACL_QUEUE] = ERR_QUEUE_DENIED,     [ACL_EXCHANGE] = ERR_EXCHANGE_DENIED};
+    if (missing.resource == ACL_QUEUE && t->row->share_queue != NULL)
+        missing.resource = ACL_GROUP; /* Kafka has no error for a queue. */
     int denial = t->is_kafka ? kafka_error_from(denials[missing.resource]) : denials[missing.resource];
     int error = call(t);
     expect(t, error == denial || (error == 0 && t->row->reveals != NULL), client, "it was not denied", error);
@@ -554,6 +571,15 @@ static void create_transactional_id(struct trial *t)
     access_node_delete_rules(&node, NULL);
 }
 
+static void create_share_queue(const struct trial *t)
+{
+    struct visitor admin;
+    char settings[128];
+    snprintf(settings, sizeof(settings), "topic=%s %s", t->topic, t->row->share_queue);
+    visitor_init(&admin, &node.cluster, 0, LOCAL_NODES_ADMIN);
+    (void)visitor_declare(&admin, t->share_queue, settings);
+}
+
 static void create_resources(struct trial *t)
 {
     if (is_about_queues(t)) {
@@ -563,7 +589,9 @@ static void create_resources(struct trial *t)
         return;
     }
     create_topic(&node.admin, t->topic, 1, 1, t->id);
-    if (!t->row->group_is_new)
+    if (t->row->share_queue != NULL)
+        create_share_queue(t);
+    else if (!t->row->group_is_new)
         access_node_commit(&node, t->group, t->id);
     if (t->row->type == (t->is_kafka ? KAFKA_API_LIST_TRANSACTIONS : FRAME_TRANSACTION_LIST))
         create_transactional_id(t);
@@ -625,6 +653,8 @@ static void trial_init(struct trial *t)
     static unsigned serial;
     snprintf(t->topic, sizeof(t->topic), "topic-%04u", ++serial);
     snprintf(t->group, sizeof(t->group), "group-%04u", serial);
+    if (t->row->share_queue != NULL)
+        snprintf(t->share_queue, sizeof(t->share_queue), "%s@%s", t->group, t->topic);
     bytes_init(&t->batch);
     bytes_init(&t->response);
     make_batch(&t->batch, "r", 1, 0);
