@@ -1,0 +1,32 @@
+/* JetStream: streams and pull consumers. Its requests are ordinary NATS messages. The node that holds the
+ * client's connection executes them with the client's session, and responds on their reply subjects. */
+#ifndef FRONTEND_NATS_JETSTREAM_JETSTREAM_H
+#define FRONTEND_NATS_JETSTREAM_JETSTREAM_H
+
+#include "node/service/subjects/subjects.h"
+
+/* The state that a node's connections share. Destroy it after all of its clients. */
+struct jetstream *jetstream_create(struct service *s);
+void jetstream_destroy(struct jetstream *js);
+
+/* One connection's requests. The session must remain valid until jetstream_client_destroy. `writable` reports
+ * that jetstream_client_is_full has become false, never from inside a call to this module. */
+struct jetstream_client *jetstream_client_create(struct jetstream *js, const struct session *session,
+                                                 void (*writable)(void *data), void *data);
+/* Cancels the pending requests. Publishes and acknowledgements still take effect. */
+void jetstream_client_destroy(struct jetstream_client *client);
+/* Returns true while the connection must stop reading, because too many publishes or requests are pending. */
+bool jetstream_client_is_full(const struct jetstream_client *client);
+/* Stops or resumes the deliveries of pull requests, while the connection's output is full. */
+void jetstream_client_pause(struct jetstream_client *client, bool paused);
+
+/* Executes the message and returns true if its subject begins with "$JS.". Such a message goes to no
+ * subscriber, and needs the rights on its stream or consumer instead of its subject. The caller has
+ * authorized the reply subject. */
+bool jetstream_execute(struct jetstream_client *client, const struct subject_message *message);
+/* Stores a message that subject_publish has accepted, if a stream captures its subject. Returns true if this
+ * module will respond, so the caller must not report that there are no responders. */
+bool jetstream_capture(struct jetstream_client *client, const struct subject_message *message,
+                       bool has_subscribers);
+
+#endif

@@ -1,0 +1,75 @@
+/* Subjects: publish and subscribe across the cluster, at most once and without the log, as in core NATS.
+ *
+ * A subject consists of tokens that dots separate. In a pattern, the token `*` matches one token, and a final
+ * `>` matches one or more. Each node tells the others its patterns, and sends a message only to the nodes
+ * that want it. A subscriber gets the messages of one publisher in order. A subscription reaches another node
+ * before any message that its own node publishes later, so a reply always finds the inbox of its request. */
+#ifndef SERVICE_SUBJECTS_SUBJECTS_H
+#define SERVICE_SUBJECTS_SUBJECTS_H
+
+#include "node/service/service.h"
+
+enum { SUBJECT_MAX = 1024, SUBJECT_MESSAGE_MAX_BYTES = 1024 * 1024 };
+
+/* No function keeps these pointers. */
+struct subject_message {
+    const char *subject;
+    const char *reply;         /* NULL if no reply is expected. */
+    const unsigned char *data; /* The encoded headers, which this module does not read, and then the body. */
+    size_t headers_size;
+    size_t size; /* Includes the headers. */
+};
+
+bool subject_is_valid(const char *subject); /* False if it has a wildcard. */
+bool subject_pattern_is_valid(const char *pattern);
+bool subject_matches(const char *pattern, const char *subject);
+/* Returns true if some subject matches both patterns. */
+bool subject_patterns_overlap(const char *a, const char *b);
+
+struct subject_subscription;
+
+struct subject_subscription_options {
+    const char *pattern; /* Copied, like `group`. */
+    /* If not NULL, one subscription of this queue group gets each message, preferably on the publisher's
+     * node. */
+    const char *group;
+    bool skips_own_session; /* Leaves out the messages that the same session publishes. */
+    void *data;
+    /* May run from inside subject_publish and subject_respond. It may end any subscription, but must not
+     * publish or subscribe. */
+    void (*deliver)(void *data, const struct subject_message *message);
+};
+
+/* Returns 0, ERR_INVALID_ARGUMENT, ERR_SUBJECT_DENIED, or ERR_OVERLOADED at the limit on subscriptions. The
+ * session must remain valid until subject_unsubscribe. It gets only messages that it may read at the time. */
+int subject_subscribe(const struct session *session, const struct subject_subscription_options *options,
+                      struct subject_subscription **subscription);
+void subject_unsubscribe(struct subject_subscription *subscription);
+
+/* Returns 0 or ERR_SUBJECT_DENIED. It also checks that the session may receive replies on `reply`, which may
+ * be NULL, as may `subject`. */
+int subject_authorize_publish(const struct session *session, const char *subject, const char *reply);
+/* Checks the rights, charges the quota, and sends. Returns 0, ERR_NO_ROUTE if no subscription is known,
+ * ERR_INVALID_ARGUMENT or ERR_SUBJECT_DENIED. */
+int subject_publish(const struct session *session, const struct subject_message *message);
+/* Sends the node's own message to the subscribers of `inbox`, who see it under its own subject. Returns false
+ * if none is known. */
+bool subject_respond(struct service *s, const char *inbox, const struct subject_message *message);
+bool subject_has_subscribers(const struct service *s, const char *subject);
+
+/* The caller keeps this in place until the callback or subject_wait_cancel. The callback never runs from
+ * inside a call to this module. */
+struct subject_wait {
+    void *data;
+    void (*cb)(struct subject_wait *wait);
+    struct list node; /* This field and the following one are private. */
+    uint64_t position;
+};
+/* These return false, and do not call back, if there is nothing to wait for. Both waits have a time limit.
+ * The first ends when the reachable nodes know this node's present subscriptions. The second ends when the
+ * links to the other nodes can take more messages; a frontend stops reading from a publisher until then. */
+bool subject_wait_for_interest(struct service *s, struct subject_wait *wait);
+bool subject_wait_for_space(struct service *s, struct subject_wait *wait);
+void subject_wait_cancel(struct subject_wait *wait);
+
+#endif
