@@ -121,7 +121,8 @@ enum error_class {
     X(CONFLICT, -101, BAD_ARGUMENT, "another operation has changed the object or is still changing it")      \
     X(NODE_RETIRED, -102, BAD_ARGUMENT, "the node has been removed from the cluster")                        \
     X(NO_MOVE, -103, BAD_ARGUMENT, "the partition is not being moved")                                       \
-    X(UNSAFE, -104, BAD_ARGUMENT, "the operation would break a replication factor or a quorum")
+    X(UNSAFE, -104, BAD_ARGUMENT, "the operation would break a replication factor or a quorum")              \
+    X(SUBJECT_DENIED, -105, BAD_ARGUMENT, "not authorized for this operation on the subject")
 
 enum error_code {
     ERROR_OK = 0,

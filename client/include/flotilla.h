@@ -141,7 +141,8 @@ enum flotilla_error {
     FLOTILLA_ERR_CONFLICT = -101,
     FLOTILLA_ERR_NODE_RETIRED = -102,
     FLOTILLA_ERR_NO_MOVE = -103,
-    FLOTILLA_ERR_UNSAFE = -104
+    FLOTILLA_ERR_UNSAFE = -104,
+    FLOTILLA_ERR_SUBJECT_DENIED = -105
 };
 
 /* Returns a stable name for logs and JSON, such as "not_leader", or "unknown" for an unknown code. */

@@ -576,7 +576,8 @@ enum flotilla_acl_resource {
     /* The name of a queue or an exchange outside the default virtual host is "@VHOST/NAME"
      * (docs/reference/permissions.md). */
     FLOTILLA_ACL_QUEUE = 64,
-    FLOTILLA_ACL_EXCHANGE
+    FLOTILLA_ACL_EXCHANGE,
+    FLOTILLA_ACL_SUBJECT /* A NATS subject. Needs feature level 9. */
 };
 #define FLOTILLA_ACL_CLUSTER_NAME "kafka-cluster"
 enum flotilla_acl_pattern {

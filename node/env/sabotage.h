@@ -116,6 +116,8 @@
     X(COMPRESSED_UNTRACED, "the trace index omits the ids in compressed batches")                            \
     X(TRACE_FAILURE_HIDDEN, "a trace is reported as complete although a node has not responded")             \
     X(STALE_MEMBERS_KEPT, "a share group keeps the members of its coordinator's earlier term")               \
+    X(INTEREST_NOT_RESENT, "a node does not send its subscriptions again after a lost connection")           \
+    X(GROUP_SERVED_TWICE, "a node delivers a forwarded message to queue groups that were not selected")      \
     X(COMPLETED_SYNCHRONOUSLY, "an append completes inside the submitting call")                             \
     X(COMPLETED_OUT_OF_ORDER, "appends are reported to libraft out of order")                                \
     X(APPEND_FAILS, "an append is reported to libraft as failed")                                            \

@@ -74,7 +74,7 @@ const char *acl_check(const struct acl *rule)
 
 const char *acl_check_filter(const struct acl *filter)
 {
-    if (acl_resource_name(filter->resource) == NULL && filter->resource != ACL_UNSCOPED_ANY)
+    if (acl_resource_name(filter->resource) == NULL && filter->resource != ACL_KAFKA_ANY)
         return "the filter has an unknown resource type";
     if (acl_pattern_name(filter->pattern) == NULL)
         return "the filter has an unknown pattern type";
@@ -384,7 +384,7 @@ static bool selects_pattern(const struct acl *filter, const struct acl *rule)
 static bool selects_resource(enum acl_resource filter, enum acl_resource resource)
 {
     return filter == ACL_RESOURCE_ANY || filter == resource ||
-           (filter == ACL_UNSCOPED_ANY && !acl_resource_is_scoped(resource));
+           (filter == ACL_KAFKA_ANY && !acl_resource_is_scoped(resource));
 }
 
 static bool selects(const struct acl *filter, const struct acl *rule)

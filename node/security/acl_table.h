@@ -52,7 +52,8 @@ struct access_request {
  * rules. */
 bool acl_table_allows(const struct acl_table *t, const struct access_request *request,
                       const struct acl **rule);
-/* Returns true if the request is allowed for at least one resource of its type (KIP-679). Ignores `name`. */
+/* Returns true if the request is allowed for at least one resource of its type (KIP-679). Only the
+ * resources whose names begin with `name` count. */
 bool acl_table_allows_some(const struct acl_table *t, const struct access_request *request);
 /* Calls `each` for the rules that `filter` selects, in a deterministic order. NULL selects all rules. */
 void acl_table_each(const struct acl_table *t, const struct acl *filter,

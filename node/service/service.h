@@ -33,6 +33,7 @@ struct queue_definitions;
 struct queue_host;
 struct queue_router;
 struct rpc;
+struct subjects;
 struct throttle;
 struct tracer;
 struct transaction_host;
@@ -80,6 +81,7 @@ struct service {
     struct partition_queries *partition_queries; /* See data/partition_query.h. */
     struct queue_definitions *queue_definitions; /* See queues/definitions.h. */
     struct queue_router *queue_router;           /* See queues/queue_router.h. */
+    struct subjects *subjects;                   /* See subjects/subjects.h. */
     struct wait_queues waits;
     struct service_quota quotas[QUOTA_KINDS];
     struct log_limit quota_log;

@@ -74,6 +74,7 @@
     X(UNKNOWN_VHOST, INVALID_REQUEST)                                                                        \
     X(QUEUE_DENIED, INVALID_REQUEST)                                                                         \
     X(EXCHANGE_DENIED, INVALID_REQUEST)                                                                      \
+    X(SUBJECT_DENIED, INVALID_REQUEST)                                                                       \
     X(RESERVED_NAME, INVALID_REQUEST)                                                                        \
     X(DEFINITION_DIFFERS, INVALID_REQUEST)                                                                   \
     X(QUEUE_LOCKED, INVALID_REQUEST)                                                                         \

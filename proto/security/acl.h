@@ -23,10 +23,11 @@ enum acl_resource {
     ACL_GROUP,
     ACL_CLUSTER,
     ACL_TRANSACTIONAL_ID,
-    ACL_UNSCOPED_ANY = 63, /* Selects the types above; see acl_resource_is_scoped. It has no name. */
+    ACL_KAFKA_ANY = 63, /* Selects the types above. It has no name. */
     /* Kafka has no such resources. The values leave space for the types that it may add. */
     ACL_QUEUE = 64,
     ACL_EXCHANGE,
+    ACL_SUBJECT,
 };
 enum acl_pattern {
     ACL_PATTERN_ANY = 1,
@@ -69,7 +70,12 @@ const char *acl_pattern_name(enum acl_pattern pattern);
 const char *acl_operation_name(enum acl_operation operation);
 const char *acl_permission_name(enum acl_permission permission);
 
-/* Returns true if resources of the type belong to a virtual host. Kafka's protocol does not know them. */
+static inline bool acl_resource_is_in_kafka(enum acl_resource resource)
+{
+    return resource < ACL_KAFKA_ANY;
+}
+
+/* Returns true if resources of the type belong to a virtual host. */
 static inline bool acl_resource_is_scoped(enum acl_resource resource)
 {
     return resource == ACL_QUEUE || resource == ACL_EXCHANGE;

@@ -42,6 +42,9 @@ bool authorize_is_current(const struct session *session, const struct access_dec
 /* Returns true if authorize would return 0, and records nothing. It is meant for filtering lists. */
 bool authorize_permits(const struct session *session, enum acl_operation operation,
                        enum acl_resource resource, const char *name);
+/* Returns true if authorize_permits would for some subject that begins with `prefix`. */
+bool authorize_permits_some_subject(const struct session *session, enum acl_operation operation,
+                                    const char *prefix);
 /* Works like authorize_permits for a client that has no session on this node. `user` is empty if the client
  * has not logged in, and `host` has the form of session_peer_host. */
 bool authorize_permits_user(const struct service *s, const char *user, const char *host,

@@ -26,6 +26,11 @@ bool subject_matches(const char *pattern, const char *subject);
 /* Returns true if some subject matches both patterns. */
 bool subject_patterns_overlap(const char *a, const char *b);
 
+/* The node opens the module before its first loop iteration, and closes it before the RPC layer. Every
+ * subscription and wait must have ended by then. */
+void subjects_open(struct service *s);
+void subjects_close(struct service *s);
+
 struct subject_subscription;
 
 struct subject_subscription_options {

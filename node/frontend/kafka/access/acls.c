@@ -19,7 +19,7 @@ static bool read_text(struct request *r, struct kafka_string text, const char **
 static enum acl_resource read_resource(int8_t type)
 {
     if (type == ACL_RESOURCE_ANY)
-        return ACL_UNSCOPED_ANY;
+        return ACL_KAFKA_ANY;
     return type <= ACL_TRANSACTIONAL_ID ? (enum acl_resource)type : 0;
 }
 
