@@ -1,0 +1,33 @@
+/* The state behind jetstream.h. It is private to this folder. */
+#ifndef FRONTEND_NATS_JETSTREAM_CLIENT_H
+#define FRONTEND_NATS_JETSTREAM_CLIENT_H
+
+#include "node/env/env.h"
+#include "node/frontend/nats/jetstream/jetstream.h"
+
+enum js_counter { JS_REQUESTS, JS_REQUEST_ERRORS, JS_STORED, JS_DUPLICATES, JS_REJECTED, JS_COUNTERS };
+
+struct jetstream {
+    struct service *service;
+    struct captures *captures;
+    size_t request_count; /* Of all clients, including closed ones. */
+    struct list requests;
+    uint64_t counters[JS_COUNTERS];
+    struct metric metrics[JS_COUNTERS];
+};
+
+struct jetstream_client {
+    struct jetstream *js;
+    const struct session *session;
+    size_t request_count;
+    struct js_publisher *publisher; /* NULL until the first publish. */
+
+    void (*writable)(void *data);
+    void *data;
+    struct env_task wake_task;
+};
+
+/* Calls `writable` later in this loop iteration, unless the client is full then. */
+void js_client_wake(struct jetstream_client *client);
+
+#endif

@@ -1,0 +1,56 @@
+/* One request to $JS.API, from its dispatch (api.c) to its JSON response.
+ *
+ * A handler runs after this node has caught up with the metadata log, so whatever it does not find does not
+ * exist. It ends the request exactly once, which frees it. A request has its own copy of the session and
+ * outlives its connection, so a handler never cancels a call. Its callbacks begin with js_request_failed. */
+#ifndef FRONTEND_NATS_JETSTREAM_REQUEST_H
+#define FRONTEND_NATS_JETSTREAM_REQUEST_H
+
+#include "node/frontend/nats/jetstream/client.h"
+#include "node/frontend/nats/jetstream/fields.h"
+
+struct js_request;
+
+/* A row of the table in api.c. */
+struct js_operation {
+    const char *name; /* The tokens after "$JS.API.", such as "STREAM.INFO". */
+    /* The range of the number of further tokens: a stream, a consumer, and a filter, which counts as one. */
+    unsigned min_arguments, max_arguments;
+    const char *response_type;     /* Such as "stream_info". */
+    const struct js_field *fields; /* Checked before the handler runs, unless it is NULL. */
+    void (*handle)(struct js_request *r);
+};
+
+struct js_request {
+    /* Read-only. */
+    struct jetstream *js;            /* Valid while `client` is set. */
+    struct jetstream_client *client; /* NULL once the connection has closed. */
+    struct session session;
+    const struct js_operation *operation;
+    const char *stream, *consumer, *filter; /* From the subject; "" if absent. */
+    json_t *body;                           /* An object, even if the request had no body. */
+    void *state;                            /* See js_request_state. */
+
+    /* Private. */
+    void (*close_state)(void *state);
+    struct list node;
+    char *reply, *arguments;
+};
+
+/* Allocates the zeroed `state`, after releasing the previous one. `close`, which may be NULL, runs before the
+ * state is freed with the request. */
+void *js_request_state(struct js_request *r, size_t size, void (*close)(void *state));
+
+/* These three end the request. The first takes over `response`, and adds its `type`. */
+void js_request_respond(struct js_request *r, json_t *response);
+void js_request_reject(struct js_request *r, const struct js_error *error);
+void js_request_fail(struct js_request *r, enum js_error_code code, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+/* Ends the request and returns true if `status` is an error or the connection has closed. `message` may be
+ * NULL. */
+bool js_request_failed(struct js_request *r, int status, const char *message);
+
+/* Sends `response`, which it takes over, unless `inbox` is NULL. */
+void js_send_json(struct service *s, const char *inbox, json_t *response);
+
+#endif
