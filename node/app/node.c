@@ -13,6 +13,7 @@
 #include "node/service/monitor/monitor.h"
 #include "node/service/queues/move_tasks/runner.h"
 #include "node/service/queues/queue_router.h"
+#include "node/service/subjects/subjects.h"
 #include "node/service/trace/trace.h"
 #include "node/service/webhooks/webhooks.h"
 #include "node/transaction/host.h"
@@ -502,6 +503,7 @@ int node_start(struct env *env, const struct node_config *config, struct node **
     node_metrics_add(s.node);
     tracer_start(&s.node->service);
     partition_queries_start(&s.node->service);
+    subjects_open(&s.node->service);
     s.node->service.monitor = monitor_create(&s.node->service);
     clients_start(&s.node->service);
     s.node->started = true;

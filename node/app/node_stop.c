@@ -12,6 +12,7 @@
 #include "node/service/monitor/monitor.h"
 #include "node/service/queues/move_tasks/runner.h"
 #include "node/service/queues/queue_router.h"
+#include "node/service/subjects/subjects.h"
 #include "node/service/trace/trace.h"
 #include "node/service/webhooks/webhooks.h"
 #include "node/transaction/host.h"
@@ -128,6 +129,7 @@ static void close_cluster(void *data)
     api_stop(&n->endpoints.api);
     sqs_server_stop(&n->sqs);
     tracer_stop(&n->service);
+    subjects_close(&n->service);
     if (n->started) {
         partition_queries_stop(&n->service);
         clients_stop(&n->service);

@@ -336,6 +336,11 @@ bool acl_table_allows(const struct acl_table *t, const struct access_request *re
     return decided != NULL && decided->permission == ACL_ALLOW;
 }
 
+static bool starts_with(const char *text, const char *prefix)
+{
+    return strncmp(text, prefix, strlen(prefix)) == 0;
+}
+
 static bool is_wildcard(const struct acl *rule)
 {
     return rule->pattern == ACL_LITERAL && strcmp(rule->name, ACL_WILDCARD) == 0;
@@ -349,8 +354,12 @@ static bool allows_some(const struct principals *principals, const struct access
         !covers_operation(rule, request->operation) ||
         (strcmp(rule->host, ACL_WILDCARD) != 0 && strcmp(rule->host, request->host) != 0))
         return false;
-    const struct acl *decided = is_wildcard(rule) ? decide(principals, request, ACL_PREFIXED, "")
-                                                  : decide(principals, request, rule->pattern, rule->name);
+    bool covers_prefix =
+        is_wildcard(rule) || (rule->pattern == ACL_PREFIXED && starts_with(request->name, rule->name));
+    if (!covers_prefix && !starts_with(rule->name, request->name))
+        return false;
+    const struct acl *decided = covers_prefix ? decide(principals, request, ACL_PREFIXED, request->name)
+                                              : decide(principals, request, rule->pattern, rule->name);
     return decided->permission == ACL_ALLOW;
 }
 
@@ -377,14 +386,13 @@ static bool selects_pattern(const struct acl *filter, const struct acl *rule)
         return true;
     if (filter->pattern != ACL_PATTERN_MATCH)
         return false;
-    return rule->pattern == ACL_PREFIXED ? strncmp(filter->name, rule->name, strlen(rule->name)) == 0
-                                         : is_wildcard(rule);
+    return rule->pattern == ACL_PREFIXED ? starts_with(filter->name, rule->name) : is_wildcard(rule);
 }
 
 static bool selects_resource(enum acl_resource filter, enum acl_resource resource)
 {
     return filter == ACL_RESOURCE_ANY || filter == resource ||
-           (filter == ACL_KAFKA_ANY && !acl_resource_is_scoped(resource));
+           (filter == ACL_KAFKA_ANY && acl_resource_is_in_kafka(resource));
 }
 
 static bool selects(const struct acl *filter, const struct acl *rule)

@@ -7,7 +7,8 @@
 const char *acl_resource_name(enum acl_resource resource)
 {
     static const char *const names[] = {
-        NULL, "any", "topic", "group", "cluster", "transactional-id", [ACL_QUEUE] = "queue", "exchange"};
+        NULL,       "any",    "topic", "group", "cluster", "transactional-id", [ACL_QUEUE] = "queue",
+        "exchange", "subject"};
     return NAME_OF(names, resource);
 }
 

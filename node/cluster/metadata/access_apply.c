@@ -186,6 +186,10 @@ static int check_rules(const struct check *c, const Flotilla__AclList *list)
         const char *fault = acl_check(&rule);
         if (fault != NULL)
             return reject(c, ERR_INVALID_ARGUMENT, "%s", fault);
+        if (rule.resource == ACL_SUBJECT && c->m->feature_level < FEATURE_NATS)
+            return reject(c, ERR_UNSUPPORTED,
+                          "rules for subjects need feature level %d: run flotilla cluster upgrade",
+                          FEATURE_NATS);
         if (acl_resource_is_scoped(rule.resource) && c->m->feature_level < FEATURE_QUEUES)
             return reject(
                 c, ERR_UNSUPPORTED,

@@ -55,6 +55,7 @@ enum cause {
     CAUSE_INTERNAL,
     CAUSE_RULE,
     CAUSE_WRITES_A_TOPIC,
+    CAUSE_INBOX,
     CAUSE_NO_RULE,
 };
 
@@ -86,6 +87,19 @@ bool authorize_is_super_user(const struct service *s, const char *user)
     return false;
 }
 
+bool authorize_is_inbox(const char *name)
+{
+    size_t size = strlen(INBOX_PREFIX);
+    return strncmp(name, INBOX_PREFIX, size) == 0 && name[size] != '\0' && name[size] != '*' &&
+           name[size] != '>';
+}
+
+static bool uses_inbox(enum acl_operation operation, enum acl_resource resource, const char *name)
+{
+    return resource == ACL_SUBJECT && (operation == ACL_READ || operation == ACL_WRITE) &&
+           authorize_is_inbox(name);
+}
+
 static bool needs_super_user(const struct access_request *r)
 {
     if (r->resource == ACL_QUEUE)
@@ -109,6 +123,8 @@ static struct verdict ask_table(const struct acl_table *acls, const struct acces
         if (acl_table_allows_some(acls, &some))
             return (struct verdict){true, CAUSE_WRITES_A_TOPIC, NULL};
     }
+    if (rule == NULL && uses_inbox(r->operation, r->resource, r->name))
+        return (struct verdict){true, CAUSE_INBOX, NULL};
     return (struct verdict){allowed, rule != NULL ? CAUSE_RULE : CAUSE_NO_RULE, rule};
 }
 
@@ -163,6 +179,18 @@ bool authorize_permits(const struct session *session, enum acl_operation operati
 {
     return !authorize_is_enforced(session->service) || session->is_internal ||
            decide_for_session(session, operation, resource, name).allowed;
+}
+
+bool authorize_permits_some_subject(const struct session *session, enum acl_operation operation,
+                                    const char *prefix)
+{
+    const struct service *s = session->service;
+    char host[SESSION_PEER_SIZE];
+    authorize_host(session, host);
+    const struct access_request request = {session->user, host, operation, ACL_SUBJECT, prefix};
+    return authorize_permits(session, operation, ACL_SUBJECT, prefix) ||
+           (session->is_authenticated && access_is_ready(s) &&
+            acl_table_allows_some(metadata_acls(view_metadata(s)), &request));
 }
 
 bool authorize_permits_user(const struct service *s, const char *user, const char *host,
@@ -237,6 +265,8 @@ static int denial_of(enum acl_resource resource)
         return ERR_QUEUE_DENIED;
     case ACL_EXCHANGE:
         return ERR_EXCHANGE_DENIED;
+    case ACL_SUBJECT:
+        return ERR_SUBJECT_DENIED;
     default:
         return ERR_CLUSTER_DENIED;
     }
@@ -254,6 +284,8 @@ static int decide_and_record(const struct session *session, enum acl_operation o
     char detail[96] = "";
     if (verdict.allowed) {
         a->allowed++;
+        if (uses_inbox(operation, resource, name))
+            return 0; /* Every request has a new reply subject, which would flood the audit log. */
         if (a->audited == NULL || (first_use = note_first_use(a, session, operation, resource, name)) == NULL)
             return 0;
     } else {
@@ -348,6 +380,9 @@ static void append_cause(struct access_explanation *e, const struct access_reque
         break;
     case CAUSE_WRITES_A_TOPIC:
         append(e, "%s may write to at least one topic, which includes idempotent-write", r->user);
+        break;
+    case CAUSE_INBOX:
+        append(e, "every user may publish to an inbox, and subscribe to one that no other user holds");
         break;
     case CAUSE_NO_RULE:
         append(e, "no rule allows ");

@@ -10,6 +10,7 @@
  *   4. An internal topic or queue may only be described.
  *   5. The ACLs decide (security/acl_table.h). As in Kafka, the right to create on the cluster covers every
  *      topic, and the right to write to any topic includes idempotent-write on the cluster.
+ *   6. If no rule matches, an inbox may be read and written; subjects/subject_access.c keeps it private.
  *
  * With access-control off, nothing is evaluated. With permissive, a denial is recorded but not applied. */
 #ifndef SERVICE_ACCESS_AUTHORIZE_H
@@ -58,6 +59,10 @@ void authorize_host(const struct session *session, char host[SESSION_PEER_SIZE])
 bool authorize_is_enforced(const struct service *s);
 /* Returns true if the super-users setting contains the user. */
 bool authorize_is_super_user(const struct service *s, const char *user);
+
+#define INBOX_PREFIX "_INBOX."
+/* Returns true if the subject or pattern begins with INBOX_PREFIX and a token that is not a wildcard. */
+bool authorize_is_inbox(const char *name);
 
 struct access_explanation {
     bool allowed;

@@ -27,7 +27,7 @@ bool subject_matches(const char *pattern, const char *subject);
 bool subject_patterns_overlap(const char *a, const char *b);
 
 /* The node opens the module before its first loop iteration, and closes it before the RPC layer. Every
- * subscription and wait must have ended by then. */
+ * subscription and wait must have ended by then. Afterwards, no subject has subscribers. */
 void subjects_open(struct service *s);
 void subjects_close(struct service *s);
 
@@ -51,8 +51,8 @@ int subject_subscribe(const struct session *session, const struct subject_subscr
                       struct subject_subscription **subscription);
 void subject_unsubscribe(struct subject_subscription *subscription);
 
-/* Returns 0 or ERR_SUBJECT_DENIED. It also checks that the session may receive replies on `reply`, which may
- * be NULL, as may `subject`. */
+/* Returns 0 or ERR_SUBJECT_DENIED. The session must also be allowed to publish to `reply`, because the
+ * responder does so on its behalf. Either may be NULL. */
 int subject_authorize_publish(const struct session *session, const char *subject, const char *reply);
 /* Checks the rights, charges the quota, and sends. Returns 0, ERR_NO_ROUTE if no subscription is known,
  * ERR_INVALID_ARGUMENT or ERR_SUBJECT_DENIED. */
@@ -67,14 +67,17 @@ bool subject_has_subscribers(const struct service *s, const char *subject);
 struct subject_wait {
     void *data;
     void (*cb)(struct subject_wait *wait);
-    struct list node; /* This field and the following one are private. */
-    uint64_t position;
+    struct list node; /* This field and the following ones are private. */
+    uint64_t version, deadline_ns;
 };
 /* These return false, and do not call back, if there is nothing to wait for. Both waits have a time limit.
  * The first ends when the reachable nodes know this node's present subscriptions. The second ends when the
- * links to the other nodes can take more messages; a frontend stops reading from a publisher until then. */
+ * links to the other nodes can take more messages; a frontend stops reading from a publisher until then. It
+ * waits only if a message since the previous call has met a congested link, so call it right after
+ * publishing. */
 bool subject_wait_for_interest(struct service *s, struct subject_wait *wait);
 bool subject_wait_for_space(struct service *s, struct subject_wait *wait);
+/* Has no effect on a wait that is zeroed or has ended. */
 void subject_wait_cancel(struct subject_wait *wait);
 
 #endif

@@ -207,12 +207,13 @@ static bool model_allows(const struct model *m, const struct access_request *r)
 static bool model_allows_some(const struct model *m, struct access_request r)
 {
     char longer[16];
+    const char *prefix = r.name;
     for (size_t i = 0; i < COUNT(names); i++) {
         snprintf(longer, sizeof(longer), "%sz", names[i]);
         const char *const candidates[] = {names[i], longer, "z"};
         for (size_t k = 0; k < COUNT(candidates); k++) {
             r.name = candidates[k];
-            if (model_allows(m, &r))
+            if (strncmp(r.name, prefix, strlen(prefix)) == 0 && model_allows(m, &r))
                 return true;
         }
     }
@@ -271,6 +272,8 @@ static void compare_decision(const struct acl_table *t, const struct model *m, s
     const struct acl *rule;
     assert_int_equal(acl_table_allows(t, &r, &rule), model_allows(m, &r));
     assert_true(rule == NULL || model_applies(rule, &r));
+    assert_int_equal(acl_table_allows_some(t, &r), model_allows_some(m, r));
+    r.name = "";
     assert_int_equal(acl_table_allows_some(t, &r), model_allows_some(m, r));
 }
 

@@ -1,0 +1,43 @@
+/* An interest stands for the subscriptions of one node that have the same pattern, queue group and reader.
+ * Nodes exchange interests instead of subscriptions. Internal to node/service/subjects/. */
+#ifndef SERVICE_SUBJECTS_INTEREST_H
+#define SERVICE_SUBJECTS_INTEREST_H
+
+#include "node/service/subjects/subject_trie.h"
+#include "node/service/subjects/subjects.h"
+
+/* Limit on the memory of one node's interests, which every node holds. */
+enum { INTEREST_BYTES_MAX = 64 << 20 };
+
+struct interest_key {
+    const char *pattern;
+    const char *group; /* Empty outside a queue group. */
+    /* The reader, as for authorize_permits_user. Both are empty if its rights need no check. */
+    const char *user, *host;
+};
+
+struct interest {
+    struct interest_key key;
+    struct interest_set *set;
+    uint32_t count; /* The number of subscriptions. For a peer, it is exact only in a queue group. */
+    struct list subscriptions; /* Empty for a peer. In a queue group, the next receiver comes first. */
+    struct subject_trie_entry entry;
+    UT_hash_handle hh;
+    char text[]; /* The strings of the key. */
+};
+
+/* The interests of one node. */
+struct interest_set {
+    struct subject_trie *trie; /* Shared by the sets of all nodes. */
+    struct subject_link *link; /* NULL for this node. */
+    struct interest *table;
+    size_t bytes;
+};
+
+bool interest_key_is_valid(const struct interest_key *key);
+/* Finds the interest with a valid key, or adds it with a count of 0. Returns NULL if the set is full. */
+struct interest *interest_obtain(struct interest_set *set, const struct interest_key *key);
+void interest_remove(struct interest *interest);
+void interest_set_clear(struct interest_set *set);
+
+#endif

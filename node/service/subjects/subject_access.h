@@ -1,0 +1,13 @@
+/* The rights of subscribers (docs/reference/permissions.md). Internal to node/service/subjects/. */
+#ifndef SERVICE_SUBJECTS_SUBJECT_ACCESS_H
+#define SERVICE_SUBJECTS_SUBJECT_ACCESS_H
+
+#include "node/service/subjects/interest.h"
+
+/* Returns 0 or ERR_SUBJECT_DENIED. `interests` shows which users own which inboxes. */
+int subject_authorize_subscribe(const struct session *session, const struct subject_trie *interests,
+                                const char *pattern);
+/* Returns true if the interest's reader may now receive `subject`, which matches its pattern. */
+bool subject_is_readable(const struct service *s, const struct interest_key *key, const char *subject);
+
+#endif

@@ -1,0 +1,45 @@
+/* The items of a PEER_SUBJECTS frame (docs/reference/protocol.md). Strings end with a zero byte, so a
+ * receiver delivers a message from its read buffer without an allocation. Internal to node/service/subjects/.
+ */
+#ifndef SERVICE_SUBJECTS_SUBJECT_ITEM_H
+#define SERVICE_SUBJECTS_SUBJECT_ITEM_H
+
+#include "node/service/subjects/interest.h"
+
+/* A message, and the subscriptions that get it. */
+struct subject_envelope {
+    const char *address; /* The subject that patterns must match. It differs from the message's only in
+                            subject_respond. */
+    struct subject_message message;
+    /* Between nodes: the queue groups that the receiver serves, as consecutive strings in the order of
+     * strcmp. */
+    const char *groups;
+    size_t groups_size;
+};
+
+/* These numbers are part of the wire format. */
+enum subject_item_type {
+    SUBJECT_ITEM_INTEREST = 1,
+    SUBJECT_ITEM_MESSAGE,
+    SUBJECT_ITEM_SYNC,
+    SUBJECT_ITEM_SYNCED
+};
+
+struct subject_item {
+    enum subject_item_type type;
+    union {
+        struct {
+            struct interest_key key;
+            uint32_t count; /* 0 removes the interest. */
+        } interest;
+        struct subject_envelope envelope;
+        uint64_t version; /* The receiver of SYNC returns this in SYNCED. */
+    };
+};
+
+bool subject_envelope_is_valid(const struct subject_envelope *e);
+void subject_item_encode(struct bytes *out, const struct subject_item *item);
+/* Returns false at the end or for an invalid item. The item points into the reader's bytes. */
+bool subject_item_decode(struct reader *r, struct subject_item *item);
+
+#endif

@@ -1,0 +1,34 @@
+/* Exchanges interests and messages with the other nodes. Internal to node/service/subjects/.
+ *
+ * A link lasts from one reset of the channel (rpc/channel.h) to the next, while its peer is reachable. It
+ * begins with all of this node's interests, and the peer's interests end with it. Its items keep their order.
+ */
+#ifndef SERVICE_SUBJECTS_SUBJECT_LINKS_H
+#define SERVICE_SUBJECTS_SUBJECT_LINKS_H
+
+#include "node/service/subjects/subject_item.h"
+
+struct subject_links;
+
+/* `local` must outlive the links, which add the peers' interests to its trie. */
+struct subject_links *subject_links_create(struct service *s, const struct interest_set *local,
+                                           void (*received)(void *data, const struct subject_envelope *e),
+                                           void *data);
+void subject_links_destroy(struct subject_links *links);
+
+/* Sends the present count of a local interest to all peers. */
+void subject_links_announce(struct subject_links *links, const struct interest *interest);
+
+/* Selects the peer for the next subject_links_forward and, unless `group` is empty, to serve that queue
+ * group. Groups must be selected in the order of strcmp. */
+void subject_link_select(struct subject_link *link, const char *group);
+/* Sends one copy to each selected peer, unless its buffer is full. Returns false if none was selected. */
+bool subject_links_forward(struct subject_links *links, const struct subject_envelope *e);
+/* Returns true if a wait for the peer has timed out, and the peer has not responded since. */
+bool subject_link_is_stalled(const struct subject_link *link);
+
+/* See subject_wait_for_interest and subject_wait_for_space. */
+bool subject_links_wait_for_interest(struct subject_links *links, struct subject_wait *wait);
+bool subject_links_wait_for_space(struct subject_links *links, struct subject_wait *wait);
+
+#endif

@@ -1,0 +1,346 @@
+/* Subscriptions, and the routing of a message. Routing selects all receivers before it calls the first,
+ * because a receiver may end subscriptions. */
+#include "node/service/subjects/subjects.h"
+#include "node/base/assert.h"
+#include "node/base/memory.h"
+#include "node/env/env.h"
+#include "node/env/sabotage.h"
+#include "node/service/access/authorize.h"
+#include "node/service/subjects/subject_access.h"
+#include "node/service/subjects/subject_links.h"
+#include "proto/error.h"
+#include <stdlib.h>
+
+enum { SUBSCRIPTIONS_MAX = 1000000 };
+
+struct subject_subscription {
+    struct list node;      /* Link in interest.subscriptions. */
+    struct list selection; /* Link in route.receivers. */
+    struct interest *interest;
+    const struct session *session;
+    bool skips_own_session;
+    void *data;
+    void (*deliver)(void *data, const struct subject_message *message);
+};
+
+struct subjects {
+    struct service *service;
+    struct subject_trie trie; /* The interests of all nodes. */
+    struct interest_set local;
+    struct subject_links *links;
+    unsigned subscriptions;
+    bool is_delivering;
+    struct interest **candidates; /* The interests in queue groups that match the current message. */
+    size_t candidates_capacity;
+    struct traffic published;
+    uint64_t delivered, unrouted;
+    struct metric metrics[5];
+};
+
+static bool is_in_group(const struct interest *interest)
+{
+    return interest->key.group[0] != '\0';
+}
+
+/* ---- subscriptions ---- */
+
+int subject_subscribe(const struct session *session, const struct subject_subscription_options *options,
+                      struct subject_subscription **subscription)
+{
+    struct subjects *subjects = session->service->subjects;
+    char host[SESSION_PEER_SIZE] = "";
+    struct interest_key key = {options->pattern, options->group != NULL ? options->group : "", "", host};
+    if (authorize_is_enforced(session->service) && !session->is_internal) {
+        key.user = session->user;
+        session_peer_host(session, host);
+    }
+    if (!interest_key_is_valid(&key))
+        return ERR_INVALID_ARGUMENT;
+    int rv = subject_authorize_subscribe(session, &subjects->trie, key.pattern);
+    if (rv != 0)
+        return rv;
+    struct interest *interest =
+        subjects->subscriptions < SUBSCRIPTIONS_MAX ? interest_obtain(&subjects->local, &key) : NULL;
+    if (interest == NULL)
+        return ERR_OVERLOADED;
+    struct subject_subscription *added = memory_alloc(sizeof *added);
+    *added = (struct subject_subscription){.interest = interest,
+                                           .session = session,
+                                           .skips_own_session = options->skips_own_session,
+                                           .data = options->data,
+                                           .deliver = options->deliver};
+    list_init(&added->selection);
+    list_push(&interest->subscriptions, &added->node);
+    subjects->subscriptions++;
+    if (++interest->count == 1 || is_in_group(interest))
+        subject_links_announce(subjects->links, interest);
+    *subscription = added;
+    return 0;
+}
+
+void subject_unsubscribe(struct subject_subscription *subscription)
+{
+    struct subjects *subjects = subscription->session->service->subjects;
+    struct interest *interest = subscription->interest;
+    list_remove(&subscription->node);
+    list_remove(&subscription->selection);
+    free(subscription);
+    subjects->subscriptions--;
+    if (--interest->count == 0 || is_in_group(interest))
+        subject_links_announce(subjects->links, interest);
+    if (interest->count == 0)
+        interest_remove(interest);
+}
+
+/* ---- routing ---- */
+
+struct route {
+    struct subjects *subjects;
+    struct subject_envelope envelope;
+    const struct session *publisher; /* NULL unless it is a client of this node. */
+    bool is_from_peer;               /* Such a message is never forwarded again. */
+    size_t candidate_count;
+    struct list receivers;
+};
+
+static bool accepts(const struct route *r, const struct subject_subscription *subscription)
+{
+    return !subscription->skips_own_session || subscription->session != r->publisher;
+}
+
+static void add_candidate(struct route *r, struct interest *interest)
+{
+    struct subjects *subjects = r->subjects;
+    if (r->candidate_count == subjects->candidates_capacity) {
+        subjects->candidates_capacity = 2 * r->candidate_count + 8;
+        subjects->candidates =
+            memory_realloc(subjects->candidates, subjects->candidates_capacity * sizeof interest);
+    }
+    subjects->candidates[r->candidate_count++] = interest;
+}
+
+static void on_match(void *data, struct subject_trie_entry *entry)
+{
+    struct route *r = data;
+    struct interest *interest = container_of(entry, struct interest, entry);
+    struct subject_link *link = interest->set->link;
+    if ((link != NULL && r->is_from_peer) ||
+        !subject_is_readable(r->subjects->service, &interest->key, r->envelope.address))
+        return;
+    if (is_in_group(interest)) {
+        add_candidate(r, interest);
+    } else if (link != NULL) {
+        subject_link_select(link, "");
+    } else {
+        LIST_FOR_EACH (node, &interest->subscriptions) {
+            struct subject_subscription *subscription = LIST_ITEM(node, struct subject_subscription, node);
+            if (accepts(r, subscription))
+                list_push(&r->receivers, &subscription->selection);
+        }
+    }
+}
+
+static struct subject_subscription *next_member(const struct route *r, const struct interest *interest)
+{
+    LIST_FOR_EACH (node, &interest->subscriptions)
+        if (accepts(r, LIST_ITEM(node, struct subject_subscription, node)))
+            return LIST_ITEM(node, struct subject_subscription, node);
+    return NULL;
+}
+
+enum rank { RANK_NONE, RANK_STALLED_PEER, RANK_PEER, RANK_LOCAL };
+
+static enum rank rank_of(const struct route *r, const struct interest *interest)
+{
+    if (interest->set->link != NULL)
+        return subject_link_is_stalled(interest->set->link) ? RANK_STALLED_PEER : RANK_PEER;
+    return next_member(r, interest) != NULL ? RANK_LOCAL : RANK_NONE;
+}
+
+/* Selects one member of a queue group. All members of the highest rank have the same chance (weighted
+ * reservoir sampling; Chao, 1982), and those of one interest take turns. */
+static void select_member(struct route *r, struct interest *const *candidates, size_t count)
+{
+    struct interest *chosen = NULL;
+    enum rank best = RANK_NONE;
+    uint64_t members = 0;
+    for (size_t i = 0; i < count; i++) {
+        enum rank rank = rank_of(r, candidates[i]);
+        if (rank < best)
+            continue;
+        members = candidates[i]->count + (rank == best ? members : 0);
+        best = rank;
+        if (env_random(r->subjects->service->env) % members < candidates[i]->count)
+            chosen = candidates[i];
+    }
+    if (best == RANK_LOCAL) {
+        struct subject_subscription *member = next_member(r, chosen);
+        list_remove(&member->node);
+        list_push(&chosen->subscriptions, &member->node);
+        list_push(&r->receivers, &member->selection);
+    } else if (best != RANK_NONE) {
+        subject_link_select(chosen->set->link, chosen->key.group);
+    }
+}
+
+/* Skips the envelope's groups that sort before `group`. Returns true if that one is next. */
+static bool advance_to_group(struct subject_envelope *e, const char *group)
+{
+    while (e->groups_size > 0 && strcmp(e->groups, group) < 0) {
+        size_t size = strlen(e->groups) + 1;
+        e->groups += size;
+        e->groups_size -= size;
+    }
+    return e->groups_size > 0 && strcmp(e->groups, group) == 0;
+}
+
+static int compare_groups(const void *a, const void *b)
+{
+    const struct interest *const *x = a, *const *y = b;
+    return strcmp((*x)->key.group, (*y)->key.group);
+}
+
+/* As in NATS, the name alone identifies a queue group, whatever the patterns of its members. */
+static void select_members(struct route *r)
+{
+    struct interest **candidates = r->subjects->candidates;
+    if (r->candidate_count > 1)
+        qsort(candidates, r->candidate_count, sizeof candidates[0], compare_groups);
+    for (size_t first = 0, end = 0; first < r->candidate_count; first = end) {
+        const char *group = candidates[first]->key.group;
+        while (end < r->candidate_count && strcmp(candidates[end]->key.group, group) == 0)
+            end++;
+        if (!r->is_from_peer || advance_to_group(&r->envelope, group) ||
+            env_sabotaged(r->subjects->service->env, SABOTAGE_GROUP_SERVED_TWICE))
+            select_member(r, candidates + first, end - first);
+    }
+}
+
+/* Returns false if the message has no receiver. */
+static bool route_message(struct route *r)
+{
+    struct subjects *subjects = r->subjects;
+    ASSERT(!subjects->is_delivering);
+    list_init(&r->receivers);
+    subject_trie_match(&subjects->trie, r->envelope.address, on_match, r);
+    select_members(r);
+    bool is_routed = subject_links_forward(subjects->links, &r->envelope) || !list_empty(&r->receivers);
+    subjects->unrouted += !is_routed;
+    subjects->is_delivering = true;
+    while (!list_empty(&r->receivers)) {
+        struct subject_subscription *receiver =
+            LIST_ITEM(list_first(&r->receivers), struct subject_subscription, selection);
+        list_remove(&receiver->selection);
+        subjects->delivered++;
+        receiver->deliver(receiver->data, &r->envelope.message);
+    }
+    subjects->is_delivering = false;
+    return is_routed;
+}
+
+static void on_received(void *data, const struct subject_envelope *e)
+{
+    route_message(&(struct route){.subjects = data, .envelope = *e, .is_from_peer = true});
+}
+
+int subject_publish(const struct session *session, const struct subject_message *message)
+{
+    struct route r = {.subjects = session->service->subjects,
+                      .envelope = {.address = message->subject, .message = *message},
+                      .publisher = session};
+    if (!subject_envelope_is_valid(&r.envelope) || message->size > SUBJECT_MESSAGE_MAX_BYTES)
+        return ERR_INVALID_ARGUMENT;
+    int rv = subject_authorize_publish(session, message->subject, message->reply);
+    if (rv != 0)
+        return rv;
+    session_charge(session, QUOTA_PRODUCE, strlen(message->subject) + message->size);
+    traffic_add(&r.subjects->published, 1, message->size);
+    return route_message(&r) ? 0 : ERR_NO_ROUTE;
+}
+
+bool subject_respond(struct service *s, const char *inbox, const struct subject_message *message)
+{
+    struct route r = {.subjects = s->subjects, .envelope = {.address = inbox, .message = *message}};
+    return s->subjects != NULL && subject_envelope_is_valid(&r.envelope) && route_message(&r);
+}
+
+struct reader_search {
+    const struct service *service;
+    const char *subject;
+    bool is_found;
+};
+
+static void on_possible_reader(void *data, struct subject_trie_entry *entry)
+{
+    struct reader_search *search = data;
+    const struct interest *interest = container_of(entry, struct interest, entry);
+    search->is_found =
+        search->is_found || subject_is_readable(search->service, &interest->key, search->subject);
+}
+
+bool subject_has_subscribers(const struct service *s, const char *subject)
+{
+    struct reader_search search = {.service = s, .subject = subject};
+    if (s->subjects != NULL)
+        subject_trie_match(&s->subjects->trie, subject, on_possible_reader, &search);
+    return search.is_found;
+}
+
+/* ---- waiting ---- */
+
+bool subject_wait_for_interest(struct service *s, struct subject_wait *wait)
+{
+    return subject_links_wait_for_interest(s->subjects->links, wait);
+}
+
+bool subject_wait_for_space(struct service *s, struct subject_wait *wait)
+{
+    return subject_links_wait_for_space(s->subjects->links, wait);
+}
+
+void subject_wait_cancel(struct subject_wait *wait)
+{
+    if (wait->node.next != NULL)
+        list_remove(&wait->node);
+}
+
+/* ---- life cycle ---- */
+
+static double read_subscriptions(void *data)
+{
+    const struct subjects *subjects = data;
+    return subjects->subscriptions;
+}
+
+void subjects_open(struct service *s)
+{
+    struct subjects *subjects = s->subjects = memory_zalloc(sizeof *subjects);
+    struct metric *m = subjects->metrics;
+    subjects->service = s;
+    subjects->local.trie = &subjects->trie;
+    subjects->links = subject_links_create(s, &subjects->local, on_received, subjects);
+    metrics_add_gauge(s->metrics, &m[0], "flotilla_subject_subscriptions",
+                      "Subscriptions to subjects on this node.", "", read_subscriptions, subjects);
+    metrics_add_counter(s->metrics, &m[1], "flotilla_subject_published_total",
+                        "Messages that clients published to subjects.", "", &subjects->published.records);
+    metrics_add_counter(s->metrics, &m[2], "flotilla_subject_published_bytes_total",
+                        "Bytes that clients published to subjects.", "", &subjects->published.bytes);
+    metrics_add_counter(s->metrics, &m[3], "flotilla_subject_delivered_total",
+                        "Subject messages passed to this node's subscriptions.", "", &subjects->delivered);
+    metrics_add_counter(s->metrics, &m[4], "flotilla_subject_unrouted_total",
+                        "Subject messages that found no subscription.", "", &subjects->unrouted);
+}
+
+void subjects_close(struct service *s)
+{
+    struct subjects *subjects = s->subjects;
+    if (subjects == NULL)
+        return;
+    ASSERT(subjects->subscriptions == 0);
+    subject_links_destroy(subjects->links);
+    for (size_t i = 0; i < sizeof subjects->metrics / sizeof subjects->metrics[0]; i++)
+        metrics_remove(&subjects->metrics[i]);
+    free(subjects->candidates);
+    free(subjects);
+    s->subjects = NULL;
+}
