@@ -375,6 +375,11 @@ endforeach()
 add_test(NAME compat/sqs COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/compat/sqs/run --build ${CMAKE_BINARY_DIR})
 set_tests_properties(compat/sqs PROPERTIES LABELS long TIMEOUT 900 RUN_SERIAL ON SKIP_RETURN_CODE 77)
 
+# NATS with nats.go, nats-py and jnats. The second test checks the same scenarios against a real NATS cluster.
+add_test(NAME compat/nats COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/compat/nats/run --build ${CMAKE_BINARY_DIR})
+add_test(NAME compat/nats_server COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/compat/nats/run --cluster nats-server)
+set_tests_properties(compat/nats compat/nats_server PROPERTIES LABELS long TIMEOUT 900 RUN_SERIAL ON SKIP_RETURN_CODE 77)
+
 # The SQS tests of moto, which pip downloads on the first run.
 add_test(NAME compat/sqs_moto COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/compat/sqs/moto_suite/run --build ${CMAKE_BINARY_DIR})
 set_tests_properties(compat/sqs_moto PROPERTIES LABELS long TIMEOUT 900 RUN_SERIAL ON SKIP_RETURN_CODE 77)

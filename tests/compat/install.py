@@ -58,15 +58,15 @@ def npm(package, *options):
     return install
 
 
-def go(module, version="latest", directory="go"):
+def go(module, version="latest", directory="go", sources="go"):
     def install():
         needs("go", "golang-go")
         workdir = os.path.join(CACHE, directory)
         os.makedirs(workdir, exist_ok=True)
         if not os.path.exists(os.path.join(workdir, "go.mod")):
             shell(["go", "mod", "init", "compat"], cwd=workdir)
-        for name in os.listdir(os.path.join(HERE, "go")):
-            shutil.copy(os.path.join(HERE, "go", name), workdir)
+        for path in glob.glob(os.path.join(HERE, sources, "*.go")):
+            shutil.copy(path, workdir)
         if module not in open(os.path.join(workdir, "go.mod")).read():
             shell(["go", "get", module + "@" + version], cwd=workdir)
         shell(["go", "mod", "tidy"], cwd=workdir)

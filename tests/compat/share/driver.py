@@ -1,6 +1,6 @@
 """Controls a client's program, which hosts any number of share consumers.
 
-The program reads lines "ID COMMAND WORD...", runs them concurrently, and prints "ID ok WORD..." or "ID error TEXT".
+../program.py defines the format of commands and responses.
 A record's value is PARTITION-KEY-NUMBER, and is unique in its topic. ../secure.py defines COMPAT_SECURITY.
 
     open NAME GROUP TOPIC implicit|explicit LIMIT     LIMIT is a strict limit on the records of a fetch, or 0
@@ -17,55 +17,9 @@ The Java program also prepares and inspects the cluster for all clients:
     lag GROUP                                         returns the lag of each partition
     tool CLASS ARGUMENT...                            returns the output of one of Kafka's tools"""
 import contextlib
-import itertools
-import queue
-import threading
-import time
 
-from secure import Failure, Process, check
-
-TIMEOUT_S = 70
-numbers = itertools.count()
-
-
-def until_timeout(describe):
-    """Yields without end, but fails with describe() after TIMEOUT_S."""
-    deadline = time.monotonic() + TIMEOUT_S
-    while time.monotonic() < deadline:
-        yield
-    raise Failure(describe())
-
-
-def same(actual, expected):
-    check(actual == expected, "got %.300s instead of %.300s" % (actual, expected))
-
-
-class Program(Process):
-    """Any thread may call()."""
-
-    def __init__(self, name, command, environment):
-        self.name, self.responses, self.lock = name, {}, threading.Lock()
-        super().__init__(command, environment)
-
-    def read(self):
-        for line in self.process.stdout:
-            number, _, response = line.partition(" ")
-            if number in self.responses:
-                self.responses.pop(number).put(response.split())
-            else:
-                self.lines.append(line)
-
-    def call(self, *words):
-        number = str(next(numbers))
-        response = self.responses[number] = queue.SimpleQueue()
-        with self.lock:
-            print(number, *words, file=self.process.stdin, flush=True)
-        try:
-            verdict, *result = response.get(timeout=TIMEOUT_S)
-        except queue.Empty:
-            raise Failure("no response to %s: %s" % (words[0], self.messages())) from None
-        check(verdict == "ok", "%s: %s" % (words[0], " ".join(result)))
-        return result
+from program import numbers, same, until_timeout
+from secure import check
 
 
 class Consumer(contextlib.AbstractContextManager):

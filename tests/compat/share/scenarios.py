@@ -2,13 +2,13 @@
 import concurrent.futures
 import contextlib
 import os
-import re
 import subprocess
 import threading
 import time
 
-from driver import Consumer, Program, numbers, same, until_timeout
+from driver import Consumer
 from install import HERE
+from program import Program, fails, has, numbers, same, until_timeout
 from secure import Failure, check
 
 LOCK_S = 15  # The shortest lock that Kafka allows by default.
@@ -54,18 +54,6 @@ class Case:
             if not self.has_lag():
                 return
             time.sleep(0.2)
-
-
-def has(text, pattern):
-    check(re.search(pattern, text), "no '%s' in: %s" % (pattern, text))
-
-
-def fails(action, pattern):
-    try:
-        result = action()
-    except Failure as failure:
-        return has(str(failure), pattern)
-    raise Failure("got %s instead of the error '%s'" % (result, pattern))
 
 
 # ---- the behavior of Kafka ----
