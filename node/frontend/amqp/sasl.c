@@ -13,28 +13,19 @@ struct credentials {
     struct amqp_text user, password;
 };
 
-static bool is_offered(const struct amqp_connection *c, enum sasl_mechanism mechanism)
-{
-    const char *names[SASL_MECHANISMS];
-    unsigned count = login_mechanisms(&c->base.login, names);
-    for (unsigned i = 0; i < count; i++)
-        if (strcmp(names[i], sasl_mechanism_name(mechanism)) == 0)
-            return true;
-    return false;
-}
-
 /* AMQP clients always send credentials. Where they cannot be checked and no login is required, they are
  * ignored. */
 static bool ignores_passwords(const struct amqp_connection *c)
 {
-    return !login_is_required(&c->base.login) && !is_offered(c, SASL_PLAIN);
+    return !login_is_required(&c->base.login) && !connection_login_offers(&c->base, SASL_PLAIN);
 }
 
 const char *amqp_sasl_mechanisms(struct amqp_connection *c)
 {
     if (c->base.session.is_authenticated)
         return "PLAIN AMQPLAIN EXTERNAL";
-    if (ignores_passwords(c) || is_offered(c, SASL_PLAIN) || is_offered(c, SASL_OAUTHBEARER))
+    if (ignores_passwords(c) || connection_login_offers(&c->base, SASL_PLAIN) ||
+        connection_login_offers(&c->base, SASL_OAUTHBEARER))
         return "PLAIN AMQPLAIN";
     /* Offering PLAIN would make the client send its password without encryption. The list must not be empty.
      */
@@ -77,28 +68,7 @@ static bool is_token(const struct amqp_connection *c, struct amqp_text password)
     for (size_t i = 0; i < password.size; i++)
         dots += password.data[i] == '.';
     return dots == 2 && password.size > 3 && memcmp(password.data, "eyJ", 3) == 0 &&
-           is_offered(c, SASL_OAUTHBEARER);
-}
-
-static void append(struct bytes *out, struct amqp_text text)
-{
-    bytes_append(out, text.data, text.size);
-}
-
-/* The user that accompanies a token is ignored, as in RabbitMQ. */
-static void put_sasl_message(struct bytes *out, enum amqp_login login, const struct credentials *credentials)
-{
-    if (login == AMQP_LOGIN_TOKEN) {
-        append(out, amqp_text_of("n,,\1auth=Bearer "));
-        append(out, credentials->password);
-        append(out, amqp_text_of("\1\1"));
-    } else {
-        append(out, credentials->identity);
-        bytes_put_u8(out, 0);
-        append(out, credentials->user);
-        bytes_put_u8(out, 0);
-        append(out, credentials->password);
-    }
+           connection_login_offers(&c->base, SASL_OAUTHBEARER);
 }
 
 /* ---- the exchange ---- */
@@ -112,16 +82,12 @@ static void reject(struct amqp_connection *c, const char *reason)
 
 static void check_credentials(struct amqp_connection *c, const struct credentials *credentials)
 {
-    const char *name = sasl_mechanism_name(c->login == AMQP_LOGIN_TOKEN ? SASL_OAUTHBEARER : SASL_PLAIN);
-    if (login_begin(&c->base.login, (struct sasl_text){name, strlen(name)}) != 0) {
+    const struct login_credentials sasl = {{credentials->identity.data, credentials->identity.size},
+                                           {credentials->user.data, credentials->user.size},
+                                           {credentials->password.data, credentials->password.size}};
+    if (connection_login_with(&c->base, c->login == AMQP_LOGIN_TOKEN ? SASL_OAUTHBEARER : SASL_PLAIN,
+                              &sasl) != 0)
         reject(c, "a login with a password requires TLS");
-        return;
-    }
-    struct bytes *message = &c->frontend->table;
-    bytes_clear(message);
-    put_sasl_message(message, c->login, credentials);
-    connection_login_step(&c->base, NULL, (struct sasl_text){(const char *)message->data, message->size});
-    explicit_bzero(message->data, message->size);
 }
 
 static void succeed(struct amqp_connection *c)

@@ -45,6 +45,24 @@ static struct env_stream *secure_stream(const struct listener *listener, struct 
     return tls_stream_wrap(context, TLS_ACCEPT, stream, NULL, 0);
 }
 
+static void on_greeting_written(struct env_write *req, int status)
+{
+    (void)status; /* The next read reports a broken stream. */
+    free(req);
+}
+
+static void send_greeting(struct connection *c, struct env_stream *stream)
+{
+    struct slice greeting = c->protocol->greeting(c);
+    struct env_write *req = memory_zalloc(sizeof(*req));
+    c->server->counters.sent_bytes += greeting.size;
+    c->entry.bytes_out += greeting.size;
+    if (env_stream_write(stream, req, &greeting, 1, on_greeting_written) != 0) {
+        slice_unref(&greeting);
+        free(req);
+    }
+}
+
 static void disconnect(struct client_entry *entry, const char *reason)
 {
     struct connection *c = container_of(entry, struct connection, entry);
@@ -61,12 +79,14 @@ struct connection *connection_create(struct listener *listener, struct env_strea
     c->protocol = protocol;
     c->server = s;
     c->listener = listener;
-    c->stream = secure_stream(listener, stream);
     session_init(&c->session, s->service, &listener->config->advertised, env_stream_peer(stream));
     if (env_stream_is_loopback(stream))
         session_set_local(&c->session);
     c->entry = (struct client_entry){.session = &c->session, .disconnect = disconnect};
     clients_add(&c->entry);
+    if (protocol->greeting != NULL)
+        send_greeting(c, stream);
+    c->stream = secure_stream(listener, stream);
     list_init(&c->writes);
     list_init(&c->input_node);
     list_init(&c->overflow_node);

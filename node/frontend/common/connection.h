@@ -58,6 +58,9 @@ struct connection_protocol {
     void *(*start)(struct server *s);
     /* Frees the state that `start` created. All connections and requests have ended by then. */
     void (*stop)(struct server *s, void *state);
+    /* Optional. Returns the bytes that the node sends first, in plain text even if TLS follows. It runs
+     * before `open`, when the connection has a session but no stream. */
+    struct slice (*greeting)(struct connection *c);
     /* Initializes a new connection, including its `input`. The common fields are set and the rest is
      * zeroed. */
     void (*open)(struct connection *c);
@@ -74,6 +77,8 @@ struct connection_protocol {
     void (*send_login_result)(struct connection *c, struct request *r, const struct login_result *result);
     /* Called when a write has completed, so the protocol may be able to queue more output. */
     void (*output_ready)(struct connection *c);
+    /* Optional. Called when the node has stopped listening but still serves requests. Must not close `c`. */
+    void (*announce_stop)(struct connection *c);
     /* Called when the node stops. Ends subscriptions and other operations that would run indefinitely. */
     void (*end_streams)(struct connection *c, int error);
     /* Called when the input has ended or a write has failed. Completes the requests that wait for records or
@@ -170,6 +175,19 @@ size_t connection_read_limit(const struct connection *c, size_t wanted);
 /* Passes a SASL token to the login, which must be in the state LOGIN_EXCHANGING. No further frame is parsed
  * until the protocol's send_login_result has received `r`, which may be NULL. */
 void connection_login_step(struct connection *c, struct request *r, struct sasl_text token);
+
+/* The credentials of a protocol that sends them in one message. */
+struct login_credentials {
+    struct sasl_text identity; /* The authorization id, which is usually empty. */
+    struct sasl_text user;
+    struct sasl_text secret; /* A password, or a token, with which the other fields are ignored. */
+};
+bool connection_login_offers(const struct connection *c, enum sasl_mechanism mechanism);
+/* Begins a SASL_PLAIN or SASL_OAUTHBEARER exchange, and passes the credentials to connection_login_step.
+ * Returns 0 or the error of login_begin. */
+int connection_login_with(struct connection *c, enum sasl_mechanism mechanism,
+                          const struct login_credentials *credentials);
+
 /* Changes the protocol's limit on the size of a frame. Before a required login, a lower limit applies. */
 void connection_set_max_frame_size(struct connection *c, size_t size);
 /* Ends the connection if the keyring's current CAs and CRLs reject the client's certificate. */

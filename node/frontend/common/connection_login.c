@@ -5,6 +5,7 @@
 #include "node/frontend/common/admission.h"
 #include "node/frontend/common/request.h"
 #include "node/security/keyring.h"
+#include "proto/bytes.h"
 
 static void apply_frame_limit(struct connection *c)
 {
@@ -38,6 +39,48 @@ void connection_login_step(struct connection *c, struct request *r, struct sasl_
     if (r != NULL)
         r->cancel = cancel_step;
     login_step(&c->login, token);
+}
+
+bool connection_login_offers(const struct connection *c, enum sasl_mechanism mechanism)
+{
+    const char *names[SASL_MECHANISMS];
+    unsigned count = login_mechanisms(&c->login, names);
+    for (unsigned i = 0; i < count; i++)
+        if (strcmp(names[i], sasl_mechanism_name(mechanism)) == 0)
+            return true;
+    return false;
+}
+
+static void put_credentials(struct bytes *out, enum sasl_mechanism mechanism,
+                            const struct login_credentials *credentials)
+{
+    static const char bearer[] = "n,,\1auth=Bearer ";
+    if (mechanism == SASL_OAUTHBEARER) {
+        bytes_append(out, bearer, strlen(bearer));
+        bytes_append(out, credentials->secret.data, credentials->secret.size);
+        bytes_append(out, "\1\1", 2);
+    } else {
+        bytes_append(out, credentials->identity.data, credentials->identity.size);
+        bytes_put_u8(out, 0);
+        bytes_append(out, credentials->user.data, credentials->user.size);
+        bytes_put_u8(out, 0);
+        bytes_append(out, credentials->secret.data, credentials->secret.size);
+    }
+}
+
+int connection_login_with(struct connection *c, enum sasl_mechanism mechanism,
+                          const struct login_credentials *credentials)
+{
+    const char *name = sasl_mechanism_name(mechanism);
+    int rv = login_begin(&c->login, (struct sasl_text){name, strlen(name)});
+    if (rv != 0)
+        return rv;
+    struct bytes message = {0};
+    put_credentials(&message, mechanism, credentials);
+    connection_login_step(c, NULL, (struct sasl_text){(const char *)message.data, message.size});
+    explicit_bzero(message.data, message.size);
+    bytes_close(&message);
+    return 0;
 }
 
 static void on_step_done(struct login *login, const struct login_result *result)

@@ -48,12 +48,25 @@ int server_listen(struct server *s, const struct connection_protocol *protocol,
     return 0;
 }
 
+static void announce_stop(struct listener *l)
+{
+    LIST_FOR_EACH (node, &l->server->connections) {
+        struct connection *c = LIST_ITEM(node, struct connection, node);
+        if (c->listener == l)
+            l->protocol->announce_stop(c);
+    }
+}
+
 void server_stop_listening(struct server *s)
 {
     for (unsigned i = 0; i < s->listener_count; i++) {
-        if (s->listeners[i].socket != NULL)
-            env_listener_close(s->listeners[i].socket);
-        s->listeners[i].socket = NULL;
+        struct listener *l = &s->listeners[i];
+        if (l->socket == NULL)
+            continue;
+        env_listener_close(l->socket);
+        l->socket = NULL;
+        if (l->protocol->announce_stop != NULL)
+            announce_stop(l);
     }
 }
 
