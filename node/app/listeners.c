@@ -5,6 +5,7 @@
 #include "node/frontend/amqp/amqp_frontend.h"
 #include "node/frontend/kafka/kafka_connection.h"
 #include "node/frontend/native/native_connection.h"
+#include "node/frontend/nats/nats_frontend.h"
 #include "proto/error.h"
 #include <stdio.h>
 #include <string.h>
@@ -14,6 +15,7 @@ static const struct connection_protocol *const protocols[LISTENER_PROTOCOLS] = {
     [LISTENER_NATIVE] = &native_protocol,
     [LISTENER_KAFKA] = &kafka_protocol,
     [LISTENER_AMQP] = &amqp_protocol,
+    [LISTENER_NATS] = &nats_protocol,
 };
 
 /* ---- opening ---- */
@@ -141,8 +143,6 @@ int listeners_open(struct node *n, char *message, size_t message_size)
         struct listener_config *l = &n->listeners.items[i];
         char label[LISTENER_LABEL_SIZE];
         uint16_t port = l->bind.port;
-        if (l->advertised.protocol == LISTENER_NATS)
-            continue; /* This protocol has no frontend yet. */
         int rv = l->advertised.protocol == LISTENER_HTTP || l->advertised.protocol == LISTENER_SQS
                      ? listen_http(n, l, &port)
                      : server_listen(&n->server, protocols[l->advertised.protocol], l, &port);
@@ -239,6 +239,11 @@ uint16_t node_kafka_port(const struct node *n)
 uint16_t node_amqp_port(const struct node *n)
 {
     return first_port(n, LISTENER_AMQP);
+}
+
+uint16_t node_nats_port(const struct node *n)
+{
+    return first_port(n, LISTENER_NATS);
 }
 
 uint16_t node_http_port(const struct node *n)

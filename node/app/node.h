@@ -34,6 +34,7 @@ uint16_t node_peer_port(const struct node *n);
 uint16_t node_client_port(const struct node *n);
 uint16_t node_kafka_port(const struct node *n);
 uint16_t node_amqp_port(const struct node *n);
+uint16_t node_nats_port(const struct node *n);
 uint16_t node_http_port(const struct node *n);
 struct logger *node_logger(struct node *n);
 

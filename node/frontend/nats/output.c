@@ -1,0 +1,134 @@
+/* The output of a NATS connection, and the limits on a client that does not read it. */
+#include "node/base/memory.h"
+#include "node/frontend/nats/nats_connection.h"
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+enum {
+    /* JetStream's deliveries pause and resume at these amounts of unsent output. */
+    PULL_PAUSE_BYTES = 1024 * 1024,
+    PULL_RESUME_BYTES = 256 * 1024,
+    LARGE_PAYLOAD_BYTES = 4096,
+    /* Publishers do not slow down for a subscriber that has accepted no output for this long. */
+    STALLED_SUBSCRIBER_MS = 250,
+};
+
+_Static_assert((int)SUBJECT_MAX < (int)NATS_LINE_MAX_BYTES, "nats_delivery_line needs shorter subjects");
+
+static void send_bytes(struct nats_connection *c, const void *data, size_t size)
+{
+    memcpy(connection_reserve_output(&c->base, size), data, size);
+}
+
+void nats_send_text(struct nats_connection *c, const char *text)
+{
+    if (!connection_is_open(&c->base))
+        return;
+    send_bytes(c, text, strlen(text));
+    connection_flush_later(&c->base);
+}
+
+void nats_send_error(struct nats_connection *c, const char *text)
+{
+    nats_send_text(c, "-ERR '");
+    nats_send_text(c, text);
+    nats_send_text(c, "'\r\n");
+}
+
+void nats_acknowledge(struct nats_connection *c)
+{
+    if (c->options.verbose)
+        nats_send_text(c, "+OK\r\n");
+}
+
+void nats_reject(struct nats_connection *c, const char *format, ...)
+{
+    char text[NATS_LINE_MAX_BYTES - sizeof("-ERR ''\r\n")];
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(text, sizeof(text), format, arguments);
+    va_end(arguments);
+    c->frontend->rejections++;
+    nats_send_error(c, text);
+}
+
+/* ---- flow control ---- */
+
+void nats_update_flow(struct connection *base)
+{
+    struct nats_connection *c = nats_connection_of(base);
+    size_t limit = c->pulls_paused ? PULL_RESUME_BYTES : PULL_PAUSE_BYTES;
+    bool paused = base->unsent_bytes > limit || connection_output_full(base) || !connection_is_open(base) ||
+                  connection_is_leaving(base);
+    if (c->jetstream == NULL || paused == c->pulls_paused)
+        return;
+    c->pulls_paused = paused;
+}
+
+static void on_close_slow(struct env_task *task)
+{
+    struct nats_connection *c = container_of(task, struct nats_connection, close_slow);
+    c->frontend->failures[NATS_FAILURE_SLOW_CONSUMER]++;
+    LOG_REJECTION(&c->base, "closed a NATS connection that reads its messages too slowly",
+                  "peer=%s unsent_bytes=%zu", c->base.session.peer, c->base.unsent_bytes);
+    connection_close(&c->base);
+}
+
+static size_t unsent_limit(const struct server *s)
+{
+    size_t limit = server_is_full(s) ? server_fair_share(s) : s->config->clients_bytes / 2;
+    return limit < NATS_UNSENT_MAX_BYTES ? limit : NATS_UNSENT_MAX_BYTES;
+}
+
+/* Returns false if the client is a slow consumer. Closing is deferred, because the caller may be executing an
+ * operation of the same connection. */
+static bool admit_message(struct nats_connection *c)
+{
+    const struct server *s = c->base.server;
+    size_t limit = unsent_limit(s);
+    if (c->base.unsent_bytes > limit) {
+        c->is_slow = true;
+        env_defer(s->env, &c->close_slow, on_close_slow);
+    } else if (c->base.unsent_bytes > limit / 2 &&
+               env_now_ms(s->env) < c->base.output_progress_ms + STALLED_SUBSCRIBER_MS) {
+        c->frontend->has_lagging_subscriber = true;
+    }
+    return !c->is_slow;
+}
+
+/* ---- messages ---- */
+
+/* The subscribers of a message get it one after the other, so remembering one payload lets all share a copy.
+ */
+static void send_large_payload(struct nats_connection *c, const unsigned char *data, size_t size)
+{
+    struct slice *shared = &c->frontend->large_payload;
+    if (shared->size != size || memcmp(shared->data, data, size) != 0) {
+        slice_unref(shared);
+        *shared = slice_copy(data, size);
+    }
+    connection_queue_output(&c->base, slice_sub(*shared, 0, size));
+}
+
+void nats_send_message(struct nats_connection *c, const char *sid, const struct subject_message *message)
+{
+    if (!connection_is_open(&c->base) || !admit_message(c))
+        return;
+    char line[NATS_DELIVERY_LINE_MAX_BYTES];
+    size_t skipped = c->options.headers ? 0 : message->headers_size;
+    const struct nats_delivery delivery = {.subject = message->subject,
+                                           .sid = sid,
+                                           .reply = message->reply,
+                                           .headers_size = message->headers_size - skipped,
+                                           .payload_size = message->size - skipped};
+    send_bytes(c, line, nats_delivery_line(&delivery, line));
+    if (delivery.payload_size >= LARGE_PAYLOAD_BYTES)
+        send_large_payload(c, message->data + skipped, delivery.payload_size);
+    else if (delivery.payload_size > 0)
+        send_bytes(c, message->data + skipped, delivery.payload_size);
+    nats_send_text(c, "\r\n");
+    c->frontend->deliveries++;
+    if (!c->pulls_paused) /* Resuming could deliver a message from inside this delivery. */
+        nats_update_flow(&c->base);
+}

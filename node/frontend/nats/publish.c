@@ -1,0 +1,104 @@
+/* PUB and HPUB. The protocol has no flow control, so the node slows a publisher down by not reading. */
+#include "node/base/memory.h"
+#include "node/frontend/nats/nats_connection.h"
+#include "proto/error.h"
+#include "proto/util/units.h"
+#include <stdio.h>
+#include <string.h>
+
+enum { LAGGING_SUBSCRIBER_DELAY_MS = 2 };
+
+/* ---- backpressure ---- */
+
+static void on_delay_ended(struct env_timer *timer);
+
+static void delay_reading(struct nats_connection *c, uint32_t min_delay_ms)
+{
+    uint32_t delay_ms = session_charge(&c->base.session, QUOTA_PRODUCE, 0);
+    if (delay_ms < min_delay_ms)
+        delay_ms = min_delay_ms;
+    if (delay_ms == 0)
+        return;
+    env_timer_start(c->base.server->env, &c->delay, delay_ms * NS_PER_MS, on_delay_ended);
+    nats_connection_begin_wait(c, NATS_WAIT_DELAY);
+}
+
+static void on_delay_ended(struct env_timer *timer)
+{
+    struct nats_connection *c = container_of(timer, struct nats_connection, delay);
+    nats_connection_end_wait(c, NATS_WAIT_DELAY);
+    delay_reading(c, 0); /* A quota reports a long delay in parts. */
+}
+
+static void on_space(struct subject_wait *wait)
+{
+    nats_connection_end_wait(wait->data, NATS_WAIT_SPACE);
+}
+
+static void apply_backpressure(struct nats_connection *c)
+{
+    c->space_wait = (struct subject_wait){.data = c, .cb = on_space};
+    if (subject_wait_for_space(c->base.server->service, &c->space_wait))
+        nats_connection_begin_wait(c, NATS_WAIT_SPACE);
+    delay_reading(c, c->frontend->has_lagging_subscriber ? LAGGING_SUBSCRIBER_DELAY_MS : 0);
+}
+
+/* ---- publishing ---- */
+
+static void report_no_responders(struct nats_connection *c, const struct subject_message *request)
+{
+    char headers[SUBJECT_MAX + 64];
+    c->frontend->no_responders++;
+    if (!c->options.no_responders)
+        return;
+    size_t size = (size_t)snprintf(headers, sizeof(headers), "NATS/1.0 503\r\nNats-Subject: %s\r\n\r\n",
+                                   request->subject);
+    nats_deliver_to_self(c, &(struct subject_message){.subject = request->reply,
+                                                      .data = (const unsigned char *)headers,
+                                                      .headers_size = size,
+                                                      .size = size});
+}
+
+/* Returns the same results as subject_publish. */
+static int route(struct nats_connection *c, const struct subject_message *message)
+{
+    /* The branch nats-jetstream-calls has one commit with all calls to jetstream.h; cherry-pick it. */
+    int rv = subject_publish(&c->base.session, message);
+    return rv;
+}
+
+static bool accepts_reply(const struct nats_connection *c, const char *reply)
+{
+    return reply == NULL ||
+           (subject_is_valid(reply) && subject_authorize_publish(&c->base.session, NULL, reply) == 0);
+}
+
+void nats_publish(struct nats_connection *c, const struct nats_operation *op)
+{
+    if (op->verb == NATS_HPUB && !c->options.headers) {
+        nats_connection_fail(c, NATS_FAILURE_PROTOCOL, "message headers not supported");
+        return;
+    }
+    if (!accepts_reply(c, op->reply)) {
+        nats_reject(c, "Permissions Violation for Publish with Reply of \"%s\"", op->reply);
+        return;
+    }
+    const struct subject_message message = {.subject = op->subject,
+                                            .reply = op->reply,
+                                            .data = op->payload,
+                                            .headers_size = op->headers_size,
+                                            .size = op->payload_size};
+    c->frontend->has_lagging_subscriber = false;
+    int rv = route(c, &message);
+    if (rv == 0 || rv == ERR_NO_ROUTE)
+        nats_acknowledge(c);
+    else if (rv == ERR_SUBJECT_DENIED)
+        nats_reject(c, "Permissions Violation for Publish to \"%s\"", op->subject);
+    else if (c->options.pedantic)
+        nats_reject(c, "Invalid Publish Subject");
+    else /* Clients report this error without closing their connection. */
+        nats_reject(c, "Permissions Violation for Publish to \"%s\": invalid subject", op->subject);
+    if (rv == ERR_NO_ROUTE && message.reply != NULL)
+        report_no_responders(c, &message);
+    apply_backpressure(c);
+}

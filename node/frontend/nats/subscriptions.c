@@ -1,0 +1,111 @@
+/* SUB and UNSUB: maps the client's subscription ids (sids) to subscriptions of service/subjects. */
+#include "node/base/hash.h"
+#include "node/base/memory.h"
+#include "node/frontend/nats/nats_connection.h"
+#include "proto/error.h"
+
+enum { SID_MAX = 64, SUBSCRIPTIONS_MAX = 65536 };
+
+struct nats_subscription {
+    struct nats_connection *connection;
+    struct subject_subscription *subscription;
+    uint64_t delivered;
+    uint64_t limit;      /* The subscription ends when `delivered` reaches this. */
+    const char *pattern; /* Stored after `sid`. */
+    UT_hash_handle hh;
+    char sid[];
+};
+
+static struct nats_subscription *find(const struct nats_connection *c, const char *sid)
+{
+    struct nats_subscription *s;
+    HASH_FIND_STR(c->subscriptions, sid, s);
+    return s;
+}
+
+static void destroy(struct nats_connection *c, struct nats_subscription *s)
+{
+    subject_unsubscribe(s->subscription);
+    HASH_DEL(c->subscriptions, s);
+    free(s);
+}
+
+static void deliver(void *data, const struct subject_message *message)
+{
+    struct nats_subscription *s = data;
+    nats_send_message(s->connection, s->sid, message);
+    if (++s->delivered >= s->limit)
+        destroy(s->connection, s);
+}
+
+/* Returns the same results as subject_subscribe. */
+static int create(struct nats_connection *c, const struct nats_operation *op)
+{
+    if (HASH_COUNT(c->subscriptions) == SUBSCRIPTIONS_MAX)
+        return ERR_OVERLOADED;
+    size_t sid_size = strlen(op->sid) + 1;
+    struct nats_subscription *s = memory_zalloc(sizeof(*s) + sid_size + strlen(op->subject) + 1);
+    s->connection = c;
+    s->limit = UINT64_MAX;
+    memcpy(s->sid, op->sid, sid_size);
+    s->pattern = strcpy(s->sid + sid_size, op->subject);
+    const struct subject_subscription_options options = {.pattern = op->subject,
+                                                         .group = op->group,
+                                                         .skips_own_session = !c->options.echo,
+                                                         .data = s,
+                                                         .deliver = deliver};
+    int rv = subject_subscribe(&c->base.session, &options, &s->subscription);
+    if (rv != 0) {
+        free(s);
+        return rv;
+    }
+    HASH_ADD_STR(c->subscriptions, sid, s);
+    c->has_new_subscriptions = true;
+    return 0;
+}
+
+void nats_subscribe(struct nats_connection *c, const struct nats_operation *op)
+{
+    if (strlen(op->sid) > SID_MAX) {
+        nats_reject(c, "a subscription id may have at most %d bytes", SID_MAX);
+        return;
+    }
+    /* A client that subscribes while it reconnects may send the same SUB twice. */
+    int rv = find(c, op->sid) != NULL ? 0 : create(c, op);
+    if (rv == 0)
+        nats_acknowledge(c);
+    else if (rv == ERR_OVERLOADED)
+        nats_reject(c, "maximum subscriptions exceeded");
+    else if (rv != ERR_SUBJECT_DENIED)
+        nats_reject(c, "Invalid Subject");
+    else if (op->group == NULL)
+        nats_reject(c, "Permissions Violation for Subscription to \"%s\"", op->subject);
+    else
+        nats_reject(c, "Permissions Violation for Subscription to \"%s\" using queue \"%s\"", op->subject,
+                    op->group);
+}
+
+void nats_unsubscribe(struct nats_connection *c, const struct nats_operation *op)
+{
+    struct nats_subscription *s = find(c, op->sid);
+    if (s != NULL && s->delivered >= op->count)
+        destroy(c, s);
+    else if (s != NULL)
+        s->limit = op->count;
+    nats_acknowledge(c);
+}
+
+void nats_unsubscribe_all(struct nats_connection *c)
+{
+    while (c->subscriptions != NULL)
+        destroy(c, c->subscriptions);
+}
+
+void nats_deliver_to_self(struct nats_connection *c, const struct subject_message *message)
+{
+    struct nats_subscription *s = c->subscriptions;
+    while (s != NULL && !subject_matches(s->pattern, message->subject))
+        s = s->hh.next;
+    if (s != NULL)
+        deliver(s, message);
+}
