@@ -3,7 +3,7 @@
 #include "node/service/subjects/subject_access.h"
 #include "node/base/memory.h"
 #include "node/service/access/authorize.h"
-#include "node/service/subjects/subject_token.h"
+#include "proto/subject.h"
 #include <stdio.h>
 
 /* This is not the name of an inbox, so only a rule can allow it. */

@@ -8,8 +8,9 @@
 #define SERVICE_SUBJECTS_SUBJECTS_H
 
 #include "node/service/service.h"
+#include "proto/subject.h"
 
-enum { SUBJECT_MAX = 1024, SUBJECT_MESSAGE_MAX_BYTES = 1024 * 1024 };
+enum { SUBJECT_MESSAGE_MAX_BYTES = 1024 * 1024 };
 
 /* No function keeps these pointers. */
 struct subject_message {
@@ -19,12 +20,6 @@ struct subject_message {
     size_t headers_size;
     size_t size; /* Includes the headers. */
 };
-
-bool subject_is_valid(const char *subject); /* False if it has a wildcard. */
-bool subject_pattern_is_valid(const char *pattern);
-bool subject_matches(const char *pattern, const char *subject);
-/* Returns true if some subject matches both patterns. */
-bool subject_patterns_overlap(const char *a, const char *b);
 
 /* The node opens the module before its first loop iteration, and closes it before the RPC layer. Every
  * subscription and wait must have ended by then. Afterwards, no subject has subscribers. */

@@ -1,9 +1,17 @@
-/* Splits a subject or a pattern into its tokens. */
-#ifndef SERVICE_SUBJECTS_SUBJECT_TOKEN_H
-#define SERVICE_SUBJECTS_SUBJECT_TOKEN_H
+/* The syntax of subjects and patterns (docs/reference/nats.md#subjects). All functions are pure. */
+#ifndef PROTO_SUBJECT_H
+#define PROTO_SUBJECT_H
 
 #include <stdbool.h>
 #include <string.h>
+
+enum { SUBJECT_MAX = 1024 };
+
+bool subject_is_valid(const char *subject); /* False if it has a wildcard. */
+bool subject_pattern_is_valid(const char *pattern);
+bool subject_matches(const char *pattern, const char *subject);
+/* Returns true if some subject matches both patterns. */
+bool subject_patterns_overlap(const char *a, const char *b);
 
 struct subject_token {
     const char *text; /* Not terminated. */

@@ -1,6 +1,4 @@
-/* The syntax of subjects and patterns; see subjects.h. */
-#include "node/service/subjects/subject_token.h"
-#include "node/service/subjects/subjects.h"
+#include "proto/subject.h"
 
 static bool is_valid(const char *text, bool allows_wildcards)
 {
