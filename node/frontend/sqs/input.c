@@ -1,5 +1,6 @@
 /* Parses and checks the parameters of an action; see input.h. */
 #include "node/frontend/sqs/input.h"
+#include "node/frontend/common/json_count.h"
 #include <string.h>
 
 /* A parsed value takes up to 80 times the memory of its text. The largest valid batch has about 700 values.
@@ -50,27 +51,10 @@ bool sqs_check_parameters(json_t *object, const struct sqs_parameter *parameters
     return true;
 }
 
-/* Returns an upper limit on the number of nested values. Each follows a comma or an opening bracket. */
-static size_t count_values(const struct bytes *text)
-{
-    size_t count = 0;
-    bool is_in_string = false;
-    for (size_t i = 0; i < text->size; i++) {
-        unsigned char c = text->data[i];
-        if (c == '\\')
-            i++;
-        else if (c == '"')
-            is_in_string = !is_in_string;
-        else if (!is_in_string)
-            count += c == ',' || c == '[' || c == '{';
-    }
-    return count;
-}
-
 json_t *sqs_input_parse(const struct bytes *body, const struct sqs_parameter *parameters,
                         struct sqs_error *error)
 {
-    if (body->size > VALUES_MAX && count_values(body) > VALUES_MAX) {
+    if (body->size > VALUES_MAX && json_count_values(body->data, body->size) > VALUES_MAX) {
         sqs_error_set(error, "InvalidParameterValue", "A request may contain at most %d JSON values.",
                       VALUES_MAX);
         return NULL;

@@ -1,0 +1,10 @@
+/* Measures JSON before it is parsed, because a value of three bytes can need hundreds in memory. */
+#ifndef FRONTEND_COMMON_JSON_COUNT_H
+#define FRONTEND_COMMON_JSON_COUNT_H
+
+#include <stddef.h>
+
+/* Returns an upper limit on the number of nested values. */
+size_t json_count_values(const unsigned char *text, size_t size);
+
+#endif
