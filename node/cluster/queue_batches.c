@@ -6,6 +6,7 @@
  * (metadata/queues/queue_apply.c), and the connected peers have applied it or exceeded PEER_WAIT_MS. */
 #include "node/cluster/internal.h"
 #include "node/cluster/metadata/queues/queue_tables.h"
+#include "node/cluster/peer_wait.h"
 #include "proto/error.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -26,16 +27,13 @@ struct change {
 };
 
 struct queue_batch {
-    struct cluster *cluster; /* NULL once the batch is complete. The last peer's response then frees it. */
+    struct cluster *cluster;
     struct list changes;
     size_t count;
     uint64_t sequence;
-    bool is_committed;
-    uint64_t version; /* A metadata version that includes the batch. */
     uint64_t deadline_ns;
     char placement_message[256]; /* The controller's reason if a private topic could not be placed. */
-    unsigned awaited_peers;
-    struct rpc_request peers[CLUSTER_NODES_MAX];
+    struct peer_wait *peers;     /* NULL until the batch is committed. */
 };
 
 /* ---- completing ---- */
@@ -116,11 +114,10 @@ static void complete_batch(struct queue_batch *b)
 {
     struct cluster *c = b->cluster;
     c->queues.batch = NULL;
-    b->cluster = NULL;
     while (!list_empty(&b->changes))
         complete(c, first_change(&b->changes), b->placement_message);
-    if (b->awaited_peers == 0)
-        free(b);
+    peer_wait_release(b->peers);
+    free(b);
 }
 
 /* Stores the results in the operations. Returns false if this node has not applied the batch yet. */
@@ -143,7 +140,7 @@ static bool read_receipt(struct queue_batch *b)
 static void check_batch(struct queue_batch *b)
 {
     struct cluster *c = b->cluster;
-    if (!b->is_committed || b->awaited_peers > 0)
+    if (b->peers == NULL || !peer_wait_is_done(b->peers))
         return;
     if (!read_receipt(b)) {
         if (env_now_ns(c->env) < b->deadline_ns && !c->metadata_log.has_failed)
@@ -154,32 +151,6 @@ static void check_batch(struct queue_batch *b)
 }
 
 /* ---- sending ---- */
-
-static void on_peer_applied(struct rpc_request *request, int status, const struct rpc_received *response)
-{
-    struct queue_batch *b = request->data;
-    (void)status; /* A peer that fails to respond catches up before it reports that something is missing. */
-    (void)response;
-    b->awaited_peers--;
-    if (b->cluster != NULL)
-        cluster_wake(b->cluster);
-    else if (b->awaited_peers == 0)
-        free(b);
-}
-
-static void await_peers(struct queue_batch *b)
-{
-    struct cluster *c = b->cluster;
-    Flotilla__AwaitVersionRequest request = FLOTILLA__AWAIT_VERSION_REQUEST__INIT;
-    request.version = b->version;
-    for (unsigned i = 0; i < c->peer_count; i++) {
-        b->peers[i].data = b;
-        if (c->peers[i].id != c->self.id &&
-            rpc_request_send(c->options.rpc, &b->peers[i], c->peers[i].id, RPC_REQUEST_AWAIT_VERSION,
-                             &(struct rpc_body){.header = &request.base}, PEER_WAIT_MS, on_peer_applied) == 0)
-            b->awaited_peers++;
-    }
-}
 
 static void on_response(void *data, int status, const Flotilla__ControllerResponse *response, bool uncertain)
 {
@@ -193,9 +164,7 @@ static void on_response(void *data, int status, const Flotilla__ControllerRespon
         return;
     }
     snprintf(b->placement_message, sizeof b->placement_message, "%s", response->message);
-    b->is_committed = true;
-    b->version = response->version;
-    await_peers(b);
+    b->peers = peer_wait_start(c, response->version);
 }
 
 static void send_batch(struct cluster *c)
