@@ -19,6 +19,7 @@ frontend_headers=(
     node/cluster/recovery/report.h
     node/cluster/metadata/settings.h
     node/cluster/metadata/topic_config.h
+    node/cluster/metadata/topic_subjects.h
     node/cluster/moves/partition_change.h
     node/coordinator/classic/classic_messages.h
     node/coordinator/native/engine_poll.h

@@ -3,6 +3,8 @@
  * succeeds. Creating or altering a topic also waits for its partition leaders, and draining waits until the
  * node leads nothing. */
 #include "node/cluster/internal.h"
+#include "node/cluster/metadata/topic_subjects.h"
+#include "node/cluster/peer_wait.h"
 #include "node/env/sabotage.h"
 #include "proto/error.h"
 #include <inttypes.h>
@@ -35,6 +37,8 @@ struct operation {
     uint32_t node_id;
     uint64_t version;    /* The metadata version that contains the change. */
     uint32_t leaderless; /* Index of the partition that had no leader at the last check. */
+    bool had_subjects;   /* True if the topic captured subjects before the change. */
+    struct peer_wait *peers;
     uint64_t deadline_ns;
     struct env_timer timer;
     void (*read)(void *data, const Flotilla__ControllerResponse *response);
@@ -65,6 +69,7 @@ __attribute__((format(printf, 3, 4))) static void finish(struct operation *o, in
     }
     list_remove(&o->node);
     env_timer_stop(o->cluster->env, &o->timer);
+    peer_wait_release(o->peers);
     free(o->read_data);
     free(o);
     op->cb(op);
@@ -158,6 +163,21 @@ static void check_leaders(struct operation *o, bool is_late)
     }
 }
 
+static bool has_subjects(const struct operation *o)
+{
+    return topic_captures(metadata_topic(o->cluster->metadata_log.metadata, o->name));
+}
+
+/* A node cannot afford to catch up for every subject that no topic captures. A change of such a topic
+ * therefore waits for the other nodes. */
+static bool awaits_peers(struct operation *o)
+{
+    if (o->peers == NULL && (o->had_subjects || has_subjects(o))) {
+        o->peers = peer_wait_start(o->cluster, o->version);
+    }
+    return o->peers != NULL && !peer_wait_is_done(o->peers);
+}
+
 /* Finishes the operation if the change has taken effect, or if the deadline has passed (`is_late`). */
 static void check(struct operation *o, bool is_late)
 {
@@ -166,6 +186,9 @@ static void check(struct operation *o, bool is_late)
         if (is_late || o->cluster->metadata_log.has_failed) {
             finish(o, ERR_TIMED_OUT, "the change is committed, but this node has not caught up with it yet");
         }
+        return;
+    }
+    if (!is_late && awaits_peers(o)) {
         return;
     }
     switch (o->kind) {
@@ -315,6 +338,7 @@ static void begin(struct cluster *c, struct cluster_op *op, enum operation_kind 
     o->op = op;
     o->kind = kind;
     (void)snprintf(o->name, sizeof o->name, "%s", name);
+    o->had_subjects = has_subjects(o);
     o->deadline_ns = env_now_ns(c->env) + timeout_ms * NS_PER_MS;
     list_push(&c->operations, &o->node);
     op->status = check_request(o, request);

@@ -2,6 +2,7 @@
  * descriptive message for every rejection, and places the new partitions. */
 #include "node/cluster/controller/candidates.h"
 #include "node/cluster/metadata/queues/queue_tables.h"
+#include "node/cluster/metadata/topic_subjects.h"
 #include "proto/error.h"
 #include "proto/label.h"
 #include <inttypes.h>
@@ -199,11 +200,13 @@ static int check_label_space(struct controller_request *r, const struct settings
     return 0;
 }
 
-/* Checks the labels that a topic has after a change. Each one by itself must be valid. */
-static int check_labels(struct controller_request *r, const struct settings *before,
+/* Checks the labels that a topic has after a change. Each one by itself must be valid. `planned` has the new
+ * configuration and number of partitions, but the previous settings. */
+static int check_labels(struct controller_request *r, const struct topic_meta *planned,
                         Flotilla__TopicConfigRecord *const *set, size_t set_count, char *const *reset,
                         size_t reset_count)
 {
+    const struct settings *before = &planned->settings;
     struct settings after = settings_copy(before);
     bool fits = true;
     for (size_t i = 0; i < reset_count; i++) {
@@ -215,6 +218,12 @@ static int check_labels(struct controller_request *r, const struct settings *bef
     int rc = fits ? check_label_space(r, before, &after)
                   : controller_reject(r, ERR_INVALID_CONFIG,
                                       "too many labels; allowed: %d; remove some first", LABELS_MAX);
+    const char *subjects = settings_get(&after, LABEL_SUBJECTS);
+    if (rc == 0 && subjects != NULL) {
+        const char *reason;
+        rc = topic_subjects_check(r->cluster->metadata_log.metadata, planned, subjects, &reason);
+        rc = rc != 0 ? controller_reject(r, rc, LABEL_SUBJECTS ": %s", reason) : 0;
+    }
     settings_clear(&after);
     return rc;
 }
@@ -343,7 +352,12 @@ static int check_create(struct controller_request *r, const Flotilla__CreateTopi
     }
     struct topic_config config = metadata_defaults(r->cluster->metadata_log.metadata)->topic;
     int rc = check_settings(r, &config, request->config, request->n_config);
-    return rc != 0 ? rc : check_labels(r, &(struct settings){0}, request->config, request->n_config, NULL, 0);
+    struct topic_meta planned = {.config = config, .partition_count = (uint32_t)request->n_assignment};
+    if (planned.partition_count == 0) {
+        planned.partition_count = requested_partitions(r->cluster, request->partitions);
+    }
+    strcpy(planned.name, request->name);
+    return rc != 0 ? rc : check_labels(r, &planned, request->config, request->n_config, NULL, 0);
 }
 
 static void fill_create(struct plan *plan, const char *name, const uint8_t id[TOPIC_ID_SIZE],
@@ -583,8 +597,11 @@ static int plan_settings(struct controller_request *r, const struct topic_meta *
         return controller_reject(r, rc, "%s", reason);
     }
     rc = check_settings(r, &config, plan->setting_list, request->n_set);
+    struct topic_meta planned = *topic;
+    planned.config = config;
+    planned.partition_count = request->partitions != 0 ? request->partitions : topic->partition_count;
     return rc != 0 ? rc
-                   : check_labels(r, &topic->settings, plan->setting_list, request->n_set, request->reset,
+                   : check_labels(r, &planned, plan->setting_list, request->n_set, request->reset,
                                   request->n_reset);
 }
 

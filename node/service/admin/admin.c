@@ -6,6 +6,7 @@
 #include "node/cluster/metadata/metadata_queues.h"
 #include "node/cluster/moves/reassign.h"
 #include "node/cluster/nodes/leave.h"
+#include "node/cluster/queue_changes.h"
 #include "node/cluster/recovery/recovery.h"
 #include "node/config/config.h"
 #include "node/partition/partition.h"
@@ -14,6 +15,7 @@
 #include "node/service/access/authorize.h"
 #include "node/service/metadata_view.h"
 #include "node/service/router.h"
+#include "node/service/subjects/captures.h"
 #include "proto/error.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -97,7 +99,28 @@ static void audit_change(const struct session *session, struct admin_req *req, c
         req->change = access_change_begin(session, operation, resource, name, detail);
 }
 
+void admin_catch_up(const struct session *session, struct admin_req *req, admin_cb cb)
+{
+    admin_req_reset(req, cb);
+    cluster_catch_up(session->service->cluster, &req->op, on_done);
+}
+
 /* ---- topics ---- */
+
+/* Returns false, and completes the call, if the topic would capture subjects that the session may not read.
+ */
+static bool require_subjects(const struct session *session, struct admin_req *req,
+                             const struct topic_spec *spec)
+{
+    char message[sizeof(req->op.message)];
+    int status = 0;
+    for (size_t i = 0; i < spec->config_count && status == 0; i++)
+        if (strcmp(spec->config[i].name, LABEL_SUBJECTS) == 0 && spec->config[i].value != NULL)
+            status = captures_authorize(session, spec->config[i].value, message, sizeof(message));
+    if (status != 0)
+        finish_locally(session->service, req, status, message);
+    return status == 0;
+}
 
 static void audit_spec(const struct session *session, struct admin_req *req, const char *operation,
                        const char *resource, const struct topic_spec *spec)
@@ -141,7 +164,7 @@ void admin_create_topic(const struct session *session, struct admin_req *req, co
                         admin_cb cb)
 {
     struct service *s = session->service;
-    if (!begin(session, req, ACL_CREATE, ACL_TOPIC, spec->name, cb))
+    if (!begin(session, req, ACL_CREATE, ACL_TOPIC, spec->name, cb) || !require_subjects(session, req, spec))
         return;
     audit_spec(session, req, "create-topic", "topic", spec);
     req->op.assignment = spec->assignment;
@@ -203,6 +226,8 @@ void admin_alter_topic(const struct session *session, struct admin_req *req, con
     if (!begin(session, req, grows ? ACL_ALTER : ACL_ALTER_CONFIGS, ACL_TOPIC, spec->name, cb))
         return;
     if (grows && configures && !require(session, req, ACL_ALTER_CONFIGS, ACL_TOPIC, spec->name))
+        return;
+    if (!require_subjects(session, req, spec))
         return;
     const struct topic_meta *topic = metadata_topic(view_metadata(s), spec->name);
     struct topic_spec change = *spec;

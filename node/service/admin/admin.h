@@ -54,6 +54,9 @@ void admin_req_reset(struct admin_req *req, admin_cb cb);
 /* Returns the timeout that applies when a client asks for `requested_ms`: 30 s for 0, and at most 10 min. */
 uint64_t admin_timeout_ms(uint64_t requested_ms);
 
+/* Completes once this node's view has every change that was committed before the call. It needs no right. */
+void admin_catch_up(const struct session *session, struct admin_req *req, admin_cb cb);
+
 /* ---- topics ---- */
 
 struct topic_spec {

@@ -116,6 +116,8 @@ const struct exchange_meta *view_exchange(const struct session *session, const c
 void view_each_vhost(const struct session *session, void (*each)(void *data, const char *vhost), void *data);
 void view_each_queue(const struct session *session, const char *vhost,
                      void (*each)(void *data, const struct queue_meta *q), void *data);
+void view_each_queue_of_topic(const struct session *session, const uint8_t topic_id[TOPIC_ID_SIZE],
+                              void (*each)(void *data, const struct queue_meta *q), void *data);
 void view_each_exchange(const struct session *session, const char *vhost,
                         void (*each)(void *data, const struct exchange_meta *e), void *data);
 void view_each_binding(const struct session *session, const char *vhost,

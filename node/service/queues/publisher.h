@@ -72,6 +72,7 @@ struct publisher_options {
     bool waits_for_disk; /* If true, a full disk blocks the publisher instead of failing its messages. */
     /* If true, the messages after one that is invalid, denied or for an unknown exchange are discarded. */
     bool stops_at_error;
+    bool skips_quota; /* Set if another call has already charged each message. */
 
     void *data;
     /* Reports each message, in the order of publisher_send. The result is valid during the call. */

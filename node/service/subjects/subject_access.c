@@ -3,6 +3,7 @@
 #include "node/service/subjects/subject_access.h"
 #include "node/base/memory.h"
 #include "node/service/access/authorize.h"
+#include "node/service/metadata_view.h"
 #include "proto/subject.h"
 #include <stdio.h>
 
@@ -20,18 +21,52 @@ static bool is_foreign_inbox(const struct session *session, const struct subject
     return owner[0] != '\0' && strcmp(owner, session->user) != 0;
 }
 
-/* Returns true if the pattern has a wildcard, and the session may read a subject that begins like it. */
-static bool is_partly_readable(const struct session *session, const char *pattern)
+/* Writes the text before the pattern's first wildcard. Returns false if it has none. */
+static bool prefix_of(const char *pattern, char prefix[SUBJECT_MAX])
 {
     for (const char *rest = pattern; rest != NULL;) {
         struct subject_token token = subject_token_next(&rest);
         if (token.wildcard != 0) {
-            char prefix[SUBJECT_MAX];
-            snprintf(prefix, sizeof prefix, "%.*s", (int)(token.text - pattern), pattern);
-            return authorize_permits_some_subject(session, ACL_READ, prefix);
+            snprintf(prefix, SUBJECT_MAX, "%.*s", (int)(token.text - pattern), pattern);
+            return true;
         }
     }
     return false;
+}
+
+/* Returns true if the pattern has a wildcard, and the session may read a subject that begins like it. */
+static bool is_partly_readable(const struct session *session, const char *pattern)
+{
+    char prefix[SUBJECT_MAX];
+    return prefix_of(pattern, prefix) && authorize_permits_some_subject(session, ACL_READ, prefix);
+}
+
+struct prefix_check {
+    const struct session *session;
+    char prefix[SUBJECT_MAX];
+    int status;
+};
+
+static void check_denied_name(void *data, const struct acl *rule)
+{
+    struct prefix_check *check = data;
+    if (check->status == 0 && rule->resource == ACL_SUBJECT && rule->permission == ACL_DENY &&
+        strncmp(rule->name, check->prefix, strlen(check->prefix)) == 0)
+        check->status = authorize(check->session, ACL_READ, ACL_SUBJECT, rule->name);
+}
+
+int subject_authorize_read_all(const struct session *session, const char *pattern)
+{
+    struct prefix_check check = {.session = session};
+    check.status = authorize(session, ACL_READ, ACL_SUBJECT, pattern);
+    if (check.status == 0 && subject_patterns_overlap(pattern, ALL_INBOXES))
+        check.status = authorize(session, ACL_READ, ACL_SUBJECT, ALL_INBOXES);
+    if (check.status != 0 || !prefix_of(pattern, check.prefix))
+        return check.status;
+    /* A rule must allow the entire prefix, and no rule may deny this session a name below it. */
+    check.status = authorize(session, ACL_READ, ACL_SUBJECT, check.prefix);
+    acl_table_each(metadata_acls(view_metadata(session->service)), NULL, check_denied_name, &check);
+    return check.status;
 }
 
 int subject_authorize_subscribe(const struct session *session, const struct subject_trie *interests,

@@ -9,5 +9,7 @@ int subject_authorize_subscribe(const struct session *session, const struct subj
                                 const char *pattern);
 /* Returns true if the interest's reader may now receive `subject`, which matches its pattern. */
 bool subject_is_readable(const struct service *s, const struct interest_key *key, const char *subject);
+/* Returns 0 if the session may read every subject that matches the pattern, or ERR_SUBJECT_DENIED. */
+int subject_authorize_read_all(const struct session *session, const char *pattern);
 
 #endif

@@ -71,6 +71,13 @@ void view_each_queue(const struct session *session, const char *vhost,
     metadata_each_queue_of_vhost(view_metadata(session->service), vhost, list_queue, &l);
 }
 
+void view_each_queue_of_topic(const struct session *session, const uint8_t topic_id[TOPIC_ID_SIZE],
+                              void (*each)(void *data, const struct queue_meta *q), void *data)
+{
+    struct listing l = {session, NULL, data, {.queue = each}};
+    metadata_each_queue_of_topic(view_metadata(session->service), topic_id, list_queue, &l);
+}
+
 static void list_exchange(void *data, const struct exchange_meta *e)
 {
     const struct listing *l = data;

@@ -436,7 +436,8 @@ uint64_t publisher_send(struct publisher *p, const struct publication *publicati
     const struct record *record = &publication->record;
     size_t size =
         batch_record_size_bound(record->key_size, record->value_size, record->headers, record->header_count);
-    uint32_t delay_ms = r->is_stopped ? 0 : session_charge(p->session, QUOTA_PRODUCE, size);
+    uint32_t delay_ms =
+        r->is_stopped || p->options.skips_quota ? 0 : session_charge(p->session, QUOTA_PRODUCE, size);
     if (delay_ms > 0)
         env_timer_start(r->env, &p->quota_delay, delay_ms * NS_PER_MS, on_quota_delay);
     if (!publisher_is_full(p) && exceeds_limits(p))

@@ -1,0 +1,88 @@
+#include "node/cluster/metadata/topic_subjects.h"
+
+#include "proto/error.h"
+#include "proto/subject.h"
+
+bool subject_list_parse(struct subject_list *list, const char *label)
+{
+    list->count = 0;
+    if (strlen(label) >= sizeof list->text)
+        return false;
+    for (char *rest = strcpy(list->text, label); rest != NULL;) {
+        const char *pattern = strsep(&rest, " ");
+        if (list->count == TOPIC_SUBJECTS_MAX || !subject_pattern_is_valid(pattern))
+            return false;
+        list->patterns[list->count++] = pattern;
+    }
+    return true;
+}
+
+static bool any_overlaps(const char *const *patterns, size_t count, const char *pattern)
+{
+    for (size_t i = 0; i < count; i++)
+        if (subject_patterns_overlap(patterns[i], pattern))
+            return true;
+    return false;
+}
+
+bool subject_list_overlaps(const struct subject_list *list, const char *pattern)
+{
+    return any_overlaps(list->patterns, list->count, pattern);
+}
+
+/* A stream has one sequence, from which only the oldest messages disappear. Its name is a token of subjects.
+ */
+static bool can_capture(const struct topic_meta *topic)
+{
+    return topic->partition_count == 1 && !topic->internal && !topic_config_compacts(&topic->config) &&
+           strchr(topic->name, '.') == NULL;
+}
+
+bool topic_captures(const struct topic_meta *topic)
+{
+    return topic != NULL && can_capture(topic) && topic_setting(topic, LABEL_SUBJECTS) != NULL;
+}
+
+struct overlap_search {
+    const char *name;
+    struct subject_list wanted;
+    bool is_found;
+};
+
+static void search_topic(void *data, const struct topic_meta *other)
+{
+    struct overlap_search *search = data;
+    const char *label = topic_setting(other, LABEL_SUBJECTS);
+    if (label == NULL || strcmp(other->name, search->name) == 0)
+        return;
+    struct subject_list taken;
+    subject_list_parse(&taken, label);
+    for (size_t i = 0; i < taken.count && !search->is_found; i++)
+        search->is_found = subject_list_overlaps(&search->wanted, taken.patterns[i]);
+}
+
+/* Parses the label into `list`. Returns NULL, or the problem. */
+static const char *check_alone(const struct topic_meta *topic, const char *label, struct subject_list *list)
+{
+    if (!can_capture(topic))
+        return "a stream's topic must have one partition, no compaction and no dot in its name, and cannot "
+               "be internal";
+    if (!subject_list_parse(list, label))
+        return "expected 1 to 64 valid subjects, separated by single spaces";
+    for (size_t i = 1; i < list->count; i++)
+        if (any_overlaps(list->patterns, i, list->patterns[i]))
+            return "two of the subjects overlap";
+    return NULL;
+}
+
+int topic_subjects_check(const struct metadata *m, const struct topic_meta *topic, const char *label,
+                         const char **reason)
+{
+    struct overlap_search search = {.name = topic->name};
+    *reason = check_alone(topic, label, &search.wanted);
+    if (*reason != NULL)
+        return ERR_INVALID_CONFIG;
+    metadata_each_topic(m, search_topic, &search);
+    *reason = "the subjects overlap with those of another topic";
+    return search.is_found ? ERR_IN_USE : 0;
+}

@@ -1,0 +1,31 @@
+/* The subjects whose messages a topic stores, which make it a JetStream stream (decision 100). A label lists
+ * their patterns. The controller ensures that no subject matches two patterns in the cluster. */
+#ifndef CLUSTER_METADATA_TOPIC_SUBJECTS_H
+#define CLUSTER_METADATA_TOPIC_SUBJECTS_H
+
+#include "node/cluster/metadata/metadata.h"
+#include "proto/label.h"
+
+#define LABEL_SUBJECTS "label.nats.subjects" /* Patterns, separated by single spaces. */
+
+enum { TOPIC_SUBJECTS_MAX = 64 };
+
+struct subject_list {
+    const char *patterns[TOPIC_SUBJECTS_MAX]; /* They point into `text`. */
+    size_t count;
+    char text[LABEL_VALUE_MAX + 1];
+};
+
+/* Returns false if the label is invalid or exceeds a limit. The list then has the patterns before the fault.
+ */
+bool subject_list_parse(struct subject_list *list, const char *label);
+bool subject_list_overlaps(const struct subject_list *list, const char *pattern);
+
+/* Returns true if the topic, which may be NULL, stores the messages of subjects. */
+bool topic_captures(const struct topic_meta *topic);
+/* Checks that the topic may have this value of the label. Returns 0, ERR_INVALID_CONFIG, or ERR_IN_USE for an
+ * overlap with another topic. `reason` is static. */
+int topic_subjects_check(const struct metadata *m, const struct topic_meta *topic, const char *label,
+                         const char **reason);
+
+#endif
