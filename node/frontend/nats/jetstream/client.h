@@ -5,12 +5,16 @@
 #include "node/env/env.h"
 #include "node/frontend/nats/jetstream/jetstream.h"
 
+/* Limits on pending API requests. A connection stops reading at the first, and gets errors at the second. */
+enum { JS_CLIENT_REQUESTS_MAX = 32, JS_NODE_REQUESTS_MAX = 1024 };
+
 enum js_counter { JS_REQUESTS, JS_REQUEST_ERRORS, JS_STORED, JS_DUPLICATES, JS_REJECTED, JS_COUNTERS };
 
 struct jetstream {
     struct service *service;
     struct captures *captures;
-    size_t request_count; /* Of all clients, including closed ones. */
+    struct bytes record_headers; /* The buffer for js_message_to_record. */
+    size_t request_count;        /* Of all clients, including closed ones. */
     struct list requests;
     uint64_t counters[JS_COUNTERS];
     struct metric metrics[JS_COUNTERS];

@@ -13,7 +13,7 @@ void jetstream_destroy(struct jetstream *js);
  * that jetstream_client_is_full has become false, never from inside a call to this module. */
 struct jetstream_client *jetstream_client_create(struct jetstream *js, const struct session *session,
                                                  void (*writable)(void *data), void *data);
-/* Cancels the pending requests. Publishes and acknowledgements still take effect. */
+/* Pending requests get no response. Publishes and acknowledgements still take effect. */
 void jetstream_client_destroy(struct jetstream_client *client);
 /* Returns true while the connection must stop reading, because too many publishes or requests are pending. */
 bool jetstream_client_is_full(const struct jetstream_client *client);
@@ -24,9 +24,8 @@ void jetstream_client_pause(struct jetstream_client *client, bool paused);
  * subscriber, and needs the rights on its stream or consumer instead of its subject. The caller has
  * authorized the reply subject. */
 bool jetstream_execute(struct jetstream_client *client, const struct subject_message *message);
-/* Stores a message that subject_publish has accepted, if a stream captures its subject. Returns true if this
- * module will respond, so the caller must not report that there are no responders. */
-bool jetstream_capture(struct jetstream_client *client, const struct subject_message *message,
-                       bool has_subscribers);
+/* Stores a message that subject_publish has accepted, if a stream captures its subject. Returns true in that
+ * case, so the caller must not report that there are no responders. */
+bool jetstream_capture(struct jetstream_client *client, const struct subject_message *message);
 
 #endif

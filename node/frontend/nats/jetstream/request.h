@@ -16,7 +16,7 @@ struct js_operation {
     const char *name; /* The tokens after "$JS.API.", such as "STREAM.INFO". */
     /* The range of the number of further tokens: a stream, a consumer, and a filter, which counts as one. */
     unsigned min_arguments, max_arguments;
-    const char *response_type;     /* Such as "stream_info". */
+    const char *response_type;     /* Such as "stream_info". If NULL, an error is a status line. */
     const struct js_field *fields; /* Checked before the handler runs, unless it is NULL. */
     void (*handle)(struct js_request *r);
 };
@@ -37,12 +37,22 @@ struct js_request {
     char *reply, *arguments;
 };
 
+/* Executes the message. `arguments` is the part of its subject after the operation's name and a dot. */
+void js_request_start(struct jetstream_client *client, const struct js_operation *operation,
+                      const char *arguments, const struct subject_message *message);
+/* Catches up with the metadata log and runs the handler again, after a conflict with another change. */
+void js_request_restart(struct js_request *r);
+/* These two detach the pending requests from an object that is about to be freed. */
+void js_requests_leave_client(struct jetstream_client *client);
+void js_requests_leave_node(struct jetstream *js);
+
 /* Allocates the zeroed `state`, after releasing the previous one. `close`, which may be NULL, runs before the
  * state is freed with the request. */
 void *js_request_state(struct js_request *r, size_t size, void (*close)(void *state));
 
-/* These three end the request. The first takes over `response`, and adds its `type`. */
+/* These four end the request. The first takes over `response`, and adds its `type`. */
 void js_request_respond(struct js_request *r, json_t *response);
+void js_request_respond_message(struct js_request *r, struct subject_message message);
 void js_request_reject(struct js_request *r, const struct js_error *error);
 void js_request_fail(struct js_request *r, enum js_error_code code, const char *format, ...)
     __attribute__((format(printf, 3, 4)));

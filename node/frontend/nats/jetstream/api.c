@@ -1,0 +1,51 @@
+/* Dispatches the messages whose subjects begin with "$JS.". */
+#include "node/frontend/nats/jetstream/stream_api.h"
+
+static const struct js_field no_fields[] = {{0}};
+
+static const struct js_operation operations[] = {
+    {"INFO", 0, 0, "account_info", no_fields, js_handle_account_info},
+    {"STREAM.CREATE", 1, 1, "stream_create", NULL, js_handle_stream_create},
+    {"STREAM.UPDATE", 1, 1, "stream_update", NULL, js_handle_stream_update},
+    {"STREAM.DELETE", 1, 1, "stream_delete", no_fields, js_handle_stream_delete},
+    {"STREAM.PURGE", 1, 1, "stream_purge", js_stream_purge_fields, js_handle_stream_purge},
+    {"STREAM.INFO", 1, 1, "stream_info", js_stream_info_fields, js_handle_stream_info},
+    {"STREAM.NAMES", 0, 0, "stream_names", js_stream_list_fields, js_handle_stream_names},
+    {"STREAM.LIST", 0, 0, "stream_list", js_stream_list_fields, js_handle_stream_list},
+    {"STREAM.MSG.GET", 1, 1, "stream_msg_get", js_message_get_fields, js_handle_message_get},
+    {"DIRECT.GET", 1, 3, NULL, js_message_get_fields, js_handle_direct_get},
+};
+
+/* Returns the tokens of `subject` that follow those of `prefix`, or NULL if it begins with others. */
+static const char *after_tokens(const char *subject, const char *prefix)
+{
+    size_t size = strlen(prefix);
+    if (strncmp(subject, prefix, size) != 0)
+        return NULL;
+    return subject[size] == '.' ? subject + size + 1 : subject[size] == '\0' ? "" : NULL;
+}
+
+static void dispatch_request(struct jetstream_client *client, const struct subject_message *message)
+{
+    const char *name = after_tokens(message->subject, "$JS.API");
+    client->js->counters[JS_REQUESTS]++;
+    for (size_t i = 0; name != NULL && i < sizeof operations / sizeof *operations; i++) {
+        const char *arguments = after_tokens(name, operations[i].name);
+        if (arguments != NULL) {
+            js_request_start(client, &operations[i], arguments, message);
+            return;
+        }
+    }
+    struct js_error error;
+    js_error_set(&error, JS_BAD_REQUEST, "%.300s is not supported", message->subject);
+    client->js->counters[JS_REQUEST_ERRORS]++;
+    js_send_json(client->js->service, message->reply, js_error_to_json(&error));
+}
+
+bool jetstream_execute(struct jetstream_client *client, const struct subject_message *message)
+{
+    if (strncmp(message->subject, "$JS.", strlen("$JS.")) != 0)
+        return false;
+    dispatch_request(client, message);
+    return true;
+}

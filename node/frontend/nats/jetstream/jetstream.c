@@ -1,0 +1,74 @@
+#include "node/frontend/nats/jetstream/jetstream.h"
+
+#include "node/base/memory.h"
+#include "node/frontend/nats/jetstream/publish.h"
+#include "node/frontend/nats/jetstream/request.h"
+#include "node/service/subjects/captures.h"
+
+#define PUBLISHES "flotilla_jetstream_publishes_total", "Messages that streams have captured, by outcome."
+
+static const struct {
+    const char *name, *help, *labels;
+} counters[JS_COUNTERS] = {
+    [JS_REQUESTS] = {"flotilla_jetstream_requests_total", "JetStream API requests, without pulls.", NULL},
+    [JS_REQUEST_ERRORS] = {"flotilla_jetstream_request_errors_total", "JetStream API requests that failed.",
+                           NULL},
+    [JS_STORED] = {PUBLISHES, "outcome=\"stored\""},
+    [JS_DUPLICATES] = {PUBLISHES, "outcome=\"duplicate\""},
+    [JS_REJECTED] = {PUBLISHES, "outcome=\"failed\""},
+};
+
+struct jetstream *jetstream_create(struct service *s)
+{
+    struct jetstream *js = memory_zalloc(sizeof *js);
+    js->service = s;
+    js->captures = captures_create(s);
+    list_init(&js->requests);
+    for (unsigned i = 0; i < JS_COUNTERS; i++)
+        metrics_add_counter(s->metrics, &js->metrics[i], counters[i].name, counters[i].help,
+                            counters[i].labels, &js->counters[i]);
+    return js;
+}
+
+void jetstream_destroy(struct jetstream *js)
+{
+    for (unsigned i = 0; i < JS_COUNTERS; i++)
+        metrics_remove(&js->metrics[i]);
+    js_requests_leave_node(js);
+    captures_destroy(js->captures);
+    bytes_close(&js->record_headers);
+    free(js);
+}
+
+struct jetstream_client *jetstream_client_create(struct jetstream *js, const struct session *session,
+                                                 void (*writable)(void *data), void *data)
+{
+    struct jetstream_client *client = memory_alloc(sizeof *client);
+    *client = (struct jetstream_client){.js = js, .session = session, .writable = writable, .data = data};
+    return client;
+}
+
+void jetstream_client_destroy(struct jetstream_client *client)
+{
+    js_requests_leave_client(client);
+    js_publisher_destroy(client->publisher);
+    env_task_cancel(client->js->service->env, &client->wake_task);
+    free(client);
+}
+
+bool jetstream_client_is_full(const struct jetstream_client *client)
+{
+    return client->request_count >= JS_CLIENT_REQUESTS_MAX || js_publisher_is_full(client->publisher);
+}
+
+static void on_wake(struct env_task *task)
+{
+    struct jetstream_client *client = container_of(task, struct jetstream_client, wake_task);
+    if (!jetstream_client_is_full(client))
+        client->writable(client->data);
+}
+
+void js_client_wake(struct jetstream_client *client)
+{
+    env_defer(client->js->service->env, &client->wake_task, on_wake);
+}

@@ -1,0 +1,178 @@
+#include "node/frontend/nats/jetstream/publish.h"
+
+#include "node/base/memory.h"
+#include "node/frontend/nats/jetstream/message.h"
+#include "node/frontend/nats/jetstream/request.h"
+#include "node/service/queues/publisher.h"
+#include "node/service/subjects/captures.h"
+#include "proto/error.h"
+#include <inttypes.h>
+
+enum {
+    PUBLISH_TIMEOUT_MS = 30000,
+    ACK_BYTES_MAX = 2 * 1024 * 1024, /* Limit on the memory of one connection's pending acknowledgements. */
+};
+
+/* A message that expects a PubAck. */
+struct pending_ack {
+    struct list node;
+    uint64_t sequence; /* The publisher's number, not the stream's. */
+    size_t size;
+    const char *stream; /* Follows `inbox`. */
+    char inbox[];
+};
+
+struct js_publisher {
+    struct jetstream_client *client;
+    struct publisher *publisher;
+    struct list acks; /* In the order of their sequences. */
+    size_t ack_bytes;
+};
+
+/* ---- responses ---- */
+
+static void send_error(struct service *s, const char *inbox, const char *stream, const struct js_error *error)
+{
+    json_t *response = js_error_to_json(error);
+    json_object_set_new(response, "stream", json_string(stream));
+    json_object_set_new(response, "seq", json_integer(0));
+    js_send_json(s, inbox, response);
+}
+
+static void send_failure(struct service *s, const struct pending_ack *ack,
+                         const struct publish_result *result)
+{
+    struct js_error error;
+    if (result->status == ERR_CONFLICT)
+        js_error_set(&error, JS_WRONG_LAST_SEQUENCE, "wrong last sequence: %" PRId64, result->offset);
+    else if (result->status == ERR_TOO_LARGE)
+        js_error_set(&error, JS_MESSAGE_TOO_LARGE, "%s", result->message);
+    else
+        js_error_from_status(&error, result->status, result->message);
+    send_error(s, ack->inbox, ack->stream, &error);
+}
+
+/* This runs for every message, so it avoids the JSON library. A topic's name needs no escaping. */
+static void send_ack(struct service *s, const struct pending_ack *ack, const struct publish_result *result)
+{
+    char text[TOPIC_NAME_MAX + 80];
+    int size = snprintf(text, sizeof text, "{\"stream\":\"%s\",\"seq\":%" PRId64 "%s", ack->stream,
+                        result->offset + 1, result->is_duplicate ? ",\"duplicate\":true}" : "}");
+    const struct subject_message message = {
+        .subject = ack->inbox, .data = (unsigned char *)text, .size = (size_t)size};
+    subject_respond(s, ack->inbox, &message);
+}
+
+/* ---- the publisher ---- */
+
+static void expect_ack(struct js_publisher *p, uint64_t sequence, const char *inbox, const char *stream)
+{
+    size_t size = sizeof(struct pending_ack) + strlen(inbox) + 1 + strlen(stream) + 1;
+    struct pending_ack *ack = memory_alloc(size);
+    ack->sequence = sequence;
+    ack->size = size;
+    ack->stream = strcpy(stpcpy(ack->inbox, inbox) + 1, stream);
+    list_push(&p->acks, &ack->node);
+    p->ack_bytes += size;
+}
+
+static struct pending_ack *first_ack(const struct js_publisher *p)
+{
+    return list_empty(&p->acks) ? NULL : LIST_ITEM(list_first(&p->acks), struct pending_ack, node);
+}
+
+static void on_completed(void *data, const struct publish_result *result)
+{
+    struct js_publisher *p = data;
+    struct jetstream *js = p->client->js;
+    js->counters[result->status != 0 ? JS_REJECTED : result->is_duplicate ? JS_DUPLICATES : JS_STORED]++;
+    struct pending_ack *ack = first_ack(p);
+    if (ack == NULL || ack->sequence != result->sequence)
+        return;
+    if (p->ack_bytes >= ACK_BYTES_MAX)
+        js_client_wake(p->client);
+    p->ack_bytes -= ack->size;
+    list_remove(&ack->node);
+    if (result->status == 0)
+        send_ack(js->service, ack, result);
+    else
+        send_failure(js->service, ack, result);
+    free(ack);
+}
+
+static void on_writable(void *data)
+{
+    struct js_publisher *p = data;
+    js_client_wake(p->client);
+}
+
+static struct js_publisher *publisher_of(struct jetstream_client *client)
+{
+    if (client->publisher != NULL)
+        return client->publisher;
+    struct js_publisher *p = client->publisher = memory_zalloc(sizeof *p);
+    const struct publisher_options options = {.vhost = VHOST_DEFAULT,
+                                              .timeout_ms = PUBLISH_TIMEOUT_MS,
+                                              .skips_quota = true,
+                                              .data = p,
+                                              .completed = on_completed,
+                                              .writable = on_writable};
+    p->client = client;
+    p->publisher = publisher_create(client->session, &options);
+    list_init(&p->acks);
+    return p;
+}
+
+bool js_publisher_is_full(const struct js_publisher *p)
+{
+    return p != NULL && (p->ack_bytes >= ACK_BYTES_MAX || publisher_is_full(p->publisher));
+}
+
+void js_publisher_destroy(struct js_publisher *p)
+{
+    if (p == NULL)
+        return;
+    publisher_destroy(p->publisher);
+    for (struct pending_ack *ack; (ack = first_ack(p)) != NULL; free(ack))
+        list_remove(&ack->node);
+    free(p);
+}
+
+/* ---- capturing ---- */
+
+static bool store(struct jetstream_client *client, const struct capture *stream,
+                  const struct subject_message *message, const char *inbox, struct js_error *error)
+{
+    struct js_incoming incoming;
+    if (message->size > stream->max_message_bytes)
+        return js_error_set(error, JS_MESSAGE_TOO_LARGE, "message size exceeds maximum allowed");
+    if (!js_message_to_record(message, stream->topic, &client->js->record_headers, &incoming, error))
+        return false;
+    /* The last sequence equals the next offset. */
+    const struct publication publication = {.exchange = "",
+                                            .routing_key = message->subject,
+                                            .record = incoming.record,
+                                            .topic = {.name = stream->topic,
+                                                      .has_expected_offset = incoming.has_last_sequence,
+                                                      .expected_offset = incoming.last_sequence}};
+    struct js_publisher *p = publisher_of(client);
+    uint64_t sequence = publisher_send(p->publisher, &publication);
+    if (inbox != NULL)
+        expect_ack(p, sequence, inbox, stream->topic);
+    return true;
+}
+
+bool jetstream_capture(struct jetstream_client *client, const struct subject_message *message)
+{
+    struct jetstream *js = client->js;
+    const struct capture *stream = captures_find(js->captures, message->subject);
+    if (stream == NULL)
+        return false;
+    const char *inbox = stream->acknowledges ? message->reply : NULL;
+    struct js_error error;
+    if (!store(client, stream, message, inbox, &error)) {
+        js->counters[JS_REJECTED]++;
+        send_error(js->service, inbox, stream->topic, &error);
+    }
+    return true;
+}

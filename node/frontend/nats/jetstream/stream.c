@@ -1,0 +1,95 @@
+#include "node/frontend/nats/jetstream/stream.h"
+
+#include "node/frontend/nats/jetstream/stream_config.h"
+#include "node/service/queues/definitions.h"
+#include "node/service/subjects/captures.h"
+#include "proto/error.h"
+#include <inttypes.h>
+
+const struct topic_meta *js_stream_require(struct js_request *r, enum acl_operation operation)
+{
+    const struct topic_meta *topic;
+    if (view_topic_by_name(&r->session, operation, r->stream, strlen(r->stream), &topic) != 0) {
+        js_request_fail(r, JS_DENIED, "user '%s' lacks the right to %s on topic '%s'", r->session.user,
+                        acl_operation_name(operation), r->stream);
+        return NULL;
+    }
+    return js_request_failed(r, topic_captures(topic) ? 0 : ERR_UNKNOWN_TOPIC, NULL) ? NULL : topic;
+}
+
+static json_t *server_name(uint32_t node_id)
+{
+    return json_sprintf("flotilla-%" PRIu32, node_id);
+}
+
+static bool is_in_sync(const struct partition_view *view, uint32_t node_id)
+{
+    for (unsigned i = 0; i < view->in_sync_count; i++)
+        if (view->in_sync[i] == node_id)
+            return true;
+    return false;
+}
+
+json_t *js_stream_cluster(const struct service *s, const struct topic_meta *stream)
+{
+    const struct partition_meta *partition = &stream->partitions[0];
+    struct partition_view view;
+    view_partition(s, partition, &view);
+    uint32_t leader = view.leader_is_alive ? view.leader_id : 0;
+    json_t *followers = json_array();
+    for (unsigned i = 0; i < partition->replica_count; i++) {
+        uint32_t id = partition->replicas[i];
+        if (id != leader)
+            json_array_append_new(followers, json_pack("{s:o,s:b,s:b,s:i}", "name", server_name(id),
+                                                       "current", is_in_sync(&view, id), "offline",
+                                                       !view_node_is_alive(s, id), "active", 0));
+    }
+    return json_pack("{s:s,s:o*,s:o}", "name", "flotilla", "leader", leader != 0 ? server_name(leader) : NULL,
+                     "replicas", followers);
+}
+
+struct consumer_count {
+    const char *stream;
+    int count;
+};
+
+static void count_consumer(void *data, const struct queue_meta *q)
+{
+    struct consumer_count *c = data;
+    size_t size = strlen(c->stream);
+    c->count += strcmp(q->vhost, VHOST_DEFAULT) == 0 && strncmp(q->name, c->stream, size) == 0 &&
+                q->name[size] == ':';
+}
+
+int js_stream_consumer_count(const struct session *session, const struct topic_meta *stream)
+{
+    struct consumer_count c = {.stream = stream->name};
+    view_each_queue_of_topic(session, stream->id, count_consumer, &c);
+    return c.count;
+}
+
+void js_stream_info_set_state(json_t *info, const struct partition_summary *summary)
+{
+    json_t *state = json_object_get(info, "state");
+    int64_t count = summary->end_offset - summary->start_offset;
+    json_object_set_new(state, "messages", json_integer(count));
+    json_object_set_new(state, "bytes", json_integer(count > 0 ? (json_int_t)summary->size_bytes : 0));
+    json_object_set_new(state, "first_seq",
+                        json_integer(summary->end_offset > 0 ? summary->start_offset + 1 : 0));
+    json_object_set_new(state, "first_ts", js_time(summary->first_timestamp_ms));
+    json_object_set_new(state, "last_seq", json_integer(summary->end_offset));
+    json_object_set_new(state, "last_ts", js_time(summary->last_timestamp_ms));
+}
+
+json_t *js_stream_info(const struct session *session, const struct topic_meta *stream)
+{
+    struct service *s = session->service;
+    const char *created = topic_setting(stream, LABEL_CREATED);
+    json_t *info = json_pack("{s:o,s:o,s:{s:i},s:o,s:o}", "config", stream_config_to_json(s, stream),
+                             "created", js_time(created != NULL ? strtoll(created, NULL, 10) : 0), "state",
+                             "consumer_count", js_stream_consumer_count(session, stream), "cluster",
+                             js_stream_cluster(s, stream), "ts", js_time(env_wall_ms(s->env)));
+    js_stream_info_set_state(info,
+                             &(struct partition_summary){.first_timestamp_ms = -1, .last_timestamp_ms = -1});
+    return info;
+}

@@ -1,0 +1,36 @@
+/* Translates between a stream's configuration and the settings of its topic. The topic is the only copy, so a
+ * stream also reports what another protocol has changed. */
+#ifndef FRONTEND_NATS_JETSTREAM_STREAM_CONFIG_H
+#define FRONTEND_NATS_JETSTREAM_STREAM_CONFIG_H
+
+#include "node/frontend/nats/jetstream/fields.h"
+#include "node/service/metadata_view.h"
+
+#define LABEL_CREATED      "label.nats.created" /* In ms since the epoch. */
+#define LABEL_DENY_PURGE   "label.nats.deny_purge"
+#define LABEL_ALLOW_DIRECT "label.nats.allow_direct"
+
+enum { STREAM_SETTINGS_MAX = 16 };
+
+/* It starts out zeroed, and owns the values of its settings. */
+struct stream_config {
+    struct topic_config_entry settings[STREAM_SETTINGS_MAX];
+    size_t count;
+    uint32_t replicas; /* 0 leaves the number to the cluster. */
+};
+
+/* Checks the configuration in `body`, and writes its defaults into `body`. */
+bool stream_config_parse(struct stream_config *config, const char *name, json_t *body,
+                         struct js_error *error);
+void stream_config_close(struct stream_config *config);
+bool stream_config_equals(const struct stream_config *config, const struct service *s,
+                          const struct topic_meta *stream);
+/* Returns false if the existing topic, which need not be a stream yet, cannot get this configuration. */
+bool stream_config_check_change(const struct stream_config *config, const struct topic_meta *topic,
+                                struct js_error *error);
+/* Adds the settings that have no field, but that a stream depends on. `topic` is NULL for a new one. */
+void stream_config_complete(struct stream_config *config, const struct topic_meta *topic, int64_t now_ms);
+
+json_t *stream_config_to_json(const struct service *s, const struct topic_meta *stream);
+
+#endif
