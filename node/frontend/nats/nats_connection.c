@@ -64,6 +64,8 @@ static void detach(struct connection *base)
     struct nats_connection *c = nats_connection_of(base);
     struct env *env = base->server->env;
     nats_unsubscribe_all(c);
+    if (c->jetstream != NULL)
+        jetstream_client_destroy(c->jetstream);
     c->jetstream = NULL;
     if (c->waits & NATS_WAIT_METADATA)
         discovery_stop(&c->metadata_wait);
@@ -184,10 +186,17 @@ static const char *detect_foreign(const void *first)
 
 /* ---- the start of a connection ---- */
 
+static void on_jetstream_writable(void *data)
+{
+    nats_connection_end_wait(data, NATS_WAIT_JETSTREAM);
+}
+
 void nats_connection_establish(struct nats_connection *c)
 {
     struct env *env = c->base.server->env;
     c->base.state = CONNECTION_OPEN;
+    c->jetstream =
+        jetstream_client_create(c->frontend->jetstream, &c->base.session, on_jetstream_writable, c);
     if (!connection_is_leaving(&c->base))
         env_timer_stop(env, &c->base.timer);
     env_timer_start(env, &c->ping, NATS_PING_INTERVAL_MS * NS_PER_MS, on_ping_timer);

@@ -34,6 +34,7 @@ void *nats_frontend_start(struct server *s)
 {
     struct nats_frontend *f = memory_zalloc(sizeof(*f));
     f->server = s;
+    f->jetstream = jetstream_create(s->service);
     list_init(&f->informed);
     add_metrics(s->metrics, f);
     return f;
@@ -51,5 +52,6 @@ void nats_frontend_stop(struct server *s, void *state)
     metrics_remove(&f->no_responders_metric);
     env_timer_stop(s->env, &f->info_poll);
     slice_unref(&f->large_payload);
+    jetstream_destroy(f->jetstream);
     free(f);
 }

@@ -64,6 +64,7 @@ void nats_update_flow(struct connection *base)
     if (c->jetstream == NULL || paused == c->pulls_paused)
         return;
     c->pulls_paused = paused;
+    jetstream_client_pause(c->jetstream, paused);
 }
 
 static void on_close_slow(struct env_task *task)

@@ -40,6 +40,8 @@ static void apply_backpressure(struct nats_connection *c)
     c->space_wait = (struct subject_wait){.data = c, .cb = on_space};
     if (subject_wait_for_space(c->base.server->service, &c->space_wait))
         nats_connection_begin_wait(c, NATS_WAIT_SPACE);
+    if (jetstream_client_is_full(c->jetstream))
+        nats_connection_begin_wait(c, NATS_WAIT_JETSTREAM);
     delay_reading(c, c->frontend->has_lagging_subscriber ? LAGGING_SUBSCRIBER_DELAY_MS : 0);
 }
 
@@ -62,8 +64,12 @@ static void report_no_responders(struct nats_connection *c, const struct subject
 /* Returns the same results as subject_publish. */
 static int route(struct nats_connection *c, const struct subject_message *message)
 {
-    /* The branch nats-jetstream-calls has one commit with all calls to jetstream.h; cherry-pick it. */
+    /* JetStream comes first, because the subject of its requests can end in a filter with wildcards. */
+    if (strlen(message->subject) <= SUBJECT_MAX && jetstream_execute(c->jetstream, message))
+        return 0;
     int rv = subject_publish(&c->base.session, message);
+    if ((rv == 0 || rv == ERR_NO_ROUTE) && jetstream_capture(c->jetstream, message))
+        return 0;
     return rv;
 }
 

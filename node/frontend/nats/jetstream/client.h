@@ -25,6 +25,7 @@ struct jetstream_client {
     const struct session *session;
     size_t request_count;
     struct js_publisher *publisher; /* NULL until the first publish. */
+    bool is_paused;                 /* See jetstream_client_pause. */
 
     void (*writable)(void *data);
     void *data;

@@ -61,6 +61,11 @@ bool jetstream_client_is_full(const struct jetstream_client *client)
     return client->request_count >= JS_CLIENT_REQUESTS_MAX || js_publisher_is_full(client->publisher);
 }
 
+void jetstream_client_pause(struct jetstream_client *client, bool paused)
+{
+    client->is_paused = paused;
+}
+
 static void on_wake(struct env_task *task)
 {
     struct jetstream_client *client = container_of(task, struct jetstream_client, wake_task);
