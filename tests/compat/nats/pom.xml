@@ -5,6 +5,6 @@
   <version>1</version>
   <packaging>pom</packaging>
   <dependencies>
-    <dependency><groupId>io.nats</groupId><artifactId>jnats</artifactId><version>2.21.4</version></dependency>
+    <dependency><groupId>io.nats</groupId><artifactId>jnats</artifactId><version>2.26.0</version></dependency>
   </dependencies>
 </project>
