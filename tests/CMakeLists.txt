@@ -328,6 +328,10 @@ endif()
 add_test(NAME bench/features COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/bench/features/run --build ${CMAKE_BINARY_DIR} --smoke)
 set_tests_properties(bench/features PROPERTIES TIMEOUT 900 RUN_SERIAL ON SKIP_RETURN_CODE 77 LABELS long)
 
+# A short run of the NATS benchmark, which tests the benchmark itself.
+add_test(NAME bench/nats COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/bench/nats/run --build ${CMAKE_BINARY_DIR} --seconds 0.3)
+set_tests_properties(bench/nats PROPERTIES TIMEOUT 900 RUN_SERIAL ON SKIP_RETURN_CODE 77 LABELS long)
+
 # The Kafka benchmark (./run bench kafka) is built only if librdkafka is installed.
 if(RDKAFKA_FOUND)
   add_executable(bench_kafka bench/bench_kafka.c bench/kafka_client.c bench/kafka_consume.c
