@@ -1,0 +1,216 @@
+"""One adapter for each protocol. All of them meet in one topic, which is also a JetStream stream.
+
+send(message) returns after the confirmation. receive() waits briefly, and acknowledges and returns the next messages of the topic.
+An adapter translates only what docs/reference/messages.md asks of an application."""
+import asyncio
+import base64
+import collections
+import json
+import subprocess
+import urllib.request
+
+import boto3
+import confluent_kafka
+import nats
+import pika
+
+TOPIC = "matrix"
+KEY_HEADER = "flotilla-key"
+TIMEOUT_S = 30
+
+# The body is bytes, the key is text or None, and the headers map text to text.
+Message = collections.namedtuple("Message", "body key headers")
+
+
+def encode(data):
+    return base64.b64encode(data).decode()
+
+
+def headers_with_key(message):
+    return {**message.headers, **({KEY_HEADER: message.key} if message.key else {})}
+
+
+def from_headers(body, headers):
+    return Message(body, headers.pop(KEY_HEADER, None), headers)
+
+
+def from_json(fields, body):
+    return Message(fields[body].encode() if body in fields else base64.b64decode(fields[body + "_base64"]), fields.get("key"),
+                   {header["name"]: header["value"] for header in fields["headers"]})
+
+
+def from_record(record):
+    if record.error():
+        raise confluent_kafka.KafkaException(record.error())
+    return Message(record.value(), record.key() and record.key().decode(), {name: value.decode() for name, value in record.headers()})
+
+
+class Adapter:
+    send = None
+    added_headers = ()  # The protocol adds these to each message that it sends.
+
+    def __init__(self, cluster):
+        self.cluster = cluster
+        self.open()
+
+    def address(self, variable):
+        return self.cluster.environment[variable].split(",")[0]
+
+    def attach(self, queue):
+        self.cluster.flotilla("queue", "create", queue, "--topic", TOPIC, "--start", "earliest")
+
+    def close(self):
+        pass
+
+
+class Nats(Adapter):
+    name = "NATS"
+
+    def open(self):
+        self.wait = asyncio.new_event_loop().run_until_complete
+        self.connection = self.wait(nats.connect(self.address("NATS_URL")))
+        self.js = self.connection.jetstream(timeout=TIMEOUT_S)
+        self.wait(self.js.add_stream(name=TOPIC, subjects=["orders.>"]))
+        self.consumer = self.wait(self.js.pull_subscribe("", self.name, TOPIC))
+
+    def send(self, message):
+        self.wait(self.js.publish("orders.new", message.body, headers=headers_with_key(message)))
+
+    def receive(self):
+        try:
+            [message] = self.wait(self.consumer.fetch())
+        except asyncio.TimeoutError:
+            return []
+        self.wait(message.ack_sync(TIMEOUT_S))
+        return [from_headers(message.data, message.headers)]
+
+    def close(self):
+        self.wait(self.connection.close())
+
+
+class Native(Adapter):
+    name = "native"
+
+    def open(self):
+        self.attach(self.name)
+
+    def send(self, message):
+        subprocess.run(["flotilla", "queue", "send", self.name, "--file", "-", *(["--key", message.key] if message.key else []),
+                        *("--header=%s=%s" % header for header in message.headers.items())],
+                       input=message.body, env=self.cluster.environment, check=True, capture_output=True)
+
+    def receive(self):
+        return [from_json(json.loads(self.cluster.flotilla("queue", "receive", self.name, "--json")), "body")]
+
+
+class Kafka(Adapter):
+    name = "Kafka"
+
+    def open(self):
+        settings = {"bootstrap.servers": self.address("KAFKA_BOOTSTRAP")}
+        self.producer = confluent_kafka.Producer({**settings, "compression.type": "zstd", "enable.idempotence": True})
+        self.consumer = confluent_kafka.Consumer({**settings, "group.id": self.name, "auto.offset.reset": "earliest"})
+        self.consumer.subscribe([TOPIC])
+
+    def send(self, message):
+        errors = []
+        self.producer.produce(TOPIC, message.body, message.key, headers=message.headers, on_delivery=lambda error, _: errors.append(error))
+        self.producer.flush(TIMEOUT_S)
+        assert errors == [None], errors
+
+    def receive(self):
+        return map(from_record, self.consumer.consume(1, 1))
+
+    def close(self):
+        self.consumer.close()
+        del self.producer
+
+
+class ShareGroup(Adapter):
+    name = "share group"
+
+    def open(self):
+        self.attach("share@" + TOPIC)
+        self.consumer = confluent_kafka.ShareConsumer({"bootstrap.servers": self.address("KAFKA_BOOTSTRAP"), "group.id": "share"})
+        self.consumer.subscribe([TOPIC])
+
+    def receive(self):
+        return map(from_record, self.consumer.poll(1))
+
+    def close(self):
+        self.consumer.close()
+
+
+class Amqp(Adapter):
+    name = "AMQP"
+    PROPERTIES = {"content_type": "content-type", "correlation_id": "correlation-id"}
+
+    def open(self):
+        self.attach(self.name)
+        self.channel = pika.BlockingConnection(pika.URLParameters(self.address("AMQP_URL"))).channel()
+        self.channel.confirm_delivery()
+
+    def send(self, message):
+        headers = headers_with_key(message)
+        properties = {field: headers.pop(name, None) for field, name in self.PROPERTIES.items()}
+        self.channel.basic_publish("", self.name, message.body, pika.BasicProperties(headers=headers, **properties), mandatory=True)
+
+    def receive(self):
+        method, properties, body = next(self.channel.consume(self.name, auto_ack=True, inactivity_timeout=1))
+        if not method:
+            return []
+        headers = {name: value for field, name in self.PROPERTIES.items() if (value := getattr(properties, field))}
+        return [from_headers(body, {**(properties.headers or {}), **headers})]
+
+    def close(self):
+        self.channel.connection.close()
+
+
+class Http(Adapter):
+    name = "HTTP"
+
+    def open(self):
+        self.attach(self.name)
+
+    def post(self, operation, **fields):
+        url = "%s/v1/queues/%s/%s" % (self.address("FLOTILLA_HTTP"), self.name, operation)
+        with urllib.request.urlopen(url, json.dumps(fields).encode(), TIMEOUT_S) as response:
+            return json.loads(response.read() or "{}")
+
+    def send(self, message):
+        self.post("messages", value_base64=encode(message.body), headers=message.headers, **({"key": message.key} if message.key else {}))
+
+    def receive(self):
+        for fields in self.post("receive", wait_ms=1000)["messages"]:
+            self.post("settle", receipt=fields["receipt"])
+            yield from_json(fields, "value")
+
+
+class Sqs(Adapter):
+    name = "SQS"
+    added_headers = ("message-id",)
+
+    def open(self):
+        self.attach(self.name)
+        self.sqs = boto3.client("sqs", "us-east-1", endpoint_url=self.address("SQS_ENDPOINT"), aws_access_key_id="any",
+                                aws_secret_access_key="any")
+        self.url = self.sqs.get_queue_url(QueueName=self.name)["QueueUrl"]
+
+    def send(self, message):
+        try:
+            body, headers = message.body.decode(), message.headers
+        except UnicodeDecodeError:
+            body, headers = encode(message.body), {**message.headers, "flotilla-encoding": "base64"}
+        self.sqs.send_message(QueueUrl=self.url, MessageBody=body, **({"MessageGroupId": message.key} if message.key else {}),
+                              MessageAttributes={name: {"DataType": "String", "StringValue": value} for name, value in headers.items()})
+
+    def receive(self):
+        for fields in self.sqs.receive_message(QueueUrl=self.url, WaitTimeSeconds=1, MessageAttributeNames=["All"],
+                                               MessageSystemAttributeNames=["All"]).get("Messages", []):
+            self.sqs.delete_message(QueueUrl=self.url, ReceiptHandle=fields["ReceiptHandle"])
+            headers = {name: value["StringValue"] for name, value in fields["MessageAttributes"].items()}
+            body = base64.b64decode(fields["Body"]) if headers.pop("flotilla-encoding", None) else fields["Body"].encode()
+            yield Message(body, fields["Attributes"].get("MessageGroupId"), headers)
+
+
+ADAPTERS = [Nats, Native, Kafka, ShareGroup, Amqp, Http, Sqs]  # The first creates the topic.
