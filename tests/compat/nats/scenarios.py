@@ -266,15 +266,14 @@ def rejections(case):
 def access_control(case):
     login = case.name, secrets.token_hex()
 
-    def grant(*resource):
-        case.cluster.flotilla("acl", "grant", case.name, "--operation", "all", *resource)
+    def grant(resource):
+        case.cluster.flotilla("acl", "grant", case.name, "--operation", "all", resource, case.name, "--prefix")
 
     def is_reported(text):
         eventually(lambda: " ".join(client("errors")).lower(), lambda errors: text in errors)
 
     case.cluster.flotilla("user", "create", case.name, "--new-password-file", "/dev/stdin", input=login[1])
-    grant("--subject", case / "*")
-    grant("--subject", "_INBOX.*")
+    grant("--subject")
     client, responder = (eventually(lambda: case.connect(node, *login)) for node in (1, 2))
     fails(lambda: case.connect(3, case.name, "wrong"), "(?i)authorization violation")
     responder("subscribe", case / "service", "-", 0)
@@ -287,7 +286,7 @@ def access_control(case):
     for resource, command in (("--topic", ("add-stream", case.config(subjects=[case / "stored"]))),
                               ("--queue", ("add-consumer", case.name, durable("worker")))):
         fails(lambda: responder(*command), "(?i)denied|permission|not authorized")
-        grant(resource, case.name + "*")
+        grant(resource)
         eventually(lambda: responder(*command))
     responder("store", case / "stored", "-", "allowed")
     responder("bind", case.name, "worker")
