@@ -234,6 +234,43 @@ static struct value is_like(struct evaluation *ev, struct value text, const int1
     return null;
 }
 
+static size_t token_size(struct value text, size_t at)
+{
+    const unsigned char *dot = memchr(text.bytes + at, '.', text.size - at);
+    return (dot != NULL ? (size_t)(dot - text.bytes) : text.size) - at;
+}
+
+static bool tokens_match(struct value text, struct value pattern)
+{
+    size_t at = 0, pattern_at = 0;
+    while (at <= text.size && pattern_at <= pattern.size) {
+        const unsigned char *wanted = pattern.bytes + pattern_at;
+        size_t size = token_size(text, at), wanted_size = token_size(pattern, pattern_at);
+        if (pattern_at + 1 == pattern.size && *wanted == '>')
+            return size > 0;
+        bool is_wildcard = wanted_size == 1 && *wanted == '*';
+        if (is_wildcard ? size == 0 : size != wanted_size || memcmp(text.bytes + at, wanted, size) != 0)
+            return false;
+        at += size + 1;
+        pattern_at += wanted_size + 1;
+    }
+    return at > text.size && pattern_at > pattern.size;
+}
+
+static struct value matches_any(struct evaluation *ev, struct value text, const struct expression *patterns)
+{
+    if (!is_string(text))
+        return text.type == VALUE_NULL ? null : boolean(false);
+    for (const struct expression *pattern = patterns; pattern != NULL; pattern = pattern->next) {
+        if (text.size > ev->like_steps_left)
+            return null;
+        ev->like_steps_left -= text.size;
+        if (tokens_match(text, pattern->value))
+            return boolean(true);
+    }
+    return boolean(false);
+}
+
 /* Evaluates AND, for which one false operand is decisive, or OR, for which one true operand is. */
 static struct value connect(struct evaluation *ev, const struct expression *e, bool decisive)
 {
@@ -291,6 +328,8 @@ static struct value evaluate(struct evaluation *ev, const struct expression *e)
         return boolean(evaluate(ev, e->left).type == VALUE_NULL);
     case EXPRESSION_LIKE:
         return is_like(ev, evaluate(ev, e->left), e->pattern);
+    case EXPRESSION_MATCHES:
+        return matches_any(ev, evaluate(ev, e->left), e->right);
     }
     return null;
 }

@@ -23,6 +23,8 @@ struct selector;
  * empty text matches every record. */
 int selector_compile(const char *text, struct selector **selector, char *message, size_t message_size);
 void selector_destroy(struct selector *selector); /* Accepts NULL. */
+/* Returns the feature level from which on every node can compile the selector. */
+uint32_t selector_level(const struct selector *selector);
 /* Returns true if the condition is true. A missing field is NULL, which makes a comparison unknown. */
 bool selector_matches(const struct selector *selector, const struct record *record);
 

@@ -4,13 +4,15 @@
  *    and       = not {AND not}
  *    not       = NOT not | predicate
  *    predicate = sum [comparison sum | IS [NOT] NULL | [NOT] BETWEEN sum AND sum
- *                    | [NOT] IN "(" sum {"," sum} ")" | [NOT] LIKE string [ESCAPE string]]
+ *                    | [NOT] IN "(" sum {"," sum} ")" | [NOT] LIKE string [ESCAPE string]
+ *                    | [NOT] MATCHES (string | "(" string {"," string} ")")]
  *    sum       = product {("+" | "-") product}
  *    product   = factor {("*" | "/") factor}
  *    factor    = ("+" | "-") factor | "(" or ")" | literal | identifier
  *
  * After the first error the parser sees only the end of the text, so every function returns quickly, and with
  * a valid expression. */
+#include "node/base/feature_level.h"
 #include "node/base/memory.h"
 #include "node/queue/records/selector_lexer.h"
 #include "proto/error.h"
@@ -27,6 +29,7 @@ struct parser {
     struct token token;
     struct arena *arena;
     unsigned depth;
+    uint32_t level;
     bool failed;
     char *message;
     size_t message_size;
@@ -392,6 +395,25 @@ static struct expression *parse_like(struct parser *p, const struct expression *
     return e;
 }
 
+static struct expression *parse_pattern(struct parser *p)
+{
+    return p->token.kind == TOKEN_STRING ? make_literal(p, take_string(p))
+                                         : fail(p, "a pattern in single quotes");
+}
+
+/* MATCHES is not a reserved word, because existing filters may name such a header. */
+static struct expression *parse_matches(struct parser *p, const struct expression *left)
+{
+    bool is_list = accept(p, "(");
+    struct expression *patterns = parse_pattern(p);
+    for (struct expression *last = patterns, *item; is_list && accept(p, ","); last = item)
+        last->next = item = parse_pattern(p);
+    if (is_list)
+        expect(p, ")", "a comma or )");
+    p->level = FEATURE_NATS;
+    return make(p, EXPRESSION_MATCHES, left, patterns);
+}
+
 static struct expression *parse_predicate(struct parser *p)
 {
     struct token first = p->token;
@@ -413,8 +435,11 @@ static struct expression *parse_predicate(struct parser *p)
     } else if (accept(p, "LIKE")) {
         require(p, first, left, TYPE_STRING);
         e = parse_like(p, left);
+    } else if (accept(p, "MATCHES")) {
+        require(p, first, left, TYPE_STRING);
+        e = parse_matches(p, left);
     } else {
-        return is_negated ? fail(p, "BETWEEN, IN or LIKE") : left;
+        return is_negated ? fail(p, "BETWEEN, IN, LIKE or MATCHES") : left;
     }
     return is_negated ? make(p, EXPRESSION_NOT, e, NULL) : e;
 }
@@ -464,6 +489,7 @@ int selector_compile(const char *text, struct selector **selector, char *message
     struct parser p = {.text = text,
                        .token = token_at(text),
                        .arena = &s->arena,
+                       .level = FEATURE_QUEUES,
                        .message = message,
                        .message_size = message_size};
     s->root = parse_selector(&p);
@@ -471,8 +497,14 @@ int selector_compile(const char *text, struct selector **selector, char *message
         selector_destroy(s);
         return ERR_INVALID_SELECTOR;
     }
+    s->level = p.level;
     *selector = s;
     return 0;
+}
+
+uint32_t selector_level(const struct selector *selector)
+{
+    return selector->level;
 }
 
 void selector_destroy(struct selector *selector)

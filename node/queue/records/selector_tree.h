@@ -45,6 +45,7 @@ enum expression_kind {
     EXPRESSION_IN,      /* `right` is a list. */
     EXPRESSION_IS_NULL, /* `left` */
     EXPRESSION_LIKE,    /* `left` and `pattern` */
+    EXPRESSION_MATCHES, /* `right` is a list of literals. */
 };
 
 enum { ORDER_LESS = 1, ORDER_EQUAL = 2, ORDER_GREATER = 4 };
@@ -65,6 +66,7 @@ struct expression {
 struct selector {
     struct arena arena; /* Holds the tree. */
     const struct expression *root;
+    uint32_t level;
 };
 
 #endif

@@ -22,6 +22,16 @@ static int check_count(struct definition_op *op, size_t count)
                    count, op->name, QUEUE_SETTINGS_MAX);
 }
 
+static int require_level(struct definition_op *op, const char *feature, unsigned level)
+{
+    char reason[256];
+    if (metadata_feature_level(op_metadata(op)) >= level)
+        return 0;
+    snprintf(reason, sizeof(reason), "%.64s needs feature level %u; run `flotilla cluster upgrade`", feature,
+             level);
+    return op_confirm(op, fail_for_queue(op, ERR_UNSUPPORTED, reason));
+}
+
 static int parse_settings(struct definition_op *op, const struct queue_setting *set, size_t count,
                           struct queue_settings *settings)
 {
@@ -31,15 +41,9 @@ static int parse_settings(struct definition_op *op, const struct queue_setting *
         return fail_for_queue(op, rc, reason);
     if (settings->dead_letter_queue != NULL && strcmp(settings->dead_letter_queue, op->name) == 0)
         return fail_for_queue(op, ERR_INVALID_CONFIG, "dead-letter-queue must be another queue");
-    for (size_t i = 0; i < count; i++) {
-        unsigned level = queue_setting_level(set[i].name);
-        if (metadata_feature_level(op_metadata(op)) >= level)
-            continue;
-        snprintf(reason, sizeof(reason), "%.64s needs feature level %u; run `flotilla cluster upgrade`",
-                 set[i].name, level);
-        return op_confirm(op, fail_for_queue(op, ERR_UNSUPPORTED, reason));
-    }
-    return 0;
+    for (size_t i = 0; i < count && rc == 0; i++)
+        rc = require_level(op, set[i].name, queue_setting_level(set[i].name));
+    return rc;
 }
 
 /* A webhook reads the queue on behalf of the user who sets its URL. */
@@ -165,19 +169,27 @@ static int compare_existing(struct definition_op *op, const struct queue_meta *q
                    op->name, op->vhost, value);
 }
 
-static int check_attachment(struct definition_op *op, const struct queue_settings *settings)
+static int check_filter(struct definition_op *op, const char *filter)
 {
     char reason[256];
-    struct selector *selector = NULL;
+    struct selector *selector;
+    int rc = selector_compile(filter, &selector, reason, sizeof(reason));
+    if (rc != 0)
+        return fail_for_queue(op, rc, reason);
+    unsigned level = selector_level(selector);
+    selector_destroy(selector);
+    return require_level(op, "this filter", level);
+}
+
+static int check_attachment(struct definition_op *op, const struct queue_settings *settings)
+{
     int rc = op_require(op, ACL_READ, ACL_TOPIC, settings->topic);
     if (rc == 0 && is_dead_letter_target(op)) /* The dead letters would be written to the topic. */
         rc = op_require(op, ACL_WRITE, ACL_TOPIC, settings->topic);
+    if (rc == 0 && settings->filter != NULL)
+        rc = check_filter(op, settings->filter);
     if (rc != 0)
         return rc;
-    if (settings->filter != NULL &&
-        (rc = selector_compile(settings->filter, &selector, reason, sizeof(reason))) != 0)
-        return fail_for_queue(op, rc, reason);
-    selector_destroy(selector);
     if (metadata_lacks_events_topic(op_metadata(op), settings->topic))
         return op_create_events_topic(op);
     const struct topic_meta *topic = metadata_topic(op_metadata(op), settings->topic);
