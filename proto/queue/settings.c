@@ -95,6 +95,8 @@ static const struct key keys[] = {
      SIZE, FIELD(max_message_bytes), LIMIT(0, INT64_MAX), .level = 9},
     {{"max-in-flight", "none", "The limit on leased messages in each partition.", false},
      NUMBER, FIELD(max_in_flight), LIMIT(1, INT64_MAX), .level = 9},
+    {{"count-backlog", "false", "Makes the leader read the backlog ahead, so that a queue with a filter counts its ready messages exactly.", false},
+     CHOICE, FIELD(counts_backlog), BOOLEAN, .level = 9},
     {{"single-active-consumer", "false", "Delivers to one consumer at a time.", false},
      CHOICE, FIELD(single_active_consumer), BOOLEAN},
     {{"rate", "none", "The limit on deliveries per second, over all partitions.", false},

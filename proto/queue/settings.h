@@ -81,6 +81,7 @@ struct queue_settings {
     const char *start_offsets; /* start-offsets: such as "0:120,3:77"; overrides start and start-time */
     int64_t start_time_ms;     /* start-time: in ms since the epoch; excludes start=earliest [none] */
     int64_t max_in_flight;     /* max-in-flight: limit on leased messages, per partition [none] */
+    bool counts_backlog;       /* count-backlog: read ahead to count the ready messages [false] */
     int64_t delay_ms;          /* delay: for messages without their own; only for own storage [0] */
     int64_t max_message_bytes; /* max-message-bytes: limit on a body; only for own storage [none] */
     enum queue_dead_letter_on dead_letter_on; /* dead-letter-on: all, failed [all] */

@@ -21,6 +21,10 @@ struct queue_stats {
     bool is_estimate; /* True if `ready` is an upper limit, because a filter has not seen all records yet. */
     uint64_t oldest_age_ms; /* Age of the oldest message that is ready or in flight; 0 if there is none. */
     uint32_t consumers;
+    /* Only a describe counts these unsettled messages. */
+    uint64_t returned;    /* Ready again after a delivery. */
+    uint64_t attempted;   /* Delivered at least once, and not moving. */
+    uint64_t redelivered; /* Delivered more than once, and not moving. */
 
     /* Totals since the queue was created. They survive a change of leader. Each settled message is in one of
      * `acknowledged` (or redriven), `dead_lettered`, `dropped` (a dead letter that no queue received),

@@ -133,6 +133,22 @@ static struct length ready_length(const struct served_queue *q)
                            q->limits->backlog.bytes + (int64_t)open->ready_bytes};
 }
 
+void limits_count(struct served_queue *q)
+{
+    if (q->settings.counts_backlog)
+        q->is_waiting |= !count_backlog(q);
+}
+
+int64_t limits_counted_end(const struct served_queue *q)
+{
+    return max_i64(q->limits->counted_end, queue_state_lowest_cursor(q->state));
+}
+
+uint64_t limits_counted_ready(const struct served_queue *q)
+{
+    return (uint64_t)ready_length(q).messages;
+}
+
 static bool exceeds(const struct served_queue *q, struct length length)
 {
     const struct queue_settings *s = &q->settings;

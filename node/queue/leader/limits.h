@@ -17,6 +17,11 @@ bool limits_are_set(const struct served_queue *q);
 /* Counts new records, drops the head if the queue is too long, and moves the window of duplicate detection.
  */
 void limits_enforce(struct served_queue *q);
+/* Counts new records if the queue has `count-backlog`. */
+void limits_count(struct served_queue *q);
+/* These return the offset that the count has reached, and the ready messages that it has found. */
+int64_t limits_counted_end(const struct served_queue *q);
+uint64_t limits_counted_ready(const struct served_queue *q);
 /* Reports that a record has left the backlog. */
 void limits_note_taken(struct served_queue *q, int64_t offset, const struct message_facts *facts);
 /* Reports that an unknown part of the backlog is gone. */

@@ -123,6 +123,9 @@ static void encode_stats(struct queue_stats *stats, Flotilla__QueueStats *out)
     out->lost = stats->lost;
     out->is_state_full = stats->is_state_full;
     out->hot_key = stats->hot_key;
+    out->returned = stats->returned;
+    out->attempted = stats->attempted;
+    out->redelivered = stats->redelivered;
     out->delivered = stats->delivered;
     out->ack_floor = stats->position.ack_floor;
     out->next_offset = stats->position.next_offset;

@@ -76,6 +76,7 @@ static struct output *describe(struct served_queue *q, const struct request *r, 
         }
         stats.is_estimate = true;
     }
+    stats_count_attempts(q, &stats);
     struct output *o = output_create(&r->from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
     o->stats = memory_dup(&stats, sizeof(stats));
     return o;

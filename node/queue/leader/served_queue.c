@@ -158,6 +158,7 @@ void served_queue_plan(struct served_queue *q, unsigned records)
     bool is_waiting = run_step(q, records, backlog_note_losses);
     is_waiting |= run_step(q, records, leases_expire);
     is_waiting |= run_step(q, records, timer_advance);
+    is_waiting |= run_step(q, records, limits_count);
     q->is_dispatching = run_step(q, records, dispatch_messages);
     is_waiting |= run_step(q, records, backlog_expire);
     is_waiting |= run_step(q, records, limits_enforce);

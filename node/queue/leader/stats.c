@@ -1,17 +1,46 @@
 #include "node/queue/leader/stats.h"
 #include "node/queue/leader/backlog.h"
 #include "node/queue/leader/delivery/holders.h"
+#include "node/queue/leader/limits.h"
 #include "node/queue/leader/timer.h"
 
 static uint64_t count_ready(const struct served_queue *q, uint64_t delayed_backlog)
 {
     const struct queue_state *s = q->state;
+    if (q->settings.counts_backlog)
+        return limits_counted_ready(q) + (uint64_t)max_i64(0, q->leader->end - limits_counted_end(q));
     return queue_state_backlog(s, q->leader->end) - delayed_backlog + s->open.messages_in[MESSAGE_READY];
 }
 
 uint64_t stats_ready(struct served_queue *q)
 {
     return count_ready(q, timer_count_delayed(q));
+}
+
+static bool is_estimate(const struct served_queue *q)
+{
+    if (q->settings.counts_backlog)
+        return limits_counted_end(q) < q->leader->end;
+    return (q->filter != NULL || q->leader->log->has_holes) && q->state->passed < q->leader->end;
+}
+
+uint64_t stats_delivered(const struct served_queue *q)
+{
+    /* A lease from before FEATURE_QUEUE_POSITIONS can be returned without having been counted. */
+    uint64_t leased = q->state->totals[TOTAL_LEASED], unsent = q->state->totals[TOTAL_UNSENT];
+    return leased > unsent ? leased - unsent : 0;
+}
+
+void stats_count_attempts(const struct served_queue *q, struct queue_stats *stats)
+{
+    const struct range_set *open = &q->state->open;
+    for (const struct range *r = range_set_from(open, 0); r != NULL; r = range_set_from(open, r->end)) {
+        if (r->deliveries == 0 || r->state == MESSAGE_MOVING)
+            continue;
+        stats->attempted += range_count(r);
+        stats->returned += r->state == MESSAGE_READY ? range_count(r) : 0;
+        stats->redelivered += r->deliveries > 1 ? range_count(r) : 0;
+    }
 }
 
 /* Returns the time since which the oldest message is ready or in flight, or INT64_MAX. */
@@ -69,26 +98,24 @@ void stats_collect(struct served_queue *q, struct queue_stats *stats)
     int64_t since_ms = oldest_since_ms(q);
     uint64_t age_ms =
         since_ms > 0 && since_ms < q->leader->now_ms ? (uint64_t)(q->leader->now_ms - since_ms) : 0;
-    /* A lease from before FEATURE_QUEUE_POSITIONS can be returned without having been counted. */
-    uint64_t leased = s->totals[TOTAL_LEASED], unsent = s->totals[TOTAL_UNSENT];
     int64_t next = queue_state_lowest_cursor(s);
     *stats = (struct queue_stats){
         .ready = count_ready(q, delayed_backlog),
         .in_flight = s->open.messages_in[MESSAGE_LEASED],
         .delayed = delayed_backlog + s->open.messages_in[MESSAGE_DELAYED],
         .moving = s->open.messages_in[MESSAGE_MOVING],
-        .is_estimate =
-            (q->filter != NULL || q->leader->log->has_holes) &&
-                    s->passed<
-                        q->leader->end, .oldest_age_ms = age_ms, .consumers = q->holders->consumers,
-                        .acknowledged = s->totals[TOTAL_ACKNOWLEDGED], .retried = s->totals[TOTAL_RETRIED],
-                        .dead_lettered = s->totals[TOTAL_DEAD_LETTERED],
-                        .inherited_dead_lettered = q->inherited_dead_lettered,
-                        .expired = s->totals[TOTAL_EXPIRED], .dropped = s->totals[TOTAL_DROPPED],
-                        .purged = s->totals[TOTAL_PURGED], .lost = s->totals[TOTAL_LOST], .delivered = leased>
-                        unsent
-                ? leased - unsent
-                : 0,
+        .is_estimate = is_estimate(q),
+        .oldest_age_ms = age_ms,
+        .consumers = q->holders->consumers,
+        .acknowledged = s->totals[TOTAL_ACKNOWLEDGED],
+        .retried = s->totals[TOTAL_RETRIED],
+        .dead_lettered = s->totals[TOTAL_DEAD_LETTERED],
+        .inherited_dead_lettered = q->inherited_dead_lettered,
+        .expired = s->totals[TOTAL_EXPIRED],
+        .dropped = s->totals[TOTAL_DROPPED],
+        .purged = s->totals[TOTAL_PURGED],
+        .lost = s->totals[TOTAL_LOST],
+        .delivered = stats_delivered(q),
         .position = {queue_state_next_unsettled(s, 0), next, max_i64(next, q->leader->end)},
         .is_state_full = served_queue_capacity(q) == 0,
     };

@@ -57,6 +57,8 @@ struct lease_receive {
      * ones that remain according to the last response of each partition to this node. */
     uint32_t count;
     uint64_t remaining;
+    /* In a queue of one partition, and without `attempt`: its total of deliveries, including these. */
+    uint64_t delivered;
 
     struct lease_poll *poll; /* Private. */
 };

@@ -312,6 +312,26 @@ static void test_settlement_without_an_effect_waits_for_a_commit(void **state)
     rig_stop(r);
 }
 
+/* The messages are further apart than one step reads, and each new leader must count again. */
+static void test_take_with_counted_backlog_reports_zero_only_after_the_last_message(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("topic=t;filter=color = 'red';count-backlog=true");
+    for (unsigned i = 0; i < 3; i++) {
+        rig_publish(r, 1, MESSAGE(.color = "red"));
+        rig_publish(r, 9000, MESSAGE(.color = "blue"));
+        rig_await(r);
+    }
+    assert_int_equal(rig_describe(r)->ready, 3);
+    assert_false(rig_describe(r)->is_estimate);
+    for (unsigned i = 1; i <= 3; i++) {
+        rig_elect(r, i % 3);
+        assert_int_equal(count_taken(r, TAKE(.messages = 1, .lease_ms = TICK_MS)), 1);
+        assert_in_range(r->result->result->count, i < 3, 3 - i);
+    }
+    rig_stop(r);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -319,6 +339,7 @@ int main(void)
         cmocka_unit_test(test_key_run_blocks_its_key_until_the_last_lease_ends),
         cmocka_unit_test(test_empty_take_and_watch_write_nothing),
         cmocka_unit_test(test_settlement_without_an_effect_waits_for_a_commit),
+        cmocka_unit_test(test_take_with_counted_backlog_reports_zero_only_after_the_last_message),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

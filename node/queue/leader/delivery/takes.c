@@ -2,6 +2,7 @@
 #include "node/base/memory.h"
 #include "node/queue/leader/delivery/dispatch.h"
 #include "node/queue/leader/delivery/leases.h"
+#include "node/queue/leader/limits.h"
 #include "node/queue/leader/stats.h"
 #include <stdlib.h>
 
@@ -14,6 +15,7 @@ struct take {
     struct output *result; /* Set in the pass that responds. The outputs send it after takes_finish. */
     struct lease_terms terms;
     struct credit credit;
+    int64_t log_end; /* When the take arrived. */
     bool takes_key_runs;
     bool is_attempt; /* The client has named the take, so an earlier one may have the same holder. */
     /* The earlier take's messages below `repeat_from`. Reading them can need several passes. */
@@ -84,6 +86,7 @@ static int on_take(struct served_queue *q, const struct recipient *from, const F
     t->terms = (struct lease_terms){{0, from->peer.boot, from->request_id}, true, request->lease_ms};
     t->credit =
         (struct credit){request->messages, request->bytes < INT64_MAX ? (int64_t)request->bytes : INT64_MAX};
+    t->log_end = q->leader->end;
     t->takes_key_runs = request->takes_key_runs;
     t->is_attempt = request->attempt != 0;
     if (t->is_attempt)
@@ -137,6 +140,7 @@ static int on_settle(struct served_queue *q, const struct recipient *from,
         plan_checkpoint(plan);
     }
     outputs_push(&q->leader->outputs, result);
+    holders_note_use(q);
     plan->is_urgent = is_urgent;
     return 0;
 }
@@ -162,11 +166,18 @@ static bool has_active_consumer(const struct served_queue *q)
            (q->settings.single_active_consumer && q->holders->absent_owner != NULL);
 }
 
+/* A take that could lease the last message must be able to report whether it has. */
+static bool awaits_count(const struct served_queue *q, const struct take *t)
+{
+    return q->settings.counts_backlog && limits_counted_end(q) < min_i64(t->log_end, q->leader->end) &&
+           limits_counted_ready(q) <= (uint64_t)t->credit.messages;
+}
+
 /* Returns false if no message can be leased. */
 static bool serve(struct served_queue *q, struct take *t)
 {
     struct run run;
-    if (!dispatch_has_capacity(q) || !dispatch_find(q, NULL, &run))
+    if (awaits_count(q, t) || !dispatch_has_capacity(q) || !dispatch_find(q, NULL, &run))
         return false;
     t->result = output_create(&t->from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
     struct range lease;
@@ -175,6 +186,7 @@ static bool serve(struct served_queue *q, struct take *t)
         plan_checkpoint(&q->leader->plan);
     } while (credit_is_left(&t->credit) && !output_is_full(t->result) &&
              dispatch_find(q, t->takes_key_runs ? &lease : NULL, &run));
+    t->result->result.delivered = stats_delivered(q);
     outputs_push(&q->leader->outputs, t->result);
     return true;
 }
@@ -272,7 +284,9 @@ static bool has_response(const struct list *list)
 
 static void complete_responses(struct served_queue *q, struct list *list)
 {
-    uint64_t ready = has_response(list) ? stats_ready(q) : 0;
+    if (!has_response(list))
+        return;
+    uint64_t ready = q->settings.counts_backlog ? limits_counted_ready(q) : stats_ready(q);
     while (has_response(list)) {
         take_of(list_first(list))->result->result.count = ready;
         destroy_take(q, take_of(list_first(list)));

@@ -179,6 +179,9 @@ static void add_stats(struct queue_stats *sum, const Flotilla__QueueStats *part)
     sum->dropped += part->dropped;
     sum->purged += part->purged;
     sum->lost += part->lost;
+    sum->returned += part->returned;
+    sum->attempted += part->attempted;
+    sum->redelivered += part->redelivered;
     sum->delivered += part->delivered;
     sum->is_state_full |= part->is_state_full != 0;
     if (sum->hot_key[0] == '\0')

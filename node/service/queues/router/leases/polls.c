@@ -210,6 +210,7 @@ static void on_taken(struct log_request *request, const Flotilla__QueueResult *r
         return;
     }
     p->ready = result->count;
+    poll->req->delivered = result->delivered;
     if (p->index < poll->partition_count)
         poll->has_visited[p->index] = true;
     poll->taking_from = NULL;
