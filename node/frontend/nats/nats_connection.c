@@ -55,7 +55,9 @@ static void send_error(struct connection *base, int error, const char *message)
 
 static void end_streams(struct connection *base, int error)
 {
-    (void)error;
+    struct nats_connection *c = nats_connection_of(base);
+    if (error == ERR_SHUTTING_DOWN && c->jetstream != NULL)
+        jetstream_client_announce_stop(c->jetstream);
     stop_deliveries(base);
 }
 

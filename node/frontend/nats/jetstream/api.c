@@ -1,4 +1,5 @@
 /* Dispatches the messages whose subjects begin with "$JS.". */
+#include "node/frontend/nats/jetstream/consumers/consumers.h"
 #include "node/frontend/nats/jetstream/stream_api.h"
 
 static const struct js_field no_fields[] = {{0}};
@@ -14,6 +15,13 @@ static const struct js_operation operations[] = {
     {"STREAM.LIST", 0, 0, "stream_list", js_stream_list_fields, js_handle_stream_list},
     {"STREAM.MSG.GET", 1, 1, "stream_msg_get", js_message_get_fields, js_handle_message_get},
     {"DIRECT.GET", 1, 3, NULL, js_message_get_fields, js_handle_direct_get},
+    {"CONSUMER.CREATE", 1, 3, "consumer_create", js_consumer_create_fields, js_handle_consumer_create},
+    {"CONSUMER.DURABLE.CREATE", 2, 2, "consumer_create", js_consumer_create_fields,
+     js_handle_consumer_create_durable},
+    {"CONSUMER.DELETE", 2, 2, "consumer_delete", no_fields, js_handle_consumer_delete},
+    {"CONSUMER.INFO", 2, 2, "consumer_info", no_fields, js_handle_consumer_info},
+    {"CONSUMER.NAMES", 1, 1, "consumer_names", js_consumer_list_fields, js_handle_consumer_names},
+    {"CONSUMER.LIST", 1, 1, "consumer_list", js_consumer_list_fields, js_handle_consumer_list},
 };
 
 /* Returns the tokens of `subject` that follow those of `prefix`, or NULL if it begins with others. */
@@ -46,6 +54,13 @@ bool jetstream_execute(struct jetstream_client *client, const struct subject_mes
 {
     if (strncmp(message->subject, "$JS.", strlen("$JS.")) != 0)
         return false;
-    dispatch_request(client, message);
+    const char *target = after_tokens(message->subject, "$JS.API.CONSUMER.MSG.NEXT");
+    if (target != NULL)
+        js_pull_start(client, target, message->reply, message->data + message->headers_size,
+                      message->size - message->headers_size);
+    else if (strncmp(message->subject, JS_ACK_PREFIX, strlen(JS_ACK_PREFIX)) == 0)
+        js_ack_execute(client, message);
+    else
+        dispatch_request(client, message);
     return true;
 }

@@ -13,6 +13,8 @@ enum js_counter { JS_REQUESTS, JS_REQUEST_ERRORS, JS_STORED, JS_DUPLICATES, JS_R
 struct jetstream {
     struct service *service;
     struct captures *captures;
+    struct js_pulls *pulls;
+    struct js_acks *acks;
     struct bytes record_headers; /* The buffer for js_message_to_record. */
     size_t request_count;        /* Of all clients, including closed ones. */
     struct list requests;
@@ -26,6 +28,8 @@ struct jetstream_client {
     size_t request_count;
     struct js_publisher *publisher; /* NULL until the first publish. */
     bool is_paused;                 /* See jetstream_client_pause. */
+    struct list pulls;
+    size_t pull_count;
 
     void (*writable)(void *data);
     void *data;

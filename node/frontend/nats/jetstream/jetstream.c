@@ -1,6 +1,7 @@
 #include "node/frontend/nats/jetstream/jetstream.h"
 
 #include "node/base/memory.h"
+#include "node/frontend/nats/jetstream/consumers/consumers.h"
 #include "node/frontend/nats/jetstream/publish.h"
 #include "node/frontend/nats/jetstream/request.h"
 #include "node/service/subjects/captures.h"
@@ -23,6 +24,8 @@ struct jetstream *jetstream_create(struct service *s)
     struct jetstream *js = memory_zalloc(sizeof *js);
     js->service = s;
     js->captures = captures_create(s);
+    js->pulls = js_pulls_create(s);
+    js->acks = js_acks_create(s);
     list_init(&js->requests);
     for (unsigned i = 0; i < JS_COUNTERS; i++)
         metrics_add_counter(s->metrics, &js->metrics[i], counters[i].name, counters[i].help,
@@ -35,6 +38,8 @@ void jetstream_destroy(struct jetstream *js)
     for (unsigned i = 0; i < JS_COUNTERS; i++)
         metrics_remove(&js->metrics[i]);
     js_requests_leave_node(js);
+    js_acks_destroy(js->acks);
+    js_pulls_destroy(js->pulls);
     captures_destroy(js->captures);
     bytes_close(&js->record_headers);
     free(js);
@@ -45,12 +50,14 @@ struct jetstream_client *jetstream_client_create(struct jetstream *js, const str
 {
     struct jetstream_client *client = memory_alloc(sizeof *client);
     *client = (struct jetstream_client){.js = js, .session = session, .writable = writable, .data = data};
+    list_init(&client->pulls);
     return client;
 }
 
 void jetstream_client_destroy(struct jetstream_client *client)
 {
     js_requests_leave_client(client);
+    js_pulls_end(client);
     js_publisher_destroy(client->publisher);
     env_task_cancel(client->js->service->env, &client->wake_task);
     free(client);
@@ -59,11 +66,6 @@ void jetstream_client_destroy(struct jetstream_client *client)
 bool jetstream_client_is_full(const struct jetstream_client *client)
 {
     return client->request_count >= JS_CLIENT_REQUESTS_MAX || js_publisher_is_full(client->publisher);
-}
-
-void jetstream_client_pause(struct jetstream_client *client, bool paused)
-{
-    client->is_paused = paused;
 }
 
 static void on_wake(struct env_task *task)

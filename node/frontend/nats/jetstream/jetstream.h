@@ -19,6 +19,8 @@ void jetstream_client_destroy(struct jetstream_client *client);
 bool jetstream_client_is_full(const struct jetstream_client *client);
 /* Stops or resumes the deliveries of pull requests, while the connection's output is full. */
 void jetstream_client_pause(struct jetstream_client *client, bool paused);
+/* Ends the pull requests with a status that reports the node's stop, while their inboxes still exist. */
+void jetstream_client_announce_stop(struct jetstream_client *client);
 
 /* Executes the message and returns true if its subject begins with "$JS.". Such a message goes to no
  * subscriber, and needs the rights on its stream or consumer instead of its subject. The caller has

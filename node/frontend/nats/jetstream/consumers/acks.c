@@ -1,0 +1,123 @@
+/* Turns acknowledgements into settlements. Clients take every reply except the status 503 for a success, so
+ * that status reports all failures. */
+#include "node/base/memory.h"
+#include "node/frontend/nats/jetstream/consumers/consumers.h"
+#include "node/frontend/nats/jetstream/consumers/wire.h"
+#include "proto/error.h"
+#include <stdio.h>
+#include <stdlib.h>
+
+enum { REPLIES_MAX = 32768 /* Per node. */, REJECTED = JS_ACK_KINDS, COUNTERS };
+
+static const struct {
+    const char *labels;
+    enum message_outcome outcome;
+} kinds[COUNTERS] = {
+    [JS_ACK] = {"kind=\"ack\"", OUTCOME_DONE},
+    [JS_ACK_NEGATIVE] = {"kind=\"nak\"", OUTCOME_RETRY},
+    [JS_ACK_PROGRESS] = {"kind=\"progress\"", OUTCOME_EXTEND},
+    [JS_ACK_TERMINATE] = {"kind=\"term\"", OUTCOME_DEAD},
+    [JS_ACK_NEXT] = {"kind=\"next\"", OUTCOME_DONE},
+    [REJECTED] = {"kind=\"rejected\"", 0},
+};
+
+struct js_acks {
+    struct service *service;
+    struct list replies;
+    size_t reply_count;
+    uint64_t counters[COUNTERS];
+    struct metric metrics[COUNTERS];
+};
+
+/* A reply that waits for the commit. */
+struct reply {
+    struct js_acks *acks; /* NULL after js_acks_destroy. */
+    struct list node;
+    enum js_ack_kind kind;
+    char inbox[];
+};
+
+struct js_acks *js_acks_create(struct service *s)
+{
+    struct js_acks *acks = memory_zalloc(sizeof *acks);
+    acks->service = s;
+    list_init(&acks->replies);
+    for (size_t i = 0; i < COUNTERS; i++)
+        metrics_add_counter(s->metrics, &acks->metrics[i], "flotilla_jetstream_acks_total",
+                            "Acknowledgements from JetStream consumers, by kind.", kinds[i].labels,
+                            &acks->counters[i]);
+    return acks;
+}
+
+void js_acks_destroy(struct js_acks *acks)
+{
+    LIST_FOR_EACH (node, &acks->replies)
+        LIST_ITEM(node, struct reply, node)->acks = NULL;
+    for (size_t i = 0; i < COUNTERS; i++)
+        metrics_remove(&acks->metrics[i]);
+    free(acks);
+}
+
+static void on_settled(void *data, int status)
+{
+    struct reply *reply = data;
+    struct js_acks *acks = reply->acks;
+    if (acks != NULL) {
+        list_remove(&reply->node);
+        acks->reply_count--;
+        /* The end of the lease has already had the effect of a late -NAK. */
+        if (status == 0 || (status == ERR_LEASE_LOST && reply->kind == JS_ACK_NEGATIVE))
+            subject_respond(
+                acks->service, reply->inbox,
+                &(struct subject_message){.subject = reply->inbox, .data = (const unsigned char *)""});
+        else
+            js_send_status(acks->service, reply->inbox, "503", "");
+    }
+    free(reply);
+}
+
+/* Returns false if the settlement is rejected. `inbox` may be NULL. */
+static bool settle(struct jetstream_client *client, struct lease_ref ref, const struct js_ack *ack,
+                   const char *inbox)
+{
+    struct js_acks *acks = client->js->acks;
+    struct lease_settlement settlement = {ref, kinds[ack->kind].outcome, ack->delay_ms,
+                                          .covers_later_deliveries = true};
+    char reason[MESSAGE_ERROR_MAX + 2]; /* The service truncates it between two characters. */
+    if (ack->kind == JS_ACK_TERMINATE && ack->argument_size > 0) {
+        snprintf(reason, sizeof reason, "%.*s", (int)ack->argument_size, ack->argument);
+        settlement.error = reason;
+    }
+    if (inbox == NULL)
+        return lease_settle(client->session, &settlement, NULL, NULL) == 0;
+
+    struct reply *reply = memory_alloc(sizeof *reply + strlen(inbox) + 1);
+    *reply = (struct reply){.acks = acks, .kind = ack->kind};
+    strcpy(reply->inbox, inbox);
+    if (acks->reply_count == REPLIES_MAX ||
+        lease_settle(client->session, &settlement, on_settled, reply) != 0) {
+        free(reply);
+        return false;
+    }
+    list_push(&acks->replies, &reply->node);
+    acks->reply_count++;
+    return true;
+}
+
+void js_ack_execute(struct jetstream_client *client, const struct subject_message *message)
+{
+    struct js_acks *acks = client->js->acks;
+    struct js_ack_subject subject;
+    struct js_ack ack;
+    if (!js_ack_subject_parse(message->subject, &subject) ||
+        !js_ack_parse(message->data + message->headers_size, message->size - message->headers_size, &ack) ||
+        !settle(client, subject.ref, &ack, ack.kind != JS_ACK_NEXT ? message->reply : NULL)) {
+        acks->counters[REJECTED]++;
+        if (message->reply != NULL)
+            js_send_status(acks->service, message->reply, "503", "");
+        return;
+    }
+    acks->counters[ack.kind]++;
+    if (ack.kind == JS_ACK_NEXT)
+        js_pull_start(client, subject.target, message->reply, ack.argument, ack.argument_size);
+}

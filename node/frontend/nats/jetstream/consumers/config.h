@@ -1,0 +1,56 @@
+/* Translates between the configuration of a consumer and the settings of its queue. The label `nats.FIELD`
+ * holds the JSON value of each field that the client has set to something other than its default. A field
+ * with a queue setting is reported from that setting, which an operator may have changed. All functions are
+ * pure. */
+#ifndef FRONTEND_NATS_JETSTREAM_CONSUMERS_CONFIG_H
+#define FRONTEND_NATS_JETSTREAM_CONSUMERS_CONFIG_H
+
+#include "node/frontend/nats/jetstream/fields.h"
+#include "node/service/queues/definitions.h"
+
+/* Returns false if the consumer's name is invalid, or the result would be too long. */
+bool js_consumer_queue_name(const char *stream, const char *consumer, char name[QUEUE_NAME_MAX + 1]);
+/* Returns a pointer into the queue's name, or NULL if the queue is not named like a consumer of its topic. */
+const char *js_consumer_name(const struct queue_meta *q);
+
+/* ---- from a request ---- */
+
+/* Validates a client's object, and adds the defaults that depend on other fields. The functions below take
+ * only such an object. */
+bool js_consumer_config_check(json_t *config, struct js_error *error);
+bool js_consumer_config_selects(const json_t *config, const char *subject);
+/* Returns the name of a field in which the request differs from the last accepted one, or NULL. */
+const char *js_consumer_config_difference(const json_t *config, const struct queue_meta *q, bool only_fixed);
+
+/* A zeroed struct is an empty list. It owns its values. */
+struct js_consumer_settings {
+    struct queue_setting items[32];
+    size_t count;
+};
+void js_consumer_settings_close(struct js_consumer_settings *s);
+
+/* The position of a new consumer. With neither an offset nor a time, it is the end of the stream. */
+struct js_consumer_start {
+    int64_t offset, time_ms; /* -1 if not set. */
+    bool is_ahead;           /* The stream has not reached the position yet. */
+};
+bool js_consumer_settings_for_creation(struct js_consumer_settings *s, const json_t *config,
+                                       const char *stream, struct js_consumer_start start,
+                                       struct js_error *error);
+/* Adds only what changes. It keeps a setting that neither this request nor the previous one names. */
+void js_consumer_settings_for_update(struct js_consumer_settings *s, const json_t *config,
+                                     const struct queue_meta *q);
+
+/* ---- from a queue ---- */
+
+json_t *js_consumer_config_of(const struct queue_meta *q); /* Returns a new object. */
+bool js_consumer_needs_acks(const struct queue_meta *q);
+/* Returns the time to acknowledge this delivery according to `backoff`, or 0 if that is not set. */
+int64_t js_consumer_backoff_ms(const struct queue_meta *q, uint32_t delivery);
+
+struct js_pull_limits {
+    int64_t waiting, batch, bytes, expires_ns; /* INT64_MAX if there is none. */
+};
+struct js_pull_limits js_consumer_pull_limits(const struct queue_meta *q);
+
+#endif

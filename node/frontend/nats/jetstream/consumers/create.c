@@ -1,0 +1,246 @@
+/* CONSUMER.CREATE, which also updates a consumer. */
+#include "node/frontend/nats/jetstream/consumers/config.h"
+#include "node/frontend/nats/jetstream/consumers/consumers.h"
+#include "node/frontend/nats/jetstream/consumers/info.h"
+#include "node/frontend/nats/jetstream/consumers/wire.h"
+#include "node/frontend/nats/jetstream/message.h"
+#include "node/frontend/nats/jetstream/stream.h"
+#include "node/service/data/partition_query.h"
+#include "proto/error.h"
+#include <inttypes.h>
+#include <stdio.h>
+
+enum { LAST_SEARCH_MAX = 1000 }; /* Records that deliver_policy "last" examines for a filter. */
+
+struct creation {
+    json_t *config; /* Belongs to the request's body. */
+    char queue[QUEUE_NAME_MAX + 1];
+    struct js_consumer_start start;
+    struct partition_summary stream;
+    struct js_consumer_settings settings;
+    struct partition_query query;
+    struct definition_req definition;
+};
+
+static void close_creation(void *state)
+{
+    js_consumer_settings_close(&((struct creation *)state)->settings);
+}
+
+static bool has_action(const struct js_request *r, const char *action)
+{
+    return strcmp(js_string(r->body, "action"), action) == 0;
+}
+
+/* ---- an existing consumer ---- */
+
+static void on_changed(struct definition_req *req, int status)
+{
+    if (status == ERR_TOO_LARGE)
+        js_request_fail(req->data, JS_CONSUMER_LIMIT, "maximum consumers limit reached: %s", req->message);
+    else if (status == ERR_INVALID_CONFIG)
+        js_request_fail(req->data, JS_CONSUMER_INVALID, "%s", req->message);
+    else if (!js_request_failed(req->data, status, req->message))
+        js_consumer_respond_with_info(req->data, req->queue_id);
+}
+
+static void update(struct js_request *r, const struct queue_meta *q)
+{
+    struct creation *c = r->state;
+    bool must_be_equal = has_action(r, "create");
+    const char *field = js_consumer_config_difference(c->config, q, !must_be_equal);
+    js_consumer_settings_close(&c->settings);
+    js_consumer_settings_for_update(&c->settings, c->config, q);
+    if (js_consumer_name(q) == NULL)
+        js_request_fail(r, JS_CONSUMER_NAME_IN_USE, "the queue %s exists and does not read this stream",
+                        q->name);
+    else if (field != NULL && must_be_equal)
+        js_request_fail(r, JS_CONSUMER_EXISTS, "consumer already exists");
+    else if (field != NULL)
+        js_request_fail(r, JS_CONSUMER_INVALID, "%s can not be updated; create another consumer", field);
+    else if (must_be_equal || c->settings.count == 0)
+        js_consumer_respond_with_info(r, q->id);
+    else
+        queue_alter(&r->session, &c->definition, VHOST_DEFAULT, c->queue, c->settings.items,
+                    c->settings.count, on_changed);
+}
+
+/* ---- a new consumer ---- */
+
+static void on_declared(struct definition_req *req, int status)
+{
+    struct js_request *r = req->data;
+    struct creation *c = r->state;
+    const struct queue_meta *q;
+    /* The instances of an application often create the same consumer concurrently. */
+    if (status == ERR_EXISTS && r->client != NULL &&
+        view_queue_by_name(&r->session, VHOST_DEFAULT, c->queue, &q) && q != NULL)
+        update(r, q);
+    else
+        on_changed(req, status);
+}
+
+static void declare(struct js_request *r)
+{
+    struct creation *c = r->state;
+    struct js_error error;
+    if (!js_consumer_settings_for_creation(&c->settings, c->config, r->stream, c->start, &error)) {
+        js_request_reject(r, &error);
+        return;
+    }
+    const struct queue_declaration declaration = {VHOST_DEFAULT, c->queue, c->settings.items,
+                                                  c->settings.count, .must_be_new = true};
+    queue_declare(&r->session, &c->definition, &declaration, on_declared);
+}
+
+static void on_record(struct partition_query *query, int status);
+
+/* Moves the start back to the last message that the filters select. */
+static void search_last(struct js_request *r)
+{
+    struct creation *c = r->state;
+    if (c->start.offset <= c->stream.start_offset)
+        declare(r);
+    else if (c->stream.end_offset - c->start.offset == LAST_SEARCH_MAX)
+        js_request_fail(
+            r, JS_CONSUMER_INVALID,
+            "deliver_policy last found no match among the last %d messages; use by_start_sequence",
+            LAST_SEARCH_MAX);
+    else
+        partition_query_read(&r->session, &c->query, --c->start.offset, on_record);
+}
+
+static void on_record(struct partition_query *query, int status)
+{
+    struct js_request *r = query->data;
+    struct creation *c = r->state;
+    if (js_request_failed(r, status == ERR_NOT_FOUND ? 0 : status, NULL))
+        return;
+    struct bytes buffer = {0};
+    bool is_match =
+        status == 0 && js_consumer_config_selects(
+                           c->config, js_message_from_record(&query->record, r->stream, &buffer).subject);
+    bytes_close(&buffer);
+    if (is_match)
+        declare(r);
+    else
+        search_last(r);
+}
+
+static void on_stream_described(struct partition_query *query, int status)
+{
+    struct js_request *r = query->data;
+    struct creation *c = r->state;
+    if (js_request_failed(r, status, NULL))
+        return;
+    int64_t sequence = js_integer(c->config, "opt_start_seq");
+    c->stream = query->summary;
+    c->start.offset = sequence > 0 ? sequence - 1 : c->stream.end_offset;
+    c->start.is_ahead = c->start.offset > c->stream.end_offset;
+    if (sequence > 0)
+        declare(r);
+    else
+        search_last(r);
+}
+
+static void create(struct js_request *r)
+{
+    struct creation *c = r->state;
+    const char *policy = js_string(c->config, "deliver_policy");
+    int64_t time_ms;
+    c->start = (struct js_consumer_start){.offset = strcmp(policy, "all") == 0 ? 0 : -1, .time_ms = -1};
+    if (js_time_parse(js_string(c->config, "opt_start_time"), &time_ms)) {
+        c->start.time_ms = time_ms > 0 ? time_ms : 0;
+        c->start.is_ahead = time_ms > env_wall_ms(r->js->service->env);
+    }
+    if (strcmp(policy, "last") == 0 || strcmp(policy, "by_start_sequence") == 0)
+        partition_query_describe(&r->session, &c->query, on_stream_described);
+    else
+        declare(r);
+}
+
+/* ---- the request ---- */
+
+/* The subject, `durable_name` and `name` can each name the consumer. */
+static bool choose_name(struct js_request *r, struct js_error *error)
+{
+    struct creation *c = r->state;
+    const char *durable = js_string(c->config, "durable_name"), *name = js_string(c->config, "name");
+    if (*durable != '\0' && *name != '\0' && strcmp(durable, name) != 0)
+        return js_error_set(error, JS_CONSUMER_TWO_NAMES,
+                            "Consumer Durable and Name have to be equal if both are provided");
+    if (*name == '\0')
+        name = *durable != '\0' ? durable : r->consumer;
+    if (*r->consumer != '\0' && strcmp(name, r->consumer) != 0)
+        return js_error_set(error, JS_CONSUMER_NAME_MISMATCH,
+                            "consumer name in subject does not match durable name in request");
+    char generated[17];
+    snprintf(generated, sizeof generated, "%016" PRIx64, env_random(r->js->service->env));
+    return js_consumer_queue_name(r->stream, *name != '\0' ? name : generated, c->queue) ||
+           js_error_set(error, JS_CONSUMER_INVALID_NAME,
+                        "a consumer's name can not contain '.', '*', '>', slashes or spaces, and "
+                        "STREAM:CONSUMER has at most %d bytes",
+                        QUEUE_NAME_MAX);
+}
+
+static bool check_request(struct js_request *r, const struct topic_meta *stream, struct js_error *error)
+{
+    json_t *config = ((struct creation *)r->state)->config;
+    if (strcmp(js_string(r->body, "stream_name"), r->stream) != 0)
+        return js_error_set(error, JS_STREAM_NAME_MISMATCH, "stream name in subject does not match request");
+    if (!has_action(r, "") && !has_action(r, "create") && !has_action(r, "update"))
+        return js_error_set(error, JS_INVALID_JSON, "action must be create, update or empty");
+    int64_t ack_wait_ns = js_integer(config, "ack_wait");
+    if (!js_consumer_config_check(config, error))
+        return false;
+    if (js_boolean(r->body, "pedantic") && ack_wait_ns != js_integer(config, "ack_wait"))
+        return js_error_set(error, JS_CONSUMER_INVALID,
+                            "pedantic mode: the first backoff value must equal ack_wait");
+    if (*r->filter != '\0' && strcmp(r->filter, js_string(config, "filter_subject")) != 0)
+        return js_error_set(error, JS_CONSUMER_FILTER_MISMATCH,
+                            "Consumer create request did not match filtered subject from create subject");
+    int64_t replicas = js_integer(config, "num_replicas");
+    if (replicas != 0 && replicas != stream->partitions[0].replica_count)
+        return js_error_set(
+            error, JS_CONSUMER_REPLICAS,
+            "num_replicas must be 0 or that of the stream, whose log holds the consumer's state");
+    return choose_name(r, error);
+}
+
+void js_handle_consumer_create(struct js_request *r)
+{
+    const struct topic_meta *stream = js_stream_require(r, ACL_DESCRIBE);
+    if (stream == NULL)
+        return;
+    struct creation *c = js_request_state(r, sizeof *c, close_creation);
+    c->config = json_object_get(r->body, "config");
+    c->definition.data = c->query.data = r;
+    c->query.topic = r->stream;
+    struct js_error error;
+    const struct queue_meta *q;
+    if (!check_request(r, stream, &error))
+        js_request_reject(r, &error);
+    else if (!view_queue_by_name(&r->session, VHOST_DEFAULT, c->queue, &q))
+        js_request_fail(r, JS_DENIED, "the user may not describe the queue %s", c->queue);
+    else if (q != NULL)
+        update(r, q);
+    else if (has_action(r, "update"))
+        js_request_fail(r, JS_CONSUMER_MISSING, "consumer does not exist");
+    else
+        create(r);
+}
+
+void js_handle_consumer_create_durable(struct js_request *r)
+{
+    if (js_is_empty(json_object_get(json_object_get(r->body, "config"), "durable_name")))
+        js_request_fail(r, JS_CONSUMER_NOT_DURABLE,
+                        "consumer expected to be durable but a durable name was not set");
+    else
+        js_handle_consumer_create(r);
+}
+
+const struct js_field js_consumer_create_fields[] = {{"stream_name", .type = JS_STRING},
+                                                     {"config", .type = JS_OBJECT},
+                                                     {"action", .type = JS_STRING},
+                                                     {"pedantic", .type = JS_BOOLEAN},
+                                                     {0}};

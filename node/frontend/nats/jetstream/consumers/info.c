@@ -1,0 +1,218 @@
+#include "node/frontend/nats/jetstream/consumers/info.h"
+#include "node/frontend/nats/jetstream/consumers/config.h"
+#include "node/frontend/nats/jetstream/consumers/consumers.h"
+#include "node/frontend/nats/jetstream/stream.h"
+#include "node/service/queues/inspect.h"
+#include "proto/error.h"
+#include <stdio.h>
+
+enum { LEADER_TIMEOUT_MS = 10000, PAGE_BYTES = 512 * 1024 };
+
+/* ---- one consumer ---- */
+
+static json_t *sequences(uint64_t consumer, int64_t stream)
+{
+    return json_pack("{s:I, s:I}", "consumer_seq", (json_int_t)consumer, "stream_seq", (json_int_t)stream);
+}
+
+/* The queue does not keep the consumer sequence of an open message. The result is exact if nothing awaits an
+ * acknowledgement, or if each record above the floor was delivered once. */
+static json_t *ack_floor(const struct queue_stats *stats)
+{
+    uint64_t settled = stats->acknowledged + stats->dropped + stats->dead_lettered;
+    uint64_t above =
+        stats->attempted > 0 ? (uint64_t)(stats->position.next_offset - stats->position.ack_floor) : 0;
+    if (settled == 0)
+        return sequences(0, 0);
+    return sequences(stats->delivered > above ? stats->delivered - above : 0, stats->position.ack_floor);
+}
+
+/* Returns a new object, or NULL if the consumer has been deleted. */
+static json_t *describe(const struct js_request *r, uint64_t queue_id, const struct queue_stats *stats)
+{
+    const struct service *s = r->js->service;
+    const struct queue_meta *q = view_queue(&r->session, queue_id);
+    if (q == NULL)
+        return NULL;
+    json_t *info = json_pack("{s:s, s:o, s:o}", "stream_name", q->settings.topic, "name",
+                             js_text(js_consumer_name(q)), "config", js_consumer_config_of(q));
+    json_object_set_new(info, "created", js_time(q->created_ms));
+    json_object_set_new(info, "delivered", sequences(stats->delivered, stats->position.next_offset));
+    json_object_set_new(info, "ack_floor", ack_floor(stats));
+    json_object_set_new(info, "num_ack_pending", json_integer((json_int_t)stats->attempted));
+    json_object_set_new(info, "num_redelivered", json_integer((json_int_t)stats->redelivered));
+    json_object_set_new(info, "num_waiting", json_integer((json_int_t)js_pulls_waiting(r->js->pulls, q->id)));
+    json_object_set_new(info, "num_pending", json_integer((json_int_t)(stats->ready - stats->returned)));
+    json_object_set_new(info, "cluster",
+                        js_stream_cluster(s, metadata_topic(view_metadata(s), q->settings.topic)));
+    json_object_set_new(info, "ts", js_time(env_wall_ms(s->env)));
+    if (q->settings.paused != QUEUE_RUNNING)
+        json_object_set_new(info, "paused", json_true());
+    return info;
+}
+
+struct description {
+    struct inspect_req inspection;
+    uint64_t queue_id;
+};
+
+static void on_described(struct inspect_req *req, int status)
+{
+    struct js_request *r = req->data;
+    if (js_request_failed(r, status, req->message))
+        return;
+    json_t *info = describe(r, ((struct description *)r->state)->queue_id, &req->partitions[0]);
+    if (!js_request_failed(r, info != NULL ? 0 : ERR_UNKNOWN_QUEUE, NULL))
+        js_request_respond(r, info);
+}
+
+void js_consumer_respond_with_info(struct js_request *r, uint64_t queue_id)
+{
+    struct description *d = js_request_state(r, sizeof *d, NULL);
+    *d = (struct description){{.data = r, .timeout_ms = LEADER_TIMEOUT_MS}, queue_id};
+    queue_describe(&r->session, &d->inspection, queue_id, false, on_described);
+}
+
+struct lookup {
+    struct definition_req definition;
+    enum acl_operation operation;
+    char queue[QUEUE_NAME_MAX + 1];
+};
+
+static void on_deleted(struct definition_req *req, int status)
+{
+    if (!js_request_failed(req->data, status, req->message))
+        js_request_respond(req->data, json_pack("{s:b}", "success", true));
+}
+
+static void on_found(struct definition_req *req, int status)
+{
+    struct js_request *r = req->data;
+    struct lookup *l = r->state;
+    if (js_request_failed(r, status, req->message))
+        return;
+    const struct queue_meta *q = view_queue(&r->session, req->queue_id);
+    if (q == NULL || js_consumer_name(q) == NULL)
+        js_request_failed(r, ERR_UNKNOWN_QUEUE, NULL);
+    else if (l->operation == ACL_DELETE)
+        queue_delete(&r->session, req, VHOST_DEFAULT, l->queue, on_deleted);
+    else
+        js_consumer_respond_with_info(r, q->id);
+}
+
+static void find_consumer(struct js_request *r, enum acl_operation operation)
+{
+    if (js_stream_require(r, ACL_DESCRIBE) == NULL)
+        return;
+    struct lookup *l = js_request_state(r, sizeof *l, NULL);
+    l->definition.data = r;
+    l->operation = operation;
+    if (js_consumer_queue_name(r->stream, r->consumer, l->queue))
+        queue_find(&r->session, &l->definition, VHOST_DEFAULT, l->queue, operation, on_found);
+    else
+        js_request_failed(r, ERR_UNKNOWN_QUEUE, NULL);
+}
+
+void js_handle_consumer_info(struct js_request *r)
+{
+    find_consumer(r, ACL_DESCRIBE);
+}
+
+void js_handle_consumer_delete(struct js_request *r)
+{
+    find_consumer(r, ACL_DELETE);
+}
+
+/* ---- lists ---- */
+
+struct listing {
+    struct inspect_req inspection;
+    uint64_t queue_ids[TOPIC_QUEUES_MAX]; /* In name order. */
+    size_t total, offset, next;
+    json_t *page;
+    size_t page_bytes;
+};
+
+static void close_listing(void *state)
+{
+    json_decref(((struct listing *)state)->page);
+}
+
+static void collect(void *data, const struct queue_meta *q)
+{
+    struct js_request *r = data;
+    struct listing *l = r->state;
+    if (js_consumer_name(q) != NULL && view_queue(&r->session, q->id) != NULL && l->total < TOPIC_QUEUES_MAX)
+        l->queue_ids[l->total++] = q->id;
+}
+
+/* Returns NULL after ending the request. */
+static struct listing *begin_listing(struct js_request *r)
+{
+    if (js_stream_require(r, ACL_DESCRIBE) == NULL)
+        return NULL;
+    struct listing *l = js_request_state(r, sizeof *l, close_listing);
+    char prefix[TOPIC_NAME_MAX + 2];
+    snprintf(prefix, sizeof prefix, "%s:", r->stream);
+    metadata_each_queue_with_prefix(view_metadata(r->js->service), VHOST_DEFAULT, prefix, collect, r);
+    uint64_t offset = (uint64_t)js_integer(r->body, "offset");
+    l->offset = l->next = offset < l->total ? offset : l->total;
+    l->page = json_array();
+    return l;
+}
+
+/* Some clients continue at offset + limit, so a page that ends early reports its length as the limit. */
+static void respond_with_page(struct js_request *r)
+{
+    const struct listing *l = r->state;
+    size_t count = json_array_size(l->page), rest = l->total - l->next;
+    js_request_respond(r, json_pack("{s:i, s:i, s:i, s:O}", "total", (int)(l->offset + count + rest),
+                                    "offset", (int)l->offset, "limit",
+                                    rest > 0 ? (int)count : TOPIC_QUEUES_MAX, "consumers", l->page));
+}
+
+void js_handle_consumer_names(struct js_request *r)
+{
+    struct listing *l = begin_listing(r);
+    if (l == NULL)
+        return;
+    for (; l->next < l->total; l->next++)
+        json_array_append_new(l->page,
+                              js_text(js_consumer_name(view_queue(&r->session, l->queue_ids[l->next]))));
+    respond_with_page(r);
+}
+
+static void on_listed(struct inspect_req *req, int status);
+
+static void list_next(struct js_request *r)
+{
+    struct listing *l = r->state;
+    l->inspection = (struct inspect_req){.data = r, .timeout_ms = LEADER_TIMEOUT_MS};
+    if (l->next < l->total && l->page_bytes < PAGE_BYTES)
+        queue_describe(&r->session, &l->inspection, l->queue_ids[l->next], false, on_listed);
+    else
+        respond_with_page(r);
+}
+
+static void on_listed(struct inspect_req *req, int status)
+{
+    struct js_request *r = req->data;
+    struct listing *l = r->state;
+    if (js_request_failed(r, status == ERR_UNKNOWN_QUEUE ? 0 : status, req->message))
+        return;
+    json_t *info = status == 0 ? describe(r, l->queue_ids[l->next], &req->partitions[0]) : NULL;
+    if (info != NULL) {
+        l->page_bytes += json_dumpb(info, NULL, 0, JSON_COMPACT);
+        json_array_append_new(l->page, info);
+    }
+    l->next++;
+    list_next(r);
+}
+
+void js_handle_consumer_list(struct js_request *r)
+{
+    if (begin_listing(r) != NULL)
+        list_next(r);
+}
+
+const struct js_field js_consumer_list_fields[] = {{"offset", .type = JS_INTEGER}, {0}};

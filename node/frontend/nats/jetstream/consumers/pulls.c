@@ -1,0 +1,523 @@
+/* A pull finds its consumer, and then repeats lease_receive until it is complete or expires. Only `advance`
+ * starts a receive. It runs after each result, and from the pull's timer. */
+#include "node/base/id_map.h"
+#include "node/base/memory.h"
+#include "node/frontend/nats/jetstream/consumers/config.h"
+#include "node/frontend/nats/jetstream/consumers/consumers.h"
+#include "node/frontend/nats/jetstream/consumers/wire.h"
+#include "node/frontend/nats/jetstream/message.h"
+#include "node/service/metadata_view.h"
+#include "proto/error.h"
+#include "proto/util/units.h"
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+enum {
+    PULLS_MAX = 16384, /* Per node. */
+    CLIENT_PULLS_MAX = 4096,
+    RECEIVE_BYTES = 1024 * 1024,
+    RECEIVE_WAIT_MS = 5000, /* After this time, a waiting pull checks its inbox and its consumer again. */
+    RETRY_MS = 100,
+    GRACE_MS = 250, /* An expired pull waits this long for the commit of its leases. */
+};
+
+struct js_pulls {
+    struct service *service;
+    struct id_map consumers; /* By queue id. */
+    size_t count;
+    struct bytes buffer;
+    uint64_t started, delivered;
+    struct metric started_metric, delivered_metric, count_metric;
+};
+
+/* A consumer that has pulls at this node. */
+struct consumer {
+    struct list pulls; /* Oldest first. */
+    size_t count;
+    uint64_t last_consumer_sequence, last_stream_sequence;
+};
+
+struct pull {
+    struct js_pulls *pulls;
+    struct jetstream_client *client; /* NULL if it has closed during `find`. */
+    struct consumer *consumer;       /* NULL during `find`. */
+    struct list client_node, consumer_node;
+    struct js_pull_request request;
+    struct definition_req find;
+    struct lease_receive receive;
+    struct env_timer timer;
+
+    int64_t messages_left, bytes_left;
+    uint64_t expiry_ns, heartbeat_ns; /* UINT64_MAX if there is none. */
+    uint64_t retry_ns;
+    bool needs_acks;
+    bool is_receiving;
+    uint32_t accepted; /* Messages of the current result. */
+    bool has_met_byte_limit;
+
+    struct js_ack_subject ack;
+    char stream[QUEUE_NAME_MAX + 1], queue[QUEUE_NAME_MAX + 1];
+    char inbox[];
+};
+
+static void on_timer(struct env_timer *timer);
+
+static uint64_t lesser(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+static struct env *env_of(const struct pull *p)
+{
+    return p->pulls->service->env;
+}
+
+static uint64_t deadline_after(const struct pull *p, int64_t duration_ns)
+{
+    return duration_ns > 0 ? env_now_ns(env_of(p)) + (uint64_t)duration_ns : UINT64_MAX;
+}
+
+/* Returns NULL if the consumer has been deleted. lease_receive checks the rights. */
+static const struct queue_meta *queue_of(const struct pull *p)
+{
+    return metadata_queue_by_id(view_metadata(p->pulls->service), p->receive.queue_id);
+}
+
+static void wake(struct pull *p)
+{
+    if (p->consumer != NULL && !p->is_receiving)
+        env_timer_start(env_of(p), &p->timer, 0, on_timer);
+}
+
+/* ---- ending ---- */
+
+static void stop_receiving(struct pull *p)
+{
+    if (p->is_receiving)
+        lease_abandon(&p->receive);
+    p->is_receiving = false;
+}
+
+static void leave_client(struct pull *p)
+{
+    list_remove(&p->client_node);
+    p->client->pull_count--;
+    p->pulls->count--;
+    p->client = NULL;
+}
+
+static void leave_consumer(struct pull *p)
+{
+    struct consumer *c = p->consumer;
+    list_remove(&p->consumer_node);
+    if (--c->count == 0) {
+        id_map_remove(&p->pulls->consumers, p->receive.queue_id);
+        free(c);
+    } else if (p->request.max_bytes > 0) { /* See awaits_turn. */
+        LIST_FOR_EACH (node, &c->pulls)
+            wake(LIST_ITEM(node, struct pull, consumer_node));
+    }
+}
+
+static void end(struct pull *p)
+{
+    stop_receiving(p);
+    env_timer_stop(env_of(p), &p->timer);
+    if (p->consumer != NULL)
+        leave_consumer(p);
+    leave_client(p);
+    free(p);
+}
+
+static void end_with(struct pull *p, const char *status)
+{
+    js_send_status(p->pulls->service, p->inbox, status, "");
+    end(p);
+}
+
+/* A client subtracts these numbers from the credit that it has given. */
+static void end_with_rest(struct pull *p, const char *status)
+{
+    char headers[128];
+    snprintf(headers, sizeof headers,
+             "Nats-Pending-Messages: %" PRId64 "\r\nNats-Pending-Bytes: %" PRId64 "\r\n", p->messages_left,
+             p->bytes_left);
+    js_send_status(p->pulls->service, p->inbox, status, headers);
+    end(p);
+}
+
+/* Returns NULL for an error that may pass. */
+static const char *final_status(const struct pull *p, int error)
+{
+    switch (error) {
+    case ERR_UNKNOWN_QUEUE:
+        return p->consumer != NULL ? "409 Consumer Deleted" : "503";
+    case ERR_QUEUE_DENIED:
+        return "403 Permission to read the consumer's queue is denied";
+    case ERR_SHUTTING_DOWN:
+        return "409 Server Shutdown";
+    case ERR_UNSUPPORTED:
+        return "400 Bad Request - consumers need feature level 9";
+    default:
+        return p->consumer == NULL || p->request.no_wait ? "409 Leadership Change" : NULL;
+    }
+}
+
+static void retry_or_end(struct pull *p, int error)
+{
+    const char *status = final_status(p, error);
+    if (status != NULL) {
+        end_with(p, status);
+        return;
+    }
+    p->retry_ns = deadline_after(p, RETRY_MS * NS_PER_MS);
+    wake(p);
+}
+
+/* ---- the next step ---- */
+
+/* A pull with a byte limit returns the messages that do not fit. If the client's next pull received at the
+ * same time, it would overtake them. */
+static bool awaits_turn(const struct pull *p)
+{
+    if (p->request.max_bytes == 0 || p->request.no_wait)
+        return false;
+    for (struct list *node = p->consumer_node.prev; node != &p->consumer->pulls; node = node->prev) {
+        const struct pull *earlier = LIST_ITEM(node, struct pull, consumer_node);
+        if (earlier->client == p->client && earlier->request.max_bytes > 0)
+            return true;
+    }
+    return false;
+}
+
+/* A pull with both no_wait and an expiry waits for its first message. */
+static bool may_wait(const struct pull *p)
+{
+    return !p->request.no_wait || (p->request.expires_ns > 0 && p->messages_left == p->request.batch);
+}
+
+static int receive(struct pull *p, uint64_t now_ns)
+{
+    const struct queue_meta *q = queue_of(p);
+    uint64_t wait_ms = lesser(RECEIVE_WAIT_MS, (p->expiry_ns - now_ns) / NS_PER_MS + 1);
+    if (q != NULL && q->settings.expires_ms != QUEUE_NO_LIMIT) /* The start of a receive counts as a use. */
+        wait_ms = lesser(wait_ms, (uint64_t)q->settings.expires_ms / 10 + 1);
+    p->receive.wait_ms = may_wait(p) ? wait_ms : 0;
+    p->receive.max_messages = (uint32_t)lesser((uint64_t)p->messages_left, LEASE_RECEIVE_MAX);
+    p->receive.max_bytes = p->bytes_left > 0 ? lesser((uint64_t)p->bytes_left, RECEIVE_BYTES) : RECEIVE_BYTES;
+    p->accepted = 0;
+    int status = lease_receive(p->client->session, &p->receive);
+    p->is_receiving = status == 0;
+    return status;
+}
+
+static void send_heartbeat(struct pull *p)
+{
+    char headers[128];
+    snprintf(headers, sizeof headers, "Nats-Last-Consumer: %" PRIu64 "\r\nNats-Last-Stream: %" PRIu64 "\r\n",
+             p->consumer->last_consumer_sequence, p->consumer->last_stream_sequence);
+    js_send_status(p->pulls->service, p->inbox, "100 Idle Heartbeat", headers);
+    p->heartbeat_ns = deadline_after(p, p->request.heartbeat_ns);
+}
+
+static uint64_t end_ns(const struct pull *p)
+{
+    return p->is_receiving && p->expiry_ns != UINT64_MAX ? p->expiry_ns + GRACE_MS * NS_PER_MS : p->expiry_ns;
+}
+
+static void advance(struct pull *p, uint64_t now_ns)
+{
+    if (now_ns >= end_ns(p) || !subject_has_subscribers(p->pulls->service, p->inbox)) {
+        end_with_rest(p, "408 Request Timeout");
+        return;
+    }
+    if (p->heartbeat_ns >= p->expiry_ns)
+        p->heartbeat_ns = UINT64_MAX;
+    if (now_ns >= p->heartbeat_ns)
+        send_heartbeat(p);
+    bool can_receive = !p->is_receiving && now_ns >= p->retry_ns && !p->client->is_paused && !awaits_turn(p);
+    int status = can_receive ? receive(p, now_ns) : 0;
+    if (status != 0) {
+        retry_or_end(p, status);
+        return;
+    }
+    uint64_t next_ns =
+        lesser(lesser(end_ns(p), p->heartbeat_ns), now_ns < p->retry_ns ? p->retry_ns : UINT64_MAX);
+    env_timer_start(env_of(p), &p->timer, lesser(next_ns - now_ns, RECEIVE_WAIT_MS * NS_PER_MS), on_timer);
+}
+
+static void on_timer(struct env_timer *timer)
+{
+    struct pull *p = container_of(timer, struct pull, timer);
+    advance(p, env_now_ns(env_of(p)));
+}
+
+/* ---- delivering ---- */
+
+/* If this settlement fails, the message is delivered again after `ack_wait`. */
+static void apply_ack_policy(const struct pull *p)
+{
+    struct lease_settlement settlement = {p->ack.ref, OUTCOME_DONE, .delay_ms = LEASE_FROM_SETTINGS};
+    if (p->needs_acks) {
+        uint32_t delivery = p->ack.ref.message.delivery;
+        const struct queue_meta *q = delivery > 1 ? queue_of(p) : NULL;
+        settlement.outcome = OUTCOME_EXTEND;
+        settlement.delay_ms = q != NULL ? js_consumer_backoff_ms(q, delivery) : 0;
+    }
+    if (settlement.delay_ms != 0)
+        lease_settle(p->client->session, &settlement, NULL, NULL);
+}
+
+static void describe_delivery(struct pull *p, const struct delivery *d)
+{
+    uint32_t following = p->receive.count - p->accepted - 1;
+    p->ack.ref = (struct lease_ref){p->receive.queue_id, d->ref};
+    p->ack.consumer_sequence = p->receive.delivered - following;
+    p->ack.pending = p->receive.remaining + following;
+    p->ack.time_ns = d->record.timestamp_ms > 0
+                         ? lesser((uint64_t)d->record.timestamp_ms, INT64_MAX / NS_PER_MS) * NS_PER_MS
+                         : 0;
+}
+
+static bool on_delivery(void *data, const struct delivery *d)
+{
+    struct pull *p = data;
+    if (p->accepted == 0 && p->client->is_paused)
+        return false;
+    char reply[SUBJECT_MAX + 1];
+    describe_delivery(p, d);
+    js_ack_subject_format(&p->ack, reply);
+    struct subject_message message = js_message_from_record(&d->record, p->stream, &p->pulls->buffer);
+    message.reply = reply;
+    /* Clients calculate the same size. */
+    int64_t size =
+        p->request.max_bytes > 0 ? (int64_t)(strlen(message.subject) + strlen(reply) + message.size) : 0;
+    p->has_met_byte_limit = size > p->bytes_left;
+    if (p->has_met_byte_limit || !subject_respond(p->pulls->service, p->inbox, &message))
+        return false;
+    p->accepted++;
+    p->messages_left--;
+    p->bytes_left -= size;
+    p->consumer->last_consumer_sequence = p->ack.consumer_sequence;
+    p->consumer->last_stream_sequence = (uint64_t)d->ref.offset + 1;
+    apply_ack_policy(p);
+    return true;
+}
+
+/* The client's other pulls may have leased messages that follow those which this pull has returned. */
+static void restart_siblings(const struct pull *p)
+{
+    LIST_FOR_EACH (node, &p->consumer->pulls) {
+        struct pull *other = LIST_ITEM(node, struct pull, consumer_node);
+        if (other->client == p->client && other->is_receiving) {
+            stop_receiving(other);
+            wake(other);
+        }
+    }
+}
+
+static void on_received(void *data, int status)
+{
+    struct pull *p = data;
+    p->is_receiving = false;
+    p->pulls->delivered += p->accepted;
+    if (p->accepted > 0)
+        p->heartbeat_ns = deadline_after(p, p->request.heartbeat_ns);
+    bool has_returned = p->accepted < p->receive.count;
+    if (has_returned)
+        restart_siblings(p);
+
+    if (status != 0)
+        retry_or_end(p, status);
+    else if (p->messages_left == 0 && p->bytes_left > 0)
+        end_with_rest(p, "409 Batch Completed");
+    else if (p->messages_left == 0 || (p->request.max_bytes > 0 && p->bytes_left == 0))
+        end(p);
+    else if (p->has_met_byte_limit)
+        end_with_rest(p, "409 Message Size Exceeds MaxBytes");
+    else if (!may_wait(p) && !has_returned && (p->accepted == 0 || p->receive.remaining == 0))
+        end_with(p, "404 No Messages");
+    else
+        advance(p, env_now_ns(env_of(p)));
+}
+
+/* ---- starting ---- */
+
+/* Ends the consumer's pulls whose inbox has no subscriber: those of one client, or with NULL those of all. */
+static void end_abandoned(struct consumer *c, const struct jetstream_client *client)
+{
+    struct list *node = c != NULL ? list_first(&c->pulls) : NULL;
+    for (size_t left = c != NULL ? c->count : 0; left > 0; left--) { /* The last pull frees the consumer. */
+        struct pull *p = LIST_ITEM(node, struct pull, consumer_node);
+        node = node->next;
+        if ((client == NULL || p->client == client) && !subject_has_subscribers(p->pulls->service, p->inbox))
+            end(p);
+    }
+}
+
+/* Returns false, and the status, if the pull exceeds a limit of its consumer. */
+static bool check_limits(const struct pull *p, const struct queue_meta *q, char *status, size_t size)
+{
+    struct js_pull_limits limits = js_consumer_pull_limits(q);
+    bool is_full = (int64_t)js_pulls_waiting(p->pulls, q->id) >= limits.waiting;
+    end_abandoned(id_map_find(&p->pulls->consumers, q->id), is_full ? NULL : p->client);
+    if (p->request.batch > limits.batch)
+        snprintf(status, size, "409 Exceeded MaxRequestBatch of %" PRId64, limits.batch);
+    else if (p->request.expires_ns > limits.expires_ns)
+        snprintf(status, size, "409 Exceeded MaxRequestExpires of %gs", (double)limits.expires_ns / NS_PER_S);
+    else if (p->request.max_bytes > limits.bytes)
+        snprintf(status, size, "409 Exceeded MaxRequestMaxBytes of %" PRId64, limits.bytes);
+    else if ((int64_t)js_pulls_waiting(p->pulls, q->id) >= limits.waiting)
+        snprintf(status, size, "409 Exceeded MaxWaiting");
+    else
+        return true;
+    return false;
+}
+
+static void begin(struct pull *p, const struct queue_meta *q)
+{
+    p->consumer = id_map_find(&p->pulls->consumers, q->id);
+    if (p->consumer == NULL) {
+        p->consumer = memory_zalloc(sizeof *p->consumer);
+        list_init(&p->consumer->pulls);
+        id_map_add(&p->pulls->consumers, q->id, p->consumer);
+    }
+    list_push(&p->consumer->pulls, &p->consumer_node);
+    p->consumer->count++;
+
+    uint64_t now_ns = env_now_ns(env_of(p));
+    p->needs_acks = js_consumer_needs_acks(q);
+    p->messages_left = p->request.batch;
+    p->bytes_left = p->request.max_bytes;
+    p->expiry_ns = deadline_after(p, p->request.expires_ns);
+    p->heartbeat_ns = deadline_after(p, p->request.heartbeat_ns);
+    advance(p, now_ns);
+}
+
+static void on_found(struct definition_req *req, int status)
+{
+    struct pull *p = container_of(req, struct pull, find);
+    if (p->client == NULL) {
+        free(p);
+        return;
+    }
+    p->receive = (struct lease_receive){.queue_id = req->queue_id,
+                                        .lease_ms = LEASE_FROM_SETTINGS,
+                                        .data = p,
+                                        .deliver = on_delivery,
+                                        .done = on_received};
+    const struct queue_meta *q = status == 0 ? queue_of(p) : NULL;
+    char rejection[80];
+    if (q == NULL || js_consumer_name(q) == NULL)
+        end_with(p, final_status(p, status != 0 ? status : ERR_UNKNOWN_QUEUE));
+    else if (!check_limits(p, q, rejection, sizeof rejection))
+        end_with(p, rejection);
+    else
+        begin(p, q);
+}
+
+static bool set_names(struct pull *p, const char *target)
+{
+    const char *dot = strchr(target, '.');
+    if (dot == NULL || strlen(target) > QUEUE_NAME_MAX)
+        return false;
+    strcpy(p->ack.target, target);
+    memcpy(p->stream, target, (size_t)(dot - target));
+    return js_consumer_queue_name(p->stream, dot + 1, p->queue);
+}
+
+void js_pull_start(struct jetstream_client *client, const char *target, const char *inbox, const void *body,
+                   size_t size)
+{
+    if (inbox == NULL)
+        return;
+    struct pull *p = memory_zalloc(sizeof *p + strlen(inbox) + 1);
+    p->pulls = client->js->pulls;
+    p->client = client;
+    strcpy(p->inbox, inbox);
+    list_push(&client->pulls, &p->client_node);
+    client->pull_count++;
+    p->pulls->count++;
+    p->pulls->started++;
+
+    struct js_error error;
+    if (!js_pull_request_parse(body, size, &p->request, &error)) {
+        char status[sizeof error.description + 32];
+        snprintf(status, sizeof status, "400 Bad Request - %s", error.description);
+        end_with(p, status);
+    } else if (!set_names(p, target)) {
+        end_with(p, "503");
+    } else if (client->pull_count > CLIENT_PULLS_MAX || p->pulls->count > PULLS_MAX) {
+        end_with(p, "409 Exceeded MaxWaiting");
+    } else {
+        queue_find(client->session, &p->find, VHOST_DEFAULT, p->queue, ACL_READ, on_found);
+    }
+}
+
+/* ---- clients and the node ---- */
+
+void jetstream_client_pause(struct jetstream_client *client, bool paused)
+{
+    bool resumes = client->is_paused && !paused;
+    client->is_paused = paused;
+    if (resumes)
+        LIST_FOR_EACH (node, &client->pulls)
+            wake(LIST_ITEM(node, struct pull, client_node));
+}
+
+void js_pulls_end(struct jetstream_client *client)
+{
+    while (!list_empty(&client->pulls)) {
+        struct pull *p = LIST_ITEM(list_first(&client->pulls), struct pull, client_node);
+        if (p->consumer != NULL) {
+            end(p);
+        } else {
+            definition_req_cancel(&p->find);
+            leave_client(p);
+        }
+    }
+}
+
+void jetstream_client_announce_stop(struct jetstream_client *client)
+{
+    LIST_FOR_EACH (node, &client->pulls) {
+        const struct pull *p = LIST_ITEM(node, struct pull, client_node);
+        js_send_status(p->pulls->service, p->inbox, final_status(p, ERR_SHUTTING_DOWN), "");
+    }
+    js_pulls_end(client);
+}
+
+size_t js_pulls_waiting(const struct js_pulls *pulls, uint64_t queue_id)
+{
+    const struct consumer *c = id_map_find(&pulls->consumers, queue_id);
+    return c != NULL ? c->count : 0;
+}
+
+static double read_count(void *pulls)
+{
+    return (double)((struct js_pulls *)pulls)->count;
+}
+
+struct js_pulls *js_pulls_create(struct service *s)
+{
+    struct js_pulls *pulls = memory_zalloc(sizeof *pulls);
+    pulls->service = s;
+    metrics_add_counter(s->metrics, &pulls->started_metric, "flotilla_jetstream_pulls_total",
+                        "Pull requests from JetStream consumers.", NULL, &pulls->started);
+    metrics_add_counter(s->metrics, &pulls->delivered_metric, "flotilla_jetstream_delivered_total",
+                        "Messages sent in response to pull requests.", NULL, &pulls->delivered);
+    metrics_add_gauge(s->metrics, &pulls->count_metric, "flotilla_jetstream_pulls_waiting",
+                      "Pull requests that are pending at this node.", NULL, read_count, pulls);
+    return pulls;
+}
+
+void js_pulls_destroy(struct js_pulls *pulls)
+{
+    metrics_remove(&pulls->started_metric);
+    metrics_remove(&pulls->delivered_metric);
+    metrics_remove(&pulls->count_metric);
+    id_map_close(&pulls->consumers);
+    bytes_close(&pulls->buffer);
+    free(pulls);
+}

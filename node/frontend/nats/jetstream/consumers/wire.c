@@ -1,0 +1,175 @@
+#include "node/frontend/nats/jetstream/consumers/wire.h"
+#include "node/frontend/nats/jetstream/consumers/consumers.h"
+#include "proto/util/units.h"
+#include <ctype.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <time.h>
+
+enum { JSON_BYTES_MAX = 4096, STATUS_MAX = 256 };
+
+/* ---- pull requests ---- */
+
+static const struct js_field pull_fields[] = {
+    {"batch", .type = JS_INTEGER},   {"max_bytes", .type = JS_INTEGER},
+    {"expires", .type = JS_INTEGER}, {"idle_heartbeat", .type = JS_INTEGER},
+    {"no_wait", .type = JS_BOOLEAN}, {0}};
+
+static json_t *load_json(const void *text, size_t size)
+{
+    return size <= JSON_BYTES_MAX ? json_loadb(text, size, JSON_DECODE_ANY, NULL) : NULL;
+}
+
+static bool read_pull_request(json_t *json, struct js_pull_request *request, struct js_error *error)
+{
+    if (!json_is_integer(json) && !json_is_object(json))
+        return js_error_set(error, JS_INVALID_JSON, "expected a number or a JSON object");
+    if (json_is_object(json) && !js_fields_check(json, pull_fields, JS_BAD_REQUEST, error))
+        return false;
+    int64_t batch = json_is_integer(json) ? json_integer_value(json) : js_integer(json, "batch");
+    *request = (struct js_pull_request){batch != 0 ? batch : 1, js_integer(json, "max_bytes"),
+                                        js_integer(json, "expires"), js_integer(json, "idle_heartbeat"),
+                                        js_boolean(json, "no_wait")};
+    if (batch < 0 || request->max_bytes < 0 || request->expires_ns < 0 || request->heartbeat_ns < 0)
+        return js_error_set(error, JS_BAD_REQUEST, "a value is negative");
+    if (request->heartbeat_ns > request->expires_ns / 2)
+        return js_error_set(error, JS_BAD_REQUEST, "heartbeat value too large");
+    if (request->heartbeat_ns > 0 && (uint64_t)request->heartbeat_ns < 10 * NS_PER_MS)
+        return js_error_set(error, JS_BAD_REQUEST, "idle_heartbeat must be at least 10ms");
+    return true;
+}
+
+bool js_pull_request_parse(const void *body, size_t size, struct js_pull_request *request,
+                           struct js_error *error)
+{
+    json_t *json = size > 0 ? load_json(body, size) : json_object();
+    bool is_valid = read_pull_request(json, request, error);
+    json_decref(json);
+    return is_valid;
+}
+
+/* ---- acknowledgements ---- */
+
+void js_ack_subject_format(const struct js_ack_subject *ack, char subject[SUBJECT_MAX + 1])
+{
+    snprintf(subject, SUBJECT_MAX + 1,
+             JS_ACK_PREFIX "_.%" PRIu64 ".%s.%" PRIu32 ".%" PRId64 ".%" PRIu64 ".%" PRIu64 ".%" PRIu64,
+             ack->ref.queue_id, ack->target, ack->ref.message.delivery, ack->ref.message.offset + 1,
+             ack->consumer_sequence, ack->time_ns, ack->pending);
+}
+
+/* Consumes a decimal number and the character `end`. */
+static bool take_number(const char **text, char end, uint64_t *number)
+{
+    const char *start = *text;
+    for (*number = 0; isdigit((unsigned char)**text); (*text)++)
+        if (__builtin_mul_overflow(*number, 10, number) ||
+            __builtin_add_overflow(*number, **text - '0', number))
+            return false;
+    return *text > start && *(*text)++ == end;
+}
+
+static bool take_target(const char **text, char target[QUEUE_NAME_MAX + 1])
+{
+    const char *middle = strchr(*text, '.'), *end = middle != NULL ? strchr(middle + 1, '.') : NULL;
+    if (end == NULL || end - *text > QUEUE_NAME_MAX)
+        return false;
+    memcpy(target, *text, (size_t)(end - *text));
+    target[end - *text] = '\0';
+    *text = end + 1;
+    return true;
+}
+
+bool js_ack_subject_parse(const char *subject, struct js_ack_subject *ack)
+{
+    static const char prefix[] = JS_ACK_PREFIX "_.";
+    if (strncmp(subject, prefix, strlen(prefix)) != 0)
+        return false;
+    const char *at = subject + strlen(prefix);
+    uint64_t delivery, sequence;
+    if (!take_number(&at, '.', &ack->ref.queue_id) || !take_target(&at, ack->target) ||
+        !take_number(&at, '.', &delivery) || !take_number(&at, '.', &sequence) ||
+        !take_number(&at, '.', &ack->consumer_sequence) || !take_number(&at, '.', &ack->time_ns) ||
+        !take_number(&at, '\0', &ack->pending))
+        return false;
+    if (delivery == 0 || delivery > UINT32_MAX || sequence == 0 || sequence > INT64_MAX)
+        return false;
+    ack->ref.message = (struct message_ref){0, (uint32_t)delivery, (int64_t)sequence - 1};
+    return true;
+}
+
+/* The delay is {"delay": NANOSECONDS}, or a duration such as 5s. */
+static bool parse_delay(struct js_ack *ack)
+{
+    if (ack->argument[0] != '{') {
+        char text[32] = "";
+        return ack->argument_size < sizeof text &&
+               units_parse_duration(memcpy(text, ack->argument, ack->argument_size), &ack->delay_ms);
+    }
+    json_t *json = load_json(ack->argument, ack->argument_size);
+    bool is_valid = json_is_integer(json_object_get(json, "delay"));
+    if (js_integer(json, "delay") > 0)
+        ack->delay_ms = js_duration_ms(js_integer(json, "delay"));
+    json_decref(json);
+    return is_valid;
+}
+
+bool js_ack_parse(const void *body, size_t size, struct js_ack *ack)
+{
+    static const struct {
+        const char *word;
+        enum js_ack_kind kind;
+        bool has_argument;
+    } forms[] = {{"+ACK", JS_ACK, false},           {"+OK", JS_ACK, false},
+                 {"-NAK", JS_ACK_NEGATIVE, true},   {"+WPI", JS_ACK_PROGRESS, false},
+                 {"+TERM", JS_ACK_TERMINATE, true}, {"+NXT", JS_ACK_NEXT, true}};
+    const char *text = body;
+    *ack = (struct js_ack){JS_ACK, LEASE_FROM_SETTINGS, "", 0};
+    for (size_t i = 0; i < sizeof forms / sizeof *forms; i++) {
+        size_t at = strlen(forms[i].word);
+        if (size < at || memcmp(text, forms[i].word, at) != 0)
+            continue;
+        while (at < size && text[at] == ' ')
+            at++;
+        *ack = (struct js_ack){forms[i].kind, LEASE_FROM_SETTINGS, text + at, size - at};
+        return at == size || (ack->kind == JS_ACK_NEGATIVE ? parse_delay(ack) : forms[i].has_argument);
+    }
+    return size == 0;
+}
+
+/* ---- times ---- */
+
+bool js_time_parse(const char *text, int64_t *time_ms)
+{
+    struct tm fields = {0}, zone = {0};
+    const char *at = strptime(text, "%Y-%m-%dT%H:%M:%S", &fields);
+    if (at == NULL)
+        return false;
+    *time_ms = (int64_t)timegm(&fields) * 1000;
+    if (*at == '.')
+        for (int weight = 100; isdigit((unsigned char)*++at); weight /= 10)
+            *time_ms += (*at - '0') * weight;
+    if (*at != '+' && *at != '-')
+        return strcmp(at, "Z") == 0;
+    const char *end = strptime(at + 1, "%H:%M", &zone);
+    *time_ms += (*at == '+' ? -1 : 1) * (zone.tm_hour * 60 + zone.tm_min) * 60000;
+    return end != NULL && *end == '\0';
+}
+
+int64_t js_duration_ms(int64_t duration_ns)
+{
+    return duration_ns > 0 ? (duration_ns - 1) / (int64_t)NS_PER_MS + 1 : 0;
+}
+
+/* ---- status messages ---- */
+
+void js_send_status(struct service *s, const char *inbox, const char *status, const char *headers)
+{
+    char line[STATUS_MAX] = "", text[3 * STATUS_MAX];
+    for (size_t i = 0; status[i] != '\0' && i + 1 < sizeof line; i++)
+        line[i] = status[i] >= ' ' && status[i] <= '~' ? status[i] : '?';
+    size_t size = (size_t)snprintf(text, sizeof text, "NATS/1.0 %s\r\n%.*s\r\n", line, STATUS_MAX, headers);
+    subject_respond(s, inbox,
+                    &(struct subject_message){
+                        .subject = inbox, .data = (unsigned char *)text, .headers_size = size, .size = size});
+}

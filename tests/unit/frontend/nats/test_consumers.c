@@ -1,0 +1,365 @@
+/* Tests pull consumers on three simulated nodes. Pulls and requests go to different nodes. */
+#include "tests/unit/support/nats_client.h"
+
+#include "node/app/node_internal.h"
+#include "node/frontend/nats/jetstream/consumers/wire.h"
+#include "node/frontend/nats/jetstream/fields.h"
+#include "node/service/metadata_view.h"
+#include "node/service/queues/definitions.h"
+#include <inttypes.h>
+#include <setjmp.h>
+#include <stdio.h>
+
+#include <cmocka.h>
+
+#define SECONDS "000000000"
+#define DURABLE "'durable_name':'c','ack_policy':'explicit'"
+#define ALL     "{'batch':100,'no_wait':true}"
+
+static struct local_nodes cluster;
+static struct nats_client api, puller;
+static char stream[16];
+static json_t *response;
+static char acks[16][NATS_CLIENT_LINE_SIZE]; /* The last reply subject of each stream sequence. */
+
+/* Formats a text in which ' stands for ". The last four results stay valid. */
+__attribute__((format(printf, 1, 2))) static const char *text(const char *format, ...)
+{
+    static char buffers[4][1024];
+    static unsigned next;
+    char *out = buffers[next++ % 4];
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(out, sizeof buffers[0], format, arguments);
+    va_end(arguments);
+    for (char *quote = out; (quote = strchr(quote, '\'')) != NULL;)
+        *quote = '"';
+    return out;
+}
+
+static int64_t number(const char *object, const char *name)
+{
+    return js_integer(object != NULL ? json_object_get(response, object) : response, name);
+}
+
+/* Returns the error's number, or 0. */
+static int64_t request(const char *subject, const char *body)
+{
+    json_decref(response);
+    response = json_loads(nats_client_request(&api, subject, NULL, body), 0, NULL);
+    assert_non_null(response);
+    return number("error", "err_code");
+}
+
+static int64_t call(const char *operation)
+{
+    return request(text("$JS.API.CONSUMER.%s.%s.c", operation, stream), "");
+}
+
+static int64_t configure(const char *action, const char *config)
+{
+    return request(text("$JS.API.CONSUMER.CREATE.%s.c", stream),
+                   text("{'stream_name':'%s','action':'%s','config':{%s}}", stream, action, config));
+}
+#define CREATE(config) assert_int_equal(configure("", config), 0)
+
+/* Publishes each letter to the subject STREAM.LETTER. */
+static void publish(const char *letters)
+{
+    for (; *letters != '\0'; letters++)
+        assert_int_equal(request(text("%s.%c", stream, *letters), text("%c", *letters)), 0);
+}
+
+static void send_pull(const char *inbox, const char *body)
+{
+    nats_client_publish(&puller, text("$JS.API.CONSUMER.MSG.NEXT.%s.c", stream), inbox, NULL,
+                        text("%s", body));
+}
+
+/* Describes `count` messages, or those up to a status, as
+ * "BODY:DELIVERIES.SEQUENCE.CONSUMER_SEQUENCE.PENDING". */
+static const char *receive(unsigned count)
+{
+    static char all[1024];
+    char *end = all;
+    for (struct js_ack_subject a; count > 0; count--) {
+        nats_client_message(&puller);
+        if (!js_ack_subject_parse(puller.reply, &a)) {
+            sprintf(end, " %.3s", puller.headers + strlen("NATS/1.0 "));
+            break;
+        }
+        strcpy(acks[a.ref.message.offset + 1], puller.reply);
+        end += sprintf(end, " %s:%u.%" PRId64 ".%" PRIu64 ".%" PRIu64, puller.body, a.ref.message.delivery,
+                       a.ref.message.offset + 1, a.consumer_sequence, a.pending);
+    }
+    return all + 1;
+}
+#define assert_pull(body, expected) (send_pull("in", body), assert_string_equal(receive(100), expected))
+#define assert_headers(part)        assert_non_null(strstr(puller.headers, part))
+
+static bool ack(const char *subject, const char *body)
+{
+    nats_client_request(&api, subject, NULL, text("%s", body));
+    return api.headers[0] == '\0';
+}
+
+static void pass_seconds(uint64_t seconds)
+{
+    run_loop_for(api.wire.env, seconds * 1000);
+}
+
+static void open_clients(unsigned api_index)
+{
+    nats_client_open(&api, &cluster, api_index % 3, NULL);
+    nats_client_open(&puller, &cluster, (api_index + 1) % 3, NULL);
+    nats_client_send(&puller, "SUB in in\r\n");
+}
+
+static int set_up(void **state)
+{
+    (void)state;
+    static unsigned count;
+    snprintf(stream, sizeof stream, "s%u", count++);
+    open_clients(count);
+    return (int)request(text("$JS.API.STREAM.CREATE.%s", stream),
+                        text("{'name':'%s','subjects':['%s.*'],'num_replicas':3}", stream, stream));
+}
+
+static int close_clients(void **state)
+{
+    (void)state;
+    nats_client_close(&api);
+    nats_client_close(&puller);
+    return 0;
+}
+
+static void test_filtered_consumer_counts_down_to_zero(void **state)
+{
+    (void)state;
+    publish("axbxaxx");
+    CREATE(DURABLE ",'filter_subjects':['*.a','*.b']");
+    assert_int_equal(number(NULL, "num_pending"), 3);
+    send_pull("in", "");
+    assert_string_equal(receive(1), "a:1.1.1.2");
+    assert_pull(ALL, "b:1.3.2.1 a:1.5.3.0 404");
+}
+
+static void test_acknowledgements_settle_at_another_node(void **state)
+{
+    (void)state;
+    publish("abcde");
+    CREATE(DURABLE ",'ack_wait':4" SECONDS ",'max_ack_pending':4");
+    assert_pull(ALL, "a:1.1.1.4 b:1.2.2.3 c:1.3.3.2 d:1.4.4.1 404");
+    assert_false(ack(acks[1], "+ACKS"));
+    assert_true(ack(acks[1], "") && ack(acks[2], "-NAK") && ack(acks[3], "-NAK {'delay':2" SECONDS "}"));
+    call("INFO");
+    assert_true(number(NULL, "num_pending") == 1 && number(NULL, "num_ack_pending") == 3);
+    assert_true(number("ack_floor", "stream_seq") == 1 && number("ack_floor", "consumer_seq") == 1);
+    assert_true(number("delivered", "stream_seq") == 4 && number("delivered", "consumer_seq") == 4);
+    assert_pull(ALL, "b:2.2.5.1 e:1.5.6.0 404");
+    assert_true(ack(acks[2], "+TERM bad"));
+    nats_client_publish(&puller, acks[5], "in", NULL, "+NXT");
+    assert_string_equal(receive(1), "c:2.3.7.0");
+    assert_true(ack(acks[4], "+WPI"));
+    assert_pull("{'expires':3" SECONDS "}", "408");
+    call("INFO");
+    assert_true(number(NULL, "num_ack_pending") == 2 && number(NULL, "num_redelivered") == 1);
+}
+
+static void test_backoff_sets_the_wait_of_each_delivery(void **state)
+{
+    (void)state;
+    publish("a");
+    CREATE(DURABLE ",'max_deliver':3,'backoff':[1" SECONDS ",3" SECONDS "]");
+    assert_pull("{'batch':9,'expires':3" SECONDS "}", "a:1.1.1.0 a:2.1.2.0 408");
+    assert_pull("{'batch':9,'expires':6" SECONDS "}", "a:3.1.3.0 408");
+}
+
+static void test_pull_reports_its_unused_credit(void **state)
+{
+    (void)state;
+    publish("abc");
+    CREATE(DURABLE ",'max_batch':9");
+    assert_pull("10", "409");
+    assert_headers("Exceeded MaxRequestBatch of 9");
+    assert_pull("{'min_pending':1}", "400");
+    assert_headers("min_pending");
+    assert_pull("{'batch':9,'max_bytes':80}", "a:1.1.1.2 409");
+    assert_headers(text("MaxBytes\r\nNats-Pending-Messages: 8\r\nNats-Pending-Bytes: %zu\r\n",
+                        80 - strlen(acks[1]) - strlen(stream) - 3));
+    assert_pull("{'max_bytes':999}", "b:1.2.2.1 409");
+    assert_headers("Batch Completed");
+    assert_pull("{'batch':5,'expires':2" SECONDS ",'idle_heartbeat':1" SECONDS "}", "c:1.3.3.0 100");
+    assert_string_equal(receive(1), "408");
+    assert_headers("Nats-Pending-Messages: 4\r\n");
+}
+
+static void test_pull_without_subscriber_takes_no_message(void **state)
+{
+    (void)state;
+    CREATE(DURABLE ",'max_waiting':1");
+    nats_client_send(&puller, "SUB gone gone\r\n");
+    send_pull("gone", "5");
+    assert_pull("1", "409");
+    assert_headers("MaxWaiting");
+    nats_client_send(&puller, "UNSUB gone\r\n");
+    nats_client_flush(&puller);
+    publish("a");
+    pass_seconds(1);
+    assert_pull(ALL, "a:1.1.1.0 404");
+}
+
+static void test_recreated_consumer_rejects_old_acknowledgements(void **state)
+{
+    (void)state;
+    char old[NATS_CLIENT_LINE_SIZE];
+    publish("a");
+    CREATE(DURABLE);
+    send_pull("in", "2");
+    receive(1);
+    strcpy(old, acks[1]);
+    assert_int_equal(call("DELETE"), 0);
+    receive(1);
+    assert_headers("409 Consumer Deleted");
+    assert_pull(ALL, "503");
+    CREATE(DURABLE);
+    assert_pull(ALL, "a:1.1.1.0 404");
+    assert_false(ack(old, "+ACK"));
+    assert_int_equal(request(text("$JS.API.CONSUMER.LIST.%s", stream), ""), 0);
+    assert_int_equal(js_integer(json_array_get(json_object_get(response, "consumers"), 0), "num_ack_pending"),
+                     1);
+}
+
+static void test_deliver_policy_selects_the_first_message(void **state)
+{
+    (void)state;
+    static const char *const cases[][2] = {
+        {"'by_start_sequence','opt_start_seq':5", "y:1.5.1.0"},
+        {"'by_start_sequence','opt_start_seq':2", "a:1.2.1.5"},
+        {"'new'", "x:1.8.1.1"},
+        {"'last'", "y:1.9.1.2"},
+        {"'last','filter_subject':'*.a'", "a:1.2.1.0"},
+        {"'by_start_time','opt_start_time':'1980-01-01T00:00:00Z'", "a:1.1.1.14"},
+        {"'by_start_time','opt_start_time':'2200-01-01T00:00:00Z'", "404"},
+    };
+    publish("aab");
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        CREATE(text("'deliver_policy':%s", cases[i][0]));
+        publish("xy");
+        send_pull("in", "{'no_wait':true}");
+        assert_string_equal(receive(1), cases[i][1]);
+        assert_int_equal(call("DELETE"), 0);
+    }
+    int64_t time_ms;
+    assert_true(js_time_parse("1970-01-01T01:30:02.123999+01:30", &time_ms));
+    assert_int_equal(time_ms, 2123);
+}
+
+static void test_ephemeral_consumer_lives_while_a_pull_waits(void **state)
+{
+    (void)state;
+    publish("a");
+    CREATE("'ack_policy':'none','ack_wait':1" SECONDS);
+    assert_pull("{'batch':9,'expires':8" SECONDS "}", "a:1.1.1.0 408");
+    pass_seconds(4);
+    assert_int_equal(call("INFO"), 0);
+    pass_seconds(2);
+    assert_int_equal(call("INFO"), 10014);
+}
+
+static void test_invalid_configuration_is_rejected_by_name(void **state)
+{
+    (void)state;
+    static const char *const cases[][2] = {
+        {"deliver_subject", "'x'"}, {"ack_policy", "'all'"}, {"deliver_policy", "'last_per_subject'"},
+        {"headers_only", "true"},   {"mem_storage", "true"}, {"replay_policy", "'original'"},
+        {"opt_start_seq", "1"},     {"num_replicas", "1"},   {"ack_wait", "-1"},
+        {"backoff", "[0]"}};
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        assert_int_not_equal(configure("", text("'%s':%s", cases[i][0], cases[i][1])), 0);
+        assert_non_null(strstr(api.body, cases[i][0]));
+    }
+    assert_int_equal(configure("update", DURABLE), 10149);
+    CREATE(DURABLE);
+    assert_int_equal(configure("create", DURABLE ",'max_deliver':-1,'max_waiting':512"), 0);
+    assert_int_equal(configure("create", DURABLE ",'max_deliver':2"), 10148);
+    assert_int_equal(configure("update", DURABLE ",'filter_subject':'x'"), 10012);
+}
+
+static void on_altered(struct definition_req *req, int status)
+{
+    (void)req;
+    assert_int_equal(status, 0);
+}
+
+static void test_queue_settings_survive_an_update_that_omits_them(void **state)
+{
+    (void)state;
+    static const struct queue_setting changes[] = {
+        {"max-attempts", "2"}, {"dead-letter", "queue"}, {"backoff-min", "2s"}};
+    struct session session;
+    struct definition_req req = {0};
+    CREATE(DURABLE ",'max_ack_pending':7");
+    session_init_internal(&session, &cluster.nodes[0]->service);
+    queue_alter(&session, &req, VHOST_DEFAULT, text("%s:c", stream), changes, 3, on_altered);
+    pass_seconds(1);
+    CREATE(DURABLE ",'description':'new'");
+    assert_true(number("config", "max_deliver") == 2 && number("config", "max_ack_pending") == 1000);
+
+    publish("a");
+    assert_pull(ALL, "a:1.1.1.0 404");
+    assert_true(ack(acks[1], "-NAK"));
+    assert_pull(ALL, "404");
+    assert_pull("{'batch':9,'no_wait':true,'expires':9" SECONDS "}", "a:2.1.2.0 404");
+    assert_true(ack(acks[1], "-NAK"));
+    pass_seconds(2);
+    assert_non_null(metadata_queue(view_metadata(session.service), VHOST_DEFAULT, text("%s:c.dead", stream)));
+}
+
+static void test_pull_and_acknowledgement_survive_an_election(void **state)
+{
+    publish("a");
+    CREATE(DURABLE ",'filter_subject':'*.a'");
+    const struct service *s = &cluster.nodes[0]->service;
+    uint32_t leader_id = view_live_leader(s, metadata_topic(view_metadata(s), stream)->partitions);
+    close_clients(state);
+    open_clients(leader_id);
+    send_pull("in", "3");
+    assert_string_equal(receive(1), "a:1.1.1.0");
+    local_nodes_stop_node(&cluster, leader_id - 1, false);
+    assert_true(ack(acks[1], "+ACK"));
+    publish("xa");
+    assert_string_equal(receive(1), "a:1.3.2.0");
+    call("INFO");
+    assert_int_equal(number(NULL, "num_ack_pending"), 1);
+
+    local_nodes_start_node(&cluster, leader_id - 1);
+    pass_seconds(1);
+    local_nodes_stop_node(&cluster, (leader_id + 1) % 3, true);
+    receive(1);
+    assert_headers("409 Server Shutdown");
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, close_clients)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_filtered_consumer_counts_down_to_zero),
+        TEST(test_acknowledgements_settle_at_another_node),
+        TEST(test_backoff_sets_the_wait_of_each_delivery),
+        TEST(test_pull_reports_its_unused_credit),
+        TEST(test_pull_without_subscriber_takes_no_message),
+        TEST(test_recreated_consumer_rejects_old_acknowledgements),
+        TEST(test_deliver_policy_selects_the_first_message),
+        TEST(test_ephemeral_consumer_lives_while_a_pull_waits),
+        TEST(test_invalid_configuration_is_rejected_by_name),
+        TEST(test_queue_settings_survive_an_update_that_omits_them),
+        TEST(test_pull_and_acknowledgement_survive_an_election),
+    };
+    local_nodes_open_simulated(&cluster, 1, 3, nats_enable);
+    int failed = cmocka_run_group_tests(tests, NULL, NULL);
+    json_decref(response);
+    local_nodes_close(&cluster);
+    return failed;
+}
