@@ -80,6 +80,8 @@ const char *frame_sniff_foreign(const void *data)
         return "HTTP";
     if (is_tls(p))
         return "TLS";
+    if (memcmp(p, "INFO {", 6) == 0)
+        return "NATS";
     if (frame_check_lengths(load_le32(p), load_le32(p + HEADER_LENGTH_AT), FRAME_MAX_SIZE) == 0)
         return NULL;
     return is_kafka(p) ? "Kafka" : NULL;

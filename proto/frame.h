@@ -148,7 +148,7 @@ void frame_head_encode(void *out, uint16_t type, uint16_t flags, uint64_t correl
 /* Decodes FRAME_HEAD_SIZE bytes. Returns 0, ERR_TOO_LARGE if the frame exceeds `max_size` or its header
  * exceeds FRAME_MAX_HEADER_SIZE, or ERR_PROTOCOL if the lengths are inconsistent. */
 int frame_head_decode(const void *data, size_t max_size, struct frame_head *head);
-/* Detects a client of another protocol on a native port. Returns "HTTP", "TLS" or "Kafka" for logging, or
+/* Detects another protocol on a native connection. Returns "HTTP", "TLS", "NATS" or "Kafka" for logging, or
  * NULL if the bytes may be a frame. `data` must be the first 8 or more bytes of the connection, because a
  * later frame could resemble TLS. */
 const char *frame_sniff_foreign(const void *data);

@@ -29,7 +29,7 @@ export const Connections = {
             <td class="number">{{ fmt.ago(row.connected_ms) }}</td>
             <td class="number"><button class="danger" @click="close(row)">Close</button></td>
           </template>
-          <template #empty><empty-state title="No client is connected">Kafka, AMQP and native clients appear here.</empty-state></template>
+          <template #empty><empty-state title="No client is connected">Clients of every protocol appear here.</empty-state></template>
         </data-table>
       </when-loaded>
     </div>`,

@@ -1,6 +1,7 @@
 /* CONNECT: the client's options and its login. Clients stop reconnecting after an authorization error, so
  * only wrong credentials may cause one. */
 #include "node/base/feature_level.h"
+#include "node/frontend/common/json_count.h"
 #include "node/frontend/nats/nats_connection.h"
 #include "node/service/metadata_view.h"
 #include "proto/error.h"
@@ -10,6 +11,8 @@
 
 #define AUTHORIZATION_VIOLATION "Authorization Violation"
 #define STARTING                "this node is starting; try again or connect to another one"
+
+enum { OPTIONS_MAX = 256 };
 
 void nats_handshake_complete(struct nats_connection *c)
 {
@@ -133,7 +136,9 @@ void nats_handshake_connect(struct nats_connection *c, const struct nats_operati
         nats_connection_fail(c, NATS_FAILURE_PROTOCOL, "CONNECT must be the first operation");
         return;
     }
-    json_t *options = json_loadb((const char *)op->payload, op->payload_size, 0, NULL);
+    json_t *options = NULL;
+    if (json_count_values(op->payload, op->payload_size) <= OPTIONS_MAX)
+        options = json_loadb((const char *)op->payload, op->payload_size, 0, NULL);
     const char *fault = read_options(options, &c->options);
     if (fault != NULL) {
         nats_connection_fail(c, NATS_FAILURE_PROTOCOL, fault);

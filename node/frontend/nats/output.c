@@ -10,7 +10,7 @@ enum {
     PULL_PAUSE_BYTES = 1024 * 1024,
     PULL_RESUME_BYTES = 256 * 1024,
     LARGE_PAYLOAD_BYTES = 4096,
-    /* Publishers do not slow down for a subscriber that has accepted no output for this long. */
+    /* A subscriber is stalled if it has accepted no output for this long. */
     STALLED_SUBSCRIBER_MS = 250,
 };
 
@@ -76,9 +76,13 @@ static void on_close_slow(struct env_task *task)
     connection_close(&c->base);
 }
 
-static size_t unsent_limit(const struct server *s)
+/* Fetches routinely fill the node's memory for clients. A subscriber that keeps reading is limited to its
+ * fair share only when that memory is exceeded by half. */
+static size_t unsent_limit(const struct server *s, bool is_stalled)
 {
-    size_t limit = server_is_full(s) ? server_fair_share(s) : s->config->clients_bytes / 2;
+    size_t half = s->config->clients_bytes / 2;
+    bool is_short = is_stalled ? server_is_full(s) : server_buffered_bytes(s) > 3 * half;
+    size_t limit = is_short ? server_fair_share(s) : half;
     return limit < NATS_UNSENT_MAX_BYTES ? limit : NATS_UNSENT_MAX_BYTES;
 }
 
@@ -87,12 +91,12 @@ static size_t unsent_limit(const struct server *s)
 static bool admit_message(struct nats_connection *c)
 {
     const struct server *s = c->base.server;
-    size_t limit = unsent_limit(s);
+    bool is_stalled = env_now_ms(s->env) >= c->base.output_progress_ms + STALLED_SUBSCRIBER_MS;
+    size_t limit = unsent_limit(s, is_stalled);
     if (c->base.unsent_bytes > limit) {
         c->is_slow = true;
         env_defer(s->env, &c->close_slow, on_close_slow);
-    } else if (c->base.unsent_bytes > limit / 2 &&
-               env_now_ms(s->env) < c->base.output_progress_ms + STALLED_SUBSCRIBER_MS) {
+    } else if (c->base.unsent_bytes > limit / 2 && !is_stalled) {
         c->frontend->has_lagging_subscriber = true;
     }
     return !c->is_slow;

@@ -31,7 +31,7 @@ static const struct field node_fields[] = {
     INTEGER("disk_used_bytes", OPTIONAL, "The used part of that file system."),
     INTEGER("memory_bytes", OPTIONAL, "Its resident memory, without the page cache."),
     INTEGER("memory_limit_bytes", OPTIONAL, "The memory of its machine or container."),
-    INTEGER("connections", OPTIONAL, "The number of its native, Kafka and AMQP connections."),
+    INTEGER("connections", OPTIONAL, "The number of its native, Kafka, AMQP and NATS connections."),
     {0},
 };
 static const struct field nodes_result[] = {OBJECT("items", REQUIRED | LIST, node_fields, "All nodes."), {0}};
@@ -152,7 +152,7 @@ static const struct field connections_parameters[] = {
 static const struct field connection_fields[] = {
     STRING("id", REQUIRED, "An id that is not used again."),
     INTEGER("node", REQUIRED, "The node to which the client is connected."),
-    STRING("protocol", REQUIRED, "native, kafka or amqp."),
+    STRING("protocol", REQUIRED, "native, kafka, amqp, sqs or nats."),
     STRING("listener", REQUIRED, "The listener's name."),
     STRING("peer", REQUIRED, "The client's host and port."),
     STRING("user", REQUIRED, "The client's user."),
