@@ -98,6 +98,7 @@ static void test_http_tls_and_kafka_bytes_are_detected(void **state)
     assert_sniffed("GET / HTTP/1.1\r\n", "HTTP");
     assert_sniffed("POST /x HTTP/1.1\r\n", "HTTP");
     assert_sniffed("PRI * HTTP/2.0\r\n", "HTTP");
+    assert_sniffed("INFO {\"server_id\"", "NATS");
     assert_sniffed(kafka, "Kafka");
     assert_sniffed(kafka_large, "Kafka");
     assert_sniffed(tls, "TLS");

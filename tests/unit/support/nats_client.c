@@ -1,6 +1,7 @@
 /* Implements the NATS test client. */
 #include "tests/unit/support/nats_client.h"
-#include "tests/unit/support/sasl_client.h"
+#include "node/app/node_internal.h"
+#include "node/frontend/common/connection.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -176,11 +177,12 @@ const char *nats_client_handshake(struct nats_client *c, const char *options)
 void nats_client_open(struct nats_client *c, const struct local_nodes *cluster, unsigned index,
                       const char *user)
 {
-    char options[256] = "";
-    if (user != NULL)
-        snprintf(options, sizeof(options), ",\"user\":\"%s\",\"pass\":\"%s\"", user, test_password(user));
     nats_client_connect(c, local_nodes_env(cluster, index), node_nats_port(cluster->nodes[index]), NULL);
-    assert_string_equal(nats_client_handshake(c, options), "PONG");
+    struct connection *newest =
+        LIST_ITEM(cluster->nodes[index]->server.connections.prev, struct connection, node);
+    if (user != NULL) /* A real login would need TLS. */
+        session_set_user(&newest->session, user);
+    assert_string_equal(nats_client_handshake(c, ""), "PONG");
 }
 
 void nats_client_close(struct nats_client *c)

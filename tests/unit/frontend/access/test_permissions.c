@@ -14,11 +14,13 @@
 #include "node/frontend/native/dispatch.h"
 #include "node/frontend/sqs/actions.h"
 #include "proto/error.h"
+#include "proto/nats/operation.h"
 #include "proto/schema/client_queues.pb-c.h"
 #include "proto/util/units.h"
 #include "tests/unit/seed.h"
 #include "tests/unit/support/access_node.h"
 #include "tests/unit/support/message_text.h"
+#include "tests/unit/support/nats_client.h"
 #include "tests/unit/support/router_clients.h"
 #include "tests/unit/support/sqs_client.h"
 #include <setjmp.h>
@@ -499,8 +501,8 @@ static bool implies(struct right granted, struct right needed)
 /* Grants every right that does not include `missing`, and `missing` itself for another name and to bob. */
 static void grant_all_but(const struct trial *t, struct right missing, struct right alternative)
 {
-    static const enum acl_resource resources[] = {ACL_TOPIC, ACL_GROUP,   ACL_CLUSTER, ACL_TRANSACTIONAL_ID,
-                                                  ACL_QUEUE, ACL_EXCHANGE};
+    static const enum acl_resource resources[] = {ACL_TOPIC, ACL_GROUP,    ACL_CLUSTER, ACL_TRANSACTIONAL_ID,
+                                                  ACL_QUEUE, ACL_EXCHANGE, ACL_SUBJECT};
     struct acl rules[RULES_MAX];
     size_t count = 0;
     for (size_t i = 0; i < COUNT(resources); i++)
@@ -859,6 +861,61 @@ static void test_http_path_needs_exactly_its_right(void **state)
     }
 }
 
+static const struct nats_row {
+    enum nats_verb verb;
+    const char *arguments;
+    enum acl_operation operation; /* On the subject "t"; 0 if a login suffices. */
+    const char *denial;
+} nats_rows[] = {
+    {NATS_CONNECT, "{}"},
+    {NATS_PING, ""},
+    {NATS_PONG, ""},
+    {NATS_UNSUB, "1"},
+    {NATS_PUB, "t 0\r\n", ACL_WRITE, "Publish to \"t\""},
+    {NATS_PUB, "$JS.API.INFO t 0\r\n", ACL_WRITE, "Publish with Reply of \"t\""},
+    {NATS_HPUB, "t 12 12\r\nNATS/1.0\r\n\r\n", ACL_WRITE, "Publish to \"t\""},
+    {NATS_SUB, "t 1", ACL_READ, "Subscription to \"t\""},
+    {NATS_SUB, "t g 1", ACL_READ, "Subscription to \"t\" using queue \"g\""},
+};
+
+static void check_nats_response(const struct nats_row *row, const char *user, const char *expected)
+{
+    struct nats_client c;
+    if (user != NULL)
+        nats_client_open(&c, &node.cluster, 0, user);
+    else
+        nats_client_connect(&c, node.cluster.env, node_nats_port(node.cluster.nodes[0]), NULL);
+    nats_client_send(&c, "%s %s\r\nPING\r\n", nats_verb_name(row->verb), row->arguments);
+    assert_string_equal(nats_client_receive(&c), expected);
+    if (expected[0] == '-')
+        assert_string_equal(nats_client_receive(&c), user != NULL ? "PONG" : "");
+    nats_client_close(&c);
+}
+
+static void test_nats_operation_needs_exactly_its_right(void **state)
+{
+    const struct trial names = {.topic = "t", .group = "g"};
+    unsigned verbs = 0;
+    (void)state;
+    for (const struct nats_row *row = nats_rows; row < nats_rows + COUNT(nats_rows); row++) {
+        const struct right right = {row->operation, ACL_SUBJECT};
+        char denial[128];
+        verbs |= 1u << row->verb;
+        check_nats_response(row, NULL, "-ERR 'Authorization Violation'");
+        if (row->operation != 0) {
+            snprintf(denial, sizeof(denial), "-ERR 'Permissions Violation for %s'", row->denial);
+            grant_all_but(&names, right, (struct right){0});
+            check_nats_response(row, "alice", denial);
+            access_node_delete_rules(&node, NULL);
+            access_node_add_rule(&node, rule_for(&names, right));
+        }
+        if (row->verb != NATS_CONNECT)
+            check_nats_response(row, "alice", "PONG");
+        access_node_delete_rules(&node, NULL);
+    }
+    assert_int_equal(verbs, (1u << NATS_VERBS) - 1);
+}
+
 static void check_is_documented(const char *page, const char *name)
 {
     char quoted[64];
@@ -906,6 +963,8 @@ static void test_every_request_type_has_a_documented_rule(void **state)
     assert_non_null(file);
     assert_true(fread(page, 1, sizeof(page) - 1, file) > 0);
     fclose(file);
+    for (enum nats_verb verb = 0; verb < NATS_VERBS; verb++)
+        check_is_documented(page, nats_verb_name(verb));
     for (size_t i = 0; endpoints_path(i) != NULL; i++)
         check_path_has_rule(page, endpoints_path(i));
     for (size_t i = 0; sqs_actions[i] != NULL; i++)
@@ -923,6 +982,7 @@ static void test_every_request_type_has_a_documented_rule(void **state)
 
 static void adjust(struct node_config *config)
 {
+    nats_enable(config);
     config->auto_create_topics = true;
     config->group_initial_delay_ms = 0;
 }
@@ -945,6 +1005,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_every_request_type_has_a_documented_rule),
+        cmocka_unit_test_setup_teardown(test_nats_operation_needs_exactly_its_right, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_http_path_needs_exactly_its_right, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_sqs_action_needs_exactly_its_right, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_native_request_needs_exactly_its_rights, set_up, tear_down),

@@ -1,11 +1,10 @@
 /* Tests the logins of AMQP clients, and the rights that each method needs. */
 #include "node/app/node_internal.h"
 #include "node/frontend/amqp/dispatch.h"
-#include "tests/unit/security/helper_issuer.h"
 #include "tests/unit/support/access_node.h"
 #include "tests/unit/support/amqp_client.h"
-#include "tests/unit/support/certificates.h"
 #include "tests/unit/support/sasl_client.h"
+#include "tests/unit/support/secure_config.h"
 #include <inttypes.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -14,50 +13,7 @@
 #include <cmocka.h>
 
 static struct access_node node;
-static struct certificate authority, server_certificate, alice_certificate;
-static cjose_jwk_t *issuer;
-static struct tls *tls;
 static struct amqp_client client, *const c = &client;
-
-enum { PLAINTEXT_LISTENER = 1, TLS_LISTENER };
-
-static void write_file(const struct node_config *config, char *path, const char *suffix, const char *text)
-{
-    snprintf(path, CONFIG_PATH_SIZE, "%.900s.%s", config->data_dir, suffix);
-    FILE *file = fopen(path, "w");
-    fputs(text, file);
-    fclose(file);
-}
-
-static void secure(struct node_config *config)
-{
-    struct security_config *s = &config->security;
-    write_file(config, s->tls_cert_file, "crt", server_certificate.pem);
-    write_file(config, s->tls_key_file, "key", server_certificate.key_pem);
-    config->listeners = (struct listener_list){
-        {{.advertised = {"plain", LISTENER_NATIVE}, .security_is_set = true},
-         [PLAINTEXT_LISTENER] = {.advertised = {"plain", LISTENER_AMQP}, .security_is_set = true},
-         [TLS_LISTENER] = {.advertised = {"tls", LISTENER_AMQP, LISTENER_TLS}}},
-        3};
-}
-
-static void secure_with_issuer(struct node_config *config)
-{
-    char keys[ISSUER_TEXT_SIZE], path[CONFIG_PATH_SIZE];
-    secure(config);
-    issuer_key_set(keys, issuer, NULL);
-    write_file(config, path, "jwks", keys);
-    snprintf(config->security.oauth_jwks_url, CONFIG_PATH_SIZE, "file://%.950s", path);
-    strcpy(config->security.oauth_issuer, "issuer");
-    strcpy(config->security.oauth_audience, "flotilla");
-}
-
-/* Only this configuration makes the node request the client's certificate. */
-static void secure_with_client_ca(struct node_config *config)
-{
-    secure(config);
-    write_file(config, config->security.tls_client_ca_file, "ca", authority.pem);
-}
 
 static void permit(struct node_config *config)
 {
@@ -68,11 +24,7 @@ static void permit(struct node_config *config)
 static int set_up(void **state)
 {
     (void)state;
-    certificate_create_authority(&authority, "ca");
-    certificate_create(&server_certificate, &authority,
-                       &(struct certificate_options){.names = "IP:127.0.0.1"});
-    certificate_create(&alice_certificate, &authority, &(struct certificate_options){.subject = "/CN=alice"});
-    issuer = issuer_key("key", 0);
+    secure_config_init(LISTENER_AMQP);
     return 0;
 }
 
@@ -80,10 +32,8 @@ static int tear_down(void **state)
 {
     (void)state;
     amqp_client_close(c);
-    tls_destroy(tls);
-    tls = NULL;
+    secure_config_close();
     access_node_close(&node);
-    cjose_jwk_release(issuer);
     client = (struct amqp_client){0};
     return 0;
 }
@@ -92,15 +42,9 @@ static int tear_down(void **state)
 static void connect_to(struct amqp_client *a, unsigned listener)
 {
     struct node *n = node.cluster.nodes[0];
-    struct tls_options options = certificate_tls_options(&alice_certificate, &authority);
-    struct tls_context *context = NULL;
-    char message[256];
-    if (tls == NULL)
-        tls = tls_create(node.cluster.env);
+    struct tls_context *context = listener == TLS_LISTENER ? secure_client_context(node.cluster.env) : NULL;
     if (a->wire.connected)
         amqp_client_close(a);
-    if (listener == TLS_LISTENER)
-        assert_int_equal(tls_context_create(tls, &options, &context, message, sizeof(message)), 0);
     amqp_client_connect(a, node.cluster.env, n->listeners.items[listener].bind.port, context);
     tls_context_unref(context);
 }
@@ -180,24 +124,15 @@ static void test_external_logs_in_with_certificate(void **state)
     assert_true(is_user("CN=alice"));
 }
 
-static const char *token_of(const char *user, int64_t valid_s)
-{
-    static char token[ISSUER_TEXT_SIZE];
-    char claims[256];
-    snprintf(claims, sizeof(claims), "{'iss':'issuer','aud':'flotilla','sub':'%s','exp':%" PRId64 "}", user,
-             env_wall_ms(node.cluster.env) / 1000 + valid_s);
-    return issuer_sign(token, issuer, "{'alg':'ES256','kid':'key'}", claims);
-}
-
 static void test_token_as_password_logs_in_and_is_renewed(void **state)
 {
     (void)state;
     access_node_open(&node, 0, secure_with_issuer);
-    assert_int_equal(log_in(c, "PLAIN", "", token_of("billing", -600)), 403);
-    assert_int_equal(log_in(c, "PLAIN", "", token_of("billing", 600)), 0);
+    assert_int_equal(log_in(c, "PLAIN", "", secure_token(node.cluster.env, "billing", -600)), 403);
+    assert_int_equal(log_in(c, "PLAIN", "", secure_token(node.cluster.env, "billing", 600)), 0);
     assert_true(is_user("billing"));
-    assert_int_equal(update_secret(token_of("billing", 1200)), 0);
-    assert_int_equal(update_secret(token_of("admin", 600)), 403);
+    assert_int_equal(update_secret(secure_token(node.cluster.env, "billing", 1200)), 0);
+    assert_int_equal(update_secret(secure_token(node.cluster.env, "admin", 600)), 403);
 }
 
 /* ---- rights ---- */
