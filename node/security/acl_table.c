@@ -49,17 +49,27 @@ static const char *normalize_host(const char *host, char buffer[ACL_ADDRESS_SIZE
     return strcmp(host, ACL_WILDCARD) == 0 ? host : acl_normalize_address(host, buffer);
 }
 
+static bool is_wildcard(const struct acl *rule)
+{
+    return rule->pattern == ACL_LITERAL && strcmp(rule->name, ACL_WILDCARD) == 0;
+}
+
 const char *acl_check(const struct acl *rule)
 {
     char buffer[ACL_ADDRESS_SIZE];
     if (rule->resource == ACL_RESOURCE_ANY || acl_resource_name(rule->resource) == NULL)
-        return "the resource type must be topic, group, cluster, transactional-id, queue or exchange";
+        return "the resource type must be topic, group, cluster, transactional-id, queue, exchange or "
+               "subject";
     if (rule->pattern != ACL_LITERAL && rule->pattern != ACL_PREFIXED)
         return "the pattern type must be literal or prefixed";
     if (!access_name_is_valid(rule->name))
         return "the resource name must be " NAME_RULE;
     if (rule->resource == ACL_CLUSTER && strcmp(rule->name, ACL_CLUSTER_NAME) != 0)
         return "the name of the cluster resource must be " ACL_CLUSTER_NAME;
+    /* A deny rule for "orders.>" would otherwise be accepted and deny nothing. */
+    if (rule->resource == ACL_SUBJECT && !is_wildcard(rule) && strpbrk(rule->name, "*>") != NULL)
+        return "a rule for subjects cannot contain * or >; use a prefix such as \"orders.\", or * alone for "
+               "all";
     if (rule->principal == NULL || strncmp(rule->principal, ACL_USER_PREFIX, PREFIX_SIZE) != 0 ||
         !access_name_is_valid(rule->principal + PREFIX_SIZE))
         return "the principal must be " ACL_USER_PREFIX " followed by * or by " NAME_RULE;
@@ -339,11 +349,6 @@ bool acl_table_allows(const struct acl_table *t, const struct access_request *re
 static bool starts_with(const char *text, const char *prefix)
 {
     return strncmp(text, prefix, strlen(prefix)) == 0;
-}
-
-static bool is_wildcard(const struct acl *rule)
-{
-    return rule->pattern == ACL_LITERAL && strcmp(rule->name, ACL_WILDCARD) == 0;
 }
 
 /* Returns true if `rule` allows the request for a resource that no deny rule covers. */

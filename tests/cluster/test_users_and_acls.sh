@@ -172,6 +172,13 @@ expect 2 'omit --vhost' flotilla acl grant mailer --consumer --queue '*' --vhost
 expect 2 'needs --queue or --exchange' flotilla acl grant mailer --consumer --topic t --vhost shop
 expect 2 'does not apply to an exchange' flotilla acl grant mailer --exchange e --operation alter
 
+expect 0 'subject +quotes. +prefixed' flotilla acl grant pricing --consumer --subject quotes. --prefix
+expect 0 '^allowed' flotilla acl explain pricing --consumer --subject quotes.eu
+expect 1 'grant pricing --subject quotes.eu --operation write$' flotilla acl explain pricing --producer --subject quotes.eu
+expect 0 'publish to an inbox' flotilla acl explain pricing --producer --subject _INBOX.a.1
+expect 1 'use a prefix' flotilla acl grant pricing --consumer --subject 'quotes.>'
+expect 0 '^removed 1 rule' flotilla acl revoke pricing
+
 expect 2 'name a user or a resource' flotilla acl revoke
 expect 2 '1 to 255 bytes' flotilla acl revoke --topic ''
 expect 2 '1 to 255 bytes' flotilla acl revoke ''

@@ -63,11 +63,12 @@ static int grant(const struct cli_command *self, int argc, char **argv)
     struct cli_option options[] = {
         {"producer", 0, CLI_FLAG, &o.producer, NULL,
          "write, describe and create the topics, queues and exchanges; write and describe the transactional "
-         "ids",
+         "ids; write the subjects",
          0, 0},
         {"consumer", 0, CLI_FLAG, &o.consumer, NULL,
-         "read and describe the topics, queues and exchanges; create and bind the queues; read the groups", 0,
-         0},
+         "read and describe the topics, queues and exchanges; create and bind the queues; read the groups "
+         "and subjects",
+         0, 0},
         ACL_OPTIONS(o),
         ACL_PREFIX_OPTION(o),
         {"host", 0, CLI_LIST, &o.hosts, "ADDRESS", HOST_HELP, 0, 0},
@@ -231,6 +232,7 @@ const struct cli_command cmd_acl_grant = {
     .examples = "  flotilla acl grant checkout --producer --topic order.created\n"
                 "  flotilla acl grant billing --consumer --topic order. --group billing --prefix\n"
                 "  flotilla acl grant mailer --consumer --queue email.welcome --exchange email --vhost shop\n"
+                "  flotilla acl grant pricing --consumer --subject quotes. --prefix\n"
                 "  flotilla acl grant monitor --cluster --operation describe --host 10.0.0.7",
     .run = grant,
 };

@@ -268,12 +268,12 @@ static size_t read_operations(struct reader *r, const struct entry *list, struct
 
 static void read_acl(struct reader *r, const yaml_node_t *node)
 {
-    enum { CLUSTER = 5, USER, PREFIX, HOST, ALLOW, DENY, COUNT };
-    static const enum acl_resource resources[CLUSTER] = {ACL_TOPIC, ACL_GROUP, ACL_TRANSACTIONAL_ID,
-                                                         ACL_QUEUE, ACL_EXCHANGE};
-    static const char *const keys[COUNT] = {"topic",   "group", "transactional-id", "queue", "exchange",
-                                            "cluster", "user",  "prefix",           "host",  "allow",
-                                            "deny"};
+    enum { CLUSTER = 6, USER, PREFIX, HOST, ALLOW, DENY, COUNT };
+    static const enum acl_resource resources[CLUSTER] = {ACL_TOPIC, ACL_GROUP,    ACL_TRANSACTIONAL_ID,
+                                                         ACL_QUEUE, ACL_EXCHANGE, ACL_SUBJECT};
+    static const char *const keys[COUNT] = {
+        "topic",   "group", "transactional-id", "queue", "exchange", "subject",
+        "cluster", "user",  "prefix",           "host",  "allow",    "deny"};
     struct entry fields[COUNT] = {{0}};
     size_t before = r->mistakes->count;
     if (!read_fields(r, node, "an ACL", keys, COUNT, fields))
@@ -291,8 +291,8 @@ static void read_acl(struct reader *r, const yaml_node_t *node)
     const char *user = field_text(r, &fields[USER], NULL);
     if (resource_count != 1 || fields[USER].key == NULL)
         mistake(r->mistakes, line_of(node),
-                "an ACL needs user, and exactly one of topic, group, transactional-id, queue, exchange and "
-                "\"cluster: true\"");
+                "an ACL needs user, and exactly one of topic, group, transactional-id, queue, exchange, "
+                "subject and \"cluster: true\"");
     if (r->mistakes->count > before)
         return;
     char principal[sizeof(ACL_USER_PREFIX) + TEXT_BYTES_MAX];

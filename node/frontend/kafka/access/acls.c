@@ -14,8 +14,8 @@ static bool read_text(struct request *r, struct kafka_string text, const char **
     return *out != NULL || kafka_string_is_null(text);
 }
 
-/* Kafka's clients cannot represent the rules for queues and exchanges, so they can neither see nor change
- * them. */
+/* Kafka's clients cannot represent the rules for queues, exchanges and subjects, so they can neither see nor
+ * change them. */
 static enum acl_resource read_resource(int8_t type)
 {
     if (type == ACL_RESOURCE_ANY)

@@ -83,9 +83,10 @@ static void test_acls_of_queues_are_invisible_to_kafka(void **state)
     struct session session;
     bool is_done = false;
     struct admin_req req = {.data = &is_done};
-    const struct acl rule = {ACL_QUEUE, ACL_LITERAL, "q", "User:a", "*", ACL_READ, ACL_ALLOW};
+    const struct acl rules[] = {{ACL_QUEUE, ACL_LITERAL, "q", "User:a", "*", ACL_READ, ACL_ALLOW},
+                                {ACL_SUBJECT, ACL_LITERAL, "s", "User:a", "*", ACL_READ, ACL_ALLOW}};
     session_init(&session, &node->service, &node->advertised[0], "127.0.0.1:1");
-    admin_create_acls(&session, &req, &rule, 1, on_rule_created);
+    admin_create_acls(&session, &req, rules, COUNT(rules), on_rule_created);
     run_until(n->cluster.env, is_set, &is_done, 20000);
 
     struct kafka_describe_acls_request filters[] = {any_acl(), any_acl()};
@@ -99,7 +100,7 @@ static void test_acls_of_queues_are_invisible_to_kafka(void **state)
     struct kafka_create_acls_response created;
     CALL(&n->client, CREATE_ACLS, &((struct kafka_create_acls_request){{&creation, 1}}), &created);
     assert_int_equal(created.results.items[0].error_code, KAFKA_ERR_INVALID_REQUEST);
-    assert_int_equal(local_nodes_metric(&n->cluster, 0, "flotilla_acls"), 1);
+    assert_int_equal(local_nodes_metric(&n->cluster, 0, "flotilla_acls"), COUNT(rules));
 }
 
 static void test_acls_are_described_by_resource_and_deleted_by_filter(void **state)

@@ -5,7 +5,7 @@
 #include "node/service/access/authorize.h"
 #include <string.h>
 
-#define RESOURCES "topic, group, cluster, transactional-id, queue or exchange"
+#define RESOURCES "topic, group, cluster, transactional-id, queue, exchange or subject"
 #define OPERATIONS                                                                                           \
     "read, write, create, delete, alter, describe, describe-configs, alter-configs or idempotent-write"
 
