@@ -23,6 +23,7 @@
 #include "tests/sim/membership/cluster_operator.h"
 #include "tests/sim/queues/queue_workload.h"
 #include "tests/sim/security/access_workload.h"
+#include "tests/sim/subjects/subject_workload.h"
 #include "tests/sim/transactions/transaction_workload.h"
 #include "tests/sim/webhooks/webhook_workload.h"
 #include <inttypes.h>
@@ -64,6 +65,7 @@ struct run {
     struct members members;
     struct queue_workload *queues;          /* NULL if the run has no queues. */
     struct webhook_workload *webhooks;      /* NULL if the run has no webhooks. */
+    struct subject_workload *subjects;      /* NULL if the run has no subjects. */
     struct txn_workload *transactions;      /* NULL if the run has no transactions. */
     struct compaction_workload *compaction; /* NULL if the run has no compacted topic. */
     struct api_workload *api;               /* NULL if the run does not use the HTTP API. */
@@ -100,6 +102,7 @@ static bool step(struct run *r)
     members_step(&r->members);
     queue_workload_step(r->queues);
     webhook_workload_step(r->webhooks);
+    subject_workload_step(r->subjects);
     txn_workload_step(r->transactions);
     compaction_workload_step(r->compaction);
     api_workload_step(r->api);
@@ -168,6 +171,14 @@ static bool has_webhooks(const struct run_options *o)
     if (has_queues(o))
         return false;
     return o->sabotage != 0 || o->guards_off != 0 ? (o->sabotage & own) != 0 : o->seed / 2 % 2 == 0;
+}
+
+/* Returns true if the run has subjects, as two fifths of those without a deliberate bug do. */
+static bool has_subjects(const struct run_options *o)
+{
+    const sabotage_mask own =
+        SABOTAGE_BIT(SABOTAGE_INTEREST_NOT_RESENT) | SABOTAGE_BIT(SABOTAGE_GROUP_SERVED_TWICE);
+    return o->sabotage != 0 || o->guards_off != 0 ? (o->sabotage & own) != 0 : o->seed % 5 >= 3;
 }
 
 /* Returns true if the run has transactions. By default, they are in half of the runs that have neither a
@@ -574,6 +585,8 @@ static void run_faults(struct run *r)
     members_start(&r->members);
     queue_workload_start(r->queues);
     webhook_workload_start(r->webhooks);
+    if (has_subjects(r->options))
+        r->subjects = subject_workload_create(&r->cluster, &r->history);
     txn_workload_start(r->transactions);
     access_workload_start(&r->security);
     nemesis_init(&r->nemesis, &r->cluster, &r->workload, r->faults, r->options->profile, r->scenario);
@@ -630,6 +643,7 @@ static void heal(struct run *r)
     members_end(&r->members);
     queue_workload_end(r->queues);
     webhook_workload_end(r->webhooks);
+    subject_workload_end(r->subjects);
     txn_workload_end(r->transactions);
 }
 
@@ -667,6 +681,7 @@ static void converge(struct run *r)
             snprintf(why, sizeof(why), "clients are still waiting for responses");
         else if (queue_workload_is_drained(r->queues, why, sizeof(why)) &&
                  webhook_workload_is_settled(r->webhooks, why, sizeof(why)) &&
+                 subject_workload_is_settled(r->subjects, why, sizeof(why)) &&
                  checks_converged(&r->checks, why, sizeof(why)) &&
                  placement_checks_settled(&r->placement_checks, why, sizeof(why)) &&
                  metadata_checks_listeners_published(&r->metadata_checks, why, sizeof(why)) &&

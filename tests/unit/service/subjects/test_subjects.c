@@ -1,0 +1,356 @@
+/* Tests subjects on three simulated nodes that enforce access control. */
+#include "node/service/access/access_admin.h"
+#include "node/service/subjects/subjects.h"
+#include "tests/sim/env/env_sim.h"
+#include "tests/unit/support/access_node.h"
+#include "tests/unit/support/router_fixture.h"
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+#include <cmocka.h>
+
+enum { SEED = 5, SUBSCRIBERS = 1024 };
+
+struct subscriber {
+    struct subject_subscription *subscription;
+    unsigned received;
+    char subject[32];
+    struct subscriber *victim; /* A delivery ends this subscription. */
+};
+
+static struct router_fixture f;
+static struct visitor alice, *const at = f.at;
+static struct subscriber subscribers[SUBSCRIBERS];
+static unsigned subscriber_count, ended_waits;
+static struct call_outcome outcome;
+
+static void run(uint64_t ms)
+{
+    router_fixture_run(&f, ms);
+}
+
+static void unsubscribe(struct subscriber *s)
+{
+    if (s != NULL && s->subscription != NULL) {
+        subject_unsubscribe(s->subscription);
+        s->subscription = NULL;
+    }
+}
+
+static int set_up(void **state)
+{
+    router_fixture_open(&f, SEED, true);
+    run(1000);
+    visitor_init(&alice, &f.cluster, 1, "alice");
+    memset(subscribers, 0, sizeof subscribers);
+    subscriber_count = ended_waits = 0;
+    *state = &f;
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    for (unsigned i = 0; i < subscriber_count; i++)
+        unsubscribe(&subscribers[i]);
+    return router_fixture_tear_down(state);
+}
+
+static void on_message(void *data, const struct subject_message *m)
+{
+    struct subscriber *s = data;
+    s->received++;
+    snprintf(s->subject, sizeof s->subject, "%s", m->subject);
+    unsubscribe(s->victim);
+}
+
+static int try_options(struct visitor *v, struct subject_subscription_options options)
+{
+    assert_true(subscriber_count < SUBSCRIBERS);
+    struct subscriber *s = options.data = &subscribers[subscriber_count++];
+    options.deliver = on_message;
+    return subject_subscribe(&v->session, &options, &s->subscription);
+}
+#define TRY(v, ...) try_options(v, (struct subject_subscription_options){.pattern = __VA_ARGS__})
+
+static struct subscriber *subscribe(struct visitor *v, const char *pattern, const char *group)
+{
+    assert_int_equal(TRY(v, pattern, group), 0);
+    run(2);
+    return &subscribers[subscriber_count - 1];
+}
+
+static int publish(struct visitor *v, const char *subject)
+{
+    int rv = subject_publish(&v->session, &(struct subject_message){.subject = subject});
+    run(1);
+    return rv;
+}
+
+static unsigned metric(unsigned node, const char *name)
+{
+    return (unsigned)local_nodes_metric(&f.cluster, node, name);
+}
+
+static void on_wait_ended(struct subject_wait *wait)
+{
+    (void)wait;
+    ended_waits++;
+}
+
+static void on_changed(struct admin_req *req, int status)
+{
+    (void)req;
+    outcome = (struct call_outcome){true, status};
+}
+
+static int add_rule(enum acl_permission permission, enum acl_operation operation, const char *prefix)
+{
+    struct admin_req req = {0};
+    const struct acl rule = {ACL_SUBJECT,  ACL_PREFIXED, prefix,    "User:alice",
+                             ACL_WILDCARD, operation,    permission};
+    admin_create_acls(&at[0].session, &req, &rule, 1, on_changed);
+    int rv = await_call(&f.cluster, &outcome);
+    run(200);
+    return rv;
+}
+
+static void test_syntax(void **state)
+{
+    static const char *const invalid[] = {"", ".", "a.", ".a", "a..b", "a b", "a\r", ">.a"};
+    (void)state;
+    for (size_t i = 0; i < sizeof invalid / sizeof invalid[0]; i++)
+        assert_false(subject_pattern_is_valid(invalid[i]));
+    assert_true(subject_pattern_is_valid("*.a.>") && subject_is_valid("a*.>b"));
+    assert_false(subject_is_valid("a.*"));
+    assert_true(subject_matches("a.>", "a.b.c") && subject_matches("*.b", "a.b"));
+    assert_false(subject_matches("a.>", "a") || subject_matches("*", "a.b") || subject_matches("a", "*"));
+    assert_true(subject_patterns_overlap("a.*", "*.b") && subject_patterns_overlap("a.b.c", "*.>"));
+    assert_false(subject_patterns_overlap("a.*", "a.b.>") || subject_patterns_overlap("a.>", "ab.>"));
+}
+
+static void test_publish_sends_one_copy_to_each_interested_node(void **state)
+{
+    (void)state;
+    struct subscriber *a = subscribe(&at[1], "a.*", NULL), *b = subscribe(&at[1], "a.*", NULL),
+                      *c = subscribe(&at[1], "a.>", "g");
+    subscribe(&at[2], "b", NULL);
+    assert_int_equal(publish(&at[0], "a.x"), 0);
+    assert_true(a->received == 1 && b->received == 1 && c->received == 1);
+    assert_int_equal(metric(0, "flotilla_subject_forwarded_total"), 1);
+    unsubscribe(a);
+    unsubscribe(c);
+    run(1);
+    assert_true(subject_respond(at[0].session.service, "a.x", &(struct subject_message){.subject = "own"}));
+    run(1);
+    assert_string_equal(b->subject, "own");
+    unsubscribe(b);
+    run(1);
+    assert_int_equal(publish(&at[0], "a.x"), ERR_NO_ROUTE);
+}
+
+static void test_delivery_may_end_subscriptions(void **state)
+{
+    (void)state;
+    struct subscriber *a = subscribe(&at[0], "a", NULL), *b = subscribe(&at[0], "a", NULL),
+                      *c = subscribe(&at[0], "*", "g");
+    a->victim = b;
+    c->victim = c;
+    publish(&at[0], "a");
+    publish(&at[0], "a");
+    assert_true(a->received == 2 && b->received == 0 && c->received == 1);
+}
+
+static void test_group_is_fair_and_prefers_local_members(void **state)
+{
+    (void)state;
+    subscribe(&at[1], "*", "g");
+    for (unsigned i = 0; i < 3; i++)
+        subscribe(&at[2], "a", "g");
+    assert_int_equal(TRY(&at[0], "a", "g", .skips_own_session = true), 0);
+    for (unsigned i = 0; i < 400; i++)
+        publish(&at[0], "a");
+    for (unsigned i = 0; i < 4; i++)
+        assert_in_range(subscribers[i].received, 60, 140);
+    struct subscriber *local = subscribe(&at[0], "a", "g");
+    for (unsigned i = 0; i < 20; i++)
+        publish(&at[0], "a");
+    assert_int_equal(local->received, 20);
+    assert_int_equal(metric(0, "flotilla_subject_forwarded_total"), 400);
+}
+
+static void test_interest_follows_reachability_and_restarts(void **state)
+{
+    (void)state;
+    struct subscriber *a = subscribe(&at[1], "a", NULL), *b = subscribe(&at[1], "b", NULL);
+    sim_host_isolate(f.cluster.hosts[1]);
+    run(4000);
+    assert_int_equal(publish(&at[0], "a"), ERR_NO_ROUTE);
+    unsubscribe(b);
+    sim_host_rejoin(f.cluster.hosts[1]);
+    local_nodes_kill_node(&f.cluster, 2);
+    sim_host_restart(f.cluster.hosts[2]);
+    local_nodes_start_node(&f.cluster, 2);
+    run(4000);
+    visitor_init(&at[2], &f.cluster, 2, LOCAL_NODES_ADMIN);
+    assert_int_equal(publish(&at[0], "b"), ERR_NO_ROUTE);
+    publish(&at[0], "a");
+    publish(&at[2], "a");
+    assert_int_equal(a->received, 2);
+}
+
+static void test_wait_for_interest_waits_once_for_a_frozen_node(void **state)
+{
+    struct subject_wait wait = {.cb = on_wait_ended};
+    struct service *s = at[0].session.service;
+    (void)state;
+    assert_false(subject_wait_for_interest(s, &wait));
+    sim_host_freeze(f.cluster.hosts[2]);
+    TRY(&at[0], "a");
+    assert_true(subject_wait_for_interest(s, &wait));
+    run(100);
+    assert_int_equal(ended_waits, 0);
+    run(500);
+    TRY(&at[0], "b");
+    assert_true(subject_wait_for_interest(s, &wait));
+    run(2);
+    assert_int_equal(ended_waits, 2);
+    assert_true(subject_has_subscribers(at[1].session.service, "b"));
+    sim_host_thaw(f.cluster.hosts[2]);
+}
+
+static bool publish_large_and_wait(struct subject_wait *wait)
+{
+    static unsigned char body[SUBJECT_MESSAGE_MAX_BYTES];
+    assert_int_equal(
+        subject_publish(&at[0].session, &(struct subject_message){"a", .data = body, .size = sizeof body}),
+        0);
+    return subject_wait_for_space(at[0].session.service, wait);
+}
+
+static unsigned fill_link(struct subject_wait *wait)
+{
+    unsigned count = 1;
+    while (!publish_large_and_wait(wait))
+        assert_true(++count < 10);
+    return count;
+}
+
+static void test_congested_link_pauses_its_publishers_until_it_stalls(void **state)
+{
+    struct subject_wait wait = {.cb = on_wait_ended}, other = wait;
+    (void)state;
+    struct subscriber *a = subscribe(&at[1], "a", NULL);
+    subscribe(&at[2], "b", NULL);
+    unsigned count = fill_link(&wait);
+    run(300);
+    assert_int_equal(a->received, count);
+    assert_int_equal(ended_waits, 1);
+
+    sim_host_freeze(f.cluster.hosts[1]);
+    fill_link(&wait);
+    publish(&at[0], "b");
+    assert_false(subject_wait_for_space(at[0].session.service, &other));
+    run(600);
+    assert_int_equal(ended_waits, 2);
+    for (unsigned i = 0; i < 64; i++)
+        assert_false(publish_large_and_wait(&wait));
+    assert_in_range(metric(0, "flotilla_subject_dropped_total"), 1, 4);
+    local_nodes_kill_node(&f.cluster, 1);
+    a->subscription = NULL;
+    run(100);
+    assert_int_equal(publish(&at[0], "a"), ERR_NO_ROUTE);
+}
+
+static void test_subscribe_beyond_the_memory_limit_is_rejected(void **state)
+{
+    char pattern[SUBJECT_MAX + 1];
+    (void)state;
+    do {
+        char *end = pattern + sprintf(pattern, "%04u", subscriber_count);
+        while (end < pattern + SUBJECT_MAX)
+            end = stpcpy(end, ".a");
+    } while (TRY(&at[0], pattern) == 0);
+    assert_int_equal(TRY(&at[0], pattern), ERR_OVERLOADED);
+    unsubscribe(&subscribers[0]);
+    assert_int_equal(TRY(&at[0], pattern), 0);
+    local_nodes_kill_node(&f.cluster, 1); /* Their copies would only make the test slower. */
+    local_nodes_kill_node(&f.cluster, 2);
+}
+
+static void test_wildcard_gets_only_readable_subjects(void **state)
+{
+    (void)state;
+    assert_int_equal(TRY(&alice, ">"), ERR_SUBJECT_DENIED);
+    assert_int_equal(add_rule(ACL_DENY, ACL_READ, "a.>"), ERR_INVALID_ARGUMENT);
+    assert_int_equal(add_rule(ACL_ALLOW, ACL_READ, "a."), 0);
+    assert_int_equal(TRY(&alice, "b.*"), ERR_SUBJECT_DENIED);
+    assert_int_equal(publish(&alice, "a.x"), ERR_SUBJECT_DENIED);
+    struct subscriber *all = subscribe(&alice, ">", NULL), *member = subscribe(&alice, ">", "g");
+    assert_int_equal(publish(&at[0], "a.x"), 0);
+    assert_int_equal(publish(&at[0], "b.x"), ERR_NO_ROUTE);
+    assert_int_equal(publish(&at[0], "_INBOX.one.1"), ERR_NO_ROUTE);
+    assert_int_equal(add_rule(ACL_DENY, ACL_READ, "a.x"), 0);
+    struct subscriber *worker = subscribe(&at[2], "a.x", "g");
+    for (unsigned i = 0; i < 20; i++)
+        publish(&at[i % 2], "a.x");
+    assert_true(all->received == 1 && member->received == 1 && worker->received == 20);
+}
+
+static void test_inbox_needs_no_rule_and_is_private(void **state)
+{
+    (void)state;
+    struct subscriber *own = subscribe(&alice, "_INBOX.one.*", NULL),
+                      *other = subscribe(&at[0], "_INBOX.two.*", NULL);
+    publish(&at[0], "_INBOX.one.1");
+    publish(&alice, "_INBOX.two.1");
+    assert_true(own->received == 1 && other->received == 1);
+    assert_int_equal(TRY(&alice, "_INBOX.one.more"), 0);
+    assert_int_equal(TRY(&alice, "_INBOX.two.>"), ERR_SUBJECT_DENIED);
+    assert_int_equal(TRY(&alice, "_INBOX.*.1"), ERR_SUBJECT_DENIED);
+    assert_int_equal(subject_authorize_publish(&alice.session, "_INBOX.two.1", "orders"), ERR_SUBJECT_DENIED);
+    assert_int_equal(add_rule(ACL_ALLOW, ACL_READ, "_INBOX."), 0);
+    assert_int_equal(TRY(&alice, "_INBOX.two.>"), 0);
+    assert_int_equal(add_rule(ACL_DENY, ACL_WRITE, "_INBOX."), 0);
+    assert_int_equal(publish(&alice, "_INBOX.two.1"), ERR_SUBJECT_DENIED);
+}
+
+static void limit_level(struct node_config *config)
+{
+    config->max_feature_level = FEATURE_NATS - 1;
+}
+
+static void test_low_feature_level_keeps_subjects_local(void **state)
+{
+    static const char *const no_users[] = {NULL};
+    memset(&f, 0, sizeof f);
+    *state = &f;
+    local_nodes_open_with_users(&f.cluster, SEED, LOCAL_NODES_MAX, no_users, limit_level);
+    run(1000);
+    for (unsigned i = 0; i < 2; i++)
+        visitor_init(&at[i], &f.cluster, i, LOCAL_NODES_ADMIN);
+    subscribe(&at[0], "a", NULL);
+    assert_int_equal(add_rule(ACL_ALLOW, ACL_READ, "a"), ERR_UNSUPPORTED);
+    assert_int_equal(publish(&at[0], "a"), 0);
+    assert_int_equal(publish(&at[1], "a"), ERR_NO_ROUTE);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_syntax),
+        TEST(test_publish_sends_one_copy_to_each_interested_node),
+        TEST(test_delivery_may_end_subscriptions),
+        TEST(test_group_is_fair_and_prefers_local_members),
+        TEST(test_interest_follows_reachability_and_restarts),
+        TEST(test_wait_for_interest_waits_once_for_a_frozen_node),
+        TEST(test_congested_link_pauses_its_publishers_until_it_stalls),
+        TEST(test_subscribe_beyond_the_memory_limit_is_rejected),
+        TEST(test_wildcard_gets_only_readable_subjects),
+        TEST(test_inbox_needs_no_rule_and_is_private),
+        cmocka_unit_test_teardown(test_low_feature_level_keeps_subjects_local, tear_down),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
