@@ -1,5 +1,6 @@
 #include "node/frontend/nats/jetstream/stream.h"
 
+#include "node/frontend/nats/jetstream/consumers/config.h"
 #include "node/frontend/nats/jetstream/stream_config.h"
 #include "node/service/queues/definitions.h"
 #include "node/service/subjects/captures.h"
@@ -48,24 +49,16 @@ json_t *js_stream_cluster(const struct service *s, const struct topic_meta *stre
                      "replicas", followers);
 }
 
-struct consumer_count {
-    const char *stream;
-    int count;
-};
-
-static void count_consumer(void *data, const struct queue_meta *q)
+static void count_consumer(void *count, const struct queue_meta *q)
 {
-    struct consumer_count *c = data;
-    size_t size = strlen(c->stream);
-    c->count += strcmp(q->vhost, VHOST_DEFAULT) == 0 && strncmp(q->name, c->stream, size) == 0 &&
-                q->name[size] == ':';
+    *(int *)count += js_consumer_name(q) != NULL;
 }
 
 int js_stream_consumer_count(const struct session *session, const struct topic_meta *stream)
 {
-    struct consumer_count c = {.stream = stream->name};
-    view_each_queue_of_topic(session, stream->id, count_consumer, &c);
-    return c.count;
+    int count = 0;
+    view_each_queue_of_topic(session, stream->id, count_consumer, &count);
+    return count;
 }
 
 void js_stream_info_set_state(json_t *info, const struct partition_summary *summary)

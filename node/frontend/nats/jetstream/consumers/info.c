@@ -4,7 +4,7 @@
 #include "node/frontend/nats/jetstream/stream.h"
 #include "node/service/queues/inspect.h"
 #include "proto/error.h"
-#include <stdio.h>
+#include <stdlib.h>
 
 enum { LEADER_TIMEOUT_MS = 10000, PAGE_BYTES = 512 * 1024 };
 
@@ -32,7 +32,8 @@ static json_t *describe(const struct js_request *r, uint64_t queue_id, const str
 {
     const struct service *s = r->js->service;
     const struct queue_meta *q = view_queue(&r->session, queue_id);
-    if (q == NULL)
+    const struct topic_meta *stream = view_visible_topic(&r->session, r->stream, strlen(r->stream));
+    if (q == NULL || stream == NULL)
         return NULL;
     json_t *info = json_pack("{s:s, s:o, s:o}", "stream_name", q->settings.topic, "name",
                              js_text(js_consumer_name(q)), "config", js_consumer_config_of(q));
@@ -43,8 +44,7 @@ static json_t *describe(const struct js_request *r, uint64_t queue_id, const str
     json_object_set_new(info, "num_redelivered", json_integer((json_int_t)stats->redelivered));
     json_object_set_new(info, "num_waiting", json_integer((json_int_t)js_pulls_waiting(r->js->pulls, q->id)));
     json_object_set_new(info, "num_pending", json_integer((json_int_t)(stats->ready - stats->returned)));
-    json_object_set_new(info, "cluster",
-                        js_stream_cluster(s, metadata_topic(view_metadata(s), q->settings.topic)));
+    json_object_set_new(info, "cluster", js_stream_cluster(s, stream));
     json_object_set_new(info, "ts", js_time(env_wall_ms(s->env)));
     if (q->settings.paused != QUEUE_RUNNING)
         json_object_set_new(info, "paused", json_true());
@@ -138,23 +138,35 @@ static void close_listing(void *state)
     json_decref(((struct listing *)state)->page);
 }
 
+struct found_queues {
+    const struct queue_meta *items[TOPIC_QUEUES_MAX];
+    size_t count;
+};
+
 static void collect(void *data, const struct queue_meta *q)
 {
-    struct js_request *r = data;
-    struct listing *l = r->state;
-    if (js_consumer_name(q) != NULL && view_queue(&r->session, q->id) != NULL && l->total < TOPIC_QUEUES_MAX)
-        l->queue_ids[l->total++] = q->id;
+    struct found_queues *found = data;
+    if (js_consumer_name(q) != NULL && found->count < TOPIC_QUEUES_MAX)
+        found->items[found->count++] = q;
+}
+
+static int compare_names(const void *a, const void *b)
+{
+    return strcmp((*(const struct queue_meta *const *)a)->name, (*(const struct queue_meta *const *)b)->name);
 }
 
 /* Returns NULL after ending the request. */
 static struct listing *begin_listing(struct js_request *r)
 {
-    if (js_stream_require(r, ACL_DESCRIBE) == NULL)
+    const struct topic_meta *stream = js_stream_require(r, ACL_DESCRIBE);
+    if (stream == NULL)
         return NULL;
+    struct found_queues found = {0};
+    view_each_queue_of_topic(&r->session, stream->id, collect, &found);
+    qsort(found.items, found.count, sizeof *found.items, compare_names);
     struct listing *l = js_request_state(r, sizeof *l, close_listing);
-    char prefix[TOPIC_NAME_MAX + 2];
-    snprintf(prefix, sizeof prefix, "%s:", r->stream);
-    metadata_each_queue_with_prefix(view_metadata(r->js->service), VHOST_DEFAULT, prefix, collect, r);
+    for (; l->total < found.count; l->total++)
+        l->queue_ids[l->total] = found.items[l->total]->id;
     uint64_t offset = (uint64_t)js_integer(r->body, "offset");
     l->offset = l->next = offset < l->total ? offset : l->total;
     l->page = json_array();

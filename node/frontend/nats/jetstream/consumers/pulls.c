@@ -6,7 +6,6 @@
 #include "node/frontend/nats/jetstream/consumers/consumers.h"
 #include "node/frontend/nats/jetstream/consumers/wire.h"
 #include "node/frontend/nats/jetstream/message.h"
-#include "node/service/metadata_view.h"
 #include "proto/error.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
@@ -78,10 +77,10 @@ static uint64_t deadline_after(const struct pull *p, int64_t duration_ns)
     return duration_ns > 0 ? env_now_ns(env_of(p)) + (uint64_t)duration_ns : UINT64_MAX;
 }
 
-/* Returns NULL if the consumer has been deleted. lease_receive checks the rights. */
+/* Returns NULL if the consumer has been deleted, or the user has lost access to it. */
 static const struct queue_meta *queue_of(const struct pull *p)
 {
-    return metadata_queue_by_id(view_metadata(p->pulls->service), p->receive.queue_id);
+    return view_queue(p->client->session, p->receive.queue_id);
 }
 
 static void wake(struct pull *p)
