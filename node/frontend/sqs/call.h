@@ -51,6 +51,8 @@ struct sqs_error {
 bool sqs_error_set(struct sqs_error *error, const char *type, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 bool sqs_error_from_status(struct sqs_error *error, int status, const char *message);
+/* Returns true if SDKs retry a request that fails with this error. */
+bool sqs_error_is_retriable(const struct sqs_error *error);
 /* Returns a new element for the list Failed of a batch. */
 json_t *sqs_error_entry(const struct sqs_error *error, const char *id);
 /* Returns false unless `object` is an object without unknown, missing or mistyped members. */

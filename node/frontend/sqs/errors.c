@@ -124,11 +124,16 @@ static json_t *message_of(const struct sqs_error *error)
     return json_string(ascii.message);
 }
 
+bool sqs_error_is_retriable(const struct sqs_error *error)
+{
+    return kind_of(error).status >= 500 || strcmp(error->type, "RequestThrottled") == 0;
+}
+
 json_t *sqs_error_entry(const struct sqs_error *error, const char *id)
 {
     const struct error_kind kind = kind_of(error);
     /* Applications retry the entries that are not the sender's fault. */
-    bool is_sender_fault = kind.status < 500 && strcmp(kind.type, "RequestThrottled") != 0;
+    bool is_sender_fault = !sqs_error_is_retriable(error);
     return json_pack("{ss sb ss so}", "Id", id, "SenderFault", is_sender_fault, "Code", kind.query_code,
                      "Message", message_of(error));
 }

@@ -144,11 +144,24 @@ static json_t *take_results(struct sqs_batch *batch)
     return json_pack("{soso}", "Successful", successful, "Failed", failed);
 }
 
+/* SDKs retry a request that has failed, but leave failed entries to the application. */
+static bool fails_as_a_whole(const struct sqs_batch *batch)
+{
+    for (size_t i = 0; i < batch->count; i++) {
+        const struct sqs_error *error = &batch->entries[i].error;
+        if (error->type == NULL || !(batch->is_single || sqs_error_is_retriable(error)))
+            return false;
+    }
+    return true;
+}
+
 void sqs_batch_finish(struct sqs_batch *batch)
 {
     json_t *output = batch->is_single ? take_output(&batch->entries[0]) : take_results(batch);
-    if (output != NULL)
-        sqs_respond(batch->call, output);
-    else
+    if (fails_as_a_whole(batch)) {
+        json_decref(output);
         sqs_fail(batch->call, &batch->entries[0].error);
+    } else {
+        sqs_respond(batch->call, output);
+    }
 }

@@ -49,6 +49,17 @@ static bool check_fifo_entry(json_t *input, const struct sqs_send_options *optio
     return true;
 }
 
+static bool check_deduplication_id(json_t *input, const struct queue_meta *q, struct sqs_error *error)
+{
+    const char *id = json_string_value(json_object_get(input, "MessageDeduplicationId"));
+    return id == NULL || q->settings.dedup_window_ms != QUEUE_NO_LIMIT ||
+           sqs_error_set(
+               error, "InvalidParameterValue",
+               "Value %s for parameter MessageDeduplicationId is invalid. Reason: The request include "
+               "parameter that is not valid for this queue type. The queue has no dedup-window.",
+               id);
+}
+
 /* Sets the entry's error if it is invalid. */
 static void decode_entry(struct sqs_entry *entry, const struct queue_meta *q,
                          const struct sqs_send_options *options, struct decoded_entry *decoded)
@@ -59,6 +70,7 @@ static void decode_entry(struct sqs_entry *entry, const struct queue_meta *q,
     sqs_format_uuid(random, 4, id);
     decoded->delay_ms = QUEUE_DELAY;
     if (!sqs_message_decode(&decoded->message, entry->input, id, options, &entry->error) ||
+        !check_deduplication_id(entry->input, q, &entry->error) ||
         !sqs_get_seconds(entry->input, "DelaySeconds", SQS_DELAY_MAX_S, &decoded->delay_ms, &entry->error))
         return;
     /* The service limits only the body, while SQS also counts the attributes. */
@@ -79,6 +91,10 @@ static bool decode_entries(struct send *s, const struct queue_meta *q, struct de
         .user = session->is_authenticated ? session->user : NULL,
         .deduplicates_content = s->is_fifo && sqs_queue_deduplicates_by_content(q),
         .deduplicates_per_group = s->is_fifo && sqs_queue_deduplicates_per_group(q)};
+    if (s->is_fifo && q->settings.dedup_window_ms == QUEUE_NO_LIMIT)
+        return sqs_error_set(
+            error, "UnsupportedOperation",
+            "This FIFO queue cannot detect duplicates. Set its dedup-window with `flotilla queue alter`.");
     size_t size = 0;
     for (size_t i = 0; i < s->batch.count; i++) {
         if (s->is_fifo && !check_fifo_entry(s->batch.entries[i].input, &options, error))

@@ -30,6 +30,11 @@ static bool decode_settlement(struct sqs_entry *entry, struct lease_settlement *
     if (!lease_receipt_parse(handle_of(entry), &settlement->ref) ||
         settlement->ref.queue_id != entry->batch->call->queue_id)
         return reject_handle(entry);
+    /* The API's model makes it optional in a batch, but SQS rejects such an entry. */
+    if (settlement->outcome == OUTCOME_EXTEND &&
+        !json_is_integer(json_object_get(entry->input, "VisibilityTimeout")))
+        return sqs_error_set(&entry->error, "MissingParameter",
+                             "The request must contain the parameter VisibilityTimeout.");
     if (!sqs_get_seconds(entry->input, "VisibilityTimeout", SQS_VISIBILITY_MAX_S, &settlement->delay_ms,
                          &entry->error))
         return false;

@@ -104,6 +104,8 @@ static void test_attributes_keep_their_types_and_digests(void **state)
     assert_text(system_attributes(), "AWSTraceHeader", "Root=1");
     json_decref(sent);
 
+    receive(1, ",'MessageAttributeNames':['*']");
+    assert_json(json_object_get(message(0), "MessageAttributes"), ATTRIBUTES);
     receive(1, ",'MessageAttributeNames':['time.*','message']");
     assert_json(json_object_get(message(0), "MessageAttributes"), "{" TIMESTAMP "}");
     assert_text(message(0), "MD5OfMessageAttributes", "235c5c510d26fb653d073faed50ae77c");
@@ -168,6 +170,27 @@ static void test_earlier_handle_deletes_but_does_not_return_a_message(void **sta
     create("other", "");
     assert_string_equal(delete_message(old), "ReceiptHandleIsInvalid");
     json_decref(old);
+}
+
+/* Versions of the Go SDK omit a timeout of 0, so a default would hide a message that should return. */
+static void test_batch_entry_needs_a_visibility_timeout(void **state)
+{
+    (void)state;
+    create("timeouts", "");
+    OK("SendMessage", "'MessageBody':'a'");
+    receive(0, "");
+    OK("ChangeMessageVisibilityBatch", "'Entries':[{'Id':'1','ReceiptHandle':'%s'}]",
+       text_of(message(0), "ReceiptHandle"));
+    assert_text(json_array_get(json_object_get(c.output, "Failed"), 0), "Code", "MissingParameter");
+}
+
+static void test_receive_accepts_what_sqs_accepts_without_an_effect(void **state)
+{
+    (void)state;
+    create("lenient", "");
+    OK("SendMessage", "'MessageBody':'a'");
+    assert_string_equal(receive(0, ",'ReceiveRequestAttemptId':'1','MessageAttributeNames':['AWS.']"), "a");
+    assert_string_equal(receive(0, ",'ReceiveRequestAttemptId':'1'"), "");
 }
 
 #define FIFO "'FifoQueue':'true','ContentBasedDeduplication':'true'"
@@ -338,6 +361,8 @@ int main(void)
         cmocka_unit_test(test_invalid_messages_are_rejected_and_not_stored),
         cmocka_unit_test(test_message_delay_replaces_the_queue_delay),
         cmocka_unit_test(test_earlier_handle_deletes_but_does_not_return_a_message),
+        cmocka_unit_test(test_batch_entry_needs_a_visibility_timeout),
+        cmocka_unit_test(test_receive_accepts_what_sqs_accepts_without_an_effect),
         cmocka_unit_test(test_visibility_zero_counts_towards_the_dead_letter_queue),
         cmocka_unit_test(test_fifo_queue_drops_duplicates_and_blocks_a_leased_group),
         cmocka_unit_test(test_retried_attempt_gets_the_same_handles_and_a_new_timeout),

@@ -109,6 +109,37 @@ static const char *only_name(const char *member)
     return strrchr(json_string_value(json_array_get(urls, 0)), '/') + 1;
 }
 
+static void test_deduplication_id_needs_a_window(void **state)
+{
+#define WITH_ID "'MessageBody': 'a', 'MessageDeduplicationId': 'id'"
+    (void)state;
+    open_fixture(false, "dedup-window=1m");
+    uint64_t plain = declare("plain", "");
+    FAILS("InvalidParameterValue", "SendMessage", "{'QueueUrl': 'plain', " WITH_ID "}");
+    CALL("SendMessageBatch", "{'QueueUrl': 'plain', 'Entries': [{'Id': '1', " WITH_ID "}]}");
+    assert_int_equal(json_array_size(json_object_get(c.output, "Failed")), 1);
+    assert_int_equal(ready_in(plain), 0);
+    declare("a.fifo", "order=key");
+    FAILS("UnsupportedOperation", "SendMessage",
+          "{'QueueUrl': 'a.fifo', 'MessageGroupId': 'g', " WITH_ID "}");
+    for (unsigned i = 0; i < 2; i++)
+        CALL("SendMessage", "{'QueueUrl': 'q', " WITH_ID "}");
+    assert_int_equal(ready_in(f.queue_id), 1);
+}
+
+static void test_batch_with_only_temporary_failures_fails_as_a_whole(void **state)
+{
+#define TWO_MESSAGES                                                                                         \
+    "{'QueueUrl': 'q', 'Entries': [{'Id': '1', 'MessageBody': 'a'}, {'Id': '2', 'MessageBody': 'b'}]}"
+    (void)state;
+    open_fixture(false, "max-length=2 overflow=reject-publish");
+    CALL("SendMessageBatch", TWO_MESSAGES);
+    FAILS("RequestThrottled", "SendMessageBatch", TWO_MESSAGES);
+    sim_host_isolate(cluster->hosts[c.index]);
+    FAILS("ServiceUnavailable", "SendMessageBatch", TWO_MESSAGES);
+    sim_heal_all(cluster->sim);
+}
+
 static void test_list_continues_on_another_node(void **state)
 {
     char token[64];
@@ -311,6 +342,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_teardown(test_attributes_are_checked_and_visible_on_every_node, tear_down),
+        cmocka_unit_test_teardown(test_deduplication_id_needs_a_window, tear_down),
+        cmocka_unit_test_teardown(test_batch_with_only_temporary_failures_fails_as_a_whole, tear_down),
         cmocka_unit_test_teardown(test_list_continues_on_another_node, tear_down),
         cmocka_unit_test_teardown(test_purge_keeps_only_the_leases_of_consumers, tear_down),
         cmocka_unit_test_teardown(test_task_whose_node_dies_moves_each_message_once, tear_down),
