@@ -102,6 +102,7 @@ static struct http_options sqs_options(struct node *n)
     unsigned count = listener_list_count(&n->listeners, LISTENER_SQS);
     return (struct http_options){.handler = sqs_server_handle,
                                  .data = &n->sqs,
+                                 .metrics = &n->metrics,
                                  .writable_prefix = "",
                                  .body_max_bytes = SQS_REQUEST_MAX_BYTES,
                                  .bodies_max_bytes = n->config.requests_bytes / 2 / count,

@@ -1,5 +1,6 @@
 /* Metrics of listeners and connections. Each frontend registers those of its requests. */
 #include "node/base/memory.h"
+#include "node/frontend/common/listener_metric.h"
 #include "node/frontend/common/server.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -14,7 +15,7 @@ struct server_metrics {
 static double read_connections(void *data)
 {
     const struct server *s = data;
-    return (double)s->connection_count;
+    return metrics_gauge_sum(s->metrics, "flotilla_listener_connections");
 }
 
 static double read_buffer_bytes(void *data)
@@ -69,15 +70,20 @@ static double read_listener_connections(void *data)
     return listener->connection_count;
 }
 
+void listener_metric_add(struct metrics *m, struct metric *metric, const struct endpoint *listener,
+                         double (*read)(void *data), void *data)
+{
+    char labels[LISTENER_NAME_SIZE + 64];
+    snprintf(labels, sizeof(labels), "listener=\"%s\",protocol=\"%s\"", listener->name,
+             listener_protocol_name(listener->protocol));
+    metrics_add_gauge(m, metric, "flotilla_listener_connections", "Open client connections, by listener.",
+                      labels, read, data);
+}
+
 void server_metrics_add_listener(struct listener *listener)
 {
-    const struct endpoint *e = &listener->config->advertised;
-    char labels[LISTENER_NAME_SIZE + 64];
-    snprintf(labels, sizeof(labels), "listener=\"%s\",protocol=\"%s\"", e->name,
-             listener_protocol_name(e->protocol));
-    metrics_add_gauge(listener->server->metrics, &listener->connections_metric,
-                      "flotilla_listener_connections", "Open client connections, by listener.", labels,
-                      read_listener_connections, listener);
+    listener_metric_add(listener->server->metrics, &listener->connections_metric,
+                        &listener->config->advertised, read_listener_connections, listener);
 }
 
 void server_metrics_remove(struct server *s)

@@ -6,6 +6,7 @@
 #include "node/base/log_limit.h"
 #include "node/base/memory.h"
 #include "node/frontend/common/http/https.h"
+#include "node/frontend/common/listener_metric.h"
 #include "proto/util/units.h"
 #include <errno.h>
 #include <gnutls/abstract.h>
@@ -49,6 +50,7 @@ struct http {
     struct list waiting_calls; /* The calls that can be canceled. Only the event loop uses this. */
     struct env_timer hangup_timer;
     unsigned flush_waited_ms;
+    struct metric connections_metric;
     enum tls_name client_name_type;
     struct log_limit log_limit; /* Only the event loop uses this. */
     size_t body_bytes;          /* The size of all request bodies. Only the HTTP thread uses this. */
@@ -421,6 +423,8 @@ void http_reload(struct http *h)
 
 void http_stop(struct http *h, void (*stopped)(void *data), void *data)
 {
+    if (h->options.metrics != NULL)
+        metrics_remove(&h->connections_metric);
     env_timer_stop(h->options.env, &h->deadline_timer);
     h->stopped = stopped;
     h->stopped_data = data;
@@ -950,6 +954,15 @@ static int bind_and_start(struct http *h)
     return rv;
 }
 
+static double read_connections(void *data)
+{
+    struct http *h = data;
+    pthread_mutex_lock(&h->lock);
+    unsigned count = h->client_count;
+    pthread_mutex_unlock(&h->lock);
+    return count;
+}
+
 int http_start(const struct http_options *options, struct http **http)
 {
     struct http *h = memory_zalloc(sizeof(*h));
@@ -976,6 +989,8 @@ int http_start(const struct http_options *options, struct http **http)
     check_deadlines(&h->deadline_timer);
     const union MHD_DaemonInfo *info = MHD_get_daemon_info(h->daemon, MHD_DAEMON_INFO_BIND_PORT);
     h->port = info != NULL ? info->port : options->port;
+    if (options->metrics != NULL)
+        listener_metric_add(options->metrics, &h->connections_metric, options->listener, read_connections, h);
     *http = h;
     return 0;
 }

@@ -12,6 +12,7 @@
 #include "proto/bytes.h"
 
 struct http;
+struct metrics;
 
 enum {
     HTTP_PATH_SIZE = 2048,
@@ -97,6 +98,7 @@ struct http_options {
     unsigned streams_max; /* Limit on the responses that use http_continue. */
     /* Time in which a new connection must complete its handshake and send a request. 0 selects 10 s. */
     unsigned request_timeout_ms;
+    struct metrics *metrics; /* If not NULL, the connections count as client connections there. */
     struct logger *logger;
     const struct endpoint *listener; /* Must outlive the `struct http`. */
     enum listener_security security;
