@@ -268,6 +268,14 @@ struct flotilla_queue_position {
     int64_t next_offset; /* The first offset that the queue has not examined. */
     int64_t end_offset;
 };
+/* A redrive that the cluster runs for an SQS client. */
+struct flotilla_move_task {
+    const char *state;     /* "running", "canceling", "completed", "canceled" or "failed". */
+    const char *target;    /* "" if each message returns to the queue in which it died. */
+    int64_t started_ms;    /* Since the epoch. */
+    uint64_t moved, total; /* Approximate numbers of messages. */
+    const char *error;     /* "" unless the task has failed. */
+};
 struct flotilla_queue_stats {
     /* The unsettled messages. Each is in exactly one of these four counts. */
     uint64_t ready;
@@ -291,6 +299,8 @@ struct flotilla_queue_stats {
     /* One per partition from flotilla_queue_describe. A list of queues may have none. */
     const struct flotilla_queue_position *positions;
     size_t position_count;
+    /* The queue's newest move task from flotilla_queue_describe, or NULL. */
+    const struct flotilla_move_task *move_task;
 };
 struct flotilla_binding {
     const char *exchange; /* The source. */

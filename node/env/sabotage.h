@@ -115,6 +115,9 @@
     X(OUTDATED_ACCEPTED, "a node that runs on an old copy of its data directory is accepted as a peer")      \
     X(COMPRESSED_UNTRACED, "the trace index omits the ids in compressed batches")                            \
     X(TRACE_FAILURE_HIDDEN, "a trace is reported as complete although a node has not responded")             \
+    X(ATTEMPT_IGNORED, "a retried take does not get the leases of its attempt")                              \
+    X(PURGE_KEEPS_LEASES, "a purge leaves the detached leases that it was asked to end")                     \
+    X(MOVE_TASK_ENDS_EARLY, "a move task leaves a partition after one step")                                 \
     X(STALE_MEMBERS_KEPT, "a share group keeps the members of its coordinator's earlier term")               \
     X(INTEREST_NOT_RESENT, "a node does not send its subscriptions again after a lost connection")           \
     X(GROUP_SERVED_TWICE, "a node delivers a forwarded message to queue groups that were not selected")      \

@@ -38,8 +38,12 @@ def call(*arguments, **parameters):
     return result(send(*arguments, **parameters))
 
 
-def get(path):
-    return urllib.request.urlopen("http://127.0.0.1:%d%s" % (node["http_port"], path), timeout=60).read().decode()
+def get(path, at=None):
+    return urllib.request.urlopen("http://127.0.0.1:%d%s" % ((at or node)["http_port"], path), timeout=60).read().decode()
+
+
+def metric(pattern, at=None):
+    return sum(map(int, re.findall(r"^%s (\d+)$" % pattern, get("/metrics", at), re.M)))
 
 
 def wait_for(condition):
@@ -50,7 +54,7 @@ def wait_for(condition):
 
 
 def wait_for_polls(count):
-    wait_for(lambda: re.search(r"^flotilla_sqs_receives %d$" % count, get("/metrics"), re.M))
+    wait_for(lambda: metric("flotilla_sqs_receives") == count)
 
 
 def poll(queue, **more):
@@ -92,6 +96,34 @@ def test_connection_is_listed_and_can_be_closed(queue):
     wait_for(lambda: not listed())
 
 
+def test_connections_are_counted(queue):
+    def counts():
+        return metric("flotilla_connections"), metric('flotilla_listener_connections{.*protocol="sqs"}')
+    polls = [poll(queue) for _ in range(5)]
+    wait_for(lambda: counts() == (5, 5))
+    polls.clear()
+    wait_for(lambda: counts() == (0, 0))
+
+
+def test_operators_see_move_tasks(queue):
+    name, arn = queue.rpartition("/")[2], "arn:aws:sqs:us-east-1:000000000000:"
+
+    def task():
+        return json.loads(cluster.flotilla("queue", "describe", name, "--json"))["move_task"]
+    assert task() is None
+    call("CreateQueue", QueueName="target")
+    for _ in range(3):
+        call("SendMessage", QueueUrl=queue, MessageBody="x")
+    call("StartMessageMoveTask", SourceArn=arn + name)
+    wait_for(lambda: task()["state"] == "failed")
+    assert "not a dead letter" in cluster.flotilla("queue", "describe", name)
+    call("StartMessageMoveTask", SourceArn=arn + name, DestinationArn=arn + "target")
+    wait_for(lambda: task()["state"] == "completed")
+    assert "completed, 3 of 3 moved to target" in cluster.flotilla("queue", "describe", name)
+    for counter, value in ("messages", 3), ("failures", 1):
+        assert sum(metric("flotilla_queue_move_task_%s_total" % counter, at) for at in nodes) == value
+
+
 def test_long_polls_leave_connections_for_senders(queue):
     polls = [poll(queue) for _ in range(POLLS)]
     wait_for_polls(POLLS)
@@ -121,7 +153,8 @@ def test_stop_responds_to_long_polls(queue):
 resource.setrlimit(resource.RLIMIT_NOFILE, (FILE_LIMIT, FILE_LIMIT))
 cluster = Cluster(sys.argv[1], {}, "--node-option", "--max-connections=%d" % CONNECTIONS, "--node-option", "--memory-bytes=%d" % (512 * MIB))
 try:
-    node = json.loads(cluster.local("status", "--json"))["nodes"][0]
+    nodes = json.loads(cluster.local("status", "--json"))["nodes"]
+    node = nodes[0]
     for name, test in [item for item in globals().items() if item[0].startswith("test_")]:
         start = time.monotonic()
         test(call("CreateQueue", QueueName=name)[1]["QueueUrl"])

@@ -100,6 +100,15 @@ int flotilla_queue_delete(struct flotilla_client *client, const char *queue, uns
 
 /* ---- statistics ---- */
 
+static const struct flotilla_move_task *unpack_move_task(void *result, const Flotilla__Queues__MoveTask *m)
+{
+    if (m == NULL)
+        return NULL;
+    struct flotilla_move_task *task = client_result_alloc(result, sizeof(*task));
+    *task = (struct flotilla_move_task){m->state, m->target, m->started_ms, m->moved, m->total, m->error};
+    return task;
+}
+
 static void set_stats(void *result, struct flotilla_queue_info *info, const Flotilla__Queues__Stats *m)
 {
     if (m->error != 0)
@@ -131,6 +140,7 @@ static void set_stats(void *result, struct flotilla_queue_info *info, const Flot
         .delivered = m->delivered,
         .positions = positions,
         .position_count = m->n_positions,
+        .move_task = unpack_move_task(result, m->move_task),
     };
     info->stats = stats;
     info->leader_id = m->leader_id;

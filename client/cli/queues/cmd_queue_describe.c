@@ -70,6 +70,15 @@ static json_t *positions_json(const struct flotilla_queue_stats *s)
     return root;
 }
 
+static json_t *move_task_json(const struct flotilla_move_task *t)
+{
+    if (t == NULL)
+        return json_null();
+    return json_pack("{s:o, s:o, s:I, s:I, s:I, s:o}", "state", cli_json_text(t->state), "target",
+                     cli_json_text(t->target), "started_ms", (json_int_t)t->started_ms, "moved",
+                     (json_int_t)t->moved, "total", (json_int_t)t->total, "error", cli_json_text(t->error));
+}
+
 static json_t *description_json(const struct flotilla_queue_info *q)
 {
     json_t *root = queue_json(q), *settings = json_object();
@@ -79,6 +88,7 @@ static json_t *description_json(const struct flotilla_queue_info *q)
     json_object_set_new(root, "created_ms", q->created_ms != 0 ? json_integer(q->created_ms) : json_null());
     json_object_set_new(root, "changed_ms", q->changed_ms != 0 ? json_integer(q->changed_ms) : json_null());
     json_object_set_new(root, "positions", q->stats != NULL ? positions_json(q->stats) : json_null());
+    json_object_set_new(root, "move_task", move_task_json(q->stats != NULL ? q->stats->move_task : NULL));
     json_object_set_new(root, "bindings", display_bindings_json(q->bindings, q->binding_count));
     return root;
 }
@@ -216,6 +226,17 @@ static void print_totals(const struct flotilla_queue_stats *s)
     display_field("Totals", "%s", line);
 }
 
+static void print_move_task(const struct flotilla_move_task *t)
+{
+    char moved[32], total[32], started[DISPLAY_TEXT_SIZE];
+    display_field("Move task", "%s, %s of %s moved to %s, started %s", t->state,
+                  cli_count(moved, sizeof(moved), t->moved), cli_count(total, sizeof(total), t->total),
+                  t->target[0] != 0 ? t->target : "their original queues",
+                  display_time(started, t->started_ms));
+    if (t->error[0] != 0)
+        display_field("", "%s", t->error);
+}
+
 static void print_counts(const struct flotilla_queue_info *q)
 {
     const struct flotilla_queue_stats *s = q->stats;
@@ -237,6 +258,8 @@ static void print_counts(const struct flotilla_queue_info *q)
     print_count("Consumers", s->consumers);
     print_count("Deliveries", s->delivered);
     print_totals(s);
+    if (s->move_task != NULL)
+        print_move_task(s->move_task);
 }
 
 static void print_settings(const struct flotilla_queue_info *q)

@@ -97,7 +97,7 @@ static struct output *purge(struct served_queue *q, const struct request *r)
 {
     uint64_t before = q->state->totals[TOTAL_PURGED];
     PLAN(q, OPERATION_PURGE, .offset = q->leader->end);
-    if (r->includes_detached)
+    if (r->includes_detached && !env_sabotaged(q->leader->log->env, SABOTAGE_PURGE_KEEPS_LEASES))
         purge_detached_leases(q);
     limits_recount(q);
     struct output *o = output_create(&r->from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);

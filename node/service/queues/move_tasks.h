@@ -10,6 +10,7 @@
 
 #include "node/cluster/metadata/move_tasks.h"
 #include "node/service/service.h"
+#include "proto/queue/stats.h"
 
 struct move_task_req {
     void *data;
@@ -35,5 +36,9 @@ void move_task_cancel(const struct session *session, struct move_task_req *req, 
                       move_task_cb cb);
 /* Sets `queue_id`, and `moved` if a task is active. It needs the right to describe the queue. */
 void move_task_describe(const struct session *session, struct move_task_req *req, move_task_cb cb);
+
+/* Returns the number of messages that an active task has taken from a queue with these counts. It includes
+ * those that consumers have acknowledged meanwhile. */
+uint64_t move_task_progress(const Flotilla__MoveTaskRecord *task, const struct queue_stats *stats);
 
 #endif

@@ -1,17 +1,27 @@
 /* Handles QUEUE_STATS, which describes several queues concurrently. */
 #include "node/frontend/native/dispatch.h"
 #include "node/frontend/native/queues/queue_call.h"
+#include "node/service/queues/move_tasks.h"
 #include "proto/queue/wire_limits.h"
 #include "proto/schema/client_queues.pb-c.h"
+#include <stdio.h>
 
 struct stats_entry {
     struct queue_call call;
+    uint64_t queue_id;
     Flotilla__Queues__Stats wire;
+};
+
+/* The strings are copies, because the metadata may change while the request waits for other queues. */
+struct task_description {
+    Flotilla__Queues__MoveTask wire;
+    char target[QUEUE_NAME_MAX + 1], error[512];
 };
 
 struct stats_request {
     size_t count;
     size_t pending;
+    struct task_description task; /* Of the first queue. */
     struct stats_entry entries[];
 };
 
@@ -77,16 +87,43 @@ static int encode_positions(struct request *r, Flotilla__Queues__Stats *wire, co
     return 0;
 }
 
+/* Returns the queue's newest move task, or NULL. `q` is NULL if the queue has been deleted. */
+static Flotilla__Queues__MoveTask *encode_move_task(struct task_description *d, const struct queue_meta *q,
+                                                    const struct queue_stats *stats)
+{
+    static const char *const states[] = {[MOVE_TASK_RUNNING] = "running",
+                                         [MOVE_TASK_CANCELING] = "canceling",
+                                         [MOVE_TASK_COMPLETED] = "completed",
+                                         [MOVE_TASK_CANCELED] = "canceled",
+                                         [MOVE_TASK_FAILED] = "failed"};
+    if (q == NULL || q->move_task_count == 0)
+        return NULL;
+    const Flotilla__MoveTaskRecord *task = q->move_tasks[0];
+    snprintf(d->target, sizeof(d->target), "%s", task->target);
+    snprintf(d->error, sizeof(d->error), "%s", task->error_message);
+    flotilla__queues__move_task__init(&d->wire);
+    d->wire.state = (char *)states[task->state <= MOVE_TASK_FAILED ? task->state : MOVE_TASK_FAILED];
+    d->wire.target = d->target;
+    d->wire.started_ms = task->started_ms;
+    d->wire.moved = task == queue_active_move_task(q) ? move_task_progress(task, stats) : task->moved;
+    d->wire.total = task->total;
+    d->wire.error = d->error;
+    return &d->wire;
+}
+
 static void on_described(struct inspect_req *req, int status)
 {
     struct stats_entry *entry = container_of(req, struct stats_entry, call.inspect);
     struct request *r = req->data;
-    const struct stats_request *state = r->state;
+    struct stats_request *state = r->state;
     if (status == 0) {
         entry->wire.leader_id = req->leader_id;
         encode(&entry->wire, &req->stats);
-        if (entry == &state->entries[0])
+        if (entry == &state->entries[0] && r->connection != NULL) {
+            const struct queue_meta *q = view_queue(request_session(r), entry->queue_id);
+            entry->wire.move_task = encode_move_task(&state->task, q, &req->stats);
             status = encode_positions(r, &entry->wire, req);
+        }
     }
     finish_entry(r, entry, status);
 }
@@ -95,6 +132,7 @@ static void on_found(struct definition_req *req, int status)
 {
     struct stats_entry *entry = container_of(req, struct stats_entry, call.definition);
     struct request *r = req->data;
+    entry->queue_id = req->queue_id;
     if (status != 0 || r->connection == NULL)
         finish_entry(r, entry, status);
     else

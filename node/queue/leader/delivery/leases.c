@@ -66,10 +66,10 @@ static void put_back(struct served_queue *q, struct range range, int64_t delay_m
         range.state = MESSAGE_DELAYED;
         range.duration_ms = delay_ms;
         range.time_ms = time_after(q->leader->now_ms, delay_ms);
-        if (env_sabotaged(q->leader->log->env, SABOTAGE_KEY_FREED_ON_RETRY))
-            range.key_hash = 0;
         leader_wake_at(q->leader, range.time_ms);
     }
+    if (env_sabotaged(q->leader->log->env, SABOTAGE_KEY_FREED_ON_RETRY))
+        range.key_hash = 0;
     PLAN(q, OPERATION_PUT, .range = range);
 }
 

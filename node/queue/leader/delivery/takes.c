@@ -1,5 +1,6 @@
 #include "node/queue/leader/delivery/takes.h"
 #include "node/base/memory.h"
+#include "node/env/sabotage.h"
 #include "node/queue/leader/delivery/dispatch.h"
 #include "node/queue/leader/delivery/leases.h"
 #include "node/queue/leader/limits.h"
@@ -88,7 +89,7 @@ static int on_take(struct served_queue *q, const struct recipient *from, const F
         (struct credit){request->messages, request->bytes < INT64_MAX ? (int64_t)request->bytes : INT64_MAX};
     t->log_end = q->leader->end;
     t->takes_key_runs = request->takes_key_runs;
-    t->is_attempt = request->attempt != 0;
+    t->is_attempt = request->attempt != 0 && !env_sabotaged(q->leader->log->env, SABOTAGE_ATTEMPT_IGNORED);
     if (t->is_attempt)
         t->terms.holder = (struct holder_id){.number = request->attempt};
     holders_note_use(q);

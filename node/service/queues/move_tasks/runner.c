@@ -5,6 +5,7 @@
 #include "node/base/hash.h"
 #include "node/base/memory.h"
 #include "node/cluster/queue_changes.h"
+#include "node/env/sabotage.h"
 #include "node/queue/host.h"
 #include "node/service/access/access.h"
 #include "node/service/metadata_view.h"
@@ -30,7 +31,8 @@ struct move_task_runner {
     struct session session; /* Reads the final counts, even if the user has lost the right. */
     struct run *runs;       /* By queue id. */
     struct env_timer review;
-    struct metric runs_metric;
+    uint64_t messages, failures;
+    struct metric runs_metric, messages_metric, failures_metric;
 };
 
 /* A run always waits for exactly one of `timer`, `inspection` and `change`. */
@@ -100,7 +102,10 @@ static void set_error(struct run *r, int error, const char *message)
 /* The next step either finds that the task has ended, or tries again. */
 static void on_stored(struct cluster_op *change)
 {
-    continue_in(container_of(change, struct run, change), RETRY_DELAY_MS * NS_PER_MS);
+    struct run *r = container_of(change, struct run, change);
+    if (r->runner != NULL && change->status == 0 && r->error != 0)
+        r->runner->failures++;
+    continue_in(r, RETRY_DELAY_MS * NS_PER_MS);
 }
 
 static void on_described(struct inspect_req *inspection, int status)
@@ -188,8 +193,11 @@ static void on_redriven(struct inspect_req *inspection, int status)
         on_scan_failed(r, status);
         return;
     }
+    if (r->runner != NULL)
+        r->runner->messages += inspection->count;
     r->pass_offset = inspection->cursor.offset;
-    if (inspection->cursor.partition != r->partition) {
+    if (inspection->cursor.partition != r->partition ||
+        env_sabotaged(r->session.service->env, SABOTAGE_MOVE_TASK_ENDS_EARLY)) {
         r->origin[0] = '\0';
         if (!r->returns_to_origins)
             next_partition(r);
@@ -296,6 +304,11 @@ struct move_task_runner *move_task_runner_create(struct service *s)
     session_init_internal(&runner->session, s);
     metrics_add_gauge(s->metrics, &runner->runs_metric, "flotilla_queue_move_tasks",
                       "Move tasks that this node runs.", "", count_runs, runner);
+    metrics_add_counter(s->metrics, &runner->messages_metric, "flotilla_queue_move_task_messages_total",
+                        "Messages that this node's move tasks have taken from their queues.", "",
+                        &runner->messages);
+    metrics_add_counter(s->metrics, &runner->failures_metric, "flotilla_queue_move_task_failures_total",
+                        "Move tasks that have failed on this node.", "", &runner->failures);
     return runner;
 }
 
@@ -314,5 +327,7 @@ void move_task_runner_destroy(struct move_task_runner *runner)
     }
     env_timer_stop(env, &runner->review);
     metrics_remove(&runner->runs_metric);
+    metrics_remove(&runner->messages_metric);
+    metrics_remove(&runner->failures_metric);
     free(runner);
 }

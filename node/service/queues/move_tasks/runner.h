@@ -9,16 +9,11 @@
 #define SERVICE_QUEUES_MOVE_TASKS_RUNNER_H
 
 #include "node/service/queues/move_tasks.h"
-#include "proto/queue/stats.h"
 
 /* The queue router must exist during both calls. */
 struct move_task_runner *move_task_runner_create(struct service *s);
 void move_task_runner_destroy(struct move_task_runner *runner);
 /* Reports that a queue's definition or a leader may have changed. */
 void move_task_runner_review(struct move_task_runner *runner);
-
-/* Returns the number of messages that the task has taken from a queue with these counts. It includes those
- * that consumers have acknowledged meanwhile. */
-uint64_t move_task_progress(const Flotilla__MoveTaskRecord *task, const struct queue_stats *stats);
 
 #endif
