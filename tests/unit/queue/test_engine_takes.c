@@ -332,6 +332,26 @@ static void test_take_with_counted_backlog_reports_zero_only_after_the_last_mess
     rig_stop(r);
 }
 
+static void note_remaining(struct rig *r, const Flotilla__QueueFrame *frame)
+{
+    sprintf(r->text + strlen(r->text), "%" PRIu64 " ", frame->result->count);
+}
+
+static void test_take_counts_the_messages_of_later_takes_as_remaining(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("");
+    rig_publish(r, 3, MESSAGE(.key = "a"));
+    rig_await(r);
+    r->text[0] = '\0';
+    r->on_frame = note_remaining;
+    send_take(r, TAKE(.messages = 1, .lease_ms = TICK_MS));
+    send_take(r, TAKE(.messages = 2, .lease_ms = TICK_MS));
+    rig_run(r, 10);
+    assert_string_equal(r->text, "2 0 ");
+    rig_stop(r);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -340,6 +360,7 @@ int main(void)
         cmocka_unit_test(test_empty_take_and_watch_write_nothing),
         cmocka_unit_test(test_settlement_without_an_effect_waits_for_a_commit),
         cmocka_unit_test(test_take_with_counted_backlog_reports_zero_only_after_the_last_message),
+        cmocka_unit_test(test_take_counts_the_messages_of_later_takes_as_remaining),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -17,6 +17,7 @@ struct take {
     struct lease_terms terms;
     struct credit credit;
     int64_t log_end; /* When the take arrived. */
+    uint64_t leased;
     bool takes_key_runs;
     bool is_attempt; /* The client has named the take, so an earlier one may have the same holder. */
     /* The earlier take's messages below `repeat_from`. Reading them can need several passes. */
@@ -184,6 +185,7 @@ static bool serve(struct served_queue *q, struct take *t)
     struct range lease;
     do {
         lease = dispatch_lease(q, &t->terms, &t->credit, t->result, &run, UINT64_MAX);
+        t->leased += range_count(&lease);
         plan_checkpoint(&q->leader->plan);
     } while (credit_is_left(&t->credit) && !output_is_full(t->result) &&
              dispatch_find(q, t->takes_key_runs ? &lease : NULL, &run));
@@ -288,7 +290,12 @@ static void complete_responses(struct served_queue *q, struct list *list)
     if (!has_response(list))
         return;
     uint64_t ready = q->settings.counts_backlog ? limits_counted_ready(q) : stats_ready(q);
+    /* Only the last take of a pass may report that nothing remains. */
+    for (struct list *node = list_first(list); node != list && take_of(node)->result != NULL;
+         node = node->next)
+        ready += take_of(node)->leased;
     while (has_response(list)) {
+        ready -= take_of(list_first(list))->leased;
         take_of(list_first(list))->result->result.count = ready;
         destroy_take(q, take_of(list_first(list)));
     }
