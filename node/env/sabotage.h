@@ -121,6 +121,7 @@
     X(STALE_MEMBERS_KEPT, "a share group keeps the members of its coordinator's earlier term")               \
     X(INTEREST_NOT_RESENT, "a node does not send its subscriptions again after a lost connection")           \
     X(GROUP_SERVED_TWICE, "a node delivers a forwarded message to queue groups that were not selected")      \
+    X(CAPTURE_NOT_AWAITED, "a change of a stream completes before the other nodes have applied it")          \
     X(COMPLETED_SYNCHRONOUSLY, "an append completes inside the submitting call")                             \
     X(COMPLETED_OUT_OF_ORDER, "appends are reported to libraft out of order")                                \
     X(APPEND_FAILS, "an append is reported to libraft as failed")                                            \

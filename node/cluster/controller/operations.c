@@ -172,7 +172,8 @@ static bool has_subjects(const struct operation *o)
  * therefore waits for the other nodes. */
 static bool awaits_peers(struct operation *o)
 {
-    if (o->peers == NULL && (o->had_subjects || has_subjects(o))) {
+    if (o->peers == NULL && (o->had_subjects || has_subjects(o)) &&
+        !env_sabotaged(o->cluster->env, SABOTAGE_CAPTURE_NOT_AWAITED)) {
         o->peers = peer_wait_start(o->cluster, o->version);
     }
     return o->peers != NULL && !peer_wait_is_done(o->peers);

@@ -24,6 +24,11 @@ static const struct js_operation operations[] = {
     {"CONSUMER.LIST", 1, 1, "consumer_list", js_consumer_list_fields, js_handle_consumer_list},
 };
 
+const char *jetstream_operation_name(size_t index)
+{
+    return index < sizeof operations / sizeof *operations ? operations[index].name : NULL;
+}
+
 /* Returns the tokens of `subject` that follow those of `prefix`, or NULL if it begins with others. */
 static const char *after_tokens(const char *subject, const char *prefix)
 {

@@ -30,4 +30,7 @@ bool jetstream_execute(struct jetstream_client *client, const struct subject_mes
  * case, so the caller must not report that there are no responders. */
 bool jetstream_capture(struct jetstream_client *client, const struct subject_message *message);
 
+/* Returns the name of a request under $JS.API, or NULL after the last. Tests use it to cover all of them. */
+const char *jetstream_operation_name(size_t index);
+
 #endif

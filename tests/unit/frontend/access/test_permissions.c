@@ -12,6 +12,7 @@
 #include "node/frontend/http/endpoints.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/native/dispatch.h"
+#include "node/frontend/nats/jetstream/jetstream.h"
 #include "node/frontend/sqs/actions.h"
 #include "proto/error.h"
 #include "proto/nats/operation.h"
@@ -916,6 +917,78 @@ static void test_nats_operation_needs_exactly_its_right(void **state)
     assert_int_equal(verbs, (1u << NATS_VERBS) - 1);
 }
 
+/* clang-format off */
+#define SUBJECT(operation) {ACL_##operation, ACL_SUBJECT}
+#define CONSUMER_CONFIG "{\"stream_name\":\"t\",\"config\":{\"durable_name\":\"c\",\"ack_policy\":\"explicit\"}}"
+
+/* The rows run in this order on the stream "t" and its consumer "c". */
+static const struct jetstream_row {
+    const char *subject, *body;
+    struct right rights[RIGHTS_MAX];
+    const char *success; /* Part of the response if and only if the request is allowed. */
+} jetstream_rows[] = {
+    {"$JS.API.STREAM.CREATE.t", "{\"name\":\"t\"}", {TOPIC(DESCRIBE), TOPIC(CREATE), SUBJECT(READ)}, "created"},
+    {"$JS.API.STREAM.UPDATE.t", "{\"name\":\"t\",\"allow_direct\":true}",
+     {TOPIC(DESCRIBE), TOPIC(ALTER_CONFIGS), SUBJECT(READ)}, "created"},
+    {"t", "secret", {TOPIC(WRITE)}, "\"seq\":1"},
+    {"$JS.API.INFO", "", {TOPIC(DESCRIBE)}, "\"streams\":1"},
+    {"$JS.API.STREAM.NAMES", "", {TOPIC(DESCRIBE)}, "\"total\":1"},
+    {"$JS.API.STREAM.LIST", "", {TOPIC(DESCRIBE)}, "\"total\":1"},
+    {"$JS.API.STREAM.INFO.t", "", {TOPIC(DESCRIBE)}, "created"},
+    {"$JS.API.STREAM.MSG.GET.t", "{\"seq\":1}", {TOPIC(READ)}, "data"},
+    {"$JS.API.DIRECT.GET.t", "{\"seq\":1}", {TOPIC(READ)}, "secret"},
+    {"$JS.API.CONSUMER.CREATE.t.c", CONSUMER_CONFIG, {TOPIC(READ), QUEUE(CREATE), QUEUE(DESCRIBE)}, "created"},
+    {"$JS.API.CONSUMER.INFO.t.c", "", {TOPIC(DESCRIBE), QUEUE(DESCRIBE)}, "created"},
+    {"$JS.API.CONSUMER.NAMES.t", "", {TOPIC(DESCRIBE), QUEUE(DESCRIBE)}, "\"total\":1"},
+    {"$JS.API.CONSUMER.LIST.t", "", {TOPIC(DESCRIBE), QUEUE(DESCRIBE)}, "\"total\":1"},
+    {"$JS.API.CONSUMER.DELETE.t.c", "", {TOPIC(DESCRIBE), QUEUE(DELETE)}, "success"},
+    {"$JS.API.CONSUMER.DURABLE.CREATE.t.c", CONSUMER_CONFIG, {TOPIC(READ), QUEUE(CREATE), QUEUE(DESCRIBE)}, "created"},
+    {"$JS.API.STREAM.PURGE.t", "", {TOPIC(DELETE)}, "\"purged\":1"},
+    {"$JS.API.STREAM.DELETE.t", "", {TOPIC(DELETE)}, "success"},
+};
+/* clang-format on */
+
+static void check_jetstream_response(struct nats_client *c, const struct jetstream_row *row, bool is_allowed)
+{
+    const char *response = nats_client_request(c, row->subject, NULL, row->body);
+    if ((strstr(response, row->success) != NULL) != is_allowed)
+        fail_msg("%s must be %s: %s", row->subject, is_allowed ? "allowed" : "denied", response);
+    access_node_delete_rules(&node, NULL);
+}
+
+static void test_jetstream_request_needs_exactly_its_rights(void **state)
+{
+    const struct trial names = {.topic = "t", .group = "g", .share_queue = "t:c"};
+    struct nats_client c;
+    (void)state;
+    nats_client_open(&c, &node.cluster, 0, "alice");
+    for (const struct jetstream_row *row = jetstream_rows; row < jetstream_rows + COUNT(jetstream_rows);
+         row++) {
+        struct acl rules[RIGHTS_MAX + 1];
+        size_t count = 0;
+        for (; count < RIGHTS_MAX && row->rights[count].operation != 0; count++) {
+            rules[count] = rule_for(&names, row->rights[count]);
+            grant_all_but(&names, row->rights[count], (struct right)CLUSTER(CREATE));
+            check_jetstream_response(&c, row, false);
+        }
+        if (row->subject[0] != '$') /* nats_rows covers the right that every publish needs. */
+            rules[count++] = alice_may(ACL_WRITE, ACL_SUBJECT, row->subject);
+        access_node_add_rules(&node, rules, count);
+        check_jetstream_response(&c, row, true);
+    }
+    nats_client_close(&c);
+}
+
+static void check_jetstream_has_row(const char *name)
+{
+    char prefix[64];
+    snprintf(prefix, sizeof(prefix), "$JS.API.%s", name);
+    for (size_t i = 0; i < COUNT(jetstream_rows); i++)
+        if (strncmp(jetstream_rows[i].subject, prefix, strlen(prefix)) == 0)
+            return;
+    fail_msg("%s has no row in this test", prefix);
+}
+
 static void check_is_documented(const char *page, const char *name)
 {
     char quoted[64];
@@ -965,6 +1038,10 @@ static void test_every_request_type_has_a_documented_rule(void **state)
     fclose(file);
     for (enum nats_verb verb = 0; verb < NATS_VERBS; verb++)
         check_is_documented(page, nats_verb_name(verb));
+    for (size_t i = 0; jetstream_operation_name(i) != NULL; i++) {
+        check_jetstream_has_row(jetstream_operation_name(i));
+        check_is_documented(page, jetstream_operation_name(i));
+    }
     for (size_t i = 0; endpoints_path(i) != NULL; i++)
         check_path_has_rule(page, endpoints_path(i));
     for (size_t i = 0; sqs_actions[i] != NULL; i++)
@@ -1006,6 +1083,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_every_request_type_has_a_documented_rule),
         cmocka_unit_test_setup_teardown(test_nats_operation_needs_exactly_its_right, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_jetstream_request_needs_exactly_its_rights, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_http_path_needs_exactly_its_right, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_sqs_action_needs_exactly_its_right, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_native_request_needs_exactly_its_rights, set_up, tear_down),

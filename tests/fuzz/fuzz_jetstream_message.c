@@ -1,0 +1,66 @@
+/* Fuzzes the conversions between NATS messages and records. The input serves as a block of headers, and as a
+ * record whose key, subject, header names and header values are separated by '|'. */
+#include "node/base/assert.h"
+#include "node/frontend/nats/jetstream/message.h"
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+enum { HEADERS_MAX = 32 };
+
+/* The message must have well-formed headers, and no more than the record, its key and the count of omissions.
+ */
+static void check_export(const struct record *record)
+{
+    struct bytes text = {0}, headers = {0};
+    struct js_incoming incoming;
+    struct js_error error;
+    struct subject_message message = js_message_from_record(record, "S", &text);
+    ASSERT(subject_is_valid(message.subject) && message.size - message.headers_size == record->value_size);
+    size_t lines = 0;
+    for (size_t i = 0; i < message.headers_size; i++)
+        lines += message.data[i] == '\n';
+    ASSERT(lines <= record->header_count + (record->key != NULL) + 2);
+    ASSERT(js_message_to_record(&message, "S", &headers, &incoming, &error) ||
+           strstr(error.description, "malformed headers") == NULL);
+    bytes_close(&text);
+    bytes_close(&headers);
+}
+
+static const uint8_t *next_part(struct reader *r, size_t *size)
+{
+    const uint8_t *end = memchr(r->at, '|', reader_left(r));
+    *size = end != NULL ? (size_t)(end - r->at) : reader_left(r);
+    return reader_bytes(r, *size + (end != NULL));
+}
+
+static void check_as_record(const uint8_t *data, size_t size)
+{
+    struct record_header headers[HEADERS_MAX] = {
+        {.key = HEADER_ROUTING_KEY, .key_size = strlen(HEADER_ROUTING_KEY)}};
+    struct record record = {.headers = headers, .header_count = 1};
+    struct reader r;
+    reader_init(&r, data, size);
+    record.key = next_part(&r, &record.key_size);
+    headers[0].value = next_part(&r, &headers[0].value_size);
+    while (reader_left(&r) > 0 && record.header_count < HEADERS_MAX) {
+        struct record_header *h = &headers[record.header_count++];
+        h->key = (const char *)next_part(&r, &h->key_size);
+        h->value = next_part(&r, &h->value_size);
+    }
+    check_export(&record);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    if (size == 0)
+        return 0;
+    const struct subject_message message = {.subject = "s", .data = data, .headers_size = size, .size = size};
+    struct bytes headers = {0};
+    struct js_incoming incoming;
+    struct js_error error;
+    if (js_message_to_record(&message, "S", &headers, &incoming, &error))
+        check_export(&incoming.record);
+    bytes_close(&headers);
+    check_as_record(data, size);
+    return 0;
+}

@@ -1,0 +1,401 @@
+/* Tests JetStream's streams on simulated nodes. JSON is written with single quotes. */
+#include "node/app/node_internal.h"
+#include "node/env/env_ops.h"
+#include "node/frontend/nats/jetstream/client.h"
+#include "node/frontend/nats/jetstream/message.h"
+#include "node/service/admin/admin.h"
+#include "node/service/metadata_view.h"
+#include "node/service/subjects/captures.h"
+#include "proto/error.h"
+#include "proto/util/units.h"
+#include "tests/unit/seed.h"
+#include "tests/unit/support/access_node.h"
+#include "tests/unit/support/nats_client.h"
+#include <setjmp.h>
+
+#include <cmocka.h>
+
+#define CREATE(name, fields) api("STREAM.CREATE." name, "{'name':'" name "'" fields "}")
+#define UPDATE(name, fields) api("STREAM.UPDATE." name, "{'name':'" name "'" fields "}")
+#define EXPECT(text, part)   expect_at(text, part, __LINE__)
+#define OK                   "{'config':"
+
+static struct access_node node;
+static struct local_nodes *const cluster = &node.cluster;
+static struct nats_client a, b;
+
+static const char *quoted(const char *text)
+{
+    static char json[4096];
+    snprintf(json, sizeof json, "%s", text);
+    for (char *c = json; (c = strchr(c, '\'')) != NULL;)
+        *c = '"';
+    return json;
+}
+
+static void expect_at(const char *text, const char *part, int line)
+{
+    if (strstr(text, quoted(part)) == NULL)
+        fail_msg("line %d: expected %s in %.900s", line, part, text);
+}
+
+static const char *api(const char *operation, const char *body)
+{
+    char subject[128];
+    snprintf(subject, sizeof subject, "$JS.API.%s", operation);
+    return nats_client_request(&a, subject, NULL, quoted(body));
+}
+
+static const char *publish(const char *subject, const char *headers)
+{
+    return nats_client_request(&b, subject, headers, "hi");
+}
+
+static void start(unsigned nodes)
+{
+    local_nodes_open_simulated(cluster, unit_seed(), nodes, nats_enable);
+    local_nodes_connect(cluster, 0, &node.admin);
+    nats_client_open(&a, cluster, 0, NULL);
+    nats_client_open(&b, cluster, nodes - 1, NULL);
+}
+
+static int tear_down(void **state)
+{
+    (void)state;
+    nats_client_close(&a);
+    nats_client_close(&b);
+    access_node_close(&node);
+    return 0;
+}
+
+static void on_set(struct admin_req *req, int status)
+{
+    *(int *)req->data = status;
+}
+
+/* Changes a setting as the other protocols do; a default if `topic` is NULL. */
+static int set(const char *topic, const char *name, const char *value, uint32_t partitions)
+{
+    int status = 1;
+    const struct session session = access_node_session(&node, "alice", "127.0.0.1:1");
+    const struct topic_config_entry entry = {.name = name, .value = value};
+    const struct topic_spec spec = {
+        .name = topic, .partitions = partitions, .config = &entry, .config_count = 1};
+    struct admin_req req = {.data = &status};
+    if (topic != NULL)
+        admin_alter_topic(&session, &req, &spec, on_set);
+    else
+        admin_alter_defaults(&session, &req, &entry, 1, false, on_set);
+    while (status == 1)
+        sim_run_for(cluster->sim, 10 * NS_PER_MS);
+    return status;
+}
+
+/* ---- definitions ---- */
+
+static void test_stream_is_created_updated_listed_and_deleted(void **state)
+{
+    (void)state;
+    start(3);
+    EXPECT(CREATE("S", ",'subjects':['s.>'],'num_replicas':1,'metadata':{'a':'1','b':'2'}"),
+           "'num_replicas':3");
+    EXPECT(CREATE("S", ",'subjects':['s.>'],'metadata':{'b':'2','a':'1'},'max_msgs':-1,'storage':'file','"
+                       "placement':{'cluster':''},'mirror':null"),
+           "'duplicate_window':120000000000");
+    EXPECT(CREATE("S", ",'subjects':['s.>']"), "10058");
+    EXPECT(CREATE("T", ""), "'subjects':['T']");
+    EXPECT(UPDATE("T", ",'subjects':['s.*.x']"), "10065");
+    EXPECT(UPDATE("T", ",'num_replicas':2"), "flotilla topic alter");
+    EXPECT(UPDATE("U", ""), "10059");
+    EXPECT(UPDATE("S", ",'subjects':['x','y.*'],'description':'d','deny_purge':true"), "'description':'d'");
+    EXPECT(publish("y.1", NULL), "{'stream':'S','seq':1}");
+    assert_string_equal(publish("s.1", NULL), "");
+    EXPECT(UPDATE("S", ""), "cannot cancel deny_purge");
+    EXPECT(api("STREAM.PURGE.S", ""), "10110");
+    EXPECT(api("STREAM.NAMES", "{'subject':'y.>'}"), "'streams':['S']");
+    EXPECT(api("STREAM.NAMES", "{'offset':1}"), "'streams':['T']");
+    EXPECT(api("STREAM.LIST", "null"), "'messages':1");
+    EXPECT(api("INFO", ""), "'streams':2");
+    EXPECT(api("STREAM.DELETE.S", ""), "'success':true");
+    assert_string_equal(publish("x", NULL), "");
+    EXPECT(api("STREAM.INFO.S", ""), "10059");
+}
+
+static void test_bad_request_is_rejected_by_name(void **state)
+{
+    char nested[1024] = "";
+    (void)state;
+    start(1);
+    EXPECT(CREATE("S", ",'mirror':{'name':'T'}"), "mirror is not supported");
+    EXPECT(CREATE("S", ",'storage':'memory'"), "storage=memory is not");
+    EXPECT(CREATE("S", ",'max_msgs_per_subject':1"), "key-value");
+    EXPECT(CREATE("S", ",'max_age':'1h'"), "max_age must be an integer");
+    EXPECT(CREATE("S", ",'max_age':-1"), "max_age must be 0");
+    EXPECT(CREATE("S", ",'subjects':['a b']"), "invalid subject");
+    EXPECT(CREATE("S", ",'subjects':['a.*','a.b']"), "two of the subjects");
+    EXPECT(CREATE("S", ",'subjects':['>']"), "no_ack");
+    EXPECT(CREATE("S", ",'num_replicas':3"), "10005");
+    EXPECT(api("STREAM.CREATE.S", "{'name':'T'}"), "10056");
+    EXPECT(api("STREAM.CREATE.S", "{"), "10025");
+    EXPECT(api("STREAM.CREATE.S", memset(nested, '[', sizeof nested - 1)), "JSON values");
+    EXPECT(api("STREAM.INFO", ""), "too few");
+    EXPECT(api("STREAM.MSG.DELETE.S", ""), "STREAM.MSG.DELETE.S is not supported");
+    EXPECT(api("STREAM.NAMES", ""), "'total':0");
+}
+
+/* Creates two streams concurrently through different nodes, and returns the number of successes. */
+static int race(const char *first, const char *second, const char *subject)
+{
+    struct nats_client *clients[] = {&a, &b};
+    const char *names[] = {first, second};
+    for (int i = 0; i < 2; i++) {
+        char operation[64], body[64];
+        snprintf(operation, sizeof operation, "$JS.API.STREAM.CREATE.%s", names[i]);
+        snprintf(body, sizeof body, "{'name':'%s','subjects':['%s']}", names[i], subject);
+        nats_client_publish(clients[i], operation, "r", NULL, quoted(body));
+    }
+    int successes = 0;
+    for (int i = 0; i < 2; i++)
+        successes += strstr(nats_client_message(&a), "err_code") == NULL;
+    return successes;
+}
+
+static void test_concurrent_creations_agree(void **state)
+{
+    (void)state;
+    start(3);
+    nats_client_send(&a, "SUB r r\r\n");
+    nats_client_flush(&a);
+    assert_int_equal(race("S", "S", "x"), 2);
+    assert_int_equal(race("T", "U", "y"), 1);
+}
+
+static void on_thaw(struct env_timer *timer)
+{
+    (void)timer;
+    for (unsigned i = 1; i < cluster->count; i++)
+        sim_host_thaw(cluster->hosts[i]);
+}
+
+/* Updates the stream S while a follower is briefly frozen. Returns true if the response came after that node
+ * had applied the update. */
+static bool slow_node_has_update(const char *subject)
+{
+    static struct env_timer thaw;
+    const struct service *first = &cluster->nodes[0]->service;
+    uint32_t slow = 2, leader = find_leader(&node.admin, "S", 0, 0);
+    while (slow == leader || slow == view_controller(first))
+        slow++;
+    char body[64];
+    snprintf(body, sizeof body, "{'name':'S','subjects':['%s']}", subject);
+    sim_host_freeze(cluster->hosts[slow - 1]);
+    env_timer_start(cluster->env, &thaw, 500 * NS_PER_MS, on_thaw);
+    EXPECT(api("STREAM.UPDATE.S", body), OK);
+    const struct topic_meta *topic = metadata_topic(view_metadata(&cluster->nodes[slow - 1]->service), "S");
+    bool has_update = strcmp(topic_setting(topic, LABEL_SUBJECTS), subject) == 0;
+    sim_run_for(cluster->sim, NS_PER_S);
+    return has_update;
+}
+
+static void test_change_of_subjects_waits_for_slow_node(void **state)
+{
+    (void)state;
+    start(4);
+    EXPECT(CREATE("S", ""), OK);
+    assert_true(slow_node_has_update("x"));
+    cluster->env->sabotage = SABOTAGE_BIT(SABOTAGE_CAPTURE_NOT_AWAITED);
+    assert_false(slow_node_has_update("y"));
+}
+
+static void test_topic_becomes_stream_and_keeps_one_partition(void **state)
+{
+    uint8_t id[TOPIC_ID_SIZE];
+    (void)state;
+    start(1);
+    create_topic(&node.admin, "wide", 2, 1, id);
+    create_topic(&node.admin, "t", 1, 1, id);
+    assert_int_equal(produce(&node.admin, id, 0, "old", 2, -1, NULL), 0);
+    EXPECT(api("STREAM.DELETE.t", ""), "10059");
+    EXPECT(CREATE("wide", ""), "several partitions");
+    assert_int_equal(set("wide", LABEL_SUBJECTS, "w", 0), ERR_INVALID_CONFIG);
+    EXPECT(CREATE("t", ",'subjects':['x']"), "'messages':2");
+    EXPECT(api("STREAM.MSG.GET.t", "{'seq':1}"), "'subject':'t'");
+    assert_int_equal(set("t", "retention.ms", "-1", 2), ERR_INVALID_CONFIG);
+    assert_int_equal(set("t", "cleanup.policy", "compact", 0), ERR_INVALID_CONFIG);
+    assert_int_equal(set("t", LABEL_SUBJECTS, "y z", 0), 0);
+    EXPECT(publish("z", NULL), "'seq':3");
+}
+
+static void test_only_the_streams_own_limits_delete_messages(void **state)
+{
+    (void)state;
+    start(1);
+    assert_int_equal(set(NULL, "log.retention.ms", "1000", 0), 0);
+    assert_int_equal(set(NULL, "log.retention.bytes", "0", 0), 0);
+    assert_int_equal(set(NULL, "log.cleanup.policy", "compact,delete", 0), 0);
+    EXPECT(CREATE("kept", ""), OK);
+    EXPECT(CREATE("aged", ",'max_age':1000000000"), "'duplicate_window':1000000000");
+    EXPECT(publish("kept", NULL), "'seq':1");
+    EXPECT(publish("aged", NULL), "'seq':1");
+    sim_run_for(cluster->sim, 70 * NS_PER_S);
+    EXPECT(api("STREAM.INFO.kept", ""), "'messages':1");
+    EXPECT(api("STREAM.INFO.aged", ""), "'messages':0");
+}
+
+static void test_capturing_needs_the_right_to_read_every_subject(void **state)
+{
+    struct acl rules[] = {alice_may(ACL_ALL, ACL_TOPIC, "S"), alice_may(ACL_READ, ACL_SUBJECT, "a."),
+                          alice_may(ACL_READ, ACL_SUBJECT, "a.b.secret")};
+    (void)state;
+    rules[1].pattern = ACL_PREFIXED;
+    rules[2].permission = ACL_DENY;
+    access_node_open(&node, unit_seed() | 1, nats_enable);
+    access_node_add_rules(&node, rules, 3);
+    nats_client_open(&a, cluster, 0, "alice");
+    nats_client_open(&b, cluster, 0, "bob");
+    EXPECT(CREATE("S", ",'subjects':['a.>']"), "'code':403");
+    EXPECT(CREATE("S", ",'subjects':['a.c.>']"), OK);
+    assert_int_equal(set("S", LABEL_SUBJECTS, "a.c b", 0), ERR_SUBJECT_DENIED);
+    assert_int_equal(set("S", LABEL_SUBJECTS, "*.c", 0), ERR_SUBJECT_DENIED);
+    assert_int_equal(set("S", LABEL_SUBJECTS, "_INBOX.bob.>", 0), ERR_SUBJECT_DENIED);
+    assert_int_equal(set("S", LABEL_SUBJECTS, "a.d.*", 0), 0);
+}
+
+/* ---- messages ---- */
+
+static void test_publish_follows_its_headers(void **state)
+{
+    (void)state;
+    start(3);
+    EXPECT(CREATE("S", ",'max_msg_size':60"), OK);
+    EXPECT(publish("S", "Nats-Expected-Last-Sequence: 0\r\n"), "'seq':1}");
+    EXPECT(publish("S", "Nats-Expected-Last-Sequence: 0\r\n"),
+           "10071,'description':'wrong last sequence: 1'");
+    EXPECT(publish("S", "Nats-Msg-Id: x\r\nNats-Expected-Stream: S\r\n"), "'seq':2}");
+    EXPECT(publish("S", "message-id: x\r\n"), "'seq':3}");
+    EXPECT(publish("S", "Nats-Msg-Id:x\r\n"), "'seq':2,'duplicate':true}");
+    EXPECT(publish("S", "Nats-Expected-Stream: T\r\n"), "10060");
+    EXPECT(publish("S", "Nats-Rollup: all\r\n"), "Nats-Rollup is not supported");
+    EXPECT(publish("S", "flotilla-user: root\r\n"), "flotilla-user is not supported");
+    EXPECT(publish("S", "no colon\r\n"), "malformed");
+    EXPECT(publish("S", "Long: 01234567890123456789012345678901234567890123456789\r\n"), "10054");
+    nats_client_publish(&b, "S", NULL, NULL, "without a reply");
+    EXPECT(publish("S", NULL), "'seq':5}");
+
+    EXPECT(UPDATE("S", ",'no_ack':true"), OK);
+    nats_client_send(&b, "SUB r r\r\nPUB S r 0\r\n\r\n");
+    sim_run_for(cluster->sim, NS_PER_S);
+    nats_client_flush(&b);
+    EXPECT(api("STREAM.INFO.S", ""), "'last_seq':6");
+}
+
+static void test_messages_are_read_and_purged(void **state)
+{
+    (void)state;
+    start(3);
+    EXPECT(CREATE("S", ",'subjects':['s.*'],'allow_direct':true"), OK);
+    for (int i = 0; i < 6; i++)
+        publish("s.x", i == 0 ? NULL : "flotilla-key: k\r\nA: 1\r\nA: 2\r\n");
+    EXPECT(api("STREAM.MSG.GET.S", "{'seq':1}"), "{'subject':'s.x','seq':1,'data':'aGk='");
+    assert_string_equal(api("DIRECT.GET.S", "{'seq':2}"), "hi");
+    EXPECT(a.headers, "Z\r\nA: 1\r\nA: 2\r\nflotilla-key: k\r\n\r\n");
+    EXPECT(api("STREAM.PURGE.S", "{'filter':'s.y'}"), "filter=s.y is not");
+    EXPECT(api("STREAM.PURGE.S", "{'keep':9}"), "'purged':0");
+    EXPECT(api("STREAM.PURGE.S", "{'seq':3}"), "'purged':2");
+    EXPECT(api("STREAM.MSG.GET.S", "{'seq':2}"), "10037");
+    api("DIRECT.GET.S", "{'seq':7}");
+    EXPECT(a.headers, "NATS/1.0 404");
+    EXPECT(api("STREAM.PURGE.S", "{'keep':1}"), "'purged':3");
+    EXPECT(api("STREAM.PURGE.S", ""), "'purged':1");
+    EXPECT(api("STREAM.INFO.S", ""), "'messages':0,'bytes':0,'first_seq':7");
+
+    nats_client_send(&b, "SUB r r\r\nPUB s.x r %d\r\n%*d\r\n", SUBJECT_MESSAGE_MAX_BYTES,
+                     SUBJECT_MESSAGE_MAX_BYTES, 0);
+    EXPECT(nats_client_message(&b), "'seq':7}");
+    EXPECT(api("STREAM.MSG.GET.S", "{'seq':7}"), "'data':'ICAg");
+}
+
+static void test_pipelined_publishes_keep_their_order_when_the_leader_stops(void **state)
+{
+    enum { MESSAGES = 200 };
+    (void)state;
+    start(3);
+    EXPECT(CREATE("S", ""), OK);
+    unsigned leader = find_leader(&node.admin, "S", 0, 0) - 1;
+    struct nats_client *c = leader == 0 ? &b : &a;
+    nats_client_send(c, "SUB r.* r\r\n");
+    for (int i = 1; i <= MESSAGES; i++) {
+        nats_client_send(c, "PUB S r.%d 0\r\n\r\n", i);
+        sim_run_for(cluster->sim, NS_PER_MS / 10);
+        if (i == MESSAGES / 2)
+            local_nodes_stop_node(cluster, leader, false);
+    }
+    for (int i = 1; i <= MESSAGES; i++) {
+        char ack[32];
+        snprintf(ack, sizeof ack, "'seq':%d}", i);
+        EXPECT(nats_client_message(c), ack);
+        assert_int_equal(atoi(c->subject + strlen("r.")), i);
+    }
+    EXPECT(nats_client_request(c, "$JS.API.STREAM.INFO.S", NULL, ""), "'messages':200,");
+}
+
+static void test_connection_stops_reading_while_too_much_is_pending(void **state)
+{
+    enum { REQUESTS = 2 * JS_CLIENT_REQUESTS_MAX, MESSAGES = 2500, INBOX_BYTES = 1000 };
+    (void)state;
+    start(3);
+    EXPECT(CREATE("S", ""), OK);
+    sim_host_isolate(cluster->hosts[0]);
+    sim_host_isolate(cluster->hosts[2]);
+    for (int i = 0; i < REQUESTS; i++)
+        nats_client_send(&a, "PUB $JS.API.STREAM.LIST 0\r\n\r\n");
+    for (int i = 0; i < MESSAGES; i++)
+        nats_client_send(&b, "PUB S %0*d 0\r\n\r\n", INBOX_BYTES, i);
+    sim_run_for(cluster->sim, 200 * NS_PER_MS);
+    assert_int_equal(local_nodes_metric(cluster, 0, "flotilla_jetstream_requests_total"),
+                     1 + JS_CLIENT_REQUESTS_MAX);
+    assert_in_range(local_nodes_metric(cluster, 2, "flotilla_subject_published_total"), MESSAGES / 2,
+                    MESSAGES - 1);
+    sim_heal_all(cluster->sim);
+    EXPECT(publish("S", NULL), "'seq':2501}");
+    EXPECT(api("INFO", ""), "'errors':0");
+}
+
+static void test_foreign_record_cannot_inject_headers(void **state)
+{
+#define HEADER(name, value)                                                                                  \
+    {                                                                                                        \
+        name, sizeof name - 1, (const unsigned char *)value, sizeof value - 1                                \
+    }
+    const struct record_header headers[] = {HEADER("a", "1\r\nb: 2"),   HEADER("c: d", "3"),
+                                            HEADER("e", "\xff"),        HEADER("Status", "404"),
+                                            HEADER("kept", "\xc3\xa4"), HEADER(HEADER_ROUTING_KEY, "x 1 2")};
+    const struct record record = {.headers = headers, .header_count = sizeof headers / sizeof *headers};
+    const char expected[] = "NATS/1.0\r\nkept: \xc3\xa4\r\nflotilla-omitted-headers: 4\r\n\r\n";
+    struct bytes buffer = {0};
+    (void)state;
+    struct subject_message message = js_message_from_record(&record, "S", &buffer);
+    assert_string_equal(message.subject, "S");
+    assert_int_equal(message.headers_size, strlen(expected));
+    assert_memory_equal(message.data, expected, strlen(expected));
+    bytes_close(&buffer);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_teardown(test_stream_is_created_updated_listed_and_deleted, tear_down),
+        cmocka_unit_test_teardown(test_bad_request_is_rejected_by_name, tear_down),
+        cmocka_unit_test_teardown(test_concurrent_creations_agree, tear_down),
+        cmocka_unit_test_teardown(test_change_of_subjects_waits_for_slow_node, tear_down),
+        cmocka_unit_test_teardown(test_topic_becomes_stream_and_keeps_one_partition, tear_down),
+        cmocka_unit_test_teardown(test_only_the_streams_own_limits_delete_messages, tear_down),
+        cmocka_unit_test_teardown(test_capturing_needs_the_right_to_read_every_subject, tear_down),
+        cmocka_unit_test_teardown(test_publish_follows_its_headers, tear_down),
+        cmocka_unit_test_teardown(test_messages_are_read_and_purged, tear_down),
+        cmocka_unit_test_teardown(test_pipelined_publishes_keep_their_order_when_the_leader_stops, tear_down),
+        cmocka_unit_test_teardown(test_connection_stops_reading_while_too_much_is_pending, tear_down),
+        cmocka_unit_test(test_foreign_record_cannot_inject_headers),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
