@@ -4,6 +4,7 @@
 #include "tests/unit/queue/helper_engine.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 
 enum { MESSAGES_MAX = 128, KEYS = 3, STEPS = 300, SEEDS = 12, TICK_MS = 3600 * 1000 };
 

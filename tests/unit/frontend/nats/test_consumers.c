@@ -144,6 +144,16 @@ static void test_filtered_consumer_counts_down_to_zero(void **state)
     assert_pull(ALL, "b:1.3.2.1 a:1.5.3.0 404");
 }
 
+static void test_concurrent_pulls_report_zero_pending_only_once(void **state)
+{
+    (void)state;
+    publish("abcd");
+    CREATE(DURABLE);
+    const char *pull = text("PUB $JS.API.CONSUMER.MSG.NEXT.%s.c in 1\r\n2\r\n", stream);
+    nats_client_send(&puller, "%s%s", pull, pull);
+    assert_string_equal(receive(4), "a:1.1.1.3 b:1.2.2.2 c:1.3.3.1 d:1.4.4.0");
+}
+
 static void test_acknowledgements_settle_at_another_node(void **state)
 {
     (void)state;
@@ -346,6 +356,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_filtered_consumer_counts_down_to_zero),
+        TEST(test_concurrent_pulls_report_zero_pending_only_once),
         TEST(test_acknowledgements_settle_at_another_node),
         TEST(test_backoff_sets_the_wait_of_each_delivery),
         TEST(test_pull_reports_its_unused_credit),

@@ -136,8 +136,6 @@ static void deliver(struct lease_poll *poll)
 {
     const struct lease_client *c = poll->client;
     poll->req->count = poll->messages;
-    for (uint32_t i = 0; i < c->partition_count; i++)
-        poll->req->remaining += c->partitions[i]->ready;
     size_t bytes = 0;
     for (bool is_wanted = true; !list_empty(&poll->runs);) {
         struct taken_run *run = LIST_ITEM(list_first(&poll->runs), struct taken_run, node);
@@ -211,6 +209,10 @@ static void on_taken(struct log_request *request, const Flotilla__QueueResult *r
     }
     p->ready = result->count;
     poll->req->delivered = result->delivered;
+    /* The results of other polls can change these counts before this one delivers. */
+    poll->req->remaining = 0;
+    for (uint32_t i = 0; i < p->client->partition_count; i++)
+        poll->req->remaining += p->client->partitions[i]->ready;
     if (p->index < poll->partition_count)
         poll->has_visited[p->index] = true;
     poll->taking_from = NULL;
