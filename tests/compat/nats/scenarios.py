@@ -1,6 +1,7 @@
 """The scenarios for NATS clients. Each raises Failure."""
 import concurrent.futures
 import contextlib
+import re
 import secrets
 import threading
 import time
@@ -21,7 +22,8 @@ class Case(contextlib.ExitStack):
     def __init__(self, cluster, program):
         super().__init__()
         self.cluster, self.program, self.name = cluster, program, "%s-%d" % (program.name, next(numbers))
-        self.urls = cluster.environment["NATS_URL"].split(",")
+        # The URLs of a secure cluster contain the administrator's login, which would override a scenario's.
+        self.urls = [re.sub("//.*@", "//", url) for url in cluster.environment["NATS_URL"].split(",")]
 
     def __truediv__(self, tokens):
         return self.name + "." + tokens
@@ -285,7 +287,7 @@ def access_control(case):
 
     for resource, command in (("--topic", ("add-stream", case.config(subjects=[case / "stored"]))),
                               ("--queue", ("add-consumer", case.name, durable("worker")))):
-        fails(lambda: responder(*command), "(?i)denied|permission|not authorized")
+        fails(lambda: responder(*command), "needs the right|may not")
         grant(resource)
         eventually(lambda: responder(*command))
     responder("store", case / "stored", "-", "allowed")
