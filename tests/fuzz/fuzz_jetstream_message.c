@@ -1,7 +1,12 @@
 /* Fuzzes the conversions between NATS messages and records. The input serves as a block of headers, and as a
- * record whose key, subject, header names and header values are separated by '|'. */
+ * record whose key, subject, header names and header values are separated by '|'. The parsers of consumers
+ * get it too. */
 #include "node/base/assert.h"
+#include "node/base/memory.h"
+#include "node/frontend/nats/jetstream/consumers/config.h"
+#include "node/frontend/nats/jetstream/consumers/wire.h"
 #include "node/frontend/nats/jetstream/message.h"
+#include "node/queue/records/selector.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -50,6 +55,46 @@ static void check_as_record(const uint8_t *data, size_t size)
     check_export(&record);
 }
 
+/* Any accepted subject filters must become a valid selector with the same meaning. */
+static void check_as_consumer_config(json_t *config)
+{
+    static const struct record_header subject = {HEADER_ROUTING_KEY, sizeof HEADER_ROUTING_KEY - 1,
+                                                 (const uint8_t *)"a.b", 3};
+    struct js_consumer_settings settings = {0};
+    struct js_error error;
+    if (js_consumer_config_check(config, &error) &&
+        js_consumer_settings_for_creation(&settings, config, "S", (struct js_consumer_start){0}, &error)) {
+        const char *filter = queue_setting_value(settings.items, settings.count, "filter");
+        struct selector *selector;
+        ASSERT(selector_compile(filter != NULL ? filter : "", &selector, error.description,
+                                sizeof error.description) == 0);
+        ASSERT(selector_matches(selector, &(struct record){0}) == js_consumer_config_selects(config, "S"));
+        ASSERT(selector_matches(selector, &(struct record){.headers = &subject, .header_count = 1}) ==
+               js_consumer_config_selects(config, "a.b"));
+        selector_destroy(selector);
+    }
+    js_consumer_settings_close(&settings);
+}
+
+static void check_consumer_parsers(const uint8_t *data, size_t size)
+{
+    char *text = memcpy(memory_zalloc(size + 1), data, size);
+    struct js_error error;
+    struct js_pull_request pull;
+    struct js_ack ack;
+    struct js_ack_subject subject;
+    if (js_ack_parse(data, size, &ack))
+        ASSERT(ack.delay_ms >= LEASE_FROM_SETTINGS && ack.argument_size < size);
+    if (js_pull_request_parse(data, size, &pull, &error))
+        ASSERT(pull.batch > 0 && pull.max_bytes >= 0 && pull.heartbeat_ns <= pull.expires_ns);
+    if (js_ack_subject_parse(text, &subject))
+        ASSERT(subject.ref.message.offset >= 0 && subject.ref.message.delivery > 0);
+    json_t *config = json_loads(text, 0, NULL);
+    check_as_consumer_config(config);
+    json_decref(config);
+    free(text);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     if (size == 0)
@@ -62,5 +107,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         check_export(&incoming.record);
     bytes_close(&headers);
     check_as_record(data, size);
+    check_consumer_parsers(data, size);
     return 0;
 }

@@ -941,6 +941,10 @@ static const struct jetstream_row {
     {"$JS.API.CONSUMER.INFO.t.c", "", {TOPIC(DESCRIBE), QUEUE(DESCRIBE)}, "created"},
     {"$JS.API.CONSUMER.NAMES.t", "", {TOPIC(DESCRIBE), QUEUE(DESCRIBE)}, "\"total\":1"},
     {"$JS.API.CONSUMER.LIST.t", "", {TOPIC(DESCRIBE), QUEUE(DESCRIBE)}, "\"total\":1"},
+    {"$JS.API.CONSUMER.CREATE.t.c", "{\"stream_name\":\"t\",\"config\":{\"durable_name\":\"c\",\"ack_policy\":\"explicit\",\"max_batch\":9}}",
+     {TOPIC(DESCRIBE), QUEUE(ALTER)}, "created"},
+    {"$JS.API.CONSUMER.MSG.NEXT.t.c", "", {QUEUE(READ)}, "secret"},
+    {"$JS.ACK._.1.t.c.1.1.1.0.0", "+ACK", {QUEUE(READ)}, ""},
     {"$JS.API.CONSUMER.DELETE.t.c", "", {TOPIC(DESCRIBE), QUEUE(DELETE)}, "success"},
     {"$JS.API.CONSUMER.DURABLE.CREATE.t.c", CONSUMER_CONFIG, {TOPIC(READ), QUEUE(CREATE), QUEUE(DESCRIBE)}, "created"},
     {"$JS.API.STREAM.PURGE.t", "", {TOPIC(DELETE)}, "\"purged\":1"},
@@ -951,7 +955,8 @@ static const struct jetstream_row {
 static void check_jetstream_response(struct nats_client *c, const struct jetstream_row *row, bool is_allowed)
 {
     const char *response = nats_client_request(c, row->subject, NULL, row->body);
-    if ((strstr(response, row->success) != NULL) != is_allowed)
+    bool has_status = strncmp(c->headers, "NATS/1.0 ", strlen("NATS/1.0 ")) == 0;
+    if ((!has_status && strstr(response, row->success) != NULL) != is_allowed)
         fail_msg("%s must be %s: %s", row->subject, is_allowed ? "allowed" : "denied", response);
     access_node_delete_rules(&node, NULL);
 }
