@@ -12,7 +12,7 @@
 #include "proto/batch.h"
 #include "proto/security/base64.h"
 #include "proto/security/scram.h"
-#include "tests/fuzz/queue_script.h"
+#include "tests/fuzz/support/queue_script.h"
 #include <stdlib.h>
 #include <string.h>
 

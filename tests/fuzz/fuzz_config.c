@@ -1,7 +1,7 @@
 /* Fuzzes the configuration file. Any input must either load or be rejected with a message. */
 #include "node/base/assert.h"
 #include "node/config/config.h"
-#include "tests/fuzz/scratch.h"
+#include "tests/fuzz/support/scratch.h"
 #include <string.h>
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

@@ -2,7 +2,7 @@
  * file that opened once must open again. */
 #include "node/base/assert.h"
 #include "node/storage/journal/journal.h"
-#include "tests/fuzz/scratch.h"
+#include "tests/fuzz/support/scratch.h"
 #include <string.h>
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

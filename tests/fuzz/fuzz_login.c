@@ -14,7 +14,7 @@
 #include "node/frontend/native/dispatch.h"
 #include "node/frontend/native/native_frontend.h"
 #include "node/service/access/login_internal.h"
-#include "tests/fuzz/request_generator.h"
+#include "tests/fuzz/support/request_generator.h"
 #include "tests/unit/support/kafka_client.h"
 #include "tests/unit/support/local_nodes.h"
 #include "tests/unit/support/sasl_client.h"

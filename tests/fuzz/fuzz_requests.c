@@ -9,7 +9,7 @@
 #include "node/frontend/native/dispatch.h"
 #include "node/service/access/access.h"
 #include "proto/schema/client_queues.pb-c.h"
-#include "tests/fuzz/request_generator.h"
+#include "tests/fuzz/support/request_generator.h"
 #include "tests/unit/support/kafka_client.h"
 #include "tests/unit/support/local_nodes.h"
 #include "tests/unit/support/message_text.h"

@@ -7,7 +7,7 @@
 #include "proto/batch.h"
 #include "proto/bytes.h"
 #include "proto/crc32c.h"
-#include "tests/fuzz/scratch.h"
+#include "tests/fuzz/support/scratch.h"
 #include <string.h>
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

@@ -7,7 +7,7 @@
 #include "node/storage/journal/journal_format.h"
 #include "node/storage/wal/wal_replay.h"
 #include "proto/crc32c.h"
-#include "tests/fuzz/scratch.h"
+#include "tests/fuzz/support/scratch.h"
 #include <stdio.h>
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

@@ -8,7 +8,7 @@
 #include "proto/error.h"
 #include "proto/util/units.h"
 #include "tests/unit/seed.h"
-#include "tests/unit/support/certificates.h"
+#include "tests/unit/support/keys/certificates.h"
 #include "tests/unit/support/local_nodes.h"
 #include <setjmp.h>
 #include <stdarg.h>

@@ -3,8 +3,8 @@
 #include "node/frontend/amqp/dispatch.h"
 #include "tests/unit/support/access_node.h"
 #include "tests/unit/support/amqp_client.h"
+#include "tests/unit/support/keys/secure_config.h"
 #include "tests/unit/support/sasl_client.h"
-#include "tests/unit/support/secure_config.h"
 #include <inttypes.h>
 #include <setjmp.h>
 #include <stdarg.h>

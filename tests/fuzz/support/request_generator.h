@@ -1,8 +1,8 @@
 /* Generates well-formed requests of both protocols from fuzzer input, using the message descriptor tables.
  * Most fields get a value that a real client would send, so requests pass the first validation. The others
  * get unusual values. Generated data lives in the generator's arena until the caller resets it. */
-#ifndef FUZZ_REQUEST_GENERATOR_H
-#define FUZZ_REQUEST_GENERATOR_H
+#ifndef FUZZ_SUPPORT_REQUEST_GENERATOR_H
+#define FUZZ_SUPPORT_REQUEST_GENERATOR_H
 
 #include "proto/kafka/codec.h"
 

@@ -1,5 +1,5 @@
 /* Generates field values from fuzzer input, and assembles them into native and Kafka requests. */
-#include "tests/fuzz/request_generator.h"
+#include "tests/fuzz/support/request_generator.h"
 #include "node/base/assert.h"
 #include "proto/batch.h"
 #include "proto/kafka/tables.h"

@@ -1,5 +1,5 @@
 /* Generates keys and certificates with OpenSSL; see certificates.h. */
-#include "tests/unit/support/certificates.h"
+#include "tests/unit/support/keys/certificates.h"
 #include <openssl/err.h>
 #include <openssl/pem.h>
 #include <openssl/rand.h>

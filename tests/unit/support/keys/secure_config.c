@@ -1,7 +1,7 @@
 /* Implements the configurations for tests of logins. */
-#include "tests/unit/support/secure_config.h"
+#include "tests/unit/support/keys/secure_config.h"
 #include "tests/unit/security/helper_issuer.h"
-#include "tests/unit/support/certificates.h"
+#include "tests/unit/support/keys/certificates.h"
 #include <inttypes.h>
 #include <setjmp.h>
 #include <stdarg.h>

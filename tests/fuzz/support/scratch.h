@@ -1,7 +1,7 @@
 /* Temporary files for fuzz targets that read from disk: a directory, on tmpfs if possible, and a libuv
  * environment. */
-#ifndef TESTS_FUZZ_SCRATCH_H
-#define TESTS_FUZZ_SCRATCH_H
+#ifndef TESTS_FUZZ_SUPPORT_SCRATCH_H
+#define TESTS_FUZZ_SUPPORT_SCRATCH_H
 
 #include "node/env/env.h"
 

@@ -1,7 +1,7 @@
 /* Certificates and an OAuth issuer for tests of a frontend's logins. Such a test must also compile
  * unit/security/helper_issuer.c. */
-#ifndef UNIT_SUPPORT_SECURE_CONFIG_H
-#define UNIT_SUPPORT_SECURE_CONFIG_H
+#ifndef UNIT_SUPPORT_KEYS_SECURE_CONFIG_H
+#define UNIT_SUPPORT_KEYS_SECURE_CONFIG_H
 
 #include "node/config/config.h"
 #include "node/env/tls.h"

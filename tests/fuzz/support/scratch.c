@@ -1,5 +1,5 @@
 /* Implements the scratch directory of the fuzz targets. */
-#include "tests/fuzz/scratch.h"
+#include "tests/fuzz/support/scratch.h"
 #include "node/base/assert.h"
 #include <dirent.h>
 #include <stdio.h>

@@ -1,5 +1,5 @@
 /* Drives a sender and a receiver from fuzzer input; see queue_script.h. */
-#include "tests/fuzz/queue_script.h"
+#include "tests/fuzz/support/queue_script.h"
 #include "client/core/queues/lease_buffer.h"
 #include "client/core/queues/send_buffer.h"
 #include "node/base/assert.h"

@@ -1,7 +1,7 @@
 /* Generates keys and certificates for tests, so that none has to be committed. It needs only OpenSSL. Every
  * function aborts on failure. */
-#ifndef TESTS_UNIT_SUPPORT_CERTIFICATES_H
-#define TESTS_UNIT_SUPPORT_CERTIFICATES_H
+#ifndef TESTS_UNIT_SUPPORT_KEYS_CERTIFICATES_H
+#define TESTS_UNIT_SUPPORT_KEYS_CERTIFICATES_H
 
 #include "node/env/tls.h"
 

@@ -1,7 +1,7 @@
 /* The application and the node's pushes for the scripts of fuzz_client.c that use queues. The application has
  * one sender and one receiver. Every accepted message and request must get exactly one result. */
-#ifndef FUZZ_QUEUE_SCRIPT_H
-#define FUZZ_QUEUE_SCRIPT_H
+#ifndef FUZZ_SUPPORT_QUEUE_SCRIPT_H
+#define FUZZ_SUPPORT_QUEUE_SCRIPT_H
 
 #include "client/core/core.h"
 #include "proto/frame.h"
