@@ -345,14 +345,15 @@ static bool has_listener(const struct flotilla_node_info *node, const struct flo
 }
 
 /* Reports a problem if this node lacks a listener that another node has. Only the first such listener is
- * reported. HTTP listeners may differ, because HTTP clients are never redirected to another node. */
+ * reported. Only native and Kafka clients are redirected to leaders, so the other listeners may differ. */
 static void check_listeners(struct survey *s, const struct flotilla_node_info *node)
 {
     for (size_t i = 0; i < s->info->node_count && node->listener_count > 0; i++) {
         const struct flotilla_node_info *other = s->info->nodes[i];
         for (size_t k = 0; k < other->listener_count; k++) {
             const struct flotilla_listener_info *l = other->listeners[k];
-            if (strcmp(l->protocol, "http") == 0 || has_listener(node, l))
+            bool redirects = strcmp(l->protocol, "native") == 0 || strcmp(l->protocol, "kafka") == 0;
+            if (!redirects || has_listener(node, l))
                 continue;
             problem_derive(
                 s, node->id, "listener_missing", "Give all nodes the same listener names and protocols.",
