@@ -110,7 +110,8 @@ char *arena_strndup(struct arena *a, const char *text, size_t size)
     char *copy = size < SIZE_MAX ? arena_alloc(a, size + 1) : arena_fail(a);
     if (copy == NULL)
         return NULL;
-    memcpy(copy, text, size);
+    if (size > 0) /* An empty text may be NULL. */
+        memcpy(copy, text, size);
     copy[size] = '\0';
     return copy;
 }
