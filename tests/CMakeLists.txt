@@ -179,6 +179,8 @@ set_tests_properties(cluster/many_partitions_sample PROPERTIES TIMEOUT 300 RUN_S
 set_tests_properties(cluster/console cluster/dashboard cluster/operator_mistakes cluster/revocation PROPERTIES LABELS long)
 set_tests_properties(cluster/cli cluster/disk_snapshot cluster/instructions cluster/keyed_bench cluster/namespaces cluster/overload
                      cluster/init cluster/secure_running cluster/users_and_acls PROPERTIES LABELS long)
+set_tests_properties(cluster/address_change cluster/alerts cluster/balance cluster/inspection cluster/leave cluster/reassign
+                     cluster/runbooks cluster/peer_attack cluster/freeze PROPERTIES LABELS long)
 
 # Labels cluster/NAME as long, and adds cluster/NAME_sample, which runs only one of its test cases.
 function(long_with_sample name case)
