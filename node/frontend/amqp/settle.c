@@ -9,8 +9,8 @@ static enum message_outcome outcome_of(const struct amqp_method *m, const struct
         return OUTCOME_DONE;
     if (!m->requeue)
         return OUTCOME_DEAD;
-    bool is_failure = m->kind == AMQP_BASIC_REJECT || (m->kind == AMQP_BASIC_NACK && !source->nack_releases);
-    return is_failure ? OUTCOME_RETRY : OUTCOME_RELEASE;
+    /* basic.recover is a failure too: it is how a JMS session rolls back a message that it cannot process. */
+    return m->kind == AMQP_BASIC_NACK && source->nack_releases ? OUTCOME_RELEASE : OUTCOME_RETRY;
 }
 
 static void plan(struct amqp_transaction *t, struct amqp_delivery *delivery, enum message_outcome outcome)
