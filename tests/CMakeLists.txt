@@ -397,9 +397,10 @@ set_tests_properties(compat/nats compat/nats_server PROPERTIES LABELS long TIMEO
 add_test(NAME compat/sqs_moto COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/compat/sqs/moto_suite/run --build ${CMAKE_BINARY_DIR})
 set_tests_properties(compat/sqs_moto PROPERTIES LABELS long TIMEOUT 900 RUN_SERIAL ON SKIP_RETURN_CODE 77)
 
+add_test(NAME compat/jms COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/compat/amqp/run --only JMS --build ${CMAKE_BINARY_DIR})
 # Sends with each protocol and receives with each.
 add_test(NAME compat/matrix COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/compat/matrix/run --build ${CMAKE_BINARY_DIR})
-set_tests_properties(compat/matrix PROPERTIES LABELS long TIMEOUT 600 SKIP_RETURN_CODE 77)
+set_tests_properties(compat/jms compat/matrix PROPERTIES LABELS long TIMEOUT 600 SKIP_RETURN_CODE 77)
 
 # Sends the same requests to Flotilla and to a real Kafka, which Maven downloads on the first run.
 add_test(NAME differential/kafka COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/differential/run --build ${CMAKE_BINARY_DIR})

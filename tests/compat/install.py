@@ -90,12 +90,15 @@ def maven(project, directory, artifact):
 
 
 def javac(install_jars, sources, jars, classes):
-    """Returns an installer that runs `install_jars`, and compiles the files that match `sources` into the directory `classes`."""
+    """Returns an installer that runs `install_jars`, and compiles `sources` into the directory `classes`.
+
+    `sources` holds file patterns with spaces between them."""
     def install():
         version = install_jars()
         needs("javac", "default-jdk-headless")
         shell(["javac", "-parameters", "-proc:none", "-cp", os.path.join(CACHE, "java", jars, "*"),
-               "-d", os.path.join(CACHE, "java", classes), *glob.glob(os.path.join(HERE, sources))])
+               "-d", os.path.join(CACHE, "java", classes),
+               *(path for pattern in sources.split() for path in glob.glob(os.path.join(HERE, pattern)))])
         return version
     return install
 

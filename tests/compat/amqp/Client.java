@@ -2,24 +2,16 @@
 import com.rabbitmq.client.*;
 import com.rabbitmq.client.AMQP.BasicProperties;
 import com.rabbitmq.client.impl.LongStringHelper;
-import java.io.FileInputStream;
 import java.io.IOException;
 import java.math.BigDecimal;
-import java.security.KeyStore;
-import java.security.cert.CertificateFactory;
 import java.util.*;
 import java.util.concurrent.*;
 import java.util.stream.IntStream;
-import javax.net.ssl.SSLContext;
-import javax.net.ssl.TrustManagerFactory;
 
 // An instance is a connection with a channel in confirm mode.
-public class Client {
+public class Client extends Support {
     interface Action { void run(Channel channel) throws Exception; }
 
-    static final String[] URLS = System.getenv("AMQP_URL").split(",");
-    static final int TIMEOUT_MS = 60000;
-    static int names;
     final Connection connection;
     final Channel channel;
 
@@ -45,32 +37,10 @@ public class Client {
         return factory;
     }
 
-    static SSLContext trusting(String caFile) throws Exception {
-        KeyStore store = KeyStore.getInstance(KeyStore.getDefaultType());
-        store.load(null);
-        store.setCertificateEntry("ca", CertificateFactory.getInstance("X.509").generateCertificate(new FileInputStream(caFile)));
-        TrustManagerFactory trust = TrustManagerFactory.getInstance(TrustManagerFactory.getDefaultAlgorithm());
-        trust.init(store);
-        SSLContext context = SSLContext.getInstance("TLS");
-        context.init(null, trust.getTrustManagers(), null);
-        return context;
-    }
-
-    static String newName() { return System.getenv("COMPAT_PREFIX") + "-" + names++; }
     static BasicProperties.Builder with() { return new BasicProperties.Builder(); }
     static List<String> numbers(int count) { return IntStream.range(0, count).mapToObj(String::valueOf).toList(); }
     static List<String> bodies(List<Delivery> messages) { return messages.stream().map(m -> new String(m.getBody())).toList(); }
     static LongString text(String value) { return LongStringHelper.asLongString(value); }
-
-    static void expect(Object actual, Object wanted) {
-        if (!Objects.deepEquals(actual, wanted)) throw new AssertionError("got " + actual + " instead of " + wanted);
-    }
-
-    static void waitFor(Callable<Boolean> condition, String what) throws Exception {
-        for (long end = System.currentTimeMillis() + TIMEOUT_MS; !condition.call(); Thread.sleep(20)) {
-            if (System.currentTimeMillis() > end) throw new AssertionError("timed out waiting for " + what);
-        }
-    }
 
     String queue(Map<String, Object> arguments) throws IOException {
         return channel.queueDeclare(newName(), true, false, false, arguments).getQueue();
@@ -340,16 +310,6 @@ public class Client {
 
     // ---- only for Flotilla ----
 
-    static Process nodes(String... words) throws IOException {
-        List<String> command = new ArrayList<>(List.of(words));
-        command.add(0, System.getenv("COMPAT_NODES"));
-        return new ProcessBuilder(command).redirectError(ProcessBuilder.Redirect.INHERIT).start();
-    }
-
-    static int leaderOf(String queue) throws IOException {
-        return Integer.parseInt(nodes("leader", queue).inputReader().readLine());
-    }
-
     // Publishes the next 20 numbers, and adds them to the list when all are confirmed.
     void sendMore(String queue, List<String> confirmed) throws Exception {
         List<String> next = numbers(confirmed.size() + 20).subList(confirmed.size(), confirmed.size() + 20);
@@ -416,19 +376,6 @@ public class Client {
     }
 
     public static void main(String[] arguments) throws Exception {
-        for (String feature : System.getenv("COMPAT_FEATURES").split(" ")) {
-            var test = Arrays.stream(Client.class.getDeclaredMethods())
-                .filter(method -> method.getName().equalsIgnoreCase("test" + feature.replace("-", ""))).findAny().orElseThrow();
-            try {
-                test.invoke(new Client(0));
-                System.out.println("pass " + feature);
-            } catch (java.lang.reflect.InvocationTargetException e) {
-                Throwable failure = e.getCause();
-                var frame = Arrays.stream(failure.getStackTrace()).filter(f -> f.getMethodName().equals(test.getName())).findAny();
-                System.out.println("fail " + feature + " " + frame.orElse(null) + " " + failure + " " + failure.getCause());
-            }
-            if (feature.startsWith("kill")) nodes("start").waitFor();
-        }
-        System.exit(0);
+        runFeatures(Client.class, () -> new Client(0));
     }
 }

@@ -42,11 +42,13 @@ def wait_until_started(server, log_path):
 
 @contextlib.contextmanager
 def running(port_base=None):
-    """Yields the URL of a new node with default settings. It uses three ports, which are free ones without `port_base`."""
+    """Yields the URL of a new node with default settings and JMS selectors. It uses three ports, free ones without `port_base`."""
     amqp_port, epmd_port, distribution_port = (port_base + i if port_base else free_port() for i in range(3))
     with tempfile.TemporaryDirectory(prefix="flotilla-rabbitmq-") as home, open(home + "/log", "w") as log:
         with open(home + "/rabbitmq.conf", "w") as file:
             file.write("listeners.tcp.1 = 127.0.0.1:%d\n" % amqp_port)
+        with open(home + "/plugins", "w") as file:
+            file.write("[rabbitmq_jms_topic_exchange].\n")
         environment = dict(PATH=os.path.join(PREFIX, "bin") + ":" + os.environ["PATH"], HOME=home, LANG="C.UTF-8",
                            ERL_EPMD_ADDRESS="127.0.0.1", ERL_EPMD_PORT=str(epmd_port), RABBITMQ_DIST_PORT=str(distribution_port),
                            RABBITMQ_NODENAME="compat@localhost", RABBITMQ_CONF_ENV_FILE="/dev/null", RABBITMQ_LOGS="-",

@@ -14,6 +14,8 @@ import confluent_kafka
 import nats
 import pika
 
+from install import CACHE
+
 TOPIC = "matrix"
 KEY_HEADER = "flotilla-key"
 TIMEOUT_S = 30
@@ -48,6 +50,7 @@ def from_record(record):
 class Adapter:
     send = None
     added_headers = ()  # The protocol adds these to each message that it sends.
+    lacking_headers = ()  # The client's API can neither set nor read these.
 
     def __init__(self, cluster):
         self.cluster = cluster
@@ -166,6 +169,34 @@ class Amqp(Adapter):
         self.channel.connection.close()
 
 
+class Jms(Adapter):
+    name = "JMS"
+    added_headers = ("JMSCorrelationID", "JMSDeliveryMode", "JMSMessageID", "JMSPriority", "JMSTimestamp", "delivery-mode")
+    lacking_headers = ("content-type",)
+
+    def open(self):
+        self.attach(self.name)
+        self.process = subprocess.Popen(["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp",
+                                         "{0}/java/jars-jms/*:{0}/java/matrix-classes".format(CACHE), "JmsAdapter",
+                                         self.address("AMQP_URL"), self.name], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+
+    def call(self, *fields):
+        print(*map(encode, fields), sep=",", file=self.process.stdin, flush=True)
+        return next(self.process.stdout).strip()
+
+    def send(self, message):
+        self.call(message.body, *(text.encode() for header in headers_with_key(message).items() if header[0] not in self.lacking_headers
+                                  for text in header))
+
+    def receive(self):
+        if line := self.call():
+            body, *fields = map(base64.b64decode, line.split(","))
+            yield from_headers(body, {name.decode(): value.decode() for name, value in zip(fields[::2], fields[1::2])})
+
+    def close(self):
+        self.process.communicate(timeout=TIMEOUT_S)
+
+
 class Http(Adapter):
     name = "HTTP"
 
@@ -213,4 +244,4 @@ class Sqs(Adapter):
             yield Message(body, fields["Attributes"].get("MessageGroupId"), headers)
 
 
-ADAPTERS = [Nats, Native, Kafka, ShareGroup, Amqp, Http, Sqs]  # The first creates the topic.
+ADAPTERS = [Nats, Native, Kafka, ShareGroup, Amqp, Jms, Http, Sqs]  # The first creates the topic.
