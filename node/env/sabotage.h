@@ -69,6 +69,7 @@
     X(PUBLISH_REPEATED, "a resent publish is appended twice")                                                \
     X(ABORTED_QUEUED, "an attached queue takes aborted records for messages")                                \
     X(IN_FLIGHT_UNLIMITED, "a queue leases more messages than max-in-flight")                                \
+    X(TAKEN_STILL_COUNTED, "count-backlog includes messages that have left the backlog")                     \
     X(SEEK_ONLY_FORWARD, "a seek does not return to messages that are settled")                              \
     X(QUEUE_DELAY_IGNORED, "a message does not get the delay of its queue")                                  \
     X(HORIZON_BY_TIME, "tombstones are removed before every replica has cleaned past them")                  \

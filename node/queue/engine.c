@@ -637,6 +637,7 @@ struct queue_engine_probe queue_engine_probe(const struct queue_engine *e)
     return (struct queue_engine_probe){.applied_index = e->applied_index,
                                        .committed = &e->replica.committed,
                                        .ahead = plan != NULL ? &plan->ahead : NULL,
+                                       .served = plan != NULL ? &e->leader->queues : NULL,
                                        .is_at_rest = plan == NULL || plan_position(plan) == plan->committed};
 }
 

@@ -1,5 +1,6 @@
 #include "node/queue/leader/limits.h"
 #include "node/base/memory.h"
+#include "node/env/sabotage.h"
 #include "node/queue/leader/backlog.h"
 #include "node/queue/leader/delivery/dispatch.h"
 #include "node/queue/leader/delivery/leases.h"
@@ -83,6 +84,8 @@ void limits_recount(struct served_queue *q)
 
 void limits_note_taken(struct served_queue *q, int64_t offset, const struct message_facts *facts)
 {
+    if (q->settings.counts_backlog && env_sabotaged(q->leader->log->env, SABOTAGE_TAKEN_STILL_COUNTED))
+        return;
     if (offset < q->limits->counted_end && facts->due_ms == 0)
         add(&q->limits->backlog, facts, -1);
 }

@@ -107,6 +107,8 @@ void plan_renew(struct plan *p, struct slot *s)
     s->is_created = false;
     draw_storage(p, s);
     draw_delivery(p, s);
+    if ((s - p->slots) % 2 == 1)
+        set(s, "count-backlog", "true");
     if (s->is_sink)
         set(s, "max-attempts", "none");
     else

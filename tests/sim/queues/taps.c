@@ -3,6 +3,7 @@
 #include "node/base/memory.h"
 #include "node/queue/engine_probe.h"
 #include "node/queue/host_internal.h"
+#include "node/queue/leader/limits.h"
 #include "node/queue/leader/served_queue.h"
 #include "node/queue/table/state_entry.h"
 #include "proto/crc32c.h"
@@ -72,6 +73,23 @@ static uint32_t table_digest(const struct log_tap *t)
     return queue_table_digest(queue_engine_probe(t->engine).committed);
 }
 
+/* Checks the ready messages of a queue with `count-backlog`, as far as its leader has counted them. */
+static void compare_backlog(const struct log_tap *t, const struct served_queue *served)
+{
+    struct queue_model *q = replay_queue(t->model, served->id);
+    int64_t end = limits_counted_end(served);
+    if (q == NULL || !served->settings.counts_backlog || t->log->has_holes || end > replay_end(t->model))
+        return;
+    uint64_t ready = served->state->open.messages_in[MESSAGE_READY];
+    for (int64_t offset = queue_state_lowest_cursor(served->state); offset < end; offset++)
+        ready += replay_is_unsettled(q, offset) && replay_copy(q, offset)->fate == FATE_BACKLOG &&
+                 replay_record(t->model, offset)->facts.due_ms == 0;
+    verifier_count(t->host->verifier, "queue_backlogs_compared", ready > 0);
+    if (limits_counted_ready(served) != ready)
+        replay_fail(q, end, "follows %" PRIu64 " ready messages, but the leader counts %" PRIu64, ready,
+                    limits_counted_ready(served));
+}
+
 static void compare_plan(const struct log_tap *t)
 {
     struct queue_engine_probe probe = queue_engine_probe(t->engine);
@@ -82,6 +100,9 @@ static void compare_plan(const struct log_tap *t)
         VERIFIER_FAIL(t->host->verifier,
                       "log %s: the plan of node %u differs from the committed state at rest", t->model->name,
                       t->host->node->id);
+    if (probe.applied_index == t->model->index)
+        for (size_t i = 0; i < probe.served->count; i++)
+            compare_backlog(t, probe.served->items[i]);
 }
 
 static void after_apply(const struct log_tap *t, uint64_t index)
