@@ -52,6 +52,8 @@ struct interest *interest_obtain(struct interest_set *set, const struct interest
 void interest_remove(struct interest *interest)
 {
     struct interest_set *set = interest->set;
+    if (set->reservations != NULL && interest->key.user[0] != '\0')
+        inbox_reserve(set->reservations, interest->key.pattern, interest->key.user);
     set->bytes -= cost(interest);
     subject_trie_remove(set->trie, &interest->entry);
     HASH_DEL(set->table, interest);

@@ -3,6 +3,7 @@
 #ifndef SERVICE_SUBJECTS_INTEREST_H
 #define SERVICE_SUBJECTS_INTEREST_H
 
+#include "node/service/subjects/inbox_reservations.h"
 #include "node/service/subjects/subject_trie.h"
 #include "node/service/subjects/subjects.h"
 
@@ -28,8 +29,9 @@ struct interest {
 
 /* The interests of one node. */
 struct interest_set {
-    struct subject_trie *trie; /* Shared by the sets of all nodes. */
-    struct subject_link *link; /* NULL for this node. */
+    struct subject_trie *trie;               /* Shared by the sets of all nodes. */
+    struct inbox_reservations *reservations; /* Also shared. May be NULL. */
+    struct subject_link *link;               /* NULL for this node. */
     struct interest *table;
     size_t bytes;
 };
@@ -37,6 +39,7 @@ struct interest_set {
 bool interest_key_is_valid(const struct interest_key *key);
 /* Finds the interest with a valid key, or adds it with a count of 0. Returns NULL if the set is full. */
 struct interest *interest_obtain(struct interest_set *set, const struct interest_key *key);
+/* Reserves the interest's inbox, if it has one, for its reader. */
 void interest_remove(struct interest *interest);
 void interest_set_clear(struct interest_set *set);
 

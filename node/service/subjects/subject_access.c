@@ -12,12 +12,14 @@
 
 enum { INBOX_TOKENS = 2 };
 
-static bool is_foreign_inbox(const struct session *session, const struct subject_trie *interests,
+static bool is_foreign_inbox(const struct session *session, const struct interest_set *interests,
                              const char *pattern)
 {
     struct subject_trie_entry *entry =
-        authorize_is_inbox(pattern) ? subject_trie_find_below(interests, pattern, INBOX_TOKENS) : NULL;
-    const char *owner = entry != NULL ? container_of(entry, struct interest, entry)->key.user : "";
+        authorize_is_inbox(pattern) ? subject_trie_find_below(interests->trie, pattern, INBOX_TOKENS) : NULL;
+    if (entry == NULL)
+        return inbox_is_reserved_for_others(interests->reservations, pattern, session->user);
+    const char *owner = container_of(entry, struct interest, entry)->key.user;
     return owner[0] != '\0' && strcmp(owner, session->user) != 0;
 }
 
@@ -69,7 +71,7 @@ int subject_authorize_read_all(const struct session *session, const char *patter
     return check.status;
 }
 
-int subject_authorize_subscribe(const struct session *session, const struct subject_trie *interests,
+int subject_authorize_subscribe(const struct session *session, const struct interest_set *interests,
                                 const char *pattern)
 {
     if (is_foreign_inbox(session, interests, pattern))

@@ -5,7 +5,7 @@
 #include "node/service/subjects/interest.h"
 
 /* Returns 0 or ERR_SUBJECT_DENIED. `interests` shows which users own which inboxes. */
-int subject_authorize_subscribe(const struct session *session, const struct subject_trie *interests,
+int subject_authorize_subscribe(const struct session *session, const struct interest_set *interests,
                                 const char *pattern);
 /* Returns true if the interest's reader may now receive `subject`, which matches its pattern. */
 bool subject_is_readable(const struct service *s, const struct interest_key *key, const char *subject);

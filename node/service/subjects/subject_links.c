@@ -337,7 +337,8 @@ static void open_link(struct subject_links *links, uint32_t node_id)
     struct subject_link *link = memory_zalloc(sizeof *link);
     link->links = links;
     link->node_id = node_id;
-    link->interests = (struct interest_set){.trie = links->local->trie, .link = link};
+    link->interests = (struct interest_set){
+        .trie = links->local->trie, .reservations = links->local->reservations, .link = link};
     bytes_init(&link->batch);
     bytes_init(&link->groups);
     list_init(&link->selection);

@@ -33,8 +33,8 @@ struct subjects {
     struct interest **candidates; /* The interests in queue groups that match the current message. */
     size_t candidates_capacity;
     struct traffic published;
-    uint64_t delivered, unrouted;
-    struct metric metrics[5];
+    uint64_t delivered, unrouted, over_quota;
+    struct metric metrics[6];
 };
 
 static bool is_in_group(const struct interest *interest)
@@ -56,7 +56,7 @@ int subject_subscribe(const struct session *session, const struct subject_subscr
     }
     if (!interest_key_is_valid(&key))
         return ERR_INVALID_ARGUMENT;
-    int rv = subject_authorize_subscribe(session, &subjects->trie, key.pattern);
+    int rv = subject_authorize_subscribe(session, &subjects->local, key.pattern);
     if (rv != 0)
         return rv;
     struct interest *interest =
@@ -216,6 +216,22 @@ static void select_members(struct route *r)
     }
 }
 
+/* Charges the receiver's fetch quota. A message cannot wait, so a receiver may run ahead of its quota by the
+ * longest wait, and misses messages beyond that. Responses are exempt, because reading their records has been
+ * charged. A peer's response shows only in that its subject is not its address. */
+static bool admit_delivery(const struct route *r, const struct session *receiver)
+{
+    const struct subject_message *m = &r->envelope.message;
+    if (r->is_from_peer ? strcmp(m->subject, r->envelope.address) != 0 : r->publisher == NULL)
+        return true;
+    if (session_fetch_limit(receiver) == SIZE_MAX)
+        return true;
+    if (session_charge(receiver, QUOTA_FETCH, 0) == QUOTA_WAIT_MAX_MS)
+        return false;
+    session_charge(receiver, QUOTA_FETCH, strlen(m->subject) + m->size);
+    return true;
+}
+
 /* Returns false if the message has no receiver. */
 static bool route_message(struct route *r)
 {
@@ -231,6 +247,10 @@ static bool route_message(struct route *r)
         struct subject_subscription *receiver =
             LIST_ITEM(list_first(&r->receivers), struct subject_subscription, selection);
         list_remove(&receiver->selection);
+        if (!admit_delivery(r, receiver->session)) {
+            subjects->over_quota++;
+            continue;
+        }
         subjects->delivered++;
         receiver->deliver(receiver->data, &r->envelope.message);
     }
@@ -318,6 +338,7 @@ void subjects_open(struct service *s)
     struct metric *m = subjects->metrics;
     subjects->service = s;
     subjects->local.trie = &subjects->trie;
+    subjects->local.reservations = inbox_reservations_create(s->env);
     subjects->links = subject_links_create(s, &subjects->local, on_received, subjects);
     metrics_add_gauge(s->metrics, &m[0], "flotilla_subject_subscriptions",
                       "Subscriptions to subjects on this node.", "", read_subscriptions, subjects);
@@ -329,6 +350,9 @@ void subjects_open(struct service *s)
                         "Subject messages passed to this node's subscriptions.", "", &subjects->delivered);
     metrics_add_counter(s->metrics, &m[4], "flotilla_subject_unrouted_total",
                         "Subject messages that found no subscription.", "", &subjects->unrouted);
+    metrics_add_counter(s->metrics, &m[5], "flotilla_subject_over_quota_total",
+                        "Subject messages that a subscription missed because of its fetch quota.", "",
+                        &subjects->over_quota);
 }
 
 void subjects_close(struct service *s)
@@ -338,6 +362,7 @@ void subjects_close(struct service *s)
         return;
     ASSERT(subjects->subscriptions == 0);
     subject_links_destroy(subjects->links);
+    inbox_reservations_destroy(subjects->local.reservations);
     for (size_t i = 0; i < sizeof subjects->metrics / sizeof subjects->metrics[0]; i++)
         metrics_remove(&subjects->metrics[i]);
     free(subjects->candidates);

@@ -268,6 +268,30 @@ static void limit_rate(struct node_config *config)
     config->quota_produce_bytes_per_s = 10000;
 }
 
+static void limit_fetch_rate(struct node_config *config)
+{
+    nats_enable(config);
+    config->quota_fetch_bytes_per_s = 1000;
+}
+
+static void test_subscriber_far_over_its_quota_misses_messages(void **state)
+{
+    (void)state;
+    start(2, limit_fetch_rate);
+    subscribe(a, "s 1");
+    for (int i = 0; i < 5; i++)
+        publish_large(b, 5000, i);
+    for (int i = 0; i < 3; i++)
+        assert_int_equal(nats_client_message(a)[4999], '0' + i);
+    run_loop_for(cluster.env, 100);
+    publish_large(a, 1, 5);
+    assert_non_null(strstr(nats_client_request(a, "$JS.API.INFO", NULL, ""), "account_info"));
+    run_loop_for(cluster.env, 6000);
+    publish_large(b, 1, 6);
+    assert_string_equal(nats_client_message(a), "6");
+    assert_int_equal((unsigned)local_nodes_metric(&cluster, 0, "flotilla_subject_over_quota_total"), 3);
+}
+
 static void test_publisher_over_its_quota_is_delayed_without_loss(void **state)
 {
     (void)state;
@@ -322,6 +346,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_low_feature_level_is_named, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_subscriber_that_does_not_read_is_closed_and_publisher_continues,
                                         set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_subscriber_far_over_its_quota_misses_messages, set_up,
+                                        tear_down),
         cmocka_unit_test_setup_teardown(test_publisher_over_its_quota_is_delayed_without_loss, set_up,
                                         tear_down),
         cmocka_unit_test_setup_teardown(test_info_announces_a_stop_and_a_changed_address, set_up, tear_down),

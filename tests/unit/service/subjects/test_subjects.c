@@ -297,6 +297,28 @@ static void test_wildcard_gets_only_readable_subjects(void **state)
     assert_true(all->received == 1 && member->received == 1 && worker->received == 20);
 }
 
+static void test_inbox_stays_reserved_while_its_owner_reconnects(void **state)
+{
+    (void)state;
+    struct visitor bob, moved_bob;
+    visitor_init(&bob, &f.cluster, 0, "bob");
+    visitor_init(&moved_bob, &f.cluster, 1, "bob");
+    unsubscribe(subscribe(&bob, "_INBOX.bob.*", NULL));
+    unsubscribe(subscribe(&at[2], "_INBOX.bob.>", NULL));
+    run(10);
+    assert_int_equal(TRY(&alice, "_INBOX.bob.1"), ERR_SUBJECT_DENIED);
+    for (unsigned i = 0; i < 1000; i++) { /* These exceed the limit of one user. */
+        char inbox[SUBJECT_MAX];
+        snprintf(inbox, sizeof inbox, "_INBOX.%01000u", i);
+        assert_int_equal(TRY(&alice, inbox), 0);
+        unsubscribe(&subscribers[--subscriber_count]);
+    }
+    assert_int_equal(TRY(&alice, "_INBOX.bob.>"), ERR_SUBJECT_DENIED);
+    unsubscribe(subscribe(&moved_bob, "_INBOX.bob.*", NULL));
+    run(121000);
+    assert_int_equal(TRY(&alice, "_INBOX.bob.>"), 0);
+}
+
 static void test_inbox_needs_no_rule_and_is_private(void **state)
 {
     (void)state;
@@ -349,6 +371,7 @@ int main(void)
         TEST(test_congested_link_pauses_its_publishers_until_it_stalls),
         TEST(test_subscribe_beyond_the_memory_limit_is_rejected),
         TEST(test_wildcard_gets_only_readable_subjects),
+        TEST(test_inbox_stays_reserved_while_its_owner_reconnects),
         TEST(test_inbox_needs_no_rule_and_is_private),
         cmocka_unit_test_teardown(test_low_feature_level_keeps_subjects_local, tear_down),
     };
