@@ -73,10 +73,11 @@ static int route(struct nats_connection *c, const struct subject_message *messag
     return rv;
 }
 
+/* A response to one of JetStream's subjects would be executed with the responder's rights. */
 static bool accepts_reply(const struct nats_connection *c, const char *reply)
 {
-    return reply == NULL ||
-           (subject_is_valid(reply) && subject_authorize_publish(&c->base.session, NULL, reply) == 0);
+    return reply == NULL || (subject_is_valid(reply) && !jetstream_owns_subject(reply) &&
+                             subject_authorize_publish(&c->base.session, NULL, reply) == 0);
 }
 
 void nats_publish(struct nats_connection *c, const struct nats_operation *op)

@@ -55,9 +55,14 @@ static void dispatch_request(struct jetstream_client *client, const struct subje
     js_send_json(client->js->service, message->reply, js_error_to_json(&error));
 }
 
+bool jetstream_owns_subject(const char *subject)
+{
+    return strncmp(subject, "$JS.", strlen("$JS.")) == 0;
+}
+
 bool jetstream_execute(struct jetstream_client *client, const struct subject_message *message)
 {
-    if (strncmp(message->subject, "$JS.", strlen("$JS.")) != 0)
+    if (!jetstream_owns_subject(message->subject))
         return false;
     const char *target = after_tokens(message->subject, "$JS.API.CONSUMER.MSG.NEXT");
     if (target != NULL)

@@ -26,6 +26,8 @@ void jetstream_client_announce_stop(struct jetstream_client *client);
  * subscriber, and needs the rights on its stream or consumer instead of its subject. The caller has
  * authorized the reply subject. */
 bool jetstream_execute(struct jetstream_client *client, const struct subject_message *message);
+/* Returns true for the subjects that jetstream_execute handles. */
+bool jetstream_owns_subject(const char *subject);
 /* Stores a message that subject_publish has accepted, if a stream captures its subject. Returns true in that
  * case, so the caller must not report that there are no responders. */
 bool jetstream_capture(struct jetstream_client *client, const struct subject_message *message);

@@ -297,6 +297,25 @@ bool stream_config_equals(const struct stream_config *config, const struct servi
     return is_equal;
 }
 
+/* A client that creates a stream may not know that the topic exists. It must neither delete the topic's
+ * records nor undo a limit that was set for it. */
+static bool check_adopted_limits(const struct stream_config *config, const struct topic_meta *topic,
+                                 struct js_error *error)
+{
+    const int64_t limits[] = {
+        [MAX_AGE] = topic->config.retention_ms, [MAX_BYTES] = topic->config.retention_bytes};
+    for (size_t i = 0; i < sizeof limits / sizeof *limits; i++) {
+        int64_t wanted = decode_number(config->settings[i].value);
+        bool is_lower = wanted >= 0 && (limits[i] < 0 || wanted < limits[i]);
+        if (is_lower || (wanted != limits[i] && topic_setting(topic, mappings[i].setting) != NULL))
+            return js_error_set(error, JS_STREAM_EXISTS,
+                                "stream name already in use by a topic with %s=%" PRId64
+                                "; create the stream with the same %s, and then update it",
+                                mappings[i].setting, limits[i], mappings[i].field);
+    }
+    return true;
+}
+
 bool stream_config_check_change(const struct stream_config *config, const struct topic_meta *topic,
                                 struct js_error *error)
 {
@@ -314,7 +333,7 @@ bool stream_config_check_change(const struct stream_config *config, const struct
             topic_has_flag(topic, mappings[i].setting))
             return js_error_set(error, JS_STREAM_INVALID_CONFIG, "an update cannot cancel %s",
                                 mappings[i].field);
-    return true;
+    return topic_captures(topic) || check_adopted_limits(config, topic, error);
 }
 
 json_t *stream_config_to_json(const struct service *s, const struct topic_meta *stream)

@@ -207,6 +207,32 @@ static void test_change_of_subjects_waits_for_slow_node(void **state)
     assert_false(slow_node_has_update("y"));
 }
 
+static void test_creation_does_not_override_the_retention_of_a_topic(void **state)
+{
+    uint8_t id[TOPIC_ID_SIZE];
+    (void)state;
+    start(1);
+    create_topic(&node.admin, "t", 1, 1, id);
+    EXPECT(CREATE("t", ",'max_age':1000000000"), "retention.ms");
+    EXPECT(CREATE("t", ",'max_bytes':1000000"), "retention.bytes");
+    assert_int_equal(set("t", "retention.ms", "5000", 0), 0);
+    EXPECT(CREATE("t", ""), "10058");
+    EXPECT(CREATE("t", ",'max_age':5000000000"), OK);
+    EXPECT(UPDATE("t", ",'max_age':1000000000"), OK);
+}
+
+static void test_reply_subject_cannot_make_a_responder_call_jetstream(void **state)
+{
+    (void)state;
+    start(1);
+    nats_client_send(&a, "SUB service 1\r\n");
+    nats_client_publish(&a, "service", "$JS.API.STREAM.DELETE.t", NULL, "");
+    EXPECT(nats_client_receive(&a), "Permissions Violation for Publish with Reply");
+    nats_client_publish(&a, "service", "$JS.ACK.t.c.1.1.1.1.0", NULL, "");
+    EXPECT(nats_client_receive(&a), "Permissions Violation for Publish with Reply");
+    nats_client_flush(&a);
+}
+
 static void test_topic_becomes_stream_and_keeps_one_partition(void **state)
 {
     uint8_t id[TOPIC_ID_SIZE];
@@ -388,6 +414,8 @@ int main(void)
         cmocka_unit_test_teardown(test_bad_request_is_rejected_by_name, tear_down),
         cmocka_unit_test_teardown(test_concurrent_creations_agree, tear_down),
         cmocka_unit_test_teardown(test_change_of_subjects_waits_for_slow_node, tear_down),
+        cmocka_unit_test_teardown(test_creation_does_not_override_the_retention_of_a_topic, tear_down),
+        cmocka_unit_test_teardown(test_reply_subject_cannot_make_a_responder_call_jetstream, tear_down),
         cmocka_unit_test_teardown(test_topic_becomes_stream_and_keeps_one_partition, tear_down),
         cmocka_unit_test_teardown(test_only_the_streams_own_limits_delete_messages, tear_down),
         cmocka_unit_test_teardown(test_capturing_needs_the_right_to_read_every_subject, tear_down),
