@@ -325,6 +325,9 @@ def test_login():
             tab.submit("Add", {"User": "ada", "Name": topic})
         tab.click("Delete", tab.row("secret"))
         tab.submit("Delete")
+        tab.click("Add rule")
+        tab.submit("Add", {"User": "ada", "Resource": "subject", "Name": "quotes.eu"})
+        expect(tab.row("quotes.eu")).to_contain_text("subject")
         tab.click("Log out admin")
 
         log_in(tab, "ada", "correct:horsé")

@@ -693,6 +693,15 @@ def check_users_and_acls(c, tls, admin):
                        ("/acls/explain", {**question, "resource": "x"})]:
         admin("POST", path, body, 400)
     assert "operation" in admin("GET", "/acls?operation=x", status=400)["detail"]
+
+    question = {"operation": "write", "resource": "subject", "name": "quotes.eu"}
+    allow = {**question, "principal": "User:ann", "name": "quotes.", "pattern": "prefixed"}
+    admin("POST", "/acls", {"rules": [{**allow, "name": "quotes.>"}]}, 400)
+    admin("POST", "/acls", {"rules": [allow]})
+    assert admin("GET", "/acls?resource=subject")["items"] == [{**allow, "permission": "allow", "host": "*"}]
+    assert ann("POST", "/acls/explain", question)["allowed"]
+    admin("POST", "/acls/revoke", allow)
+    assert not ann("POST", "/acls/explain", question)["allowed"]
     admin("DELETE", "/users/ann")
     ann("GET", "/whoami", status=401)
     assert subprocess.run(["grep", "-rqE", "(first|second|other)-horse", c.directory]).returncode == 1

@@ -126,6 +126,9 @@ def no_responders(case):
 def auto_unsubscribe(case):
     publisher, subscriber, bodies = case.publisher(), case.subscriber(2, "news", limit=3), series(10)
     publisher("publish", case / "news", "-", *bodies)
+    # The probe follows the end of the subscription to the publisher's node. An earlier request would be lost, and time out.
+    subscriber.receive(3)
+    subscriber("request", "probe." + case.name, "-", "probe")
     # The client enforces the limit too, so only this shows that the server has ended the subscription.
     eventually(lambda: fails(lambda: publisher("request", case / "news", "-", "late"), NO_RESPONDERS))
     same([message.body for message in subscriber.receive(3)], bodies[:3])
@@ -277,6 +280,7 @@ def access_control(case):
     case.cluster.flotilla("user", "create", case.name, "--new-password-file", "/dev/stdin", input=login[1])
     grant("--subject")
     client, responder = (eventually(lambda: case.connect(node, *login)) for node in (1, 2))
+    # jnats reports this only after its connection timeout, also with a real NATS.
     fails(lambda: case.connect(3, case.name, "wrong"), "(?i)authorization violation")
     responder("subscribe", case / "service", "-", 0)
     same(eventually(lambda: client.messages("request", case / "service", "-", "hello"))[0].body, "hello")
