@@ -406,7 +406,7 @@ int flotilla_queue_scan(struct flotilla_client *client, const char *queue, struc
 
 struct flotilla_exchange {
     const char *name;
-    const char *type;      /* "direct", "fanout", "topic" or "headers". */
+    const char *type;      /* "direct", "fanout", "topic", "headers" or "x-jms-topic". */
     const char *alternate; /* The exchange for messages that match no binding, or NULL. */
     int internal;          /* Nonzero if only other exchanges may publish to it. */
     int auto_delete;       /* Nonzero if it is deleted with its last binding. */

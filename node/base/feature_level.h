@@ -58,11 +58,12 @@ enum feature_level {
     FEATURE_DETACHED_LEASES = 9, /* Leases that have no holder, which any node can settle. */
     FEATURE_SQS = 9,             /* SQS listeners, access keys, and the queue settings that SQS needs. */
     FEATURE_NATS = 9,            /* NATS listeners, subjects between nodes, and streams. */
+    FEATURE_JMS_SELECTORS = 9,   /* Exchanges whose bindings have selectors. */
 
     FEATURE_TOPIC_PUBLISHERS = 9,  /* Publishes to topics, dedup.window.ms and HEADER_DEDUP_ID. */
     FEATURE_PARTITION_QUERIES = 9, /* Any node passes a query to a partition's leader. */
-    FEATURE_QUEUE_POSITIONS = 9, /* Attached queues can seek, and queues count their deliveries. */
-    FEATURE_LABELS = 9,          /* Queues and topics have labels, and queues the times of their changes. */
+    FEATURE_QUEUE_POSITIONS = 9,   /* Attached queues can seek, and queues count their deliveries. */
+    FEATURE_LABELS = 9,            /* Queues and topics have labels, and queues the times of their changes. */
 
     /* The range that this binary supports. */
     FEATURE_LEVEL_MIN = 1,

@@ -296,7 +296,7 @@ bool amqp_plan_exchange(struct amqp_exchange_plan *plan, const struct amqp_metho
         (void)amqp_text_to_string(declare->type,
                                   plan->type); /* A failure leaves the type empty, which is invalid. */
     else if (!amqp_table_find(declare->arguments, "x-delayed-type", &value) || !read_name(value, plan->type))
-        return reject(error, "x-delayed-type", "expected direct, fanout, topic or headers");
+        return reject(error, "x-delayed-type", "expected direct, fanout, topic, headers or x-jms-topic");
     plan->has_alternate = amqp_table_find(declare->arguments, "alternate-exchange", &value);
     if (plan->has_alternate && !read_name(value, plan->alternate))
         return reject(error, "alternate-exchange", "expected the name of an exchange");

@@ -71,6 +71,15 @@ static int letter_of(const struct export *e, size_t index)
     return e->types.size > 0 ? e->types.data[index] : AMQP_PROPERTY_LETTER;
 }
 
+/* A header whose text does not fit its letter is a string. */
+static struct amqp_value typed_value(const struct record_header *h, int letter, unsigned char buffer[8])
+{
+    struct amqp_value value;
+    if (h->value != NULL && amqp_value_from_text(letter, value_of(h), buffer, &value))
+        return value;
+    return (struct amqp_value){h->value != NULL ? AMQP_STRING : AMQP_VOID, value_of(h)};
+}
+
 static void take_property(struct export *e, const struct record_header *h)
 {
     enum amqp_property p = amqp_property_of_header(name_of(h));
@@ -163,14 +172,8 @@ static bool is_replaced(const struct export *e, const struct record_header *h)
 static void put_application_header(struct export *e, const struct record_header *h, int letter)
 {
     unsigned char buffer[8];
-    struct amqp_value value;
-    if (is_replaced(e, h))
-        return;
-    if (h->value == NULL)
-        value = (struct amqp_value){.type = AMQP_VOID};
-    else if (!amqp_value_from_text(letter, value_of(h), buffer, &value))
-        value = (struct amqp_value){AMQP_STRING, value_of(h)};
-    put_field(e, name_of(h), value);
+    if (!is_replaced(e, h))
+        put_field(e, name_of(h), typed_value(h, letter, buffer));
 }
 
 static void put_cc_item(struct bytes *out, const struct record_header *h)
@@ -274,6 +277,23 @@ void amqp_export_header(struct bytes *out, const struct record *record,
     if (scratch->size > 0)
         e.content.properties[AMQP_HEADERS] = (struct amqp_text){(const char *)scratch->data, scratch->size};
     amqp_content_encode(out, options->channel, &e.content);
+}
+
+struct amqp_value amqp_export_field(const struct record *record, struct amqp_text name,
+                                    unsigned char buffer[8])
+{
+    struct export e = {.record = record};
+    find_types(&e);
+    for (size_t i = 0, index = 0; i < record->header_count; i++) {
+        const struct record_header *h = &record->headers[i];
+        if (message_header_is_reserved(h))
+            continue;
+        int letter = letter_of(&e, index++);
+        if (amqp_text_equals(name_of(h), name) &&
+            (letter != AMQP_PROPERTY_LETTER || amqp_property_of_header(name) == AMQP_PROPERTIES))
+            return typed_value(h, letter, buffer);
+    }
+    return (struct amqp_value){.type = AMQP_VOID};
 }
 
 static struct amqp_text short_header(const struct record *record, const char *name, const char *fallback)

@@ -130,6 +130,19 @@ bool amqp_value_integer(struct amqp_value value, int64_t *number)
     return true;
 }
 
+bool amqp_value_real(struct amqp_value value, double *number)
+{
+    const unsigned char *wire = (const unsigned char *)value.bytes.data;
+    if (value.type == AMQP_FLOAT) {
+        float single;
+        memcpy(&single, &(uint32_t){load_be32(wire)}, sizeof single);
+        *number = single;
+    } else if (value.type == AMQP_DOUBLE) {
+        memcpy(number, &(uint64_t){load_be64(wire)}, sizeof *number);
+    }
+    return value.type == AMQP_FLOAT || value.type == AMQP_DOUBLE;
+}
+
 bool amqp_value_is_true(struct amqp_value value)
 {
     return value.type == AMQP_BOOLEAN && value.bytes.data[0] != 0;

@@ -53,6 +53,7 @@ bool amqp_array_next(struct reader *r, struct amqp_value *value);
 bool amqp_table_find(struct amqp_text table, const char *name, struct amqp_value *value);
 /* Stores the value of an integer of any width. Returns false for other types. */
 bool amqp_value_integer(struct amqp_value value, int64_t *number);
+bool amqp_value_real(struct amqp_value value, double *number); /* The same for a float or a double. */
 bool amqp_value_is_true(struct amqp_value value); /* Returns false for other types than AMQP_BOOLEAN. */
 
 /* ---- the text form, which a record's header holds ----

@@ -1,7 +1,7 @@
 /* Fuzzes selectors. The input's first line is the selector, and the rest serves as the record's key, header
  * and body. A selector and its negation must never both match. */
 #include "node/base/assert.h"
-#include "node/queue/records/selector.h"
+#include "node/selector/selector.h"
 #include "proto/error.h"
 #include <stdio.h>
 #include <stdlib.h>

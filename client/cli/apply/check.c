@@ -3,9 +3,9 @@
 #include "client/cli/usage/setting_units.h"
 #include "client/cli/util/placement.h"
 #include "node/cluster/metadata/metadata_queues.h"
-#include "node/queue/records/selector.h"
 #include "node/security/acl_table.h"
 #include "node/security/names.h"
+#include "node/selector/selector.h"
 #include "proto/util/nearest.h"
 #include <stdlib.h>
 #include <string.h>
@@ -136,7 +136,8 @@ static void check_exchange_property(struct mistakes *m, const struct property *p
 {
     if (strcmp(p->name, "type") == 0) {
         if (exchange_type_parse(p->value) == 0)
-            mistake(m, p->line, "type=%s is invalid; allowed: direct, fanout, topic, headers", p->value);
+            mistake(m, p->line, "type=%s is invalid; allowed: direct, fanout, topic, headers, x-jms-topic",
+                    p->value);
     } else if (strcmp(p->name, "alternate") == 0) {
         if (strlen(p->value) > QUEUE_NAME_MAX)
             mistake(m, p->line, "alternate is too long; allowed: %d bytes", QUEUE_NAME_MAX);
@@ -161,18 +162,38 @@ static void check_exchange(struct mistakes *m, const struct definition *d)
     }
 }
 
+static bool has_type(const struct definition *exchange, enum exchange_type type)
+{
+    const char *name = definition_get(exchange, "type");
+    return name != NULL && exchange_type_parse(name) == type;
+}
+
 static bool is_headers_exchange(const struct definition *d)
 {
-    const char *type = definition_get(d, "type");
-    return (type != NULL && exchange_type_parse(type) == EXCHANGE_HEADERS) ||
-           strcmp(d->name, "amq.headers") == 0 || strcmp(d->name, "amq.match") == 0;
+    return has_type(d, EXCHANGE_HEADERS) || strcmp(d->name, "amq.headers") == 0 ||
+           strcmp(d->name, "amq.match") == 0;
+}
+
+static void check_selector(struct mistakes *m, const struct definition *binding)
+{
+    char reason[128];
+    struct selector *selector = NULL;
+    const char *term = definition_get(binding, BINDING_SELECTOR);
+    if (term == NULL)
+        mistake(m, binding->line, "a binding of an x-jms-topic exchange needs " BINDING_SELECTOR);
+    else if (selector_compile_term(term, strlen(term), &selector, reason, sizeof(reason)) != 0)
+        mistake(m, definition_line(binding, BINDING_SELECTOR), "invalid " BINDING_SELECTOR ": %s", reason);
+    selector_destroy(selector);
 }
 
 static void check_binding(struct mistakes *m, const struct definitions *set, const struct definition *d)
 {
     if (strlen(d->destination.routing_key) > QUEUE_NAME_MAX)
         mistake(m, d->line, "routing-key is too long; allowed: %d bytes", QUEUE_NAME_MAX);
-    if (!is_headers_exchange(definitions_find_name(set, KIND_EXCHANGE, d->vhost, d->name)))
+    const struct definition *source = definitions_find_name(set, KIND_EXCHANGE, d->vhost, d->name);
+    if (has_type(source, EXCHANGE_JMS_TOPIC))
+        check_selector(m, d);
+    if (!is_headers_exchange(source))
         return;
     for (size_t i = 0; i < d->property_count; i++) {
         const struct property *p = &d->properties[i];

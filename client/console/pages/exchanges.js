@@ -11,6 +11,7 @@ const TYPES = {
   topic: 'topic: by a pattern of routing keys',
   fanout: 'fanout: to every binding',
   headers: 'headers: by the values of headers',
+  'x-jms-topic': 'x-jms-topic: by a JMS selector',
 };
 
 export const Exchanges = {

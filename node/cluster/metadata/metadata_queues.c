@@ -136,13 +136,13 @@ bool metadata_queue_log_was_deleted(const struct metadata *m, uint64_t log_id)
 
 const char *exchange_type_name(enum exchange_type type)
 {
-    static const char *const names[] = {NULL, "direct", "fanout", "topic", "headers"};
-    return (unsigned)type <= EXCHANGE_HEADERS ? names[type] : NULL;
+    static const char *const names[] = {NULL, "direct", "fanout", "topic", "headers", "x-jms-topic"};
+    return (unsigned)type <= EXCHANGE_JMS_TOPIC ? names[type] : NULL;
 }
 
 enum exchange_type exchange_type_parse(const char *name)
 {
-    for (enum exchange_type type = EXCHANGE_DIRECT; type <= EXCHANGE_HEADERS; type++)
+    for (enum exchange_type type = EXCHANGE_DIRECT; type <= EXCHANGE_JMS_TOPIC; type++)
         if (strcmp(name, exchange_type_name(type)) == 0)
             return type;
     return 0;

@@ -115,8 +115,15 @@ void metadata_each_configured_group(const struct metadata *m, void (*each)(void 
 /* ---- exchanges and bindings ---- */
 
 /* The values are stored in the metadata log and must not change. */
-enum exchange_type { EXCHANGE_DIRECT = 1, EXCHANGE_FANOUT, EXCHANGE_TOPIC, EXCHANGE_HEADERS };
-/* Returns "direct", "fanout", "topic" or "headers"; NULL for an invalid value. */
+enum exchange_type {
+    EXCHANGE_DIRECT = 1,
+    EXCHANGE_FANOUT,
+    EXCHANGE_TOPIC,
+    EXCHANGE_HEADERS,
+    EXCHANGE_JMS_TOPIC
+};
+#define EXCHANGE_TYPE_NAMES "direct, fanout, topic, headers or x-jms-topic"
+/* Returns one of EXCHANGE_TYPE_NAMES; NULL for an invalid value. */
 const char *exchange_type_name(enum exchange_type type);
 enum exchange_type exchange_type_parse(const char *name); /* Returns 0 for an unknown name. */
 
@@ -150,6 +157,12 @@ void metadata_each_exchange(const struct metadata *m, const char *vhost,
 bool metadata_has_binding(const struct metadata *m, const char *vhost, const struct binding_meta *binding);
 /* Returns true if the binding has no x-match argument, or one of all, any, all-with-x and any-with-x. */
 bool binding_has_valid_match(const struct binding_meta *binding);
+/* The argument that every binding of an x-jms-topic exchange needs. */
+#define BINDING_SELECTOR "rjms_erlang_selector"
+struct selector;
+/* Compiles that argument. The results are those of selector_compile_term. */
+int binding_compile_selector(const struct binding_meta *binding, struct selector **selector, char *message,
+                             size_t message_size);
 /* Calls `each` for the bindings of which the exchange is the source. */
 void metadata_each_binding(const struct metadata *m, const struct exchange_meta *source,
                            void (*each)(void *data, const struct binding_meta *b), void *data);
@@ -161,7 +174,7 @@ struct routing_input {
     const char *exchange;            /* Empty for the default exchange, which routes by queue name. */
     const char *const *routing_keys; /* The routing key, followed by those of CC and BCC. */
     size_t routing_key_count;
-    const struct record *record; /* A headers exchange matches its headers. */
+    const struct record *record; /* Headers and x-jms-topic exchanges match its headers. */
 };
 
 /* The result of routing, and the memory that routing needs. Start with a zeroed struct, and reuse it. */

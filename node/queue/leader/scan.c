@@ -2,7 +2,7 @@
 #include "node/base/memory.h"
 #include "node/queue/leader/backlog.h"
 #include "node/queue/leader/carry.h"
-#include "node/queue/records/selector.h"
+#include "node/selector/selector.h"
 #include <stdio.h>
 #include <stdlib.h>
 

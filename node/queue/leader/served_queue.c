@@ -11,7 +11,7 @@
 #include "node/queue/leader/requests.h"
 #include "node/queue/leader/timer.h"
 #include "node/queue/log/time_search.h"
-#include "node/queue/records/selector.h"
+#include "node/selector/selector.h"
 #include <inttypes.h>
 #include <stdlib.h>
 

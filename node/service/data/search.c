@@ -2,7 +2,7 @@
 #include "node/service/data/search.h"
 #include "node/base/memory.h"
 #include "node/env/sabotage.h"
-#include "node/queue/records/selector.h"
+#include "node/selector/selector.h"
 #include "node/service/data/fetch.h"
 #include "node/service/data/positions.h"
 #include "node/service/service.h"

@@ -196,11 +196,14 @@ static int end_owner(struct metadata *m, const Flotilla__EndOwner *change)
 
 /* ---- exchanges and bindings ---- */
 
-static int create_exchange(struct queue_tables *t, const Flotilla__ExchangeRecord *record)
+static int create_exchange(struct metadata *m, const Flotilla__ExchangeRecord *record)
 {
+    struct queue_tables *t = &m->queues;
     bool is_new = tables_exchange(tables_vhost(t, record->vhost), record->name) == NULL;
     if (is_new && (t->exchange_count >= EXCHANGES_MAX || !has_space(t, &record->base)))
         return ERR_TOO_LARGE;
+    if (record->type == EXCHANGE_JMS_TOPIC && m->feature_level < FEATURE_JMS_SELECTORS)
+        return ERR_INVALID_ARGUMENT; /* As on a node that does not know the type. */
     return tables_add_exchange(t, record);
 }
 
@@ -288,7 +291,7 @@ static int apply_change(struct metadata *m, const Flotilla__QueueChange *change,
     case FLOTILLA__QUEUE_CHANGE__CHANGE_END_OWNER:
         return end_owner(m, change->end_owner);
     case FLOTILLA__QUEUE_CHANGE__CHANGE_CREATE_EXCHANGE:
-        return create_exchange(t, change->create_exchange);
+        return create_exchange(m, change->create_exchange);
     case FLOTILLA__QUEUE_CHANGE__CHANGE_DELETE_EXCHANGE:
         return delete_exchange(t, change->delete_exchange);
     case FLOTILLA__QUEUE_CHANGE__CHANGE_ADD_BINDING:

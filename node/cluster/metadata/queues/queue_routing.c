@@ -1,7 +1,9 @@
 /* Finds the queues for a message. The rules are those of AMQP 0-9-1 with RabbitMQ's extensions. */
 #include "node/base/memory.h"
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/selector/selector.h"
 #include "proto/error.h"
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -286,6 +288,26 @@ static bool matches_headers(const struct binding_meta *b, const struct record *r
     return match.needs_all;
 }
 
+/* ---- x-jms-topic exchanges ---- */
+
+int binding_compile_selector(const struct binding_meta *binding, struct selector **selector, char *message,
+                             size_t message_size)
+{
+    for (size_t i = 0; i < binding->argument_count; i++) {
+        struct word term = value_of(&binding->arguments[i]);
+        if (word_is(name_of(&binding->arguments[i]), BINDING_SELECTOR))
+            return selector_compile_term(term.text, term.size, selector, message, message_size);
+    }
+    *selector = NULL;
+    snprintf(message, message_size, "the binding needs this argument");
+    return ERR_INVALID_SELECTOR;
+}
+
+static bool matches_selector(const struct binding_entry *b, const struct record *record)
+{
+    return selector_matches(b->selector, record);
+}
+
 /* ---- exchanges ---- */
 
 static void match_bindings(struct routing *r, const struct exchange_entry *e,
@@ -297,6 +319,10 @@ static void match_bindings(struct routing *r, const struct exchange_entry *e,
     } else if (e->meta.type == EXCHANGE_HEADERS) {
         for (size_t i = 0; i < all.count; i++)
             if (matches_headers(all.items[i], input->record))
+                follow(r, all.items[i]);
+    } else if (e->meta.type == EXCHANGE_JMS_TOPIC) {
+        for (size_t i = 0; i < all.count; i++)
+            if (matches_selector(all.items[i], input->record))
                 follow(r, all.items[i]);
     } else {
         for (size_t i = 0; all.count > 0 && i < input->routing_key_count; i++)

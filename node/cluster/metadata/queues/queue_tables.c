@@ -2,6 +2,7 @@
 #include "node/base/assert.h"
 #include "node/base/memory.h"
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/selector/selector.h"
 #include "proto/error.h"
 #include <stdlib.h>
 #include <string.h>
@@ -143,6 +144,16 @@ struct binding_entry *tables_binding_of(const struct queue_tables *t, const Flot
     return found;
 }
 
+/* Returns NULL if the binding has no valid selector. */
+static struct selector *selector_of(const Flotilla__BindingRecord *record)
+{
+    struct selector *selector;
+    const struct binding_meta binding = binding_decode(record);
+    (void)binding_compile_selector(&binding, &selector, NULL, 0);
+    free((void *)binding.arguments);
+    return selector;
+}
+
 int tables_add_binding(struct queue_tables *t, const Flotilla__BindingRecord *record)
 {
     const struct vhost_entry *vhost = tables_vhost(t, record->vhost);
@@ -159,6 +170,8 @@ int tables_add_binding(struct queue_tables *t, const Flotilla__BindingRecord *re
         return ERR_INVALID_ARGUMENT;
     if (tables_binding_of(t, record) != NULL)
         return ERR_EXISTS;
+    if (ends.source->meta.type == EXCHANGE_JMS_TOPIC && (ends.selector = selector_of(record)) == NULL)
+        return ERR_INVALID_SELECTOR;
 
     struct binding_entry *b = memory_dup(&ends, sizeof ends);
     b->record = retain(t, &record->base);
@@ -173,6 +186,7 @@ static void binding_destroy(void *item)
 {
     struct binding_entry *b = item;
     flotilla__binding_record__free_unpacked(b->record, NULL);
+    selector_destroy(b->selector);
     free((void *)b->meta.arguments);
     free(b);
 }

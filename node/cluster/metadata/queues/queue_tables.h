@@ -45,6 +45,7 @@ struct exchange_entry {
 struct binding_entry {
     struct binding_meta meta; /* Its arguments are sorted. */
     Flotilla__BindingRecord *record;
+    struct selector *selector; /* NULL unless the source has the type x-jms-topic. */
     struct exchange_entry *source;
     struct queue_entry *queue; /* The destination is either a queue or an exchange. */
     struct exchange_entry *exchange;

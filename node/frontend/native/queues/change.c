@@ -136,7 +136,7 @@ static void create_exchange(struct request *r, struct change *c, const Flotilla_
 {
     const Flotilla__Queues__Exchange *e = m->exchange;
     if (e == NULL || exchange_type_parse(e->type) == 0) {
-        request_fail(r, ERR_INVALID_ARGUMENT, "an exchange needs a type: direct, fanout, topic or headers");
+        request_fail(r, ERR_INVALID_ARGUMENT, "an exchange needs a type: " EXCHANGE_TYPE_NAMES);
         return;
     }
     c->exchange = (struct exchange_meta){

@@ -1,4 +1,6 @@
 /* Declares, finds and deletes exchanges, and adds and removes bindings; see definitions.h. */
+#include "node/base/feature_level.h"
+#include "node/selector/selector.h"
 #include "node/service/queues/definitions/definition_op.h"
 #include "proto/error.h"
 #include <stdio.h>
@@ -33,7 +35,13 @@ static int create_exchange(struct definition_op *op)
 {
     const struct exchange_meta *e = &op->exchange;
     char detail[AUDITED_DETAIL_SIZE];
+    if (e->type == EXCHANGE_JMS_TOPIC && metadata_feature_level(op_metadata(op)) < FEATURE_JMS_SELECTORS)
+        return op_confirm(
+            op, op_fail(op, ERR_UNSUPPORTED,
+                        "the type x-jms-topic needs feature level %d; run `flotilla cluster upgrade`",
+                        FEATURE_JMS_SELECTORS));
     int rc = op_check_new_name(op);
+
     if (rc != 0 || (e->alternate != NULL && (rc = op_require_exchange_target(op, e->alternate, NULL)) != 0))
         return rc;
     snprintf(detail, sizeof(detail), "type=%s%s%s", exchange_type_name(e->type),
@@ -53,8 +61,8 @@ static int evaluate_declare(struct definition_op *op)
     if (rc != 0)
         return rc;
     if (exchange_type_name(e->type) == NULL)
-        return op_fail(op, ERR_INVALID_ARGUMENT,
-                       "the type of exchange '%s' must be direct, fanout, topic or headers", op->name);
+        return op_fail(op, ERR_INVALID_ARGUMENT, "the type of exchange '%s' must be " EXCHANGE_TYPE_NAMES,
+                       op->name);
     if (e->alternate != NULL && strlen(e->alternate) > QUEUE_NAME_MAX)
         return op_fail(op, ERR_INVALID_ARGUMENT, "the name of the alternate exchange has more than %d bytes",
                        QUEUE_NAME_MAX);
@@ -148,6 +156,24 @@ static void describe_binding(const struct binding_meta *b, char detail[AUDITED_D
              b->argument_count);
 }
 
+static int check_arguments(struct definition_op *op)
+{
+    const struct binding_meta *b = &op->binding;
+    enum exchange_type type = metadata_exchange(op_metadata(op), op->vhost, b->source)->type;
+    if (type == EXCHANGE_HEADERS && !binding_has_valid_match(b))
+        return op_fail(op, ERR_INVALID_ARGUMENT,
+                       "invalid x-match for exchange '%s'; allowed: all, any, all-with-x, any-with-x",
+                       b->source);
+    if (type != EXCHANGE_JMS_TOPIC)
+        return 0;
+    char reason[128];
+    struct selector *selector;
+    int rc = binding_compile_selector(b, &selector, reason, sizeof(reason));
+    selector_destroy(selector);
+    return rc != 0 ? op_fail(op, rc, "invalid " BINDING_SELECTOR " for exchange '%s': %s", b->source, reason)
+                   : 0;
+}
+
 static int evaluate_add(struct definition_op *op)
 {
     const struct binding_meta *b = &op->binding;
@@ -158,11 +184,8 @@ static int evaluate_add(struct definition_op *op)
         return rc;
     if (!b->to_exchange && op_queue(op, op->name) == NULL)
         return op_missing(op, ERR_UNKNOWN_QUEUE, op->name);
-    if (metadata_exchange(op_metadata(op), op->vhost, b->source)->type == EXCHANGE_HEADERS &&
-        !binding_has_valid_match(b))
-        return op_fail(op, ERR_INVALID_ARGUMENT,
-                       "invalid x-match for exchange '%s'; allowed: all, any, all-with-x, any-with-x",
-                       b->source);
+    if ((rc = check_arguments(op)) != 0)
+        return rc;
     if (metadata_has_binding(op_metadata(op), op->vhost, b))
         return 0;
     describe_binding(b, detail);

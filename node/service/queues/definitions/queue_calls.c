@@ -1,7 +1,7 @@
 /* Declares, finds, changes and deletes queues; see definitions.h. */
 #include "node/config/config.h"
 #include "node/config/webhook_hosts.h"
-#include "node/queue/records/selector.h"
+#include "node/selector/selector.h"
 #include "node/service/queues/definitions/definition_op.h"
 #include "proto/error.h"
 #include <stdio.h>

@@ -8,7 +8,7 @@ const struct field exchange_parameters[] = {EXCHANGE_PARAMETER, VHOST_PARAMETER,
 /* ---- exchanges ---- */
 
 #define DEFINITION_FIELDS                                                                                    \
-    STRING("type", REQUIRED, "direct, fanout, topic or headers."),                                           \
+    STRING("type", REQUIRED, EXCHANGE_TYPE_NAMES "."),                                                       \
         BOOLEAN("internal", OPTIONAL, "If true, clients cannot publish to it."),                             \
         BOOLEAN("auto_delete", OPTIONAL, "If true, it is deleted with its last binding."),                   \
         STRING_IN("alternate", OPTIONAL, 1, QUEUE_NAME_MAX,                                                  \
@@ -53,7 +53,7 @@ static void put_exchange(struct api_call *call)
                                 .auto_delete = api_boolean(call, "auto_delete"),
                                 .alternate = api_string(call, "alternate", NULL)};
     if (e->type == 0)
-        api_fail(call, ERR_INVALID_ARGUMENT, "type must be direct, fanout, topic or headers");
+        api_fail(call, ERR_INVALID_ARGUMENT, "type must be " EXCHANGE_TYPE_NAMES);
     else
         exchange_declare(call->session, api_definition_req(call), e, api_finish_definition);
 }
@@ -72,7 +72,9 @@ static void delete_exchange(struct api_call *call)
               "The queue or exchange that receives the messages."),                                          \
         BOOLEAN("to_exchange", OPTIONAL, "True if the destination is an exchange."),                         \
         STRING_IN("routing_key", OPTIONAL, 0, QUEUE_NAME_MAX, "The routing key or pattern to match."),       \
-        MAP("arguments", OPTIONAL, "The headers to match, and x-match. A null value matches any value.")
+        MAP("arguments", OPTIONAL,                                                                           \
+            "The headers to match, and x-match. A null value matches any value. For "                        \
+            "x-jms-topic: " BINDING_SELECTOR ".")
 
 static const struct field binding_body[] = {BINDING_FIELDS, {0}};
 static const struct field binding_fields[] = {

@@ -1,5 +1,5 @@
 /* Tests the syntax and the three-valued logic of selectors. */
-#include "node/queue/records/selector.h"
+#include "node/selector/selector.h"
 #include "proto/error.h"
 #include "tests/unit/proto/helper_cmocka.h"
 #include <stdio.h>

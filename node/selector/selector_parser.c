@@ -13,16 +13,12 @@
  * After the first error the parser sees only the end of the text, so every function returns quickly, and with
  * a valid expression. */
 #include "node/base/feature_level.h"
-#include "node/base/memory.h"
-#include "node/queue/records/selector_lexer.h"
+#include "node/selector/selector_lexer.h"
 #include "proto/error.h"
 #include <stdio.h>
 #include <stdlib.h>
 
 enum { QUOTED_TOKEN_MAX = 32 };
-
-/* The types that an expression may have, as a set. */
-enum { TYPE_CONDITION = 1, TYPE_NUMBER = 2, TYPE_STRING = 4, TYPE_ANY = 7 };
 
 struct parser {
     const char *text;
@@ -79,71 +75,16 @@ static void expect(struct parser *p, const char *text, const char *description)
 
 /* ---- expressions and their types ---- */
 
-static void *allocate(struct parser *p, size_t size)
-{
-    void *memory = arena_alloc(p->arena, size);
-    if (memory == NULL)
-        abort();
-    return memory;
-}
-
-static struct expression *make(struct parser *p, enum expression_kind kind, const struct expression *left,
-                               const struct expression *right)
-{
-    struct expression *e = allocate(p, sizeof *e);
-    *e = (struct expression){.kind = kind, .left = left, .right = right};
-    return e;
-}
-
-static struct expression *make_literal(struct parser *p, struct value value)
-{
-    struct expression *e = make(p, EXPRESSION_LITERAL, NULL, NULL);
-    e->value = value;
-    return e;
-}
-
-static struct expression *make_comparison(struct parser *p, const struct expression *left, unsigned orders,
-                                          const struct expression *right)
-{
-    struct expression *e = make(p, EXPRESSION_COMPARE, left, right);
-    e->orders = orders;
-    return e;
-}
-
 static struct expression *fail(struct parser *p, const char *expected)
 {
     fail_at(p, p->token, expected);
-    return make_literal(p, (struct value){.type = VALUE_NULL});
-}
-
-static unsigned types_of(const struct expression *e)
-{
-    switch (e->kind) {
-    case EXPRESSION_LITERAL:
-        return e->value.type == VALUE_BOOLEAN  ? TYPE_CONDITION
-               : e->value.type == VALUE_STRING ? TYPE_STRING
-                                               : TYPE_NUMBER;
-    case EXPRESSION_KEY:
-    case EXPRESSION_BODY:
-    case EXPRESSION_HEADER:
-    case EXPRESSION_FIELD:
-        return TYPE_ANY;
-    case EXPRESSION_OFFSET:
-    case EXPRESSION_TIMESTAMP:
-    case EXPRESSION_ADD:
-    case EXPRESSION_SUBTRACT:
-    case EXPRESSION_MULTIPLY:
-    case EXPRESSION_DIVIDE:
-        return TYPE_NUMBER;
-    default:
-        return TYPE_CONDITION;
-    }
+    return expression_literal(p->arena, (struct value){.type = VALUE_NULL});
 }
 
 /* Fails unless the expression, which begins at `first`, can have one of the types. */
 static void require(struct parser *p, struct token first, const struct expression *e, unsigned types)
 {
-    if ((types_of(e) & types) != 0)
+    if ((expression_types(e) & types) != 0)
         return;
     fail_at(p, first,
             types == TYPE_CONDITION ? "a condition"
@@ -175,7 +116,7 @@ static struct expression *parse_nested(struct parser *p, parse_function *parse, 
 
 static struct value take_string(struct parser *p)
 {
-    unsigned char *bytes = allocate(p, p->token.size);
+    unsigned char *bytes = selector_allocate(p->arena, p->token.size);
     size_t size = token_unquote(take(p), bytes);
     return (struct value){.type = VALUE_STRING, .bytes = bytes, .size = size};
 }
@@ -186,15 +127,16 @@ static struct expression *parse_number(struct parser *p)
     if (number.type == VALUE_NULL)
         return fail(p, "a decimal number");
     take(p);
-    return make_literal(p, number);
+    return expression_literal(p->arena, number);
 }
 
 /* Returns the next step of a JSON path, or NULL at its end. */
 static struct expression *parse_step(struct parser *p)
 {
     if (accept(p, "."))
-        return p->token.kind == TOKEN_WORD || p->token.kind == TOKEN_QUOTED ? make_literal(p, take_string(p))
-                                                                            : fail(p, "a field name");
+        return p->token.kind == TOKEN_WORD || p->token.kind == TOKEN_QUOTED
+                   ? expression_literal(p->arena, take_string(p))
+                   : fail(p, "a field name");
     if (!accept(p, "["))
         return NULL;
     if (selector_number(p->token.text, p->token.size).type != VALUE_INTEGER)
@@ -209,7 +151,7 @@ static struct expression *parse_body(struct parser *p)
     struct expression *path = parse_step(p);
     for (struct expression *last = path, *step; last != NULL; last = step)
         last->next = step = parse_step(p);
-    return make(p, path != NULL ? EXPRESSION_FIELD : EXPRESSION_BODY, NULL, path);
+    return expression_make(p->arena, path != NULL ? EXPRESSION_FIELD : EXPRESSION_BODY, NULL, path);
 }
 
 /* Works like accept, but identifiers are case-sensitive. */
@@ -231,11 +173,11 @@ static bool is_keyword(struct token token)
 static struct expression *parse_identifier(struct parser *p)
 {
     if (accept_identifier(p, "key"))
-        return make(p, EXPRESSION_KEY, NULL, NULL);
+        return expression_make(p->arena, EXPRESSION_KEY, NULL, NULL);
     if (accept_identifier(p, "offset"))
-        return make(p, EXPRESSION_OFFSET, NULL, NULL);
+        return expression_make(p->arena, EXPRESSION_OFFSET, NULL, NULL);
     if (accept_identifier(p, "timestamp"))
-        return make(p, EXPRESSION_TIMESTAMP, NULL, NULL);
+        return expression_make(p->arena, EXPRESSION_TIMESTAMP, NULL, NULL);
     if (accept_identifier(p, "body"))
         return parse_body(p);
 
@@ -249,7 +191,7 @@ static struct expression *parse_identifier(struct parser *p)
             return fail(p, "double quotes around a header name that contains - or .");
         }
     }
-    struct expression *header = make(p, EXPRESSION_HEADER, NULL, NULL);
+    struct expression *header = expression_make(p->arena, EXPRESSION_HEADER, NULL, NULL);
     header->value = take_string(p);
     return header;
 }
@@ -258,8 +200,8 @@ static struct expression *parse_factor(struct parser *p)
 {
     if (token_is(p->token, "-") || token_is(p->token, "+")) {
         enum expression_kind kind = token_is(take(p), "-") ? EXPRESSION_SUBTRACT : EXPRESSION_ADD;
-        struct expression *zero = make_literal(p, (struct value){.type = VALUE_INTEGER});
-        return make(p, kind, zero, parse_nested(p, parse_factor, TYPE_NUMBER));
+        struct expression *zero = expression_literal(p->arena, (struct value){.type = VALUE_INTEGER});
+        return expression_make(p->arena, kind, zero, parse_nested(p, parse_factor, TYPE_NUMBER));
     }
     if (accept(p, "(")) {
         struct expression *e = parse_nested(p, parse_or, TYPE_ANY);
@@ -267,11 +209,12 @@ static struct expression *parse_factor(struct parser *p)
         return e;
     }
     if (token_is(p->token, "TRUE") || token_is(p->token, "FALSE"))
-        return make_literal(p, (struct value){.type = VALUE_BOOLEAN, .boolean = token_is(take(p), "TRUE")});
+        return expression_literal(
+            p->arena, (struct value){.type = VALUE_BOOLEAN, .boolean = token_is(take(p), "TRUE")});
     if (p->token.kind == TOKEN_NUMBER)
         return parse_number(p);
     if (p->token.kind == TOKEN_STRING)
-        return make_literal(p, take_string(p));
+        return expression_literal(p->arena, take_string(p));
     if (p->token.kind == TOKEN_QUOTED || (p->token.kind == TOKEN_WORD && !is_keyword(p->token)))
         return parse_identifier(p);
     return fail(p,
@@ -298,7 +241,7 @@ static struct expression *parse_chain(struct parser *p, parse_function *parse_op
         if (found->text == NULL)
             return left;
         require(p, first, left, types);
-        left = make(p, found->kind, left, parse_typed(p, parse_operand, types));
+        left = expression_make(p->arena, found->kind, left, parse_typed(p, parse_operand, types));
     }
 }
 
@@ -337,26 +280,23 @@ static unsigned accept_comparison(struct parser *p)
     return 0;
 }
 
-/* The two comparisons share `left`. It is not a condition, so it contains no other BETWEEN, and evaluating it
- * twice cannot become exponential. */
 static struct expression *parse_between(struct parser *p, const struct expression *left)
 {
-    unsigned types = types_of(left) & ~(unsigned)TYPE_CONDITION;
+    unsigned types = expression_types(left) & ~(unsigned)TYPE_CONDITION;
     struct expression *low = parse_typed(p, parse_sum, types);
     expect(p, "AND", "AND");
     struct expression *high = parse_typed(p, parse_sum, types);
-    return make(p, EXPRESSION_AND, make_comparison(p, left, ORDER_GREATER | ORDER_EQUAL, low),
-                make_comparison(p, left, ORDER_LESS | ORDER_EQUAL, high));
+    return expression_between(p->arena, left, low, high);
 }
 
 static struct expression *parse_in(struct parser *p, const struct expression *left)
 {
     expect(p, "(", "( and a list of values");
-    struct expression *list = parse_typed(p, parse_sum, types_of(left));
+    struct expression *list = parse_typed(p, parse_sum, expression_types(left));
     for (struct expression *last = list, *item; accept(p, ","); last = item)
-        last->next = item = parse_typed(p, parse_sum, types_of(left));
+        last->next = item = parse_typed(p, parse_sum, expression_types(left));
     expect(p, ")", "a comma or )");
-    return make(p, EXPRESSION_IN, left, list);
+    return expression_make(p->arena, EXPRESSION_IN, left, list);
 }
 
 /* Returns the escape character of a LIKE, or -1 if it has none. */
@@ -378,26 +318,16 @@ static struct expression *parse_like(struct parser *p, const struct expression *
     if (token.kind != TOKEN_STRING)
         return fail(p, "a pattern in single quotes");
     struct value text = take_string(p);
-    int escape = parse_escape(p);
-    int16_t *pattern = allocate(p, (text.size + 1) * sizeof *pattern), *out = pattern;
-    for (size_t i = 0; i < text.size; i++) {
-        unsigned char c = text.bytes[i];
-        if (c != escape)
-            *out++ = c == '%' ? PATTERN_ANY_SEQUENCE : c == '_' ? PATTERN_ANY_CHARACTER : c;
-        else if (++i < text.size)
-            *out++ = text.bytes[i];
-        else
-            fail_at(p, token, "a pattern that does not end with its escape character");
-    }
-    *out = PATTERN_END;
-    struct expression *e = make(p, EXPRESSION_LIKE, left, NULL);
-    e->pattern = pattern;
-    return e;
+    struct expression *e = expression_like(p->arena, left, text, parse_escape(p));
+    if (e != NULL)
+        return e;
+    fail_at(p, token, "a pattern that does not end with its escape character");
+    return expression_literal(p->arena, (struct value){.type = VALUE_NULL});
 }
 
 static struct expression *parse_pattern(struct parser *p)
 {
-    return p->token.kind == TOKEN_STRING ? make_literal(p, take_string(p))
+    return p->token.kind == TOKEN_STRING ? expression_literal(p->arena, take_string(p))
                                          : fail(p, "a pattern in single quotes");
 }
 
@@ -411,7 +341,7 @@ static struct expression *parse_matches(struct parser *p, const struct expressio
     if (is_list)
         expect(p, ")", "a comma or )");
     p->level = FEATURE_NATS;
-    return make(p, EXPRESSION_MATCHES, left, patterns);
+    return expression_make(p->arena, EXPRESSION_MATCHES, left, patterns);
 }
 
 static struct expression *parse_predicate(struct parser *p)
@@ -420,13 +350,13 @@ static struct expression *parse_predicate(struct parser *p)
     struct expression *left = parse_sum(p), *e;
     unsigned orders = accept_comparison(p);
     if (orders != 0)
-        return make_comparison(p, left, orders, parse_typed(p, parse_sum, types_of(left)));
+        return expression_compare(p->arena, left, orders, parse_typed(p, parse_sum, expression_types(left)));
 
     bool is_null_test = accept(p, "IS");
     bool is_negated = accept(p, "NOT");
     if (is_null_test) {
         expect(p, "NULL", "NULL");
-        e = make(p, EXPRESSION_IS_NULL, left, NULL);
+        e = expression_make(p->arena, EXPRESSION_IS_NULL, left, NULL);
     } else if (accept(p, "BETWEEN")) {
         require(p, first, left, TYPE_NUMBER | TYPE_STRING);
         e = parse_between(p, left);
@@ -441,13 +371,13 @@ static struct expression *parse_predicate(struct parser *p)
     } else {
         return is_negated ? fail(p, "BETWEEN, IN, LIKE or MATCHES") : left;
     }
-    return is_negated ? make(p, EXPRESSION_NOT, e, NULL) : e;
+    return is_negated ? expression_make(p->arena, EXPRESSION_NOT, e, NULL) : e;
 }
 
 static struct expression *parse_not(struct parser *p)
 {
     if (accept(p, "NOT"))
-        return make(p, EXPRESSION_NOT, parse_nested(p, parse_not, TYPE_CONDITION), NULL);
+        return expression_make(p->arena, EXPRESSION_NOT, parse_nested(p, parse_not, TYPE_CONDITION), NULL);
     return parse_predicate(p);
 }
 
@@ -469,7 +399,7 @@ static struct expression *parse_selector(struct parser *p)
 {
     struct token first = p->token;
     if (first.kind == TOKEN_END)
-        return make_literal(p, (struct value){.type = VALUE_BOOLEAN, .boolean = true});
+        return expression_literal(p->arena, (struct value){.type = VALUE_BOOLEAN, .boolean = true});
     struct expression *root = parse_or(p);
     if (p->token.kind != TOKEN_END)
         return fail(p, "an operator or the end of the filter");
@@ -484,8 +414,7 @@ int selector_compile(const char *text, struct selector **selector, char *message
         snprintf(message, message_size, "the filter is longer than the limit of %d bytes", SELECTOR_TEXT_MAX);
         return ERR_INVALID_SELECTOR;
     }
-    struct selector *s = memory_zalloc(sizeof *s);
-    arena_init(&s->arena, SIZE_MAX); /* The length of the text limits the tree. */
+    struct selector *s = selector_create();
     struct parser p = {.text = text,
                        .token = token_at(text),
                        .arena = &s->arena,
@@ -500,17 +429,4 @@ int selector_compile(const char *text, struct selector **selector, char *message
     s->level = p.level;
     *selector = s;
     return 0;
-}
-
-uint32_t selector_level(const struct selector *selector)
-{
-    return selector->level;
-}
-
-void selector_destroy(struct selector *selector)
-{
-    if (selector == NULL)
-        return;
-    arena_close(&selector->arena);
-    free(selector);
 }

@@ -1,6 +1,7 @@
 /* Evaluates a compiled selector, in the three-valued logic of SQL. */
-#include "node/queue/records/selector_lexer.h"
+#include "node/selector/selector_lexer.h"
 
+#include "proto/amqp/message.h"
 #include <jansson.h>
 #include <math.h>
 #include <strings.h>
@@ -82,6 +83,24 @@ static struct value header_value(const struct record *record, struct value name)
             return string(VALUE_TEXT, header->value, header->value_size);
     }
     return null;
+}
+
+static struct value property_value(const struct record *record, struct value name)
+{
+    unsigned char buffer[8];
+    int64_t whole;
+    double number;
+    struct amqp_value v =
+        amqp_export_field(record, (struct amqp_text){(const char *)name.bytes, name.size}, buffer);
+    if (v.type == AMQP_STRING)
+        return string(VALUE_STRING, v.bytes.data, v.bytes.size);
+    if (v.type == AMQP_BOOLEAN)
+        return boolean(amqp_value_is_true(v));
+    if (amqp_value_integer(v, &whole))
+        return integer(whole);
+    if (amqp_value_real(v, &number) && !isnan(number))
+        return (struct value){.type = VALUE_REAL, .real = number};
+    return v.type == AMQP_VOID ? null : (struct value){.type = VALUE_COMPOUND};
 }
 
 static json_t *parse_body(const struct record *record)
@@ -288,7 +307,7 @@ static struct value negate(struct value v)
     return v.type == VALUE_NULL ? v : boolean(!v.boolean);
 }
 
-/* SELECTOR_TEXT_MAX limits the depth of the recursion. */
+/* SELECTOR_TEXT_MAX or SELECTOR_TERM_DEPTH_MAX limits the depth of the recursion. */
 static struct value evaluate(struct evaluation *ev, const struct expression *e)
 {
     const struct record *record = ev->record;
@@ -306,6 +325,8 @@ static struct value evaluate(struct evaluation *ev, const struct expression *e)
         return string(VALUE_TEXT, record->value, record->value_size);
     case EXPRESSION_HEADER:
         return header_value(record, e->value);
+    case EXPRESSION_PROPERTY:
+        return property_value(record, e->value);
     case EXPRESSION_FIELD:
         return field_value(ev, e->right);
     case EXPRESSION_NOT:

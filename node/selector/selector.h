@@ -4,15 +4,17 @@
  *      key LIKE 'eu-%' AND region IN ('de', 'fr') AND "x-tier" = 'gold' AND body.total > 100
  *
  * A compiled selector is immutable and may be used on any thread. */
-#ifndef QUEUE_RECORDS_SELECTOR_H
-#define QUEUE_RECORDS_SELECTOR_H
+#ifndef SELECTOR_SELECTOR_H
+#define SELECTOR_SELECTOR_H
 
 #include "proto/batch.h"
 
 /* Selectors are evaluated on the event loop, so the work for one record is limited. */
 enum {
     SELECTOR_TEXT_MAX = 1024,
-    SELECTOR_DEPTH_MAX = 32,                   /* Nested parentheses, signs and NOTs. */
+    SELECTOR_DEPTH_MAX = 32, /* Nested parentheses, signs and NOTs. */
+    SELECTOR_TERM_MAX = 16 * 1024,
+    SELECTOR_TERM_DEPTH_MAX = 256,             /* In a term, each AND and OR of a chain nests. */
     SELECTOR_JSON_MAX = 256 * 1024,            /* All fields of a larger body are NULL. */
     SELECTOR_LIKE_STEPS_MAX = 4 * 1024 * 1024, /* For all patterns together. Beyond it, LIKE is unknown. */
 };
@@ -22,6 +24,11 @@ struct selector;
 /* Returns 0, or ERR_INVALID_SELECTOR with a `message` that gives the position and the expected token. An
  * empty text matches every record. */
 int selector_compile(const char *text, struct selector **selector, char *message, size_t message_size);
+/* Works like selector_compile, for the Erlang term that RabbitMQ's JMS client sends, such as
+ * {'>',{'ident',<<"price">>},10}. Every identifier is an application header with its AMQP type. The metadata
+ * log depends on which terms are valid, so a change to that needs a feature level. */
+int selector_compile_term(const char *text, size_t size, struct selector **selector, char *message,
+                          size_t message_size);
 void selector_destroy(struct selector *selector); /* Accepts NULL. */
 /* Returns the feature level from which on every node can compile the selector. */
 uint32_t selector_level(const struct selector *selector);

@@ -1,8 +1,8 @@
 /* Splits the text of a selector into tokens. Private to selector*.c. */
-#ifndef QUEUE_RECORDS_SELECTOR_LEXER_H
-#define QUEUE_RECORDS_SELECTOR_LEXER_H
+#ifndef SELECTOR_SELECTOR_LEXER_H
+#define SELECTOR_SELECTOR_LEXER_H
 
-#include "node/queue/records/selector_tree.h"
+#include "node/selector/selector_tree.h"
 
 enum token_kind {
     TOKEN_END,

@@ -1,5 +1,5 @@
 /* Implements the tokens and numbers of selectors. */
-#include "node/queue/records/selector_lexer.h"
+#include "node/selector/selector_lexer.h"
 
 #include <errno.h>
 #include <math.h>

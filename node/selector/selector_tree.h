@@ -1,0 +1,93 @@
+/* The syntax tree of a compiled selector. Private to selector*.c. */
+#ifndef SELECTOR_SELECTOR_TREE_H
+#define SELECTOR_SELECTOR_TREE_H
+
+#include "node/selector/selector.h"
+#include "proto/arena.h"
+
+enum value_type {
+    VALUE_NULL, /* Also the truth value "unknown". */
+    VALUE_BOOLEAN,
+    VALUE_INTEGER,
+    VALUE_REAL,
+    VALUE_STRING,
+    VALUE_TEXT,     /* A string without a declared type, which converts to a number or boolean on demand. */
+    VALUE_COMPOUND, /* An object, an array, bytes or NaN. It is not NULL, and it equals nothing. */
+};
+
+struct value {
+    enum value_type type;
+    union {
+        bool boolean;
+        int64_t integer;
+        double real;
+        const unsigned char *bytes;
+    };
+    size_t size; /* The size of `bytes`. */
+};
+
+enum expression_kind {
+    EXPRESSION_LITERAL, /* `value` */
+    EXPRESSION_KEY,
+    EXPRESSION_OFFSET,
+    EXPRESSION_TIMESTAMP,
+    EXPRESSION_BODY,
+    EXPRESSION_HEADER,   /* `value` is the name. */
+    EXPRESSION_PROPERTY, /* `value` is the name of a header, which has its AMQP type. */
+    EXPRESSION_FIELD,    /* `right` is the list of literals that form the path: names and array indexes. */
+    EXPRESSION_NOT,      /* `left` */
+    EXPRESSION_AND,      /* `left` and `right`, as in the kinds that follow. */
+    EXPRESSION_OR,
+    EXPRESSION_ADD,
+    EXPRESSION_SUBTRACT,
+    EXPRESSION_MULTIPLY,
+    EXPRESSION_DIVIDE,
+    EXPRESSION_COMPARE, /* True if the order of the operands is among `orders`. */
+    EXPRESSION_IN,      /* `right` is a list. */
+    EXPRESSION_IS_NULL, /* `left` */
+    EXPRESSION_LIKE,    /* `left` and `pattern` */
+    EXPRESSION_MATCHES, /* `right` is a list of literals. */
+};
+
+enum { ORDER_LESS = 1, ORDER_EQUAL = 2, ORDER_GREATER = 4 };
+
+/* An element of a LIKE pattern is a byte or one of these. */
+enum { PATTERN_END = -1, PATTERN_ANY_CHARACTER = -2, PATTERN_ANY_SEQUENCE = -3 };
+
+struct expression {
+    enum expression_kind kind;
+    unsigned orders;
+    struct value value;
+    const int16_t *pattern;
+    const struct expression *left;
+    const struct expression *right;
+    const struct expression *next; /* The next element of a list. */
+};
+
+struct selector {
+    struct arena arena; /* Holds the tree. */
+    const struct expression *root;
+    uint32_t level;
+};
+
+/* The types that an expression may have, as a set. */
+enum { TYPE_CONDITION = 1, TYPE_NUMBER = 2, TYPE_STRING = 4, TYPE_ANY = 7 };
+
+struct selector *selector_create(void);                    /* The caller sets `root` and `level`. */
+void *selector_allocate(struct arena *arena, size_t size); /* Never returns NULL. */
+
+struct expression *expression_make(struct arena *arena, enum expression_kind kind,
+                                   const struct expression *left, const struct expression *right);
+struct expression *expression_literal(struct arena *arena, struct value value);
+struct expression *expression_compare(struct arena *arena, const struct expression *left, unsigned orders,
+                                      const struct expression *right);
+/* `left` is evaluated twice. It must not contain a condition, or nested BETWEENs would take exponential time.
+ */
+struct expression *expression_between(struct arena *arena, const struct expression *left,
+                                      const struct expression *low, const struct expression *high);
+/* `escape` is a byte, or -1 for none. Returns NULL if the pattern `text` ends with it. */
+struct expression *expression_like(struct arena *arena, const struct expression *left, struct value text,
+                                   int escape);
+unsigned expression_types(const struct expression *e);
+
+#endif
