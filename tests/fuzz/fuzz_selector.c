@@ -1,8 +1,11 @@
 /* Fuzzes selectors. The input's first line is the selector, and the rest serves as the record's key, header
- * and body. A selector and its negation must never both match. */
+ * and body. A selector and its negation must never both match. The line is also compiled as an Erlang term.
+ */
 #include "node/base/assert.h"
+#include "node/base/memory.h"
 #include "node/selector/selector.h"
 #include "proto/error.h"
+#include "proto/queue/message.h"
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -20,6 +23,23 @@ static bool matches(const char *text, const struct record *record)
     return result;
 }
 
+/* The first byte of `value` is the AMQP type of the rest. */
+static void evaluate_term(const uint8_t *term, size_t size, const uint8_t *value, size_t value_size)
+{
+    const uint8_t types[] = {value[0], 'I'};
+    const struct record_header headers[] = {{"a", 1, value + 1, value_size - 1},
+                                            {"n", 1, (const uint8_t *)"10", 2},
+                                            {HEADER_TYPES, strlen(HEADER_TYPES), types, sizeof types}};
+    struct selector *selector;
+    char message[200] = "", *text = memory_dup(term, size); /* The copy exposes a read beyond the end. */
+    int status = selector_compile_term(text, size, &selector, message, sizeof message);
+    free(text);
+    ASSERT(status == 0 || (status == ERR_INVALID_SELECTOR && message[0] != '\0'));
+    if (status == 0)
+        (void)selector_matches(selector, &(struct record){.headers = headers, .header_count = 3});
+    selector_destroy(selector);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     const uint8_t *rest = size > 0 ? memchr(data, '\n', size) : NULL;
@@ -34,6 +54,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         snprintf(negated, sizeof negated, "NOT (%s)", text);
         ASSERT(!matches(negated, &record));
     }
+    if (text[0] != '\0' && rest_size > 0)
+        evaluate_term(data, size - rest_size - 1, rest, rest_size);
     free(text);
     return 0;
 }

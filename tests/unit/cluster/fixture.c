@@ -213,6 +213,11 @@ int fixture_open_with_membership(void **state)
     return open_at_level(state, FEATURE_MEMBERSHIP);
 }
 
+int fixture_open_with_selectors(void **state)
+{
+    return open_at_level(state, FEATURE_JMS_SELECTORS);
+}
+
 int fixture_open_with_share_groups(void **state)
 {
     return open_at_level(state, FEATURE_SHARE_GROUPS);

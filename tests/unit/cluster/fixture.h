@@ -71,6 +71,7 @@ int fixture_begin(void **state); /* Like fixture_open, but returns while the met
 int fixture_open_with_queues(void **state); /* Like fixture_open, but at FEATURE_QUEUES instead of level 1. */
 int fixture_open_with_membership(void **state);
 int fixture_open_with_share_groups(void **state);
+int fixture_open_with_selectors(void **state);
 int fixture_close(void **state);
 #define WITH_CLUSTER(test) cmocka_unit_test_setup_teardown(test, fixture_open, fixture_close)
 

@@ -261,6 +261,32 @@ static void test_auto_delete_exchanges_end_with_their_last_binding(void **state)
     assert_int_equal(metadata_definition_counts(metadata()).bytes, 0);
 }
 
+static void test_selectors_need_their_feature_level(void **state)
+{
+    (void)state;
+    const struct exchange_meta e = {"/", "jms", .type = EXCHANGE_JMS_TOPIC};
+    cluster_create_exchange(cluster_of(f, 1), &o.op, &e, on_done);
+    assert_int_equal(await_operation(f, &o), ERR_INVALID_ARGUMENT);
+}
+
+static void test_selectors_route_behind_another_exchange(void **state)
+{
+    f = *state;
+    add_exchange((struct exchange_meta){.name = "jms", .type = EXCHANGE_JMS_TOPIC});
+    bind_exchange("amq.headers", "", "jms");
+    add_binding(
+        (struct binding_meta){"jms", "red", false, "ignored",
+                              LIST(HEADER(BINDING_SELECTOR, "{'=',{ident,<<\"c\">>},<<\"red\">>}."))});
+    add_binding((struct binding_meta){"jms", "any", false, "",
+                                      LIST(HEADER(BINDING_SELECTOR, "{not_null,{ident,<<\"c\">>}}."))});
+    const struct binding_meta without_selector = {"jms", "red", .routing_key = ""};
+    cluster_add_binding(cluster_of(f, 1), &o.op, "/", &without_selector, on_done);
+    assert_int_equal(await_operation(f, &o), ERR_INVALID_SELECTOR);
+    assert_string_equal(route_headers(LIST(HEADER("c", "red"))), "red any ");
+    assert_string_equal(route_headers(LIST(HEADER("c", "blue"))), "any ");
+    assert_string_equal(route_headers(NULL, 0), "");
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, fixture_close)
@@ -272,6 +298,9 @@ int main(void)
         TEST(test_binding_arguments_in_another_order_are_the_same_binding),
         TEST(test_cycles_and_alternates_are_followed_once),
         TEST(test_auto_delete_exchanges_end_with_their_last_binding),
+        TEST(test_selectors_need_their_feature_level),
+        cmocka_unit_test_setup_teardown(test_selectors_route_behind_another_exchange,
+                                        fixture_open_with_selectors, fixture_close),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
