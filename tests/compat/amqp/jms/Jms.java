@@ -191,6 +191,19 @@ public class Jms extends Support {
         }
         expectOnly(consumer);
         expectOnly(consumer(dead), "poison");
+
+        // Without the prefetch limit, each rollback would return the second message too.
+        send(queue, "poison", "good");
+        RMQConnectionFactory factory = factory(0);
+        factory.setChannelsQos(1);
+        Session listening = new Jms(factory).session;
+        BlockingQueue<Message> received = new LinkedBlockingQueue<>();
+        listening.createConsumer(queue).setMessageListener(received::add);
+        for (int attempt = 1; attempt <= 4; attempt++) {
+            expectDelivery(received.poll(TIMEOUT_MS, TimeUnit.MILLISECONDS), "poison", attempt);
+            listening.rollback();
+        }
+        expectDelivery(received.poll(TIMEOUT_MS, TimeUnit.MILLISECONDS), "good", 1);
     }
 
     void testRecover() throws Exception {
