@@ -6,6 +6,10 @@
 
 void *selector_allocate(struct arena *arena, size_t size)
 {
+    /* A cluster may have 200,000 small selectors. A tight limit makes the arena allocate only the needed
+     * bytes instead of a complete block. */
+    enum { OVERHEAD_BYTES_MAX = 64 };
+    arena_set_limit(arena, arena->allocated_bytes + size + OVERHEAD_BYTES_MAX);
     void *memory = arena_alloc(arena, size);
     if (memory == NULL)
         abort();
