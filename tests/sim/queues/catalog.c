@@ -8,7 +8,8 @@
 
 const char *sim_exchange_name(enum sim_exchange exchange)
 {
-    static const char *const names[SIM_EXCHANGES] = {"", "xdirect", "xtopic", "xfanout", "xdead"};
+    static const char *const names[SIM_EXCHANGES] = {"",          "xdirect", "xtopic",
+                                                     "xselector", "xfanout", "xdead"};
     return names[exchange];
 }
 
@@ -99,6 +100,14 @@ void destination_routing_key(const struct destination *to, bool is_binding, char
                  is_binding && to->exchange == BY_TOPIC ? "*" : "message");
 }
 
+const char *destination_selector(const struct destination *to)
+{
+#define SELECTS(key) "{'=',{ident,<<\"" HEADER_SELECTED "\">>},<<\"" #key "\">>}."
+    static const char *const terms[ROUTING_KEYS] = {SELECTS(0), SELECTS(1), SELECTS(2), SELECTS(3)};
+#undef SELECTS
+    return to->exchange == BY_SELECTOR ? terms[to->key] : NULL;
+}
+
 bool route_matches(const struct route *route, const struct destination *to)
 {
     if (route->to.exchange != to->exchange)
@@ -124,8 +133,14 @@ static uint64_t queue_of_route(const struct metadata *m, const struct destinatio
     char key[SIM_QUEUE_NAME_SIZE];
     const struct queue_meta *q = metadata_queue(m, VHOST_DEFAULT, to->queue);
     destination_routing_key(to, true, key);
-    const struct binding_meta binding = {
-        .source = sim_exchange_name(to->exchange), .destination = to->queue, .routing_key = key};
+    const char *term = destination_selector(to);
+    const struct record_header selector = {BINDING_SELECTOR, strlen(BINDING_SELECTOR),
+                                           (const unsigned char *)term, term != NULL ? strlen(term) : 0};
+    const struct binding_meta binding = {.source = sim_exchange_name(to->exchange),
+                                         .destination = to->queue,
+                                         .routing_key = key,
+                                         .arguments = &selector,
+                                         .argument_count = term != NULL};
     return q != NULL && (to->exchange == BY_NAME || metadata_has_binding(m, VHOST_DEFAULT, &binding)) ? q->id
                                                                                                       : 0;
 }

@@ -12,9 +12,11 @@
 
 /* Messages have a header with one of COLORS digits, and a filter selects one of them. */
 #define HEADER_COLOR "color"
+/* A message for BY_SELECTOR repeats its key in this header, which the bindings select. */
+#define HEADER_SELECTED "selected"
 enum { COLORS = 3, ROUTING_KEYS = 4, SIM_QUEUE_NAME_SIZE = 32, ROUTES_MAX = 128 };
 
-enum sim_exchange { BY_NAME, BY_DIRECT, BY_TOPIC, BY_FANOUT, BY_DEAD_LETTERS, SIM_EXCHANGES };
+enum sim_exchange { BY_NAME, BY_DIRECT, BY_TOPIC, BY_SELECTOR, BY_FANOUT, BY_DEAD_LETTERS, SIM_EXCHANGES };
 const char *sim_exchange_name(enum sim_exchange exchange);
 
 struct definition {
@@ -78,6 +80,8 @@ const struct definition *catalog_owner_of_log(const struct catalog *c, uint64_t 
 const struct route *catalog_add_route(struct catalog *c, const struct destination *to);
 /* Writes the routing key of a message, or with `is_binding` that of a binding. */
 void destination_routing_key(const struct destination *to, bool is_binding, char key[SIM_QUEUE_NAME_SIZE]);
+/* Returns the JMS selector of a binding, or NULL if it has none. */
+const char *destination_selector(const struct destination *to);
 bool route_matches(const struct route *route, const struct destination *to);
 /* Returns the route's queue if the node, or with NULL every node, has had the route since `since_ns`. */
 const struct definition *catalog_stable_target(const struct catalog *c, const struct route *route,

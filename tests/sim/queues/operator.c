@@ -105,6 +105,14 @@ static void change_binding(struct queue_operator *o, Flotilla__Queues__Action ac
     binding.source = TEXT(sim_exchange_name(to->exchange));
     binding.destination = TEXT(to->queue);
     binding.routing_key = key;
+    Flotilla__Queues__BindingArgument selector = FLOTILLA__QUEUES__BINDING_ARGUMENT__INIT, *list = &selector;
+    const char *term = destination_selector(to);
+    if (term != NULL) {
+        selector.name = (ProtobufCBinaryData){strlen(BINDING_SELECTOR), (uint8_t *)BINDING_SELECTOR};
+        selector.value = (ProtobufCBinaryData){strlen(term), (uint8_t *)term};
+        binding.arguments = &list;
+        binding.n_arguments = 1;
+    }
     m.binding = &binding;
     send_request(o, FRAME_QUEUE_CHANGE, &m.base);
 }
@@ -157,12 +165,25 @@ static void create_dedup_topic(struct queue_operator *o)
     send_request(o, FRAME_CREATE_TOPIC, &m.base);
 }
 
+/* Below the feature level of selectors, a direct exchange produces the same routes. */
+static const char *type_of(struct queue_operator *o, enum sim_exchange exchange)
+{
+    if (exchange != BY_SELECTOR)
+        return exchange == BY_DIRECT ? "direct" : exchange == BY_TOPIC ? "topic" : "fanout";
+    if (o->selector_type == NULL) {
+        const struct sim_node *n = cluster_controller_node(o->verifier->cluster);
+        bool is_enabled = n != NULL && view_feature_level(&n->node->service) >= FEATURE_JMS_SELECTORS;
+        o->selector_type = is_enabled ? "x-jms-topic" : "direct";
+    }
+    return o->selector_type;
+}
+
 static void create_exchange(struct queue_operator *o, enum sim_exchange which)
 {
     Flotilla__Queues__ChangeRequest m = change_request(FLOTILLA__QUEUES__ACTION__CREATE_EXCHANGE, "");
     Flotilla__Queues__Exchange exchange = FLOTILLA__QUEUES__EXCHANGE__INIT;
     exchange.name = TEXT(sim_exchange_name(which));
-    exchange.type = TEXT(which == BY_DIRECT ? "direct" : which == BY_TOPIC ? "topic" : "fanout");
+    exchange.type = TEXT(type_of(o, which));
     m.exchange = &exchange;
     begin(o, "queue_exchanges_created", exchange.name, on_setup_step);
     send_request(o, FRAME_QUEUE_CHANGE, &m.base);
@@ -245,7 +266,7 @@ static void add_binding(struct queue_operator *o)
 {
     const struct slot *s = plan_any_target(o->plan);
     struct destination to = {.exchange =
-                                 s->is_sink && draw(o, 3) != 0 ? BY_DEAD_LETTERS : BY_DIRECT + draw(o, 3)};
+                                 s->is_sink && draw(o, 3) != 0 ? BY_DEAD_LETTERS : BY_DIRECT + draw(o, 4)};
     to.key = to.exchange < BY_FANOUT ? draw(o, ROUTING_KEYS) : 0;
     memcpy(to.queue, s->name, sizeof(s->name));
     if ((o->route = catalog_add_route(&o->verifier->catalog, &to)) == NULL)

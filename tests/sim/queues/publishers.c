@@ -74,7 +74,7 @@ static bool can_publish_to_topics(const struct sim_publisher *p)
 
 static struct tracked_message *add_message(struct sim_publisher *p)
 {
-    struct destination to = {.exchange = draw(p, 2) == 0 ? BY_NAME : BY_DIRECT + draw(p, 3),
+    struct destination to = {.exchange = draw(p, 2) == 0 ? BY_NAME : BY_DIRECT + draw(p, 4),
                              .key = draw(p, ROUTING_KEYS)};
     memcpy(to.queue, plan_any_target(p->all->plan)->name, sizeof(to.queue));
     if (can_publish_to_topics(p) && draw(p, 4) == 0) {
@@ -128,6 +128,8 @@ static void compose(struct sim_publisher *p, struct draft *d)
     }
     add_header(d, HEADER_COLOR, draw(p, COLORS));
     add_header(d, m->to.is_topic && draw(p, 2) == 0 ? HEADER_DEDUP_ID : HEADER_MESSAGE_ID, m->original->id);
+    if (m->to.exchange == BY_SELECTOR)
+        add_header(d, HEADER_SELECTED, m->to.key);
     if (draw(p, 2) == 0)
         add_header(d, HEADER_PRIORITY, draw(p, 5));
     /* A sink has no dead letters, and a message for an exchange may reach one. */
