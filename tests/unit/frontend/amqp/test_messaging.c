@@ -464,6 +464,26 @@ static void test_delivery_limit_allows_that_many_redeliveries(void **state)
     assert_amqp_text(field(last_death(), "reason").bytes, "delivery_limit");
 }
 
+static void test_recover_counts_against_delivery_limit_of_each_held_message(void **state)
+{
+    (void)state;
+    amqp_client_declare(c, "limited",
+                        "x-delivery-limit=2 x-dead-letter-exchange= x-dead-letter-routing-key=q");
+    amqp_client_publish(c, "", "limited", "a");
+    amqp_client_publish(c, "", "limited", "b");
+    amqp_client_publish(c, "", "limited", "waiting");
+    for (unsigned i = 0; i < 3; i++) {
+        amqp_client_get(c, "limited", "a");
+        amqp_client_get(c, "limited", "b");
+        amqp_client_call(c, METHOD(BASIC_RECOVER, .requeue = true));
+    }
+    amqp_client_get(c, "limited", "waiting");
+    amqp_client_consume(c, "q", "t");
+    amqp_client_delivery(c, "a");
+    amqp_client_delivery(c, "b");
+    assert_amqp_text(field(last_death(), "reason").bytes, "delivery_limit");
+}
+
 /* ---- other protocols and other nodes ---- */
 
 static void test_attached_queue_delivers_records_of_topic(void **state)
@@ -530,6 +550,7 @@ int main(void)
         TEST(test_dead_letter_cycle_without_rejection_ends),
         TEST(test_nack_counts_against_delivery_limit_unless_retries_are_delayed),
         TEST(test_delivery_limit_allows_that_many_redeliveries),
+        TEST(test_recover_counts_against_delivery_limit_of_each_held_message),
         TEST(test_attached_queue_delivers_records_of_topic),
         TEST(test_delivery_tags_survive_elections),
     };
