@@ -21,7 +21,7 @@ METADATA_WRITES = {"CreateTopics", "DeleteTopics", "CreatePartitions", "AlterCon
                    "CreateAcls", "DeleteAcls", "AlterClientQuotas", "AlterUserScramCredentials"}
 
 # Clients cannot act on these fields, or their values depend on timing.
-IGNORED_FIELDS = {"error_message", "record_errors", "throttle_time_ms", "documentation"}
+IGNORED_FIELDS = {"error_message", "acknowledge_error_message", "record_errors", "throttle_time_ms", "documentation"}
 # Each broker chooses these numbers itself. Only the sign is compared; negative values mean "none".
 BROKER_CHOSEN_NUMBERS = {"leader_epoch", "producer_id", "port", "log_append_time_ms", "partition_size", "total_bytes",
                          "usable_bytes", "coordinator_epoch", "transaction_start_time_ms"}
