@@ -125,9 +125,9 @@ def start_offsets(s):
     c.call("ShareAcknowledge", acknowledgement(0, 1, ACCEPT))
     c.call("ShareAcknowledge", acknowledgement(3, 3, ACCEPT))
     s.observe("all topics", c.offsets())
-    for label, name, partition in (("one partition", c.topic.name, 0), ("unknown partition", c.topic.name, 7),
-                                   ("unknown topic", s.name("unknown"), 0)):
-        s.observe(label, c.offsets(topics=[{"topic_name": name, "partitions": [partition]}]))
+    # An unknown partition is left out, because Kafka takes 30 seconds to respond.
+    for label, name in {"one partition": c.topic.name, "unknown topic": s.name("unknown")}.items():
+        s.observe(label, c.offsets(topics=[{"topic_name": name, "partitions": [0]}]))
     for label, group in other_groups(s, c.topic).items():
         s.observe(label, c.offsets(group_id=group))
 
