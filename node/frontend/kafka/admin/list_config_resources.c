@@ -46,6 +46,17 @@ static bool wants(const struct request *r, enum config_resource type)
             memchr(m->resource_types.items, (int)type, (size_t)m->resource_types.count) != NULL);
 }
 
+static bool has_unknown_type(const struct kafka_list_config_resources_request *m)
+{
+    enum { BROKER_LOGGER = 8, CLIENT_METRICS = 16 }; /* Valid types, of which there are no resources. */
+    static const int8_t known[] = {CONFIG_RESOURCE_TOPIC, CONFIG_RESOURCE_BROKER, CONFIG_RESOURCE_GROUP,
+                                   BROKER_LOGGER, CLIENT_METRICS};
+    for (int32_t i = 0; i < m->resource_types.count; i++)
+        if (memchr(known, m->resource_types.items[i], sizeof(known)) == NULL)
+            return true;
+    return false;
+}
+
 static void list(struct listing *l)
 {
     const struct session *session = request_session(l->request);
@@ -65,6 +76,8 @@ void kafka_list_config_resources(struct request *r)
     const struct metadata *metadata;
     response.error_code =
         kafka_error_from(view_whole_cluster(request_session(r), ACL_DESCRIBE_CONFIGS, &metadata));
+    if (response.error_code == KAFKA_ERR_NONE && has_unknown_type(r->message))
+        response.error_code = KAFKA_ERR_UNSUPPORTED_VERSION;
     if (response.error_code == KAFKA_ERR_NONE) {
         list(&l);
         l.resources = KAFKA_NEW(&r->arena, config_resource, (size_t)l.count);
