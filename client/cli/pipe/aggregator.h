@@ -2,25 +2,40 @@
  *
  * An aggregator is a state machine without I/O or a clock, for one thread. Its input is a sequence of
  * encoded parts and ticks. It reports every change of its state as a record for a compacted topic, from which
- * another aggregator can continue. */
+ * another aggregator can continue.
+ *
+ * A group has at most one open aggregate. Its first part to arrive sets its count, its deadline and its
+ * headers. Its values are ordered by id if all ids are integers, and by arrival otherwise. While the parts of
+ * an ended aggregate are remembered, their repeats are dropped, and a new part starts the next aggregate. If
+ * the aggregate timed out short of its count, a new part is instead rejected as late. */
 #ifndef CLI_PIPE_AGGREGATOR_H
 #define CLI_PIPE_AGGREGATOR_H
 
 #include "client/cli/pipe/message.h"
 #include "proto/bytes.h"
 
+enum {
+    AGGREGATE_MAX_PARTS = 10000,
+    AGGREGATE_MAX_BYTES =
+        1000000, /* Includes the key and headers, and is below the default max.message.bytes. */
+    AGGREGATE_MAX_ID_SIZE = 1024, /* Applies to a group and to the id of a part. */
+    AGGREGATOR_DEFAULT_MEMORY_BYTES = 256 * 1024 * 1024,
+};
+
 struct aggregate_rules {
     int64_t timeout_ms;  /* An aggregate ends incomplete this long after its first part. */
     int64_t remember_ms; /* Repeated parts are recognized for this long after their aggregate has ended. */
+    size_t memory_bytes; /* Limits the open and remembered parts of one aggregator. 0 selects the default. */
 };
 
-/* The arguments are valid only during the call. */
+/* The arguments are valid only during the call, which must not use the aggregator. */
 struct aggregator_sink {
     void *data;
     /* Stores a state record. A NULL value deletes the key. May be NULL. */
     void (*store)(void *data, const struct pipe_message *record);
     /* Receives an aggregate. Its key is the group, and its value is JSON:
-     * {"id": GROUP, "complete": BOOLEAN, "count": NUMBER, "parts": [VALUE, ...]}. */
+     * {"id": GROUP, "complete": BOOLEAN, "count": NUMBER, "parts": [VALUE, ...]}. "count" is the number of
+     * values, and "complete" is false if the timeout ended the aggregate. */
     void (*emit)(void *data, const struct pipe_message *aggregate);
     /* Receives a part that cannot be used, because it is malformed, too late, or exceeds a limit. */
     void (*reject)(void *data, const struct pipe_message *part, const char *error);
