@@ -27,6 +27,9 @@ packages_are_complete() {
     depends=$(dpkg-deb -f flotilla-node_*.deb Depends)
     [[ $depends == *libuv* && $depends != *libraft* ]] || fail "flotilla-node must depend on libuv but not on libraft: $depends"
     [[ $depends == *libssl* && $depends == *libcjose* && $depends == *libcurl* ]] || fail "flotilla-node lacks a dependency: $depends"
+    [[ $depends != *libjq* ]] || fail "flotilla-node runs no jq expression and must not depend on libjq: $depends"
+    depends=$(dpkg-deb -f flotilla-tool_*.deb Depends)
+    [[ $depends == *libjq* ]] || fail "flotilla-tool must depend on libjq: $depends"
 }
 
 unit() { on host systemctl show --value --property "$1" flotilla; }

@@ -14,7 +14,7 @@ if [ -z "$root" ]; then
     tree="$work/root/any path"
     mkdir -p "$tree"
     tar -C "$tree" --strip-components=1 -xzf "$archive"
-    for file in LICENSE NOTICE licenses/{libraft,libc6,SOURCES,common-licenses/LGPL-3} share/flotilla/{alerts.yml,dashboard.json}; do
+    for file in LICENSE NOTICE licenses/{libraft,libc6,libjq1,libonig5,SOURCES,common-licenses/LGPL-3} share/flotilla/{alerts.yml,dashboard.json}; do
         [ -s "$tree/$file" ] || fail "the archive has no $file"
     done
     # The PID namespace ends all nodes when the test exits.
