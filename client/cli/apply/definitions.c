@@ -255,15 +255,3 @@ const char *definition_title(const struct definition *d, char out[DEFINITION_TEX
         append(out, " in vhost \"%s\"", d->vhost);
     return out;
 }
-
-void mistake(struct mistakes *m, size_t line, const char *format, ...)
-{
-    if (m->count++ >= MISTAKES_PRINTED_MAX)
-        return;
-    char text[2 * DEFINITION_TEXT_SIZE];
-    va_list arguments;
-    va_start(arguments, format);
-    vsnprintf(text, sizeof(text), format, arguments);
-    va_end(arguments);
-    cli_error(m->command, "%s:%zu: %s", m->path, line, text);
-}

@@ -7,7 +7,7 @@
 #ifndef CLI_APPLY_DEFINITIONS_H
 #define CLI_APPLY_DEFINITIONS_H
 
-#include "client/cli/cli.h"
+#include "client/cli/util/document.h"
 #include "proto/arena.h"
 #include "proto/security/acl.h"
 
@@ -90,15 +90,5 @@ enum { DEFINITION_TEXT_SIZE = 1024 };
 const char *definition_label(const struct definition *d, char out[DEFINITION_TEXT_SIZE]);
 /* Writes the identity for a message, with the kind and the virtual host, and returns `out`. */
 const char *definition_title(const struct definition *d, char out[DEFINITION_TEXT_SIZE]);
-
-/* Counts and prints the mistakes in a file. */
-struct mistakes {
-    const struct cli_command *command;
-    const char *path;
-    size_t count;
-};
-enum { MISTAKES_PRINTED_MAX = 20 };
-/* Prints "PATH:LINE: TEXT" as an error, unless MISTAKES_PRINTED_MAX have been printed. */
-void mistake(struct mistakes *m, size_t line, const char *format, ...) __attribute__((format(printf, 3, 4)));
 
 #endif

@@ -16,7 +16,4 @@ json_t *file_content(const struct definitions *set);
 /* Prints such a tree as YAML. Returns false, with errno set, if the output failed. */
 bool file_write(FILE *out, json_t *content);
 
-/* Returns true if YAML reads this text as null unless it is quoted. */
-bool file_spells_null(const char *text);
-
 #endif

@@ -162,7 +162,7 @@ json_t *file_content(const struct definitions *set)
 
 static int add_scalar(yaml_document_t *document, const char *text, bool is_string)
 {
-    bool needs_quotes = is_string && file_spells_null(text);
+    bool needs_quotes = is_string && document_spells_null(text);
     return yaml_document_add_scalar(document, NULL, (yaml_char_t *)text, -1,
                                     needs_quotes ? YAML_DOUBLE_QUOTED_SCALAR_STYLE : YAML_ANY_SCALAR_STYLE);
 }

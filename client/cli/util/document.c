@@ -1,0 +1,213 @@
+#include "client/cli/util/document.h"
+
+#include "proto/util/nearest.h"
+#include <errno.h>
+#include <stdarg.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum { FILE_BYTES_MAX = 64 << 20, MISTAKE_SIZE = 2048 };
+
+void mistake(struct mistakes *m, size_t line, const char *format, ...)
+{
+    if (m->count++ >= MISTAKES_PRINTED_MAX)
+        return;
+    char text[MISTAKE_SIZE];
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(text, sizeof(text), format, arguments);
+    va_end(arguments);
+    cli_error(m->command, "%s:%zu: %s", m->path, line, text);
+}
+
+/* ---- nodes ---- */
+
+bool document_spells_null(const char *text)
+{
+    return text[0] == 0 || strcmp(text, "~") == 0 || strcmp(text, "null") == 0 || strcmp(text, "Null") == 0 ||
+           strcmp(text, "NULL") == 0;
+}
+
+size_t document_line(const yaml_node_t *node)
+{
+    return node->start_mark.line + 1;
+}
+
+bool document_is_null(const yaml_node_t *node)
+{
+    return node->type == YAML_SCALAR_NODE && node->data.scalar.style == YAML_PLAIN_SCALAR_STYLE &&
+           document_spells_null((const char *)node->data.scalar.value);
+}
+
+bool document_is_too_large(const struct document *d)
+{
+    return d->result->allocated_bytes > DOCUMENT_RESULT_BYTES_MAX;
+}
+
+static bool must_stop(const struct document *d)
+{
+    return d->mistakes->count > MISTAKES_PRINTED_MAX || document_is_too_large(d);
+}
+
+const char *document_text(struct document *d, const yaml_node_t *node, const char *subject)
+{
+    if (node->type != YAML_SCALAR_NODE) {
+        mistake(d->mistakes, document_line(node), "%s must be a single value, not a list or a mapping",
+                subject);
+        return NULL;
+    }
+    const char *text = (const char *)node->data.scalar.value;
+    if (strcmp((const char *)node->tag, YAML_STR_TAG) != 0)
+        mistake(d->mistakes, document_line(node), "%s has a YAML tag; remove it, or quote the value",
+                subject);
+    else if (node->data.scalar.length > d->text_bytes_max || strlen(text) != node->data.scalar.length)
+        mistake(d->mistakes, document_line(node), "%s must have at most %zu bytes and no zero byte", subject,
+                d->text_bytes_max);
+    else
+        return text;
+    return NULL;
+}
+
+const char *document_value(struct document *d, const struct document_entry *e)
+{
+    if (!document_is_null(e->value))
+        return document_text(d, e->value, e->key);
+    mistake(d->mistakes, e->line, "%s has no value; add one, write \"\" for empty text, or remove the line",
+            e->key);
+    return NULL;
+}
+
+bool document_next_entry(struct document *d, const yaml_node_t *node, const char *subject,
+                         struct document_entry *e)
+{
+    if (node->type != YAML_MAPPING_NODE) {
+        if (!document_is_null(node))
+            mistake(d->mistakes, document_line(node),
+                    "%s must be a mapping, with lines such as \"NAME: ...\"", subject);
+        return false;
+    }
+    while (!must_stop(d) && node->data.mapping.pairs.start + e->next < node->data.mapping.pairs.top) {
+        const yaml_node_pair_t *pair = &node->data.mapping.pairs.start[e->next++];
+        const yaml_node_t *key = yaml_document_get_node(&d->yaml, pair->key);
+        e->value = yaml_document_get_node(&d->yaml, pair->value);
+        e->line = document_line(key);
+        e->key = document_text(d, key, "a key");
+        if (e->key != NULL)
+            return true;
+    }
+    return false;
+}
+
+const yaml_node_t *document_item(struct document *d, const struct document_entry *list, size_t index)
+{
+    const yaml_node_t *node = list->value;
+    if (node->type != YAML_SEQUENCE_NODE) {
+        if (!document_is_null(node))
+            mistake(d->mistakes, list->line,
+                    "%s must be a list; write [A, B], or begin each item with \"- \"", list->key);
+        return NULL;
+    }
+    if (must_stop(d) || node->data.sequence.items.start + index >= node->data.sequence.items.top)
+        return NULL;
+    return yaml_document_get_node(&d->yaml, node->data.sequence.items.start[index]);
+}
+
+size_t document_choose(struct document *d, size_t line, const char *noun, const char *name,
+                       const char *const *names, size_t count)
+{
+    char allowed[256] = "";
+    for (size_t i = 0, used = 0; i < count; i++, used = strlen(allowed)) {
+        if (strcmp(names[i], name) == 0)
+            return i;
+        snprintf(allowed + used, sizeof(allowed) - used, "%s%s", i > 0 ? ", " : "", names[i]);
+    }
+    const char *nearest = nearest_name(name, names, count);
+    if (nearest != NULL)
+        mistake(d->mistakes, line, "unknown %s \"%s\"; did you mean %s?", noun, name, nearest);
+    else
+        mistake(d->mistakes, line, "unknown %s \"%s\"; allowed: %s", noun, name, allowed);
+    return count;
+}
+
+bool document_read_fields(struct document *d, const yaml_node_t *node, const char *subject,
+                          const char *const *keys, size_t count, struct document_entry *fields)
+{
+    size_t before = d->mistakes->count;
+    for (struct document_entry e = {0}; document_next_entry(d, node, subject, &e);) {
+        size_t i = document_choose(d, e.line, "key", e.key, keys, count);
+        if (i < count && fields[i].key != NULL)
+            mistake(d->mistakes, e.line, "%s is already on line %zu; merge the two", e.key, fields[i].line);
+        else if (i < count)
+            fields[i] = e;
+    }
+    return d->mistakes->count == before;
+}
+
+const char *document_field_text(struct document *d, const struct document_entry *field, const char *fallback)
+{
+    return field->key != NULL ? document_value(d, field) : fallback;
+}
+
+/* ---- the file ---- */
+
+struct input {
+    FILE *file;
+    size_t bytes;
+    int error; /* An errno value. */
+};
+
+static int read_input(void *data, unsigned char *buffer, size_t size, size_t *count)
+{
+    struct input *in = data;
+    *count = fread(buffer, 1, size, in->file);
+    in->bytes += *count;
+    in->error = ferror(in->file) ? errno : in->bytes > FILE_BYTES_MAX ? EFBIG : 0;
+    return in->error == 0;
+}
+
+/* Loads the next document, which the caller deletes. Returns false after reporting a mistake. */
+static bool load(struct document *d, yaml_parser_t *parser, const struct input *in)
+{
+    if (yaml_parser_load(parser, &d->yaml))
+        return true;
+    if (parser->problem == NULL)
+        abort(); /* libyaml is out of memory. */
+    if (in->error != 0)
+        mistake(d->mistakes, parser->mark.line + 1,
+                "cannot read the file: %s; give a YAML file of up to %d MiB", strerror(in->error),
+                FILE_BYTES_MAX >> 20);
+    else if (parser->error == YAML_READER_ERROR)
+        mistake(d->mistakes, parser->mark.line + 1, "%s at byte %zu; save the file as UTF-8 text",
+                parser->problem, parser->problem_offset);
+    else
+        mistake(
+            d->mistakes, parser->problem_mark.line + 1,
+            "invalid YAML: %s; indent with spaces, and quote values that contain characters such as * : #",
+            parser->problem);
+    return false;
+}
+
+const yaml_node_t *document_load(struct document *d, FILE *file, const char *advice)
+{
+    struct input in = {.file = file};
+    struct document second = {.mistakes = d->mistakes};
+    const yaml_node_t *root = NULL, *extra;
+    yaml_parser_t parser;
+    if (!yaml_parser_initialize(&parser))
+        abort();
+    yaml_parser_set_input(&parser, read_input, &in);
+    if (load(d, &parser, &in) && (root = yaml_document_get_root_node(&d->yaml)) == NULL)
+        mistake(d->mistakes, 1, "the file is empty; %s", advice);
+    if (root != NULL && load(&second, &parser, &in) &&
+        (extra = yaml_document_get_root_node(&second.yaml)) != NULL)
+        mistake(d->mistakes, document_line(extra),
+                "a second YAML document begins here; merge it into the first");
+    document_close(&second);
+    yaml_parser_delete(&parser);
+    return root;
+}
+
+void document_close(struct document *d)
+{
+    yaml_document_delete(&d->yaml);
+}
