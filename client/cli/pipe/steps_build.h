@@ -1,0 +1,33 @@
+/* The interface through which a plan builds its lists of steps. */
+#ifndef CLI_PIPE_STEPS_BUILD_H
+#define CLI_PIPE_STEPS_BUILD_H
+
+#include "client/cli/pipe/expression.h"
+#include "client/cli/pipe/steps.h"
+
+enum step_kind { STEP_FILTER, STEP_TRANSFORM, STEP_KEY, STEP_SPLIT, STEP_AGGREGATE, STEP_ROUTE, STEP_KINDS };
+extern const char *const step_names[STEP_KINDS];
+
+/* The file's `route` becomes one STEP_ROUTE for each of its rules, and `to` becomes one without an
+ * expression. A list ends with these or with a STEP_AGGREGATE. */
+struct step {
+    enum step_kind kind;
+    size_t line;
+    struct expression *expression;
+    const struct pipe_endpoint *to; /* For STEP_ROUTE. It must outlive the list. */
+    struct {
+        bool by_correlation_id;
+        uint32_t fixed_count;            /* 0 if there is none. */
+        struct expression *count, *part; /* NULL selects the default. */
+    } aggregate;
+};
+
+struct pipe_steps *pipe_steps_create(void);
+/* Appends a copy of the step, and takes ownership of its expressions. */
+void pipe_steps_add(struct pipe_steps *steps, const struct step *step);
+void pipe_steps_destroy(struct pipe_steps *steps); /* Accepts NULL. */
+
+/* Parses a decimal number of parts. Returns 0 unless it is between 1 and UINT32_MAX. */
+uint32_t step_parse_count(const char *text);
+
+#endif
