@@ -69,6 +69,19 @@ static bool mentions(const char *text, const char *variable)
     return false;
 }
 
+/* Redefines a function of one argument, $x, so that it fails if the condition holds. */
+#define GUARD(name, condition, cause)                                                                        \
+    "def unguarded_" name "(x): " name "(x); def " name "($x): if " condition " then error(\"" name          \
+    " " cause "\") else unguarded_" name "($x) end; "
+#define GUARD_FORMAT(name) GUARD(name, "($x | type) != \"string\"", "needs a string as its format")
+#define GUARD_SEARCH(name)                                                                                   \
+    GUARD(name, "$x == \"\" and type == \"string\"", "cannot search for an empty string")
+
+/* Covers the faults that on_fault cannot: libjq without assertions takes any format for a pointer, and
+ * libjq 1.6 searches for an empty string until memory runs out. */
+static const char *const guards[] = {GUARD_FORMAT("strftime"), GUARD_FORMAT("strflocaltime"),
+                                     GUARD_SEARCH("index"), GUARD_SEARCH("rindex"), GUARD_SEARCH("indices")};
+
 /* Returns the text that precedes the expression. It has no newline, so that line numbers stay the same, and
  * it ends in a pipe, after which jq's grammar allows no import. */
 static jv prelude(const struct expression *e, const char *const *variables)
@@ -77,6 +90,8 @@ static jv prelude(const struct expression *e, const char *const *variables)
         "halt",  "halt_error", "halt_error(f)", "input", "inputs",     "input_filename", "input_line_number",
         "debug", "debug(f)",   "stderr",        "env",   "modulemeta", "get_search_list"};
     jv text = jv_string("");
+    for (size_t i = 0; i < CLI_COUNT(guards); i++)
+        text = jv_string_append_str(text, guards[i]);
     /* jq discards unused definitions, so each of these is a compile error only if the expression calls it. */
     for (size_t i = 0; i < CLI_COUNT(unavailable); i++)
         text = jv_string_concat(text,

@@ -1,9 +1,9 @@
 /* A compiled jq expression, which sees one message and has no access to files, standard streams or the
  * environment. Only one thread at a time may use an expression.
  *
- * Some arguments make libjq fail an assertion or overflow a division, as in `strftime(.format)` with a
- * number. One such message would stop a pipe again after every restart. The module therefore handles SIGABRT
- * and SIGFPE for the process, and turns those that an evaluation raises into errors. */
+ * Some arguments make libjq fail an assertion or overflow a division, as in `.[nan:]`. One such message would
+ * stop a pipe again after every restart. The module therefore handles SIGABRT and SIGFPE for the process, and
+ * turns those that an evaluation raises into errors. */
 #ifndef CLI_PIPE_EXPRESSION_H
 #define CLI_PIPE_EXPRESSION_H
 

@@ -166,8 +166,10 @@ static void read_count(struct loader *l, const struct document_entry *field, str
     strtod(text, &end);
     if (end == text || *end != 0)
         step->aggregate.count = read_expression(l, field);
-    else if ((step->aggregate.fixed_count = step_parse_count(text)) == 0)
-        mistake(&l->mistakes, field->line, "count must be a positive 32-bit integer or a jq expression");
+    else if ((step->aggregate.fixed_count = step_parse_count(text)) == 0 ||
+             step->aggregate.fixed_count > AGGREGATE_MAX_PARTS)
+        mistake(&l->mistakes, field->line, "count must be an integer from 1 to %d, or a jq expression",
+                AGGREGATE_MAX_PARTS);
 }
 
 static void read_aggregate(struct loader *l, const struct document_entry *e)

@@ -1,0 +1,375 @@
+/* Tests the file of a pipe, its steps and its dry run. */
+#include "client/cli/cli.h"
+#include "client/cli/pipe/dry_run.h"
+#include "client/cli/pipe/value.h"
+
+#include <setjmp.h>
+#include <signal.h>
+#include <stdarg.h>
+#include <stdlib.h>
+#include <sys/resource.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+#define HEAD  "name: p\nfrom: {topic: in}\n"
+#define STEPS HEAD "to: {topic: out}\nsteps:\n" /* The first step is on line 5. */
+#define HEADER(name, value)                                                                                  \
+    {                                                                                                        \
+        name, sizeof(name) - 1, value, sizeof(value) - 1                                                     \
+    }
+
+static struct pipe_plan *plan;
+static struct pipe_result result;
+static char printed[8192];
+
+struct capture {
+    FILE *stream, *file;
+    int saved;
+};
+
+static struct capture capture_begin(FILE *stream)
+{
+    fflush(stream);
+    struct capture c = {stream, tmpfile(), dup(fileno(stream))};
+    dup2(fileno(c.file), fileno(stream));
+    return c;
+}
+
+static void capture_end(struct capture c)
+{
+    fflush(c.stream);
+    dup2(c.saved, fileno(c.stream));
+    close(c.saved);
+    rewind(c.file);
+    printed[fread(printed, 1, sizeof(printed) - 1, c.file)] = 0;
+    fclose(c.file);
+}
+
+static void assert_contains(const char *text, const char *expected)
+{
+    if (strstr(text, expected) == NULL)
+        fail_msg("expected \"%s\" in \"%s\"", expected, text);
+}
+
+static void try_load(const char *text)
+{
+    FILE *file = tmpfile();
+    char path[32];
+    fputs(text, file);
+    fflush(file);
+    snprintf(path, sizeof(path), "/proc/self/fd/%d", fileno(file));
+    pipe_plan_destroy(plan);
+    struct capture c = capture_begin(stderr);
+    plan = pipe_plan_load(path);
+    capture_end(c);
+    fclose(file);
+}
+
+static void load(const char *text)
+{
+    try_load(text);
+    assert_string_equal(printed, "");
+}
+
+static void describe(FILE *out, const struct pipe_output *o)
+{
+    const struct pipe_message *m = &o->message;
+    if (o->to != NULL)
+        fprintf(out, "%s ", o->to->name);
+    else
+        fprintf(out, "(%s %s %u) ", o->part.group, o->part.id, o->part.count);
+    if (m->key != NULL)
+        fprintf(out, "key=%.*s ", (int)m->key_size, (const char *)m->key);
+    for (const struct flotilla_header *h = m->headers; h < m->headers + m->header_count; h++)
+        fprintf(out, "%.*s=%.*s ", (int)h->key_size, h->key, (int)h->value_size, (const char *)h->value);
+    if (m->value != NULL)
+        fwrite(m->value, 1, m->value_size, out);
+    fputs(m->value != NULL ? ";" : "tombstone;", out);
+}
+
+/* Returns a description of the outputs, or the error. */
+static const char *run_with(const char *key, const char *value, const struct flotilla_header *headers,
+                            size_t count)
+{
+    struct pipe_message m = {key, key ? strlen(key) : 0, value, value ? strlen(value) : 0, headers, count,
+                             1234};
+    if (!pipe_steps_run(plan->steps, &m, "3/812", &result)) {
+        assert_int_equal(result.count, 0);
+        return result.error;
+    }
+    printed[0] = 0;
+    FILE *out = fmemopen(printed, sizeof(printed), "w");
+    for (size_t i = 0; i < result.count; i++)
+        describe(out, &result.outputs[i]);
+    fclose(out);
+    return printed;
+}
+
+static const char *run(const char *value)
+{
+    return run_with(NULL, value, NULL, 0);
+}
+
+/* This test must be the first to compile an expression, since cmocka replaces the handler of SIGFPE for every
+ * test. It forks because a fault leaks memory. The faults are those of libjq 1.6. */
+static void test_pipe_survives_faults_in_libjq_but_no_other_abort(void **state)
+{
+    (void)state;
+    fflush(stdout);
+    pid_t child = fork();
+    if (child == 0) {
+        load(STEPS "- transform: 'if . == [] then .[nan:] else first % last end'");
+        run("[]");
+        run("[]");
+        run("[-9223372036854775808,-1]");
+        if (strcmp(run("[7,4]"), "out 3;") != 0)
+            _exit(1);
+        setrlimit(RLIMIT_CORE, &(struct rlimit){0});
+        raise(SIGSTOP); /* Tells the parent that the next abort is the intended one. */
+        raise(SIGABRT);
+        _exit(1);
+    }
+    int status;
+    assert_int_equal(waitpid(child, &status, WUNTRACED), child);
+    assert_true(WIFSTOPPED(status));
+    kill(child, SIGCONT);
+    assert_int_equal(waitpid(child, &status, 0), child);
+    assert_true(WIFSIGNALED(status) && WTERMSIG(status) == SIGABRT);
+}
+
+static void test_mistakes_are_reported_with_their_lines(void **state)
+{
+    (void)state;
+    static const char *const cases[][2] = {
+        {"", ":1: the file is empty"},
+        {"a: [", "invalid YAML"},
+        {"{}", "has no name"},
+        {"name: p", "has no source"},
+        {"name: a b", ":1: \"a b\" is not a pipe name"},
+        {HEAD, "has no destination"},
+        {HEAD "step: []", ":3: unknown key \"step\"; did you mean steps?"},
+        {HEAD "name: q", ":3: name is already on line 1"},
+        {HEAD "to: {topic: in}", ":3: in is the source"},
+        {HEAD "dead-letter: {topic: in}", ":3: in is the source"},
+        {HEAD "to: {topic: a, queue: b}", ":3: to needs either"},
+        {HEAD "to: {topic: __consumer_offsets}", ":3: only the cluster"},
+        {"name: p\nfrom: {queue: p.dead}", ":2: p.dead receives the dead letters"},
+        {"from: {queue: q, start: end}", ":1: start applies only"},
+        {STEPS "---\na: b", ":6: a second YAML document"},
+        {STEPS "- fliter: .a", ":5: unknown step \"fliter\"; did you mean filter?"},
+        {STEPS "- filter: .a\n  key: .b", ":5: a step has exactly one key"},
+        {STEPS "- transform: {a, b}", ":5: transform must be a jq expression"},
+        {STEPS "- filter: .a >", ":5: invalid jq expression in filter: syntax error"},
+        {STEPS "- key: |\n    .a |\n    nope", ":7: invalid jq expression in key: nope/0 is not defined\n"},
+        {STEPS "- key: halt", ": halt is not available"},
+        {STEPS "- key: input", ": input is not available"},
+        {STEPS "- key: debug", ": debug is not available"},
+        {STEPS "- key: env.HOME", ": env is not available"},
+        {STEPS "- key: $ENV.HOME", ": $ENV is not available"},
+        {STEPS "- key: import \"a\" as a; .", "modules are not available"},
+        {STEPS "- route: []", ":5: route needs rules"},
+        {STEPS "- route: [{topic: a}]", ":5: a rule needs when"},
+        {STEPS "- route: [{topic: in}]", ":5: in is the source"},
+        {STEPS "- route: []\n- key: .a", ":6: the route on line 5 must be the last"},
+        {STEPS "- aggregate: {}\n- aggregate: {}", ":6: a pipe has at most one"},
+        {STEPS "- aggregate: {count: -1}", ":5: count must be"},
+        {STEPS "- aggregate: {count: 10001}", ":5: count must be"},
+        {STEPS "- aggregate: {timeout: soon}", ":5: timeout must be"},
+    };
+    for (size_t i = 0; i < CLI_COUNT(cases); i++) {
+        try_load(cases[i][0]);
+        assert_contains(printed, cases[i][1]);
+        assert_null(plan);
+    }
+}
+
+static void test_plan_has_the_settings_of_its_file(void **state)
+{
+    (void)state;
+    load("name: p\nfrom: {topic: a, start: end}\nto: {queue: a}\nsteps: [aggregate: {timeout: 2s, remember: "
+         "1m}]");
+    assert_true(plan->starts_at_end);
+    assert_string_equal(plan->dead_letter.name, "p.dead");
+    assert_int_equal(plan->destinations[0].kind, PIPE_QUEUE);
+    assert_int_equal(plan->aggregate.timeout_ms, 2000);
+    assert_int_equal(plan->aggregate.remember_ms, 60000);
+}
+
+static void test_unchanged_value_keeps_its_bytes(void **state)
+{
+    (void)state;
+    load(STEPS);
+    assert_string_equal(run("\xff"), "out \xff;");
+    load(STEPS "- transform: 'if .debug then .n = 2 else . end # comment'");
+    assert_string_equal(run("{ \"n\": 1.10 }"), "out { \"n\": 1.10 };");
+    assert_string_equal(run("{ \"debug\": 1 }"), "out {\"debug\":1,\"n\":2};");
+    assert_string_equal(run(NULL), "out tombstone;");
+}
+
+static void test_filter_accepts_only_json(void **state)
+{
+    (void)state;
+    static const char *const invalid[] = {
+        "",          "text", "nan",  "01",     "1.",       "+1",           "1 2",
+        "[1,]",      "{",    "\"\\", "\"\t\"", "\"\xff\"", "\"\xc0\x80\"", "\"\xed\xa0\x80\"",
+        "\"\xe2\x82"};
+    load(STEPS "- filter: .");
+    for (size_t i = 0; i < CLI_COUNT(invalid); i++)
+        assert_contains(run(invalid[i]), "filter on line 5: the value is not JSON");
+    assert_string_equal(run("[-0.5e+3, \"é€😀\\\"\\\\\"]"), "out [-0.5e+3, \"é€😀\\\"\\\\\"];");
+    assert_string_equal(run("9007199254740993"), "out 9007199254740993;");
+    assert_string_equal(run("false"), "");
+    assert_string_equal(run(NULL), "");
+}
+
+static void test_transform_needs_exactly_one_result(void **state)
+{
+    (void)state;
+    load(STEPS "- transform: .[] + 1");
+    assert_contains(run("[]"), "has no result");
+    assert_contains(run("[1,2]"), "more than one result");
+    assert_contains(run("[1,{}]"), "cannot be added");
+    assert_string_equal(run("[1]"), "out 2;");
+}
+
+static void test_arguments_that_libjq_mishandles_are_rejected(void **state)
+{
+    (void)state;
+    load(STEPS "- transform: '. as [$format, $text] | 0 | strftime($format) | index($text)'");
+    assert_contains(run("[null]"), "strftime needs a string");
+    assert_contains(run("[\"%Y\",\"\"]"), "index cannot search");
+    assert_string_equal(run("[\"%Y\",\"7\"]"), "out 2;");
+}
+
+static void test_long_integer_is_never_rounded(void **state)
+{
+    (void)state;
+    load(STEPS "- key: tostring");
+    assert_contains(run("9007199254740993"), value_keeps_digits() ? "key=9007199254740993 " : "2^53");
+    assert_contains(run("9007199254740991"), "key=9007199254740991 ");
+    assert_contains(run("\"9007199254740993\""), "key=9007199254740993 ");
+    load(STEPS "- transform: tonumber * 10");
+    assert_contains(run("\"9007199254740993\""), "2^53");
+    assert_contains(run("1e308"), "infinite");
+}
+
+static void test_expression_sees_the_current_variables(void **state)
+{
+    (void)state;
+    const struct flotilla_header headers[] = {HEADER("a", "1"), HEADER("flotilla-ttl", "5"),
+                                              HEADER("b", "\xff")};
+    load(STEPS "- key: $key + .\n- transform: '[$key, $headers, $timestamp]'");
+    assert_string_equal(run_with("k", "\"2\"", headers, 3),
+                        "out key=k2 a=1 b=\xff [\"k2\",{\"a\":\"1\",\"flotilla-ttl\":\"5\"},1234];");
+    assert_contains(run_with("\xff", "null", NULL, 0), "the key is not UTF-8");
+    assert_contains(run("null"), "the key is null");
+}
+
+static void test_parts_are_numbered_across_splits_and_filters(void **state)
+{
+    (void)state;
+    const struct flotilla_header headers[] = {HEADER("message-id", "m"), HEADER("part", "9")};
+    load(STEPS "- split: .[]\n- split: .[]\n- filter: . > 0");
+    assert_string_equal(run_with(NULL, "[[5,0,6],[],[7]]", headers, 2),
+                        "out message-id=m/0 part=0 parts=3 5;"
+                        "out message-id=m/1 part=1 parts=3 6;"
+                        "out message-id=m/2 part=2 parts=3 7;");
+    assert_contains(run("[[1],2]"), "split on line 6: Cannot iterate");
+    assert_contains(run(NULL), "is a tombstone");
+}
+
+static void test_outputs_are_limited(void **state)
+{
+    (void)state;
+    load(STEPS "- split: 'range(.[0]) as $n | reduce range(.[1]) as $i (\"x\" * 1024; [., .])'");
+    assert_contains(run("[1,60]"), "larger than 16 MiB");
+    assert_contains(run("[9,13]"), "larger than 64 MiB");
+    assert_contains(run("[1,200]"), "levels deep");
+    load(STEPS "- split: range(.)");
+    assert_contains(run("1e15"), "more than 10000 outputs");
+    run("10000");
+    assert_int_equal(result.count, 10000);
+}
+
+static void test_first_matching_rule_wins(void **state)
+{
+    (void)state;
+    load(HEAD "steps:\n- route: [{when: . > 5, topic: a}, {when: . > 1, queue: b}, {when: . < 0, topic: a}]");
+    assert_int_equal(plan->destination_count, 2);
+    assert_string_equal(run("6"), "a 6;");
+    assert_string_equal(run("2"), "b 2;");
+    assert_contains(run("0"), "no rule matches");
+    load(STEPS "- route: [{when: ., topic: a}]");
+    assert_string_equal(run("true"), "a true;");
+    assert_string_equal(run("false"), "out false;");
+}
+
+static void test_aggregate_step_describes_parts(void **state)
+{
+    (void)state;
+    const struct flotilla_header headers[] = {HEADER("message-id", "m"), HEADER("part", "1"),
+                                              HEADER("parts", "4"), HEADER("correlation-id", "c")};
+    load(STEPS "- aggregate: {by: key}");
+    assert_contains(run_with("k", "1", headers, 0), "(k 3/812 0)");
+    assert_contains(run_with("k", "1", headers, 1), "(k m 0)");
+    assert_contains(run_with("k", "1", headers, 3), "(k 1 4)");
+    assert_contains(run_with("k", "x", headers, 3), "not JSON");
+    assert_contains(run("1"), "the key is missing");
+    load(STEPS "- aggregate: {by: correlation-id, part: first, count: last}");
+    assert_contains(run_with("k", "[7,2.0]", headers, 4), "(c 7 2)");
+    assert_contains(run_with("k", "[7,2.5]", headers, 4), "the count must be");
+    assert_contains(run("[7,2]"), "correlation-id is missing");
+}
+
+static int dry_run(const char *input, bool uses_json)
+{
+    FILE *in = tmpfile();
+    fputs(input, in);
+    rewind(in);
+    struct capture c = capture_begin(stdout);
+    int status = pipe_dry_run(plan, in, uses_json, uses_json);
+    capture_end(c);
+    fclose(in);
+    return status;
+}
+
+static void test_dry_run_prints_aggregates_and_dead_letters(void **state)
+{
+    (void)state;
+    load(STEPS "- key: .\n- aggregate: {count: 2}\n- transform: '[.complete, .parts]'");
+    assert_int_equal(dry_run("1\n2\nx\n1", false), CLI_OK);
+    assert_contains(printed, "line 3 -> queue p.dead (dead letter)\n  error: key on line 5");
+    assert_contains(printed, "line 4 -> topic out\n  key: 1\n");
+    assert_contains(printed, "  value: [true,[1,1]]\ntimeout -> topic out\n  key: 2\n");
+    assert_contains(printed, "  value: [false,[2]]\n");
+    load(STEPS);
+    assert_int_equal(dry_run("{\"key\":\"k\",\"value\":null,\"timestamp\":5}\nx\n", true), CLI_FAILED);
+    assert_string_equal(
+        printed,
+        "{\"line\":1,\"topic\":\"out\",\"timestamp\":5,\"key\":\"k\",\"value\":null,\"headers\":[]}\n");
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_pipe_survives_faults_in_libjq_but_no_other_abort),
+        cmocka_unit_test(test_mistakes_are_reported_with_their_lines),
+        cmocka_unit_test(test_plan_has_the_settings_of_its_file),
+        cmocka_unit_test(test_unchanged_value_keeps_its_bytes),
+        cmocka_unit_test(test_filter_accepts_only_json),
+        cmocka_unit_test(test_transform_needs_exactly_one_result),
+        cmocka_unit_test(test_arguments_that_libjq_mishandles_are_rejected),
+        cmocka_unit_test(test_long_integer_is_never_rounded),
+        cmocka_unit_test(test_expression_sees_the_current_variables),
+        cmocka_unit_test(test_parts_are_numbered_across_splits_and_filters),
+        cmocka_unit_test(test_outputs_are_limited),
+        cmocka_unit_test(test_first_matching_rule_wins),
+        cmocka_unit_test(test_aggregate_step_describes_parts),
+        cmocka_unit_test(test_dry_run_prints_aggregates_and_dead_letters),
+    };
+    int failed = cmocka_run_group_tests(tests, NULL, NULL);
+    pipe_plan_destroy(plan);
+    return failed;
+}
