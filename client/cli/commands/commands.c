@@ -16,6 +16,7 @@ const struct cli_command *const cli_commands[] = {
     &cmd_partition_move,
     &cmd_produce,
     &cmd_consume,
+    &cmd_pipe,
     &cmd_group_list,
     &cmd_group_describe,
     &cmd_group_members,

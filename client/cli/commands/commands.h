@@ -8,7 +8,7 @@ extern const struct cli_command cmd_topic_create, cmd_topic_list, cmd_topic_desc
     cmd_topic_delete;
 extern const struct cli_command cmd_topic_trim;
 extern const struct cli_command cmd_partition_list, cmd_partition_move;
-extern const struct cli_command cmd_produce, cmd_consume;
+extern const struct cli_command cmd_produce, cmd_consume, cmd_pipe;
 extern const struct cli_command cmd_group_list, cmd_group_describe, cmd_group_members, cmd_group_reset,
     cmd_group_remove, cmd_group_delete;
 extern const struct cli_command cmd_transaction_list, cmd_transaction_describe, cmd_transaction_abort;
