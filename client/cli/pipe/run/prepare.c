@@ -20,6 +20,8 @@ static int describe_topic(struct pipe_instance *p, const char *name, struct desc
 {
     const struct flotilla_topic_info *topic;
     int status = flotilla_topic_describe(p->client, name, p->timeout_ms, &topic, PIPE_ERROR(p));
+    if (status == FLOTILLA_ERR_TOPIC_DENIED)
+        snprintf(p->call_error, sizeof(p->call_error), "not authorized to describe the topic %s", name);
     if (status != 0)
         return status;
     out->partitions = topic->partition_count;
@@ -75,6 +77,8 @@ static int ensure_topic(struct pipe_instance *p, const char *name, size_t partit
         return status;
     status = flotilla_topic_create(p->client, name, (uint32_t)partitions, 0, config, config_count,
                                    p->timeout_ms, PIPE_ERROR(p));
+    if (status == FLOTILLA_ERR_TOPIC_DENIED)
+        snprintf(p->call_error, sizeof(p->call_error), "not authorized to create the topic %s", name);
     if (status == 0 || status == FLOTILLA_ERR_TOPIC_EXISTS)
         status = describe_topic(p, name, out);
     /* A node may not know yet of a topic that another instance has just created. */
