@@ -7,7 +7,7 @@
 #ifndef CLI_APPLY_DEFINITIONS_H
 #define CLI_APPLY_DEFINITIONS_H
 
-#include "client/cli/util/document.h"
+#include "client/cli/yaml/document.h"
 #include "proto/arena.h"
 #include "proto/security/acl.h"
 

@@ -1,7 +1,7 @@
 #include "client/cli/pipe/plan.h"
 
 #include "client/cli/pipe/steps_build.h"
-#include "client/cli/util/document.h"
+#include "client/cli/yaml/document.h"
 #include "node/cluster/metadata/metadata.h"
 #include "proto/queue/message.h"
 #include "proto/util/units.h"

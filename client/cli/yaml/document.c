@@ -1,4 +1,4 @@
-#include "client/cli/util/document.h"
+#include "client/cli/yaml/document.h"
 
 #include "proto/util/nearest.h"
 #include <errno.h>

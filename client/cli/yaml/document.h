@@ -1,7 +1,7 @@
 /* Reads a YAML file that a person has written, and reports its mistakes with their lines. Reading continues
  * after a mistake, so that one run reports many. Nodes and their text are valid until document_close. */
-#ifndef CLI_UTIL_DOCUMENT_H
-#define CLI_UTIL_DOCUMENT_H
+#ifndef CLI_YAML_DOCUMENT_H
+#define CLI_YAML_DOCUMENT_H
 
 #include "client/cli/cli.h"
 #include "proto/arena.h"
