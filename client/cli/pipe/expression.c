@@ -8,6 +8,8 @@
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
+#include <unistd.h>
 
 #define UNAVAILABLE "unavailable_in_pipe_"
 
@@ -15,8 +17,40 @@ struct expression {
     jq_state *jq;
     jv program; /* The text with its prelude. */
     bool uses[EXPRESSION_VARIABLES];
-    bool uses_variables; /* If so, the program's input is an array of the value and the variables. */
+    bool uses_variables;          /* If so, the program's input is an array of the value and the variables. */
+    volatile sig_atomic_t cpu_ms; /* The CPU time of the current evaluation, as sampled by on_cpu_tick. */
 };
+
+/* ---- the limit on CPU time ---- */
+
+enum { CPU_TICK_MS = 100, CPU_LIMIT_MS = 2000 };
+
+static _Thread_local struct expression *volatile running; /* Set while this thread is in jq_next. */
+
+/* jq_halt only sets fields, which the interpreter checks before each instruction. */
+static void on_cpu_tick(int number)
+{
+    (void)number;
+    struct expression *e = running;
+    if (e != NULL && (e->cpu_ms += CPU_TICK_MS) == CPU_LIMIT_MS)
+        jq_halt(e->jq, jv_null(), jv_null());
+}
+
+/* Starts a periodic timer on the calling thread's CPU time, so that an evaluation needs no system call. */
+static void start_cpu_ticks(void)
+{
+    static _Thread_local bool is_started;
+    if (is_started)
+        return;
+    struct sigevent event = {.sigev_notify = SIGEV_THREAD_ID, .sigev_signo = SIGVTALRM};
+    event._sigev_un._tid = gettid(); /* Older versions of glibc lack the name sigev_notify_thread_id. */
+    const struct timespec tick = {.tv_nsec = CPU_TICK_MS * 1000 * 1000};
+    timer_t timer;
+    sigaction(SIGVTALRM, &(struct sigaction){.sa_handler = on_cpu_tick, .sa_flags = SA_RESTART}, NULL);
+    is_started = timer_create(CLOCK_THREAD_CPUTIME_ID, &event, &timer) == 0;
+    if (is_started)
+        timer_settime(timer, 0, &(struct itimerspec){tick, tick}, NULL);
+}
 
 /* ---- faults in libjq ---- */
 
@@ -202,14 +236,24 @@ void expression_start(struct expression *e, jv value, const jv variables[EXPRESS
         else
             jv_free(variables[i]);
     }
+    start_cpu_ticks();
+    e->cpu_ms = 0;
     jq_start(e->jq, input, 0);
 }
 
 jv expression_next(struct expression *e)
 {
     jv result;
-    if (try_next(e->jq, &result))
-        return result;
+    running = e;
+    bool has_returned = try_next(e->jq, &result);
+    running = NULL;
+    if (has_returned) {
+        if (e->cpu_ms < CPU_LIMIT_MS)
+            return result;
+        jv_free(result);
+        return jv_invalid_with_msg(jv_string_fmt(
+            "the expression exceeded %d ms of CPU time; check it for an endless loop", CPU_LIMIT_MS));
+    }
     /* The interpreter stopped within an instruction, so it can be neither used nor freed. */
     if (!compile(e, &(struct expression_error){0}))
         abort();

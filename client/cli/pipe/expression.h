@@ -3,7 +3,8 @@
  *
  * Some arguments make libjq fail an assertion or overflow a division, as in `.[nan:]`. One such message would
  * stop a pipe again after every restart. The module therefore handles SIGABRT and SIGFPE for the process, and
- * turns those that an evaluation raises into errors. */
+ * turns those that an evaluation raises into errors. It also uses SIGVTALRM to end an evaluation after two
+ * seconds of CPU time. */
 #ifndef CLI_PIPE_EXPRESSION_H
 #define CLI_PIPE_EXPRESSION_H
 

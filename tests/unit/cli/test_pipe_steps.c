@@ -243,6 +243,14 @@ static void test_arguments_that_libjq_mishandles_are_rejected(void **state)
     assert_string_equal(run("[\"%Y\",\"7\"]"), "out 2;");
 }
 
+static void test_endless_expression_fails_only_its_message(void **state)
+{
+    (void)state;
+    load(STEPS "- transform: 'reduce range(.) as $i (0; . + 1)'");
+    assert_contains(run("1e15"), "CPU time");
+    assert_string_equal(run("3"), "out 3;");
+}
+
 static void test_long_integer_is_never_rounded(void **state)
 {
     (void)state;
@@ -361,6 +369,7 @@ int main(void)
         cmocka_unit_test(test_filter_accepts_only_json),
         cmocka_unit_test(test_transform_needs_exactly_one_result),
         cmocka_unit_test(test_arguments_that_libjq_mishandles_are_rejected),
+        cmocka_unit_test(test_endless_expression_fails_only_its_message),
         cmocka_unit_test(test_long_integer_is_never_rounded),
         cmocka_unit_test(test_expression_sees_the_current_variables),
         cmocka_unit_test(test_parts_are_numbered_across_splits_and_filters),
