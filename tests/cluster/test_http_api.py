@@ -150,8 +150,8 @@ def cluster(*options):
             subprocess.run(["flotilla", "local", "destroy", "--dir", directory + "/c"], capture_output=True)
 
 
-def eventually(condition):
-    deadline = time.monotonic() + 30
+def eventually(condition, timeout_s=30):
+    deadline = time.monotonic() + timeout_s
     while not condition():
         assert time.monotonic() < deadline, "timed out"
         time.sleep(0.05)
