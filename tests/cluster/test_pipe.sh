@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# test_pipe.sh BUILD_DIR: tests `flotilla pipe` against one node, without faults.
+# test_pipe.sh BUILD_DIR [--all]: tests `flotilla pipe` against one node, without faults. --all adds the slow cases.
 set -euo pipefail
 PATH=$(realpath "$1"):$PATH
 fail() { echo "FAILED: $*" >&2; exit 1; }
@@ -43,7 +43,12 @@ topics:
   table: {partitions: 1, cleanup.policy: compact}
   lines: {partitions: 2}
   sums: {partitions: 1}
+  backlog: {partitions: 2}
+  pairs: {partitions: 1}
+  results: {partitions: 1}
 queues:
+  backlog: {}
+  slow: {max-length: 1, overflow: reject-publish}
   jobs: {}
   short: {max-message-bytes: 100}
   narrow: {max-length: 2, overflow: reject-publish}
@@ -115,4 +120,61 @@ flotilla queue send jobs 7
 start
 prints '"complete":false.*"parts":\[7\]' consume sums --from beginning --count 1
 stop '"written":1,.*"open_aggregates":0'
+
+echo "an output that is too large for a queue keeps the other outputs of its input from being sent"
+define many 'queue: jobs' 'queue: short' "{split: 'range(.), \"x\" * 200'}"
+flotilla queue send jobs 2000
+drains 'read 1, written 0, filtered 0, dead 1, open aggregates 0, aborts 0'
+
+[ "${2-}" = --all ] || exit 0
+
+echo "a queue's rejection makes a dead letter also if the pipe does not know the limit"
+define lowered 'queue: jobs' 'queue: backlog' '{transform: .}'
+start
+flotilla queue send jobs 1
+prints 1 queue receive backlog
+flotilla queue alter backlog --max-message-bytes 2
+flotilla queue send jobs 123
+prints 123 queue receive lowered.dead
+stop '"dead":1,.*"aborts":[1-9]'
+flotilla queue alter backlog --max-message-bytes none
+
+echo "a pipe returns dead letters to their topic"
+define redrive 'queue: double.dead' 'topic: numbers' ''
+drains 'read 1, written 1,'
+
+echo "an aggregate does not time out while its missing part waits in the source"
+for kind in topic queue; do
+    send=(flotilla queue send backlog -k k)
+    [ $kind = queue ] || send=(flotilla produce backlog -k k --transactional-id backlog)
+    steps="{filter: '. > 0 or ([range(1000)] | length == 0)'}, {aggregate: {count: 2, timeout: 1h}}, {filter: .complete}"
+    define "behind-$kind" "$kind: backlog" 'topic: results' "$steps"
+    "${send[@]}" 1
+    drains 'open aggregates 1,'
+    { printf '%1000d\n' {-3000..-1}; echo 2; } | "${send[@]}"
+    define "behind-$kind" "$kind: backlog" 'topic: results' "${steps/1h/1ms}"
+    drains 'written 1, filtered 3000, dead 0, open aggregates 0,'
+    "${send[@]}" 3
+    drains 'written 0, filtered 1, dead 0, open aggregates 0,'
+done
+
+echo "parts reach their aggregates after partitions were added"
+define grown 'topic: pairs' 'topic: results' '{aggregate: {count: 2, timeout: 1h}}'
+flotilla produce pairs -K : {a..h}:1
+drains 'open aggregates 8,'
+flotilla topic alter pairs --partitions 3
+flotilla topic alter pipe.grown.parts --partitions 3
+flotilla produce pairs -K : {a..h}:2
+drains 'written 8, filtered 0, dead 0, open aggregates 0,'
+flotilla topic alter pipe.grown.state --partitions 3
+drains 'partitions were added to both'
+
+echo "an input commits although a full queue delays it beyond the timeout of a transaction"
+define slow 'queue: jobs' 'queue: slow' "{split: '.[]'}, {route: [{when: . == 0, topic: results}]}"
+flotilla queue send slow old
+flotilla queue send jobs '[0,1]'
+start
+sleep 13
+prints 'old.*1' queue receive slow --count 2
+stop '"read":1,"written":2'
 echo "pipes work"

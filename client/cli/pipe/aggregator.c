@@ -31,6 +31,7 @@ struct group {
     size_t open_bytes; /* The size of their records. */
     uint32_t open_count;
     uint32_t timed_out_count;
+    bool has_count; /* A number of parts completes the open aggregate. */
 };
 
 struct part {
@@ -51,6 +52,7 @@ struct aggregator {
     void *groups;      /* A tree. */
     struct bytes heap; /* Pointers to all parts, as a binary min-heap in the order of is_due_before. */
     size_t open_count;
+    size_t open_with_count;
     size_t memory_bytes;
     struct bytes key, record, json, input_headers, state_headers; /* Scratch space. */
 };
@@ -171,8 +173,10 @@ static void part_remove(struct aggregator *a, struct part *p)
     if (p->phase == PART_OPEN) {
         DL_DELETE(g->open, p);
         g->open_bytes -= p->record_size;
-        if (--g->open_count == 0)
+        if (--g->open_count == 0) {
             a->open_count--;
+            a->open_with_count -= g->has_count;
+        }
     } else if (p->phase == PART_TIMED_OUT) {
         g->timed_out_count--;
     }
@@ -201,8 +205,11 @@ static void part_put(struct aggregator *a, struct group *g, const char *id, cons
     if (p->phase == PART_OPEN) {
         DL_APPEND(g->open, p);
         g->open_bytes += size;
-        if (g->open_count++ == 0)
+        if (g->open_count++ == 0) {
+            g->has_count = state->count > 0;
             a->open_count++;
+            a->open_with_count += g->has_count;
+        }
     } else if (p->phase == PART_TIMED_OUT) {
         g->timed_out_count++;
     }
@@ -482,6 +489,11 @@ void aggregator_apply(struct aggregator *a, const void *input, size_t size)
 int64_t aggregator_next_tick_ms(const struct aggregator *a)
 {
     return heap_count(a) > 0 ? heap_at(a, 0)->deadline_ms : INT64_MAX;
+}
+
+bool aggregator_can_wait(const struct aggregator *a)
+{
+    return a->memory_bytes < a->rules.memory_bytes / 2 && (a->open_count == 0 || a->open_with_count > 0);
 }
 
 size_t aggregator_open_count(const struct aggregator *a)

@@ -57,6 +57,9 @@ bool aggregator_restore(struct aggregator *a, const struct pipe_message *record)
 void aggregator_apply(struct aggregator *a, const void *input, size_t size);
 /* Returns the earliest time at which a tick has an effect, or INT64_MAX. */
 int64_t aggregator_next_tick_ms(const struct aggregator *a);
+/* Returns false if ticks should not wait for parts that are under way: half of the memory is in use, or only
+ * a timeout can end the open aggregates, which would grow to their limit. */
+bool aggregator_can_wait(const struct aggregator *a);
 size_t aggregator_open_count(const struct aggregator *a);
 
 #endif

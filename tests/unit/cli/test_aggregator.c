@@ -245,6 +245,22 @@ static void test_memory_is_limited_and_fully_returned(void **state)
     assert_int_equal(open[0], open[1]);
 }
 
+static void test_waits_only_with_count_and_free_memory(void **state)
+{
+    (void)state;
+    start(100000);
+    add("window", "0", 0, "0");
+    assert_false(aggregator_can_wait(f.aggregator));
+    add("pair", "0", 2, "0");
+    assert_true(aggregator_can_wait(f.aggregator));
+    add("pair", "1", 2, "0");
+    assert_false(aggregator_can_wait(f.aggregator));
+    for (unsigned i = 0; i < 250; i++)
+        add(decimal(i), "0", 2, "0");
+    assert_int_equal(f.rejected, 0);
+    assert_false(aggregator_can_wait(f.aggregator));
+}
+
 static void test_tick_ends_limited_number_of_aggregates(void **state)
 {
     (void)state;
@@ -362,6 +378,7 @@ int main(void)
         TEST(test_state_grows_linearly_up_to_part_limit),
         TEST(test_aggregate_stays_within_byte_limit),
         TEST(test_memory_is_limited_and_fully_returned),
+        TEST(test_waits_only_with_count_and_free_memory),
         TEST(test_tick_ends_limited_number_of_aggregates),
         TEST(test_version_1_encodings_are_stable),
         TEST(test_unknown_version_and_missing_data_are_refused),

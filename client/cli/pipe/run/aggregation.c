@@ -1,5 +1,6 @@
 #include "client/cli/pipe/run/aggregation.h"
 
+#include "client/cli/pipe/aggregator_format.h"
 #include "client/cli/util/interrupt.h"
 #include <inttypes.h>
 #include <stdlib.h>
@@ -33,10 +34,6 @@ static void on_rebalance(void *data, struct flotilla_consumer *consumer, enum fl
     for (size_t i = 0; i < count; i++) {
         if ((size_t)partitions[i]->partition < p->state_partitions)
             shard_reset(&a->shards[partitions[i]->partition], event == FLOTILLA_ASSIGNED);
-        else
-            pipe_fail(p, FLOTILLA_ERR_INVALID_PARTITIONS,
-                      "partitions were added to the topic %s, which separates parts from their aggregates",
-                      p->parts_topic);
     }
 }
 
@@ -64,11 +61,27 @@ static void on_reject(void *data, const struct pipe_message *part, const char *e
 
 /* ---- restoring ---- */
 
+/* The pipe continues, because partitions cannot be removed, and the timeouts still deliver every part. */
+static void warn_if_moved(struct pipe_instance *p, const struct flotilla_record *r)
+{
+    struct pipe_part part;
+    if (p->has_moved_groups || !part_key_decode(r->key, r->key_size, &part) ||
+        pipe_partition_of_group(p, part.group) == r->partition)
+        return;
+    p->has_moved_groups = true;
+    cli_progress_end(&p->progress);
+    cli_error(p->command,
+              "partitions were added to both %s and %s, so aggregates from before that can end incomplete or "
+              "be repeated",
+              p->parts_topic, p->state_topic);
+}
+
 static void load_batch(struct pipe_instance *p, struct aggregator *aggregator, struct flotilla_batch *batch)
 {
     const struct flotilla_record *r;
     while ((r = flotilla_batch_next(batch)) != NULL) {
         struct pipe_message record = pipe_message_of_record(r);
+        warn_if_moved(p, r);
         if (!aggregator_restore(aggregator, &record))
             pipe_fail(p, FLOTILLA_ERR_CORRUPT,
                       "the record %s/%" PRId32 "/%" PRId64
@@ -128,13 +141,24 @@ static bool needs_restore(const struct pipe_shard *shard)
 
 /* ---- transactions ---- */
 
+static bool is_any_due(const struct pipe_aggregation *a, int64_t time_ms)
+{
+    for (size_t i = 0; i < a->stage.pipe->state_partitions; i++)
+        if (a->shards[i].aggregator != NULL && aggregator_next_tick_ms(a->shards[i].aggregator) <= time_ms)
+            return true;
+    return false;
+}
+
 static void tick_if_due(struct pipe_aggregation *a, int32_t partition)
 {
     struct pipe_shard *shard = &a->shards[partition];
-    int64_t now_ms = cli_wall_ms();
-    if (shard->aggregator == NULL || aggregator_next_tick_ms(shard->aggregator) > now_ms)
+    if (shard->aggregator == NULL)
         return;
-    aggregator_encode_tick(&a->tick, now_ms);
+    int64_t now_ms = cli_wall_ms();
+    int64_t tick_ms = aggregator_can_wait(shard->aggregator) ? a->watermark.time_ms : now_ms;
+    if (aggregator_next_tick_ms(shard->aggregator) > tick_ms)
+        return;
+    aggregator_encode_tick(&a->tick, tick_ms);
     struct pipe_message tick = {.value = a->tick.data, .value_size = a->tick.size, .timestamp_ms = now_ms};
     pipe_writer_produce(&a->stage.writer, a->stage.pipe->parts_topic, partition, &tick);
     shard->awaits_tick = true;
@@ -144,6 +168,14 @@ static void tick_if_due(struct pipe_aggregation *a, int32_t partition)
 static void apply_input(struct pipe_aggregation *a)
 {
     const struct pipe_input *input = &a->input;
+    struct pipe_instance *p = a->stage.pipe;
+    if ((size_t)input->partition >= p->state_partitions) {
+        pipe_fail(p, FLOTILLA_ERR_INVALID_PARTITIONS,
+                  "the topic %s has records in a partition that was added; restart the pipe when %s has as "
+                  "many partitions",
+                  p->parts_topic, p->state_topic);
+        return;
+    }
     struct pipe_shard *shard = &a->shards[input->partition];
     if (shard->aggregator == NULL)
         restore(a, input->partition);
@@ -161,6 +193,8 @@ enum pipe_outcome pipe_aggregation_transact(struct pipe_aggregation *a)
 {
     struct pipe_instance *p = a->stage.pipe;
     int32_t count = (int32_t)p->state_partitions;
+    if (is_any_due(a, cli_wall_ms()))
+        pipe_watermark_advance(&a->watermark, p);
     if (!pipe_stage_begin(&a->stage))
         return PIPE_FAILED;
     /* The transaction's timeout starts with its first write, so these restores may take any time. */
@@ -193,11 +227,17 @@ bool pipe_aggregation_is_at_end(struct pipe_aggregation *a)
         flotilla_consumer_membership(a->stage.source.consumer, &member) != 0)
         return false;
     /* The membership includes the partitions whose rebalance callback has not run yet. */
-    size_t restored = 0, assigned = member->partition_count;
+    size_t restored = 0, assigned = 0;
+    for (size_t i = 0; i < member->partition_count; i++)
+        assigned += (size_t)member->partitions[i]->partition < a->stage.pipe->state_partitions;
     flotilla_result_free(member);
     for (size_t i = 0; i < a->stage.pipe->state_partitions; i++)
         restored += a->shards[i].aggregator != NULL;
-    return restored == assigned;
+    if (restored != assigned)
+        return false;
+    if (a->drained_ms == 0)
+        a->drained_ms = cli_wall_ms();
+    return !is_any_due(a, a->drained_ms);
 }
 
 size_t pipe_aggregation_open_count(const struct pipe_aggregation *a)
@@ -228,6 +268,7 @@ void pipe_aggregation_destroy(struct pipe_aggregation *a)
     pipe_stage_close(&a->stage);
     for (size_t i = 0; i < a->stage.pipe->state_partitions; i++)
         aggregator_destroy(a->shards[i].aggregator);
+    pipe_watermark_close(&a->watermark);
     bytes_close(&a->tick);
     free(a->shards);
     free(a);

@@ -7,6 +7,7 @@
 #define CLI_PIPE_RUN_AGGREGATION_H
 
 #include "client/cli/pipe/run/stage.h"
+#include "client/cli/pipe/run/watermark.h"
 
 struct pipe_aggregation {
     struct pipe_stage stage;
@@ -15,6 +16,8 @@ struct pipe_aggregation {
     struct pipe_shard *shards; /* One for each partition. */
     struct pipe_input input;   /* The record that is being applied. */
     struct bytes tick;
+    struct pipe_watermark watermark;
+    int64_t drained_ms; /* When all parts were first found to be applied, or 0. */
 };
 
 struct pipe_aggregation *pipe_aggregation_create(struct pipe_instance *p);

@@ -41,6 +41,11 @@ bool pipe_should_repeat(struct pipe_instance *p, int status)
     return true;
 }
 
+int32_t pipe_partition_of_group(const struct pipe_instance *p, const char *group)
+{
+    return flotilla_partition_for_key(group, strlen(group), (int32_t)p->state_partitions);
+}
+
 struct flotilla_options *pipe_options(const char *name, ...)
 {
     struct flotilla_options *options = flotilla_options_create();

@@ -14,9 +14,10 @@ struct pipe_counters {
     uint64_t read, written, filtered, dead;
 };
 
-/* The settings of a destination topic that decide whether it accepts a record. Zero for a queue. */
+/* The settings of a destination that decide whether it accepts a message. */
 struct pipe_limits {
-    size_t max_bytes; /* 0 if unknown. */
+    size_t max_bytes;      /* For a topic's batch; 0 if unknown. */
+    size_t max_body_bytes; /* For a queue's message; 0 if unknown. */
     bool needs_key;
 };
 
@@ -29,13 +30,14 @@ struct pipe_instance {
 
     /* pipe_prepare sets these fields. */
     char group[PIPE_NAME_SIZE], parts_topic[PIPE_NAME_SIZE], state_topic[PIPE_NAME_SIZE];
-    size_t state_partitions;
+    size_t state_partitions;    /* The partitions that both of these topics have. Others are unused. */
     struct pipe_limits *limits; /* One for each of the plan's destinations. */
     size_t batch_bytes;         /* A size of batches that all topics accept. */
 
     struct pipe_counters counters; /* Includes the open transaction. */
     struct cli_progress progress;
     struct cli_obstacle obstacle;
+    bool has_moved_groups; /* A restore has found a group in a partition that no longer gets its parts. */
 
     int status; /* The first error, which `error` explains. */
     char error[2 * PIPE_ERROR_SIZE];
@@ -55,6 +57,8 @@ bool pipe_error_is_transient(int status);
 /* Returns true, after a pause, if the library call that returned `status` should be repeated. Otherwise it
  * records the result. A signal ends the repetitions. */
 bool pipe_should_repeat(struct pipe_instance *p, int status);
+/* Returns the partition of the parts topic and the state topic that has the aggregates of a group. */
+int32_t pipe_partition_of_group(const struct pipe_instance *p, const char *group);
 /* Returns options with the given names and values, which must be valid and end with NULL. */
 struct flotilla_options *pipe_options(const char *name, ...) __attribute__((sentinel));
 /* Works like calloc, but aborts if memory runs out. */

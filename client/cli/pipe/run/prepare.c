@@ -1,6 +1,7 @@
 #include "client/cli/pipe/run/prepare.h"
 
 #include "flotilla_queues.h"
+#include "proto/util/units.h"
 #include <stdlib.h>
 
 enum { BATCH_BYTES_MIN = 1024, BATCH_BYTES_MAX = 256 * 1024 };
@@ -36,17 +37,23 @@ static int describe_topic(struct pipe_instance *p, const char *name, struct desc
     return 0;
 }
 
-static int find_queue(struct pipe_instance *p, const char *name)
+static int describe_queue(struct pipe_instance *p, const char *name, struct description *out)
 {
     const struct flotilla_queue_info *queue = NULL;
     int status = flotilla_queue_describe(p->client, name, p->timeout_ms, &queue, PIPE_ERROR(p));
+    for (size_t i = 0; status == 0 && i < queue->setting_count; i++) {
+        const struct flotilla_config_entry *setting = queue->settings[i];
+        int64_t bytes;
+        if (strcmp(setting->name, "max-message-bytes") == 0 && units_parse_size(setting->value, &bytes))
+            out->limits.max_body_bytes = (size_t)bytes;
+    }
     flotilla_result_free(queue);
     return status;
 }
 
 static int describe(struct pipe_instance *p, const struct pipe_endpoint *e, struct description *out)
 {
-    return e->kind == PIPE_TOPIC ? describe_topic(p, e->name, out) : find_queue(p, e->name);
+    return e->kind == PIPE_TOPIC ? describe_topic(p, e->name, out) : describe_queue(p, e->name, out);
 }
 
 static struct pipe_limits check_destination(struct pipe_instance *p, const struct pipe_endpoint *to)
@@ -63,7 +70,7 @@ static struct pipe_limits check_destination(struct pipe_instance *p, const struc
 /* This function and the next look first, so that a pipe needs no right to create what exists. */
 static int ensure_queue(struct pipe_instance *p, const char *name)
 {
-    int status = find_queue(p, name);
+    int status = describe_queue(p, name, &(struct description){0});
     if (status != FLOTILLA_ERR_UNKNOWN_QUEUE)
         return status;
     return flotilla_queue_create(p->client, name, NULL, 0, p->timeout_ms, NULL, PIPE_ERROR(p));
@@ -95,15 +102,12 @@ static int ensure_aggregate_topics(struct pipe_instance *p, size_t partitions)
                               &state);
     if (status != 0)
         return status;
-    if (parts.partitions != state.partitions)
-        pipe_fail(p, FLOTILLA_ERR_INVALID_PARTITIONS,
-                  "the topics %s and %s must have the same number of partitions, but have %zu and %zu",
-                  p->parts_topic, p->state_topic, parts.partitions, state.partitions);
     if (state.limits.max_bytes > 0 && !state.limits.needs_key)
         pipe_fail(p, FLOTILLA_ERR_INVALID_CONFIG,
                   "the topic %s needs cleanup.policy=compact, or retention would delete open aggregates",
                   p->state_topic);
-    p->state_partitions = state.partitions;
+    /* Adding partitions to one of the topics must not separate parts from their aggregates. */
+    p->state_partitions = parts.partitions < state.partitions ? parts.partitions : state.partitions;
     return 0;
 }
 

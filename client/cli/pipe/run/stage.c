@@ -95,6 +95,12 @@ static bool check_limits(const struct pipe_instance *p, struct pipe_result *r)
                      o->to->name);
             return false;
         }
+        if (limits->max_body_bytes > 0 && o->message.value_size > limits->max_body_bytes) {
+            snprintf(r->error, sizeof(r->error),
+                     "an output is too large for the queue %s, which has max-message-bytes=%zu", o->to->name,
+                     limits->max_body_bytes);
+            return false;
+        }
         if (limits->max_bytes > 0 && o->message.key_size + o->message.value_size > limits->max_bytes) {
             snprintf(r->error, sizeof(r->error),
                      "an output is too large for the topic %s, which has max.message.bytes=%zu", o->to->name,
@@ -114,19 +120,28 @@ static void write_part(struct pipe_stage *s, const struct pipe_output *o)
                                   .value = s->part.data,
                                   .value_size = s->part.size,
                                   .timestamp_ms = now_ms};
-    pipe_writer_produce(&s->writer, s->pipe->parts_topic, FLOTILLA_PARTITION_ANY, &record);
+    pipe_writer_produce(&s->writer, s->pipe->parts_topic, pipe_partition_of_group(s->pipe, o->part.group),
+                        &record);
 }
 
-static void write_outputs(struct pipe_stage *s, const struct pipe_result *r)
+static void write_outputs_to(struct pipe_stage *s, const struct pipe_result *r, enum pipe_endpoint_kind kind)
 {
     for (size_t i = 0; i < r->count; i++) {
-        if (r->outputs[i].to == NULL) {
-            write_part(s, &r->outputs[i]);
-        } else {
-            pipe_writer_put(&s->writer, r->outputs[i].to, &r->outputs[i].message);
+        const struct pipe_output *o = &r->outputs[i];
+        if (o->to == NULL && kind == PIPE_TOPIC) {
+            write_part(s, o);
+        } else if (o->to != NULL && o->to->kind == kind) {
+            pipe_writer_put(&s->writer, o->to, &o->message);
             s->pipe->counters.written++;
         }
     }
+}
+
+/* A full queue can take any time, and the first write to a topic starts the transaction's timeout. */
+static void write_outputs(struct pipe_stage *s, const struct pipe_result *r)
+{
+    write_outputs_to(s, r, PIPE_QUEUE);
+    write_outputs_to(s, r, PIPE_TOPIC);
 }
 
 static void write_outputs_carefully(struct pipe_stage *s, const struct pipe_result *r, const char *id)
@@ -183,6 +198,10 @@ bool pipe_stage_next(struct pipe_stage *s, struct pipe_input *input)
         uint64_t age_ms = (cli_now_ns() - s->began_ns) / NS_PER_MS;
         /* A handled rejection is committed at once, or the next one would repeat its dead letter. */
         if (age_ms >= (s->writer.is_careful ? COMMIT_MS : CUT_MS) || json_array_size(s->handled) > 0)
+            return false;
+        /* After a failure the first input commits alone, because a later one may outlast the timeout again.
+         */
+        if (s->writer.is_careful && s->backoff_ms > 0)
             return false;
         wait_ms = age_ms >= COMMIT_MS ? PIPE_REST_OF_BATCH : QUIET_MS;
     }
