@@ -1,8 +1,10 @@
 cmake_minimum_required(VERSION 3.22)
-project(flotilla VERSION 0.2.0 LANGUAGES C)
+project(flotilla VERSION 0.2.0 LANGUAGES C CXX)
 
 set(CMAKE_C_STANDARD 11)
 set(CMAKE_C_STANDARD_REQUIRED ON)
+set(CMAKE_CXX_STANDARD 17) # only for the formats in schema/ whose libraries are written in C++
+set(CMAKE_CXX_STANDARD_REQUIRED ON)
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 if(NOT CMAKE_BUILD_TYPE)
   set(CMAKE_BUILD_TYPE Release)
@@ -13,16 +15,20 @@ option(FLOTILLA_WERROR "Treat warnings as errors; for developers and CI, because
 find_program(CCACHE ccache)
 if(CCACHE)
   set(CMAKE_C_COMPILER_LAUNCHER ${CCACHE})
+  set(CMAKE_CXX_COMPILER_LAUNCHER ${CCACHE})
 endif()
 
 add_compile_definitions(_GNU_SOURCE FLOTILLA_VERSION="${PROJECT_VERSION}")
 # The compiler reads this flag from a file. The command lines then do not depend on FLOTILLA_WERROR, so switching it
 # rebuilds nothing and affects only the files that are compiled afterwards.
 file(GENERATE OUTPUT werror.flag CONTENT "$<IF:$<BOOL:${FLOTILLA_WERROR}>,-Werror,-Wno-error>\n")
-add_compile_options(-Wall -Wextra -Wconversion -Wshadow -Wstrict-prototypes -Wmissing-prototypes
+add_compile_options(-Wall -Wextra -Wconversion -Wshadow
+                    "$<$<COMPILE_LANGUAGE:C>:-Wstrict-prototypes;-Wmissing-prototypes>"
+                    $<$<COMPILE_LANGUAGE:CXX>:-Wmissing-declarations>
                     @${CMAKE_BINARY_DIR}/werror.flag -fno-omit-frame-pointer)
 # Release keeps debug symbols: a core dump from a user's node must be readable.
 set(CMAKE_C_FLAGS_RELEASE "-O2 -g")
+set(CMAKE_CXX_FLAGS_RELEASE "${CMAKE_C_FLAGS_RELEASE}")
 if(FLOTILLA_SANITIZE)
   add_compile_options(-fsanitize=${FLOTILLA_SANITIZE} -fno-sanitize-recover=all)
   add_link_options(-fsanitize=${FLOTILLA_SANITIZE})

@@ -10,6 +10,10 @@
 #include <stdint.h>
 #include <string.h>
 
+#ifdef __cplusplus
+extern "C" {
+#endif
+
 enum { VARINT_MAX_SIZE = 10 };
 
 struct bytes {
@@ -150,5 +154,9 @@ static inline int64_t reader_varint(struct reader *r)
     }
     return reader_varint_long(r);
 }
+
+#ifdef __cplusplus
+}
+#endif
 
 #endif

@@ -5,6 +5,10 @@
 #ifndef PROTO_ERROR_H
 #define PROTO_ERROR_H
 
+#ifdef __cplusplus
+extern "C" {
+#endif
+
 /* Classifies errors by the action that the caller should take. */
 enum error_class {
     ERROR_NONE = 0,
@@ -139,5 +143,9 @@ const char *error_text(int code);
 enum error_class error_class_of(int code);
 /* Returns the error code for a positive errno value or a negative libuv error, and 0 for 0. */
 int error_from_errno(int errnum);
+
+#ifdef __cplusplus
+}
+#endif
 
 #endif

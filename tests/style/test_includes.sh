@@ -37,7 +37,7 @@ max_files_per_folder=30
 failures=0
 
 fail() { echo "$1" >&2; failures=$((failures + 1)); }
-matching() { local regex=$1; shift; grep -RlE --include='*.[ch]' "$regex" "$@" || true; }
+matching() { local regex=$1; shift; grep -RlE --include='*.[ch]' --include='*.cc' "$regex" "$@" || true; }
 
 # forbid DIRECTORY REGEX REASON: no source file under DIRECTORY includes a path that matches REGEX.
 forbid() {
@@ -52,7 +52,7 @@ only() {
     while read -r file; do
         for prefix in "$@"; do [[ $file == $prefix* ]] && continue 2; done
         fail "$file: uses $name, which is allowed only in $*"
-    done < <(matching "$regex" node proto client tests)
+    done < <(matching "$regex" node proto schema client tests)
 }
 
 # including REGEX: prints a regex for the includes that match REGEX or reach one through any chain of headers.
@@ -103,7 +103,7 @@ only "the client's headers" '#include "client/' client/ tests/
 
 while read -r count directory; do
     [ "$count" -le $max_files_per_folder ] || fail "$directory: $count source files; split a folder at about 25"
-done < <(find node proto client tests -name '*.[ch]' -printf '%h\n' | sort | uniq -c)
+done < <(find node proto schema client tests \( -name '*.[ch]' -o -name '*.cc' \) -printf '%h\n' | sort | uniq -c)
 
 [ "$failures" -eq 0 ] && echo "the layers are in order"
 exit $((failures > 0))
