@@ -111,6 +111,7 @@ endfunction()
 
 layer(proto proto messages PkgConfig::LZ4 PkgConfig::ZSTD PkgConfig::ZLIB ${SNAPPY_LIBRARY} ${ISAL_LIBRARY}
       PkgConfig::CRYPTO)
+add_subdirectory(schema/json)
 add_subdirectory(schema/protobuf)
 layer(base node/base proto m PkgConfig::SODIUM)
 layer(selector node/selector base PkgConfig::JANSSON)

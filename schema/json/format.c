@@ -1,0 +1,79 @@
+/* JSON Schema as a schema format. A payload is JSON text, so the conversions only validate and minify it. */
+#include "schema/json/internal.h"
+#include <stdlib.h>
+
+static void destroy(void *compiled)
+{
+    struct jschema *schema = compiled;
+    if (schema == NULL)
+        return;
+    jschema_validator_destroy(schema->validator);
+    jschema_graph_close(schema);
+    bytes_close(&schema->text);
+    free(schema);
+}
+
+static int compile(const struct schema_source *sources, size_t count, void **compiled,
+                   struct schema_work *work)
+{
+    struct jschema_task task = {.work = work};
+    struct jschema *schema = jschema_allocated(calloc(1, sizeof *schema));
+    *compiled = NULL;
+    if (count == 0)
+        jschema_fail(&task, ERR_INVALID_ARGUMENT, NULL, "the schema is missing");
+    jschema_graph_compile(&task, schema, sources, count);
+    if (task.status == 0)
+        schema->validator = jschema_validator_create(&task, schema);
+    if (task.status != 0) {
+        destroy(schema);
+        return task.status;
+    }
+    jschema_minify(sources[count - 1].text, sources[count - 1].size, &schema->text);
+    *compiled = schema;
+    return 0;
+}
+
+static void print(const void *compiled, struct bytes *out)
+{
+    const struct jschema *schema = compiled;
+    bytes_append(out, schema->text.data, schema->text.size);
+}
+
+static int validate(const void *schema, const void *payload, size_t size, struct schema_work *work)
+{
+    struct jschema_task task = {.work = work};
+    if (size > SCHEMA_OUTPUT_MAX)
+        jschema_fail(&task, ERR_TOO_LARGE, NULL, "the payload is larger than %d bytes", SCHEMA_OUTPUT_MAX);
+    json_t *value = jschema_parse(&task, payload, size);
+    if (value != NULL)
+        jschema_validate(&task, schema, value);
+    json_decref(value);
+    return task.status;
+}
+
+static int to_json(const void *schema, const void *payload, size_t size, struct bytes *out,
+                   struct schema_work *work)
+{
+    int status = validate(schema, payload, size, work);
+    if (status == 0)
+        jschema_minify(payload, size, out);
+    return status;
+}
+
+static int from_json(const void *schema, const char *type, const char *json, size_t size, struct bytes *out,
+                     struct schema_work *work)
+{
+    (void)type;
+    return to_json(schema, json, size, out, work);
+}
+
+const struct schema_format schema_json = {
+    .name = "JSON",
+    .compile = compile,
+    .destroy = destroy,
+    .print = print,
+    .compare = jschema_compare,
+    .validate = validate,
+    .to_json = to_json,
+    .from_json = from_json,
+};
