@@ -113,6 +113,7 @@ layer(proto proto messages PkgConfig::LZ4 PkgConfig::ZSTD PkgConfig::ZLIB ${SNAP
       PkgConfig::CRYPTO)
 add_subdirectory(schema/json)
 add_subdirectory(schema/protobuf)
+add_subdirectory(schema/avro)
 layer(base node/base proto m PkgConfig::SODIUM)
 layer(selector node/selector base PkgConfig::JANSSON)
 layer(env node/env base PkgConfig::UV PkgConfig::SSL PkgConfig::CURL Threads::Threads)

@@ -75,7 +75,7 @@ add_library(test_certificates STATIC unit/support/keys/certificates.c)
 target_link_libraries(test_certificates PUBLIC env)
 
 unit_tests(proto base)
-unit_tests(schema schema_json schema_protobuf)
+unit_tests(schema schema_avro schema_json schema_protobuf)
 unit_tests(base base)
 unit_tests(selector selector)
 unit_tests(env env test_certificates)
@@ -268,6 +268,7 @@ endfunction()
 fuzz_target(batch golden/batch 20000 partition)
 fuzz_target(frame fuzz/corpus/frame 20000 proto)
 fuzz_target(kafka fuzz/corpus/kafka 20000 proto)
+fuzz_target(avro fuzz/corpus/avro 10000 schema_avro)
 fuzz_target(segment fuzz/corpus/segment 2000 storage fuzz/support/scratch.c)
 fuzz_target(journal fuzz/corpus/journal 20000 storage fuzz/support/scratch.c)
 fuzz_target(wal fuzz/corpus/wal 1000 storage fuzz/support/scratch.c)
@@ -377,6 +378,12 @@ set_tests_properties(compat/fast compat/amqp_fast PROPERTIES TIMEOUT 240 RUN_SER
 # Share groups with the Java client, franz-go and Kafka's tools.
 add_test(NAME compat/share COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/compat/share/run --build ${CMAKE_BINARY_DIR})
 set_tests_properties(compat/share PROPERTIES LABELS long TIMEOUT 900 RUN_SERIAL ON SKIP_RETURN_CODE 77)
+
+# Avro's compatibility rules and encodings against its Java library.
+add_executable(avro_driver compat/avro/driver.c)
+target_link_libraries(avro_driver PRIVATE schema_avro)
+add_test(NAME compat/avro COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/compat/avro/run $<TARGET_FILE:avro_driver>)
+set_tests_properties(compat/avro PROPERTIES LABELS long TIMEOUT 600 SKIP_RETURN_CODE 77)
 
 # Access keys and signatures with boto3.
 add_test(NAME compat/sqs_access_keys COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/compat/sqs/access_keys.py ${CMAKE_BINARY_DIR})

@@ -1,0 +1,1 @@
+layer(schema_avro schema/avro proto m PkgConfig::JANSSON)

@@ -1,0 +1,145 @@
+import static java.nio.charset.StandardCharsets.*;
+
+import com.fasterxml.jackson.databind.*;
+import java.io.*;
+import java.nio.ByteBuffer;
+import java.util.*;
+import org.apache.avro.*;
+import org.apache.avro.generic.*;
+import org.apache.avro.io.*;
+import org.apache.avro.util.RandomData;
+
+/** Compares verdicts, stored schemas and data with those of driver.c. Arguments: DRIVER SEED PAIRS. */
+public final class Comparison {
+    private static final char COMPARE = 'c', DECODE = 'd', ENCODE = 'e', PRINT = 'p';
+    private static final ObjectMapper JSON = new ObjectMapper();
+    private static final Map<String, Integer> counts = new TreeMap<>();
+    private static Process driver;
+
+    public static void main(String[] arguments) throws Exception {
+        driver = new ProcessBuilder(arguments[0]).redirectError(ProcessBuilder.Redirect.INHERIT).start();
+        Random random = new Random(Long.parseLong(arguments[1]));
+        int pairs = Integer.parseInt(arguments[2]);
+        for (int i = 0; i < pairs; i++) {
+            long seed = random.nextLong();
+            Schema reader = new Generator(random).generate(seed), writer;
+            do
+                writer = new Generator(random).generate(seed);
+            while (writer.toString().equals(reader.toString()));
+            try {
+                checkVerdict(reader, writer);
+                if (i % 4 == 0) {
+                    checkStoredText(writer);
+                    checkData(writer, new RandomData(writer, 1, seed).iterator().next());
+                }
+            } catch (Exception e) {
+                throw new AssertionError("pair " + i + "\nreader " + reader + "\nwriter " + writer, e);
+            }
+        }
+        System.out.println(counts);
+        for (var rule : SchemaCompatibility.SchemaIncompatibilityType.values())
+            require(counts.containsKey(rule.name()), "no pair breaks " + rule);
+        require(Math.min(counts.get("compatible"), counts.get("incompatible")) > pairs / 4, "one verdict is rare");
+        driver.getOutputStream().close();
+        System.exit(driver.waitFor());
+    }
+
+    private static void checkVerdict(Schema reader, Schema writer) throws IOException {
+        var expected = SchemaCompatibility.checkReaderWriterCompatibility(reader, writer).getResult().getIncompatibilities();
+        String rules = new String(call(COMPARE, reader, writer.toString().getBytes(UTF_8)), UTF_8);
+        require(rules.isEmpty() == expected.isEmpty(), "Flotilla reports [" + rules + "], and Java " + expected);
+        for (String name : (rules + (rules.isEmpty() ? "compatible" : "incompatible")).split(" "))
+            counts.merge(name, 1, Integer::sum);
+    }
+
+    private static void checkStoredText(Schema schema) throws IOException {
+        String stored = new String(call(PRINT, schema, new byte[0]), UTF_8);
+        require(JSON.readTree(stored).equals(JSON.readTree(schema.toString())), "the stored text is " + stored);
+    }
+
+    private static void checkData(Schema schema, Object datum) throws IOException {
+        EncoderFactory encoders = EncoderFactory.get();
+        ByteArrayOutputStream out = new ByteArrayOutputStream();
+        byte[] binary = write(schema, datum, encoders.binaryEncoder(out, null), out);
+        byte[] blocks = write(schema, datum, encoders.blockingBinaryEncoder(out, null), out);
+        byte[] json = call(DECODE, schema, binary);
+        require(matches(datum, JSON.readTree(json)), datum + " is decoded as " + new String(json, UTF_8));
+        require(Arrays.equals(json, call(DECODE, schema, blocks)), "blocks with sizes change " + datum);
+        // Plain JSON preserves the value of a union, but not always its branch.
+        Decoder encoded = DecoderFactory.get().binaryDecoder(call(ENCODE, schema, json), null);
+        Object again = new GenericDatumReader<>(schema, schema, new GenericData().setFastReaderEnabled(false)).read(null, encoded);
+        counts.merge("decoded values", 1, Integer::sum);
+        // An object may fit another record or map, with other defaults and numeric types.
+        if (!hasUnion(schema, 2, Set.of(Schema.Type.RECORD, Schema.Type.MAP), new HashSet<>())) {
+            require(matches(again, JSON.readTree(json)), datum + " returns as " + again);
+            counts.merge("plain round trips", 1, Integer::sum);
+        }
+        // A wrapper may also be a valid map. Java writes no JSON for a record that contains no values.
+        byte[] wrapped = write(schema, datum, encoders.jsonEncoder(schema, out), out);
+        if (wrapped.length > 0 && !hasUnion(schema, 1, Set.of(Schema.Type.MAP), new HashSet<>())) {
+            require(Arrays.equals(binary, call(ENCODE, schema, wrapped)), "Avro's JSON encoding changes " + datum);
+            counts.merge("wrapped round trips", 1, Integer::sum);
+        }
+    }
+
+    /** Returns whether some union has at least `count` branches of these kinds. */
+    private static boolean hasUnion(Schema schema, int count, Set<Schema.Type> kinds, Set<String> seen) {
+        return switch (schema.getType()) {
+            case RECORD -> seen.add(schema.getFullName())
+                    && schema.getFields().stream().anyMatch(f -> hasUnion(f.schema(), count, kinds, seen));
+            case ARRAY -> hasUnion(schema.getElementType(), count, kinds, seen);
+            case MAP -> hasUnion(schema.getValueType(), count, kinds, seen);
+            case UNION -> schema.getTypes().stream().filter(t -> kinds.contains(t.getType())).count() >= count
+                    || schema.getTypes().stream().anyMatch(t -> hasUnion(t, count, kinds, seen));
+            default -> false;
+        };
+    }
+
+    private static boolean matches(Object datum, JsonNode json) {
+        if (datum instanceof GenericRecord record) {
+            List<Schema.Field> fields = record.getSchema().getFields();
+            return json.isObject() && json.size() == fields.size()
+                    && fields.stream().allMatch(f -> matches(record.get(f.pos()), json.path(f.name())));
+        }
+        if (datum instanceof Map<?, ?> map)
+            return json.isObject() && json.size() == map.size()
+                    && map.keySet().stream().allMatch(key -> matches(map.get(key), json.path(key.toString())));
+        if (datum instanceof List<?> list) {
+            Iterator<JsonNode> elements = json.elements();
+            return json.isArray() && json.size() == list.size() && list.stream().allMatch(e -> matches(e, elements.next()));
+        }
+        if (datum instanceof GenericFixed fixed)
+            return matches(ByteBuffer.wrap(fixed.bytes()), json);
+        if (datum instanceof ByteBuffer bytes)
+            return matches(ISO_8859_1.decode(bytes.duplicate()), json);
+        if (datum instanceof CharSequence || datum instanceof GenericEnumSymbol)
+            return datum.toString().equals(json.textValue());
+        if (datum instanceof Float real)
+            return json.isNumber() && real == json.floatValue();
+        return String.valueOf(datum).equals(json.toString());
+    }
+
+    private static byte[] write(Schema schema, Object datum, Encoder encoder, ByteArrayOutputStream out) throws IOException {
+        out.reset();
+        new GenericDatumWriter<>(schema).write(datum, encoder);
+        encoder.flush();
+        return out.toByteArray();
+    }
+
+    private static byte[] call(char operation, Schema schema, byte[] input) throws IOException {
+        DataOutputStream request = new DataOutputStream(driver.getOutputStream());
+        request.write(operation);
+        for (byte[] part : List.of(schema.toString().getBytes(UTF_8), input)) {
+            request.writeInt(part.length);
+            request.write(part);
+        }
+        request.flush();
+        DataInputStream response = new DataInputStream(driver.getInputStream());
+        return response.readNBytes(response.readInt());
+    }
+
+    private static void require(boolean condition, String message) {
+        if (!condition)
+            throw new IllegalStateException(message);
+    }
+}
