@@ -126,7 +126,14 @@ enum error_class {
     X(NODE_RETIRED, -102, BAD_ARGUMENT, "the node has been removed from the cluster")                        \
     X(NO_MOVE, -103, BAD_ARGUMENT, "the partition is not being moved")                                       \
     X(UNSAFE, -104, BAD_ARGUMENT, "the operation would break a replication factor or a quorum")              \
-    X(SUBJECT_DENIED, -105, BAD_ARGUMENT, "not authorized for this operation on the subject")
+    X(SUBJECT_DENIED, -105, BAD_ARGUMENT, "not authorized for this operation on the subject")                \
+    X(UNKNOWN_SCHEMA_SUBJECT, -106, BAD_ARGUMENT, "the schema registry has no such subject")                 \
+    X(UNKNOWN_SCHEMA_VERSION, -107, BAD_ARGUMENT, "the subject has no such version")                         \
+    X(UNKNOWN_SCHEMA, -108, BAD_ARGUMENT, "there is no such schema")                                         \
+    X(INVALID_SCHEMA, -109, BAD_ARGUMENT, "invalid schema")                                                  \
+    X(INCOMPATIBLE_SCHEMA, -110, BAD_ARGUMENT, "the schema is incompatible with an earlier version")         \
+    X(SCHEMA_DENIED, -111, BAD_ARGUMENT, "not authorized for this operation on the schema subject")          \
+    X(CONTRACT_VIOLATED, -112, BAD_ARGUMENT, "the message does not match the required schema")
 
 enum error_code {
     ERROR_OK = 0,

@@ -3,7 +3,7 @@
 #include "proto/security/acl.h"
 
 #define SAME(name) ((int)FLOTILLA_##name == (int)name)
-_Static_assert(SAME(ACL_TRANSACTIONAL_ID) && SAME(ACL_SUBJECT) && SAME(ACL_PREFIXED) &&
+_Static_assert(SAME(ACL_TRANSACTIONAL_ID) && SAME(ACL_SCHEMA) && SAME(ACL_PREFIXED) &&
                    SAME(ACL_IDEMPOTENT_WRITE) && SAME(ACL_ALLOW),
                "the enums of flotilla.h are sent without translation");
 

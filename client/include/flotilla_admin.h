@@ -577,7 +577,8 @@ enum flotilla_acl_resource {
      * (docs/reference/permissions.md). */
     FLOTILLA_ACL_QUEUE = 64,
     FLOTILLA_ACL_EXCHANGE,
-    FLOTILLA_ACL_SUBJECT /* A NATS subject. Needs feature level 9. */
+    FLOTILLA_ACL_SUBJECT, /* A NATS subject. Needs feature level 9. */
+    FLOTILLA_ACL_SCHEMA   /* A subject of the schema registry. Needs feature level 10. */
 };
 #define FLOTILLA_ACL_CLUSTER_NAME "kafka-cluster"
 enum flotilla_acl_pattern {

@@ -65,9 +65,12 @@ enum feature_level {
     FEATURE_QUEUE_POSITIONS = 9,   /* Attached queues can seek, and queues count their deliveries. */
     FEATURE_LABELS = 9,            /* Queues and topics have labels, and queues the times of their changes. */
 
+    /* Level 10. */
+    FEATURE_SCHEMAS = 10, /* The metadata holds the schema registry, and ACLs for its subjects. */
+
     /* The range that this binary supports. */
     FEATURE_LEVEL_MIN = 1,
-    FEATURE_LEVEL_MAX = 9,
+    FEATURE_LEVEL_MAX = 10,
 };
 
 /* An inclusive range of levels. */

@@ -27,6 +27,8 @@ struct cluster_op {
     uint32_t replicas;
     int64_t producer_id;
     uint64_t queue_id;
+    int32_t schema_id;
+    int32_t schema_version;
     uint32_t still_leads;
     uint32_t previous_feature_level;
     uint32_t feature_level;

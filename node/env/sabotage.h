@@ -123,6 +123,7 @@
     X(INTEREST_NOT_RESENT, "a node does not send its subscriptions again after a lost connection")           \
     X(GROUP_SERVED_TWICE, "a node delivers a forwarded message to queue groups that were not selected")      \
     X(CAPTURE_NOT_AWAITED, "a change of a stream completes before the other nodes have applied it")          \
+    X(SCHEMA_REVISION_IGNORED, "a schema is registered although its subject has changed since the check")    \
     X(COMPLETED_SYNCHRONOUSLY, "an append completes inside the submitting call")                             \
     X(COMPLETED_OUT_OF_ORDER, "appends are reported to libraft out of order")                                \
     X(APPEND_FAILS, "an append is reported to libraft as failed")                                            \

@@ -75,6 +75,13 @@
     X(QUEUE_DENIED, INVALID_REQUEST)                                                                         \
     X(EXCHANGE_DENIED, INVALID_REQUEST)                                                                      \
     X(SUBJECT_DENIED, INVALID_REQUEST)                                                                       \
+    X(UNKNOWN_SCHEMA_SUBJECT, INVALID_REQUEST)                                                               \
+    X(UNKNOWN_SCHEMA_VERSION, INVALID_REQUEST)                                                               \
+    X(UNKNOWN_SCHEMA, INVALID_REQUEST)                                                                       \
+    X(INVALID_SCHEMA, INVALID_REQUEST)                                                                       \
+    X(INCOMPATIBLE_SCHEMA, INVALID_REQUEST)                                                                  \
+    X(SCHEMA_DENIED, INVALID_REQUEST)                                                                        \
+    X(CONTRACT_VIOLATED, INVALID_RECORD)                                                                     \
     X(RESERVED_NAME, INVALID_REQUEST)                                                                        \
     X(DEFINITION_DIFFERS, INVALID_REQUEST)                                                                   \
     X(QUEUE_LOCKED, INVALID_REQUEST)                                                                         \

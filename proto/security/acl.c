@@ -7,8 +7,8 @@
 const char *acl_resource_name(enum acl_resource resource)
 {
     static const char *const names[] = {
-        NULL,       "any",    "topic", "group", "cluster", "transactional-id", [ACL_QUEUE] = "queue",
-        "exchange", "subject"};
+        NULL,       "any",     "topic", "group", "cluster", "transactional-id", [ACL_QUEUE] = "queue",
+        "exchange", "subject", "schema"};
     return NAME_OF(names, resource);
 }
 

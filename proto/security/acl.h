@@ -28,6 +28,7 @@ enum acl_resource {
     ACL_QUEUE = 64,
     ACL_EXCHANGE,
     ACL_SUBJECT,
+    ACL_SCHEMA, /* A subject of the schema registry. */
 };
 enum acl_pattern {
     ACL_PATTERN_ANY = 1,

@@ -267,6 +267,8 @@ static int denial_of(enum acl_resource resource)
         return ERR_EXCHANGE_DENIED;
     case ACL_SUBJECT:
         return ERR_SUBJECT_DENIED;
+    case ACL_SCHEMA:
+        return ERR_SCHEMA_DENIED;
     default:
         return ERR_CLUSTER_DENIED;
     }
