@@ -128,7 +128,7 @@ layer(partition node/partition cluster)
 layer(coordinator node/coordinator partition PkgConfig::PCRE2)
 layer(transaction node/transaction coordinator)
 layer(queue node/queue partition)
-layer(service node/service transaction queue)
+layer(service node/service transaction queue schema_avro schema_json schema_protobuf)
 layer(frontend node/frontend service PkgConfig::MICROHTTPD PkgConfig::GNUTLS)
 layer(app node/app frontend)
 

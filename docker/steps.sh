@@ -6,7 +6,7 @@
 set -euo pipefail
 
 run_packages="libuv1 libprotobuf-c1 libisal2 zlib1g liblz4-1 libzstd1 libsnappy1v5 libssl3 libmicrohttpd12 libjansson4
-    libyaml-0-2 libsodium23 libgnutls30 libcjose0 libcurl4 libpcre2-8-0 libjq1 ca-certificates curl"
+    libyaml-0-2 libsodium23 libgnutls30 libcjose0 libcurl4 libpcre2-8-0 libjq1 libprotobuf32 ca-certificates curl"
 
 install_into() {
     local source root=$2 build

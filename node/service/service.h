@@ -32,7 +32,9 @@ struct partition_queries;
 struct queue_definitions;
 struct queue_host;
 struct queue_router;
+struct registry;
 struct rpc;
+struct schema_compiler;
 struct subjects;
 struct throttle;
 struct tracer;
@@ -81,6 +83,8 @@ struct service {
     struct partition_queries *partition_queries; /* See data/partition_query.h. */
     struct queue_definitions *queue_definitions; /* See queues/definitions.h. */
     struct queue_router *queue_router;           /* See queues/queue_router.h. */
+    struct registry *registry;                   /* See schemas/registry.h. */
+    struct schema_compiler *schema_compiler;     /* See schemas/compiler.h. */
     struct subjects *subjects;                   /* See subjects/subjects.h. */
     struct wait_queues waits;
     struct service_quota quotas[QUOTA_KINDS];

@@ -176,8 +176,10 @@ expect 0 'subject +quotes. +prefixed' flotilla acl grant pricing --consumer --su
 expect 0 '^allowed' flotilla acl explain pricing --consumer --subject quotes.eu
 expect 1 'grant pricing --subject quotes.eu --operation write$' flotilla acl explain pricing --producer --subject quotes.eu
 expect 0 'publish to an inbox' flotilla acl explain pricing --producer --subject _INBOX.a.1
+expect 0 'schema +quotes-value +literal' flotilla acl grant pricing --consumer --schema quotes-value
+expect 1 'grant pricing --schema quotes-value --operation write$' flotilla acl explain pricing --producer --schema quotes-value
 expect 1 'use a prefix' flotilla acl grant pricing --consumer --subject 'quotes.>'
-expect 0 '^removed 1 rule' flotilla acl revoke pricing
+expect 0 '^removed 2 rules' flotilla acl revoke pricing
 
 expect 2 'name a user or a resource' flotilla acl revoke
 expect 2 '1 to 255 bytes' flotilla acl revoke --topic ''

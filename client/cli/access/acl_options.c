@@ -66,6 +66,8 @@ static unsigned operations_of(enum acl_resource resource)
         return common | OP(READ) | OP(WRITE) | OP(CREATE) | OP(DELETE);
     case ACL_SUBJECT:
         return OP(ALL) | OP(READ) | OP(WRITE);
+    case ACL_SCHEMA:
+        return common | configs | OP(READ) | OP(WRITE) | OP(DELETE);
     case ACL_GROUP:
         return common | OP(READ) | OP(DELETE);
     case ACL_CLUSTER:
@@ -90,6 +92,9 @@ static unsigned role_operations(const struct expansion *e, enum acl_resource res
         consumer = OP(READ) | OP(DESCRIBE) | create | (e->options->exchanges.count > 0 ? OP(WRITE) : 0);
     } else if (resource == ACL_SUBJECT) {
         producer = OP(WRITE);
+        consumer = OP(READ);
+    } else if (resource == ACL_SCHEMA) {
+        producer = OP(READ) | OP(WRITE);
         consumer = OP(READ);
     } else if (resource == ACL_GROUP) {
         consumer = OP(READ);
@@ -261,7 +266,7 @@ static size_t count_scoped(const struct acl_options *o)
 static size_t count_names(const struct acl_options *o)
 {
     return o->topics.count + o->groups.count + o->transactional_ids.count + o->subjects.count +
-           count_scoped(o);
+           o->schemas.count + count_scoped(o);
 }
 
 bool acl_options_have_resource(const struct acl_options *o)
@@ -276,8 +281,8 @@ static const char *check_combination(const struct acl_options *o, enum acl_purpo
     if (has_role && o->operations.count > 0) {
         return "--operation does not go with --producer or --consumer";
     }
-    if (has_role && o->topics.count + o->subjects.count + count_scoped(o) == 0) {
-        return "--producer and --consumer need --topic, --queue, --exchange or --subject";
+    if (has_role && o->topics.count + o->subjects.count + o->schemas.count + count_scoped(o) == 0) {
+        return "--producer and --consumer need --topic, --queue, --exchange, --subject or --schema";
     }
     if (o->vhost != NULL && count_scoped(o) == 0) {
         return "--vhost needs --queue or --exchange";
@@ -286,11 +291,12 @@ static const char *check_combination(const struct acl_options *o, enum acl_purpo
         return "the name of a virtual host has 1 to 255 bytes";
     }
     if (o->prefix && count_names(o) == 0) {
-        return "--prefix needs --topic, --group, --transactional-id, --queue, --exchange or --subject";
+        return "--prefix needs --topic, --group, --transactional-id, --queue, --exchange, --subject or "
+               "--schema";
     }
     if (purpose != ACL_TO_SELECT && !acl_options_have_resource(o)) {
-        return "name a resource with --topic, --group, --transactional-id, --queue, --exchange, --subject or "
-               "--cluster";
+        return "name a resource with --topic, --group, --transactional-id, --queue, --exchange, --subject, "
+               "--schema or --cluster";
     }
     if (purpose != ACL_TO_SELECT && !has_role && o->operations.count == 0) {
         return "name an operation, such as --operation read";
@@ -339,7 +345,7 @@ bool acl_options_expand(const struct cli_command *command, struct acl_options *o
     return add_names(&e, ACL_TOPIC, &o->topics) && add_names(&e, ACL_GROUP, &o->groups) &&
            add_names(&e, ACL_TRANSACTIONAL_ID, &o->transactional_ids) &&
            add_names(&e, ACL_QUEUE, &o->queues) && add_names(&e, ACL_EXCHANGE, &o->exchanges) &&
-           add_names(&e, ACL_SUBJECT, &o->subjects) &&
+           add_names(&e, ACL_SUBJECT, &o->subjects) && add_names(&e, ACL_SCHEMA, &o->schemas) &&
            (!o->cluster || add_resource(&e, ACL_CLUSTER, ACL_LITERAL, ACL_CLUSTER_NAME));
 }
 
@@ -351,6 +357,7 @@ void acl_options_close(struct acl_options *o)
     cli_list_free(&o->queues);
     cli_list_free(&o->exchanges);
     cli_list_free(&o->subjects);
+    cli_list_free(&o->schemas);
     cli_list_free(&o->operations);
     cli_list_free(&o->hosts);
     free(o->rules);

@@ -11,7 +11,7 @@ enum { ACL_PRINCIPAL_SIZE = sizeof(ACL_USER_PREFIX) + USER_NAME_MAX };
 /* Starts zeroed. */
 struct acl_options {
     /* Set by cli_parse. */
-    struct cli_list topics, groups, transactional_ids, queues, exchanges, subjects, operations, hosts;
+    struct cli_list topics, groups, transactional_ids, queues, exchanges, subjects, schemas, operations, hosts;
     const char *vhost;
     bool cluster, prefix, producer, consumer;
 
@@ -34,6 +34,8 @@ struct acl_options {
     {"exchange", 0, CLI_LIST, &(o).exchanges, "NAME", "an exchange, or '*' for all; repeatable", 0, 0},      \
     {"vhost", 0, CLI_TEXT, &(o).vhost, "NAME", "the virtual host of the queues and exchanges", 0, 0},        \
     {"subject", 0, CLI_LIST, &(o).subjects, "NAME", "a NATS subject, or '*' for all; repeatable", 0, 0},     \
+    {"schema", 0, CLI_LIST, &(o).schemas, "SUBJECT",                                                         \
+     "a subject of the schema registry, or '*' for all; repeatable", 0, 0},                                  \
     {"cluster", 0, CLI_FLAG, &(o).cluster, NULL, "the cluster itself", 0, 0},                                \
     {"operation", 'o', CLI_LIST, &(o).operations, "NAME,...",                                                \
      "read, write, create, delete, alter, describe, describe-configs, alter-configs, idempotent-write or all", 0, 0}

@@ -124,11 +124,11 @@ static size_t read_operations(struct reader *r, const struct document_entry *lis
 
 static void read_acl(struct reader *r, const yaml_node_t *node)
 {
-    enum { CLUSTER = 6, USER, PREFIX, HOST, ALLOW, DENY, COUNT };
-    static const enum acl_resource resources[CLUSTER] = {ACL_TOPIC, ACL_GROUP,    ACL_TRANSACTIONAL_ID,
-                                                         ACL_QUEUE, ACL_EXCHANGE, ACL_SUBJECT};
+    enum { CLUSTER = 7, USER, PREFIX, HOST, ALLOW, DENY, COUNT };
+    static const enum acl_resource resources[CLUSTER] = {
+        ACL_TOPIC, ACL_GROUP, ACL_TRANSACTIONAL_ID, ACL_QUEUE, ACL_EXCHANGE, ACL_SUBJECT, ACL_SCHEMA};
     static const char *const keys[COUNT] = {
-        "topic",   "group", "transactional-id", "queue", "exchange", "subject",
+        "topic",   "group", "transactional-id", "queue", "exchange", "subject", "schema",
         "cluster", "user",  "prefix",           "host",  "allow",    "deny"};
     struct document_entry fields[COUNT] = {{0}};
     size_t before = r->file.mistakes->count;
@@ -148,7 +148,7 @@ static void read_acl(struct reader *r, const yaml_node_t *node)
     if (resource_count != 1 || fields[USER].key == NULL)
         mistake(r->file.mistakes, document_line(node),
                 "an ACL needs user, and exactly one of topic, group, transactional-id, queue, exchange, "
-                "subject and \"cluster: true\"");
+                "subject, schema and \"cluster: true\"");
     if (r->file.mistakes->count > before)
         return;
     char principal[sizeof(ACL_USER_PREFIX) + TEXT_BYTES_MAX];

@@ -3,7 +3,7 @@ import { ask } from '../components/dialog.js';
 import { change, path, withQuery } from '../core/api.js';
 import { page, route } from '../core/route.js';
 
-const RESOURCES = ['topic', 'queue', 'exchange', 'subject', 'group', 'transactional-id', 'cluster'];
+const RESOURCES = ['topic', 'queue', 'exchange', 'subject', 'schema', 'group', 'transactional-id', 'cluster'];
 const OPERATIONS = ['read', 'write', 'describe', 'create', 'delete', 'alter', 'describe-configs', 'alter-configs', 'idempotent-write', 'all'];
 const PASSWORD = { name: 'password', label: 'Password', type: 'password', required: true };
 

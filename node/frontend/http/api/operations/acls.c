@@ -5,7 +5,7 @@
 #include "node/service/access/authorize.h"
 #include <string.h>
 
-#define RESOURCES "topic, group, cluster, transactional-id, queue, exchange or subject"
+#define RESOURCES "topic, group, cluster, transactional-id, queue, exchange, subject or schema"
 #define OPERATIONS                                                                                           \
     "read, write, create, delete, alter, describe, describe-configs, alter-configs or idempotent-write"
 
