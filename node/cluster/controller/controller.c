@@ -3,7 +3,9 @@
  * metadata log, and responds once the command is applied. */
 #include "node/cluster/controller/controller_request.h"
 #include "node/cluster/controller/placement.h"
+#include "node/cluster/metadata/schemas/schema_tables.h"
 #include "node/cluster/nodes/join.h"
+#include "node/env/sabotage.h"
 #include "proto/error.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -71,7 +73,21 @@ bool controller_needs_placement(const Flotilla__ControllerRequest *request)
            request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_ALTER_TOPIC ||
            request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_MOVE_PARTITIONS ||
            request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_SET_REPLICATION_FACTOR ||
+           request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_CHANGE_SCHEMAS ||
            request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_ALTER_DEFAULTS;
+}
+
+/* Adds the result of an applied change of the schema registry to the response. Returns 0 or an error. */
+static int read_schema_receipt(struct controller_request *r)
+{
+    const struct schema_receipt *receipt =
+        schemas_receipt(r->cluster->metadata_log.metadata, r->request->change_schemas->id);
+    if (receipt == NULL) {
+        return ERR_OUTCOME_UNKNOWN;
+    }
+    r->reply.schema_id = receipt->id;
+    r->reply.schema_version = receipt->version;
+    return 0;
 }
 
 static void on_applied(struct metadata_log_proposal *p, int status)
@@ -89,6 +105,10 @@ static void on_applied(struct metadata_log_proposal *p, int status)
     if (status == 0 && p->result == 0 &&
         r->request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_JOIN) {
         c->controller.joins_total++;
+    }
+    if (status == 0 && p->result == 0 &&
+        r->request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_CHANGE_SCHEMAS) {
+        status = read_schema_receipt(r);
     }
     finish(r, status);
     if (placed) {
@@ -125,6 +145,22 @@ static bool propose_queue_changes(struct controller_request *r)
     return controller_propose(r, &command);
 }
 
+/* These changes pass through the placement queue, so that a schema that loses a race never enters the log. */
+static enum plan_result plan_schemas(struct controller_request *r, Flotilla__MetadataCommand *command)
+{
+    const struct metadata *m = r->cluster->metadata_log.metadata;
+    Flotilla__ChangeSchemas *change = r->request->change_schemas;
+    if (env_sabotaged(r->cluster->env, SABOTAGE_SCHEMA_REVISION_IGNORED)) {
+        change->revision = metadata_schema_revision(m, change->subject);
+    }
+    r->reply.error = schemas_check(m, change, r->message, sizeof r->message);
+    r->reply.message = r->message;
+    (void)snprintf(r->summary, sizeof r->summary, "change=change_schemas");
+    command->command_case = FLOTILLA__METADATA_COMMAND__COMMAND_CHANGE_SCHEMAS;
+    command->change_schemas = change;
+    return r->reply.error == 0 ? PLAN_PROPOSE : PLAN_RESPOND;
+}
+
 static enum plan_result make_plan(struct controller_request *r, struct plan *plan,
                                   Flotilla__MetadataCommand *command)
 {
@@ -133,6 +169,8 @@ static enum plan_result make_plan(struct controller_request *r, struct plan *pla
         return plan_create(r, plan, command);
     case FLOTILLA__CONTROLLER_REQUEST__REQUEST_ALTER_TOPIC:
         return plan_alter(r, plan, command);
+    case FLOTILLA__CONTROLLER_REQUEST__REQUEST_CHANGE_SCHEMAS:
+        return plan_schemas(r, command);
     default:
         return plan_defaults(r, plan, command);
     }

@@ -3,8 +3,10 @@
  * succeeds. Creating or altering a topic also waits for its partition leaders, and draining waits until the
  * node leads nothing. */
 #include "node/cluster/internal.h"
+#include "node/cluster/metadata/schemas/schema_tables.h"
 #include "node/cluster/metadata/topic_subjects.h"
 #include "node/cluster/peer_wait.h"
+#include "node/cluster/schema_changes.h"
 #include "node/env/sabotage.h"
 #include "proto/error.h"
 #include <inttypes.h>
@@ -23,6 +25,7 @@ enum operation_kind {
     OPERATION_CHANGE_ACCESS,
     OPERATION_ALTER_DEFAULTS,
     OPERATION_MEMBERSHIP,
+    OPERATION_CHANGE_SCHEMAS,
 };
 
 struct operation {
@@ -34,6 +37,7 @@ struct operation {
     bool has_response;
     bool is_due; /* True until the current run of operations_step has visited this operation. */
     bool drain;
+    bool has_conflict; /* The change was rejected. Its caller needs `version` to start again. */
     uint32_t node_id;
     uint64_t version;    /* The metadata version that contains the change. */
     uint32_t leaderless; /* Index of the partition that had no leader at the last check. */
@@ -185,8 +189,13 @@ static void check(struct operation *o, bool is_late)
     if (metadata_version(o->cluster->metadata_log.metadata) < o->version) {
         /* A failed metadata replica will never catch up. */
         if (is_late || o->cluster->metadata_log.has_failed) {
-            finish(o, ERR_TIMED_OUT, "the change is committed, but this node has not caught up with it yet");
+            finish(o, ERR_TIMED_OUT, "%s change is committed, but this node has not caught up with it yet",
+                   o->has_conflict ? "a conflicting" : "the");
         }
+        return;
+    }
+    if (o->has_conflict) {
+        finish(o, ERR_CONFLICT, "%s", error_text(ERR_CONFLICT));
         return;
     }
     if (!is_late && awaits_peers(o)) {
@@ -203,6 +212,7 @@ static void check(struct operation *o, bool is_late)
     case OPERATION_CHANGE_ACCESS:
     case OPERATION_ALTER_DEFAULTS:
     case OPERATION_MEMBERSHIP:
+    case OPERATION_CHANGE_SCHEMAS:
         finish(o, 0, "%s", "");
         break;
     case OPERATION_DRAIN:
@@ -252,7 +262,8 @@ static void on_response(void *data, int status, const Flotilla__ControllerRespon
         finish(o, controller_failure(status), "%s", controller_failure_text(controller_failure(status)));
         return;
     }
-    if (response->error != 0 && !is_done_already(o, response->error, uncertain)) {
+    o->has_conflict = o->kind == OPERATION_CHANGE_SCHEMAS && response->error == ERR_CONFLICT;
+    if (response->error != 0 && !o->has_conflict && !is_done_already(o, response->error, uncertain)) {
         finish(o, response->error, "%s", response->message);
         return;
     }
@@ -261,6 +272,8 @@ static void on_response(void *data, int status, const Flotilla__ControllerRespon
     }
     o->op->partitions = response->partitions;
     o->op->replicas = response->replicas;
+    o->op->schema_id = response->schema_id;
+    o->op->schema_version = response->schema_version;
     if (o->read != NULL) {
         o->read(o->read_data, response);
     }
@@ -320,6 +333,9 @@ static int check_request(const struct operation *o, const Flotilla__ControllerRe
     }
     if (o->kind == OPERATION_MEMBERSHIP && cluster_awaits_upgrade(c, FEATURE_MEMBERSHIP)) {
         return reject_below_level(o, "changes of nodes and replicas", FEATURE_MEMBERSHIP);
+    }
+    if (o->kind == OPERATION_CHANGE_SCHEMAS && cluster_awaits_upgrade(c, FEATURE_SCHEMAS)) {
+        return reject_below_level(o, "schemas", FEATURE_SCHEMAS);
     }
     if (o->op->assignment_count > 0 && cluster_awaits_upgrade(c, FEATURE_MEMBERSHIP)) {
         return reject_below_level(o, "explicit replica assignments", FEATURE_MEMBERSHIP);
@@ -560,6 +576,26 @@ void cluster_change_access(struct cluster *c, struct cluster_op *op, const Floti
     request.change_access = &plan;
     begin(c, op, OPERATION_CHANGE_ACCESS, "", &request, timeout_ms, cb,
           memory_zalloc(sizeof(struct operation)));
+}
+
+void cluster_change_schemas(struct cluster *c, const struct schema_change *change, struct cluster_op *op)
+{
+    Flotilla__ControllerRequest request = FLOTILLA__CONTROLLER_REQUEST__INIT;
+    Flotilla__ChangeSchemas body = FLOTILLA__CHANGE_SCHEMAS__INIT;
+    struct arena arena;
+    arena_init(&arena, SIZE_MAX);
+    env_random_bytes(c->env, &body.id, sizeof body.id);
+    body.action = change->action;
+    body.subject = (char *)change->subject;
+    body.revision = change->revision;
+    body.version = change->version;
+    body.schema = change->action == SCHEMA_REGISTER ? schema_encode(&change->schema, &arena) : NULL;
+    body.setting = change->setting;
+    body.force = change->force;
+    request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_CHANGE_SCHEMAS;
+    request.change_schemas = &body;
+    begin(c, op, OPERATION_CHANGE_SCHEMAS, "", &request, 0, op->cb, memory_zalloc(sizeof(struct operation)));
+    arena_close(&arena);
 }
 
 void operation_raise_feature_level(struct cluster *c, struct cluster_op *op, uint64_t timeout_ms)

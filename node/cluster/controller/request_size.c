@@ -149,6 +149,8 @@ int request_check_size(const Flotilla__ControllerRequest *request, char *reason,
     case FLOTILLA__CONTROLLER_REQUEST__REQUEST_MOVE_PARTITIONS:
         return check_listed_partitions(request->move_partitions->n_changes, ERR_TOO_LARGE, reason,
                                        reason_size);
+    case FLOTILLA__CONTROLLER_REQUEST__REQUEST_CHANGE_SCHEMAS:
+        return schema_check_size(request->change_schemas->schema, reason, reason_size);
     default:
         return 0;
     }

@@ -186,6 +186,10 @@ static int check_rules(const struct check *c, const Flotilla__AclList *list)
         const char *fault = acl_check(&rule);
         if (fault != NULL)
             return reject(c, ERR_INVALID_ARGUMENT, "%s", fault);
+        if (rule.resource == ACL_SCHEMA && c->m->feature_level < FEATURE_SCHEMAS)
+            return reject(c, ERR_UNSUPPORTED,
+                          "rules for schemas need feature level %d: run flotilla cluster upgrade",
+                          FEATURE_SCHEMAS);
         if (rule.resource == ACL_SUBJECT && c->m->feature_level < FEATURE_NATS)
             return reject(c, ERR_UNSUPPORTED,
                           "rules for subjects need feature level %d: run flotilla cluster upgrade",

@@ -417,6 +417,7 @@ void metadata_destroy(struct metadata *m)
     defaults_close(&m->defaults);
     access_tables_close(&m->access);
     queue_tables_close(&m->queues);
+    schema_tables_close(&m->schemas);
     free(m);
 }
 

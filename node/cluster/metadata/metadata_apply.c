@@ -257,6 +257,7 @@ static const struct command_type {
     {FLOTILLA__METADATA_COMMAND__COMMAND_PAUSE_BALANCER, FEATURE_MEMBERSHIP, membership_apply_pause_balancer},
     {FLOTILLA__METADATA_COMMAND__COMMAND_RECOVER, FEATURE_MEMBERSHIP, recovery_apply},
     {FLOTILLA__METADATA_COMMAND__COMMAND_READMIT_NODE, FEATURE_MEMBERSHIP, membership_apply_readmit_node},
+    {FLOTILLA__METADATA_COMMAND__COMMAND_CHANGE_SCHEMAS, FEATURE_SCHEMAS, schemas_apply},
 };
 
 static const struct command_type *find_type(const Flotilla__MetadataCommand *command)

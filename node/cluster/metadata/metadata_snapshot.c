@@ -166,8 +166,14 @@ void metadata_snapshot(const struct metadata *m, struct bytes *out)
     if (m->feature_level >= FEATURE_QUEUES) {
         snapshot.queues = &queues;
     }
+    struct arena arena;
+    arena_init(&arena, SIZE_MAX);
+    if (m->feature_level >= FEATURE_SCHEMAS) {
+        snapshot.schemas = schemas_encode(&m->schemas, &arena);
+    }
     size_t size = flotilla__metadata_snapshot__get_packed_size(&snapshot);
     flotilla__metadata_snapshot__pack(&snapshot, bytes_extend(out, size));
+    arena_close(&arena);
     queues_pack_close(&queues);
     access_pack_close(&access);
     for (size_t i = 0; i < topic_count; i++) {
@@ -259,6 +265,9 @@ static int read_snapshot(struct metadata *m, const Flotilla__MetadataSnapshot *s
         return ERR_CORRUPT;
     }
     if (snapshot->access != NULL && access_tables_restore(&m->access, snapshot->access) != 0) {
+        return ERR_CORRUPT;
+    }
+    if (snapshot->schemas != NULL && schemas_restore(m, snapshot->schemas) != 0) {
         return ERR_CORRUPT;
     }
     if (snapshot->queues != NULL && queue_tables_restore(m, snapshot->queues) != 0) {

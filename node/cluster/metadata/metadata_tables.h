@@ -8,6 +8,7 @@
 #include "node/cluster/metadata/access_tables.h"
 #include "node/cluster/metadata/metadata.h"
 #include "node/cluster/metadata/queues/queue_tables.h"
+#include "node/cluster/metadata/schemas/schema_tables.h"
 
 enum {
     NODE_TEXT_MAX = 255,
@@ -75,6 +76,7 @@ struct metadata {
     struct defaults defaults;
     struct access_tables access;
     struct queue_tables queues;
+    struct schema_tables schemas;
 };
 
 /* Adds or replaces a node. If `is_registration` is true, an existing node keeps the fields that the

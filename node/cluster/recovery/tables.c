@@ -4,9 +4,10 @@
 #include "proto/error.h"
 
 /* The lost end of the metadata log may have assigned ids that clients and surviving logs still carry. It is
- * assumed to have assigned fewer than these. Node ids skip less, because operators type them. */
+ * assumed to have assigned fewer than these. Node and schema ids skip less: they have 32 bits, and operators
+ * type them. */
 static const uint64_t skipped_ids = UINT64_C(1) << 32;
-enum { SKIPPED_NODE_IDS = 100, RECOVERIES_MAX = 1 << 16 };
+enum { SKIPPED_NODE_IDS = 100, SKIPPED_SCHEMA_IDS = 100000, RECOVERIES_MAX = 1 << 16 };
 
 bool metadata_group_was_skipped(const struct metadata *m, uint64_t raft_group_id)
 {
@@ -35,6 +36,8 @@ static void skip_ids(struct metadata *m)
     m->next_group_id += skipped_ids;
     m->next_producer_id += (int64_t)skipped_ids;
     m->queues.last_queue_id += skipped_ids;
+    if (m->feature_level >= FEATURE_SCHEMAS && m->schemas.last_id <= INT32_MAX - SKIPPED_SCHEMA_IDS)
+        m->schemas.last_id += SKIPPED_SCHEMA_IDS;
     m->version += skipped_ids;
 }
 
