@@ -4,6 +4,10 @@
  * and compares schemas on a worker thread. It proposes a new version on the condition that the subject has
  * not changed meanwhile, and starts again otherwise.
  *
+ * An operation sees every change that completed before it, on any node. The exception is a read by id or by
+ * version number, which asks the controller only if the schema is missing, so that consumers work without a
+ * controller. It may return a schema that was just deleted.
+ *
  * Each operation checks the session's rights (docs/reference/permissions.md). Lists omit the subjects that
  * the session may not describe. The outcome of a change is written to the audit log. */
 #ifndef SERVICE_SCHEMAS_REGISTRY_H
@@ -114,6 +118,9 @@ void registry_submit(const struct session *session, const struct registry_reques
 
 /* The service owns the registry. Every operation must have completed before it is destroyed. */
 struct registry *registry_create(struct service *s);
+/* Makes operations fail, and calls `stopped`, possibly before it returns, once none uses a worker thread.
+ * Those that wait for the controller complete when the cluster closes. */
+void registry_stop(struct registry *registry, void (*stopped)(void *data), void *data);
 void registry_destroy(struct registry *registry);
 
 #endif

@@ -1,0 +1,283 @@
+/* The operations that submit a schema, the candidate: register, look up and check.
+ *
+ * One job compiles the candidate. Each comparison with a version is a further job, so a long history needs
+ * neither a long job nor all of its schemas in memory. */
+#include "node/service/schemas/operation.h"
+
+enum {
+    COMPARE_STEPS = 50 * 1000 * 1000, /* For all comparisons of an attempt together. */
+    PROBLEMS_IN_MESSAGE = 5,
+};
+
+static const struct {
+    bool backward, forward, transitive;
+} levels[SCHEMA_COMPATIBILITIES] = {
+    [SCHEMA_BACKWARD] = {.backward = true},
+    [SCHEMA_BACKWARD_TRANSITIVE] = {.backward = true, .transitive = true},
+    [SCHEMA_FORWARD] = {.forward = true},
+    [SCHEMA_FORWARD_TRANSITIVE] = {.forward = true, .transitive = true},
+    [SCHEMA_FULL] = {.backward = true, .forward = true},
+    [SCHEMA_FULL_TRANSITIVE] = {.backward = true, .forward = true, .transitive = true},
+};
+
+/* ---- jobs, which run on a worker thread ---- */
+
+static int compile_job(struct schema_op *op)
+{
+    struct schema_attempt *a = &op->attempt;
+    const struct schema_format *format = schema_format_of(a->change.schema.type);
+    struct schema_problem problem;
+    const void *compiled = schema_unit_compile(a->candidate, &problem);
+    if (compiled == NULL)
+        return SCHEMA_OP_FAIL(op, ERR_INVALID_SCHEMA, "invalid %s schema%s%s: %s", format->name,
+                              problem.path[0] != '\0' ? " at " : "", problem.path, problem.message);
+    format->print(compiled, &a->text);
+    a->change.schema.size = a->text.size;
+    bytes_put_u8(&a->text, 0);
+    a->change.schema.text = (const char *)a->text.data;
+    if (op->request.serialized && format->print_serialized != NULL)
+        format->print_serialized(compiled, &a->serialized);
+    return 0;
+}
+
+static void add_problem(struct schema_op *op, const struct schema_problem *problem, const char *relation)
+{
+    struct schema_attempt *a = &op->attempt;
+    if (a->result.problem_count < SCHEMA_PROBLEMS_MAX)
+        a->problems[a->result.problem_count++] =
+            schema_op_print(op, "%s at %s: %s (not %s with version %d)", problem->rule, problem->path,
+                            problem->message, relation, a->compared_version);
+}
+
+static void report_backward(void *data, const struct schema_problem *problem)
+{
+    add_problem(data, problem, "backward compatible");
+}
+
+static void report_forward(void *data, const struct schema_problem *problem)
+{
+    add_problem(data, problem, "forward compatible");
+}
+
+static int compare_job(struct schema_op *op)
+{
+    struct schema_attempt *a = &op->attempt;
+    const struct schema_format *format = schema_format_of(a->change.schema.type);
+    const void *candidate = schema_unit_compile(a->candidate, &a->work.problem);
+    const void *stored = schema_unit_compile(a->stored, &a->work.problem);
+    int status = stored != NULL ? 0 : ERR_INVALID_SCHEMA;
+    if (status == 0 && levels[a->level].backward)
+        status = format->compare(candidate, stored, report_backward, op, &a->work);
+    if (status == 0 && levels[a->level].forward)
+        status = format->compare(stored, candidate, report_forward, op, &a->work);
+    if (status == 0 || a->result.problem_count > 0)
+        return 0;
+    return SCHEMA_OP_FAIL(op, ERR_INVALID_SCHEMA, "cannot compare the schema with version %d: %s",
+                          a->compared_version, a->work.problem.message);
+}
+
+/* ---- compatibility ---- */
+
+static int fail_too_large(struct schema_op *op)
+{
+    return SCHEMA_OP_FAIL(
+        op, ERR_INVALID_SCHEMA,
+        "with its direct and indirect references, a schema is limited to %d references and %d bytes",
+        SCHEMA_UNIT_REFERENCES_MAX, SCHEMA_UNIT_BYTES_MAX);
+}
+
+static int act_on_verdict(struct schema_op *op)
+{
+    struct schema_attempt *a = &op->attempt;
+    if (op->request.operation == REGISTRY_CHECK)
+        return 0;
+    if (a->result.problem_count == 0)
+        return schema_op_propose(op);
+    const char *text = a->problems[0];
+    for (size_t i = 1; i < a->result.problem_count && i < PROBLEMS_IN_MESSAGE; i++)
+        text = schema_op_print(op, "%s; %s", text, a->problems[i]);
+    return SCHEMA_OP_FAIL(op, ERR_INCOMPATIBLE_SCHEMA,
+                          "the schema is incompatible with an earlier schema of subject '%s': %s",
+                          op->request.subject, text);
+}
+
+/* Returns the newest version that remains to be compared, or NULL. */
+static const struct schema_version *next_version(struct schema_op *op)
+{
+    struct schema_attempt *a = &op->attempt;
+    const struct schema_subject *subject = schema_op_subject(op);
+    int32_t only = op->request.operation == REGISTRY_CHECK ? op->request.version : 0;
+    while (a->unvisited > 0) {
+        const struct schema_version *version = &subject->versions[--a->unvisited];
+        if (version->is_deleted || (only > 0 && version->version != only))
+            continue;
+        if (only != 0 || !levels[a->level].transitive)
+            a->unvisited = 0;
+        return version;
+    }
+    return NULL;
+}
+
+static int compare_next(struct schema_op *op)
+{
+    static const struct schema_problem other_type = {"$", "SCHEMA_TYPE_CHANGED", "the formats differ"};
+    struct schema_attempt *a = &op->attempt;
+    const struct metadata *m = schema_op_metadata(op);
+    if (metadata_schema_revision(m, op->request.subject) != a->change.revision)
+        return ERR_CONFLICT;
+    const struct schema_version *version = next_version(op);
+    if (version == NULL || a->result.problem_count > 0)
+        return act_on_verdict(op);
+    a->compared_version = version->version;
+    if (version->schema->type != a->change.schema.type) {
+        add_problem(op, &other_type, "compatible");
+        return act_on_verdict(op);
+    }
+    schema_unit_unref(a->stored);
+    a->stored = schema_compiler_get(op->session.service->schema_compiler, m, version->schema);
+    return a->stored != NULL ? schema_op_work(op, compare_job, compare_next) : fail_too_large(op);
+}
+
+static int start_comparing(struct schema_op *op)
+{
+    struct schema_attempt *a = &op->attempt;
+    const struct schema_subject *subject = schema_op_subject(op);
+    a->level = metadata_schema_compatibility(schema_op_metadata(op), op->request.subject);
+    a->unvisited = subject != NULL && a->level != SCHEMA_NONE ? subject->version_count : 0;
+    a->work.steps_left = COMPARE_STEPS;
+    return compare_next(op);
+}
+
+/* ---- the operations, once the candidate is compiled ---- */
+
+static int look_up(struct schema_op *op)
+{
+    const struct registry_request *q = &op->request;
+    const struct schema_version *version;
+    int status = schema_op_find(op, REGISTRY_LATEST, q->deleted, &version);
+    if (status != 0)
+        return status;
+    version = schema_subject_find(schema_op_subject(op), &op->attempt.change.schema, q->deleted);
+    if (version == NULL)
+        return SCHEMA_OP_FAIL(op, ERR_UNKNOWN_SCHEMA, "schema not found in subject '%s'", q->subject);
+    schema_op_add(op, q->subject, version, true);
+    return 0;
+}
+
+static int check(struct schema_op *op)
+{
+    const struct schema_version *version;
+    int status = op->request.version > 0 ? schema_op_find(op, op->request.version, false, &version) : 0;
+    return status != 0 ? status : start_comparing(op);
+}
+
+static int register_version(struct schema_op *op)
+{
+    const struct registry_request *q = &op->request;
+    const struct metadata *m = schema_op_metadata(op);
+    struct schema_change *change = &op->attempt.change;
+    const struct schema_version *existing =
+        schema_subject_find(schema_op_subject(op), &change->schema, false);
+    if (existing != NULL && (q->id == 0 || q->id == existing->schema->id) &&
+        (q->version <= 0 || q->version == existing->version)) {
+        schema_op_add(op, q->subject, existing, true);
+        return 0;
+    }
+    /* The stored text can be longer than the submitted one, and must respect the limits too. */
+    struct schema_unit *as_stored = schema_unit_create(m, &change->schema);
+    if (as_stored == NULL)
+        return fail_too_large(op);
+    schema_unit_unref(as_stored);
+
+    change->action = SCHEMA_REGISTER;
+    change->schema.id = q->id;
+    change->version = q->version > 0 ? q->version : 0;
+    /* An import copies a history unchecked. In the read-only modes, the controller rejects the change. */
+    return metadata_schema_mode(m, q->subject) == SCHEMA_READWRITE ? start_comparing(op)
+                                                                   : schema_op_propose(op);
+}
+
+static int on_compiled(struct schema_op *op)
+{
+    const struct metadata *m = schema_op_metadata(op);
+    struct schema_change *change = &op->attempt.change;
+    for (size_t i = 0; i < change->schema.reference_count; i++)
+        if (metadata_schema(m, change->schema.references[i].id) == NULL)
+            return ERR_CONFLICT;
+    change->revision = metadata_schema_revision(m, op->request.subject);
+    if (op->request.operation == REGISTRY_LOOK_UP)
+        return look_up(op);
+    return op->request.operation == REGISTRY_CHECK ? check(op) : register_version(op);
+}
+
+/* ---- references ---- */
+
+static bool has_size(const char *text, size_t max)
+{
+    return text != NULL && text[0] != '\0' && strlen(text) <= max;
+}
+
+static int resolve_reference(struct schema_op *op, const struct registry_reference *r,
+                             struct schema_reference *resolved)
+{
+    if (!has_size(r->name, SCHEMA_REFERENCE_NAME_MAX) || !has_size(r->subject, SCHEMA_SUBJECT_MAX))
+        return SCHEMA_OP_FAIL(op, ERR_INVALID_SCHEMA,
+                              "a reference needs a name of 1 to %d bytes and a subject of 1 to %d bytes",
+                              SCHEMA_REFERENCE_NAME_MAX, SCHEMA_SUBJECT_MAX);
+    int denial = schema_op_require(op, ACL_READ, r->subject);
+    if (denial != 0)
+        return denial;
+    const struct schema_subject *subject = metadata_schema_subject(schema_op_metadata(op), r->subject);
+    bool deleted = op->request.operation == REGISTRY_LOOK_UP && op->request.deleted;
+    const struct schema_version *version = r->version == REGISTRY_LATEST
+                                               ? schema_subject_latest(subject, false)
+                                               : schema_subject_version(subject, r->version, deleted);
+    if (version == NULL)
+        return SCHEMA_OP_FAIL(
+            op, ERR_INVALID_SCHEMA,
+            "reference '%s' names version %d of subject '%s', which does not exist; register it first",
+            r->name, r->version, r->subject);
+    if (version->schema->type != op->attempt.change.schema.type)
+        return SCHEMA_OP_FAIL(op, ERR_INVALID_SCHEMA, "reference '%s' names a schema of another format",
+                              r->name);
+    *resolved = (struct schema_reference){r->name, r->subject, version->version, version->schema->id};
+    return 0;
+}
+
+static int start_compiling(struct schema_op *op)
+{
+    struct schema_attempt *a = &op->attempt;
+    const struct registry_schema *schema = &op->request.schema;
+    struct schema_reference *references = schema_op_alloc(op, schema->reference_count * sizeof(*references));
+    int status = 0;
+    for (size_t i = 0; i < schema->reference_count && status == 0; i++)
+        status = resolve_reference(op, &schema->references[i], &references[i]);
+    if (status != 0)
+        return status;
+    a->change.schema.references = references;
+    a->change.schema.reference_count = schema->reference_count;
+    a->candidate = schema_unit_create(schema_op_metadata(op), &a->change.schema);
+    if (a->candidate == NULL)
+        return fail_too_large(op);
+    /* Errors and verdicts also reveal the fields of indirect references. */
+    const struct schema_reference *r;
+    for (size_t i = 0; status == 0 && (r = schema_unit_reference(a->candidate, i)) != NULL; i++)
+        status = schema_op_require(op, ACL_READ, r->subject);
+    return status != 0 ? status : schema_op_work(op, compile_job, on_compiled);
+}
+
+int schema_op_examine(struct schema_op *op)
+{
+    const struct registry_schema *schema = &op->request.schema;
+    enum schema_type type = SCHEMA_AVRO;
+    while (schema->format != NULL && strcmp(schema->format, schema_format_of(type)->name) != 0)
+        if (++type == SCHEMA_TYPES)
+            return SCHEMA_OP_FAIL(op, ERR_INVALID_SCHEMA, "unknown schema type; use AVRO, PROTOBUF or JSON");
+    if (schema->size == 0 || schema->size > SCHEMA_TEXT_MAX ||
+        schema->reference_count > SCHEMA_REFERENCES_MAX)
+        return SCHEMA_OP_FAIL(op, ERR_INVALID_SCHEMA, "a schema has 1 to %d bytes and at most %d references",
+                              SCHEMA_TEXT_MAX, SCHEMA_REFERENCES_MAX);
+    op->attempt.change.schema =
+        (struct schema_meta){.type = type, .text = schema->text, .size = schema->size};
+    return schema_op_await_turn(op, start_compiling);
+}

@@ -1,0 +1,384 @@
+/* Admits the registry's operations and runs their steps.
+ *
+ * One operation at a time uses a worker thread, so schemas cannot occupy the threads that storage needs, and
+ * only one submitted schema is in memory in compiled form. */
+#include "node/base/assert.h"
+#include "node/base/memory.h"
+#include "node/service/access/access.h"
+#include "node/service/metadata_view.h"
+#include "node/service/schemas/operation.h"
+#include <stdlib.h>
+
+enum { OPERATIONS_MAX = 1024, SUBMITTED_BYTES_MAX = 32 << 20, TIMEOUT_MS = 30 * 1000 };
+
+struct registry {
+    struct service *service;
+    size_t operations, submitted_bytes;
+    struct list turns; /* The first operation has the turn, and the others wait for it. */
+    bool is_stopping;
+    void (*stopped)(void *data);
+    void *stopped_data;
+    struct env_task stop_task;
+    uint64_t incompatible, conflicts;
+    struct metric schemas_metric, subjects_metric, bytes_metric, operations_metric, incompatible_metric,
+        conflicts_metric;
+};
+
+enum { NEEDS_SUBJECT = 1, NEEDS_VERSION = 2 };
+
+static const struct kind {
+    schema_step *start;
+    enum acl_operation right; /* On the subject, or else on the cluster. 0 if `start` checks each subject. */
+    unsigned needs;
+    const char *change; /* The name in the audit log. */
+} kinds[] = {
+    [REGISTRY_REGISTER] = {schema_op_examine, ACL_WRITE, NEEDS_SUBJECT, "register-schema"},
+    [REGISTRY_LOOK_UP] = {schema_op_examine, ACL_READ, NEEDS_SUBJECT, NULL},
+    [REGISTRY_CHECK] = {schema_op_examine, ACL_READ, NEEDS_SUBJECT, NULL},
+    [REGISTRY_READ_VERSION] = {schema_op_read_version, ACL_READ, NEEDS_SUBJECT | NEEDS_VERSION, NULL},
+    [REGISTRY_READ_ID] = {.start = schema_op_read_id},
+    [REGISTRY_LIST_SUBJECTS] = {.start = schema_op_list},
+    [REGISTRY_LIST_VERSIONS] = {schema_op_list_versions, ACL_DESCRIBE, NEEDS_SUBJECT, NULL},
+    [REGISTRY_LIST_SCHEMAS] = {.start = schema_op_list},
+    [REGISTRY_LIST_USES] = {.start = schema_op_list_uses},
+    [REGISTRY_LIST_REFERRERS] = {schema_op_list_referrers, ACL_DESCRIBE, NEEDS_SUBJECT | NEEDS_VERSION, NULL},
+    [REGISTRY_DELETE_VERSION] = {schema_op_delete_version, ACL_DELETE, NEEDS_SUBJECT | NEEDS_VERSION,
+                                 "delete-schema-version"},
+    [REGISTRY_DELETE_SUBJECT] = {schema_op_delete_subject, ACL_DELETE, NEEDS_SUBJECT,
+                                 "delete-schema-subject"},
+    [REGISTRY_GET_COMPATIBILITY] = {schema_op_get_setting, ACL_DESCRIBE_CONFIGS, 0, NULL},
+    [REGISTRY_GET_MODE] = {schema_op_get_setting, ACL_DESCRIBE_CONFIGS, 0, NULL},
+    [REGISTRY_SET_COMPATIBILITY] = {schema_op_set_setting, ACL_ALTER_CONFIGS, 0, "set-schema-compatibility"},
+    [REGISTRY_SET_MODE] = {schema_op_set_setting, ACL_ALTER_CONFIGS, 0, "set-schema-mode"},
+};
+
+static void conclude(struct schema_op *op, int status);
+
+static void run(struct schema_op *op, schema_step *step)
+{
+    if (op->registry->is_stopping)
+        conclude(op, ERR_SHUTTING_DOWN);
+    else if (env_now_ns(op->session.service->env) > op->deadline_ns)
+        conclude(op, ERR_TIMED_OUT);
+    else
+        conclude(op, step(op));
+}
+
+static void on_task(struct env_task *task)
+{
+    struct schema_op *op = container_of(task, struct schema_op, task);
+    run(op, op->next);
+}
+
+/* ---- worker threads ---- */
+
+static void on_stopped(struct env_task *task)
+{
+    struct registry *r = container_of(task, struct registry, stop_task);
+    r->stopped(r->stopped_data);
+}
+
+static void pass_turn(struct registry *r)
+{
+    if (!list_empty(&r->turns))
+        env_defer(r->service->env, &LIST_ITEM(list_first(&r->turns), struct schema_op, node)->task, on_task);
+    else if (r->is_stopping)
+        env_defer(r->service->env, &r->stop_task, on_stopped);
+}
+
+static void end_turn(struct schema_op *op)
+{
+    schema_unit_unref(op->attempt.candidate);
+    schema_unit_unref(op->attempt.stored);
+    op->attempt.candidate = op->attempt.stored = NULL;
+    if (list_first(&op->registry->turns) == &op->node) {
+        list_remove(&op->node);
+        pass_turn(op->registry);
+    }
+}
+
+int schema_op_await_turn(struct schema_op *op, schema_step *next)
+{
+    op->next = next;
+    list_push(&op->registry->turns, &op->node);
+    if (list_first(&op->registry->turns) == &op->node)
+        pass_turn(op->registry);
+    return SCHEMA_OP_PENDING;
+}
+
+static void run_job(struct env_work *job)
+{
+    struct schema_op *op = container_of(job, struct schema_op, job);
+    op->job_status = op->job_step(op);
+}
+
+static void on_job_done(struct env_work *job)
+{
+    struct schema_op *op = container_of(job, struct schema_op, job);
+    if (op->job_status == 0 && op->next != NULL)
+        run(op, op->next);
+    else
+        conclude(op, op->job_status);
+}
+
+int schema_op_work(struct schema_op *op, schema_step *job, schema_step *next)
+{
+    ASSERT(list_first(&op->registry->turns) == &op->node);
+    op->job_step = job;
+    op->next = next;
+    env_work(op->session.service->env, &op->job, run_job, on_job_done);
+    return SCHEMA_OP_PENDING;
+}
+
+/* ---- the controller ---- */
+
+static void on_proposed(struct cluster_op *proposal)
+{
+    struct schema_op *op = proposal->data;
+    struct schema_attempt *a = &op->attempt;
+    int status = proposal->status;
+    if (status == 0 && a->change.action == SCHEMA_REGISTER) {
+        a->change.schema.id = proposal->schema_id;
+        a->change.version = proposal->schema_version;
+        schema_op_add(op, op->request.subject,
+                      &(struct schema_version){a->change.version, false, &a->change.schema}, true);
+    } else if (status == ERR_PERMISSION || status == ERR_EXISTS) {
+        status = schema_op_reject(op, REGISTRY_NOT_PERMITTED, proposal->message);
+    } else if (status == ERR_IN_USE) {
+        status = schema_op_reject(op, REGISTRY_REFERENCED, proposal->message);
+    } else if (status == ERR_UNSAFE) {
+        status = schema_op_reject(op, REGISTRY_NOT_SOFT_DELETED, proposal->message);
+    } else if (proposal->message[0] != '\0') {
+        a->result.message = proposal->message;
+    }
+    conclude(op, status);
+}
+
+int schema_op_propose(struct schema_op *op)
+{
+    end_turn(op);
+    op->has_proposed = true;
+    op->proposal = (struct cluster_op){.data = op, .cb = on_proposed};
+    op->attempt.change.subject = op->request.subject;
+    cluster_change_schemas(op->session.service->cluster, &op->attempt.change, &op->proposal);
+    return SCHEMA_OP_PENDING;
+}
+
+static void on_caught_up(struct admin_req *req, int status)
+{
+    struct schema_op *op = req->data;
+    op->has_caught_up = true;
+    if (status == 0)
+        run(op, kinds[op->request.operation].start);
+    else
+        conclude(op, SCHEMA_OP_FAIL(op, status, "cannot reach the controller: %s", error_text(status)));
+}
+
+static int catch_up(struct schema_op *op)
+{
+    op->catch_up.data = op;
+    admin_catch_up(&op->session, &op->catch_up, on_caught_up);
+    return SCHEMA_OP_PENDING;
+}
+
+/* ---- the life cycle of an operation ---- */
+
+/* Frees the attempt's resources, and leaves an empty attempt. */
+static void reset_attempt(struct schema_op *op)
+{
+    struct schema_attempt *a = &op->attempt;
+    end_turn(op);
+    arena_close(&a->arena);
+    bytes_close(&a->entries);
+    bytes_close(&a->text);
+    bytes_close(&a->serialized);
+    *a = (struct schema_attempt){0};
+    arena_init(&a->arena, SIZE_MAX);
+    op->has_proposed = false;
+}
+
+static const char *describe_change(struct schema_op *op)
+{
+    const struct schema_change *change = &op->attempt.change;
+    const char *permanent = op->request.permanent ? "permanent=true" : "permanent=false";
+    switch (op->request.operation) {
+    case REGISTRY_REGISTER:
+        return change->schema.id == 0
+                   ? ""
+                   : schema_op_print(op, "version=%d id=%d", change->version, change->schema.id);
+    case REGISTRY_DELETE_VERSION:
+        return schema_op_print(op, "version=%d %s", change->version, permanent);
+    case REGISTRY_DELETE_SUBJECT:
+        return permanent;
+    default:
+        return op->request.setting != NULL ? op->request.setting : "default";
+    }
+}
+
+static void audit(struct schema_op *op, int status)
+{
+    const char *change = kinds[op->request.operation].change, *subject = op->request.subject;
+    if (op->has_proposed || status == ERR_INCOMPATIBLE_SCHEMA)
+        access_change_end(access_change_begin(&op->session, change, subject != NULL ? "schema" : "cluster",
+                                              subject, describe_change(op)),
+                          status);
+}
+
+static void finish(struct schema_op *op, int status)
+{
+    struct schema_attempt *a = &op->attempt;
+    struct registry_entry *entries = (struct registry_entry *)a->entries.data;
+    a->result.status = status;
+    a->result.entries = entries;
+    a->result.count = status == 0 ? a->entries.size / sizeof(*entries) : 0;
+    a->result.problems = a->problems;
+    if (a->result.message == NULL)
+        a->result.message = status != 0 ? error_text(status) : "";
+    if (a->result.count == 1 && a->serialized.size > 0) {
+        entries->schema.size = a->serialized.size;
+        bytes_put_u8(&a->serialized, 0);
+        entries->schema.text = (const char *)a->serialized.data;
+    }
+    audit(op, status);
+    op->registry->incompatible += status == ERR_INCOMPATIBLE_SCHEMA;
+    op->cb(op->data, &a->result);
+    op->registry->operations--;
+    op->registry->submitted_bytes -= op->request.schema.size;
+    reset_attempt(op);
+    free(op);
+}
+
+static void conclude(struct schema_op *op, int status)
+{
+    bool is_missing = status == ERR_UNKNOWN_SCHEMA || status == ERR_UNKNOWN_SCHEMA_SUBJECT ||
+                      status == ERR_UNKNOWN_SCHEMA_VERSION;
+    if (status == ERR_CONFLICT) {
+        op->registry->conflicts++;
+        reset_attempt(op);
+        run(op, kinds[op->request.operation].start);
+    } else if (is_missing && !op->has_caught_up) {
+        reset_attempt(op);
+        run(op, catch_up);
+    } else if (status != SCHEMA_OP_PENDING) {
+        finish(op, status);
+    }
+}
+
+static bool is_valid_subject(const char *name)
+{
+    size_t size = 0;
+    while ((unsigned char)name[size] >= ' ' && name[size] != 0x7f)
+        size++;
+    return name[size] == '\0' && size > 0 && size <= SCHEMA_SUBJECT_MAX && strcmp(name, ACL_WILDCARD) != 0;
+}
+
+static int admit(struct schema_op *op)
+{
+    const struct registry_request *q = &op->request;
+    const struct kind *kind = &kinds[q->operation];
+    if (q->subject != NULL ? kind->right != 0 && !is_valid_subject(q->subject)
+                           : (kind->needs & NEEDS_SUBJECT) != 0)
+        return schema_op_reject(op, REGISTRY_INVALID_SUBJECT,
+                                "a subject has 1 to 255 bytes, has no control characters, and is not *");
+    if (q->version < REGISTRY_LATEST || (q->version == 0 && (kind->needs & NEEDS_VERSION)))
+        return schema_op_reject(op, REGISTRY_INVALID_VERSION, "a version is a positive number or 'latest'");
+    int denial = kind->right != 0 ? schema_op_require(op, kind->right, q->subject) : 0;
+    if (denial != 0)
+        return denial;
+    if (op->registry->operations > OPERATIONS_MAX || op->registry->submitted_bytes > SUBMITTED_BYTES_MAX)
+        return ERR_OVERLOADED;
+    bool is_immutable = q->operation == REGISTRY_READ_ID ||
+                        (q->operation == REGISTRY_READ_VERSION && q->version != REGISTRY_LATEST);
+    return is_immutable && cluster_metadata_loaded(op->session.service->cluster) ? kind->start(op)
+                                                                                 : catch_up(op);
+}
+
+void registry_submit(const struct session *session, const struct registry_request *request, registry_cb cb,
+                     void *data)
+{
+    struct service *s = session->service;
+    struct schema_op *op = memory_alloc(sizeof(*op));
+    *op = (struct schema_op){.session = *session,
+                             .request = *request,
+                             .registry = s->registry,
+                             .cb = cb,
+                             .data = data,
+                             .deadline_ns = env_now_ns(s->env) + TIMEOUT_MS * UINT64_C(1000000),
+                             .next = admit};
+    arena_init(&op->attempt.arena, SIZE_MAX);
+    s->registry->operations++;
+    s->registry->submitted_bytes += request->schema.size;
+    env_defer(s->env, &op->task, on_task);
+}
+
+/* ---- the registry ---- */
+
+static double read_metadata(const struct registry *r, size_t (*read)(const struct metadata *m))
+{
+    return r->is_stopping || r->service->cluster == NULL ? 0 : (double)read(view_metadata(r->service));
+}
+
+static double read_schemas(void *data)
+{
+    return read_metadata(data, metadata_schema_count);
+}
+
+static double read_subjects(void *data)
+{
+    return read_metadata(data, metadata_schema_subject_count);
+}
+
+static double read_bytes(void *data)
+{
+    return read_metadata(data, metadata_schema_bytes);
+}
+
+static double read_operations(void *data)
+{
+    const struct registry *r = data;
+    return (double)r->operations;
+}
+
+struct registry *registry_create(struct service *s)
+{
+    struct registry *r = memory_zalloc(sizeof(*r));
+    r->service = s;
+    list_init(&r->turns);
+    metrics_add_gauge(s->metrics, &r->schemas_metric, "flotilla_schemas", "Distinct schemas in the registry.",
+                      "", read_schemas, r);
+    metrics_add_gauge(s->metrics, &r->subjects_metric, "flotilla_schema_subjects",
+                      "Subjects in the schema registry.", "", read_subjects, r);
+    metrics_add_gauge(s->metrics, &r->bytes_metric, "flotilla_schema_registry_bytes",
+                      "Size of the schema registry, which is limited to 16 MiB.", "", read_bytes, r);
+    metrics_add_gauge(s->metrics, &r->operations_metric, "flotilla_schema_operations",
+                      "Operations of the schema registry in progress.", "", read_operations, r);
+    metrics_add_counter(s->metrics, &r->incompatible_metric, "flotilla_schema_incompatible_total",
+                        "Registrations rejected because the schema was incompatible.", "", &r->incompatible);
+    metrics_add_counter(s->metrics, &r->conflicts_metric, "flotilla_schema_conflicts_total",
+                        "Times that an operation started again because its subject had changed.", "",
+                        &r->conflicts);
+    return r;
+}
+
+void registry_stop(struct registry *r, void (*stopped)(void *data), void *data)
+{
+    r->is_stopping = true;
+    r->stopped = stopped;
+    r->stopped_data = data;
+    if (r->operations == 0)
+        stopped(data);
+    else if (list_empty(&r->turns))
+        pass_turn(r);
+}
+
+void registry_destroy(struct registry *r)
+{
+    ASSERT(r->operations == 0);
+    metrics_remove(&r->schemas_metric);
+    metrics_remove(&r->subjects_metric);
+    metrics_remove(&r->bytes_metric);
+    metrics_remove(&r->operations_metric);
+    metrics_remove(&r->incompatible_metric);
+    metrics_remove(&r->conflicts_metric);
+    free(r);
+}
