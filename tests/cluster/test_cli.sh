@@ -153,9 +153,9 @@ expect 0 '^\[\]$' flotilla group members solo --json
 expect 0 'deleted solo' flotilla group delete solo
 expect 1 'unknown group.*group list' flotilla group describe solo
 
-expect 0 'already at feature level 9' flotilla cluster upgrade
-expect 0 '"previous_feature_level":9,"feature_level":9,"dry_run":true' flotilla cluster upgrade --dry-run --json
-expect 0 '"max_feature_level":9.*"feature_level":9' flotilla cluster status --json
+expect 0 'already at feature level 10' flotilla cluster upgrade
+expect 0 '"previous_feature_level":10,"feature_level":10,"dry_run":true' flotilla cluster upgrade --dry-run --json
+expect 0 '"max_feature_level":10.*"feature_level":10' flotilla cluster status --json
 expect 0 'changed 2 cluster-wide defaults' flotilla cluster config set log.roll.ms=86400000 num.partitions=4
 expect 0 '"log.roll.ms":\{"value":"86400000","set":true' flotilla cluster config get log.roll.ms --json
 expect 0 'segment.ms +86400000 +cluster' flotilla topic describe orders
