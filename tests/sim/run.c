@@ -22,6 +22,7 @@
 #include "tests/sim/faults/upgrader.h"
 #include "tests/sim/membership/cluster_operator.h"
 #include "tests/sim/queues/queue_workload.h"
+#include "tests/sim/schemas/schema_workload.h"
 #include "tests/sim/security/access_workload.h"
 #include "tests/sim/subjects/subject_workload.h"
 #include "tests/sim/transactions/transaction_workload.h"
@@ -66,6 +67,7 @@ struct run {
     struct queue_workload *queues;          /* NULL if the run has no queues. */
     struct webhook_workload *webhooks;      /* NULL if the run has no webhooks. */
     struct subject_workload *subjects;      /* NULL if the run has no subjects. */
+    struct schema_workload *schemas;        /* NULL if the run has no schemas. */
     struct txn_workload *transactions;      /* NULL if the run has no transactions. */
     struct compaction_workload *compaction; /* NULL if the run has no compacted topic. */
     struct api_workload *api;               /* NULL if the run does not use the HTTP API. */
@@ -103,6 +105,7 @@ static bool step(struct run *r)
     queue_workload_step(r->queues);
     webhook_workload_step(r->webhooks);
     subject_workload_step(r->subjects);
+    schema_workload_step(r->schemas);
     txn_workload_step(r->transactions);
     compaction_workload_step(r->compaction);
     api_workload_step(r->api);
@@ -179,6 +182,13 @@ static bool has_subjects(const struct run_options *o)
     const sabotage_mask own =
         SABOTAGE_BIT(SABOTAGE_INTEREST_NOT_RESENT) | SABOTAGE_BIT(SABOTAGE_GROUP_SERVED_TWICE);
     return o->sabotage != 0 || o->guards_off != 0 ? (o->sabotage & own) != 0 : o->seed % 5 >= 3;
+}
+
+/* Returns true if the run has schemas, as two sevenths of those without a deliberate bug do. */
+static bool has_schemas(const struct run_options *o)
+{
+    const sabotage_mask own = SABOTAGE_BIT(SABOTAGE_SCHEMA_REVISION_IGNORED);
+    return o->sabotage != 0 || o->guards_off != 0 ? (o->sabotage & own) != 0 : o->seed % 7 < 2;
 }
 
 /* Returns true if the run has transactions. By default, they are in half of the runs that have neither a
@@ -587,6 +597,8 @@ static void run_faults(struct run *r)
     webhook_workload_start(r->webhooks);
     if (has_subjects(r->options))
         r->subjects = subject_workload_create(&r->cluster, &r->history);
+    if (has_schemas(r->options))
+        r->schemas = schema_workload_create(&r->cluster, &r->history);
     txn_workload_start(r->transactions);
     access_workload_start(&r->security);
     nemesis_init(&r->nemesis, &r->cluster, &r->workload, r->faults, r->options->profile, r->scenario);
@@ -644,6 +656,7 @@ static void heal(struct run *r)
     queue_workload_end(r->queues);
     webhook_workload_end(r->webhooks);
     subject_workload_end(r->subjects);
+    schema_workload_end(r->schemas);
     txn_workload_end(r->transactions);
 }
 
@@ -683,6 +696,7 @@ static void converge(struct run *r)
                  webhook_workload_is_settled(r->webhooks, why, sizeof(why)) &&
                  subject_workload_is_settled(r->subjects, why, sizeof(why)) &&
                  checks_converged(&r->checks, why, sizeof(why)) &&
+                 schema_workload_is_settled(r->schemas, why, sizeof(why)) &&
                  placement_checks_settled(&r->placement_checks, why, sizeof(why)) &&
                  metadata_checks_listeners_published(&r->metadata_checks, why, sizeof(why)) &&
                  workload_kafka_is_idle(&r->workload, why, sizeof(why)) &&
