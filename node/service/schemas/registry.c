@@ -7,6 +7,7 @@
 #include "node/service/access/access.h"
 #include "node/service/metadata_view.h"
 #include "node/service/schemas/operation.h"
+#include "proto/util/units.h"
 #include <stdlib.h>
 
 enum { OPERATIONS_MAX = 1024, SUBMITTED_BYTES_MAX = 32 << 20, TIMEOUT_MS = 30 * 1000 };
@@ -266,10 +267,7 @@ static void conclude(struct schema_op *op, int status)
 
 static bool is_valid_subject(const char *name)
 {
-    size_t size = 0;
-    while ((unsigned char)name[size] >= ' ' && name[size] != 0x7f)
-        size++;
-    return name[size] == '\0' && size > 0 && size <= SCHEMA_SUBJECT_MAX && strcmp(name, ACL_WILDCARD) != 0;
+    return schema_subject_name_is_valid(name) && strcmp(name, ACL_WILDCARD) != 0;
 }
 
 static int admit(struct schema_op *op)
@@ -303,7 +301,7 @@ void registry_submit(const struct session *session, const struct registry_reques
                              .registry = s->registry,
                              .cb = cb,
                              .data = data,
-                             .deadline_ns = env_now_ns(s->env) + TIMEOUT_MS * UINT64_C(1000000),
+                             .deadline_ns = env_now_ns(s->env) + TIMEOUT_MS * NS_PER_MS,
                              .next = admit};
     arena_init(&op->attempt.arena, SIZE_MAX);
     s->registry->operations++;

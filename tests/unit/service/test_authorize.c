@@ -4,6 +4,7 @@
 #include "node/service/access/access.h"
 #include "node/service/access/authorize.h"
 #include "node/service/admin/admin.h"
+#include "node/service/schemas/registry.h"
 #include "proto/batch.h"
 #include "proto/error.h"
 #include "proto/kafka/errors.h"
@@ -201,6 +202,25 @@ static void test_audit_has_a_later_use_if_the_first_one_was_dropped(void **state
 static int call_as_admin(uint16_t type, const ProtobufCMessageDescriptor *descriptor, const char *text)
 {
     return client_call_status(&node.admin, type, native_message_from_text(&arena, descriptor, text, NULL));
+}
+
+static void expect_success(void *data, const struct registry_result *result)
+{
+    (void)data;
+    assert_int_equal(result->status, 0);
+}
+
+static void test_audit_has_a_schema_only_when_it_is_new(void **state)
+{
+    (void)state;
+    const struct registry_request request = {REGISTRY_REGISTER, "s",
+                                             .schema = {.text = "\"int\"", .size = 5}};
+    access_node_add_rule(&node, alice_may(ACL_WRITE, ACL_SCHEMA, "s"));
+    for (int i = 0; i < 2; i++) {
+        registry_submit(&alice, &request, expect_success, NULL);
+        assert_int_equal(count_audited("\"register-schema\"", ""), 1);
+    }
+    assert_int_equal(count_audited("\"alice\"", "\"name\":\"s\",\"detail\":\"version=1 id=1\""), 1);
 }
 
 static void test_audit_has_the_outcome_of_changes(void **state)
@@ -433,6 +453,7 @@ int main(void)
         TEST(test_permissive_mode_records_a_denial_without_applying_it),
         TEST(test_audit_has_every_denial_and_the_first_allowed_use),
         TEST(test_audit_has_a_later_use_if_the_first_one_was_dropped),
+        TEST(test_audit_has_a_schema_only_when_it_is_new),
         TEST(test_audit_has_the_outcome_of_changes),
         TEST(test_explanation_names_the_cause),
         TEST(test_explanation_rejects_invalid_requests),

@@ -29,7 +29,6 @@ struct schema_tables {
 /* ---- schema_tables.c ---- */
 
 bool schema_equals(const struct schema_meta *a, const struct schema_meta *b);
-bool schema_subject_name_is_valid(const char *name);
 /* Returns false if the version that `reference` names is missing or has another schema. */
 bool schema_reference_holds(const struct metadata *m, const struct schema_reference *reference);
 

@@ -94,6 +94,7 @@ size_t metadata_schema_count(const struct metadata *m);
 /* Returns an upper bound on the size of all schemas, subjects and versions in a snapshot. */
 size_t metadata_schema_bytes(const struct metadata *m);
 
+bool schema_subject_name_is_valid(const char *name);
 const struct schema_subject *metadata_schema_subject(const struct metadata *m, const char *name);
 /* Iterate over the subjects in name order. */
 size_t metadata_schema_subject_count(const struct metadata *m);
