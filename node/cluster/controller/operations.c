@@ -578,7 +578,8 @@ void cluster_change_access(struct cluster *c, struct cluster_op *op, const Floti
           memory_zalloc(sizeof(struct operation)));
 }
 
-void cluster_change_schemas(struct cluster *c, const struct schema_change *change, struct cluster_op *op)
+void cluster_change_schemas(struct cluster *c, struct cluster_op *op, const struct schema_change *change,
+                            uint64_t timeout_ms, void (*cb)(struct cluster_op *op))
 {
     Flotilla__ControllerRequest request = FLOTILLA__CONTROLLER_REQUEST__INIT;
     Flotilla__ChangeSchemas body = FLOTILLA__CHANGE_SCHEMAS__INIT;
@@ -594,7 +595,8 @@ void cluster_change_schemas(struct cluster *c, const struct schema_change *chang
     body.force = change->force;
     request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_CHANGE_SCHEMAS;
     request.change_schemas = &body;
-    begin(c, op, OPERATION_CHANGE_SCHEMAS, "", &request, 0, op->cb, memory_zalloc(sizeof(struct operation)));
+    begin(c, op, OPERATION_CHANGE_SCHEMAS, "", &request, timeout_ms, cb,
+          memory_zalloc(sizeof(struct operation)));
     arena_close(&arena);
 }
 

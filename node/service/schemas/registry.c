@@ -159,9 +159,9 @@ int schema_op_propose(struct schema_op *op)
 {
     end_turn(op);
     op->has_proposed = true;
-    op->proposal = (struct cluster_op){.data = op, .cb = on_proposed};
+    op->proposal = (struct cluster_op){.data = op};
     op->attempt.change.subject = op->request.subject;
-    cluster_change_schemas(op->session.service->cluster, &op->attempt.change, &op->proposal);
+    cluster_change_schemas(op->session.service->cluster, &op->proposal, &op->attempt.change, 0, on_proposed);
     return SCHEMA_OP_PENDING;
 }
 
