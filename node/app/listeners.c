@@ -92,9 +92,15 @@ static struct http_options api_options(struct node *n)
 {
     return (struct http_options){.handler = endpoints_handle,
                                  .data = &n->endpoints,
-                                 .writable_prefix = API_PREFIX,
+                                 .is_writable = endpoints_is_writable,
                                  .streams_max = 3 * http_connections_max(n) / 16,
                                  .connections_max = http_connections_max(n)};
+}
+
+static bool is_any_path(const char *path)
+{
+    (void)path;
+    return true;
 }
 
 static struct http_options sqs_options(struct node *n)
@@ -103,7 +109,7 @@ static struct http_options sqs_options(struct node *n)
     return (struct http_options){.handler = sqs_server_handle,
                                  .data = &n->sqs,
                                  .metrics = &n->metrics,
-                                 .writable_prefix = "",
+                                 .is_writable = is_any_path,
                                  .body_max_bytes = SQS_REQUEST_MAX_BYTES,
                                  .bodies_max_bytes = n->config.requests_bytes / 2 / count,
                                  .connections_max = sqs_connections_max(n)};

@@ -386,6 +386,8 @@ static void print_protocol_urls(const struct local_cluster *c)
                     offsetof(struct local_node, sqs_port));
     print_addresses(c, "NATS_URL", c->secure ? "tls://" ADMIN_LOGIN : "nats://",
                     offsetof(struct local_node, nats_port));
+    print_addresses(c, "SCHEMA_REGISTRY_URL", c->secure ? "https://" ADMIN_LOGIN : "http://",
+                    offsetof(struct local_node, http_port));
 }
 
 /* Leaves only the nodes that a client can connect to. Their positions no longer match their ids. */

@@ -1,6 +1,7 @@
 /* Routes the requests of the HTTP port, and handles /livez, /readyz, /metrics and /crl/. */
 #include "node/frontend/http/endpoints.h"
 #include "node/base/memory.h"
+#include "node/frontend/http/registry/confluent.h"
 #include "node/service/access/authorize.h"
 #include "node/service/metadata_view.h"
 #include "proto/error.h"
@@ -101,7 +102,7 @@ static bool serve_crl(struct endpoints *e, const struct http_request *request, s
 
 static bool serve_api(struct endpoints *e, const struct http_request *request, struct http_response *response)
 {
-    return api_handle(&e->api, request, response);
+    return api_handle(&e->api, &api_v1, request, response);
 }
 
 static bool serve_openapi(struct endpoints *e, const struct http_request *request,
@@ -130,8 +131,8 @@ static bool serve_not_found(struct endpoints *e, const struct http_request *requ
     (void)e;
     (void)request;
     response->status = 404;
-    add_text(response,
-             "not found; this port serves /, /livez, /readyz, /metrics, /crl/, /v1/ and /openapi.json\n");
+    add_text(response, "not found; this port serves /, /livez, /readyz, /metrics, /crl/, /subjects, /v1/ and "
+                       "/openapi.json\n");
     return true;
 }
 
@@ -204,16 +205,24 @@ static bool route_matches(const struct http_route *route, const char *path)
     return strncmp(route->path, path, size) == 0 && (is_prefix || path[size] == '\0');
 }
 
+bool endpoints_is_writable(const char *path)
+{
+    return strncmp(path, API_PREFIX, strlen(API_PREFIX)) == 0 || confluent_has_path(path);
+}
+
 bool endpoints_handle(void *data, const struct http_request *request, struct http_response *response)
 {
+    struct endpoints *e = data;
+    if (confluent_has_path(request->path))
+        return api_handle(&e->api, &confluent_dialect, request, response);
     const struct http_route *route = routes;
     while (!route_matches(route, request->path))
         route++;
     if (!route->is_public && !response->is_admitted) {
-        enum verdict verdict = admit(data, request, response);
+        enum verdict verdict = admit(e, request, response);
         if (verdict != ADMITTED)
             return verdict == REJECTED;
         response->is_admitted = true;
     }
-    return route->handler(data, request, response);
+    return route->handler(e, request, response);
 }

@@ -1,6 +1,6 @@
-/* The paths of the HTTP port: /livez, /readyz, /metrics, /crl/, the API (api/api.h) and the console. They run
- * on the node's event loop. With access control, every path except the two health checks, the signed
- * revocation lists, the console's files and the API's description requires a login. */
+/* The paths of the HTTP port: /livez, /readyz, /metrics, /crl/, the API (api/api.h), the schema registry and
+ * the console. They run on the node's event loop. With access control, every path except the two health
+ * checks, the signed revocation lists, the console's files and the API's description requires a login. */
 #ifndef FRONTEND_HTTP_ENDPOINTS_H
 #define FRONTEND_HTTP_ENDPOINTS_H
 
@@ -19,8 +19,10 @@ struct endpoints {
     bool stopping;
 };
 
-/* Enumerates the paths that are served, from index 0 until the result is NULL. */
+/* Enumerates the paths apart from the registry's, from index 0 until the result is NULL. */
 const char *endpoints_path(size_t index);
+/* Implements http_options.is_writable. */
+bool endpoints_is_writable(const char *path);
 /* Implements http_options.handler. `data` is the struct endpoints. */
 bool endpoints_handle(void *data, const struct http_request *request, struct http_response *response);
 

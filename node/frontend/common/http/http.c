@@ -105,7 +105,7 @@ struct http_call {
     bool continues; /* True if another part follows the body; see http_continue. */
     bool is_canceled;
     size_t sent_bytes;     /* The part of a stream's body that libmicrohttpd has taken. */
-    bool is_writable;      /* See http_options.writable_prefix. */
+    bool is_writable;      /* See http_options.is_writable. */
     size_t received_bytes; /* The size of the body so far, including discarded bytes. */
     struct http_response response;
     size_t held_bytes;
@@ -702,8 +702,7 @@ static struct http_call *call_create(struct http *h, struct MHD_Connection *conn
     struct http_call *call = memory_zalloc(sizeof(*call) + header_count * sizeof(call->headers[0]));
     call->request.headers = call->headers;
     MHD_get_connection_values(connection, MHD_HEADER_KIND, add_header, &call->request);
-    const char *prefix = h->options.writable_prefix;
-    call->is_writable = prefix != NULL && strncmp(path, prefix, strlen(prefix)) == 0;
+    call->is_writable = h->options.is_writable != NULL && h->options.is_writable(path);
     call->response.resume = resume_call;
     call->request.connection = &client_of(connection)->connection;
     call->request.method = method;

@@ -44,7 +44,7 @@ struct http_request {
     struct http_parameter
         *headers; /* All headers in the client's order and spelling, including repeated ones. */
     unsigned header_count;
-    struct bytes body;         /* Empty unless the path begins with http_options.writable_prefix. */
+    struct bytes body;         /* Empty unless http_options.is_writable accepts the path. */
     int body_status;           /* 0, or ERR_TOO_LARGE or ERR_OVERLOADED if the body was discarded. */
     char peer[HTTP_PEER_SIZE]; /* The client's address, in the form of env_stream_peer. */
     const struct endpoint *listener;
@@ -87,8 +87,9 @@ struct http_options {
      * again: immediately, in a later loop iteration, or after http_resume. */
     bool (*handler)(void *data, const struct http_request *request, struct http_response *response);
     void *data;
-    /* Paths with this prefix accept every method and a body. Others accept only GET and HEAD. May be NULL. */
-    const char *writable_prefix;
+    /* Returns true if a path accepts every method and a body. Others accept only GET and HEAD. Runs on the
+     * HTTP thread. May be NULL. */
+    bool (*is_writable)(const char *path);
     size_t body_max_bytes; /* Limit on the body of a request. 0 selects 2 MiB. */
     /* Limit on all request bodies in memory, which is raised to at least 16 MiB. A body of up to 16 KiB is
      * always accepted, so clients that send large ones slowly cannot block the others. */

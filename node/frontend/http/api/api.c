@@ -14,6 +14,7 @@
 /* A request in progress. */
 struct api_request {
     struct api *api;
+    const struct api_dialect *dialect;
     const struct api_operation *operation;
     struct http_response *response;
     struct http_login *login;
@@ -50,6 +51,7 @@ static void write_event(struct http_response *response, const char *field, const
     write_text(response, "\n\n");
 }
 
+/* A string is a finished document, and is written without quotes. */
 static void write_json(struct http_response *response, unsigned status, json_t *body)
 {
     response->status = status;
@@ -60,8 +62,10 @@ static void write_json(struct http_response *response, unsigned status, json_t *
     response->content_type = status >= 400 ? PROBLEM_CONTENT_TYPE : "application/json";
     if (status == 429 || status == 503)
         http_add_header(response, "Retry-After", "1");
-    if (body != NULL) {
-        json_dump_callback(body, append_text, &response->body, JSON_COMPACT);
+    if (json_is_string(body)) {
+        write_text(response, json_string_value(body));
+    } else if (body != NULL) {
+        json_dump_callback(body, append_text, &response->body, JSON_COMPACT | JSON_ENCODE_ANY);
         bytes_append(&response->body, "\n", 1);
     }
 }
@@ -135,6 +139,19 @@ static void keep_event_source_trying(const struct http_request *request, struct 
     json_decref(problem);
 }
 
+static const struct api_operation *v1_operation_at(size_t index)
+{
+    return operation_at(index, NULL);
+}
+
+static const char *v1_explain_missing(const char *path)
+{
+    (void)path;
+    return "there is no such path; /openapi.json lists them";
+}
+
+const struct api_dialect api_v1 = {v1_operation_at, v1_explain_missing, .finish = keep_event_source_trying};
+
 void api_describe(struct http_response *response)
 {
     json_t *document = openapi_create();
@@ -145,8 +162,8 @@ void api_describe(struct http_response *response)
 /* ---- requests ---- */
 
 /* Returns the request's operation. Otherwise writes the response and returns NULL. */
-static const struct api_operation *admit(struct api *api, const struct http_request *request,
-                                         struct http_response *response)
+static const struct api_operation *admit(struct api *api, const struct api_dialect *dialect,
+                                         const struct http_request *request, struct http_response *response)
 {
     if (api->service == NULL || api->service->draining) {
         write_error(response, ERR_SHUTTING_DOWN, "the node is starting or stopping; use another node");
@@ -154,7 +171,7 @@ static const struct api_operation *admit(struct api *api, const struct http_requ
     }
     char allowed[HTTP_ALLOW_SIZE];
     const char *reason = origin_check(request, api->service->config->http_hosts);
-    const struct api_operation *operation = api_route(request, allowed);
+    const struct api_operation *operation = api_route(dialect, request, allowed);
     if (reason != NULL) {
         write_error(response, ERR_PERMISSION, reason);
     } else if (operation == NULL && allowed[0] != '\0') {
@@ -162,7 +179,7 @@ static const struct api_operation *admit(struct api *api, const struct http_requ
                       "the path does not have this method; see the Allow header");
         http_add_header(response, "Allow", allowed);
     } else if (operation == NULL) {
-        write_error(response, ERR_NOT_FOUND, "there is no such path; /openapi.json lists them");
+        write_error(response, ERR_NOT_FOUND, dialect->explain_missing(request->path));
     } else if (request->body_status != 0) {
         write_error(response, request->body_status,
                     request->body_status == ERR_TOO_LARGE
@@ -215,7 +232,7 @@ static bool start_operation(struct api_request *r, const struct http_request *re
         return false;
     }
     const char *last_event_id = r->continues_stream ? r->response->continuation : request->last_event_id;
-    json_t *arguments = api_collect_arguments(r->operation, request, last_event_id, reason);
+    json_t *arguments = api_collect_arguments(r->dialect, r->operation, request, last_event_id, reason);
     if (arguments == NULL) {
         write_error(r->response, ERR_INVALID_ARGUMENT, reason);
         return false;
@@ -241,14 +258,14 @@ static bool advance(struct api_request *r, const struct http_request *request)
     return r->is_done;
 }
 
-static struct api_request *request_create(struct api *api, const struct http_request *request,
-                                          struct http_response *response)
+static struct api_request *request_create(struct api *api, const struct api_dialect *dialect,
+                                          const struct http_request *request, struct http_response *response)
 {
-    const struct api_operation *operation = admit(api, request, response);
+    const struct api_operation *operation = admit(api, dialect, request, response);
     if (operation == NULL)
         return NULL;
     struct api_request *r = memory_alloc(sizeof(*r));
-    *r = (struct api_request){api, operation, response,
+    *r = (struct api_request){api, dialect, operation, response,
                               .login = http_login_start(api->logins, api->service, request, response)};
     r->continues_stream = response->continuation != NULL;
     api->requests += !r->continues_stream;
@@ -262,11 +279,12 @@ static void request_destroy(struct api_request *r)
     free(r);
 }
 
-bool api_handle(struct api *api, const struct http_request *request, struct http_response *response)
+bool api_handle(struct api *api, const struct api_dialect *dialect, const struct http_request *request,
+                struct http_response *response)
 {
     bool continues_stream = response->continuation != NULL;
     if (response->state == NULL)
-        response->state = request_create(api, request, response);
+        response->state = request_create(api, dialect, request, response);
     if (response->state != NULL) {
         continues_stream = ((struct api_request *)response->state)->continues_stream;
         if (!advance(response->state, request))
@@ -280,7 +298,7 @@ bool api_handle(struct api *api, const struct http_request *request, struct http
         (void)limit_memory(response);
     if (!continues_stream) {
         api->responses[(response->status >= 400) + (response->status >= 500)]++;
-        keep_event_source_trying(request, response);
+        dialect->finish(request, response);
     }
     return true;
 }

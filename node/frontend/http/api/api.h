@@ -14,6 +14,8 @@
 
 enum { API_STATUS_CLASSES = 3 }; /* Success, client error and server error. */
 
+extern const struct api_dialect api_v1; /* The paths under API_PREFIX; see dialect.h. */
+
 struct api {
     /* Set by the owner before api_start. */
     struct http_logins *logins;
@@ -38,7 +40,8 @@ void api_drain(struct api *api);
 void api_stop(struct api *api);
 
 /* Works like http_options.handler. */
-bool api_handle(struct api *api, const struct http_request *request, struct http_response *response);
+bool api_handle(struct api *api, const struct api_dialect *dialect, const struct http_request *request,
+                struct http_response *response);
 /* Writes the OpenAPI document. */
 void api_describe(struct http_response *response);
 

@@ -25,12 +25,13 @@ static bool path_matches(const char *pattern, const char *path)
     return *pattern == '\0' && *path == '\0';
 }
 
-const struct api_operation *api_route(const struct http_request *request, char allowed[HTTP_ALLOW_SIZE])
+const struct api_operation *api_route(const struct api_dialect *dialect, const struct http_request *request,
+                                      char allowed[HTTP_ALLOW_SIZE])
 {
     const char *method = http_is_read(request) ? "GET" : request->method;
     const struct api_operation *o;
     allowed[0] = '\0';
-    for (size_t i = 0; (o = operation_at(i, NULL)) != NULL; i++) {
+    for (size_t i = 0; (o = dialect->operation_at(i)) != NULL; i++) {
         if (!path_matches(o->path, request->path))
             continue;
         if (strcmp(o->method, method) == 0)
@@ -92,7 +93,8 @@ static bool add_query_parameters(json_t *parameters, const struct api_operation 
 
 /* The Content-Type is not checked, because `curl -d` sends a wrong one. An empty body counts as {}, except
  * where that would store an empty message. */
-static bool add_body(json_t *arguments, const struct api_operation *o, const struct bytes *text, char *reason)
+static bool add_body(json_t *arguments, const struct api_dialect *dialect, const struct api_operation *o,
+                     const struct bytes *text, char *reason)
 {
     if (text->size == 0 && schema_find(o->body, "value") != NULL) {
         snprintf(reason, SCHEMA_REASON_SIZE, "the body is empty; send JSON such as {\"value\": \"text\"}");
@@ -111,7 +113,8 @@ static bool add_body(json_t *arguments, const struct api_operation *o, const str
                  error.line, error.column, error.text);
         return false;
     }
-    bool is_valid = schema_check(o->body, body, reason) && json_object_update(arguments, body) == 0;
+    bool is_valid = (dialect->prepare_body == NULL || dialect->prepare_body(body, reason)) &&
+                    schema_check(o->body, body, reason) && json_object_update(arguments, body) == 0;
     json_decref(body);
     return is_valid;
 }
@@ -142,8 +145,9 @@ static bool add_last_event_id(json_t *arguments, const struct api_operation *o, 
     return false;
 }
 
-json_t *api_collect_arguments(const struct api_operation *operation, const struct http_request *request,
-                              const char *last_event_id, char reason[SCHEMA_REASON_SIZE])
+json_t *api_collect_arguments(const struct api_dialect *dialect, const struct api_operation *operation,
+                              const struct http_request *request, const char *last_event_id,
+                              char reason[SCHEMA_REASON_SIZE])
 {
     json_t *arguments = json_object();
     reason[0] = '\0';
@@ -151,7 +155,7 @@ json_t *api_collect_arguments(const struct api_operation *operation, const struc
         add_query_parameters(arguments, operation, request, reason) &&
         add_last_event_id(arguments, operation, last_event_id, reason) &&
         schema_check(operation->parameters, arguments, reason) &&
-        add_body(arguments, operation, &request->body, reason) &&
+        add_body(arguments, dialect, operation, &request->body, reason) &&
         add_idempotency_key(arguments, operation, request->idempotency_key, reason))
         return arguments;
     json_decref(arguments);

@@ -2,13 +2,14 @@
 #ifndef FRONTEND_HTTP_API_ROUTER_H
 #define FRONTEND_HTTP_API_ROUTER_H
 
-#include "node/frontend/common/http/http.h"
-#include "node/frontend/http/api/call.h"
+#include "node/frontend/http/api/dialect.h"
 
 /* Returns the operation, or NULL. In that case, `allowed` lists the methods that the path has, if any. */
-const struct api_operation *api_route(const struct http_request *request, char allowed[HTTP_ALLOW_SIZE]);
+const struct api_operation *api_route(const struct api_dialect *dialect, const struct http_request *request,
+                                      char allowed[HTTP_ALLOW_SIZE]);
 /* Returns new, valid arguments for api_call_start, or NULL and a reason. */
-json_t *api_collect_arguments(const struct api_operation *operation, const struct http_request *request,
-                              const char *last_event_id, char reason[SCHEMA_REASON_SIZE]);
+json_t *api_collect_arguments(const struct api_dialect *dialect, const struct api_operation *operation,
+                              const struct http_request *request, const char *last_event_id,
+                              char reason[SCHEMA_REASON_SIZE]);
 
 #endif

@@ -126,8 +126,8 @@ bool schema_check(const struct field *fields, json_t *object, char reason[SCHEMA
 
 json_t *schema_parse_parameter(const struct field *field, const char *text)
 {
-    if (field->type == FIELD_BOOLEAN && (strcmp(text, "true") == 0 || strcmp(text, "false") == 0))
-        return json_boolean(text[0] == 't');
+    if (field->type == FIELD_BOOLEAN && (strcasecmp(text, "true") == 0 || strcasecmp(text, "false") == 0))
+        return json_boolean(strcasecmp(text, "true") == 0);
     if (field->type == FIELD_INTEGER) {
         char *end;
         errno = 0;

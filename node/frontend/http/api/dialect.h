@@ -1,0 +1,20 @@
+/* A dialect is a set of operations with its own conventions for bodies and errors. All dialects share the
+ * origin check, the login, the validation, the limits and the metrics of api.c. */
+#ifndef FRONTEND_HTTP_API_DIALECT_H
+#define FRONTEND_HTTP_API_DIALECT_H
+
+#include "node/frontend/common/http/http.h"
+#include "node/frontend/http/api/call.h"
+
+struct api_dialect {
+    /* Enumerates the operations, from index 0 until the result is NULL. */
+    const struct api_operation *(*operation_at)(size_t index);
+    /* Returns the message for a path that no operation has. */
+    const char *(*explain_missing)(const char *path);
+    /* May be NULL. Changes the body of a request before its validation, or returns false and a reason. */
+    bool (*prepare_body)(json_t *body, char reason[SCHEMA_REASON_SIZE]);
+    /* Adapts a complete response, which holds a result or problem details, to the client. */
+    void (*finish)(const struct http_request *request, struct http_response *response);
+};
+
+#endif
