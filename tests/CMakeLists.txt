@@ -385,6 +385,10 @@ target_link_libraries(avro_driver PRIVATE schema_avro)
 add_test(NAME compat/avro COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/compat/avro/run $<TARGET_FILE:avro_driver>)
 set_tests_properties(compat/avro PROPERTIES LABELS long TIMEOUT 600 SKIP_RETURN_CODE 77)
 
+# The schema registry with Confluent's serializers for Python and Node.js.
+add_test(NAME compat/registry COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/compat/registry/run --build ${CMAKE_BINARY_DIR})
+set_tests_properties(compat/registry PROPERTIES LABELS long TIMEOUT 900 RUN_SERIAL ON SKIP_RETURN_CODE 77)
+
 # Access keys and signatures with boto3.
 add_test(NAME compat/sqs_access_keys COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/compat/sqs/access_keys.py ${CMAKE_BINARY_DIR})
 set_tests_properties(compat/sqs_access_keys PROPERTIES LABELS long TIMEOUT 300 SKIP_RETURN_CODE 77)

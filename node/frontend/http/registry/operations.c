@@ -69,10 +69,9 @@ static json_t *encode_entry(const struct registry_entry *e)
     return object;
 }
 
-/* Clients cache any schema in this response, and Protobuf clients would expect it in serialized form. */
 static json_t *encode_registration(const struct registry_entry *e)
 {
-    return json_pack("{si}", "id", e->id);
+    return json_pack("{si si}", "id", e->id, "version", e->version);
 }
 
 /* ---- responses ---- */
