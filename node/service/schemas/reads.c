@@ -123,7 +123,10 @@ static int list(struct schema_op *op, struct filter filter)
     size_t bytes = 0;
     for (size_t i = 0; i < metadata_schema_subject_count(m); i++) {
         const struct schema_subject *subject = metadata_schema_subject_at(m, i);
-        const struct schema_version *latest = schema_subject_latest(subject, deleted);
+        const struct schema_version *latest = schema_subject_latest(subject, false);
+        /* A subject counts as deleted only if all its versions are. */
+        if (deleted && (latest == NULL || op->request.operation != REGISTRY_LIST_SUBJECTS))
+            latest = schema_subject_latest(subject, true);
         if (latest == NULL ||
             (filter.prefix != NULL && strncmp(subject->name, filter.prefix, strlen(filter.prefix)) != 0) ||
             !authorize_permits(&op->session, has_schemas ? ACL_READ : ACL_DESCRIBE, ACL_SCHEMA,
