@@ -116,7 +116,8 @@ enum frame_flag { FRAME_RESPONSE = 1 };
     /* The numbers up to 95 are reserved for peers. */                                                       \
     X(LIST_ALERTS, 96)                                                                                       \
     X(LIST_CONNECTIONS, 97)                                                                                  \
-    X(DISCONNECT, 98)
+    X(DISCONNECT, 98)                                                                                        \
+    X(SCHEMA_REGISTRY, 99)
 
 enum frame_type {
 #define X(name, number) FRAME_##name = number,

@@ -124,6 +124,8 @@
     X(GROUP_SERVED_TWICE, "a node delivers a forwarded message to queue groups that were not selected")      \
     X(CAPTURE_NOT_AWAITED, "a change of a stream completes before the other nodes have applied it")          \
     X(SCHEMA_REVISION_IGNORED, "a schema is registered although its subject has changed since the check")    \
+    X(STALE_CONTRACT, "a node rejects a message by a contract without catching up with the metadata")        \
+    X(CHECK_OVERTAKEN, "a publisher's message overtakes one that is being checked against its contract")     \
     X(COMPLETED_SYNCHRONOUSLY, "an append completes inside the submitting call")                             \
     X(COMPLETED_OUT_OF_ORDER, "appends are reported to libraft out of order")                                \
     X(APPEND_FAILS, "an append is reported to libraft as failed")                                            \

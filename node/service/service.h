@@ -20,7 +20,9 @@ struct authorizer;
 struct broker;
 struct cluster;
 struct consensus;
+struct contracts;
 struct coordinators;
+struct decoder;
 struct env;
 struct logger;
 struct logins;
@@ -85,6 +87,8 @@ struct service {
     struct queue_router *queue_router;           /* See queues/queue_router.h. */
     struct registry *registry;                   /* See schemas/registry.h. */
     struct schema_compiler *schema_compiler;     /* See schemas/compiler.h. */
+    struct contracts *contracts;                 /* See schemas/contract.h. */
+    struct decoder *decoder;                     /* See schemas/decoder.h. */
     struct subjects *subjects;                   /* See subjects/subjects.h. */
     struct wait_queues waits;
     struct service_quota quotas[QUOTA_KINDS];

@@ -7,6 +7,7 @@
 #ifndef PROTO_QUEUE_SETTINGS_H
 #define PROTO_QUEUE_SETTINGS_H
 
+#include "proto/contract.h"
 #include "proto/label.h"
 #include "proto/queue/message.h"
 
@@ -85,6 +86,10 @@ struct queue_settings {
     int64_t delay_ms;          /* delay: for messages without their own; only for own storage [0] */
     int64_t max_message_bytes; /* max-message-bytes: limit on a body; only for own storage [none] */
     enum queue_dead_letter_on dead_letter_on; /* dead-letter-on: all, failed [all] */
+
+    /* These settings need feature level 10, and are only for own storage. */
+    enum contract_level schema_validation; /* schema-validation: none, id, payload [none] */
+    const char *schema_subject;            /* schema-subject [NAME-value] */
 };
 
 struct queue_setting {

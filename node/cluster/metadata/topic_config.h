@@ -6,6 +6,7 @@
 #ifndef CLUSTER_METADATA_TOPIC_CONFIG_H
 #define CLUSTER_METADATA_TOPIC_CONFIG_H
 
+#include "proto/contract.h"
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -42,6 +43,11 @@ struct topic_config {
     int64_t delete_retention_ms;
     uint32_t min_dirty_ratio; /* From 0 to TOPIC_RATIO_ONE. */
     int64_t dedup_window_ms;  /* 0 if publishers' duplicates are stored. */
+    /* The contract. Its subjects are text, which only the topic's settings hold. */
+    enum contract_level key_validation;
+    enum contract_level value_validation;
+    bool checks_key_ids; /* Confluent's settings, which raise the level to CONTRACT_ID. */
+    bool checks_value_ids;
     /* These have no effect. Binaries below FEATURE_CLUSTER_SETTINGS accept only false. */
     bool wants_remote_storage;
     bool wants_unclean_election;
