@@ -1,0 +1,110 @@
+/* The state that the event loop (http.c) and libmicrohttpd's thread (daemon.c) share. Private to them. */
+#ifndef FRONTEND_COMMON_HTTP_SERVER_H
+#define FRONTEND_COMMON_HTTP_SERVER_H
+
+#include "node/base/list.h"
+#include "node/base/log_limit.h"
+#include "node/frontend/common/http/http.h"
+#include "node/frontend/common/http/https.h"
+#include <microhttpd.h>
+#include <pthread.h>
+
+enum {
+    UPLOAD_MAX_BYTES = 16 * 1024 * 1024, /* A larger body is not read to its end. */
+};
+
+struct http {
+    struct http_options options;
+    struct MHD_Daemon *daemon;
+    uint16_t port;
+    void (*stopped)(void *data);
+    void *stopped_data;
+    struct env_timer deadline_timer;
+    struct list waiting_calls; /* The calls that can be canceled. Only the event loop uses this. */
+    struct env_timer hangup_timer;
+    unsigned flush_waited_ms;
+    struct metric connections_metric;
+    enum tls_name client_name_type;
+    struct log_limit log_limit; /* Only the event loop uses this. */
+    size_t body_bytes;          /* The size of all request bodies. Only the HTTP thread uses this. */
+
+    pthread_mutex_t lock; /* Protects the fields below. */
+    /* Connections, ordered by how long they have been idle or busy, longest first. */
+    struct list clients;
+    unsigned client_count;      /* The length of `clients`. */
+    struct list closed_clients; /* Their http_connection.closed has not run yet. */
+    unsigned posted; /* Number of requests and notices that the event loop has not completed yet. */
+    bool stopping;
+    unsigned streams;
+    size_t held_bytes;                     /* Memory held by all responses. */
+    unsigned notices;                      /* Number of notices that the event loop has not logged yet. */
+    struct https_credentials *credentials; /* NULL without TLS. */
+};
+
+/* The state of one HTTP connection. */
+struct http_client {
+    /* Link in `clients`, until the connection is evicted. The lock protects it, `busy` and `deadline_ns`. */
+    struct list node;
+    struct list closed_node; /* Link in `closed_clients`. */
+    struct http *http;
+    struct http_connection connection;
+    int fd;
+    bool busy;            /* True from the end of a request until its response has been sent. */
+    uint64_t deadline_ns; /* Unless it is busy, the connection must send a complete request by this time. */
+    bool is_suspended;    /* True while the event loop has its request. */
+    char peer[HTTP_PEER_SIZE];
+    bool is_loopback;
+    bool began_handshake;     /* The client's first byte was that of a TLS handshake. */
+    struct https_session tls; /* Zeroed without TLS. */
+};
+
+/* A failed connection, which the HTTP thread passes to the event loop for the log. */
+struct http_notice {
+    struct env_post post;
+    struct http *http;
+    char peer[HTTP_PEER_SIZE];
+    char reason[HTTPS_REASON_SIZE];
+};
+
+/* One HTTP request. The event loop owns it between env_post and MHD_resume_connection, and the HTTP thread
+ * owns it at all other times. */
+struct http_call {
+    struct env_post post;
+    struct http *http;
+    struct MHD_Connection *connection;
+    int fd;
+    struct list node; /* Link in `waiting_calls`. */
+    bool responded;
+    bool continues; /* True if another part follows the body; see http_continue. */
+    bool is_canceled;
+    size_t sent_bytes;     /* The part of a stream's body that libmicrohttpd has taken. */
+    bool is_writable;      /* See http_options.is_writable. */
+    size_t received_bytes; /* The size of the body so far, including discarded bytes. */
+    struct http_response response;
+    size_t held_bytes;
+    struct http_request request;
+    struct http_parameter headers[];
+};
+
+/* ---- on either thread ---- */
+
+bool http_uses_tls(const struct http *h);
+/* Requires the lock. */
+void http_client_unlink(struct http_client *client);
+/* Requires the lock, which keeps the descriptor open: libmicrohttpd closes it only after client_destroy. */
+void http_client_evict(struct http_client *client);
+/* Records that the call's response holds `bytes`. Returns the size to which that response may grow, which is
+ * unlimited if no other response holds memory. */
+size_t http_call_hold_bytes(struct http_call *call, size_t bytes);
+
+/* ---- on the event loop ---- */
+
+/* Binds the port, starts the HTTP thread and sets `daemon`. Returns 0 or an error. */
+int http_daemon_start(struct http *h);
+/* The callbacks with which the HTTP thread posts a call and a notice. */
+void http_call_run(struct env_post *post);
+void http_notice_run(struct env_post *post);
+/* Implements http_response.resume. */
+void http_call_resume(struct http_response *response);
+
+#endif
