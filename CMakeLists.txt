@@ -34,7 +34,7 @@ if(FLOTILLA_SANITIZE)
   add_link_options(-fsanitize=${FLOTILLA_SANITIZE})
 endif()
 
-# Link-time optimization (LTO) makes the node and the simulator about 10 % faster, but linking is slow. The libraries
+# Link-time optimization (LTO) makes the node about 10 % faster, but linking is slow. The libraries
 # therefore contain both LTO and ordinary code, and all other programs link the ordinary code.
 set(FLOTILLA_LTO OFF)
 if(CMAKE_BUILD_TYPE STREQUAL "Release" AND CMAKE_C_COMPILER_ID STREQUAL "GNU" AND NOT FLOTILLA_SANITIZE)
@@ -52,7 +52,6 @@ function(optimise_across_files program)
   if(FLOTILLA_LTO)
     get_target_property(options ${program} LINK_OPTIONS)
     list(REMOVE_ITEM options -fno-lto) # in any position, this option disables gcc's linker plugin
-    list(REMOVE_ITEM options -fuse-ld=mold) # mold would link the ordinary code
     set_target_properties(${program} PROPERTIES LINK_OPTIONS "${options};-flto=auto")
   endif()
 endfunction()
@@ -141,7 +140,6 @@ file(GLOB_RECURSE CLIENT_SOURCES CONFIGURE_DEPENDS client/core/*.c client/driver
 add_library(flotilla_client STATIC ${CLIENT_SOURCES})
 target_include_directories(flotilla_client PUBLIC client/include PRIVATE ${CMAKE_SOURCE_DIR})
 target_link_libraries(flotilla_client PUBLIC proto PkgConfig::UV PkgConfig::SSL Threads::Threads)
-compile_for_both(flotilla_client)
 include(client/packaging/libflotilla.cmake)
 
 # Small complete programs that use only the public header.

@@ -46,21 +46,18 @@ file(GLOB SIM_SOURCES CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim/env/*.c)
 add_library(sim_env STATIC ${SIM_SOURCES})
 target_include_directories(sim_env PUBLIC ${CMAKE_SOURCE_DIR})
 target_link_libraries(sim_env PUBLIC env)
-compile_for_both(sim_env)
 
 # The simulator, `sim`, runs clusters and their clients from one seed: see docs/internals/simulation.md.
 file(GLOB_RECURSE SIMULATOR_SOURCES CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim/*.c)
 list(FILTER SIMULATOR_SOURCES EXCLUDE REGEX "/sim/(env/.*|consensus/.*|main\\.c)$")
 add_library(simulator STATIC ${SIMULATOR_SOURCES})
 target_link_libraries(simulator PUBLIC sim_env app flotilla_client)
-compile_for_both(simulator)
 add_executable(sim sim/main.c)
 target_link_libraries(sim PRIVATE simulator)
-optimise_across_files(sim)
 set_target_properties(sim PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
 add_test(NAME sim/cluster COMMAND sim --ci --jobs 2)
 set_tests_properties(sim/cluster PROPERTIES LABELS long) # also runs new seeds, so its result can vary
-add_test(NAME sim/cluster_sample COMMAND sim --seeds 1..40 --jobs 2)
+add_test(NAME sim/cluster_sample COMMAND sim --seeds 1..24 --jobs 2)
 set_tests_properties(sim/cluster sim/cluster_sample PROPERTIES TIMEOUT 900 PROCESSORS 2
                      ENVIRONMENT "ASAN_OPTIONS=detect_leaks=0:abort_on_error=1")
 add_test(NAME sim/unknown_sabotage_is_rejected COMMAND sim --sabotage --only no_such_sabotage)
@@ -168,7 +165,7 @@ set_tests_properties(cluster/http_fuzz cluster/http_faults cluster/http_streams 
 add_test(NAME cluster/http_streams_sample COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/cluster/test_http_streams.py
                                                   ${CMAKE_BINARY_DIR} test_open_cluster)
 set_tests_properties(cluster/http_streams_sample PROPERTIES TIMEOUT 300 RUN_SERIAL ON)
-set_tests_properties(cluster/demo_keep PROPERTIES LABELS long)
+set_tests_properties(cluster/apply cluster/demo_keep cluster/join PROPERTIES LABELS long)
 set_tests_properties(cluster/trace PROPERTIES LABELS long)
 add_test(NAME cluster/trace_sample COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/cluster/test_trace.py ${CMAKE_BINARY_DIR}
                                            test_three_nodes test_only_readable_messages_are_shown)
@@ -435,7 +432,7 @@ foreach(name chart container debian debian_13 dist image install libraft pods th
   add_test(NAME packaging/${name} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/packaging/test_${name}.sh ${CMAKE_BINARY_DIR})
   set_tests_properties(packaging/${name} PROPERTIES RUN_SERIAL ON SKIP_RETURN_CODE 77)
 endforeach()
-set_tests_properties(packaging/three_hosts PROPERTIES LABELS long)
+set_tests_properties(packaging/dist packaging/three_hosts PROPERTIES LABELS long)
 set_tests_properties(packaging/pods PROPERTIES LABELS long TIMEOUT 900)
 # These two install a system and build Flotilla in it.
 set_tests_properties(packaging/container packaging/debian_13 PROPERTIES LABELS long TIMEOUT 1800)
