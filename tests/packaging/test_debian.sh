@@ -21,6 +21,7 @@ packages_are_complete() {
     has libflotilla0 '.*/libflotilla\.so\.0 -> .*'
     has libflotilla-dev usr/include/flotilla.h
     has libflotilla-dev usr/include/flotilla_queues.h
+    has libflotilla-dev usr/include/flotilla_schemas.h
     has libflotilla-dev usr/include/flotilla_transactions.h
     has libflotilla-dev '.*/flotilla\.pc'
     has flotilla-node usr/share/doc/flotilla-node/NOTICE

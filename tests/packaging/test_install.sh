@@ -10,7 +10,7 @@ prefix=$directory/prefix
 trap '"$prefix/bin/flotilla" local destroy --dir "$directory/c" >/dev/null 2>&1 || true; rm -rf "$directory"' EXIT
 
 quietly cmake --install "$build" --prefix "$prefix"
-for file in bin/flotilla sbin/flotillad include/flotilla.h include/flotilla_admin.h include/flotilla_queues.h include/flotilla_transactions.h share/man/man1/flotilla.1 share/man/man3/libflotilla.3; do
+for file in bin/flotilla sbin/flotillad include/flotilla.h include/flotilla_admin.h include/flotilla_queues.h include/flotilla_schemas.h include/flotilla_transactions.h share/man/man1/flotilla.1 share/man/man3/libflotilla.3; do
     [ -e "$prefix/$file" ] || fail "$file is not installed"
 done
 library=$(find "$prefix" -name libflotilla.so)

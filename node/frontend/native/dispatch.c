@@ -9,6 +9,7 @@
 #include "proto/schema/client_reassign.pb-c.h"
 #include "proto/schema/client_records.pb-c.h"
 #include "proto/schema/client_recovery.pb-c.h"
+#include "proto/schema/client_schemas.pb-c.h"
 #include "proto/schema/client_trace.pb-c.h"
 #include "proto/schema/client_transactions.pb-c.h"
 #include <stdio.h>
@@ -58,6 +59,7 @@ static const struct handler handlers[NATIVE_REQUEST_TYPES] = {
     [FRAME_DISCONNECT] = {&flotilla__monitor__disconnect_request__descriptor, native_disconnect},
     [FRAME_RECOVER] = {&flotilla__recovery__request__descriptor, native_recover},
     [FRAME_TRACE] = {&flotilla__trace__request__descriptor, native_trace},
+    [FRAME_SCHEMA_REGISTRY] = {&flotilla__schemas__request__descriptor, native_schema_registry},
     [FRAME_ALTER_USER] = {&flotilla__alter_user_request__descriptor, native_alter_user},
     [FRAME_DELETE_USER] = {&flotilla__delete_user_request__descriptor, native_delete_user},
     [FRAME_DESCRIBE_USERS] = {&flotilla__describe_users_request__descriptor, native_describe_users},

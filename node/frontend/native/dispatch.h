@@ -36,6 +36,7 @@ void native_fetch_offsets(struct request *r, const ProtobufCMessage *message);
 void native_cluster_status(struct request *r, const ProtobufCMessage *message);
 void native_recover(struct request *r, const ProtobufCMessage *message);
 void native_trace(struct request *r, const ProtobufCMessage *message);
+void native_schema_registry(struct request *r, const ProtobufCMessage *message);
 void native_upgrade_cluster(struct request *r, const ProtobufCMessage *message);
 void native_describe_balance(struct request *r, const ProtobufCMessage *message);
 void native_pause_balancer(struct request *r, const ProtobufCMessage *message);

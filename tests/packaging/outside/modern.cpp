@@ -1,6 +1,7 @@
 // Checks that the public headers compile as C++17 with all warnings as errors.
 #include <flotilla.h>
 #include <flotilla_queues.h>
+#include <flotilla_schemas.h>
 #include <flotilla_transactions.h>
 #include <memory>
 #include <string>
