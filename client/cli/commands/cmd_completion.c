@@ -23,6 +23,7 @@ static void print_lists(const char *open, const char *between, const char *call,
                                            {"QUEUE", "queue list --no-counts --timeout 500ms"},
                                            {"EXCHANGE", "exchange list --timeout 500ms"},
                                            {"VHOST", "vhost list --timeout 500ms"},
+                                           {"SUBJECT", "schema list --timeout 500ms"},
                                            {"USER", "user list --timeout 500ms"},
                                            {"CONTEXT", "context list"}};
     for (size_t k = 0; k < CLI_COUNT(kinds); k++) {

@@ -21,6 +21,8 @@ extern const struct cli_command cmd_exchange_create, cmd_exchange_list, cmd_exch
     cmd_exchange_bind, cmd_exchange_unbind, cmd_exchange_publish, cmd_exchange_delete;
 extern const struct cli_command cmd_request, cmd_reply;
 extern const struct cli_command cmd_vhost_create, cmd_vhost_list, cmd_vhost_delete;
+extern const struct cli_command cmd_schema_register, cmd_schema_check, cmd_schema_list, cmd_schema_show,
+    cmd_schema_config, cmd_schema_delete;
 extern const struct cli_command cmd_user_create, cmd_user_list, cmd_user_describe, cmd_user_password,
     cmd_user_delete, cmd_user_whoami, cmd_user_verifier;
 extern const struct cli_command cmd_user_key_create, cmd_user_key_list, cmd_user_key_delete;

@@ -42,6 +42,7 @@ static const struct synonym word_synonyms[] = {
     {"topics", "topic"},
     {"users", "user"},
     {"vhosts", "vhost"},
+    {"schemas", "schema"},
     {"partitions", "partition"},
     {"transactions", "transaction"},
 };
@@ -53,6 +54,7 @@ static const struct synonym command_synonyms[] = {
     {"queue publish", "queue send"},        {"queue consume", "queue receive"},
     {"context describe", "context show"},   {"cluster config list", "cluster config get"},
     {"local list", "local status"},         {"local up", "local start"},
+    {"schema describe", "schema show"},     {"schema create", "schema register"},
 };
 
 const char *spelling_canonical_word(const char *word)

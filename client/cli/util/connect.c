@@ -207,6 +207,7 @@ void cli_error_with_advice(const struct cli_command *command, const struct cli_t
     case FLOTILLA_ERR_GROUP_DENIED:
     case FLOTILLA_ERR_CLUSTER_DENIED:
     case FLOTILLA_ERR_QUEUE_DENIED:
+    case FLOTILLA_ERR_SCHEMA_DENIED:
     case FLOTILLA_ERR_EXCHANGE_DENIED:
     case FLOTILLA_ERR_TRANSACTIONAL_ID_DENIED:
         cli_error(command, "%s. An administrator can find the reason with `flotilla acl explain`", text);
