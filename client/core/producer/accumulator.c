@@ -30,6 +30,9 @@ struct accumulator *accumulator_create(const struct client_settings *settings,
 
 void accumulator_batch_free(struct core_batch *batch)
 {
+    for (int32_t i = 0; batch->rejections != NULL && i < core_batch_records(batch); i++)
+        free(batch->rejections[i]);
+    free(batch->rejections);
     batch_builder_close(&batch->builder);
     core_wire_unref(batch->wire);
     free(batch->opaques);

@@ -58,8 +58,21 @@ struct core_batch {
     int64_t append_time_ms;
     int durability;
     char message[CORE_MESSAGE_SIZE];
+    /* NULL, or an entry for each appended record: NULL, or why it violates the topic's contract. The batch
+     * owns the messages. These `rejected` records have left the builder, and `status` is not about them. */
+    char **rejections;
+    int32_t rejected;
 };
 TAILQ_HEAD(core_batch_list, core_batch);
+
+/* Returns the number of records that were appended to the batch. */
+static inline int32_t core_batch_records(const struct core_batch *batch)
+{
+    return batch->builder.count + batch->rejected;
+}
+
+/* Returns the message of the first rejected record. The batch must have one. */
+const char *core_batch_first_rejection(const struct core_batch *batch);
 
 struct accumulator_partition {
     struct accumulator_topic *topic;

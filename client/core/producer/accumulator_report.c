@@ -8,7 +8,7 @@ const char accumulator_awaited[1];
 
 static void batch_recycle(struct accumulator *a, struct core_batch *batch)
 {
-    if (a->spare_count >= MAX_SPARE_BATCHES ||
+    if (a->spare_count >= MAX_SPARE_BATCHES || batch->rejections != NULL ||
         batch->builder.bytes.capacity > 4 * (size_t)a->settings.batch_bytes) {
         accumulator_batch_free(batch);
         return;
@@ -18,7 +18,22 @@ static void batch_recycle(struct accumulator *a, struct core_batch *batch)
     a->spare_count++;
 }
 
-static void batch_report(const struct accumulator *a, const struct core_batch *batch)
+static bool is_rejected(const struct core_batch *batch, int32_t index)
+{
+    return batch->rejections != NULL && batch->rejections[index] != NULL;
+}
+
+const char *core_batch_first_rejection(const struct core_batch *batch)
+{
+    int32_t index = 0;
+
+    while (!is_rejected(batch, index))
+        index++;
+    return batch->rejections[index];
+}
+
+/* Returns the report of the record at `index`, which follows `skipped` rejected records. */
+static struct flotilla_delivery record_report(const struct core_batch *batch, int32_t index, int32_t skipped)
 {
     struct flotilla_delivery report = {
         .status = batch->status,
@@ -30,13 +45,27 @@ static void batch_report(const struct accumulator *a, const struct core_batch *b
         .durability = (enum flotilla_durability)batch->durability,
     };
 
-    for (int32_t i = 0; i < batch->builder.count; i++) {
-        if (batch->opaques[i] == accumulator_awaited)
-            continue;
-        if (batch->status == 0 && batch->base_offset >= 0)
-            report.offset = batch->base_offset + i;
+    if (is_rejected(batch, index)) {
+        report.status = ERR_CONTRACT_VIOLATED;
+        report.message = batch->rejections[index];
+        report.timestamp_ms = -1;
+        report.durability = FLOTILLA_DURABLE_NONE;
+    } else if (batch->status == 0 && batch->base_offset >= 0) {
+        report.offset = batch->base_offset + (index - skipped);
+    }
+    return report;
+}
+
+static void batch_report(const struct accumulator *a, const struct core_batch *batch)
+{
+    int32_t skipped = 0;
+
+    for (int32_t i = 0; i < core_batch_records(batch); i++) {
+        struct flotilla_delivery report = record_report(batch, i, skipped);
+        skipped += is_rejected(batch, i);
         report.opaque = batch->opaques[i];
-        a->cb(a->cb_data, &report);
+        if (report.opaque != accumulator_awaited)
+            a->cb(a->cb_data, &report);
     }
 }
 
@@ -50,7 +79,7 @@ static void batch_settle(struct accumulator *a, struct core_batch *batch)
 {
     TAILQ_REMOVE(&a->pending_batches, batch, pending_link);
     a->buffered_bytes -= batch->charged_bytes;
-    atomic_fetch_sub(&a->pending, (unsigned long long)batch->builder.count);
+    atomic_fetch_sub(&a->pending, (unsigned long long)core_batch_records(batch));
     batch_recycle(a, batch);
 }
 
@@ -67,11 +96,11 @@ int accumulator_deliver(struct accumulator *a)
     notify_set(&a->notify, false);
     /* Frees the buffer space first, so a callback that produces does not block on its own batch. */
     for (batch = TAILQ_FIRST(&done); batch != NULL; batch = TAILQ_NEXT(batch, link))
-        batch_charge(a, batch, (size_t)batch->builder.count * REPORT_CHARGE);
+        batch_charge(a, batch, (size_t)core_batch_records(batch) * REPORT_CHARGE);
     pthread_mutex_unlock(&a->lock);
     for (batch = TAILQ_FIRST(&done); batch != NULL; batch = TAILQ_NEXT(batch, link)) {
         batch_report(a, batch);
-        count += batch->builder.count;
+        count += core_batch_records(batch);
     }
     pthread_mutex_lock(&a->lock);
     while ((batch = TAILQ_FIRST(&done)) != NULL) {
@@ -200,16 +229,21 @@ static void batch_reclaim(struct core_batch *batch)
 /* Returns the memory that a completed batch occupies until the application polls its report. */
 static size_t batch_memory(const struct core_batch *batch)
 {
-    return sizeof(*batch) + batch->opaque_capacity * sizeof(void *) + batch->builder.bytes.capacity;
+    return sizeof(*batch) + batch->opaque_capacity * sizeof(void *) + batch->builder.bytes.capacity +
+           (size_t)batch->rejected * CORE_MESSAGE_SIZE;
 }
 
 /* Stores the batch's result in its waiters. They resume once the lock is released. */
 static void complete_waiters(struct core_batch *batch)
 {
     for (struct accumulator_waiter *w = batch->waiters; w != NULL; w = w->next) {
-        w->status = batch->status;
-        w->offset = batch->status == 0 && batch->base_offset >= 0 ? batch->base_offset + w->index : -1;
-        accumulator_waiter_set_error(w, batch->message);
+        int32_t skipped = 0;
+        for (int32_t i = 0; i < w->index && skipped < batch->rejected; i++)
+            skipped += is_rejected(batch, i);
+        struct flotilla_delivery report = record_report(batch, w->index, skipped);
+        w->status = report.status;
+        w->offset = report.offset;
+        accumulator_waiter_set_error(w, report.message);
         w->is_done = true;
     }
     batch->waiters = NULL;
@@ -229,6 +263,9 @@ void accumulator_complete(struct accumulator *a, struct core_batch *batch)
     if (batch->status != 0 && a->first_failure == 0) {
         a->first_failure = batch->status;
         snprintf(a->message, sizeof(a->message), "%s", batch->message);
+    } else if (batch->rejected > 0 && a->first_failure == 0) {
+        a->first_failure = ERR_CONTRACT_VIOLATED;
+        snprintf(a->message, sizeof(a->message), "%s", core_batch_first_rejection(batch));
     }
     if (!is_reported_by_poll(a)) {
         batch_settle(a, batch);

@@ -189,6 +189,38 @@ static void batch_on_error(struct core *core, struct core_batch *batch, const Fl
                                  status->message[0] ? status->message : error_text(status->error));
 }
 
+/* Handles ERR_CONTRACT_VIOLATED, after which only the offending records fail. The leader may name just the
+ * first of them, so it can reject the remaining records again. */
+static void batch_on_violation(struct core *core, struct core_batch *batch,
+                               const Flotilla__ProduceResponse *m)
+{
+    struct core_producer_partition *p = batch->owner;
+    struct core_transaction *transaction = p->producer->transaction;
+
+    p->recovering = true;
+    /* Earlier batches may need the current sequence for a retry, so this one is first sent again unchanged.
+     */
+    if (p->producer->idempotent && transaction == NULL && batch != TAILQ_FIRST(&p->in_flight))
+        return;
+    /* The contract may have changed since an earlier attempt stored the complete batch. */
+    if (batch->is_unknown || !core_producer_batch_remove_rejected(core, batch, m)) {
+        batch_on_error(core, batch, m->status, 0);
+        return;
+    }
+    const char *why = core_batch_first_rejection(batch);
+    core_log(core, FLOTILLA_LOG_ERROR, "msg=\"records rejected\" records=%zu reason=\"%s\"",
+             m->n_record_errors, why);
+    p->renew = p->producer->idempotent;
+    if (batch->builder.count == 0) {
+        batch_end(p, batch, ERR_CONTRACT_VIOLATED, why);
+    } else if (transaction != NULL) {
+        char message[CORE_MESSAGE_SIZE];
+        snprintf(message, sizeof(message), "another record of the transaction was rejected: %s", why);
+        core_transaction_on_batch(transaction, ERR_CONTRACT_VIOLATED, why);
+        batch_end(p, batch, ERR_TRANSACTION_FAILED, message);
+    }
+}
+
 void core_producer_batch_unsend(struct core_batch *batch)
 {
     batch->is_sent = false;
@@ -212,6 +244,10 @@ void core_producer_on_produce(struct core *core, struct core_request *request, i
                                                frame->header);
     if (m != NULL && (m->status == NULL || m->status->error == 0)) {
         batch_acknowledge(core, p, batch, m);
+        return;
+    }
+    if (m != NULL && m->status->error == ERR_CONTRACT_VIOLATED) {
+        batch_on_violation(core, batch, m);
         return;
     }
     if (m != NULL) {

@@ -1,7 +1,7 @@
 /* Implements the lifecycle of a core producer. Batches are pipelined to their partition's leader in order,
  * and retried until they are acknowledged or expire.
  *
- * Four rules prevent reordering and duplicates:
+ * Five rules prevent reordering and duplicates:
  * - Every batch has a sequence number under a producer id. Retries keep that number, so a leader detects
  *   duplicates.
  * - After a failure, nothing is sent until every batch in flight has a response or is lost ("recovering").
@@ -10,7 +10,9 @@
  *   state for the producer accepts any batch as the first.
  * - A batch that fails may leave a gap in the sequence, so the partition starts a new sequence in the next
  *   epoch. Batches that may have been written in the old epoch fail with ERR_OUTCOME_UNKNOWN. A
- *   transactional producer fails its transaction instead (transaction.c). */
+ *   transactional producer fails its transaction instead (transaction.c).
+ * - A batch loses the records that violate a contract only if no attempt may have been written. Its other
+ *   records are sent in a new sequence, so a sequence number never stands for two different records. */
 #include "client/core/producer/producer.h"
 #include "client/core/producer/transaction.h"
 

@@ -109,6 +109,12 @@ uint64_t core_producer_batch_deadline(const struct core_producer_partition *p,
 void core_producer_on_produce(struct core *core, struct core_request *request, int status,
                               const struct core_frame *frame);
 
+/* ---- rejection.c ---- */
+/* Moves the records that the response names from the batch's builder to its `rejections`, and discards the
+ * encoded batch. Returns false and changes nothing if the response has no valid list of records. */
+bool core_producer_batch_remove_rejected(struct core *core, struct core_batch *batch,
+                                         const Flotilla__ProduceResponse *m);
+
 /* ---- sequence.c ---- */
 void core_producer_request_id(struct core_producer *producer);
 void core_producer_cancel_id_request(

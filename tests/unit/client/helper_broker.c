@@ -300,6 +300,35 @@ static int check_sequence(const struct broker *b, const struct broker_partition 
     return h->base_sequence == expected ? 0 : ERR_OUT_OF_ORDER_SEQUENCE;
 }
 
+struct record_errors {
+    size_t count;
+    Flotilla__RecordError *pointers[BROKER_RECORD_ERRORS], items[BROKER_RECORD_ERRORS];
+    char messages[BROKER_RECORD_ERRORS][32];
+};
+
+static int check_contract(const struct broker *b, const uint8_t *batch, size_t size,
+                          struct record_errors *errors)
+{
+    struct batch_reader reader;
+    struct record record;
+
+    if (batch_reader_init(&reader, batch, size, BATCH_MAX_SIZE) != 0)
+        return ERR_CORRUPT;
+    while (errors->count < BROKER_RECORD_ERRORS && batch_reader_next(&reader, &record) > 0) {
+        char number[16];
+        snprintf(number, sizeof(number), "%.*s", (int)record.value_size, record.value);
+        if (!b->violates(atoi(number)))
+            continue;
+        Flotilla__RecordError *m = errors->pointers[errors->count] = &errors->items[errors->count];
+        flotilla__record_error__init(m);
+        m->index = (uint32_t)record.offset + b->record_error_shift;
+        m->message = errors->messages[errors->count++];
+        snprintf(m->message, sizeof(errors->messages[0]), "$[%s] is wrong", number);
+    }
+    batch_reader_close(&reader);
+    return errors->count > 0 ? ERR_CONTRACT_VIOLATED : 0;
+}
+
 static void on_produce(struct broker_session *s, const struct frame_head *head, const uint8_t *data)
 {
     struct broker *b = s->broker;
@@ -311,6 +340,7 @@ static void on_produce(struct broker_session *s, const struct frame_head *head, 
     size_t size = frame_payload_size(head);
     struct batch_header h;
     char reason[100];
+    struct record_errors errors = {0};
     int verdict = 0;
 
     b->produce_requests++;
@@ -321,6 +351,10 @@ static void on_produce(struct broker_session *s, const struct frame_head *head, 
                                     size - BATCH_HEADER_SIZE, &timestamps, reason, sizeof(reason));
     if (rc == 0 && b->on_produce != NULL)
         verdict = b->on_produce(b, request->partition, &h);
+    if (rc == 0 && verdict >= 0 && b->violates != NULL)
+        rc = check_contract(b, payload, size, &errors);
+    m.record_errors = errors.pointers;
+    m.n_record_errors = errors.count;
     if (verdict == BROKER_LOSE_REQUEST) {
         s->cut = true;
     } else if (verdict == BROKER_IGNORE_REQUEST) {

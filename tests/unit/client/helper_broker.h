@@ -18,6 +18,7 @@ enum {
     BROKER_MAX_PARTITIONS = 8,
     BROKER_BASE_PORT = 9000,
     BROKER_SUBSCRIPTIONS = 64,
+    BROKER_RECORD_ERRORS = 3, /* A response names at most this many offending records. */
     BROKER_MEMBERS = 8
 };
 
@@ -116,8 +117,11 @@ struct broker {
     uint16_t unknown_type;
     bool is_newer;                 /* Adds fields to each message that this client does not know. */
     broker_produce_cb *on_produce; /* NULL accepts all batches. */
-    /* Receives the requests for queues and transactions, which the model does not implement. `data` follows
-     * the head. */
+    /* Returns true if the record with this number violates the topic's contract. NULL accepts all. */
+    bool (*violates)(int number);
+    uint32_t record_error_shift; /* Is added to the indexes of the offending records. */
+    /* Receives the requests for queues, transactions and schemas, which the model does not implement. `data`
+     * follows the head. */
     void (*on_queue_frame)(struct broker_session *s, const struct frame_head *head, const uint8_t *data);
     void *data;
     unsigned produce_requests;

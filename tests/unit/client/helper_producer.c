@@ -19,6 +19,9 @@ static void on_delivery(void *data, const struct flotilla_delivery *d)
     r->offset[number] = d->offset;
     r->count++;
     if (d->status != 0) {
+        char path[16];
+        snprintf(path, sizeof(path), "$[%d]", number);
+        r->named += strstr(d->message, path) != NULL;
         r->failed++;
         r->last_error = d->status;
         strncpy(r->message, d->message, sizeof(r->message) - 1);

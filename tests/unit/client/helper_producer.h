@@ -11,6 +11,7 @@ struct reports {
     int status[PRODUCER_MAX_RECORDS]; /* Status by record number, or 1 if it has no report yet. */
     int64_t offset[PRODUCER_MAX_RECORDS];
     int failed;
+    int named; /* Number of failed records whose message is the broker's about that very record. */
     int last_error;
     char message[600];
 };

@@ -205,6 +205,40 @@ static void test_commit_delivers_all_records_before_it_ends(void **state)
     assert_int_equal(f->inits, 1);
 }
 
+static bool is_odd(int number)
+{
+    return number % 2 == 1;
+}
+
+static void keep_status(void *data, const struct flotilla_delivery *d)
+{
+    ((int *)data)[(intptr_t)d->opaque] = d->status;
+}
+
+static void test_violation_fails_transaction_and_identifies_records(void **state)
+{
+    struct fixture *f = *state;
+    int statuses[4] = {0};
+
+    network_close_producer(&f->c->n);
+    network_open_producer(&f->c->n, keep_status, statuses);
+    f->broker->violates = is_odd;
+    begin_and_produce(f);
+    for (int i = 1; i < 4; i++)
+        assert_int_equal(network_produce(&f->c->n, 1, i), 0);
+    assert_int_equal(step(f, CORE_COMMIT), ERR_TRANSACTION_FAILED);
+    assert_int_equal(core_transaction_permanent_error(f->c->n.producer), ERR_CONTRACT_VIOLATED);
+    assert_int_equal(accumulator_poll(f->c->n.accumulator, 0), 4);
+    for (int i = 0; i < 4; i++)
+        assert_int_equal(statuses[i], is_odd(i) ? ERR_CONTRACT_VIOLATED : ERR_TRANSACTION_FAILED);
+
+    assert_int_equal(step(f, CORE_ABORT), 0);
+    begin_and_produce(f);
+    assert_int_equal(step(f, CORE_COMMIT), 0);
+    assert_int_equal(accumulator_poll(f->c->n.accumulator, 0), 1);
+    assert_int_equal(f->broker->partitions[1].next_offset, 1);
+}
+
 static void test_steps_out_of_order_are_rejected(void **state)
 {
     struct fixture *f = *state;
@@ -493,6 +527,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_commit_delivers_all_records_before_it_ends),
+        TEST(test_violation_fails_transaction_and_identifies_records),
         TEST(test_steps_out_of_order_are_rejected),
         TEST(test_commit_with_unknown_outcome_can_only_be_repeated),
         TEST(test_failed_record_makes_transaction_abort_only),
