@@ -178,7 +178,7 @@ add_test(NAME cluster/many_partitions_sample COMMAND ${CMAKE_CURRENT_SOURCE_DIR}
 set_tests_properties(cluster/many_partitions_sample PROPERTIES TIMEOUT 300 RUN_SERIAL ON)
 set_tests_properties(cluster/console cluster/dashboard cluster/operator_mistakes cluster/revocation PROPERTIES LABELS long)
 set_tests_properties(cluster/cli cluster/disk_snapshot cluster/instructions cluster/keyed_bench cluster/namespaces cluster/overload
-                     cluster/init cluster/secure_running cluster/users_and_acls PROPERTIES LABELS long)
+                     cluster/init cluster/schema_cli cluster/secure_running cluster/users_and_acls PROPERTIES LABELS long)
 set_tests_properties(cluster/address_change cluster/alerts cluster/balance cluster/inspection cluster/leave cluster/reassign
                      cluster/runbooks cluster/peer_attack cluster/freeze PROPERTIES LABELS long)
 

@@ -162,10 +162,17 @@ static void server_wake(struct server *s)
 
 struct server *server_start(uint32_t partitions)
 {
+    return server_start_prepared(partitions, NULL);
+}
+
+struct server *server_start_prepared(uint32_t partitions, void (*prepare)(struct broker *b))
+{
     struct server *s = calloc(1, sizeof(*s));
     size_t at = 0;
 
     broker_init(&s->broker, partitions);
+    if (prepare != NULL)
+        prepare(&s->broker);
     s->coordinator = s->broker.offsets.leader;
     for (int i = 0; i < MAX_PEERS; i++)
         s->peers[i].fd = -1;

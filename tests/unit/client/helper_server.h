@@ -9,6 +9,8 @@
 struct server;
 
 struct server *server_start(uint32_t partitions);
+/* Works like server_start, and lets `prepare` change the broker before its thread starts. */
+struct server *server_start_prepared(uint32_t partitions, void (*prepare)(struct broker *b));
 void server_stop(struct server *s);
 /* Returns the bootstrap list in the form "127.0.0.1:port,...". */
 const char *server_bootstrap(const struct server *s);

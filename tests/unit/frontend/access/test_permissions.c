@@ -47,6 +47,7 @@ struct right {
 #define CLUSTER(operation) {ACL_##operation, ACL_CLUSTER}
 #define QUEUE(operation)   {ACL_##operation, ACL_QUEUE}
 #define EXCHANGE(operation) {ACL_##operation, ACL_EXCHANGE}
+#define SCHEMA(operation)  {ACL_##operation, ACL_SCHEMA}
 #define TRANSACTION(operation) {ACL_##operation, ACL_TRANSACTIONAL_ID}
 #define LOGIN_ONLY         {{0}}
 /* clang-format on */
@@ -73,6 +74,7 @@ struct rule_row {
 #define DELIVERY_LIMIT "resources.resource_type=32 resources.resource_name=$GROUP " \
                        "resources.configs.name=share.delivery.count.limit resources.configs.value=1"
 #define BINDING "vhost=/ binding.source=$TOPIC binding.destination=$TOPIC"
+#define REGISTRATION "operation=1 subject=$TOPIC schema.format=JSON schema.text={}"
 #define SCAN "vhost=/ queue=$TOPIC max_messages=1 timeout_ms=9000 "
 
 /* In the rows for queues, $TOPIC is also the name of a queue and of an exchange. */
@@ -125,6 +127,23 @@ static const struct rule_row native_rows[] = {
     {FRAME_LIST_ALERTS, "", {CLUSTER(DESCRIBE)}},
     {FRAME_LIST_CONNECTIONS, "limit=10", {CLUSTER(DESCRIBE)}},
     {FRAME_DISCONNECT, "id=1-0-0", {CLUSTER(ALTER)}, .result = ERR_NOT_FOUND},
+    /* $TOPIC is also a subject here. All subjects have the same schema, which the first row creates. */
+    {FRAME_SCHEMA_REGISTRY, REGISTRATION, {SCHEMA(WRITE)}},
+    {FRAME_SCHEMA_REGISTRY, "operation=2 subject=$TOPIC schema.format=JSON schema.text={}", {SCHEMA(READ)}},
+    {FRAME_SCHEMA_REGISTRY, "operation=3 subject=$TOPIC version=1", {SCHEMA(READ)}},
+    {FRAME_SCHEMA_REGISTRY, "operation=4 id=1", {SCHEMA(READ)}},
+    {FRAME_SCHEMA_REGISTRY, "operation=5", {SCHEMA(DESCRIBE)}, .reveals = "$TOPIC"},
+    {FRAME_SCHEMA_REGISTRY, "operation=6 subject=$TOPIC", {SCHEMA(DESCRIBE)}},
+    {FRAME_SCHEMA_REGISTRY, "operation=7 subject=$TOPIC version=1", {SCHEMA(DELETE)}},
+    {FRAME_SCHEMA_REGISTRY, "operation=8 subject=$TOPIC", {SCHEMA(DELETE)}},
+    {FRAME_SCHEMA_REGISTRY, "operation=9 subject=$TOPIC", {SCHEMA(DESCRIBE_CONFIGS)}},
+    {FRAME_SCHEMA_REGISTRY, "operation=9", {CLUSTER(DESCRIBE_CONFIGS)}},
+    {FRAME_SCHEMA_REGISTRY, "operation=10 subject=$TOPIC setting=BACKWARD", {SCHEMA(ALTER_CONFIGS)}},
+    {FRAME_SCHEMA_REGISTRY, "operation=10 setting=BACKWARD", {CLUSTER(ALTER_CONFIGS)}},
+    {FRAME_SCHEMA_REGISTRY, "operation=11 subject=$TOPIC", {SCHEMA(DESCRIBE_CONFIGS)}},
+    {FRAME_SCHEMA_REGISTRY, "operation=11", {CLUSTER(DESCRIBE_CONFIGS)}},
+    {FRAME_SCHEMA_REGISTRY, "operation=12 subject=$TOPIC setting=READWRITE", {SCHEMA(ALTER_CONFIGS)}},
+    {FRAME_SCHEMA_REGISTRY, "operation=12 setting=READWRITE", {CLUSTER(ALTER_CONFIGS)}},
     {FRAME_THROTTLE, "", {CLUSTER(DESCRIBE)}},
     {FRAME_THROTTLE, "max=1000000000", {CLUSTER(ALTER)}},
     {FRAME_DRAIN_NODE, "node_id=1 drain=0", {CLUSTER(ALTER)}},
@@ -503,7 +522,7 @@ static bool implies(struct right granted, struct right needed)
 static void grant_all_but(const struct trial *t, struct right missing, struct right alternative)
 {
     static const enum acl_resource resources[] = {ACL_TOPIC, ACL_GROUP,    ACL_CLUSTER, ACL_TRANSACTIONAL_ID,
-                                                  ACL_QUEUE, ACL_EXCHANGE, ACL_SUBJECT};
+                                                  ACL_QUEUE, ACL_EXCHANGE, ACL_SUBJECT, ACL_SCHEMA};
     struct acl rules[RULES_MAX];
     size_t count = 0;
     for (size_t i = 0; i < COUNT(resources); i++)
@@ -539,7 +558,8 @@ static void check_denied(struct trial *t, struct right missing, const char *clie
     static const int denials[] = {
         [ACL_TOPIC] = ERR_TOPIC_DENIED,     [ACL_GROUP] = ERR_GROUP_DENIED,
         [ACL_CLUSTER] = ERR_CLUSTER_DENIED, [ACL_TRANSACTIONAL_ID] = ERR_TRANSACTIONAL_ID_DENIED,
-        [ACL_QUEUE] = ERR_QUEUE_DENIED,     [ACL_EXCHANGE] = ERR_EXCHANGE_DENIED};
+        [ACL_QUEUE] = ERR_QUEUE_DENIED,     [ACL_EXCHANGE] = ERR_EXCHANGE_DENIED,
+        [ACL_SCHEMA] = ERR_SCHEMA_DENIED};
     if (missing.resource == ACL_QUEUE && t->row->share_queue != NULL)
         missing.resource = ACL_GROUP; /* Kafka has no error for a queue. */
     int denial = t->is_kafka ? kafka_error_from(denials[missing.resource]) : denials[missing.resource];
@@ -585,6 +605,12 @@ static void create_share_queue(const struct trial *t)
 
 static void create_resources(struct trial *t)
 {
+    if (!t->is_kafka && t->row->type == FRAME_SCHEMA_REGISTRY) {
+        const ProtobufCMessage *m = native_message_from_text(
+            &t->arena, dispatch_request_descriptor(FRAME_SCHEMA_REGISTRY), REGISTRATION, t->variables);
+        assert_int_equal(client_call_status(&node.admin, FRAME_SCHEMA_REGISTRY, m), 0);
+        return;
+    }
     if (is_about_queues(t)) {
         assert_int_equal(change_as_admin(t, "action=1 vhost=/ name=$TOPIC"), 0);
         assert_int_equal(change_as_admin(t, "action=5 vhost=/ exchange.name=$TOPIC exchange.type=topic"), 0);

@@ -1,0 +1,124 @@
+/* Tests the calls of flotilla_schemas.h against nodes that are old, faulty or lose responses. */
+// clang-format off
+#include <stdarg.h>
+#include <setjmp.h>
+#include <stddef.h>
+#include <cmocka.h>
+// clang-format on
+#include "client/include/flotilla_schemas.h"
+#include "proto/schema/client_schemas.pb-c.h"
+#include "tests/unit/client/helper_server.h"
+#include <string.h>
+
+enum { TIMEOUT_MS = 20000 };
+
+struct fixture {
+    struct server *server;
+    struct flotilla_client *client;
+};
+
+static struct fixture start(void (*prepare)(struct broker *b))
+{
+    struct fixture f = {.server = server_start_prepared(1, prepare)};
+
+    assert_int_equal(flotilla_client_create(&f.client, server_bootstrap(f.server), NULL, NULL, 0), 0);
+    return f;
+}
+
+static void stop(struct fixture *f)
+{
+    flotilla_client_destroy(f->client);
+    server_stop(f->server);
+}
+
+static void prepare_old(struct broker *b)
+{
+    b->unknown_type = FRAME_SCHEMA_REGISTRY;
+}
+
+static void test_older_node_is_named_as_the_cause(void **state)
+{
+    struct fixture f = start(prepare_old);
+    const struct flotilla_schema_version *version;
+    char error[256];
+
+    (void)state;
+    assert_int_equal(flotilla_schema_read_id(f.client, 1, TIMEOUT_MS, &version, error, sizeof(error)),
+                     ERR_UNSUPPORTED);
+    assert_null(version);
+    assert_non_null(strstr(error, "schema_registry requests: it runs an older version"));
+    stop(&f);
+}
+
+/* Loses the response to the first deletion, after which the version is missing. */
+static void on_deletion(struct broker_session *s, const struct frame_head *head, const uint8_t *data)
+{
+    static bool is_deleted;
+    Flotilla__Schemas__Response m = FLOTILLA__SCHEMAS__RESPONSE__INIT;
+    Flotilla__Status status = FLOTILLA__STATUS__INIT;
+
+    (void)data;
+    status.error = ERR_UNKNOWN_SCHEMA_VERSION;
+    m.status = &status;
+    if (is_deleted)
+        broker_session_send(s, head->type, FRAME_RESPONSE, head->correlation, &m.base, NULL, 0);
+    else
+        s->cut = is_deleted = true;
+}
+
+static void prepare_deletion(struct broker *b)
+{
+    b->on_queue_frame = on_deletion;
+}
+
+static void test_deletion_succeeds_after_lost_response(void **state)
+{
+    struct fixture f = start(prepare_deletion);
+
+    (void)state;
+    assert_int_equal(flotilla_schema_delete(f.client, "s", FLOTILLA_SCHEMA_LATEST, 0, TIMEOUT_MS, NULL, 0),
+                     ERR_INVALID_ARGUMENT);
+    assert_int_equal(flotilla_schema_delete(f.client, "s", 1, 0, TIMEOUT_MS, NULL, 0), 0);
+    assert_int_equal(flotilla_schema_delete(f.client, "s", 1, 0, TIMEOUT_MS, NULL, 0),
+                     ERR_UNKNOWN_SCHEMA_VERSION);
+    stop(&f);
+}
+
+/* Responds first without a version, and then with a version that has no schema. */
+static void on_read(struct broker_session *s, const struct frame_head *head, const uint8_t *data)
+{
+    static size_t responses;
+    Flotilla__Schemas__Response m = FLOTILLA__SCHEMAS__RESPONSE__INIT;
+    Flotilla__Schemas__Version version = FLOTILLA__SCHEMAS__VERSION__INIT, *pointer = &version;
+
+    (void)data;
+    m.versions = &pointer;
+    m.n_versions = responses++ > 0;
+    broker_session_send(s, head->type, FRAME_RESPONSE, head->correlation, &m.base, NULL, 0);
+}
+
+static void prepare_faulty(struct broker *b)
+{
+    b->on_queue_frame = on_read;
+}
+
+static void test_incomplete_response_is_a_protocol_error(void **state)
+{
+    struct fixture f = start(prepare_faulty);
+    const struct flotilla_schema_version *version;
+
+    (void)state;
+    for (int i = 0; i < 2; i++)
+        assert_int_equal(flotilla_schema_read_id(f.client, 1, TIMEOUT_MS, &version, NULL, 0), ERR_PROTOCOL);
+    stop(&f);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_older_node_is_named_as_the_cause),
+        cmocka_unit_test(test_deletion_succeeds_after_lost_response),
+        cmocka_unit_test(test_incomplete_response_is_a_protocol_error),
+    };
+    return cmocka_run_group_tests_name("client/schemas", tests, NULL, NULL);
+}
