@@ -59,6 +59,16 @@ static void print_offset(const struct produce *p, const struct flotilla_delivery
     }
 }
 
+/* Prints every violation, because each has its own reason, and the other records are stored. */
+static void print_violation(const struct produce *p, const struct flotilla_delivery *d)
+{
+    if (cli_is_terminal(stderr) && p->progress_ns != p->started_ns) {
+        fputs("\r\033[K", stderr); /* Erases the progress line. */
+    }
+    cli_error(p->command, "%s %" PRIuPTR " was rejected: %s", p->value_count > 0 ? "record" : "line",
+              (uintptr_t)d->opaque, d->message);
+}
+
 static void on_delivery(void *data, const struct flotilla_delivery *d)
 {
     struct produce *p = data;
@@ -67,10 +77,17 @@ static void on_delivery(void *data, const struct flotilla_delivery *d)
         if (p->print_offsets) {
             print_offset(p, d);
         }
-    } else if (p->failed++ == 0) {
+        return;
+    }
+    bool is_violation = d->status == FLOTILLA_ERR_CONTRACT_VIOLATED;
+    if (is_violation) {
+        print_violation(p, d);
+    }
+    /* The summary prefers an error that has not been printed. */
+    if (p->failed++ == 0 || p->first_status == FLOTILLA_ERR_CONTRACT_VIOLATED) {
         p->first_status = d->status;
         snprintf(p->first_error, sizeof(p->first_error), "%s",
-                 d->message[0] != 0 ? d->message : flotilla_error_text(d->status));
+                 d->message[0] != 0 && !is_violation ? d->message : flotilla_error_text(d->status));
     }
 }
 
@@ -126,8 +143,9 @@ static void limit_rate(struct produce *p, struct flotilla_producer *producer)
 static int send_record(struct produce *p, struct flotilla_producer *producer, const struct flotilla_record *r)
 {
     limit_rate(p, producer);
-    int status = flotilla_produce(producer, p->topic, r->partition, r->timestamp_ms, r->key, r->key_size,
-                                  r->value, r->value_size, r->headers, r->header_count, NULL);
+    int status =
+        flotilla_produce(producer, p->topic, r->partition, r->timestamp_ms, r->key, r->key_size, r->value,
+                         r->value_size, r->headers, r->header_count, (void *)(uintptr_t)p->lines);
     if (status == 0) {
         p->sent++;
     }
@@ -197,7 +215,7 @@ static int send_all(struct produce *p, struct flotilla_producer *producer, FILE 
     size_t capacity = 0;
     ssize_t size;
     int status = 0;
-    bool prints_each_offset = p->print_offsets && cli_is_terminal(in);
+    bool is_typed = cli_is_terminal(in); /* A user sees each offset or violation before the next line. */
     /* After a signal or a read error, getline returns the part of the line that it has. */
     while (status == 0 && interrupt_count() == 0 && (size = getline(&line, &capacity, in)) >= 0 &&
            !ferror(in)) {
@@ -206,7 +224,7 @@ static int send_all(struct produce *p, struct flotilla_producer *producer, FILE 
         }
         p->lines++;
         status = (p->from_json ? send_json : send_text)(p, producer, line, (size_t)size);
-        if (prints_each_offset) {
+        if (is_typed) {
             flotilla_producer_flush(producer, TYPED_LINE_WAIT_MS);
         }
         if (p->sent % 256 == 0 || p->rate != 0) {
