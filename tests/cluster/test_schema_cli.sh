@@ -118,7 +118,7 @@ as_alice exits 1 'lacks the right to write' schema register orders-value -f v1.a
 as_alice exits 1 'lacks the right to delete' schema delete orders-value --if-exists
 as_alice exits 1 'lacks the right to alter-configs' schema config orders-value --compatibility none
 flotilla acl grant alice --operation write --schema own >/dev/null
-as_alice exits 1 "right to read on the schema subject 'money'" schema register own -f invoice.proto -r money.proto=money
+as_alice exits 1 "right to read on the schema subject 'money'" schema register own -f invoice.proto --reference money.proto=money
 as_alice prints 'version 1 of own' schema register own -f v2.json
 as_alice exits 1 "$problems" schema register own -f bad.avsc
 

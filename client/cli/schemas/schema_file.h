@@ -20,7 +20,7 @@ struct schema_file {
     {"file", 'f', CLI_TEXT, &(f).path, "PATH", "the schema, or - for standard input", 0, 0},                 \
     {"format", 0, CLI_TEXT, &(f).format, "FORMAT",                                                           \
      "avro, protobuf or json (default: by the file's extension or content)", 0, 0},                          \
-    {"reference", 'r', CLI_LIST, &(f).references, "NAME=SUBJECT[:N]",                                        \
+    {"reference", 0, CLI_LIST, &(f).references, "NAME=SUBJECT[:N]",                                          \
      "resolve a type name, import or $ref to version N of a subject, or to its latest; repeatable", 0, 0}
 /* clang-format on */
 
