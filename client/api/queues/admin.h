@@ -2,7 +2,7 @@
 #ifndef CLIENT_API_QUEUES_ADMIN_H
 #define CLIENT_API_QUEUES_ADMIN_H
 
-#include "client/api/admin_access.h"
+#include "client/api/admin/access.h"
 #include "client/include/flotilla_queues.h"
 #include "proto/schema/client_queues.pb-c.h"
 

@@ -5,7 +5,7 @@
 #include <stddef.h>
 #include <cmocka.h>
 // clang-format on
-#include "client/api/admin_access.h"
+#include "client/api/admin/access.h"
 #include "client/include/flotilla.h"
 #include "tests/unit/client/helper_server.h"
 #include <poll.h>

@@ -1,5 +1,5 @@
-/* Queries the leaders of an internal topic; see admin_coordinators.h. */
-#include "client/api/admin_coordinators.h"
+/* Queries the leaders of an internal topic; see coordinators.h. */
+#include "client/api/admin/coordinators.h"
 
 enum { NODE_TIMEOUT_MS = 2000, RETRY_MS = 100 };
 

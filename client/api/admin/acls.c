@@ -1,5 +1,5 @@
 /* Implements the administration calls for ACLs. */
-#include "client/api/admin_access.h"
+#include "client/api/admin/access.h"
 #include "proto/security/acl.h"
 
 #define SAME(name) ((int)FLOTILLA_##name == (int)name)

@@ -1,5 +1,5 @@
 /* Implements the administration calls for transactions. */
-#include "client/api/admin_coordinators.h"
+#include "client/api/admin/coordinators.h"
 #include "client/include/flotilla_transactions.h"
 #include "proto/schema/client_transactions.pb-c.h"
 

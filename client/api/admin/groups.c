@@ -1,5 +1,5 @@
 /* Implements the administration calls for consumer groups: their offsets, members and deletion. */
-#include "client/api/admin_coordinators.h"
+#include "client/api/admin/coordinators.h"
 
 enum { MAX_GROUP_SIZE = 249 };
 

@@ -1,5 +1,5 @@
 /* Implements the administration calls for users, and flotilla_session_describe. */
-#include "client/api/admin_access.h"
+#include "client/api/admin/access.h"
 #include "proto/security/access_key.h"
 #include "proto/security/scram.h"
 #include <openssl/crypto.h>

@@ -1,5 +1,5 @@
 /* Implements the administration calls for quotas. */
-#include "client/api/admin_access.h"
+#include "client/api/admin/access.h"
 
 int flotilla_quota_set(struct flotilla_client *client, const struct flotilla_quota *quota, int timeout_ms,
                        char *error, size_t error_size)

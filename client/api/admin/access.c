@@ -1,5 +1,5 @@
 /* Runs the requests for users, ACLs and quotas. */
-#include "client/api/admin_access.h"
+#include "client/api/admin/access.h"
 #include "proto/util/units.h"
 #include <time.h>
 
