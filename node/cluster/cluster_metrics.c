@@ -26,6 +26,12 @@ static double read_version(void *data)
     return (double)metadata_version(c->metadata_log.metadata);
 }
 
+static double read_metadata_bytes(void *data)
+{
+    const struct cluster *c = data;
+    return (double)(c->metadata_log.space.measured_bytes + c->metadata_log.space.applied_bytes);
+}
+
 static double read_feature_level(void *data)
 {
     const struct cluster *c = data;
@@ -253,6 +259,8 @@ static double read_clock_trusted(void *data)
 static const struct gauge_entry gauges[] = {
     {"flotilla_controller_is_self", "1 when this node is the controller", read_is_controller},
     {"flotilla_controller_id", "Node that leads the metadata log, or 0 if none is known", read_controller},
+    {"flotilla_metadata_bytes", "Estimated size of the metadata, which accepts no additions beyond 36 MiB",
+     read_metadata_bytes},
     {"flotilla_metadata_version", "Changes applied to the metadata", read_version},
     {"flotilla_feature_level", "The cluster's feature level", read_feature_level},
     {"flotilla_feature_level_available",

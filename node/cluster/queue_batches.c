@@ -32,6 +32,7 @@ struct queue_batch {
     size_t count;
     uint64_t sequence;
     uint64_t deadline_ns;
+    bool is_too_large;           /* The metadata has no space for the batch. */
     char placement_message[256]; /* The controller's reason if a private topic could not be placed. */
     struct peer_wait *peers;     /* NULL until the batch is committed. */
 };
@@ -43,15 +44,18 @@ static struct change *first_change(const struct list *changes)
     return LIST_ITEM(list_first(changes), struct change, node);
 }
 
-static void explain(const struct cluster *c, struct cluster_op *op, const char *placement_message)
+/* `b` is NULL if the change was not sent. */
+static void explain(const struct cluster *c, struct cluster_op *op, const struct queue_batch *b)
 {
     const struct metadata *m = c->metadata_log.metadata;
     const struct definition_counts n = metadata_definition_counts(m);
     const char *text = op->status != 0 ? controller_failure_text(op->status) : "";
-    if ((op->status == ERR_INVALID_PARTITIONS || op->status == ERR_INVALID_REPLICATION) &&
-        placement_message[0] != '\0')
-        text = placement_message;
-    if (op->status == ERR_TOO_LARGE)
+    if ((op->status == ERR_INVALID_PARTITIONS || op->status == ERR_INVALID_REPLICATION) && b != NULL &&
+        b->placement_message[0] != '\0')
+        text = b->placement_message;
+    if (b != NULL && b->is_too_large)
+        snprintf(op->message, sizeof op->message, METADATA_FULL_TEXT);
+    else if (op->status == ERR_TOO_LARGE)
         snprintf(
             op->message, sizeof op->message,
             "a limit is reached: %zu of %d queues (%d per topic), %zu of %d exchanges, %zu of %d bindings, "
@@ -67,11 +71,11 @@ static void explain(const struct cluster *c, struct cluster_op *op, const char *
         snprintf(op->message, sizeof op->message, "%s", text);
 }
 
-static void complete(struct cluster *c, struct change *change, const char *placement_message)
+static void complete(struct cluster *c, struct change *change, const struct queue_batch *b)
 {
     struct cluster_op *op = change->op;
     if (change->record != NULL)
-        explain(c, op, placement_message);
+        explain(c, op, b);
     list_remove(&change->node);
     flotilla__queue_change__free_unpacked(change->record, NULL);
     free(change);
@@ -92,7 +96,7 @@ static void fail_waiting(struct cluster *c, uint64_t time_ns, int status)
     while (!list_empty(&c->queues.waiting) && first_change(&c->queues.waiting)->deadline_ns <= time_ns) {
         struct change *change = take_waiting(c);
         change->op->status = status;
-        complete(c, change, "");
+        complete(c, change, NULL);
     }
 }
 
@@ -101,7 +105,7 @@ static void complete_rejected(struct cluster *c)
     struct list rejected; /* A callback may add another one. */
     list_move(&c->queues.rejected, &rejected);
     while (!list_empty(&rejected))
-        complete(c, first_change(&rejected), "");
+        complete(c, first_change(&rejected), NULL);
 }
 
 static void set_status(struct queue_batch *b, int status)
@@ -115,7 +119,7 @@ static void complete_batch(struct queue_batch *b)
     struct cluster *c = b->cluster;
     c->queues.batch = NULL;
     while (!list_empty(&b->changes))
-        complete(c, first_change(&b->changes), b->placement_message);
+        complete(c, first_change(&b->changes), b);
     peer_wait_release(b->peers);
     free(b);
 }
@@ -159,6 +163,7 @@ static void on_response(void *data, int status, const Flotilla__ControllerRespon
     (void)uncertain;
     cluster_wake(c);
     if (status != 0 || response->error != 0) {
+        b->is_too_large = status == 0 && response->error == ERR_TOO_LARGE;
         set_status(b, status != 0 ? controller_failure(status) : response->error);
         complete_batch(b);
         return;

@@ -125,6 +125,9 @@ bool controller_propose(struct controller_request *r, const Flotilla__MetadataCo
         (void)controller_reject(r, rc, "this needs feature level %" PRIu32 ": run flotilla cluster upgrade",
                                 metadata_command_level(command));
         finish(r, 0);
+    } else if (rc == ERR_TOO_LARGE) {
+        (void)controller_reject(r, rc, METADATA_FULL_TEXT);
+        finish(r, 0);
     } else if (rc != 0) {
         finish(r, rc);
     }

@@ -277,7 +277,7 @@ static void apply_alter_quota(struct metadata *m, const Flotilla__AlterQuota *ch
 
 /* ---- the command ---- */
 
-static bool was_applied(const struct access_tables *t, uint64_t id)
+bool access_was_applied(const struct access_tables *t, uint64_t id)
 {
     for (size_t i = 0; i < t->recent_change_count; i++)
         if (t->recent_changes[i] == id)
@@ -302,7 +302,7 @@ int metadata_check_access(const struct metadata *m, const Flotilla__ChangeAccess
                           size_t message_size)
 {
     const struct check c = {m, message, message_size};
-    if (was_applied(&m->access, change->id))
+    if (access_was_applied(&m->access, change->id))
         return 0;
     if (metadata_needs_salt_secret(m, change) && change->salt_secret.len != SALT_SECRET_SIZE)
         return reject(&c, ERR_INVALID_ARGUMENT, "the first change of users has no salt secret");
@@ -329,7 +329,7 @@ int access_apply(struct metadata *m, const Flotilla__MetadataCommand *command)
     const Flotilla__ChangeAccess *change = command->change_access;
     struct access_tables *t = &m->access;
     int rc = metadata_check_access(m, change, NULL, 0);
-    if (rc != 0 || was_applied(t, change->id))
+    if (rc != 0 || access_was_applied(t, change->id))
         return rc;
     if (metadata_needs_salt_secret(m, change)) {
         memcpy(t->salt_secret, change->salt_secret.data, SALT_SECRET_SIZE);

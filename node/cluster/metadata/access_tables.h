@@ -45,6 +45,8 @@ const struct quota_meta *access_tables_quota(const struct access_tables *t,
 /* Adds or replaces a quota. A quota without a limit is deleted. */
 void access_tables_put_quota(struct access_tables *t, const struct quota_meta *quota);
 
+/* Returns true if the change with this id is among the most recent ones. */
+bool access_was_applied(const struct access_tables *t, uint64_t id);
 /* Applies a ChangeAccess command, as described at metadata_apply. */
 int access_apply(struct metadata *m, const Flotilla__MetadataCommand *command);
 

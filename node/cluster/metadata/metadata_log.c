@@ -4,6 +4,7 @@
 #include "node/base/assert.h"
 #include "node/base/memory.h"
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/consensus/wire/message.h"
 #include "node/env/limits.h"
 #include "node/env/sabotage.h"
 #include "proto/error.h"
@@ -90,6 +91,7 @@ static void apply_command(struct metadata_log *g, uint64_t index, const struct b
         stop_at_unknown_entry(g, index, result);
         return;
     }
+    g->space.applied_bytes += record->value_size;
     struct metadata_log_proposal *p = proposal_at(g, index, header->leader_epoch);
     if (p != NULL) {
         p->applied = true;
@@ -161,6 +163,7 @@ static void on_snapshot(void *data, struct bytes *out)
 {
     struct metadata_log *g = data;
     metadata_snapshot(apply_target(g), out);
+    metadata_space_note_snapshot(&g->space, out->size, env_now_ns(g->options.env));
 }
 
 static int on_restore(void *data, const void *state, size_t size, int64_t next_offset)
@@ -171,6 +174,7 @@ static int on_restore(void *data, const void *state, size_t size, int64_t next_o
         g->reloaded = metadata_create();
     }
     int rc = metadata_restore(g->reloaded, state, size);
+    metadata_space_note_snapshot(&g->space, size, env_now_ns(g->options.env));
     if (env_sabotaged(g->options.env, SABOTAGE_ACLS_FORGOTTEN)) {
         acl_table_destroy(g->reloaded->access.acls);
         g->reloaded->access.acls = acl_table_create();
@@ -284,6 +288,7 @@ int metadata_log_open(struct metadata_log *g, const struct metadata_log_options 
     *g = (struct metadata_log){.metadata = metadata_create(), .options = *options, .opened = opened};
     memcpy(g->voters, options->voters, options->voter_count * sizeof g->voters[0]);
     list_init(&g->proposals);
+    g->space.capacity_bytes = MESSAGE_SNAPSHOT_MAX_BYTES;
     int rc = open_group(g, &g->group, on_opened);
     g->is_open = rc == 0;
     if (rc == RAFT_GROUP_CONTRADICTED) {
@@ -475,6 +480,15 @@ struct slice metadata_log_command_batch(struct env *env, const Flotilla__Metadat
     return slice;
 }
 
+static size_t proposed_bytes(struct metadata_log *g)
+{
+    size_t bytes = 0;
+    LIST_FOR_EACH (node, &g->proposals) {
+        bytes += LIST_ITEM(node, struct metadata_log_proposal, node)->bytes;
+    }
+    return bytes;
+}
+
 int metadata_log_propose(struct metadata_log *g, struct metadata_log_proposal *p,
                          const Flotilla__MetadataCommand *command,
                          void (*cb)(struct metadata_log_proposal *p, int status))
@@ -486,6 +500,11 @@ int metadata_log_propose(struct metadata_log *g, struct metadata_log_proposal *p
     ASSERT(level != 0);
     if (level > metadata_feature_level(g->metadata)) {
         return ERR_UNSUPPORTED;
+    }
+    p->bytes = flotilla__metadata_command__get_packed_size(command);
+    if (!metadata_space_admits(&g->space, g->metadata, command, proposed_bytes(g) + p->bytes,
+                               env_now_ns(g->options.env))) {
+        return ERR_TOO_LARGE;
     }
     p->cb = cb;
     p->applied = false;

@@ -8,7 +8,7 @@
 #ifndef CLUSTER_METADATA_METADATA_LOG_H
 #define CLUSTER_METADATA_METADATA_LOG_H
 
-#include "node/cluster/metadata/metadata.h"
+#include "node/cluster/metadata/metadata_space.h"
 #include "node/cluster/retry.h"
 #include "node/consensus/raft_group.h"
 
@@ -44,6 +44,7 @@ struct metadata_log {
     struct metadata *metadata;
     /* True if this node is the leader and has applied all entries of earlier terms. Read-only. */
     bool is_ready;
+    struct metadata_space space;
 
     /* The remaining fields are private. */
     struct list proposals;
@@ -110,11 +111,13 @@ struct metadata_log_proposal {
     struct list node;
     struct proposal proposal;
     uint64_t term;
+    size_t bytes;
     bool applied;
 };
 
 /* Proposes a command. If the return value is nonzero, nothing was proposed and `cb` is not called.
- * ERR_UNSUPPORTED means that the command needs a higher feature level. */
+ * ERR_UNSUPPORTED means that the command needs a higher feature level, and ERR_TOO_LARGE that the metadata
+ * has no space for it. */
 int metadata_log_propose(struct metadata_log *g, struct metadata_log_proposal *p,
                          const Flotilla__MetadataCommand *command,
                          void (*cb)(struct metadata_log_proposal *p, int status));

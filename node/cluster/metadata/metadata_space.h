@@ -1,0 +1,30 @@
+/* Keeps the metadata small enough that its snapshot can be sent to a replica that is behind. The limits of
+ * the single tables add up to more than that, so the controller also checks each command against the total:
+ *
+ * - New topics, partitions, schemas, queues, exchanges and bindings may fill 3/4 of the capacity.
+ * - Settings, users, ACLs and quotas may fill 5/6, so an operator can still pause a queue or deny a user.
+ * - Deletions and the cluster's own commands always pass. The rest is for them, mainly for moves.
+ *
+ * The check precedes the proposal, so replicas need not agree on it, and it needs no feature level. */
+#ifndef CLUSTER_METADATA_METADATA_SPACE_H
+#define CLUSTER_METADATA_METADATA_SPACE_H
+
+#include "node/cluster/metadata/metadata.h"
+
+#define METADATA_FULL_TEXT "the cluster's metadata is full: delete unused topics, queues, schemas or ACLs"
+
+/* The owner sets the capacity, and adds to `applied_bytes`. */
+struct metadata_space {
+    size_t capacity_bytes;
+    size_t measured_bytes; /* The size of the last snapshot. */
+    uint64_t measured_ns;
+    size_t applied_bytes; /* The commands that were applied since then. */
+};
+
+void metadata_space_note_snapshot(struct metadata_space *space, size_t bytes, uint64_t now_ns);
+/* Returns true if the command may be proposed. `pending_bytes` counts it and the commands in flight. Near a
+ * limit, this encodes `m` from time to time. */
+bool metadata_space_admits(struct metadata_space *space, const struct metadata *m,
+                           const Flotilla__MetadataCommand *command, size_t pending_bytes, uint64_t now_ns);
+
+#endif
