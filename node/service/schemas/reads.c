@@ -43,37 +43,38 @@ int schema_op_read_version(struct schema_op *op)
     return status != 0 ? status : return_schema(op, op->request.subject, version);
 }
 
-struct use {
-    const char *subject;
-    const struct schema_version *version;
-};
-
-/* Sets `use` if the subject has the request's id. Returns true if the session may also read it. */
-static bool find_use_in(struct schema_op *op, const struct schema_subject *subject, struct use *use)
+/* Returns the subject's latest version with the request's id, or NULL. Soft-deleted versions count, because
+ * records still have their ids. */
+static const struct schema_version *version_with_id(const struct schema_op *op,
+                                                    const struct schema_subject *subject)
 {
-    for (size_t i = subject != NULL ? subject->version_count : 0; i-- > 0;) {
-        if (subject->versions[i].schema->id == op->request.id) {
-            *use = (struct use){subject->name, &subject->versions[i]};
-            return authorize_permits(&op->session, ACL_READ, ACL_SCHEMA, subject->name);
-        }
-    }
-    return false;
+    for (size_t i = subject != NULL ? subject->version_count : 0; i-- > 0;)
+        if (subject->versions[i].schema->id == op->request.id)
+            return &subject->versions[i];
+    return NULL;
 }
 
-/* Finds a version through which the session may read the request's id, preferably in the request's subject.
- * Soft-deleted versions count, because records still have their ids. */
-static int find_use(struct schema_op *op, struct use *use)
+static bool may_read(struct schema_op *op, const struct schema_subject *subject)
 {
-    const struct metadata *m = schema_op_metadata(op);
+    return authorize_permits(&op->session, ACL_READ, ACL_SCHEMA, subject->name);
+}
+
+/* Finds a subject through which the session may read the request's id, preferably the request's own. */
+static int find_use(struct schema_op *op, const struct schema_subject **subject)
+{
     int32_t id = op->request.id;
-    if (metadata_schema(m, id) == NULL)
+    const struct schema_meta *schema = metadata_schema(schema_op_metadata(op), id);
+    if (schema == NULL)
         return SCHEMA_OP_FAIL(op, ERR_UNKNOWN_SCHEMA, "schema %d not found", id);
-    bool is_readable = find_use_in(op, schema_op_subject(op), use);
-    for (size_t i = 0; !is_readable && i < metadata_schema_subject_count(m); i++)
-        is_readable = find_use_in(op, metadata_schema_subject_at(m, i), use);
+    *subject = schema_op_subject(op);
+    bool is_readable = version_with_id(op, *subject) != NULL && may_read(op, *subject);
+    for (size_t i = 0; !is_readable && schema_meta_subject_at(schema, i) != NULL; i++) {
+        *subject = schema_meta_subject_at(schema, i);
+        is_readable = may_read(op, *subject);
+    }
     if (!is_readable && !op->has_caught_up)
         return ERR_UNKNOWN_SCHEMA; /* A readable subject may just have received the schema. */
-    if (authorize(&op->session, ACL_READ, ACL_SCHEMA, use->subject) != 0)
+    if (authorize(&op->session, ACL_READ, ACL_SCHEMA, (*subject)->name) != 0)
         return SCHEMA_OP_FAIL(op, ERR_SCHEMA_DENIED,
                               "user %s lacks the right to read a subject that has schema %d",
                               op->session.user, id);
@@ -82,9 +83,9 @@ static int find_use(struct schema_op *op, struct use *use)
 
 int schema_op_read_id(struct schema_op *op)
 {
-    struct use use = {0};
-    int status = find_use(op, &use);
-    return status != 0 ? status : return_schema(op, use.subject, use.version);
+    const struct schema_subject *subject;
+    int status = find_use(op, &subject);
+    return status != 0 ? status : return_schema(op, subject->name, version_with_id(op, subject));
 }
 
 /* ---- lists ---- */
@@ -155,7 +156,8 @@ int schema_op_list(struct schema_op *op)
 
 int schema_op_list_uses(struct schema_op *op)
 {
-    int status = find_use(op, &(struct use){0});
+    const struct schema_subject *subject;
+    int status = find_use(op, &subject);
     return status != 0 ? status : list(op, (struct filter){.id = op->request.id});
 }
 

@@ -148,10 +148,13 @@ static bool restore_subject(struct metadata *m, const Flotilla__SchemaSubjectRec
     return restore_settings(s, record);
 }
 
-static bool references_hold(const struct metadata *m)
+/* Returns true if every schema has a subject, and every reference a version. */
+static bool links_hold(const struct metadata *m)
 {
     for (size_t i = 0; i < m->schemas.by_id.count; i++) {
         const struct schema_meta *schema = m->schemas.by_id.items[i];
+        if (schema_meta_subject_at(schema, 0) == NULL)
+            return false;
         for (size_t j = 0; j < schema->reference_count; j++)
             if (!schema_reference_holds(m, &schema->references[j]))
                 return false;
@@ -167,7 +170,7 @@ int schemas_restore(struct metadata *m, const Flotilla__SchemasSnapshot *snapsho
         is_valid = restore_schema(m, snapshot->schemas[i]);
     for (size_t i = 0; is_valid && i < snapshot->n_subjects; i++)
         is_valid = restore_subject(m, snapshot->subjects[i]);
-    if (!is_valid || snapshot->last_id < t->last_id || !references_hold(m))
+    if (!is_valid || snapshot->last_id < t->last_id || !links_hold(m))
         return ERR_CORRUPT;
     t->last_id = snapshot->last_id;
     for (size_t i = 0; i < snapshot->n_receipts; i++) {

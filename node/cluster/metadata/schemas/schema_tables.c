@@ -7,11 +7,16 @@
 /* The fixed costs exceed the encoded sizes, so that the limit also bounds memory and the length of scans. */
 enum { OBJECT_BYTES = 256, LINK_BYTES = 32 };
 
+struct use {
+    const struct schema_subject *subject;
+    size_t versions; /* The subject's versions that have the schema. */
+};
+
 /* One allocation, in which the strings follow the references. */
 struct stored_schema {
     struct schema_meta meta;
-    size_t holders;  /* The tables, and the callers of schema_meta_ref. */
-    size_t versions; /* The versions that have this schema. */
+    size_t holders;         /* The tables, and the callers of schema_meta_ref. */
+    struct sorted_set uses; /* Of struct use, by subject. It belongs to the tables. */
     struct schema_reference references[];
 };
 
@@ -58,6 +63,11 @@ static int compare_content_and_id(const void *key, const void *item)
 static int compare_name(const void *key, const void *item)
 {
     return strcmp(key, ((const struct schema_subject *)item)->name);
+}
+
+static int compare_use(const void *key, const void *item)
+{
+    return compare_name(key, ((const struct use *)item)->subject);
 }
 
 static int compare_version(const void *key, const void *item)
@@ -157,6 +167,39 @@ size_t metadata_schema_bytes(const struct metadata *m)
     return m->schemas.bytes;
 }
 
+/* ---- uses ---- */
+
+static void add_use(const struct schema_meta *schema, const struct schema_subject *s)
+{
+    struct use *use = sorted_set_find(&stored(schema)->uses, s->name, compare_use);
+    if (use == NULL) {
+        use = memory_zalloc(sizeof *use);
+        use->subject = s;
+        sorted_set_insert(&stored(schema)->uses, s->name, compare_use, use);
+    }
+    use->versions++;
+}
+
+static void remove_use(const struct schema_meta *schema, const struct schema_subject *s)
+{
+    struct use *use = sorted_set_find(&stored(schema)->uses, s->name, compare_use);
+    if (--use->versions == 0)
+        free(sorted_set_remove(&stored(schema)->uses, s->name, compare_use));
+}
+
+const struct schema_subject *schema_meta_subject_at(const struct schema_meta *schema, size_t index)
+{
+    const struct sorted_set *uses = &stored(schema)->uses;
+    return index < uses->count ? ((const struct use *)uses->items[index])->subject : NULL;
+}
+
+/* Ends the tables' hold on a schema. */
+static void release_schema(void *schema)
+{
+    sorted_set_clear(&stored(schema)->uses, free);
+    schema_meta_unref(schema);
+}
+
 /* ---- versions ---- */
 
 size_t schema_version_cost(const struct schema_meta *schema)
@@ -207,7 +250,7 @@ void schema_tables_put_version(struct schema_tables *t, struct schema_subject *s
     if (at == s->version_count || s->versions[at].version != version.version) {
         s->versions = memory_realloc(s->versions, (s->version_count + 1) * sizeof version);
         memmove(s->versions + at + 1, s->versions + at, (s->version_count++ - at) * sizeof version);
-        stored(version.schema)->versions++;
+        add_use(version.schema, s);
         t->bytes += schema_version_cost(version.schema);
     }
     s->versions[at] = version;
@@ -218,12 +261,13 @@ void schema_tables_remove_version(struct schema_tables *t, struct schema_subject
     const struct schema_meta *schema = s->versions[index].schema;
     memmove(s->versions + index, s->versions + index + 1, (--s->version_count - index) * sizeof *s->versions);
     t->bytes -= schema_version_cost(schema);
-    if (--stored(schema)->versions > 0)
+    remove_use(schema, s);
+    if (stored(schema)->uses.count > 0)
         return;
     sorted_set_remove(&t->by_id, schema, compare_id);
     sorted_set_remove(&t->by_content, schema, compare_content_and_id);
     t->bytes -= schema_cost(schema);
-    schema_meta_unref(schema);
+    release_schema(stored(schema));
 }
 
 /* ---- subjects ---- */
@@ -329,9 +373,7 @@ const struct schema_receipt *schemas_receipt(const struct metadata *m, uint64_t 
 
 void schema_tables_close(struct schema_tables *t)
 {
-    for (size_t i = 0; i < t->by_id.count; i++)
-        schema_meta_unref(t->by_id.items[i]);
-    sorted_set_clear(&t->by_id, NULL);
+    sorted_set_clear(&t->by_id, release_schema);
     sorted_set_clear(&t->by_content, NULL);
     sorted_set_clear(&t->subjects, free_subject);
 }

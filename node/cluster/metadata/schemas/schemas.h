@@ -99,6 +99,8 @@ const struct schema_subject *metadata_schema_subject(const struct metadata *m, c
 /* Iterate over the subjects in name order. */
 size_t metadata_schema_subject_count(const struct metadata *m);
 const struct schema_subject *metadata_schema_subject_at(const struct metadata *m, size_t index);
+/* Iterates over the subjects that have a stored schema, in name order, until the result is NULL. */
+const struct schema_subject *schema_meta_subject_at(const struct schema_meta *schema, size_t index);
 
 /* Return the setting in effect, which is never unset. A NULL subject selects the global one. */
 enum schema_compatibility metadata_schema_compatibility(const struct metadata *m, const char *subject);
