@@ -4,11 +4,18 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 
-enum {
-    COMPILE_STEPS = 20 * 1000 * 1000,
-    /* The formats do not report their memory, so the cache estimates it from the text. */
-    MEMORY_PER_SOURCE = 4096,
-    MEMORY_PER_TEXT_BYTE = 32,
+enum { MEMORY_PER_UNIT = 10 << 10, MILLION = 1000 * 1000 };
+
+/* The libraries do not report their memory, so it is estimated from the text and from the steps of the
+ * compilation. The text alone would miss built-in imports and the expansion of patterns. The factors are the
+ * worst cases that test_schema_compiler.c measures. */
+static const struct {
+    size_t memory_per_text_byte, memory_per_step;
+    int64_t steps_max;
+} costs[SCHEMA_TYPES] = {
+    [SCHEMA_AVRO] = {80, 4, 20 * MILLION},
+    [SCHEMA_PROTOBUF] = {4, 6, 20 * MILLION},
+    [SCHEMA_JSON] = {4, 44, 3 * MILLION},
 };
 
 struct dependency {
@@ -23,7 +30,10 @@ struct schema_unit {
     size_t dependency_count;
     size_t text_bytes;
     _Atomic(void *) compiled;
+    atomic_size_t compile_steps;
 
+    struct schema_compiler *cache; /* NULL unless the unit is in it. */
+    size_t charged_bytes;
     /* The key in the cache. An id would not do, because an import can reuse that of a deleted schema. */
     const struct schema_meta *stored;
     struct list node;
@@ -46,6 +56,8 @@ const struct schema_format *schema_format_of(enum schema_type type)
 }
 
 /* ---- units ---- */
+
+static void update_charge(struct schema_unit *unit);
 
 struct seen_name {
     UT_hash_handle hh;
@@ -99,6 +111,8 @@ struct schema_unit *schema_unit_create(const struct metadata *m, const struct sc
 
 void schema_unit_unref(struct schema_unit *unit)
 {
+    if (unit != NULL && unit->cache != NULL)
+        update_charge(unit); /* The holder may have compiled it. */
     if (unit == NULL || --unit->refs > 0)
         return;
     if (unit->compiled != NULL)
@@ -129,11 +143,13 @@ const void *schema_unit_compile(struct schema_unit *unit, struct schema_problem 
     }
     sources[unit->dependency_count] = (struct schema_source){"", unit->schema.text, unit->schema.size};
     const struct schema_format *format = schema_format_of(unit->schema.type);
-    struct schema_work work = {.steps_left = COMPILE_STEPS};
+    int64_t steps_max = costs[unit->schema.type].steps_max;
+    struct schema_work work = {.steps_left = steps_max};
     if (format->compile(sources, unit->dependency_count + 1, &compiled, &work) != 0) {
         *problem = work.problem;
         return NULL;
     }
+    atomic_store(&unit->compile_steps, (size_t)(steps_max - work.steps_left));
     if (atomic_compare_exchange_strong(&unit->compiled, &existing, compiled))
         return compiled;
     format->destroy(compiled); /* Another thread was faster. */
@@ -144,7 +160,8 @@ const void *schema_unit_compile(struct schema_unit *unit, struct schema_problem 
 
 static size_t estimate_memory(const struct schema_unit *unit)
 {
-    return (unit->dependency_count + 1) * MEMORY_PER_SOURCE + unit->text_bytes * MEMORY_PER_TEXT_BYTE;
+    return MEMORY_PER_UNIT + unit->text_bytes * costs[unit->schema.type].memory_per_text_byte +
+           atomic_load(&unit->compile_steps) * costs[unit->schema.type].memory_per_step;
 }
 
 static void evict_oldest(struct schema_compiler *compiler)
@@ -152,8 +169,20 @@ static void evict_oldest(struct schema_compiler *compiler)
     struct schema_unit *unit = LIST_ITEM(list_first(&compiler->by_use), struct schema_unit, node);
     list_remove(&unit->node);
     HASH_DEL(compiler->units, unit);
-    compiler->bytes -= estimate_memory(unit);
+    compiler->bytes -= unit->charged_bytes;
+    unit->cache = NULL;
     schema_unit_unref(unit);
+}
+
+/* The caller must hold a reference, because this may evict the unit. */
+static void update_charge(struct schema_unit *unit)
+{
+    struct schema_compiler *compiler = unit->cache;
+    size_t bytes = estimate_memory(unit);
+    compiler->bytes += bytes - unit->charged_bytes;
+    unit->charged_bytes = bytes;
+    while (compiler->bytes > compiler->bytes_max && HASH_COUNT(compiler->units) > 1)
+        evict_oldest(compiler);
 }
 
 struct schema_unit *schema_compiler_get(struct schema_compiler *compiler, const struct metadata *m,
@@ -169,13 +198,12 @@ struct schema_unit *schema_compiler_get(struct schema_compiler *compiler, const 
         if (unit == NULL)
             return NULL;
         unit->stored = schema_meta_ref(stored);
-        compiler->bytes += estimate_memory(unit);
-        while (compiler->bytes > compiler->bytes_max && compiler->units != NULL)
-            evict_oldest(compiler);
+        unit->cache = compiler;
         HASH_ADD_PTR(compiler->units, stored, unit);
     }
     list_push(&compiler->by_use, &unit->node);
     unit->refs++;
+    update_charge(unit);
     return unit;
 }
 
