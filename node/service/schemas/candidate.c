@@ -232,6 +232,11 @@ static int resolve_reference(struct schema_op *op, const struct registry_referen
     const struct schema_version *version = r->version == REGISTRY_LATEST
                                                ? schema_subject_latest(subject, false)
                                                : schema_subject_version(subject, r->version, deleted);
+    if (version == NULL && schema_subject_version(subject, r->version, true) != NULL)
+        return SCHEMA_OP_FAIL(
+            op, ERR_INVALID_SCHEMA,
+            "reference '%s' names version %d of subject '%s', which is soft-deleted; use another version",
+            r->name, r->version, r->subject);
     if (version == NULL)
         return SCHEMA_OP_FAIL(
             op, ERR_INVALID_SCHEMA,

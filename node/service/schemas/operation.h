@@ -59,7 +59,7 @@ struct schema_op {
 /* ---- registry.c: these functions return SCHEMA_OP_PENDING ---- */
 
 /* Runs `next` when it is the operation's turn to use a worker thread. The turn lasts until the operation
- * proposes a change or its attempt ends. */
+ * proposes a change or its attempt ends. It may return ERR_OVERLOADED instead. */
 int schema_op_await_turn(struct schema_op *op, schema_step *next);
 /* Runs `job` on a worker thread, and then `next` unless the job has failed or `next` is NULL. */
 int schema_op_work(struct schema_op *op, schema_step *job, schema_step *next);

@@ -8,6 +8,7 @@
 #include "node/service/metadata_view.h"
 #include "node/service/schemas/operation.h"
 #include "proto/util/units.h"
+#include <jansson.h>
 #include <stdlib.h>
 
 enum { OPERATIONS_MAX = 1024, SUBMITTED_BYTES_MAX = 32 << 20, TIMEOUT_MS = 30 * 1000 };
@@ -55,6 +56,12 @@ static const struct kind {
 
 static void conclude(struct schema_op *op, int status);
 
+/* The limits apply where an operation begins to wait, so waiting ones cannot exclude local reads. */
+static bool is_overloaded(const struct registry *r)
+{
+    return r->operations > OPERATIONS_MAX || r->submitted_bytes > SUBMITTED_BYTES_MAX;
+}
+
 static void run(struct schema_op *op, schema_step *step)
 {
     if (op->registry->is_stopping)
@@ -100,6 +107,8 @@ static void end_turn(struct schema_op *op)
 
 int schema_op_await_turn(struct schema_op *op, schema_step *next)
 {
+    if (!op->has_caught_up && is_overloaded(op->registry))
+        return ERR_OVERLOADED;
     op->next = next;
     list_push(&op->registry->turns, &op->node);
     if (list_first(&op->registry->turns) == &op->node)
@@ -177,6 +186,8 @@ static void on_caught_up(struct admin_req *req, int status)
 
 static int catch_up(struct schema_op *op)
 {
+    if (is_overloaded(op->registry))
+        return ERR_OVERLOADED;
     op->catch_up.data = op;
     admin_catch_up(&op->session, &op->catch_up, on_caught_up);
     return SCHEMA_OP_PENDING;
@@ -265,9 +276,14 @@ static void conclude(struct schema_op *op, int status)
     }
 }
 
+/* Every protocol must be able to name a subject. In Confluent's API, ":." begins the name of a context. */
 static bool is_valid_subject(const char *name)
 {
-    return schema_subject_name_is_valid(name) && strcmp(name, ACL_WILDCARD) != 0;
+    json_t *string = json_string(name);
+    bool is_utf8 = string != NULL;
+    json_decref(string);
+    return is_utf8 && schema_subject_name_is_valid(name) && strncmp(name, ":.", 2) != 0 &&
+           strcmp(name, ACL_WILDCARD) != 0;
 }
 
 static int admit(struct schema_op *op)
@@ -277,14 +293,13 @@ static int admit(struct schema_op *op)
     if (q->subject != NULL ? kind->right != 0 && !is_valid_subject(q->subject)
                            : (kind->needs & NEEDS_SUBJECT) != 0)
         return schema_op_reject(op, REGISTRY_INVALID_SUBJECT,
-                                "a subject has 1 to 255 bytes, has no control characters, and is not *");
+                                "a subject has 1 to 255 bytes of UTF-8 without control characters, is not *, "
+                                "and does not begin with \":.\"");
     if (q->version < REGISTRY_LATEST || (q->version == 0 && (kind->needs & NEEDS_VERSION)))
         return schema_op_reject(op, REGISTRY_INVALID_VERSION, "a version is a positive number or 'latest'");
     int denial = kind->right != 0 ? schema_op_require(op, kind->right, q->subject) : 0;
     if (denial != 0)
         return denial;
-    if (op->registry->operations > OPERATIONS_MAX || op->registry->submitted_bytes > SUBMITTED_BYTES_MAX)
-        return ERR_OVERLOADED;
     bool is_immutable = q->operation == REGISTRY_READ_ID ||
                         (q->operation == REGISTRY_READ_VERSION && q->version != REGISTRY_LATEST);
     return is_immutable && cluster_metadata_loaded(op->session.service->cluster) ? kind->start(op)

@@ -123,6 +123,8 @@ static void test_invalid_requests_are_rejected(void **state)
     FAILS(ERR_INVALID_SCHEMA, REGISTER, "a", TEXT(INT), .schema.format = "XML");
     FAILS(ERR_INVALID_SCHEMA, REGISTER, "a", TEXT(INT), USING("X", "missing", 1));
     REJECTS(INVALID_SUBJECT, REGISTER, "a\n", TEXT(INT));
+    REJECTS(INVALID_SUBJECT, REGISTER, "\xff", TEXT(INT));
+    REJECTS(INVALID_SUBJECT, REGISTER, ":.context:a", TEXT(INT));
     REJECTS(INVALID_SUBJECT, SET_MODE, "", .setting = "READONLY");
     REJECTS(INVALID_VERSION, DELETE_VERSION, "a", .version = 0);
     REJECTS(INVALID_SETTING, SET_COMPATIBILITY, "a", .setting = "IMPORT");
@@ -233,6 +235,22 @@ static void test_deletion_is_soft_first(void **state)
     OK(READ_ID, NULL, .id = 1);
     YIELDS("a/1=1 a/2=2", DELETE_SUBJECT, "a", .permanent = true);
     FAILS(ERR_UNKNOWN_SCHEMA, READ_ID, NULL, .id = 1);
+}
+
+static void test_id_is_read_through_the_subjects_that_still_have_it(void **state)
+{
+    (void)state;
+    OK(REGISTER, "b", TEXT(INT));
+    OK(REGISTER, "a", TEXT(INT));
+    OK(DELETE_SUBJECT, "a");
+    OK(REGISTER, "a", TEXT(INT));
+    OK(REGISTER, "a", TEXT(LONG));
+    OK(DELETE_VERSION, "a", .version = 1, .permanent = true);
+    YIELDS("a/2=1", READ_ID, NULL, .id = 1);
+    YIELDS("b/1=1", READ_ID, "b", .id = 1);
+    OK(DELETE_VERSION, "a", .version = 2);
+    OK(DELETE_VERSION, "a", .version = 2, .permanent = true);
+    YIELDS("b/1=1", READ_ID, "a", .id = 1);
 }
 
 static void test_import_keeps_ids_and_skips_the_check(void **state)
@@ -372,8 +390,14 @@ static void test_nodes_see_each_others_changes_and_read_ids_alone(void **state)
     local_nodes_stop_node(&node.cluster, 1, false);
     local_nodes_stop_node(&node.cluster, 2, false);
     sim_run_for(node.cluster.sim, 10 * NS_PER_S);
-    OK(READ_ID, NULL, .id = 7);
     FAILS(ERR_TIMED_OUT, READ_ID, NULL, .id = 8);
+    /* Operations that wait for the controller must not exclude those that do not need it. */
+    static struct call waiting[1100];
+    for (size_t i = 0; i < sizeof(waiting) / sizeof(waiting[0]); i++)
+        registry_submit(&admin, REQUEST(LIST_SUBJECTS, NULL), on_done, &waiting[i]);
+    await(&waiting[0]);
+    FAILS(ERR_OVERLOADED, READ_ID, NULL, .id = 8);
+    OK(READ_ID, NULL, .id = 7);
     local_nodes_close(&node.cluster);
 }
 
@@ -389,6 +413,7 @@ int main(void)
         TEST(test_references_resolve_in_every_format),
         TEST(test_chain_of_references_is_limited),
         TEST(test_deletion_is_soft_first),
+        TEST(test_id_is_read_through_the_subjects_that_still_have_it),
         TEST(test_import_keeps_ids_and_skips_the_check),
         TEST(test_each_operation_needs_its_right),
         TEST(test_ids_lists_and_references_do_not_bypass_rights),
