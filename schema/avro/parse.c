@@ -323,6 +323,16 @@ static bool parse_source(struct parser *p, const struct schema_source *source)
     return check_defaults(p->walk, root, &checked);
 }
 
+/* Schemas may refer to the same one under different names. */
+static bool repeats_earlier(const struct schema_source *sources, size_t index)
+{
+    const struct schema_source *s = &sources[index];
+    for (size_t i = 0; i < index; i++)
+        if (sources[i].size == s->size && memcmp(sources[i].text, s->text, s->size) == 0)
+            return true;
+    return false;
+}
+
 bool avro_parse(struct avro_walk *w, struct avro_schema *schema, const struct schema_source *sources,
                 size_t count)
 {
@@ -330,7 +340,8 @@ bool avro_parse(struct avro_walk *w, struct avro_schema *schema, const struct sc
     bytes_init(&p.named);
     bool ok = count > 0 || avro_reject(w, "the schema is missing");
     for (size_t i = 0; ok && i < count; i++)
-        ok = parse_source(&p, &sources[i]);
+        if (i == count - 1 || !repeats_earlier(sources, i))
+            ok = parse_source(&p, &sources[i]);
     json_decref(p.named_indexes);
     bytes_close(&p.named);
     return ok;
