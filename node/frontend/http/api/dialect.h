@@ -15,6 +15,8 @@ struct api_dialect {
     bool (*prepare_body)(json_t *body, char reason[SCHEMA_REASON_SIZE]);
     /* Adapts a complete response, which holds a result or problem details, to the client. */
     void (*finish)(const struct http_request *request, struct http_response *response);
+    /* Does not apply to DELETE, where an empty variable in a script would select more than was meant. */
+    bool ignores_final_slash;
 };
 
 #endif

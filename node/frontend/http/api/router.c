@@ -13,7 +13,7 @@ static size_t segment_size(const char *path)
 }
 
 /* Both paths are still percent-encoded, so a name can contain a slash. */
-static bool path_matches(const char *pattern, const char *path)
+static bool path_matches(const char *pattern, const char *path, bool ignores_final_slash)
 {
     while (*pattern == '/' && *path == '/') {
         size_t pattern_size = segment_size(++pattern), size = segment_size(++path);
@@ -22,7 +22,7 @@ static bool path_matches(const char *pattern, const char *path)
         pattern += pattern_size;
         path += size;
     }
-    return *pattern == '\0' && *path == '\0';
+    return *pattern == '\0' && (*path == '\0' || (ignores_final_slash && strcmp(path, "/") == 0));
 }
 
 const struct api_operation *api_route(const struct api_dialect *dialect, const struct http_request *request,
@@ -32,7 +32,8 @@ const struct api_operation *api_route(const struct api_dialect *dialect, const s
     const struct api_operation *o;
     allowed[0] = '\0';
     for (size_t i = 0; (o = dialect->operation_at(i)) != NULL; i++) {
-        if (!path_matches(o->path, request->path))
+        if (!path_matches(o->path, request->path,
+                          dialect->ignores_final_slash && strcmp(o->method, "DELETE") != 0))
             continue;
         if (strcmp(o->method, method) == 0)
             break;

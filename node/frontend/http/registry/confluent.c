@@ -57,11 +57,22 @@ static const struct api_operation *confluent_operation_at(size_t index)
     return confluent_operations[index].id != NULL ? &confluent_operations[index] : NULL;
 }
 
-static bool is_unset(const json_t *value)
+static bool is_empty(const json_t *value)
 {
     return json_is_null(value) || json_is_false(value) ||
            (json_is_object(value) && json_object_size(value) == 0) ||
            (json_is_array(value) && json_array_size(value) == 0);
+}
+
+static bool is_unset(json_t *value)
+{
+    const char *name;
+    json_t *member;
+    json_object_foreach (value, name, member) {
+        if (!is_empty(member))
+            return false;
+    }
+    return json_is_object(value) || is_empty(value);
 }
 
 /* Many clients send every member that they know, even those of features that are not in use. */
@@ -117,4 +128,5 @@ static void finish(const struct http_request *request, struct http_response *res
         translate_problem(response);
 }
 
-const struct api_dialect confluent_dialect = {confluent_operation_at, explain_missing, prepare_body, finish};
+const struct api_dialect confluent_dialect = {confluent_operation_at, explain_missing, prepare_body, finish,
+                                              .ignores_final_slash = true};

@@ -6,8 +6,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define ALL_CONTEXTS   ":*:"
-#define CONTEXT_MARKER ":."
+#define ALL_CONTEXTS    ":*:"
+#define DEFAULT_CONTEXT ":.:"
+#define CONTEXT_MARKER  ":."
 
 typedef json_t *(*entry_encoder)(const struct registry_entry *entry);
 
@@ -169,9 +170,9 @@ static unsigned code_of_status(int status)
     case ERR_SCHEMA_DENIED:
     case ERR_CLUSTER_DENIED:
         return CONFLUENT_DENIED;
-    /* The HTTP API uses 409 for these two, which clients would report as an incompatible schema. */
-    case ERR_UPGRADE_BLOCKED:
+    case ERR_UNSUPPORTED:
         return CONFLUENT_NOT_PERMITTED;
+    /* The HTTP API uses 409 for this, which clients would report as an incompatible schema. */
     case ERR_CONFLICT:
         return 503;
     default:
@@ -220,6 +221,11 @@ static bool starts_with(const char *text, const char *prefix)
     return text != NULL && strncmp(text, prefix, strlen(prefix)) == 0;
 }
 
+static const char *without(const char *prefix, const char *text)
+{
+    return starts_with(text, prefix) ? text + strlen(prefix) : text;
+}
+
 /* Returns NULL for an empty argument, which is how several clients omit one. */
 static const char *optional_string(const struct api_call *call, const char *name)
 {
@@ -244,9 +250,11 @@ static struct registry_schema decode_schema(struct api_call *call)
     const json_t *list = json_object_get(call->arguments, "references");
     size_t count = json_array_size(list);
     struct registry_reference *references = api_allocate(call, count * sizeof(*references));
-    for (size_t i = 0; i < count; i++)
+    for (size_t i = 0; i < count; i++) {
         json_unpack(json_array_get(list, i), "{ss ss si}", "name", &references[i].name, "subject",
                     &references[i].subject, "version", &references[i].version);
+        references[i].subject = without(DEFAULT_CONTEXT, references[i].subject);
+    }
     const char *text = api_string(call, "schema", "");
     return (struct registry_schema){optional_string(call, "schemaType"), text, strlen(text), references,
                                     count};
@@ -266,8 +274,9 @@ static struct registry_request decode_request(struct api_call *call, enum regist
     bool registers = operation == REGISTRY_REGISTER;
     return (struct registry_request){
         .operation = operation,
-        .subject = api_string(call, "subjectName", optional_string(call, "subject")),
-        .prefix = starts_with(prefix, ALL_CONTEXTS) ? prefix + strlen(ALL_CONTEXTS) : prefix,
+        .subject =
+            without(DEFAULT_CONTEXT, api_string(call, "subjectName", optional_string(call, "subject"))),
+        .prefix = without(DEFAULT_CONTEXT, without(ALL_CONTEXTS, prefix)),
         .version = registers ? chosen_number(call, "version") : 0,
         .id = chosen_number(call, registers ? "id" : "schemaId"),
         .schema = decode_schema(call),
