@@ -139,16 +139,19 @@ acls:
 - user: ann
   queue: '@shop/jobs'
   allow: [read]
+- user: ann
+  schema: orders-value
+  allow: [write]
 EOF
 echo '{}' >none.yaml
 start secure --secure --nodes 1
 exports none.yaml
-prints '20 to create' apply -f all.yaml --dry-run
+prints '21 to create' apply -f all.yaml --dry-run
 exports none.yaml
-prints '20 created' apply -f all.yaml
+prints '21 created' apply -f all.yaml
 exports all.yaml
-prints '0 created, 0 changed, 20 unchanged' apply -f - <exported.yaml
-flotilla export --json | prints '0 created, 0 changed, 20 unchanged' apply -f -
+prints '0 created, 0 changed, 21 unchanged' apply -f - <exported.yaml
+flotilla export --json | prints '0 created, 0 changed, 21 unchanged' apply -f -
 ! flotilla export >/dev/full 2>out || fail "the export to a full disk succeeded"
 flotilla user create guest --generate --new-password-file guest.password >/dev/null
 prints 'warning: the ACLs are omitted' export --user guest --password-file guest.password

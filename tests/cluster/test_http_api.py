@@ -697,11 +697,14 @@ def check_users_and_acls(c, tls, admin):
     question = {"operation": "write", "resource": "subject", "name": "quotes.eu"}
     allow = {**question, "principal": "User:ann", "name": "quotes.", "pattern": "prefixed"}
     admin("POST", "/acls", {"rules": [{**allow, "name": "quotes.>"}]}, 400)
-    admin("POST", "/acls", {"rules": [allow]})
-    assert admin("GET", "/acls?resource=subject")["items"] == [{**allow, "permission": "allow", "host": "*"}]
-    assert ann("POST", "/acls/explain", question)["allowed"]
-    admin("POST", "/acls/revoke", allow)
-    assert not ann("POST", "/acls/explain", question)["allowed"]
+    for resource, other in ("subject", "schema"), ("schema", "subject"):
+        question["resource"] = allow["resource"] = resource
+        admin("POST", "/acls", {"rules": [allow]})
+        assert admin("GET", "/acls?resource=" + resource)["items"] == [{**allow, "permission": "allow", "host": "*"}]
+        assert ann("POST", "/acls/explain", question)["allowed"]
+        assert not ann("POST", "/acls/explain", {**question, "resource": other})["allowed"]
+        admin("POST", "/acls/revoke", allow)
+        assert not ann("POST", "/acls/explain", question)["allowed"]
     admin("DELETE", "/users/ann")
     ann("GET", "/whoami", status=401)
     assert subprocess.run(["grep", "-rqE", "(first|second|other)-horse", c.directory]).returncode == 1

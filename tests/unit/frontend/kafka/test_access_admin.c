@@ -84,6 +84,7 @@ static void test_acls_of_queues_are_invisible_to_kafka(void **state)
     bool is_done = false;
     struct admin_req req = {.data = &is_done};
     const struct acl rules[] = {{ACL_QUEUE, ACL_LITERAL, "q", "User:a", "*", ACL_READ, ACL_ALLOW},
+                                {ACL_SCHEMA, ACL_LITERAL, "s", "User:a", "*", ACL_READ, ACL_ALLOW},
                                 {ACL_SUBJECT, ACL_LITERAL, "s", "User:a", "*", ACL_READ, ACL_ALLOW}};
     session_init(&session, &node->service, &node->advertised[0], "127.0.0.1:1");
     admin_create_acls(&session, &req, rules, COUNT(rules), on_rule_created);
