@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Tests the procedures of docs/how-to/back-up.md: copying a topic's records to another topic, and copying data
-# directories.
+# directories. Also tests docs/how-to/copy-schemas.md.
 set -euo pipefail
 export PATH=$1:$PATH
 directory=$(mktemp -d)
@@ -42,6 +42,23 @@ for topic in orders odd; do
     done
 done
 
+# Copy the schemas with the guide's commands, here into the same registry after it was emptied.
+guide=$(sed -n '/^```sh/,/^```$/{/^```/!p}' "$(dirname "$0")/../../docs/how-to/copy-schemas.md")
+registry() { curl -sS --fail-with-body "$FLOTILLA_HTTP$1" "${@:2}"; }
+has_schemas() { registry '/schemas?deleted=true' | cmp -s - "$directory/schemas.json" || fail "the schemas differ $1"; }
+(
+    cd "$directory"
+    FROM=$FLOTILLA_HTTP TO=$FLOTILLA_HTTP
+    registry /subjects/z%2Fp/versions -d '{"schemaType": "PROTOBUF", "schema": "message P {}"}'
+    registry /subjects/a/versions -d '{"schemaType": "PROTOBUF", "schema": "import \"p\";", "references": [{"name": "p", "subject": "z/p", "version": 1}]}'
+    registry /subjects/a -X DELETE
+    registry /subjects/a/versions -d '{"schema": "\"int\""}'
+    eval "$(head -1 <<<"$guide")"
+    for path in {a,z%2Fp}\?permanent={false,true}; do registry "/subjects/$path" -X DELETE; done
+    eval "$(tail -n +2 <<<"$guide")"
+) >/dev/null
+has_schemas "after the copy"
+
 # Kill all nodes, which is harder to recover from than a clean stop. Then verify and archive their data
 # directories.
 flotilla local stop --now --dir "$cluster" >/dev/null
@@ -60,6 +77,7 @@ for n in 1 3; do tar -xf "$directory/node-$n.tar" -C "$cluster/node-$n"; done
 flotilla local start --dir "$cluster" >/dev/null
 records orders >"$directory/back"
 same "$directory/sent" "$directory/back" "the restored records differ"
+has_schemas "after the restore"
 for ((i = 0; i < 300; i++)); do
     [ "$(flotilla cluster status --json | grep -o '"under_replicated":[0-9]*')" = '"under_replicated":0' ] && break
     sleep 0.05

@@ -29,6 +29,10 @@ port = json.load(open("c/cluster.json"))["nodes"][0]["http_port"]
 print(urllib.request.urlopen(f"http://127.0.0.1:{port}/metrics").read().decode())' >metrics
     grep -qx "$1" metrics || fail "node 1 does not export $1"
 }
+registers() { # TYPE ID: node 1 returns this id for the Avro type.
+    curl -sS "${SCHEMA_REGISTRY_URL%%,*}/subjects/s/versions" -d '{"schema": "\"'"$1"'\""}' >out
+    grep -q "\"id\":$2," out || fail "the schema $1 did not get id $2: $(cat out)"
+}
 
 flotilla local start --dir c ${PORT_BASE:+--port-base "$PORT_BASE"} >/dev/null
 eval "$(flotilla local env --dir c)"
@@ -39,6 +43,7 @@ prints '^a b $' consume t --group readers --from beginning --exit-at-end
 flotilla topic create solo --assignment 2 >/dev/null
 printf 'x\ny\n' | flotilla produce solo
 prints '^x y $' consume solo --group readers --from beginning --exit-at-end
+registers int 1
 echo first | flotilla queue send jobs >/dev/null
 eventually prints '' cluster status
 
@@ -68,6 +73,8 @@ flotilla group reset readers --topic solo --partition 0 --to 0 >/dev/null
 prints '^p q r $' consume solo --group readers --exit-at-end
 echo second | flotilla queue send jobs >/dev/null
 prints 'first second' queue receive jobs --count 2
+registers int 1
+registers long 100002
 flotilla topic create later --replicas 1 >/dev/null
 
 flotilla local add --dir c --count 2 >/dev/null
