@@ -248,15 +248,16 @@ if(RDKAFKA_FOUND AND RABBITMQ_FOUND)
   set_tests_properties(cluster/torture_java PROPERTIES TIMEOUT 900 RUN_SERIAL ON SKIP_RETURN_CODE 77 LABELS long)
 endif()
 
-# tests/fuzz/fuzz_*.c are libFuzzer targets. Ordinary builds replay a corpus and some thousand mutations of it; `./run fuzz`
+# tests/fuzz/**/fuzz_*.c are libFuzzer targets. Ordinary builds replay a corpus and some thousand mutations of it; `./run fuzz`
 # builds them with clang's libFuzzer for campaigns of any length.
 option(FLOTILLA_LIBFUZZER "Link the fuzz targets with clang's libFuzzer" OFF)
 function(fuzz_target name corpus mutations library)
+  file(GLOB_RECURSE source fuzz/fuzz_${name}.c)
   if(FLOTILLA_LIBFUZZER)
-    add_executable(fuzz_${name} fuzz/fuzz_${name}.c ${ARGN})
+    add_executable(fuzz_${name} ${source} ${ARGN})
     target_link_options(fuzz_${name} PRIVATE -fsanitize=fuzzer)
   else()
-    add_executable(fuzz_${name} fuzz/fuzz_${name}.c fuzz/support/fuzz_main.c ${ARGN})
+    add_executable(fuzz_${name} ${source} fuzz/support/fuzz_main.c ${ARGN})
     add_test(NAME fuzz/${name} COMMAND fuzz_${name} ${CMAKE_CURRENT_SOURCE_DIR}/${corpus} ${mutations})
     set_tests_properties(fuzz/${name} PROPERTIES TIMEOUT 300) # the slowest needs 45 s of CPU time with ASan
   endif()

@@ -5,7 +5,7 @@
  * it has applied that change, it has also applied every revocation that was committed before it started.
  * Catching up with a leader would not prove that, because the leader may have been deposed. */
 #include "node/cluster/internal.h"
-#include "node/cluster/metadata/access_records.h"
+#include "node/cluster/metadata/access/access_records.h"
 #include "node/env/sabotage.h"
 #include "proto/error.h"
 #include <inttypes.h>

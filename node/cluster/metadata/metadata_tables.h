@@ -5,7 +5,7 @@
 
 #include "node/base/hash.h"
 #include "node/base/id_set.h"
-#include "node/cluster/metadata/access_tables.h"
+#include "node/cluster/metadata/access/access_tables.h"
 #include "node/cluster/metadata/metadata.h"
 #include "node/cluster/metadata/queues/queue_tables.h"
 #include "node/cluster/metadata/schemas/schema_tables.h"

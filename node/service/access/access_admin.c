@@ -3,7 +3,7 @@
 #include "node/service/access/access_admin.h"
 #include "node/base/memory.h"
 #include "node/cluster/cluster.h"
-#include "node/cluster/metadata/access_records.h"
+#include "node/cluster/metadata/access/access_records.h"
 #include "node/service/access/access.h"
 #include "node/service/access/authorize.h"
 #include "node/service/metadata_view.h"

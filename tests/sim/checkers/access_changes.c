@@ -2,7 +2,7 @@
 #include "tests/sim/checkers/access_changes.h"
 #include "node/base/memory.h"
 #include "node/cluster/cluster.h"
-#include "node/cluster/metadata/access_records.h"
+#include "node/cluster/metadata/access/access_records.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,5 +1,5 @@
 /* Tests the users, ACLs and quotas of the metadata state machine: commands, limits and snapshots. */
-#include "node/cluster/metadata/access_tables.h"
+#include "node/cluster/metadata/access/access_tables.h"
 #include "proto/error.h"
 #include <setjmp.h>
 #include <stdarg.h>

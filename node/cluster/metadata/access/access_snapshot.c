@@ -1,7 +1,7 @@
 /* Encodes and decodes the users, ACLs and quotas in a metadata snapshot. Decoding validates each record, but
  * does not apply the limits on the size of the tables, which only restrict changes. */
 #include "node/base/memory.h"
-#include "node/cluster/metadata/access_tables.h"
+#include "node/cluster/metadata/access/access_tables.h"
 #include "proto/error.h"
 #include <stdlib.h>
 #include <string.h>

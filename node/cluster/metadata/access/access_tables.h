@@ -1,10 +1,10 @@
 /* The private data structures behind metadata_access.h. They are shared by metadata_access.c (storage and
  * lookups), access_apply.c (the ChangeAccess command) and access_snapshot.c. */
-#ifndef CLUSTER_METADATA_ACCESS_TABLES_H
-#define CLUSTER_METADATA_ACCESS_TABLES_H
+#ifndef CLUSTER_METADATA_ACCESS_ACCESS_TABLES_H
+#define CLUSTER_METADATA_ACCESS_ACCESS_TABLES_H
 
 #include "node/base/sorted_set.h"
-#include "node/cluster/metadata/access_records.h"
+#include "node/cluster/metadata/access/access_records.h"
 
 enum { RECENT_CHANGES_MAX = 1024 };
 

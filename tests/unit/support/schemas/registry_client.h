@@ -1,6 +1,6 @@
 /* Calls the REST API of the schema registry on the first node of a simulated cluster, without a socket. */
-#ifndef UNIT_SUPPORT_REGISTRY_CLIENT_H
-#define UNIT_SUPPORT_REGISTRY_CLIENT_H
+#ifndef UNIT_SUPPORT_SCHEMAS_REGISTRY_CLIENT_H
+#define UNIT_SUPPORT_SCHEMAS_REGISTRY_CLIENT_H
 
 #include "node/frontend/common/http/http.h"
 #include "tests/unit/support/local_nodes.h"

@@ -1,5 +1,5 @@
 /* Encodes, validates and decodes the records of users, ACLs and quotas. */
-#include "node/cluster/metadata/access_records.h"
+#include "node/cluster/metadata/access/access_records.h"
 #include "node/base/memory.h"
 #include "node/security/names.h"
 #include <stdlib.h>

@@ -1,5 +1,5 @@
 /* Plays the part of the HTTP server for the schema registry; see registry_client.h. */
-#include "tests/unit/support/registry_client.h"
+#include "tests/unit/support/schemas/registry_client.h"
 #include "node/app/node_internal.h"
 #include "node/base/assert.h"
 #include "node/base/memory.h"

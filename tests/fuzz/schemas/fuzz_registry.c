@@ -4,7 +4,7 @@
 #include "node/app/node_internal.h"
 #include "node/base/assert.h"
 #include "node/service/schemas/compiler.h"
-#include "tests/unit/support/registry_client.h"
+#include "tests/unit/support/schemas/registry_client.h"
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,7 +1,7 @@
 /* Converts users, ACLs and quotas between their structs and the protobuf records of commands and snapshots.
  * Unless a function states that it copies, its result points into its argument. */
-#ifndef CLUSTER_METADATA_ACCESS_RECORDS_H
-#define CLUSTER_METADATA_ACCESS_RECORDS_H
+#ifndef CLUSTER_METADATA_ACCESS_ACCESS_RECORDS_H
+#define CLUSTER_METADATA_ACCESS_ACCESS_RECORDS_H
 
 #include "node/cluster/metadata/metadata_access.h"
 
