@@ -3,6 +3,7 @@
 #include "proto/crc32c.h"
 #include "proto/error.h"
 #include "proto/record.h"
+#include "proto/record_visitor.h"
 #include <stdio.h>
 
 enum {
@@ -167,8 +168,9 @@ static inline const char *record_check(struct reader *r, int32_t index, struct r
     return f->offset_delta == index ? NULL : "has a wrong offset delta: deltas must count up from 0";
 }
 
-int batch_validate_records(const struct batch_header *header, const void *records, size_t size,
-                           struct batch_timestamps *timestamps, char *reason, size_t reason_size)
+int batch_visit_records(const struct batch_header *header, const void *records, size_t size,
+                        struct record_visitor *visitor, struct batch_timestamps *timestamps, char *reason,
+                        size_t reason_size)
 {
     struct batch_timestamps range = {.min_ms = INT64_MAX, .max_ms = INT64_MIN};
     struct record_fields f;
@@ -180,6 +182,16 @@ int batch_validate_records(const struct batch_header *header, const void *record
         if (problem != NULL) {
             snprintf(reason, reason_size, "record %d of %d %s", i, header->record_count, problem);
             return ERR_INVALID_ARGUMENT;
+        }
+        if (visitor != NULL) {
+            /* The copy lets the compiler keep `f` in registers. */
+            const struct record_fields visited = {.timestamp_delta = f.timestamp_delta,
+                                                  .offset_delta = i,
+                                                  .key = f.key,
+                                                  .key_size = f.key_size,
+                                                  .value = f.value,
+                                                  .value_size = f.value_size};
+            visitor->visit(visitor, (uint32_t)i, &visited);
         }
         int64_t timestamp_ms = record_create_time(header, &f);
         if (timestamp_ms == BATCH_NO_TIMESTAMP)
@@ -193,6 +205,12 @@ int batch_validate_records(const struct batch_header *header, const void *record
     }
     *timestamps = range;
     return 0;
+}
+
+int batch_validate_records(const struct batch_header *header, const void *records, size_t size,
+                           struct batch_timestamps *timestamps, char *reason, size_t reason_size)
+{
+    return batch_visit_records(header, records, size, NULL, timestamps, reason, reason_size);
 }
 
 int32_t batch_find_keyless(const void *records, size_t size)

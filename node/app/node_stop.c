@@ -12,6 +12,7 @@
 #include "node/service/monitor/monitor.h"
 #include "node/service/queues/move_tasks/runner.h"
 #include "node/service/queues/queue_router.h"
+#include "node/service/schemas/contract.h"
 #include "node/service/schemas/registry.h"
 #include "node/service/subjects/subjects.h"
 #include "node/service/trace/trace.h"
@@ -151,13 +152,19 @@ static void close_cluster(void *data)
         close_consensus(n);
 }
 
+static void stop_contracts(void *data)
+{
+    struct node *n = data;
+    contracts_stop(n->service.contracts, close_cluster, n);
+}
+
 static void stop_http(void *data)
 {
     struct node *n = data;
     if (n->http_count > 0)
         http_stop(n->http[--n->http_count], stop_http, n);
     else if (n->service.registry != NULL)
-        registry_stop(n->service.registry, close_cluster, n);
+        registry_stop(n->service.registry, stop_contracts, n);
     else
         close_cluster(n);
 }

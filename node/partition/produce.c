@@ -434,7 +434,7 @@ static int hold(struct partition *p, struct produce_req *req, const struct slice
 static int append(struct partition *p, struct produce_req *req, const struct slice *batch,
                   const struct batch_header *header)
 {
-    int status = verification_check(p, req, header);
+    int status = req->check_status != 0 ? req->check_status : verification_check(p, req, header);
     if (status == VERIFICATION_NEEDED)
         return hold(p, req, batch, header);
     return status != 0 ? status : propose(p, req, batch, header);
@@ -444,7 +444,7 @@ static int submit(struct partition *p, struct produce_req *req, const struct sli
                   const struct batch_header *header)
 {
     if (header->producer_id < 0)
-        return propose(p, req, batch, header);
+        return req->check_status != 0 ? req->check_status : propose(p, req, batch, header);
     /* A transaction could otherwise commit without a batch that the next leader lacks. */
     if (batch_is_transactional(header) && req->acks != ACKS_ALL && !req->is_joined)
         return produce_fail(req, ERR_INVALID_ARGUMENT, "a transactional batch needs acks=all");
@@ -535,6 +535,7 @@ void partition_produce(struct partition *p, struct produce_req *req, const struc
     req->log_append_time_ms = -1;
     req->durability = acks;
     req->duplicate = false;
+    req->check_status = 0;
     req->message[0] = '\0';
     req->cb = cb;
     list_init(&req->node);

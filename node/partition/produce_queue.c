@@ -3,6 +3,7 @@
 
 #include "node/base/memory.h"
 #include "node/env/limits.h"
+#include "node/partition/record_check.h"
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -23,6 +24,9 @@ enum {
     /* One partition's queue may use at most 1/PARTITION_SHARE of the node's limit. */
     PARTITION_SHARE = 4,
 };
+
+/* What a request needs after an attempt to validate it. */
+enum need { NEEDS_NOTHING, NEEDS_WORKER, NEEDS_RESUMPTION };
 
 /* A worker job that validates a partition's first batch. The worker accesses only `batch` and the fields
  * after it. */
@@ -106,19 +110,41 @@ static void reject_all(struct partition *p)
 
 /* ---- validating ---- */
 
-static struct validation_options options_of(const struct partition *p, size_t effort_bytes)
+static struct validation_options options_of(const struct partition *p, const struct produce_req *req,
+                                            size_t effort_bytes)
 {
     return (struct validation_options){.config = p->config,
                                        .now_ms = partition_time_ms(p),
                                        .clock_trusted = partition_clock_trusted(p),
-                                       .effort_bytes = effort_bytes};
+                                       .effort_bytes = effort_bytes,
+                                       .visitor = req->check != NULL ? &req->check->visitor : NULL};
 }
 
-/* Submits the request if validation succeeded, and rejects it otherwise. */
-static void submit_or_reject(struct partition *p, struct produce_req *req, const struct slice *batch,
-                             struct validation *v, int status)
+static void resume(void *data);
+
+/* Ends a pass of the request's check, and returns true if the check needs another one. */
+static bool check_is_pending(struct partition *p, struct produce_req *req)
 {
-    if (status == 0) {
+    if (req->check == NULL)
+        return false;
+    /* As before a job, an earlier rejected batch must be noticed before its callback runs. */
+    req->check_status = produce_check_order(p, req);
+    if (req->check_status != 0)
+        return false;
+    req->check->resume = resume;
+    req->check->resume_data = p;
+    req->check_status = req->check->end(req->check);
+    return req->check_status == RECORD_CHECK_PENDING;
+}
+
+/* Rejects the request if validation failed. Otherwise submits it, unless its check is pending. */
+static enum need submit_or_reject(struct partition *p, struct produce_req *req, const struct slice *batch,
+                                  struct validation *v, int status)
+{
+    enum need need = NEEDS_NOTHING;
+    if (status == 0 && check_is_pending(p, req)) {
+        need = NEEDS_RESUMPTION;
+    } else if (status == 0) {
         bool recompressed = v->recompressed.size > 0;
         p->broker->metrics.headers_repaired += v->header_repaired;
         p->broker->metrics.recompressed += recompressed;
@@ -128,6 +154,7 @@ static void submit_or_reject(struct partition *p, struct produce_req *req, const
         produce_reject(p, req, status);
     }
     slice_unref(&v->recompressed);
+    return need;
 }
 
 static bool fits_inline(struct broker *b, const struct slice *batch)
@@ -151,44 +178,46 @@ static bool fits_inline(struct broker *b, const struct slice *batch)
 }
 
 /* Returns the status of the batch's validation, or VALIDATION_GAVE_UP if that needs a worker. */
-static int validate_inline(struct partition *p, const struct slice *batch, struct validation *v)
+static int validate_inline(struct partition *p, const struct produce_req *req, const struct slice *batch,
+                           struct validation *v)
 {
     struct broker *b = p->broker;
+    if (req->check != NULL && !req->check->begin(req->check, false))
+        return VALIDATION_GAVE_UP;
     /* The group coordinator relies on its uncompressed batches being proposed immediately. */
     if (p->machine == NULL && !fits_inline(b, batch))
         return VALIDATION_GAVE_UP;
-    const struct validation_options options = options_of(p, INLINE_DECOMPRESS_BYTES);
+    const struct validation_options options = options_of(p, req, INLINE_DECOMPRESS_BYTES);
     int status = validation_run(v, batch, &options);
     b->workers.inline_bytes += v->decompressed_bytes;
     return status;
 }
 
-/* Returns false if the request needs a worker. Otherwise it has been submitted or rejected. */
-static bool finish_inline(struct partition *p, struct produce_req *req, const struct slice *batch)
+/* Submits or rejects the request if that is possible on the event loop and without waiting. */
+static enum need finish_inline(struct partition *p, struct produce_req *req, const struct slice *batch)
 {
     int status = produce_check_partition(p, req);
     if (status == 0) {
         struct validation v;
-        status = validate_inline(p, batch, &v);
-        if (status != VALIDATION_GAVE_UP) {
-            submit_or_reject(p, req, batch, &v, status);
-            return true;
-        }
+        status = validate_inline(p, req, batch, &v);
+        if (status != VALIDATION_GAVE_UP)
+            return submit_or_reject(p, req, batch, &v, status);
         /* Check for an earlier rejected batch now, because its callback will have run by the time the worker
          * finishes. */
         status = produce_check_order(p, req);
     }
     if (status != 0)
         produce_reject(p, req, status);
-    return status != 0;
+    return status != 0 ? NEEDS_NOTHING : NEEDS_WORKER;
 }
 
 /* ---- workers ---- */
 
-static void wait_for_worker(struct partition *p)
+static void wait_for(struct partition *p, enum need need)
 {
-    p->produce_queue.state = PRODUCE_QUEUE_WAITING;
-    list_push(&p->broker->workers.waiting, &p->produce_queue.node);
+    p->produce_queue.state = need == NEEDS_WORKER ? PRODUCE_QUEUE_WAITING : PRODUCE_QUEUE_WORKING;
+    if (need == NEEDS_WORKER)
+        list_push(&p->broker->workers.waiting, &p->produce_queue.node);
 }
 
 /* Marks the queue as idle and releases its reference, which may free the partition. */
@@ -198,15 +227,19 @@ static void become_idle(struct partition *p)
     partition_unref(p);
 }
 
-/* Finishes queued requests on the loop until one needs a worker. May free the partition. */
+/* Finishes queued requests on the loop until one must wait. May free the partition. */
 static void advance(struct partition *p)
 {
     struct produce_queue *q = &p->produce_queue;
+    if (q->overflowed)
+        reject_all(p);
+    q->overflowed = false;
     while (!list_empty(&q->requests)) {
         struct produce_req *req = pop(p);
-        if (!finish_inline(p, req, &req->batch)) {
+        enum need need = finish_inline(p, req, &req->batch);
+        if (need != NEEDS_NOTHING) {
             put_back(p, req);
-            wait_for_worker(p);
+            wait_for(p, need);
             return;
         }
         slice_unref(&req->batch);
@@ -215,6 +248,14 @@ static void advance(struct partition *p)
 }
 
 static void start_workers(struct broker *b);
+
+static void resume(void *data)
+{
+    struct partition *p = data;
+    struct broker *b = p->broker;
+    advance(p);
+    start_workers(b);
+}
 
 static void job_work(struct env_work *work)
 {
@@ -229,19 +270,21 @@ static void job_done(struct env_work *work)
     struct broker *b = p->broker;
     struct produce_req *req = pop(p);
     int status = produce_check_partition(p, req);
+    enum need need = NEEDS_NOTHING;
     if (status == 0) {
-        submit_or_reject(p, req, &job->batch, &job->validation, job->status);
+        need = submit_or_reject(p, req, &job->batch, &job->validation, job->status);
     } else {
         slice_unref(&job->validation.recompressed);
         produce_reject(p, req, status);
     }
-    slice_unref(&req->batch);
     free(job);
-    if (p->produce_queue.overflowed)
-        reject_all(p);
-    p->produce_queue.overflowed = false;
     b->workers.busy--;
-    advance(p);
+    if (need == NEEDS_NOTHING) {
+        slice_unref(&req->batch);
+        advance(p);
+    } else {
+        put_back(p, req);
+    }
     start_workers(b);
 }
 
@@ -250,8 +293,11 @@ static void start_job(struct partition *p)
     struct broker *b = p->broker;
     struct job *job = memory_zalloc(sizeof *job);
     job->partition = p;
-    job->batch = first(&p->produce_queue)->batch;
-    job->options = options_of(p, 0);
+    const struct produce_req *req = first(&p->produce_queue);
+    job->batch = req->batch;
+    job->options = options_of(p, req, 0);
+    if (req->check != NULL)
+        req->check->begin(req->check, true);
     p->produce_queue.state = PRODUCE_QUEUE_WORKING;
     b->workers.busy++;
     env_limit_exceeded(b->env, SCALED_LIMIT_INLINE_VALIDATION);
@@ -274,12 +320,13 @@ static void start_workers(struct broker *b)
 void produce_queue_add(struct partition *p, struct produce_req *req, const struct slice *batch)
 {
     struct produce_queue *q = &p->produce_queue;
-    if (q->state == PRODUCE_QUEUE_IDLE && finish_inline(p, req, batch))
+    enum need need = q->state == PRODUCE_QUEUE_IDLE ? finish_inline(p, req, batch) : NEEDS_WORKER;
+    if (need == NEEDS_NOTHING)
         return;
     push(p, req, batch);
     if (q->state == PRODUCE_QUEUE_IDLE) {
         partition_ref(p);
-        wait_for_worker(p);
+        wait_for(p, need);
     }
     if (!exceeds_limit(p, batch->size)) {
         start_workers(p->broker);

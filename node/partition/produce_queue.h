@@ -14,7 +14,7 @@
 enum produce_queue_state {
     PRODUCE_QUEUE_IDLE,    /* The queue is empty. */
     PRODUCE_QUEUE_WAITING, /* The first batch is waiting for a worker. */
-    PRODUCE_QUEUE_WORKING, /* A worker is validating the first batch. */
+    PRODUCE_QUEUE_WORKING, /* A worker is validating the first batch, or its check is pending. */
 };
 
 /* A partition's queue of batches that await validation. It holds a reference to the partition unless it is
@@ -23,7 +23,7 @@ struct produce_queue {
     enum produce_queue_state state;
     struct list requests; /* The queued produce_reqs, in arrival order. */
     size_t bytes;
-    /* True if the queue exceeded its limit while a worker was busy. When the worker finishes, all remaining
+    /* True if the queue exceeded its limit while it was working. When that work ends, all remaining
      * batches are rejected. */
     bool overflowed;
     struct list node; /* Link in produce_workers.waiting. */

@@ -35,6 +35,9 @@ struct produce_req {
     /* Set instead of the two fields above if the node writes for a producer, after
      * partition_join_transaction. The batch has no sequence, and is never held for a verification. */
     bool is_joined;
+    /* NULL, or a check (record_check.h) that lives until the callback. Its error does not apply to a retry of
+     * a batch that the partition already has. */
+    struct record_check *check;
     int64_t base_offset;        /* The offset assigned to the first record, or -1 on an error. */
     int64_t log_append_time_ms; /* The timestamp that the broker assigned, or -1 if it assigned none. */
     int durability;             /* The acks level that the response guarantees. */
@@ -47,6 +50,7 @@ struct produce_req {
     struct slice batch; /* Holds a reference while the request is in the produce queue. */
     uint64_t term;      /* The Raft term at the time the request arrived. */
     bool has_timestamps;
+    int check_status;
     int acks;
     int status;
     uint64_t started_ns;

@@ -155,8 +155,8 @@ static int check_and_convert(struct validation *v, const struct slice *batch, co
                              enum batch_codec codec, const struct validation_options *options)
 {
     struct batch_timestamps timestamps;
-    int status = batch_validate_records(&v->header, records->data, records->size, &timestamps, v->reason,
-                                        sizeof v->reason);
+    int status = batch_visit_records(&v->header, records->data, records->size, options->visitor, &timestamps,
+                                     v->reason, sizeof v->reason);
     if (status == 0)
         status = check_keys(v, records, &options->config);
     if (status != 0)

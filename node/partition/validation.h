@@ -14,7 +14,7 @@
 
 #include "node/base/buf.h"
 #include "node/cluster/metadata/topic_config.h"
-#include "proto/batch.h"
+#include "proto/record_visitor.h"
 
 struct validation_options {
     struct topic_config config;
@@ -23,6 +23,7 @@ struct validation_options {
     /* If this is nonzero, validation returns VALIDATION_GAVE_UP instead of decompressing more than this many
      * bytes or compressing anything. */
     size_t effort_bytes;
+    struct record_visitor *visitor; /* May be NULL. */
 };
 
 enum { VALIDATION_GAVE_UP = 1 };

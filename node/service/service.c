@@ -7,6 +7,7 @@
 #include "node/service/access/login.h"
 #include "node/service/queues/definitions.h"
 #include "node/service/schemas/compiler.h"
+#include "node/service/schemas/contract.h"
 #include "node/service/schemas/registry.h"
 
 static void init_quota(struct service *s, enum quota_kind kind, uint64_t bytes_per_s, const char *labels)
@@ -30,6 +31,7 @@ void service_init(struct service *s)
     logins_open(s);
     s->queue_definitions = queue_definitions_create();
     s->schema_compiler = schema_compiler_create(s->metrics, SCHEMA_CACHE_BYTES);
+    s->contracts = contracts_create(s);
     s->registry = registry_create(s);
     wait_queues_init(&s->waits, s->env);
     metrics_add_counter(s->metrics, &s->waits_metric, "flotilla_requests_delayed_total",
@@ -71,6 +73,7 @@ void service_close(struct service *s)
     authorizer_destroy(s->authorizer);
     logins_close(s);
     queue_definitions_destroy(s->queue_definitions);
+    contracts_destroy(s->contracts);
     registry_destroy(s->registry);
     schema_compiler_destroy(s->schema_compiler);
     wait_queues_close(&s->waits);

@@ -21,7 +21,9 @@ bool check_topic_values_agree(const char *name, const char *a, const char *b)
     int64_t left, right;
     if (strcmp(a, b) == 0)
         return true;
-    return key != NULL && (key->support == TOPIC_CONFIG_SUPPORTED || key->support == TOPIC_CONFIG_OWN) &&
+    /* A setting without a field, such as a subject, has no parsed value to compare. */
+    return key != NULL && key->field_size > 0 &&
+           (key->support == TOPIC_CONFIG_SUPPORTED || key->support == TOPIC_CONFIG_OWN) &&
            topic_config_parse(key, a, &left, reason, sizeof(reason)) == 0 &&
            topic_config_parse(key, b, &right, reason, sizeof(reason)) == 0 && left == right;
 }

@@ -228,6 +228,16 @@ static int check_labels(struct controller_request *r, const struct topic_meta *p
     return rc;
 }
 
+/* Returns the feature level from which all nodes know a setting, or 0. */
+static uint32_t level_of_setting(const char *name)
+{
+    const struct topic_config_key *key = topic_config_key(name);
+    if (key == NULL || key->support != TOPIC_CONFIG_OWN) {
+        return 0;
+    }
+    return strcmp(name, TOPIC_CONFIG_DEDUP_WINDOW) == 0 ? FEATURE_TOPIC_PUBLISHERS : FEATURE_SCHEMAS;
+}
+
 /* Applies the settings to `config` and checks the result. */
 static int check_settings(struct controller_request *r, struct topic_config *config,
                           Flotilla__TopicConfigRecord *const *settings, size_t count)
@@ -235,11 +245,11 @@ static int check_settings(struct controller_request *r, struct topic_config *con
     char reason[256];
     int rc = 0;
     for (size_t i = 0; i < count && rc == 0; i++) {
-        if (strcmp(settings[i]->name, TOPIC_CONFIG_DEDUP_WINDOW) == 0 &&
-            metadata_feature_level(r->cluster->metadata_log.metadata) < FEATURE_TOPIC_PUBLISHERS) {
+        uint32_t level = level_of_setting(settings[i]->name);
+        if (metadata_feature_level(r->cluster->metadata_log.metadata) < level) {
             return controller_reject(r, ERR_INVALID_CONFIG,
-                                     "%s needs feature level %d: run flotilla cluster upgrade",
-                                     TOPIC_CONFIG_DEDUP_WINDOW, FEATURE_TOPIC_PUBLISHERS);
+                                     "%s needs feature level %" PRIu32 ": run flotilla cluster upgrade",
+                                     settings[i]->name, level);
         }
         rc = topic_config_set(config, settings[i]->name, settings[i]->value, reason, sizeof reason);
     }

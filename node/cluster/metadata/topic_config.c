@@ -1,5 +1,6 @@
 /* The table of topic settings, with their parsers and list operations. */
 #include "node/cluster/metadata/topic_config.h"
+#include "node/cluster/metadata/schemas/schemas.h"
 #include "proto/batch.h"
 #include "proto/error.h"
 #include "proto/label.h"
@@ -154,6 +155,26 @@ static const char *parse_timestamp_type(const char *text, int64_t *log_append_ti
                                                                       : "allowed: CreateTime, LogAppendTime";
 }
 
+static const char *parse_validation(const char *text, int64_t *level)
+{
+    static const char *const names[] = {
+        [CONTRACT_NONE] = "none", [CONTRACT_ID] = "id", [CONTRACT_PAYLOAD] = "payload"};
+    for (*level = CONTRACT_NONE; *level <= CONTRACT_PAYLOAD; ++*level) {
+        if (token_is(token_of(text), names[*level])) {
+            return NULL;
+        }
+    }
+    return "allowed: none, id, payload";
+}
+
+static const char *parse_subject(const char *text, int64_t *value)
+{
+    *value = 0;
+    return text[0] == '\0' || schema_subject_name_is_valid(text)
+               ? NULL
+               : "allowed: up to 255 bytes without control characters";
+}
+
 static bool is_partition_and_broker(struct token item)
 {
     static const char digits[] = "0123456789";
@@ -198,6 +219,7 @@ static const char *parse_format_version(const char *text, int64_t *value)
     .field_size = sizeof(((struct topic_config *)0)->member)
 #define SUPPORTED(member, text) FIELD(member), .support = TOPIC_CONFIG_SUPPORTED, .help = (text)
 #define NO_EFFECT(reason)       .support = TOPIC_CONFIG_NO_EFFECT, .help = "No effect: " reason
+#define OWN(text)               .support = TOPIC_CONFIG_OWN, .help = (text)
 #define UNLISTED(reason)        .support = TOPIC_CONFIG_UNLISTED, .help = "No effect: " reason
 
 #define ALWAYS_SYNCED     "every write is synced before it is acknowledged"
@@ -221,6 +243,10 @@ static const struct topic_config_key keys[] = {
                "Codec of stored batches: producer (as sent), uncompressed, gzip, snappy, lz4, zstd")},
     {"compression.zstd.level", "compression.zstd.level", INT("3", -131072, 22),
      SUPPORTED(zstd_level, "Level for compression.type=zstd: -131072 to 22")},
+    {"confluent.key.schema.validation", NULL, BOOLEAN("false"), FIELD(checks_key_ids),
+     OWN("true: key.schema.validation is at least id")},
+    {"confluent.value.schema.validation", NULL, BOOLEAN("false"), FIELD(checks_value_ids),
+     OWN("true: value.schema.validation is at least id")},
     {TOPIC_CONFIG_DEDUP_WINDOW, NULL, LONG("0", 0), FIELD(dedup_window_ms), .support = TOPIC_CONFIG_OWN,
      .help = "Time within which a published message with a repeated id is dropped; 0: never"},
     {"delete.retention.ms", "log.cleaner.delete.retention.ms", LONG("86400000", 0),
@@ -233,6 +259,10 @@ static const struct topic_config_key keys[] = {
      NO_EFFECT(OWN_THROTTLE)},
     {"index.interval.bytes", "log.index.interval.bytes", INT("4096", 0, INT32_MAX), NO_EFFECT(OWN_INDEX)},
     {"internal.segment.bytes", NULL, INT("0", INT32_MIN, INT32_MAX), UNLISTED("use segment.bytes")},
+    {"key.schema.subject", NULL, PARSED(STRING, "", parse_subject),
+     OWN("Subject whose schemas the keys must match; empty: TOPIC-key")},
+    {"key.schema.validation", NULL, PARSED(STRING, "none", parse_validation), FIELD(key_validation),
+     OWN("Check of keys against the subject: none, id or payload")},
     {"leader.replication.throttled.replicas", NULL, PARSED(LIST, "", parse_replicas),
      NO_EFFECT(OWN_THROTTLE)},
     {"local.retention.bytes", "log.local.retention.bytes", LONG("-2", -2), NO_EFFECT(NO_REMOTE_STORAGE)},
@@ -284,6 +314,10 @@ static const struct topic_config_key keys[] = {
     {"unclean.leader.election.enable", "unclean.leader.election.enable", BOOLEAN("false"),
      FIELD(wants_unclean_election),
      NO_EFFECT("a replica that lacks acknowledged records never becomes leader")},
+    {"value.schema.subject", NULL, PARSED(STRING, "", parse_subject),
+     OWN("Subject whose schemas the values must match; empty: TOPIC-value")},
+    {"value.schema.validation", NULL, PARSED(STRING, "none", parse_validation), FIELD(value_validation),
+     OWN("Check of values against the subject: none, id or payload")},
 };
 
 enum { KEY_COUNT = sizeof keys / sizeof keys[0] };

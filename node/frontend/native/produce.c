@@ -23,6 +23,23 @@ static void respond_produced(struct request *r, const struct produce_call *call)
     request_respond(r, &response.base);
 }
 
+static void respond_violated(struct request *r, const struct produce_call *call)
+{
+    Flotilla__Status status = status_make(ERR_CONTRACT_VIOLATED, call->message);
+    Flotilla__ProduceResponse response = FLOTILLA__PRODUCE_RESPONSE__INIT;
+    Flotilla__RecordError errors[RECORD_ERRORS_MAX], *pointers[RECORD_ERRORS_MAX];
+    for (size_t i = 0; i < call->record_error_count; i++) {
+        flotilla__record_error__init(&errors[i]);
+        errors[i].index = call->record_errors[i].index;
+        errors[i].message = call->record_errors[i].message;
+        pointers[i] = &errors[i];
+    }
+    response.status = &status;
+    response.record_errors = pointers;
+    response.n_record_errors = call->record_error_count;
+    request_respond(r, &response.base);
+}
+
 static void on_produced(struct produce_call *call, int status)
 {
     struct request *r = call->data;
@@ -32,6 +49,8 @@ static void on_produced(struct produce_call *call, int status)
         request_finish(r);
     } else if (status == 0) {
         respond_produced(r, call);
+    } else if (status == ERR_CONTRACT_VIOLATED) {
+        respond_violated(r, call);
     } else {
         LOG(r->server->logger, LOG_DEBUG, "produce failed", "error=%s acks=%d", error_name(status),
             call->acks);

@@ -1,10 +1,12 @@
 /* Routes produce calls to partitions, and allocates producer ids. */
 #include "node/service/data/produce.h"
 #include "node/base/memory.h"
+#include "node/cluster/cluster.h"
 #include "node/config/config.h"
 #include "node/partition/partition.h"
 #include "node/service/metadata_view.h"
 #include "node/service/router.h"
+#include "node/service/schemas/contract.h"
 #include "node/service/service.h"
 #include "proto/batch.h"
 #include "proto/error.h"
@@ -14,8 +16,15 @@
 static void on_produced(struct produce_req *req, int status)
 {
     struct produce_call *call = container_of(req, struct produce_call, req);
+    struct record_check *check = req->check;
+    const char *violation =
+        check != NULL ? contract_batch_report(check, status, &call->record_errors, &call->record_error_count)
+                      : NULL;
     call->rejection = status;
+    call->rejection_message = violation != NULL ? violation : req->message;
     router_retry_or_finish(&call->partition, status);
+    if (check != NULL)
+        contract_batch_destroy(check);
 }
 
 /* The batch's own flag decides, because a request may omit the transactional id that its batches use. */
@@ -31,6 +40,14 @@ static int authorize_transaction(const struct produce_call *call)
                      call->transactional_id != NULL ? call->transactional_id : "");
 }
 
+/* Returns NULL if the topic has no contract. */
+static struct record_check *create_check(const struct partition_call *call)
+{
+    const struct topic_meta *topic =
+        metadata_topic_by_id(cluster_metadata(call->service->cluster), call->id.topic);
+    return topic_has_contract(&topic->config) ? contract_batch_create(call->session, topic->id) : NULL;
+}
+
 static void run(struct partition_call *base, struct partition *partition)
 {
     struct produce_call *call = container_of(base, struct produce_call, partition);
@@ -42,6 +59,7 @@ static void run(struct partition_call *base, struct partition *partition)
     call->req.earlier = call->earlier;
     call->req.transactional_id = call->own_id;
     call->req.adds_partition = call->adds_partition;
+    call->req.check = create_check(base);
     partition_produce(partition, &call->req, &call->batch, call->acks, on_produced);
 }
 
@@ -56,7 +74,7 @@ static void done(struct partition_call *base, int status)
         call->is_duplicate = call->req.duplicate;
         call->durability = call->req.durability;
     } else if (status == call->rejection) {
-        call->message = call->req.message;
+        call->message = call->rejection_message;
     } else if (status == ERR_INVALID_TOPIC) {
         call->message = "this topic is internal: only the nodes write to it";
     }
@@ -72,6 +90,7 @@ uint32_t service_produce(const struct session *session, struct produce_call *cal
     call->cb = cb;
     call->message = "";
     call->rejection = 0;
+    call->record_error_count = 0;
     call->own_id = call->transactional_id != NULL ? memory_strdup(call->transactional_id) : NULL;
     router_start(&call->partition, session, &ops);
     return session_charge(session, QUOTA_PRODUCE, call->quota_bytes);

@@ -6,6 +6,7 @@
 #define SERVICE_DATA_PRODUCE_H
 
 #include "node/partition/produce_req.h"
+#include "node/partition/record_check.h"
 #include "node/service/partition_call.h"
 
 struct produce_call {
@@ -27,18 +28,23 @@ struct produce_call {
     int durability;             /* The acks level that the write has reached. */
     bool is_duplicate;          /* True if the partition had the batch already. */
     const char *message;        /* Details of an error, or "". Valid as long as this struct. */
+    /* With ERR_CONTRACT_VIOLATED, the first offending records in ascending order. They and `message` are then
+     * valid only during the callback. */
+    const struct record_error *record_errors;
+    size_t record_error_count;
 
     /* Private. */
     void (*cb)(struct produce_call *call, int status);
     struct produce_req req;
     char *own_id; /* A copy of `transactional_id`, because the partition needs it after a cancellation. */
     int rejection;
+    const char *rejection_message;
 };
 
 /* Appends the batch, and calls back when it has the durability that `acks` requests. The batch's header may
  * be rewritten in place. If the node has too many bytes in flight, the call waits for up to CAPACITY_WAIT_MS
  * and then fails with ERR_OVERLOADED. An internal topic fails with ERR_INVALID_TOPIC. For other errors, see
- * partition_call.h and partition_produce.
+ * partition_call.h, schemas/contract.h and partition_produce.
  *
  * Charges `quota_bytes` to the produce quota. Returns the time in milliseconds for which the frontend must
  * not start another produce call for this connection. */

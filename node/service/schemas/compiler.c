@@ -158,7 +158,7 @@ const void *schema_unit_compile(struct schema_unit *unit, struct schema_problem 
 
 /* ---- the cache ---- */
 
-static size_t estimate_memory(const struct schema_unit *unit)
+size_t schema_unit_memory(const struct schema_unit *unit)
 {
     return MEMORY_PER_UNIT + unit->text_bytes * costs[unit->schema.type].memory_per_text_byte +
            atomic_load(&unit->compile_steps) * costs[unit->schema.type].memory_per_step;
@@ -178,7 +178,7 @@ static void evict_oldest(struct schema_compiler *compiler)
 static void update_charge(struct schema_unit *unit)
 {
     struct schema_compiler *compiler = unit->cache;
-    size_t bytes = estimate_memory(unit);
+    size_t bytes = schema_unit_memory(unit);
     compiler->bytes += bytes - unit->charged_bytes;
     unit->charged_bytes = bytes;
     while (compiler->bytes > compiler->bytes_max && HASH_COUNT(compiler->units) > 1)

@@ -32,6 +32,8 @@ struct schema_unit *schema_compiler_get(struct schema_compiler *compiler, const 
  * `schema` points to must outlive the unit. */
 struct schema_unit *schema_unit_create(const struct metadata *m, const struct schema_meta *schema);
 void schema_unit_unref(struct schema_unit *unit); /* Accepts NULL. */
+/* Returns the estimated bytes of the unit in compiled form. */
+size_t schema_unit_memory(const struct schema_unit *unit);
 
 /* Returns a direct or indirect reference, or NULL after the last one. */
 const struct schema_reference *schema_unit_reference(const struct schema_unit *unit, size_t index);

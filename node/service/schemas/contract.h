@@ -14,12 +14,13 @@
 #define SERVICE_SCHEMAS_CONTRACT_H
 
 #include "node/cluster/metadata/metadata.h"
+#include "node/partition/record_check.h"
 #include "node/service/service.h"
 
 /* The topic or queue whose settings define a contract. One that has none, or is deleted, accepts anything. */
 struct contract_owner {
     uint64_t queue_id;               /* A queue with its own storage, or 0. */
-    uint8_t topic_id[TOPIC_ID_SIZE]; /* Used if `queue_id` is 0. */
+    uint8_t topic_id[TOPIC_ID_SIZE]; /* Used if `queue_id` is 0, but always initialized. */
 };
 
 static inline bool topic_has_contract(const struct topic_config *config)
@@ -27,6 +28,17 @@ static inline bool topic_has_contract(const struct topic_config *config)
     return config->key_validation != CONTRACT_NONE || config->value_validation != CONTRACT_NONE ||
            config->checks_key_ids || config->checks_value_ids;
 }
+
+/* ---- batches ---- */
+
+/* Returns the check for one call of partition_produce. The session is copied. */
+struct record_check *contract_batch_create(const struct session *session,
+                                           const uint8_t topic_id[TOPIC_ID_SIZE]);
+/* Counts and logs the status of that call. Returns its explanation if the contract caused it, or NULL. Sets
+ * `errors` only for ERR_CONTRACT_VIOLATED. The results live as long as the check. */
+const char *contract_batch_report(struct record_check *check, int status, const struct record_error **errors,
+                                  size_t *error_count);
+void contract_batch_destroy(struct record_check *check);
 
 /* ---- single messages ---- */
 

@@ -26,6 +26,7 @@ unsigned problem_status(int error)
     case ERR_TRANSACTIONAL_ID_DENIED:
     case ERR_QUEUE_DENIED:
     case ERR_EXCHANGE_DENIED:
+    case ERR_SCHEMA_DENIED:
         return 403;
     case ERR_NOT_FOUND:
     case ERR_UNKNOWN_TOPIC:
@@ -36,6 +37,9 @@ unsigned problem_status(int error)
     case ERR_UNKNOWN_EXCHANGE:
     case ERR_UNKNOWN_VHOST:
     case ERR_UNKNOWN_TRANSACTION:
+    case ERR_UNKNOWN_SCHEMA_SUBJECT:
+    case ERR_UNKNOWN_SCHEMA_VERSION:
+    case ERR_UNKNOWN_SCHEMA:
         return 404;
     case ERR_EXISTS:
     case ERR_TOPIC_EXISTS:
@@ -51,9 +55,13 @@ unsigned problem_status(int error)
     case ERR_NO_ROUTE:
     case ERR_LEASE_LOST:
     case ERR_UPGRADE_BLOCKED:
+    case ERR_INCOMPATIBLE_SCHEMA:
         return 409;
     case ERR_TOO_LARGE:
         return 413;
+    case ERR_INVALID_SCHEMA:
+    case ERR_CONTRACT_VIOLATED:
+        return 422;
     case ERR_OVERLOADED:
     case ERR_QUEUE_FULL:
         return 429;

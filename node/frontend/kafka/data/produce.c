@@ -19,7 +19,8 @@ enum {
     OLDEST_WITH_ZSTD = 7,
     OLDEST_WITH_HINTS = 10,
     OLDEST_WITH_ABORTABLE = 11,
-    OLDEST_ADDING_PARTITIONS = 12, /* Version 2 of the transaction protocol (KIP-890). */
+    OLDEST_ADDING_PARTITIONS = 12,    /* Version 2 of the transaction protocol (KIP-890). */
+    RECORD_ERRORS_BYTES = 256 * 1024, /* Limit on the record errors of one response. */
     MAGIC_AT = 16,
     LENGTH_AT = 8,
     ATTRIBUTES_AT = 21,
@@ -30,11 +31,14 @@ struct produce_item {
     struct unacked_batch unacked;
     bool done;
     int16_t error;
+    struct kafka_produce_response_record_error *record_errors;
+    int32_t record_error_count;
 };
 
 struct kafka_produce {
     struct request *request; /* NULL after the response has been sent. */
     struct env_timer timeout;
+    struct arena errors; /* Holds the record errors of the items. */
     /* Bytes of the frame that are not charged to the quota yet. The first call charges all of them. */
     size_t uncharged_bytes;
     uint32_t throttle_ms;
@@ -55,6 +59,8 @@ static void fill_partition(const struct produce_item *item, struct kafka_produce
     if (p->error_code != KAFKA_ERR_NONE) {
         bool has_message = call->message != NULL && call->message[0] != '\0';
         p->error_message = has_message ? kafka_string_of(call->message) : kafka_string_null();
+        p->record_errors.items = item->record_errors;
+        p->record_errors.count = item->record_error_count;
         return;
     }
     p->log_append_time_ms = call->log_append_time_ms;
@@ -138,6 +144,7 @@ static void release(struct kafka_produce *produce)
         return;
     if (produce->request != NULL)
         respond(produce);
+    arena_close(&produce->errors);
     free(produce);
 }
 
@@ -156,10 +163,34 @@ static bool is_abortable(const struct produce_item *item, int status)
            (status == ERR_INVALID_TRANSACTION_STATE && item->call.transactional_id != NULL);
 }
 
+/* Copies the record errors that fit, because the response waits for the other partitions. */
+static void keep_record_errors(struct kafka_produce *produce, struct produce_item *item)
+{
+    struct arena *arena = &produce->errors;
+    struct produce_call *call = &item->call;
+    size_t allocated_bytes = arena->allocated_bytes;
+    call->message = error_text(ERR_CONTRACT_VIOLATED);
+    item->record_errors = KAFKA_NEW(arena, produce_response_record_error, call->record_error_count);
+    for (size_t i = 0; item->record_errors != NULL && i < call->record_error_count; i++) {
+        const struct record_error *error = &call->record_errors[i];
+        const char *message = arena_strndup(arena, error->message, strlen(error->message));
+        if (message == NULL)
+            break;
+        if (i == 0)
+            call->message = message;
+        item->record_errors[i].batch_index = (int32_t)error->index;
+        item->record_errors[i].batch_index_error_message = kafka_string_of(message);
+        item->record_error_count++;
+    }
+    request_hold(produce->request, arena->allocated_bytes - allocated_bytes);
+}
+
 static void on_produced(struct produce_call *call, int status)
 {
     struct produce_item *item = container_of(call, struct produce_item, call);
-    const struct kafka_produce *produce = call->data;
+    struct kafka_produce *produce = call->data;
+    if (status == ERR_CONTRACT_VIOLATED && produce->request != NULL)
+        keep_record_errors(produce, item);
     if (status == ERR_INVALID_ARGUMENT || status == ERR_UNSUPPORTED) /* The batch itself is invalid. */
         finish_item(item, KAFKA_ERR_INVALID_RECORD);
     else if (is_abortable(item, status))
@@ -289,6 +320,7 @@ void kafka_produce(struct request *r)
     struct kafka_produce *produce = memory_zalloc(size);
     request_hold(r, size);
     produce->request = r;
+    arena_init(&produce->errors, RECORD_ERRORS_BYTES);
     produce->version = r->version;
     produce->uncharged_bytes = r->payload.size;
     produce->count = count;
