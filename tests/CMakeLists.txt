@@ -165,7 +165,7 @@ set_tests_properties(cluster/http_fuzz cluster/http_faults cluster/http_streams 
 add_test(NAME cluster/http_streams_sample COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/cluster/test_http_streams.py
                                                   ${CMAKE_BINARY_DIR} test_open_cluster)
 set_tests_properties(cluster/http_streams_sample PROPERTIES TIMEOUT 300 RUN_SERIAL ON)
-set_tests_properties(cluster/apply cluster/demo_keep cluster/join PROPERTIES LABELS long)
+set_tests_properties(cluster/apply cluster/demo_keep cluster/http_decoding cluster/join PROPERTIES LABELS long)
 set_tests_properties(cluster/trace PROPERTIES LABELS long)
 add_test(NAME cluster/trace_sample COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/cluster/test_trace.py ${CMAKE_BINARY_DIR}
                                            test_three_nodes test_only_readable_messages_are_shown)

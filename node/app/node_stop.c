@@ -13,6 +13,7 @@
 #include "node/service/queues/move_tasks/runner.h"
 #include "node/service/queues/queue_router.h"
 #include "node/service/schemas/contract.h"
+#include "node/service/schemas/decoder.h"
 #include "node/service/schemas/registry.h"
 #include "node/service/subjects/subjects.h"
 #include "node/service/trace/trace.h"
@@ -158,13 +159,19 @@ static void stop_contracts(void *data)
     contracts_stop(n->service.contracts, close_cluster, n);
 }
 
+static void stop_registry(void *data)
+{
+    struct node *n = data;
+    registry_stop(n->service.registry, stop_contracts, n);
+}
+
 static void stop_http(void *data)
 {
     struct node *n = data;
     if (n->http_count > 0)
         http_stop(n->http[--n->http_count], stop_http, n);
     else if (n->service.registry != NULL)
-        registry_stop(n->service.registry, stop_contracts, n);
+        decoder_stop(n->service.decoder, stop_registry, n);
     else
         close_cluster(n);
 }

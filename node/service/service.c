@@ -8,6 +8,7 @@
 #include "node/service/queues/definitions.h"
 #include "node/service/schemas/compiler.h"
 #include "node/service/schemas/contract.h"
+#include "node/service/schemas/decoder.h"
 #include "node/service/schemas/registry.h"
 
 static void init_quota(struct service *s, enum quota_kind kind, uint64_t bytes_per_s, const char *labels)
@@ -32,6 +33,7 @@ void service_init(struct service *s)
     s->queue_definitions = queue_definitions_create();
     s->schema_compiler = schema_compiler_create(s->metrics, SCHEMA_CACHE_BYTES);
     s->contracts = contracts_create(s);
+    s->decoder = decoder_create(s);
     s->registry = registry_create(s);
     wait_queues_init(&s->waits, s->env);
     metrics_add_counter(s->metrics, &s->waits_metric, "flotilla_requests_delayed_total",
@@ -75,6 +77,7 @@ void service_close(struct service *s)
     queue_definitions_destroy(s->queue_definitions);
     contracts_destroy(s->contracts);
     registry_destroy(s->registry);
+    decoder_destroy(s->decoder);
     schema_compiler_destroy(s->schema_compiler);
     wait_queues_close(&s->waits);
     metrics_remove(&s->waits_metric);

@@ -89,6 +89,18 @@ int schema_op_find(struct schema_op *op, int32_t number, bool deleted, const str
 void schema_op_add(struct schema_op *op, const char *subject, const struct schema_version *version,
                    bool has_schema);
 
+/* ---- reads.c ---- */
+
+struct schema_use {
+    const char *subject;
+    const struct schema_version *version;
+};
+/* Finds a version through which the session may read a stored id, if possible in the subject `preferred`,
+ * which may be NULL. Soft-deleted versions count, because records still have their ids. If it returns false,
+ * `use` is any version with the id. */
+bool schema_find_readable_use(const struct session *session, int32_t id, const char *preferred,
+                              struct schema_use *use);
+
 /* ---- the first steps, in candidate.c, reads.c and changes.c ---- */
 
 schema_step schema_op_examine;

@@ -1,5 +1,6 @@
 /* The operations that read and list stored schemas. */
 #include "node/service/access/authorize.h"
+#include "node/service/metadata_view.h"
 #include "node/service/schemas/operation.h"
 
 /* Any number of versions can share a schema, so a list can be much larger than the registry. */
@@ -43,38 +44,44 @@ int schema_op_read_version(struct schema_op *op)
     return status != 0 ? status : return_schema(op, op->request.subject, version);
 }
 
-/* Returns the subject's latest version with the request's id, or NULL. Soft-deleted versions count, because
- * records still have their ids. */
-static const struct schema_version *version_with_id(const struct schema_op *op,
-                                                    const struct schema_subject *subject)
+/* Returns the subject's latest version with the id, or NULL. */
+static const struct schema_version *version_with_id(const struct schema_subject *subject, int32_t id)
 {
     for (size_t i = subject != NULL ? subject->version_count : 0; i-- > 0;)
-        if (subject->versions[i].schema->id == op->request.id)
+        if (subject->versions[i].schema->id == id)
             return &subject->versions[i];
     return NULL;
 }
 
-static bool may_read(struct schema_op *op, const struct schema_subject *subject)
+static bool may_read(const struct session *session, const struct schema_subject *subject)
 {
-    return authorize_permits(&op->session, ACL_READ, ACL_SCHEMA, subject->name);
+    return authorize_permits(session, ACL_READ, ACL_SCHEMA, subject->name);
 }
 
-/* Finds a subject through which the session may read the request's id, preferably the request's own. */
-static int find_use(struct schema_op *op, const struct schema_subject **subject)
+bool schema_find_readable_use(const struct session *session, int32_t id, const char *preferred,
+                              struct schema_use *use)
+{
+    const struct metadata *m = view_metadata(session->service);
+    const struct schema_meta *schema = metadata_schema(m, id);
+    const struct schema_subject *subject = preferred != NULL ? metadata_schema_subject(m, preferred) : NULL;
+    bool is_readable = version_with_id(subject, id) != NULL && may_read(session, subject);
+    for (size_t i = 0; !is_readable && schema_meta_subject_at(schema, i) != NULL; i++) {
+        subject = schema_meta_subject_at(schema, i);
+        is_readable = may_read(session, subject);
+    }
+    *use = (struct schema_use){subject->name, version_with_id(subject, id)};
+    return is_readable;
+}
+
+static int find_use(struct schema_op *op, struct schema_use *use)
 {
     int32_t id = op->request.id;
-    const struct schema_meta *schema = metadata_schema(schema_op_metadata(op), id);
-    if (schema == NULL)
+    if (metadata_schema(schema_op_metadata(op), id) == NULL)
         return SCHEMA_OP_FAIL(op, ERR_UNKNOWN_SCHEMA, "schema %d not found", id);
-    *subject = schema_op_subject(op);
-    bool is_readable = version_with_id(op, *subject) != NULL && may_read(op, *subject);
-    for (size_t i = 0; !is_readable && schema_meta_subject_at(schema, i) != NULL; i++) {
-        *subject = schema_meta_subject_at(schema, i);
-        is_readable = may_read(op, *subject);
-    }
+    bool is_readable = schema_find_readable_use(&op->session, id, op->request.subject, use);
     if (!is_readable && !op->has_caught_up)
         return ERR_UNKNOWN_SCHEMA; /* A readable subject may just have received the schema. */
-    if (authorize(&op->session, ACL_READ, ACL_SCHEMA, (*subject)->name) != 0)
+    if (authorize(&op->session, ACL_READ, ACL_SCHEMA, use->subject) != 0)
         return SCHEMA_OP_FAIL(op, ERR_SCHEMA_DENIED,
                               "user %s lacks the right to read a subject that has schema %d",
                               op->session.user, id);
@@ -83,9 +90,9 @@ static int find_use(struct schema_op *op, const struct schema_subject **subject)
 
 int schema_op_read_id(struct schema_op *op)
 {
-    const struct schema_subject *subject;
-    int status = find_use(op, &subject);
-    return status != 0 ? status : return_schema(op, subject->name, version_with_id(op, subject));
+    struct schema_use use = {0};
+    int status = find_use(op, &use);
+    return status != 0 ? status : return_schema(op, use.subject, use.version);
 }
 
 /* ---- lists ---- */
@@ -156,8 +163,7 @@ int schema_op_list(struct schema_op *op)
 
 int schema_op_list_uses(struct schema_op *op)
 {
-    const struct schema_subject *subject;
-    int status = find_use(op, &subject);
+    int status = find_use(op, &(struct schema_use){0});
     return status != 0 ? status : list(op, (struct filter){.id = op->request.id});
 }
 

@@ -4,7 +4,9 @@
 #include "tests/sim/schemas/schema_workload.h"
 #include "node/base/memory.h"
 #include "node/cluster/metadata/schemas/schemas.h"
+#include "node/service/schemas/decoder.h"
 #include "node/service/schemas/registry.h"
+#include "proto/contract.h"
 #include "tests/sim/queues/sessions.h"
 #include <stdio.h>
 #include <string.h>
@@ -25,6 +27,9 @@ struct client {
     struct subject *subject;
     unsigned mask; /* The schema that the call must return. */
     char text[128];
+    struct session session;
+    struct decoder_item item;
+    unsigned char value[SCHEMA_PREFIX_SIZE + 1];
 };
 
 struct schema_workload {
@@ -145,7 +150,26 @@ static void on_result(void *data, const struct registry_result *result)
     c->node = NULL;
 }
 
+static void on_decoded(void *data)
+{
+    struct client *c = data;
+    const char *json = c->item.json, *error = c->item.error;
+    if (json != NULL ? mask_of(json) != (c->mask & -c->mask) : strstr(error, "the registry has no") != NULL)
+        history_fail(c->workload->history, "node %u decodes the first symbol of schema %#x as: %s",
+                     c->node->id, c->mask, json != NULL ? json : error);
+    counters_add(c->workload->cluster->counters, "schemas_decoded", json != NULL);
+    c->node = NULL;
+}
+
 /* ---- the clients ---- */
+
+static void decode_first_symbol(struct client *c, int32_t id)
+{
+    store_be32(c->value + 1, (uint32_t)id);
+    c->item = (struct decoder_item){c->value, sizeof(c->value), .preferred_subject = c->subject->name};
+    if (decoder_start(&c->session, &c->item, 1, on_decoded, c) == NULL)
+        on_decoded(c);
+}
 
 static bool has_call(const struct client *c)
 {
@@ -177,10 +201,13 @@ void schema_workload_step(struct schema_workload *w)
         struct session session;
         if (has_call(c) || !sessions_open(n, &session))
             continue;
-        *c = (struct client){.workload = w, .node = n, .incarnation = n->incarnation};
+        *c = (struct client){.workload = w, .node = n, .incarnation = n->incarnation, .session = session};
         const struct registry_request request = choose_request(w, c);
         c->operation = request.operation;
-        registry_submit(&session, &request, on_result, c);
+        if (request.operation == REGISTRY_READ_ID && draw(w, 2) == 0)
+            decode_first_symbol(c, request.id);
+        else
+            registry_submit(&session, &request, on_result, c);
     }
 }
 

@@ -2,6 +2,7 @@
 #include "node/frontend/http/api/call.h"
 #include "node/base/memory.h"
 #include "node/config/config.h"
+#include "node/frontend/http/api/decoding.h"
 #include "node/frontend/http/api/operations.h"
 #include "node/frontend/http/api/problem.h"
 #include <stdlib.h>
@@ -83,8 +84,7 @@ bool api_boolean(const struct api_call *call, const char *name)
 
 /* ---- ending a call ---- */
 
-/* Implements api_done_cb for the call in `data`. */
-static void end(void *data, unsigned status, json_t *body)
+static void complete(void *data, unsigned status, json_t *body)
 {
     struct api_call *call = data;
     call->done(call->data, status, body);
@@ -98,6 +98,16 @@ static void end(void *data, unsigned status, json_t *body)
     json_decref(call->arguments);
     json_decref(call->kept);
     free(call);
+}
+
+/* Implements api_done_cb for the call in `data`. */
+static void end(void *data, unsigned status, json_t *body)
+{
+    struct api_call *call = data;
+    if (call->operation->messages != NULL && !call->is_relayed && status < 400)
+        api_decode_messages(call, body, complete);
+    else
+        complete(call, status, body);
 }
 
 static void report_error(api_done_cb done, void *data, int error, const char *detail)

@@ -38,6 +38,8 @@ struct api_operation {
      * operation waits for the events after ARGUMENT_LAST_EVENT_ID, and returns {"events": [{"id", "data"}],
      * "id"}. It is then run again with that last id. */
     bool is_stream;
+    /* The member of the result that holds one or a list of messages (decoding.h), or NULL. */
+    const char *messages;
     /* Starts the operation, which must end the call exactly once, possibly before it returns. */
     void (*run)(struct api_call *call);
 };

@@ -17,6 +17,15 @@ const struct field header_fields[] = {
     {0},
 };
 
+const struct field schema_use_fields[] = {
+    INTEGER("id", REQUIRED, "The schema's id in the registry."),
+    STRING("format", OPTIONAL, "AVRO, PROTOBUF or JSON, if the user may read the schema."),
+    STRING("subject", OPTIONAL, "A subject that has the schema, and that the user may read."),
+    INTEGER("version", OPTIONAL, "The schema's version in that subject."),
+    STRING("error", OPTIONAL, "The reason why the bytes were not decoded."),
+    {0},
+};
+
 json_t *value_of_text(const char *text)
 {
     json_t *value = json_string(text);

@@ -9,12 +9,12 @@
 /* Returns a new string. If `text` is not UTF-8, a question mark replaces each of its non-ASCII bytes. */
 json_t *value_of_text(const char *text);
 json_t *value_of_ids(const uint32_t *ids, size_t count);
-/* Returns a new object with the members of RECORD_FIELDS. */
+/* Returns a new object with the members of RECORD_FIELDS, except those that decoding.h adds. */
 json_t *value_of_record(const struct record *record);
 /* Estimates the memory of that object, in bytes. */
 size_t value_record_bytes(const struct record *record);
 
-extern const struct field header_fields[];
+extern const struct field header_fields[], schema_use_fields[];
 
 #define RECORD_CONTENT_FIELDS                                                                                \
     STRING("key", OPTIONAL, "The key, as text."),                                                            \
@@ -25,6 +25,11 @@ extern const struct field header_fields[];
 #define RECORD_FIELDS                                                                                        \
     INTEGER("offset", REQUIRED, "The position in the partition."),                                           \
         INTEGER("timestamp_ms", REQUIRED, "The time, in milliseconds since 1970."), RECORD_CONTENT_FIELDS,   \
+        STRING("key_json", OPTIONAL, "The key as JSON text, if it was decoded with its schema."),            \
+        OBJECT("key_schema", OPTIONAL, schema_use_fields, "Present if the key starts with a schema id."),    \
+        STRING("value_json", OPTIONAL, "The value as JSON text, if it was decoded with its schema."),        \
+        OBJECT("value_schema", OPTIONAL, schema_use_fields,                                                  \
+               "Present if the value starts with a schema id."),                                             \
         OBJECT("headers", REQUIRED | LIST, header_fields, "The headers, in order. A name may repeat."),      \
         INTEGER("omitted_headers", OPTIONAL,                                                                 \
                 "The number of headers after the first 1,000, if there are more.")

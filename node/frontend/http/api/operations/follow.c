@@ -318,6 +318,6 @@ static const struct field event_fields[] = {
 const struct api_operation follow_operations[] = {
     {"followTopic", "GET", "/v1/topics/{topic}/events", "Follow a topic as server-sent events",
      "read on the topic", .parameters = follow_parameters, .result = event_fields, .is_stream = true,
-     .run = follow},
+     .messages = "events", .run = follow},
     {0},
 };

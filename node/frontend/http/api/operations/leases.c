@@ -145,7 +145,7 @@ const struct api_operation lease_operations[] = {
      "read on the queue", .parameters = queue_parameters, .body = receive_body,
      .result =
          (const struct field[]){OBJECT("messages", REQUIRED | LIST, delivery_fields, "May be empty."), {0}},
-     .run = receive},
+     .messages = "messages", .run = receive},
     {"settleMessage", "POST", "/v1/queues/{queue}/settle",
      "Acknowledge, retry or dead-letter a received message", "read on the queue",
      .parameters = queue_parameters, .body = settle_body, .run = settle},

@@ -326,6 +326,6 @@ const struct api_operation record_operations[] = {
      .result = produced_fields, .status = 201, .takes_idempotency_key = true, .run = produce_record},
     {"readRecords", "GET", "/v1/topics/{topic}/partitions/{partition}/records",
      "Read records by offset or time", "read on the topic", .parameters = read_parameters,
-     .result = read_fields, .run = read_records},
+     .result = read_fields, .messages = "records", .run = read_records},
     {0},
 };

@@ -112,6 +112,6 @@ const struct api_operation request_operations[] = {
      .takes_idempotency_key = true, .run = submit},
     {"getResult", "GET", RESULT_PATH "{ticket}", "Get or wait for the reply to a request",
      "the login of the user who made the request", .parameters = fetch_parameters, .result = request_fields,
-     .run = fetch},
+     .messages = "reply", .run = fetch},
     {0},
 };

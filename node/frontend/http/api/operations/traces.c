@@ -170,6 +170,7 @@ const struct api_operation trace_operations[] = {
      .right = "read on each listed topic or queue, and describe on each listed group",
      .parameters = trace_parameters,
      .result = trace_result,
+     .messages = "messages",
      .run = get_trace},
     {0},
 };

@@ -375,7 +375,8 @@ static const struct field count_fields[] = {
 
 const struct api_operation scan_operations[] = {
     {"browseQueue", "GET", "/v1/queues/{queue}/messages", "Show messages without consuming them",
-     "read on the queue", .parameters = browse_parameters, .result = browsed_fields, .run = browse},
+     "read on the queue", .parameters = browse_parameters, .result = browsed_fields, .messages = "messages",
+     .run = browse},
     {"summarizeDeadLetters", "GET", "/v1/queues/{queue}/dead-letters",
      "Count the dead letters in a queue by origin, reason and error", "read on the queue",
      .parameters = (const struct field[]){QUEUE_PARAMETER, VHOST_PARAMETER, CURSOR_PARAMETER, {0}},

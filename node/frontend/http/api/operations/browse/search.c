@@ -461,10 +461,11 @@ static const struct field result_fields[] = {
 const struct api_operation search_operations[] = {
     {"browseRecords", "GET", "/v1/topics/{topic}/records", "Search all partitions by time, key or filter",
      "read on the topic", .parameters = (const struct field[]){TOPIC_PARAMETER, SEARCH_FIELDS, {0}},
-     .result = result_fields, .run = search_topic},
+     .result = result_fields, .messages = "records", .run = search_topic},
     {"searchRecords", "POST", "/v1/topics/{topic}/search",
      "Search with a cursor or filter that is too long for a URL", "read on the topic",
      .parameters = (const struct field[]){TOPIC_PARAMETER, {0}},
-     .body = (const struct field[]){SEARCH_FIELDS, {0}}, .result = result_fields, .run = search_topic},
+     .body = (const struct field[]){SEARCH_FIELDS, {0}}, .result = result_fields, .messages = "records",
+     .run = search_topic},
     {0},
 };
