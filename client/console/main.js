@@ -18,6 +18,7 @@ import { Group, Groups } from './pages/groups.js';
 import { Login } from './pages/login.js';
 import { Overview } from './pages/overview.js';
 import { Queue, Queues } from './pages/queues.js';
+import { Schemas, Subject } from './pages/schemas.js';
 import { Topic, Topics } from './pages/topics.js';
 import { Trace } from './pages/trace.js';
 
@@ -28,6 +29,7 @@ const SECTIONS = Object.freeze([
   { id: 'groups', title: 'Consumer groups', index: Groups, item: Group },
   { id: 'queues', title: 'Queues', index: Queues, item: Queue },
   { id: 'exchanges', title: 'Exchanges', index: Exchanges, item: Exchange },
+  { id: 'schemas', title: 'Schemas', index: Schemas, item: Subject },
   { id: 'flows', title: 'Flows', index: Flows },
   { id: 'trace', title: 'Trace', index: Trace, item: Trace },
   { id: 'connections', title: 'Connections', index: Connections },

@@ -12,10 +12,11 @@ import uuid
 sys.dont_write_bytecode = True
 from browser import console, expect
 from test_http_api import Client, cluster, eventually
+from test_http_decoding import AVRO_ORDER, AVRO_PAYLOAD, prefixed, register
 
 ORDER = '{"order":9007199254740993,"item":"lamp"}'  # JavaScript's numbers would round this id.
 HOSTILE = '<img id=injected src=x>{{7*7}}"/?#%41+&'
-PAGES = ["", "topics", "groups", "queues", "exchanges", "flows", "trace", "connections", "access", "docs"]
+PAGES = ["", "topics", "groups", "queues", "exchanges", "schemas", "flows", "trace", "connections", "access", "docs"]
 
 
 def quote(name):
@@ -303,6 +304,101 @@ def test_pages():
             check(c, tab, Client(c.addresses[0]))
 
 
+def check_schema_evolves(tab, api):
+    tab.open("schemas")
+    tab.shows("Register your first schema")
+    tab.click("Register schema")
+    tab.fill({"Subject": "orders-value", "Schema": AVRO_ORDER})
+    tab.click("Check")
+    expect(tab.dialog).to_contain_text("valid and compatible")
+    tab.submit("Register")
+    tab.shows('"name": "Order"')
+    register(api, HOSTILE, '{"type":"enum","name":"Size","symbols":["S"]}')
+    tab.click("New version")
+    expect(tab.dialog.get_by_label("Schema", exact=True)).to_have_value(re.compile('"name": "Order"'))
+    changed = AVRO_ORDER.replace('"long"', '"int"').replace('"string"', '"Size"')
+    for action in ("Check", "Register"):
+        tab.fill({"Schema": changed, "References": "Size=" + HOSTILE})
+        tab.click(action, tab.dialog)
+        expect(tab.dialog.get_by_role("alert")).to_contain_text("TYPE_MISMATCH")
+    tab.click("Cancel")
+    tab.click("Compatibility")
+    tab.submit("Save", {"Level": "NONE"})
+    tab.shows("Compatibility: none")
+    tab.click("New version")
+    tab.submit("Register", {"Schema": changed, "References": "Size=" + HOSTILE})
+    tab.shows("Version 2 (latest)")
+    tab.fill({"Compare with": "1"}, tab.main)
+    expect(tab.main.get_by_role("deletion")).to_contain_text(['"long"', '"string"'])
+    expect(tab.main.get_by_role("insertion")).to_have_text([re.compile(text) for text in ("reference Size=", '"int"', '"Size"')])
+    tab.click(HOSTILE + ", version 1")
+    tab.shows("Referenced by")
+    assert tab.page.locator("#injected").count() == 0
+    tab.click("orders-value, version 2")
+    tab.click("Compatibility")
+    tab.submit("Save", {"Level": ""})
+    tab.shows("Compatibility: backward")
+
+
+def check_messages_are_decoded(tab, api):
+    message = {"value_base64": prefixed(1, AVRO_PAYLOAD), "headers": {"correlation-id": "order-17"}}
+    api("POST", "/topics", {"name": "orders", "partitions": 1})
+    api("POST", "/topics/orders/records", {"value_base64": prefixed(1, b"\2")})
+    api("POST", "/topics/orders/records", message)
+    api("PUT", "/queues/q", {"settings": {"max-attempts": "1"}})
+    api("POST", "/queues/q/messages", message)
+    fail_next(api, "q", "out of stock")
+    eventually(lambda: api.send("GET", "/v1/queues/q.dead")[0] == 200 and api("GET", "/queues/q.dead/messages")["messages"])
+    for address in ("topics/orders", "queues/q.dead", "queues/q?tab=dead", "trace/order-17"):
+        tab.open(address)
+        tab.main.get_by_text(ORDER).first.click()
+        expect(tab.main.locator("pre")).to_contain_text('"order": 9007199254740993')
+        tab.click("Show bytes")
+        expect(tab.main.locator("pre")).to_contain_text("00 00 00 00 01 82")
+        tab.click("orders-value, version 1")
+        tab.shows('"type": "long"')
+    tab.open("topics/orders?offset=0")
+    tab.main.get_by_text("00 00 00 00 01 02").click()
+    tab.shows("Value not decoded. $.item")
+
+
+def check_contracts_are_shown(tab, api):
+    api("PATCH", "/topics/orders", {"settings": {"value.schema.validation": "payload", "confluent.key.schema.validation": "true"}})
+    api("PUT", "/queues/attached", {"settings": {"topic": "orders"}})
+    api("PATCH", "/queues/q", {"settings": {"schema-validation": "id", "schema-subject": "missing"}})
+    for address in ("topics/orders", "queues/attached"):
+        tab.open(address)
+        tab.page.reload()
+        tab.shows("Each key must have a schema id of orders-key. Each value must be valid for a schema of orders-value.")
+    tab.open("queues/q")
+    tab.click("missing")
+    tab.shows("This subject has no versions")
+
+
+def check_schema_deletion_has_two_steps(tab, api):
+    tab.open("schemas/orders-value")
+    tab.click("Delete version")
+    tab.submit("Delete")
+    tab.shows("Version 1 (latest)")
+    tab.fill({"Version": "2"}, tab.main)
+    tab.click("Delete version permanently")
+    tab.submit("Delete", {"Type delete to confirm": "delete"})
+    expect(tab.main).not_to_contain_text("Version 2")
+    tab.click("Delete")
+    tab.submit("Delete", {"Type orders-value to confirm": "orders-value"})
+    tab.click("Deleted")
+    tab.click("orders-value")
+    tab.click("Delete permanently")
+    tab.submit("Delete", {"Type orders-value to confirm": "orders-value"})
+    assert api.send("GET", "/schemas/ids/1")[0] == 404
+
+
+def test_schemas():
+    with cluster("--nodes", "1") as c, console("http://" + c.addresses[0]) as tab:
+        for check in (check_schema_evolves, check_messages_are_decoded, check_contracts_are_shown, check_schema_deletion_has_two_steps):
+            check(tab, Client(c.addresses[0]))
+
+
 def log_in(tab, user, password):
     tab.fill({"User": user, "Password": password}, tab.main)
     tab.click("Log in")
@@ -328,6 +424,11 @@ def test_login():
         tab.click("Add rule")
         tab.submit("Add", {"User": "ada", "Resource": "subject", "Name": "quotes.eu"})
         expect(tab.row("quotes.eu")).to_contain_text("subject")
+        for subject in ("visible-value", "secret-value"):
+            tab.click("Schemas")
+            tab.click("Register schema")
+            tab.submit("Register", {"Subject": subject, "Schema": AVRO_ORDER})
+        c.tool("acl", "grant", "ada", "--schema", "visible-value", "--operation", "read")
         tab.click("Log out admin")
 
         log_in(tab, "ada", "correct:horsé")
@@ -337,10 +438,17 @@ def test_login():
         tab.page.reload()
         tab.shows("visible")
         expect(tab.main).not_to_contain_text("secret")
+        tab.click("Schemas")
+        expect(tab.row("-value")).to_have_text([re.compile(r"visible-value\s+Avro")])
+        tab.click("visible-value")
+        tab.click("New version")
+        tab.click("Register")
+        expect(tab.dialog.get_by_role("alert")).to_contain_text("write")
+        tab.click("Cancel")
         c.tool("user", "delete", "ada")
         tab.shows("Your login is no longer valid")
 
 
-for case in sys.argv[2:] or ["story", "pages", "login"]:
+for case in sys.argv[2:] or ["story", "pages", "schemas", "login"]:
     globals()["test_" + case]()
     print("passed:", case, flush=True)

@@ -1,6 +1,6 @@
 // Shows, searches and publishes messages, for topics and queues alike.
-import { change, session } from '../core/api.js';
-import { hex, hexDump, jsonTokens } from '../core/format.js';
+import { change, compact, session } from '../core/api.js';
+import { excerpt, hex, hexDump, jsonTokens } from '../core/format.js';
 import { ask } from './dialog.js';
 
 const SHOWN_BYTES_MAX = 64 * 1024; // A larger value would make the page slow. The user can download it.
@@ -22,14 +22,19 @@ function traceId({ name = '', value, value_base64: base64 = '' }) {
 /** The headers and the value of a message. The slot holds further actions. */
 export const MessageDetail = {
   props: ['message'],
+  data: () => ({ showsBytes: false }),
   computed: {
+    text() { return this.showsBytes ? this.message.value : this.message.value_json ?? this.message.value; },
+    isHex() { return this.text === undefined && Boolean(this.binary); },
+    keyText() { return excerpt(this.showsBytes ? { ...this.message, key_json: undefined } : this.message, 'key', 2000); },
+    schemas() { return compact({ Key: this.message.key_schema, Value: this.message.value_schema }); },
     binary() { return this.message.value_base64 && atob(this.message.value_base64); },
     blob() { return new Blob([this.binary ? Uint8Array.from(this.binary, c => c.charCodeAt(0)) : this.message.value ?? '']); },
     size() { return this.message.value_bytes ?? this.blob.size; },
-    isCut() { return this.size > this.blob.size || (this.binary ?? this.message.value)?.length > SHOWN_BYTES_MAX; },
+    isCut() { return this.size > this.blob.size || (this.text ?? this.binary)?.length > SHOWN_BYTES_MAX; },
     tokens() {
-      if (this.binary) return [{ text: hexDump(this.binary.slice(0, SHOWN_BYTES_MAX)) }];
-      const text = this.message.value?.slice(0, SHOWN_BYTES_MAX);
+      if (this.isHex) return [{ text: hexDump(this.binary.slice(0, SHOWN_BYTES_MAX)) }];
+      const text = this.text?.slice(0, SHOWN_BYTES_MAX);
       if (!text) return [{ text: text === '' ? 'The value is empty.' : 'The value is null.', kind: 'muted' }];
       return jsonTokens(text) ?? [{ text }];
     },
@@ -45,16 +50,28 @@ export const MessageDetail = {
   },
   template: `
     <div class="message-detail">
-      <pre tabindex="0" :class="{ wrap: !binary }"><span v-for="token in tokens" :class="token.kind">{{ token.text }}</span></pre>
+      <pre tabindex="0" :class="{ wrap: !isHex }"><span v-for="token in tokens" :class="token.kind">{{ token.text }}</span></pre>
       <div class="stack">
         <div class="actions">
           <a v-if="traceId && route.section !== 'trace'" class="button" :href="link('trace', traceId)">Trace this message</a>
+          <button v-if="message.value_json || message.key_json" @click="showsBytes = !showsBytes">{{ showsBytes ? 'Show JSON' : 'Show bytes' }}</button>
           <button v-if="size && size === blob.size" @click="download">Download</button>
           <slot/>
         </div>
+        <template v-for="(schema, part) in schemas">
+          <p v-if="schema.error" class="note warn">{{ part }} not decoded. {{ fmt.sentence(schema.error) }}</p>
+        </template>
         <dl class="pairs scroll" tabindex="0">
           <dt>Size</dt><dd>{{ fmt.bytes(size) }}{{ isCut ? ', of which the beginning is shown' : '' }}</dd>
-          <template v-if="fmt.excerpt(message, 'key')"><dt>Key</dt><dd>{{ fmt.excerpt(message, 'key', 2000) }}</dd></template>
+          <template v-if="keyText"><dt>Key</dt><dd>{{ keyText }}</dd></template>
+          <template v-for="(schema, part) in schemas">
+            <dt>{{ part }} schema</dt>
+            <dd v-if="schema.subject">
+              <a :href="link('schemas', schema.subject, { version: schema.version })">{{ schema.subject }}, version {{ schema.version }}</a>
+              <span class="muted">({{ fmt.schemaFormat(schema.format) }}, id {{ schema.id }})</span>
+            </dd>
+            <dd v-else>id {{ schema.id }}</dd>
+          </template>
           <template v-if="message.state">
             <dt>State</dt>
             <dd>{{ fmt.words(message.state) }}, delivered {{ fmt.plural(message.deliveries, 'time') }}, {{ fmt.plural(message.failures, 'failure') }}</dd>

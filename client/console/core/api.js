@@ -34,7 +34,7 @@ async function exchange(method, url, { body, signal, timeoutMs = TIMEOUT_MS, aut
   const headers = compact({ 'X-Requested-With': 'console', 'Content-Type': body && 'application/json', authorization });
   const signals = [AbortSignal.timeout(timeoutMs), signal].filter(Boolean);
   try {
-    const response = await fetch(`v1/${url}`, {
+    const response = await fetch(url.startsWith('/') ? `.${url}` : `v1/${url}`, {
       method, headers, body: body && JSON.stringify(body), cache: 'no-store', signal: AbortSignal.any(signals),
     });
     return { response, text: await response.text() };
@@ -44,7 +44,10 @@ async function exchange(method, url, { body, signal, timeoutMs = TIMEOUT_MS, aut
   }
 }
 
-/** Sends a request to a URL below /v1/. Returns the result, or null if there is none. Throws an ApiError. */
+/**
+ * Sends a request to a URL below /v1/, or with a leading slash to the schema registry. Returns the result, or null if there is
+ * none. Throws an ApiError.
+ */
 export async function request(method, url, options = {}) {
   // A browser resolves these segments even if they are encoded, so the request would address another object.
   if (/\/\.\.?(\/|$)/.test(url.split('?')[0]))
@@ -53,7 +56,7 @@ export async function request(method, url, options = {}) {
   const result = /json/.test(response.headers.get('Content-Type')) && text ? JSON.parse(text) : null;
   if (response.ok) return Object.freeze(result); // Vue does not observe the members of a frozen object.
   if (response.status === 401) session.needsLogin = true;
-  throw new ApiError(response.status, result?.code, result?.detail ?? `HTTP ${response.status}: ${text.slice(0, 200)}`);
+  throw new ApiError(response.status, result?.code, result?.detail ?? result?.message ?? `HTTP ${response.status}: ${text.slice(0, 200)}`);
 }
 
 /** Sends a request that changes something, and then reloads the page's resources. */

@@ -25,16 +25,19 @@ export const time = known(timeMs => {
   return local.toJSON()?.replace('T', ' ').slice(0, -1) ?? String(timeMs);
 });
 
+export const SCHEMA_FORMATS = { AVRO: 'Avro', PROTOBUF: 'Protobuf', JSON: 'JSON Schema' };
+export const schemaFormat = (type = 'AVRO') => SCHEMA_FORMATS[type];
+
 export const hex = binary => Array.from(binary, c => c.charCodeAt(0).toString(16).padStart(2, '0')).join(' ');
 
 /** Formats a string of bytes with 16 per line: position, hexadecimal and ASCII. */
 export const hexDump = binary => (binary.match(/.{1,16}/gs) ?? []).map((line, i) =>
   `${(i * 16).toString(16).padStart(6, '0')}  ${hex(line).padEnd(47)}  ${line.replace(/[^ -~]/g, '.')}`).join('\n');
 
-/** Returns the beginning of a member that the API sends as NAME or NAME_base64, or undefined if it is null. */
+/** Returns the beginning of a member that the API sends as NAME, NAME_json or NAME_base64, or undefined if it is null. */
 export function excerpt(object, name, limit = 200) {
   const base64 = object[`${name}_base64`];
-  const text = base64 === undefined ? object[name] : hex(atob(base64).slice(0, limit));
+  const text = object[`${name}_json`] ?? (base64 === undefined ? object[name] : hex(atob(base64).slice(0, limit)));
   return text?.length > limit ? `${text.slice(0, limit)}…` : text;
 }
 

@@ -1,4 +1,5 @@
 // The list of queues, and one queue.
+import { ContractNote, queueContract, topicContract } from '../components/contract.js';
 import { askToDelete } from '../components/deletion.js';
 import { ask } from '../components/dialog.js';
 import { askToPublish, MessageList } from '../components/messages.js';
@@ -102,13 +103,17 @@ const MessageBrowser = {
 };
 
 export const Queue = {
-  components: { DeadLetters, MessageBrowser, PartitionTable, SettingsTable },
+  components: { ContractNote, DeadLetters, MessageBrowser, PartitionTable, SettingsTable },
   props: ['name'],
-  resources: { queue: { everyMs: 1000, url() { return inVhost(this.url); } } },
+  resources: {
+    queue: { everyMs: 1000, url() { return inVhost(this.url); } },
+    source: { url() { return this.topic && path`topics/${this.topic}`; } },
+  },
   computed: {
     url() { return path`queues/${this.name}`; },
     isPaused() { return isPaused(this.queue.data); },
     topic() { return this.queue.data?.topic; },
+    contract() { return this.topic ? topicContract(this.topic, this.source.data?.settings) : queueContract(this.name, this.queue.data.settings); },
     owner() { return this.topic ? { topic: this.topic } : compact({ queue: this.name, vhost: route.query.vhost }); },
     dead() {
       const holder = !holdsDeadLetters(this.queue.data) && this.queue.data.dead_letter_queue;
@@ -146,6 +151,7 @@ export const Queue = {
       </page-header>
       <when-loaded :resource="queue" v-slot="{ data }">
         <p v-if="isPaused" class="note warn">Deliveries are paused{{ data.settings.paused === 'breaker' ? ', because too many messages failed' : '' }}.</p>
+        <contract-note :contract="contract"/>
         <dl class="figures">
           <key-figure label="Ready" :value="fmt.count(data.ready)"/>
           <key-figure label="In flight" :value="fmt.count(data.in_flight)"/>

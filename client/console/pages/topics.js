@@ -1,4 +1,5 @@
 // The list of topics, and one topic.
+import { ContractNote, topicContract } from '../components/contract.js';
 import { askToDelete } from '../components/deletion.js';
 import { ask } from '../components/dialog.js';
 import { askToPublish, MessageList } from '../components/messages.js';
@@ -109,11 +110,12 @@ const RecordBrowser = {
 };
 
 export const Topic = {
-  components: { PartitionTable, RecordBrowser, SettingsTable },
+  components: { ContractNote, PartitionTable, RecordBrowser, SettingsTable },
   props: ['name'],
   resources: { topic: { everyMs: 2000, url() { return this.url; } } },
   computed: { url() { return path`topics/${this.name}`; } },
   methods: {
+    topicContract,
     publish() {
       askToPublish(this.name, `${this.url}/records`, { name: 'partition', label: 'Partition', type: 'number', hint: 'If it is empty, the key decides.' });
     },
@@ -150,6 +152,7 @@ export const Topic = {
         </template>
       </page-header>
       <when-loaded :resource="topic" v-slot="{ data }">
+        <contract-note :contract="topicContract(name, data.settings)"/>
         <page-tabs :tabs="{ '': 'Messages', partitions: 'Partitions', ...data.settings && { settings: 'Settings' } }"/>
         <partition-table v-if="route.query.tab === 'partitions'" :owner="{ topic: name }"/>
         <settings-table v-else-if="route.query.tab === 'settings' && data.settings" :url="url" :settings="data.settings"
