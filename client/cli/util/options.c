@@ -218,13 +218,15 @@ static bool names_the_argument(const struct cli_command *command, const char *op
                         (is_noun && strcmp(command->arguments, "NAME") == 0));
 }
 
+enum { OPTIONS_MAX = 96 }; /* `queue create` has an option for each setting of a queue. */
+
 static void report_unknown(const struct cli_command *command, const struct cli_option *options, size_t count,
                            const char *given)
 {
-    const char *names[64];
+    const char *names[OPTIONS_MAX + 1];
     char name[64];
     size_t n = 0;
-    for (size_t i = 0; i < count && n < 63; i++) {
+    for (size_t i = 0; i < count; i++) {
         names[n++] = options[i].name;
     }
     names[n++] = "help";
@@ -244,7 +246,7 @@ static void report_unknown(const struct cli_command *command, const struct cli_o
 
 /* getopt returns LONG_BASE plus the index of an option, or FIXED_BASE plus that of a spelling with a value.
  */
-enum { LONG_BASE = 1000, FIXED_BASE = 2000, OPTIONS_MAX = 62 };
+enum { LONG_BASE = 1000, FIXED_BASE = 2000 };
 
 static const struct cli_option *option_named(const struct cli_option *options, size_t count, const char *name)
 {
