@@ -44,6 +44,8 @@ enum queue_argument {
     FILTER,
     ORDER,
     RATE,
+    SCHEMA_VALIDATION,
+    SCHEMA_SUBJECT,
     QUEUE_ARGUMENTS
 };
 
@@ -75,6 +77,9 @@ static const struct known_argument {
     [FILTER] = {"x-filter", TEXT, "filter", NULL, NULL},
     [ORDER] = {"x-order", CHOICE, "order", "none key ", "expected none or key"},
     [RATE] = {"x-rate", COUNT, "rate", NULL, NULL},
+    [SCHEMA_VALIDATION] = {"x-schema-validation", CHOICE, "schema-validation", "none id payload ",
+                           "expected none, id or payload"},
+    [SCHEMA_SUBJECT] = {"x-schema-subject", NAME, "schema-subject", NULL, NULL},
 };
 
 struct given {

@@ -93,6 +93,10 @@ static const struct key keys[] = {
      CHOICE, FIELD(overflow), .choices = {"drop-head", "reject-publish", "reject-publish-dlx"}},
     {{"max-message-bytes", "none", "The limit on the body of a published message.", false},
      SIZE, FIELD(max_message_bytes), LIMIT(0, INT64_MAX), .level = 9},
+    {{"schema-validation", "none", "Rejects a message whose schema id, or whose payload, does not match schema-subject.", false},
+     CHOICE, FIELD(schema_validation), .choices = {"none", "id", "payload"}, .level = 10},
+    {{"schema-subject", "", "The subject of the schema registry for schema-validation, instead of NAME-value.", false},
+     TEXT, FIELD(schema_subject), RANGE(1, QUEUE_NAME_MAX), .level = 10},
     {{"max-in-flight", "none", "The limit on leased messages in each partition.", false},
      NUMBER, FIELD(max_in_flight), LIMIT(1, INT64_MAX), .level = 9},
     {{"count-backlog", "false", "Makes the leader read the backlog ahead, so that a queue with a filter counts its ready messages exactly.", false},
@@ -344,6 +348,10 @@ static const char *check_storage(const struct queue_settings *s)
         return "an attached queue cannot drop the topic's records; dedup-window must be none";
     if (s->delay_ms != 0 || s->max_message_bytes != QUEUE_NO_LIMIT)
         return "an attached queue takes the topic's records as they are; remove delay and max-message-bytes";
+    if (s->schema_validation != CONTRACT_NONE || s->schema_subject != NULL)
+        return "an attached queue has the contract of its topic; remove schema-validation and "
+               "schema-subject, "
+               "and set the topic's value.schema.validation";
     if (s->start != QUEUE_START_LATEST && s->start_time_ms != QUEUE_NO_LIMIT)
         return "start-time excludes start=earliest; remove one of them";
     return NULL;

@@ -90,7 +90,8 @@ struct scan {
 };
 /* Performs one step of a scan, within one partition and with limited work. It may select no message although
  * the scan is not complete. Sets `count`, `cursor` and `is_complete`. Can also fail with ERR_INVALID_SELECTOR
- * and ERR_QUEUE_STATE_FULL. */
+ * and ERR_QUEUE_STATE_FULL. A redrive step ends before a message that the target's contract rejects, and the
+ * next step fails with the error of schemas/contract.h. */
 void queue_scan(const struct session *session, struct inspect_req *req, uint64_t queue_id,
                 const struct scan *scan, inspect_cb cb);
 

@@ -53,6 +53,8 @@ struct publish_result {
      *   ERR_UPGRADE_BLOCKED   a topic or HEADER_DEDUP_ID needs FEATURE_TOPIC_PUBLISHERS
      *   ERR_RESERVED_NAME     the exchange is internal
      *   ERR_INVALID_ARGUMENT  HEADER_USER is not the session's user, or a queue excludes the message
+     *   ERR_CONTRACT_VIOLATED a target's contract rejects the message, so no target gets it
+     *   ERR_NOT_ENOUGH_REPLICAS   the same, but this node may lack the newest schemas
      *   ERR_READ_ONLY         a disk is full, and the publisher does not wait
      *   ERR_CANCELED          the message was discarded; see stops_at_error
      *   ERR_TIMED_OUT, ERR_SHUTTING_DOWN   the outcome is unknown */

@@ -70,6 +70,7 @@ static void test_settings_that_are_invalid_are_explained(void **state)
         {"filter=true", "set topic too"},
         {"topic=t partitions=2", "of its topic"},
         {"topic=t overflow=reject-publish", "must be drop-head"},
+        {"topic=t schema-validation=id", "contract of its topic"},
         {"topic=t dedup-window=1m", "must be none"},
         {"order=key priorities=2", "excludes"},
         {"default-priority=1", "below priorities"},

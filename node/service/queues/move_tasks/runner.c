@@ -138,7 +138,8 @@ static void on_described(struct inspect_req *inspection, int status)
 
 static void on_scan_failed(struct run *r, int status)
 {
-    if (status != ERR_QUEUE_STATE_FULL && status != ERR_CANCELED)
+    if (status != ERR_QUEUE_STATE_FULL && status != ERR_CANCELED && status != ERR_NOT_ENOUGH_REPLICAS &&
+        status != ERR_SHUTTING_DOWN)
         set_error(r, status, r->inspection.message);
     continue_in(r, RETRY_DELAY_MS * NS_PER_MS);
 }

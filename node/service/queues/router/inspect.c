@@ -5,6 +5,8 @@
 #include "node/service/queues/definitions.h"
 #include "node/service/queues/queue_access.h"
 #include "node/service/queues/router/log_client.h"
+#include "node/service/queues/router/redrive_check.h"
+#include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -36,6 +38,11 @@ struct inspect_op {
     bool counts_as_use, if_unused, if_empty, includes_detached;
     struct scan scan;
     struct scan_cursor target; /* Of a seek. */
+    /* A redrive to a target with a contract lists and checks its messages first. It then moves only the range
+     * that has passed. */
+    struct redrive_check *check; /* NULL once the range is known. */
+    bool is_checked;
+    struct scan_cursor after_range; /* Where the caller's scan continues if the entire range moves. */
 
     struct part *parts;
     struct queue_stats *partitions; /* For a describe: one per part. */
@@ -47,6 +54,8 @@ struct inspect_op {
     bool is_deleting, is_finished;
     int status;
 };
+
+static void ask_leader(struct part *part, const struct queue_meta *q);
 
 /* ---- completion ---- */
 
@@ -74,6 +83,8 @@ static void on_complete(struct env_task *task)
 static void stop_waiting(struct inspect_op *op)
 {
     env_timer_stop(op->router->env, &op->timeout);
+    redrive_check_destroy(op->check);
+    op->check = NULL;
     for (uint32_t i = 0; i < op->part_count; i++)
         log_client_close(&op->parts[i].client);
 }
@@ -206,7 +217,10 @@ static int list_run(struct inspect_op *op, const Flotilla__RecordRun *wire, cons
     int status = 0;
     while (!op->is_finished && (status = run_reader_next(&reader, &message.record)) == 1) {
         message.ref.offset = message.record.offset;
-        op->scan.each(op->req, &message);
+        if (op->check != NULL)
+            redrive_check_add(op->check, &message);
+        else
+            op->scan.each(op->req, &message);
     }
     run_reader_close(&reader);
     return status;
@@ -215,7 +229,6 @@ static int list_run(struct inspect_op *op, const Flotilla__RecordRun *wire, cons
 static void list_messages(struct inspect_op *op, const Flotilla__QueueResult *result,
                           const struct slice *payload)
 {
-    session_charge(op->session, QUOTA_FETCH, payload->size);
     size_t at = 0;
     for (size_t i = 0; i < result->n_runs && !op->is_finished; i++) {
         const Flotilla__RecordRun *run = result->runs[i];
@@ -225,25 +238,76 @@ static void list_messages(struct inspect_op *op, const Flotilla__QueueResult *re
     }
 }
 
-static void finish_scan(struct inspect_op *op, const Flotilla__QueueResult *result,
-                        const struct slice *payload)
+static void finish_scan(struct inspect_op *op, struct scan_cursor next)
 {
-    /* The right to read may have been revoked while the call waited. */
-    const struct queue_meta *q =
-        op->scan.action == SCAN_LIST ? access_queue(op) : find_queue(op, op->queue_id);
+    const struct queue_meta *q = find_queue(op, op->queue_id);
     if (q == NULL)
         return;
     struct inspect_req *req = op->req;
-    uint32_t partition = op->scan.cursor.partition;
-    req->end_offset = result->end_offset;
-    if (result->next_offset < result->end_offset)
-        req->cursor = (struct scan_cursor){partition, result->next_offset, result->end_offset};
-    else
-        req->cursor = (struct scan_cursor){.partition = partition + 1};
+    req->end_offset = next.end_offset;
+    req->cursor =
+        next.offset < next.end_offset ? next : (struct scan_cursor){.partition = next.partition + 1};
     req->is_complete = req->cursor.partition >= queue_partition_count(router_metadata(op->router), q);
-    if (op->scan.action == SCAN_LIST)
-        list_messages(op, result, payload);
     succeed(op);
+}
+
+static void redrive_range(struct inspect_op *op, int64_t end_offset)
+{
+    const struct queue_meta *q = find_queue(op, op->queue_id);
+    if (q == NULL)
+        return;
+    redrive_check_destroy(op->check);
+    op->check = NULL;
+    op->is_checked = true;
+    op->scan.cursor.end_offset = end_offset;
+    ask_leader(&op->parts[0], q);
+}
+
+static void on_redrive_checked(void *data, const struct redrive_verdict *v)
+{
+    struct inspect_op *op = data;
+    /* A redrive skips a message that is leased or moving, so its violation is no obstacle. */
+    bool is_skipped = v->state == MESSAGE_LEASED || v->state == MESSAGE_MOVING;
+    if (v->status != 0)
+        op->after_range.offset = v->offset + is_skipped;
+    if (v->accepted_end > 0)
+        redrive_range(op, v->accepted_end);
+    else if (is_skipped)
+        finish_scan(op, op->after_range);
+    else
+        finish(op, v->status, "the redrive stopped at message %" PRIu32 ":%" PRId64 ": %s",
+               op->scan.cursor.partition, v->offset, v->error);
+}
+
+static void check_redrive(struct inspect_op *op, const Flotilla__QueueResult *result,
+                          const struct slice *payload)
+{
+    op->req->count = 0;
+    list_messages(op, result, payload);
+    if (!op->is_finished)
+        redrive_check_start(op->check, op->session, on_redrive_checked, op);
+}
+
+static void on_scanned(struct inspect_op *op, const Flotilla__QueueResult *result,
+                       const struct slice *payload)
+{
+    struct scan_cursor next = {op->scan.cursor.partition, result->next_offset, result->end_offset};
+    if (op->check != NULL && result->n_runs > 0) {
+        op->after_range = next;
+        check_redrive(op, result, payload);
+        return;
+    }
+    if (op->is_checked) {
+        if (next.offset >= next.end_offset)
+            next.offset = op->after_range.offset;
+        next.end_offset = op->after_range.end_offset;
+    } else if (op->scan.action == SCAN_LIST) {
+        if (access_queue(op) == NULL) /* The right to read may have been revoked while the call waited. */
+            return;
+        session_charge(op->session, QUOTA_FETCH, payload->size);
+        list_messages(op, result, payload);
+    }
+    finish_scan(op, next);
 }
 
 static void on_result(struct log_request *request, const Flotilla__QueueResult *result,
@@ -276,7 +340,7 @@ static void on_result(struct log_request *request, const Flotilla__QueueResult *
     if (--op->open_parts > 0)
         return;
     if (op->kind == INSPECT_SCAN)
-        finish_scan(op, result, payload);
+        on_scanned(op, result, payload);
     else if (op->kind == INSPECT_DELETE)
         delete_queue(op);
     else
@@ -315,6 +379,8 @@ static void on_connected(struct log_client *c)
     Flotilla__QueueFrame frame = FLOTILLA__QUEUE_FRAME__INIT;
     frame.queue_id = op->queue_id;
     if (op->kind == INSPECT_SCAN) {
+        if (op->check != NULL)
+            scan.action = FLOTILLA__SCAN_ACTION__SCAN_LIST;
         frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_SCAN;
         frame.scan = &scan;
     } else if (op->kind == INSPECT_PURGE) {
@@ -342,25 +408,33 @@ static void on_timeout(struct env_timer *timer)
         finish(op, ERR_TIMED_OUT, "the queue's leader did not respond in time; check the cluster's health");
 }
 
-static void ask_leaders(struct inspect_op *op, const struct queue_meta *q, uint32_t first, uint32_t count)
+static void ask_leader(struct part *part, const struct queue_meta *q)
 {
     static const struct log_client_callbacks callbacks = {.connected = on_connected};
+    struct queue_router *r = part->op->router;
+    part->op->open_parts++;
+    log_client_open(&part->client, r, queue_log_id(router_metadata(r), q, part->partition), &callbacks);
+}
+
+static void ask_leaders(struct inspect_op *op, const struct queue_meta *q, uint32_t first, uint32_t count)
+{
     struct queue_router *r = op->router;
     op->parts = memory_zalloc(count * sizeof *op->parts);
-    op->part_count = op->open_parts = count;
+    op->part_count = count;
     if (op->kind == INSPECT_DESCRIBE)
         op->partitions = memory_zalloc(count * sizeof *op->partitions);
     for (uint32_t i = 0; i < count; i++) {
         op->parts[i].op = op;
         op->parts[i].partition = first + i;
-        log_client_open(&op->parts[i].client, r, queue_log_id(router_metadata(r), q, first + i), &callbacks);
+        ask_leader(&op->parts[i], q);
     }
     uint64_t timeout_ms = deletes_unconditionally(op) ? DELETE_COUNT_TIMEOUT_MS : op->req->timeout_ms;
     if (timeout_ms > 0)
         env_timer_start(r->env, &op->timeout, timeout_ms * NS_PER_MS, on_timeout);
 }
 
-static bool may_redrive_to(struct inspect_op *op, uint64_t queue_id)
+/* Returns false if it has failed the call. */
+static bool prepare_redrive(struct inspect_op *op, uint64_t queue_id)
 {
     const struct queue_meta *q = find_queue(op, queue_id);
     if (q == NULL)
@@ -380,6 +454,9 @@ static bool may_redrive_to(struct inspect_op *op, uint64_t queue_id)
                "latest record of its key; redrive to another queue",
                topic->name, q->name);
     }
+    struct contract_owner owner;
+    if (status == 0 && op->scan.action == SCAN_REDRIVE && contract_of_queue(q, topic, &owner))
+        op->check = redrive_check_create(owner);
     return status == 0;
 }
 
@@ -388,7 +465,7 @@ static void start_scan(struct inspect_op *op, const struct queue_meta *q, uint32
     const struct scan_cursor *cursor = &op->scan.cursor;
     op->req->cursor = *cursor;
     bool has_target = op->scan.action == SCAN_REDRIVE || op->scan.target_queue_id != 0;
-    if (has_target && !may_redrive_to(op, op->scan.target_queue_id))
+    if (has_target && !prepare_redrive(op, op->scan.target_queue_id))
         return;
     if (cursor->offset < 0 || cursor->end_offset < 0) {
         finish(op, ERR_INVALID_ARGUMENT, "the offsets of a scan must not be negative");

@@ -20,10 +20,11 @@ enum { COPIES_BYTES_MAX = 256 * 1024 * 1024 };
 struct placer {
     struct queue_router *router;
     struct routing routing;
-    struct bytes headers; /* An array of struct record_header. */
-    struct bytes keys;    /* An array of pointers to the routing keys. */
-    struct bytes cc_text; /* The values of HEADER_CC, each with a terminating zero. */
-    struct bytes targets; /* An array of struct append_target. */
+    struct bytes headers;   /* An array of struct record_header. */
+    struct bytes keys;      /* An array of pointers to the routing keys. */
+    struct bytes cc_text;   /* The values of HEADER_CC, each with a terminating zero. */
+    struct bytes targets;   /* An array of struct append_target. */
+    struct bytes contracts; /* An array of struct contract_owner. */
     char due[24], ttl[24];
     struct record delayed; /* The result of placer_copy_for, with `delayed_headers`. */
     struct bytes delayed_headers;
@@ -352,6 +353,13 @@ static int64_t default_delay_ms(const struct attempt *a, const struct queue_meta
     return message_header(&a->placement->record, HEADER_DUE) == NULL ? q->settings.delay_ms : 0;
 }
 
+static void add_contract(struct attempt *a, const struct contract_owner *owner)
+{
+    bytes_append(&a->placer->contracts, owner, sizeof *owner);
+    a->placement->contracts = (const struct contract_owner *)a->placer->contracts.data;
+    a->placement->contract_count++;
+}
+
 static int add_target(struct attempt *a, const struct queue_meta *q)
 {
     if (q->settings.ordered_by_key && is_delayed(&a->placement->record))
@@ -387,6 +395,9 @@ static int add_target(struct attempt *a, const struct queue_meta *q)
             return reject_for_queue(a, status, q);
     }
     bytes_append(&a->placer->targets, &target, sizeof target);
+    struct contract_owner owner;
+    if (contract_of_queue(q, topic, &owner))
+        add_contract(a, &owner);
     return 0;
 }
 
@@ -453,6 +464,9 @@ static int place_in_topic(struct attempt *a)
                                      .expected_offset = to->expected_offset};
     a->placement->targets = target;
     a->placement->target_count = 1;
+    struct contract_owner owner;
+    if (contract_of_topic(topic, &owner))
+        add_contract(a, &owner);
     return fit_to_topic(a, topic, target);
 }
 
@@ -527,6 +541,7 @@ int placer_place(struct placer *p, const struct session *session, struct write_r
         .publication = publication,
         .input = {.vhost = vhost, .exchange = publication->exchange, .record = &publication->record},
         .placement = placement};
+    bytes_clear(&p->contracts);
     int status = check_message(&a);
     if (status != 0)
         return status;
@@ -574,5 +589,6 @@ void placer_destroy(struct placer *p)
     bytes_close(&p->keys);
     bytes_close(&p->cc_text);
     bytes_close(&p->targets);
+    bytes_close(&p->contracts);
     free(p);
 }

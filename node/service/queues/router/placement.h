@@ -7,6 +7,7 @@
 #include "node/service/access/authorize.h"
 #include "node/service/queues/publisher.h"
 #include "node/service/queues/router/appender.h"
+#include "node/service/queues/router/queue_contract.h"
 
 enum { WRITE_RIGHTS_CACHED = 8 };
 
@@ -21,13 +22,16 @@ struct write_rights {
 };
 void write_rights_close(struct write_rights *rights);
 
-/* The pointers are valid until the placer's next use. */
+/* The pointers are valid until the placer's next use. The record's key and value point into the publication.
+ */
 struct placement {
     struct record record;
     size_t size; /* The record's batch_record_size_bound. */
     bool is_reply;
     const struct append_target *targets; /* Each log occurs once. */
     size_t target_count;
+    const struct contract_owner *contracts; /* Those of the targets. The caller checks them. */
+    size_t contract_count;
     const char *error;
 };
 

@@ -1,18 +1,23 @@
 /* A message is placed (placement.h), added to the appenders of its queue logs, and reported when all of them
  * and all earlier messages are done. A message without a route is held until this node has caught up with the
- * metadata log, and the publisher's later messages are held behind it. */
+ * metadata log, and one for a contract may be held until it is checked (publish_check.h). The publisher's
+ * later messages are held behind it. A publisher waits for at most one catch-up or check, which serves many
+ * messages. */
 #include "node/service/queues/publisher.h"
 
 #include "node/base/assert.h"
 #include "node/base/memory.h"
 #include "node/cluster/queue_changes.h"
-#include "node/service/queues/router/placement.h"
+#include "node/env/sabotage.h"
+#include "node/service/queues/router/publish_check.h"
 #include <stdlib.h>
 
 enum {
     PUBLISHER_BYTES_MAX = 8 * 1024 * 1024,
     /* The messages of a destroyed publisher wait this long for a leader, unless they have a timeout. */
     ORPHAN_TIMEOUT_MS = 60000,
+    /* One check takes held messages until their number plus that of their targets reaches this limit. */
+    CHECK_WORK_MAX = 2048,
 };
 
 static bool node_is_full(const struct queue_router *r)
@@ -39,7 +44,16 @@ struct message {
     bool is_for_topic;
     bool is_duplicate;
     bool is_blocked;
+    bool is_in_check;         /* True while a check reads `copy`. */
     struct publication *copy; /* Set if the message is or was held. */
+    struct verdict *verdict;  /* Of the last check, while the message is held. */
+};
+
+/* This node's knowledge of the definitions that existed when a message was sent. */
+enum knowledge {
+    MAY_BE_STALE,
+    CUT_OFF, /* The catch-up failed. An exchange or a binding that is missing here may still exist. */
+    CAUGHT_UP,
 };
 
 struct publisher {
@@ -65,9 +79,18 @@ struct publisher {
     struct list held; /* The messages that are not placed yet, in order. */
     struct cluster_op catch_up;
     uint64_t catch_up_sequence; /* The last message that precedes the pending catch-up, or 0. */
+    uint64_t known_sequence;    /* The same for the last completed catch-up, whose outcome is `knowledge`. */
+    enum knowledge knowledge;
+    struct publish_check check;
 };
 
 static void on_report(struct env_task *task);
+static void check_held(struct publisher *p);
+
+static bool is_waiting(const struct publisher *p)
+{
+    return p->catch_up_sequence != 0 || !publish_check_is_empty(&p->check);
+}
 
 static void report_soon(struct publisher *p)
 {
@@ -152,6 +175,7 @@ static void free_message(struct message *m)
     }
     free(m->error);
     free(m->copy);
+    free(m->verdict);
     free(m);
 }
 
@@ -219,7 +243,7 @@ static struct publish_result result_of(const struct message *m)
     return result;
 }
 
-/* Reports the oldest message. If it has timed out, its appenders free it later. */
+/* Reports the oldest message. If it has timed out, its appenders or its check free it later. */
 static void report_message(struct publisher *p, struct message *m)
 {
     struct router_counters *counters = &p->router->counters;
@@ -236,7 +260,7 @@ static void report_message(struct publisher *p, struct message *m)
     }
     m->publisher = NULL;
     m->append.is_abandoned = true;
-    if (m->open_appends == 0)
+    if (m->open_appends == 0 && !m->is_in_check)
         free_message(m);
 }
 
@@ -300,7 +324,10 @@ static void on_report(struct env_task *task)
         list_remove(&p->full_node);
         p->options.writable(p->options.data);
     }
-    if (p->is_destroyed && list_empty(&p->messages) && p->catch_up_sequence == 0)
+    /* A check starts only here, so that the messages of one loop iteration share it. */
+    if (!list_empty(&p->held) && !is_waiting(p))
+        check_held(p);
+    if (p->is_destroyed && list_empty(&p->messages) && !is_waiting(p))
         free_publisher(p);
 }
 
@@ -325,13 +352,6 @@ static void store(struct message *m, const struct publication *pub, const struct
     }
 }
 
-/* This node's knowledge of the definitions that existed when a message was sent. */
-enum knowledge {
-    MAY_BE_STALE,
-    CUT_OFF, /* The catch-up failed. An exchange or a binding that is missing here may still exist. */
-    CAUGHT_UP,
-};
-
 static bool needs_catch_up(int status, enum knowledge knowledge)
 {
     if (status == ERR_NO_ROUTE)
@@ -342,9 +362,20 @@ static bool needs_catch_up(int status, enum knowledge knowledge)
     return is_missing && knowledge != CAUGHT_UP;
 }
 
-/* Stores or fails the message. Returns false, without an effect, if that needs a catch-up first. */
-static bool place(struct publisher *p, struct message *m, const struct publication *pub,
-                  enum knowledge knowledge)
+static void on_caught_up(struct cluster_op *op);
+
+static void catch_up(struct publisher *p)
+{
+    if (is_waiting(p))
+        return;
+    p->catch_up_sequence = p->sent;
+    p->catch_up = (struct cluster_op){0};
+    cluster_catch_up(p->router->service->cluster, &p->catch_up, on_caught_up);
+}
+
+/* Stores or fails the message. If that needs a catch-up or a check first, it schedules one and returns false.
+ */
+static bool place(struct publisher *p, struct message *m, const struct publication *pub)
 {
     if (p->router->is_stopped) {
         set_error(m, ERR_SHUTTING_DOWN, error_text(ERR_SHUTTING_DOWN));
@@ -356,8 +387,17 @@ static bool place(struct publisher *p, struct message *m, const struct publicati
     }
     struct placement placement;
     int status = placer_place(p->router->placer, p->session, &p->rights, p->vhost, pub, &placement);
-    if (needs_catch_up(status, knowledge))
+    enum knowledge knowledge = m->sequence <= p->known_sequence ? p->knowledge : MAY_BE_STALE;
+    if (needs_catch_up(status, knowledge)) {
+        catch_up(p);
         return false;
+    }
+    if (status == 0 && placement.contract_count > 0)
+        status = verdict_apply(m->verdict, p->router->service, &placement);
+    if (status == VERDICT_UNKNOWN) {
+        report_soon(p);
+        return false;
+    }
     if (status == 0)
         store(m, pub, &placement);
     else if (status == ERR_NO_ROUTE && knowledge == CUT_OFF && !pub->is_mandatory)
@@ -366,41 +406,17 @@ static bool place(struct publisher *p, struct message *m, const struct publicati
                   "check the cluster's health");
     else
         set_error(m, status, placement.error);
-    p->has_failed = p->options.stops_at_error && status != 0 && status != ERR_NO_ROUTE;
+    p->has_failed = p->options.stops_at_error && status != 0 && status != ERR_NO_ROUTE &&
+                    error_class_of(status) == ERROR_BAD_ARGUMENT;
     return true;
 }
 
-static void on_caught_up(struct cluster_op *op);
+/* ---- held messages ---- */
 
-static void catch_up(struct publisher *p)
+static bool must_hold(const struct publisher *p)
 {
-    if (p->catch_up_sequence != 0)
-        return;
-    p->catch_up_sequence = p->sent;
-    p->catch_up = (struct cluster_op){0};
-    cluster_catch_up(p->router->service->cluster, &p->catch_up, on_caught_up);
-}
-
-/* `knowledge` applies to the messages up to `sequence`. */
-static void place_held(struct publisher *p, uint64_t sequence, enum knowledge knowledge)
-{
-    report_soon(p);
-    while (!list_empty(&p->held)) {
-        struct message *m = LIST_ITEM(list_first(&p->held), struct message, held_node);
-        if (!place(p, m, m->copy, m->sequence <= sequence ? knowledge : MAY_BE_STALE)) {
-            catch_up(p);
-            return;
-        }
-        list_remove(&m->held_node);
-    }
-}
-
-static void on_caught_up(struct cluster_op *op)
-{
-    struct publisher *p = container_of(op, struct publisher, catch_up);
-    uint64_t sequence = p->catch_up_sequence;
-    p->catch_up_sequence = 0;
-    place_held(p, sequence, op->status == 0 ? CAUGHT_UP : CUT_OFF);
+    return !list_empty(&p->held) &&
+           !(p->catch_up_sequence == 0 && env_sabotaged(p->router->env, SABOTAGE_CHECK_OVERTAKEN));
 }
 
 static void hold(struct publisher *p, struct message *m, const struct publication *pub)
@@ -408,7 +424,67 @@ static void hold(struct publisher *p, struct message *m, const struct publicatio
     m->copy = publication_copy(pub);
     charge(m, publication_size(pub));
     list_push(&p->held, &m->held_node);
-    catch_up(p);
+}
+
+static void set_verdict(struct message *m, struct verdict *verdict)
+{
+    free(m->verdict);
+    m->verdict = verdict;
+}
+
+static void place_held(struct publisher *p)
+{
+    report_soon(p);
+    while (!list_empty(&p->held)) {
+        struct message *m = LIST_ITEM(list_first(&p->held), struct message, held_node);
+        if (!place(p, m, m->copy))
+            return;
+        list_remove(&m->held_node);
+        set_verdict(m, NULL);
+    }
+}
+
+static void on_caught_up(struct cluster_op *op)
+{
+    struct publisher *p = container_of(op, struct publisher, catch_up);
+    p->known_sequence = p->catch_up_sequence;
+    p->knowledge = op->status == 0 ? CAUGHT_UP : CUT_OFF;
+    p->catch_up_sequence = 0;
+    place_held(p);
+}
+
+static void on_decided(void *message, struct verdict *verdict)
+{
+    struct message *m = message;
+    m->is_in_check = false;
+    set_verdict(m, verdict);
+    if (m->publisher == NULL)
+        free_message(m);
+}
+
+static void on_check_ended(struct publish_check *check)
+{
+    place_held(container_of(check, struct publisher, check));
+}
+
+static void check_held(struct publisher *p)
+{
+    size_t work = 0;
+    LIST_FOR_EACH (node, &p->held) {
+        struct message *m = LIST_ITEM(node, struct message, held_node);
+        struct placement placement;
+        int status = placer_place(p->router->placer, p->session, &p->rights, p->vhost, m->copy, &placement);
+        m->is_in_check = status == 0 && placement.contract_count > 0;
+        if (m->is_in_check)
+            publish_check_add(&p->check, m, &placement);
+        work += 1 + placement.target_count;
+        if (work >= CHECK_WORK_MAX)
+            break;
+    }
+    if (publish_check_is_empty(&p->check)) /* The message has timed out, or the definitions have changed. */
+        place_held(p);
+    else
+        publish_check_start(&p->check, p->session);
 }
 
 /* ---- the interface ---- */
@@ -428,7 +504,7 @@ uint64_t publisher_send(struct publisher *p, const struct publication *publicati
     list_push(&p->messages, &m->node);
     charge(m, sizeof *m);
     r->counters.published++;
-    if (!list_empty(&p->held) || !place(p, m, publication, MAY_BE_STALE))
+    if (must_hold(p) || !place(p, m, publication))
         hold(p, m, publication);
     if (is_done(m) || check_deadline(p, m))
         report_soon(p);
@@ -462,6 +538,7 @@ struct publisher *publisher_create(const struct session *session, const struct p
     p->session = session;
     p->options = *options;
     p->options.vhost = p->vhost = memory_strdup(options->vhost);
+    p->check = (struct publish_check){.decided = on_decided, .ended = on_check_ended};
     list_init(&p->messages);
     list_init(&p->held);
     list_init(&p->full_node);
@@ -484,14 +561,14 @@ void publisher_destroy(struct publisher *p)
 void publishers_stop(struct queue_router *r)
 {
     LIST_FOR_EACH (node, &r->publishers)
-        place_held(LIST_ITEM(node, struct publisher, node), 0, MAY_BE_STALE);
+        place_held(LIST_ITEM(node, struct publisher, node));
 }
 
 void publishers_destroy(struct queue_router *r)
 {
     while (!list_empty(&r->publishers)) {
         struct publisher *p = LIST_ITEM(list_first(&r->publishers), struct publisher, node);
-        ASSERT(p->is_destroyed && p->catch_up_sequence == 0);
+        ASSERT(p->is_destroyed && !is_waiting(p));
         report_messages(p);
         free_publisher(p);
     }
