@@ -22,6 +22,7 @@
 #include "tests/sim/faults/upgrader.h"
 #include "tests/sim/membership/cluster_operator.h"
 #include "tests/sim/queues/queue_workload.h"
+#include "tests/sim/schemas/checked_queues.h"
 #include "tests/sim/schemas/schema_workload.h"
 #include "tests/sim/security/access_workload.h"
 #include "tests/sim/subjects/subject_workload.h"
@@ -66,6 +67,7 @@ struct run {
     struct members members;
     struct queue_workload *queues;          /* NULL if the run has no queues. */
     struct webhook_workload *webhooks;      /* NULL if the run has no webhooks. */
+    struct checked_queues *checked_queues;  /* NULL if the run has none. */
     struct subject_workload *subjects;      /* NULL if the run has no subjects. */
     struct schema_workload *schemas;        /* NULL if the run has no schemas. */
     struct txn_workload *transactions;      /* NULL if the run has no transactions. */
@@ -104,6 +106,7 @@ static bool step(struct run *r)
     members_step(&r->members);
     queue_workload_step(r->queues);
     webhook_workload_step(r->webhooks);
+    checked_queues_step(r->checked_queues);
     subject_workload_step(r->subjects);
     schema_workload_step(r->schemas);
     txn_workload_step(r->transactions);
@@ -174,6 +177,16 @@ static bool has_webhooks(const struct run_options *o)
     if (has_queues(o))
         return false;
     return o->sabotage != 0 || o->guards_off != 0 ? (o->sabotage & own) != 0 : o->seed / 2 % 2 == 0;
+}
+
+/* Returns true if the run has a queue with a contract, as two sevenths of those without the queue workload
+ * and without a deliberate bug do. */
+static bool has_checked_queues(const struct run_options *o)
+{
+    const sabotage_mask own = SABOTAGE_BIT(SABOTAGE_CHECK_OVERTAKEN);
+    if (has_queues(o))
+        return false;
+    return o->sabotage != 0 || o->guards_off != 0 ? (o->sabotage & own) != 0 : o->seed % 7 >= 5;
 }
 
 /* Returns true if the run has subjects, as two fifths of those without a deliberate bug do. */
@@ -595,6 +608,8 @@ static void run_faults(struct run *r)
     members_start(&r->members);
     queue_workload_start(r->queues);
     webhook_workload_start(r->webhooks);
+    if (has_checked_queues(r->options))
+        r->checked_queues = checked_queues_create(&r->cluster, &r->history);
     if (has_subjects(r->options))
         r->subjects = subject_workload_create(&r->cluster, &r->history);
     if (has_schemas(r->options))
@@ -655,6 +670,7 @@ static void heal(struct run *r)
     members_end(&r->members);
     queue_workload_end(r->queues);
     webhook_workload_end(r->webhooks);
+    checked_queues_end(r->checked_queues);
     subject_workload_end(r->subjects);
     schema_workload_end(r->schemas);
     txn_workload_end(r->transactions);
@@ -694,6 +710,7 @@ static void converge(struct run *r)
             snprintf(why, sizeof(why), "clients are still waiting for responses");
         else if (queue_workload_is_drained(r->queues, why, sizeof(why)) &&
                  webhook_workload_is_settled(r->webhooks, why, sizeof(why)) &&
+                 checked_queues_are_settled(r->checked_queues, why, sizeof(why)) &&
                  subject_workload_is_settled(r->subjects, why, sizeof(why)) &&
                  checks_converged(&r->checks, why, sizeof(why)) &&
                  schema_workload_is_settled(r->schemas, why, sizeof(why)) &&

@@ -1,0 +1,254 @@
+/* Each burst of messages has its own publisher. A body is the message's number, which is negated to violate
+ * the contract. A message goes either directly to the plain queue, or through an exchange to both queues. */
+#include "tests/sim/schemas/checked_queues.h"
+#include "node/base/memory.h"
+#include "node/service/queues/definitions.h"
+#include "node/service/queues/inspect.h"
+#include "node/service/queues/publisher.h"
+#include "node/service/schemas/registry.h"
+#include "tests/sim/queues/sessions.h"
+#include <stdio.h>
+#include <stdlib.h>
+
+enum { CLIENTS = 3, BURST = 6, BURSTS_MAX = 200, STEPS_PER_BURST = 50, SCAN_TIMEOUT_MS = 2000 };
+enum { CHECKED, PLAIN, QUEUES };
+/* CHECKED is bound first, so a node never routes a message of the exchange to PLAIN alone. */
+enum stage {
+    REGISTER,
+    DECLARE,
+    BIND = DECLARE + QUEUES,
+    PUBLISH = BIND + QUEUES,
+    AUDIT,
+    DONE = AUDIT + QUEUES
+};
+
+#define EXCHANGE "amq.fanout"
+#define SCHEMA   "{\"type\":\"integer\",\"minimum\":1}"
+
+static const struct queue_setting contract = {"schema-validation", "payload"};
+static const struct queue_declaration queues[QUEUES] = {
+    {VHOST_DEFAULT, "checked", &contract, .setting_count = 1}, {VHOST_DEFAULT, .name = "plain"}};
+static const struct binding_meta bindings[QUEUES] = {
+    {.source = EXCHANGE, .destination = "checked", .routing_key = ""},
+    {.source = EXCHANGE, .destination = "plain", .routing_key = ""}};
+
+struct sent_message {
+    unsigned queue; /* CHECKED if it was sent to the exchange. */
+    bool is_invalid, is_confirmed;
+    bool is_stored[QUEUES];
+};
+
+struct client {
+    struct checked_queues *workload;
+    struct sim_node *node; /* NULL if the client has no call. */
+    unsigned incarnation;
+    struct session session;
+    struct definition_req definition;
+    struct inspect_req scan;
+    struct publisher *publisher;
+    unsigned first; /* The number of the burst's first message. */
+};
+
+struct checked_queues {
+    struct sim_cluster *cluster;
+    struct history *history;
+    struct client clients[CLIENTS]; /* The first one also performs the stages other than PUBLISH. */
+    unsigned stage;
+    bool has_ended;
+    uint64_t queue_ids[QUEUES];
+    struct sent_message messages[BURSTS_MAX * BURST];
+    unsigned sent;
+    struct scan_cursor cursor;
+};
+
+static unsigned draw(struct checked_queues *w, unsigned limit)
+{
+    return (unsigned)sim_random(w->cluster->sim, limit);
+}
+
+static bool has_call(const struct client *c)
+{
+    return c->node != NULL && c->node->node != NULL && c->node->incarnation == c->incarnation;
+}
+
+/* Returns false if the client is busy, or its random node is down. */
+static bool begin_call(struct checked_queues *w, struct client *c)
+{
+    struct sim_node *n = &w->cluster->nodes[draw(w, w->cluster->count)];
+    struct session session;
+    if (has_call(c) || !sessions_open(n, &session))
+        return false;
+    *c = (struct client){w, n, n->incarnation, .session = session};
+    return true;
+}
+
+/* ---- the definitions ---- */
+
+static void on_registered(void *data, const struct registry_result *result)
+{
+    struct client *c = data;
+    c->workload->stage += result->status == 0;
+    c->node = NULL;
+}
+
+static void on_defined(struct definition_req *req, int status)
+{
+    struct client *c = container_of(req, struct client, definition);
+    struct checked_queues *w = c->workload;
+    if (w->stage < BIND)
+        w->queue_ids[w->stage - DECLARE] = req->queue_id;
+    w->stage += status == 0;
+    c->node = NULL;
+}
+
+static void define(struct checked_queues *w, struct client *c)
+{
+    static const struct registry_request request = {REGISTRY_REGISTER, "checked-value",
+                                                    .schema = {"JSON", SCHEMA, .size = sizeof SCHEMA - 1}};
+    if (w->stage == REGISTER)
+        registry_submit(&c->session, &request, on_registered, c);
+    else if (w->stage < BIND)
+        queue_declare(&c->session, &c->definition, &queues[w->stage - DECLARE], on_defined);
+    else
+        binding_add(&c->session, &c->definition, VHOST_DEFAULT, &bindings[w->stage - BIND], on_defined);
+}
+
+/* ---- publishing ---- */
+
+static void end_burst(struct client *c)
+{
+    publisher_destroy(c->publisher);
+    c->node = NULL;
+}
+
+static void on_completed(void *data, const struct publish_result *result)
+{
+    struct client *c = data;
+    struct checked_queues *w = c->workload;
+    unsigned number = c->first + (unsigned)result->sequence - 1;
+    struct sent_message *m = &w->messages[number];
+    bool is_rejected = result->status == ERR_CONTRACT_VIOLATED;
+    m->is_confirmed = result->status == 0;
+    if (m->is_invalid ? m->is_confirmed : is_rejected)
+        history_fail(w->history, "node %u has the wrong result for message %u: %s", c->node->id, number,
+                     is_rejected ? result->message : "confirmed");
+    counters_add(w->cluster->counters, "checked_messages_rejected", is_rejected);
+    if (result->sequence == BURST)
+        end_burst(c);
+}
+
+static void on_writable(void *data)
+{
+    (void)data;
+}
+
+static void publish_burst(struct checked_queues *w, struct client *c)
+{
+    const struct publisher_options options = {VHOST_DEFAULT, .data = c, .completed = on_completed,
+                                              .writable = on_writable};
+    c->publisher = publisher_create(&c->session, &options);
+    for (c->first = w->sent; w->sent < c->first + BURST; w->sent++) {
+        struct sent_message *m = &w->messages[w->sent];
+        m->queue = draw(w, 3) == 0 ? PLAIN : CHECKED;
+        m->is_invalid = m->queue == CHECKED && draw(w, 6) == 0;
+        char body[16];
+        int size = snprintf(body, sizeof body, "%s%u", m->is_invalid ? "-" : "", w->sent);
+        const struct publication publication = {
+            m->queue == CHECKED ? EXCHANGE : "", queues[PLAIN].name,
+            .record = {.value = (unsigned char *)body, .value_size = (size_t)size}, .is_mandatory = true};
+        publisher_send(c->publisher, &publication);
+    }
+    if (draw(w, 4) == 0) /* The client disconnects without waiting. */
+        end_burst(c);
+}
+
+/* ---- the audit ---- */
+
+static void on_listed(struct inspect_req *req, const struct scanned_message *listed)
+{
+    struct checked_queues *w = container_of(req, struct client, scan)->workload;
+    unsigned queue = w->stage - AUDIT;
+    char body[16];
+    snprintf(body, sizeof body, "%.*s", (int)listed->record.value_size, (const char *)listed->record.value);
+    unsigned long number = strtoul(body, NULL, 10);
+    if (number >= w->sent || w->messages[number].is_invalid) {
+        history_fail(w->history, "queue %s holds the invalid message %s", queues[queue].name, body);
+        return;
+    }
+    for (unsigned long later = number; later / BURST == number / BURST; later++)
+        if (w->messages[later].is_stored[queue])
+            history_fail(w->history, "queue %s holds message %lu after message %lu of the same publisher",
+                         queues[queue].name, number, later);
+    w->messages[number].is_stored[queue] = true;
+    counters_add(w->cluster->counters, "checked_messages_stored", 1);
+}
+
+static void on_scanned(struct inspect_req *req, int status)
+{
+    struct client *c = container_of(req, struct client, scan);
+    struct checked_queues *w = c->workload;
+    c->node = NULL;
+    if (status != 0)
+        return;
+    w->cursor = req->is_complete ? (struct scan_cursor){0} : req->cursor;
+    w->stage += req->is_complete;
+    for (unsigned i = 0; w->stage == DONE && i < w->sent; i++) {
+        const struct sent_message *m = &w->messages[i];
+        if (m->is_confirmed && !m->is_stored[m->queue])
+            history_fail(w->history, "queue %s lacks the confirmed message %u", queues[m->queue].name, i);
+    }
+}
+
+static void audit(struct checked_queues *w, struct client *c)
+{
+    const struct scan scan = {SCAN_LIST, w->cursor, .each = on_listed};
+    c->scan.timeout_ms = SCAN_TIMEOUT_MS;
+    queue_scan(&c->session, &c->scan, w->queue_ids[w->stage - AUDIT], &scan, on_scanned);
+}
+
+/* ---- the interface ---- */
+
+void checked_queues_step(struct checked_queues *w)
+{
+    if (w == NULL || w->has_ended || draw(w, STEPS_PER_BURST) != 0)
+        return;
+    struct client *c = &w->clients[w->stage == PUBLISH ? draw(w, CLIENTS) : 0];
+    if (w->sent < BURSTS_MAX * BURST && begin_call(w, c))
+        (w->stage == PUBLISH ? publish_burst : define)(w, c);
+}
+
+void checked_queues_end(struct checked_queues *w)
+{
+    if (w != NULL)
+        w->has_ended = true;
+}
+
+bool checked_queues_are_settled(struct checked_queues *w, char *why, size_t why_size)
+{
+    if (w == NULL)
+        return true;
+    for (const struct client *c = w->clients; c < w->clients + CLIENTS; c++) {
+        if (has_call(c)) {
+            snprintf(why, why_size, "node %u has not completed a call for a queue with a contract",
+                     c->node->id);
+            return false;
+        }
+    }
+    if (w->stage < PUBLISH || w->stage == DONE)
+        return true;
+    if (w->stage == PUBLISH)
+        w->stage = AUDIT;
+    if (begin_call(w, &w->clients[0]))
+        audit(w, &w->clients[0]);
+    snprintf(why, why_size, "queue %s cannot be read", queues[w->stage - AUDIT].name);
+    return false;
+}
+
+struct checked_queues *checked_queues_create(struct sim_cluster *cluster, struct history *history)
+{
+    struct checked_queues *w = memory_zalloc(sizeof *w);
+    w->cluster = cluster;
+    w->history = history;
+    w->sent = BURST; /* The number 0 cannot be negated. */
+    return w;
+}
