@@ -1,5 +1,6 @@
 /* Checks a JSON value against a type and writes it in binary. */
 #include "schema/avro/avro.h"
+#include <inttypes.h>
 #include <math.h>
 #include <stdlib.h>
 
@@ -14,8 +15,11 @@ static enum fit fit_of(enum avro_kind kind, const json_t *value)
     case AVRO_BOOLEAN:
         return json_is_boolean(value) ? FIT_EXACT : FIT_NONE;
     case AVRO_INT:
-    case AVRO_LONG:
         return json_is_integer(value) ? FIT_EXACT : json_is_real(value) ? FIT_ROUNDED : FIT_NONE;
+    case AVRO_LONG:
+        return json_is_integer(value)                         ? FIT_EXACT
+               : json_is_real(value) || json_is_string(value) ? FIT_ROUNDED
+                                                              : FIT_NONE;
     case AVRO_FLOAT:
         return json_is_real(value)                               ? FIT_CONVERTED
                : json_is_integer(value) || json_is_string(value) ? FIT_ROUNDED
@@ -74,6 +78,15 @@ static bool encode_integer(struct avro_walk *w, const struct avro_type *type, co
 static bool is_word(const json_t *value, const char *word)
 {
     return json_string_length(value) == strlen(word) && strcmp(json_string_value(value), word) == 0;
+}
+
+/* Protobuf's JSON has 64-bit integers as strings, and so do programs that compute with doubles. */
+static bool encode_quoted_long(struct avro_walk *w, const struct avro_type *type, const json_t *value)
+{
+    char printed[sizeof("-9223372036854775808")];
+    int64_t number = strtoll(json_string_value(value), NULL, 10);
+    snprintf(printed, sizeof(printed), "%" PRId64, number);
+    return is_word(value, printed) ? write_long(w, number) : reject_type(w, type->name, value);
 }
 
 static bool encode_real(struct avro_walk *w, const struct avro_type *type, const json_t *value)
@@ -264,7 +277,9 @@ bool avro_encode(struct avro_walk *w, const struct avro_type *type, json_t *valu
         return avro_write(w, &(uint8_t){json_is_true(value)}, 1);
     case AVRO_INT:
     case AVRO_LONG:
-        return encode_integer(w, type, value);
+        if (!json_is_string(value))
+            return encode_integer(w, type, value);
+        return is_default ? reject_type(w, type->name, value) : encode_quoted_long(w, type, value);
     case AVRO_FLOAT:
     case AVRO_DOUBLE:
         return encode_real(w, type, value);

@@ -163,6 +163,7 @@ static void test_invalid_schema_is_rejected_with_its_path(void **state)
     (void)state;
     assert_invalid(parse("{"), "$", "invalid JSON");
     assert_invalid(parse(ORDER("'other.Imported'")), "$.lines[*].n", "unknown");
+    assert_invalid(parse(ORDER("'long','default':'1'")), "$.lines[*].n", "default");
     assert_invalid(parse(ORDER("'int','default':'1'")), "$.lines[*].n", "default");
     assert_invalid(parse(ORDER("'int','order':'up'")), "$.lines[*].n", "order");
     assert_invalid(parse(ORDER("'int','aliases':[1]")), "$.lines[*].n", "alias");
@@ -208,6 +209,8 @@ static void test_values_convert_in_both_directions(void **state)
 static void test_union_takes_the_best_branch_unless_wrapped_or_default(void **state)
 {
     (void)state;
+    assert_converts("['long','string']", "'1'", DATA("\2\2\x31"));
+    assert_int_equal(encode("['null','long']", "'-1'", DATA("\2\1")), 0);
     assert_converts("['float','long']", "1", DATA("\2\2"));
     assert_converts("['float','double']", "2.0", DATA("\2\0\0\0\0\0\0\0\x40"));
     assert_converts("['int','long']", "2147483648", DATA("\2\x80\x80\x80\x80\x10"));
@@ -244,6 +247,8 @@ static void test_invalid_json_is_rejected_with_its_path(void **state)
     assert_invalid(encode(ORDER("'int'"), "{'lines':[{'m':1}]}", DATA("")), "$.lines[0].m", "no such field");
     assert_invalid(encode("['other.Imported'," ORDER("'int'") "]", "{'lines':1}", DATA("")), "$.lines",
                    "expected array");
+    assert_invalid(encode("'long'", "'9223372036854775808'", DATA("")), "$", "a string");
+    assert_invalid(encode("'long'", "'1x'", DATA("")), "$", "a string");
     assert_invalid(encode("'long'", "1.5", DATA("")), "$", "integer");
     assert_invalid(encode("'float'", "1e39", DATA("")), "$", "range");
     assert_invalid(encode(FIXED("2"), "'ö'", DATA("")), "$", "2 bytes");
