@@ -1,6 +1,7 @@
 /* The command `flotilla consume`, which prints records as lines of text or JSON. */
 #include "client/cli/commands/commands.h"
 #include "client/cli/commands/last_records.h"
+#include "client/cli/schemas/decoding.h"
 #include "client/cli/util/assignment.h"
 #include "client/cli/util/connect.h"
 #include "client/cli/util/format.h"
@@ -50,6 +51,8 @@ struct consume {
     bool joins;       /* Whether the consumer joins the group as a member. */
     bool is_leaving;
     struct assignment assignment;
+    struct decoding_options decoding_options;
+    struct decoding decoding;
 };
 
 /* Sets the start position from --from. The default is the committed offset with a group, the beginning with
@@ -100,12 +103,12 @@ static bool reached_count(const struct consume *c)
 
 static void print_record(void *data, FILE *out, const struct flotilla_record *record)
 {
-    const struct consume *c = data;
+    struct consume *c = data;
+    struct flotilla_record shown = decoding_record(&c->decoding, record);
     if (c->target->json) {
-        record_json_write(out, record);
+        record_json_write(out, &shown);
         return;
     }
-    struct flotilla_record shown = *record;
     if (shown.value == NULL && c->null_text != NULL) {
         shown.value = c->null_text;
         shown.value_size = strlen(c->null_text);
@@ -412,6 +415,7 @@ static int consume(struct consume *c, struct flotilla_options *options)
     if (c->client == NULL) {
         return CLI_USAGE;
     }
+    decoding_init(&c->decoding, c->decoding_options, c->target, c->client);
     for (size_t i = 0; status == CLI_OK && i < c->topic_count; i++) {
         status = find_partitions(c, c->topics[i]);
     }
@@ -434,6 +438,7 @@ static int consume(struct consume *c, struct flotilla_options *options)
         c->is_leaving = true;
         flotilla_consumer_destroy(consumer);
     }
+    decoding_close(&c->decoding);
     assignment_close(&c->assignment);
     flotilla_client_destroy(c->client);
     return status;
@@ -523,6 +528,7 @@ static int run(const struct cli_command *self, int argc, char **argv)
          "%s value %k key %o offset %p partition %t topic %T time %h headers", 0, 0},
         {"null", 0, CLI_TEXT, &c.null_text, "TEXT",
          "print this for a null value (a tombstone) instead of nothing", 0, 0},
+        DECODING_OPTIONS(c.decoding_options),
         {"isolation", 0, CLI_TEXT, &c.isolation, "LEVEL",
          "read-committed, or read-uncommitted to include aborted and open transactions", 0, 0},
         {"set", 'X', CLI_LIST, &settings, "NAME=VALUE",
@@ -567,6 +573,7 @@ const struct cli_command cmd_consume = {
     .examples =
         "  flotilla consume order.created --from beginning --exit-at-end\n"
         "  flotilla consume order.created --last 10\n"
+        "  flotilla consume orders --decode | jq .total      # Avro or Protobuf as JSON\n"
         "  flotilla consume order.created --group email      # run it in several terminals to share the "
         "partitions\n"
         "  flotilla consume 'order.*' --group audit\n"

@@ -1,5 +1,6 @@
 /* The command `flotilla produce`, which sends each argument or input line as a record. */
 #include "client/cli/commands/commands.h"
+#include "client/cli/schemas/encoding.h"
 #include "client/cli/util/connect.h"
 #include "client/cli/util/interrupt.h"
 #include "client/cli/util/record_json.h"
@@ -34,12 +35,13 @@ struct produce {
     int64_t rate;
     struct flotilla_header headers[HEADERS_MAX];
     size_t header_count;
+    struct encoding encoding;
     bool from_json;
     bool create;
     bool print_offsets;
     bool json;
     uint64_t lines;
-    char bad_input[128];
+    char bad_input[ERROR_SIZE];
     uint64_t sent;
     uint64_t delivered;
     uint64_t failed;
@@ -140,8 +142,25 @@ static void limit_rate(struct produce *p, struct flotilla_producer *producer)
     }
 }
 
-static int send_record(struct produce *p, struct flotilla_producer *producer, const struct flotilla_record *r)
+/* Returns false after setting p->bad_input. */
+static bool encode(struct produce *p, struct encoder *encoder, const char *field, const void **data,
+                   size_t *size)
 {
+    char error[CODEC_ERROR_SIZE];
+    if (encoder_encode(encoder, data, size, error, sizeof(error)) == 0) {
+        return true;
+    }
+    snprintf(p->bad_input, sizeof(p->bad_input), "%s %" PRIu64 " has an invalid %s: %s",
+             p->value_count > 0 ? "record" : "line", p->lines, field, error);
+    return false;
+}
+
+static int send_record(struct produce *p, struct flotilla_producer *producer, struct flotilla_record *r)
+{
+    if (!encode(p, p->encoding.key.encoder, "key", &r->key, &r->key_size) ||
+        !encode(p, p->encoding.value.encoder, "value", &r->value, &r->value_size)) {
+        return FLOTILLA_ERR_INVALID_ARGUMENT;
+    }
     limit_rate(p, producer);
     int status =
         flotilla_produce(producer, p->topic, r->partition, r->timestamp_ms, r->key, r->key_size, r->value,
@@ -330,7 +349,10 @@ static int produce_from(struct produce *p, const struct cli_target *target, stru
 {
     char error[ERROR_SIZE] = "";
     struct flotilla_producer *producer = NULL;
-    int status = flotilla_producer_create(&producer, client, options, on_delivery, p, error, sizeof(error));
+    int status = encoding_open(&p->encoding, client, (int)target->timeout_ms, error, sizeof(error));
+    if (status == 0) {
+        status = flotilla_producer_create(&producer, client, options, on_delivery, p, error, sizeof(error));
+    }
     if (status == 0 && p->transactional_id != NULL) {
         status = flotilla_transaction_begin(producer, NULL, (int)target->timeout_ms, error, sizeof(error));
     }
@@ -365,6 +387,7 @@ static int produce(struct produce *p, struct cli_target *target, struct flotilla
     if (status == CLI_OK) {
         status = produce_from(p, target, client, options, in);
     }
+    encoding_close(&p->encoding);
     flotilla_client_destroy(client);
     return status;
 }
@@ -425,6 +448,7 @@ static int run(const struct cli_command *self, int argc, char **argv)
          "read records in the format of `consume --json`, including keys, headers, timestamps and "
          "partitions; only \"value\" is required",
          0, 0},
+        ENCODING_OPTIONS(p.encoding),
         {"partition", 'p', CLI_NUMBER, &p.partition, "N",
          "send to this partition (default: by key; records without a key are spread)", 0, INT32_MAX},
         {"acks", 'a', CLI_TEXT, &acks, "all|1|0",
@@ -467,8 +491,9 @@ static int run(const struct cli_command *self, int argc, char **argv)
     snprintf(delivery_timeout, sizeof(delivery_timeout), "%" PRId64, delivery_timeout_ms);
     struct flotilla_options *library = flotilla_options_create();
     status = CLI_USAGE;
-    if (parse_headers(&p, &headers) && set_transaction(&p, library, transaction_timeout_ms) &&
-        cli_set(self, library, "acks", acks) && cli_set(self, library, "compression", compression) &&
+    if (parse_headers(&p, &headers) && encoding_check(&p.encoding, self) &&
+        set_transaction(&p, library, transaction_timeout_ms) && cli_set(self, library, "acks", acks) &&
+        cli_set(self, library, "compression", compression) &&
         cli_set(self, library, "auto.create.topics", p.create ? "true" : "false") &&
         cli_set(self, library, "delivery.timeout.ms", delivery_timeout)) {
         status = produce(&p, &target, library, in);
@@ -492,6 +517,7 @@ const struct cli_command cmd_produce = {
         "  echo 'customer-7:' | flotilla produce customers --key-separator : --null ''      # deletes the "
         "key\n"
         "  flotilla produce prices --file prices.txt --transactional-id import      # all lines or none\n"
+        "  flotilla produce orders --schema orders-value --file orders.jsonl\n"
         "  flotilla produce logs --file app.log --compression zstd --rate 5000\n"
         "  flotilla consume orders --from beginning --exit-at-end --json | flotilla produce orders-copy "
         "--from-json",

@@ -193,6 +193,7 @@ static int print_dead_letters(const struct cli_command *self, int argc, char **a
     struct cli_option options[] = {
         {"count", 'n', CLI_NUMBER, &listing.limit, "N", "show at most N dead letters; 0 is no limit", 0,
          INT64_MAX},
+        DECODING_OPTIONS(listing.decoding),
         DEAD_OPTIONS(d),
     };
     int status = parse(self, &d, options, CLI_COUNT(options), argc, argv, listing.is_full ? 2 : 1);

@@ -23,6 +23,7 @@ struct receiving {
     enum outcome outcome;
     const char *error_text;
     uint64_t received;
+    struct decoding_options decoding_options;
 };
 
 /* Returns false if the output failed. A message is settled only after it has left this process. */
@@ -73,9 +74,12 @@ static int receive_messages(struct receiving *r)
     if (status != 0)
         return status;
     interrupt_catch("the last settlements", INTERRUPT_RESTARTS_IO);
+    struct decoding decoding;
+    decoding_init(&decoding, r->decoding_options, &s->target, s->client);
     const struct flotilla_message *message;
     while ((status = next_message(r, receiver, &message)) == 0) {
-        if (!print_message(r, message)) {
+        struct flotilla_message shown = decoding_message(&decoding, message);
+        if (!print_message(r, &shown)) {
             status = errno == EPIPE ? FLOTILLA_ERR_CLOSED : FLOTILLA_ERR_IO;
             snprintf(CLI_ERROR(*s), "cannot write to standard output: %s", strerror(errno));
             flotilla_release(message);
@@ -84,6 +88,7 @@ static int receive_messages(struct receiving *r)
         settle(r, message);
         r->received++;
     }
+    decoding_close(&decoding);
     return session_close_receiver(s, receiver, status == FLOTILLA_ERR_CLOSED ? 0 : status);
 }
 
@@ -116,6 +121,7 @@ static int receive(const struct cli_command *self, int argc, char **argv)
          0},
         {"error", 0, CLI_TEXT, &r.error_text, "TEXT", "the error text for retry and reject", 0, 0},
         {"full", 0, CLI_FLAG, &r.is_full, NULL, "also show each message's headers and history", 0, 0},
+        DECODING_OPTIONS(r.decoding_options),
         QUEUE_TARGET_OPTIONS(s->target),
     };
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s->rest, 1, &s->rest_count, 1);
@@ -167,6 +173,7 @@ static int peek(const struct cli_command *self, int argc, char **argv)
          INT64_MAX},
         SELECTION_OPTIONS(selection),
         {"full", 0, CLI_FLAG, &listing.is_full, NULL, "show complete bodies, with headers and history", 0, 0},
+        DECODING_OPTIONS(listing.decoding),
         QUEUE_TARGET_OPTIONS(s.target),
     };
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 1, &s.rest_count, 1);

@@ -1,6 +1,8 @@
 /* The commands that send messages: `queue send`, `exchange publish` and `request`. */
 #include "client/cli/commands/commands.h"
 #include "client/cli/queues/display.h"
+#include "client/cli/schemas/decoding.h"
+#include "client/cli/schemas/encoding.h"
 #include "client/cli/util/interrupt.h"
 #include "client/cli/util/position.h"
 #include "client/cli/util/progress.h"
@@ -19,6 +21,7 @@ struct message_options {
     const char *key, *id, *at, *file;
     struct cli_list headers;
     int64_t delay_ms, ttl_ms, priority;
+    struct encoding encoding;
 };
 
 #define MESSAGE_OPTIONS_DEFAULT                                                                              \
@@ -30,6 +33,7 @@ struct message_options {
     {"file", 'f', CLI_TEXT, &(o).file, "PATH", "send this file as one message; - is standard input", 0, 0},  \
     {"key", 'k', CLI_TEXT, &(o).key, "KEY", "the key, which selects the partition and the order", 0, 0},     \
     {"header", 'H', CLI_LIST, &(o).headers, "NAME=VALUE", "add a header; repeatable", 0, 0},                 \
+    ENCODING_OPTIONS((o).encoding),                                                                          \
     {"delay", 0, CLI_DURATION, &(o).delay_ms, "TIME", "deliver after this long", 0, INT64_MAX},              \
     {"at", 0, CLI_TEXT, &(o).at, "UTC_TIME", "deliver at this time, such as 2030-03-01T10:00:00", 0, 0},     \
     {"priority", 0, CLI_NUMBER, &(o).priority, "N", "higher is earlier, if the queue has priorities", 0,     \
@@ -60,7 +64,7 @@ static bool prepare(const struct cli_command *self, const struct message_options
         cli_error(self, "give either --delay or --at");
     else if (o->at != NULL && !position_parse_time(o->at, &message->due_ms))
         cli_error(self, "--at takes a UTC time such as 2030-03-01T10:00:00, not \"%s\"", o->at);
-    else
+    else if (encoding_check(&o->encoding, self))
         message->headers = headers_parse(self, "--header", &o->headers, false);
     message->header_count = o->headers.count;
     return message->headers != NULL;
@@ -82,6 +86,31 @@ static int read_body(struct cli_session *s, const char *path, struct bytes *body
     if (problem == NULL)
         return 0;
     snprintf(CLI_ERROR(*s), "cannot send %s: %s", in == stdin ? "the input" : path, problem);
+    return FLOTILLA_ERR_INVALID_ARGUMENT;
+}
+
+/* Creates the encoders, and encodes the key. Returns 0, or an error that is explained in s->error. */
+static int begin_encoding(struct cli_session *s, struct encoding *e, struct flotilla_outgoing *message)
+{
+    char error[CODEC_ERROR_SIZE];
+    int status = encoding_open(e, s->client, session_timeout(s), CLI_ERROR(*s));
+    if (status != 0 ||
+        encoder_encode(e->key.encoder, &message->key, &message->key_size, error, sizeof(error)) == 0)
+        return status;
+    snprintf(CLI_ERROR(*s), "the key is invalid: %s", error);
+    return FLOTILLA_ERR_INVALID_ARGUMENT;
+}
+
+/* Encodes the body of the message with this number. Returns 0, or an error that is explained in s->error. */
+static int encode_body(struct cli_session *s, const struct encoding *e, const char *noun, uint64_t number,
+                       struct flotilla_outgoing *message)
+{
+    char error[CODEC_ERROR_SIZE];
+    if (message->body == NULL) /* A queue has no tombstones. */
+        message->body = "";
+    if (encoder_encode(e->value.encoder, &message->body, &message->body_size, error, sizeof(error)) == 0)
+        return 0;
+    snprintf(CLI_ERROR(*s), "%s %" PRIu64 " is invalid: %s", noun, number, error);
     return FLOTILLA_ERR_INVALID_ARGUMENT;
 }
 
@@ -131,10 +160,13 @@ static int send_body(struct sending *c, const void *body, size_t size)
     struct cli_session *s = &c->session;
     c->message.body = body;
     c->message.body_size = size;
-    int status =
-        c->to_exchange
-            ? flotilla_publish_async(c->sender, s->rest[0], c->routing_key, &c->message, NULL, CLI_ERROR(*s))
-            : flotilla_send_async(c->sender, s->rest[0], &c->message, NULL, CLI_ERROR(*s));
+    bool is_line = s->rest_count == 1 && c->options.file == NULL;
+    int status = encode_body(s, &c->options.encoding, is_line ? "line" : "message", c->sent + 1, &c->message);
+    if (status != 0)
+        return status;
+    status = c->to_exchange ? flotilla_publish_async(c->sender, s->rest[0], c->routing_key, &c->message, NULL,
+                                                     CLI_ERROR(*s))
+                            : flotilla_send_async(c->sender, s->rest[0], &c->message, NULL, CLI_ERROR(*s));
     c->sent += status == 0;
     return status;
 }
@@ -247,12 +279,15 @@ static int run_sending(const struct cli_command *self, struct sending *c, const 
         status = session_open_for_messages(self, s);
     if (status < 0) {
         c->message.mandatory = !c->allows_unroutable;
-        int result = send_and_confirm(c);
+        int result = begin_encoding(s, &c->options.encoding, &c->message);
+        if (result == 0)
+            result = send_and_confirm(c);
         if (result == 0 || c->sent > 0)
             report(c);
         status = cli_end(self, s, result);
     }
     free((void *)c->message.headers);
+    encoding_close(&c->options.encoding);
     cli_list_free(&c->options.headers);
     return interrupt_count() > 0 ? CLI_INTERRUPTED : status >= 0 ? status : CLI_OK;
 }
@@ -279,7 +314,7 @@ static int publish(const struct cli_command *self, int argc, char **argv)
 
 /* ---- request ---- */
 
-static int call(struct cli_session *s, const char *exchange, const char *file,
+static int call(struct cli_session *s, const char *exchange, struct message_options *o,
                 struct flotilla_outgoing *message, const struct flotilla_message **reply)
 {
     struct bytes body = {0};
@@ -288,9 +323,13 @@ static int call(struct cli_session *s, const char *exchange, const char *file,
     if (s->rest_count > 1)
         bytes_append(&body, s->rest[1], strlen(s->rest[1]));
     else
-        status = read_body(s, file != NULL ? file : "-", &body);
+        status = read_body(s, o->file != NULL ? o->file : "-", &body);
     message->body = body.data;
     message->body_size = body.size;
+    if (status == 0)
+        status = begin_encoding(s, &o->encoding, message);
+    if (status == 0)
+        status = encode_body(s, &o->encoding, "message", 1, message);
     if (status == 0)
         status = flotilla_sender_create(&sender, s->client, NULL, NULL, NULL, CLI_ERROR(*s));
     if (status == 0)
@@ -301,15 +340,27 @@ static int call(struct cli_session *s, const char *exchange, const char *file,
     return status;
 }
 
+static void print_reply(const struct cli_session *s, struct decoding_options options,
+                        const struct flotilla_message *reply)
+{
+    struct decoding decoding;
+    decoding_init(&decoding, options, &s->target, s->client);
+    struct flotilla_message shown = decoding_message(&decoding, reply);
+    s->target.json ? cli_print_json(display_message_json(&shown)) : display_body(&shown, false);
+    decoding_close(&decoding);
+}
+
 static int request(const struct cli_command *self, int argc, char **argv)
 {
     struct cli_session s = CLI_SESSION;
     struct message_options o = MESSAGE_OPTIONS_DEFAULT;
     const char *exchange = NULL;
+    struct decoding_options decoding = {0};
     struct cli_option options[] = {
         {"exchange", 'e', CLI_TEXT, &exchange, "EXCHANGE",
          "publish to this exchange, with QUEUE as the routing key", 0, 0},
         MESSAGE_OPTIONS(o),
+        DECODING_OPTIONS(decoding),
         QUEUE_TARGET_OPTIONS(s.target),
     };
     struct flotilla_outgoing message = {0};
@@ -321,13 +372,14 @@ static int request(const struct cli_command *self, int argc, char **argv)
     if (status < 0) {
         if (s.rest_count == 1 && o.file == NULL && cli_is_terminal(stdin))
             cli_hint("enter the request; press Ctrl-D to send it");
-        int result = call(&s, exchange, o.file, &message, &reply);
+        int result = call(&s, exchange, &o, &message, &reply);
+        if (result == 0)
+            print_reply(&s, decoding, reply);
         status = cli_end(self, &s, result);
         if (result == FLOTILLA_ERR_TIMED_OUT)
             status = CLI_FAILED; /* A missing reply does not mean that the cluster is unreachable. */
     }
-    if (status < 0)
-        s.target.json ? cli_print_json(display_message_json(reply)) : display_body(reply, false);
+    encoding_close(&o.encoding);
     flotilla_result_free(reply);
     free((void *)message.headers);
     cli_list_free(&o.headers);
@@ -340,6 +392,7 @@ const struct cli_command cmd_queue_send = {
     .summary = "Send each argument, or each line of input, as a message",
     .examples = "  flotilla queue send emails ada@example.com --header template=welcome\n"
                 "  flotilla queue send reminders 'trial ends' --delay 7d\n"
+                "  flotilla queue send invoices --schema invoices-value --file invoice.json\n"
                 "  seq 1000 | flotilla queue send jobs",
     .run = send_to_queue,
 };

@@ -121,19 +121,21 @@ struct printer {
     bool json;
     struct cli_table *table;
     bool has_printed;
+    struct decoding decoding;
 };
 
 static void print_message(void *data, const struct flotilla_message *message)
 {
     struct printer *p = data;
+    struct flotilla_message shown = decoding_message(&p->decoding, message);
     if (p->json) {
-        cli_print_json(display_message_json(message));
+        cli_print_json(display_message_json(&shown));
     } else if (p->listing->is_full) {
         fputs(p->has_printed ? "\n" : "", stdout);
-        display_message(message);
+        display_message(&shown);
         p->has_printed = true;
     } else {
-        p->listing->add_row(p->table, message);
+        p->listing->add_row(p->table, &shown);
     }
 }
 
@@ -145,7 +147,9 @@ int scan_print(struct cli_session *s, const struct selection *selection, const s
         printer.table = cli_table_create(listing->headings, listing->right, listing->columns);
     struct scan_run run = {
         .action = FLOTILLA_SCAN_LIST, .limit = listing->limit, .each = print_message, .data = &printer};
+    decoding_init(&printer.decoding, listing->decoding, &s->target, s->client);
     int status = scan_messages(s, selection, &run);
+    decoding_close(&printer.decoding);
     if (printer.table != NULL) {
         if (run.count > 0)
             cli_table_print(printer.table, stdout);

@@ -3,6 +3,7 @@
 #define CLI_QUEUES_SCAN_H
 
 #include "client/cli/queues/session.h"
+#include "client/cli/schemas/decoding.h"
 
 /* The messages that a command selects. All conditions must hold, and NULL matches all. */
 struct selection {
@@ -40,6 +41,7 @@ int scan_messages(struct cli_session *s, const struct selection *selection, stru
 struct listing {
     int64_t limit;
     bool is_full; /* Show each message in full, instead of a table. */
+    struct decoding_options decoding;
     const char *const *headings;
     const bool *right;
     size_t columns;

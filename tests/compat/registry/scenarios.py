@@ -63,9 +63,13 @@ def through_kafka(s, topic, payloads):
     for payload in payloads:
         producer.produce(topic, payload)
     assert producer.flush(TIMEOUT_S) == 0
+    return read_kafka(s, topic, len(payloads))
+
+
+def read_kafka(s, topic, count):
     with contextlib.closing(Consumer({**s.kafka, "group.id": topic, "enable.auto.commit": False})) as consumer:
         consumer.assign([TopicPartition(topic, 0, OFFSET_BEGINNING)])
-        return [message.value() for message in consumer.consume(len(payloads), TIMEOUT_S)]
+        return [message.value() for message in consumer.consume(count, TIMEOUT_S)]
 
 
 def check_evolution(s):
@@ -84,6 +88,18 @@ def check_evolution(s):
         # The source text has the same id as whatever form the client has sent.
         found = s.http(f"POST /subjects/{topic}-value", schemas.order(kind, 2))
         assert (found["version"], found["id"]) == (2, int.from_bytes(payloads[1][1:5], "big")), found
+
+
+def check_tool(s):
+    """The tool and the serializers read each other's records, of both versions of a schema with a reference."""
+    values = [schemas.value(1), schemas.value(2)]
+    for kind, client in itertools.product(schemas.FORMATS, s.clients):
+        topic = f"{kind}-{client.name}"
+        printed = s.cluster.flotilla("consume", topic, "--exit-at-end", "--decode")
+        assert list(map(json.loads, printed.splitlines())) == values, (topic, printed)
+        for version, value in zip((":1", ""), values):
+            s.cluster.flotilla("produce", topic, "--schema", f"{topic}-value{version}", json.dumps(value))
+        assert [client.deserialize(s.urls, topic, kind, payload) for payload in read_kafka(s, topic, 4)[2:]] == values, topic
 
 
 def check_queries(s):
@@ -231,5 +247,5 @@ def check_access(s):
     s.http("GET /schemas/types", code=401, url=impostor)
 
 
-PLAIN = [check_evolution, check_queries, check_settings, check_deletion, check_errors, check_controller_failure]
+PLAIN = [check_evolution, check_tool, check_queries, check_settings, check_deletion, check_errors, check_controller_failure]
 SECURE = [check_evolution, check_access]
