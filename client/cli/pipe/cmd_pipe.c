@@ -127,6 +127,23 @@ static int run_plan(const struct cli_command *self, struct cli_target *target, s
     return cli_failed(self, target, p->status, p->error);
 }
 
+/* Only a file that names schemas, or input in which values can be encoded, has a use for the cluster. */
+static int try_plan(const struct cli_command *self, struct cli_session *s, struct pipe_plan *plan,
+                    bool from_json)
+{
+    if (plan->names_schemas || from_json) {
+        s->client = cli_connect(self, &s->target, NULL);
+        if (s->client == NULL)
+            return CLI_USAGE;
+        int result = pipe_plan_bind(plan, s->client, session_timeout(s), CLI_ERROR(*s));
+        if (result != 0)
+            return cli_end(self, s, result);
+    }
+    int status = pipe_dry_run(plan, stdin, from_json, s->target.json);
+    cli_end(self, s, 0);
+    return status;
+}
+
 static int run(const struct cli_command *self, int argc, char **argv)
 {
     struct cli_session s = CLI_SESSION;
@@ -135,7 +152,7 @@ static int run(const struct cli_command *self, int argc, char **argv)
     struct cli_option options[] = {
         {"file", 'f', CLI_LIST, &files, "FILE", "the YAML file that describes the pipe; required", 0, 0},
         {"dry-run", 0, CLI_FLAG, &dry_run, NULL,
-         "print what the lines of standard input become, without a cluster", 0, 0},
+         "print what the lines of standard input become; only schemas need a cluster", 0, 0},
         {"from-json", 0, CLI_FLAG, &from_json, NULL, "with --dry-run: read the output of `consume --json`", 0,
          0},
         {"exit-at-end", 0, CLI_FLAG, &exits_at_end, NULL,
@@ -154,8 +171,7 @@ static int run(const struct cli_command *self, int argc, char **argv)
     struct pipe_plan *plan = pipe_plan_load(path);
     if (plan == NULL)
         return CLI_FAILED;
-    status = dry_run ? pipe_dry_run(plan, stdin, from_json, s.target.json)
-                     : run_plan(self, &s.target, plan, exits_at_end);
+    status = dry_run ? try_plan(self, &s, plan, from_json) : run_plan(self, &s.target, plan, exits_at_end);
     pipe_plan_destroy(plan);
     return status;
 }
@@ -163,7 +179,7 @@ static int run(const struct cli_command *self, int argc, char **argv)
 const struct cli_command cmd_pipe = {
     .name = "pipe",
     .arguments = "",
-    .summary = "Filter, transform, split, route and aggregate messages",
+    .summary = "Filter, transform, translate, split, route and aggregate messages",
     .examples = "  flotilla pipe -f split-orders.yaml\n"
                 "  flotilla pipe -f split-orders.yaml --dry-run < samples.jsonl\n"
                 "  flotilla pipe -f split-orders.yaml --exit-at-end --json",

@@ -5,6 +5,8 @@
 #include <errno.h>
 #include <stdlib.h>
 
+static const struct cli_command command = {.name = "pipe"};
+
 struct dry_run {
     struct pipe_plan *plan;
     bool prints_json;
@@ -12,6 +14,7 @@ struct dry_run {
     size_t line;                   /* The current line of the input, or 0 after its end. */
     struct aggregator *aggregator; /* NULL if the pipe has none. */
     struct bytes aggregator_input;
+    bool has_failed; /* A schema could not be read. */
 };
 
 /* ---- printing ---- */
@@ -45,6 +48,20 @@ static void print_field(const char *name, size_t name_size, const char *value, s
         cli_line(stdout, "  %.*s: %.*s", (int)name_size, name, (int)size, value);
 }
 
+static void print_value(struct codec *codec, const struct pipe_message *m)
+{
+    char error[CODEC_ERROR_SIZE];
+    struct bytes json = {0};
+    int32_t id = schema_prefix_id(m->value, m->value_size);
+    if (id == 0)
+        print_field("value", strlen("value"), m->value, m->value_size);
+    else if (codec != NULL && codec_decode(codec, m->value, m->value_size, &json, error, sizeof(error)) == 0)
+        cli_line(stdout, "  value (schema id %d): %.*s", (int)id, (int)json.size, (const char *)json.data);
+    else
+        cli_line(stdout, "  value (schema id %d): %zu bytes", (int)id, m->value_size);
+    bytes_close(&json);
+}
+
 static void print_text(const struct dry_run *d, const struct pipe_endpoint *to, const struct pipe_message *m,
                        const char *error)
 {
@@ -59,7 +76,7 @@ static void print_text(const struct dry_run *d, const struct pipe_endpoint *to, 
         print_field("key", strlen("key"), m->key, m->key_size);
     for (size_t i = 0; i < m->header_count; i++)
         print_field(m->headers[i].key, m->headers[i].key_size, m->headers[i].value, m->headers[i].value_size);
-    print_field("value", strlen("value"), m->value, m->value_size);
+    print_value(d->plan->codec, m);
 }
 
 static void print_dead_letter(void *data, const struct pipe_message *m, const char *error)
@@ -75,7 +92,11 @@ static void run_steps(struct dry_run *d, struct pipe_steps *steps, const struct 
     char origin[32];
     snprintf(origin, sizeof(origin), "0/%zu", d->line);
     struct pipe_result result;
-    if (!pipe_steps_run(steps, m, origin, &result))
+    bool is_good = pipe_steps_run(steps, m, origin, &result);
+    d->has_failed |= result.registry_status != 0;
+    if (result.registry_status != 0)
+        cli_error(&command, "%s", result.error);
+    else if (!is_good)
         print_dead_letter(d, m, result.error);
     else if (result.count == 0 && d->line > 0 && !d->prints_json)
         printf("line %zu -> no output\n", d->line);
@@ -115,11 +136,10 @@ static bool run_record(struct dry_run *d, const char *line, size_t size)
 /* Returns false after printing an error. */
 static bool run_lines(struct dry_run *d, FILE *in, bool reads_records)
 {
-    static const struct cli_command command = {.name = "pipe"};
     char *line = NULL;
     size_t capacity = 0;
     bool is_valid = true;
-    for (ssize_t length; is_valid && (length = getline(&line, &capacity, in)) > 0;) {
+    for (ssize_t length; is_valid && !d->has_failed && (length = getline(&line, &capacity, in)) > 0;) {
         size_t size = (size_t)length - (line[length - 1] == '\n');
         d->line++;
         if (size == 0)
@@ -149,11 +169,11 @@ int pipe_dry_run(struct pipe_plan *plan, FILE *in, bool reads_records, bool prin
     if (plan->final_steps != NULL)
         d.aggregator = aggregator_create(&plan->aggregate, &sink);
     bool is_good = run_lines(&d, in, reads_records);
-    while (is_good && d.aggregator != NULL && aggregator_open_count(d.aggregator) > 0) {
+    while (is_good && !d.has_failed && d.aggregator != NULL && aggregator_open_count(d.aggregator) > 0) {
         aggregator_encode_tick(&d.aggregator_input, aggregator_next_tick_ms(d.aggregator));
         aggregator_apply(d.aggregator, d.aggregator_input.data, d.aggregator_input.size);
     }
     aggregator_destroy(d.aggregator);
     bytes_close(&d.aggregator_input);
-    return is_good ? CLI_OK : CLI_FAILED;
+    return is_good && !d.has_failed ? CLI_OK : CLI_FAILED;
 }

@@ -1,4 +1,4 @@
-/* Shows what a pipe makes of sample input, without a cluster. */
+/* Shows what a pipe makes of sample input. */
 #ifndef CLI_PIPE_DRY_RUN_H
 #define CLI_PIPE_DRY_RUN_H
 

@@ -26,6 +26,7 @@ struct stored_plan {
     struct pipe_plan plan;
     struct pipe_endpoint destinations[RULES_MAX + 1];
     struct arena names;
+    const char *path;
 };
 
 struct loader {
@@ -193,7 +194,36 @@ static void read_aggregate(struct loader *l, const struct document_entry *e)
     l->steps = l->plan->final_steps = pipe_steps_create();
 }
 
-static void add_route(struct loader *l, size_t line, struct expression *condition, struct pipe_endpoint to)
+static const char *keep_field(struct loader *l, const struct document_entry *field)
+{
+    const char *text = document_field_text(&l->file, field, NULL);
+    return text != NULL ? keep(l, text) : NULL;
+}
+
+static struct translation read_translation(struct loader *l, const struct document_entry *e)
+{
+    enum { SCHEMA, TYPE, COUNT };
+    static const char *const keys[COUNT] = {"schema", "message-type"};
+    struct document_entry fields[COUNT] = {{0}};
+    if (e->key == NULL)
+        return (struct translation){0};
+    struct translation t = {.line = e->line};
+    if (e->value->type == YAML_SCALAR_NODE && strcmp((const char *)e->value->data.scalar.value, "json") == 0)
+        return t;
+    if (e->value->type == YAML_MAPPING_NODE &&
+        !document_read_fields(&l->file, e->value, e->key, keys, COUNT, fields))
+        return t;
+    if (fields[SCHEMA].key == NULL)
+        mistake(&l->mistakes, e->line,
+                "translate takes json, or {schema: SUBJECT} for Avro, Protobuf and JSON Schema");
+    t.schema = keep_field(l, &fields[SCHEMA]);
+    t.type = keep_field(l, &fields[TYPE]);
+    l->plan->names_schemas = true;
+    return t;
+}
+
+static void add_route(struct loader *l, size_t line, struct expression *condition, struct pipe_endpoint to,
+                      const struct document_entry *translate)
 {
     struct pipe_endpoint *known = l->stored->destinations;
     size_t i = 0;
@@ -201,14 +231,17 @@ static void add_route(struct loader *l, size_t line, struct expression *conditio
         i++;
     if (i == l->plan->destination_count)
         known[l->plan->destination_count++] = to;
-    pipe_steps_add(
-        l->steps, &(struct step){.kind = STEP_ROUTE, .line = line, .expression = condition, .to = &known[i]});
+    pipe_steps_add(l->steps, &(struct step){.kind = STEP_ROUTE,
+                                            .line = line,
+                                            .expression = condition,
+                                            .to = &known[i],
+                                            .translation = read_translation(l, translate)});
 }
 
 static void read_rule(struct loader *l, const yaml_node_t *node)
 {
-    enum { WHEN = ENDPOINT_FIELDS, COUNT };
-    static const char *const keys[COUNT] = {"topic", "queue", "when"};
+    enum { WHEN = ENDPOINT_FIELDS, TRANSLATE, COUNT };
+    static const char *const keys[COUNT] = {"topic", "queue", "when", "translate"};
     struct document_entry fields[COUNT] = {{0}};
     size_t line = document_line(node);
     if (!document_read_fields(&l->file, node, "a rule", keys, COUNT, fields))
@@ -216,7 +249,16 @@ static void read_rule(struct loader *l, const yaml_node_t *node)
     if (fields[WHEN].key == NULL)
         mistake(&l->mistakes, line, "a rule needs when; give the default destination with `to`");
     struct expression *condition = read_expression(l, &fields[WHEN]);
-    add_route(l, line, condition, read_target(l, fields, "a rule", line));
+    add_route(l, line, condition, read_target(l, fields, "a rule", line), &fields[TRANSLATE]);
+}
+
+static void read_default_route(struct loader *l, const struct document_entry *e)
+{
+    enum { TRANSLATE = ENDPOINT_FIELDS, COUNT };
+    static const char *const keys[COUNT] = {"topic", "queue", "translate"};
+    struct document_entry fields[COUNT] = {{0}};
+    if (document_read_fields(&l->file, e->value, e->key, keys, COUNT, fields))
+        add_route(l, e->line, NULL, read_target(l, fields, e->key, e->line), &fields[TRANSLATE]);
 }
 
 /* Calls `read_item` for each item of a list, and returns their number. */
@@ -260,6 +302,9 @@ static void read_step(struct loader *l, const yaml_node_t *node)
         read_route(l, &e);
     else if (kind == STEP_AGGREGATE)
         read_aggregate(l, &e);
+    else if (kind == STEP_TRANSLATE)
+        pipe_steps_add(l->steps,
+                       &(struct step){.kind = kind, .line = e.line, .translation = read_translation(l, &e)});
     else if (kind != STEP_KINDS)
         pipe_steps_add(l->steps,
                        &(struct step){.kind = kind, .line = e.line, .expression = read_expression(l, &e)});
@@ -307,7 +352,7 @@ static void read_root(struct loader *l, const yaml_node_t *root)
     if (fields[STEPS].key != NULL)
         read_list(l, &fields[STEPS], STEPS_MAX, read_step);
     if (fields[TO].key != NULL)
-        add_route(l, fields[TO].line, NULL, read_target_entry(l, &fields[TO]));
+        read_default_route(l, &fields[TO]);
     else if (knows_keys && l->route_line == 0)
         mistake(&l->mistakes, line, "the pipe has no destination; add \"to: {topic: NAME}\" or a route step");
     if (fields[DEAD_LETTER].key != NULL)
@@ -336,6 +381,7 @@ struct pipe_plan *pipe_plan_load(const char *path)
         .plan = &stored->plan,
         .steps = stored->plan.steps,
     };
+    stored->path = keep(&l, path);
     const yaml_node_t *root = document_load(&l.file, file, "a pipe needs the keys name, from and to");
     if (root != NULL)
         read_root(&l, root);
@@ -347,6 +393,22 @@ struct pipe_plan *pipe_plan_load(const char *path)
     return NULL;
 }
 
+int pipe_plan_bind(struct pipe_plan *plan, struct flotilla_client *client, int timeout_ms, char *error,
+                   size_t error_size)
+{
+    char cause[CODEC_ERROR_SIZE];
+    size_t line = 0;
+    /* A remembered failure would make dead letters of messages whose schema was registered since. */
+    if (plan->codec == NULL)
+        plan->codec = codec_create(client, timeout_ms, 0);
+    int status = pipe_steps_bind(plan->steps, plan->codec, &line, cause, sizeof(cause));
+    if (status == 0 && plan->final_steps != NULL)
+        status = pipe_steps_bind(plan->final_steps, plan->codec, &line, cause, sizeof(cause));
+    if (status != 0)
+        snprintf(error, error_size, "%s:%zu: %s", ((struct stored_plan *)plan)->path, line, cause);
+    return status;
+}
+
 void pipe_plan_destroy(struct pipe_plan *plan)
 {
     struct stored_plan *stored = (struct stored_plan *)plan;
@@ -354,6 +416,7 @@ void pipe_plan_destroy(struct pipe_plan *plan)
         return;
     pipe_steps_destroy(plan->steps);
     pipe_steps_destroy(plan->final_steps);
+    codec_destroy(plan->codec);
     arena_close(&stored->names);
     free(stored);
 }

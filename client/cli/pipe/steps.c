@@ -1,7 +1,7 @@
 /* A run keeps a list of items, which are the messages that the input has become so far. Each step handles all
  * items before the next step begins. An item's position in the list is therefore its part number, however
- * many splits and filters came before. The input is parsed when the first step needs it, and values are
- * printed after the last step. */
+ * many splits and filters came before. The input is decoded and parsed when the first step needs it, and
+ * values are printed after the last step. A translation works on text, so that libjq rounds no integer. */
 #include "client/cli/pipe/steps_build.h"
 
 #include "client/cli/pipe/value.h"
@@ -16,13 +16,15 @@ enum {
     NAME_BYTES_MAX = 64 << 10,   /* Limit on a computed key, a group and a part id. */
 };
 
-const char *const step_names[STEP_KINDS] = {"filter", "transform", "key", "split", "aggregate", "route"};
+const char *const step_names[STEP_KINDS] = {"filter",    "transform", "key",  "split",
+                                            "translate", "aggregate", "route"};
 
 struct item {
-    jv value;                  /* Owned. Invalid until the input has been parsed. */
-    bool is_changed;           /* If false, the output keeps the bytes of the input. */
+    jv value;                  /* Owned. Invalid until the bytes in `output` have been parsed. */
+    bool is_changed;           /* If false, the output keeps these bytes. */
+    bool is_rounded;           /* See value_parse. */
     bool is_part;              /* The item comes from a split. */
-    struct pipe_output output; /* Its value and headers are those of the input until the run ends. */
+    struct pipe_output output; /* Its headers are those of the input until the run ends. */
 };
 
 struct items {
@@ -33,6 +35,7 @@ struct items {
 struct pipe_steps {
     struct step *steps;
     size_t count;
+    struct codec *codec; /* NULL before pipe_steps_bind. */
 
     /* The state of the current run. */
     const struct step *step;
@@ -40,7 +43,8 @@ struct pipe_steps {
     char *error;
     struct items items, next; /* The input and the output of `step`. */
     size_t produced_bytes;    /* By `step`. */
-    bool is_rounded;          /* See value_parse. */
+    int registry_status;
+    struct bytes decoded;
     struct arena arena;
 };
 
@@ -53,13 +57,20 @@ static void *allocated(void *memory)
     return memory;
 }
 
-/* Consumes a string, and returns a terminated copy that is valid until the next run. */
+/* Returns a terminated copy that is valid until the next run. */
+static const char *keep_bytes(struct pipe_steps *s, const void *data, size_t size)
+{
+    char *copy = allocated(arena_alloc(&s->arena, size + 1));
+    memcpy(copy, data, size);
+    copy[size] = 0;
+    return copy;
+}
+
+/* Works like keep_bytes, and consumes the string. */
 static const char *keep(struct pipe_steps *s, jv string, size_t *size)
 {
     *size = (size_t)jv_string_length_bytes(jv_copy(string));
-    char *copy = allocated(arena_alloc(&s->arena, *size + 1));
-    memcpy(copy, jv_string_value(string), *size);
-    copy[*size] = 0;
+    const char *copy = keep_bytes(s, jv_string_value(string), *size);
     jv_free(string);
     return copy;
 }
@@ -211,11 +222,34 @@ static bool is_tombstone(const struct item *item)
     return item->output.message.value == NULL;
 }
 
+static bool is_encoded(const struct pipe_steps *s, const struct pipe_message *m)
+{
+    return s->codec != NULL && schema_prefix_id(m->value, m->value_size) != 0;
+}
+
+/* Stores the JSON of an encoded value in s->decoded. */
+static bool decode(struct pipe_steps *s, const struct pipe_message *m)
+{
+    char error[CODEC_ERROR_SIZE];
+    int status = codec_decode(s->codec, m->value, m->value_size, &s->decoded, error, sizeof(error));
+    if (status != CODEC_ERR_CONTENT)
+        s->registry_status = status;
+    return status == 0 || fail(s, "cannot decode the value: %s", error);
+}
+
 static bool parse(struct pipe_steps *s, struct item *item)
 {
     const struct pipe_message *m = &item->output.message;
-    if (!jv_is_valid(item->value))
-        item->value = is_tombstone(item) ? jv_null() : value_parse(m->value, m->value_size, &s->is_rounded);
+    if (jv_is_valid(item->value))
+        return true;
+    if (is_tombstone(item))
+        item->value = jv_null();
+    else if (!is_encoded(s, m))
+        item->value = value_parse(m->value, m->value_size, &item->is_rounded);
+    else if (decode(s, m))
+        item->value = value_parse(s->decoded.data, s->decoded.size, &item->is_rounded);
+    else
+        return false;
     return jv_is_valid(item->value) || check_end(s, jv_copy(item->value));
 }
 
@@ -270,13 +304,13 @@ static bool evaluate_condition(struct pipe_steps *s, struct item *item, bool *ho
 }
 
 /* Checks a result that becomes part of an output, and frees it after a failure. */
-static bool check_result(struct pipe_steps *s, jv result)
+static bool check_result(struct pipe_steps *s, const struct item *item, jv result)
 {
     size_t size = 0;
     const char *problem;
     if (!jv_is_valid(result))
         problem = "the expression has no result; use a filter step to drop messages";
-    else if (s->is_rounded) /* The result cannot show this, since the integer may have become text. */
+    else if (item->is_rounded) /* The result cannot show this, since the integer may have become text. */
         problem = "the value has an integer of 2^53 or more, which this libjq rounds; send it as a string, "
                   "or use libjq 1.7";
     else
@@ -292,7 +326,7 @@ static const char *evaluate_text(struct pipe_steps *s, struct expression *e, str
                                  const char *subject, size_t *size)
 {
     jv result;
-    if (!evaluate(s, e, item, &result) || !check_result(s, result))
+    if (!evaluate(s, e, item, &result) || !check_result(s, item, result))
         return NULL;
     if (jv_get_kind(result) == JV_KIND_NULL) {
         fail(s, "%s is null; check that the message has the field", subject);
@@ -316,7 +350,7 @@ static bool pass_on(struct pipe_steps *s, const struct item *item)
 /* Passes an item on with another value, which is consumed. */
 static bool pass_on_value(struct pipe_steps *s, const struct item *item, jv value)
 {
-    if (!check_result(s, value))
+    if (!check_result(s, item, value))
         return false;
     struct item *copy = items_append_copy(&s->next, item);
     copy->is_changed |= !jv_identical(copy->value, jv_copy(value));
@@ -363,6 +397,51 @@ static bool run_split(struct pipe_steps *s, struct item *item)
         if (!pass_on_value(s, item, value))
             return false;
     return check_end(s, value);
+}
+
+static bool check_size(struct pipe_steps *s, const struct pipe_message *m)
+{
+    return m->value_size <= VALUE_BYTES_MAX ||
+           fail(s, "the result is larger than %d MiB", VALUE_BYTES_MAX >> 20);
+}
+
+/* Makes the bytes of an item the JSON text of its value. */
+static bool make_text(struct pipe_steps *s, struct item *item)
+{
+    struct pipe_message *m = &item->output.message;
+    if (item->is_changed) {
+        m->value = keep(s, jv_dump_string(jv_copy(item->value), 0), &m->value_size);
+        item->is_changed = false;
+    } else if (!is_encoded(s, m)) {
+        return parse(s, item);
+    } else if (decode(s, m)) {
+        m->value = keep_bytes(s, s->decoded.data, s->decoded.size);
+        m->value_size = s->decoded.size;
+    } else {
+        return false;
+    }
+    return check_size(s, m);
+}
+
+static bool encode(struct pipe_steps *s, struct encoder *encoder, struct item *item)
+{
+    struct pipe_message *m = &item->output.message;
+    char error[CODEC_ERROR_SIZE];
+    if (encoder_encode(encoder, &m->value, &m->value_size, error, sizeof(error)) != 0)
+        return fail(s, "%s", error);
+    m->value = keep_bytes(s, m->value, m->value_size);
+    /* Later steps see what a consumer would, such as the schema's defaults. */
+    jv_free(item->value);
+    item->value = jv_invalid();
+    return check_size(s, m);
+}
+
+static bool run_translate(struct pipe_steps *s, struct item *item)
+{
+    const struct translation *t = &s->step->translation;
+    if (t->line == 0 || is_tombstone(item))
+        return pass_on(s, item);
+    return make_text(s, item) && (t->schema == NULL || encode(s, t->encoder, item)) && pass_on(s, item);
 }
 
 /* Stores a terminated copy of text that describes a part. */
@@ -436,8 +515,8 @@ static bool run_aggregate(struct pipe_steps *s, struct item *item)
     if (is_tombstone(item))
         return reject_tombstone(s);
     struct pipe_message m = with_headers(s, item, false);
-    return parse(s, item) && set_group(s, item, &m) && set_part_id(s, item, &m) && set_count(s, item, &m) &&
-           pass_on(s, item);
+    return make_text(s, item) && set_group(s, item, &m) && set_part_id(s, item, &m) &&
+           set_count(s, item, &m) && pass_on(s, item);
 }
 
 static bool run_route(struct pipe_steps *s, struct item *item)
@@ -447,9 +526,11 @@ static bool run_route(struct pipe_steps *s, struct item *item)
         return pass_on(s, item);
     if (s->step->expression != NULL && !evaluate_condition(s, item, &matches))
         return false;
-    if (matches)
+    if (matches) {
         item->output.to = s->step->to;
-    else if (s->step == &s->steps[s->count - 1])
+        return run_translate(s, item);
+    }
+    if (s->step == &s->steps[s->count - 1])
         return fail(s, "no rule matches; add one, or give the pipe a default destination with `to`");
     return pass_on(s, item);
 }
@@ -460,7 +541,8 @@ static bool run_step(struct pipe_steps *s, const struct step *step)
 {
     static bool (*const run[STEP_KINDS])(struct pipe_steps *, struct item *) = {
         [STEP_FILTER] = run_filter, [STEP_TRANSFORM] = run_transform, [STEP_KEY] = run_key,
-        [STEP_SPLIT] = run_split,   [STEP_AGGREGATE] = run_aggregate, [STEP_ROUTE] = run_route,
+        [STEP_SPLIT] = run_split,   [STEP_TRANSLATE] = run_translate, [STEP_AGGREGATE] = run_aggregate,
+        [STEP_ROUTE] = run_route,
     };
     s->step = step;
     s->produced_bytes = 0;
@@ -474,16 +556,13 @@ static bool run_step(struct pipe_steps *s, const struct step *step)
     return is_good;
 }
 
-static bool make_output(struct pipe_steps *s, const struct item *item, struct pipe_output *output)
+static bool make_output(struct pipe_steps *s, struct item *item, struct pipe_output *output)
 {
     struct pipe_message *m = &output->message;
+    if (item->is_changed && !make_text(s, item))
+        return false;
     *output = item->output;
     *m = with_headers(s, item, false);
-    if (item->is_changed) {
-        m->value = keep(s, jv_dump_string(jv_copy(item->value), 0), &m->value_size);
-        if (m->value_size > VALUE_BYTES_MAX)
-            return fail(s, "the result is larger than %d MiB", VALUE_BYTES_MAX >> 20);
-    }
     size_t size = m->key_size + m->value_size;
     for (size_t i = 0; i < m->header_count; i++)
         size += m->headers[i].key_size + m->headers[i].value_size;
@@ -497,7 +576,7 @@ bool pipe_steps_run(struct pipe_steps *s, const struct pipe_message *input, cons
     s->origin = origin;
     s->error = result->error;
     s->error[0] = 0;
-    s->is_rounded = false;
+    s->registry_status = 0;
     items_append_copy(&s->items, &(struct item){.value = jv_invalid(), .output.message = *input});
     bool is_good = true;
     for (size_t i = 0; is_good && i < s->count; i++)
@@ -508,6 +587,7 @@ bool pipe_steps_run(struct pipe_steps *s, const struct pipe_message *input, cons
     for (size_t i = 0; is_good && i < s->items.count; i++)
         is_good = make_output(s, &s->items.at[i], &outputs[i]);
     result->outputs = outputs;
+    result->registry_status = s->registry_status;
     result->count = is_good ? s->items.count : 0;
     items_clear(&s->items);
     return is_good;
@@ -528,6 +608,19 @@ void pipe_steps_add(struct pipe_steps *s, const struct step *step)
     s->steps[s->count++] = *step;
 }
 
+int pipe_steps_bind(struct pipe_steps *s, struct codec *codec, size_t *line, char *error, size_t error_size)
+{
+    int status = 0;
+    s->codec = codec;
+    for (size_t i = 0; status == 0 && i < s->count; i++) {
+        struct translation *t = &s->steps[i].translation;
+        *line = t->line;
+        if (t->schema != NULL && t->encoder == NULL)
+            status = encoder_create(&t->encoder, codec, t->schema, t->type, error, error_size);
+    }
+    return status;
+}
+
 void pipe_steps_destroy(struct pipe_steps *s)
 {
     if (s == NULL)
@@ -536,7 +629,9 @@ void pipe_steps_destroy(struct pipe_steps *s)
         expression_destroy(s->steps[i].expression);
         expression_destroy(s->steps[i].aggregate.count);
         expression_destroy(s->steps[i].aggregate.part);
+        encoder_destroy(s->steps[i].translation.encoder);
     }
+    bytes_close(&s->decoded);
     arena_close(&s->arena);
     free(s->items.at);
     free(s->next.at);

@@ -1,5 +1,5 @@
-/* A compiled list of stateless steps: filter, transform, key, split and route. The module does no I/O. Only
- * one thread at a time may use a list. */
+/* A compiled list of stateless steps: filter, transform, key, split, translate and route. Its only I/O is
+ * to read the schemas of encoded values. Only one thread at a time may use a list. */
 #ifndef CLI_PIPE_STEPS_H
 #define CLI_PIPE_STEPS_H
 
@@ -18,6 +18,8 @@ struct pipe_result {
     const struct pipe_output *outputs;
     size_t count;                /* 0 if the message was filtered out, or after a failure. */
     char error[PIPE_ERROR_SIZE]; /* Names the step, its line in the file, and the cause. */
+    /* The library error if a schema could not be read. The message is then not at fault. Otherwise 0. */
+    int registry_status;
 };
 
 /* Passes one message through the steps. `origin` identifies the message in its source, such as "3/812" for a

@@ -158,6 +158,8 @@ static void test_mistakes_are_reported_with_their_lines(void **state)
         {"name: p\nfrom: {queue: p.dead}", ":2: p.dead receives the dead letters"},
         {"from: {queue: q, start: end}", ":1: start applies only"},
         {STEPS "---\na: b", ":6: a second YAML document"},
+        {STEPS "- translate: avro", ":5: translate takes json, or {schema: SUBJECT}"},
+        {STEPS "- translate: {message-type: A}", ":5: translate takes json, or {schema: SUBJECT}"},
         {STEPS "- fliter: .a", ":5: unknown step \"fliter\"; did you mean filter?"},
         {STEPS "- filter: .a\n  key: .b", ":5: a step has exactly one key"},
         {STEPS "- transform: {a, b}", ":5: transform must be a jq expression"},

@@ -165,6 +165,9 @@ void pipe_prepare(struct pipe_instance *p)
     /* The first call is not repeated, so that a wrong address ends this command like any other. */
     struct description source = {0};
     pipe_check(p, describe(p, &plan->from, &source));
+    while (p->status == 0 &&
+           pipe_should_repeat(p, pipe_plan_bind(p->plan, p->client, p->timeout_ms, PIPE_ERROR(p))))
+        continue;
     for (size_t i = 0; i < plan->destination_count; i++)
         p->limits[i] = check_destination(p, &plan->destinations[i]);
     if (plan->dead_letter.kind == PIPE_TOPIC)

@@ -158,6 +158,8 @@ static void write_outputs_carefully(struct pipe_stage *s, const struct pipe_resu
 
 void pipe_stage_process(struct pipe_stage *s, const struct pipe_message *m, const char *origin)
 {
+    if (s->pipe->status != 0) /* One tick can end many aggregates, and each would wait for the registry. */
+        return;
     char id[MESSAGE_ID_SIZE] = "";
     if (s->writer.is_careful || json_object_size(s->rejections) > 0)
         snprintf(id, sizeof(id), "%s/%" PRIx32, origin, m->key != NULL ? crc32c(0, m->key, m->key_size) : 0);
@@ -167,7 +169,10 @@ void pipe_stage_process(struct pipe_stage *s, const struct pipe_message *m, cons
         pipe_stage_dead_letter(s, m, origin, rejection);
         json_array_append_new(s->handled, json_string(id));
     } else if (!pipe_steps_run(s->steps, m, origin, &result) || !check_limits(s->pipe, &result)) {
-        pipe_stage_dead_letter(s, m, origin, result.error);
+        if (result.registry_status != 0)
+            pipe_fail(s->pipe, result.registry_status, "message %s: %s", origin, result.error);
+        else
+            pipe_stage_dead_letter(s, m, origin, result.error);
     } else if (result.count == 0) {
         s->pipe->counters.filtered++;
     } else if (s->writer.is_careful) {

@@ -11,7 +11,7 @@
 static bool is_about_content(int status)
 {
     return status == FLOTILLA_ERR_TOO_LARGE || status == FLOTILLA_ERR_INVALID_ARGUMENT ||
-           status == FLOTILLA_ERR_INVALID_TIMESTAMP;
+           status == FLOTILLA_ERR_INVALID_TIMESTAMP || status == FLOTILLA_ERR_CONTRACT_VIOLATED;
 }
 
 /* Records the result of a write. A failed transaction is recorded as its cause, if that is permanent. */
