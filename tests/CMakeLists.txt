@@ -172,6 +172,7 @@ add_test(NAME cluster/trace_sample COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/cluster/t
 set_tests_properties(cluster/trace_sample PROPERTIES TIMEOUT 300 RUN_SERIAL ON)
 add_test(NAME cluster/pipe_all COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/cluster/test_pipe.sh ${CMAKE_BINARY_DIR} --all)
 set_tests_properties(cluster/pipe_all cluster/pipe_faults cluster/webhook_faults PROPERTIES TIMEOUT 600 LABELS long)
+set_tests_properties(cluster/encoded_messages PROPERTIES TIMEOUT 300 LABELS long)
 set_tests_properties(cluster/many_partitions PROPERTIES TIMEOUT 900 LABELS long)
 add_test(NAME cluster/many_partitions_sample COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/cluster/test_many_partitions.py
                                                      ${CMAKE_BINARY_DIR} --partitions 600 --file-limit 256)
