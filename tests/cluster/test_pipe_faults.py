@@ -58,7 +58,7 @@ def headers_of(number):
 
 def order_record(number):
     lines = [{"sku": sku, "warehouse": WAREHOUSES[i % 2]} for i, sku in enumerate(skus_of(number))]
-    return json.dumps({"key": str(number), "value": json.dumps({"id": number, "lines": lines}),
+    return json.dumps({"key": str(number), "value": json.dumps({"id": str(number), "lines": lines}),
                        "headers": [{"name": name, "value": value} for name, value in headers_of(number).items()]}) + "\n"
 
 
@@ -79,11 +79,18 @@ def read(c, topic, *options):
 
 
 def run_from_guide(c, pattern):
-    subprocess.run(["bash", "-ec", "\n".join(re.findall(pattern, GUIDE))], env=c.environment, check=True, stdout=subprocess.DEVNULL)
+    subprocess.run(["bash", "-ec", "\n".join(re.findall(pattern, GUIDE))], env=c.environment, cwd=ROOT, check=True,
+                   stdout=subprocess.DEVNULL)
 
 
 def create_topics_and_queues(c):
-    run_from_guide(c, r"for .* create .*; done")
+    run_from_guide(c, r"for .* create .*; done|flotilla (?:schema register|topic alter) .*")
+
+
+def check_invalid_order_is_rejected(c):
+    result = subprocess.run(["flotilla", "produce", "orders", '{"id": "-1", "lines": [{"sku": 7, "warehouse": "north"}]}'],
+                            env=c.environment, capture_output=True, text=True)
+    assert result.returncode == 1 and "$.lines[0].sku" in result.stderr, result
 
 
 def check_once_each(found, expected):
@@ -96,7 +103,7 @@ def check_confirmations(c, count):
     check_once_each((int(record["key"]) for record in records), range(count))
     for record in records:
         number = int(record["key"])
-        assert json.loads(record["value"]) == {"order": number, "complete": True, "skus": skus_of(number)}, record
+        assert json.loads(record["value"]) == {"order": str(number), "complete": True, "skus": skus_of(number)}, record
         assert headers_of(number).items() <= {(header["name"], header["value"]) for header in record["headers"]}, record
 
 
@@ -118,9 +125,11 @@ def test_rights_of_guide_suffice():
         run_from_guide(c, r"flotilla acl grant .*")
         assert stack.enter_context(Process(users["split"], "pipe", "-f", EXAMPLE / "confirm.yaml")).child.wait(TIMEOUT_S) == 1
 
+        unroutable = '{"id": "-1", "lines": [{"sku": "sail", "warehouse": "west"}]}'
         for topic in ("orders", "picked"):
-            c.tool("produce", topic, "not JSON")
-        c.tool("produce", "orders", "--from-json", input="".join(map(order_record, range(8))))
+            c.tool("produce", topic, unroutable)
+        c.tool("produce", "orders", "--from-json", input="".join(map(order_record, range(4))))
+        c.tool("produce", "orders", "--from-json", "--schema", "orders-value", input="".join(map(order_record, range(4, 8))))
         for name in ("split", "confirm"):
             stack.enter_context(Process(users[name], "pipe", "-f", EXAMPLE / f"{name}.yaml"))
         for name in WAREHOUSES:
@@ -128,7 +137,7 @@ def test_rights_of_guide_suffice():
         eventually(lambda: len(read(c, "confirmations")) >= 8)
         check_confirmations(c, 8)
         for queue in ("split-orders.dead", "confirm-orders.dead"):
-            assert c.tool("queue", "receive", queue) == "not JSON\n"
+            assert c.tool("queue", "receive", queue) == unroutable + "\n"
 
 
 class Deployment:
@@ -169,6 +178,7 @@ class Deployment:
     def kill_node(self, node):
         self.c.local("kill", str(node))
         self.wait_for_progress()
+        check_invalid_order_is_rejected(self.c)
         self.c.local("start")
 
     def try_to_stop_in_transaction(self, pipe, name):
