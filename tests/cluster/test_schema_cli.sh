@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # Tests `flotilla schema` against three nodes: formats, evolution, references, settings, deletion and ACLs.
+# Also tests how `flotilla produce` handles records that violate a contract.
 set -euo pipefail
 PATH=$(realpath "$1"):$PATH
 fail() { echo "FAILED: $*" >&2; exit 1; }
@@ -89,6 +90,22 @@ prints '"references":\[\{"name":"money.proto","subject":"money","version":1\}\]'
 exits 1 'refer' schema delete money
 prints 'FORMAT counts-value 1 3 JSON invoices-value 1 5 PROTOBUF money 1 4 PROTOBUF orders-value 2 2 AVRO $' schema list
 prints 'FORMAT money 1 4 PROTOBUF $' schema list --prefix m
+
+# ---- violations ----
+
+# A batch has more offenders than one response names, and many batches are in flight.
+seq 20000 | awk '{ printf "{\"n\":%s,\"pad\":\"%0100d\"}\n", $1 % 9 == 0 || ($1 > 5000 && $1 < 5500) ? "\"x\"" : $1, 0 }' >mixed
+for codec in none zstd; do
+    flotilla topic create $codec --partitions 1 --config value.schema.validation=payload \
+        --config value.schema.subject=counts-value >/dev/null
+    exits 1 "$(grep -c x mixed) of 20000 records were not" produce $codec --file mixed --compression $codec
+    sed -n 's/.*: line \([0-9]*\) was rejected: .*\$\.n.*/\1/p' out | cmp - <(grep -n x mixed | cut -d: -f1) ||
+        fail "the wrong lines were reported"
+    flotilla consume $codec --exit-at-end | cmp - <(grep -v x mixed) || fail "the valid records are not stored in order"
+done
+exits 1 'record 2 was rejected: .*\$\.n.*has not committed.*would fail again' \
+    produce none '{"n":1}' '{"n":"x"}' --transactional-id t
+flotilla consume none --exit-at-end | cmp - <(grep -v x mixed) || fail "a record of the failed transaction is visible"
 
 # ---- settings ----
 

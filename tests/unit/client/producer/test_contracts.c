@@ -109,6 +109,8 @@ static void test_remaining_records_are_stored_once_after_lost_response(void **st
     (void)state;
     broker_on_produce(&p->n.broker, fail_second, &fault);
     producer_send_range(p, 0, 6);
+    producer_await(p, 6, 1000);
+    assert_int_equal(p->n.broker.partitions[0].batches[0].producer_epoch, 1); /* A new sequence. */
     finish(p, 6);
 }
 
