@@ -2,7 +2,8 @@
  *
  * The event loop obtains a unit, which holds a schema and everything that it refers to, and passes it to a
  * worker thread, which compiles it on first use. Units are reference-counted, and stay valid after their
- * schemas are deleted or evicted. Only schema_unit_compile may be called outside the event loop. */
+ * schemas are deleted or evicted. Only schema_unit_compile and schema_unit_memory may be called outside the
+ * event loop. */
 #ifndef SERVICE_SCHEMAS_COMPILER_H
 #define SERVICE_SCHEMAS_COMPILER_H
 
@@ -32,7 +33,7 @@ struct schema_unit *schema_compiler_get(struct schema_compiler *compiler, const 
  * `schema` points to must outlive the unit. */
 struct schema_unit *schema_unit_create(const struct metadata *m, const struct schema_meta *schema);
 void schema_unit_unref(struct schema_unit *unit); /* Accepts NULL. */
-/* Returns the estimated bytes of the unit in compiled form. */
+/* Returns the estimated bytes of the unit in compiled form. The estimate grows with the compilation. */
 size_t schema_unit_memory(const struct schema_unit *unit);
 
 /* Returns a direct or indirect reference, or NULL after the last one. */

@@ -9,7 +9,7 @@
 #include <stdlib.h>
 
 enum {
-    /* A pass obtains no further schema once it has this much, in estimated memory. */
+    /* A pass obtains or compiles no further schema once it has this much, in estimated memory. */
     PASS_BYTES = 16 << 20,
     /* Beyond this many versions in use, only those of the last inspection count. */
     IN_USE_MAX = 8,
@@ -23,9 +23,15 @@ enum {
 };
 
 struct schema_slot {
-    enum { SLOT_IDLE, SLOT_WANTED, SLOT_LOADED, SLOT_DONE } state;
+    enum {
+        SLOT_IDLE,
+        SLOT_WANTED,
+        SLOT_LOADED, /* The slot has its unit, which may not be compiled yet. */
+        SLOT_ACTIVE, /* This pass validates all records of the schema. */
+        SLOT_DONE,
+    } state;
     bool is_used;
-    struct schema_unit *unit; /* While loaded. NULL if the schema exceeds a limit. */
+    struct schema_unit *unit; /* While loaded or active. NULL if the schema exceeds a limit. */
 };
 
 /* A key or value that is not null. */
@@ -117,9 +123,15 @@ static void check_payload(struct inspection *in, const struct datum *d, const st
     slot->is_used = true;
     if (slot->state == SLOT_IDLE)
         slot->state = SLOT_WANTED;
-    if (slot->state != SLOT_LOADED)
-        return;
     struct schema_work work = {0};
+    /* The size of a schema is known only after its compilation, so inspection_load may obtain too many. */
+    if (slot->state == SLOT_LOADED && in->active_bytes < PASS_BYTES) {
+        slot->state = SLOT_ACTIVE;
+        if (slot->unit != NULL && schema_unit_compile(slot->unit, &work.problem) != NULL)
+            in->active_bytes += schema_unit_memory(slot->unit);
+    }
+    if (slot->state != SLOT_ACTIVE)
+        return;
     int status =
         validate(in, allowed->schema->type, slot->unit, d->data + prefix_size, d->size - prefix_size, &work);
     if (status != 0)
@@ -209,17 +221,18 @@ static void unload(struct inspection *in, enum record_part part)
 {
     for (size_t i = 0; in->slots[part] != NULL && i < slot_count(in, part); i++) {
         struct schema_slot *slot = &in->slots[part][i];
-        in->wants_schemas |= slot->state == SLOT_WANTED;
-        if (slot->state == SLOT_LOADED) {
+        if (slot->state == SLOT_LOADED || slot->state == SLOT_ACTIVE) {
             schema_unit_unref(slot->unit);
-            slot->state = SLOT_DONE;
+            slot->state = slot->state == SLOT_LOADED && slot->is_used ? SLOT_WANTED : SLOT_DONE;
         }
+        in->wants_schemas |= slot->state == SLOT_WANTED;
     }
 }
 
 void inspection_end_pass(struct inspection *in)
 {
     in->wants_schemas = false;
+    in->active_bytes = 0;
     for (enum record_part part = 0; part < RECORD_PARTS; part++) {
         if (in->is_first_pass && in->slots[part] != NULL)
             note_use(&in->terms->rules[part], in->slots[part]);

@@ -24,6 +24,7 @@ struct inspection {
     struct schema_slot *slots[RECORD_PARTS]; /* One for each allowed schema, with CONTRACT_PAYLOAD. */
     bool is_first_pass;
     bool wants_schemas;
+    size_t active_bytes; /* The estimated memory of the schemas that this pass has used. */
     int64_t steps_left, steps_spent;
 };
 
