@@ -200,7 +200,8 @@ static bool has_subjects(const struct run_options *o)
 /* Returns true if the run has schemas, as two sevenths of those without a deliberate bug do. */
 static bool has_schemas(const struct run_options *o)
 {
-    const sabotage_mask own = SABOTAGE_BIT(SABOTAGE_SCHEMA_REVISION_IGNORED);
+    const sabotage_mask own =
+        SABOTAGE_BIT(SABOTAGE_SCHEMA_REVISION_IGNORED) | SABOTAGE_BIT(SABOTAGE_STALE_CONTRACT);
     return o->sabotage != 0 || o->guards_off != 0 ? (o->sabotage & own) != 0 : o->seed % 7 < 2;
 }
 

@@ -8,6 +8,7 @@
 #include "node/service/schemas/registry.h"
 #include "proto/contract.h"
 #include "tests/sim/queues/sessions.h"
+#include "tests/sim/schemas/checked_topic.h"
 #include <stdio.h>
 #include <string.h>
 
@@ -39,6 +40,7 @@ struct schema_workload {
     struct subject subjects[SUBJECTS];
     unsigned current;   /* The subject that receives new versions. */
     int32_t ids[MASKS]; /* 0 if the schema has not been seen. */
+    struct checked_topic *topic;
     bool has_ended;
 };
 
@@ -192,7 +194,10 @@ static struct registry_request choose_request(struct schema_workload *w, struct 
 
 void schema_workload_step(struct schema_workload *w)
 {
-    if (w == NULL || w->has_ended || draw(w, STEPS_PER_BURST) != 0)
+    if (w == NULL)
+        return;
+    checked_topic_step(w->topic, w->has_ended);
+    if (w->has_ended || draw(w, STEPS_PER_BURST) != 0)
         return;
     if (w->subjects[w->current].latest >= SYMBOLS - 2 && w->current + 1 < SUBJECTS)
         w->current++;
@@ -221,6 +226,10 @@ bool schema_workload_is_settled(struct schema_workload *w, char *why, size_t why
 {
     if (w == NULL)
         return true;
+    if (!checked_topic_is_settled(w->topic)) {
+        snprintf(why, why_size, "the topic with a contract has pending calls or unread records");
+        return false;
+    }
     for (const struct client *c = w->clients; c < w->clients + CLIENTS; c++) {
         if (has_call(c)) {
             snprintf(why, why_size, "node %u has not completed a call of the schema registry", c->node->id);
@@ -243,6 +252,7 @@ struct schema_workload *schema_workload_create(struct sim_cluster *cluster, stru
     struct schema_workload *w = memory_zalloc(sizeof *w);
     w->cluster = cluster;
     w->history = history;
+    w->topic = checked_topic_create(cluster, history);
     for (unsigned i = 0; i < SUBJECTS; i++)
         snprintf(w->subjects[i].name, NAME_SIZE, "subject-%u", i);
     return w;
