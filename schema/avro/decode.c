@@ -1,4 +1,5 @@
 /* Validates a binary value and writes it as JSON, in one pass. Validation alone allocates nothing. */
+#include "proto/security/base64.h"
 #include "schema/avro/avro.h"
 #include <float.h>
 #include <inttypes.h>
@@ -30,8 +31,7 @@ static const unsigned char *read_bytes(struct avro_walk *w, struct reader *in, s
     return reader_bytes(in, size);
 }
 
-/* Writes UTF-8 text, or else binary data with one code point per byte. */
-static bool write_string(struct avro_walk *w, const unsigned char *data, size_t size, bool is_text)
+static bool write_string(struct avro_walk *w, const unsigned char *data, size_t size)
 {
     if (w->out == NULL)
         return true;
@@ -41,7 +41,7 @@ static bool write_string(struct avro_walk *w, const unsigned char *data, size_t 
         char escape[sizeof "\\u0000"];
         if (data[i] == '"' || data[i] == '\\' || data[i] == '\n')
             snprintf(escape, sizeof escape, "\\%c", data[i] == '\n' ? 'n' : data[i]);
-        else if (data[i] < ' ' || (data[i] > '~' && !is_text))
+        else if (data[i] < ' ')
             snprintf(escape, sizeof escape, "\\u%04x", data[i]);
         else
             continue;
@@ -51,9 +51,21 @@ static bool write_string(struct avro_walk *w, const unsigned char *data, size_t 
     return ok && avro_write(w, data + written, size - written) && avro_write_text(w, "\"");
 }
 
+static bool write_base64(struct avro_walk *w, const unsigned char *data, size_t size)
+{
+    enum { CHUNK = 3 * 16 }; /* A multiple of three needs no padding. */
+    bool ok = avro_write_text(w, "\"");
+    for (size_t at = 0; ok && at < size; at += CHUNK) {
+        char text[BASE64_TEXT_SIZE(CHUNK)];
+        base64_encode(data + at, size - at < CHUNK ? size - at : CHUNK, text);
+        ok = avro_spend(w, 1) && avro_write_text(w, text);
+    }
+    return ok && avro_write_text(w, "\"");
+}
+
 static bool write_name(struct avro_walk *w, const char *name)
 {
-    return w->out == NULL || write_string(w, (const unsigned char *)name, strlen(name), true);
+    return w->out == NULL || write_string(w, (const unsigned char *)name, strlen(name));
 }
 
 static bool write_integer(struct avro_walk *w, int64_t value)
@@ -110,7 +122,7 @@ static bool decode_boolean(struct avro_walk *w, struct reader *in)
 static bool decode_bytes(struct avro_walk *w, struct reader *in, size_t size)
 {
     const unsigned char *data = read_bytes(w, in, size);
-    return data != NULL && write_string(w, data, size, false);
+    return data != NULL && (w->out == NULL || write_base64(w, data, size));
 }
 
 /* Sets `text` to the string, which stays in the payload. */
@@ -125,7 +137,7 @@ static bool decode_string(struct avro_walk *w, struct reader *in, struct avro_se
     if (avro_utf8_span(data, (size_t)size) != (size_t)size)
         return avro_reject(w, "the string is not valid UTF-8");
     *text = (struct avro_segment){(const char *)data, (size_t)size};
-    return write_string(w, data, (size_t)size, true);
+    return write_string(w, data, (size_t)size);
 }
 
 static bool decode_record(struct avro_walk *w, const struct avro_type *type, struct reader *in)

@@ -1,4 +1,5 @@
 /* Checks a JSON value against a type and writes it in binary. */
+#include "proto/security/base64.h"
 #include "schema/avro/avro.h"
 #include <inttypes.h>
 #include <math.h>
@@ -108,24 +109,46 @@ static bool encode_real(struct avro_walk *w, const struct avro_type *type, const
     return avro_write(w, data, sizeof(float));
 }
 
-/* Writes one byte per code point. The text is valid UTF-8, in which U+0080 to U+00FF start with C2 or C3. */
-static bool encode_bytes(struct avro_walk *w, const struct avro_type *type, const json_t *value)
+/* Returns the number of bytes, one per code point, or -1. The text is valid UTF-8, in which U+0080 to U+00FF
+ * start with C2 or C3. */
+static ssize_t latin1_decode(const unsigned char *text, size_t length, unsigned char *out)
 {
-    const unsigned char *text = (const unsigned char *)json_string_value(value);
-    size_t size = 0, length = json_string_length(value);
-    for (size_t i = 0; i < length; i += text[i] < 0x80 ? 1 : 2, size++)
-        if (text[i] > 0xc3)
-            return avro_reject(w, "expected %s, but found a character above U+00FF", type->name);
+    ssize_t size = 0;
+    for (size_t i = 0; i < length; i++) {
+        unsigned char byte = text[i];
+        if (byte > 0xc3)
+            return -1;
+        out[size++] = byte < 0x80 ? byte : (unsigned char)(byte << 6 | (text[++i] & 0x3f));
+    }
+    return size;
+}
+
+static bool write_bytes(struct avro_walk *w, const struct avro_type *type, const void *data, size_t size)
+{
     if (type->kind == AVRO_FIXED && size != type->fixed_size)
         return avro_reject(w, "%s has %zu bytes, not %zu", type->name, type->fixed_size, size);
-    bool ok = avro_spend(w, size / 8) &&
-              (type->kind == AVRO_FIXED || type->is_unframed || write_long(w, (int64_t)size));
-    for (size_t i = 0; ok && i < length; i++) {
-        unsigned char byte = text[i];
-        if (byte >= 0x80)
-            byte = (unsigned char)(byte << 6 | (text[++i] & 0x3f));
-        ok = avro_write(w, &byte, 1);
-    }
+    return type->kind == AVRO_FIXED || type->is_unframed ? avro_write(w, data, size)
+                                                         : write_string(w, data, size);
+}
+
+/* Data is in base64, as in Protobuf's JSON, so that it survives a translation. The specification defines the
+ * form of a default. */
+static bool encode_bytes(struct avro_walk *w, const struct avro_type *type, const json_t *value,
+                         bool is_default)
+{
+    const char *text = json_string_value(value);
+    size_t length = json_string_length(value);
+    if (!avro_spend(w, length / 8))
+        return false;
+    unsigned char *data = malloc(length + 1);
+    if (data == NULL)
+        return avro_check_memory(w, false);
+    ssize_t size = is_default ? latin1_decode((const unsigned char *)text, length, data)
+                              : base64_decode(text, length, data, length);
+    bool ok = size >= 0 ? write_bytes(w, type, data, (size_t)size)
+                        : avro_reject(w, "expected %s in %s", type->name,
+                                      is_default ? "characters up to U+00FF" : "base64");
+    free(data);
     return ok;
 }
 
@@ -285,7 +308,7 @@ bool avro_encode(struct avro_walk *w, const struct avro_type *type, json_t *valu
         return encode_real(w, type, value);
     case AVRO_BYTES:
     case AVRO_FIXED:
-        return encode_bytes(w, type, value);
+        return encode_bytes(w, type, value, is_default);
     case AVRO_STRING:
         return write_string(w, json_string_value(value), json_string_length(value));
     case AVRO_RECORD:

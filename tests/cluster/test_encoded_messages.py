@@ -82,6 +82,17 @@ def check_produce(c):
     assert "needs --schema" in run(c, "produce", "keyed", "--message-type", "Line", status=2)
 
 
+def check_bytes_survive_translation(c):
+    register(c, "blob-avro", "avro", '{"type": "record", "name": "Blob", "fields": [{"name": "data", "type": "bytes"}]}')
+    register(c, "blob-protobuf", "protobuf", 'syntax = "proto3"; message Blob { bytes data = 1; }')
+    create(c, "blobs", "blob-avro", "blob-protobuf")
+    data = bytes(range(256))
+    c.tool("produce", "blobs", "--schema", "blob-protobuf", json.dumps({"data": base64.b64encode(data).decode()}))
+    for source, target in ("blobs", "blob-avro"), ("blob-avro", "blob-protobuf"):
+        run(c, *pipe(c, target, source, f"{{translate: {{schema: {target}}}}}"))
+        assert [bytes_of(record)[-len(data):] for record in read(c, target)] == [data]
+
+
 def check_consume(c):
     create(c, "mixed")
     values = [GOOD, TRUNCATED, UNKNOWN, line(2).encode()]

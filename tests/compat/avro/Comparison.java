@@ -74,9 +74,10 @@ public final class Comparison {
             require(matches(again, JSON.readTree(json)), datum + " returns as " + again);
             counts.merge("plain round trips", 1, Integer::sum);
         }
-        // A wrapper may also be a valid map. Java writes no JSON for a record that contains no values.
+        // A wrapper may also be a valid map. Java writes no JSON for a record that contains no values, and no base64.
         byte[] wrapped = write(schema, datum, encoders.jsonEncoder(schema, out), out);
-        if (wrapped.length > 0 && !hasUnion(schema, 1, Set.of(Schema.Type.MAP), new HashSet<>())) {
+        boolean hasBytes = schema.toString().matches(".*\"(bytes|fixed)\".*");
+        if (wrapped.length > 0 && !hasBytes && !hasUnion(schema, 1, Set.of(Schema.Type.MAP), new HashSet<>())) {
             require(Arrays.equals(binary, call(ENCODE, schema, wrapped)), "Avro's JSON encoding changes " + datum);
             counts.merge("wrapped round trips", 1, Integer::sum);
         }
@@ -111,7 +112,7 @@ public final class Comparison {
         if (datum instanceof GenericFixed fixed)
             return matches(ByteBuffer.wrap(fixed.bytes()), json);
         if (datum instanceof ByteBuffer bytes)
-            return matches(ISO_8859_1.decode(bytes.duplicate()), json);
+            return matches(ISO_8859_1.decode(Base64.getEncoder().encode(bytes.duplicate())), json);
         if (datum instanceof CharSequence || datum instanceof GenericEnumSymbol)
             return datum.toString().equals(json.textValue());
         if (datum instanceof Float real)

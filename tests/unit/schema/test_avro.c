@@ -199,8 +199,10 @@ static void test_values_convert_in_both_directions(void **state)
     assert_converts("'float'", "'-Infinity'", DATA("\0\0\x80\xff"));
     assert_converts("'double'", "-0.0", DATA("\0\0\0\0\0\0\0\x80"));
     assert_converts("'string'", "'ö\\n\\u0000😀'", DATA("\x10ö\n\0😀"));
-    assert_converts("['bytes']", "'\\u00ff'", DATA("\0\2\xff"));
-    assert_converts("'bytes'", "'raw'", DATA("raw"));
+    assert_converts("['bytes']", "'/w=='", DATA("\0\2\xff"));
+    assert_converts("['bytes']", "''", DATA("\0\0"));
+    assert_int_equal(encode(RECORD("R", FIELD("f", "'bytes','default':'aÿ'")), "{}", DATA("\4a\xff")), 0);
+    assert_converts("'bytes'", "'cmF3'", DATA("raw"));
     assert_converts("'other.Imported'", "{'id':1}", DATA("\2"));
     assert_converts(ORDER("'int'"), "{'lines':[null,{'n':-1}]}", DATA("\4\0\2\1\0"));
     assert_int_equal(decode(ARRAY("'int'"), DATA("\1\2\2\2\4\0"), "[1,2]"), 0);
@@ -251,8 +253,8 @@ static void test_invalid_json_is_rejected_with_its_path(void **state)
     assert_invalid(encode("'long'", "'1x'", DATA("")), "$", "a string");
     assert_invalid(encode("'long'", "1.5", DATA("")), "$", "integer");
     assert_invalid(encode("'float'", "1e39", DATA("")), "$", "range");
-    assert_invalid(encode(FIXED("2"), "'ö'", DATA("")), "$", "2 bytes");
-    assert_invalid(encode("'bytes'", "'€'", DATA("")), "$", "U+00FF");
+    assert_invalid(encode(FIXED("2"), "'9g=='", DATA("")), "$", "2 bytes");
+    assert_invalid(encode("'bytes'", "'€'", DATA("")), "$", "base64");
 }
 
 static void test_comparison_names_the_field_and_the_rule(void **state)
