@@ -13,7 +13,7 @@ sed "s/flotilla local start/& ${PORT_BASE:+--port-base $PORT_BASE}/" "$root/docs
 eval "$(flotilla local env --dir queues)"
 
 declare -A pids
-for guide in "$root"/docs/queues/*.md "$root/docs/how-to/share-groups.md"; do
+for guide in "$root"/docs/queues/*.md "$root"/docs/how-to/{share-groups,schemas}.md; do
     name=$(basename "$guide")
     [ "$name" != README.md ] || continue
     timeout 120 "$run_markdown" <"$guide" >"$name.out" 2>&1 &
