@@ -3,7 +3,6 @@
 #include "proto/crc32c.h"
 #include "proto/error.h"
 #include "proto/record.h"
-#include "proto/record_visitor.h"
 #include <stdio.h>
 
 enum {

@@ -12,7 +12,7 @@
 #ifndef PARTITION_RECORD_CHECK_H
 #define PARTITION_RECORD_CHECK_H
 
-#include "proto/record_visitor.h"
+#include "proto/record.h"
 
 enum { RECORD_CHECK_PENDING = 1 };
 

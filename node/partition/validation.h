@@ -14,7 +14,7 @@
 
 #include "node/base/buf.h"
 #include "node/cluster/metadata/topic_config.h"
-#include "proto/record_visitor.h"
+#include "proto/record.h"
 
 struct validation_options {
     struct topic_config config;
