@@ -1,5 +1,5 @@
-/* Parses one record within a batch. Private to batch*.c, queue/message.c and the cleaner's thinner.c. The
- * encoding is:
+/* Parses one record within a batch. Only batch*.c, queue/message.c and the cleaner's thinner.c call the
+ * parser; other modules receive its result through a record_visitor. The encoding is:
  *
  *    length          varint   size of the remaining fields
  *    attributes      int8     unused
