@@ -48,7 +48,9 @@ struct avro_type {
     json_t *member_indexes;          /* By name. */
     const struct avro_type *element; /* Of an array or a map. */
     size_t fixed_size;
-    bool is_unframed; /* Confluent's serializers omit the length if the whole schema is "bytes". */
+    size_t precision, scale; /* Of a decimal. The precision of other types is 0. */
+    bool is_ambiguous;       /* The plain JSON of a union's value would not identify its branch. */
+    bool is_unframed;        /* Confluent's serializers omit the length if the whole schema is "bytes". */
 };
 
 struct avro_schema {
@@ -93,5 +95,16 @@ bool avro_decode(struct avro_walk *w, const struct avro_type *type, struct reade
 /* Writes a value in binary. In a default, a union's value is never wrapped and takes the first valid branch.
  */
 bool avro_encode(struct avro_walk *w, const struct avro_type *type, json_t *value, bool is_default);
+
+enum { AVRO_DECIMAL_SIZE_MAX = 512 };
+
+/* Sets the precision and the scale of a decimal. The specification demands that an invalid one is ignored. */
+void avro_decimal_parse(struct avro_type *type);
+/* Writes the bytes of a decimal as JSON. */
+bool avro_decimal_decode(struct avro_walk *w, const struct avro_type *type, const unsigned char *data,
+                         size_t size);
+/* Converts a string or a number to the bytes of a decimal. Rejects a value that it would have to round. */
+bool avro_decimal_encode(struct avro_walk *w, const struct avro_type *type, const json_t *value,
+                         unsigned char data[AVRO_DECIMAL_SIZE_MAX], size_t *size);
 
 #endif

@@ -119,10 +119,12 @@ static bool decode_boolean(struct avro_walk *w, struct reader *in)
     return byte != NULL && avro_write_text(w, *byte ? "true" : "false");
 }
 
-static bool decode_bytes(struct avro_walk *w, struct reader *in, size_t size)
+static bool decode_bytes(struct avro_walk *w, const struct avro_type *type, struct reader *in, size_t size)
 {
     const unsigned char *data = read_bytes(w, in, size);
-    return data != NULL && (w->out == NULL || write_base64(w, data, size));
+    if (data == NULL || w->out == NULL)
+        return data != NULL;
+    return type->precision > 0 ? avro_decimal_decode(w, type, data, size) : write_base64(w, data, size);
 }
 
 /* Sets `text` to the string, which stays in the payload. */
@@ -181,6 +183,15 @@ static bool decode_blocks(struct avro_walk *w, const struct avro_type *type, str
     }
 }
 
+static bool decode_branch(struct avro_walk *w, const struct avro_type *type, const struct avro_type *branch,
+                          struct reader *in)
+{
+    if (!type->is_ambiguous || branch->kind == AVRO_NULL)
+        return avro_decode(w, branch, in);
+    return avro_write_text(w, "{") && write_name(w, branch->name) && avro_write_text(w, ":") &&
+           avro_decode(w, branch, in) && avro_write_text(w, "}");
+}
+
 bool avro_decode(struct avro_walk *w, const struct avro_type *type, struct reader *in)
 {
     int64_t n, last = (int64_t)type->member_count - 1;
@@ -198,8 +209,8 @@ bool avro_decode(struct avro_walk *w, const struct avro_type *type, struct reade
         return decode_real(w, in, type->kind == AVRO_FLOAT);
     case AVRO_BYTES:
         if (type->is_unframed)
-            return decode_bytes(w, in, reader_left(in));
-        return read_ranged(w, in, "length", 0, INT32_MAX, &n) && decode_bytes(w, in, (size_t)n);
+            return decode_bytes(w, type, in, reader_left(in));
+        return read_ranged(w, in, "length", 0, INT32_MAX, &n) && decode_bytes(w, type, in, (size_t)n);
     case AVRO_STRING:
         return decode_string(w, in, &(struct avro_segment){0});
     case AVRO_RECORD:
@@ -207,13 +218,14 @@ bool avro_decode(struct avro_walk *w, const struct avro_type *type, struct reade
     case AVRO_ENUM:
         return read_ranged(w, in, "enum index", 0, last, &n) && write_name(w, type->members[n].name);
     case AVRO_FIXED:
-        return decode_bytes(w, in, type->fixed_size);
+        return decode_bytes(w, type, in, type->fixed_size);
     case AVRO_ARRAY:
         return avro_write_text(w, "[") && decode_blocks(w, type, in) && avro_write_text(w, "]");
     case AVRO_MAP:
         return avro_write_text(w, "{") && decode_blocks(w, type, in) && avro_write_text(w, "}");
     case AVRO_UNION:
-        return read_ranged(w, in, "union index", 0, last, &n) && avro_decode(w, type->members[n].type, in);
+        return read_ranged(w, in, "union index", 0, last, &n) &&
+               decode_branch(w, type, type->members[n].type, in);
     }
     abort();
 }

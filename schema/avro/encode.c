@@ -5,12 +5,12 @@
 #include <math.h>
 #include <stdlib.h>
 
-/* How well a kind suits the JSON type of a value. A union tries its branches in this order. */
+/* How well a type suits the JSON type of a value. A union tries its branches in this order. */
 enum fit { FIT_EXACT, FIT_CONVERTED, FIT_ROUNDED, FIT_NONE };
 
-static enum fit fit_of(enum avro_kind kind, const json_t *value)
+static enum fit fit_of(const struct avro_type *type, const json_t *value)
 {
-    switch (kind) {
+    switch (type->kind) {
     case AVRO_NULL:
         return json_is_null(value) ? FIT_EXACT : FIT_NONE;
     case AVRO_BOOLEAN:
@@ -34,7 +34,9 @@ static enum fit fit_of(enum avro_kind kind, const json_t *value)
         return json_is_string(value) ? FIT_EXACT : FIT_NONE;
     case AVRO_BYTES:
     case AVRO_FIXED:
-        return json_is_string(value) ? FIT_CONVERTED : FIT_NONE;
+        return json_is_string(value)                          ? FIT_CONVERTED
+               : json_is_number(value) && type->precision > 0 ? FIT_ROUNDED
+                                                              : FIT_NONE;
     case AVRO_RECORD:
     case AVRO_MAP:
         return json_is_object(value) ? FIT_EXACT : FIT_NONE;
@@ -152,6 +154,13 @@ static bool encode_bytes(struct avro_walk *w, const struct avro_type *type, cons
     return ok;
 }
 
+static bool encode_decimal(struct avro_walk *w, const struct avro_type *type, const json_t *value)
+{
+    unsigned char data[AVRO_DECIMAL_SIZE_MAX];
+    size_t size;
+    return avro_decimal_encode(w, type, value, data, &size) && write_bytes(w, type, data, size);
+}
+
 static bool encode_enum(struct avro_walk *w, const struct avro_type *type, const json_t *value)
 {
     const char *name = json_string_value(value);
@@ -243,16 +252,33 @@ static bool try_branch(struct avro_walk *w, struct search *s, const struct avro_
     return false;
 }
 
+/* Fails the walk if a later branch also accepts an object, since a guess could change the type of an event.
+ */
+static void check_unique(struct avro_walk *w, struct search *s, const struct avro_member *chosen,
+                         json_t *value)
+{
+    if (w->status != 0 || s->is_default || !s->type->is_ambiguous || !json_is_object(value))
+        return;
+    const struct avro_member *other = chosen + 1, *end = s->type->members + s->type->member_count;
+    while (other < end && !try_branch(w, s, other, value))
+        other++;
+    if (other < end && w->status == 0)
+        avro_reject(w, "the value fits both %s and %s; name the branch, as in {\"%s\": ...}", chosen->name,
+                    other->name, chosen->name);
+}
+
 static bool try_plain(struct avro_walk *w, struct search *s, json_t *value)
 {
     for (enum fit wanted = FIT_EXACT; wanted < FIT_NONE; wanted++) {
         for (size_t i = 0; i < s->type->member_count; i++) {
             const struct avro_member *branch = &s->type->members[i];
-            enum fit fit = fit_of(branch->type->kind, value);
+            enum fit fit = fit_of(branch->type, value);
             if (s->is_default && fit != FIT_NONE)
                 fit = FIT_EXACT;
-            if (!avro_spend(w, 1) || (fit == wanted && try_branch(w, s, branch, value)))
+            if (!avro_spend(w, 1) || (fit == wanted && try_branch(w, s, branch, value))) {
+                check_unique(w, s, branch, value);
                 return true;
+            }
         }
     }
     return false;
@@ -276,8 +302,9 @@ static bool try_wrapped(struct avro_walk *w, struct search *s, json_t *value)
 static bool encode_union(struct avro_walk *w, const struct avro_type *type, json_t *value, bool is_default)
 {
     struct search s = {.type = type, .is_default = is_default};
-    /* The plain form comes first, so that a decoded map is never mistaken for a wrapper. */
-    if (try_plain(w, &s, value) || try_wrapped(w, &s, value))
+    /* The form that the decoder writes comes first, because a wrapper can also be a valid map. */
+    if (type->is_ambiguous ? try_wrapped(w, &s, value) || try_plain(w, &s, value)
+                           : try_plain(w, &s, value) || try_wrapped(w, &s, value))
         return w->status == 0;
     if (!s.has_problem)
         return reject_type(w, "one of the union's types", value);
@@ -291,7 +318,7 @@ bool avro_encode(struct avro_walk *w, const struct avro_type *type, json_t *valu
 {
     if (!avro_spend(w, json_string_length(value) / AVRO_BYTES_PER_STEP))
         return false;
-    if (fit_of(type->kind, value) == FIT_NONE)
+    if (fit_of(type, value) == FIT_NONE)
         return reject_type(w, type->name, value);
     switch (type->kind) {
     case AVRO_NULL:
@@ -308,7 +335,10 @@ bool avro_encode(struct avro_walk *w, const struct avro_type *type, json_t *valu
         return encode_real(w, type, value);
     case AVRO_BYTES:
     case AVRO_FIXED:
-        return encode_bytes(w, type, value, is_default);
+        if (type->precision > 0 && !is_default)
+            return encode_decimal(w, type, value);
+        return json_is_string(value) ? encode_bytes(w, type, value, is_default)
+                                     : reject_type(w, type->name, value);
     case AVRO_STRING:
         return write_string(w, json_string_value(value), json_string_length(value));
     case AVRO_RECORD:

@@ -85,7 +85,7 @@ static int from_json(const void *schema, const char *type, const char *json, siz
     json_t *value = NULL;
     if (type != NULL)
         avro_reject(&w, "only a Protobuf schema has message types to choose from");
-    else if ((value = avro_load_json(&w, json, size)) != NULL)
+    else if ((value = avro_load_json(&w, json, size, JSON_REJECT_DUPLICATES)) != NULL)
         avro_encode(&w, root_of(schema), value, false);
     json_decref(value);
     return avro_walk_finish(&w);

@@ -12,6 +12,7 @@ struct parser {
     struct avro_walk *walk;
     struct avro_schema *schema;
     struct bytes named;    /* Pointers to the named types. */
+    struct bytes unions;   /* Pointers to the unions. */
     json_t *named_indexes; /* By full name. */
 };
 
@@ -219,6 +220,7 @@ static bool parse_size(struct parser *p, struct avro_type *type, const json_t *s
     if (!json_is_integer(size) || json_integer_value(size) < 0 || json_integer_value(size) > INT32_MAX)
         return avro_reject(p->walk, "the size of %s must be an integer from 0 to %d", type->name, INT32_MAX);
     type->fixed_size = (size_t)json_integer_value(size);
+    avro_decimal_parse(type);
     return true;
 }
 
@@ -234,7 +236,11 @@ static bool parse_attributes(struct parser *p, struct avro_type *type, const str
                parse_members(p, type, json_object_get(json, "symbols"), "symbol", parse_symbol, type);
     case AVRO_FIXED:
         return define_name(p, type, scope) && parse_size(p, type, json_object_get(json, "size"));
+    case AVRO_BYTES:
+        avro_decimal_parse(type);
+        return true;
     case AVRO_UNION:
+        bytes_append(&p->unions, &type, sizeof type);
         return parse_members(p, type, json, "union branch", parse_branch, scope);
     case AVRO_ARRAY:
     case AVRO_MAP:
@@ -314,13 +320,49 @@ static bool parse_source(struct parser *p, const struct schema_source *source)
     if (source->size > SCHEMA_TEXT_MAX)
         return avro_fail(p->walk, ERR_TOO_LARGE, "the schema is larger than %d bytes", SCHEMA_TEXT_MAX);
     size_t checked = p->schema->imported_count = json_object_size(p->named_indexes);
-    json_t *json = avro_load_json(p->walk, source->text, source->size);
+    json_t *json = avro_load_json(p->walk, source->text, source->size, 0);
     struct avro_type *root = json != NULL && keep(p, json) ? parse_type(p, json, NULL) : NULL;
     if (root == NULL)
         return false;
     root->is_unframed = root->kind == AVRO_BYTES;
     p->schema->root = root;
     return check_defaults(p->walk, root, &checked);
+}
+
+static bool is_text(enum avro_kind kind)
+{
+    return kind == AVRO_STRING || kind == AVRO_ENUM || kind == AVRO_BYTES || kind == AVRO_FIXED;
+}
+
+/* Returns true if `other` may accept the JSON of `type`. Of two records, only the field names count. */
+static bool resembles(struct avro_walk *w, const struct avro_type *type, const struct avro_type *other)
+{
+    if (type->kind != AVRO_RECORD)
+        return is_text(type->kind) && is_text(other->kind);
+    if (other->kind != AVRO_RECORD)
+        return other->kind == AVRO_MAP;
+    size_t shared = 0;
+    for (size_t i = 0; i < other->member_count; i++) {
+        const struct avro_member *field = &other->members[i];
+        size_t size = strlen(field->name);
+        if (!avro_spend(w, 1 + size / AVRO_BYTES_PER_STEP))
+            return false;
+        if (avro_member_find(type, field->name, size) != NULL)
+            shared++;
+        else if (json_object_get(field->definition, "default") == NULL)
+            return false;
+    }
+    return shared == type->member_count;
+}
+
+/* Runs after parsing, because a branch can be a record that encloses its union. */
+static bool find_ambiguity(struct avro_walk *w, struct avro_type *type)
+{
+    for (size_t i = 0; !type->is_ambiguous && i < type->member_count && avro_spend(w, type->member_count);
+         i++)
+        for (size_t k = 0; !type->is_ambiguous && k < type->member_count; k++)
+            type->is_ambiguous = i != k && resembles(w, type->members[i].type, type->members[k].type);
+    return w->status == 0;
 }
 
 /* Schemas may refer to the same one under different names. */
@@ -338,11 +380,16 @@ bool avro_parse(struct avro_walk *w, struct avro_schema *schema, const struct sc
 {
     struct parser p = {.walk = w, .schema = schema, .named_indexes = json_object()};
     bytes_init(&p.named);
+    bytes_init(&p.unions);
     bool ok = count > 0 || avro_reject(w, "the schema is missing");
     for (size_t i = 0; ok && i < count; i++)
         if (i == count - 1 || !repeats_earlier(sources, i))
             ok = parse_source(&p, &sources[i]);
+    struct avro_type **unions = (struct avro_type **)p.unions.data;
+    for (size_t i = 0; ok && i < p.unions.size / sizeof *unions; i++)
+        ok = find_ambiguity(w, unions[i]);
     json_decref(p.named_indexes);
+    bytes_close(&p.unions);
     bytes_close(&p.named);
     return ok;
 }

@@ -125,12 +125,12 @@ bool avro_write_text(struct avro_walk *w, const char *text)
     return w->out == NULL || avro_write(w, text, strlen(text));
 }
 
-json_t *avro_load_json(struct avro_walk *w, const char *text, size_t size)
+json_t *avro_load_json(struct avro_walk *w, const char *text, size_t size, size_t flags)
 {
     if (!avro_spend(w, size))
         return NULL;
     json_error_t error;
-    json_t *json = json_loadb(size > 0 ? text : "", size, JSON_DECODE_ANY | JSON_ALLOW_NUL, &error);
+    json_t *json = json_loadb(size > 0 ? text : "", size, flags | JSON_DECODE_ANY | JSON_ALLOW_NUL, &error);
     if (json == NULL)
         avro_fail(w,
                   json_error_code(&error) == json_error_stack_overflow ? ERR_TOO_LARGE : ERR_INVALID_ARGUMENT,

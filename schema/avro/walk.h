@@ -47,8 +47,8 @@ bool avro_leave(struct avro_walk *w, bool result);
 
 bool avro_write(struct avro_walk *w, const void *data, size_t size);
 bool avro_write_text(struct avro_walk *w, const char *text);
-/* Parses JSON. The caller owns the result. */
-json_t *avro_load_json(struct avro_walk *w, const char *text, size_t size);
+/* Parses JSON with additional flags of json_loadb. The caller owns the result. */
+json_t *avro_load_json(struct avro_walk *w, const char *text, size_t size, size_t flags);
 
 /* Returns the size of the longest prefix that is valid UTF-8 (RFC 3629). */
 size_t avro_utf8_span(const unsigned char *text, size_t size);

@@ -63,56 +63,58 @@ public final class Comparison {
         byte[] binary = write(schema, datum, encoders.binaryEncoder(out, null), out);
         byte[] blocks = write(schema, datum, encoders.blockingBinaryEncoder(out, null), out);
         byte[] json = call(DECODE, schema, binary);
-        require(matches(datum, JSON.readTree(json)), datum + " is decoded as " + new String(json, UTF_8));
+        require(matches(schema, datum, JSON.readTree(json)), datum + " is decoded as " + new String(json, UTF_8));
         require(Arrays.equals(json, call(DECODE, schema, blocks)), "blocks with sizes change " + datum);
-        // Plain JSON preserves the value of a union, but not always its branch.
         Decoder encoded = DecoderFactory.get().binaryDecoder(call(ENCODE, schema, json), null);
         Object again = new GenericDatumReader<>(schema, schema, new GenericData().setFastReaderEnabled(false)).read(null, encoded);
-        counts.merge("decoded values", 1, Integer::sum);
-        // An object may fit another record or map, with other defaults and numeric types.
-        if (!hasUnion(schema, 2, Set.of(Schema.Type.RECORD, Schema.Type.MAP), new HashSet<>())) {
-            require(matches(again, JSON.readTree(json)), datum + " returns as " + again);
-            counts.merge("plain round trips", 1, Integer::sum);
-        }
+        require(matches(schema, again, JSON.readTree(json)), datum + " returns as " + again);
+        counts.merge("round trips", 1, Integer::sum);
         // A wrapper may also be a valid map. Java writes no JSON for a record that contains no values, and no base64.
         byte[] wrapped = write(schema, datum, encoders.jsonEncoder(schema, out), out);
         boolean hasBytes = schema.toString().matches(".*\"(bytes|fixed)\".*");
-        if (wrapped.length > 0 && !hasBytes && !hasUnion(schema, 1, Set.of(Schema.Type.MAP), new HashSet<>())) {
+        if (wrapped.length > 0 && !hasBytes && !hasUnionWithMap(schema, new HashSet<>())) {
             require(Arrays.equals(binary, call(ENCODE, schema, wrapped)), "Avro's JSON encoding changes " + datum);
             counts.merge("wrapped round trips", 1, Integer::sum);
         }
     }
 
-    /** Returns whether some union has at least `count` branches of these kinds. */
-    private static boolean hasUnion(Schema schema, int count, Set<Schema.Type> kinds, Set<String> seen) {
+    private static boolean hasUnionWithMap(Schema schema, Set<String> seen) {
         return switch (schema.getType()) {
             case RECORD -> seen.add(schema.getFullName())
-                    && schema.getFields().stream().anyMatch(f -> hasUnion(f.schema(), count, kinds, seen));
-            case ARRAY -> hasUnion(schema.getElementType(), count, kinds, seen);
-            case MAP -> hasUnion(schema.getValueType(), count, kinds, seen);
-            case UNION -> schema.getTypes().stream().filter(t -> kinds.contains(t.getType())).count() >= count
-                    || schema.getTypes().stream().anyMatch(t -> hasUnion(t, count, kinds, seen));
+                    && schema.getFields().stream().anyMatch(f -> hasUnionWithMap(f.schema(), seen));
+            case ARRAY -> hasUnionWithMap(schema.getElementType(), seen);
+            case MAP -> hasUnionWithMap(schema.getValueType(), seen);
+            case UNION -> schema.getTypes().stream().anyMatch(t -> t.getType() == Schema.Type.MAP)
+                    || schema.getTypes().stream().anyMatch(t -> hasUnionWithMap(t, seen));
             default -> false;
         };
     }
 
-    private static boolean matches(Object datum, JsonNode json) {
+    private static boolean matches(Schema schema, Object datum, JsonNode json) {
+        if (schema.isUnion()) {
+            Schema branch = schema.getTypes().get(GenericData.get().resolveUnion(schema, datum));
+            return matches(branch, datum, json) || json.size() == 1 && matches(branch, datum, json.path(branch.getFullName()));
+        }
+        if (schema.getLogicalType() instanceof LogicalTypes.Decimal decimal && datum instanceof ByteBuffer bytes) {
+            ByteBuffer unscaled = bytes.hasRemaining() ? bytes.duplicate() : ByteBuffer.allocate(1);
+            return new Conversions.DecimalConversion().fromBytes(unscaled, schema, decimal).toPlainString().equals(json.textValue());
+        }
         if (datum instanceof GenericRecord record) {
             List<Schema.Field> fields = record.getSchema().getFields();
             return json.isObject() && json.size() == fields.size()
-                    && fields.stream().allMatch(f -> matches(record.get(f.pos()), json.path(f.name())));
+                    && fields.stream().allMatch(f -> matches(f.schema(), record.get(f.pos()), json.path(f.name())));
         }
         if (datum instanceof Map<?, ?> map)
             return json.isObject() && json.size() == map.size()
-                    && map.keySet().stream().allMatch(key -> matches(map.get(key), json.path(key.toString())));
+                    && map.keySet().stream().allMatch(key -> matches(schema.getValueType(), map.get(key), json.path(key.toString())));
         if (datum instanceof List<?> list) {
             Iterator<JsonNode> elements = json.elements();
-            return json.isArray() && json.size() == list.size() && list.stream().allMatch(e -> matches(e, elements.next()));
+            return json.isArray() && json.size() == list.size() && list.stream().allMatch(e -> matches(schema.getElementType(), e, elements.next()));
         }
         if (datum instanceof GenericFixed fixed)
-            return matches(ByteBuffer.wrap(fixed.bytes()), json);
+            return matches(schema, ByteBuffer.wrap(fixed.bytes()), json);
         if (datum instanceof ByteBuffer bytes)
-            return matches(ISO_8859_1.decode(Base64.getEncoder().encode(bytes.duplicate())), json);
+            return matches(schema, ISO_8859_1.decode(Base64.getEncoder().encode(bytes.duplicate())), json);
         if (datum instanceof CharSequence || datum instanceof GenericEnumSymbol)
             return datum.toString().equals(json.textValue());
         if (datum instanceof Float real)

@@ -62,7 +62,7 @@ final class Generator {
         }
         Schema schema = Schema.create(type);
         if (type == Type.BYTES && choose(plan, 2) == 0)
-            LogicalTypes.decimal(4 + choose(plan, 2), choose(plan, 3)).addToSchema(schema);
+            LogicalTypes.decimal(100 + choose(plan, 2), choose(plan, 3)).addToSchema(schema);
         if (type == Type.LONG && choose(plan, 2) == 0)
             (choose(plan, 2) == 0 ? LogicalTypes.timestampMillis() : LogicalTypes.timeMicros()).addToSchema(schema);
         return schema;

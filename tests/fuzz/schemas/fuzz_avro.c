@@ -38,6 +38,23 @@ static void check_print(const void *schema)
     bytes_close(&second);
 }
 
+/* A payload may have a zero in a map's key, or repeat a key. */
+static bool is_only_valid_in_binary(const char *problem)
+{
+    return strstr(problem, "NUL byte in object key") != NULL ||
+           strstr(problem, "duplicate object key") != NULL;
+}
+
+/* A payload may exceed the precision of a decimal, and a union may then report another branch's problem. */
+static bool has_decimal(const void *schema)
+{
+    struct bytes text = {0};
+    schema_avro.print(schema, &text);
+    bool is_found = memmem(text.data, text.size, "decimal", strlen("decimal")) != NULL;
+    bytes_close(&text);
+    return is_found;
+}
+
 static int check_payload(const void *schema, const void *payload, size_t size)
 {
     struct bytes json = {0}, again = {0};
@@ -48,7 +65,7 @@ static int check_payload(const void *schema, const void *payload, size_t size)
     struct schema_work *work = WORK;
     if (status == 0 && schema_avro.from_json(schema, NULL, (char *)json.data, json.size, &again, work) ==
                            ERR_INVALID_ARGUMENT)
-        ASSERT(strstr(work->problem.message, "NUL byte in object key") != NULL); /* A limit of jansson. */
+        ASSERT(is_only_valid_in_binary(work->problem.message) || has_decimal(schema));
     bytes_close(&json);
     bytes_close(&again);
     return status;

@@ -223,6 +223,52 @@ static void test_union_takes_the_best_branch_unless_wrapped_or_default(void **st
                      0);
 }
 
+#define EVENT(name, more) RECORD(name, FIELD("id", "'int'") more)
+static void test_ambiguous_union_keeps_its_branch(void **state)
+{
+    (void)state;
+    const char *events = "['null'," EVENT("Created", "") "," EVENT("Deleted", "") "]";
+    assert_converts(events, "{'Deleted':{'id':1}}", DATA("\4\2"));
+    assert_converts(events, "null", DATA("\0"));
+    assert_invalid(encode(events, "{'id':1}", DATA("")), "$", "both Created and Deleted");
+    const char *optional = "[" EVENT("A", "," FIELD("n", "'int','default':0")) "," EVENT("B", "") "]";
+    assert_converts(optional, "{'B':{'id':1}}", DATA("\2\2"));
+    assert_int_equal(encode(optional, "{'id':1,'n':1}", DATA("\0\2\2")), 0);
+    assert_converts("[" EVENT("A", "," FIELD("n", "'int'")) "," EVENT("B", "") "]", "{'id':1}", DATA("\2\2"));
+    assert_converts("[" MAP("'int'") "," EVENT("B", "") "]", "{'B':{'id':1}}", DATA("\2\2"));
+    assert_converts("['string','bytes'," MAP("'string'") "]", "{'bytes':'/w=='}", DATA("\2\2\xff"));
+    assert_converts("['string'," ENUM("['A']") "]", "{'E':'A'}", DATA("\2\0"));
+}
+
+#define DECIMAL(precision, scale) "'logicalType':'decimal','precision':" #precision ",'scale':" #scale
+static void test_decimal_converts_exactly(void **state)
+{
+    (void)state;
+    const char *money = "[{'type':'bytes'," DECIMAL(6, 2) "}]",
+               *wide = "{'type':'bytes'," DECIMAL(38, 18) "}";
+    assert_converts(money, "'12.50'", DATA("\0\4\4\xe2"));
+    assert_converts(money, "'0.00'", DATA("\0\2\0"));
+    assert_converts(money, "'1.28'", DATA("\0\4\0\x80"));
+    assert_converts(money, "'-1.28'", DATA("\0\2\x80"));
+    assert_converts(wide, "'18.446744073709551617'", DATA("\1\0\0\0\0\0\0\0\1"));
+    assert_converts(FIXED("3," DECIMAL(6, 3)), "'-0.001'", DATA("\xff\xff\xff"));
+    assert_converts(FIXED("1," DECIMAL(2, 0)), "'99'", DATA("\x63"));
+    assert_converts(FIXED("1," DECIMAL(3, 0)), "'/w=='", DATA("\xff")); /* The logical type is invalid. */
+    assert_int_equal(encode(money, "'1250'", DATA("\0\6\1\xe8\x48")), 0);
+    assert_int_equal(encode(money, "1250", DATA("\0\6\1\xe8\x48")), 0);
+    assert_int_equal(encode(money, "-0.07", DATA("\0\2\xf9")), 0);
+    assert_int_equal(encode(money, "'-0.000'", DATA("\0\2\0")), 0);
+    assert_int_equal(
+        encode(RECORD("R", FIELD("f", FIXED("1," DECIMAL(2, 0)) ",'default':'1'")), "{}", DATA("1")), 0);
+    assert_invalid(parse(RECORD("R", FIELD("f", FIXED("1," DECIMAL(2, 0)) ",'default':1"))), "$.f",
+                   "default");
+    const char *const invalid[] = {"'0.001'", "0.001", "'10000'", "1e300",
+                                   "''",      "'-'",   "'1e2'",   "'1\\u0000'"};
+    for (size_t i = 0; i < sizeof invalid / sizeof *invalid; i++)
+        assert_invalid(encode(money, invalid[i], DATA("")), "$", "4 digits before the point and 2 after");
+    assert_invalid(encode(wide, "1.000000000000000001", DATA("")), "$", "as a string");
+}
+
 static void test_invalid_payload_is_rejected_with_its_path(void **state)
 {
     (void)state;
@@ -251,6 +297,7 @@ static void test_invalid_json_is_rejected_with_its_path(void **state)
                    "expected array");
     assert_invalid(encode("'long'", "'9223372036854775808'", DATA("")), "$", "a string");
     assert_invalid(encode("'long'", "'1x'", DATA("")), "$", "a string");
+    assert_invalid(encode("'other.Imported'", "{'id':1,'id':2}", DATA("")), "$", "duplicate");
     assert_invalid(encode("'long'", "1.5", DATA("")), "$", "integer");
     assert_invalid(encode("'float'", "1e39", DATA("")), "$", "range");
     assert_invalid(encode(FIXED("2"), "'9g=='", DATA("")), "$", "2 bytes");
@@ -331,6 +378,8 @@ int main(void)
         cmocka_unit_test(test_stored_text_ignores_layout_and_keeps_attributes),
         cmocka_unit_test(test_values_convert_in_both_directions),
         cmocka_unit_test(test_union_takes_the_best_branch_unless_wrapped_or_default),
+        cmocka_unit_test(test_ambiguous_union_keeps_its_branch),
+        cmocka_unit_test(test_decimal_converts_exactly),
         cmocka_unit_test(test_invalid_payload_is_rejected_with_its_path),
         cmocka_unit_test(test_invalid_json_is_rejected_with_its_path),
         cmocka_unit_test(test_comparison_names_the_field_and_the_rule),
