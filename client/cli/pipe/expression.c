@@ -1,6 +1,7 @@
 #include "client/cli/pipe/expression.h"
 
 #include "client/cli/cli.h"
+#include "client/cli/pipe/value.h"
 #include <ctype.h>
 #include <jq.h>
 #include <pthread.h>
@@ -116,6 +117,14 @@ static bool mentions(const char *text, const char *variable)
 static const char *const guards[] = {GUARD_FORMAT("strftime"), GUARD_FORMAT("strflocaltime"),
                                      GUARD_SEARCH("index"), GUARD_SEARCH("rindex"), GUARD_SEARCH("indices")};
 
+/* Redefines a function that parses a string, so that libjq 1.6 cannot make one number of two different ids.
+ */
+#define GUARD_DIGITS(name)                                                                                   \
+    "def unguarded_" name ": " name "; def " name ": type as $type | unguarded_" name " | "                  \
+    "if $type == \"string\" and ([.. | numbers | fabs] | max) >= 9007199254740992 "                          \
+    "then error(\"" name                                                                                     \
+    " would round a number from 2^53; keep it as a string, or use libjq 1.7\") else . end; "
+
 /* Returns the text that precedes the expression. It has no newline, so that line numbers stay the same, and
  * it ends in a pipe, after which jq's grammar allows no import. */
 static jv prelude(const struct expression *e, const char *const *variables)
@@ -123,7 +132,7 @@ static jv prelude(const struct expression *e, const char *const *variables)
     static const char *const unavailable[] = {
         "halt",  "halt_error", "halt_error(f)", "input", "inputs",     "input_filename", "input_line_number",
         "debug", "debug(f)",   "stderr",        "env",   "modulemeta", "get_search_list"};
-    jv text = jv_string("");
+    jv text = jv_string(value_keeps_digits() ? "" : GUARD_DIGITS("tonumber") GUARD_DIGITS("fromjson"));
     for (size_t i = 0; i < CLI_COUNT(guards); i++)
         text = jv_string_append_str(text, guards[i]);
     /* jq discards unused definitions, so each of these is a compile error only if the expression calls it. */

@@ -16,6 +16,10 @@ enum {
     NAME_BYTES_MAX = 64 << 10,   /* Limit on a computed key, a group and a part id. */
 };
 
+#define ROUNDED_NUMBER                                                                                       \
+    "a number from 2^53 or with over 17 digits, which this libjq rounds; send it as a string, or use libjq " \
+    "1.7"
+
 const char *const step_names[STEP_KINDS] = {"filter",    "transform", "key",  "split",
                                             "translate", "aggregate", "route"};
 
@@ -292,7 +296,7 @@ static bool evaluate(struct pipe_steps *s, struct expression *e, struct item *it
     return false;
 }
 
-static bool evaluate_condition(struct pipe_steps *s, struct item *item, bool *holds)
+static bool evaluate_truth(struct pipe_steps *s, struct item *item, bool *holds)
 {
     jv result;
     if (!evaluate(s, s->step->expression, item, &result))
@@ -303,6 +307,33 @@ static bool evaluate_condition(struct pipe_steps *s, struct item *item, bool *ho
     return true;
 }
 
+/* Most conditions do not read a message's long numbers, and libjq does not report which do. The condition is
+ * therefore repeated with a substitute on each side of such a number; a string sorts after all numbers, has
+ * the exact digits, and makes arithmetic fail. The item is unchanged, since check_result rejects it. */
+static bool check_unaffected_by_rounding(struct pipe_steps *s, struct item *item, bool holds)
+{
+    const struct pipe_message *m = &item->output.message;
+    bool is_plain = !is_encoded(s, m), agrees = true;
+    if (!is_plain && !decode(s, m))
+        return false;
+    jv rounded = item->value;
+    for (enum value_substitute substitute = 0; agrees && substitute < VALUE_SUBSTITUTES; substitute++) {
+        bool still_holds;
+        item->value = is_plain ? value_parse_substituted(m->value, m->value_size, substitute)
+                               : value_parse_substituted(s->decoded.data, s->decoded.size, substitute);
+        agrees = evaluate_truth(s, item, &still_holds) && still_holds == holds;
+        jv_free(item->value);
+    }
+    item->value = rounded;
+    return agrees || fail(s, "the condition depends on " ROUNDED_NUMBER);
+}
+
+static bool evaluate_condition(struct pipe_steps *s, struct item *item, bool *holds)
+{
+    return evaluate_truth(s, item, holds) &&
+           (!item->is_rounded || check_unaffected_by_rounding(s, item, *holds));
+}
+
 /* Checks a result that becomes part of an output, and frees it after a failure. */
 static bool check_result(struct pipe_steps *s, const struct item *item, jv result)
 {
@@ -311,8 +342,7 @@ static bool check_result(struct pipe_steps *s, const struct item *item, jv resul
     if (!jv_is_valid(result))
         problem = "the expression has no result; use a filter step to drop messages";
     else if (item->is_rounded) /* The result cannot show this, since the integer may have become text. */
-        problem = "the value has an integer of 2^53 or more, which this libjq rounds; send it as a string, "
-                  "or use libjq 1.7";
+        problem = "the value has " ROUNDED_NUMBER;
     else
         problem = value_check(result, &size);
     bool is_good = problem != NULL ? fail(s, "%s", problem) : count_bytes(s, size);

@@ -1,6 +1,7 @@
 #include "client/cli/pipe/value.h"
 
 #include <ctype.h>
+#include <float.h>
 #include <math.h>
 #include <string.h>
 
@@ -50,7 +51,7 @@ bool value_is_utf8(const void *text, size_t size)
 /* Checks the tokens of RFC 8259. libjq checks their order and the escapes. */
 struct scanner {
     const unsigned char *at, *end;
-    bool has_long_integer;
+    bool has_long_number;
 };
 
 static bool skip(struct scanner *s, const char *word)
@@ -70,6 +71,18 @@ static size_t skip_digits(struct scanner *s)
     return count;
 }
 
+static size_t count_significant_digits(const unsigned char *at, const unsigned char *end)
+{
+    size_t count = 0;
+    for (size_t seen = 0; at < end; at++) {
+        if (*at > '0')
+            count = ++seen;
+        else if (*at == '0' && seen > 0)
+            seen++;
+    }
+    return count;
+}
+
 static bool skip_number(struct scanner *s)
 {
     static const char exact_max[] = "9007199254740991"; /* 2^53 - 1 */
@@ -79,9 +92,11 @@ static bool skip_number(struct scanner *s)
     if (count == 0 || (count > 1 && digits[0] == '0'))
         return false;
     if (count > strlen(exact_max) || (count == strlen(exact_max) && memcmp(digits, exact_max, count) > 0))
-        s->has_long_integer = true;
+        s->has_long_number = true;
     if (skip(s, ".") && skip_digits(s) == 0)
         return false;
+    if (count_significant_digits(digits, s->at) > DBL_DECIMAL_DIG)
+        s->has_long_number = true;
     if (!skip(s, "e") && !skip(s, "E"))
         return true;
     if (!skip(s, "+"))
@@ -123,7 +138,7 @@ jv value_parse(const void *text, size_t size, bool *is_rounded)
         if (!skip_token(&s))
             return jv_invalid_with_msg(
                 jv_string_fmt("the value is not JSON: invalid token at byte %td", s.at - start));
-    *is_rounded = s.has_long_integer && !value_keeps_digits();
+    *is_rounded = s.has_long_number && !value_keeps_digits();
 
     /* After an error, jv_parse_sized reads its input up to a zero byte, so it needs a terminated copy. */
     jv copy = jv_string_sized(text, (int)size);
@@ -136,6 +151,34 @@ jv value_parse(const void *text, size_t size, bool *is_rounded)
     int length = (int)(quotation != NULL ? (size_t)(quotation - reason) : strlen(reason));
     value = jv_invalid_with_msg(jv_string_fmt("the value is not JSON: %.*s", length, reason));
     jv_free(cause);
+    return value;
+}
+
+/* Consumes a string of digits, and returns the JSON of its substitute. */
+static jv substitute_number(jv digits, enum value_substitute substitute)
+{
+    if (substitute == VALUE_EXACT_STRING)
+        return jv_dump_string(digits, 0);
+    jv number = jv_parse(jv_string_value(digits));
+    double lower = nextafter(jv_number_value(number), -INFINITY);
+    jv_free(number);
+    jv_free(digits);
+    return jv_dump_string(jv_number(lower), 0);
+}
+
+jv value_parse_substituted(const void *text, size_t size, enum value_substitute substitute)
+{
+    struct scanner s = {.at = text, .end = (const unsigned char *)text + size};
+    jv json = jv_string("");
+    for (const char *token = text; s.at < s.end && skip_token(&s); token = (const char *)s.at) {
+        int length = (int)((const char *)s.at - token);
+        json = s.has_long_number
+                   ? jv_string_concat(json, substitute_number(jv_string_sized(token, length), substitute))
+                   : jv_string_append_buf(json, token, length);
+        s.has_long_number = false;
+    }
+    jv value = jv_parse(jv_string_value(json));
+    jv_free(json);
     return value;
 }
 

@@ -265,6 +265,41 @@ static void test_long_integer_is_never_rounded(void **state)
     assert_contains(run("1e308"), "infinite");
 }
 
+static void test_different_ids_never_get_one_key(void **state)
+{
+    (void)state;
+    load(STEPS "- key: tonumber | tostring");
+    assert_contains(run("\"9007199254740993\""), value_keeps_digits() ? "key=9007199254740993 " : "2^53");
+    assert_contains(run("\"100000000000000000001\""),
+                    value_keeps_digits() ? "key=100000000000000000001 " : "2^53");
+    assert_contains(run("1.000000000000000001"),
+                    value_keeps_digits() ? "key=1.000000000000000001 " : "17 digits");
+    assert_contains(run("0.00125000000000000000000"), "key=0.00125");
+    load(STEPS "- key: fromjson | tojson");
+    assert_contains(run("\"[9007199254740993]\""), value_keeps_digits() ? "key=[9007199254740993] " : "2^53");
+    assert_contains(run("\"[7]\""), "key=[7] ");
+}
+
+static void test_condition_that_depends_on_rounding_fails(void **state)
+{
+    (void)state;
+    const char *ids = "[9007199254740993,9007199254740992,7]";
+    static const char *const files[] = {STEPS "- filter: .[0] == 9007199254740992",
+                                        STEPS "- filter: .[0] == .[1]",
+                                        STEPS "- filter: .[0] > 9007199254740992",
+                                        STEPS "- filter: .[1] >= 9007199254740993",
+                                        STEPS "- filter: .[0] % 2 == 0",
+                                        STEPS "- filter: .[0] | tostring | endswith(\"3\")"};
+    for (size_t i = 0; !value_keeps_digits() && i < CLI_COUNT(files); i++) {
+        load(files[i]);
+        assert_contains(run(ids), "the condition depends on");
+    }
+    load(STEPS "- filter: .[2] == 7 and .[0] > 9");
+    assert_contains(run(ids), ids);
+    load(STEPS "- filter: .[0] == 5");
+    assert_string_equal(run(ids), "");
+}
+
 static void test_expression_sees_the_current_variables(void **state)
 {
     (void)state;
@@ -373,6 +408,8 @@ int main(void)
         cmocka_unit_test(test_arguments_that_libjq_mishandles_are_rejected),
         cmocka_unit_test(test_endless_expression_fails_only_its_message),
         cmocka_unit_test(test_long_integer_is_never_rounded),
+        cmocka_unit_test(test_different_ids_never_get_one_key),
+        cmocka_unit_test(test_condition_that_depends_on_rounding_fails),
         cmocka_unit_test(test_expression_sees_the_current_variables),
         cmocka_unit_test(test_parts_are_numbered_across_splits_and_filters),
         cmocka_unit_test(test_outputs_are_limited),
