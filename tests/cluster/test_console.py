@@ -370,6 +370,13 @@ def check_contracts_are_shown(tab, api):
         tab.open(address)
         tab.page.reload()
         tab.shows("Each key must have a schema id of orders-key. Each value must be valid for a schema of orders-value.")
+    tab.open("topics/orders")
+    tab.click("Publish")
+    tab.fill({"Value": "{}"})
+    tab.click("Publish", tab.dialog)
+    for words in ("orders-value", "This form does not encode"):
+        expect(tab.dialog).to_contain_text(words)
+    tab.click("Cancel", tab.dialog)
     tab.open("queues/q")
     tab.click("missing")
     tab.shows("This subject has no versions")

@@ -158,6 +158,12 @@ export const MessageList = {
     </div>`,
 };
 
+function explainRejection(error) {
+  if (error.code === 'contract_violated')
+    error.message += '. This form does not encode with a schema. If the contract needs a schema id, use the option --schema or --key-schema of the flotilla command.';
+  throw error;
+}
+
 /** Opens the form that publishes to `url`. `fields` are specific to the destination. */
 export function askToPublish(name, url, ...fields) {
   ask({
@@ -170,7 +176,7 @@ export function askToPublish(name, url, ...fields) {
       ...fields,
     ],
     async submit({ content = '', member, ...message }) {
-      const result = await change('POST', url, member === 'none' ? message : { ...message, [member]: content });
+      const result = await change('POST', url, member === 'none' ? message : { ...message, [member]: content }).catch(explainRejection);
       if (result.duplicate) return 'The message was dropped as a duplicate.';
       return 'offset' in result ? `Published to partition ${result.partition} at offset ${result.offset}.` : 'Published.';
     },
