@@ -710,6 +710,7 @@ struct flotilla_trace_message {
     size_t group_count;
     const struct flotilla_trace_queue *const *queues;
     size_t queue_count;
+    uint64_t key_bytes; /* The full size of the key. */
 };
 struct flotilla_trace_result {
     const struct flotilla_trace_message *const *messages; /* Sorted by time. */

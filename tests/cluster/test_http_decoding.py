@@ -84,8 +84,29 @@ def check_undecodable_values_keep_their_bytes(api):
         assert reason in record["value_schema"]["error"] if reason else "value_schema" not in record, record
     # The part of this value that a trace shows is valid by itself.
     number = prefixed(register(api, "anything", "{}", "JSON"), b"1" + b" " * 3000 + b"x")
-    api("POST", "/topics/t/records", {"value_base64": number, "headers": {"correlation-id": "cut"}})
-    assert "only its beginning" in api("GET", "/traces/cut")["messages"][0]["value_schema"]["error"]
+    api("POST", "/topics/t/records", {"key_base64": number, "value_base64": number, "headers": {"correlation-id": "cut"}})
+    [message] = api("GET", "/traces/cut")["messages"]
+    for part in ("key", "value"):
+        assert "only its beginning" in message[part + "_schema"]["error"] and message[part + "_bytes"] == 3007
+
+
+def test_shared_schema_has_the_subject_of_the_contract():
+    with cluster("--nodes", "1") as c:
+        api = Client(c.addresses[0])
+        assert {register(api, subject, '"long"') for subject in ("t-value", "q-value", "attached-value", "keys", "values")} == {1}
+        c.tool("topic", "create", "t", "--partitions", "1", "--config", "value.schema.validation=id",
+               "--config", "value.schema.subject=values", "--config", "key.schema.subject=keys")
+        c.tool("queue", "create", "q", "--schema-validation", "id", "--schema-subject", "values")
+        c.tool("queue", "create", "attached", "--topic", "t")
+        sent = {"key_base64": prefixed(1, b"\2"), "value_base64": prefixed(1, b"\2"), "headers": {"correlation-id": "id"}}
+        api("GET", "/queues/attached/messages")
+        api("POST", "/topics/t/records", sent)
+        api("POST", "/queues/q/messages", sent)
+        messages = [read_last(api, "t"), *api("GET", "/traces/id")["messages"]]
+        for queue in ("q", "attached"):
+            messages += api("POST", f"/queues/{queue}/receive", {"wait_ms": 10000})["messages"]
+        assert [m["value_schema"]["subject"] for m in messages] == ["values"] * 5, messages
+        assert messages[0]["key_schema"]["subject"] == "keys"
 
 
 def test_secure_cluster():

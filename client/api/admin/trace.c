@@ -62,6 +62,7 @@ static const struct flotilla_trace_message *unpack_message(void *result, const F
     }
     const struct flotilla_trace_message message = {.record = unpack_record(result, m),
                                                    .vhost = m->vhost,
+                                                   .key_bytes = m->key.len + m->omitted_key_bytes,
                                                    .value_bytes = m->value_bytes,
                                                    .omitted_headers = m->omitted_headers,
                                                    .event = m->event,

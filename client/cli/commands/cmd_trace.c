@@ -58,12 +58,12 @@ static json_t *message_json(const struct flotilla_trace_message *m)
     record_json_set_bytes(object, "key", r->key, r->key_size);
     record_json_set_bytes(object, "value", r->value, r->value_size);
     json_object_set_new(object, "headers", record_json_headers(r->headers, r->header_count));
-    json_object_update_new(object,
-                           json_pack("{sI so* so* so* so so so}", "value_bytes", (json_int_t)m->value_bytes,
-                                     "omitted_headers", integer_from(m->omitted_headers, 1), "dead_error",
-                                     text_unless_empty(m->dead_error), "dead_deliveries",
-                                     integer_from(m->dead_deliveries, 1), "deaths", deaths, "groups", groups,
-                                     "queues", queues));
+    json_object_update_new(
+        object,
+        json_pack("{sI sI so* so* so* so so so}", "key_bytes", (json_int_t)m->key_bytes, "value_bytes",
+                  (json_int_t)m->value_bytes, "omitted_headers", integer_from(m->omitted_headers, 1),
+                  "dead_error", text_unless_empty(m->dead_error), "dead_deliveries",
+                  integer_from(m->dead_deliveries, 1), "deaths", deaths, "groups", groups, "queues", queues));
     return object;
 }
 

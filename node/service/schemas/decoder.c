@@ -5,6 +5,7 @@
 #include "node/service/schemas/decoder.h"
 #include "node/base/assert.h"
 #include "node/base/memory.h"
+#include "node/cluster/metadata/metadata_queues.h"
 #include "node/service/access/authorize.h"
 #include "node/service/admin/admin.h"
 #include "node/service/metadata_view.h"
@@ -300,6 +301,26 @@ static bool has_unknown_id(const struct decoder_page *p)
 }
 
 /* ---- the interface ---- */
+
+void decoder_preferred_subject(const struct service *s, const char *vhost, const char *name, const char *part,
+                               char subject[DECODER_SUBJECT_SIZE])
+{
+    const struct metadata *m = view_metadata(s);
+    const struct queue_meta *queue = vhost != NULL ? metadata_queue(m, vhost, name) : NULL;
+    const struct topic_meta *topic = vhost == NULL ? metadata_topic(m, name) : NULL;
+    if (queue != NULL) /* Only an attached queue has a public topic. */
+        topic = metadata_public_topic_by_id(m, queue->topic_id);
+    bool is_key = strcmp(part, "key") == 0;
+    const char *chosen = NULL;
+    if (topic != NULL)
+        chosen = settings_get(&topic->settings, is_key ? "key.schema.subject" : "value.schema.subject");
+    else if (queue != NULL && !is_key)
+        chosen = queue->settings.schema_subject;
+    if (chosen != NULL && chosen[0] != '\0')
+        snprintf(subject, DECODER_SUBJECT_SIZE, "%s", chosen);
+    else
+        snprintf(subject, DECODER_SUBJECT_SIZE, "%s-%s", topic != NULL ? topic->name : name, part);
+}
 
 struct decoder_page *decoder_start(const struct session *session, struct decoder_item *items, size_t count,
                                    void (*done)(void *data), void *data)

@@ -29,6 +29,13 @@ struct decoder_item {
     const char *json, *error; /* Exactly one is set. */
 };
 
+enum { DECODER_SUBJECT_SIZE = 512 };
+
+/* Stores the subject that the settings of a topic or queue name, or else the one that serializers use by
+ * default. `vhost` is NULL for a topic. `part` is "key" or "value". */
+void decoder_preferred_subject(const struct service *s, const char *vhost, const char *name, const char *part,
+                               char subject[DECODER_SUBJECT_SIZE]);
+
 struct decoder_page;
 
 /* Starts a page. The session, the items and what they point to must stay in place until `done`, which runs

@@ -70,6 +70,7 @@ static void describe_content(struct findings *f, const struct record *record, Fl
     count -= m->is_carried ? 1 : 0;
     m->has_key = record->key != NULL;
     m->key = shown_bytes(f, record->key, record->key_size);
+    m->omitted_key_bytes = record->key_size - m->key.len;
     m->has_value = record->value != NULL;
     m->value = shown_bytes(f, record->value, record->value_size);
     m->value_bytes = record->value_size;

@@ -1,6 +1,7 @@
 /* Passes the messages of a result through the decoder; see decoding.h. */
 #include "node/frontend/http/api/decoding.h"
 #include "node/frontend/http/api/operations.h"
+#include "node/frontend/http/api/operations/queues.h"
 #include "node/frontend/http/api/values.h"
 #include "node/service/schemas/decoder.h"
 #include "proto/contract.h"
@@ -40,12 +41,18 @@ static bool has_prefix(const json_t *base64)
     return size > 0 && schema_prefix_id(start, (size_t)size) != 0;
 }
 
-/* Returns the subject that serializers use by default. A trace names the topic or queue in each message. */
-static const char *default_subject(struct api_call *call, json_t *message, const struct message_part *part)
+/* A trace names the topic or queue in each message. */
+static const char *preferred_subject(struct api_call *call, json_t *message, const struct message_part *part)
 {
-    const char *owner = json_string_value(json_object_get(message, "name"));
-    owner = api_string(call, "topic", api_string(call, "queue", owner));
-    return owner != NULL ? json_string_value(api_keep(call, json_sprintf("%s-%s", owner, part->name))) : "";
+    const char *name = api_string(call, "queue", NULL);
+    const char *vhost = name != NULL ? api_vhost(call) : json_string_value(json_object_get(message, "vhost"));
+    if (name == NULL)
+        name = api_string(call, "topic", json_string_value(json_object_get(message, "name")));
+    if (name == NULL)
+        return "";
+    char subject[DECODER_SUBJECT_SIZE];
+    decoder_preferred_subject(call->session->service, vhost, name, part->name, subject);
+    return strcpy(api_allocate(call, strlen(subject) + 1), subject);
 }
 
 static void add_item(struct decoding *d, json_t *message, const struct message_part *part)
@@ -63,7 +70,7 @@ static void add_item(struct decoding *d, json_t *message, const struct message_p
         .data = data,
         .size = (size_t)size,
         .is_truncated = json_integer_value(json_object_get(message, part->full_size)) > size,
-        .preferred_subject = default_subject(d->call, message, part)};
+        .preferred_subject = preferred_subject(d->call, message, part)};
 }
 
 static json_t *describe_schema(const struct decoder_item *item)

@@ -35,6 +35,7 @@ static const struct field message_fields[] = {
     STRING("vhost", OPTIONAL, "The queue's virtual host."),
     INTEGER("partition", REQUIRED, "The partition's number."),
     RECORD_FIELDS,
+    INTEGER("key_bytes", REQUIRED, "The full size of the key, which is cut after 2 KiB."),
     INTEGER("value_bytes", REQUIRED, "The full size of the value, which is cut after 2 KiB."),
     STRING("event", REQUIRED, "How the message arrived: published, dead_lettered or redriven."),
     STRING("transaction", OPTIONAL, "committed, aborted or pending, if it is part of a transaction."),
@@ -121,12 +122,13 @@ static json_t *value_of_message(struct api_call *call, const Flotilla__Trace__Me
                                "partition", (json_int_t)m->partition, "event", value_of_text(m->event),
                                "transaction", text_unless_empty(m->transaction));
     json_object_update_new(object, value_of_content(call, m));
-    json_object_update_new(object,
-                           json_pack("{sI so* so* so* so so so}", "value_bytes", (json_int_t)m->value_bytes,
-                                     "omitted_headers", integer_from(m->omitted_headers, 1), "dead_error",
-                                     text_unless_empty(m->dead_error), "dead_deliveries",
-                                     integer_from(m->dead_deliveries, 1), "deaths", deaths, "groups", groups,
-                                     "queues", queues));
+    json_object_update_new(object, json_pack("{sI sI so* so* so* so so so}", "key_bytes",
+                                             (json_int_t)(m->key.len + m->omitted_key_bytes), "value_bytes",
+                                             (json_int_t)m->value_bytes, "omitted_headers",
+                                             integer_from(m->omitted_headers, 1), "dead_error",
+                                             text_unless_empty(m->dead_error), "dead_deliveries",
+                                             integer_from(m->dead_deliveries, 1), "deaths", deaths, "groups",
+                                             groups, "queues", queues));
     return object;
 }
 
