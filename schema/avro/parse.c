@@ -1,9 +1,10 @@
 /* Builds and checks the types of a schema. A `scope` is the nearest enclosing named type, or NULL. */
 #include "schema/avro/avro.h"
+#include "schema/json_text.h"
 #include <stdio.h>
 #include <strings.h>
 
-enum { NAME_SIZE = 512, TYPE_STEPS = 8 };
+enum { NAME_SIZE = 512, TYPE_STEPS = 8, PARSED_BYTES_MAX = 48 << 20 };
 
 static const char *const kind_names[] = {"null",   "boolean", "int",  "long",  "float", "double", "bytes",
                                          "string", "record",  "enum", "fixed", "array", "map",    "union"};
@@ -14,6 +15,7 @@ struct parser {
     struct bytes named;    /* Pointers to the named types. */
     struct bytes unions;   /* Pointers to the unions. */
     json_t *named_indexes; /* By full name. */
+    size_t parsed_bytes;   /* The estimated memory of the JSON that the schema keeps. */
 };
 
 static struct avro_type *parse_type(struct parser *p, json_t *json, const struct avro_type *scope);
@@ -22,6 +24,16 @@ static void *allocate(struct parser *p, size_t size)
 {
     void *memory = arena_alloc(&p->schema->arena, size);
     return avro_check_memory(p->walk, memory != NULL) ? memset(memory, 0, size) : NULL;
+}
+
+/* Counts the memory of JSON values before they are created. */
+static bool reserve(struct parser *p, size_t bytes)
+{
+    p->parsed_bytes += bytes;
+    return p->parsed_bytes <= PARSED_BYTES_MAX ||
+           avro_fail(p->walk, ERR_TOO_LARGE,
+                     "the schema and its references need more than %d MiB of memory; simplify them",
+                     PARSED_BYTES_MAX >> 20);
 }
 
 /* Passes the ownership of a value to the schema. */
@@ -35,6 +47,8 @@ static bool add_index(struct parser *p, json_t *indexes, const char *what, const
 {
     if (json_object_get(indexes, name) != NULL)
         return avro_reject(p->walk, "the %s \"%s\" is defined twice", what, name);
+    if (!reserve(p, PARSED_STRING_BYTES + PARSED_ENTRY_BYTES + strlen(name)))
+        return false;
     json_t *index = json_integer((json_int_t)json_object_size(indexes));
     return avro_check_memory(p->walk, json_object_set_new(indexes, name, index) == 0);
 }
@@ -129,7 +143,8 @@ static bool parse_type_aliases(struct parser *p, struct avro_type *type)
         if (!qualify(p, json_string_value(json_array_get(aliases, i)), NULL, type, full))
             return false;
         const char *alias = full[0] == '.' ? full + 1 : full; /* A leading dot means no namespace. */
-        if (!avro_check_memory(p->walk, json_object_set_new(type->aliases, alias, json_null()) == 0))
+        if (!reserve(p, PARSED_STRING_BYTES + strlen(alias)) ||
+            !avro_check_memory(p->walk, json_object_set_new(type->aliases, alias, json_null()) == 0))
             return false;
     }
     return true;
@@ -319,6 +334,8 @@ static bool parse_source(struct parser *p, const struct schema_source *source)
 {
     if (source->size > SCHEMA_TEXT_MAX)
         return avro_fail(p->walk, ERR_TOO_LARGE, "the schema is larger than %d bytes", SCHEMA_TEXT_MAX);
+    if (!reserve(p, json_text_memory(source->text, source->size)))
+        return false;
     size_t checked = p->schema->imported_count = json_object_size(p->named_indexes);
     json_t *json = avro_load_json(p->walk, source->text, source->size, 0);
     struct avro_type *root = json != NULL && keep(p, json) ? parse_type(p, json, NULL) : NULL;

@@ -12,7 +12,8 @@ enum {
     PATTERN_SIZE_MAX = 4096,
     LOOKBEHIND_MAX = 32, /* In characters. */
     HEAP_MAX_KIB = 16 * 1024,
-    UNITS_PER_STEP = 32, /* A unit is the work of testing one byte against a simple item. */
+    DFA_WORKSPACE_INTS = 600, /* For about 100 simultaneous states. */
+    UNITS_PER_STEP = 32,      /* A unit is the work of testing one byte against a simple item. */
     UNITS_PER_ITEM = 12,
 };
 
@@ -138,6 +139,13 @@ bool jschema_pattern_matches(struct jschema_task *task, const struct jschema_pat
     pcre2_set_callout(context, before_item, &search);
     pcre2_set_heap_limit(context, HEAP_MAX_KIB);
     int result = pcre2_match(pattern->code, (PCRE2_SPTR)text, size, 0, PCRE2_NO_UTF_CHECK, match, context);
+    if (result == PCRE2_ERROR_HEAPLIMIT) {
+        /* Backtracking needs memory for each repetition of a group. This slower algorithm does not. */
+        int workspace[DFA_WORKSPACE_INTS];
+        result =
+            pcre2_dfa_match(pattern->code, (PCRE2_SPTR)text, size, 0, PCRE2_NO_UTF_CHECK | PCRE2_DFA_SHORTEST,
+                            match, context, workspace, DFA_WORKSPACE_INTS);
+    }
     pcre2_match_context_free(context);
     pcre2_match_data_free(match);
     if (result < 0 && result != PCRE2_ERROR_NOMATCH)

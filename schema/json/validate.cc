@@ -7,7 +7,9 @@
 #include <algorithm>
 #include <cmath>
 #include <list>
+#include <map>
 #include <stdexcept>
+#include <string_view>
 #include <valijson/internal/basic_adapter.hpp>
 #include <valijson/validator.hpp>
 
@@ -20,6 +22,8 @@ using valijson::Subschema;
 /* One level of a payload can take several nodes, such as a reference to a union of references. */
 constexpr unsigned NODE_DEPTH_MAX = 5 * SCHEMA_DEPTH_MAX;
 constexpr size_t NO_INDEX = SIZE_MAX;
+constexpr size_t TAGGED_BRANCHES_MIN = 4;
+constexpr size_t TAG_VALUES_MAX = 8; /* For one branch. */
 
 class Run;
 class Json;
@@ -242,6 +246,16 @@ valijson::adapters::DerefProxy<Member> Members::const_iterator::operator->() con
     return valijson::adapters::DerefProxy<Member>(**this);
 }
 
+/* Finds the branches of a union that can match, so that a value is not tried against hundreds of them. A tag
+ * is the value itself or one of its properties, which most branches restrict to different constants. */
+struct TagIndex {
+    using Branches = std::vector<const jschema_node *>;
+
+    const char *property;                        /* Null if the value is its own tag. */
+    std::map<std::string_view, Branches> tagged; /* By jschema_value_key. */
+    Branches untagged;
+};
+
 struct Keyword {
     Subschema schema;
     unsigned types; /* The types that it constrains. */
@@ -249,6 +263,7 @@ struct Keyword {
     std::string message;
     const char *property = nullptr;         /* Set for a required property. */
     const jschema_list *branches = nullptr; /* Set for a union. */
+    std::unique_ptr<TagIndex> tags;         /* Set for a union that has a tag. */
 };
 
 } // namespace
@@ -341,12 +356,32 @@ class Run
         return node.types != 0 || mismatch(nullptr, "%s", "the schema allows no value here");
     }
 
+    bool satisfies(const jschema_node &node, const Keyword &keyword, json_t *value)
+    {
+        const TagIndex *index = keyword.tags.get();
+        json_t *tag =
+            index != nullptr && index->property != nullptr ? json_object_get(value, index->property) : value;
+        if (index == nullptr || tag == nullptr)
+            return validator.validate(keyword.schema, Json({this, value}), nullptr);
+
+        const TagIndex::Branches none;
+        auto found = index->tagged.find(jschema_value_key(task, at.path, tag, &key));
+        const TagIndex::Branches &selected = found != index->tagged.end() ? found->second : none;
+        size_t matches = 0, decisive = keyword.branches == &node.one_of ? 2 : 1;
+        for (const TagIndex::Branches *branches : {&selected, &index->untagged})
+            for (size_t i = 0; i < branches->size() && matches < decisive; i++)
+                matches += check((*branches)[i], value, Mode::TRIAL);
+        if (matches == 0 && selected.size() == 1 && !at.trial)
+            check(selected[0], value); /* Names the offending field. */
+        return matches == 1;
+    }
+
     bool check_keywords(const jschema_node &node, json_t *value)
     {
         unsigned type = jschema_value_type(value);
         for (const Keyword &keyword : compiled.keywords[node.index]) {
             spend(keyword.steps + (keyword.types == TYPE_STRING ? json_string_length(value) / 32 : 0));
-            if (!(keyword.types & type) || validator.validate(keyword.schema, Json({this, value}), nullptr))
+            if (!(keyword.types & type) || satisfies(node, keyword, value))
                 continue;
             if (keyword.branches != nullptr && !at.trial)
                 check(jschema_only_branch(keyword.branches, type), value);
@@ -439,8 +474,57 @@ class Link : public PolyConstraint
     }
 };
 
+/* Returns the constants to which a branch restricts a tag, or null. */
+json_t *tag_values(const jschema_node *branch, const char *property)
+{
+    const jschema_node *node = jschema_target(branch);
+    if (node != nullptr && property != nullptr) {
+        const jschema_entry *entry = jschema_find(&node->properties, property);
+        node = entry != nullptr ? jschema_target(entry->node) : nullptr;
+    }
+    return node != nullptr && json_object_size(node->values) <= TAG_VALUES_MAX ? node->values : nullptr;
+}
+
+/* Returns null if the tag does not distinguish most branches. */
+std::unique_ptr<TagIndex> index_by(jschema_task *task, const jschema_list &branches, const char *property)
+{
+    auto index = std::make_unique<TagIndex>();
+    index->property = property;
+    for (size_t i = 0; i < branches.count && jschema_spend_name(task, nullptr, property ? property : "");
+         i++) {
+        const jschema_node *branch = branches.entries[i].node;
+        json_t *values = tag_values(branch, property);
+        if (values == nullptr)
+            index->untagged.push_back(branch);
+        for (void *v = json_object_iter(values); v != nullptr; v = json_object_iter_next(values, v))
+            if (jschema_spend_name(task, nullptr, json_object_iter_key(v)))
+                index->tagged[json_object_iter_key(v)].push_back(branch);
+    }
+    size_t distinct = std::count_if(index->tagged.begin(), index->tagged.end(),
+                                    [](const auto &tag) { return tag.second.size() == 1; });
+    return distinct >= branches.count / 2 ? std::move(index) : nullptr;
+}
+
+std::unique_ptr<TagIndex> find_tag(jschema_task *task, const jschema_list &branches)
+{
+    /* A branch without the tag, such as null, usually comes first or last. */
+    const jschema_node *sample = jschema_target(branches.entries[branches.count / 2].node);
+    if (branches.count < TAGGED_BRANCHES_MIN || sample == nullptr)
+        return nullptr;
+    if (sample->values != nullptr)
+        return index_by(task, branches, nullptr);
+    std::unique_ptr<TagIndex> index;
+    for (size_t i = 0; i < sample->properties.count && index == nullptr && task->status == 0; i++) {
+        const char *name = sample->properties.entries[i].name;
+        if (jschema_spend_name(task, nullptr, name) && tag_values(sample, name) != nullptr)
+            index = index_by(task, branches, name);
+    }
+    return index;
+}
+
 /* Translates one node into valijson's constraints. */
 struct Builder {
+    jschema_task *task;
     jschema_validator &out;
     const jschema_node &node;
 
@@ -550,7 +634,13 @@ struct Builder {
         Kind constraint;
         for (size_t i = 0; i < list.count; i++)
             constraint.addSubschema(link(list.entries[i].node, mode));
-        add(constraint, TYPE_ANY, message).branches = mode == Mode::TRIAL ? &list : nullptr;
+        Keyword &keyword = add(constraint, TYPE_ANY, message);
+        if (mode == Mode::MANDATORY)
+            return;
+        keyword.branches = &list;
+        keyword.tags = find_tag(task, list);
+        if (keyword.tags != nullptr && keyword.tags->property != nullptr)
+            keyword.steps += strlen(keyword.tags->property) / 32;
     }
 
     void add_combinators()
@@ -582,7 +672,7 @@ jschema_validator *jschema_validator_create(jschema_task *task, const jschema *s
         auto validator = std::make_unique<jschema_validator>();
         validator->keywords = std::vector<std::list<Keyword>>(schema->node_count);
         for (const jschema_node *node = schema->nodes; node != nullptr; node = node->next) {
-            Builder builder = {*validator, *node};
+            Builder builder = {task, *validator, *node};
             builder.add_type();
             builder.add_bounds();
             builder.add_array();

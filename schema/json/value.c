@@ -1,26 +1,23 @@
 /* JSON values, with the types and the equality that JSON Schema defines. */
 #include "schema/json/internal.h"
+#include "schema/json_text.h"
 #include <float.h>
 #include <math.h>
 #include <stdlib.h>
 
-/* Returns the position after the string or the single byte at `at`. */
-static size_t skip_token(const char *text, size_t size, size_t at)
-{
-    if (text[at++] != '"')
-        return at;
-    while (at < size && text[at] != '"')
-        at += text[at] == '\\' ? 2 : 1;
-    return at + 1;
-}
+enum { PARSED_BYTES_MAX = 128 << 20 }; /* Suffices for any document of 1 MiB. */
 
-/* Checks the depth and spends the steps in advance, because jansson's parser cannot be interrupted. */
+/* Checks the limits and spends the steps in advance, because jansson's parser cannot be interrupted. */
 static bool admit(struct jschema_task *task, const char *text, size_t size)
 {
     if (!jschema_spend(task, NULL, 2 + size / 8))
         return false;
+    if (size > PARSED_BYTES_MAX / PARSED_OBJECT_BYTES && json_text_memory(text, size) > PARSED_BYTES_MAX)
+        return jschema_fail(task, ERR_TOO_LARGE, NULL,
+                            "the JSON needs more than %d MiB of memory; send fewer values at a time",
+                            PARSED_BYTES_MAX >> 20);
     size_t steps = 0, depth = 0;
-    for (size_t at = 0; at < size; at = skip_token(text, size, at)) {
+    for (size_t at = 0; at < size; at = json_text_skip_token(text, size, at)) {
         if (text[at] == '[' || text[at] == '{') {
             steps += 3;
             if (++depth > SCHEMA_DEPTH_MAX)
@@ -60,7 +57,7 @@ json_t *jschema_parse(struct jschema_task *task, const char *text, size_t size)
 void jschema_minify(const char *text, size_t size, struct bytes *out)
 {
     for (size_t at = 0, end; at < size; at = end) {
-        end = skip_token(text, size, at);
+        end = json_text_skip_token(text, size, at);
         if (text[at] > ' ')
             bytes_append(out, text + at, end - at);
     }

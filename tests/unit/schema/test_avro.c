@@ -357,6 +357,23 @@ static void test_exponential_work_ends_at_the_step_limit(void **state)
     assert_limit(encode(ambiguous, nest(60, "{'f':", "1", "}"), DATA("")), "too long");
 }
 
+static void test_sources_share_a_memory_limit(void **state)
+{
+    (void)state;
+    static char text[400000];
+    char *at = stpcpy(text, " {\"type\":\"int\",\"x\":[");
+    while (at < text + sizeof text - 10)
+        at = stpcpy(at, "{},");
+    size_t size = (size_t)(stpcpy(at, "1]}") - text);
+    const struct schema_source sources[] = {
+        {"a", text, size}, {"b", text + 1, size - 1}, {"c", DATA("\"int\"")}};
+    void *schema;
+    work.steps_left = INT64_MAX;
+    assert_int_equal(schema_avro.compile(sources + 1, 2, &schema, &work), 0);
+    schema_avro.destroy(schema);
+    assert_limit(schema_avro.compile(sources, 3, &schema, &work), "memory");
+}
+
 static void test_repeated_default_ends_at_the_output_limit(void **state)
 {
     (void)state;
@@ -386,6 +403,7 @@ int main(void)
         cmocka_unit_test(test_comparison_forgets_results_of_a_false_assumption),
         cmocka_unit_test(test_recursion_ends_at_the_depth_limit),
         cmocka_unit_test(test_exponential_work_ends_at_the_step_limit),
+        cmocka_unit_test(test_sources_share_a_memory_limit),
         cmocka_unit_test(test_repeated_default_ends_at_the_output_limit),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

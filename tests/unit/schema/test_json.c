@@ -202,6 +202,67 @@ static void test_patterns_end_within_limit(void **state)
         ERR_TOO_LARGE);
 }
 
+/* Validates a large payload, with as many steps as a contract allows. */
+static int validate_repeated(const char *text, const char *start, const char *part, size_t count,
+                             const char *end)
+{
+    void *schema = compile(text);
+    struct bytes json = {0};
+    bytes_append(&json, start, strlen(start));
+    for (size_t i = 0; i < count; i++)
+        bytes_append(&json, part, strlen(part));
+    bytes_append(&json, end, strlen(end));
+    work.steps_left = 32 * (int64_t)json.size;
+    int status = schema_json.validate(schema, json.data, json.size, &work);
+    bytes_close(&json);
+    schema_json.destroy(schema);
+    return status;
+}
+
+static void test_memory_of_parsed_payload_is_limited(void **state)
+{
+    (void)state;
+    assert_int_equal(validate_repeated("{}", "[", "{},", 600000, "1]"), ERR_TOO_LARGE);
+    assert_non_null(strstr(work.problem.message, "memory"));
+    assert_int_equal(validate_repeated("{}", "\"\\\"", "{},", 600000, "\""), 0);
+}
+
+static void test_repeated_group_matches_long_string(void **state)
+{
+    (void)state;
+    const char *schema = "{'pattern':'^(?!b)(a|b)*$'}";
+    assert_int_equal(validate_repeated(schema, "\"", "ab", 100000, "\""), 0);
+    assert_int_equal(validate_repeated(schema, "\"", "ab", 100000, "c\""), ERR_INVALID_ARGUMENT);
+}
+
+static void test_work_for_tagged_union_does_not_grow_with_its_branches(void **state)
+{
+    (void)state;
+    static const char *const cases[][3] = {
+        {"{'const':", "}", "299,"},
+        {"{'properties':{'a':{'const':0},'k':{'const':", "}},'type':'object'}", "{\"k\":299},"}};
+    for (size_t c = 0; c < 2; c++) {
+        char text[30000], *at = stpcpy(text, "{'items':{'oneOf':[");
+        for (int i = 0; i < 300; i++)
+            at += sprintf(at, "%s%d%s,", cases[c][0], i, cases[c][1]);
+        strcpy(at, "{'type':'null'}]}}");
+        assert_int_equal(validate_repeated(text, "[", cases[c][2], 200, "null]"), 0);
+    }
+}
+
+#define TAGGED(tag, type) "{'properties':{'k':{'const':" tag "},'v':{'type':'" type "'}}}"
+#define BRANCHES                                                                                             \
+    TAGGED("1", "null") "," TAGGED("2", "string") "," TAGGED("3", "number") "," TAGGED("3", "integer")
+static void test_tag_selects_every_branch_that_can_match(void **state)
+{
+    (void)state;
+    expect_values("{'oneOf':[" BRANCHES "]}", "{'k':2.0,'v':''}", "{'k':2,'v':1}", "$.v");
+    expect_values("{'oneOf':[" BRANCHES "]}", "{'k':3,'v':0.5}", "{'k':3,'v':1}", "$");
+    expect_values("{'anyOf':[" BRANCHES "]}", "{'k':3,'v':1}", "{'k':4}", "$");
+    expect_values("{'oneOf':[" BRANCHES "]}", "{'v':null}", "{}", "$");
+    expect_values("{'oneOf':[" BRANCHES ",true]}", "{'k':4}", "{'k':1}", "$");
+}
+
 static void test_depth_is_limited(void **state)
 {
     (void)state;
@@ -343,6 +404,10 @@ int main(void)
         cmocka_unit_test(test_output_loses_only_white_space),
         cmocka_unit_test(test_exponential_references_end_within_limit),
         cmocka_unit_test(test_patterns_end_within_limit),
+        cmocka_unit_test(test_memory_of_parsed_payload_is_limited),
+        cmocka_unit_test(test_repeated_group_matches_long_string),
+        cmocka_unit_test(test_work_for_tagged_union_does_not_grow_with_its_branches),
+        cmocka_unit_test(test_tag_selects_every_branch_that_can_match),
         cmocka_unit_test(test_depth_is_limited),
         cmocka_unit_test(test_objects_follow_their_content_model),
         cmocka_unit_test(test_constraints_may_only_widen),
