@@ -6,6 +6,7 @@
 #include "node/partition/record_check.h"
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 enum {
     /* Limit on concurrent validation jobs. The pool's other threads stay available for disk I/O. */
@@ -43,6 +44,7 @@ void produce_workers_init(struct produce_workers *w)
 {
     *w = (struct produce_workers){0};
     list_init(&w->waiting);
+    list_init(&w->running);
 }
 
 void produce_queue_init(struct produce_queue *q)
@@ -278,6 +280,7 @@ static void job_done(struct env_work *work)
         produce_reject(p, req, status);
     }
     free(job);
+    list_remove(&p->produce_queue.node);
     b->workers.busy--;
     if (need == NEEDS_NOTHING) {
         slice_unref(&req->batch);
@@ -299,16 +302,38 @@ static void start_job(struct partition *p)
     if (req->check != NULL)
         req->check->begin(req->check, true);
     p->produce_queue.state = PRODUCE_QUEUE_WORKING;
+    list_push(&b->workers.running, &p->produce_queue.node);
     b->workers.busy++;
     env_limit_exceeded(b->env, SCALED_LIMIT_INLINE_VALIDATION);
     env_work(b->env, &job->work, job_work, job_done);
 }
 
+static bool topic_has_worker(struct produce_workers *w, const char *topic)
+{
+    for (struct list *node = list_first(&w->running); node != &w->running; node = node->next)
+        if (strcmp(LIST_ITEM(node, struct partition, produce_queue.node)->topic, topic) == 0)
+            return true;
+    return false;
+}
+
+/* Returns the partition that gets the next worker, or NULL. A record check can take seconds, so it gets the
+ * last worker only if its topic has none. */
+static struct partition *next_waiting(struct produce_workers *w)
+{
+    if (w->busy == WORKERS_MAX)
+        return NULL;
+    for (struct list *node = list_first(&w->waiting); node != &w->waiting; node = node->next) {
+        struct partition *p = LIST_ITEM(node, struct partition, produce_queue.node);
+        if (w->busy < WORKERS_MAX - 1 || first(&p->produce_queue)->check == NULL ||
+            !topic_has_worker(w, p->topic))
+            return p;
+    }
+    return NULL;
+}
+
 static void start_workers(struct broker *b)
 {
-    struct produce_workers *w = &b->workers;
-    while (w->busy < WORKERS_MAX && !list_empty(&w->waiting)) {
-        struct partition *p = LIST_ITEM(list_first(&w->waiting), struct partition, produce_queue.node);
+    for (struct partition *p; (p = next_waiting(&b->workers)) != NULL;) {
         list_remove(&p->produce_queue.node);
         if (produce_check_partition(p, first(&p->produce_queue)) == 0)
             start_job(p);

@@ -3,7 +3,7 @@
  * A batch that is cheap to validate is handled on the event loop, inside partition_produce. An expensive
  * batch goes to a worker thread, and later batches of the same partition wait behind it. Each partition uses
  * at most one worker at a time, and the node uses a fixed number, which limits the memory for decompression.
- * Partitions get workers in round-robin order.
+ * Partitions get workers in round-robin order, but the record checks of one topic never get all of them.
  *
  * This header is private to the partition module. Call its functions only on the event loop. */
 #ifndef PARTITION_PRODUCE_QUEUE_H
@@ -26,12 +26,13 @@ struct produce_queue {
     /* True if the queue exceeded its limit while it was working. When that work ends, all remaining
      * batches are rejected. */
     bool overflowed;
-    struct list node; /* Link in produce_workers.waiting. */
+    struct list node; /* Link in produce_workers.waiting or produce_workers.running. */
 };
 
 /* The node-wide state of the validation workers. */
 struct produce_workers {
     struct list waiting; /* The produce_queues that are waiting for a worker. */
+    struct list running; /* Those that have one. */
     unsigned busy;
     size_t queued_bytes;   /* Total size of the batches in all queues. */
     uint64_t iteration_ns; /* Start time of the loop iteration that `inline_bytes` refers to. */

@@ -14,7 +14,7 @@
 #include <stdlib.h>
 
 enum {
-    JOBS_MAX = 2,            /* For single messages. Batches use the workers of the partitions. */
+    JOBS_MAX = 3,            /* For single messages. Batches use the workers of the partitions. */
     CATCH_UP_WAIT_MS = 1000, /* Valid records wait behind an invalid one for about this long at most. */
     LOGGED_TEXT_SIZE = 384,
 };
@@ -36,6 +36,7 @@ struct contracts {
     struct list waiting; /* Of struct check. */
 
     struct list runnable; /* The item groups that wait for a worker. */
+    struct list running;  /* Those that have one. */
     unsigned jobs;
     size_t calls;
     atomic_bool is_stopping;
@@ -396,11 +397,33 @@ static void visit_items(struct env_work *job)
 
 static void on_job_done(struct env_work *job);
 
+static bool owner_has_job(struct contracts *c, const struct contract_owner *owner)
+{
+    for (struct list *node = list_first(&c->running); node != &c->running; node = node->next)
+        if (memcmp(&LIST_ITEM(node, struct item_group, node)->check.owner, owner, sizeof *owner) == 0)
+            return true;
+    return false;
+}
+
+/* Returns the group to start, or NULL. A job can take seconds, so the last one is for an owner that has none.
+ */
+static struct item_group *next_runnable(struct contracts *c)
+{
+    if (c->jobs == JOBS_MAX)
+        return NULL;
+    for (struct list *node = list_first(&c->runnable); node != &c->runnable; node = node->next) {
+        struct item_group *group = LIST_ITEM(node, struct item_group, node);
+        if (c->jobs < JOBS_MAX - 1 || !owner_has_job(c, &group->check.owner))
+            return group;
+    }
+    return NULL;
+}
+
 static void start_jobs(struct contracts *c)
 {
-    while (c->jobs < JOBS_MAX && !list_empty(&c->runnable)) {
-        struct item_group *group = LIST_ITEM(list_first(&c->runnable), struct item_group, node);
+    for (struct item_group *group; (group = next_runnable(c)) != NULL;) {
         list_remove(&group->node);
+        list_push(&c->running, &group->node);
         c->jobs++;
         begin_pass(&group->check.hook, true);
         env_work(c->service->env, &group->job, visit_items, on_job_done);
@@ -411,6 +434,7 @@ static void on_job_done(struct env_work *job)
 {
     struct item_group *group = container_of(job, struct item_group, job);
     struct contracts *c = group->check.contracts;
+    list_remove(&group->node);
     c->jobs--;
     end_group_pass(group);
     start_jobs(c);
@@ -471,6 +495,7 @@ struct contracts *contracts_create(struct service *s)
     c->service = s;
     list_init(&c->waiting);
     list_init(&c->runnable);
+    list_init(&c->running);
     metrics_add_counter(s->metrics, &c->checked_metric, "flotilla_contract_checked_total",
                         "Messages that were checked against a contract.", "", &c->checked);
     metrics_add_counter(s->metrics, &c->rejected_metric, "flotilla_contract_rejected_total",

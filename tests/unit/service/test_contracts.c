@@ -1,6 +1,7 @@
 /* Tests the contracts of topics through the service layer, on simulated nodes. */
 #include "node/app/node_internal.h"
 #include "node/base/feature_level.h"
+#include "node/partition/internal.h"
 #include "node/service/admin/admin.h"
 #include "node/service/data/produce.h"
 #include "node/service/schemas/compiler.h"
@@ -46,6 +47,7 @@ static struct session session; /* On the leader. */
 static unsigned leader;
 static struct contract_owner topic;
 static struct batch_options options;
+static uint32_t partition;
 static const char *key;
 static struct outcome last;
 
@@ -128,7 +130,7 @@ static void start(struct outcome *o, const char *const *values, size_t count)
     }
     assert_int_equal(batch_builder_finish_into(&builder, &options, &out), 0);
     *o = (struct outcome){.call = {.data = o, .batch = slice_copy(out.data, out.size), .acks = ACKS_ALL}};
-    partition_call_init(&o->call.partition, partition_id_of(topic.topic_id, 0));
+    partition_call_init(&o->call.partition, partition_id_of(topic.topic_id, partition));
     service_produce(&session, &o->call, on_produced);
     batch_builder_close(&builder);
     bytes_close(&value);
@@ -146,6 +148,7 @@ static void open_cluster(void **state, unsigned nodes, void (*adjust)(struct nod
     client_close(&c);
     session_init_internal(&session, &cluster.nodes[leader]->service);
     options = (struct batch_options){.producer_id = -1, .producer_epoch = -1, .base_sequence = -1};
+    partition = 0;
     key = NULL;
 }
 
@@ -316,6 +319,62 @@ static void test_shutdown_completes_running_and_waiting_checks(void **state)
     }
 }
 
+enum { BACKLOG = 24 };
+
+/* Makes `topic` a second topic with BACKLOG partitions, and returns the first one. */
+static struct contract_owner open_two_contracts(void **state)
+{
+    struct client c;
+    struct outcome o = {0};
+    struct admin_req req = {.data = &o};
+    const struct topic_config_entry entry = {.name = "value.schema.validation", .value = "payload"};
+    open_contract(state, 1, "payload");
+    const struct contract_owner first = topic;
+    local_nodes_connect(&cluster, 0, &c);
+    create_topic(&c, "busy", BACKLOG, 1, topic.topic_id);
+    client_close(&c);
+    REGISTRY(REGISTER, "busy-value", JSON(INTEGER));
+    admin_alter_topic(&session, &req, &(struct topic_spec){"busy", .config = &entry, .config_count = 1},
+                      on_altered);
+    assert_int_equal(await(&o), 0);
+    sim_run_for(cluster.sim, NS_PER_S);
+    return first;
+}
+
+static void test_batches_of_one_topic_leave_a_worker_for_others(void **state)
+{
+    static struct outcome backlog[BACKLOG];
+    const struct contract_owner other = open_two_contracts(state);
+    const struct produce_workers *workers = &session.service->broker->workers;
+    for (partition = 0; partition < BACKLOG; partition++)
+        START(&backlog[partition], ONE);
+    unsigned busy = workers->busy;
+    topic = other;
+    partition = 0;
+    START(&last, ONE);
+    unsigned started = workers->busy - busy;
+    assert_int_equal(await(&last), 0);
+    for (size_t i = 0; i < BACKLOG; i++)
+        assert_int_equal(await(&backlog[i]), 0);
+    assert_int_equal(started, 1);
+}
+
+static void test_messages_of_one_owner_leave_a_worker_for_others(void **state)
+{
+    static struct outcome calls[BACKLOG + 1];
+    static struct contract_item items[BACKLOG + 1];
+    const struct contract_owner other = open_two_contracts(state);
+    for (size_t i = 0; i <= BACKLOG; i++) {
+        items[i] = (struct contract_item){
+            .owner = i < BACKLOG ? topic : other, .value = ONE, .value_size = strlen(ONE)};
+        contract_check(&session, &items[i], 1, on_checked, &calls[i]);
+    }
+    await(&calls[BACKLOG]);
+    assert_false(calls[BACKLOG / 2].is_done);
+    for (size_t i = 0; i <= BACKLOG; i++)
+        assert_true(await(&calls[i]) == 0 && items[i].status == 0);
+}
+
 static void test_invalid_settings_are_rejected(void **state)
 {
     open_cluster(state, 1, NULL);
@@ -349,6 +408,8 @@ int main(void)
         TEST(test_pass_holds_only_some_of_many_large_schemas),
         TEST(test_without_controller_only_undecided_records_must_retry),
         cmocka_unit_test(test_shutdown_completes_running_and_waiting_checks),
+        TEST(test_batches_of_one_topic_leave_a_worker_for_others),
+        TEST(test_messages_of_one_owner_leave_a_worker_for_others),
         TEST(test_invalid_settings_are_rejected),
         TEST(test_settings_need_the_feature_level),
     };
