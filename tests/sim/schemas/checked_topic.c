@@ -7,6 +7,7 @@
 #include "node/service/data/produce.h"
 #include "node/service/schemas/registry.h"
 #include "tests/sim/queues/sessions.h"
+#include "tests/sim/schemas/checked_producer.h"
 #include <stdio.h>
 
 #define TOPIC "checked-topic"
@@ -43,6 +44,7 @@ struct checked_topic {
     unsigned latest, latest_sent; /* Acknowledged versions. */
 
     struct producer producers[PRODUCERS];
+    struct checked_producer *library; /* NULL until the subject has a version. */
 
     struct caller reader;
     struct fetch_call fetch;
@@ -181,8 +183,12 @@ static void check_stored(struct checked_topic *t, const struct bytes *batches)
          at += header.size) {
         struct batch_reader reader;
         struct record record;
-        if (batch_reader_init(&reader, batches->data + at, header.size, READ_BYTES) != 0 ||
-            batch_reader_next(&reader, &record) != 1 || memcmp(record.key, "+", 1) != 0)
+        bool is_valid = batch_reader_init(&reader, batches->data + at, header.size, READ_BYTES) == 0;
+        while (is_valid && batch_reader_next(&reader, &record) == 1) {
+            is_valid = memcmp(record.key, "+", 1) == 0;
+            checked_producer_read(t->library, &record);
+        }
+        if (!is_valid)
             history_fail(t->history, "the batch at offset %lld violates the contract",
                          (long long)header.base_offset);
         batch_reader_close(&reader);
@@ -205,6 +211,8 @@ static void on_fetched(struct fetch_call *call, int status)
     if (p->offset < p->log_start_offset)
         p->offset = p->log_start_offset;
     t->has_read_all = status == 0 && p->status == 0 && p->offset >= p->high_watermark;
+    if (t->has_read_all && t->library != NULL)
+        checked_producer_audit(t->library, p->log_start_offset);
     t->reader.node = NULL;
 }
 
@@ -231,10 +239,13 @@ static bool is_writing(const struct checked_topic *t)
 void checked_topic_step(struct checked_topic *t, bool has_ended)
 {
     if (has_ended) {
-        if (t->exists && !t->has_read_all && !is_writing(t))
+        bool has_all_reports = t->library == NULL || checked_producer_finish(t->library);
+        if (t->exists && has_all_reports && !t->has_read_all && !is_writing(t))
             read_topic(t);
         return;
     }
+    if (t->latest > 0 && t->library == NULL)
+        t->library = checked_producer_create(t->cluster, t->history, TOPIC, t->ids[1]);
     if (t->latest > t->latest_sent || (t->latest > 0 && draw(t, STEPS_PER_BURST) == 0))
         produce_burst(t);
     if (t->latest == VERSIONS || draw(t, STEPS_PER_BURST) != 0 ||
