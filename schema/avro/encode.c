@@ -120,7 +120,9 @@ static ssize_t latin1_decode(const unsigned char *text, size_t length, unsigned 
         unsigned char byte = text[i];
         if (byte > 0xc3)
             return -1;
-        out[size++] = byte < 0x80 ? byte : (unsigned char)(byte << 6 | (text[++i] & 0x3f));
+        if (byte >= 0x80)
+            byte = (unsigned char)(byte << 6 | (text[++i] & 0x3f));
+        out[size++] = byte;
     }
     return size;
 }
