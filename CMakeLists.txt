@@ -10,6 +10,7 @@ if(NOT CMAKE_BUILD_TYPE)
   set(CMAKE_BUILD_TYPE Release)
 endif()
 set(FLOTILLA_SANITIZE "" CACHE STRING "Sanitizers to build with, e.g. address,undefined")
+option(FLOTILLA_PRODUCTION "Build for packages and benchmarks: link-time optimization and full debug information" OFF)
 option(FLOTILLA_WERROR "Treat warnings as errors; for developers and CI, because new compilers add warnings" OFF)
 
 find_program(CCACHE ccache)
@@ -26,20 +27,30 @@ add_compile_options(-Wall -Wextra -Wconversion -Wshadow
                     "$<$<COMPILE_LANGUAGE:C>:-Wstrict-prototypes;-Wmissing-prototypes>"
                     $<$<COMPILE_LANGUAGE:CXX>:-Wmissing-declarations>
                     @${CMAKE_BINARY_DIR}/werror.flag -fno-omit-frame-pointer)
-# Release keeps debug symbols: a core dump from a user's node must be readable.
-set(CMAKE_C_FLAGS_RELEASE "-O2 -g")
+# Line tables (-g1) are enough for stack traces and profiles. Full debug information makes the build 20 % slower.
+set(CMAKE_C_FLAGS_RELEASE "-O2 -g1")
 set(CMAKE_CXX_FLAGS_RELEASE "${CMAKE_C_FLAGS_RELEASE}")
 if(FLOTILLA_SANITIZE)
   add_compile_options(-fsanitize=${FLOTILLA_SANITIZE} -fno-sanitize-recover=all)
   add_link_options(-fsanitize=${FLOTILLA_SANITIZE})
 endif()
 
-# Link-time optimization (LTO) makes the node about 10 % faster, but linking is slow. The libraries
-# therefore contain both LTO and ordinary code, and all other programs link the ordinary code.
+# Link-time optimization (LTO) makes the node about 10 % faster, but every link takes a minute. The libraries contain
+# both LTO and ordinary code, and all programs other than the node link the ordinary code.
 set(FLOTILLA_LTO OFF)
-if(CMAKE_BUILD_TYPE STREQUAL "Release" AND CMAKE_C_COMPILER_ID STREQUAL "GNU" AND NOT FLOTILLA_SANITIZE)
-  set(FLOTILLA_LTO ON)
-  add_link_options(-fno-lto)
+if(FLOTILLA_PRODUCTION)
+  add_compile_options(-g) # a core dump from a user's node must be readable
+  if(CMAKE_C_COMPILER_ID STREQUAL "GNU")
+    set(FLOTILLA_LTO ON)
+    add_link_options(-fno-lto)
+  endif()
+else()
+  # With the default linker, the hundreds of test programs take longer to link than the node takes to compile.
+  include(CheckLinkerFlag)
+  check_linker_flag(C -fuse-ld=mold HAS_MOLD)
+  if(HAS_MOLD)
+    add_link_options(-fuse-ld=mold)
+  endif()
 endif()
 
 function(compile_for_both target)

@@ -1,12 +1,5 @@
 # Tests with the label `long` run only in `./run test --all`. Give it to a test that takes more than a few seconds.
 
-# With the default linker, the hundreds of test programs take longer to link than the node takes to compile.
-include(CheckLinkerFlag)
-check_linker_flag(C -fuse-ld=mold HAS_MOLD)
-if(HAS_MOLD)
-  add_link_options(-fuse-ld=mold)
-endif()
-
 # tests/unit mirrors node/. Each tests/unit/LAYER/**/test_*.c is one cmocka program that links that layer and the
 # helper_*.c files at the top of its folder.
 find_library(CMOCKA_LIBRARY cmocka REQUIRED)
@@ -30,6 +23,7 @@ function(unit_tests layer)
     target_include_directories(${target} PRIVATE ${CMAKE_SOURCE_DIR})
     target_compile_definitions(${target} PRIVATE GOLDEN_DIR="${CMAKE_SOURCE_DIR}/tests/golden")
     target_link_libraries(${target} PRIVATE ${ARGN} ${CMOCKA_LIBRARY})
+    target_compile_options(${target} PRIVATE -O0) # optimizing a test takes longer than running it
     add_test(NAME ${name} COMMAND ${target})
     set_tests_properties(${name} PROPERTIES TIMEOUT 300) # allows for a slow disk and parallel tests
     # A simulated process that is killed does not free its memory, so leak detection must be off.
