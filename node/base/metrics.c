@@ -55,8 +55,7 @@ static struct metric_family *create_family(struct metrics *m, enum metric_kind k
     family->help = help;
     family->kind = kind;
     list_init(&family->metrics);
-    HASH_ADD_KEYPTR(hh, m->families, name, strlen(name), family);
-    HASH_SORT(m->families, compare);
+    HASH_ADD_KEYPTR_INORDER(hh, m->families, name, strlen(name), family, compare);
     return family;
 }
 
