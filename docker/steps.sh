@@ -12,7 +12,7 @@ install_into() {
     local source root=$2 build
     source=$(realpath "$1")
     build=${FLOTILLA_BUILD_DIR:-$(mktemp -d)}
-    [ -f "$build/build.ninja" ] || cmake -S "$source" -B "$build" -G Ninja -DCMAKE_BUILD_TYPE=Release >/dev/null
+    [ -f "$build/build.ninja" ] || cmake -S "$source" -B "$build" -G Ninja -DFLOTILLA_PRODUCTION=ON >/dev/null
     ninja -C "$build" --quiet flotilla flotillad flotilla_shared flotilla_static
     DESTDIR=$(realpath -m "$root") cmake --install "$build" --prefix /usr/local >/dev/null
     install -D -m 755 "$source/docker/entrypoint.sh" "$root/usr/local/bin/flotilla-entrypoint"

@@ -1,4 +1,48 @@
-# Tests with the label `long` run only in `./run test --all`. Give it to a test that takes more than a few seconds.
+# test(NAME [LONG] [HEAVY] [SIMULATED] [NEEDS TARGET...] COMMAND PROGRAM ARGUMENT...) registers a test.
+#
+# PROGRAM is a target, or the path of a script in this directory. The target needs_NAME, with underscores for slashes, builds it
+# and the targets of NEEDS. All tests run in parallel, each with its own ports, and exit with 77 to be skipped.
+#
+#   LONG       The test runs only in `./run test --all`. Use it for a test that takes more than a few seconds.
+#   HEAVY      The test keeps two cores busy, so fewer others run beside it.
+#   SIMULATED  The test kills simulated processes. They do not free their memory, so leak detection is off.
+function(test name)
+  cmake_parse_arguments(PARSE_ARGV 1 test "LONG;HEAVY;SIMULATED" "" "NEEDS;COMMAND")
+  list(POP_FRONT test_COMMAND program)
+  if(TARGET ${program})
+    list(APPEND test_NEEDS ${program})
+    set(program $<TARGET_FILE:${program}>)
+  else()
+    set(program ${CMAKE_CURRENT_SOURCE_DIR}/${program})
+  endif()
+  add_test(NAME ${name} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/runner/with_ports ${program} ${test_COMMAND})
+  string(REPLACE / _ needs needs/${name})
+  add_custom_target(${needs})
+  if(test_NEEDS)
+    add_dependencies(${needs} ${test_NEEDS})
+  endif()
+
+  # No test uses the developer's own context or credentials. The tool ignores a variable that is empty.
+  set(environment FLOTILLA_CONTEXT=none FLOTILLA_LOCAL_DIR= FLOTILLA_CA_FILE= FLOTILLA_SERVER_NAME= FLOTILLA_CERT_FILE=
+      FLOTILLA_KEY_FILE= FLOTILLA_USER= FLOTILLA_PASSWORD_FILE= FLOTILLA_TOKEN_FILE= FLOTILLA_MECHANISM=)
+  if(test_SIMULATED)
+    list(APPEND environment ASAN_OPTIONS=detect_leaks=0:abort_on_error=1)
+  endif()
+  # A timeout only ends a test that hangs. It must be far above what the test takes on a busy machine.
+  set_tests_properties(${name} PROPERTIES ENVIRONMENT "${environment}" SKIP_RETURN_CODE 77 TIMEOUT 900)
+  if(test_LONG)
+    set_tests_properties(${name} PROPERTIES LABELS long TIMEOUT 2400)
+  endif()
+  if(test_HEAVY)
+    set_tests_properties(${name} PROPERTIES PROCESSORS 2)
+  endif()
+  if(NOT name MATCHES "^(unit|style)/") # The slower tests start first, so that none runs alone at the end.
+    set_tests_properties(${name} PROPERTIES COST 100)
+  endif()
+endfunction()
+
+set(BUILD ${CMAKE_BINARY_DIR}) # Most scripts take it as an argument.
+set(PROGRAMS flotilla flotillad)
 
 # tests/unit mirrors node/. Each tests/unit/LAYER/**/test_*.c is one cmocka program that links that layer and the
 # helper_*.c files at the top of its folder.
@@ -24,13 +68,12 @@ function(unit_tests layer)
     target_compile_definitions(${target} PRIVATE GOLDEN_DIR="${CMAKE_SOURCE_DIR}/tests/golden")
     target_link_libraries(${target} PRIVATE ${ARGN} ${CMOCKA_LIBRARY})
     target_compile_options(${target} PRIVATE -O0) # optimizing a test takes longer than running it
-    add_test(NAME ${name} COMMAND ${target})
-    set_tests_properties(${name} PROPERTIES TIMEOUT 300) # allows for a slow disk and parallel tests
-    # A simulated process that is killed does not free its memory, so leak detection must be off.
     file(STRINGS ${directory}/${program} simulated
          REGEX "tests/sim/env/env_sim.h|helper_simulated.h|helper_nodes.h|_kill_node|sim_host_(kill|crash)")
     if(simulated)
-      set_tests_properties(${name} PROPERTIES ENVIRONMENT "ASAN_OPTIONS=detect_leaks=0:abort_on_error=1")
+      test(${name} SIMULATED COMMAND ${target})
+    else()
+      test(${name} COMMAND ${target})
     endif()
   endforeach()
 endfunction()
@@ -49,16 +92,12 @@ target_link_libraries(simulator PUBLIC sim_env app flotilla_client)
 add_executable(sim sim/main.c)
 target_link_libraries(sim PRIVATE simulator)
 set_target_properties(sim PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
-add_test(NAME sim/cluster COMMAND sim --ci --jobs 2)
-set_tests_properties(sim/cluster PROPERTIES LABELS long) # also runs new seeds, so its result can vary
-add_test(NAME sim/cluster_sample COMMAND sim --seeds 1..24 --jobs 2)
-set_tests_properties(sim/cluster sim/cluster_sample PROPERTIES TIMEOUT 900 PROCESSORS 2
-                     ENVIRONMENT "ASAN_OPTIONS=detect_leaks=0:abort_on_error=1")
-add_test(NAME sim/unknown_sabotage_is_rejected COMMAND sim --sabotage --only no_such_sabotage)
+test(sim/cluster LONG HEAVY SIMULATED COMMAND sim --ci --jobs 2) # also runs new seeds
+test(sim/cluster_sample HEAVY SIMULATED COMMAND sim --seeds 1..24 --jobs 2)
+test(sim/unknown_sabotage_is_rejected COMMAND sim --sabotage --only no_such_sabotage)
 set_tests_properties(sim/unknown_sabotage_is_rejected PROPERTIES WILL_FAIL TRUE)
 if(NOT FLOTILLA_SANITIZE) # Sabotage (a deliberately injected bug) tests the checkers, so sanitizers add nothing.
-  add_test(NAME sim/cluster_sabotage COMMAND sim --sabotage --runs 200 --jobs 2)
-  set_tests_properties(sim/cluster_sabotage PROPERTIES TIMEOUT 900 PROCESSORS 2 LABELS long)
+  test(sim/cluster_sabotage LONG HEAVY COMMAND sim --sabotage --runs 200 --jobs 2)
 endif()
 
 # Generates keys and certificates at run time, for the tests of any layer.
@@ -115,93 +154,76 @@ unit_tests(cli cli)
 # the command-line tool.
 add_library(cluster_harness OBJECT cluster/support/harness.c cluster/support/raw.c cluster/support/corruption.c cluster/support/disk_faults.c cluster/support/scrape.c cluster/support/crowd.c cluster/support/users.c cluster/support/membership.c)
 target_link_libraries(cluster_harness PUBLIC cli PkgConfig::CURL ${CMOCKA_LIBRARY})
-file(GLOB programs CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/cluster/test_*.c)
-foreach(program ${programs})
-  get_filename_component(name ${program} NAME_WE)
-  string(REGEX REPLACE "^test_" "" name ${name})
-  set(target cluster_${name})
-  add_executable(${target} ${program})
-  target_link_libraries(${target} PRIVATE cluster_harness)
-  # The programs look for flotillad in their own directory.
-  set_target_properties(${target} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
-  add_test(NAME cluster/${name} COMMAND ${target})
-  set_tests_properties(cluster/${name} PROPERTIES TIMEOUT 300 RUN_SERIAL ON)
-endforeach()
-# These tests mostly wait and measure nothing, so they run in parallel. COST starts them before the short tests.
-foreach(name kill catchup disk disk_state disk_snapshot disk_errors replaced wal)
-  set_tests_properties(cluster/${name} PROPERTIES RUN_SERIAL OFF COST 100)
-endforeach()
-target_link_libraries(cluster_peer_rotation PRIVATE test_certificates)
-set_tests_properties(cluster/peer_rotation PROPERTIES LABELS long)
 # Tests preload these libraries into a node. They use no sanitizers, whose runtime would have to be loaded first.
-foreach(name clock_fault disk_fault sync_meter)
+set(PRELOADED clock_fault disk_fault sync_meter)
+foreach(name ${PRELOADED})
   add_library(${name} MODULE cluster/support/${name}.c)
   set_target_properties(${name} PROPERTIES PREFIX "" LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}
                                            COMPILE_OPTIONS "-fno-sanitize=all" LINK_OPTIONS "-fno-sanitize=all")
   target_link_libraries(${name} PRIVATE ${CMAKE_DL_LIBS})
 endforeach()
 add_dependencies(disk_fault clock_fault)
-add_dependencies(cluster_disk_errors disk_fault)
-add_dependencies(cluster_wal_cost sync_meter)
-file(GLOB scripts CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/cluster/test_*.sh
-     ${CMAKE_CURRENT_SOURCE_DIR}/cluster/test_*.py)
-foreach(script ${scripts})
-  get_filename_component(name ${script} NAME_WE)
-  string(REGEX REPLACE "^test_" "" name ${name})
-  add_test(NAME cluster/${name} COMMAND ${script} ${CMAKE_BINARY_DIR})
-  set_tests_properties(cluster/${name} PROPERTIES TIMEOUT 300 RUN_SERIAL ON SKIP_RETURN_CODE 77)
-endforeach()
-set_tests_properties(cluster/instructions PROPERTIES TIMEOUT 600)
-set_tests_properties(cluster/monitor cluster/sqs_listener PROPERTIES LABELS long)
-set_tests_properties(cluster/testssl PROPERTIES TIMEOUT 1800 LABELS long)
-set_tests_properties(cluster/queue_limits cluster/memory PROPERTIES TIMEOUT 900 LABELS long)
-set_tests_properties(cluster/http_fuzz cluster/http_faults cluster/http_streams PROPERTIES TIMEOUT 600 LABELS long)
-add_test(NAME cluster/http_streams_sample COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/cluster/test_http_streams.py
-                                                  ${CMAKE_BINARY_DIR} test_open_cluster)
-set_tests_properties(cluster/http_streams_sample PROPERTIES TIMEOUT 300 RUN_SERIAL ON)
-set_tests_properties(cluster/apply cluster/demo_keep cluster/http_decoding cluster/join PROPERTIES LABELS long)
-set_tests_properties(cluster/trace PROPERTIES LABELS long)
-add_test(NAME cluster/trace_sample COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/cluster/test_trace.py ${CMAKE_BINARY_DIR}
-                                           test_three_nodes test_only_readable_messages_are_shown)
-set_tests_properties(cluster/trace_sample PROPERTIES TIMEOUT 300 RUN_SERIAL ON)
-add_test(NAME cluster/pipe_all COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/cluster/test_pipe.sh ${CMAKE_BINARY_DIR} --all)
-set_tests_properties(cluster/pipe_all cluster/pipe_faults cluster/webhook_faults PROPERTIES TIMEOUT 600 LABELS long)
-set_tests_properties(cluster/encoded_messages PROPERTIES TIMEOUT 300 LABELS long)
-set_tests_properties(cluster/many_partitions PROPERTIES TIMEOUT 900 LABELS long)
-add_test(NAME cluster/many_partitions_sample COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/cluster/test_many_partitions.py
-                                                     ${CMAKE_BINARY_DIR} --partitions 600 --file-limit 256)
-set_tests_properties(cluster/many_partitions_sample PROPERTIES TIMEOUT 300 RUN_SERIAL ON)
-set_tests_properties(cluster/console cluster/dashboard cluster/operator_mistakes cluster/revocation PROPERTIES LABELS long)
-set_tests_properties(cluster/cli cluster/disk_snapshot cluster/instructions cluster/keyed_bench cluster/namespaces cluster/overload
-                     cluster/init cluster/schema_cli cluster/secure_running cluster/users_and_acls PROPERTIES LABELS long)
-set_tests_properties(cluster/address_change cluster/alerts cluster/balance cluster/inspection cluster/leave cluster/reassign
-                     cluster/runbooks cluster/peer_attack cluster/freeze PROPERTIES LABELS long)
 
-# Labels cluster/NAME as long, and adds cluster/NAME_sample, which runs only one of its test cases.
-function(long_with_sample name case)
-  set_tests_properties(cluster/${name} PROPERTIES LABELS long)
-  add_test(NAME cluster/${name}_sample COMMAND cluster_${name})
+set(LONG_CLUSTER_TESTS
+    address_change alerts apply balance catchup cli console dashboard demo_keep disk disk_errors disk_snapshot disk_state
+    encoded_messages freeze groups http_decoding http_faults http_fuzz http_streams init inspection instructions join keyed_bench
+    kill leave many_partitions memory monitor namespaces operator_mistakes overload peer_attack peer_rotation pipe_faults
+    queue_limits reassign replaced revocation runbooks schema_cli secure_running sqs_listener testssl trace users_and_acls wal
+    wal_cost webhook_faults)
+set(HEAVY_CLUSTER_TESTS demo demo_keep instructions keyed_bench many_partitions memory overload queue_limits wal_cost)
+file(GLOB sources CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} cluster/test_*.c cluster/test_*.py cluster/test_*.sh)
+foreach(source ${sources})
+  string(REGEX REPLACE "^cluster/test_(.*)\\.[a-z]+$" "\\1" name ${source})
+  set(options NEEDS ${PROGRAMS} ${PRELOADED} examples)
+  if(name MATCHES "^(instructions|keyed_bench)$")
+    list(APPEND options bench_cluster)
+  endif()
+  foreach(option LONG HEAVY)
+    if(name IN_LIST ${option}_CLUSTER_TESTS)
+      list(APPEND options ${option})
+    endif()
+  endforeach()
+  if(source MATCHES "\\.c$")
+    add_executable(cluster_${name} ${source})
+    target_link_libraries(cluster_${name} PRIVATE cluster_harness)
+    # The programs look for flotillad in their own directory.
+    set_target_properties(cluster_${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
+    test(cluster/${name} ${options} COMMAND cluster_${name})
+  else()
+    test(cluster/${name} ${options} COMMAND ${source} ${BUILD})
+  endif()
+endforeach()
+target_link_libraries(cluster_peer_rotation PRIVATE test_certificates)
+test(cluster/pipe_all LONG NEEDS ${PROGRAMS} COMMAND cluster/test_pipe.sh ${BUILD} --all)
+
+# A sample runs one part of the long test of the same name.
+test(cluster/http_streams_sample NEEDS ${PROGRAMS} COMMAND cluster/test_http_streams.py ${BUILD} test_open_cluster)
+test(cluster/many_partitions_sample NEEDS ${PROGRAMS}
+     COMMAND cluster/test_many_partitions.py ${BUILD} --partitions 600 --file-limit 256)
+test(cluster/trace_sample NEEDS ${PROGRAMS}
+     COMMAND cluster/test_trace.py ${BUILD} test_three_nodes test_only_readable_messages_are_shown)
+function(sample name case)
+  test(cluster/${name}_sample NEEDS ${PROGRAMS} ${PRELOADED} COMMAND cluster_${name})
+  set_property(TEST cluster/${name}_sample APPEND PROPERTY ENVIRONMENT ONLY_TEST=${case})
   # cmocka succeeds if the filter matches nothing, for example after the case was renamed.
-  set_tests_properties(cluster/${name}_sample PROPERTIES TIMEOUT 300 COST 50 ENVIRONMENT ONLY_TEST=${case}
-                                                         FAIL_REGULAR_EXPRESSION "\] 0 test\(s\) run")
+  set_tests_properties(cluster/${name}_sample PROPERTIES FAIL_REGULAR_EXPRESSION "\] 0 test\(s\) run")
 endfunction()
-long_with_sample(catchup test_follower_catches_up_after_long_absence)
-long_with_sample(disk test_corruption_on_two_replicas_is_repaired)
-long_with_sample(disk_errors test_journal_sync_error_stops_node)
-long_with_sample(disk_state test_node_rejoins_after_losing_data_directory)
-long_with_sample(groups test_killed_member_is_replaced)
-long_with_sample(kill test_kill_of_all_nodes_loses_nothing)
-long_with_sample(replaced test_wiped_node_catches_up)
-long_with_sample(wal test_flipped_bit_in_wal_costs_one_replica)
-long_with_sample(wal_cost test_bulk_batches_are_written_once)
+sample(catchup test_follower_catches_up_after_long_absence)
+sample(disk test_corruption_on_two_replicas_is_repaired)
+sample(disk_errors test_journal_sync_error_stops_node)
+sample(disk_state test_node_rejoins_after_losing_data_directory)
+sample(groups test_killed_member_is_replaced)
+sample(kill test_kill_of_all_nodes_loses_nothing)
+sample(replaced test_wiped_node_catches_up)
+sample(wal test_flipped_bit_in_wal_costs_one_replica)
+sample(wal_cost test_bulk_batches_are_written_once)
 
 add_executable(upgrade_in_place torture/upgrade_in_place.c)
 target_link_libraries(upgrade_in_place PRIVATE cluster_harness)
 add_dependencies(upgrade_in_place flotillad flotilla)
 set_target_properties(upgrade_in_place PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
-add_test(NAME cluster/upgrade_in_place COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/torture/with_old_version.sh ${CMAKE_BINARY_DIR}
-         879765d upgrade_in_place) # the last commit of feature level 5
-set_tests_properties(cluster/upgrade_in_place PROPERTIES TIMEOUT 900 RUN_SERIAL ON SKIP_RETURN_CODE 77 LABELS long)
+test(cluster/upgrade_in_place LONG HEAVY NEEDS upgrade_in_place
+     COMMAND torture/with_old_version.sh ${BUILD} 879765d upgrade_in_place) # the last commit of feature level 5
 
 # The torture test (./run torture) is built only if librdkafka and rabbitmq-c are installed.
 pkg_check_modules(RDKAFKA IMPORTED_TARGET rdkafka)
@@ -222,25 +244,14 @@ if(RDKAFKA_FOUND AND RABBITMQ_FOUND)
   target_link_libraries(torture PRIVATE cluster_harness torture_checkers PkgConfig::RABBITMQ)
   add_dependencies(torture flotillad flotilla disk_fault torture_librdkafka torture_bank)
   set_target_properties(torture torture_librdkafka torture_bank PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
-  add_test(NAME cluster/torture COMMAND torture --open 1)
-  set_tests_properties(cluster/torture PROPERTIES TIMEOUT 300 RUN_SERIAL ON LABELS long)
+  test(cluster/torture LONG HEAVY COMMAND torture --open 1)
+  test(cluster/torture_java LONG HEAVY NEEDS torture COMMAND torture/with_java.sh ${BUILD} 3)
   add_executable(replace_nodes torture/replace_nodes.c torture/clients.c torture/kafka_client.c torture/monitor.c
                                torture/driver.c torture/amqp_client.c torture/queues.c)
   target_link_libraries(replace_nodes PRIVATE cluster_harness torture_checkers PkgConfig::RABBITMQ)
   add_dependencies(replace_nodes flotillad flotilla torture_librdkafka)
   set_target_properties(replace_nodes PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
-  add_test(NAME cluster/replace_nodes COMMAND replace_nodes)
-  set_tests_properties(cluster/replace_nodes PROPERTIES TIMEOUT 600 RUN_SERIAL ON LABELS long)
-  add_executable(rolling_upgrade torture/rolling_upgrade.c torture/clients.c torture/kafka_client.c torture/monitor.c
-                                 torture/driver.c)
-  target_link_libraries(rolling_upgrade PRIVATE cluster_harness torture_checkers)
-  add_dependencies(rolling_upgrade flotillad flotilla torture_librdkafka)
-  set_target_properties(rolling_upgrade PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
-  add_test(NAME cluster/rolling_upgrade COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/torture/with_old_version.sh ${CMAKE_BINARY_DIR}
-           0c35afb rolling_upgrade) # the last commit of feature level 1
-  set_tests_properties(cluster/rolling_upgrade PROPERTIES TIMEOUT 900 RUN_SERIAL ON SKIP_RETURN_CODE 77 LABELS long)
-  add_test(NAME cluster/torture_java COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/torture/with_java.sh ${CMAKE_BINARY_DIR} 3)
-  set_tests_properties(cluster/torture_java PROPERTIES TIMEOUT 900 RUN_SERIAL ON SKIP_RETURN_CODE 77 LABELS long)
+  test(cluster/replace_nodes LONG HEAVY COMMAND replace_nodes)
 endif()
 
 # tests/fuzz/**/fuzz_*.c are libFuzzer targets. Ordinary builds replay a corpus and some thousand mutations of it; `./run fuzz`
@@ -253,8 +264,7 @@ function(fuzz_target name corpus mutations library)
     target_link_options(fuzz_${name} PRIVATE -fsanitize=fuzzer)
   else()
     add_executable(fuzz_${name} ${source} fuzz/support/fuzz_main.c ${ARGN})
-    add_test(NAME fuzz/${name} COMMAND fuzz_${name} ${CMAKE_CURRENT_SOURCE_DIR}/${corpus} ${mutations})
-    set_tests_properties(fuzz/${name} PROPERTIES TIMEOUT 300) # the slowest needs 45 s of CPU time with ASan
+    test(fuzz/${name} COMMAND fuzz_${name} ${CMAKE_CURRENT_SOURCE_DIR}/${corpus} ${mutations})
   endif()
   target_link_libraries(fuzz_${name} PRIVATE ${library} base)
 endfunction()
@@ -293,17 +303,17 @@ fuzz_target(requests fuzz/corpus/requests 500 test_support fuzz/support/request_
 # Micro-benchmarks (tests/bench/bench_NAME.c). Their tests check only that they still run.
 add_executable(bench_proto bench/bench_proto.c)
 target_link_libraries(bench_proto PRIVATE proto base)
-add_test(NAME bench/proto COMMAND bench_proto 0.01)
+test(bench/proto COMMAND bench_proto 0.01)
 add_executable(bench_storage bench/bench_storage.c)
 target_link_libraries(bench_storage PRIVATE storage)
-add_test(NAME bench/storage COMMAND bench_storage 0.1)
+test(bench/storage COMMAND bench_storage 0.1)
 add_executable(bench_consensus bench/bench_consensus.c unit/consensus/helper_cluster.c)
 target_include_directories(bench_consensus PRIVATE unit/consensus)
 target_link_libraries(bench_consensus PRIVATE consensus)
-add_test(NAME bench/consensus COMMAND bench_consensus 0.1)
+test(bench/consensus COMMAND bench_consensus 0.1)
 add_executable(bench_groups bench/bench_groups.c)
 target_link_libraries(bench_groups PRIVATE test_support)
-add_test(NAME bench/groups COMMAND bench_groups 0.2 10)
+test(bench/groups COMMAND bench_groups 0.2 10)
 
 # The cluster benchmark (./run bench) finds flotillad in its own directory.
 file(GLOB BENCH_CLUSTER_SOURCES CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/bench/cluster/*.c)
@@ -311,17 +321,15 @@ add_executable(bench_cluster ${BENCH_CLUSTER_SOURCES} cluster/support/scrape.c c
 target_link_libraries(bench_cluster PRIVATE cli PkgConfig::CURL)
 set_target_properties(bench_cluster PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
 add_dependencies(bench_cluster sync_meter)
-add_test(NAME bench/background COMMAND bench_cluster background --fill 16MiB)
-add_test(NAME bench/security COMMAND bench_cluster security --fill 8MiB --rounds 1 --kills 1 --clients 50)
-add_test(NAME bench/growth COMMAND bench_cluster growth --fill 16MiB)
-add_test(NAME bench/trace COMMAND bench_cluster trace --fill 16MiB --rounds 0)
-set_tests_properties(bench/background bench/security bench/growth bench/trace PROPERTIES TIMEOUT 300 RUN_SERIAL ON LABELS long)
+test(bench/background LONG HEAVY NEEDS ${PROGRAMS} COMMAND bench_cluster background --fill 16MiB)
+test(bench/security LONG HEAVY NEEDS ${PROGRAMS} COMMAND bench_cluster security --fill 8MiB --rounds 1 --kills 1 --clients 50)
+test(bench/growth LONG HEAVY NEEDS ${PROGRAMS} COMMAND bench_cluster growth --fill 16MiB)
+test(bench/trace LONG HEAVY NEEDS ${PROGRAMS} COMMAND bench_cluster trace --fill 16MiB --rounds 0)
 
 add_executable(bench_large_cluster bench/bench_large_cluster.c)
 target_link_libraries(bench_large_cluster PRIVATE app sim_env)
 set_target_properties(bench_large_cluster PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
-add_test(NAME bench/large_cluster COMMAND bench_large_cluster 20 300)
-set_tests_properties(bench/large_cluster PROPERTIES TIMEOUT 300 ENVIRONMENT "ASAN_OPTIONS=detect_leaks=0")
+test(bench/large_cluster SIMULATED COMMAND bench_large_cluster 20 300)
 
 # The queue benchmark (./run bench queues) is built only if rabbitmq-c is installed.
 if(RABBITMQ_FOUND)
@@ -329,17 +337,12 @@ if(RABBITMQ_FOUND)
   add_executable(bench_queues ${BENCH_QUEUES_SOURCES} bench/host.c)
   target_link_libraries(bench_queues PRIVATE cli PkgConfig::RABBITMQ)
   set_target_properties(bench_queues PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
-  add_test(NAME bench/queues COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/bench/queues/with_perftest.sh ${CMAKE_BINARY_DIR}
-                                     --duration 2s --queues 5 --kills 1 --delayed 100000)
-  set_tests_properties(bench/queues PROPERTIES TIMEOUT 300 RUN_SERIAL ON SKIP_RETURN_CODE 77 LABELS long)
+  test(bench/queues LONG HEAVY NEEDS bench_queues flotillad
+       COMMAND bench/queues/with_perftest.sh ${BUILD} --duration 2s --queues 5 --kills 1 --delayed 100000)
 endif()
 
-add_test(NAME bench/features COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/bench/features/run --build ${CMAKE_BINARY_DIR} --smoke)
-set_tests_properties(bench/features PROPERTIES TIMEOUT 900 RUN_SERIAL ON SKIP_RETURN_CODE 77 LABELS long)
-
-# A short run of the NATS benchmark, which tests the benchmark itself.
-add_test(NAME bench/nats COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/bench/nats/run --build ${CMAKE_BINARY_DIR} --seconds 0.3)
-set_tests_properties(bench/nats PROPERTIES TIMEOUT 900 RUN_SERIAL ON SKIP_RETURN_CODE 77 LABELS long)
+test(bench/features LONG HEAVY NEEDS bench_cluster ${PROGRAMS} COMMAND bench/features/run --build ${BUILD} --smoke)
+test(bench/nats LONG HEAVY NEEDS ${PROGRAMS} COMMAND bench/nats/run --build ${BUILD} --seconds 0.3)
 
 # The Kafka benchmark (./run bench kafka) is built only if librdkafka is installed.
 if(RDKAFKA_FOUND)
@@ -359,82 +362,50 @@ file(GLOB ONE_GROUP_SOURCES CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim/co
 add_executable(sim_consensus ${ONE_GROUP_SOURCES} sim/checkers/probe.c unit/consensus/helper_cluster.c)
 target_include_directories(sim_consensus PRIVATE unit/consensus)
 target_link_libraries(sim_consensus PRIVATE consensus sim_env)
-add_test(NAME sim/consensus COMMAND sim_consensus 46)
-add_test(NAME sim/consensus_sabotage COMMAND sim_consensus sabotage)
-set_tests_properties(sim/consensus sim/consensus_sabotage PROPERTIES TIMEOUT 300
-                     ENVIRONMENT "ASAN_OPTIONS=detect_leaks=0:abort_on_error=1")
+test(sim/consensus SIMULATED COMMAND sim_consensus 46)
+test(sim/consensus_sabotage SIMULATED COMMAND sim_consensus sabotage)
 
-# A few real Kafka and AMQP clients, which the tests download. `./run test --all` runs all of them.
-add_test(NAME compat/fast COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/compat/run --fast --build ${CMAKE_BINARY_DIR})
-add_test(NAME compat/amqp_fast COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/compat/amqp/run --fast --build ${CMAKE_BINARY_DIR})
-set_tests_properties(compat/fast compat/amqp_fast PROPERTIES TIMEOUT 240 RUN_SERIAL ON SKIP_RETURN_CODE 77)
-
-# Share groups with the Java client, franz-go and Kafka's tools.
-add_test(NAME compat/share COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/compat/share/run --build ${CMAKE_BINARY_DIR})
-set_tests_properties(compat/share PROPERTIES LABELS long TIMEOUT 900 RUN_SERIAL ON SKIP_RETURN_CODE 77)
-
-# Avro's compatibility rules and encodings against its Java library.
+# Real clients and other brokers, which the tests download on their first run. docs/internals/testing.md describes each test.
+function(client_test name script)
+  test(${name} LONG NEEDS ${PROGRAMS} COMMAND ${script} --build ${BUILD} ${ARGN})
+endfunction()
+test(compat/fast NEEDS ${PROGRAMS} COMMAND compat/run --fast --build ${BUILD})
+test(compat/amqp_fast NEEDS ${PROGRAMS} COMMAND compat/amqp/run --fast --build ${BUILD})
+foreach(part 1 2 3 4)
+  client_test(compat/kafka_${part} compat/run --part ${part}/4)
+endforeach()
+client_test(compat/amqp compat/amqp/run)
+client_test(compat/amqp_rabbitmq compat/amqp/run --rabbitmq)
+foreach(scenario streams connect outbox mirror)
+  client_test(compat/ecosystem_${scenario} compat/ecosystem/run --only ${scenario})
+endforeach()
+foreach(name matrix nats registry share sqs)
+  client_test(compat/${name} compat/${name}/run)
+endforeach()
+client_test(compat/nats_server compat/nats/run --cluster nats-server)
+client_test(compat/sqs_moto compat/sqs/moto_suite/run)
+client_test(differential/kafka differential/run)
+test(compat/sqs_access_keys LONG NEEDS ${PROGRAMS} COMMAND compat/sqs/access_keys.py ${BUILD})
 add_executable(avro_driver compat/avro/driver.c)
 target_link_libraries(avro_driver PRIVATE schema_avro)
-add_test(NAME compat/avro COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/compat/avro/run $<TARGET_FILE:avro_driver>)
-set_tests_properties(compat/avro PROPERTIES LABELS long TIMEOUT 600 SKIP_RETURN_CODE 77)
-
-# The schema registry with Confluent's serializers for Python and Node.js.
-add_test(NAME compat/registry COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/compat/registry/run --build ${CMAKE_BINARY_DIR})
-set_tests_properties(compat/registry PROPERTIES LABELS long TIMEOUT 900 RUN_SERIAL ON SKIP_RETURN_CODE 77)
-
-# Access keys and signatures with boto3.
-add_test(NAME compat/sqs_access_keys COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/compat/sqs/access_keys.py ${CMAKE_BINARY_DIR})
-set_tests_properties(compat/sqs_access_keys PROPERTIES LABELS long TIMEOUT 300 SKIP_RETURN_CODE 77)
-
-# Kafka Streams, Kafka Connect, Debezium and MirrorMaker 2, which Maven downloads on the first run.
-foreach(scenario streams connect outbox mirror)
-    add_test(NAME compat/ecosystem_${scenario}
-             COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/compat/ecosystem/run --only ${scenario} --build ${CMAKE_BINARY_DIR})
-    set_tests_properties(compat/ecosystem_${scenario} PROPERTIES LABELS long TIMEOUT 1200 RUN_SERIAL ON SKIP_RETURN_CODE 77)
-endforeach()
-
-# SQS with Amazon's SDKs and command line.
-add_test(NAME compat/sqs COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/compat/sqs/run --build ${CMAKE_BINARY_DIR})
-set_tests_properties(compat/sqs PROPERTIES LABELS long TIMEOUT 900 RUN_SERIAL ON SKIP_RETURN_CODE 77)
-
-# NATS with nats.go, nats-py and jnats. The second test checks the same scenarios against a real NATS cluster.
-add_test(NAME compat/nats COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/compat/nats/run --build ${CMAKE_BINARY_DIR})
-add_test(NAME compat/nats_server COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/compat/nats/run --cluster nats-server)
-set_tests_properties(compat/nats compat/nats_server PROPERTIES LABELS long TIMEOUT 900 RUN_SERIAL ON SKIP_RETURN_CODE 77)
-
-# The SQS tests of moto, which pip downloads on the first run.
-add_test(NAME compat/sqs_moto COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/compat/sqs/moto_suite/run --build ${CMAKE_BINARY_DIR})
-set_tests_properties(compat/sqs_moto PROPERTIES LABELS long TIMEOUT 900 RUN_SERIAL ON SKIP_RETURN_CODE 77)
-
-add_test(NAME compat/jms COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/compat/amqp/run --only JMS --build ${CMAKE_BINARY_DIR})
-# Sends with each protocol and receives with each.
-add_test(NAME compat/matrix COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/compat/matrix/run --build ${CMAKE_BINARY_DIR})
-set_tests_properties(compat/jms compat/matrix PROPERTIES LABELS long TIMEOUT 600 SKIP_RETURN_CODE 77)
-
-# Sends the same requests to Flotilla and to a real Kafka, which Maven downloads on the first run.
-add_test(NAME differential/kafka COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/differential/run --build ${CMAKE_BINARY_DIR})
-set_tests_properties(differential/kafka PROPERTIES LABELS long TIMEOUT 900 RUN_SERIAL ON SKIP_RETURN_CODE 77)
+test(compat/avro LONG NEEDS avro_driver COMMAND compat/avro/run $<TARGET_FILE:avro_driver>)
 
 # Rules that the compiler cannot check.
-add_test(NAME style/includes COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/style/test_includes.sh)
-add_test(NAME style/feature_levels COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/style/test_feature_levels.py)
-add_test(NAME style/console COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/style/test_console.sh)
-add_test(NAME style/links COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/style/test_links.py)
-add_test(NAME style/log_lines COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/style/test_log_lines.py)
-add_test(NAME style/man COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/style/test_man.sh ${CMAKE_BINARY_DIR})
+test(style/includes COMMAND style/test_includes.sh)
+test(style/feature_levels COMMAND style/test_feature_levels.py)
+test(style/console COMMAND style/test_console.sh)
+test(style/links COMMAND style/test_links.py)
+test(style/log_lines COMMAND style/test_log_lines.py)
+test(style/man NEEDS ${PROGRAMS} COMMAND style/test_man.sh ${BUILD})
+test(runner/resume COMMAND runner/test_resume.sh)
 
-# Each tests/packaging/test_NAME.sh receives the build directory.
-foreach(name chart container debian debian_13 dist image install libraft pods three_hosts)
-  add_test(NAME packaging/${name} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/packaging/test_${name}.sh ${CMAKE_BINARY_DIR})
-  set_tests_properties(packaging/${name} PROPERTIES RUN_SERIAL ON SKIP_RETURN_CODE 77)
+set(INSTALLED ${PROGRAMS} flotilla_shared flotilla_static completions)
+foreach(name chart debian image install libraft)
+  test(packaging/${name} NEEDS ${INSTALLED} COMMAND packaging/test_${name}.sh ${BUILD})
 endforeach()
-set_tests_properties(packaging/dist packaging/three_hosts PROPERTIES LABELS long)
-set_tests_properties(packaging/pods PROPERTIES LABELS long TIMEOUT 900)
-# These two install a system and build Flotilla in it.
-set_tests_properties(packaging/container packaging/debian_13 PROPERTIES LABELS long TIMEOUT 1800)
-
-# No test uses the developer's own context or credentials. The tool ignores a variable that is empty.
-get_directory_property(all_tests TESTS)
-set_property(TEST ${all_tests} APPEND PROPERTY ENVIRONMENT FLOTILLA_CONTEXT=none FLOTILLA_LOCAL_DIR= FLOTILLA_CA_FILE= FLOTILLA_SERVER_NAME=
-             FLOTILLA_CERT_FILE= FLOTILLA_KEY_FILE= FLOTILLA_USER= FLOTILLA_PASSWORD_FILE= FLOTILLA_TOKEN_FILE= FLOTILLA_MECHANISM=)
+foreach(name container debian_13 dist pods three_hosts)
+  test(packaging/${name} LONG HEAVY NEEDS ${INSTALLED} COMMAND packaging/test_${name}.sh ${BUILD})
+endforeach()
+# These run ninja, cpack or `cmake --install`, which write to the build directory.
+set_tests_properties(packaging/debian packaging/dist packaging/image packaging/install packaging/three_hosts
+                     PROPERTIES RESOURCE_LOCK build_directory)

@@ -3,7 +3,7 @@
 # cluster must reject: a node of another cluster, a copy of a running node, and a retired node.
 set -euo pipefail
 export PATH=$1:$PATH
-base=$("$(dirname "$0")/support/free_ports")
+base=$("$(dirname "$0")/ports.py")
 directory=$(mktemp -d)
 cd "$directory"
 export XDG_CONFIG_HOME=$directory/config

@@ -4,7 +4,7 @@
 set -euo pipefail
 export PATH=$1:$PATH
 grep -qs '^0*1 ' /proc/net/if_inet6 || { echo "no IPv6 here"; exit 77; }
-base=$("$(dirname "$0")/support/free_ports")
+base=$("$(dirname "$0")/ports.py")
 directory=$(mktemp -d)
 declare -A pids
 trap 'kill -9 "${pids[@]}" 2>/dev/null || true; wait; rm -rf "$directory"' EXIT

@@ -23,7 +23,7 @@ applies() { printf '%b\n' "$2" >f.yaml; prints "$1" apply -f f.yaml "${@:3}"; } 
 rejects() { printf '%b\n' "$2" >f.yaml; exits 1 "f.yaml:$1.*nothing was changed" apply -f f.yaml; } # PATTERN YAML
 exports() { flotilla export >exported.yaml; diff -u "$1" exported.yaml || fail "the export differs from $1"; }
 start() { # DIRECTORY OPTION...
-    flotilla local start --dir "$@" ${PORT_BASE:+--port-base "$PORT_BASE"} >/dev/null
+    flotilla local start --dir "$@" >/dev/null
     eval "$(flotilla local env --dir "$1")"
 }
 
@@ -70,8 +70,8 @@ rejects '1: the definitions need more than' \
 
 # ---- the guide ----
 
-sed "s/flotilla local start/& ${PORT_BASE:+--port-base $PORT_BASE}/" "$root/docs/how-to/export-and-apply.md" |
-    "$root/tests/cluster/support/run_markdown.sh" >guide.out 2>&1 || fail "the guide: $(cat guide.out)"
+"$root/tests/cluster/support/run_markdown.sh" <"$root/docs/how-to/export-and-apply.md" >guide.out 2>&1 ||
+    fail "the guide: $(cat guide.out)"
 
 # ---- an empty cluster reproduces an export ----
 

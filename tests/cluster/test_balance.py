@@ -1,7 +1,5 @@
 #!/usr/bin/env python3
-"""test_balance.py BUILD_DIR: grows a cluster from three to five nodes under load, and then loses one of them.
-
-PORT_BASE in the environment selects the first port."""
+"""test_balance.py BUILD_DIR: grows a cluster from three to five nodes under load, and then loses one of them."""
 import json
 import os
 import shutil
@@ -141,8 +139,7 @@ def test_pinned_partitions_regain_their_sizes_after_shrink():
     check(replicas()[1] == [1, 2], f"the partition that was reduced by hand has changed: {replicas()}")
 
 
-port_base = f"--port-base {os.environ['PORT_BASE']}" if "PORT_BASE" in os.environ else ""
-local(f"start --nodes 3 {port_base} --node-option --replica-refill-delay-ms=3s --node-option --offsets-partitions=2")
+local("start --nodes 3 --node-option --replica-refill-delay-ms=3s --node-option --offsets-partitions=2")
 load = None
 try:
     ports = column(json.load(open(f"{directory}/c/cluster.json"))["nodes"], "client_port")

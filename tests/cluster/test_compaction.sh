@@ -24,7 +24,7 @@ holds() { # FILE: the topic has exactly these keys and values.
     cmp table "$1" >&2
 }
 
-flotilla local start --dir c ${PORT_BASE:+--port-base "$PORT_BASE"} --node-option --cleaner-check=100ms \
+flotilla local start --dir c --node-option --cleaner-check=100ms \
     --node-option --memory-bytes=64MiB >/dev/null
 eval "$(flotilla local env --dir c)"
 flotilla topic create prices --partitions 1 --replicas 3 --config cleanup.policy=compact \

@@ -2,7 +2,7 @@
 # A node that gets a fatal signal logs it with a stack trace, and still dies of that signal.
 set -euo pipefail
 export PATH=$1:$PATH
-base=$("$(dirname "$0")/support/free_ports")
+base=$("$(dirname "$0")/ports.py")
 directory=$(mktemp -d)
 cd "$directory"
 ulimit -c 0

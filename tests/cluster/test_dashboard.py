@@ -9,7 +9,6 @@ import math
 import os
 import re
 import shutil
-import socket
 import subprocess
 import sys
 import tempfile
@@ -17,6 +16,8 @@ import time
 import urllib.error
 import urllib.parse
 import urllib.request
+
+from ports import free_port
 
 if not shutil.which("prometheus"):
     print("no prometheus")
@@ -90,8 +91,7 @@ class Prometheus:
                   "scrape_configs": [{"job_name": job, "static_configs": [{"targets": instances}]} for job in ("flotilla", "other")]}
         with open(f"{directory}/prometheus.yml", "w") as f:
             json.dump(config, f)
-        with socket.create_server(("127.0.0.1", 0)) as s:
-            self.address = f"127.0.0.1:{s.getsockname()[1]}"
+        self.address = f"127.0.0.1:{free_port()}"
         self.process = subprocess.Popen(["prometheus", f"--config.file={f.name}", f"--storage.tsdb.path={directory}/tsdb",
                                          f"--web.listen-address={self.address}"], stderr=open(f"{directory}/prometheus.log", "w"))
         processes.append(self.process)

@@ -23,7 +23,7 @@ is_open() { flotilla transaction list --state ongoing | grep -q "^$1 "; }
 freeze_in_transaction() { kill -STOP "${pids[$1]}"; sleep 0.1; is_open "$1" || { kill -CONT "${pids[$1]}"; false; }; }
 has_no_lag() { flotilla group describe exactly-once | grep -q 'lag 0 records'; }
 
-flotilla local start --dir c ${PORT_BASE:+--port-base "$PORT_BASE"} >/dev/null
+flotilla local start --dir c >/dev/null
 eval "$(flotilla local env --dir c)"
 flotilla topic create words --partitions 4 >/dev/null
 flotilla topic create shouts --partitions 3 >/dev/null

@@ -9,7 +9,7 @@ directory=$(mktemp -d)
 trap 'flotilla local destroy --dir "$directory/queues" >/dev/null 2>&1 || true; rm -rf "$directory"' EXIT
 cd "$directory"
 
-sed "s/flotilla local start/& ${PORT_BASE:+--port-base $PORT_BASE}/" "$root/docs/queues/README.md" | "$run_markdown" >/dev/null
+"$run_markdown" <"$root/docs/queues/README.md" >/dev/null
 eval "$(flotilla local env --dir queues)"
 
 declare -A pids

@@ -115,7 +115,7 @@ class Stream(contextlib.closing):
 class Cluster:
     def __init__(self, directory, *options):
         self.directory = directory
-        self.local("start", *options, *(["--port-base", os.environ["PORT_BASE"]] if "PORT_BASE" in os.environ else []))
+        self.local("start", *options)
         script = 'eval "$(flotilla local env --dir "$0")"; env -0'
         lines = subprocess.check_output(["bash", "-c", script, directory], text=True).split("\0")
         self.environment = dict(line.split("=", 1) for line in lines if line)

@@ -3,7 +3,7 @@
 # commands which `init` prints start a cluster that admits only its administrator.
 set -euo pipefail
 export PATH=$1:$PATH
-base=$("$(dirname "$0")/support/free_ports")
+base=$("$(dirname "$0")/ports.py")
 directory=$(mktemp -d)
 cd "$directory"
 export HOME=$directory XDG_CONFIG_HOME=$directory

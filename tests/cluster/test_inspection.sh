@@ -23,7 +23,7 @@ eventually() {
     done
 }
 
-flotilla local start --nodes 3 --dir c ${PORT_BASE:+--port-base $PORT_BASE} >/dev/null
+flotilla local start --nodes 3 --dir c >/dev/null
 eval "$(flotilla local env --dir c)"
 flotilla topic create orders --partitions 3 >/dev/null
 flotilla topic create notes --partitions 1 >/dev/null

@@ -3,7 +3,7 @@
 # controller, and crashes at every step, are in tests/unit/app/test_join.c.
 set -euo pipefail
 export PATH=$1:$PATH
-base=$("$(dirname "$0")/support/free_ports")
+base=$("$(dirname "$0")/ports.py")
 directory=$(mktemp -d)
 cd "$directory"
 export HOME=$directory XDG_CONFIG_HOME=$directory FLOTILLA_MEMORY_BYTES=128MiB FLOTILLA_DISK_RESERVE=1MiB

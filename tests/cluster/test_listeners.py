@@ -6,7 +6,6 @@ mapping. All addresses are reachable from here, so a successful transfer proves 
 checks that the records of outside clients, and only those, pass through the forwarder.
 """
 import json
-import random
 import shutil
 import socket
 import subprocess
@@ -15,6 +14,8 @@ import tempfile
 import threading
 import time
 import urllib.request
+
+from ports import free_port
 
 NODES = (1, 2, 3)
 INSIDE_HOST, BIND_HOST, FORWARDER_HOST = "127.0.0.1", "127.0.0.2", "127.0.0.3"
@@ -81,24 +82,14 @@ def take_forwarded():
     return b"".join(streams)
 
 
-def free_ports():
-    """Yields ports that were free on all addresses a moment ago, below the kernel's ephemeral range."""
-    for port in random.sample(range(12000, 20000), 8000):
-        try:
-            socket.create_server(("0.0.0.0", port)).close()
-        except OSError:
-            continue
-        yield port
-
-
 class Node:
-    def __init__(self, node_id, ports):
+    def __init__(self, node_id):
         self.id = node_id
-        self.peer = f"{node_id}@{INSIDE_HOST}:{next(ports)}"
+        self.peer = f"{node_id}@{INSIDE_HOST}:{free_port()}"
         self.addresses = {}  # Advertised addresses, by (listener name, protocol).
         self.listeners = []
         for protocol in ("native", "kafka", "http"):
-            inside, forwarder = f"{INSIDE_HOST}:{next(ports)}", Forwarder(next(ports))
+            inside, forwarder = f"{INSIDE_HOST}:{free_port()}", Forwarder(free_port())
             self.addresses["inside", protocol], self.addresses["outside", protocol] = inside, forwarder.address
             self.listeners += [f"inside={protocol}://{inside}",
                                f"outside={protocol}://{BIND_HOST}:{forwarder.target_port}?advertise={forwarder.address}"]
@@ -198,8 +189,7 @@ def check_addresses(network):
     check('flotilla_listener_connections{listener="outside",protocol="kafka"}' in metrics, "no metric per listener")
 
 
-ports = free_ports()
-nodes = [Node(node_id, ports) for node_id in NODES]
+nodes = [Node(node_id) for node_id in NODES]
 produced = []
 try:
     for node in nodes:

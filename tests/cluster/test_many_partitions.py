@@ -19,7 +19,6 @@ parser = argparse.ArgumentParser()
 parser.add_argument("build")
 parser.add_argument("--partitions", type=int, default=10000)
 parser.add_argument("--file-limit", type=int, default=1024)
-parser.add_argument("--port-base", help="default: free ports")
 options = parser.parse_args()
 directory = tempfile.mkdtemp(prefix="flotilla-many-partitions-")
 topics = {f"t{first}": min(TOPIC_PARTITIONS_MAX, options.partitions - first)
@@ -47,7 +46,7 @@ def local(*arguments, **keywords):
 
 
 def start():
-    local("start", "--timeout", TIMEOUT, *(["--port-base", options.port_base] if options.port_base else []))
+    local("start", "--timeout", TIMEOUT)
 
 
 def client(*arguments, **keywords):

@@ -10,7 +10,7 @@ cd "$directory"
 
 start() { # MIB. The long election timeout prevents elections on a busy machine.
     budget_mib=$1
-    flotilla local start --dir c ${PORT_BASE:+--port-base "$PORT_BASE"} --node-option "--memory-bytes=$1MiB" \
+    flotilla local start --dir c --node-option "--memory-bytes=$1MiB" \
         --node-option --election-timeout=10s >/dev/null
     eval "$(flotilla local env --dir c)"
 }

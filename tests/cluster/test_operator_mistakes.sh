@@ -3,7 +3,7 @@
 # It ends with the recovery from a lost password, as docs/how-to/initial-users.md describes it.
 set -euo pipefail
 export PATH=$1:$PATH
-base=$("$(dirname "$0")/support/free_ports")
+base=$("$(dirname "$0")/ports.py")
 directory=$(realpath "$(mktemp -d)")
 cd "$directory"
 export XDG_CONFIG_HOME=$directory/config

@@ -20,6 +20,7 @@ import time
 
 sys.dont_write_bytecode = True
 from protocol_client import build_batch, decode, encode, read_schema
+from ports import free_port
 
 PEER_HELLO, PEER_RAFT, PEER_FORWARD, PEER_PING = 64, 65, 67, 69
 NODES, CLAIMED = (1, 2, 3), 3
@@ -86,22 +87,13 @@ IMPOSTORS = (PLAIN, None, "wrong-ca", "client", "node-2", "other-cluster")
 # ---- the cluster ----
 
 
-def free_ports():
-    """Yields ports that were free a moment ago, below the kernel's ephemeral range."""
-    for port in secrets.SystemRandom().sample(range(12000, 20000), 8000):
-        with contextlib.suppress(OSError):
-            socket.create_server(("0.0.0.0", port)).close()
-            yield port
-
-
 class Cluster(contextlib.AbstractContextManager):
     """Three nodes with the topics `payments` and `audit`. Node CLAIMED is killed after the set-up."""
 
     def __init__(self, name, options):
-        ports = free_ports()
         self.path, self.options, self.processes = f"{directory}/{name}", options, {}
-        self.peer_ports = {n: next(ports) for n in NODES}
-        self.client_ports = {n: next(ports) for n in NODES}
+        self.peer_ports = {n: free_port() for n in NODES}
+        self.client_ports = {n: free_port() for n in NODES}
 
     def start(self):
         peers = ",".join(f"{n}@127.0.0.1:{port}" for n, port in self.peer_ports.items())

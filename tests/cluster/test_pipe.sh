@@ -32,7 +32,7 @@ stop() { # PATTERN: the last counters of the pipe that was started.
 exits 2 'name one file' pipe
 exits 2 'needs --dry-run' pipe -f pipe.yaml --from-json
 
-flotilla local start --dir cluster --nodes 1 ${PORT_BASE:+--port-base "$PORT_BASE"} >/dev/null
+flotilla local start --dir cluster --nodes 1 >/dev/null
 eval "$(flotilla local env --dir cluster)"
 flotilla apply -f - >/dev/null <<'EOF'
 topics:

@@ -22,7 +22,7 @@ eventually() { # COMMAND...
 has() { prints "$2" queue describe "$1" --json; } # QUEUE PATTERN
 finish() { kill -TERM "$1"; wait "$1" || fail "a worker exited with $? after SIGTERM"; }
 
-flotilla local start --dir c ${PORT_BASE:+--port-base "$PORT_BASE"} >/dev/null
+flotilla local start --dir c >/dev/null
 eval "$(flotilla local env --dir c)"
 
 # ---- definitions ----

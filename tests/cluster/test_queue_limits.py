@@ -1,8 +1,7 @@
 #!/usr/bin/env python3
 """Checks the limits of docs/reference/queue-limits.md on three real nodes, through AMQP.
 
-Usage: test_queue_limits.py BUILD [TEST...]. DELAYED_MESSAGES sets the number of delayed messages, and PORT_BASE
-the first port."""
+Usage: test_queue_limits.py BUILD [TEST...]. DELAYED_MESSAGES sets the number of delayed messages."""
 import contextlib
 import json
 import os
@@ -74,9 +73,8 @@ def cluster(disk_size=None):
     with contextlib.ExitStack() as mounts, contextlib.ExitStack() as cleanup:
         print(f"  the nodes' files are in {directory}", flush=True)
         cleanup.callback(local, "stop", directory)
-        ports = ["--port-base", os.environ["PORT_BASE"]] if "PORT_BASE" in os.environ else []
         # The caches are shares of memory-bytes, whose default depends on the machine.
-        local("start", directory, "--node-option", "--memory-bytes=2GiB", *ports)
+        local("start", directory, "--node-option", "--memory-bytes=2GiB")
         if disk_size:
             local("stop", directory)
             for data in directory.glob("node-*/data"):

@@ -26,7 +26,7 @@ numbers() { for ((i = 0; ; i++)); do [ -e enough ] && break; echo "$i"; ((i % 4)
 until_file() { until [ -e "$1" ]; do sleep 0.1; done; }
 declare -A pids
 
-flotilla local start --nodes 6 --dir c ${PORT_BASE:+--port-base "$PORT_BASE"} --node-option --cleaner-check=100ms \
+flotilla local start --nodes 6 --dir c --node-option --cleaner-check=100ms \
     --node-option --offsets-partitions=1 --node-option --transaction-state-partitions=1 >/dev/null
 eval "$(flotilla local env --dir c)"
 flotilla topic create plain --assignment 1,2,3 >/dev/null

@@ -34,7 +34,7 @@ registers() { # TYPE ID: node 1 returns this id for the Avro type.
     grep -q "\"id\":$2," out || fail "the schema $1 did not get id $2: $(cat out)"
 }
 
-flotilla local start --dir c ${PORT_BASE:+--port-base "$PORT_BASE"} >/dev/null
+flotilla local start --dir c >/dev/null
 eval "$(flotilla local env --dir c)"
 flotilla topic create t --partitions 1 >/dev/null
 flotilla queue create jobs >/dev/null

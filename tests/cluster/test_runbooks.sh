@@ -7,6 +7,5 @@ directory=$(mktemp -d)
 trap 'flotilla local destroy --dir "$directory/rehearsal" >/dev/null 2>&1 || true; rm -rf "$directory"' EXIT
 cd "$directory"
 
-sed "s/flotilla local start/& ${PORT_BASE:+--port-base $PORT_BASE}/" "$root/docs/operations.md" |
-    "$root/tests/cluster/support/run_markdown.sh"
+"$root/tests/cluster/support/run_markdown.sh" <"$root/docs/operations.md"
 echo "the runbooks work"

@@ -5,6 +5,7 @@ set -euo pipefail
 export PATH=$1:$PATH
 guide=$(realpath "$(dirname "$0")/../../docs/how-to/secure-a-cluster.md")
 directory=$(mktemp -d)
+base=$("$(dirname "$0")/ports.py")
 cd "$directory"
 export HOME=$directory XDG_CONFIG_HOME=$directory
 declare -A pids
@@ -19,9 +20,9 @@ wait_for() { # DESCRIPTION COMMAND...
     done
 }
 
-# Node N uses port PREFIX+N followed by the last three digits of the guide's port, such as 13192 for 9192.
-prefix=$((11 + RANDOM % 5))
-peers=1@127.0.0.1:$((prefix + 1))292,2@127.0.0.1:$((prefix + 2))292,3@127.0.0.1:$((prefix + 3))292
+# In place of the guide's port 9X9Y, node N uses the digits of PREFIX+N followed by X and Y, such as 13112 for 9192.
+prefix=$((base / 100 - 1))
+peers=1@127.0.0.1:$((prefix + 1))22,2@127.0.0.1:$((prefix + 2))22,3@127.0.0.1:$((prefix + 3))22
 addresses() { echo "127.0.0.1:$((prefix + 1))$1,127.0.0.1:$((prefix + 2))$1,127.0.0.1:$((prefix + 3))$1"; }
 settings_block() { awk -v wanted="$1" '/```/ { on = /yaml/ && ++count == wanted; next } on' "$guide" | sed 's/^   //'; }
 
@@ -29,13 +30,13 @@ settings_block() { awk -v wanted="$1" '/```/ { on = /yaml/ && ++count == wanted;
 start() {
     mkdir -p "$1"
     printf '%s\n' "node-id: $1" "peers: $peers" "data-dir: data" "offsets-partitions: 1" >"$1/flotilla.yaml"
-    sed "s/\":9/\":$((prefix + $1))/g" settings >>"$1/flotilla.yaml"
+    sed -E "s/\":9(.)9(.)/\":$((prefix + $1))\1\2/g" settings >>"$1/flotilla.yaml"
     flotillad --config "$1/flotilla.yaml" >>"$1/log" 2>&1 &
     pids[$1]=$!
 }
 is_ready() {
-    curl --silent --fail --noproxy '*' "http://127.0.0.1:$((prefix + $1))392/readyz" ||
-        curl --silent --fail --noproxy '*' --cacert "$1/ca.crt" "https://127.0.0.1:$((prefix + $1))393/readyz"
+    curl --silent --fail --noproxy '*' "http://127.0.0.1:$((prefix + $1))32/readyz" ||
+        curl --silent --fail --noproxy '*' --cacert "$1/ca.crt" "https://127.0.0.1:$((prefix + $1))33/readyz"
 }
 # restart_all LABEL CLIENT
 restart_all() {
@@ -47,8 +48,8 @@ restart_all() {
         echo "$1-$node" | tee -a sent | "$2" produce orders || fail "a client cannot write ($1, node $node)"
     done
 }
-anonymous() { flotilla "$@" --bootstrap "$(addresses 192)"; }
-secure() { flotilla "$@" --bootstrap "$(addresses 193)" --ca-file flotilla-cluster/admin/ca.crt; }
+anonymous() { flotilla "$@" --bootstrap "$(addresses 12)"; }
+secure() { flotilla "$@" --bootstrap "$(addresses 13)" --ca-file flotilla-cluster/admin/ca.crt; }
 admin() { secure "$@" --user admin --password-file flotilla-cluster/admin/password; }
 checkout() { secure "$@" --user checkout --password-file checkout.password; }
 

@@ -35,7 +35,7 @@ finish() { # STATUS PATTERN: ends the producer's input, and checks its exit stat
     if [ $status != "$1" ] || ! [[ $(cat producer.log) =~ $2 ]]; then fail "the producer exited with $status: $(cat producer.log)"; fi
 }
 
-flotilla local start --dir c ${PORT_BASE:+--port-base "$PORT_BASE"} >/dev/null
+flotilla local start --dir c >/dev/null
 eval "$(flotilla local env --dir c)"
 flotilla topic create t --partitions 1 >/dev/null
 

@@ -3,7 +3,6 @@
 import os
 import re
 import signal
-import socket
 import ssl
 import subprocess
 import tempfile
@@ -12,6 +11,7 @@ from unittest import mock
 
 from test_http_api import Client, cluster, eventually, run_cases
 from test_webhooks import Endpoint, create, dead_letters, messages, new_secret, take_request
+from ports import free_port
 
 ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../..")
 
@@ -128,8 +128,7 @@ def test_guides():
     for name in ("webhooks", "request-reply"):
         with open(f"{ROOT}/docs/queues/{name}.md") as file:
             script += "".join(re.findall(r"```sh\n(.*?)```", file.read(), re.S))
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        script = script.replace("8088", str(free.getsockname()[1]))
+    script = script.replace("8088", str(free_port()))
     with cluster() as c, open(c.directory + "/output", "a+") as output:
         def has_printed(pattern):
             output.seek(0)

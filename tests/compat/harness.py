@@ -4,7 +4,6 @@ A program tests the features that COMPAT_FEATURES names, and starts the names th
 For each feature it prints "pass FEATURE", "fail FEATURE REASON", or "none FEATURE" if the client lacks it."""
 import os
 import shutil
-import socket
 import subprocess
 import sys
 import tempfile
@@ -13,13 +12,10 @@ import time
 
 from install import TREE
 
+sys.path.append(os.path.join(TREE, "tests", "cluster"))
+from ports import free_port  # noqa: E402, F401
+
 CLIENT_TIMEOUT_S = 420
-
-
-def free_port():
-    with socket.socket() as s:
-        s.bind(("127.0.0.1", 0))
-        return s.getsockname()[1]
 
 
 class Cluster:

@@ -1,6 +1,8 @@
 """Installs clients from their package registries into build/compat.
 
 An installer is a function without arguments. It returns the installed version, or raises NotInstalled."""
+import fcntl
+import functools
 import glob
 import os
 import re
@@ -22,6 +24,17 @@ class NotInstalled(Exception):
     pass
 
 
+def exclusive(install):
+    """Makes an installer wait for those of other tests, which share the cache. It must not call another such installer."""
+    @functools.wraps(install)
+    def locked():
+        os.makedirs(CACHE, exist_ok=True)
+        with open(os.path.join(CACHE, "lock"), "w") as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX)
+            return install()
+    return locked
+
+
 def shell(command, cwd=None, timeout=900):
     done = subprocess.run(command, cwd=cwd, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=timeout)
     if done.returncode != 0:
@@ -35,6 +48,7 @@ def needs(program, package):
 
 
 def pip(package, module, *more, version=None, venv=VENV):
+    @exclusive
     def install():
         python = os.path.join(venv, "bin", "python")
         if not os.path.exists(python):
@@ -47,6 +61,7 @@ def pip(package, module, *more, version=None, venv=VENV):
 
 
 def npm(package, *options):
+    @exclusive
     def install():
         needs("npm", "npm")
         workdir = os.path.join(CACHE, "js")
@@ -59,6 +74,7 @@ def npm(package, *options):
 
 
 def go(module, version="latest", directory="go", sources="go"):
+    @exclusive
     def install():
         needs("go", "golang-go")
         workdir = os.path.join(CACHE, directory)
@@ -78,13 +94,15 @@ def go(module, version="latest", directory="go", sources="go"):
 def maven(project, directory, artifact):
     """Returns an installer that copies the project's jars to `directory` and returns the version of
     `artifact`."""
+    @exclusive
     def install():
         needs("java", "default-jdk-headless")
         jars = os.path.join(CACHE, "java", directory)
         if not os.path.isdir(jars):
             needs("mvn", "maven")
             shell(["mvn", "-q", "-B", "-f", os.path.join(HERE, project), "dependency:copy-dependencies",
-                   "-DincludeScope=runtime", "-DoutputDirectory=" + jars])
+                   "-DincludeScope=runtime", "-DoutputDirectory=" + jars + ".partial"])
+            os.rename(jars + ".partial", jars)
         return re.search("^%s-([0-9].*).jar$" % artifact, "\n".join(os.listdir(jars)), re.M).group(1)
     return install
 
@@ -93,17 +111,26 @@ def javac(install_jars, sources, jars, classes):
     """Returns an installer that runs `install_jars`, and compiles `sources` into the directory `classes`.
 
     `sources` holds file patterns with spaces between them."""
+    @exclusive
+    def compile_changed():
+        # Another test may be running these classes, so they are rewritten only if a source has changed.
+        paths = [path for pattern in sources.split() for path in glob.glob(os.path.join(HERE, pattern))]
+        directory = os.path.join(CACHE, "java", classes)
+        stamp = os.path.join(directory, "compiled-" + re.sub(r"\W", "_", sources))
+        if not os.path.exists(stamp) or any(os.path.getmtime(path) > os.path.getmtime(stamp) for path in paths):
+            needs("javac", "default-jdk-headless")
+            shell(["javac", "-parameters", "-proc:none", "-cp", os.path.join(CACHE, "java", jars, "*"), "-d", directory, *paths])
+            open(stamp, "w").close()
+
     def install():
         version = install_jars()
-        needs("javac", "default-jdk-headless")
-        shell(["javac", "-parameters", "-proc:none", "-cp", os.path.join(CACHE, "java", jars, "*"),
-               "-d", os.path.join(CACHE, "java", classes),
-               *(path for pattern in sources.split() for path in glob.glob(os.path.join(HERE, pattern)))])
+        compile_changed()
         return version
     return install
 
 
 def zipkin():
+    @exclusive
     def install():
         needs("java", "default-jdk-headless")
         if not os.path.exists(ZIPKIN):

@@ -3,8 +3,13 @@ import contextlib
 import re
 import socket
 import subprocess
+import sys
 import time
+from pathlib import Path
 from typing import NamedTuple
+
+sys.path.append(str(Path(__file__).resolve().parents[1] / "cluster"))
+from ports import free_ports  # noqa: E402
 
 HOST = "127.0.0.1"
 START_TIMEOUT_S = 180
@@ -67,12 +72,6 @@ class StartFailed(Exception):
     pass
 
 
-def free_ports(count):
-    with contextlib.ExitStack() as stack:
-        listeners = [stack.enter_context(socket.create_server((HOST, 0))) for _ in range(count)]
-        return [listener.getsockname()[1] for listener in listeners]
-
-
 def _wait_until_listening(process, port, log):
     deadline = time.monotonic() + START_TIMEOUT_S
     while process.poll() is None and time.monotonic() < deadline:
@@ -100,9 +99,9 @@ def kafka_version(jars):
     return re.fullmatch(r"kafka-clients-(.*)\.jar", next(jars.glob("kafka-clients-*.jar")).name).group(1)
 
 
-def kafka(jars, directory, more_settings=None, ports=None):
-    """Returns a context manager that runs Kafka and yields its Ports. It listens on the three `ports`, or on free ones."""
-    port, sasl_port, controller_port = ports or free_ports(3)
+def kafka(jars, directory, more_settings=None):
+    """Returns a context manager that runs Kafka and yields its Ports."""
+    port, sasl_port, controller_port = free_ports(3)
     settings = KAFKA_SETTINGS | (more_settings or {}) | {
         "listeners": f"PLAINTEXT://{HOST}:{port},SASL_PLAINTEXT://{HOST}:{sasl_port},CONTROLLER://{HOST}:{controller_port}",
         "controller.quorum.voters": f"1@{HOST}:{controller_port}",

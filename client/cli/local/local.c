@@ -14,7 +14,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { PORT_FIRST = 19000, PORT_LAST = 31000, PORTS_PER_NODE = 10 };
+enum { PORT_FIRST = 19000, PORT_LAST = 30999, PORTS_PER_NODE = 10, PORTS_PER_CLUSTER = 100 };
 enum { AMQP_PORT_OFFSET = 4, SQS_PORT_OFFSET = 5, NATS_PORT_OFFSET = 6 };
 
 #define LOOPBACK "127.0.0.1"
@@ -104,6 +104,23 @@ static bool ports_free(const struct local_cluster *c, uint16_t *taken)
     return true;
 }
 
+/* Replaces the range in which ports are chosen, if the environment names one. */
+static bool read_port_range(struct local_cluster *c, uint32_t *first, uint32_t *last)
+{
+    const char *text = getenv("FLOTILLA_LOCAL_PORTS");
+    char rest;
+    if (text == NULL || text[0] == '\0') {
+        return true;
+    }
+    return (sscanf(text, "%5" SCNu32 "-%5" SCNu32 "%c", first, last, &rest) == 2 && *first >= 1024 &&
+            *first < *last && *last <= 65000 && *last + 1 - *first >= PORTS_PER_CLUSTER) ||
+           local_fail(
+               c,
+               "FLOTILLA_LOCAL_PORTS is \"%s\"; set it to a range of at least %d ports between 1024 and "
+               "65000, such as 20000-20999",
+               text, PORTS_PER_CLUSTER);
+}
+
 static bool choose_ports(struct local_cluster *c, int64_t base)
 {
     uint16_t taken = 0;
@@ -113,15 +130,19 @@ static bool choose_ports(struct local_cluster *c, int64_t base)
                local_fail(c, "port %u is in use; choose another --port-base, or omit it to use a free range",
                           taken);
     }
+    uint32_t first = PORT_FIRST, last = PORT_LAST;
+    if (!read_port_range(c, &first, &last)) {
+        return false;
+    }
     /* The search starts at a range derived from the pid, so concurrently started clusters rarely collide. */
-    int64_t ranges = (PORT_LAST - PORT_FIRST) / 100;
+    int64_t ranges = (last + 1 - first) / PORTS_PER_CLUSTER;
     for (int64_t i = 0; i < ranges; i++) {
-        assign_ports(c, PORT_FIRST + 100 * ((getpid() + i) % ranges));
+        assign_ports(c, first + PORTS_PER_CLUSTER * ((getpid() + i) % ranges));
         if (ports_free(c, &taken)) {
             return true;
         }
     }
-    return local_fail(c, "no free range of ports between %d and %d", PORT_FIRST, PORT_LAST);
+    return local_fail(c, "no free range of ports between %" PRIu32 " and %" PRIu32, first, last);
 }
 
 /* ---- cluster.json ---- */

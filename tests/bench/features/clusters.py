@@ -104,8 +104,7 @@ class Flotilla(Cluster):
         self.pids = {node["id"]: node["pid"] for node in self._status}
 
     def start(self, *node_options):
-        ports = ["--port-base", self.options.port_base] if self.options.port_base else []
-        self._local("start", "--nodes", len(self.nodes), *ports, *(f"--node-option={o}" for o in node_options))
+        self._local("start", "--nodes", len(self.nodes), *(f"--node-option={o}" for o in node_options))
         self._read_status()
 
     def restart(self, node):
@@ -160,12 +159,11 @@ class Kafka(Cluster):
                         "features-benchmark-000"))
 
     def start(self):
-        base, count = self.options.port_base, len(self.nodes)
-        ports = range(base + 30, base + 30 + 2 * count) if base else brokers.free_ports(2 * count)
+        ports = brokers.free_ports(2 * len(self.nodes))
         self.ports = dict(zip(self.nodes, ports))
         self.directory.mkdir()
         for node in self.nodes:
-            self._format(node, dict(zip(self.nodes, ports[count:])))
+            self._format(node, dict(zip(self.nodes, ports[len(self.nodes):])))
         for node in self.nodes:
             self.restart(node)
         self.wait_in_sync()

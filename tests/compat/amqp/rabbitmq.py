@@ -7,7 +7,7 @@ import tempfile
 import time
 
 from harness import free_port
-from install import CACHE, needs, shell
+from install import CACHE, exclusive, needs, shell
 
 VERSION = "4.2.5"
 PREFIX = os.path.join(CACHE, "rabbitmq-" + VERSION)
@@ -15,6 +15,7 @@ SERVER = os.path.join(PREFIX, "lib", "rabbitmq", "sbin", "rabbitmq-server")
 START_TIMEOUT_S = 180
 
 
+@exclusive
 def install():
     if not os.path.exists(SERVER):
         needs("micromamba", "micromamba from conda-forge")
@@ -41,9 +42,9 @@ def wait_until_started(server, log_path):
 
 
 @contextlib.contextmanager
-def running(port_base=None):
-    """Yields the URL of a new node with default settings and JMS selectors. It uses three ports, free ones without `port_base`."""
-    amqp_port, epmd_port, distribution_port = (port_base + i if port_base else free_port() for i in range(3))
+def running():
+    """Yields the URL of a new node with default settings and JMS selectors."""
+    amqp_port, epmd_port, distribution_port = free_port(), free_port(), free_port()
     with tempfile.TemporaryDirectory(prefix="flotilla-rabbitmq-") as home, open(home + "/log", "w") as log:
         with open(home + "/rabbitmq.conf", "w") as file:
             file.write("listeners.tcp.1 = 127.0.0.1:%d\n" % amqp_port)

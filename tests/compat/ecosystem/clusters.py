@@ -14,10 +14,9 @@ class Flotilla:
     """Three local nodes."""
     replicas = 3
 
-    def __init__(self, build, directory, port_base):
+    def __init__(self, build, directory):
         settings = ["--offsets-partitions=3", "--access-control=permissive", "--super-users=ANONYMOUS"]
         options = [word for setting in settings for word in ("--node-option", setting)]
-        options += ["--port-base", str(port_base)] if port_base else []
         self.directory = directory
         self.cluster = harness.Cluster(build, {}, *options, retention_check="1s")
         self.bootstrap = self.cluster.environment["KAFKA_BOOTSTRAP"]
@@ -56,11 +55,11 @@ class Kafka(contextlib.ExitStack):
     """One Kafka node, which is never killed."""
     replicas = 1
 
-    def __init__(self, jars, directory, ports, more_settings=None):
+    def __init__(self, jars, directory, more_settings=None):
         super().__init__()
         directory.mkdir()
         settings = {"log.cleaner.backoff.ms": 1000} | (more_settings or {})
-        port = self.enter_context(brokers.kafka(Path(jars), directory, settings, ports)).anonymous
+        port = self.enter_context(brokers.kafka(Path(jars), directory, settings)).anonymous
         self.bootstrap = "%s:%d" % (brokers.HOST, port)
 
     def check(self):

@@ -9,8 +9,9 @@ from confluent_kafka.admin import (AclBinding, AclBindingFilter, AclOperation, A
                                    ConfigResource, ResourcePatternType, ResourceType)
 
 from clusters import Kafka
+from harness import free_port
 from install import TREE
-from support import (EAGER_COMPACTION, TIMEOUT_S, Clients, connect_settings, expect, expect_sequences, prefixed, read_to_end,
+from support import (EAGER_COMPACTION, TIMEOUT_S, Clients, connect_settings, expect, expect_sequences, read_to_end,
                      require)
 
 EXAMPLE = Path(TREE, "client", "examples", "mirror", "mm2.properties")
@@ -173,7 +174,7 @@ def move_consumer(stage, source, workload, mirror_maker):
 
 
 def run(stage):
-    kafka = stage.enter_context(Kafka(stage.jars, stage.directory / "source", [stage.port() for _ in range(3)],
+    kafka = stage.enter_context(Kafka(stage.jars, stage.directory / "source",
                                       REMOTE_STORAGE | {"remote.log.storage.manager.class.path": stage.jars + "-classes"}))
     source = Clients(kafka.bootstrap)
     for topic, (partitions, settings) in TOPICS.items():
@@ -187,7 +188,7 @@ def run(stage):
     stage.wait("the source has a compacted topic", source_is_compacted)
     mirror_maker = stage.start_java("mirror-maker", "org.apache.kafka.connect.mirror.MirrorMaker", {
         "kafka.bootstrap.servers": kafka.bootstrap, "flotilla.bootstrap.servers": stage.cluster.bootstrap,
-        "listeners": "http://127.0.0.1:%d" % stage.port(), **connect_settings(stage),
+        "listeners": "http://127.0.0.1:%d" % free_port(), **connect_settings(stage),
         "flotilla.offset.storage.partitions": 1, "flotilla.status.storage.partitions": 1,
         **{prefix + "replication.factor": stage.cluster.replicas for prefix in ("", "checkpoints.topic.", "heartbeats.topic.", "offset-syncs.topic.")},
     }, EXAMPLE)

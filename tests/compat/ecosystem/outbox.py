@@ -13,6 +13,7 @@ from pathlib import Path
 import psycopg
 
 import postgres
+from harness import free_port
 from install import CACHE, PYTHON, TREE
 from support import NotYet, Worker, expect, expect_sequences, require
 
@@ -83,11 +84,11 @@ def connect(url):
 
 
 def run(stage):
-    database_port = stage.port()
+    database_port = free_port()
     url = postgres.start(stage, database_port)
     database = stage.enter_context(stage.wait("PostgreSQL runs", lambda: connect(url)))
     database.execute((EXAMPLE / "schema.sql").read_text())
-    mail = stage.enter_context(MailService(stage.port()))
+    mail = stage.enter_context(MailService(free_port()))
     stage.callback(mail.shutdown)
     stage.clients.create(TOPIC, 3)
 

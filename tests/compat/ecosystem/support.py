@@ -137,14 +137,11 @@ def read_to_end(consumer, partitions):
 class Stage(contextlib.ExitStack):
     """Holds the cluster under test and the processes of one scenario, and kills the processes when the scenario ends."""
 
-    def __init__(self, cluster, directory, jars, ports):
+    def __init__(self, cluster, directory, jars):
         super().__init__()
-        self.cluster, self.directory, self.jars, self.ports = cluster, directory, jars, ports
+        self.cluster, self.directory, self.jars = cluster, directory, jars
         self.clients = Clients(cluster.bootstrap)
         self.running = {}  # Maps each process that must stay alive to its name.
-
-    def port(self):
-        return next(self.ports) if self.ports else free_port()
 
     def start(self, name, command, **options):
         with self.log(name).open("a") as log:
@@ -205,7 +202,7 @@ class Worker:
 
     def __init__(self, stage, name, settings, base=None):
         self.stage, self.name, self.base = stage, name, base
-        self.address = "127.0.0.1:%d" % stage.port()
+        self.address = "127.0.0.1:%d" % free_port()
         self.settings = settings | connect_settings(stage) | {"bootstrap.servers": stage.cluster.bootstrap,
                                                               "listeners": "http://" + self.address}
         self.start()

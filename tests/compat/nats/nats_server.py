@@ -9,13 +9,14 @@ import time
 import urllib.request
 
 from harness import free_port
-from install import CACHE, needs, shell
+from install import CACHE, exclusive, needs, shell
 from program import until_timeout
 
 VERSION = "2.15.2"
 SERVER = os.path.join(CACHE, "nats-server-" + VERSION, "nats-server")
 
 
+@exclusive
 def install():
     if not os.path.exists(SERVER):
         needs("go", "golang-go")

@@ -11,6 +11,7 @@
 #include "node/cluster/cluster.h"
 #include "node/storage/throttle.h"
 #include "proto/error.h"
+#include "tests/unit/free_port.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -284,8 +285,9 @@ static void open_consensus(struct test_node *n)
         .data = n,
     };
     n->consensus = consensus_create(&options);
+    if (n->port == 0)
+        n->port = unit_free_port();
     assert_int_equal(rpc_listen(n->rpc, "127.0.0.1", n->port), 0);
-    n->port = rpc_port(n->rpc);
 }
 
 static void on_started(void *data, int status, const char *message)

@@ -2,6 +2,7 @@
 #include "helper_cluster.h"
 #include "node/base/assert.h"
 #include "node/base/memory.h"
+#include "tests/unit/free_port.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -335,6 +336,8 @@ void node_start(struct test_node *node)
         .data = node,
     };
     node->consensus = consensus_create(&options);
+    if (node->port == 0 && strcmp(node->host, "127.0.0.1") == 0) /* The node uses real sockets. */
+        node->port = unit_free_port();
     int rv = rpc_listen(node->rpc, node->host, node->port);
     ASSERT(rv == 0);
     node->port = rpc_port(node->rpc);

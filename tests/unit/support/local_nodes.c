@@ -4,6 +4,7 @@
 #include "node/service/access/access.h"
 #include "proto/batch.h"
 #include "proto/error.h"
+#include "tests/unit/free_port.h"
 #include "tests/unit/support/sasl_client.h"
 #include <arpa/inet.h>
 #include <setjmp.h>
@@ -19,26 +20,6 @@
 enum { READY_MS = 20000 };
 
 /* ---- nodes ---- */
-
-/* Finds `count` distinct free ports. They lie below the kernel's ephemeral range, so no outgoing connection
- * takes one before the node binds it. */
-static void find_free_ports(uint16_t *ports, unsigned count)
-{
-    enum { FIRST = 12000, SPAN = 8000 };
-    int sockets[LOCAL_NODES_CAPACITY];
-    unsigned next = (unsigned)getpid() * 37u % SPAN;
-    for (unsigned i = 0; i < count; i++) {
-        struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
-        sockets[i] = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-        assert_true(sockets[i] >= 0);
-        do {
-            ports[i] = (uint16_t)(FIRST + next++ % SPAN);
-            address.sin_port = htons(ports[i]);
-        } while (bind(sockets[i], (struct sockaddr *)&address, sizeof(address)) != 0);
-    }
-    for (unsigned i = 0; i < count; i++)
-        close(sockets[i]);
-}
 
 static void configure(struct local_nodes *cluster, unsigned index, const uint16_t *ports)
 {
@@ -185,7 +166,8 @@ static void open_real(struct local_nodes *cluster, unsigned count, const char *c
     *cluster = (struct local_nodes){.count = count, .env = env_uv_create(0), .users = users};
     snprintf(cluster->directory, sizeof(cluster->directory), "/tmp/flotilla-nodes-XXXXXX");
     assert_non_null(mkdtemp(cluster->directory));
-    find_free_ports(ports, count);
+    for (unsigned i = 0; i < count; i++)
+        ports[i] = unit_free_port();
     start_all(cluster, ports, adjust);
     wait_for_controller(cluster);
 }
