@@ -70,10 +70,10 @@ enum batch_control_type {
     BATCH_CONTROL_CHANGE = 2,
     BATCH_CONTROL_START = 3,
     BATCH_CONTROL_EXPIRE_PRODUCERS = 4,
-    BATCH_CONTROL_STATE = 5,       /* level 4 */
-    BATCH_CONTROL_GAP = 6,         /* level 5 */
-    BATCH_CONTROL_COMPACT = 7,     /* level 5 */
-    BATCH_CONTROL_EXPIRE_KEYS = 8, /* level 8 */
+    BATCH_CONTROL_STATE = 5,
+    BATCH_CONTROL_GAP = 6,
+    BATCH_CONTROL_COMPACT = 7,
+    BATCH_CONTROL_EXPIRE_KEYS = 8,
 };
 
 struct batch_header {

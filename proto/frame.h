@@ -108,11 +108,11 @@ enum frame_flag { FRAME_RESPONSE = 1 };
     X(PEER_CATCHUP, 68)                                                                                      \
     X(PEER_PING, 69)                                                                                         \
     X(PEER_HEARTBEATS, 70)                                                                                   \
-    X(PEER_QUEUE, 71)      /* level 4 */                                                                     \
-    X(PEER_QUIESCENCE, 72) /* level 6 */                                                                     \
-    X(PEER_ADDRESSES, 73)  /* level 7 */                                                                     \
-    X(PEER_JOIN, 74)       /* level 7 */                                                                     \
-    X(PEER_SUBJECTS, 75)   /* level 9 */                                                                     \
+    X(PEER_QUEUE, 71)                                                                                        \
+    X(PEER_QUIESCENCE, 72)                                                                                   \
+    X(PEER_ADDRESSES, 73)                                                                                    \
+    X(PEER_JOIN, 74)                                                                                         \
+    X(PEER_SUBJECTS, 75)                                                                                     \
     /* The numbers up to 95 are reserved for peers. */                                                       \
     X(LIST_ALERTS, 96)                                                                                       \
     X(LIST_CONNECTIONS, 97)                                                                                  \

@@ -1,6 +1,6 @@
 /* Labels are text that users and frontends keep with a queue or a topic. The nodes interpret only reserved
  * ones. A label is stored, changed and shown as a setting named "label.KEY". Applying a metadata command
- * depends on these limits, so a different value needs a feature level.
+ * depends on these limits, so a different value changes the format.
  *
  * All functions are pure and may be called on any thread. */
 #ifndef PROTO_LABEL_H

@@ -200,7 +200,7 @@ target_link_libraries(upgrade_in_place PRIVATE cluster_harness)
 add_dependencies(upgrade_in_place flotillad flotilla)
 set_target_properties(upgrade_in_place PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
 add_test(NAME cluster/upgrade_in_place COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/torture/with_old_version.sh ${CMAKE_BINARY_DIR}
-         879765d upgrade_in_place) # the last commit of feature level 5
+         d2574770 upgrade_in_place) # the oldest commit whose data directories must keep opening
 set_tests_properties(cluster/upgrade_in_place PROPERTIES TIMEOUT 900 RUN_SERIAL ON SKIP_RETURN_CODE 77 LABELS long)
 
 # The torture test (./run torture) is built only if librdkafka and rabbitmq-c are installed.
@@ -231,14 +231,6 @@ if(RDKAFKA_FOUND AND RABBITMQ_FOUND)
   set_target_properties(replace_nodes PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
   add_test(NAME cluster/replace_nodes COMMAND replace_nodes)
   set_tests_properties(cluster/replace_nodes PROPERTIES TIMEOUT 600 RUN_SERIAL ON LABELS long)
-  add_executable(rolling_upgrade torture/rolling_upgrade.c torture/clients.c torture/kafka_client.c torture/monitor.c
-                                 torture/driver.c)
-  target_link_libraries(rolling_upgrade PRIVATE cluster_harness torture_checkers)
-  add_dependencies(rolling_upgrade flotillad flotilla torture_librdkafka)
-  set_target_properties(rolling_upgrade PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
-  add_test(NAME cluster/rolling_upgrade COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/torture/with_old_version.sh ${CMAKE_BINARY_DIR}
-           0c35afb rolling_upgrade) # the last commit of feature level 1
-  set_tests_properties(cluster/rolling_upgrade PROPERTIES TIMEOUT 900 RUN_SERIAL ON SKIP_RETURN_CODE 77 LABELS long)
   add_test(NAME cluster/torture_java COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/torture/with_java.sh ${CMAKE_BINARY_DIR} 3)
   set_tests_properties(cluster/torture_java PROPERTIES TIMEOUT 900 RUN_SERIAL ON SKIP_RETURN_CODE 77 LABELS long)
 endif()
@@ -418,7 +410,6 @@ set_tests_properties(differential/kafka PROPERTIES LABELS long TIMEOUT 900 RUN_S
 
 # Rules that the compiler cannot check.
 add_test(NAME style/includes COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/style/test_includes.sh)
-add_test(NAME style/feature_levels COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/style/test_feature_levels.py)
 add_test(NAME style/console COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/style/test_console.sh)
 add_test(NAME style/links COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/style/test_links.py)
 add_test(NAME style/log_lines COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/style/test_log_lines.py)

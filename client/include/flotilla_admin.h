@@ -162,8 +162,7 @@ int flotilla_topic_create(struct flotilla_client *client, const char *topic, uin
                           uint32_t replicas, const char *const *config, size_t config_count, int timeout_ms,
                           char *error, size_t error_size);
 /* Works like flotilla_topic_create, but pins each partition to chosen nodes. `assignment` has `replicas` node
- * ids for each of the partitions, with the preferred leader first; it needs feature level 7, and may be NULL.
- */
+ * ids for each of the partitions, with the preferred leader first. It may be NULL. */
 int flotilla_topic_create_assigned(struct flotilla_client *client, const char *topic, uint32_t partitions,
                                    uint32_t replicas, const uint32_t *assignment, const char *const *config,
                                    size_t config_count, int timeout_ms, char *error, size_t error_size);
@@ -209,7 +208,7 @@ struct flotilla_placement {
     size_t partition_count;
 };
 /* Changes where a topic's replicas are, and returns once the moves have started. With a NULL `change`, only
- * returns the placement, which shows their progress. A change needs feature level 7. It fails with
+ * returns the placement, which shows their progress. A change fails with
  * FLOTILLA_ERR_UNSAFE if a partition would have fewer replicas than min.insync.replicas or no majority that
  * is up, and with FLOTILLA_ERR_NO_MOVE if there is nothing to cancel. */
 int flotilla_topic_reassign(struct flotilla_client *client, const char *topic,
@@ -309,7 +308,7 @@ struct flotilla_balance {
     struct flotilla_move_totals planned;
     uint32_t planned_leader_changes; /* Changes of the preferred leader alone, which `plan` omits. */
 };
-/* Describes the balancer and all moves, including requested ones. Both calls need feature level 7. */
+/* Describes the balancer and all moves, including requested ones. */
 int flotilla_balance_describe(struct flotilla_client *client, enum flotilla_balance_view view, int timeout_ms,
                               const struct flotilla_balance **balance, char *error, size_t error_size);
 /* Pauses the balancer if `paused` is nonzero, or resumes it. Repairs and the moves in progress continue. */
@@ -577,8 +576,8 @@ enum flotilla_acl_resource {
      * (docs/reference/permissions.md). */
     FLOTILLA_ACL_QUEUE = 64,
     FLOTILLA_ACL_EXCHANGE,
-    FLOTILLA_ACL_SUBJECT, /* A NATS subject. Needs feature level 9. */
-    FLOTILLA_ACL_SCHEMA   /* A subject of the schema registry. Needs feature level 10. */
+    FLOTILLA_ACL_SUBJECT, /* A NATS subject. */
+    FLOTILLA_ACL_SCHEMA   /* A subject of the schema registry. */
 };
 #define FLOTILLA_ACL_CLUSTER_NAME "kafka-cluster"
 enum flotilla_acl_pattern {

@@ -3,6 +3,7 @@
 #include "node/base/memory.h"
 #include "node/cluster/metadata/metadata.h"
 #include "node/config/identify.h"
+#include "node/env/limits.h"
 #include "node/rpc/join.h"
 #include "node/storage/data_dir.h"
 #include "proto/error.h"
@@ -88,8 +89,8 @@ static bool is_valid(const struct node_join *j, const Flotilla__JoinResponse *r)
     size_t id_size = strcspn(r->cluster_id, "\n");
     return r->node_id != 0 && (j->header.node_id == 0 || r->node_id == j->header.node_id) && id_size > 0 &&
            id_size < sizeof j->config.cluster_id && r->cluster_id[id_size] == '\0' && r->n_members > 0 &&
-           r->n_members <= CLUSTER_NODES_MAX && r->feature_level >= FEATURE_MEMBERSHIP &&
-           r->feature_level <= j->config.max_feature_level;
+           r->n_members <= CLUSTER_NODES_MAX && r->feature_level >= FEATURE_LEVEL_MIN &&
+           r->feature_level <= j->header.max_feature_level;
 }
 
 static int store_addresses(struct node_join *j, const Flotilla__JoinResponse *r)
@@ -254,7 +255,7 @@ static void describe_self(struct node_join *j)
     j->header.peer_address = j->peer_address;
     j->header.replaces = c->replaces;
     j->header.min_feature_level = FEATURE_LEVEL_MIN;
-    j->header.max_feature_level = c->max_feature_level;
+    j->header.max_feature_level = env_max_feature_level(j->env);
 }
 
 static int prepare(struct node_join *j, char *message, size_t message_size)

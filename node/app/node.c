@@ -6,6 +6,7 @@
 #include "node/base/memory.h"
 #include "node/config/identify.h"
 #include "node/config/memory_budget.h"
+#include "node/env/limits.h"
 #include "node/queue/host.h"
 #include "node/service/data/partition_query.h"
 #include "node/service/groups/coordinators.h"
@@ -82,17 +83,6 @@ static int open_data_dir(struct start *s)
             logger_quote(quoted, sizeof quoted, s->message));
     }
     return rv;
-}
-
-/* Checks the data directory's feature level against config.max_feature_level. data_dir_open has already
- * checked it against the binary's maximum, but the simulator may configure a lower one. */
-static int check_feature_level(struct start *s)
-{
-    uint32_t level = data_dir_feature_level(s->node->data_dir);
-    if (level <= s->node->config.max_feature_level)
-        return 0;
-    snprintf(s->message, s->message_size, "the data directory needs feature level %" PRIu32, level);
-    return ERR_UNSUPPORTED_VERSION;
 }
 
 /* A corrupt address book is no reason to stop: the other nodes connect to this one, and the metadata lists
@@ -340,7 +330,7 @@ static void describe_self(struct node *n)
                                  .peer_address = n->peer_address,
                                  .rack = n->config.rack,
                                  .replica_capacity = n->config.max_replicas,
-                                 .feature_levels = {FEATURE_LEVEL_MIN, n->config.max_feature_level},
+                                 .feature_levels = {FEATURE_LEVEL_MIN, env_max_feature_level(n->env)},
                                  .software = (char *)(uintptr_t)SOFTWARE};
     listeners_describe(n, &n->self);
 }
@@ -470,26 +460,12 @@ static void log_started(struct node *n)
 int node_start(struct env *env, const struct node_config *config, struct node **node, char *message,
                size_t message_size)
 {
-    static int (*const steps[])(struct start * s) = {check_file_limit,
-                                                     open_keyring,
-                                                     read_initial_users,
-                                                     open_data_dir,
-                                                     check_feature_level,
-                                                     read_address_book,
-                                                     open_disk_reserve,
-                                                     divide_files,
-                                                     open_audit_log,
-                                                     open_oauth,
-                                                     listen_clients,
-                                                     open_journal,
-                                                     open_wal,
-                                                     start_rpc,
-                                                     start_consensus,
-                                                     create_broker,
-                                                     create_transaction_host,
-                                                     create_queue_host,
-                                                     start_cluster,
-                                                     start_cleaner};
+    static int (*const steps[])(struct start * s) = {
+        check_file_limit,  open_keyring,      read_initial_users, open_data_dir,
+        read_address_book, open_disk_reserve, divide_files,       open_audit_log,
+        open_oauth,        listen_clients,    open_journal,       open_wal,
+        start_rpc,         start_consensus,   create_broker,      create_transaction_host,
+        create_queue_host, start_cluster,     start_cleaner};
     struct start s = {create(env, config), message, message_size};
     int rv = complete_config(&s);
     s.node->logger = logger_create(STDERR_FILENO, s.node->config.node_id, config->log_level, wall_ms, env);

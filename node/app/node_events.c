@@ -85,7 +85,7 @@ static bool may_log_in(const struct node *n, const char *name)
 {
     const struct security_config *s = &n->config.security;
     const struct metadata *m = view_metadata(&n->service);
-    /* A cluster that cannot store users yet will create the initial users after its upgrade. */
+    /* A new cluster has not stored the initial users yet. */
     for (size_t i = 0; metadata_user_count(m) == 0 && i < n->initial_users.count; i++)
         if (strcmp(n->initial_users.items[i].name, name) == 0)
             return true;

@@ -12,11 +12,6 @@
 
 static const uint64_t retry_pause_ns = 1000 * NS_PER_MS;
 
-static bool stores_users(const struct cluster *c)
-{
-    return metadata_feature_level(c->metadata_log.metadata) >= FEATURE_ACCESS_CONTROL;
-}
-
 /* ---- seeding ---- */
 
 static void on_seeded(struct cluster_op *op)
@@ -52,13 +47,6 @@ static void seed(struct cluster *c)
 
 /* ---- readiness ---- */
 
-/* Returns true if the cluster will stay below FEATURE_ACCESS_CONTROL until the operator upgrades it. A new
- * cluster raises its level itself, before it creates __consumer_offsets. */
-static bool awaits_upgrade(const struct cluster *c)
-{
-    return !stores_users(c) && metadata_topic(c->metadata_log.metadata, OFFSETS_TOPIC) != NULL;
-}
-
 static bool is_caught_up(struct cluster *c)
 {
     return cluster_metadata_loaded(c) && cluster_metadata_current(c) && metadata_log_joined(&c->metadata_log);
@@ -66,11 +54,8 @@ static bool is_caught_up(struct cluster *c)
 
 void access_state_check_ready(struct cluster *c)
 {
-    /* A node does not wait for users that the cluster cannot store. Otherwise a rolling restart, which must
-     * precede the upgrade, would stop at the first node. */
-    if (!c->access.is_ready &&
-        (c->access.has_seeded || env_sabotaged(c->env, SABOTAGE_ACCESS_READY_EARLY) ||
-         (is_caught_up(c) && (c->options.access_control == ACCESS_OFF || awaits_upgrade(c))))) {
+    if (!c->access.is_ready && (c->access.has_seeded || env_sabotaged(c->env, SABOTAGE_ACCESS_READY_EARLY) ||
+                                (is_caught_up(c) && c->options.access_control == ACCESS_OFF))) {
         c->access.is_ready = true;
         cluster_wake(c);
     }
@@ -81,31 +66,12 @@ bool cluster_access_ready(const struct cluster *c)
     return c->access.is_ready;
 }
 
-bool access_state_needs_upgrade(const struct cluster *c)
-{
-    return c->options.access_control != ACCESS_OFF && c->access.is_ready && awaits_upgrade(c);
-}
-
-static void log_needed_upgrade(struct cluster *c)
-{
-    if (c->access.has_logged_upgrade || c->options.access_control != ACCESS_ENFORCE ||
-        !access_state_needs_upgrade(c))
-        return;
-    c->access.has_logged_upgrade = true;
-    LOG(c->logger, LOG_ERROR,
-        "access control is enforced, but the cluster cannot store users or ACLs yet: restart with "
-        "access-control permissive, run flotilla cluster upgrade, and then enforce it again",
-        "feature_level=%" PRIu32 " needed=%d", metadata_feature_level(c->metadata_log.metadata),
-        FEATURE_ACCESS_CONTROL);
-}
-
 void access_state_step(struct cluster *c)
 {
     struct access_state *access = &c->access;
     access_state_check_ready(c);
-    log_needed_upgrade(c);
     if (c->options.access_control != ACCESS_OFF && !access->has_seeded && !access->is_seeding &&
-        stores_users(c) && is_caught_up(c) && env_now_ns(c->env) >= access->not_before_ns)
+        is_caught_up(c) && env_now_ns(c->env) >= access->not_before_ns)
         seed(c);
     uint64_t version = metadata_access_version(c->metadata_log.metadata);
     if (version == access->reported_version && access->is_ready == access->reported_ready)

@@ -121,13 +121,8 @@ void catch_up_step(struct cluster *c)
     }
     while (!list_empty(&u->unsent) && first_waiter(&u->unsent)->deadline_ns <= now)
         complete(first_waiter(&u->unsent), ERR_TIMED_OUT);
-    if (list_empty(&u->unsent) || !list_empty(&u->sent))
-        return;
-    if (queues_are_enabled(c))
+    if (!list_empty(&u->unsent) && list_empty(&u->sent))
         request_version(c);
-    else if (cluster_awaits_upgrade(c, FEATURE_QUEUES))
-        complete_all(&u->unsent,
-                     0); /* The controller may not know the request, and there are no definitions. */
 }
 
 void catch_up_init(struct catch_up *u)

@@ -11,13 +11,6 @@
 
 /* ---- deferred work, run once per loop iteration ---- */
 
-static void enable_features(struct cluster *c)
-{
-    if (metadata_feature_level(c->metadata_log.metadata) >= FEATURE_QUIESCENCE) {
-        consensus_enable_quiescence(c->options.consensus);
-    }
-}
-
 static void run_steps(struct env_task *task)
 {
     struct cluster *c = container_of(task, struct cluster, step_task);
@@ -32,7 +25,6 @@ static void run_steps(struct env_task *task)
     }
     if (c->phase == CLUSTER_RUNNING) {
         prepared_level_step(c);
-        enable_features(c);
         metadata_log_trim(&c->metadata_log);
         membership_step(c);
         access_state_step(c);

@@ -163,9 +163,6 @@ bool cluster_partition_is_new(const struct cluster *c, const struct partition_me
  * announced as committed. Only then can the caller conclude that a topic missing from the local metadata does
  * not exist. Returns false just after startup and on a node that is cut off from the majority. */
 bool cluster_metadata_current(const struct cluster *c);
-/* Returns true if the cluster will stay below the feature level until the operator upgrades it. A low level
- * alone does not mean that: the metadata may be stale, and a new cluster upgrades itself. */
-bool cluster_awaits_upgrade(const struct cluster *c, uint32_t level);
 /* Returns true if this node's metadata replica has failed in a multi-node cluster. The other nodes keep
  * changing the metadata, so the local copy stays stale until the replica is repaired. */
 bool cluster_metadata_failed(const struct cluster *c);
@@ -214,8 +211,7 @@ int64_t cluster_clock_offset_ms(const struct cluster *c);
 void cluster_create_topic(struct cluster *c, struct cluster_op *op, const char *name, uint32_t partitions,
                           uint32_t replicas, const struct topic_config_entry *config, size_t config_count,
                           uint64_t timeout_ms, void (*cb)(struct cluster_op *op));
-/* Works like cluster_create_topic for an internal topic that the cluster creates on first use. It needs
- * FEATURE_TRANSACTIONS. */
+/* Works like cluster_create_topic for an internal topic that the cluster creates on first use. */
 void cluster_create_internal_topic(struct cluster *c, struct cluster_op *op, const char *name,
                                    uint32_t partitions, uint64_t timeout_ms,
                                    void (*cb)(struct cluster_op *op));
@@ -250,7 +246,7 @@ void cluster_drain_node(struct cluster *c, struct cluster_op *op, uint32_t node_
 void cluster_upgrade(struct cluster *c, struct cluster_op *op, uint64_t timeout_ms,
                      void (*cb)(struct cluster_op *op));
 /* Changes users, ACLs or quotas. The change is copied and receives its id here, and it takes effect at most
- * once. Fails with ERR_UNSUPPORTED below FEATURE_ACCESS_CONTROL, with ERR_TOO_LARGE if the encoded change
+ * once. Fails with ERR_TOO_LARGE if the encoded change
  * exceeds ACCESS_CHANGE_BYTES_MAX, or with the error of metadata_check_access. */
 enum { ACCESS_CHANGE_BYTES_MAX = 1 << 20 };
 void cluster_change_access(struct cluster *c, struct cluster_op *op, const Flotilla__ChangeAccess *change,

@@ -17,7 +17,7 @@ struct cluster_op {
      * nothing. */
     bool only_check;
     /* For create and alter: the nodes of each new partition, which is then pinned to them. Without any, the
-     * controller chooses. The lists are copied when the operation starts, and need FEATURE_MEMBERSHIP. */
+     * controller chooses. The lists are copied when the operation starts. */
     const struct replica_list *assignment;
     size_t assignment_count;
     int status; /* This and the following result fields are set before `cb` is called. */

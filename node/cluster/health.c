@@ -133,15 +133,6 @@ static void check_listeners(const struct cluster *c, struct problem_list *list)
             continue;
         }
         const char *protocol = listener_protocol_name(e->protocol);
-        uint16_t primary_port = e->protocol == LISTENER_NATIVE ? c->self.client_port : c->self.kafka_port;
-        bool is_primary =
-            e->address.port == primary_port && strcmp(e->address.host, c->self.client_host) == 0;
-        if (!is_primary && c->peer_count > 1 && metadata_feature_level(m) < FEATURE_LISTENER_LISTS) {
-            problem_add(list, PROBLEM_LISTENER_UNPUBLISHED,
-                        "%s listener \"%s\" is not published below feature level %d, so its clients see only "
-                        "one node",
-                        protocol, e->name, FEATURE_LISTENER_LISTS);
-        }
         for (unsigned k = 0; k < c->peer_count; k++) {
             const struct node_meta *other = metadata_node(m, c->peers[k].id);
             if (other != NULL && other->id != c->self.id &&
@@ -172,11 +163,6 @@ void cluster_problems(struct cluster *c, struct problem_list *list)
     check_clock(c, list);
     if (c->membership.is_loaded) {
         check_listeners(c, list);
-    }
-    if (access_state_needs_upgrade(c)) {
-        problem_add(list, PROBLEM_ACCESS_NEEDS_UPGRADE,
-                    "access control is on, but users and ACLs cannot be stored below feature level %d",
-                    FEATURE_ACCESS_CONTROL);
     }
     if (upgrade_is_incomplete(c)) {
         problem_add(list, PROBLEM_UPGRADE_INCOMPLETE,

@@ -41,10 +41,6 @@ enum problem_severity {
       "Correct the clock and check NTP. Until then the node deletes and expires nothing by age.")            \
     X(OUT_OF_SYNC, "out_of_sync", UNHEALTHY, "If this lasts, check the node's disk latency and network.")    \
     X(ADDRESS_CONFLICT, "address_conflict", UNHEALTHY, "Give each node its own advertised host or port.")    \
-    X(LISTENER_UNPUBLISHED, "listener_unpublished", WARNING,                                                 \
-      "Run flotilla cluster upgrade once all nodes run the new version.")                                    \
-    X(ACCESS_NEEDS_UPGRADE, "access_needs_upgrade", WARNING,                                                 \
-      "Run flotilla cluster upgrade once all nodes run the new version, with access-control permissive.")    \
     X(UPGRADE_INCOMPLETE, "upgrade_incomplete", WARNING,                                                     \
       "Start all nodes with the new version, and run flotilla cluster upgrade again.")                       \
     X(DISK_LOW, "disk_low", WARNING, "Enlarge the disk or shorten retention before it is full.")

@@ -117,9 +117,7 @@ struct controller {
     uint64_t since_ns;   /* Time at which this node became the controller, or 0 if it is not. */
     bool is_registering; /* A command that registers a founder is in flight. */
     bool is_creating_offsets;
-    bool is_activating;              /* A command that makes a joining node active is in flight. */
-    struct cluster_op first_upgrade; /* The automatic upgrade of a new cluster. */
-    bool is_upgrading;
+    bool is_activating; /* A command that makes a joining node active is in flight. */
     uint64_t joins_total;
 };
 
@@ -143,7 +141,6 @@ struct access_state {
     bool is_seeding;
     struct cluster_op seeding;
     uint64_t not_before_ns; /* Earliest time for the next attempt to seed. */
-    bool has_logged_upgrade;
     /* The state at the last call of access_changed. */
     uint64_t reported_version;
     bool reported_ready;
@@ -270,14 +267,11 @@ bool cluster_node_draining(const struct cluster *c, uint32_t node_id);
 void access_state_step(struct cluster *c);
 /* Updates the result of cluster_access_ready. */
 void access_state_check_ready(struct cluster *c);
-/* Returns true if access control is on, but the operator must raise the level before users can be stored. */
-bool access_state_needs_upgrade(const struct cluster *c);
 
 /* ---- queue_changes.c, queue_batches.c, catch_up.c ---- */
 
 /* Calls queues_changed, and then the two step functions below. */
 void queue_changes_step(struct cluster *c);
-bool queues_are_enabled(const struct cluster *c);
 void queue_batches_init(struct queue_batches *q);
 /* Copies the change, and calls `cb` later. */
 void queue_batches_add(struct cluster *c, struct cluster_op *op, const Flotilla__QueueChange *record,
@@ -355,8 +349,6 @@ void controller_step(struct cluster *c);
 void controller_propose_task(struct cluster *c, const Flotilla__MetadataCommand *command, bool *in_flight);
 /* Returns true if every founder is in the metadata. */
 bool controller_knows_all_nodes(const struct cluster *c);
-/* Returns true while the automatic upgrade of a new cluster is due or in progress. */
-bool controller_upgrades_new_cluster(const struct cluster *c);
 
 /* ---- balancer/ ---- */
 
@@ -371,7 +363,7 @@ void balancer_serve_report(struct controller_request *r);
 /* ---- request_size.c ---- */
 
 /* Checks a request against the size limits. Returns 0, or an error with a message in `reason`. The sender
- * calls this first, and the controller calls it again because the sender may run an older version. */
+ * calls this first, and the controller calls it again because it does not trust the sender. */
 int request_check_size(const Flotilla__ControllerRequest *request, char *reason, size_t reason_size);
 /* Returns how many ids of the list to send: of a list that is too long, just enough to have it rejected. */
 size_t replica_list_sent_count(const struct replica_list *list);
@@ -399,7 +391,7 @@ void requests_close(struct cluster *c);
 void topic_id_generate(struct env *env, uint8_t id[TOPIC_ID_SIZE]);
 /* Runs the second phase of an upgrade: raises the level to `op->feature_level`, and then calls `op->cb`. */
 void operation_raise_feature_level(struct cluster *c, struct cluster_op *op, uint64_t timeout_ms);
-/* Starts an operation that needs FEATURE_MEMBERSHIP, and that is complete once this node has applied it. */
+/* Starts a change of nodes or replicas, which is complete once this node has applied it. */
 void operation_change_membership(struct cluster *c, struct cluster_op *op,
                                  const Flotilla__ControllerRequest *request, uint64_t timeout_ms,
                                  void (*cb)(struct cluster_op *op));

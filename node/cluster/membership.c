@@ -12,47 +12,7 @@ static const uint64_t first_registration_ns = 2000 * NS_PER_MS;
 
 static bool publishes_listeners(const struct cluster *c)
 {
-    return metadata_feature_level(c->metadata_log.metadata) >= FEATURE_LISTENER_LISTS &&
-           !env_sabotaged(c->env, SABOTAGE_LISTENERS_UNPUBLISHED);
-}
-
-/* Returns true if the metadata stores feature level ranges. A field that the current level does not store
- * must not be compared, or the node would re-register forever. */
-static bool stores_level_ranges(const struct cluster *c)
-{
-    return metadata_feature_level(c->metadata_log.metadata) >= FEATURE_NODE_LEVEL_RANGES;
-}
-
-static bool stores_address_versions(const struct cluster *c)
-{
-    return metadata_feature_level(c->metadata_log.metadata) >= FEATURE_MEMBERSHIP;
-}
-
-static bool has_own_levels(const struct cluster *c, const struct node_meta *node)
-{
-    return !stores_level_ranges(c) || (node->feature_levels.min == c->self.feature_levels.min &&
-                                       node->feature_levels.max == c->self.feature_levels.max);
-}
-
-/* Returns this node's description as the current level can store it. Binaries below FEATURE_TLS_LISTENERS
- * reject a record with a TLS listener, so such a listener is published as plaintext. Clients still reach it,
- * because they receive only its address. A listener whose protocol needs a higher level is omitted. */
-static struct node_meta published_self(const struct cluster *c, struct endpoint listeners[LISTENERS_MAX])
-{
-    struct node_meta self = c->self;
-    uint32_t level = metadata_feature_level(c->metadata_log.metadata);
-    self.listeners = listeners;
-    self.listener_count = 0;
-    for (unsigned i = 0; i < c->self.listener_count; i++) {
-        struct endpoint listener = c->self.listeners[i];
-        if (level < FEATURE_TLS_LISTENERS) {
-            listener.security = LISTENER_PLAINTEXT;
-        }
-        if (level >= listener_protocol_level(listener.protocol)) {
-            listeners[self.listener_count++] = listener;
-        }
-    }
-    return self;
+    return !env_sabotaged(c->env, SABOTAGE_LISTENERS_UNPUBLISHED);
 }
 
 static bool is_registered(const struct cluster *c, const struct node_meta *self)
@@ -63,8 +23,10 @@ static bool is_registered(const struct cluster *c, const struct node_meta *self)
            strcmp(node->software, self->software) == 0 && node->client_port == self->client_port &&
            node->kafka_port == self->kafka_port && node->http_port == self->http_port &&
            (!publishes_listeners(c) || node_listeners_equal(node, self)) &&
-           node->replica_capacity == self->replica_capacity && has_own_levels(c, node) &&
-           (!stores_address_versions(c) || node->address_version == self->address_version);
+           node->replica_capacity == self->replica_capacity &&
+           node->feature_levels.min == self->feature_levels.min &&
+           node->feature_levels.max == self->feature_levels.max &&
+           node->address_version == self->address_version;
 }
 
 static void on_response(void *data, int status, const Flotilla__ControllerResponse *response, bool uncertain)
@@ -134,10 +96,8 @@ void membership_step(struct cluster *c)
     if (c->options.joins && !metadata_log_joined(&c->metadata_log)) {
         return;
     }
-    struct endpoint endpoints[LISTENERS_MAX];
-    const struct node_meta self = published_self(c, endpoints);
     if (c->membership.is_registering || metadata_node_is_retired(c->metadata_log.metadata, c->self.id) ||
-        cluster_controller(c) == 0 || is_registered(c, &self) ||
+        cluster_controller(c) == 0 || is_registered(c, &c->self) ||
         metadata_version(c->metadata_log.metadata) < c->membership.version ||
         env_now_ns(c->env) < c->membership.not_before_ns) {
         return;
@@ -156,15 +116,11 @@ void membership_step(struct cluster *c)
     node.replica_capacity = c->self.replica_capacity;
     struct listener_records listeners;
     if (publishes_listeners(c)) {
-        node_listeners_encode(&self, &listeners, &node);
+        node_listeners_encode(&c->self, &listeners, &node);
     }
-    if (stores_level_ranges(c)) {
-        node.min_feature_level = c->self.feature_levels.min;
-        node.max_feature_level = c->self.feature_levels.max;
-    }
-    if (stores_address_versions(c)) {
-        node.address_version = c->self.address_version;
-    }
+    node.min_feature_level = c->self.feature_levels.min;
+    node.max_feature_level = c->self.feature_levels.max;
+    node.address_version = c->self.address_version;
     body.node = &node;
     request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_REGISTER_NODE;
     request.register_node = &body;

@@ -41,9 +41,6 @@ static void on_written(struct data_dir_level_req *req, int status)
 void prepared_level_start(struct cluster *c)
 {
     raise_target_level(c, data_dir_feature_level(c->options.data_dir));
-    if (c->tracking.has_book) { /* A node that has just joined has no metadata yet. */
-        raise_target_level(c, FEATURE_MEMBERSHIP);
-    }
 }
 
 void prepared_level_step(struct cluster *c)

@@ -62,11 +62,6 @@ static void explain(const struct cluster *c, struct cluster_op *op, const struct
             "%zu of %d virtual hosts, %zu of %d MiB of definitions; delete unused ones",
             n.queues, QUEUES_MAX, TOPIC_QUEUES_MAX, n.exchanges, EXCHANGES_MAX, n.bindings, BINDINGS_MAX,
             n.vhosts, VHOSTS_MAX, n.bytes >> 20, DEFINITIONS_BYTES_MAX >> 20);
-    else if (op->status == ERR_UNSUPPORTED)
-        snprintf(op->message, sizeof op->message,
-                 "queues need feature level %d, but the cluster is at level %" PRIu32
-                 ": run flotilla cluster upgrade",
-                 FEATURE_QUEUES, metadata_feature_level(m));
     else
         snprintf(op->message, sizeof op->message, "%s", text);
 }
@@ -198,11 +193,6 @@ static void send_batch(struct cluster *c)
     request_send(c, &request, OPERATION_TIMEOUT_MS, on_response, b);
 }
 
-bool queues_are_enabled(const struct cluster *c)
-{
-    return metadata_feature_level(c->metadata_log.metadata) >= FEATURE_QUEUES;
-}
-
 void queue_batches_step(struct cluster *c)
 {
     complete_rejected(c);
@@ -212,9 +202,7 @@ void queue_batches_step(struct cluster *c)
         return;
     fail_waiting(c, env_now_ns(c->env),
                  cluster_metadata_current(c) ? ERR_OVERLOADED : ERR_LEADER_NOT_AVAILABLE);
-    if (cluster_awaits_upgrade(c, FEATURE_QUEUES))
-        fail_waiting(c, UINT64_MAX, ERR_UNSUPPORTED);
-    else if (queues_are_enabled(c) && !list_empty(&c->queues.waiting))
+    if (!list_empty(&c->queues.waiting))
         send_batch(c);
 }
 

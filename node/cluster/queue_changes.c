@@ -33,12 +33,6 @@ static Flotilla__QueueSettingRecord **encode_settings(const struct queue_setting
     return list;
 }
 
-/* Returns 0, which leaves the field out, while a node may not know it. */
-static int64_t time_of_change(struct cluster *c)
-{
-    return metadata_feature_level(c->metadata_log.metadata) >= FEATURE_LABELS ? cluster_time_ms(c) : 0;
-}
-
 void cluster_create_queue(struct cluster *c, struct cluster_op *op, const struct queue_spec *spec,
                           void (*cb)(struct cluster_op *op))
 {
@@ -51,7 +45,7 @@ void cluster_create_queue(struct cluster *c, struct cluster_op *op, const struct
     record.owner_boot = spec->owner.boot;
     record.owner_session_id = spec->owner.session_id;
     record.declaration = binary(spec->declaration.data, spec->declaration.size);
-    record.created_ms = record.changed_ms = time_of_change(c);
+    record.created_ms = record.changed_ms = cluster_time_ms(c);
 
     /* Invalid settings need no placement. Applying the change rejects them. */
     Flotilla__CreateQueue create = FLOTILLA__CREATE_QUEUE__INIT;
@@ -71,7 +65,7 @@ void cluster_alter_queue(struct cluster *c, struct cluster_op *op, uint64_t queu
 {
     Flotilla__AlterQueue alter = FLOTILLA__ALTER_QUEUE__INIT;
     alter.id = queue_id;
-    alter.time_ms = time_of_change(c);
+    alter.time_ms = cluster_time_ms(c);
     alter.settings = encode_settings(changes, count);
     alter.n_settings = count;
     queue_batches_add(c, op, CHANGE(ALTER_QUEUE, alter_queue, &alter), cb);

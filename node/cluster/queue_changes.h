@@ -1,7 +1,7 @@
 /* Changes to virtual hosts, queues, exchanges and bindings. They follow the rules of the administrative
  * operations in cluster.h. A change is copied and takes effect at most once, and the changes of one node take
  * effect in the order of the calls. It completes when every reachable node has applied it, or
- * has failed to do so within a second. Every change fails with ERR_UNSUPPORTED below FEATURE_QUEUES, and with
+ * has failed to do so within a second. Every change fails with
  * ERR_TOO_LARGE at a limit. `only_check` is not supported.
  *
  * The transient queues of a process are deleted when its node restarts or has been down for
@@ -33,11 +33,11 @@ void cluster_alter_queue(struct cluster *c, struct cluster_op *op, uint64_t queu
                          void (*cb)(struct cluster_op *op));
 void cluster_delete_queue(struct cluster *c, struct cluster_op *op, uint64_t queue_id,
                           void (*cb)(struct cluster_op *op));
-/* Changes the stored settings of a share group. The caller must have checked FEATURE_SHARE_GROUPS. */
+/* Changes the stored settings of a share group. */
 void cluster_alter_group(struct cluster *c, struct cluster_op *op, const char *group,
                          const struct queue_setting *changes, size_t count,
                          void (*cb)(struct cluster_op *op));
-/* Adds a task or advances its state; see metadata/move_tasks.h. The caller must have checked FEATURE_SQS. */
+/* Adds a task or advances its state; see metadata/move_tasks.h. */
 void cluster_put_move_task(struct cluster *c, struct cluster_op *op, const Flotilla__MoveTaskRecord *task,
                            void (*cb)(struct cluster_op *op));
 /* Deletes the queues that are exclusive to a session of this process. */

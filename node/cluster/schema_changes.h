@@ -29,7 +29,6 @@ struct schema_change {
  *     ERR_UNSAFE            A version must be soft-deleted before it is deleted permanently.
  *     ERR_UNKNOWN_SCHEMA_SUBJECT, ERR_UNKNOWN_SCHEMA_VERSION    There is nothing (left) to delete.
  *     ERR_TOO_LARGE         The schema is too large, or the registry is full.
- *     ERR_UNSUPPORTED       The cluster has not reached FEATURE_SCHEMAS.
  *     ERR_INVALID_ARGUMENT */
 void cluster_change_schemas(struct cluster *c, struct cluster_op *op, const struct schema_change *change,
                             uint64_t timeout_ms, void (*cb)(struct cluster_op *op));

@@ -1,7 +1,6 @@
 /* Coordinates an upgrade: checks the nodes' versions, probes the nodes, asks them to prepare, and then asks
  * the controller to raise the level. See upgrade.h. */
 #include "node/cluster/internal.h"
-#include "node/env/sabotage.h"
 #include "proto/error.h"
 #include <inttypes.h>
 #include <stdarg.h>
@@ -26,8 +25,8 @@ struct upgrade {
     struct cluster *cluster;
     /* NULL after the first phase. The struct is then freed when the last in-flight request completes. */
     struct cluster_op *op;
-    /* The level that the nodes are asked to prepare for. It is FEATURE_BASE during the probe: every node is
-     * prepared for that level, so the request changes nothing and only proves that the node responds. */
+    /* The level that the nodes are asked to prepare for. It is FEATURE_LEVEL_MIN during the probe: every node
+     * is prepared for that level, so the request changes nothing and only proves that the node responds. */
     uint32_t level;
     uint64_t probe_deadline_ns;
     uint64_t deadline_ns;
@@ -93,7 +92,7 @@ void upgrade_report_incomplete(struct cluster_op *op)
 
 static void finish(struct upgrade *u, int status)
 {
-    bool is_preparing = u->level > FEATURE_BASE;
+    bool is_preparing = u->level > FEATURE_LEVEL_MIN;
     struct cluster_op *op = detach(u);
     op->status = status;
     if (is_preparing) {
@@ -205,7 +204,7 @@ static void poll_participants(struct env_timer *timer)
         fail_unprepared(u);
         return;
     }
-    if (!ask_all(u) && !env_sabotaged(c->env, SABOTAGE_UPGRADE_UNPREPARED)) {
+    if (!ask_all(u)) {
         env_timer_start(c->env, &u->timer, poll_interval_ns, poll_participants);
         return;
     }
@@ -260,7 +259,7 @@ static void check_nodes(struct env_timer *timer)
     bool can_rise = op->feature_level > op->previous_feature_level;
     if (!can_rise && highest_supported(c) > op->feature_level) {
         fail_blocked(u, op->feature_level + 1, false);
-    } else if (can_rise && !env_sabotaged(c->env, SABOTAGE_UPGRADE_UNPREPARED) && !ask_all(u)) {
+    } else if (can_rise && !ask_all(u)) {
         if (env_now_ns(c->env) >= u->probe_deadline_ns) {
             fail_blocked(u, op->feature_level, true);
         } else {
@@ -277,14 +276,6 @@ static void check_nodes(struct env_timer *timer)
 bool upgrade_is_incomplete(const struct cluster *c)
 {
     return c->membership.is_loaded && c->prepared.wanted > metadata_feature_level(c->metadata_log.metadata);
-}
-
-/* A new cluster creates __consumer_offsets once its automatic upgrade is over (background_tasks.c). */
-bool cluster_awaits_upgrade(const struct cluster *c, uint32_t level)
-{
-    const struct metadata *m = c->metadata_log.metadata;
-    return cluster_metadata_current(c) && metadata_feature_level(m) < level &&
-           metadata_topic(m, OFFSETS_TOPIC) != NULL;
 }
 
 void cluster_upgrade(struct cluster *c, struct cluster_op *op, uint64_t timeout_ms,
@@ -304,7 +295,7 @@ void cluster_upgrade(struct cluster *c, struct cluster_op *op, uint64_t timeout_
     u->deadline_ns = env_now_ns(c->env) + timeout_ns;
     /* The probe leaves at least half of the time for the steps that cannot be undone. */
     u->probe_deadline_ns = env_now_ns(c->env) + (probe_ns < timeout_ns / 2 ? probe_ns : timeout_ns / 2);
-    begin_round(u, FEATURE_BASE);
+    begin_round(u, FEATURE_LEVEL_MIN);
     list_push(&c->upgrades, &u->node);
     env_timer_start(c->env, &u->timer, 0, check_nodes);
 }

@@ -1,7 +1,6 @@
 /* Loads settings from flags and the environment, derives defaults, and validates the result. */
 #include "node/config/config.h"
 #include "node/base/assert.h"
-#include "node/base/feature_level.h"
 #include "node/config/security_rules.h"
 #include "node/config/settings.h"
 #include "node/config/webhook_hosts.h"
@@ -20,7 +19,6 @@ void config_defaults(struct node_config *config)
     size_t count;
     const struct setting *table = settings_table(&count);
     memset(config, 0, sizeof(*config));
-    config->max_feature_level = FEATURE_LEVEL_MAX;
     for (size_t i = 0; i < count; i++) {
         char message[320];
         if (table[i].default_value[0] != '\0')

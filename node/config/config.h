@@ -193,7 +193,6 @@ struct node_config {
      * disables those guards, to prove that the simulator detects the faults that they prevent. */
     bool http_off;
     unsigned guards_off;
-    uint32_t max_feature_level; /* Normally FEATURE_LEVEL_MAX. A lower level imitates an older binary. */
 };
 
 /* Sets every setting to its default. Settings that are derived from others stay empty. */

@@ -126,8 +126,8 @@ static void adopt(struct node_config *config, const struct identity *source, boo
     }
 }
 
-/* Returns true if the directory's node has founded its cluster alone, and no node has joined it. Below
- * FEATURE_MEMBERSHIP there is no address book, and the cluster id is the only evidence. */
+/* Returns true if the directory's node has founded its cluster alone, and no node has joined it. Without an
+ * address book, the cluster id is the only evidence. */
 static bool has_run_alone(struct env *env, const char *directory, const struct identity *stored)
 {
     struct address_book book = {0};

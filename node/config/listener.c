@@ -1,7 +1,6 @@
 /* Parses and validates listener definitions. */
 #include "node/config/listener.h"
 #include "node/base/assert.h"
-#include "node/base/feature_level.h"
 #include "proto/error.h"
 #include <stdio.h>
 #include <string.h>
@@ -15,20 +14,6 @@ static const char *const key_names[KEYS] = {"name", "protocol", "bind", "adverti
 static const char *const protocol_names[LISTENER_PROTOCOLS] = {"native", "kafka", "http",
                                                                "amqp",   "sqs",   "nats"};
 static const char *const security_names[LISTENER_SECURITIES] = {"plaintext", "tls", "mtls"};
-
-uint32_t listener_protocol_level(enum listener_protocol protocol)
-{
-    switch (protocol) {
-    case LISTENER_AMQP:
-        return FEATURE_AMQP_LISTENERS;
-    case LISTENER_SQS:
-        return FEATURE_SQS;
-    case LISTENER_NATS:
-        return FEATURE_NATS;
-    default:
-        return FEATURE_BASE;
-    }
-}
 
 const char *listener_protocol_name(enum listener_protocol protocol)
 {

@@ -62,8 +62,6 @@ static inline bool listener_protocol_redirects(enum listener_protocol protocol)
     return protocol == LISTENER_NATIVE || protocol == LISTENER_KAFKA;
 }
 
-/* Returns the feature level from which the cluster metadata may hold a listener of the protocol. */
-uint32_t listener_protocol_level(enum listener_protocol protocol);
 const char *listener_protocol_name(enum listener_protocol protocol);
 const char *listener_security_name(enum listener_security security);
 

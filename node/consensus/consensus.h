@@ -90,8 +90,6 @@ void consensus_journal_durable(struct consensus *c, uint64_t sequence);
 
 /* Returns true if the journal or the log of any replica on this node is waiting for free disk space. */
 bool consensus_disk_is_full(const struct consensus *c);
-/* Lets idle Raft groups become quiescent (quiescence/quiescence.h). Requires FEATURE_QUIESCENCE. */
-void consensus_enable_quiescence(struct consensus *c);
 
 /* Returns the node id of the Raft group's leader, or 0 if none is known, and stores its term in `term` unless
  * that is NULL. This node need not have a replica of the group. */

@@ -10,12 +10,11 @@
 enum { LEADERS_PER_FRAME = 4096 };
 
 /* Returns the interval at which leaders repeat their announcements. It grows with the table, so the traffic
- * of an idle cluster does not. All nodes have nearly the same table, and so agree on the interval. Binaries
- * without FEATURE_QUIESCENCE expect the minimum. */
+ * of an idle cluster does not. All nodes have nearly the same table, and so agree on the interval. */
 static uint64_t repeat_interval_ms(const struct consensus *c)
 {
     enum { INTERVAL_MIN_MS = 5000, MS_PER_GROUP = 20 };
-    uint64_t scaled_ms = c->presence.is_enabled ? (uint64_t)HASH_COUNT(c->leaders) * MS_PER_GROUP : 0;
+    uint64_t scaled_ms = (uint64_t)HASH_COUNT(c->leaders) * MS_PER_GROUP;
     return scaled_ms > INTERVAL_MIN_MS ? scaled_ms : INTERVAL_MIN_MS;
 }
 

@@ -160,7 +160,7 @@ bool raft_group_catching_up(const struct raft_group *g);
 bool raft_group_is_readable_follower(const struct raft_group *g);
 /* Records that a readable follower has a reader. The follower then learns of commits immediately, and keeps
  * new data in the page cache. Call it about once per RAFT_GROUP_READER_INTERVAL_MS, or more often, while the
- * reader remains. Requires FEATURE_FOLLOWER_READS. */
+ * reader remains. */
 void raft_group_note_reader(struct raft_group *g);
 enum { RAFT_GROUP_READER_INTERVAL_MS = 500 };
 /* Numbers of log entries, for progress reports. */
@@ -267,7 +267,7 @@ bool raft_group_replica_is_ready(const struct raft_group *g, uint32_t node_id);
 
 /* A voter never becomes a learner: remove it, and add it again. */
 enum member_change { MEMBER_ADD_LEARNER, MEMBER_PROMOTE, MEMBER_REMOVE };
-/* Starts a change of one member (thesis 4.1), which needs FEATURE_MEMBERSHIP. Proposals are accepted
+/* Starts a change of one member (thesis 4.1). Proposals are accepted
  * meanwhile, but wait until the change is committed, and normally for at most 50 ms before that. The change
  * may still be given up, so the caller checks the members again on `members_changed`. Returns 0 or one of
  * these errors: ERR_NOT_LEADER         This node is not the ready leader, or it is transferring leadership.

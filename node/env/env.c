@@ -1,5 +1,6 @@
 /* Dispatches the env functions to the implementation, and runs timers and deferred tasks. */
 #include "node/base/assert.h"
+#include "node/base/feature_level.h"
 #include "node/env/env_ops.h"
 #include "node/env/http/http_client.h"
 #include "node/env/sabotage.h"
@@ -363,4 +364,9 @@ struct http_transfer *env_http_post(struct env *env, const struct http_post *pos
 void env_http_cancel(struct env *env, struct http_transfer *transfer)
 {
     env->http->cancel(env->http, transfer);
+}
+
+uint32_t env_max_feature_level(const struct env *env)
+{
+    return FEATURE_LEVEL_MAX + env->extra_feature_levels;
 }

@@ -55,6 +55,7 @@ struct env {
     sabotage_mask sabotage; /* Bit mask indexed by enum sabotage; 0 outside the simulator. */
     /* Bit mask of the limits (limits.h) that are reduced; 0 outside the simulator. */
     unsigned small_limits;
+    unsigned extra_feature_levels; /* Lets a test imitate a newer binary; otherwise 0. */
     uint64_t limits_exceeded[SCALED_LIMITS];
 };
 

@@ -34,5 +34,7 @@ size_t env_limit(const struct env *env, enum scaled_limit scaled_limit, size_t u
 /* Counts an event that exceeded the limit, so the simulator can verify its coverage. Call it on the loop
  * only. */
 void env_limit_exceeded(struct env *env, enum scaled_limit scaled_limit);
+/* Returns FEATURE_LEVEL_MAX, unless a test imitates a newer binary. */
+uint32_t env_max_feature_level(const struct env *env);
 
 #endif

@@ -42,7 +42,6 @@
     X(NO_BACK_PRESSURE, "requests are admitted beyond the limits")                                           \
     X(RETENTION_TOO_EARLY, "records are deleted before their retention expires")                             \
     X(OWN_CLOCK_TRUSTED, "a node trusts its wall clock without comparing it")                                \
-    X(UPGRADE_UNPREPARED, "the feature level is raised before all nodes have prepared for it")               \
     X(LISTENERS_UNPUBLISHED, "a node registers without its list of listeners")                               \
     X(METADATA_COMMAND_SKIPPED, "a follower skips a metadata command")                                       \
     X(ACCESS_READY_EARLY, "a restarted node uses its users and ACLs before it has caught up")                \

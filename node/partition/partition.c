@@ -244,7 +244,6 @@ struct partition *partition_create(struct broker *b, const struct topic_meta *to
     produce_queue_init(&p->produce_queue);
     list_init(&p->throttled);
     list_init(&p->watchers);
-    /* An older binary may have let a client create a topic whose name is now reserved. */
     p->machine = topic->internal ? broker_state_machine(b, topic->name) : NULL;
     p->is_internal = topic->internal;
     if (p->machine != NULL) {

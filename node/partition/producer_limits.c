@@ -109,17 +109,10 @@ static void propose_expiry(struct partition *p, enum batch_control_type type,
     }
 }
 
-/* Below the feature level, a partition can have keys only from a client that invents its producer id. */
-static bool may_expire_keys(const struct broker *b)
-{
-    return b->cluster != NULL &&
-           metadata_feature_level(cluster_metadata(b->cluster)) >= FEATURE_IDEMPOTENCY_KEYS;
-}
-
 /* Only one command is pending at a time, so the two tables take turns. */
 void producers_expire_idle(struct partition *p)
 {
-    bool has_keys = producer_table_count(p->keys) > 0 && may_expire_keys(p->broker);
+    bool has_keys = producer_table_count(p->keys) > 0;
     if (has_keys && !p->keys_expired_last)
         propose_expiry(p, BATCH_CONTROL_EXPIRE_KEYS, p->keys, RETRY_WINDOW_MS);
     propose_expiry(p, BATCH_CONTROL_EXPIRE_PRODUCERS, p->producers, max_idle_ms(p));

@@ -19,7 +19,7 @@ struct encoder {
     bool forgets_open_transactions; /* A sabotage. */
 };
 
-/* Returns NULL for a producer whose batches alone describe it, which is every producer below level 5. */
+/* Returns NULL for a producer whose batches alone describe it. */
 static Flotilla__ProducerTransactions *encode_transactions(struct encoder *e, const struct producer_record *r)
 {
     if (r->count > 0 && r->last_offset == r->batches[r->count - 1].base_offset && r->first_offset < 0 &&

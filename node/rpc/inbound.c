@@ -182,10 +182,11 @@ static int check_hello(const struct rpc *rpc, const Flotilla__PeerHello *hello, 
                  hello->node_id, hello->cluster_id, rpc->cluster_id);
         return ERR_CLUSTER_MISMATCH;
     }
-    if (hello->min_version > FRAME_PROTOCOL_MAX || hello->max_version < FRAME_PROTOCOL_MIN) {
-        snprintf(
-            message, size, "node %u supports peer protocol %u to %u, this node %d to %d: upgrade one of them",
-            hello->node_id, hello->min_version, hello->max_version, FRAME_PROTOCOL_MIN, FRAME_PROTOCOL_MAX);
+    if (hello->min_version > PEER_PROTOCOL_VERSION || hello->max_version < PEER_PROTOCOL_VERSION) {
+        snprintf(message, size,
+                 "node %u uses peer protocol %u, and node %u uses %d: stop all nodes, and start them with "
+                 "the same version",
+                 hello->node_id, hello->max_version, rpc->options.node_id, PEER_PROTOCOL_VERSION);
         return ERR_UNSUPPORTED_VERSION;
     }
     if (peer_is_retired(rpc, hello->node_id)) {
@@ -281,7 +282,7 @@ static void respond_to_hello(struct inbound *in, const struct frame *frame, cons
     response.error = status;
     response.message = status == ERR_CLUSTER_MISMATCH ? other_cluster : message;
     if (status != ERR_CLUSTER_MISMATCH) {
-        response.version = FRAME_PROTOCOL_MAX;
+        response.version = PEER_PROTOCOL_VERSION;
         response.min_feature_level = rpc->feature_levels.min;
         response.max_feature_level = rpc->feature_levels.max;
     }
@@ -318,7 +319,7 @@ static int on_hello(struct inbound *in, const struct frame *frame)
         in->is_finished = true;
         return 0; /* The other node closes the connection after it has read the reason. */
     }
-    in->max_feature_level = feature_level_decode(hello->max_feature_level);
+    in->max_feature_level = hello->max_feature_level;
     attach_to_peer(in, p, hello->session);
     return 0;
 }

@@ -210,7 +210,7 @@ struct rpc {
 
 /* Unpacks a frame's header. Returns a message that is valid until the next call, or NULL if malformed. */
 void *rpc_unpack(struct rpc *rpc, const ProtobufCMessageDescriptor *type, const struct frame *frame);
-/* Checks a peer's range of feature levels. `min` and `max` are the raw fields of its message. Returns 0, or
+/* Checks a peer's range of feature levels. Returns 0, or
  * ERR_UNSUPPORTED_VERSION and an explanation in `message`. */
 int rpc_check_feature_levels(const struct rpc *rpc, uint32_t node_id, uint32_t min, uint32_t max,
                              char *message, size_t size);

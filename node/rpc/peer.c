@@ -190,8 +190,7 @@ static void send_hello(struct rpc_peer *p)
 {
     const struct rpc *rpc = p->rpc;
     Flotilla__PeerHello hello = FLOTILLA__PEER_HELLO__INIT;
-    hello.min_version = FRAME_PROTOCOL_MIN;
-    hello.max_version = FRAME_PROTOCOL_MAX;
+    hello.min_version = hello.max_version = PEER_PROTOCOL_VERSION;
     hello.cluster_id = rpc->cluster_id;
     hello.node_id = rpc->options.node_id;
     hello.to_node_id = p->id;
@@ -265,8 +264,8 @@ static void report_clock(const struct rpc_peer *p, int64_t wall_ms)
         NOTIFY_OBSERVERS(p->rpc, clock_sample, p->id, wall_ms);
 }
 
-/* Returns true if the peer's feature levels overlap ours; otherwise fails the link. A binary of level 1
- * accepts every HELLO, so the connecting side must check too. */
+/* Returns true if the peer's feature levels overlap ours; otherwise fails the link. This node's range may
+ * have shrunk since it sent its HELLO. */
 static bool accept_feature_levels(struct rpc_peer *p, const Flotilla__PeerHelloResponse *r)
 {
     struct rpc *rpc = p->rpc;
@@ -301,7 +300,7 @@ static void on_hello_response(struct rpc_peer *p, const struct frame *frame)
         peer_fail(p, ERR_PROTOCOL, "hello");
         return;
     }
-    p->max_feature_level = feature_level_decode(r->max_feature_level);
+    p->max_feature_level = r->max_feature_level;
     if (r->error != 0 || r->node_id != p->id) {
         char quoted[256];
         LOG_LIMITED(

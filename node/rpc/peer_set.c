@@ -214,8 +214,6 @@ void peer_send_addresses(struct rpc_peer *p)
 {
     const struct rpc *rpc = p->rpc;
     Flotilla__PeerAddresses message = FLOTILLA__PEER_ADDRESSES__INIT;
-    if (rpc->feature_levels.min < FEATURE_MEMBERSHIP)
-        return;
     Flotilla__PeerAddress *records = memory_alloc(rpc->peer_count * sizeof *records);
     message.nodes = memory_alloc(rpc->peer_count * sizeof(Flotilla__PeerAddress *));
     for (unsigned i = 0; i < rpc->peer_count; i++) {
@@ -260,19 +258,15 @@ void peer_receive_addresses(void *data, uint32_t from, const struct frame *frame
 
 /* ---- handshakes ---- */
 
-/* Returns true if either side has prepared for FEATURE_MEMBERSHIP. A node with an empty disk has not. */
-static bool addresses_may_change(const struct rpc *rpc, uint32_t peer_min_level)
-{
-    return rpc->feature_levels.min >= FEATURE_MEMBERSHIP || peer_min_level >= FEATURE_MEMBERSHIP;
-}
-
+/* A guest must have been a member: it has joined, or it has a generation. That excludes an empty node whose
+ * list of founders is wrong. */
 bool peer_may_be_guest(const struct rpc *rpc, const Flotilla__PeerHello *hello)
 {
     unsigned guests = 0;
     for (unsigned i = 0; i < rpc->peer_count; i++)
         guests += rpc->index[i]->is_guest;
-    return hello->min_feature_level >= FEATURE_MEMBERSHIP && address_is_valid(hello->host, hello->port) &&
-           guests < GUESTS_MAX;
+    return (hello->address_version != 0 || hello->lineage != 0) &&
+           address_is_valid(hello->host, hello->port) && guests < GUESTS_MAX;
 }
 
 static struct rpc_peer *add_guest(struct rpc *rpc, const Flotilla__PeerHello *hello)
@@ -301,8 +295,6 @@ static void catch_up_own_version(struct rpc *rpc, const Flotilla__PeerHello *hel
 struct rpc_peer *peer_accept_hello(struct rpc *rpc, const Flotilla__PeerHello *hello)
 {
     struct rpc_peer *p = peer_find(rpc, hello->node_id);
-    if (!addresses_may_change(rpc, hello->min_feature_level))
-        return p;
     catch_up_own_version(rpc, hello);
     if (p == NULL)
         return add_guest(rpc, hello);
@@ -313,8 +305,7 @@ struct rpc_peer *peer_accept_hello(struct rpc *rpc, const Flotilla__PeerHello *h
 
 void peer_learn_address(struct rpc_peer *p, const Flotilla__PeerHelloResponse *r)
 {
-    bool is_newer = addresses_may_change(p->rpc, r->min_feature_level) &&
-                    r->address_version > p->address_version && address_is_valid(r->host, r->port);
+    bool is_newer = r->address_version > p->address_version && address_is_valid(r->host, r->port);
     if (is_newer || !p->uses_fallback)
         drop_fallback(p);
     if (!is_newer)

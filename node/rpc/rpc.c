@@ -187,7 +187,7 @@ int rpc_check_feature_levels(const struct rpc *rpc, uint32_t node_id, uint32_t m
                              char *message, size_t size)
 {
     const struct feature_range own = rpc->feature_levels;
-    const struct feature_range peer = {feature_level_decode(min), feature_level_decode(max)};
+    const struct feature_range peer = {min, max};
     if (peer.max >= own.min && own.max >= peer.min)
         return 0;
     bool peer_is_older = peer.max < own.min;

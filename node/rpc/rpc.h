@@ -1,7 +1,7 @@
 /* RPC: all communication between the nodes of a cluster. This layer moves frames (proto/frame.h) and does not
  * interpret their content; the layers above register handlers for the types that they define.
  *
- * The peers are the nodes given to rpc_set_peer and, from FEATURE_MEMBERSHIP on, other nodes of the cluster
+ * The peers are the nodes given to rpc_set_peer and other nodes of the cluster
  * that connect by themselves (guests): a node whose metadata lags behind must be able to follow a new leader.
  *
  * For each peer, `struct rpc` keeps one outbound connection (the link), which it reconnects for as long as it
@@ -200,22 +200,22 @@ void rpc_set_message_handler(struct rpc *rpc, uint16_t type, rpc_message_handler
 /* These numbers are part of the wire format. The comments name the protobuf types of the request and response
  * headers (proto/). */
 enum rpc_request_type {
-    RPC_REQUEST_CONTROLLER = 1,    /* ControllerRequest, ControllerResponse */
-    RPC_REQUEST_WATERMARKS = 2,    /* WatermarksRequest, WatermarksResponse */
-    RPC_REQUEST_PREPARE_LEVEL = 3, /* safe at any feature level: PrepareLevelRequest, no response header */
-    RPC_REQUEST_AWAIT_VERSION = 4, /* level 4: AwaitVersionRequest, no response header */
-    RPC_REQUEST_VERIFY_TRANSACTION = 5, /* level 5: VerifyRequest, no response header */
-    RPC_REQUEST_WRITE_MARKERS = 6,      /* level 5: MarkersRequest, MarkersResponse */
-    RPC_REQUEST_CLEANER_PROGRESS = 7,   /* level 5: CleanerProgressRequest, CleanerProgressResponse */
-    RPC_REQUEST_REPLICA_SIZES = 10,     /* level 7: ReplicaSizesRequest, ReplicaSizesResponse */
-    RPC_REQUEST_RECOVERY = 11,          /* level 7: recovery.PeerRequest, recovery.PeerResponse */
-    RPC_REQUEST_RELAY = 12,             /* safe at any feature level: relay.Client, no response header */
-    RPC_REQUEST_TRACE = 15,             /* safe at any feature level: like RPC_REQUEST_RELAY */
-    RPC_REQUEST_REPORT = 16,            /* safe at any feature level: monitor.Report, no response header */
-    RPC_REQUEST_HISTORY = 17,           /* safe at any feature level: no request header, monitor.History */
-    RPC_REQUEST_CONNECTIONS = 18,       /* safe at any feature level: those of LIST_CONNECTIONS */
-    RPC_REQUEST_DISCONNECT = 19,        /* safe at any feature level: DisconnectRequest, no response header */
-    RPC_REQUEST_PARTITION = 20,         /* level 9: like RPC_REQUEST_RELAY */
+    RPC_REQUEST_CONTROLLER = 1,         /* ControllerRequest, ControllerResponse */
+    RPC_REQUEST_WATERMARKS = 2,         /* WatermarksRequest, WatermarksResponse */
+    RPC_REQUEST_PREPARE_LEVEL = 3,      /* PrepareLevelRequest, no response header */
+    RPC_REQUEST_AWAIT_VERSION = 4,      /* AwaitVersionRequest, no response header */
+    RPC_REQUEST_VERIFY_TRANSACTION = 5, /* VerifyRequest, no response header */
+    RPC_REQUEST_WRITE_MARKERS = 6,      /* MarkersRequest, MarkersResponse */
+    RPC_REQUEST_CLEANER_PROGRESS = 7,   /* CleanerProgressRequest, CleanerProgressResponse */
+    RPC_REQUEST_REPLICA_SIZES = 10,     /* ReplicaSizesRequest, ReplicaSizesResponse */
+    RPC_REQUEST_RECOVERY = 11,          /* recovery.PeerRequest, recovery.PeerResponse */
+    RPC_REQUEST_RELAY = 12,             /* relay.Client, no response header */
+    RPC_REQUEST_TRACE = 15,             /* like RPC_REQUEST_RELAY */
+    RPC_REQUEST_REPORT = 16,            /* monitor.Report, no response header */
+    RPC_REQUEST_HISTORY = 17,           /* no request header, monitor.History */
+    RPC_REQUEST_CONNECTIONS = 18,       /* those of LIST_CONNECTIONS */
+    RPC_REQUEST_DISCONNECT = 19,        /* DisconnectRequest, no response header */
+    RPC_REQUEST_PARTITION = 20,         /* like RPC_REQUEST_RELAY */
     RPC_REQUEST_TYPE_END
 };
 

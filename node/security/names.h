@@ -1,5 +1,5 @@
 /* The rules for the names in users, ACLs and quotas. Such names appear in JSON and on terminals, so they must
- * be printable. The rules decide whether a metadata command is valid, so a change needs a feature level. */
+ * be printable. The rules decide whether a metadata command is valid, so they are part of the format. */
 #ifndef SECURITY_NAMES_H
 #define SECURITY_NAMES_H
 

@@ -26,12 +26,10 @@ struct selector;
 int selector_compile(const char *text, struct selector **selector, char *message, size_t message_size);
 /* Works like selector_compile, for the Erlang term that RabbitMQ's JMS client sends, such as
  * {'>',{'ident',<<"price">>},10}. Every identifier is an application header with its AMQP type. The metadata
- * log depends on which terms are valid, so a change to that needs a feature level. */
+ * log depends on which terms are valid, so that is part of the format. */
 int selector_compile_term(const char *text, size_t size, struct selector **selector, char *message,
                           size_t message_size);
 void selector_destroy(struct selector *selector); /* Accepts NULL. */
-/* Returns the feature level from which on every node can compile the selector. */
-uint32_t selector_level(const struct selector *selector);
 /* Returns true if the condition is true. A missing field is NULL, which makes a comparison unknown. */
 bool selector_matches(const struct selector *selector, const struct record *record);
 

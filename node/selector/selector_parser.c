@@ -12,7 +12,6 @@
  *
  * After the first error the parser sees only the end of the text, so every function returns quickly, and with
  * a valid expression. */
-#include "node/base/feature_level.h"
 #include "node/selector/selector_lexer.h"
 #include "proto/error.h"
 #include <stdio.h>
@@ -25,7 +24,6 @@ struct parser {
     struct token token;
     struct arena *arena;
     unsigned depth;
-    uint32_t level;
     bool failed;
     char *message;
     size_t message_size;
@@ -340,7 +338,6 @@ static struct expression *parse_matches(struct parser *p, const struct expressio
         last->next = item = parse_pattern(p);
     if (is_list)
         expect(p, ")", "a comma or )");
-    p->level = FEATURE_NATS;
     return expression_make(p->arena, EXPRESSION_MATCHES, left, patterns);
 }
 
@@ -418,7 +415,6 @@ int selector_compile(const char *text, struct selector **selector, char *message
     struct parser p = {.text = text,
                        .token = token_at(text),
                        .arena = &s->arena,
-                       .level = FEATURE_QUEUES,
                        .message = message,
                        .message_size = message_size};
     s->root = parse_selector(&p);
@@ -426,7 +422,6 @@ int selector_compile(const char *text, struct selector **selector, char *message
         selector_destroy(s);
         return ERR_INVALID_SELECTOR;
     }
-    s->level = p.level;
     *selector = s;
     return 0;
 }

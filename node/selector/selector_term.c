@@ -6,7 +6,6 @@
  *
  * The table `operations` gives the operands of each atom. After the first error the parser sees only the end
  * of the text, so every function returns quickly, and with a valid expression. */
-#include "node/base/feature_level.h"
 #include "node/selector/selector_lexer.h"
 #include "proto/error.h"
 #include <stdio.h>
@@ -259,7 +258,6 @@ int selector_compile_term(const char *text, size_t size, struct selector **selec
     }
     struct selector *s = selector_create();
     struct parser p = {.at = text, .end = text + size, .arena = &s->arena};
-    s->level = FEATURE_JMS_SELECTORS;
     s->root = parse_term(&p, TYPE_CONDITION);
     if (!accept(&p, ".") || next_token(&p) != p.end)
         fail(&p, p.at, "a period and the end of the term");

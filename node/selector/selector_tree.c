@@ -98,11 +98,6 @@ struct selector *selector_create(void)
     return s;
 }
 
-uint32_t selector_level(const struct selector *selector)
-{
-    return selector->level;
-}
-
 void selector_destroy(struct selector *selector)
 {
     if (selector == NULL)

@@ -67,13 +67,12 @@ struct expression {
 struct selector {
     struct arena arena; /* Holds the tree. */
     const struct expression *root;
-    uint32_t level;
 };
 
 /* The types that an expression may have, as a set. */
 enum { TYPE_CONDITION = 1, TYPE_NUMBER = 2, TYPE_STRING = 4, TYPE_ANY = 7 };
 
-struct selector *selector_create(void);                    /* The caller sets `root` and `level`. */
+struct selector *selector_create(void);                    /* The caller sets `root`. */
 void *selector_allocate(struct arena *arena, size_t size); /* Never returns NULL. */
 
 struct expression *expression_make(struct arena *arena, enum expression_kind kind,

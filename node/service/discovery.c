@@ -137,12 +137,11 @@ static void on_transactions_topic_poll(struct env_timer *timer)
 {
     struct discovery *d = container_of(timer, struct discovery, timer);
     const struct service *s = d->service;
-    const char *message;
     bool is_needed = false;
     for (size_t i = 0; i < d->count && !is_needed; i++)
         is_needed = may_find(d, d->names[i]);
     if (is_needed && !s->draining && env_now_ns(s->env) < d->deadline_ns &&
-        transaction_host_require_topic(s->transaction_host, &message) == ERR_LEADER_NOT_AVAILABLE)
+        transaction_host_require_topic(s->transaction_host) == ERR_LEADER_NOT_AVAILABLE)
         env_timer_start(s->env, timer, TRANSACTIONS_TOPIC_POLL_MS * NS_PER_MS, on_transactions_topic_poll);
     else
         start_wait(d, d->count, transactions_have_coordinators);

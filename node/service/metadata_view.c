@@ -284,7 +284,7 @@ uint32_t view_max_feature_level(const struct service *s, uint32_t node_id)
     const struct metadata *m = view_metadata(s);
     const struct node_meta *node = metadata_node(m, node_id);
     uint32_t level = cluster_node_max_feature_level(s->cluster, node_id);
-    if (level == 0 && node != NULL && metadata_feature_level(m) >= FEATURE_NODE_LEVEL_RANGES)
+    if (level == 0 && node != NULL)
         return node->feature_levels.max;
     return level;
 }

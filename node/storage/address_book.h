@@ -1,6 +1,6 @@
 /* The address book: the file "addresses" of a data directory. It lists the nodes of the cluster, so that a
  * node can reach the others before it has loaded any metadata. It is human-readable text with a CRC
- * (docs/reference/disk-format.md), and exists from FEATURE_MEMBERSHIP on. */
+ * (docs/reference/disk-format.md). */
 #ifndef STORAGE_ADDRESS_BOOK_H
 #define STORAGE_ADDRESS_BOOK_H
 

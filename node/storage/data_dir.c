@@ -1,6 +1,7 @@
 /* Opens, locks and validates the data directory, and manages its replica directories. */
 #include "node/storage/data_dir.h"
 #include "node/base/memory.h"
+#include "node/env/limits.h"
 #include "node/env/sabotage.h"
 #include "node/storage/identity.h"
 #include "node/storage/journal/journal_format.h"
@@ -237,7 +238,12 @@ static int data_dir_read_copy(const struct data_dir *d, struct identity *copy)
     char path[FORMAT_PATH_MAX];
 
     format_path(path, d->path, "identity.copy");
-    return identity_read(d->env, path, copy);
+    int status = identity_read(d->env, path, copy);
+    if (status != ERR_UNSUPPORTED_VERSION || copy->feature_level >= FEATURE_LEVEL_MIN)
+        return status;
+    /* An upgrade does not rewrite the copy, so a low level in it does not mean an old directory. */
+    copy->feature_level = FEATURE_LEVEL_MIN;
+    return 0;
 }
 
 /* The settings cannot supply a random cluster id or an id that the cluster chose, so a corrupt identity can
@@ -249,6 +255,26 @@ static void data_dir_update_copy(const struct data_dir *d)
     if (data_dir_read_copy(d, &copy) != 0 || identity_owner(&copy) != d->owner ||
         copy.directory_id != d->identity.directory_id)
         (void)identity_write_copy(d->env, d->path, &d->identity);
+}
+
+static int data_dir_error_version(const struct data_dir *d, const struct identity *found,
+                                  const struct error_buffer *c)
+{
+    if (found->feature_level < FEATURE_LEVEL_MIN)
+        return set_error(c, ERR_UNSUPPORTED_VERSION,
+                         "%s is at feature level %" PRIu32
+                         ", and this flotillad needs level %d or higher: run `flotilla cluster upgrade` with "
+                         "the version that wrote it, or choose an empty directory; nothing was changed",
+                         d->path, found->feature_level, FEATURE_LEVEL_MIN);
+    if (found->format > DATA_FORMAT_VERSION)
+        return set_error(c, ERR_UNSUPPORTED_VERSION,
+                         "%s has data format %" PRIu32 ", and this flotillad reads formats up to %d: run the "
+                         "newer version that wrote it; nothing was changed",
+                         d->path, found->format, DATA_FORMAT_VERSION);
+    return set_error(c, ERR_UNSUPPORTED_VERSION,
+                     "%s needs feature level %" PRIu32 ", and this flotillad supports levels %d to %" PRIu32
+                     ": run the version that the other nodes of the cluster run",
+                     d->path, found->feature_level, FEATURE_LEVEL_MIN, env_max_feature_level(d->env));
 }
 
 enum data_dir_owned { OWNED_BY_US, NOT_OWNED, OWNED_WITHOUT_IDENTITY };
@@ -274,10 +300,7 @@ static int data_dir_read_owner(struct data_dir *d, const struct identity *wanted
         return data_dir_check_empty(d, c);
     }
     if (status == ERR_UNSUPPORTED_VERSION)
-        return set_error(c, status,
-                         "%s needs feature level %" PRIu32 ", and this flotillad supports levels %d to %d: "
-                         "run the version that the other nodes of the cluster run",
-                         d->path, found.feature_level, FEATURE_LEVEL_MIN, FEATURE_LEVEL_MAX);
+        return data_dir_error_version(d, &found, c);
     if (status == ERR_CORRUPT)
         return set_error(c, status, "%s is corrupt (its checksum does not match): restore it from a backup",
                          path);
@@ -287,6 +310,7 @@ static int data_dir_read_owner(struct data_dir *d, const struct identity *wanted
         return set_error(c, status, "cannot read %s: %s%s", path, error_text(status),
                          data_dir_advice(status));
     d->identity.feature_level = found.feature_level;
+    d->identity.format = found.format;
     d->identity.directory_id = found.directory_id;
     return env_sabotaged(d->env, SABOTAGE_IDENTITY_IGNORED) ? 0
                                                             : data_dir_check_identity(d, &found, wanted, c);
@@ -297,9 +321,16 @@ static int data_dir_identify(struct data_dir *d, const struct identity *wanted, 
     enum data_dir_owned owned;
     int status = data_dir_read_owner(d, wanted, c, &owned);
 
-    if (status != 0 || owned == OWNED_BY_US)
+    if (status != 0)
         return status;
-    return owned == NOT_OWNED ? data_dir_bind(d, c) : data_dir_restore_identity(d, c);
+    if (owned != OWNED_BY_US)
+        return owned == NOT_OWNED ? data_dir_bind(d, c) : data_dir_restore_identity(d, c);
+    /* The previous build must be locked out before this one writes anything in its own format. */
+    if (d->identity.format < DATA_FORMAT_VERSION &&
+        (status = identity_write(d->env, d->path, &d->identity)) != 0)
+        return set_error(c, status, "cannot write the identity of %s: %s%s", d->path, error_text(status),
+                         data_dir_advice(status));
+    return 0;
 }
 
 static int data_dir_lock(struct data_dir *d, const struct error_buffer *c)
@@ -337,8 +368,14 @@ static int data_dir_acquire(struct data_dir *d, const struct error_buffer *c)
 
 static int data_dir_prepare(struct data_dir *d, const struct identity *wanted, const struct error_buffer *c)
 {
-    int status = data_dir_acquire(d, c);
+    char path[FORMAT_PATH_MAX];
+    struct identity found;
 
+    /* Locking may create a file, and a directory of another version must stay untouched. */
+    format_path(path, d->path, "identity");
+    if (identity_read(d->env, path, &found) == ERR_UNSUPPORTED_VERSION)
+        return data_dir_error_version(d, &found, c);
+    int status = data_dir_acquire(d, c);
     if (status == 0)
         status = data_dir_identify(d, wanted, c);
     if (status != 0)

@@ -47,7 +47,7 @@ void data_dir_group_path(const struct data_dir *dir, uint64_t raft_group_id, cha
 const char *data_dir_journal_path(const struct data_dir *dir);
 uint64_t data_dir_owner(const struct data_dir *dir); /* Returns the owner id for the journal header. */
 
-/* Returns the feature level that a binary must support to open the directory: 1 for a new one. */
+/* Returns the feature level that a binary must support to open the directory. */
 uint32_t data_dir_feature_level(const struct data_dir *dir);
 struct data_dir_level_req {
     uint32_t level;

@@ -1,5 +1,6 @@
 /* Reads and writes the identity file. */
 #include "node/storage/identity.h"
+#include "node/env/limits.h"
 #include "node/storage/text_file.h"
 #include "proto/crc32c.h"
 #include "proto/error.h"
@@ -16,10 +17,12 @@ static size_t identity_encode(char out[IDENTITY_MAX], const struct identity *id)
                      id->feature_level, id->node_id, id->cluster_id);
     if (id->directory_id != 0)
         n += snprintf(out + n, (size_t)(IDENTITY_MAX - n), "directory=%016" PRIx64 "\n", id->directory_id);
+    if (DATA_FORMAT_VERSION > 1)
+        n += snprintf(out + n, (size_t)(IDENTITY_MAX - n), "format=%d\n", DATA_FORMAT_VERSION);
     return (size_t)n;
 }
 
-static int identity_decode(const char *text, struct identity *id)
+static int identity_decode(const char *text, uint32_t max_level, struct identity *id)
 {
     if (sscanf(text, "flotilla-data\nversion=%" SCNu32 "\nnode=%" SCNu32 "\ncluster=%255[^\n]\n",
                &id->feature_level, &id->node_id, id->cluster_id) < 2)
@@ -27,7 +30,12 @@ static int identity_decode(const char *text, struct identity *id)
     const char *directory_line = strstr(text, "\ndirectory=");
     if (directory_line != NULL && sscanf(directory_line, "\ndirectory=%16" SCNx64, &id->directory_id) != 1)
         return ERR_CORRUPT;
-    return id->feature_level >= FEATURE_LEVEL_MIN && id->feature_level <= FEATURE_LEVEL_MAX
+    const char *format_line = strstr(text, "\nformat=");
+    id->format = 1;
+    if (format_line != NULL && sscanf(format_line, "\nformat=%" SCNu32, &id->format) != 1)
+        return ERR_CORRUPT;
+    return id->feature_level >= FEATURE_LEVEL_MIN && id->feature_level <= max_level &&
+                   id->format <= DATA_FORMAT_VERSION
                ? 0
                : ERR_UNSUPPORTED_VERSION;
 }
@@ -40,7 +48,7 @@ int identity_read(struct env *env, const char *path, struct identity *id)
 
     if (status != 0)
         return status;
-    status = identity_decode(text, id);
+    status = identity_decode(text, env_max_feature_level(env), id);
     free(text);
     return status;
 }

@@ -9,10 +9,11 @@
 enum { IDENTITY_CLUSTER_MAX = 255 };
 
 struct identity {
-    /* The feature level that a binary must support to open the directory. It is stored under the key
-     * "version", so a level 1 binary, which accepts only version 1, refuses a directory with a higher
-     * level. */
+    /* The feature level that a binary must support to open the directory. Its key is "version". */
     uint32_t feature_level;
+    /* The DATA_FORMAT_VERSION of the build that wrote the file, which omits it if it is 1. Only reading sets
+     * it. */
+    uint32_t format;
     uint32_t node_id;
     char cluster_id[IDENTITY_CLUSTER_MAX + 1];
     /* The random id with which the node joined its cluster; 0 for a bootstrap member. */

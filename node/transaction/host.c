@@ -88,25 +88,14 @@ static void on_created(struct cluster_op *op)
     container_of(op, struct transaction_host, creation)->is_creating = false;
 }
 
-int transaction_host_require_topic(struct transaction_host *host, const char **message)
+int transaction_host_require_topic(struct transaction_host *host)
 {
     if (host->is_creating || host->cluster == NULL)
         return ERR_LEADER_NOT_AVAILABLE;
     if (transaction_host_topic(host) != NULL)
         return 0;
-    if (cluster_awaits_upgrade(host->cluster, FEATURE_TRANSACTIONS)) {
-        *message = "transactions need feature level 5: run flotilla cluster upgrade";
-        return ERR_UNSUPPORTED;
-    }
-    const struct metadata *m = cluster_metadata(host->cluster);
-    if (!cluster_metadata_loaded(host->cluster) || !cluster_metadata_current(host->cluster) ||
-        metadata_feature_level(m) < FEATURE_TRANSACTIONS)
+    if (!cluster_metadata_loaded(host->cluster) || !cluster_metadata_current(host->cluster))
         return ERR_LEADER_NOT_AVAILABLE;
-    /* Binaries without transactions let clients use the name. */
-    if (metadata_topic(m, TRANSACTIONS_TOPIC) != NULL) {
-        *message = "an ordinary topic is named " TRANSACTIONS_TOPIC ": delete it to enable transactions";
-        return ERR_UNSUPPORTED;
-    }
     host->is_creating = true;
     cluster_create_internal_topic(host->cluster, &host->creation, TRANSACTIONS_TOPIC,
                                   host->options.topic_partitions, CREATION_TIMEOUT_MS, on_created);

@@ -37,9 +37,8 @@ void transaction_host_leader_changed(struct transaction_host *host, uint64_t raf
 /* Returns __transaction_state, or NULL if this node does not know it. */
 const struct topic_meta *transaction_host_topic(const struct transaction_host *host);
 /* Returns 0 if the topic exists. Otherwise starts to create it, and returns ERR_LEADER_NOT_AVAILABLE until
- * its partitions have leaders. Returns ERR_UNSUPPORTED and sets the static `message` if the cluster cannot
- * have the topic. */
-int transaction_host_require_topic(struct transaction_host *host, const char **message);
+ * its partitions have leaders. */
+int transaction_host_require_topic(struct transaction_host *host);
 /* Returns the partition of that topic whose leader coordinates the id, or NULL if there is no topic. */
 const struct partition_meta *transaction_host_partition(const struct transaction_host *host,
                                                         const char *transactional_id);

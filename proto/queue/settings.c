@@ -1,5 +1,5 @@
 /* Parses and checks queue settings; see settings.h. Applying a metadata command depends on these rules, so a
- * new setting or a different range needs a feature level. */
+ * new setting or a different range changes the format. */
 #include "proto/queue/settings.h"
 #include "proto/crc32c.h"
 #include "proto/error.h"
@@ -25,7 +25,6 @@ struct key {
     int64_t min, max;    /* The range of the value, or of a text's length. */
     bool allows_none;
     bool is_secret, lists_offsets;
-    uint32_t level;         /* The feature level, if the setting is newer than queues are. */
     const char *choices[5]; /* In the order of the field's enum, followed by NULL. */
 };
 
@@ -45,9 +44,9 @@ static const struct key keys[] = {
     {{"start", "latest", "The position in the topic at which an attached queue starts.", true},
      CHOICE, FIELD(start), .choices = {"latest", "earliest"}},
     {{"start-time", "none", "Starts an attached queue at the first record from this time on, in ms since the epoch.", true},
-     NUMBER, FIELD(start_time_ms), LIMIT(0, INT64_MAX), .level = 9},
+     NUMBER, FIELD(start_time_ms), LIMIT(0, INT64_MAX)},
     {{"start-offsets", "", "The offsets at which an attached queue starts in the listed partitions.", true},
-     TEXT, FIELD(start_offsets), RANGE(1, QUEUE_SETTING_VALUE_MAX), .lists_offsets = true, .level = 9},
+     TEXT, FIELD(start_offsets), RANGE(1, QUEUE_SETTING_VALUE_MAX), .lists_offsets = true},
     {{"partitions", "1", "The number of partitions of the queue's own storage.", true},
      NUMBER, FIELD(partitions), RANGE(1, 256)},
     {{"replicas", "0", "The initial number of replicas of the queue's own storage; 0 is the cluster's default.", true},
@@ -80,7 +79,7 @@ static const struct key keys[] = {
     {{"jitter", "20", "Shortens each wait by a random share of up to this percentage.", false},
      NUMBER, FIELD(jitter_percent), RANGE(0, 100)},
     {{"delay", "0s", "The delay of a message that is published without its own.", false},
-     DURATION, FIELD(delay_ms), RANGE(0, DURATION_MAX_MS), .level = 9},
+     DURATION, FIELD(delay_ms), RANGE(0, DURATION_MAX_MS)},
     {{"ttl", "none", "The time after which a message that was not delivered expires.", false},
      DURATION, FIELD(ttl_ms), LIMIT(0, DURATION_MAX_MS)},
     {{"expires", "none", "Deletes the queue after it was unused for this long.", false},
@@ -92,15 +91,15 @@ static const struct key keys[] = {
     {{"overflow", "drop-head", "The action when a message exceeds max-length or max-bytes.", false},
      CHOICE, FIELD(overflow), .choices = {"drop-head", "reject-publish", "reject-publish-dlx"}},
     {{"max-message-bytes", "none", "The limit on the body of a published message.", false},
-     SIZE, FIELD(max_message_bytes), LIMIT(0, INT64_MAX), .level = 9},
+     SIZE, FIELD(max_message_bytes), LIMIT(0, INT64_MAX)},
     {{"schema-validation", "none", "Rejects a message whose schema id, or whose payload, does not match schema-subject.", false},
-     CHOICE, FIELD(schema_validation), .choices = {"none", "id", "payload"}, .level = 10},
+     CHOICE, FIELD(schema_validation), .choices = {"none", "id", "payload"}},
     {{"schema-subject", "", "The subject of the schema registry for schema-validation, instead of NAME-value.", false},
-     TEXT, FIELD(schema_subject), RANGE(1, QUEUE_NAME_MAX), .level = 10},
+     TEXT, FIELD(schema_subject), RANGE(1, QUEUE_NAME_MAX)},
     {{"max-in-flight", "none", "The limit on leased messages in each partition.", false},
-     NUMBER, FIELD(max_in_flight), LIMIT(1, INT64_MAX), .level = 9},
+     NUMBER, FIELD(max_in_flight), LIMIT(1, INT64_MAX)},
     {{"count-backlog", "false", "Makes the leader read the backlog ahead, so that a queue with a filter counts its ready messages exactly.", false},
-     CHOICE, FIELD(counts_backlog), BOOLEAN, .level = 9},
+     CHOICE, FIELD(counts_backlog), BOOLEAN},
     {{"single-active-consumer", "false", "Delivers to one consumer at a time.", false},
      CHOICE, FIELD(single_active_consumer), BOOLEAN},
     {{"rate", "none", "The limit on deliveries per second, over all partitions.", false},
@@ -110,7 +109,7 @@ static const struct key keys[] = {
     {{"dead-letter", "queue", "The destination of dead letters.", false},
      CHOICE, FIELD(dead_letter), .choices = {"queue", "exchange", "drop"}},
     {{"dead-letter-on", "all", "With failed, messages that expire or exceed a length limit are dropped instead.", false},
-     CHOICE, FIELD(dead_letter_on), .choices = {"all", "failed"}, .level = 9},
+     CHOICE, FIELD(dead_letter_on), .choices = {"all", "failed"}},
     {{"dead-letter-queue", "", "The queue for dead letters, instead of NAME.dead. It is created on demand.", false},
      TEXT, FIELD(dead_letter_queue), RANGE(1, QUEUE_NAME_MAX)},
     {{"dead-letter-exchange", "", "The exchange for dead letters. An empty name is the default exchange.", false},
@@ -125,15 +124,15 @@ static const struct key keys[] = {
      CHOICE, FIELD(paused), .choices = {"false", "true", "breaker"}},
 
     {{"webhook-url", "", "The URL to which the cluster posts each message. The nodes' webhook-hosts must allow it.", false},
-     TEXT, FIELD(webhook_url), RANGE(1, QUEUE_SETTING_VALUE_MAX), .level = 8},
+     TEXT, FIELD(webhook_url), RANGE(1, QUEUE_SETTING_VALUE_MAX)},
     {{"webhook-secret", "", "Signs the webhook's requests. It is never shown.", false},
-     TEXT, FIELD(webhook_secret), SECRET, .level = 8},
+     TEXT, FIELD(webhook_secret), SECRET},
     {{"webhook-timeout", "15s", "The time that the webhook has to respond.", false},
-     DURATION, FIELD(webhook_timeout_ms), RANGE(1, 15 * MS_PER_MINUTE), .level = 8},
+     DURATION, FIELD(webhook_timeout_ms), RANGE(1, 15 * MS_PER_MINUTE)},
     {{"webhook-concurrency", "8", "The limit on the webhook's requests in flight.", false},
-     NUMBER, FIELD(webhook_concurrency), RANGE(1, 64), .level = 8},
+     NUMBER, FIELD(webhook_concurrency), RANGE(1, 64)},
     {{"callback-secret", "", "Lets HTTP requests name a callback URL, and signs the callbacks. It is never shown.", false},
-     TEXT, FIELD(callback_secret), SECRET, .level = 8},
+     TEXT, FIELD(callback_secret), SECRET},
 };
 /* clang-format on */
 
@@ -157,15 +156,6 @@ const struct queue_setting_key *queue_setting_find(const char *name)
 {
     const struct key *key = find_key(name);
     return key != NULL ? &key->public : NULL;
-}
-
-uint32_t queue_setting_level(const char *name)
-{
-    enum { LABELS_LEVEL = 9 };
-    if (label_key(name) != NULL)
-        return LABELS_LEVEL;
-    const struct key *key = find_key(name);
-    return key != NULL ? key->level : 0;
 }
 
 bool queue_setting_is_secret(const char *name)

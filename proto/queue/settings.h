@@ -71,14 +71,14 @@ struct queue_settings {
     uint32_t breaker_window;  /* breaker-window: number of recently settled messages [100] */
     enum queue_paused paused; /* paused: false, true, breaker [false] */
 
-    /* These settings can be changed too, and need feature level 8. */
+    /* These settings can be changed too. */
     const char *webhook_url;      /* webhook-url */
     const char *webhook_secret;   /* webhook-secret: see proto/security/webhook_signature.h [unsigned] */
     int64_t webhook_timeout_ms;   /* webhook-timeout [15s] */
     uint32_t webhook_concurrency; /* webhook-concurrency [8] */
     const char *callback_secret;  /* callback-secret [no callbacks] */
 
-    /* These settings need feature level 9. The first two are fixed, and only for attached queues. */
+    /* The next two are fixed, and only for attached queues. */
     const char *start_offsets; /* start-offsets: such as "0:120,3:77"; overrides start and start-time */
     int64_t start_time_ms;     /* start-time: in ms since the epoch; excludes start=earliest [none] */
     int64_t max_in_flight;     /* max-in-flight: limit on leased messages, per partition [none] */
@@ -87,7 +87,7 @@ struct queue_settings {
     int64_t max_message_bytes; /* max-message-bytes: limit on a body; only for own storage [none] */
     enum queue_dead_letter_on dead_letter_on; /* dead-letter-on: all, failed [all] */
 
-    /* These settings need feature level 10, and are only for own storage. */
+    /* These settings are only for own storage. */
     enum contract_level schema_validation; /* schema-validation: none, id, payload [none] */
     const char *schema_subject;            /* schema-subject [NAME-value] */
 };
@@ -110,7 +110,6 @@ const struct queue_setting_key *queue_setting_find(const char *name);
 /* Writes a description of the values that the key allows, such as "1 to 32". */
 void queue_setting_allowed(const struct queue_setting_key *key, char *text, size_t size);
 /* These accept any name. */
-uint32_t queue_setting_level(const char *name); /* The feature level that it needs, or 0 for any. */
 bool queue_setting_is_secret(const char *name);
 /* Returns `value`, which may be NULL, or a placeholder for a secret. Every value that is sent to a client,
  * printed or logged must pass through this function. */

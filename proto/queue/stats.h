@@ -32,7 +32,7 @@ struct queue_stats {
     uint64_t acknowledged, retried, dead_lettered, expired, dropped, purged;
     uint64_t inherited_dead_lettered; /* Known only on the leader: `dead_lettered` at its election. */
     uint64_t lost;                    /* Deleted from an attached topic before they were settled. */
-    /* Deliveries at feature level 9 or above, with repeated ones. OUTCOME_UNSENT takes a delivery back. */
+    /* Deliveries, with repeated ones. OUTCOME_UNSENT takes a delivery back. */
     uint64_t delivered;
 
     struct queue_position position; /* Zero in a sum over partitions. */

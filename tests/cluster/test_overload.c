@@ -1,5 +1,6 @@
 /* Tests a node under hostile and greedy clients. Its memory must stay limited and a well-behaved client must
  * see little extra latency. The limits are generous because the machine may be busy. */
+#include "node/base/feature_level.h"
 #include "tests/cluster/support/crowd.h"
 #include "tests/cluster/support/harness.h"
 #include "tests/cluster/support/raw.h"
@@ -319,7 +320,7 @@ static void test_unknown_peers_are_disconnected(void **state)
     size_t size = 2 * MIB;
     unsigned char *frame = calloc(1, size);
     Flotilla__PeerHello hello = FLOTILLA__PEER_HELLO__INIT;
-    hello.min_version = hello.max_version = FRAME_PROTOCOL_MAX;
+    hello.min_version = hello.max_version = PEER_PROTOCOL_VERSION;
     hello.cluster_id = s->cluster.cluster_id;
     hello.to_node_id = s->leader;
     frame_head_encode(frame, FRAME_PEER_RAFT, 0, 1, 40, 60 * MIB);

@@ -57,7 +57,6 @@ listeners: [{protocol: native, bind: ":9192"}, {protocol: http, bind: ":9392"}]'
 echo "$open_settings" >settings
 for node in 1 2 3; do start $node; done
 wait_for "the open cluster is healthy" anonymous cluster status
-anonymous cluster upgrade >/dev/null
 anonymous topic create orders --partitions 1 --replicas 3 >/dev/null
 
 flotilla init --peers "$peers" --cluster-id "$(sed -n 's/^cluster=//p' 1/data/identity)" >/dev/null

@@ -59,7 +59,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
     local_nodes_open_simulated(&cluster, 1, 1, NULL);
     const struct metadata *m = cluster_metadata(cluster.nodes[0]->cluster);
-    while (metadata_feature_level(m) < FEATURE_MEMBERSHIP)
+    while (metadata_node(m, 1) == NULL)
         sim_run_for(cluster.sim, NS_PER_MS);
     int rv = env_connect(cluster.env, "127.0.0.1", node_peer_port(cluster.nodes[0]), NS_PER_S, &s.stream,
                          on_connected, &s);

@@ -50,8 +50,6 @@ static void configure(struct sim_node *n, const struct sim_cluster_options *opti
     configure_security(&c->security, options);
     c->guards_off = options->guards_off;
     c->group_consumer_session_timeout_ms = 1500; /* Kafka members cannot choose their own. */
-    if ((options->old_binaries >> (n->id - 1) & 1) != 0)
-        c->max_feature_level = FEATURE_BASE;
     configure_listeners(c);
     snprintf(c->webhook_hosts, sizeof(c->webhook_hosts), CLUSTER_WEBHOOK_HOST);
     c->peer_port = CLUSTER_PEER_PORT;
@@ -213,10 +211,6 @@ static bool start(struct sim_node *n)
         return false;
     }
     int rv = node_start(sim_host_env(n->host), &n->config, &n->node, message, sizeof(message));
-    if (rv == ERR_UNSUPPORTED_VERSION && n->config.max_feature_level < FEATURE_LEVEL_MAX) {
-        counters_add(n->cluster->counters, "rollbacks_rejected", 1);
-        n->config.max_feature_level = FEATURE_LEVEL_MAX; /* The operator reinstalls the new binary. */
-    }
     if (rv != 0) {
         fail_start(n, rv, message);
         end_process(n, 200 * MS);

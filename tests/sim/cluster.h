@@ -90,7 +90,6 @@ struct sim_cluster_options {
     bool stores_access; /* If true, access-control is permissive. */
     bool is_secure;     /* If true, access-control is enforced, with the users of security/accounts.h. */
     uint64_t session_lifetime_ms;
-    unsigned old_binaries; /* Nodes that start limited to feature level 1, as a mask of 1 << (id - 1). */
     /* If not 0, nodes may join and change their addresses, and a node that is down for this long loses its
      * replicas and its vote. */
     uint64_t replace_delay_ms;

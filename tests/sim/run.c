@@ -19,7 +19,6 @@
 #include "tests/sim/compaction/compaction_workload.h"
 #include "tests/sim/faults/lost_majority.h"
 #include "tests/sim/faults/nemesis.h"
-#include "tests/sim/faults/upgrader.h"
 #include "tests/sim/membership/cluster_operator.h"
 #include "tests/sim/queues/queue_workload.h"
 #include "tests/sim/schemas/checked_queues.h"
@@ -87,7 +86,7 @@ struct run {
     struct votes votes;
     struct alert_events events;
     struct quiescent_groups quiescent_groups;
-    struct upgrader upgrader;
+    uint64_t next_metadata_command_ms;
     unsigned pending_searches;
 };
 
@@ -205,61 +204,55 @@ static bool has_schemas(const struct run_options *o)
     return o->sabotage != 0 || o->guards_off != 0 ? (o->sabotage & own) != 0 : o->seed % 7 < 2;
 }
 
-/* Returns true if the run has transactions. By default, they are in half of the runs that have neither a
- * deliberate bug nor old binaries. */
+/* Returns true if the run has transactions. By default, half of the runs without a deliberate bug do. */
 static bool has_transactions(const struct run_options *o)
 {
     if (o->transactions != RUN_TRANSACTIONS_OF_SEED)
         return o->transactions == RUN_TRANSACTIONS_ON;
     if (o->sabotage != 0 || o->guards_off != 0)
         return (o->sabotage & TRANSACTION_SABOTAGES) != 0;
-    return o->seed % 3 != 0 && o->seed / 8 % 2 == 0;
+    return o->seed / 8 % 2 == 0;
 }
 
-/* Returns true if the run has a compacted topic. By default, half of the runs that have neither a deliberate
- * bug nor old binaries do. */
+/* Returns true if the run has a compacted topic. By default, half of the runs without a deliberate bug do. */
 static bool has_compaction(const struct run_options *o)
 {
     if (o->compaction != RUN_COMPACTION_OF_SEED)
         return o->compaction == RUN_COMPACTION_ON;
     if (o->sabotage != 0 || o->guards_off != 0)
         return (o->sabotage & COMPACTION_SABOTAGES) != 0;
-    return o->seed % 3 != 0 && o->seed / 16 % 2 == 0;
+    return o->seed / 16 % 2 == 0;
 }
 
-/* Returns true if the run uses the HTTP API, as two fifths of those without a deliberate bug or old binaries
- * do. */
+/* Returns true if the run uses the HTTP API, as two fifths of those without a deliberate bug do. */
 static bool has_api(const struct run_options *o)
 {
     if (o->sabotage != 0 || o->guards_off != 0)
         return (o->sabotage & API_SABOTAGES) != 0;
-    return o->seed % 3 != 0 && o->seed % 5 < 2;
+    return o->seed % 5 < 2;
 }
 
-/* Returns true if an operator changes the nodes and replicas. By default, it does in half of the runs that
- * have neither a deliberate bug nor old binaries. */
+/* Returns true if an operator changes the nodes and replicas. By default, it does in half of the runs without
+ * a deliberate bug. */
 static bool has_membership(const struct run_options *o)
 {
     if (o->membership != RUN_MEMBERSHIP_OF_SEED)
         return o->membership == RUN_MEMBERSHIP_ON;
     if (o->sabotage != 0 || o->guards_off != 0)
         return (o->sabotage & MEMBERSHIP_SABOTAGES) != 0;
-    return o->seed % 3 != 0 && o->seed % 7 % 2 == o->seed / 32 % 2 && o->scenario != SCENARIO_LOST_MAJORITY;
+    return o->seed % 7 % 2 == o->seed / 32 % 2 && o->scenario != SCENARIO_LOST_MAJORITY;
 }
 
-/* Returns true if the run has the topic __events. The runs with new binaries and fixed nodes
- * do. */
+/* Returns true if the run has the topic __events. The runs with fixed nodes do. */
 static bool has_events(const struct run *r)
 {
     const struct run_options *o = r->options;
     if (o->sabotage != 0 || o->guards_off != 0)
         return (o->sabotage & SABOTAGE_BIT(SABOTAGE_EVENTS_UNREAD)) != 0;
-    return o->seed % 3 != 0 && !has_membership(o) && r->cluster.count >= 3 &&
-           r->scenario != SCENARIO_LOST_MAJORITY;
+    return !has_membership(o) && r->cluster.count >= 3 && r->scenario != SCENARIO_LOST_MAJORITY;
 }
 
-/* Returns true if access control is enforced. By default, it is in every third run without a deliberate
- * bug, and in every seventh upgrade run. */
+/* Returns true if access control is enforced. By default, it is in 8 of 21 runs without a deliberate bug. */
 static bool is_secure(const struct run_options *o)
 {
     if (o->security != RUN_SECURITY_OF_SEED)
@@ -293,27 +286,12 @@ static unsigned small_limits(const struct run_options *o)
                                            : 0);
 }
 
-/* Returns the mask of nodes that start with a binary of feature level 1. It is nonzero in every third run,
- * unless that run is made to have transactions, compaction or changes of membership. */
-static unsigned old_binaries(struct run *r)
-{
-    const struct run_options *o = r->options;
-    bool is_upgrade_run =
-        o->sabotage != 0 || o->guards_off != 0
-            ? (o->sabotage >> SABOTAGE_UPGRADE_UNPREPARED & 1) != 0
-            : o->seed % 3 == 0 && !has_transactions(o) && !has_compaction(o) && !has_membership(o);
-    return is_upgrade_run ? 1u << o->seed / 3 % 3 | (unsigned)sim_random(r->sim, 1u << CLUSTER_MAX_FOUNDERS)
-                          : 0;
-}
-
-/* Returns true if the run changes users, ACLs and quotas. Every fifth run does, unless it has old binaries.
- */
-static bool changes_access(const struct run_options *o, unsigned old_nodes)
+/* Returns true if the run changes users, ACLs and quotas. Every fifth run does. */
+static bool changes_access(const struct run_options *o)
 {
     const sabotage_mask bugs =
         SABOTAGE_BIT(SABOTAGE_ACCESS_READY_EARLY) | SABOTAGE_BIT(SABOTAGE_ACCESS_CHANGE_REPEATED);
-    return o->sabotage != 0 || o->guards_off != 0 ? (o->sabotage & bugs) != 0
-                                                  : o->seed % 5 == 2 && old_nodes == 0;
+    return o->sabotage != 0 || o->guards_off != 0 ? (o->sabotage & bugs) != 0 : o->seed % 5 == 2;
 }
 
 /* Adjusts the settings to a deliberate bug that most of them would hide. */
@@ -377,10 +355,9 @@ static void set_up(struct run *r, struct run_result *result)
         memory /= 3; /* Transactions write little, but some snapshots must contain open ones. */
     if (r->scenario == SCENARIO_LOST_ACKS)
         memory = 0; /* The scenario waits for snapshots, which a small entry memory makes frequent. */
-    unsigned old_nodes = old_binaries(r);
     uint64_t lifetime_ms = session_lifetime_ms(r);
     const struct sim_storage_options storage = draw_storage(r);
-    r->changes_access = changes_access(r->options, old_nodes);
+    r->changes_access = changes_access(r->options);
     const struct sim_cluster_options options = {.count = count,
                                                 .heartbeat_ms = timings[timing].heartbeat_ms,
                                                 .election_timeout_ms = timings[timing].election_timeout_ms,
@@ -396,7 +373,6 @@ static void set_up(struct run *r, struct run_result *result)
                                                 .stores_access = r->changes_access,
                                                 .is_secure = is_secure(r->options),
                                                 .session_lifetime_ms = lifetime_ms,
-                                                .old_binaries = old_nodes,
                                                 .replace_delay_ms = replace_delay_ms};
     result->nodes = options.count;
     history_init(&r->history, r->counters);
@@ -405,7 +381,6 @@ static void set_up(struct run *r, struct run_result *result)
     metadata_checks_init(&r->metadata_checks, &r->cluster, &r->history);
     placement_checks_init(&r->placement_checks, &r->cluster, &r->history);
     access_changes_init(&r->access_changes, &r->cluster, &r->history);
-    upgrader_init(&r->upgrader, &r->cluster, old_nodes != 0);
     quiescent_groups_init(&r->quiescent_groups, &r->cluster, &r->history);
     votes_init(&r->votes, &r->cluster, &r->history);
     r->events = (struct alert_events){.cluster = &r->cluster, .history = &r->history};
@@ -475,25 +450,6 @@ static void await_all_joined(struct run *r)
                  START_MS / 1000);
 }
 
-static bool all_nodes_have_users(const struct sim_cluster *c)
-{
-    for (unsigned i = 0; i < c->count; i++)
-        if (!cluster_node_is_up(&c->nodes[i]) ||
-            metadata_user_count(cluster_metadata(c->nodes[i].node->cluster)) == 0)
-            return false;
-    return true;
-}
-
-/* A cluster with old binaries cannot store users, so a secure run upgrades it before any client logs in. */
-static void upgrade_for_security(struct run *r)
-{
-    char why[256] = "the initial users do not exist";
-    for (uint64_t end_ms = now_ms(r) + START_MS; now_ms(r) < end_ms && step(r);)
-        if (upgrader_finish(&r->upgrader, why, sizeof(why)) && all_nodes_have_users(&r->cluster))
-            return;
-    history_fail(&r->history, "no progress: %d s after the start of the upgrade, %s", START_MS / 1000, why);
-}
-
 static void await_rights(struct run *r)
 {
     for (uint64_t end_ms = now_ms(r) + START_MS; now_ms(r) < end_ms && step(r);)
@@ -510,32 +466,22 @@ static void await_queues(struct run *r)
     history_fail(&r->history, "no progress: the queues do not exist after %d s", START_MS / 1000);
 }
 
-/* A new cluster stays at feature level 1 if a node was down for too long during the bootstrap. */
 static void prepare_for_transactions(struct run *r)
 {
-    char why[256] = "the topics for transactions do not exist";
     for (uint64_t end_ms = now_ms(r) + START_MS; now_ms(r) < end_ms && step(r);)
-        if (txn_workload_set_up(r->transactions) && upgrader_finish(&r->upgrader, why, sizeof(why)))
+        if (txn_workload_set_up(r->transactions))
             return;
-    history_fail(&r->history, "no progress: after %d s, %s", START_MS / 1000, why);
-}
-
-static void await_upgrade(struct run *r)
-{
-    char why[256] = "";
-    for (uint64_t end_ms = now_ms(r) + START_MS; now_ms(r) < end_ms && step(r);)
-        if (upgrader_finish(&r->upgrader, why, sizeof(why)))
-            return;
-    history_fail(&r->history, "no progress: after %d s, %s", START_MS / 1000, why);
+    history_fail(&r->history, "no progress: the topics for transactions do not exist after %d s",
+                 START_MS / 1000);
 }
 
 static void prepare_for_api(struct run *r)
 {
-    char why[256] = "the topic of the HTTP API does not exist";
     for (uint64_t end_ms = now_ms(r) + START_MS; now_ms(r) < end_ms && step(r);)
-        if (api_workload_set_up(r->api) && upgrader_finish(&r->upgrader, why, sizeof(why)))
+        if (api_workload_set_up(r->api))
             return;
-    history_fail(&r->history, "no progress: after %d s, %s", START_MS / 1000, why);
+    history_fail(&r->history, "no progress: the topic of the HTTP API does not exist after %d s",
+                 START_MS / 1000);
 }
 
 static void await_compacted_topic(struct run *r)
@@ -558,11 +504,7 @@ static void start(struct run *r)
 {
     r->workload.delays_topics = true;
     crash_bootstrap(r);
-    if (r->workload.is_secure && r->upgrader.is_upgrade_run) {
-        await_all_joined(r);
-        upgrade_for_security(r);
-    }
-    /* Without an upgrade, the first login races with the bootstrap and the seeding of the users. */
+    /* The first login races with the bootstrap and the seeding of the users. */
     if (r->workload.is_secure)
         access_workload_init(&r->security, &r->cluster, &r->workload);
     await_all_joined(r);
@@ -571,8 +513,7 @@ static void start(struct run *r)
     r->workload.delays_topics = false;
     if (!step_until(r, START_MS, workload_has_topics))
         history_fail(&r->history, "no progress: the initial topics do not exist after %d s", START_MS / 1000);
-    /* A cluster with old binaries gets its queues during the faults, if an upgrade succeeds. */
-    if (r->queues != NULL && (r->workload.is_secure || !r->upgrader.is_upgrade_run))
+    if (r->queues != NULL)
         await_queues(r);
     if (r->transactions != NULL)
         prepare_for_transactions(r);
@@ -580,8 +521,6 @@ static void start(struct run *r)
         await_compacted_topic(r);
     if (r->api != NULL)
         prepare_for_api(r);
-    if (has_membership(r->options) || has_events(r))
-        await_upgrade(r);
     if (has_events(r))
         await_events(r, alert_events_set_up, "exist");
 }
@@ -597,6 +536,29 @@ static void crash_unsynced_voter(struct run *r)
     counters_add(r->counters, "unsynced_voters_crashed", 1);
     note(r, "a voter loses power before its vote is on disk");
     cluster_crash(voter, sim_random(r->sim, 10) * MS);
+}
+
+static void on_command_done(struct cluster_op *op)
+{
+    free(op);
+}
+
+/* If the size limit of the metadata log is small, appends commands to trigger trimming. They delete records
+ * from an empty list of partitions, and so have no effect. */
+static void grow_metadata_log(struct run *r)
+{
+    enum { GAP_MS = 25, TIMEOUT_MS = 1000 };
+    if ((r->cluster.small_limits >> SCALED_LIMIT_METADATA_LOG & 1) == 0 ||
+        now_ms(r) < r->next_metadata_command_ms)
+        return;
+    r->next_metadata_command_ms = now_ms(r) + GAP_MS;
+    struct sim_node *n = &r->cluster.nodes[sim_random(r->sim, r->cluster.count)];
+    if (!cluster_node_is_up(n))
+        return;
+    const struct topic_meta *topic = metadata_topic(cluster_metadata(n->node->cluster), OFFSETS_TOPIC);
+    if (topic != NULL)
+        cluster_delete_records(n->node->cluster, memory_zalloc(sizeof(struct cluster_op)), topic->id, NULL, 0,
+                               TIMEOUT_MS, on_command_done);
 }
 
 static void run_faults(struct run *r)
@@ -629,8 +591,19 @@ static void run_faults(struct run *r)
         txn_workload_interrupt_coordinator(r->transactions, &r->nemesis);
         nemesis_step(&r->nemesis);
         cluster_operator_step(r->cluster_operator);
-        upgrader_step(&r->upgrader, &r->nemesis);
+        grow_metadata_log(r);
     }
+}
+
+static bool all_members_are_up(struct sim_cluster *c, char *why, size_t why_size)
+{
+    for (unsigned i = 0; i < c->count; i++) {
+        if (cluster_node_is_member(&c->nodes[i]) && !cluster_node_is_up(&c->nodes[i])) {
+            snprintf(why, why_size, "node %u is down", c->nodes[i].id);
+            return false;
+        }
+    }
+    return true;
 }
 
 static void find_failed_replica(void *data, struct sim_node *n, struct raft_group *g, struct partition *p)
@@ -704,7 +677,7 @@ static void converge(struct run *r)
         }
         restart_failed(r);
         if (!cluster_operator_finish(r->cluster_operator, why, sizeof(why)) ||
-            !upgrader_finish(&r->upgrader, why, sizeof(why)) ||
+            !all_members_are_up(&r->cluster, why, sizeof(why)) ||
             !access_workload_is_settled(&r->security, why, sizeof(why)))
             continue;
         if (!workload_is_idle(&r->workload))

@@ -1,82 +1,59 @@
-/* Tests that data directories of feature level 5, the last one without a WAL, are upgraded in place under
- * load. The WAL must stay unused until `flotilla cluster upgrade`, so the old version can still read the
- * files.
+/* Tests that the data directories of the oldest supported version open after a full stop under load, with
+ * their records, users, ACLs, queues and offsets.
  *
  *     upgrade_in_place OLD_BINARIES
  *
- * OLD_BINARIES is a directory with a flotillad of that level. with_old_version.sh provides it. */
-#include "node/base/feature_level.h"
+ * OLD_BINARIES is a directory with a flotillad of that version. with_old_version.sh provides it. */
 #include "tests/torture/torture.h"
 
 #include <stdlib.h>
-#include <unistd.h>
 
 enum { RATE = 2000, TIMEOUT_MS = 60000 };
 
 static char old_flotillad[4200];
 
-/* Restarts all nodes with `program`, or with the current version if it is "". */
-static void restart_all(struct scenario *s, bool kills, const char *program)
+/* Runs the tool as the administrator. Fails unless it succeeds and its output matches `pattern`. */
+static void expect(const struct scenario *s, const char *arguments, const char *pattern)
 {
-    local_stop(&s->cluster, kills, TIMEOUT_MS);
-    setenv(LOCAL_NODE_PROGRAM, program, 1);
-    for (unsigned node = 1; node <= NODES; node++) {
-        scenario_verify_files(s, node);
-        scenario_start_node(s, node);
-    }
-    scenario_wait_settled(s);
-    scenario_wait_acknowledged(s, s->workload.verifier.acknowledged + RATE);
-}
-
-static void expect_no_wal(struct scenario *s)
-{
-    char wal[CORRUPTION_PATH_MAX];
-    for (unsigned node = 1; node <= NODES; node++) {
-        scenario_data_path(s, node, "wal", wal);
-        assert_int_not_equal(access(wal, F_OK), 0);
-        assert_true(scenario_metric(s, node, "flotilla_feature_level") == FEATURE_WAL - 1);
-        assert_true(scenario_metric(s, node, "flotilla_wal_records_total") == 0);
-    }
-}
-
-static bool all_use_wal(void *s)
-{
-    for (unsigned node = 1; node <= NODES; node++) {
-        if (scenario_metric(s, node, "flotilla_wal_records_total") <= 0) {
-            return false;
-        }
-    }
-    return true;
-}
-
-static void raise_level(struct scenario *s)
-{
-    char tool[4200], command[4600];
+    char tool[4200], command[8192 + 4 * sizeof(s->admin.user)];
     local_program("flotilla", tool, sizeof(tool));
-    snprintf(command, sizeof(command), "'%s' cluster upgrade --bootstrap %s --timeout 30s", tool,
-             s->bootstrap);
-    assert_int_equal(system(command), 0);
-    wait_until(all_use_wal, s, TIMEOUT_MS, "all nodes use the WAL");
+    snprintf(command, sizeof(command),
+             "out=$('%s' %s --bootstrap %s --ca-file '%s' --user '%s' --password-file '%s' --timeout 60s) && "
+             "echo \"$out\" | grep -q '%s'",
+             tool, arguments, s->bootstrap, s->admin.ca_file, s->admin.user, s->admin.password_file, pattern);
+    if (system(command) != 0)
+        fail_msg("flotilla %s did not print %s", arguments, pattern);
 }
 
 static void upgrade(bool kills)
 {
     setenv(LOCAL_NODE_PROGRAM, old_flotillad, 1);
-    struct scenario *s = scenario_start("upgraded", PARTITIONS, SCENARIO_ENDLESS, RATE);
+    struct scenario *s = scenario_start_with(&(struct scenario_options){.topic = "upgraded",
+                                                                        .partitions = PARTITIONS,
+                                                                        .count = SCENARIO_ENDLESS,
+                                                                        .rate = RATE,
+                                                                        .secure = true});
+    expect(s, "queue create jobs", "");
+    expect(s, "queue send jobs waiting", "");
+    expect(s, "topic create notes --partitions 1", "");
+    expect(s, "produce notes first second", "");
+    expect(s, "consume notes --group readers --from beginning --count 1", "first");
     scenario_wait_acknowledged(s, RATE);
-    restart_all(s, kills, "");
-    expect_no_wal(s);
-    restart_all(s, kills, old_flotillad);
-    restart_all(s, kills, "");
-    raise_level(s);
-    restart_all(s, true, "");
-    scenario_end_load(s);
+
+    local_stop(&s->cluster, kills, TIMEOUT_MS);
+    unsetenv(LOCAL_NODE_PROGRAM);
+    for (unsigned node = 1; node <= NODES; node++) {
+        scenario_verify_files(s, node);
+        scenario_start_node(s, node);
+    }
+    scenario_wait_settled(s);
+    scenario_end_load(s); /* The workload logs in as a user that the old version has stored. */
     scenario_verify(s);
     scenario_audit(s);
-    for (unsigned node = 1; node <= NODES; node++) {
-        assert_true(scenario_log_has(s, node, 0, "WAL replayed"));
+    expect(s, "queue receive jobs --count 1", "waiting");
+    expect(s, "consume notes --group readers --from beginning --count 1", "second");
+    for (unsigned node = 1; node <= NODES; node++)
         assert_false(scenario_log_has(s, node, 0, "corrupt"));
-    }
     scenario_end(s);
 }
 

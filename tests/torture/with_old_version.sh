@@ -1,8 +1,8 @@
 #!/bin/bash
-# with_old_version.sh BUILD_DIRECTORY COMMIT TEST: runs an upgrade test, such as rolling_upgrade, with the binaries of COMMIT.
+# with_old_version.sh BUILD_DIRECTORY COMMIT TEST: runs an upgrade test with the binaries of COMMIT.
 #
-# The old binaries are built from the git history, once, into build/old-COMMIT. If OLD_BINARIES names a directory
-# with that commit's flotillad and flotilla, they are used instead. Without either, the test is skipped.
+# The old flotillad is built from the git history, once, into build/old-COMMIT. If OLD_BINARIES names a directory
+# with that commit's flotillad, that is used instead. Without either, the test is skipped.
 set -euo pipefail
 
 readonly COMMIT=$2 TEST=$3
@@ -10,18 +10,14 @@ build=$(cd "$1" && pwd)
 root=$(cd "$(dirname "$0")/../.." && pwd)
 old=${OLD_BINARIES:-$root/build/old-$COMMIT}
 
-# Early commits look for libraft with pkg-config and treat warnings as errors. Give them this build's libraft instead, and
-# let newer compilers warn.
 build_old_version() {
     local source=$old/source prefix
     prefix=$(sed -n 's/^FLOTILLA_LIBRAFT_PREFIX:[A-Z]*=//p' "$build/CMakeCache.txt")
     rm -rf "$old" && mkdir -p "$source" &&
         git -C "$root" archive $COMMIT | tar -x -C "$source" &&
-        sed -i -e 's/ -Werror//' -e 's/PkgConfig::RAFT/libraft/' \
-            -e "s|^pkg_check_modules(RAFT .*|include(\"$root/packaging/libraft.cmake\")|" "$source/CMakeLists.txt" &&
         cmake -S "$source" -B "$source/build" -G Ninja -DCMAKE_BUILD_TYPE=Unoptimized -DFLOTILLA_LIBRAFT_PREFIX="$prefix" &&
-        ninja -C "$source/build" flotillad flotilla &&
-        mv "$source/build/flotilla" "$source/build/flotillad" "$old" &&
+        ninja -C "$source/build" flotillad &&
+        mv "$source/build/flotillad" "$old" &&
         rm -rf "$source"
 }
 
@@ -36,7 +32,4 @@ if [ -z "${OLD_BINARIES:-}" ] && [ ! -x "$old/flotillad" ]; then
         exit 1
     fi
 fi
-# The old nodes would take the tool's newer variables for unknown settings.
-unset FLOTILLA_{CONTEXT,LOCAL_DIR,CA_FILE,SERVER_NAME,CERT_FILE,KEY_FILE,USER,PASSWORD_FILE,TOKEN_FILE,MECHANISM}
-export XDG_CONFIG_HOME=/nonexistent
 exec "$build/$TEST" "$old"

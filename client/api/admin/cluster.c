@@ -26,27 +26,6 @@ int flotilla_cluster_drain(struct flotilla_client *client, uint32_t node_id, int
     return rc;
 }
 
-/* Returns ERR_UPGRADE_BLOCKED with a list of the nodes that are down or too old. The client builds the list
- * because the node that received the request predates feature levels. */
-static int explain_old_nodes(struct flotilla_client *client, int timeout_ms, char *error, size_t error_size)
-{
-    const struct flotilla_cluster_info *info;
-    char nodes[256] = "";
-    size_t used = 0;
-    int rc = flotilla_cluster_status(client, timeout_ms, &info, error, error_size);
-    if (rc != 0)
-        return rc;
-    for (size_t i = 0; i < info->node_count && used < sizeof(nodes); i++) {
-        const struct flotilla_node_info *node = info->nodes[i];
-        if (!node->alive || node->max_feature_level == 1)
-            used += (size_t)snprintf(nodes + used, sizeof(nodes) - used, "%s node %u is %s",
-                                     used > 0 ? "," : ":", node->id, node->alive ? "too old" : "down");
-    }
-    flotilla_result_free(info);
-    return client_error(error, error_size, ERR_UPGRADE_BLOCKED,
-                        "feature level 2 needs every node up and on the new version%s", nodes);
-}
-
 int flotilla_cluster_upgrade(struct flotilla_client *client, int dry_run, int timeout_ms,
                              uint32_t *previous_level, uint32_t *level, char *error, size_t error_size)
 {
@@ -79,8 +58,6 @@ int flotilla_cluster_upgrade(struct flotilla_client *client, int dry_run, int ti
                             "the upgrade may have begun, so assume that rollback is no longer possible; run "
                             "the upgrade again (%s)",
                             cause);
-    if (rc == ERR_UNSUPPORTED)
-        return explain_old_nodes(client, timeout_ms, error, error_size);
     return client_error(error, error_size, rc, "%s", cause);
 }
 

@@ -184,7 +184,6 @@ static void fill_listeners(struct survey *s, struct flotilla_node_info *node, co
     node->listener_count = m->n_listeners;
 }
 
-/* Nodes that predate feature levels send no level. They run at level 1 and support no other. */
 static void fill_feature_levels(struct survey *s, struct flotilla_node_info *node)
 {
     for (size_t i = 0; i < s->report_count; i++) {
@@ -192,9 +191,7 @@ static void fill_feature_levels(struct survey *s, struct flotilla_node_info *nod
         const Flotilla__NodeStatus *view = view_of(m, node->id);
         if (m->feature_level > s->info->feature_level)
             s->info->feature_level = m->feature_level;
-        if (view != NULL && s->reports[i].node_id == node->id)
-            node->max_feature_level = view->max_feature_level != 0 ? view->max_feature_level : 1;
-        else if (view != NULL && node->max_feature_level == 0)
+        if (view != NULL && (s->reports[i].node_id == node->id || node->max_feature_level == 0))
             node->max_feature_level = view->max_feature_level;
     }
 }
@@ -205,7 +202,6 @@ static void fill_overview(struct survey *s)
     struct flotilla_cluster_info *info = s->info;
     struct flotilla_node_info **nodes = client_result_alloc(info, (m->n_nodes + 1) * sizeof(*nodes));
 
-    info->feature_level = 1;
     for (size_t i = 0; i < m->n_nodes; i++) {
         nodes[i] = client_result_alloc(info, sizeof(**nodes));
         node_fill(nodes[i], m->nodes[i]);

@@ -158,13 +158,11 @@ static bool load_node(json_t *json, struct local_node *n, unsigned expected_id)
                              .host = LOOPBACK,
                              .replaces = (unsigned)json_integer_value(json_object_get(json, "replaces"))};
     bool has_client_port = port_of(json, "client_port", &n->client_port);
-    if (!port_of(json, "amqp_port", &n->amqp_port)) { /* An older version created the cluster. */
-        n->amqp_port = (uint16_t)(n->client_port + AMQP_PORT_OFFSET);
-    }
     n->sqs_port = (uint16_t)(n->client_port + SQS_PORT_OFFSET);
     n->nats_port = (uint16_t)(n->client_port + NATS_PORT_OFFSET);
-    return n->id == expected_id && has_client_port && port_of(json, "peer_port", &n->peer_port) &&
-           port_of(json, "http_port", &n->http_port) && port_of(json, "kafka_port", &n->kafka_port);
+    return n->id == expected_id && has_client_port && port_of(json, "amqp_port", &n->amqp_port) &&
+           port_of(json, "peer_port", &n->peer_port) && port_of(json, "http_port", &n->http_port) &&
+           port_of(json, "kafka_port", &n->kafka_port);
 }
 
 bool local_load(struct local_cluster *c, const char *directory)
@@ -193,8 +191,7 @@ bool local_load(struct local_cluster *c, const char *directory)
         ok = load_node(json_array_get(nodes, i), &c->nodes[i], (unsigned)i + 1);
         c->count++;
     }
-    json_t *founders = json_object_get(root, "founders"); /* An older version could not add nodes. */
-    c->founders = founders != NULL ? (unsigned)json_integer_value(founders) : c->count;
+    c->founders = (unsigned)json_integer_value(json_object_get(root, "founders"));
     json_decref(root);
     if (!ok || c->founders < 1 || c->founders > c->count || c->founders > LOCAL_FOUNDERS_MAX) {
         return local_fail(c, "%s is corrupt; remove %s and start a new cluster", path, c->directory);

@@ -116,9 +116,7 @@ static void observe_topics(struct balancer *b)
 
 static bool is_enabled(const struct cluster *c)
 {
-    return c->metadata_log.is_ready && c->controller.since_ns != 0 &&
-           c->options.balancer_moves_per_node > 0 &&
-           metadata_feature_level(c->metadata_log.metadata) >= FEATURE_MEMBERSHIP;
+    return c->metadata_log.is_ready && c->controller.since_ns != 0 && c->options.balancer_moves_per_node > 0;
 }
 
 bool balancer_observe(struct balancer *b)

@@ -333,12 +333,7 @@ void balancer_serve_report(struct controller_request *request)
     struct cluster *c = request->cluster;
     struct balancer *b = c->balancer;
     uint32_t view = request->request->describe_balance;
-    if (metadata_feature_level(c->metadata_log.metadata) < FEATURE_MEMBERSHIP) {
-        (void)controller_reject(request, ERR_UNSUPPORTED,
-                                "the balancer needs feature level %d: run flotilla cluster upgrade",
-                                FEATURE_MEMBERSHIP);
-        controller_respond(request);
-    } else if (view == FLOTILLA__BALANCE__VIEW__VIEW_MOVES) {
+    if (view == FLOTILLA__BALANCE__VIEW__VIEW_MOVES) {
         respond(request, NULL);
     } else if (b->report_count == PLANNINGS_MAX) {
         reject(request, ERR_OVERLOADED, "the controller is computing other reports; try again");

@@ -1,6 +1,5 @@
 /* Tasks that the controller runs without a request. It adds the founders to the metadata, so that they
- * are listed even before their first start. In a new cluster, it also raises the feature level and creates
- * __consumer_offsets. */
+ * are listed even before their first start. In a new cluster, it also creates __consumer_offsets. */
 #include "node/cluster/controller/controller_request.h"
 #include "node/cluster/nodes/join.h"
 #include "proto/error.h"
@@ -94,50 +93,11 @@ static bool all_in_sync(const struct cluster *c)
     return true;
 }
 
-static void on_first_upgrade_done(struct cluster_op *op)
-{
-    struct cluster *c = container_of(op, struct cluster, controller.first_upgrade);
-    c->controller.is_upgrading = false;
-    cluster_wake(c);
-}
-
-static bool upgrade_is_required(const struct cluster *c)
-{
-    return c->options.access_control == ACCESS_ENFORCE &&
-           metadata_feature_level(c->metadata_log.metadata) < FEATURE_ACCESS_CONTROL;
-}
-
-bool controller_upgrades_new_cluster(const struct cluster *c)
-{
-    const struct metadata *m = c->metadata_log.metadata;
-    uint64_t waited_ns = env_now_ns(c->env) - c->controller.since_ns;
-    if (c->controller.is_upgrading)
-        return true;
-    return metadata_topic(m, OFFSETS_TOPIC) == NULL &&
-           (waited_ns < bootstrap_wait_ns || upgrade_is_required(c)) &&
-           cluster_available_feature_level(c) > metadata_feature_level(m);
-}
-
-/* Upgrades a new cluster, and returns true while that upgrade is in progress. A new cluster starts at level
- * 1, because one of its nodes may run an older binary. It is upgraded automatically before __consumer_offsets
- * is created; once that topic exists, only the operator can upgrade the cluster. A cluster that enforces
- * access control waits for the upgrade without a deadline, because no user could log in to request it later.
- */
-static bool upgrade_new_cluster(struct cluster *c)
-{
-    struct controller *controller = &c->controller;
-    if (!controller->is_upgrading && controller_upgrades_new_cluster(c)) {
-        controller->is_upgrading = true;
-        cluster_upgrade(c, &controller->first_upgrade, bootstrap_wait_ns / NS_PER_MS, on_first_upgrade_done);
-    }
-    return controller->is_upgrading || upgrade_is_required(c);
-}
-
 static void create_offsets_topic(struct cluster *c)
 {
     struct controller *controller = &c->controller;
     if (controller->is_creating_offsets || controller->is_placing ||
-        metadata_topic(c->metadata_log.metadata, OFFSETS_TOPIC) != NULL || upgrade_new_cluster(c)) {
+        metadata_topic(c->metadata_log.metadata, OFFSETS_TOPIC) != NULL) {
         return;
     }
     if (!all_in_sync(c) && env_now_ns(c->env) - controller->since_ns < bootstrap_wait_ns) {

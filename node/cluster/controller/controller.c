@@ -121,11 +121,7 @@ bool controller_propose(struct controller_request *r, const Flotilla__MetadataCo
 {
     r->proposal.data = r;
     int rc = metadata_log_propose(&r->cluster->metadata_log, &r->proposal, command, on_applied);
-    if (rc == ERR_UNSUPPORTED) {
-        (void)controller_reject(r, rc, "this needs feature level %" PRIu32 ": run flotilla cluster upgrade",
-                                metadata_command_level(command));
-        finish(r, 0);
-    } else if (rc == ERR_TOO_LARGE) {
+    if (rc == ERR_TOO_LARGE) {
         (void)controller_reject(r, rc, METADATA_FULL_TEXT);
         finish(r, 0);
     } else if (rc != 0) {
@@ -255,14 +251,13 @@ static void enqueue_placement(struct controller_request *r)
 }
 
 /* Placement waits until all founders are in the metadata. The nodes of a new cluster are added one at a
- * time, and a topic that was placed earlier would permanently have too few replicas. It also waits for the
- * automatic upgrade, which some settings need. */
+ * time, and a topic that was placed earlier would permanently have too few replicas. */
 void controller_place_next(struct cluster *c)
 {
     struct controller *controller = &c->controller;
     reject_overdue(c);
     while (controller_knows_all_nodes(c) && !controller->is_placing && !controller->is_creating_offsets &&
-           !list_empty(&controller->placing) && !controller_upgrades_new_cluster(c)) {
+           !list_empty(&controller->placing)) {
         struct controller_request *r = dequeue(controller);
         /* Set the flag before the call, because a response callback may submit the next request
          * synchronously. */

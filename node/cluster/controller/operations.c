@@ -311,38 +311,6 @@ static void on_rejected(struct env_timer *timer)
     finish(o, o->op->status, "%s", reason);
 }
 
-static int reject_below_level(const struct operation *o, const char *subject, uint32_t needed)
-{
-    (void)snprintf(o->op->message, sizeof o->op->message,
-                   "%s need feature level %" PRIu32 ", but the cluster is at level %" PRIu32
-                   ": run flotilla cluster upgrade",
-                   subject, needed, metadata_feature_level(o->cluster->metadata_log.metadata));
-    return ERR_UNSUPPORTED;
-}
-
-/* Returns 0 if the request may be sent, or an error and a message in the operation. */
-static int check_request(const struct operation *o, const Flotilla__ControllerRequest *request)
-{
-    const struct cluster *c = o->cluster;
-    if (o->kind == OPERATION_CHANGE_ACCESS &&
-        metadata_feature_level(c->metadata_log.metadata) < FEATURE_ACCESS_CONTROL) {
-        return reject_below_level(o, "users, ACLs and quotas", FEATURE_ACCESS_CONTROL);
-    }
-    if (o->kind == OPERATION_ALTER_DEFAULTS && cluster_awaits_upgrade(c, FEATURE_CLUSTER_SETTINGS)) {
-        return reject_below_level(o, "cluster-wide defaults", FEATURE_CLUSTER_SETTINGS);
-    }
-    if (o->kind == OPERATION_MEMBERSHIP && cluster_awaits_upgrade(c, FEATURE_MEMBERSHIP)) {
-        return reject_below_level(o, "changes of nodes and replicas", FEATURE_MEMBERSHIP);
-    }
-    if (o->kind == OPERATION_CHANGE_SCHEMAS && cluster_awaits_upgrade(c, FEATURE_SCHEMAS)) {
-        return reject_below_level(o, "schemas", FEATURE_SCHEMAS);
-    }
-    if (o->op->assignment_count > 0 && cluster_awaits_upgrade(c, FEATURE_MEMBERSHIP)) {
-        return reject_below_level(o, "explicit replica assignments", FEATURE_MEMBERSHIP);
-    }
-    return request_check_size(request, o->op->message, sizeof o->op->message);
-}
-
 static void begin(struct cluster *c, struct cluster_op *op, enum operation_kind kind, const char *name,
                   const Flotilla__ControllerRequest *request, uint64_t timeout_ms,
                   void (*cb)(struct cluster_op *op), struct operation *o)
@@ -358,7 +326,7 @@ static void begin(struct cluster *c, struct cluster_op *op, enum operation_kind 
     o->had_subjects = has_subjects(o);
     o->deadline_ns = env_now_ns(c->env) + timeout_ms * NS_PER_MS;
     list_push(&c->operations, &o->node);
-    op->status = check_request(o, request);
+    op->status = request_check_size(request, op->message, sizeof op->message);
     if (op->status != 0) {
         /* The callback must not run inside this call. */
         env_timer_start(c->env, &o->timer, 0, on_rejected);

@@ -186,11 +186,6 @@ static int check_label_space(struct controller_request *r, const struct settings
     if (bytes <= replaced) {
         return 0;
     }
-    if (metadata_feature_level(m) < FEATURE_LABELS) {
-        return controller_reject(r, ERR_INVALID_CONFIG,
-                                 "labels need feature level %d: run flotilla cluster upgrade",
-                                 FEATURE_LABELS);
-    }
     metadata_each_topic(m, add_label_bytes, &bytes);
     if (bytes - replaced > TOPIC_LABELS_BYTES_MAX) {
         return controller_reject(r, ERR_INVALID_CONFIG,
@@ -228,16 +223,6 @@ static int check_labels(struct controller_request *r, const struct topic_meta *p
     return rc;
 }
 
-/* Returns the feature level from which all nodes know a setting, or 0. */
-static uint32_t level_of_setting(const char *name)
-{
-    const struct topic_config_key *key = topic_config_key(name);
-    if (key == NULL || key->support != TOPIC_CONFIG_OWN) {
-        return 0;
-    }
-    return strcmp(name, TOPIC_CONFIG_DEDUP_WINDOW) == 0 ? FEATURE_TOPIC_PUBLISHERS : FEATURE_SCHEMAS;
-}
-
 /* Applies the settings to `config` and checks the result. */
 static int check_settings(struct controller_request *r, struct topic_config *config,
                           Flotilla__TopicConfigRecord *const *settings, size_t count)
@@ -245,35 +230,12 @@ static int check_settings(struct controller_request *r, struct topic_config *con
     char reason[256];
     int rc = 0;
     for (size_t i = 0; i < count && rc == 0; i++) {
-        uint32_t level = level_of_setting(settings[i]->name);
-        if (metadata_feature_level(r->cluster->metadata_log.metadata) < level) {
-            return controller_reject(r, ERR_INVALID_CONFIG,
-                                     "%s needs feature level %" PRIu32 ": run flotilla cluster upgrade",
-                                     settings[i]->name, level);
-        }
         rc = topic_config_set(config, settings[i]->name, settings[i]->value, reason, sizeof reason);
     }
     if (rc == 0) {
         rc = topic_config_check(config, reason, sizeof reason);
     }
-    if (rc != 0) {
-        return controller_reject(r, rc, "%s", reason);
-    }
-    if (topic_config_compacts(config) &&
-        metadata_feature_level(r->cluster->metadata_log.metadata) < FEATURE_COMPACTION) {
-        return controller_reject(
-            r, ERR_INVALID_CONFIG,
-            "cleanup.policy=compact needs feature level %d: run flotilla cluster upgrade",
-            FEATURE_COMPACTION);
-    }
-    if ((config->wants_remote_storage || config->wants_unclean_election) &&
-        metadata_feature_level(r->cluster->metadata_log.metadata) < FEATURE_CLUSTER_SETTINGS) {
-        return controller_reject(r, ERR_INVALID_CONFIG,
-                                 "remote.storage.enable and unclean.leader.election.enable have no effect, "
-                                 "and must be false below feature level %d",
-                                 FEATURE_CLUSTER_SETTINGS);
-    }
-    return 0;
+    return rc != 0 ? controller_reject(r, rc, "%s", reason) : 0;
 }
 
 static int check_partition_count(struct controller_request *r, uint32_t partitions, uint32_t added)
@@ -313,7 +275,7 @@ static struct factor default_factor(const struct cluster *c, uint32_t usual)
     if (usual <= nodes) {
         return (struct factor){usual, 0};
     }
-    return (struct factor){nodes, metadata_feature_level(m) >= FEATURE_MEMBERSHIP ? usual : 0};
+    return (struct factor){nodes, usual};
 }
 
 static uint32_t topic_factor(const struct topic_meta *topic)

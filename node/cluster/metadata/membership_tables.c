@@ -62,7 +62,8 @@ int membership_apply_readmit_node(struct metadata *m, const Flotilla__MetadataCo
     node->peer_address = memory_strdup(command->peer_address);
     node->address_version = command->address_version;
     node->directory_id = command->directory_id;
-    node->feature_levels = (struct feature_range){command->min_feature_level, command->max_feature_level};
+    node->feature_levels =
+        (struct feature_range){tables_level(command->min_feature_level), command->max_feature_level};
     return 0;
 }
 

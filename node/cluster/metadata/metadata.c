@@ -10,7 +10,8 @@
 struct metadata *metadata_create(void)
 {
     struct metadata *m = memory_zalloc(sizeof *m);
-    m->feature_level = FEATURE_BASE;
+    m->feature_level = FEATURE_LEVEL_MIN;
+    m->max_feature_level = FEATURE_LEVEL_MAX;
     m->next_group_id = METADATA_GROUP_ID + 1;
     defaults_init(&m->defaults);
     access_tables_init(&m->access);
@@ -65,8 +66,7 @@ static struct node_meta *node_insert(struct metadata *m, uint32_t id)
 
 int tables_put_node(struct metadata *m, const Flotilla__NodeRecord *record, bool is_registration)
 {
-    bool has_listeners = m->feature_level >= FEATURE_LISTENER_LISTS;
-    if (!node_record_ok(record) || (has_listeners && !node_listeners_are_valid(record, m->feature_level))) {
+    if (!node_record_ok(record) || !node_listeners_are_valid(record)) {
         return ERR_INVALID_ARGUMENT;
     }
     struct node_meta *node = tables_node(m, record->id);
@@ -92,24 +92,14 @@ int tables_put_node(struct metadata *m, const Flotilla__NodeRecord *record, bool
         .software = memory_strdup(record->software),
         .replica_capacity = record->replica_capacity,
         .draining = kept.draining,
-        .feature_levels = {FEATURE_BASE, FEATURE_BASE},
+        .feature_levels = {tables_level(record->min_feature_level), record->max_feature_level},
+        .state = kept.state,
+        .may_shrink = kept.may_shrink,
+        .directory_id = kept.directory_id,
+        .replaces = kept.replaces,
+        .address_version = record->address_version,
     };
-    /* Older binaries drop fields that they do not know. To keep the metadata identical, every node must
-     * ignore a field until the cluster reaches the field's feature level. */
-    if (m->feature_level >= FEATURE_NODE_LEVEL_RANGES) {
-        node->feature_levels.min = feature_level_decode(record->min_feature_level);
-        node->feature_levels.max = feature_level_decode(record->max_feature_level);
-    }
-    if (has_listeners) {
-        node_listeners_decode(record, node);
-    }
-    if (m->feature_level >= FEATURE_MEMBERSHIP) {
-        node->state = kept.state;
-        node->may_shrink = kept.may_shrink;
-        node->directory_id = kept.directory_id;
-        node->replaces = kept.replaces;
-        node->address_version = record->address_version;
-    }
+    node_listeners_decode(record, node);
     return 0;
 }
 
@@ -270,7 +260,7 @@ void tables_add_partitions(struct metadata *m, struct topic_entry *topic,
         struct partition_meta *partition = &meta->partitions[meta->partition_count];
         *partition = (struct partition_meta){
             .index = records[i]->index,
-            .is_pinned = records[i]->pinned && m->feature_level >= FEATURE_MEMBERSHIP,
+            .is_pinned = records[i]->pinned,
             .raft_group_id = records[i]->raft_group_id,
             .replica_count = (unsigned)records[i]->n_replicas,
             .start_offset = records[i]->start_offset > 0 ? records[i]->start_offset : 0,
@@ -355,7 +345,7 @@ int tables_add_topic(struct metadata *m, const Flotilla__TopicRecord *record)
     memcpy(topic->meta.id, record->id.data, TOPIC_ID_SIZE);
     topic->meta.internal = record->internal;
     topic->meta.queue_id = record->queue_id;
-    topic->meta.wanted_replicas = m->feature_level >= FEATURE_MEMBERSHIP ? record->wanted_replicas : 0;
+    topic->meta.wanted_replicas = record->wanted_replicas;
     topic->meta.inherited_producer_ids = record->inherited_producer_ids;
     rc = tables_put_settings(&topic->meta.settings, record->config, record->n_config);
     if (rc != 0) {
@@ -431,6 +421,11 @@ uint64_t metadata_version(const struct metadata *m)
 uint64_t metadata_version_without_queues(const struct metadata *m)
 {
     return m->version_without_queues;
+}
+
+void metadata_set_max_feature_level(struct metadata *m, uint32_t level)
+{
+    m->max_feature_level = level;
 }
 
 uint32_t metadata_feature_level(const struct metadata *m)
@@ -542,8 +537,7 @@ bool topic_holds_events(const struct topic_meta *topic)
 
 bool metadata_lacks_events_topic(const struct metadata *m, const char *name)
 {
-    return strcmp(name, EVENTS_TOPIC) == 0 && metadata_feature_level(m) >= FEATURE_EVENTS &&
-           metadata_topic(m, name) == NULL;
+    return strcmp(name, EVENTS_TOPIC) == 0 && metadata_topic(m, name) == NULL;
 }
 
 int topic_name_check(const char *name)

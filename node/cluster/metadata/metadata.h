@@ -138,13 +138,11 @@ struct node_meta {
     uint32_t replaces;     /* The retired node whose replicas this one takes over, or 0. */
     char *peer_address;
     uint64_t address_version; /* The node raises it whenever its peer address changes. */
-    /* All of the node's listeners. The list is empty until the node has registered at FEATURE_LISTENER_LISTS
-     * or higher. */
+    /* All of the node's listeners. The list is empty until the node has registered. */
     struct endpoint *listeners;
     unsigned listener_count;
     /* The node's primary listeners: its first native listener, plus the Kafka and HTTP listeners with the
-     * same name and advertised host. These fields exist at every feature level. A port is 0 if there is no
-     * such listener. */
+     * same name and advertised host. A port is 0 if there is no such listener. */
     char *client_host;
     uint16_t client_port;
     uint16_t kafka_port;
@@ -154,8 +152,7 @@ struct node_meta {
     /* Maximum number of replicas on the node; 0 if it has not reported one. */
     uint32_t replica_capacity;
     bool draining;
-    /* The feature levels that the node supports. Both ends are 1 until the cluster reaches
-     * FEATURE_NODE_LEVEL_RANGES. */
+    /* The feature levels that the node supports. `max` is 0 until the node has registered. */
     struct feature_range feature_levels;
 };
 
@@ -163,19 +160,19 @@ struct metadata;
 
 struct metadata *metadata_create(void);
 void metadata_destroy(struct metadata *m);
+/* Sets the highest feature level that commands and snapshots may have. The default is FEATURE_LEVEL_MAX. */
+void metadata_set_max_feature_level(struct metadata *m, uint32_t level);
 
 /* Applies a packed MetadataCommand and returns 0. A command that is no longer valid (for example, the topic
  * already exists) changes nothing and returns the same error on every node.
  *
  * Two errors mean instead that this binary cannot interpret the command, so the caller must not apply any
  * later command: ERR_CORRUPT (the command cannot be decoded) and ERR_UNSUPPORTED_VERSION (it is unknown, or
- * raises the feature level above FEATURE_LEVEL_MAX). */
+ * raises the feature level above the maximum). */
 int metadata_apply(struct metadata *m, const void *command, size_t size);
-/* Returns the feature level that the cluster needs before `command` may be proposed; 0 if it is unknown. */
-uint32_t metadata_command_level(const Flotilla__MetadataCommand *command);
 void metadata_snapshot(const struct metadata *m, struct bytes *out);
 /* Replaces the metadata with a snapshot. Returns 0, ERR_CORRUPT, or ERR_UNSUPPORTED_VERSION if the snapshot's
- * feature level is above FEATURE_LEVEL_MAX. An error leaves `m` unchanged. */
+ * feature level is above the maximum. An error leaves `m` unchanged. */
 int metadata_restore(struct metadata *m, const void *data, size_t size);
 /* Exchanges the contents of `a` and `b`. */
 void metadata_swap(struct metadata *a, struct metadata *b);
@@ -185,7 +182,7 @@ uint64_t metadata_version(const struct metadata *m);
 /* Works like metadata_version, but ignores the commands that change only queues, exchanges and bindings,
  * which can be frequent. Caches of topics, nodes and ACLs use it. It may differ between nodes. */
 uint64_t metadata_version_without_queues(const struct metadata *m);
-/* Returns the cluster's feature level (base/feature_level.h). It starts at 1 and never decreases. */
+/* Returns the cluster's feature level (base/feature_level.h), which never decreases. */
 uint32_t metadata_feature_level(const struct metadata *m);
 uint64_t metadata_next_group_id(const struct metadata *m);
 int64_t metadata_next_producer_id(const struct metadata *m);
@@ -248,8 +245,7 @@ int topic_name_check(const char *name); /* Returns 0 or ERR_INVALID_TOPIC. */
 /* Returns true for the names of the topics that only the cluster creates and writes. */
 bool topic_name_is_internal(const char *name);
 /* Returns true for the internal topic EVENTS_TOPIC. Unlike the others it has no state machine: it has a
- * retention, and ACLs let clients read it. A topic that a client created under that name, below
- * FEATURE_EVENTS, stays an ordinary one. */
+ * retention, and ACLs let clients read it. */
 bool topic_holds_events(const struct topic_meta *topic);
 /* Returns true if `name` is EVENTS_TOPIC, and its first use must create it. */
 bool metadata_lacks_events_topic(const struct metadata *m, const char *name);

@@ -10,7 +10,7 @@
 #include "proto/security/scram.h"
 
 /* Limits on the tables. Together they keep this part of a snapshot below 25 MiB. Applying a command checks
- * them, so a different value needs a new feature level. */
+ * them, so a different value changes the format. */
 enum {
     USERS_MAX = 10000,
     USER_KEYS_MAX = 4,

@@ -216,7 +216,7 @@ static int apply_raise_feature_level(struct metadata *m, const Flotilla__Metadat
     if (has_node_below(m, level)) {
         return ERR_UPGRADE_BLOCKED;
     }
-    if (level > FEATURE_LEVEL_MAX) {
+    if (level > m->max_feature_level) {
         return ERR_UNSUPPORTED_VERSION;
     }
     if (level > m->feature_level) {
@@ -230,34 +230,30 @@ static int apply_set_defaults(struct metadata *m, const Flotilla__MetadataComman
     return tables_set_defaults(m, message->set_defaults->settings, message->set_defaults->n_settings);
 }
 
-/* All command types, each with the lowest feature level at which it may be proposed. */
 static const struct command_type {
     Flotilla__MetadataCommand__CommandCase command_case;
-    uint32_t level;
     int (*apply)(struct metadata *m, const Flotilla__MetadataCommand *message);
 } command_types[] = {
-    {FLOTILLA__METADATA_COMMAND__COMMAND_REGISTER_NODE, FEATURE_BASE, apply_register_node},
-    {FLOTILLA__METADATA_COMMAND__COMMAND_CREATE_TOPIC, FEATURE_BASE, apply_create_topic},
-    {FLOTILLA__METADATA_COMMAND__COMMAND_DELETE_TOPIC, FEATURE_BASE, apply_delete_topic},
-    {FLOTILLA__METADATA_COMMAND__COMMAND_ALTER_TOPIC, FEATURE_BASE, apply_alter_topic},
-    {FLOTILLA__METADATA_COMMAND__COMMAND_DRAIN_NODE, FEATURE_BASE, apply_drain_node},
-    {FLOTILLA__METADATA_COMMAND__COMMAND_ALLOCATE_PRODUCER_IDS, FEATURE_BASE, apply_allocate_producer_ids},
-    {FLOTILLA__METADATA_COMMAND__COMMAND_DELETE_RECORDS, FEATURE_BASE, apply_delete_records},
-    /* Level 1 binaries do not know this command, but the upgrade's prepare phase locks them out before it is
-     * proposed. */
-    {FLOTILLA__METADATA_COMMAND__COMMAND_RAISE_FEATURE_LEVEL, FEATURE_BASE, apply_raise_feature_level},
-    {FLOTILLA__METADATA_COMMAND__COMMAND_CHANGE_ACCESS, FEATURE_ACCESS_CONTROL, access_apply},
-    {FLOTILLA__METADATA_COMMAND__COMMAND_CHANGE_QUEUES, FEATURE_QUEUES, queues_apply},
-    {FLOTILLA__METADATA_COMMAND__COMMAND_SET_DEFAULTS, FEATURE_CLUSTER_SETTINGS, apply_set_defaults},
-    {FLOTILLA__METADATA_COMMAND__COMMAND_ADD_NODE, FEATURE_MEMBERSHIP, membership_apply_add_node},
-    {FLOTILLA__METADATA_COMMAND__COMMAND_SET_NODE_STATE, FEATURE_MEMBERSHIP, membership_apply_set_node_state},
-    {FLOTILLA__METADATA_COMMAND__COMMAND_RETIRE_NODES, FEATURE_MEMBERSHIP, membership_apply_retire_nodes},
-    {FLOTILLA__METADATA_COMMAND__COMMAND_SET_TARGETS, FEATURE_MEMBERSHIP, membership_apply_set_targets},
-    {FLOTILLA__METADATA_COMMAND__COMMAND_REPORT_MEMBERS, FEATURE_MEMBERSHIP, membership_apply_report_members},
-    {FLOTILLA__METADATA_COMMAND__COMMAND_PAUSE_BALANCER, FEATURE_MEMBERSHIP, membership_apply_pause_balancer},
-    {FLOTILLA__METADATA_COMMAND__COMMAND_RECOVER, FEATURE_MEMBERSHIP, recovery_apply},
-    {FLOTILLA__METADATA_COMMAND__COMMAND_READMIT_NODE, FEATURE_MEMBERSHIP, membership_apply_readmit_node},
-    {FLOTILLA__METADATA_COMMAND__COMMAND_CHANGE_SCHEMAS, FEATURE_SCHEMAS, schemas_apply},
+    {FLOTILLA__METADATA_COMMAND__COMMAND_REGISTER_NODE, apply_register_node},
+    {FLOTILLA__METADATA_COMMAND__COMMAND_CREATE_TOPIC, apply_create_topic},
+    {FLOTILLA__METADATA_COMMAND__COMMAND_DELETE_TOPIC, apply_delete_topic},
+    {FLOTILLA__METADATA_COMMAND__COMMAND_ALTER_TOPIC, apply_alter_topic},
+    {FLOTILLA__METADATA_COMMAND__COMMAND_DRAIN_NODE, apply_drain_node},
+    {FLOTILLA__METADATA_COMMAND__COMMAND_ALLOCATE_PRODUCER_IDS, apply_allocate_producer_ids},
+    {FLOTILLA__METADATA_COMMAND__COMMAND_DELETE_RECORDS, apply_delete_records},
+    {FLOTILLA__METADATA_COMMAND__COMMAND_RAISE_FEATURE_LEVEL, apply_raise_feature_level},
+    {FLOTILLA__METADATA_COMMAND__COMMAND_CHANGE_ACCESS, access_apply},
+    {FLOTILLA__METADATA_COMMAND__COMMAND_CHANGE_QUEUES, queues_apply},
+    {FLOTILLA__METADATA_COMMAND__COMMAND_SET_DEFAULTS, apply_set_defaults},
+    {FLOTILLA__METADATA_COMMAND__COMMAND_ADD_NODE, membership_apply_add_node},
+    {FLOTILLA__METADATA_COMMAND__COMMAND_SET_NODE_STATE, membership_apply_set_node_state},
+    {FLOTILLA__METADATA_COMMAND__COMMAND_RETIRE_NODES, membership_apply_retire_nodes},
+    {FLOTILLA__METADATA_COMMAND__COMMAND_SET_TARGETS, membership_apply_set_targets},
+    {FLOTILLA__METADATA_COMMAND__COMMAND_REPORT_MEMBERS, membership_apply_report_members},
+    {FLOTILLA__METADATA_COMMAND__COMMAND_PAUSE_BALANCER, membership_apply_pause_balancer},
+    {FLOTILLA__METADATA_COMMAND__COMMAND_RECOVER, recovery_apply},
+    {FLOTILLA__METADATA_COMMAND__COMMAND_READMIT_NODE, membership_apply_readmit_node},
+    {FLOTILLA__METADATA_COMMAND__COMMAND_CHANGE_SCHEMAS, schemas_apply},
 };
 
 static const struct command_type *find_type(const Flotilla__MetadataCommand *command)
@@ -268,12 +264,6 @@ static const struct command_type *find_type(const Flotilla__MetadataCommand *com
         }
     }
     return NULL;
-}
-
-uint32_t metadata_command_level(const Flotilla__MetadataCommand *command)
-{
-    const struct command_type *type = find_type(command);
-    return type == NULL ? 0 : type->level;
 }
 
 int metadata_apply(struct metadata *m, const void *command, size_t size)

@@ -63,15 +63,22 @@ static struct metadata_log_proposal *proposal_at(struct metadata_log *g, uint64_
     return NULL;
 }
 
+static struct metadata *create_metadata(const struct env *env)
+{
+    struct metadata *m = metadata_create();
+    metadata_set_max_feature_level(m, env_max_feature_level(env));
+    return m;
+}
+
 /* Fails the replica at an entry that this binary cannot interpret. Skipping the entry would make this node's
  * metadata diverge permanently. */
 static void stop_at_unknown_entry(struct metadata_log *g, uint64_t index, int error)
 {
     char message[200];
     (void)snprintf(message, sizeof message,
-                   "entry %" PRIu64 " %s: this flotillad supports feature levels up to %d", index,
+                   "entry %" PRIu64 " %s: this flotillad supports feature levels up to %" PRIu32, index,
                    error == ERR_UNSUPPORTED_VERSION ? "is an unknown command" : "cannot be decoded",
-                   FEATURE_LEVEL_MAX);
+                   env_max_feature_level(g->options.env));
     g->has_unknown_entry = true;
     raft_group_fail(g->group != NULL ? g->group : g->reopened, ERR_UNSUPPORTED_VERSION, message);
 }
@@ -171,7 +178,7 @@ static int on_restore(void *data, const void *state, size_t size, int64_t next_o
     (void)next_offset;
     struct metadata_log *g = data;
     if (g->reloaded == NULL) {
-        g->reloaded = metadata_create();
+        g->reloaded = create_metadata(g->options.env);
     }
     int rc = metadata_restore(g->reloaded, state, size);
     metadata_space_note_snapshot(&g->space, size, env_now_ns(g->options.env));
@@ -285,7 +292,8 @@ static void on_contradicted_at_start(struct env_timer *timer)
 int metadata_log_open(struct metadata_log *g, const struct metadata_log_options *options,
                       void (*opened)(void *data, int status, const char *message))
 {
-    *g = (struct metadata_log){.metadata = metadata_create(), .options = *options, .opened = opened};
+    *g = (struct metadata_log){
+        .metadata = create_metadata(options->env), .options = *options, .opened = opened};
     memcpy(g->voters, options->voters, options->voter_count * sizeof g->voters[0]);
     list_init(&g->proposals);
     g->space.capacity_bytes = MESSAGE_SNAPSHOT_MAX_BYTES;
@@ -310,7 +318,7 @@ bool metadata_log_caught_up(const struct metadata_log *g)
 
 void metadata_log_trim(struct metadata_log *g)
 {
-    if (g->group == NULL || metadata_feature_level(g->metadata) < FEATURE_METADATA_TRIMMING) {
+    if (g->group == NULL) {
         return;
     }
     struct env *env = g->options.env;
@@ -436,7 +444,7 @@ static void apply_to_preview(void *metadata, const struct slice *batch)
 
 struct metadata *metadata_log_preview(const struct metadata_log *g)
 {
-    struct metadata *m = metadata_create();
+    struct metadata *m = create_metadata(g->options.env);
     struct bytes packed;
     bytes_init(&packed);
     metadata_snapshot(apply_target(g), &packed);
@@ -495,11 +503,6 @@ int metadata_log_propose(struct metadata_log *g, struct metadata_log_proposal *p
 {
     if (g->group == NULL || !g->is_ready) {
         return ERR_NOT_LEADER;
-    }
-    uint32_t level = metadata_command_level(command);
-    ASSERT(level != 0);
-    if (level > metadata_feature_level(g->metadata)) {
-        return ERR_UNSUPPORTED;
     }
     p->bytes = flotilla__metadata_command__get_packed_size(command);
     if (!metadata_space_admits(&g->space, g->metadata, command, proposed_bytes(g) + p->bytes,

@@ -81,8 +81,8 @@ bool metadata_log_caught_up(const struct metadata_log *g);
  * and on a replaced disk until the metadata includes everything that was committed before the node
  * rejoined. */
 bool metadata_log_joined(struct metadata_log *g);
-/* Deletes the segments that the durable snapshot covers, except for the last 64 MiB of the log. Does nothing
- * below FEATURE_METADATA_TRIMMING. The call is cheap, but must not be made from a callback of the replica. */
+/* Deletes the segments that the durable snapshot covers, except for the last 64 MiB of the log. The call is
+ * cheap, but must not be made from a callback of the replica. */
 void metadata_log_trim(struct metadata_log *g);
 /* Closes the replica. Outstanding proposals complete before `closed` is called. */
 void metadata_log_close(struct metadata_log *g, bool clean, void (*closed)(void *data), void *data);
@@ -116,8 +116,7 @@ struct metadata_log_proposal {
 };
 
 /* Proposes a command. If the return value is nonzero, nothing was proposed and `cb` is not called.
- * ERR_UNSUPPORTED means that the command needs a higher feature level, and ERR_TOO_LARGE that the metadata
- * has no space for it. */
+ * ERR_TOO_LARGE means that the metadata has no space for it. */
 int metadata_log_propose(struct metadata_log *g, struct metadata_log_proposal *p,
                          const Flotilla__MetadataCommand *command,
                          void (*cb)(struct metadata_log_proposal *p, int status));

@@ -8,7 +8,7 @@
 #include "proto/queue/settings.h"
 
 /* Limits on the tables. Together they keep the definitions and the private topics in a snapshot below 22 MiB.
- * Applying a command checks them, so a different value needs a new feature level. */
+ * Applying a command checks them, so a different value changes the format. */
 enum {
     VHOSTS_MAX = 1000,
     QUEUES_MAX = 50000,
@@ -71,8 +71,7 @@ struct queue_meta {
     size_t set_count;
     struct declaration declaration;
     uint64_t changed; /* The metadata_queues_version in which the queue last changed. */
-    /* The cluster's time at the creation and at the last change of a setting or a label. Each is 0 if that
-     * happened below FEATURE_LABELS. */
+                      /* The cluster's time at the creation and at the last change of a setting or a label. */
     int64_t created_ms, changed_ms;
     const Flotilla__MoveTaskRecord *const *move_tasks; /* Newest first; see move_tasks.h. */
     size_t move_task_count;

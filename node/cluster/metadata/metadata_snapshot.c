@@ -7,13 +7,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Encodes level 1 as 0, which protobuf omits. A snapshot at level 1 is therefore identical to one written by
- * a level 1 binary. */
-static uint32_t encode_level(uint32_t level)
-{
-    return level == FEATURE_BASE ? 0 : level;
-}
-
 static void fill_node(Flotilla__NodeRecord *record, const struct node_meta *node)
 {
     flotilla__node_record__init(record);
@@ -32,8 +25,8 @@ static void fill_node(Flotilla__NodeRecord *record, const struct node_meta *node
     record->directory_id = node->directory_id;
     record->replaces = node->replaces;
     record->address_version = node->address_version;
-    record->min_feature_level = encode_level(node->feature_levels.min);
-    record->max_feature_level = encode_level(node->feature_levels.max);
+    record->min_feature_level = node->feature_levels.min;
+    record->max_feature_level = node->feature_levels.max;
 }
 
 /* The protobuf structs for one topic. They point into the metadata. */
@@ -140,7 +133,7 @@ void metadata_snapshot(const struct metadata *m, struct bytes *out)
     }
     Flotilla__MetadataSnapshot snapshot = FLOTILLA__METADATA_SNAPSHOT__INIT;
     snapshot.version = m->version;
-    snapshot.feature_level = encode_level(m->feature_level);
+    snapshot.feature_level = m->feature_level;
     snapshot.next_group_id = m->next_group_id;
     snapshot.next_producer_id = m->next_producer_id;
     snapshot.n_nodes = m->node_count;
@@ -158,19 +151,13 @@ void metadata_snapshot(const struct metadata *m, struct bytes *out)
     fill_deleted(&snapshot, &deleted, &m->deleted_topics);
     struct access_pack access;
     access_pack_init(&access, &m->access);
-    if (m->feature_level >= FEATURE_ACCESS_CONTROL) {
-        snapshot.access = &access.snapshot;
-    }
+    snapshot.access = &access.snapshot;
     Flotilla__QueuesSnapshot queues;
     queues_pack_init(&queues, &m->queues);
-    if (m->feature_level >= FEATURE_QUEUES) {
-        snapshot.queues = &queues;
-    }
+    snapshot.queues = &queues;
     struct arena arena;
     arena_init(&arena, SIZE_MAX);
-    if (m->feature_level >= FEATURE_SCHEMAS) {
-        snapshot.schemas = schemas_encode(&m->schemas, &arena);
-    }
+    snapshot.schemas = schemas_encode(&m->schemas, &arena);
     size_t size = flotilla__metadata_snapshot__get_packed_size(&snapshot);
     flotilla__metadata_snapshot__pack(&snapshot, bytes_extend(out, size));
     arena_close(&arena);
@@ -240,8 +227,8 @@ static int read_topic(struct metadata *m, const Flotilla__TopicRecord *topic)
 
 static int read_snapshot(struct metadata *m, const Flotilla__MetadataSnapshot *snapshot)
 {
-    m->feature_level = feature_level_decode(snapshot->feature_level);
-    if (m->feature_level > FEATURE_LEVEL_MAX) {
+    m->feature_level = tables_level(snapshot->feature_level);
+    if (m->feature_level > m->max_feature_level) {
         return ERR_UNSUPPORTED_VERSION;
     }
     if (snapshot->next_group_id <= METADATA_GROUP_ID || snapshot->next_producer_id < 0) {
@@ -301,6 +288,7 @@ void metadata_swap(struct metadata *a, struct metadata *b)
 int metadata_restore(struct metadata *m, const void *data, size_t size)
 {
     struct metadata *restored = metadata_create();
+    restored->max_feature_level = m->max_feature_level;
     int rc = 0;
     if (size > 0) {
         Flotilla__MetadataSnapshot *snapshot = flotilla__metadata_snapshot__unpack(NULL, size, data);

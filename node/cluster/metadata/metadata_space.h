@@ -5,7 +5,7 @@
  * - Settings, users, ACLs and quotas may fill 5/6, so an operator can still pause a queue or deny a user.
  * - Deletions and the cluster's own commands always pass. The rest is for them, mainly for moves.
  *
- * The check precedes the proposal, so replicas need not agree on it, and it needs no feature level. */
+ * The check precedes the proposal, so replicas need not agree on it. */
 #ifndef CLUSTER_METADATA_METADATA_SPACE_H
 #define CLUSTER_METADATA_METADATA_SPACE_H
 

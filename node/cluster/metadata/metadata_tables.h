@@ -51,10 +51,19 @@ struct recovery_tables {
     int64_t first_producer_id; /* See metadata_recovered_producer_id. */
 };
 
+/* Returns a stored level, but at least FEATURE_LEVEL_MIN. The log and the snapshot of a cluster may begin
+ * below that level, and they differ in how they encode it. Every command from there has the same effect at
+ * the floor. */
+static inline uint32_t tables_level(uint32_t stored)
+{
+    return stored > FEATURE_LEVEL_MIN ? stored : FEATURE_LEVEL_MIN;
+}
+
 struct metadata {
     uint64_t version;
     uint64_t version_without_queues;
     uint32_t feature_level;
+    uint32_t max_feature_level; /* The highest that this node supports. It is not replicated. */
     /* The metadata version of the last topic deletion. Restoring a snapshot counts as a deletion. */
     uint64_t deleted;
     uint64_t next_group_id; /* Greater than every Raft group id that was ever assigned. */

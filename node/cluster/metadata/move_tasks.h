@@ -8,7 +8,7 @@
 
 #include "node/cluster/metadata/metadata_queues.h"
 
-enum { MOVE_TASKS_KEPT = 10 }; /* Per queue. A different value needs a new feature level. */
+enum { MOVE_TASKS_KEPT = 10 }; /* Per queue. A different value changes the format. */
 
 /* The values are stored in the metadata log and must not change. The first two states are active. */
 enum move_task_state {

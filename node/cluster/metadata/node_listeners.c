@@ -28,12 +28,10 @@ static bool is_valid(const Flotilla__ListenerRecord *r)
            r->security < LISTENER_SECURITIES && strlen(r->host) < ADDRESS_HOST_SIZE && r->port <= UINT16_MAX;
 }
 
-bool node_listeners_are_valid(const Flotilla__NodeRecord *record, uint32_t feature_level)
+bool node_listeners_are_valid(const Flotilla__NodeRecord *record)
 {
     for (size_t i = 0; i < record->n_listeners; i++) {
-        const Flotilla__ListenerRecord *r = record->listeners[i];
-        if (!is_valid(r) || (r->security != LISTENER_PLAINTEXT && feature_level < FEATURE_TLS_LISTENERS) ||
-            feature_level < listener_protocol_level(r->protocol)) {
+        if (!is_valid(record->listeners[i])) {
             return false;
         }
     }

@@ -13,7 +13,7 @@ struct listener_records {
 /* Sets the listeners of `record`, which then points into `storage` and `node`. */
 void node_listeners_encode(const struct node_meta *node, struct listener_records *storage,
                            Flotilla__NodeRecord *record);
-bool node_listeners_are_valid(const Flotilla__NodeRecord *record, uint32_t feature_level);
+bool node_listeners_are_valid(const Flotilla__NodeRecord *record);
 /* Copies the listeners of a valid record. The caller frees node->listeners. */
 void node_listeners_decode(const Flotilla__NodeRecord *record, struct node_meta *node);
 bool node_listeners_equal(const struct node_meta *a, const struct node_meta *b);

@@ -48,7 +48,7 @@ struct topic_config {
     enum contract_level value_validation;
     bool checks_key_ids; /* Confluent's settings, which raise the level to CONTRACT_ID. */
     bool checks_value_ids;
-    /* These have no effect. Binaries below FEATURE_CLUSTER_SETTINGS accept only false. */
+    /* These have no effect. */
     bool wants_remote_storage;
     bool wants_unclean_election;
 };

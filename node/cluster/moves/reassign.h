@@ -1,5 +1,5 @@
 /* Operations with which an operator places the replicas of existing partitions. They follow the conventions
- * of the administrative operations in cluster.h, and need FEATURE_MEMBERSHIP.
+ * of the administrative operations in cluster.h.
  *
  * An operation only sets targets, and succeeds as soon as this node has applied them. The partitions' leaders
  * then move the replicas; a partition is done when its `move` is NULL. Repeating an operation changes

@@ -18,8 +18,7 @@ bool removal_is_allowed(const struct cluster *c, const struct partition_meta *pa
 {
     struct journal_group state;
     journal_get(c->options.journal, partition->raft_group_id, &state);
-    return metadata_feature_level(c->metadata_log.metadata) >= FEATURE_MEMBERSHIP &&
-           !partition_has_replica(partition, c->self.id) &&
+    return !partition_has_replica(partition, c->self.id) &&
            (partition->members_index != 0 || state.wiped || state.term == 0) &&
            (!removal_metadata_is_behind(c, partition) || env_sabotaged(c->env, SABOTAGE_ERASED_TOO_EARLY)) &&
            state.mark != JOURNAL_MARK_CONTRADICTED && !cluster_replica_is_contradicted(c, METADATA_GROUP_ID);

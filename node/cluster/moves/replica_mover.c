@@ -195,8 +195,6 @@ void replica_mover_step(struct cluster *c)
 {
     struct replica_mover *mover = &c->mover;
     const struct metadata *m = c->metadata_log.metadata;
-    if (metadata_feature_level(m) < FEATURE_MEMBERSHIP)
-        return;
     while (!list_empty(&mover->due))
         check(c, take_first(&mover->due));
     if (!list_empty(&mover->unreported) && !mover->is_reporting &&

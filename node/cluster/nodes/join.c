@@ -147,13 +147,7 @@ static int check_addresses(struct join *j, const struct rpc_join_sender *sender,
 static int check_cluster(struct join *j)
 {
     const struct cluster *c = j->cluster;
-    if (c->phase == CLUSTER_RUNNING && cluster_awaits_upgrade(c, FEATURE_MEMBERSHIP))
-        return reject(j, ERR_UNSUPPORTED,
-                      "the cluster is at feature level %" PRIu32
-                      ", and nodes can join from level %d on: install "
-                      "this version on all of its nodes, and run flotilla cluster upgrade",
-                      metadata_feature_level(c->metadata_log.metadata), FEATURE_MEMBERSHIP);
-    if (c->phase != CLUSTER_RUNNING || metadata_feature_level(c->metadata_log.metadata) < FEATURE_MEMBERSHIP)
+    if (c->phase != CLUSTER_RUNNING || metadata_node(c->metadata_log.metadata, c->self.id) == NULL)
         return reject(j, ERR_INTERRUPTED,
                       "node %" PRIu32 " is starting or stopping, or waits for the other nodes", c->self.id);
     if (c->joins.pending == JOINS_MAX)

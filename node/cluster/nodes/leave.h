@@ -4,7 +4,7 @@
  *            <-----cancel-----
  *     any state --remove dead--> retired
  *
- * The operations follow the conventions of cluster.h, need FEATURE_MEMBERSHIP and may be repeated. They are
+ * The operations follow the conventions of cluster.h and may be repeated. They are
  * complete once this node has applied the new state; they do not wait for replicas to move. All of them fail
  * with ERR_NOT_FOUND if the cluster never had the node. */
 #ifndef CLUSTER_NODES_LEAVE_H

@@ -98,8 +98,8 @@ void metadata_members_step(struct cluster *c)
                                         [VOTER_REMOVE] = "remove",
                                         [VOTER_TRANSFER] = "transfer_leadership"};
     struct metadata_members *state = &c->metadata_members;
-    if (!c->metadata_log.is_ready || metadata_feature_level(cluster_metadata(c)) < FEATURE_MEMBERSHIP ||
-        c->leadership.transfer_all.is_active || raft_group_settled_members_index(c->metadata_log.group) == 0)
+    if (!c->metadata_log.is_ready || !controller_knows_all_nodes(c) || c->leadership.transfer_all.is_active ||
+        raft_group_settled_members_index(c->metadata_log.group) == 0)
         return;
     struct voter_step step = plan(c);
     uint64_t now = env_now_ns(c->env);

@@ -266,19 +266,14 @@ static struct node_set read_voters(const struct cluster *c)
 }
 
 /* A list that does not fit the data directory means that the operator expects another cluster. If both have
- * the same id, their Raft logs would meet. The voters cannot have changed before the node has prepared for
- * FEATURE_MEMBERSHIP, except on a replaced disk, which receives the log first. In a single-node cluster the
- * reported topic count is exact, because all metadata is loaded by now. */
+ * the same id, their Raft logs would meet. In a single-node cluster the reported topic count is exact,
+ * because all metadata is loaded by now. */
 int peers_check_founders(struct cluster *c)
 {
     const struct metadata *m = c->metadata_log.metadata;
     const struct node_set voters = read_voters(c);
     char ids[NODE_SET_TEXT_SIZE];
-    struct journal_group state;
-    journal_get(c->options.journal, METADATA_GROUP_ID, &state);
-    bool may_have_changed = c->tracking.has_book || state.members.index != 0 || state.wiped ||
-                            data_dir_feature_level(c->options.data_dir) >= FEATURE_MEMBERSHIP;
-    if (!c->tracking.lists_unknown_node && (may_have_changed || node_set_equal(&voters, &c->tracking.voters)))
+    if (!c->tracking.lists_unknown_node)
         return 0;
     size_t topics = metadata_topic_count(m) - (metadata_topic(m, OFFSETS_TOPIC) != NULL) -
                     (metadata_topic(m, TRANSACTIONS_TOPIC) != NULL);
@@ -368,8 +363,7 @@ static void follow_metadata(struct cluster *c)
     struct peer_tracking *t = &c->tracking;
     const struct metadata *m = c->metadata_log.metadata;
     bool becomes_ready = !t->is_ready && cluster_metadata_current(c) && metadata_node(m, c->self.id) != NULL;
-    if (metadata_feature_level(m) < FEATURE_MEMBERSHIP ||
-        (metadata_version(m) == t->version && !becomes_ready && !t->has_parting_peer))
+    if (metadata_version(m) == t->version && !becomes_ready && !t->has_parting_peer)
         return;
     t->version = metadata_version(m);
     follow_retirements(c);
@@ -441,8 +435,9 @@ static void advance_generation(struct cluster *c)
 static void save(struct cluster *c)
 {
     struct peer_tracking *t = &c->tracking;
-    bool is_enabled = t->has_book || t->expulsion == ERR_NODE_RETIRED ||
-                      metadata_feature_level(c->metadata_log.metadata) >= FEATURE_MEMBERSHIP;
+    /* A node with an address book never bootstraps, so a founder saves none until the cluster exists. */
+    bool is_enabled =
+        t->has_book || t->expulsion == ERR_NODE_RETIRED || metadata_version(c->metadata_log.metadata) > 0;
     if (!is_enabled || !t->is_dirty || t->is_saving || t->is_backing_off)
         return;
     for (unsigned i = 0; i < c->peer_count; i++) {

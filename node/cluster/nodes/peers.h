@@ -1,9 +1,9 @@
 /* The peer table (cluster.peers): the nodes of the cluster and their peer addresses
  * (docs/decisions/0076-address-book.md).
  *
- * Below FEATURE_MEMBERSHIP the table is the list of founders. From that level on it starts from the address
- * book, follows the metadata and the addresses that nodes send in their handshakes, and is saved in the
- * address book again. Of two addresses of a node, the one with the higher version wins.
+ * The table starts from the address book or, without one, from the list of founders. It follows the metadata
+ * and the addresses that nodes send in their handshakes, and is saved in the address book. Of two addresses
+ * of a node, the one with the higher version wins.
  *
  * Invariants:
  * - The table is sorted by id, contains this node, and contains no other node that is retired.

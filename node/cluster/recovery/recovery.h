@@ -24,7 +24,6 @@
  *
  *   ERR_UNSAFE        A lost node is reachable, another node does not respond, or no survivor has metadata.
  *   ERR_NOT_FOUND     A lost node is unknown.
- *   ERR_UNSUPPORTED   The cluster is below FEATURE_MEMBERSHIP.
  *   ERR_CONFLICT      This node runs another recovery.
  *   ERR_TIMED_OUT     The recovery is incomplete. */
 void cluster_recover(struct cluster *c, struct cluster_op *op, const uint32_t *lost, size_t lost_count,

@@ -36,11 +36,6 @@ int recovery_adopt_view(struct recovery *r, struct metadata *view)
     if (metadata_node_count(view) == 0)
         return recovery_explain(r, ERR_UNSAFE, "node %" PRIu32 " has no metadata; use another survivor",
                                 r->cluster->self.id);
-    if (metadata_feature_level(view) < FEATURE_MEMBERSHIP)
-        return recovery_explain(r, ERR_UNSUPPORTED,
-                                "a recovery needs feature level %d, but the cluster is at level %" PRIu32
-                                ": treat the nodes as lost disks (docs/how-to/lost-majority.md)",
-                                FEATURE_MEMBERSHIP, metadata_feature_level(view));
     /* A survivor that was unknown so far may have a higher log. */
     r->view_is_stale = poll_set_survivors(&r->poll, view, r->lost, r->lost_count);
     r->groups = memory_realloc(r->groups, size);

@@ -36,7 +36,7 @@ static void skip_ids(struct metadata *m)
     m->next_group_id += skipped_ids;
     m->next_producer_id += (int64_t)skipped_ids;
     m->queues.last_queue_id += skipped_ids;
-    if (m->feature_level >= FEATURE_SCHEMAS && m->schemas.last_id <= INT32_MAX - SKIPPED_SCHEMA_IDS)
+    if (m->schemas.last_id <= INT32_MAX - SKIPPED_SCHEMA_IDS)
         m->schemas.last_id += SKIPPED_SCHEMA_IDS;
     m->version += skipped_ids;
 }

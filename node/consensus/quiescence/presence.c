@@ -104,8 +104,6 @@ static void receive_heartbeat(struct consensus *c, struct watched_peer *p,
     p->wake_ups_received = heartbeat->wake_ups;
     p->contact_ms = env_now_ms(c->options.env);
     p->silence_ms = 0;
-    /* The heartbeat proves the feature level, which this node may not have applied yet. */
-    c->presence.is_enabled = true;
     if (!is_unchanged)
         quiescence_peer_changed(c, p->node_id);
     /* The peer may have missed announcements, and their next repetition may be minutes away. */
@@ -153,8 +151,6 @@ static void send_heartbeat(struct consensus *c, const struct watched_peer *p)
 void presence_tick(struct consensus *c)
 {
     struct presence *presence = &c->presence;
-    if (!presence->is_enabled)
-        return;
     uint64_t now_ms = env_now_ms(c->options.env), interval_ms = c->options.heartbeat_ms;
     /* A late tick means that this node was frozen or busy. The peers' heartbeats then wait in its sockets, so
      * the delay must not count as their silence. */

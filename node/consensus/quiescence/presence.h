@@ -19,7 +19,6 @@
 struct consensus;
 
 struct presence {
-    bool is_enabled;   /* True once the cluster is known to have FEATURE_QUIESCENCE. */
     struct list peers; /* private */
     uint64_t tick_ms;  /* Time of the previous presence_tick. */
     uint64_t sent_ms;  /* Time of the last node heartbeats. */

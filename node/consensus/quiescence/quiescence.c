@@ -6,11 +6,6 @@
 /* A leader asks after this many election timeouts without an append or a wake-up. */
 enum { IDLE_TIMEOUTS = 2 };
 
-void consensus_enable_quiescence(struct consensus *c)
-{
-    c->presence.is_enabled = true;
-}
-
 bool raft_group_is_quiescent(const struct raft_group *g)
 {
     return g->quiescence.state == QUIESCENCE_QUIESCENT;
@@ -215,8 +210,8 @@ void quiescence_tick(struct raft_group *g)
     uint64_t now_ms = env_now_ms(raft_group_env(g)), timeout_ms = g->consensus->options.election_timeout_ms;
     if (q->state == QUIESCENCE_ASKING && now_ms - q->asked_ms >= timeout_ms)
         send_requests(g);
-    if (q->state != QUIESCENCE_AWAKE || !g->consensus->presence.is_enabled ||
-        !raft_group_is_ready_leader(g) || ticks_idle_ms(g) < IDLE_TIMEOUTS * timeout_ms || !is_settled(g))
+    if (q->state != QUIESCENCE_AWAKE || !raft_group_is_ready_leader(g) ||
+        ticks_idle_ms(g) < IDLE_TIMEOUTS * timeout_ms || !is_settled(g))
         return;
     if (followers_are_settled(g)) {
         begin_round(g);

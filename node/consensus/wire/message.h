@@ -39,7 +39,7 @@ enum message_type {
     MESSAGE_READ_INDEX_RESULT = 8,
     MESSAGE_SURVEY = 9, /* See recovery/survey.h. */
     MESSAGE_SURVEY_RESULT = 10,
-    MESSAGE_SUBSCRIBE_COMMITS = 11, /* level 5: see follower_reads.h. */
+    MESSAGE_SUBSCRIBE_COMMITS = 11, /* See follower_reads.h. */
 };
 
 struct append_entries {

@@ -3,8 +3,7 @@
 #include "node/consensus/wire/message.h"
 #include <stdlib.h>
 
-/* A snapshot above this size is sent as the frame's payload, because the header has a size limit. Smaller
- * ones stay in the header, which is the only place where older versions look for them. */
+/* A snapshot above this size is sent as the frame's payload, because the header has a size limit. */
 enum { HEADER_SNAPSHOT_BYTES = 4 << 20 };
 
 void message_encoder_init(struct message_encoder *e)

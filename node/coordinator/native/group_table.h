@@ -30,7 +30,7 @@ struct member_share {
     struct partition_set revoking;
     struct partition_set target;
     /* For each partition of `assigned` and then `revoking`, the group epoch since which the member has owned
-     * it. NULL in a draft, and if an older binary wrote the share. Owned. */
+     * it. NULL in a draft, and if the stored share lacks it. Owned. */
     int64_t *owned_since;
 };
 void member_share_close(struct member_share *s);

@@ -134,7 +134,6 @@ enum amqp_reply amqp_reply_of(int status)
     case ERR_READ_ONLY:
         return AMQP_RESOURCE_ERROR;
     case ERR_UNSUPPORTED:
-    case ERR_UPGRADE_BLOCKED:
         return AMQP_NOT_IMPLEMENTED;
     default:
         return error_class_of(status) == ERROR_BAD_ARGUMENT ? AMQP_PRECONDITION_FAILED : AMQP_INTERNAL_ERROR;

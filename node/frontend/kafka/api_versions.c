@@ -1,5 +1,4 @@
 /* Handles ApiVersions, which lists the supported APIs, their version ranges, and Kafka's features. */
-#include "node/base/feature_level.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/kafka_connection.h"
 #include "node/frontend/kafka/release.h"
@@ -12,14 +11,13 @@ struct feature {
     const char *name;
     int16_t min_version; /* 0 if the feature can be disabled. */
     int16_t version;     /* The highest supported version. */
-    uint32_t level;      /* The cluster's feature level from which `version` is finalized. */
 };
 
 static const struct feature features[] = {
-    {"group.version", 0, 1, FEATURE_CONSUMER_PROTOCOL},
-    {"metadata.version", KAFKA_METADATA_VERSION, KAFKA_METADATA_VERSION, FEATURE_BASE},
-    {"share.version", 0, 1, FEATURE_SHARE_GROUPS},
-    {"transaction.version", 0, 2, FEATURE_TRANSACTIONS},
+    {"group.version", 0, 1},
+    {"metadata.version", KAFKA_METADATA_VERSION, KAFKA_METADATA_VERSION},
+    {"share.version", 0, 1},
+    {"transaction.version", 0, 2},
 };
 
 enum {
@@ -69,17 +67,15 @@ static int16_t identify_software(const struct request *r)
 /* The response's lists must have room for FEATURE_COUNT items. */
 static void list_features(const struct request *r, struct kafka_api_versions_response *response)
 {
-    uint32_t level = view_feature_level(request_session(r)->service);
     /* Clients keep the features of the highest epoch, so a node with stale metadata cannot mislead them. */
-    response->finalized_features_epoch = level;
+    response->finalized_features_epoch = view_feature_level(request_session(r)->service);
     for (const struct feature *f = features; f < features + FEATURE_COUNT; f++) {
         struct kafka_string name = kafka_string_of(f->name);
         if (f->min_version > 0 || r->version >= OLDEST_WITH_ZERO_MINIMUM)
             response->supported_features.items[response->supported_features.count++] =
                 (struct kafka_api_versions_response_supported_feature){name, f->min_version, f->version};
-        if (level >= f->level)
-            response->finalized_features.items[response->finalized_features.count++] =
-                (struct kafka_api_versions_response_finalized_feature){name, f->version, f->version};
+        response->finalized_features.items[response->finalized_features.count++] =
+            (struct kafka_api_versions_response_finalized_feature){name, f->version, f->version};
     }
 }
 

@@ -1,6 +1,5 @@
 /* CONNECT: the client's options and its login. Clients stop reconnecting after an authorization error, so
  * only wrong credentials may cause one. */
-#include "node/base/feature_level.h"
 #include "node/frontend/common/json_count.h"
 #include "node/frontend/nats/nats_connection.h"
 #include "node/service/metadata_view.h"
@@ -17,16 +16,10 @@ enum { OPTIONS_MAX = 256 };
 void nats_handshake_complete(struct nats_connection *c)
 {
     const struct service *s = c->base.server->service;
-    char text[160];
     if (login_admit(&c->base.login) != 0) {
         nats_connection_fail(c, NATS_FAILURE_LOGIN, AUTHORIZATION_VIOLATION);
     } else if (!view_is_loaded(s)) {
         nats_connection_fail(c, NATS_FAILURE_UNAVAILABLE, STARTING);
-    } else if (view_feature_level(s) < FEATURE_NATS) {
-        snprintf(text, sizeof(text),
-                 "NATS needs feature level %d, but the cluster is at level %u; finish its upgrade",
-                 FEATURE_NATS, view_feature_level(s));
-        nats_connection_fail(c, NATS_FAILURE_UNAVAILABLE, text);
     } else if (connection_is_open(&c->base)) {
         nats_connection_establish(c);
     }

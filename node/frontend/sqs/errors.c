@@ -75,7 +75,6 @@ static const char *type_of(int status)
     case ERR_NOT_FOUND:
         return "ResourceNotFoundException";
     case ERR_UNSUPPORTED:
-    case ERR_UPGRADE_BLOCKED:
         return "UnsupportedOperation";
     case ERR_OVERLOADED:
     case ERR_QUEUE_FULL:

@@ -59,8 +59,7 @@ bool verification_is_pending(const struct partition *p, int64_t producer_id)
 /* ---- the rules ---- */
 
 /* Returns 0 if the producer may write transactional batches in this epoch, VERIFICATION_NEEDED, or an
- * error. The feature level needs no check, and may be stale here: only a cluster at level 5 has a
- * coordinator. */
+ * error. */
 static int check_claim(const struct partition *p, int64_t producer_id, int16_t epoch)
 {
     struct producer_position at = producer_table_position(p->producers, producer_id);

@@ -128,9 +128,7 @@ void served_queue_set_flag(struct served_queue *q, enum queue_flag flag, bool va
 
 void served_queue_count_deliveries(struct served_queue *q, enum queue_total total, uint64_t count)
 {
-    const struct queue_engine_host *host = q->leader->replica->host;
-    if (metadata_feature_level(host->metadata(host->data)) >= FEATURE_QUEUE_POSITIONS)
-        PLAN(q, OPERATION_COUNT, .count = {total, (int64_t)count});
+    PLAN(q, OPERATION_COUNT, .count = {total, (int64_t)count});
 }
 
 void served_queue_begin_step(struct served_queue *q, unsigned records)

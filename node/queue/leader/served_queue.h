@@ -148,7 +148,7 @@ uint64_t open_messages_limit(const struct env *env);
 /* Returns the number of further messages that the queue may open. */
 uint64_t served_queue_capacity(const struct served_queue *q);
 void served_queue_set_flag(struct served_queue *q, enum queue_flag flag, bool value);
-/* Adds to TOTAL_LEASED or TOTAL_UNSENT, if the cluster's feature level has them. */
+/* Adds to TOTAL_LEASED or TOTAL_UNSENT. */
 void served_queue_count_deliveries(struct served_queue *q, enum queue_total total, uint64_t count);
 /* Discards the local state that depends on the cursors. */
 void served_queue_reset_position(struct served_queue *q);

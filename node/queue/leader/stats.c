@@ -26,7 +26,6 @@ static bool is_estimate(const struct served_queue *q)
 
 uint64_t stats_delivered(const struct served_queue *q)
 {
-    /* A lease from before FEATURE_QUEUE_POSITIONS can be returned without having been counted. */
     uint64_t leased = q->state->totals[TOTAL_LEASED], unsent = q->state->totals[TOTAL_UNSENT];
     return leased > unsent ? leased - unsent : 0;
 }

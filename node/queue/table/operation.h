@@ -22,7 +22,7 @@ enum operation_type {
     OPERATION_KEEP,   /* Sets the start of the window for duplicate detection. */
     OPERATION_CARRY,  /* Voids everything below an offset, including `count` deferred records. */
     OPERATION_OWNER,  /* Names the exclusive or the single active consumer. */
-    OPERATION_SEEK,   /* Restarts the queue at an offset, without open messages. Needs level 9. */
+    OPERATION_SEEK,   /* Restarts the queue at an offset, without open messages. */
     OPERATION_TYPES,
 };
 

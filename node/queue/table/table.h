@@ -28,7 +28,7 @@ enum queue_total {
     TOTAL_DROPPED,
     TOTAL_PURGED,
     TOTAL_LOST,
-    TOTAL_LEASED, /* This total and the next need level 9, so a snapshot omits them while they are 0. */
+    TOTAL_LEASED, /* A snapshot omits this total and the next while they are 0. */
     TOTAL_UNSENT,
     QUEUE_TOTALS,
 };

@@ -8,7 +8,7 @@
 
 /* Returns true once this process has applied all metadata that was committed when it started. Before that,
  * its users and ACLs may be missing or outdated, so no login may succeed and no ACL may allow anything. The
- * node also waits until its initial users are seeded, unless the cluster's feature level is too low for that.
+ * node also waits until its initial users are seeded.
  *
  * The result never becomes false again. A node that is cut off from the majority keeps deciding by the users
  * and ACLs that it last received. */

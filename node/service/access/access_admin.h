@@ -6,7 +6,7 @@
  * A denial takes precedence over that error. Every call fails with ERR_NOT_READY until access_is_ready.
  *
  * A change takes effect at most once, even if it is forwarded again after a lost response. It fails with
- * ERR_UNSUPPORTED if the cluster's feature level is too low, and with ERR_TOO_LARGE at a limit of
+ * ERR_TOO_LARGE at a limit of
  * metadata_access.h. The arguments and the session are not used after the submitting call returns. */
 #ifndef SERVICE_ACCESS_ACCESS_ADMIN_H
 #define SERVICE_ACCESS_ACCESS_ADMIN_H

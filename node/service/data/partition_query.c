@@ -161,8 +161,6 @@ static int find_route(struct pending_query *p, struct route *route)
         return status;
     if (topic == NULL || p->request.partition >= topic->partition_count)
         return view_missing_error(s, topic == NULL ? ERR_UNKNOWN_TOPIC : ERR_UNKNOWN_PARTITION);
-    if (view_feature_level(s) < FEATURE_PARTITION_QUERIES)
-        return view_missing_error(s, ERR_UPGRADE_BLOCKED);
     memcpy(p->topic_id, topic->id, sizeof p->topic_id);
     p->request.topic_id = (ProtobufCBinaryData){sizeof p->topic_id, p->topic_id};
     *route = router_route(s, topic->partitions[p->request.partition].raft_group_id);

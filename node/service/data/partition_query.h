@@ -4,7 +4,7 @@
  *
  * The callback runs exactly once unless the query is canceled, and never from inside a call to this module.
  * Any query can fail with ERR_TOPIC_DENIED, ERR_UNKNOWN_TOPIC, ERR_UNKNOWN_PARTITION, ERR_SHUTTING_DOWN,
- * ERR_UPGRADE_BLOCKED below FEATURE_PARTITION_QUERIES, ERR_OVERLOADED if the node has PARTITION_QUERIES_MAX
+ * ERR_OVERLOADED if the node has PARTITION_QUERIES_MAX
  * pending, and ERR_TIMED_OUT after PARTITION_QUERY_TIMEOUT_MS. */
 #ifndef SERVICE_DATA_PARTITION_QUERY_H
 #define SERVICE_DATA_PARTITION_QUERY_H

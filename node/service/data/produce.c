@@ -98,18 +98,15 @@ uint32_t service_produce(const struct session *session, struct produce_call *cal
 
 /* ---- producer ids ---- */
 
-int service_producer_id_of_key(const struct session *session, const char *key, int64_t *producer_id)
+int64_t service_producer_id_of_key(const struct session *session, const char *key)
 {
-    if (view_feature_level(session->service) < FEATURE_IDEMPOTENCY_KEYS)
-        return ERR_UPGRADE_BLOCKED;
     unsigned char digest[crypto_hash_sha256_BYTES];
     crypto_hash_sha256_state hash;
     crypto_hash_sha256_init(&hash);
     crypto_hash_sha256_update(&hash, (const unsigned char *)session->user, strlen(session->user) + 1);
     crypto_hash_sha256_update(&hash, (const unsigned char *)key, strlen(key));
     crypto_hash_sha256_final(&hash, digest);
-    *producer_id = PRODUCER_ID_FIRST_KEY + (int64_t)(load_be64(digest) >> 2);
-    return 0;
+    return PRODUCER_ID_FIRST_KEY + (int64_t)(load_be64(digest) >> 2);
 }
 
 struct allocation {

@@ -51,10 +51,9 @@ struct produce_call {
 uint32_t service_produce(const struct session *session, struct produce_call *call,
                          void (*cb)(struct produce_call *call, int status));
 
-/* Computes the producer id that stands for an idempotency key of the session's user. A partition stores a
- * batch with this id, epoch 0 and sequence 0 only once in at least 10 minutes. Returns 0 or
- * ERR_UPGRADE_BLOCKED. */
-int service_producer_id_of_key(const struct session *session, const char *key, int64_t *producer_id);
+/* Returns the producer id that stands for an idempotency key of the session's user. A partition stores a
+ * batch with this id, epoch 0 and sequence 0 only once in at least 10 minutes. */
+int64_t service_producer_id_of_key(const struct session *session, const char *key);
 
 struct producer_id_call {
     void *data;

@@ -5,11 +5,6 @@
 #include "node/service/metadata_view.h"
 #include <string.h>
 
-static bool is_enabled(const struct service *s, struct client_rack rack)
-{
-    return rack.size > 0 && view_feature_level(s) >= FEATURE_FOLLOWER_READS;
-}
-
 /* Leaders and followers both take the racks from the metadata, so that they agree. */
 static bool is_in_rack(const struct service *s, uint32_t node_id, struct client_rack rack)
 {
@@ -20,7 +15,7 @@ static bool is_in_rack(const struct service *s, uint32_t node_id, struct client_
 
 bool read_replica_serves(const struct service *s, const struct partition *replica, struct client_rack rack)
 {
-    return is_enabled(s, rack) && is_in_rack(s, cluster_self(s->cluster), rack) &&
+    return rack.size > 0 && is_in_rack(s, cluster_self(s->cluster), rack) &&
            partition_is_readable_follower(replica);
 }
 
@@ -37,7 +32,7 @@ uint32_t read_replica_choose(const struct session *session, const struct partiti
                              struct client_rack rack)
 {
     const struct service *s = session->service;
-    if (!is_enabled(s, rack) || is_in_rack(s, cluster_self(s->cluster), rack))
+    if (rack.size == 0 || is_in_rack(s, cluster_self(s->cluster), rack))
         return 0;
     unsigned count;
     const struct raft_group *group = partition_group(leader);

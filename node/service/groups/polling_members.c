@@ -1,6 +1,5 @@
 /* Validates the polls of members and runs them on the coordinator. */
 #include "node/service/groups/polling_members.h"
-#include "node/base/feature_level.h"
 #include "node/base/memory.h"
 #include "node/coordinator/native/topic_regex.h"
 #include "node/service/groups/group_op.h"
@@ -89,10 +88,7 @@ static void run_poll(struct group_req *base, struct partition *partition, struct
 {
     struct group_poll_req *req = poll_req_of(base);
     (void)partition;
-    if (view_feature_level(base->service) < FEATURE_CONSUMER_PROTOCOL) {
-        base->message = "this protocol needs feature level 5: run `flotilla cluster upgrade`";
-        group_req_finish(base, view_missing_error(base->service, ERR_UNSUPPORTED));
-    } else if (!check_regex(req)) {
+    if (!check_regex(req)) {
         base->message = req->message;
         group_req_finish(base, ERR_INVALID_PATTERN);
     } else {

@@ -17,9 +17,8 @@ struct group_poll_req {
 };
 
 /* Joins a group, renews or changes the membership, or ends it, and completes once any change is committed.
- * Assignments contain only topics that the session may describe. Fails with the errors of engine_poll, with
- * ERR_TOPIC_DENIED, ERR_INVALID_ARGUMENT or ERR_INVALID_PATTERN, or with ERR_UNSUPPORTED below
- * FEATURE_CONSUMER_PROTOCOL. */
+ * Assignments contain only topics that the session may describe. Fails with the errors of engine_poll, or
+ * with ERR_TOPIC_DENIED, ERR_INVALID_ARGUMENT or ERR_INVALID_PATTERN. */
 void group_poll(const struct session *session, struct group_poll_req *req, group_cb cb);
 
 #endif

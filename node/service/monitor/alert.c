@@ -53,8 +53,6 @@ static const struct alert_rule rules[] = {
     {"disk_low", ALERT_ON_NODE, WARNING, 0, 30000, DISK_RUNBOOK, NULL},
     {"clock_skewed", ALERT_ON_NODE, ERROR, 3000, 10000, "how-to/troubleshoot.md#a-wrong-clock", NULL},
     {"address_conflict", ALERT_ON_NODE, ERROR, 3000, 5000, "how-to/listeners.md", NULL},
-    {"listener_unpublished", ALERT_ON_NODE, WARNING, 30000, 5000, UPGRADE_RUNBOOK, NULL},
-    {"access_needs_upgrade", ALERT_ON_NODE, WARNING, 30000, 5000, UPGRADE_RUNBOOK, NULL},
     {"upgrade_incomplete", ALERT_ON_NODE, WARNING, 30000, 5000, UPGRADE_RUNBOOK, NULL},
 };
 

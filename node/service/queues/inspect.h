@@ -58,8 +58,8 @@ void queue_purge_with_leases(const struct session *session, struct inspect_req *
  * sets `cursor.offset` to the result. The messages below it are skipped, and the others are delivered as new
  * ones. The settings and the totals stay. It waits for the messages that are moving, and needs the rights to
  * read the queue and its topic. Errors: ERR_IN_USE while the queue has a consumer or a receiver holds one of
- * the partition's messages, ERR_UNKNOWN_PARTITION, ERR_TOPIC_DENIED, ERR_INVALID_ARGUMENT for a negative
- * offset or another kind of queue, and ERR_UNSUPPORTED below FEATURE_QUEUE_POSITIONS. */
+ * the partition's messages, ERR_UNKNOWN_PARTITION, ERR_TOPIC_DENIED, and ERR_INVALID_ARGUMENT for a negative
+ * offset or another kind of queue. */
 void queue_seek(const struct session *session, struct inspect_req *req, uint64_t queue_id, uint32_t partition,
                 int64_t offset, inspect_cb cb);
 /* Deletes the queue and sets `count` to its ready messages. Fails with ERR_IN_USE or ERR_QUEUE_NOT_EMPTY if a

@@ -7,8 +7,8 @@
  *
  * lease_receive and lease_settle return 0, and then call back exactly once, never from inside a call to this
  * module. Otherwise they return one of these errors, and do not call back: ERR_INVALID_ARGUMENT,
- * ERR_UNKNOWN_QUEUE, ERR_QUEUE_DENIED, ERR_QUEUE_LOCKED, ERR_OVERLOADED, ERR_SHUTTING_DOWN, ERR_UNSUPPORTED
- * below FEATURE_DETACHED_LEASES, or a retriable error while the node's metadata is stale. */
+ * ERR_UNKNOWN_QUEUE, ERR_QUEUE_DENIED, ERR_QUEUE_LOCKED, ERR_OVERLOADED, ERR_SHUTTING_DOWN, or a retriable
+ * error while the node's metadata is stale. */
 #ifndef SERVICE_QUEUES_LEASES_H
 #define SERVICE_QUEUES_LEASES_H
 

@@ -27,7 +27,7 @@ typedef void (*move_task_cb)(struct move_task_req *req, int status);
 /* Starts a task and sets `task_id`. If `target` is NULL, each message returns to the queue in which it died.
  * `rate` limits the messages per second unless it is 0. It needs the rights to read the queue and to write to
  * the target. Errors: ERR_IN_USE while the queue has an active task, ERR_INVALID_ARGUMENT if the target is
- * the queue itself, ERR_UNSUPPORTED below FEATURE_SQS. */
+ * the queue itself. */
 void move_task_start(const struct session *session, struct move_task_req *req, const char *target,
                      uint32_t rate, move_task_cb cb);
 /* Makes the task stop after its current step, and sets `moved`. It needs the right to read the queue. Fails

@@ -50,7 +50,6 @@ struct publish_result {
      *   ERR_UNKNOWN_EXCHANGE, ERR_UNKNOWN_VHOST, ERR_TOO_LARGE, a denial
      *   ERR_UNKNOWN_TOPIC, ERR_UNKNOWN_PARTITION, ERR_INVALID_TOPIC for an internal topic
      *   ERR_CONFLICT          the message would have had `offset` instead of `expected_offset`
-     *   ERR_UPGRADE_BLOCKED   a topic or HEADER_DEDUP_ID needs FEATURE_TOPIC_PUBLISHERS
      *   ERR_RESERVED_NAME     the exchange is internal
      *   ERR_INVALID_ARGUMENT  HEADER_USER is not the session's user, or a queue excludes the message
      *   ERR_CONTRACT_VIOLATED a target's contract rejects the message, so no target gets it

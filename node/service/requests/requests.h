@@ -44,8 +44,8 @@ struct submit_req {
 };
 /* Publishes a request, which needs the right to write to the queue. After ERR_TIMED_OUT and
  * ERR_OUTCOME_UNKNOWN it may have been stored. Other errors: those of queue_find and of a publisher,
- * ERR_INVALID_ARGUMENT, ERR_EXISTS for a repeated HEADER_MESSAGE_ID, and ERR_UNSUPPORTED below
- * FEATURE_WEBHOOKS or for a key without a dedup-window. */
+ * ERR_INVALID_ARGUMENT, ERR_EXISTS for a repeated HEADER_MESSAGE_ID, and ERR_UNSUPPORTED for a key without a
+ * dedup-window. */
 void request_submit(const struct session *session, struct submit_req *req,
                     void (*cb)(struct submit_req *req, int status));
 

@@ -147,9 +147,7 @@ static void on_queue_found(struct definition_req *definition, int status)
     req->contents.queue_id = definition->queue_id;
     if (has_ended(req, status, definition->message))
         return;
-    if (view_feature_level(req->session->service) < FEATURE_WEBHOOKS)
-        finish(req, ERR_UNSUPPORTED, "stored results need feature level 8; run `flotilla cluster upgrade`");
-    else if (message_header(&req->record, HEADER_REPLY_TO) != NULL)
+    if (message_header(&req->record, HEADER_REPLY_TO) != NULL)
         finish(req, ERR_INVALID_ARGUMENT, "the node sets the header " HEADER_REPLY_TO "; remove it");
     else if (req->idempotency_key != NULL && message_header(&req->record, HEADER_MESSAGE_ID) != NULL)
         finish(req, ERR_INVALID_ARGUMENT,

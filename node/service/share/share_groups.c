@@ -1,6 +1,5 @@
 /* Runs the heartbeats of share groups, and keeps their names apart from those of consumer groups. */
 #include "node/service/share/share_groups.h"
-#include "node/base/feature_level.h"
 #include "node/base/memory.h"
 #include "node/service/groups/coordinators.h"
 #include "node/service/groups/group_op.h"
@@ -37,9 +36,8 @@ bool share_group_has_members(const struct service *s, const char *group)
 
 bool share_group_exists(const struct service *s, const char *group)
 {
-    if (view_feature_level(s) < FEATURE_SHARE_GROUPS ||
-        (!share_group_has_members(s, group) && share_each_queue(s, group, NULL, NULL) == 0 &&
-         metadata_group_setting(view_metadata(s), group, SHARE_KEPT_MARK) == NULL))
+    if (!share_group_has_members(s, group) && share_each_queue(s, group, NULL, NULL) == 0 &&
+        metadata_group_setting(view_metadata(s), group, SHARE_KEPT_MARK) == NULL)
         return false;
     struct coordinator *coordinator = group_local_coordinator(s, group);
     return coordinator != NULL && !is_consumer_group(coordinator, group);
@@ -50,10 +48,6 @@ int share_group_check(struct group_req *req)
     struct coordinator *coordinator = group_local_coordinator(req->service, req->group);
     if (coordinator == NULL || !view_is_loaded(req->service))
         return ERR_LEADER_NOT_AVAILABLE;
-    if (view_feature_level(req->service) < FEATURE_SHARE_GROUPS) {
-        req->message = SHARE_LEVEL_MESSAGE;
-        return view_missing_error(req->service, ERR_UNSUPPORTED);
-    }
     if (!is_consumer_group(coordinator, req->group))
         return 0;
     req->message = "the group is a consumer group, not a share group; use another group id";

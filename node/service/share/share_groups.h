@@ -48,7 +48,7 @@ void share_heartbeat(const struct session *session, struct share_heartbeat_req *
 bool share_group_exists(const struct service *s, const char *group);
 bool share_group_has_members(const struct service *s, const char *group);
 /* Returns 0 if the call's group is a share group or can become one. Otherwise sets the message, and returns
- * ERR_UNKNOWN_GROUP for a consumer group, ERR_UNSUPPORTED or ERR_LEADER_NOT_AVAILABLE. */
+ * ERR_UNKNOWN_GROUP for a consumer group, or ERR_LEADER_NOT_AVAILABLE. */
 int share_group_check(struct group_req *req);
 
 #endif

@@ -1,6 +1,5 @@
 /* Finds and creates the queues of share groups; see share_queues.h. */
 #include "node/service/share/share_queues.h"
-#include "node/base/feature_level.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queues/definitions/definition_op.h"
 #include "node/service/share/share_settings.h"
@@ -100,8 +99,6 @@ static int create_queue(struct definition_op *op, const char *group, const char 
     struct share_queue_settings settings;
     if (!op->has_caught_up) /* The group's settings may have changed through another node. */
         return op_confirm(op, 0);
-    if (view_feature_level(op->service) < FEATURE_SHARE_GROUPS)
-        return op_fail(op, ERR_UNSUPPORTED, SHARE_LEVEL_MESSAGE);
     share_settings_for_queue(op->service, group, topic, &settings);
     op->queue = (struct queue_declaration){
         .vhost = op->vhost, .name = op->name, .settings = settings.items, .setting_count = settings.count};

@@ -1,6 +1,5 @@
 /* Checks the settings of share groups and translates them into queue settings. */
 #include "node/service/share/share_settings.h"
-#include "node/base/feature_level.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queues/definitions/definition_op.h"
 #include "node/service/share/share_queues.h"
@@ -294,8 +293,6 @@ static int evaluate_alter(struct definition_op *op)
         return op_fail(op, ERR_INVALID_GROUP, "%s", error_text(ERR_INVALID_GROUP));
     if (!op->has_caught_up)
         return op_confirm(op, 0);
-    if (view_feature_level(op->service) < FEATURE_SHARE_GROUPS)
-        return op_fail(op, ERR_UNSUPPORTED, SHARE_LEVEL_MESSAGE);
     if (changes_queues(by_key) && !share_queues_permit(op->session, ACL_ALTER, op->name))
         return op_fail(op, ERR_GROUP_DENIED, SHARE_QUEUE_DENIED_MESSAGE("alter"));
     return op->share.change->only_check ? 0 : submit_next_change(op, by_key);

@@ -27,13 +27,11 @@ struct share_settings_change {
 };
 /* Changes the group's settings and those of its queues. The rules of definitions.h apply. After a timeout,
  * the change may have reached only some queues, and can be repeated. Errors: ERR_GROUP_DENIED,
- * ERR_INVALID_GROUP, ERR_INVALID_CONFIG, ERR_UNSUPPORTED. */
+ * ERR_INVALID_GROUP, ERR_INVALID_CONFIG. */
 void share_settings_alter(const struct session *session, struct definition_req *req, const char *group,
                           const struct share_settings_change *change, definition_cb cb);
 
 /* ---- for the service layer ---- */
-
-#define SHARE_LEVEL_MESSAGE "share groups need feature level 9: run `flotilla cluster upgrade`"
 
 uint32_t share_session_timeout_ms(const struct service *s, const char *group);
 uint32_t share_heartbeat_interval_ms(const struct service *s, const char *group);

@@ -15,7 +15,6 @@ enum {
     BACKLOG_DROP_BYTES = 64 << 20,
     BACKLOG_RESET_BYTES = BACKLOG_DROP_BYTES + INTEREST_BYTES_MAX,
     WAIT_MAX_MS = 500,
-    LEVEL_POLL_MS = 100,
 };
 
 enum wait_kind { WAIT_INTEREST, WAIT_SPACE, WAIT_KINDS };
@@ -40,8 +39,6 @@ struct subject_links {
     void *data;
     struct rpc_channel *channel;
     struct list all, selected;
-    bool is_announcing; /* False until the first interest at FEATURE_NATS. */
-    struct env_timer level_poll;
     uint64_t version;              /* The number of announcements. */
     bool has_met_congestion;       /* A message has joined a long backlog since the last wait for space. */
     struct list waits[WAIT_KINDS]; /* Oldest first. */
@@ -113,27 +110,8 @@ static void send_all_interests(struct subject_link *link)
     request_sync(link);
 }
 
-static void start_announcing(struct env_timer *timer)
-{
-    struct subject_links *links = container_of(timer, struct subject_links, level_poll);
-    if (links->is_announcing || links->local->table == NULL)
-        return;
-    if (view_feature_level(links->service) < FEATURE_NATS) {
-        env_timer_start(links->service->env, timer, LEVEL_POLL_MS * NS_PER_MS, start_announcing);
-        return;
-    }
-    links->is_announcing = true;
-    links->version++;
-    LIST_FOR_EACH (node, &links->all)
-        send_all_interests(LIST_ITEM(node, struct subject_link, node));
-}
-
 void subject_links_announce(struct subject_links *links, const struct interest *interest)
 {
-    if (!links->is_announcing) {
-        start_announcing(&links->level_poll);
-        return;
-    }
     links->version++;
     LIST_FOR_EACH (node, &links->all)
         send_interest(LIST_ITEM(node, struct subject_link, node), interest);
@@ -166,7 +144,6 @@ bool subject_links_forward(struct subject_links *links, const struct subject_env
 {
     if (list_empty(&links->selected))
         return false;
-    start_announcing(&links->level_poll); /* A request must not overtake its inbox just after an upgrade. */
     while (!list_empty(&links->selected)) {
         struct subject_link *link = LIST_ITEM(list_first(&links->selected), struct subject_link, selection);
         forward(link, e);
@@ -259,7 +236,6 @@ static bool start_wait(struct subject_links *links, enum wait_kind kind, struct 
 
 bool subject_links_wait_for_interest(struct subject_links *links, struct subject_wait *wait)
 {
-    start_announcing(&links->level_poll);
     LIST_FOR_EACH (node, &links->all)
         request_sync(LIST_ITEM(node, struct subject_link, node));
     return start_wait(links, WAIT_INTEREST, wait);
@@ -343,8 +319,7 @@ static void open_link(struct subject_links *links, uint32_t node_id)
     bytes_init(&link->groups);
     list_init(&link->selection);
     list_push(&links->all, &link->node);
-    if (links->is_announcing && links->local->table != NULL &&
-        !env_sabotaged(links->service->env, SABOTAGE_INTEREST_NOT_RESENT))
+    if (links->local->table != NULL && !env_sabotaged(links->service->env, SABOTAGE_INTEREST_NOT_RESENT))
         send_all_interests(link);
     else
         link->requested_version = link->synced_version = links->version;
@@ -423,7 +398,6 @@ void subject_links_destroy(struct subject_links *links)
     rpc_channel_destroy(links->channel);
     while (!list_empty(&links->all))
         close_link(LIST_ITEM(list_first(&links->all), struct subject_link, node));
-    env_timer_stop(env, &links->level_poll);
     env_timer_stop(env, &links->wait_timeout);
     env_task_cancel(env, &links->check_waits);
     for (size_t i = 0; i < sizeof links->metrics / sizeof links->metrics[0]; i++)

@@ -137,7 +137,7 @@ static void match_batches(struct env_work *job)
     struct batch_header header;
     size_t examined = 0;
     for (struct slice batch; examined < JOB_BYTES_MAX && batch_walk_next(&walk, &header, &batch);) {
-        /* A malformed batch, which only old versions accepted, yields no records. */
+        /* A malformed batch yields no records. */
         if (batch_reader_reset(&reader, batch.data, batch.size, BATCH_MAX_SIZE) == ERR_OUT_OF_MEMORY)
             s->job_status = ERR_OUT_OF_MEMORY;
         match_records(s, &reader);

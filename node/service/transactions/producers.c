@@ -7,22 +7,16 @@
 #include "node/service/metadata_view.h"
 #include "node/transaction/host.h"
 
-bool transactions_are_enabled(const struct service *s)
-{
-    return metadata_feature_level(view_metadata(s)) >= FEATURE_TRANSACTIONS;
-}
-
 int transaction_find_coordinator(const struct session *session, const char *transactional_id,
                                  uint32_t *node_id)
 {
     struct service *s = session->service;
-    const char *message;
     *node_id = 0;
     if (!transactional_id_is_valid(transactional_id))
         return ERR_INVALID_ARGUMENT;
     int status = authorize(session, ACL_DESCRIBE, ACL_TRANSACTIONAL_ID, transactional_id);
     if (status == 0)
-        status = transaction_host_require_topic(s->transaction_host, &message);
+        status = transaction_host_require_topic(s->transaction_host);
     if (status != 0)
         return status;
     *node_id = view_live_leader(s, transaction_host_partition(s->transaction_host, transactional_id));

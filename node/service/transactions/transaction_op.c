@@ -113,14 +113,13 @@ static void on_topic_poll(struct env_timer *timer);
 static void route(struct transaction_op *op)
 {
     struct service *s = op->service;
-    const char *message = "the cluster has not created " TRANSACTIONS_TOPIC " yet";
-    int status = transaction_host_require_topic(s->transaction_host, &message);
+    int status = transaction_host_require_topic(s->transaction_host);
     if (status == ERR_LEADER_NOT_AVAILABLE && !s->draining && env_now_ns(s->env) < op->topic_deadline_ns) {
         env_timer_start(s->env, &op->topic_poll, TRANSACTIONS_TOPIC_POLL_MS * NS_PER_MS, on_topic_poll);
         return;
     }
     if (status != 0) {
-        transaction_op_fail(op, status, message);
+        transaction_op_fail(op, status, "the cluster has not created " TRANSACTIONS_TOPIC " yet");
         return;
     }
     uint32_t index = transaction_host_partition(s->transaction_host, op->req->transactional_id)->index;

@@ -14,7 +14,6 @@
  *   ERR_INVALID_ARGUMENT       The id is NULL, empty or too long.
  *   ERR_NOT_LEADER             Another node coordinates.
  *   ERR_LEADER_NOT_AVAILABLE   No coordinator is ready, or it could not store the change. A retry is safe.
- *   ERR_UNSUPPORTED            The cluster's feature level is too low.
  *
  * A call that names a producer can also fail with:
  *   ERR_UNKNOWN_PRODUCER       The id is unknown, or belongs to another producer id.
@@ -51,10 +50,8 @@ struct transaction_req {
  * reached the coordinator is not undone. Has no effect before the submission or after the callback. */
 void transaction_req_cancel(struct transaction_req *req);
 
-/* Returns true if the cluster's feature level allows transactions. */
-bool transactions_are_enabled(const struct service *s);
 /* Finds the live node that coordinates the id. Returns 0, or ERR_TRANSACTIONAL_ID_DENIED,
- * ERR_INVALID_ARGUMENT, ERR_UNSUPPORTED or ERR_LEADER_NOT_AVAILABLE. */
+ * ERR_INVALID_ARGUMENT or ERR_LEADER_NOT_AVAILABLE. */
 int transaction_find_coordinator(const struct session *session, const char *transactional_id,
                                  uint32_t *node_id);
 

@@ -54,7 +54,6 @@ enum journal_mark {
     JOURNAL_MARK_BOOTSTRAP = 2,
     /* Operator override: wiped and corrupt replicas may vote for this replica. */
     JOURNAL_MARK_RECOVER = 3,
-    /* The next two are written only from feature level 6 on (decision 74). */
     /* A replay lacked records of this log, whose segment may have them. Opening the replica resolves this. */
     JOURNAL_MARK_WAL_DAMAGED = 4,
     /* The replica must not be opened, because it has lost entries in the WAL and no other replica exists. */
@@ -159,11 +158,9 @@ uint64_t journal_put_fetched(struct journal *j, uint64_t raft_group_id, uint64_t
 void journal_put_commit_lazy(struct journal *j, uint64_t raft_group_id, uint64_t index, uint64_t term);
 uint64_t journal_put_mark(struct journal *j, uint64_t raft_group_id, enum journal_mark mark);
 uint64_t journal_put_cleaning(struct journal *j, uint64_t raft_group_id, struct log_cleaning cleaning);
-/* These three need FEATURE_WAL. */
 uint64_t journal_put_incarnation(struct journal *j, uint64_t raft_group_id, uint64_t wal_incarnation);
 uint64_t journal_put_wal(struct journal *j, const struct journal_wal *wal);
 void journal_put_wal_lazy(struct journal *j, const struct journal_wal *wal);
-/* Needs FEATURE_MEMBERSHIP. */
 uint64_t journal_put_members(struct journal *j, uint64_t raft_group_id, struct journal_members members);
 uint64_t journal_delete_group(struct journal *j,
                               uint64_t raft_group_id); /* Deletes all state of the group. */

@@ -33,8 +33,7 @@ int journal_header_decode(const void *data, size_t size, struct journal_header *
     if (size < JOURNAL_HEADER_SIZE || load_be32(p) != HEADER_MAGIC ||
         load_be32(p + HEADER_CRC_AT) != crc32c(0, p, HEADER_CRC_AT))
         return ERR_CORRUPT;
-    header->version = load_be32(p + 4);
-    if (header->version < JOURNAL_VERSION_MIN || header->version > JOURNAL_VERSION)
+    if (load_be32(p + 4) != JOURNAL_VERSION)
         return ERR_UNSUPPORTED_VERSION;
     header->first_frame_number = load_be64(p + 8);
     header->owner = load_be64(p + 16);

@@ -9,12 +9,10 @@
 
 enum {
     JOURNAL_VERSION = 5,
-    JOURNAL_VERSION_WITH_COPY = 4,
-    JOURNAL_VERSION_MIN = 1, /* The oldest readable version. Later additions are marked below. */
     JOURNAL_HEADER_SIZE = 32,
     JOURNAL_FRAME_HEADER_SIZE = 20,
     JOURNAL_RECORD_HEADER_SIZE = 13,
-    JOURNAL_COPIES = 2, /* Since version 4. */
+    JOURNAL_COPIES = 2,
 };
 
 /* The file name suffix of each copy. */
@@ -30,20 +28,19 @@ enum journal_record_type {
     JOURNAL_HARD_STATE = 1,    /* Payload: term and vote. */
     JOURNAL_SNAPSHOT = 2,      /* Payload: a packed SnapshotRecord. */
     JOURNAL_DURABLE_INDEX = 3, /* Payload: the durable index. */
-    /* Payload: one byte of flags. Since version 2, it may be followed by the term and index at which the log
-     * ended before the corruption. JOURNAL_IS_FROZEN exists since version 3. */
+    /* Payload: one byte of flags. It may be followed by the term and index at which the log ended before the
+       corruption. */
     JOURNAL_CORRUPT = 4,
     JOURNAL_DELETE = 5, /* No payload. */
-    /* Payload: the first fetched index, and the term of the entry before it. Since version 2. */
+    /* Payload: the first fetched index, and the term of the entry before it. */
     JOURNAL_FETCHED = 6,
-    JOURNAL_COMMIT = 7, /* Payload: index and term. Since version 5. */
-    JOURNAL_MARK = 8,   /* Payload: enum journal_mark as u64. Since version 5. */
-    /* Payload: the three offsets of struct log_cleaning. Written only from feature level 5 on. */
+    JOURNAL_COMMIT = 7, /* Payload: index and term. */
+    JOURNAL_MARK = 8,   /* Payload: enum journal_mark as u64. */
+    /* Payload: the three offsets of struct log_cleaning. */
     JOURNAL_CLEANING = 9,
-    /* The next two are written only from feature level 6 on. */
     JOURNAL_INCARNATION = 10, /* Payload: journal_group.wal_incarnation. */
     JOURNAL_WAL = 11,         /* Payload: the fields of struct journal_wal, as u64. It has no group. */
-    /* Payload: the fields of struct journal_members, as u64. Written only from feature level 7 on. */
+    /* Payload: the fields of struct journal_members, as u64. */
     JOURNAL_MEMBERS = 12,
 };
 enum {
@@ -66,7 +63,6 @@ struct journal_members journal_members_of(const struct journal_record *record); 
 void journal_members_encode(unsigned char payload[JOURNAL_MEMBERS_SIZE], struct journal_members members);
 
 struct journal_header {
-    uint32_t version;
     uint64_t first_frame_number;
     uint64_t owner; /* identity_owner of the data directory; 0 if unknown. */
 };

@@ -47,7 +47,7 @@ struct journal {
     uint64_t live_bytes; /* Size that a compacted file would have. */
     /* After a compaction failed for lack of space, the file size at which to retry; otherwise 0. */
     uint64_t compact_after;
-    /* True if the next flush must write new files, because they have an older version or may differ. */
+    /* True if the next flush must write new files, because they name another owner or may differ. */
     bool outdated;
 
     uint64_t sequence;

@@ -362,13 +362,12 @@ static int journal_reconcile_copies(struct journal *j, struct copy_scan *best, c
 
 static int journal_resume(struct journal *j, struct copy_scan *best, const struct copy_scan *other)
 {
-    bool had_one_only = other->status == ERR_NOT_FOUND && best->header.version < JOURNAL_VERSION_WITH_COPY;
     int status = scan_replay(best, j);
 
     j->position = best->end;
     j->next_frame_number = best->next_frame_number;
-    j->outdated = best->header.version < JOURNAL_VERSION || best->header.owner != j->options.owner;
-    if (other->status != 0 && !had_one_only)
+    j->outdated = best->header.owner != j->options.owner;
+    if (other->status != 0)
         LOG(j->options.logger, LOG_WARN, "journal: restoring a corrupt or missing copy from the other copy",
             "file=%s cause=\"%s\"", other->copy->path, other->problem);
     else if (other->status == 0 && other->next_frame_number < best->next_frame_number)

@@ -1,6 +1,5 @@
 /* Opens and closes the WAL, decides whether it is available, and drives its background work. */
 #include "node/base/assert.h"
-#include "node/base/feature_level.h"
 #include "node/base/memory.h"
 #include "node/storage/wal/wal_internal.h"
 #include "proto/util/units.h"
@@ -18,8 +17,7 @@ bool wal_disk_is_low(const struct wal *w)
 
 bool wal_is_enabled(const struct wal *w)
 {
-    return w->files.count_max > 0 && w->status == 0 && w->closed == NULL && !w->awaits_replay &&
-           data_dir_feature_level(w->options.data_dir) >= FEATURE_WAL;
+    return w->files.count_max > 0 && w->status == 0 && w->closed == NULL && !w->awaits_replay;
 }
 
 void wal_pause(struct wal *w, int status)

@@ -26,7 +26,7 @@ struct wal;
 struct wal_options {
     struct env *env;
     struct logger *logger;
-    struct data_dir *data_dir; /* The WAL is unavailable until its feature level is FEATURE_WAL. */
+    struct data_dir *data_dir;
     struct journal *journal;
     struct disk_reserve *reserve; /* May be NULL. */
     uint64_t bytes;               /* Limit on the size of all files. With 0, the WAL is only replayed. */

@@ -1,5 +1,5 @@
 /* Runs operations of the HTTP API on random nodes, without HTTP, and checks their results
- * (docs/internals/simulation.md). The cluster must be at feature level 9. */
+ * (docs/internals/simulation.md). */
 #ifndef SIM_API_API_WORKLOAD_H
 #define SIM_API_API_WORKLOAD_H
 

@@ -1,4 +1,4 @@
-/* Compares the cluster metadata of all nodes and checks the feature level. */
+/* Compares the cluster metadata of all nodes. */
 #include "tests/sim/checkers/metadata_checks.h"
 #include "node/cluster/internal.h"
 #include "node/service/addresses.h"
@@ -10,7 +10,7 @@
 
 void metadata_checks_init(struct metadata_checks *c, struct sim_cluster *cluster, struct history *history)
 {
-    *c = (struct metadata_checks){.cluster = cluster, .history = history, .feature_level = FEATURE_BASE};
+    *c = (struct metadata_checks){.cluster = cluster, .history = history};
 }
 
 static struct metadata_digest *digest_at(struct metadata_checks *c, uint64_t index)
@@ -76,34 +76,18 @@ static void check_identical(struct metadata_checks *c, const struct sim_node *n,
                      n->id, index);
 }
 
-static void check_trimming(struct metadata_checks *c, const struct sim_node *n, const struct metadata_log *g)
-{
-    if (c->feature_level < FEATURE_METADATA_TRIMMING && log_start_offset(raft_group_log(g->group)) > 0)
-        history_fail(c->history, "node %u has trimmed the metadata log at feature level %u", n->id,
-                     c->feature_level);
-}
-
 void metadata_checks_step(struct metadata_checks *c)
 {
     for (unsigned i = 0; i < c->cluster->count; i++) {
         const struct sim_node *n = &c->cluster->nodes[i];
-        if (n->node == NULL || n->stopped || n->node->cluster == NULL)
+        if (n->node == NULL || n->stopped || n->stopping || n->node->cluster == NULL)
             continue;
         const struct cluster *cluster = n->node->cluster;
-        uint32_t level = metadata_feature_level(cluster->metadata_log.metadata);
-        /* A stopping node can be the first to apply an upgrade. */
-        c->feature_level = level > c->feature_level ? level : c->feature_level;
-        if (n->stopping)
-            continue;
-        if (c->feature_level > n->node->config.max_feature_level)
-            history_fail(c->history, "the feature level is %u, but node %u runs a binary of level %u",
-                         c->feature_level, n->id, n->node->config.max_feature_level);
         if (cluster->is_opening || cluster->metadata_log.group == NULL ||
             raft_group_log(cluster->metadata_log.group) == NULL ||
             raft_group_failure(cluster->metadata_log.group, NULL) != 0)
             continue;
         check_identical(c, n, &cluster->metadata_log);
-        check_trimming(c, n, &cluster->metadata_log);
     }
 }
 

@@ -1,8 +1,4 @@
-/* Checks the cluster metadata of all nodes between events:
- *
- * - Replicas that have applied the same index have identical metadata, even with different binaries.
- * - The feature level is never above the maximum of a running node.
- * - No metadata log is trimmed before the level allows it. */
+/* Checks between events that the metadata replicas that have applied the same index are identical. */
 #ifndef SIM_CHECKERS_METADATA_CHECKS_H
 #define SIM_CHECKERS_METADATA_CHECKS_H
 
@@ -12,7 +8,6 @@
 struct metadata_checks {
     struct sim_cluster *cluster;
     struct history *history;
-    uint32_t feature_level; /* Highest feature level that any node has applied. */
     struct metadata_digest {
         uint32_t node_id; /* First node that was seen at this index, or 0. */
         uint32_t crc;     /* Checksum of that node's metadata snapshot. */
@@ -24,8 +19,7 @@ struct metadata_checks {
 void metadata_checks_init(struct metadata_checks *c, struct sim_cluster *cluster, struct history *history);
 void metadata_checks_step(struct metadata_checks *c);
 /* Returns true if every node gives clients of its "outside" listeners the outside addresses of all nodes.
- * Otherwise `why` names a missing address. Call it after the faults have ended and the upgrade is
- * complete. */
+ * Otherwise `why` names a missing address. Call it after the faults have ended. */
 bool metadata_checks_listeners_published(const struct metadata_checks *c, char *why, size_t why_size);
 
 #endif

@@ -1,6 +1,5 @@
 /* The compaction workload of a run: one compacted topic with its writers (writer.h), its readers (scanner.h)
- * and their checker (key_history.h). The clients have their own machine, which no fault stops. The cluster
- * must be at feature level 5. */
+ * and their checker (key_history.h). The clients have their own machine, which no fault stops. */
 #ifndef SIM_COMPACTION_COMPACTION_WORKLOAD_H
 #define SIM_COMPACTION_COMPACTION_WORKLOAD_H
 

@@ -399,8 +399,7 @@ void lost_majority_run(struct nemesis *n, struct checks *checks)
 {
     struct disaster d = {.nemesis = n, .cluster = n->cluster, .checks = checks};
     choose_victims(&d);
-    if (survivor_mask(&d) != 0 && sim_random(n->sim, 2) == 0 &&
-        metadata_feature_level(cluster_newest_metadata(n->cluster)) >= FEATURE_MEMBERSHIP)
+    if (survivor_mask(&d) != 0 && sim_random(n->sim, 2) == 0)
         lose_machines(&d);
     else
         lose_disks(&d);

@@ -32,10 +32,6 @@ static void on_heartbeat(void *data, const void *response)
     const struct kafka_consumer_heartbeat_response *r = response;
     if (model_member_end_if_lost(m, response))
         return;
-    if (r->error_code == KAFKA_ERR_UNSUPPORTED_VERSION && m->state == MEMBER_JOINING) {
-        m->state = MEMBER_FENCED; /* The cluster is not upgraded yet. */
-        return;
-    }
     if (!model_member_end_request(m, KAFKA_API_CONSUMER_GROUP_HEARTBEAT, r->error_code))
         return;
     if (r->member_epoch < 1 || (m->state == MEMBER_STABLE && r->member_epoch < m->generation))

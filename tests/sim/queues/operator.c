@@ -140,12 +140,6 @@ static void on_dedup_topic_created(struct queue_operator *o)
     o->has_dedup_topic = true;
 }
 
-static bool needs_dedup_topic(const struct queue_operator *o)
-{
-    const struct sim_node *n = o->has_dedup_topic ? NULL : cluster_controller_node(o->verifier->cluster);
-    return n != NULL && view_feature_level(&n->node->service) >= FEATURE_TOPIC_PUBLISHERS;
-}
-
 static void create_dedup_topic(struct queue_operator *o)
 {
     Flotilla__CreateTopicRequest m = FLOTILLA__CREATE_TOPIC_REQUEST__INIT;
@@ -165,17 +159,11 @@ static void create_dedup_topic(struct queue_operator *o)
     send_request(o, FRAME_CREATE_TOPIC, &m.base);
 }
 
-/* Below the feature level of selectors, a direct exchange produces the same routes. */
-static const char *type_of(struct queue_operator *o, enum sim_exchange exchange)
+static const char *type_of(enum sim_exchange exchange)
 {
     if (exchange != BY_SELECTOR)
         return exchange == BY_DIRECT ? "direct" : exchange == BY_TOPIC ? "topic" : "fanout";
-    if (o->selector_type == NULL) {
-        const struct sim_node *n = cluster_controller_node(o->verifier->cluster);
-        bool is_enabled = n != NULL && view_feature_level(&n->node->service) >= FEATURE_JMS_SELECTORS;
-        o->selector_type = is_enabled ? "x-jms-topic" : "direct";
-    }
-    return o->selector_type;
+    return "x-jms-topic";
 }
 
 static void create_exchange(struct queue_operator *o, enum sim_exchange which)
@@ -183,7 +171,7 @@ static void create_exchange(struct queue_operator *o, enum sim_exchange which)
     Flotilla__Queues__ChangeRequest m = change_request(FLOTILLA__QUEUES__ACTION__CREATE_EXCHANGE, "");
     Flotilla__Queues__Exchange exchange = FLOTILLA__QUEUES__EXCHANGE__INIT;
     exchange.name = TEXT(sim_exchange_name(which));
-    exchange.type = TEXT(type_of(o, which));
+    exchange.type = TEXT(type_of(which));
     m.exchange = &exchange;
     begin(o, "queue_exchanges_created", exchange.name, on_setup_step);
     send_request(o, FRAME_QUEUE_CHANGE, &m.base);
@@ -304,7 +292,7 @@ bool operator_set_up(struct queue_operator *o)
         create_shared_topic(o);
     } else if (o->setup_steps < SIM_EXCHANGES) {
         create_exchange(o, o->setup_steps);
-    } else if (needs_dedup_topic(o)) {
+    } else if (!o->has_dedup_topic) {
         create_dedup_topic(o);
     } else if ((s = missing_slot(o)) != NULL) {
         create_queue(o, s);

@@ -14,7 +14,6 @@ struct queue_operator {
     unsigned setup_steps;  /* The number of confirmed steps that precede the queues. */
     unsigned bindings_due; /* The number of bindings to add before the next other change. */
     bool has_dedup_topic;
-    const char *selector_type; /* Chosen once, so that a retry declares the same exchange. */
     bool has_faults; /* False until the first fault may have been injected. */
     uint64_t next_ns;
 

@@ -1,6 +1,6 @@
 /* The transaction workload of a run: the applications (application.h) with their checkers
  * (transaction_history.h, producer.h, replicas.h). It crashes and duplicates their instances, which share the
- * machines of the topic workload and therefore their faults. The cluster must be at feature level 5. */
+ * machines of the topic workload and therefore their faults. */
 #ifndef SIM_TRANSACTIONS_TRANSACTION_WORKLOAD_H
 #define SIM_TRANSACTIONS_TRANSACTION_WORKLOAD_H
 

@@ -1,5 +1,5 @@
 /* Tests the administration of users, ACLs and quotas on three simulated nodes: failover, restarts, initial
- * users, the audit log, and clusters below feature level 3. */
+ * users and the audit log. */
 #include "node/app/node_internal.h"
 #include "node/service/access/access.h"
 #include "node/service/access/access_admin.h"
@@ -76,12 +76,6 @@ static void secure(struct node_config *config)
     write_users(config->node_id - 1, "# The administrator.\r\n\nadmin " VERIFIER "\r\n");
 }
 
-static void secure_at_level_2(struct node_config *config)
-{
-    secure(config);
-    config->max_feature_level = config->node_id == NODES ? 2 : FEATURE_LEVEL_MAX;
-}
-
 static void limit_clients(struct node_config *config)
 {
     config->quota_produce_bytes_per_s = 2 * RATE;
@@ -103,11 +97,6 @@ static int set_up_secure(void **state)
 static int set_up_open(void **state)
 {
     return open_cluster(state, limit_clients);
-}
-
-static int set_up_level_2(void **state)
-{
-    return open_cluster(state, secure_at_level_2);
 }
 
 /* ---- calls ---- */
@@ -516,107 +505,6 @@ static void test_invalid_file_stops_start_without_revealing_content(void **state
     }
 }
 
-static bool warns_of_level(void)
-{
-    struct problem_list list;
-    cluster_problems(cluster.nodes[0]->cluster, &list);
-    for (unsigned i = 0; i < list.count; i++)
-        if (strcmp(list.items[i].code, "access_needs_upgrade") == 0)
-            return true;
-    return false;
-}
-
-static void upgrade_to_level_3(void)
-{
-    struct call c;
-    cluster.configs[NODES - 1].max_feature_level = FEATURE_LEVEL_MAX;
-    restart(NODES - 1);
-    AWAIT(cluster_available_feature_level(cluster.nodes[0]->cluster) == FEATURE_LEVEL_MAX);
-    prepare(&c, 0, "admin");
-    admin_upgrade_cluster(&c.session, &c.req, on_done);
-    assert_int_equal(finish(&c), 0);
-}
-
-static void test_cluster_at_level_2_is_ready_and_seeds_after_upgrade(void **state)
-{
-    (void)state;
-    struct call c;
-    assert_true(warns_of_level());
-    assert_int_equal(create_acls(prepare(&c, 0, "admin"), &read_orders, 1), ERR_UNSUPPORTED);
-    assert_non_null(strstr(c.req.message, "run flotilla cluster upgrade"));
-    upgrade_to_level_3();
-    AWAIT(metadata_user(metadata_of(0), "admin") != NULL);
-    assert_false(warns_of_level());
-}
-
-static unsigned count_recent_log_lines(unsigned index, const char *text)
-{
-    char line[2048];
-    unsigned count = 0;
-    FILE *file = tmpfile();
-    assert_non_null(file);
-    logger_dump_recent(cluster.nodes[index]->logger, fileno(file));
-    rewind(file);
-    while (fgets(line, sizeof(line), file) != NULL)
-        count += strstr(line, text) != NULL;
-    fclose(file);
-    return count;
-}
-
-static void test_enforcing_node_logs_one_error_at_level_2(void **state)
-{
-    (void)state;
-    static const char error[] =
-        "level=error node=1 feature_level=2 needed=3 msg=\"access control is enforced";
-    assert_int_equal(count_recent_log_lines(0, error), 0);
-    cluster.configs[0].security.access_control = ACCESS_ENFORCE;
-    restart(0);
-    sim_run_for(cluster.sim, 5 * NS_PER_S);
-    assert_int_equal(count_recent_log_lines(0, error), 1);
-    assert_false(alice_may_read(0));
-}
-
-static void test_tls_listener_is_published_as_plaintext_at_level_2(void **state)
-{
-    (void)state;
-    struct node_config *config = &cluster.configs[0];
-    struct certificate certificate;
-    char message[256];
-    certificate_create(&certificate, NULL, &(struct certificate_options){.names = "DNS:n1"});
-    certificate_write_file(cluster.env, strcpy(config->security.tls_cert_file, "/nodes/cert"),
-                           certificate.pem);
-    certificate_write_file(cluster.env, strcpy(config->security.tls_key_file, "/nodes/key"),
-                           certificate.key_pem);
-    assert_int_equal(
-        listener_list_parse(&config->listeners, "native://:7000?security=tls", message, sizeof(message)), 0);
-    restart(0);
-    /* The nodes may be ready before they have all registered their listeners. */
-    for (uint32_t id = 1; id <= NODES; id++)
-        AWAIT(metadata_node(metadata_of(1), id)->listener_count > 0);
-    AWAIT(metadata_node(metadata_of(1), 1)->listeners[0].address.port == 7000);
-    uint64_t version = metadata_version(metadata_of(1));
-    sim_run_for(cluster.sim, 10 * NS_PER_S);
-    assert_int_equal(metadata_version(metadata_of(1)), version);
-    assert_int_equal(metadata_node(metadata_of(1), 1)->listeners[0].security, LISTENER_PLAINTEXT);
-    upgrade_to_level_3();
-    AWAIT(metadata_node(metadata_of(1), 1)->listeners[0].security == LISTENER_TLS);
-}
-
-static bool publishes_amqp_listener(void)
-{
-    const struct node_meta *node = metadata_node(metadata_of(1), 1);
-    return node->listeners[node->listener_count - 1].protocol == LISTENER_AMQP;
-}
-
-static void test_amqp_listener_is_not_published_at_level_2(void **state)
-{
-    (void)state;
-    AWAIT(metadata_node(metadata_of(1), 1)->listener_count > 0);
-    assert_false(publishes_amqp_listener());
-    upgrade_to_level_3(); /* The upgrade goes to the highest level. */
-    AWAIT(publishes_amqp_listener());
-}
-
 /* ---- quotas ---- */
 
 static uint32_t charge(const char *user, const char *client_id, uint64_t bytes)
@@ -692,10 +580,6 @@ int main(void)
         TEST(test_restart_seeds_new_name_but_not_deleted_user, set_up_secure),
         TEST(test_open_cluster_is_seeded_when_one_node_gets_file, set_up_open),
         TEST(test_invalid_file_stops_start_without_revealing_content, set_up_secure),
-        TEST(test_cluster_at_level_2_is_ready_and_seeds_after_upgrade, set_up_level_2),
-        TEST(test_enforcing_node_logs_one_error_at_level_2, set_up_level_2),
-        TEST(test_tls_listener_is_published_as_plaintext_at_level_2, set_up_level_2),
-        TEST(test_amqp_listener_is_not_published_at_level_2, set_up_level_2),
         TEST(test_quota_change_applies_to_open_session_and_overrides_setting, set_up_open),
         TEST(test_user_keeps_debt_after_changing_and_flooding_client_ids, set_up_open),
         TEST(test_default_quota_gives_each_user_and_client_id_its_own_budget, set_up_open),

@@ -583,27 +583,12 @@ static void test_replicas_match_model_after_crashes_and_wipes(void **state)
     }
 }
 
-static void adjust_to_old_level(struct node_config *config)
-{
-    config->max_feature_level = FEATURE_COMPACTION - 1;
-}
-
-static void test_compact_policy_below_its_feature_level_is_rejected(void **state)
-{
-    (void)state;
-    open_cluster(5, adjust_to_old_level);
-    assert_int_equal(alter("cleanup.policy", "compact,delete"), ERR_INVALID_CONFIG);
-    assert_int_equal(alter("cleanup.policy", "delete"), 0);
-    local_nodes_close(&cluster);
-}
-
 static void on_operation_done(struct cluster_op *op)
 {
     ++*(unsigned *)op->data;
 }
 
-/* A new cluster starts at level 1 and upgrades itself. Kafka Streams and Connect do not retry these errors.
- */
+/* Kafka Streams and Connect do not retry an error of these requests. */
 static void test_new_cluster_accepts_compaction_and_defaults_immediately(void **state)
 {
     static const struct topic_config_entry compact = {"cleanup.policy", "compact", TOPIC_CONFIG_SET};
@@ -638,7 +623,6 @@ int main(void)
         cmocka_unit_test(test_full_disk_fails_pass_and_retry_succeeds),
         cmocka_unit_test(test_pass_ends_when_policy_changes_or_topic_is_deleted_or_node_stops),
         cmocka_unit_test(test_replicas_match_model_after_crashes_and_wipes),
-        cmocka_unit_test(test_compact_policy_below_its_feature_level_is_rejected),
         cmocka_unit_test(test_new_cluster_accepts_compaction_and_defaults_immediately),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

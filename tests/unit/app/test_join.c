@@ -317,7 +317,7 @@ static bool has_metadata_entries(const struct host *h)
     return g != NULL && raft_group_log(g) != NULL && log_durable_index(raft_group_log(g)) > 1;
 }
 
-/* The new disk receives the metadata log's members before it has stored the feature level. */
+/* The new disk receives the metadata log's members before it has an address book. */
 static void test_founder_with_lost_disk_survives_a_crash_in_a_grown_cluster(void **state)
 {
     struct world *w = *state;
@@ -330,7 +330,6 @@ static void test_founder_with_lost_disk_survives_a_crash_in_a_grown_cluster(void
     sim_disk_latency(h->host, 20 * NS_PER_MS, 20 * NS_PER_MS);
     assert_int_equal(start(h), 0);
     RUN_UNTIL(w, has_metadata_entries(h));
-    assert_true(data_dir_feature_level(h->node->data_dir) < FEATURE_MEMBERSHIP);
     crash(h);
     assert_int_equal(start(h), 0);
     RUN_UNTIL(w, is_ready(h));
@@ -406,18 +405,8 @@ static void test_conflicting_settings_are_rejected(void **state)
     assert_rejected(w, h, ERR_INVALID_CONFIG, "set its advertise-host");
     strcpy((h = joiner(w, 4, 1))->config.cluster_id, "other");
     assert_rejected(w, h, ERR_CLUSTER_MISMATCH, "does not belong to cluster \"other\"");
-    (h = joiner(w, 4, 1))->config.max_feature_level = FEATURE_MEMBERSHIP - 1;
-    assert_rejected(w, h, ERR_UNSUPPORTED_VERSION, "install the version");
     assert_int_equal(metadata_node_count(metadata_of(w, 1)), 3);
     assert_int_equal(join(w, joiner(w, 4, 1)), 4);
-}
-
-static void test_cluster_below_the_level_is_rejected(void **state)
-{
-    struct world *w = *state;
-    w->hosts[3].config.max_feature_level = FEATURE_MEMBERSHIP - 1;
-    found(w, 3);
-    assert_rejected(w, joiner(w, 4, 1), ERR_UNSUPPORTED, "flotilla cluster upgrade");
 }
 
 static void test_node_must_support_the_level_that_an_upgrade_prepares(void **state)
@@ -481,8 +470,7 @@ static bool single_node_accepts_local_guest(struct world *w, unsigned i, enum ac
                                                          .logger = node_logger(h->node),
                                                          .cluster_id = h->node->config.cluster_id,
                                                          .node_id = 9});
-    rpc_set_feature_levels(guest, (struct feature_range){FEATURE_MEMBERSHIP, FEATURE_LEVEL_MAX});
-    rpc_set_peer(guest, 9, "127.0.0.1", PEER_PORT + 1, 0);
+    rpc_set_peer(guest, 9, "127.0.0.1", PEER_PORT + 1, 1);
     rpc_set_peer(guest, 1, sim_host_name(h->host), PEER_PORT, 0);
     run_for(w, 2 * NS_PER_S);
     return rpc_peer_is_up(guest, 1);
@@ -587,7 +575,6 @@ int main(void)
         TEST(test_retired_id_is_skipped),
         TEST(test_retired_id_is_reused_with_sabotage),
         TEST(test_conflicting_settings_are_rejected),
-        TEST_EMPTY(test_cluster_below_the_level_is_rejected),
         TEST(test_node_must_support_the_level_that_an_upgrade_prepares),
         TEST(test_level_is_not_raised_above_a_node_that_has_joined),
         TEST_EMPTY(test_full_cluster_rejects_a_node),

@@ -333,40 +333,6 @@ static void test_listener_changes_are_published_after_restart(void **state)
     assert_int_equal(broker_count(1, &outside), NODES - 1);
 }
 
-static void level_1(struct node_config *config)
-{
-    both_networks(config);
-    config->max_feature_level = FEATURE_BASE;
-}
-
-static void level_2(struct node_config *config)
-{
-    config->max_feature_level = FEATURE_LISTENER_LISTS;
-}
-
-static void on_upgraded(struct cluster_op *op)
-{
-    assert_int_equal(op->status, 0);
-}
-
-static void test_only_primary_listeners_are_published_until_feature_level_is_raised(void **state)
-{
-    (void)state;
-    static struct cluster_op upgrade;
-    open_cluster(level_1);
-    for (uint32_t node = 1; node <= NODES; node++) {
-        restart_with(node, level_2);
-        assert_int_equal(broker_count(1, &inside), NODES);
-        assert_int_equal(broker_count(1, &outside), 1);
-        assert_non_null(strstr(problem_of(node, "listener_unpublished"), "\"outside\""));
-    }
-    cluster_upgrade(cluster.nodes[0]->cluster, &upgrade, SETTLE_S * 1000, on_upgraded);
-    settle();
-    assert_int_equal(broker_count(1, &inside), NODES);
-    assert_int_equal(broker_count(1, &outside), NODES);
-    assert_string_equal(problem_of(1, "listener_unpublished"), "");
-}
-
 /* Node 3 advertises the Kafka address of node 1 on the inside network. */
 static void same_address(struct node_config *config)
 {
@@ -377,25 +343,16 @@ static void same_address(struct node_config *config)
     config->listeners.items[0].advertised.address.port = (uint16_t)(inside.native_advertised + id);
 }
 
-static void same_address_at_level_1(struct node_config *config)
-{
-    same_address(config);
-    config->max_feature_level = FEATURE_BASE;
-}
-
 static void test_nodes_that_advertise_the_same_address_report_each_other(void **state)
 {
     (void)state;
-    for (unsigned level = 1; level <= 2; level++) {
-        open_cluster(level == 1 ? same_address_at_level_1 : same_address);
-        assert_non_null(strstr(problem_of(1, "address_conflict"), "pod-1:9101, and so does node 3"));
-        assert_non_null(strstr(problem_of(3, "address_conflict"), "pod-1:9101, and so does node 1"));
-        assert_string_equal(problem_of(2, "address_conflict"), "");
-        assert_string_equal(problem_of(2, "listener_unpublished"), "");
-        restart_with(3, inside_only);
-        assert_string_equal(problem_of(1, "address_conflict"), "");
-        local_nodes_close(&cluster);
-    }
+    open_cluster(same_address);
+    assert_non_null(strstr(problem_of(1, "address_conflict"), "pod-1:9101, and so does node 3"));
+    assert_non_null(strstr(problem_of(3, "address_conflict"), "pod-1:9101, and so does node 1"));
+    assert_string_equal(problem_of(2, "address_conflict"), "");
+    restart_with(3, inside_only);
+    assert_string_equal(problem_of(1, "address_conflict"), "");
+    local_nodes_close(&cluster);
 }
 
 static void two_connections(struct node_config *config)
@@ -446,8 +403,6 @@ int main(void)
         cmocka_unit_test_teardown(test_native_responses_use_the_listener_of_the_connection, close_cluster),
         cmocka_unit_test(test_node_is_hidden_from_clients_of_listener_that_it_lacks),
         cmocka_unit_test_teardown(test_listener_changes_are_published_after_restart, close_cluster),
-        cmocka_unit_test_teardown(test_only_primary_listeners_are_published_until_feature_level_is_raised,
-                                  close_cluster),
         cmocka_unit_test(test_nodes_that_advertise_the_same_address_report_each_other),
         cmocka_unit_test_teardown(test_max_connections_applies_to_all_listeners_together, close_cluster),
         cmocka_unit_test_teardown(test_protocol_without_a_listener_is_not_started, close_cluster),

@@ -1,12 +1,13 @@
 /* Tests feature levels on three simulated nodes: the upgrade, the exclusion of older binaries, unknown
- * metadata commands and the trimming of the metadata log. A lower max_feature_level imitates an older
- * binary. */
+ * metadata commands and the trimming of the metadata log. A node imitates a newer binary that also supports
+ * NEXT. */
 #include "node/app/node_internal.h"
 #include "node/cluster/internal.h"
 #include "node/env/env_ops.h"
 #include "node/env/limits.h"
 #include "tests/unit/seed.h"
 #include "tests/unit/support/local_nodes.h"
+#include "tests/unit/support/router_clients.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -15,7 +16,9 @@
 #include <cmocka.h>
 
 enum { NODES = 3, OLD = 2 /* Index of the node with the older binary. */, WAIT_MAX_MS = 30000 };
+enum { CURRENT = FEATURE_LEVEL_MAX, NEXT = FEATURE_LEVEL_MAX + 1 };
 
+#undef AWAIT
 #define AWAIT(cluster, condition)                                                                            \
     for (unsigned waited_ms_ = 0; !(condition); waited_ms_++) {                                              \
         assert_true(waited_ms_ < WAIT_MAX_MS);                                                               \
@@ -55,7 +58,7 @@ static bool is_settled(const struct local_nodes *cluster)
 static void restart_with_max_level(struct local_nodes *cluster, unsigned index, uint32_t max_level)
 {
     local_nodes_stop_node(cluster, index, true);
-    cluster->configs[index].max_feature_level = max_level;
+    local_nodes_env(cluster, index)->extra_feature_levels = max_level - CURRENT;
     local_nodes_start_node(cluster, index);
     AWAIT(cluster, is_settled(cluster));
 }
@@ -108,53 +111,54 @@ static bool reports_incomplete_upgrade(const struct local_nodes *cluster, unsign
     return false;
 }
 
-static void limit_old_node(struct node_config *config)
-{
-    if (config->node_id == OLD + 1)
-        config->max_feature_level = FEATURE_BASE;
-}
-
-static int open_cluster(void **state, void (*adjust)(struct node_config *config))
+static int set_up_new(void **state)
 {
     static struct local_nodes cluster;
     *state = &cluster;
-    local_nodes_open_simulated(&cluster, unit_seed(), NODES, adjust);
+    local_nodes_open_simulated(&cluster, unit_seed(), NODES, NULL);
     AWAIT(&cluster, is_settled(&cluster));
     return 0;
 }
 
-static int set_up_new(void **state)
-{
-    return open_cluster(state, NULL);
-}
-
 static int set_up_mixed(void **state)
 {
-    return open_cluster(state, limit_old_node);
+    set_up_new(state);
+    for (unsigned i = 0; i < OLD; i++)
+        restart_with_max_level(*state, i, NEXT);
+    return 0;
+}
+
+/* ---- a new cluster ---- */
+
+static void test_new_cluster_has_queues_although_one_node_stops_at_the_first_election(void **state)
+{
+    static struct local_nodes cluster;
+    static struct test_publisher publisher;
+    static struct visitor visitor;
+    local_nodes_start_simulated(*state = &cluster, unit_seed(), NODES);
+    assert_levels(&cluster, FEATURE_LEVEL_MIN);
+    while (cluster_controller(cluster_of(&cluster, 0)) == 0)
+        sim_run_for(cluster.sim, NS_PER_MS / 100);
+    assert_int_equal(metadata_version(metadata_of(&cluster, 0)), 0);
+    local_nodes_stop_node(&cluster, 2, false);
+    visitor_init(&visitor, &cluster, 0, NULL);
+    visitor_declare(&visitor, "jobs", "");
+    test_publisher_open(&publisher, &visitor, (struct publisher_options){0});
+    test_publish(&publisher, "jobs", 3);
+    test_publisher_confirm(&publisher);
+    publisher_destroy(publisher.publisher);
 }
 
 /* ---- the upgrade ---- */
 
-static void test_new_cluster_starts_at_highest_feature_level(void **state)
-{
-    struct local_nodes *cluster = *state;
-    assert_levels(cluster, FEATURE_LEVEL_MAX);
-    for (uint32_t id = 1; id <= NODES; id++)
-        AWAIT(cluster, metadata_node(metadata_of(cluster, 0), id)->feature_levels.max == FEATURE_LEVEL_MAX);
-    struct cluster_op op = upgrade(cluster, false);
-    assert_int_equal(op.status, 0);
-    assert_int_equal(op.previous_feature_level, FEATURE_LEVEL_MAX);
-    assert_int_equal(op.feature_level, FEATURE_LEVEL_MAX);
-}
-
-static void test_mixed_version_cluster_stays_at_level_1_and_registers_each_node_once(void **state)
+static void test_mixed_version_cluster_keeps_its_level_and_registers_each_node_once(void **state)
 {
     struct local_nodes *cluster = *state;
     sim_run_for(cluster->sim, NS_PER_S);
     uint64_t version = metadata_version(metadata_of(cluster, 0));
     sim_run_for(cluster->sim, 10 * NS_PER_S);
     assert_int_equal(metadata_version(metadata_of(cluster, 0)), version);
-    assert_levels(cluster, FEATURE_BASE);
+    assert_levels(cluster, CURRENT);
 }
 
 static void test_upgrade_changes_nothing_and_names_nodes_that_are_old_or_stopped(void **state)
@@ -167,29 +171,29 @@ static void test_upgrade_changes_nothing_and_names_nodes_that_are_old_or_stopped
     assert_non_null(strstr(op.message, ": node 2 is down, node 3 is too old"));
     local_nodes_start_node(cluster, 1);
     AWAIT(cluster, is_settled(cluster));
-    assert_levels(cluster, FEATURE_BASE);
+    assert_levels(cluster, CURRENT);
 }
 
 static void test_dry_run_reports_level_and_still_allows_rollback(void **state)
 {
     struct local_nodes *cluster = *state;
-    restart_with_max_level(cluster, OLD, FEATURE_LEVEL_MAX);
+    restart_with_max_level(cluster, OLD, NEXT);
     sim_run_for(cluster->sim, 10 * NS_PER_S); /* The level must not rise automatically. */
     struct cluster_op op = upgrade(cluster, true);
     assert_int_equal(op.status, 0);
-    assert_int_equal(op.previous_feature_level, FEATURE_BASE);
-    assert_int_equal(op.feature_level, FEATURE_LEVEL_MAX);
-    restart_with_max_level(cluster, OLD, FEATURE_BASE);
-    assert_levels(cluster, FEATURE_BASE);
+    assert_int_equal(op.previous_feature_level, CURRENT);
+    assert_int_equal(op.feature_level, NEXT);
+    restart_with_max_level(cluster, OLD, CURRENT);
+    assert_levels(cluster, CURRENT);
 }
 
 static void test_upgrade_makes_every_data_directory_reject_old_binary(void **state)
 {
     struct local_nodes *cluster = *state;
     char message[1024];
-    restart_with_max_level(cluster, OLD, FEATURE_LEVEL_MAX);
+    restart_with_max_level(cluster, OLD, NEXT);
     assert_int_equal(upgrade(cluster, false).status, 0);
-    assert_int_equal(metadata_feature_level(metadata_of(cluster, 0)), FEATURE_LEVEL_MAX);
+    assert_int_equal(metadata_feature_level(metadata_of(cluster, 0)), NEXT);
     for (unsigned i = 0; i < NODES; i++) {
         /* Make the data directory's entry in its parent survive the crash. */
         assert_int_equal(env_dir_sync(local_nodes_env(cluster, i), "/"), 0);
@@ -197,9 +201,9 @@ static void test_upgrade_makes_every_data_directory_reject_old_binary(void **sta
         cluster->nodes[i] = NULL;
     }
     for (unsigned i = 0; i < NODES; i++) {
-        cluster->configs[i].max_feature_level = FEATURE_BASE;
-        assert_int_equal(node_start(sim_host_restart(cluster->hosts[i]), &cluster->configs[i],
-                                    &cluster->nodes[i], message, sizeof message),
+        struct env *env = sim_host_restart(cluster->hosts[i]);
+        env->extra_feature_levels = 0;
+        assert_int_equal(node_start(env, &cluster->configs[i], &cluster->nodes[i], message, sizeof message),
                          ERR_UNSUPPORTED_VERSION);
     }
 }
@@ -207,14 +211,14 @@ static void test_upgrade_makes_every_data_directory_reject_old_binary(void **sta
 static void test_upgrade_right_after_node_freezes_changes_nothing(void **state)
 {
     struct local_nodes *cluster = *state;
-    restart_with_max_level(cluster, OLD, FEATURE_LEVEL_MAX);
+    restart_with_max_level(cluster, OLD, NEXT);
     sim_host_freeze(cluster->hosts[OLD]);
     struct cluster_op op = upgrade(cluster, false);
     sim_host_thaw(cluster->hosts[OLD]);
     assert_int_equal(op.status, ERR_UPGRADE_BLOCKED);
     assert_non_null(strstr(op.message, ": node 3 is down; this attempt changed nothing"));
     AWAIT(cluster, is_settled(cluster));
-    assert_levels(cluster, FEATURE_BASE);
+    assert_levels(cluster, CURRENT);
     assert_false(reports_incomplete_upgrade(cluster, 0));
 }
 
@@ -223,9 +227,9 @@ static void test_upgrade_interrupted_while_preparing_reports_end_of_rollback(voi
     struct local_nodes *cluster = *state;
     bool done = false;
     struct cluster_op op = {.data = &done};
-    restart_with_max_level(cluster, OLD, FEATURE_LEVEL_MAX);
+    restart_with_max_level(cluster, OLD, NEXT);
     cluster_upgrade(cluster_of(cluster, 0), &op, 5000, on_done);
-    while (!done && cluster_of(cluster, 0)->prepared.wanted < FEATURE_LEVEL_MAX)
+    while (!done && cluster_of(cluster, 0)->prepared.wanted < NEXT)
         sim_run_for(cluster->sim, NS_PER_MS / 10);
     sim_host_freeze(cluster->hosts[OLD]);
     AWAIT(cluster, done);
@@ -233,7 +237,7 @@ static void test_upgrade_interrupted_while_preparing_reports_end_of_rollback(voi
     assert_non_null(strstr(op.message, "rollback is no longer possible"));
     assert_non_null(strstr(op.message, "node 3: "));
     assert_null(strstr(op.message, "node 2"));
-    assert_int_equal(metadata_feature_level(metadata_of(cluster, 0)), FEATURE_BASE);
+    assert_int_equal(metadata_feature_level(metadata_of(cluster, 0)), CURRENT);
     assert_true(reports_incomplete_upgrade(cluster, 1));
 
     op = upgrade(cluster, false);
@@ -244,7 +248,7 @@ static void test_upgrade_interrupted_while_preparing_reports_end_of_rollback(voi
     AWAIT(cluster, is_settled(cluster));
     assert_int_equal(upgrade(cluster, false).status, 0);
     AWAIT(cluster, is_settled(cluster));
-    assert_levels(cluster, FEATURE_LEVEL_MAX);
+    assert_levels(cluster, NEXT);
     assert_false(reports_incomplete_upgrade(cluster, 1));
 }
 
@@ -253,7 +257,7 @@ static void test_upgrade_interrupted_while_raising_level_reports_end_of_rollback
     struct local_nodes *cluster = *state;
     bool done = false;
     struct cluster_op op = {.data = &done};
-    restart_with_max_level(cluster, OLD, FEATURE_LEVEL_MAX);
+    restart_with_max_level(cluster, OLD, NEXT);
     cluster_upgrade(cluster_of(cluster, 0), &op, 5000, on_done);
     while (!list_empty(&cluster_of(cluster, 0)->upgrades))
         sim_run_for(cluster->sim, NS_PER_MS / 100);
@@ -269,15 +273,17 @@ static void test_upgrade_interrupted_while_raising_level_reports_end_of_rollback
 static void test_old_binary_on_empty_disk_is_rejected_as_peer(void **state)
 {
     struct local_nodes *cluster = *state;
+    restart_with_max_level(cluster, OLD, NEXT);
+    assert_int_equal(upgrade(cluster, false).status, 0);
     local_nodes_stop_node(cluster, OLD, true);
     replace_disk(cluster, OLD);
-    cluster->configs[OLD].max_feature_level = FEATURE_BASE;
+    local_nodes_env(cluster, OLD)->extra_feature_levels = 0;
     local_nodes_start_node(cluster, OLD);
     sim_run_for(cluster->sim, 10 * NS_PER_S);
     assert_false(cluster_node_alive(cluster_of(cluster, 0), OLD + 1));
     assert_int_equal(metadata_version(metadata_of(cluster, OLD)), 0);
-    restart_with_max_level(cluster, OLD, FEATURE_LEVEL_MAX);
-    AWAIT(cluster, data_dir_feature_level(cluster->nodes[OLD]->data_dir) == FEATURE_LEVEL_MAX);
+    restart_with_max_level(cluster, OLD, NEXT);
+    AWAIT(cluster, data_dir_feature_level(cluster->nodes[OLD]->data_dir) == NEXT);
 }
 
 /* ---- unknown commands ---- */
@@ -319,7 +325,7 @@ static void use_small_limits(struct local_nodes *cluster)
 {
     for (unsigned i = 0; i < NODES; i++) {
         local_nodes_env(cluster, i)->small_limits = 1u << SCALED_LIMIT_METADATA_LOG;
-        restart_with_max_level(cluster, i, cluster->configs[i].max_feature_level);
+        restart_with_max_level(cluster, i, CURRENT);
     }
     sim_run_for(cluster->sim, 10 * NS_PER_S); /* Wait until leadership is stable. */
 }
@@ -359,22 +365,6 @@ static void test_unknown_command_stops_metadata_replica_even_after_restart(void 
 
 /* ---- trimming ---- */
 
-static void test_metadata_log_is_trimmed_only_after_upgrade(void **state)
-{
-    struct local_nodes *cluster = *state;
-    use_small_limits(cluster);
-    append_commands(cluster, 200);
-    for (unsigned i = 0; i < NODES; i++)
-        assert_int_equal(log_first_index(metadata_log_of(cluster, i)), 1);
-    restart_with_max_level(cluster, OLD, FEATURE_LEVEL_MAX);
-    assert_int_equal(upgrade(cluster, false).status, 0);
-    for (unsigned i = 0; i < NODES; i++) {
-        AWAIT(cluster, log_first_index(metadata_log_of(cluster, i)) > 100);
-        /* Trimming keeps the end of the log. */
-        assert_true(log_size_bytes(metadata_log_of(cluster, i)) >= 1024);
-    }
-}
-
 static void recover_from_trimmed_log(struct local_nodes *cluster, bool has_new_disk)
 {
     use_small_limits(cluster);
@@ -386,8 +376,7 @@ static void recover_from_trimmed_log(struct local_nodes *cluster, bool has_new_d
     if (has_new_disk)
         replace_disk(cluster, 2);
     local_nodes_start_node(cluster, 2);
-    AWAIT(cluster,
-          is_settled(cluster) && data_dir_feature_level(cluster->nodes[2]->data_dir) == FEATURE_LEVEL_MAX);
+    AWAIT(cluster, is_settled(cluster));
     /* The recovered node is needed for a majority. */
     local_nodes_stop_node(cluster, 1, false);
     append_commands(cluster, 1);
@@ -409,17 +398,17 @@ static void test_wiped_node_recovers_from_snapshot_of_trimmed_log(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        NEW(test_new_cluster_starts_at_highest_feature_level),
-        MIXED(test_mixed_version_cluster_stays_at_level_1_and_registers_each_node_once),
+        cmocka_unit_test_teardown(test_new_cluster_has_queues_although_one_node_stops_at_the_first_election,
+                                  local_nodes_tear_down),
+        MIXED(test_mixed_version_cluster_keeps_its_level_and_registers_each_node_once),
         MIXED(test_upgrade_changes_nothing_and_names_nodes_that_are_old_or_stopped),
         MIXED(test_dry_run_reports_level_and_still_allows_rollback),
         MIXED(test_upgrade_makes_every_data_directory_reject_old_binary),
         MIXED(test_upgrade_right_after_node_freezes_changes_nothing),
         MIXED(test_upgrade_interrupted_while_preparing_reports_end_of_rollback),
         MIXED(test_upgrade_interrupted_while_raising_level_reports_end_of_rollback),
-        NEW(test_old_binary_on_empty_disk_is_rejected_as_peer),
+        MIXED(test_old_binary_on_empty_disk_is_rejected_as_peer),
         NEW(test_unknown_command_stops_metadata_replica_even_after_restart),
-        MIXED(test_metadata_log_is_trimmed_only_after_upgrade),
         NEW(test_node_behind_trimmed_log_recovers_from_snapshot),
         NEW(test_wiped_node_recovers_from_snapshot_of_trimmed_log),
     };

@@ -75,7 +75,6 @@ void fake_world_init(struct fake_world *w, unsigned nodes)
     w->env.random_state = 42;
     w->node_count = nodes;
     list_init(&w->forwards);
-    w->feature_level = FEATURE_BASE;
     for (unsigned i = 0; i < nodes; i++) {
         w->nodes[i] = (struct consensus){.world = w, .node_id = i + 1, .is_up = true};
         list_init(&w->nodes[i].rpc.observers);
@@ -574,11 +573,6 @@ bool consensus_disk_is_full(const struct consensus *c)
     return c->world->full_node == c->node_id;
 }
 
-void consensus_enable_quiescence(struct consensus *c)
-{
-    (void)c;
-}
-
 void consensus_evict_deleted_groups(struct consensus *c,
                                     bool (*is_deleted)(const void *data, uint64_t raft_group_id),
                                     const void *data)
@@ -594,7 +588,7 @@ void consensus_evict_deleted_groups(struct consensus *c,
 bool raft_group_trim_to_size(struct raft_group *g, uint64_t retained_bytes)
 {
     (void)retained_bytes;
-    assert_true(g->world->feature_level >= FEATURE_METADATA_TRIMMING);
+    (void)g;
     return false;
 }
 

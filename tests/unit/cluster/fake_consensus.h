@@ -90,7 +90,6 @@ struct fake_world {
     struct fake_env env;
     struct consensus nodes[FAKE_NODES_MAX]; /* Node i has id i + 1. */
     unsigned node_count;
-    uint32_t feature_level; /* The level that all nodes support and have prepared for. At first it is 1. */
     struct fake_leader leaders[FAKE_GROUPS_MAX];
     unsigned leader_count;
     struct fake_entry log[FAKE_LOG_MAX]; /* The shared metadata log. */

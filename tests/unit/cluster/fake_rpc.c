@@ -71,12 +71,13 @@ struct rpc_node_status rpc_peer_status(const struct rpc *rpc, uint32_t node_id)
 
 void rpc_set_feature_levels(struct rpc *rpc, struct feature_range levels)
 {
-    assert_int_equal(levels.min, node_of(rpc)->world->feature_level);
+    (void)rpc;
+    assert_int_equal(levels.min, FEATURE_LEVEL_MIN);
 }
 
 uint32_t rpc_peer_max_feature_level(const struct rpc *rpc, uint32_t node_id)
 {
-    return rpc_peer_is_up(rpc, node_id) ? node_of(rpc)->world->feature_level : 0;
+    return rpc_peer_is_up(rpc, node_id) ? FEATURE_LEVEL_MAX : 0;
 }
 
 /* ---- forwarding ---- */

@@ -97,7 +97,8 @@ void data_dir_save_addresses(struct data_dir *dir, struct data_dir_addresses_req
 
 uint32_t data_dir_feature_level(const struct data_dir *dir)
 {
-    return ((const struct consensus *)dir)->world->feature_level;
+    (void)dir;
+    return FEATURE_LEVEL_MIN;
 }
 
 /* The feature level never changes here. tests/unit/app/test_upgrade.c covers upgrades. */

@@ -116,7 +116,7 @@ void start_node_with(struct fixture *f, uint32_t id, const struct cluster_peer *
                                    .peer_address = "peer",
                                    .client_host = "host",
                                    .client_port = 9192,
-                                   .feature_levels = {FEATURE_BASE, f->world.feature_level}};
+                                   .feature_levels = {FEATURE_LEVEL_MIN, FEATURE_LEVEL_MAX}};
     const struct cluster_options options = {
         .env = &f->world.env.env,
         .rpc = &consensus->rpc,
@@ -173,11 +173,10 @@ bool all_ready(struct fixture *f)
     return true;
 }
 
-static int begin_at_level(void **state, uint32_t level)
+int fixture_begin(void **state)
 {
     struct fixture *f = memory_zalloc(sizeof *f);
     fake_world_init(&f->world, NODES);
-    f->world.feature_level = level;
     for (uint32_t id = 1; id <= NODES; id++) {
         start_node(f, id);
     }
@@ -187,40 +186,6 @@ static int begin_at_level(void **state, uint32_t level)
     fake_world_elect(&f->world, METADATA_GROUP_ID, 2);
     *state = f;
     return 0;
-}
-
-int fixture_begin(void **state)
-{
-    return begin_at_level(state, FEATURE_BASE);
-}
-
-static int open_at_level(void **state, uint32_t level)
-{
-    (void)begin_at_level(state, level);
-    struct fixture *f = *state;
-    RUN_UNTIL(f, all_ready(f));
-    fake_world_run(&f->world, 1000); /* The nodes register again at the new level. */
-    return 0;
-}
-
-int fixture_open_with_queues(void **state)
-{
-    return open_at_level(state, FEATURE_QUEUES);
-}
-
-int fixture_open_with_membership(void **state)
-{
-    return open_at_level(state, FEATURE_MEMBERSHIP);
-}
-
-int fixture_open_with_selectors(void **state)
-{
-    return open_at_level(state, FEATURE_JMS_SELECTORS);
-}
-
-int fixture_open_with_share_groups(void **state)
-{
-    return open_at_level(state, FEATURE_SHARE_GROUPS);
 }
 
 int fixture_open(void **state)

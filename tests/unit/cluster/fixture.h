@@ -68,10 +68,6 @@ bool all_ready(struct fixture *f);
  * waits until all are ready. */
 int fixture_open(void **state);
 int fixture_begin(void **state); /* Like fixture_open, but returns while the metadata is still empty. */
-int fixture_open_with_queues(void **state); /* Like fixture_open, but at FEATURE_QUEUES instead of level 1. */
-int fixture_open_with_membership(void **state);
-int fixture_open_with_share_groups(void **state);
-int fixture_open_with_selectors(void **state);
 int fixture_close(void **state);
 #define WITH_CLUSTER(test) cmocka_unit_test_setup_teardown(test, fixture_open, fixture_close)
 

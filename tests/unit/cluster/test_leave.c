@@ -5,9 +5,6 @@
 #include "tests/unit/cluster/fixture.h"
 #include <string.h>
 
-#define WITH_MEMBERSHIP(test)                                                                                \
-    cmocka_unit_test_setup_teardown(test, fixture_open_with_membership, fixture_close)
-
 enum { CONTROLLER = 2 };
 
 static struct operation operation;
@@ -89,12 +86,6 @@ static int retire_if_vacated(struct fixture *f, uint32_t node_id)
     command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_RETIRE_NODES;
     command.retire_nodes = &body;
     return commit(f, &command);
-}
-
-static void test_decommission_below_the_feature_level_advises_an_upgrade(void **state)
-{
-    assert_int_equal(decommission(*state, 3, DECOMMISSION_SHRINK), ERR_UNSUPPORTED);
-    assert_contains(operation.op.message, "flotilla cluster upgrade");
 }
 
 static void test_decommission_below_a_replication_factor_names_the_topic(void **state)
@@ -219,16 +210,15 @@ static void test_remove_dead_retires_only_a_node_that_is_down(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        WITH_CLUSTER(test_decommission_below_the_feature_level_advises_an_upgrade),
-        WITH_MEMBERSHIP(test_decommission_below_a_replication_factor_names_the_topic),
-        WITH_MEMBERSHIP(test_shrink_below_min_insync_replicas_is_rejected),
-        WITH_MEMBERSHIP(test_shrink_to_a_node_that_is_down_is_rejected),
-        WITH_MEMBERSHIP(test_shrink_beyond_the_capacity_is_rejected),
-        WITH_MEMBERSHIP(test_concurrent_decommissions_keep_the_last_node),
-        WITH_MEMBERSHIP(test_leaving_node_is_retired_once_it_holds_nothing),
-        WITH_MEMBERSHIP(test_cancelled_node_regains_its_vote),
-        WITH_MEMBERSHIP(test_departure_with_a_leaderless_partition_names_it),
-        WITH_MEMBERSHIP(test_remove_dead_retires_only_a_node_that_is_down),
+        WITH_CLUSTER(test_decommission_below_a_replication_factor_names_the_topic),
+        WITH_CLUSTER(test_shrink_below_min_insync_replicas_is_rejected),
+        WITH_CLUSTER(test_shrink_to_a_node_that_is_down_is_rejected),
+        WITH_CLUSTER(test_shrink_beyond_the_capacity_is_rejected),
+        WITH_CLUSTER(test_concurrent_decommissions_keep_the_last_node),
+        WITH_CLUSTER(test_leaving_node_is_retired_once_it_holds_nothing),
+        WITH_CLUSTER(test_cancelled_node_regains_its_vote),
+        WITH_CLUSTER(test_departure_with_a_leaderless_partition_names_it),
+        WITH_CLUSTER(test_remove_dead_retires_only_a_node_that_is_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -694,31 +694,28 @@ static void test_defaults_survive_snapshot_and_invalid_command(void **state)
     metadata_destroy(m);
 }
 
-static void test_every_command_has_a_supported_feature_level(void **state)
+/* The log of a cluster may begin at level 1, and so may the snapshot from which a node replays the rest. */
+static void test_log_and_snapshot_from_below_the_lowest_level_give_identical_metadata(void **state)
 {
     (void)state;
-    const ProtobufCMessageDescriptor *descriptor = &flotilla__metadata_command__descriptor;
-    for (unsigned i = 0; i < descriptor->n_fields; i++) {
-        Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
-        command.command_case = descriptor->fields[i].id;
-        assert_in_range(metadata_command_level(&command), FEATURE_BASE, FEATURE_LEVEL_MAX);
+    /* Version 1, next_group_id 1, no level, and node 1 with a highest level of 10 but no lowest one. */
+    static const unsigned char stored[] = {0x10, 1, 0x18, 1, 0x2a, 4, 0x08, 1, 0x78, 10};
+    struct metadata *m[] = {metadata_create(), metadata_create()};
+    struct bytes snapshots[2];
+    register_with_levels(m[0], 1, 10);
+    assert_int_equal(metadata_restore(m[1], stored, sizeof stored), 0);
+    for (unsigned i = 0; i < 2; i++) {
+        assert_int_equal(metadata_feature_level(m[i]), FEATURE_LEVEL_MIN);
+        assert_int_equal(raise_level(m[i], FEATURE_LEVEL_MIN), 0);
+        assert_int_equal(metadata_version(m[i]), 2);
+        bytes_init(&snapshots[i]);
+        metadata_snapshot(m[i], &snapshots[i]);
+        metadata_destroy(m[i]);
     }
-}
-
-static void test_snapshot_omits_newer_fields_at_feature_level_1(void **state)
-{
-    (void)state;
-    /* The snapshot has version 1, next_group_id 1, and one node with only an id. */
-    static const unsigned char expected[] = {0x10, 1, 0x18, 1, 0x2a, 2, 0x08, 1};
-    struct metadata *m = metadata_create();
-    struct bytes snapshot;
-    bytes_init(&snapshot);
-    register_with_levels(m, 1, 2);
-    metadata_snapshot(m, &snapshot);
-    assert_int_equal(snapshot.size, sizeof expected);
-    assert_memory_equal(snapshot.data, expected, sizeof expected);
-    bytes_close(&snapshot);
-    metadata_destroy(m);
+    assert_int_equal(snapshots[0].size, snapshots[1].size);
+    assert_memory_equal(snapshots[0].data, snapshots[1].data, snapshots[0].size);
+    bytes_close(&snapshots[0]);
+    bytes_close(&snapshots[1]);
 }
 
 static void test_feature_level_only_rises_and_survives_a_snapshot(void **state)
@@ -728,17 +725,14 @@ static void test_feature_level_only_rises_and_survives_a_snapshot(void **state)
     struct bytes snapshot;
     bytes_init(&snapshot);
     assert_int_equal(raise_level(m, FEATURE_LEVEL_MAX + 1), ERR_UNSUPPORTED_VERSION);
-    assert_int_equal(raise_level(m, FEATURE_LEVEL_MAX), 0);
-    assert_int_equal(raise_level(m, FEATURE_BASE), 0);
-    register_with_levels(m, 2, 7);
+    metadata_set_max_feature_level(m, FEATURE_LEVEL_MAX + 1);
+    assert_int_equal(raise_level(m, FEATURE_LEVEL_MAX + 1), 0);
+    assert_int_equal(raise_level(m, FEATURE_LEVEL_MIN), 0);
     metadata_snapshot(m, &snapshot);
-    assert_int_equal(metadata_restore(restored, snapshot.data, snapshot.size), 0);
-    assert_int_equal(metadata_feature_level(restored), FEATURE_LEVEL_MAX);
-    assert_int_equal(metadata_node(restored, 1)->feature_levels.min, 2);
-    assert_int_equal(metadata_node(restored, 1)->feature_levels.max, 7);
-    /* Append a second feature_level field, which overrides the first. */
-    bytes_append(&snapshot, (unsigned char[]){0x48, FEATURE_LEVEL_MAX + 1}, 2);
     assert_int_equal(metadata_restore(restored, snapshot.data, snapshot.size), ERR_UNSUPPORTED_VERSION);
+    metadata_set_max_feature_level(restored, FEATURE_LEVEL_MAX + 1);
+    assert_int_equal(metadata_restore(restored, snapshot.data, snapshot.size), 0);
+    assert_int_equal(metadata_feature_level(restored), FEATURE_LEVEL_MAX + 1);
     bytes_close(&snapshot);
     metadata_destroy(restored);
     metadata_destroy(m);
@@ -760,9 +754,8 @@ int main(void)
         cmocka_unit_test(test_recreated_topic_inherits_producer_ids_allocated_before_deletion),
         cmocka_unit_test(test_metadata_restored_from_snapshot_applies_commands_identically),
         cmocka_unit_test(test_corrupt_snapshot_or_command_is_rejected),
-        cmocka_unit_test(test_every_command_has_a_supported_feature_level),
         cmocka_unit_test(test_defaults_survive_snapshot_and_invalid_command),
-        cmocka_unit_test(test_snapshot_omits_newer_fields_at_feature_level_1),
+        cmocka_unit_test(test_log_and_snapshot_from_below_the_lowest_level_give_identical_metadata),
         cmocka_unit_test(test_feature_level_only_rises_and_survives_a_snapshot),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -17,20 +17,9 @@ static int apply(struct metadata *m, const Flotilla__MetadataCommand *command)
     return status;
 }
 
-static void raise_level(struct metadata *m, uint32_t level)
-{
-    Flotilla__RaiseFeatureLevel body = FLOTILLA__RAISE_FEATURE_LEVEL__INIT;
-    Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
-    body.level = level;
-    command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_RAISE_FEATURE_LEVEL;
-    command.raise_feature_level = &body;
-    assert_int_equal(apply(m, &command), 0);
-}
-
 static int set_up(void **state)
 {
     *state = metadata_create();
-    raise_level(*state, FEATURE_ACCESS_CONTROL);
     return 0;
 }
 
@@ -174,8 +163,6 @@ static void test_key_changes_are_checked_and_may_be_repeated(void **state)
     struct metadata *m = *state;
     seed(m, "a", 1);
     seed(m, "b", 1);
-    assert_int_equal(alter_key(m, "a", 0, SECRET), ERR_UNSUPPORTED);
-    raise_level(m, FEATURE_SQS);
     assert_int_equal(alter_key(m, "c", 0, SECRET), ERR_NOT_FOUND);
     assert_int_equal(alter_key(m, "a", 0, SECRET "a"), ERR_INVALID_CREDENTIAL);
     for (unsigned i = 0; i < 2 * USER_KEYS_MAX; i++)
@@ -189,7 +176,6 @@ static void test_key_changes_are_checked_and_may_be_repeated(void **state)
 static void test_keys_survive_snapshots_and_passwords_but_not_their_user(void **state)
 {
     struct metadata *m = *state;
-    raise_level(m, FEATURE_SQS);
     seed(m, "a", 1);
     for (unsigned i = 0; i < 3; i++)
         assert_int_equal(alter_key(m, "a", i, SECRET), 0);
@@ -346,7 +332,6 @@ static void test_full_tables_reject_additions_and_fit_in_snapshot(void **state)
         assert_int_equal(create_acl(m, 0, numbered(name, ACL_WIDTH, i), NULL),
                          i < ACLS_MAX ? 0 : ERR_TOO_LARGE);
     assert_int_equal(create_acl(m, 0, numbered(name, ACL_WIDTH, 0), NULL), 0);
-    raise_level(m, FEATURE_SQS);
     for (unsigned i = 0; i <= ACCESS_KEYS_MAX; i++)
         assert_int_equal(alter_key(m, numbered(name, USER_NAME_MAX, i % USERS_MAX), i, SECRET),
                          i < ACCESS_KEYS_MAX ? 0 : ERR_TOO_LARGE);
@@ -374,7 +359,7 @@ static void test_acls_with_long_names_are_limited_by_size(void **state)
     assert_int_equal(count, ACLS_BYTES_MAX / (ACL_NAME_MAX + strlen("User:a*")));
 }
 
-static void test_level_2_has_neither_tls_listeners_nor_access_snapshot(void **state)
+static void test_tls_listener_survives_a_snapshot(void **state)
 {
     (void)state;
     struct metadata *m = metadata_create();
@@ -389,37 +374,10 @@ static void test_level_2_has_neither_tls_listeners_nor_access_snapshot(void **st
     body.node = &node;
     command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_REGISTER_NODE;
     command.register_node = &body;
-    raise_level(m, 2);
-    assert_int_equal(apply(m, &command), ERR_INVALID_ARGUMENT);
-
-    struct bytes packed;
-    bytes_init(&packed);
-    metadata_snapshot(m, &packed);
-    Flotilla__MetadataSnapshot *snapshot =
-        flotilla__metadata_snapshot__unpack(NULL, packed.size, packed.data);
-    assert_null(snapshot->access);
-    flotilla__metadata_snapshot__free_unpacked(snapshot, NULL);
-    bytes_close(&packed);
-
-    raise_level(m, FEATURE_TLS_LISTENERS);
     assert_int_equal(apply(m, &command), 0);
     restore(m);
     assert_int_equal(metadata_node(m, 1)->listeners[0].security, LISTENER_TLS);
     metadata_destroy(m);
-}
-
-/* Binaries of level 3 reject such a rule, so accepting it would make the metadata of the nodes differ. */
-static void test_rule_for_a_queue_is_rejected_below_level_4(void **state)
-{
-    Flotilla__AclRecord record =
-        acl_encode(&(struct acl){ACL_QUEUE, ACL_LITERAL, "q", "User:a", "*", ACL_READ, ACL_ALLOW});
-    Flotilla__AclRecord *list = &record;
-    Flotilla__AclList body = FLOTILLA__ACL_LIST__INIT;
-    body.rules = &list;
-    body.n_rules = 1;
-    assert_int_equal(change(*state, 0, FLOTILLA__CHANGE_ACCESS__CHANGE_CREATE_ACLS, &body), ERR_UNSUPPORTED);
-    raise_level(*state, FEATURE_QUEUES);
-    assert_int_equal(change(*state, 0, FLOTILLA__CHANGE_ACCESS__CHANGE_CREATE_ACLS, &body), 0);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
@@ -435,9 +393,8 @@ int main(void)
         TEST(test_invalid_command_changes_nothing),
         TEST(test_quotas_apply_in_kafkas_order_of_precedence),
         TEST(test_full_tables_reject_additions_and_fit_in_snapshot),
-        TEST(test_rule_for_a_queue_is_rejected_below_level_4),
         TEST(test_acls_with_long_names_are_limited_by_size),
-        cmocka_unit_test(test_level_2_has_neither_tls_listeners_nor_access_snapshot),
+        cmocka_unit_test(test_tls_listener_survives_a_snapshot),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -34,13 +34,8 @@ static int apply(const Flotilla__MetadataCommand *command)
 static int set_up(void **state)
 {
     (void)state;
-    Flotilla__RaiseFeatureLevel body = FLOTILLA__RAISE_FEATURE_LEVEL__INIT;
-    Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
-    body.level = FEATURE_SCHEMAS;
-    command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_RAISE_FEATURE_LEVEL;
-    command.raise_feature_level = &body;
     m = metadata_create();
-    return apply(&command);
+    return 0;
 }
 
 static int tear_down(void **state)
@@ -232,8 +227,6 @@ static void test_invalid_changes_are_rejected(void **state)
     EXPECT(ERR_INVALID_ARGUMENT, REGISTER, "a\n", TEXT("x"));
     EXPECT(ERR_INVALID_ARGUMENT, REGISTER, "a", TEXT("x"), .schema.type = SCHEMA_TYPES);
     EXPECT(ERR_INVALID_ARGUMENT, SET_MODE, "a", .setting = SCHEMA_MODES);
-    assert_int_equal(metadata_restore(m, NULL, 0), 0); /* Returns to feature level 1. */
-    EXPECT(ERR_UNSUPPORTED, REGISTER, "a", TEXT("x"));
 }
 
 static void test_full_registry_accepts_schemas_after_deletion(void **state)

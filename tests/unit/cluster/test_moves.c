@@ -76,9 +76,6 @@ static void report(struct metadata *m, uint64_t term, uint64_t index, struct nod
 static int set_up(void **state)
 {
     struct metadata *m = *state = metadata_create();
-    Flotilla__RaiseFeatureLevel raise = FLOTILLA__RAISE_FEATURE_LEVEL__INIT;
-    raise.level = FEATURE_MEMBERSHIP;
-    assert_int_equal(APPLY(m, RAISE_FEATURE_LEVEL, raise_feature_level, &raise), 0);
     for (uint32_t id = 1; id <= NODES; id++)
         assert_int_equal(add_node(m, id), 0);
     Flotilla__PartitionRecord partition = FLOTILLA__PARTITION_RECORD__INIT;

@@ -16,7 +16,7 @@ static struct operation o;
 
 static int set_up(void **state)
 {
-    fixture_open_with_queues(state);
+    fixture_open(state);
     f = *state;
     return 0;
 }
@@ -200,15 +200,6 @@ static void test_close_completes_every_pending_operation(void **state)
         assert_int_equal(ops[i].op.status, ERR_SHUTTING_DOWN);
 }
 
-static void test_change_below_the_level_asks_for_an_upgrade(void **state)
-{
-    f = *state;
-    assert_int_equal(create("q", NULL, 0), ERR_UNSUPPORTED);
-    assert_non_null(strstr(o.op.message, "flotilla cluster upgrade"));
-    cluster_catch_up(cluster_of(f, 1), &o.op, on_done);
-    assert_int_equal(await_operation(f, &o), 0);
-}
-
 /* ---- transient queues ---- */
 
 static void test_transient_queues_end_with_their_session_or_process(void **state)
@@ -341,15 +332,6 @@ static void test_definitions_beyond_the_size_limits_are_rejected(void **state)
     assert_int_equal(count - 1, DEFINITIONS_BYTES_MAX / sizeof large);
 }
 
-static void test_webhook_setting_is_rejected_below_its_feature_level(void **state)
-{
-    (void)state;
-    assert_int_equal(create("q", SETTINGS({"webhook-url", "http://a"})), ERR_INVALID_CONFIG);
-    assert_int_equal(create("q", NULL, 0), 0);
-    cluster_alter_queue(cluster_of(f, 1), &o.op, o.op.queue_id, SETTINGS({"webhook-url", NULL}), on_done);
-    assert_int_equal(await_operation(f, &o), ERR_INVALID_CONFIG);
-}
-
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, fixture_close)
@@ -362,14 +344,11 @@ int main(void)
         TEST(test_change_waits_for_a_slow_node_but_not_for_a_frozen_one),
         TEST(test_operations_without_a_controller_fail),
         TEST(test_close_completes_every_pending_operation),
-        WITH_CLUSTER(test_change_below_the_level_asks_for_an_upgrade),
         TEST(test_transient_queues_end_with_their_session_or_process),
         TEST(test_snapshot_restores_every_kind_of_definition),
-        cmocka_unit_test_setup_teardown(test_snapshot_restores_group_settings, fixture_open_with_share_groups,
-                                        fixture_close),
+        cmocka_unit_test_setup_teardown(test_snapshot_restores_group_settings, fixture_open, fixture_close),
         TEST(test_bindings_beyond_the_limit_are_rejected),
         TEST(test_definitions_beyond_the_size_limits_are_rejected),
-        TEST(test_webhook_setting_is_rejected_below_its_feature_level),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

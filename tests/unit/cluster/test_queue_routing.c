@@ -17,7 +17,7 @@ static struct operation o;
 
 static int set_up(void **state)
 {
-    fixture_open_with_queues(state);
+    fixture_open(state);
     f = *state;
     return 0;
 }
@@ -261,14 +261,6 @@ static void test_auto_delete_exchanges_end_with_their_last_binding(void **state)
     assert_int_equal(metadata_definition_counts(metadata()).bytes, 0);
 }
 
-static void test_selectors_need_their_feature_level(void **state)
-{
-    (void)state;
-    const struct exchange_meta e = {"/", "jms", .type = EXCHANGE_JMS_TOPIC};
-    cluster_create_exchange(cluster_of(f, 1), &o.op, &e, on_done);
-    assert_int_equal(await_operation(f, &o), ERR_INVALID_ARGUMENT);
-}
-
 static void test_selectors_route_behind_another_exchange(void **state)
 {
     f = *state;
@@ -298,9 +290,8 @@ int main(void)
         TEST(test_binding_arguments_in_another_order_are_the_same_binding),
         TEST(test_cycles_and_alternates_are_followed_once),
         TEST(test_auto_delete_exchanges_end_with_their_last_binding),
-        TEST(test_selectors_need_their_feature_level),
-        cmocka_unit_test_setup_teardown(test_selectors_route_behind_another_exchange,
-                                        fixture_open_with_selectors, fixture_close),
+        cmocka_unit_test_setup_teardown(test_selectors_route_behind_another_exchange, fixture_open,
+                                        fixture_close),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

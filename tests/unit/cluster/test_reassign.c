@@ -194,17 +194,6 @@ static void test_move_to_unusable_nodes_is_rejected(void **state)
     assert_null(partition(f, 0)->move);
 }
 
-static void test_operations_below_level_ask_for_upgrade(void **state)
-{
-    struct fixture *f = *state;
-    assert_int_equal(create_assigned(f, &NODES_OF(1), 1), ERR_UNSUPPORTED);
-    assert_int_equal(create_on(f, 1, "t", 1, 1), 0);
-    assert_int_equal(set_factor(f, 3), ERR_UNSUPPORTED);
-    assert_int_equal(
-        submit(f, (struct partition_changes){&(struct partition_change){.partition = 0}, 1, false}),
-        ERR_UNSUPPORTED);
-}
-
 static enum move_problem problem_after(struct fixture *f, struct tracked_move move, uint64_t stalled_ms)
 {
     const struct cluster *c = cluster_of(f, 1);
@@ -386,8 +375,6 @@ static void test_assignment_is_validated_and_pinned(void **state)
     assert_true(partition(f, 0)->is_pinned && partition(f, 1)->is_pinned);
 }
 
-#define AT_LEVEL_7(test) cmocka_unit_test_setup_teardown(test, fixture_open_with_membership, fixture_close)
-
 /* All partition replicas of node 3 are behind, and the reason for its unreadiness counts them. */
 static void test_added_replica_affects_readiness_only_once_it_votes(void **state)
 {
@@ -409,25 +396,24 @@ static void test_added_replica_affects_readiness_only_once_it_votes(void **state
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        AT_LEVEL_7(test_move_with_lost_response_sets_target_and_pin_once),
-        AT_LEVEL_7(test_change_of_one_partition_does_not_revisit_the_others),
-        AT_LEVEL_7(test_cancel_after_two_moves_restores_first_target_and_pin),
-        AT_LEVEL_7(test_cancel_with_leaving_origin_keeps_added_replica),
-        AT_LEVEL_7(test_batch_with_invalid_changes_applies_valid_ones),
-        AT_LEVEL_7(test_move_to_unusable_nodes_is_rejected),
-        WITH_CLUSTER(test_operations_below_level_ask_for_upgrade),
-        AT_LEVEL_7(test_move_without_progress_reports_its_cause),
-        AT_LEVEL_7(test_higher_factor_keeps_replicas_and_evens_out_nodes),
-        AT_LEVEL_7(test_lower_factor_drops_dead_node_and_keeps_leader),
-        AT_LEVEL_7(test_lower_factor_during_move_keeps_leader_instead_of_new_node),
-        AT_LEVEL_7(test_lower_factor_during_move_does_not_return_to_leaving_node),
-        AT_LEVEL_7(test_retired_replica_may_stay_but_is_dropped_first),
-        AT_LEVEL_7(test_factor_below_min_insync_replicas_is_rejected),
-        AT_LEVEL_7(test_own_factor_follows_moves_that_change_the_size),
-        AT_LEVEL_7(test_shrink_keeps_own_factor_apart_from_that_of_topic),
-        AT_LEVEL_7(test_new_topic_avoids_leaving_node_and_records_wanted_factor),
-        AT_LEVEL_7(test_assignment_is_validated_and_pinned),
-        AT_LEVEL_7(test_added_replica_affects_readiness_only_once_it_votes),
+        WITH_CLUSTER(test_move_with_lost_response_sets_target_and_pin_once),
+        WITH_CLUSTER(test_change_of_one_partition_does_not_revisit_the_others),
+        WITH_CLUSTER(test_cancel_after_two_moves_restores_first_target_and_pin),
+        WITH_CLUSTER(test_cancel_with_leaving_origin_keeps_added_replica),
+        WITH_CLUSTER(test_batch_with_invalid_changes_applies_valid_ones),
+        WITH_CLUSTER(test_move_to_unusable_nodes_is_rejected),
+        WITH_CLUSTER(test_move_without_progress_reports_its_cause),
+        WITH_CLUSTER(test_higher_factor_keeps_replicas_and_evens_out_nodes),
+        WITH_CLUSTER(test_lower_factor_drops_dead_node_and_keeps_leader),
+        WITH_CLUSTER(test_lower_factor_during_move_keeps_leader_instead_of_new_node),
+        WITH_CLUSTER(test_lower_factor_during_move_does_not_return_to_leaving_node),
+        WITH_CLUSTER(test_retired_replica_may_stay_but_is_dropped_first),
+        WITH_CLUSTER(test_factor_below_min_insync_replicas_is_rejected),
+        WITH_CLUSTER(test_own_factor_follows_moves_that_change_the_size),
+        WITH_CLUSTER(test_shrink_keeps_own_factor_apart_from_that_of_topic),
+        WITH_CLUSTER(test_new_topic_avoids_leaving_node_and_records_wanted_factor),
+        WITH_CLUSTER(test_assignment_is_validated_and_pinned),
+        WITH_CLUSTER(test_added_replica_affects_readiness_only_once_it_votes),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

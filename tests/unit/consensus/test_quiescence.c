@@ -54,11 +54,9 @@ static void start_cluster(unsigned nodes, unsigned groups)
     other_follower = (leader + 2) % nodes;
 }
 
-/* The other nodes, and restarted ones, learn the feature level from node heartbeats. */
 static void start_quiescent_cluster(unsigned nodes, unsigned groups)
 {
     start_cluster(nodes, groups);
-    consensus_enable_quiescence(cluster->nodes[leader].consensus);
     await_quiescence();
 }
 
@@ -122,15 +120,6 @@ static void test_idle_cluster_with_more_groups_sends_no_more_messages(void **sta
     assert_in_range(idle_messages(1), node_heartbeats - links, node_heartbeats + links);
     simulated_close(&simulated);
     assert_in_range(idle_messages(300), node_heartbeats - links, node_heartbeats + links);
-}
-
-static void test_idle_group_below_feature_level_stays_awake(void **state)
-{
-    (void)state;
-    start_cluster(NODES, 1);
-    run_ms(PATIENCE_MS);
-    assert_int_equal(SUM(quiescences), 0);
-    assert_false(presence_is_present(cluster->nodes[leader].consensus, follower + 1));
 }
 
 static void test_single_replica_becomes_quiescent_and_accepts_proposals(void **state)
@@ -254,7 +243,6 @@ static void test_leader_restart_within_timeout_wakes_followers(void **state)
     (void)state;
     simulated_kill(&simulated, leader);
     simulated_start(&simulated, leader);
-    consensus_enable_quiescence(cluster->nodes[leader].consensus);
     run_ms(TIMEOUT_MS - HEARTBEAT_MS - 1);
     assert_false(raft_group_is_quiescent(replica(follower)));
     assert_true(simulated_run_until(&simulated, FAILOVER_MS, simulated_has_leader, &simulated));
@@ -455,7 +443,6 @@ int main(void)
 #define TEST_OWN_CLUSTER(name) cmocka_unit_test_setup_teardown(name, set_up_nothing, simulated_tear_down)
     const struct CMUnitTest tests[] = {
         TEST_OWN_CLUSTER(test_idle_cluster_with_more_groups_sends_no_more_messages),
-        TEST_OWN_CLUSTER(test_idle_group_below_feature_level_stays_awake),
         TEST_OWN_CLUSTER(test_single_replica_becomes_quiescent_and_accepts_proposals),
         TEST(test_quiescent_followers_stay_in_sync_and_readable),
         TEST(test_proposal_to_quiescent_group_commits_without_waiting_for_tick),

@@ -382,12 +382,6 @@ int64_t metadata_recovered_producer_id(const struct metadata *m)
     return 0;
 }
 
-uint32_t metadata_feature_level(const struct metadata *m)
-{
-    uint32_t level = ((const struct fixture *)m)->cluster.feature_level;
-    return level != 0 ? level : FEATURE_LEVEL_MAX;
-}
-
 int64_t cluster_time_ms(const struct cluster *c)
 {
     return ((const struct fixture *)c)->env.wall_ms;

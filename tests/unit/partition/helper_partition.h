@@ -15,7 +15,6 @@ struct fake_cluster {
     unsigned failed;
     uint64_t erased_group_id; /* The Raft group id that was last removed from the journal. */
     bool clock_untrusted;
-    uint32_t feature_level; /* 0 selects FEATURE_LEVEL_MAX. */
 };
 
 /* One node with one partition, "orders/3". The node is the leader unless the test changes that. */

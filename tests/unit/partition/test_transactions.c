@@ -256,15 +256,6 @@ static void test_confirmed_epoch_without_previous_marker_is_retriable(void **sta
     assert_int_equal(write_batch(f, spec_of(PRODUCER, 1, 0)), 0);
 }
 
-/* Only a cluster at level 5 has a coordinator, so its confirmation is enough. */
-static void test_batch_on_node_with_stale_feature_level_is_verified(void **state)
-{
-    struct fixture *f = *state;
-    f->cluster.feature_level = FEATURE_TRANSACTIONS - 1;
-    assert_int_equal(write_batch(f, spec_of(PRODUCER, 0, 0)), 0);
-    assert_int_equal(coordinator.asked, 1);
-}
-
 static void test_batch_on_stopping_node_gets_retriable_error(void **state)
 {
     struct fixture *f = *state;
@@ -566,7 +557,6 @@ int main(void)
         TEST(test_retry_of_stored_batch_is_a_duplicate_after_its_marker),
         TEST(test_batches_outside_the_open_transaction_are_rejected),
         TEST(test_confirmed_epoch_without_previous_marker_is_retriable),
-        TEST(test_batch_on_node_with_stale_feature_level_is_verified),
         TEST(test_batch_on_stopping_node_gets_retriable_error),
         TEST(test_transactional_batch_without_acks_all_is_rejected),
         TEST(test_rejected_claim_of_another_id_does_not_fail_the_producer),

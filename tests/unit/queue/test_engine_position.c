@@ -22,18 +22,6 @@ static void assert_position(struct rig *r, int64_t ack_floor, int64_t next_offse
     assert_int_equal(stats->end_offset, end_offset);
 }
 
-static void raise_level(struct rig *r)
-{
-    Flotilla__RaiseFeatureLevel raise = FLOTILLA__RAISE_FEATURE_LEVEL__INIT;
-    Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
-    uint8_t packed[16];
-    raise.level = FEATURE_QUEUE_POSITIONS;
-    command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_RAISE_FEATURE_LEVEL;
-    command.raise_feature_level = &raise;
-    assert_int_equal(metadata_apply(r->metadata, packed, flotilla__metadata_command__pack(&command, packed)),
-                     0);
-}
-
 static void test_start_offset_is_limited_to_the_log(void **state)
 {
     static const struct {
@@ -121,15 +109,13 @@ static void test_seek_is_rejected_with_a_consumer_a_lease_or_a_move(void **state
     rig_stop(r);
 }
 
-static void test_deliveries_are_counted_from_their_level_on_and_survive_an_election(void **state)
+static void test_deliveries_are_counted_and_survive_an_election(void **state)
 {
     struct rig *r = rig_start("");
     (void)state;
     rig_publish(r, 10, MESSAGE(0));
     rig_consume(r, 1, 1);
     assert_received(r, 1, "0");
-    assert_int_equal(rig_describe(r)->delivered, 0);
-    raise_level(r);
     rig_settle(r, 1, OUTCOME_RELEASE, 0, 1, 1);
     rig_credit(r, 1, 5);
     assert_received(r, 1, "0#2 1-4");
@@ -139,7 +125,7 @@ static void test_deliveries_are_counted_from_their_level_on_and_survive_an_elect
     assert_position(r, 1, 5, 10);
     rig_restart_from_snapshot(r, 1);
     rig_elect(r, 1);
-    assert_int_equal(rig_describe(r)->delivered, 4);
+    assert_int_equal(rig_describe(r)->delivered, 5);
     rig_stop(r);
 }
 
@@ -183,7 +169,7 @@ int main(void)
         cmocka_unit_test(test_start_time_is_found_after_an_election_and_an_error),
         cmocka_unit_test(test_seek_backward_delivers_settled_open_and_delayed_messages_as_new),
         cmocka_unit_test(test_seek_is_rejected_with_a_consumer_a_lease_or_a_move),
-        cmocka_unit_test(test_deliveries_are_counted_from_their_level_on_and_survive_an_election),
+        cmocka_unit_test(test_deliveries_are_counted_and_survive_an_election),
         cmocka_unit_test(test_max_in_flight_limits_all_holders_across_an_election),
         cmocka_unit_test(test_dead_letter_on_failed_drops_expired_and_excess_messages),
     };

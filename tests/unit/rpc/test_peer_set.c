@@ -1,8 +1,6 @@
 /* Tests how the set of peers changes: addresses, guests, retired nodes and duplicate ids. */
 #include "tests/unit/rpc/helper_nodes.h"
 
-static const struct feature_range membership = {FEATURE_MEMBERSHIP, FEATURE_LEVEL_MAX};
-
 /* The events of one process. */
 struct events {
     struct rpc_observer observer;
@@ -49,13 +47,13 @@ static int set_up(void **state)
     nodes_set_up(state);
     struct nodes *s = *state;
     for (uint32_t id = 1; id <= NODES; id++) {
-        rpc_set_feature_levels(s->node[id].rpc, membership);
+        rpc_set_generation(s->node[id].rpc, (struct generation){.lineage = id, .count = 1});
         rpc_set_peer(s->node[id].rpc, id, sim_host_name(s->node[id].host), PORT, 0);
     }
     return 0;
 }
 
-/* Starts a process on the spare host. It has not prepared for any feature level, as with an empty disk. */
+/* Starts a process on the spare host. It has no generation, as with an empty disk. */
 static struct rpc *start_on_spare(struct nodes *s, uint32_t id, uint64_t version, struct events *e)
 {
     node_start(s, &s->node[0], id, "test");
@@ -95,18 +93,6 @@ static void test_moved_node_raises_its_version_if_it_has_lost_the_counter(void *
     assert_int_equal(other.version, 6);
 }
 
-static void test_announced_address_is_ignored_below_the_feature_level(void **state)
-{
-    struct nodes *s = *state;
-    struct events moved;
-    rpc_set_feature_levels(s->node[2].rpc, (struct feature_range){FEATURE_LEVEL_MIN, FEATURE_LEVEL_MAX});
-    sim_host_kill(s->node[1].host);
-    start_on_spare(s, 1, 1, &moved);
-    run_ms(s, 5000);
-    assert_false(rpc_peer_is_up(s->node[2].rpc, 1));
-    assert_true(rpc_peer_is_up(s->node[3].rpc, 1));
-}
-
 static void test_copy_of_running_node_is_expelled_despite_higher_version(void **state)
 {
     struct nodes *s = *state;
@@ -129,7 +115,6 @@ static void test_restarted_peer_keeps_known_address_while_a_copy_runs(void **sta
     struct events copy;
     start_on_spare(s, 1, 1, &copy);
     node_restart(s, &s->node[2]);
-    rpc_set_feature_levels(s->node[2].rpc, membership);
     run_ms(s, 5000);
     assert_int_equal(rpc_peer_session(s->node[2].rpc, 1), rpc_session(s->node[1].rpc));
 }
@@ -184,7 +169,6 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_moved_node_is_reached_at_the_address_in_its_handshake),
         TEST(test_moved_node_raises_its_version_if_it_has_lost_the_counter),
-        TEST(test_announced_address_is_ignored_below_the_feature_level),
         TEST(test_copy_of_running_node_is_expelled_despite_higher_version),
         TEST(test_restarted_peer_keeps_known_address_while_a_copy_runs),
         TEST(test_unknown_node_is_a_guest_until_it_stays_away),

@@ -159,10 +159,13 @@ static struct tls_context *context_with(struct nodes *s, const struct certificat
     return context;
 }
 
-static struct slice hello_to_node_1(const char *cluster_id, uint32_t node_id, uint64_t session)
+static struct slice hello_in_protocol(uint32_t version, const char *cluster_id, uint32_t node_id,
+                                      uint64_t session)
 {
     Flotilla__PeerHello hello = FLOTILLA__PEER_HELLO__INIT;
-    hello.min_version = hello.max_version = FRAME_PROTOCOL_MAX;
+    hello.min_version = hello.max_version = version;
+    hello.min_feature_level = FEATURE_LEVEL_MIN;
+    hello.max_feature_level = FEATURE_LEVEL_MAX;
     hello.cluster_id = (char *)(uintptr_t)cluster_id;
     hello.node_id = node_id;
     hello.to_node_id = 1;
@@ -172,6 +175,11 @@ static struct slice hello_to_node_1(const char *cluster_id, uint32_t node_id, ui
     frame_head_encode(frame.data, FRAME_PEER_HELLO, 0, 1, size, 0);
     flotilla__peer_hello__pack(&hello, frame.data + FRAME_HEAD_SIZE);
     return frame;
+}
+
+static struct slice hello_to_node_1(const char *cluster_id, uint32_t node_id, uint64_t session)
+{
+    return hello_in_protocol(PEER_PROTOCOL_VERSION, cluster_id, node_id, session);
 }
 
 /* Returns a HELLO that node 1 could not tell from that of node 3. */
@@ -356,6 +364,20 @@ static void test_rejected_hello_reveals_nothing_in_open_cluster(void **state)
     assert_int_equal(s->node[3].downs[1], 0);
 }
 
+static void test_peer_with_another_protocol_version_is_rejected(void **state)
+{
+    struct nodes *s = *state;
+    const struct attacker *a =
+        attack(s, NULL, hello_in_protocol(PEER_PROTOCOL_VERSION + 1, "test", 3, rpc_session(s->node[3].rpc)));
+    assert_true(a->received_size > FRAME_HEAD_SIZE);
+    Flotilla__PeerHelloResponse *r = flotilla__peer_hello_response__unpack(
+        NULL, a->received_size - FRAME_HEAD_SIZE, a->received + FRAME_HEAD_SIZE);
+    assert_int_equal(r->error, ERR_UNSUPPORTED_VERSION);
+    assert_non_null(strstr(r->message, "node 3 uses peer protocol"));
+    assert_int_equal(count_log_lines(s, r->message), 1);
+    flotilla__peer_hello_response__free_unpacked(r, NULL);
+}
+
 static void test_second_hello_closes_connection_after_rejection(void **state)
 {
     struct nodes *s = *state;
@@ -524,6 +546,7 @@ int main(void)
         TEST(test_node_is_isolated_without_the_secret),
         TEST(test_plain_text_does_not_replace_tls_connection),
         TEST(test_rejected_hello_reveals_nothing_in_open_cluster),
+        TEST(test_peer_with_another_protocol_version_is_rejected),
         TEST(test_second_hello_closes_connection_after_rejection),
         TEST(test_other_hosts_neither_evict_peer_handshake_nor_flood_log),
         TEST(test_links_stay_available_while_secret_is_rotated),

@@ -1,6 +1,5 @@
 /* Tests the contracts of topics through the service layer, on simulated nodes. */
 #include "node/app/node_internal.h"
-#include "node/base/feature_level.h"
 #include "node/partition/internal.h"
 #include "node/service/admin/admin.h"
 #include "node/service/data/produce.h"
@@ -382,19 +381,6 @@ static void test_invalid_settings_are_rejected(void **state)
     assert_int_equal(try_set("key.schema.subject", "a\nb"), ERR_INVALID_CONFIG);
 }
 
-static void lower_level(struct node_config *config)
-{
-    config->max_feature_level = FEATURE_SCHEMAS - 1;
-}
-
-static void test_settings_need_the_feature_level(void **state)
-{
-    open_cluster(state, 1, lower_level);
-    set("dedup.window.ms", "1");
-    assert_int_equal(try_set("value.schema.validation", "none"), ERR_INVALID_CONFIG);
-    assert_int_equal(try_set("key.schema.subject", "a"), ERR_INVALID_CONFIG);
-}
-
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_teardown(name, local_nodes_tear_down)
@@ -411,7 +397,6 @@ int main(void)
         TEST(test_batches_of_one_topic_leave_a_worker_for_others),
         TEST(test_messages_of_one_owner_leave_a_worker_for_others),
         TEST(test_invalid_settings_are_rejected),
-        TEST(test_settings_need_the_feature_level),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

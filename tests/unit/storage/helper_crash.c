@@ -1,6 +1,5 @@
 /* Implements the crash test harness. */
 #include "tests/unit/storage/helper_crash.h"
-#include "node/base/feature_level.h"
 #include "node/base/memory.h"
 #include "proto/batch.h"
 #include <inttypes.h>
@@ -115,23 +114,12 @@ void crash_open_log(struct crash_test *t)
     assert_int_equal(t->open_status, 0);
 }
 
-static void on_level_raised(struct data_dir_level_req *req, int status)
-{
-    (void)req;
-    assert_int_equal(status, 0);
-}
-
 static void open_data_dir(struct crash_test *t)
 {
-    struct data_dir_level_req req = {.level = FEATURE_WAL};
     char message[256];
 
     assert_int_equal(
         data_dir_open(t->process.env, "/data", 1, "c", &t->process.data_dir, message, sizeof(message)), 0);
-    if (data_dir_feature_level(t->process.data_dir) == FEATURE_WAL)
-        return;
-    data_dir_raise_feature_level(t->process.data_dir, &req, on_level_raised);
-    sim_run_for(t->sim, 1000 * MS);
 }
 
 static void open_wal(struct crash_test *t)

@@ -1,6 +1,5 @@
 /* Implements the fixture of the WAL's tests. */
 #include "tests/unit/storage/helper_wal.h"
-#include "node/base/feature_level.h"
 #include "node/base/memory.h"
 #include "tests/unit/seed.h"
 #include <setjmp.h>
@@ -115,12 +114,6 @@ void wal_test_close_log(struct wal_test *t, unsigned i)
 
 /* ---- the process ---- */
 
-static void on_level_raised(struct data_dir_level_req *req, int status)
-{
-    (void)req;
-    assert_int_equal(status, 0);
-}
-
 static void on_wal_failed(void *data, int status)
 {
     ((struct wal_test *)data)->wal_failure = status;
@@ -128,13 +121,7 @@ static void on_wal_failed(void *data, int status)
 
 static void open_journal(struct wal_test *t)
 {
-    struct data_dir_level_req raise = {.level = FEATURE_WAL};
-
     assert_int_equal(data_dir_open(t->env, "/data", 1, "c", &t->data_dir, t->message, sizeof(t->message)), 0);
-    if (data_dir_feature_level(t->data_dir) < FEATURE_WAL) {
-        data_dir_raise_feature_level(t->data_dir, &raise, on_level_raised);
-        sim_run_for(t->sim, NS_PER_S);
-    }
     const struct journal_options options = {.env = t->env, .path = data_dir_journal_path(t->data_dir)};
     assert_int_equal(journal_open(&options, &t->journal, t->message, sizeof(t->message)), 0);
 }

@@ -1,8 +1,10 @@
 /* Tests that a data directory belongs to one node of one cluster, and to one process at a time. */
 #include "node/storage/data_dir.h"
 #include "node/storage/journal/journal_format.h"
+#include "node/storage/text_file.h"
 #include "tests/unit/storage/helper_log.h"
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
@@ -47,6 +49,79 @@ static void test_data_dir_of_other_node_or_cluster_is_rejected(void **state)
     assert_int_equal(open_dir(f, &p, 2, "green", &dir), ERR_CLUSTER_MISMATCH);
     assert_non_null(strstr(p.message, "blue"));
     assert_int_equal(open_dir(f, &p, 2, "blue", &dir), 0);
+    data_dir_close(dir);
+}
+
+static void write_identity(struct fixture *f, const struct test_dir *p, const char *name, unsigned level,
+                           const char *more)
+{
+    char text[128];
+    struct bytes lines;
+
+    bytes_init(&lines);
+    bytes_append(&lines, text,
+                 (size_t)snprintf(text, sizeof(text), "flotilla-data\nversion=%u\nnode=2\ncluster=blue\n%s",
+                                  level, more));
+    assert_int_equal(text_file_write(f->env, p->path, name, "identity.new", &lines), 0);
+    bytes_close(&lines);
+}
+
+/* Describes the names, times and contents of all files. */
+static void fingerprint(const struct test_dir *p, char out[128])
+{
+    char command[HELPER_PATH_MAX + 128];
+
+    snprintf(command, sizeof(command), "tar -c --format=gnu -C '%s' . | cksum", p->path);
+    FILE *in = popen(command, "r");
+    assert_non_null(fgets(out, 128, in));
+    assert_int_equal(pclose(in), 0);
+}
+
+static void test_data_dir_of_other_version_is_rejected_and_left_untouched(void **state)
+{
+    static const struct {
+        unsigned level;
+        const char *more, *message;
+    } cases[] = {
+        {1, "", "is at feature level 1, and this flotillad needs level 10"},
+        {FEATURE_LEVEL_MIN - 1, "", "is at feature level 9, and"},
+        {FEATURE_LEVEL_MAX + 1, "", "needs feature level"},
+        {FEATURE_LEVEL_MIN, "format=1000\n", "has data format 1000"},
+    };
+    struct fixture *f = *state;
+    struct test_dir p = test_dir_in(f);
+    struct data_dir *dir;
+    char before[128], after[128];
+
+    assert_int_equal(mkdir(p.path, 0700), 0);
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        write_identity(f, &p, "identity", cases[i].level, cases[i].more);
+        fingerprint(&p, before);
+        assert_int_equal(open_dir(f, &p, 2, "blue", &dir), ERR_UNSUPPORTED_VERSION);
+        assert_non_null(strstr(p.message, cases[i].message));
+        fingerprint(&p, after);
+        assert_string_equal(before, after);
+    }
+}
+
+static void test_new_data_dir_is_at_lowest_level_at_once_and_old_copy_is_no_obstacle(void **state)
+{
+    struct fixture *f = *state;
+    struct test_dir p = test_dir_in(f);
+    struct data_dir *dir;
+    struct identity identity;
+    char path[HELPER_PATH_MAX + 32];
+
+    assert_int_equal(open_dir(f, &p, 2, "blue", &dir), 0);
+    file_in(&p, "identity", path);
+    assert_int_equal(identity_read(f->env, path, &identity), 0);
+    assert_int_equal(identity.feature_level, FEATURE_LEVEL_MIN);
+    data_dir_close(dir);
+    write_identity(f, &p, "identity.copy", 1, "");
+    assert_int_equal(remove(path), 0);
+    assert_int_equal(data_dir_read_identity(f->env, p.path, &identity), 0);
+    assert_int_equal(open_dir(f, &p, 2, "blue", &dir), 0);
+    assert_int_equal(data_dir_feature_level(dir), FEATURE_LEVEL_MIN);
     data_dir_close(dir);
 }
 
@@ -221,6 +296,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_data_dir_of_other_node_or_cluster_is_rejected),
         TEST(test_data_dir_cannot_be_opened_twice),
+        TEST(test_data_dir_of_other_version_is_rejected_and_left_untouched),
+        TEST(test_new_data_dir_is_at_lowest_level_at_once_and_old_copy_is_no_obstacle),
         TEST(test_data_dir_with_unrelated_files_is_rejected),
         TEST(test_data_dir_with_corrupt_identity_is_rejected),
         TEST(test_data_dir_opens_despite_bit_flip_in_page_cache),

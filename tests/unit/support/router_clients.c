@@ -59,8 +59,7 @@ void visitor_init(struct visitor *v, struct local_nodes *cluster, unsigned node,
 {
     struct node *n = cluster->nodes[node];
     v->cluster = cluster;
-    AWAIT(metadata_feature_level(cluster_metadata(n->cluster)) >= FEATURE_QUEUES &&
-          cluster_access_ready(n->cluster));
+    AWAIT(cluster_access_ready(n->cluster));
     session_init(&v->session, &n->service, &n->advertised[0], "127.0.0.1:1");
     if (user != NULL)
         session_set_user(&v->session, user);

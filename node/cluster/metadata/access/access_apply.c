@@ -138,9 +138,6 @@ static void apply_seed_users(struct metadata *m, const Flotilla__UserList *list)
 
 static int check_alter_key(const struct check *c, const Flotilla__AlterKey *change)
 {
-    if (c->m->feature_level < FEATURE_SQS)
-        return reject(c, ERR_UNSUPPORTED, "access keys need feature level %d: run flotilla cluster upgrade",
-                      FEATURE_SQS);
     if (change->key == NULL || (!change->remove && !key_record_is_valid(change->key)))
         return reject(c, ERR_INVALID_CREDENTIAL, "the id or the secret of the access key is malformed");
     const struct user_meta *user = metadata_user(c->m, change->user);
@@ -186,19 +183,6 @@ static int check_rules(const struct check *c, const Flotilla__AclList *list)
         const char *fault = acl_check(&rule);
         if (fault != NULL)
             return reject(c, ERR_INVALID_ARGUMENT, "%s", fault);
-        if (rule.resource == ACL_SCHEMA && c->m->feature_level < FEATURE_SCHEMAS)
-            return reject(c, ERR_UNSUPPORTED,
-                          "rules for schemas need feature level %d: run flotilla cluster upgrade",
-                          FEATURE_SCHEMAS);
-        if (rule.resource == ACL_SUBJECT && c->m->feature_level < FEATURE_NATS)
-            return reject(c, ERR_UNSUPPORTED,
-                          "rules for subjects need feature level %d: run flotilla cluster upgrade",
-                          FEATURE_NATS);
-        if (acl_resource_is_scoped(rule.resource) && c->m->feature_level < FEATURE_QUEUES)
-            return reject(
-                c, ERR_UNSUPPORTED,
-                "rules for queues and exchanges need feature level %d: run flotilla cluster upgrade",
-                FEATURE_QUEUES);
     }
     return 0;
 }

@@ -44,15 +44,6 @@ static bool merge_settings(struct setting_list *list, Flotilla__QueueSettingReco
     return true;
 }
 
-/* Below its feature level, a setting must fail as it does on a node that does not know it. */
-static bool are_enabled(const struct metadata *m, Flotilla__QueueSettingRecord *const *settings, size_t count)
-{
-    for (size_t i = 0; i < count; i++)
-        if (metadata_feature_level(m) < queue_setting_level(settings[i]->name))
-            return false;
-    return true;
-}
-
 /* ---- queues ---- */
 
 static int add_private_topic(struct metadata *m, const Flotilla__CreateQueue *change, uint64_t queue_id)
@@ -89,8 +80,6 @@ static int create_queue(struct metadata *m, const Flotilla__CreateQueue *change,
         *queue_id = metadata_queue(m, record.vhost, record.name)->id;
     if (rc != 0)
         return rc;
-    if (!are_enabled(m, set.items, set.count))
-        return ERR_INVALID_CONFIG;
     if (t->queues.count >= QUEUES_MAX || !has_space(t, &record.base))
         return ERR_TOO_LARGE;
 
@@ -125,8 +114,7 @@ static int alter_queue(struct metadata *m, const Flotilla__AlterQueue *change)
         else if (key == NULL || key->is_fixed)
             return ERR_INVALID_CONFIG;
     }
-    if (!are_enabled(m, change->settings, change->n_settings) ||
-        !merge_settings(&set, q->record->settings, q->record->n_settings) ||
+    if (!merge_settings(&set, q->record->settings, q->record->n_settings) ||
         !merge_settings(&set, change->settings, change->n_settings))
         return ERR_INVALID_CONFIG;
     Flotilla__QueueRecord record = *q->record;
@@ -145,8 +133,6 @@ static int put_move_task(struct metadata *m, Flotilla__MoveTaskRecord *task)
 {
     struct queue_tables *t = &m->queues;
     struct queue_entry *q = tables_queue_by_id(t, task->queue_id);
-    if (metadata_feature_level(m) < FEATURE_SQS)
-        return ERR_UNSUPPORTED;
     if (q == NULL)
         return ERR_UNKNOWN_QUEUE;
     const Flotilla__MoveTaskRecord *active = queue_active_move_task(&q->meta);
@@ -202,8 +188,6 @@ static int create_exchange(struct metadata *m, const Flotilla__ExchangeRecord *r
     bool is_new = tables_exchange(tables_vhost(t, record->vhost), record->name) == NULL;
     if (is_new && (t->exchange_count >= EXCHANGES_MAX || !has_space(t, &record->base)))
         return ERR_TOO_LARGE;
-    if (record->type == EXCHANGE_JMS_TOPIC && m->feature_level < FEATURE_JMS_SELECTORS)
-        return ERR_INVALID_ARGUMENT; /* As on a node that does not know the type. */
     return tables_add_exchange(t, record);
 }
 
@@ -263,8 +247,6 @@ static int alter_group(struct metadata *m, const Flotilla__GroupSettingsRecord *
     struct queue_tables *t = &m->queues;
     const Flotilla__GroupSettingsRecord *old = tables_group(t, change->group);
     struct setting_list set = {.count = 0};
-    if (metadata_feature_level(m) < FEATURE_SHARE_GROUPS)
-        return ERR_UNSUPPORTED;
     if ((old != NULL && !merge_settings(&set, old->settings, old->n_settings)) ||
         !merge_settings(&set, change->settings, change->n_settings))
         return ERR_INVALID_CONFIG;

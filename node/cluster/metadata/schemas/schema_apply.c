@@ -241,7 +241,7 @@ int schemas_apply(struct metadata *m, const Flotilla__MetadataCommand *message)
     if (schemas_receipt(m, change->id) != NULL)
         return 0;
     struct check c = {.m = m, .change = change};
-    int rc = m->feature_level >= FEATURE_SCHEMAS ? check_change(&c) : ERR_UNSUPPORTED;
+    int rc = check_change(&c);
     if (rc != 0)
         return rc;
     struct schema_tables *t = &m->schemas;

@@ -17,7 +17,7 @@
 
 struct metadata;
 
-/* These limits decide whether a command succeeds, so changing one needs a feature level. */
+/* These limits decide whether a command succeeds, so changing one changes the format. */
 enum {
     SCHEMA_SUBJECT_MAX = 255,             /* Bytes in the name of a subject. */
     SCHEMA_REFERENCE_NAME_MAX = 1024,     /* Bytes in the name of a reference. */

@@ -221,10 +221,7 @@ static void on_relay_response(void *data, int error, struct slice response)
 {
     json_t *message = decode(response), *body = json_array_get(message, 1);
     json_int_t status = json_integer_value(json_array_get(message, 0));
-    if (error == ERR_UNSUPPORTED)
-        report_error(end_part, data, ERR_UPGRADE_BLOCKED,
-                     "the node that must execute the request runs an older version; upgrade all nodes");
-    else if (error == ERR_CONNECTION_LOST)
+    if (error == ERR_CONNECTION_LOST)
         report_error(end_part, data, ERR_OUTCOME_UNKNOWN,
                      "the connection to the node that executed the request was lost");
     else if (error != 0 || status < 200 || status > 599)

@@ -170,8 +170,6 @@ static unsigned code_of_status(int status)
     case ERR_SCHEMA_DENIED:
     case ERR_CLUSTER_DENIED:
         return CONFLUENT_DENIED;
-    case ERR_UNSUPPORTED:
-        return CONFLUENT_NOT_PERMITTED;
     /* The HTTP API uses 409 for this, which clients would report as an incompatible schema. */
     case ERR_CONFLICT:
         return 503;

@@ -25,8 +25,6 @@ static int find_node(struct request *r, struct kafka_string key, int8_t key_type
 
 static const char *describe_error(int status, int8_t key_type)
 {
-    if (status == ERR_UNSUPPORTED)
-        return "transactions need a higher feature level: run `flotilla cluster upgrade`";
     if (status == ERR_INVALID_ARGUMENT)
         return key_type == KEY_TRANSACTION ? "the transactional id is empty or too long" : "unknown key type";
     return NULL;

@@ -42,10 +42,6 @@ int16_t kafka_transaction_error(const struct request *r, int status)
     case ERR_READ_ONLY:
     case ERR_TIMED_OUT:
         return KAFKA_ERR_COORDINATOR_NOT_AVAILABLE;
-    case ERR_UNSUPPORTED:
-        /* This is the only error that makes every client give up. librdkafka retries all other errors
-         * indefinitely. */
-        return KAFKA_ERR_TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
     case ERR_TOO_LARGE:
         return KAFKA_ERR_POLICY_VIOLATION;
     default:

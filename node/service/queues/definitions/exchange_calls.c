@@ -1,5 +1,4 @@
 /* Declares, finds and deletes exchanges, and adds and removes bindings; see definitions.h. */
-#include "node/base/feature_level.h"
 #include "node/selector/selector.h"
 #include "node/service/queues/definitions/definition_op.h"
 #include "proto/error.h"
@@ -35,11 +34,6 @@ static int create_exchange(struct definition_op *op)
 {
     const struct exchange_meta *e = &op->exchange;
     char detail[AUDITED_DETAIL_SIZE];
-    if (e->type == EXCHANGE_JMS_TOPIC && metadata_feature_level(op_metadata(op)) < FEATURE_JMS_SELECTORS)
-        return op_confirm(
-            op, op_fail(op, ERR_UNSUPPORTED,
-                        "the type x-jms-topic needs feature level %d; run `flotilla cluster upgrade`",
-                        FEATURE_JMS_SELECTORS));
     int rc = op_check_new_name(op);
 
     if (rc != 0 || (e->alternate != NULL && (rc = op_require_exchange_target(op, e->alternate, NULL)) != 0))

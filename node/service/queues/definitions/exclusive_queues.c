@@ -71,7 +71,7 @@ static void on_deleted(struct cluster_op *deletion)
 {
     struct owner *owner = container_of(deletion, struct owner, deletion);
     struct service *s = owner->service;
-    if (deletion->status == 0 || deletion->status == ERR_SHUTTING_DOWN || deletion->status == ERR_UNSUPPORTED)
+    if (deletion->status == 0 || deletion->status == ERR_SHUTTING_DOWN)
         owner_destroy(sorted_set_remove(&s->queue_definitions->owners, &owner->session_id, compare_owner));
     else
         env_timer_start(s->env, &owner->retry, retry_pause_ns, delete_queues);

@@ -22,16 +22,6 @@ static int check_count(struct definition_op *op, size_t count)
                    count, op->name, QUEUE_SETTINGS_MAX);
 }
 
-static int require_level(struct definition_op *op, const char *feature, unsigned level)
-{
-    char reason[256];
-    if (metadata_feature_level(op_metadata(op)) >= level)
-        return 0;
-    snprintf(reason, sizeof(reason), "%.64s needs feature level %u; run `flotilla cluster upgrade`", feature,
-             level);
-    return op_confirm(op, fail_for_queue(op, ERR_UNSUPPORTED, reason));
-}
-
 static int parse_settings(struct definition_op *op, const struct queue_setting *set, size_t count,
                           struct queue_settings *settings)
 {
@@ -41,9 +31,7 @@ static int parse_settings(struct definition_op *op, const struct queue_setting *
         return fail_for_queue(op, rc, reason);
     if (settings->dead_letter_queue != NULL && strcmp(settings->dead_letter_queue, op->name) == 0)
         return fail_for_queue(op, ERR_INVALID_CONFIG, "dead-letter-queue must be another queue");
-    for (size_t i = 0; i < count && rc == 0; i++)
-        rc = require_level(op, set[i].name, queue_setting_level(set[i].name));
-    return rc;
+    return 0;
 }
 
 /* A webhook reads the queue on behalf of the user who sets its URL. */
@@ -176,9 +164,8 @@ static int check_filter(struct definition_op *op, const char *filter)
     int rc = selector_compile(filter, &selector, reason, sizeof(reason));
     if (rc != 0)
         return fail_for_queue(op, rc, reason);
-    unsigned level = selector_level(selector);
     selector_destroy(selector);
-    return require_level(op, "this filter", level);
+    return 0;
 }
 
 static int check_attachment(struct definition_op *op, const struct queue_settings *settings)

@@ -129,8 +129,6 @@ static void on_queue_found(struct definition_req *lookup, int status)
     c->req->queue_id = lookup->queue_id;
     if (status != 0 || (c->kind == CALL_DESCRIBE && active_task(c) == NULL))
         finish(c, status, lookup->message);
-    else if (view_feature_level(c->session->service) < FEATURE_SQS)
-        finish(c, ERR_UNSUPPORTED, "move tasks need feature level 9; run `flotilla cluster upgrade`");
     else if (c->target != NULL)
         queue_find(c->session, lookup, c->req->vhost, c->target, ACL_WRITE, on_target_found);
     else

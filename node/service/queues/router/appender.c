@@ -230,7 +230,7 @@ static void allocate_producer_id(struct appender *a)
 static const struct append_outcome queue_full = {
     .status = ERR_QUEUE_FULL, .text = "the queue has reached its length limit", .offset = -1};
 
-/* Returns the original of the duplicate at `index`. The leader of an older version reports none. */
+/* Returns the original of the duplicate at `index`. */
 static int64_t original_of(const Flotilla__QueueResult *result, size_t index)
 {
     int64_t original = index < result->n_originals ? result->originals[index] : ORIGINAL_NONE;

@@ -484,9 +484,6 @@ static void start_seek(struct inspect_op *op, const struct queue_meta *q, uint32
         q->storage == QUEUE_ATTACHED ? authorize(op->session, ACL_READ, ACL_TOPIC, q->settings.topic) : 0;
     if (denial != 0)
         finish(op, denial, "user '%s' may not read the topic of queue '%s'", op->session->user, q->name);
-    else if (metadata_feature_level(router_metadata(op->router)) < FEATURE_QUEUE_POSITIONS)
-        finish(op, ERR_UNSUPPORTED, "a seek needs feature level %d; run `flotilla cluster upgrade`",
-               FEATURE_QUEUE_POSITIONS);
     else if (q->storage != QUEUE_ATTACHED)
         finish(op, ERR_INVALID_ARGUMENT, "queue '%s' cannot seek, because it is not attached to a topic",
                q->name);
@@ -543,9 +540,7 @@ void queue_purge(const struct session *session, struct inspect_req *req, uint64_
 void queue_purge_with_leases(const struct session *session, struct inspect_req *req, uint64_t queue_id,
                              inspect_cb cb)
 {
-    struct inspect_op op = {.kind = INSPECT_PURGE, .right = ACL_DELETE};
-    op.includes_detached =
-        metadata_feature_level(router_metadata(session->service->queue_router)) >= FEATURE_DETACHED_LEASES;
+    struct inspect_op op = {.kind = INSPECT_PURGE, .right = ACL_DELETE, .includes_detached = true};
     start(session, req, queue_id, &op, cb);
 }
 

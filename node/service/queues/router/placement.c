@@ -112,14 +112,6 @@ static int authorize_topic(struct attempt *a, const char *name)
 
 /* ---- the message ---- */
 
-static int check_level(struct attempt *a, const char *feature)
-{
-    if (metadata_feature_level(a->metadata) >= FEATURE_TOPIC_PUBLISHERS)
-        return 0;
-    return reject(a, ERR_UPGRADE_BLOCKED, "%s needs feature level %d; run `flotilla cluster upgrade`",
-                  feature, FEATURE_TOPIC_PUBLISHERS);
-}
-
 static int check_header(struct attempt *a, const struct record_header *h)
 {
     const char *user = a->session->user;
@@ -134,7 +126,7 @@ static int check_header(struct attempt *a, const struct record_header *h)
         (h->value == NULL || h->value_size > QUEUE_NAME_MAX || memchr(h->value, 0, h->value_size) != NULL))
         return reject(a, ERR_INVALID_ARGUMENT, "a CC routing key must be text of at most %d bytes",
                       QUEUE_NAME_MAX);
-    return is_named(h, HEADER_DEDUP_ID) ? check_level(a, "the header " HEADER_DEDUP_ID) : 0;
+    return 0;
 }
 
 static int check_message(struct attempt *a)
@@ -439,7 +431,7 @@ static int find_topic(struct attempt *a, const struct topic_meta **topic)
     if (to->partition != PUBLISH_ANY_PARTITION && (uint32_t)to->partition >= (*topic)->partition_count)
         return reject(a, ERR_UNKNOWN_PARTITION, "topic '%s' has no partition %" PRId32, to->name,
                       to->partition);
-    return check_level(a, "publishing to a topic");
+    return 0;
 }
 
 static int place_in_topic(struct attempt *a)

@@ -357,8 +357,7 @@ static bool needs_catch_up(int status, enum knowledge knowledge)
     if (status == ERR_NO_ROUTE)
         return knowledge == MAY_BE_STALE;
     bool is_missing = status == ERR_UNKNOWN_EXCHANGE || status == ERR_UNKNOWN_VHOST ||
-                      status == ERR_UNKNOWN_TOPIC || status == ERR_UNKNOWN_PARTITION ||
-                      status == ERR_UPGRADE_BLOCKED;
+                      status == ERR_UNKNOWN_TOPIC || status == ERR_UNKNOWN_PARTITION;
     return is_missing && knowledge != CAUGHT_UP;
 }
 

@@ -1,5 +1,5 @@
-/* Tests the REST API of the schema registry with requests that other registries have mishandled, and across
- * an upgrade. tests/compat/registry has the tests with real clients. */
+/* Tests the REST API of the schema registry with requests that other registries have mishandled.
+ * tests/compat/registry has the tests with real clients. */
 #include "node/app/node_internal.h"
 #include "proto/util/units.h"
 #include "tests/unit/support/schemas/registry_client.h"
@@ -92,34 +92,6 @@ static void test_normalize_does_not_change_which_schemas_are_equal(void **state)
     expect(JSON("true", "{`title`:`t`,`type`:`null`}"), 200, "'id':2");
 }
 
-static void use_previous_level(struct node_config *config)
-{
-    config->max_feature_level = FEATURE_SCHEMAS - 1;
-}
-
-static void on_upgraded(struct cluster_op *op)
-{
-    assert_int_equal(op->status, 0);
-}
-
-static void test_registry_is_empty_and_read_only_until_the_upgrade(void **state)
-{
-    struct cluster_op upgrade = {0};
-    local_nodes_open_simulated(*state = &cluster, 1, 3, use_previous_level);
-    for (unsigned i = 0; i < cluster.count; i++) {
-        sim_run_for(cluster.sim, 6 * NS_PER_S);
-        local_nodes_stop_node(&cluster, i, true);
-        cluster.configs[i].max_feature_level = FEATURE_SCHEMAS;
-        local_nodes_start_node(&cluster, i);
-        expect("GET /subjects", 200, "[]");
-        expect(REGISTER("a", INT), 42205, "flotilla cluster upgrade");
-    }
-    sim_run_for(cluster.sim, 2 * NS_PER_S);
-    cluster_upgrade(cluster.nodes[0]->cluster, &upgrade, 0, on_upgraded);
-    sim_run_for(cluster.sim, 2 * NS_PER_S);
-    expect(REGISTER("a", INT), 200, "'id':1");
-}
-
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, local_nodes_tear_down)
@@ -130,8 +102,6 @@ int main(void)
         TEST(test_avro_schema_may_be_reached_under_two_names),
         TEST(test_soft_deleted_reference_stays_readable_but_takes_no_new_referrer),
         TEST(test_normalize_does_not_change_which_schemas_are_equal),
-        cmocka_unit_test_teardown(test_registry_is_empty_and_read_only_until_the_upgrade,
-                                  local_nodes_tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

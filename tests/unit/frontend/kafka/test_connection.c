@@ -33,7 +33,7 @@ static void test_api_versions_finalizes_metadata_version_in_epoch_of_feature_lev
     struct kafka_api_versions_response response;
     request.client_software_name = request.client_software_version = kafka_string_of("test");
     kafka_client_call(&n->client, KAFKA_API_API_VERSIONS, 3, &request, &response);
-    assert_in_range(response.finalized_features_epoch, FEATURE_BASE, FEATURE_LEVEL_MAX);
+    assert_in_range(response.finalized_features_epoch, FEATURE_LEVEL_MIN, FEATURE_LEVEL_MAX);
     int16_t metadata_version = 0;
     for (int32_t i = 0; i < response.finalized_features.count; i++)
         if (kafka_string_is(response.finalized_features.items[i].name, "metadata.version"))

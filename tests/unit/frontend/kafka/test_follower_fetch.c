@@ -45,7 +45,7 @@ static int set_up(void **state)
 {
     *state = &cluster;
     local_nodes_open_simulated(&cluster, SEED, NODES, one_rack_each);
-    run_ms(6000); /* The cluster raises its feature level. */
+    run_ms(6000); /* The nodes register their racks. */
     local_nodes_connect(&cluster, 0, &producer);
     create_topic(&producer, "orders", 1, NODES, topic_id);
     leader = find_leader(&producer, "orders", 0, 0);

@@ -1,6 +1,5 @@
 /* Tests core NATS on simulated nodes: operations, errors, flow control and INFO. */
 #include "node/app/node_internal.h"
-#include "node/base/feature_level.h"
 #include "node/frontend/nats/nats_connection.h"
 #include "tests/unit/seed.h"
 #include "tests/unit/support/nats_client.h"
@@ -231,20 +230,6 @@ static void test_starting_node_does_not_report_an_authorization_error(void **sta
     EXPECT(a, "-ERR 'this node is starting; try again or connect to another one'");
 }
 
-static void lower_level(struct node_config *config)
-{
-    nats_enable(config);
-    config->max_feature_level = FEATURE_NATS - 1;
-}
-
-static void test_low_feature_level_is_named(void **state)
-{
-    (void)state;
-    local_nodes_open_simulated(&cluster, unit_seed(), 1, lower_level);
-    reconnect(a);
-    assert_non_null(strstr(nats_client_handshake(a, ""), "-ERR 'NATS needs feature level 9"));
-}
-
 /* ---- flow control ---- */
 
 static void test_subscriber_that_does_not_read_is_closed_and_publisher_continues(void **state)
@@ -343,7 +328,6 @@ int main(void)
                                         tear_down),
         cmocka_unit_test_setup_teardown(test_starting_node_does_not_report_an_authorization_error, set_up,
                                         tear_down),
-        cmocka_unit_test_setup_teardown(test_low_feature_level_is_named, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_subscriber_that_does_not_read_is_closed_and_publisher_continues,
                                         set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_subscriber_far_over_its_quota_misses_messages, set_up,

@@ -293,8 +293,6 @@ struct world *world_start(uint64_t seed)
     Flotilla__NodeRecord node = RECORD(NodeRecord, node_record, .id = NODE, .peer_address = "node:1",
                                        .client_host = "node", .client_port = 2);
     apply(w, &COMMAND(REGISTER_NODE, register_node, &RECORD(RegisterNode, register_node, .node = &node)));
-    apply(w, &COMMAND(RAISE_FEATURE_LEVEL, raise_feature_level,
-                      &RECORD(RaiseFeatureLevel, raise_feature_level, .level = FEATURE_QUEUES)));
     return w;
 }
 

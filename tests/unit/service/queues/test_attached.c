@@ -33,7 +33,6 @@ static int set_up(void **state)
     local_nodes_connect(cluster, 0, &c);
     create_topic(&c, "t", 1, LOCAL_NODES_MAX, id);
     client_close(&c);
-    AWAIT(transactions_are_enabled(&cluster->nodes[0]->service));
     *state = &f;
     return 0;
 }

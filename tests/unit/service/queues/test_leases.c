@@ -1,5 +1,4 @@
 /* Tests detached leases on three simulated nodes. */
-#include "node/base/feature_level.h"
 #include "node/service/access/access_admin.h"
 #include "node/service/queues/leases.h"
 #include "node/service/queues/router/router.h"
@@ -211,23 +210,6 @@ static void test_requests_without_a_leader_are_bounded_and_time_out(void **state
     assert_int_equal(last_status, ERR_TIMED_OUT);
 }
 
-static void use_older_level(struct node_config *config)
-{
-    config->max_feature_level = FEATURE_DETACHED_LEASES - 1;
-}
-
-static void test_calls_below_the_feature_level_are_rejected(void **state)
-{
-    (void)state;
-    local_nodes_open_simulated(cluster, SEED, 1, use_older_level);
-    visitor_init(&f.at[0], cluster, 0, NULL);
-    f.queue_id = visitor_declare(&f.at[0], "q", "");
-    struct lease_receive req = request(1, 0);
-    assert_int_equal(lease_receive(&f.at[0].session, &req), ERR_UNSUPPORTED);
-    assert_int_equal(acknowledge(&f.at[0], (struct message_ref){.delivery = 1}, NULL), ERR_UNSUPPORTED);
-    local_nodes_close(cluster);
-}
-
 static void test_receipt_parses_only_in_its_own_form(void **state)
 {
     (void)state;
@@ -254,7 +236,6 @@ int main(void)
         CLUSTER_TEST(test_lease_of_zero_ends_immediately),
         CLUSTER_TEST(test_revoked_right_ends_a_waiter_and_rejects_calls),
         CLUSTER_TEST(test_requests_without_a_leader_are_bounded_and_time_out),
-        cmocka_unit_test(test_calls_below_the_feature_level_are_rejected),
         cmocka_unit_test(test_receipt_parses_only_in_its_own_form),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -337,26 +337,6 @@ static void test_inbox_needs_no_rule_and_is_private(void **state)
     assert_int_equal(publish(&alice, "_INBOX.two.1"), ERR_SUBJECT_DENIED);
 }
 
-static void limit_level(struct node_config *config)
-{
-    config->max_feature_level = FEATURE_NATS - 1;
-}
-
-static void test_low_feature_level_keeps_subjects_local(void **state)
-{
-    static const char *const no_users[] = {NULL};
-    memset(&f, 0, sizeof f);
-    *state = &f;
-    local_nodes_open_with_users(&f.cluster, SEED, LOCAL_NODES_MAX, no_users, limit_level);
-    run(1000);
-    for (unsigned i = 0; i < 2; i++)
-        visitor_init(&at[i], &f.cluster, i, LOCAL_NODES_ADMIN);
-    subscribe(&at[0], "a", NULL);
-    assert_int_equal(add_rule(ACL_ALLOW, ACL_READ, "a"), ERR_UNSUPPORTED);
-    assert_int_equal(publish(&at[0], "a"), 0);
-    assert_int_equal(publish(&at[1], "a"), ERR_NO_ROUTE);
-}
-
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -373,7 +353,6 @@ int main(void)
         TEST(test_wildcard_gets_only_readable_subjects),
         TEST(test_inbox_stays_reserved_while_its_owner_reconnects),
         TEST(test_inbox_needs_no_rule_and_is_private),
-        cmocka_unit_test_teardown(test_low_feature_level_keeps_subjects_local, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -37,7 +37,6 @@ static void open_cluster(uint64_t seed, enum transaction_protocol protocol,
 {
     local_nodes_open_simulated(cluster, seed, NODES, adjust);
     add_topic("orders", NODES);
-    AWAIT(transactions_are_enabled(&cluster->nodes[0]->service));
     test_producer_open(&p, cluster, "shop", protocol);
     test_producer_open(&other, cluster, "shop", protocol);
 }
@@ -425,21 +424,7 @@ static void test_limits_reject_until_capacity_is_free(void **state)
     write_to(&third, "more");
 }
 
-static void stay_at_level_4(struct node_config *config)
-{
-    config->max_feature_level = 4;
-}
-
-static void test_low_feature_level_rejects_transactions(void **state)
-{
-    (void)state;
-    local_nodes_open_simulated(cluster, 1, NODES, stay_at_level_4);
-    test_producer_open(&p, cluster, "shop", TRANSACTION_V2);
-    assert_int_equal(test_producer_init(&p, LONG_MS), ERR_UNSUPPORTED);
-    assert_null(metadata_topic(cluster_metadata(cluster->nodes[0]->cluster), TRANSACTIONS_TOPIC));
-}
-
-/* A new cluster starts at level 1 and upgrades itself. ERR_UNSUPPORTED is fatal to clients. */
+/* Clients of a new cluster must get no error that is fatal to them. */
 static void test_new_cluster_never_reports_transactions_as_unsupported(void **state)
 {
     (void)state;
@@ -473,7 +458,6 @@ int main(void)
         TEST(test_timeout_is_not_extended_by_restarts),
         TEST(test_timeout_ignores_wrong_wall_clocks_after_failover),
         TEST(test_limits_reject_until_capacity_is_free),
-        TEST(test_low_feature_level_rejects_transactions),
         TEST(test_new_cluster_never_reports_transactions_as_unsupported),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

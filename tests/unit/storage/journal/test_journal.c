@@ -69,49 +69,6 @@ static void test_journal_fetched_index_survives_reopen(void **state)
     expect_fetched(f, 0, 0);
 }
 
-static uint32_t file_version(struct fixture *f)
-{
-    unsigned char header[JOURNAL_HEADER_SIZE];
-    struct journal_header decoded;
-    FILE *in = fopen(f->journal_path, "rb");
-
-    assert_int_equal(fread(header, 1, sizeof(header), in), sizeof(header));
-    fclose(in);
-    assert_int_equal(journal_header_decode(header, sizeof(header), &decoded), 0);
-    return decoded.version;
-}
-
-static void make_version_1(struct fixture *f)
-{
-    unsigned char header[JOURNAL_HEADER_SIZE] = {'F', 'L', 'J', 'L', 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 1};
-
-    store_be32(header + sizeof(header) - 4, crc32c(0, header, sizeof(header) - 4));
-    helper_fill(f->journal_path, 0, header, sizeof(header));
-    assert_int_equal(file_version(f), 1);
-    assert_int_equal(remove(fixture_journal_copy(f, 1)), 0); /* Version 1 had only one copy. */
-}
-
-/* The file must be rewritten, because it must not contain records of a newer format than its header
- * declares. */
-static void test_journal_of_older_version_is_rewritten_on_first_put(void **state)
-{
-    struct fixture *f = *state;
-
-    fixture_sync_journal(f, journal_put_hard_state(f->journal, 7, 3, 1));
-    fixture_close_journal(f);
-    make_version_1(f);
-    fixture_open_journal(f);
-    fixture_expect_group(f, 7, 3, 1, 0, false, "");
-    assert_int_equal(file_version(f), 1);
-    fixture_sync_journal(f, journal_put_fetched(f->journal, 7, 812, 3));
-    assert_int_equal(file_version(f), JOURNAL_VERSION);
-    assert_true(helper_file_exists(fixture_journal_copy(f, 1)));
-    fixture_sync_journal(f, journal_put_hard_state(f->journal, 7, 4, 2));
-    fixture_reopen_journal(f);
-    fixture_expect_group(f, 7, 4, 2, 0, false, "");
-    expect_fetched(f, 812, 3);
-}
-
 /* The snapshot slice from journal_get may be passed to a put. */
 static void test_journal_put_accepts_snapshot_returned_by_journal_get(void **state)
 {
@@ -280,7 +237,6 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_journal_state_survives_reopen),
         TEST(test_journal_fetched_index_survives_reopen),
-        TEST(test_journal_of_older_version_is_rewritten_on_first_put),
         TEST(test_journal_put_accepts_snapshot_returned_by_journal_get),
         TEST(test_journal_puts_for_many_groups_share_syncs),
         TEST(test_lazy_journal_put_triggers_no_immediate_sync),

@@ -111,12 +111,7 @@ static void produce_record(struct api_call *call)
     if (topic == NULL)
         return;
     const char *key = api_string(call, ARGUMENT_IDEMPOTENCY_KEY, NULL);
-    int64_t producer_id = -1;
-    int rv = key != NULL ? service_producer_id_of_key(call->session, key, &producer_id) : 0;
-    if (rv != 0) {
-        api_fail(call, rv, "Idempotency-Key needs feature level 8; run `flotilla cluster upgrade`");
-        return;
-    }
+    int64_t producer_id = key != NULL ? service_producer_id_of_key(call->session, key) : -1;
     /* Routing comes first, so that only the leader charges the quota. */
     uint32_t index = choose_partition(call, &record, producer_id, topic->partition_count);
     uint32_t leader =

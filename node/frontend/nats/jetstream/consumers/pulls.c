@@ -156,8 +156,6 @@ static const char *final_status(const struct pull *p, int error)
         return "403 Permission to read the consumer's queue is denied";
     case ERR_SHUTTING_DOWN:
         return "409 Server Shutdown";
-    case ERR_UNSUPPORTED:
-        return "400 Bad Request - consumers need feature level 9";
     default:
         return p->consumer == NULL || p->request.no_wait ? "409 Leadership Change" : NULL;
     }

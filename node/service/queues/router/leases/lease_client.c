@@ -1,6 +1,5 @@
 #include "node/service/queues/router/leases/lease_client.h"
 
-#include "node/base/feature_level.h"
 #include "node/base/memory.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queues/queue_access.h"
@@ -12,8 +11,6 @@ enum { IDLE_MS = 5000 };
 const char *lease_error_text(int status)
 {
     switch (status) {
-    case ERR_UNSUPPORTED:
-        return "receiving and settling by request need feature level 9; run `flotilla cluster upgrade`";
     case ERR_OVERLOADED:
         return "too many receives or settlements are pending on this node; retry, or use another node";
     case ERR_LEASE_LOST:
@@ -38,8 +35,6 @@ int lease_check_access(const struct session *session, uint64_t queue_id)
     int status = authorize_queue(session, NULL, ACL_READ, q->vhost, q->name);
     if (status != 0)
         return status;
-    if (metadata_feature_level(m) < FEATURE_DETACHED_LEASES)
-        return view_missing_error(r->service, ERR_UNSUPPORTED);
     return queue_check_owner(session, q);
 }
 
