@@ -1,5 +1,5 @@
-/* Idle Raft groups send fewer heartbeats, but still react promptly to appends and failures. These tests run
- * on simulated hosts. */
+/* Idle Raft groups that cannot become quiescent send fewer heartbeats, but still react promptly to appends
+ * and failures. These tests run on simulated hosts. */
 #include "helper_simulated.h"
 #include "node/consensus/raft_group_internal.h"
 #include <setjmp.h>
@@ -19,6 +19,8 @@ static int set_up(void **state)
     *state = &simulated;
     simulated_init(&simulated, NODES, 1);
     simulated_bring_up(&simulated);
+    for (unsigned i = 0; i < NODES; i++)
+        cluster->nodes[i].groups[0].group->stays_awake = true;
     simulated_propose(&simulated, 10, 100);
     sim_run_for(simulated.sim, (uint64_t)WARMUP_MS * MS);
     return 0;
@@ -36,13 +38,15 @@ static void test_idle_group_sends_heartbeats_half_as_often(void **state)
     uint64_t before = *sent, term = raft_group_term(leader());
     uint64_t heartbeats = (NODES - 1) * IDLE_MS / cluster->heartbeat_ms;
     sim_run_for(simulated.sim, (uint64_t)IDLE_MS * MS);
-    assert_in_range(*sent - before, heartbeats * 2 / 5, heartbeats * 3 / 4);
+    /* The count includes the node heartbeats, which keep the full rate. */
+    assert_in_range(*sent - before - heartbeats, heartbeats * 2 / 5, heartbeats * 3 / 4);
     assert_int_equal(raft_group_term(leader()), term);
     /* An append restores the full heartbeat rate. */
     simulated_propose(&simulated, 1, 100);
     before = *sent;
     sim_run_for(simulated.sim, 500ull * MS);
-    assert_true(*sent - before >= (NODES - 1) * (500 / cluster->heartbeat_ms - 3));
+    uint64_t intervals = 500 / cluster->heartbeat_ms;
+    assert_true(*sent - before >= (NODES - 1) * (2 * intervals - 3));
 }
 
 /* Followers learn of a commit as early as they would at the full heartbeat rate. */

@@ -431,10 +431,8 @@ static void test_new_cluster_never_reports_transactions_as_unsupported(void **st
     local_nodes_start_simulated(cluster, 1, NODES);
     int status = ERR_LEADER_NOT_AVAILABLE;
     for (unsigned step = 0; step < 100000 && status == ERR_LEADER_NOT_AVAILABLE; step++) {
-        const char *message;
         sim_run_for(cluster->sim, NS_PER_MS / 10);
-        status =
-            transaction_host_require_topic(cluster->nodes[step % NODES]->service.transaction_host, &message);
+        status = transaction_host_require_topic(cluster->nodes[step % NODES]->service.transaction_host);
     }
     assert_int_equal(status, 0);
 }
