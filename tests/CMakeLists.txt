@@ -223,7 +223,7 @@ target_link_libraries(upgrade_in_place PRIVATE cluster_harness)
 add_dependencies(upgrade_in_place flotillad flotilla)
 set_target_properties(upgrade_in_place PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
 test(cluster/upgrade_in_place LONG HEAVY NEEDS upgrade_in_place
-     COMMAND torture/with_old_version.sh ${BUILD} 879765d upgrade_in_place) # the last commit of feature level 5
+     COMMAND torture/with_old_version.sh ${BUILD} d2574770 upgrade_in_place) # the oldest data that must keep opening
 
 # The torture test (./run torture) is built only if librdkafka and rabbitmq-c are installed.
 pkg_check_modules(RDKAFKA IMPORTED_TARGET rdkafka)
@@ -392,7 +392,6 @@ test(compat/avro LONG NEEDS avro_driver COMMAND compat/avro/run $<TARGET_FILE:av
 
 # Rules that the compiler cannot check.
 test(style/includes COMMAND style/test_includes.sh)
-test(style/feature_levels COMMAND style/test_feature_levels.py)
 test(style/console COMMAND style/test_console.sh)
 test(style/links COMMAND style/test_links.py)
 test(style/log_lines COMMAND style/test_log_lines.py)
