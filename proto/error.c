@@ -101,6 +101,7 @@ int error_from_errno(int errnum)
         return ERR_IO;
     case ENOSPC:
     case EDQUOT:
+    case EFBIG:
         return ERR_NO_SPACE;
     case EACCES:
     case EPERM:
@@ -114,7 +115,6 @@ int error_from_errno(int errnum)
     case EMFILE:
     case ENFILE:
         return ERR_TOO_MANY_FILES;
-    case EFBIG:
     case EMSGSIZE:
     case E2BIG:
         return ERR_TOO_LARGE;

@@ -1,10 +1,23 @@
-/* Reports a fatal signal in the log. Without it, a node that a library aborts leaves no trace. */
+/* Makes sure that the process does not end without a reason on standard error. Only SIGKILL escapes it. */
 #ifndef APP_CRASH_REPORT_H
 #define APP_CRASH_REPORT_H
 
-/* Makes the process write the signal's name and a stack trace to standard error before it dies of SIGABRT,
- * SIGBUS, SIGFPE, SIGILL or SIGSEGV. The signal still ends the process and dumps its core. A signal that has
- * a handler already, such as a sanitizer's, is left alone. A stack overflow is not reported. */
+#include <pthread.h>
+
+/* Handles every signal whose default action ends the process. Call it first in main.
+ *
+ * - A fault, SIGABRT or SIGQUIT is reported with a stack trace, and still ends the process and dumps its
+ * core.
+ * - SIGTERM and SIGINT are reported and end the process, until the caller installs its own handlers.
+ * - SIGPIPE and SIGHUP are ignored.
+ * - Any other signal is reported, and the process continues.
+ *
+ * A signal that is ignored or has a handler already, such as a sanitizer's, is left alone. A call of exit()
+ * before crash_report_expect_exit is reported with a stack trace. */
 void crash_report_install(void);
+void crash_report_expect_exit(void);
+/* Calls the C library's pthread_create, for a thread on which faults are reported, even a stack overflow. */
+int crash_report_create_thread(pthread_t *thread, const pthread_attr_t *attributes, void *(*run)(void *data),
+                               void *data);
 
 #endif

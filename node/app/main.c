@@ -44,6 +44,7 @@ struct daemon {
     struct env_timer stop_timer;
     bool handles_signals;
     bool stopping;
+    const char *stop_signal; /* The name of the signal that began the stop, or NULL. */
     int status;
 };
 
@@ -79,8 +80,12 @@ static void stop(struct daemon *d, bool planned)
 static void on_signal(void *data, int number)
 {
     struct daemon *d = data;
-    if (d->stopping || (d->join == NULL && d->node == NULL))
+    const char *name = number == SIGINT ? "SIGINT" : "SIGTERM";
+    if (d->stopping || (d->join == NULL && d->node == NULL)) {
+        fprintf(stderr, "flotillad: stopped immediately by %s, which arrived during the shutdown\n", name);
         _exit(d->status);
+    }
+    d->stop_signal = name;
     LOG(d->join != NULL ? node_join_logger(d->join) : node_logger(d->node), LOG_INFO, "signal received",
         "signal=%d", number);
     if (d->join == NULL) {
@@ -209,9 +214,6 @@ static int run(struct node_config *config)
 {
     config->file_limit = raise_file_limit();
     struct daemon d = {.env = env_uv_create(0), .config = config, .status = EXIT_STOPPED};
-    crash_report_install();
-    signal(SIGPIPE, SIG_IGN);
-    signal(SIGHUP, SIG_IGN); /* Until on_hangup is registered. */
     keep_freed_memory();
     if (!node_must_join(d.env, config) || join(&d))
         start_node(&d);
@@ -219,6 +221,8 @@ static int run(struct node_config *config)
     while (d.node != NULL)
         env_run(d.env);
     heap_trim_timer_stop(&d.heap_trim_timer);
+    if (d.stop_signal != NULL) /* The log level may have suppressed the node's own lines. */
+        fprintf(stderr, "flotillad: stopped by %s\n", d.stop_signal);
     env_destroy(d.env);
     return d.status;
 }
@@ -241,7 +245,7 @@ static void wipe_and_free(void *block)
     free(block);
 }
 
-int main(int argc, char **argv)
+static int run_command(int argc, char **argv)
 {
     struct node_config config;
     char message[1024];
@@ -263,4 +267,19 @@ int main(int argc, char **argv)
     else
         return run(&config);
     return EXIT_STOPPED;
+}
+
+/* Replaces the C library's function, because libmicrohttpd and libcurl start threads of their own. */
+__attribute__((visibility("default"))) int pthread_create(pthread_t *thread, const pthread_attr_t *attributes,
+                                                          void *(*start)(void *data), void *data)
+{
+    return crash_report_create_thread(thread, attributes, start, data);
+}
+
+int main(int argc, char **argv)
+{
+    crash_report_install();
+    int status = run_command(argc, argv);
+    crash_report_expect_exit();
+    return status;
 }
