@@ -25,7 +25,7 @@ struct api_workload {
     struct caller callers[CALLERS];
     struct writer writers[WRITERS];
     struct lease_clients *leases;
-    bool uses_queue, has_topic, has_ended;
+    bool has_topic, has_ended;
     json_t *last_event_id;
     int64_t followed[WRITERS];
     uint64_t calm_since_ms; /* 0 until the cluster has converged. */

@@ -1,0 +1,153 @@
+/* Tests that a reply to a request reaches its callback and its polls although the nodes' clocks disagree. */
+#include "node/app/node_internal.h"
+#include "node/base/memory.h"
+#include "node/env/env_ops.h"
+#include "node/env/http/http_client.h"
+#include "node/service/requests/requests.h"
+#include "proto/util/units.h"
+#include "tests/unit/support/router_clients.h"
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include <cmocka.h>
+
+enum { NODES = 3, SEVERAL_CHECKS_MS = 5000 };
+
+static const int64_t days_ms = INT64_C(8) * 24 * 3600 * 1000;
+
+static struct local_nodes nodes, *const cluster = &nodes;
+
+/* ---- the caller's server ---- */
+
+static bool is_server_up;
+static unsigned callbacks;
+
+struct http_transfer {
+    struct env_timer timer;
+    struct http_post post;
+};
+
+struct server_link {
+    struct http_client base;
+    struct env *env;
+};
+
+static void on_response(struct env_timer *timer)
+{
+    struct http_transfer *t = container_of(timer, struct http_transfer, timer);
+    callbacks += is_server_up;
+    t->post.done(t->post.data,
+                 &(struct http_outcome){.status = is_server_up ? 200 : 503, .retry_after_s = 10});
+    free(t);
+}
+
+static struct http_transfer *post(struct http_client *client, const struct http_post *request)
+{
+    struct http_transfer *t = memory_zalloc(sizeof *t);
+    t->post = *request;
+    env_timer_start(((struct server_link *)client)->env, &t->timer, NS_PER_MS, on_response);
+    return t;
+}
+
+static void cancel(struct http_client *client, struct http_transfer *t)
+{
+    env_timer_stop(((struct server_link *)client)->env, &t->timer);
+    free(t);
+}
+
+static void connect_to_server(unsigned node)
+{
+    static struct server_link links[NODES];
+    links[node] = (struct server_link){{post, cancel}, local_nodes_env(cluster, node)};
+    links[node].env->http = &links[node].base;
+}
+
+/* ---- the test ---- */
+
+static void configure(struct node_config *config)
+{
+    snprintf(config->webhook_hosts, sizeof config->webhook_hosts, "caller.example");
+}
+
+static void on_submitted(struct submit_req *req, int status)
+{
+    *(struct call_outcome *)req->data = (struct call_outcome){true, status};
+}
+
+static void on_fetched(struct result_req *req, int status)
+{
+    *(struct call_outcome *)req->data = (struct call_outcome){true, status};
+}
+
+static unsigned replies_found;
+
+static void on_found(struct result_req *req, const struct record *reply)
+{
+    (void)req;
+    (void)reply;
+    replies_found++;
+}
+
+static bool is_ahead(unsigned node, int64_t expires_ms)
+{
+    const struct cluster *c = cluster->nodes[node]->cluster;
+    return !cluster_clock_trusted(c) && cluster_time_ms(c) > expires_ms;
+}
+
+static void test_reply_through_node_with_untrusted_clock_does_not_expire(void **state)
+{
+    static struct test_publisher worker;
+    struct visitor v;
+    struct call_outcome outcome = {0};
+    local_nodes_open_simulated(cluster, 1, NODES, configure);
+    *state = cluster;
+    for (unsigned i = 0; i < NODES; i++)
+        connect_to_server(i);
+    visitor_init(&v, cluster, 0, NULL);
+    visitor_declare(&v, "q", "callback-secret=whsec_AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA");
+    struct submit_req request = {&outcome,
+                                 VHOST_DEFAULT,
+                                 "q",
+                                 .callback_url = "http://caller.example/done",
+                                 .result_ttl_ms = RESULT_TTL_DEFAULT_MS,
+                                 .timeout_ms = AWAIT_MS};
+    request_submit(&v.session, &request, on_submitted);
+    assert_int_equal(await_call(cluster, &outcome), 0);
+
+    /* A node that starts while no two clocks agree uses the one that is furthest ahead. The reply's queues
+     * keep leaders with the correct time, because a restarted node does not lead immediately. */
+    sim_host_step_wall_clock(cluster->hosts[0], days_ms);
+    sim_host_step_wall_clock(cluster->hosts[1], -days_ms);
+    local_nodes_stop_node(cluster, 0, true);
+    local_nodes_start_node(cluster, 0);
+    connect_to_server(0);
+    visitor_init(&v, cluster, 0, NULL);
+    AWAIT(is_ahead(0, request.address.expires_ms));
+
+    char address[QUEUE_NAME_MAX + 1];
+    result_address_format(&request.address, address);
+    test_publisher_open(&worker, &v, (struct publisher_options){0});
+    test_publish(&worker, address, 1);
+    test_publisher_confirm(&worker);
+    publisher_destroy(worker.publisher);
+    struct result_req poll = {&outcome, request.ticket, .timeout_ms = AWAIT_MS, .found = on_found};
+    result_fetch(&v.session, &poll, on_fetched);
+    assert_int_equal(await_call(cluster, &outcome), 0);
+
+    /* Expiry resumes when the clocks agree again. */
+    sim_host_step_wall_clock(cluster->hosts[0], -days_ms);
+    sim_host_step_wall_clock(cluster->hosts[1], days_ms);
+    sim_run_for(cluster->sim, SEVERAL_CHECKS_MS * NS_PER_MS);
+    is_server_up = true;
+    AWAIT(callbacks > 0);
+    assert_int_equal(replies_found, 1);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {cmocka_unit_test_teardown(
+        test_reply_through_node_with_untrusted_clock_does_not_expire, local_nodes_tear_down)};
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
