@@ -113,6 +113,7 @@ unit_tests(cli cli)
 
 # tests/cluster runs real processes. The test_*.c files are cmocka programs that use harness.c; the scripts use
 # the command-line tool.
+set(WATCH_NODES ${CMAKE_CURRENT_SOURCE_DIR}/cluster/support/watch_nodes) # fails a test that loses a node
 add_library(cluster_harness OBJECT cluster/support/harness.c cluster/support/raw.c cluster/support/corruption.c cluster/support/disk_faults.c cluster/support/scrape.c cluster/support/crowd.c cluster/support/users.c cluster/support/membership.c)
 target_link_libraries(cluster_harness PUBLIC cli PkgConfig::CURL ${CMOCKA_LIBRARY})
 file(GLOB programs CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/cluster/test_*.c)
@@ -124,7 +125,7 @@ foreach(program ${programs})
   target_link_libraries(${target} PRIVATE cluster_harness)
   # The programs look for flotillad in their own directory.
   set_target_properties(${target} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
-  add_test(NAME cluster/${name} COMMAND ${target})
+  add_test(NAME cluster/${name} COMMAND ${WATCH_NODES} $<TARGET_FILE:${target}>)
   set_tests_properties(cluster/${name} PROPERTIES TIMEOUT 300 RUN_SERIAL ON)
 endforeach()
 # These tests mostly wait and measure nothing, so they run in parallel. COST starts them before the short tests.
@@ -134,7 +135,7 @@ endforeach()
 target_link_libraries(cluster_peer_rotation PRIVATE test_certificates)
 set_tests_properties(cluster/peer_rotation PROPERTIES LABELS long)
 # Tests preload these libraries into a node. They use no sanitizers, whose runtime would have to be loaded first.
-foreach(name clock_fault disk_fault sync_meter)
+foreach(name clock_fault crash_fault disk_fault sync_meter)
   add_library(${name} MODULE cluster/support/${name}.c)
   set_target_properties(${name} PROPERTIES PREFIX "" LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}
                                            COMPILE_OPTIONS "-fno-sanitize=all" LINK_OPTIONS "-fno-sanitize=all")
@@ -148,7 +149,7 @@ file(GLOB scripts CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/cluster/test_*.s
 foreach(script ${scripts})
   get_filename_component(name ${script} NAME_WE)
   string(REGEX REPLACE "^test_" "" name ${name})
-  add_test(NAME cluster/${name} COMMAND ${script} ${CMAKE_BINARY_DIR})
+  add_test(NAME cluster/${name} COMMAND ${WATCH_NODES} ${script} ${CMAKE_BINARY_DIR})
   set_tests_properties(cluster/${name} PROPERTIES TIMEOUT 300 RUN_SERIAL ON SKIP_RETURN_CODE 77)
 endforeach()
 set_tests_properties(cluster/instructions PROPERTIES TIMEOUT 600)
@@ -156,19 +157,19 @@ set_tests_properties(cluster/monitor cluster/sqs_listener PROPERTIES LABELS long
 set_tests_properties(cluster/testssl PROPERTIES TIMEOUT 1800 LABELS long)
 set_tests_properties(cluster/queue_limits cluster/memory PROPERTIES TIMEOUT 900 LABELS long)
 set_tests_properties(cluster/http_fuzz cluster/http_faults cluster/http_streams PROPERTIES TIMEOUT 600 LABELS long)
-add_test(NAME cluster/http_streams_sample COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/cluster/test_http_streams.py
+add_test(NAME cluster/http_streams_sample COMMAND ${WATCH_NODES} ${CMAKE_CURRENT_SOURCE_DIR}/cluster/test_http_streams.py
                                                   ${CMAKE_BINARY_DIR} test_open_cluster)
 set_tests_properties(cluster/http_streams_sample PROPERTIES TIMEOUT 300 RUN_SERIAL ON)
 set_tests_properties(cluster/apply cluster/demo_keep cluster/http_decoding cluster/join PROPERTIES LABELS long)
 set_tests_properties(cluster/trace PROPERTIES LABELS long)
-add_test(NAME cluster/trace_sample COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/cluster/test_trace.py ${CMAKE_BINARY_DIR}
+add_test(NAME cluster/trace_sample COMMAND ${WATCH_NODES} ${CMAKE_CURRENT_SOURCE_DIR}/cluster/test_trace.py ${CMAKE_BINARY_DIR}
                                            test_three_nodes test_only_readable_messages_are_shown)
 set_tests_properties(cluster/trace_sample PROPERTIES TIMEOUT 300 RUN_SERIAL ON)
-add_test(NAME cluster/pipe_all COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/cluster/test_pipe.sh ${CMAKE_BINARY_DIR} --all)
+add_test(NAME cluster/pipe_all COMMAND ${WATCH_NODES} ${CMAKE_CURRENT_SOURCE_DIR}/cluster/test_pipe.sh ${CMAKE_BINARY_DIR} --all)
 set_tests_properties(cluster/pipe_all cluster/pipe_faults cluster/webhook_faults PROPERTIES TIMEOUT 600 LABELS long)
 set_tests_properties(cluster/encoded_messages PROPERTIES TIMEOUT 300 LABELS long)
 set_tests_properties(cluster/many_partitions PROPERTIES TIMEOUT 900 LABELS long)
-add_test(NAME cluster/many_partitions_sample COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/cluster/test_many_partitions.py
+add_test(NAME cluster/many_partitions_sample COMMAND ${WATCH_NODES} ${CMAKE_CURRENT_SOURCE_DIR}/cluster/test_many_partitions.py
                                                      ${CMAKE_BINARY_DIR} --partitions 600 --file-limit 256)
 set_tests_properties(cluster/many_partitions_sample PROPERTIES TIMEOUT 300 RUN_SERIAL ON)
 set_tests_properties(cluster/console cluster/dashboard cluster/operator_mistakes cluster/revocation PROPERTIES LABELS long)
@@ -180,7 +181,7 @@ set_tests_properties(cluster/address_change cluster/alerts cluster/balance clust
 # Labels cluster/NAME as long, and adds cluster/NAME_sample, which runs only one of its test cases.
 function(long_with_sample name case)
   set_tests_properties(cluster/${name} PROPERTIES LABELS long)
-  add_test(NAME cluster/${name}_sample COMMAND cluster_${name})
+  add_test(NAME cluster/${name}_sample COMMAND ${WATCH_NODES} $<TARGET_FILE:cluster_${name}>)
   # cmocka succeeds if the filter matches nothing, for example after the case was renamed.
   set_tests_properties(cluster/${name}_sample PROPERTIES TIMEOUT 300 COST 50 ENVIRONMENT ONLY_TEST=${case}
                                                          FAIL_REGULAR_EXPRESSION "\] 0 test\(s\) run")
@@ -334,11 +335,11 @@ if(RABBITMQ_FOUND)
   set_tests_properties(bench/queues PROPERTIES TIMEOUT 300 RUN_SERIAL ON SKIP_RETURN_CODE 77 LABELS long)
 endif()
 
-add_test(NAME bench/features COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/bench/features/run --build ${CMAKE_BINARY_DIR} --smoke)
+add_test(NAME bench/features COMMAND ${WATCH_NODES} ${CMAKE_CURRENT_SOURCE_DIR}/bench/features/run --build ${CMAKE_BINARY_DIR} --smoke)
 set_tests_properties(bench/features PROPERTIES TIMEOUT 900 RUN_SERIAL ON SKIP_RETURN_CODE 77 LABELS long)
 
 # A short run of the NATS benchmark, which tests the benchmark itself.
-add_test(NAME bench/nats COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/bench/nats/run --build ${CMAKE_BINARY_DIR} --seconds 0.3)
+add_test(NAME bench/nats COMMAND ${WATCH_NODES} ${CMAKE_CURRENT_SOURCE_DIR}/bench/nats/run --build ${CMAKE_BINARY_DIR} --seconds 0.3)
 set_tests_properties(bench/nats PROPERTIES TIMEOUT 900 RUN_SERIAL ON SKIP_RETURN_CODE 77 LABELS long)
 
 # The Kafka benchmark (./run bench kafka) is built only if librdkafka is installed.
@@ -365,12 +366,12 @@ set_tests_properties(sim/consensus sim/consensus_sabotage PROPERTIES TIMEOUT 300
                      ENVIRONMENT "ASAN_OPTIONS=detect_leaks=0:abort_on_error=1")
 
 # A few real Kafka and AMQP clients, which the tests download. `./run test --all` runs all of them.
-add_test(NAME compat/fast COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/compat/run --fast --build ${CMAKE_BINARY_DIR})
-add_test(NAME compat/amqp_fast COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/compat/amqp/run --fast --build ${CMAKE_BINARY_DIR})
+add_test(NAME compat/fast COMMAND ${WATCH_NODES} ${CMAKE_CURRENT_SOURCE_DIR}/compat/run --fast --build ${CMAKE_BINARY_DIR})
+add_test(NAME compat/amqp_fast COMMAND ${WATCH_NODES} ${CMAKE_CURRENT_SOURCE_DIR}/compat/amqp/run --fast --build ${CMAKE_BINARY_DIR})
 set_tests_properties(compat/fast compat/amqp_fast PROPERTIES TIMEOUT 240 RUN_SERIAL ON SKIP_RETURN_CODE 77)
 
 # Share groups with the Java client, franz-go and Kafka's tools.
-add_test(NAME compat/share COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/compat/share/run --build ${CMAKE_BINARY_DIR})
+add_test(NAME compat/share COMMAND ${WATCH_NODES} ${CMAKE_CURRENT_SOURCE_DIR}/compat/share/run --build ${CMAKE_BINARY_DIR})
 set_tests_properties(compat/share PROPERTIES LABELS long TIMEOUT 900 RUN_SERIAL ON SKIP_RETURN_CODE 77)
 
 # Avro's compatibility rules and encodings against its Java library.
@@ -380,36 +381,36 @@ add_test(NAME compat/avro COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/compat/avro/run $<
 set_tests_properties(compat/avro PROPERTIES LABELS long TIMEOUT 600 SKIP_RETURN_CODE 77)
 
 # The schema registry with Confluent's serializers for Python and Node.js.
-add_test(NAME compat/registry COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/compat/registry/run --build ${CMAKE_BINARY_DIR})
+add_test(NAME compat/registry COMMAND ${WATCH_NODES} ${CMAKE_CURRENT_SOURCE_DIR}/compat/registry/run --build ${CMAKE_BINARY_DIR})
 set_tests_properties(compat/registry PROPERTIES LABELS long TIMEOUT 900 RUN_SERIAL ON SKIP_RETURN_CODE 77)
 
 # Access keys and signatures with boto3.
-add_test(NAME compat/sqs_access_keys COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/compat/sqs/access_keys.py ${CMAKE_BINARY_DIR})
+add_test(NAME compat/sqs_access_keys COMMAND ${WATCH_NODES} ${CMAKE_CURRENT_SOURCE_DIR}/compat/sqs/access_keys.py ${CMAKE_BINARY_DIR})
 set_tests_properties(compat/sqs_access_keys PROPERTIES LABELS long TIMEOUT 300 SKIP_RETURN_CODE 77)
 
 # Kafka Streams, Kafka Connect, Debezium and MirrorMaker 2, which Maven downloads on the first run.
 foreach(scenario streams connect outbox mirror)
     add_test(NAME compat/ecosystem_${scenario}
-             COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/compat/ecosystem/run --only ${scenario} --build ${CMAKE_BINARY_DIR})
+             COMMAND ${WATCH_NODES} ${CMAKE_CURRENT_SOURCE_DIR}/compat/ecosystem/run --only ${scenario} --build ${CMAKE_BINARY_DIR})
     set_tests_properties(compat/ecosystem_${scenario} PROPERTIES LABELS long TIMEOUT 1200 RUN_SERIAL ON SKIP_RETURN_CODE 77)
 endforeach()
 
 # SQS with Amazon's SDKs and command line.
-add_test(NAME compat/sqs COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/compat/sqs/run --build ${CMAKE_BINARY_DIR})
+add_test(NAME compat/sqs COMMAND ${WATCH_NODES} ${CMAKE_CURRENT_SOURCE_DIR}/compat/sqs/run --build ${CMAKE_BINARY_DIR})
 set_tests_properties(compat/sqs PROPERTIES LABELS long TIMEOUT 900 RUN_SERIAL ON SKIP_RETURN_CODE 77)
 
 # NATS with nats.go, nats-py and jnats. The second test checks the same scenarios against a real NATS cluster.
-add_test(NAME compat/nats COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/compat/nats/run --build ${CMAKE_BINARY_DIR})
-add_test(NAME compat/nats_server COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/compat/nats/run --cluster nats-server)
+add_test(NAME compat/nats COMMAND ${WATCH_NODES} ${CMAKE_CURRENT_SOURCE_DIR}/compat/nats/run --build ${CMAKE_BINARY_DIR})
+add_test(NAME compat/nats_server COMMAND ${WATCH_NODES} ${CMAKE_CURRENT_SOURCE_DIR}/compat/nats/run --cluster nats-server)
 set_tests_properties(compat/nats compat/nats_server PROPERTIES LABELS long TIMEOUT 900 RUN_SERIAL ON SKIP_RETURN_CODE 77)
 
 # The SQS tests of moto, which pip downloads on the first run.
-add_test(NAME compat/sqs_moto COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/compat/sqs/moto_suite/run --build ${CMAKE_BINARY_DIR})
+add_test(NAME compat/sqs_moto COMMAND ${WATCH_NODES} ${CMAKE_CURRENT_SOURCE_DIR}/compat/sqs/moto_suite/run --build ${CMAKE_BINARY_DIR})
 set_tests_properties(compat/sqs_moto PROPERTIES LABELS long TIMEOUT 900 RUN_SERIAL ON SKIP_RETURN_CODE 77)
 
-add_test(NAME compat/jms COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/compat/amqp/run --only JMS --build ${CMAKE_BINARY_DIR})
+add_test(NAME compat/jms COMMAND ${WATCH_NODES} ${CMAKE_CURRENT_SOURCE_DIR}/compat/amqp/run --only JMS --build ${CMAKE_BINARY_DIR})
 # Sends with each protocol and receives with each.
-add_test(NAME compat/matrix COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/compat/matrix/run --build ${CMAKE_BINARY_DIR})
+add_test(NAME compat/matrix COMMAND ${WATCH_NODES} ${CMAKE_CURRENT_SOURCE_DIR}/compat/matrix/run --build ${CMAKE_BINARY_DIR})
 set_tests_properties(compat/jms compat/matrix PROPERTIES LABELS long TIMEOUT 600 SKIP_RETURN_CODE 77)
 
 # Sends the same requests to Flotilla and to a real Kafka, which Maven downloads on the first run.

@@ -91,6 +91,9 @@ def free_ports():
         yield port
 
 
+lost = []
+
+
 class Node:
     def __init__(self, node_id, ports):
         self.id = node_id
@@ -114,6 +117,8 @@ class Node:
 
     def kill(self):
         if self.process:
+            if self.process.poll() is not None:
+                lost.append(f"node {self.id} ended with status {self.process.returncode}")
             self.process.kill()
             self.process.wait()
         self.process = None
@@ -221,4 +226,5 @@ try:
 finally:
     for node in nodes:
         node.kill()
+    assert not lost, lost
 shutil.rmtree(directory)

@@ -121,9 +121,11 @@ class Cluster(contextlib.AbstractContextManager):
         check(self.records() == ["genuine"], "the set-up failed")
 
     def __exit__(self, *_):
+        lost = {n: process.returncode for n, process in self.processes.items() if n != CLAIMED and process.poll() is not None}
         for process in self.processes.values():
             process.kill()
             process.wait()
+        check(not lost, f"nodes ended with these statuses: {lost}")
 
     def tool(self, *arguments, text=""):
         return subprocess.run([f"{build}/flotilla", *arguments, f"--bootstrap=127.0.0.1:{self.client_ports[1]}"],

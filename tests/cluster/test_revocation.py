@@ -238,4 +238,4 @@ with tempfile.TemporaryDirectory(prefix="flotilla-revocation-") as directory:
         for process in nodes.values():
             process.terminate()
         statuses = [process.wait(TIMEOUT_S) for process in nodes.values()]
-    check(statuses == [0, 0, 0], f"the nodes exited with {statuses}")
+        check(statuses == [0, 0, 0], f"the nodes exited with {statuses}")

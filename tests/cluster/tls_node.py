@@ -97,6 +97,7 @@ class TlsNode:
         try:
             self.wait_until(lambda: self.get("/readyz"), "the node is ready")
         except SystemExit:
+            print(f"the node's exit status is {self.process.poll()}")
             self.process.kill()
             raise
         return self
@@ -107,3 +108,5 @@ class TlsNode:
         if error is None:
             self.check(status == 0, f"the node exited with status {status}")
             shutil.rmtree(self.directory)
+        else:
+            print(f"the node exited with status {status}")

@@ -80,7 +80,7 @@ def _wait_until_listening(process, port, log):
             if probe.connect_ex((HOST, port)) == 0:
                 return
         time.sleep(0.1)
-    raise StartFailed(f"{process.args[0]} did not start:\n{log.read_text()[-2000:]}")
+    raise StartFailed(f"{process.args[0]} did not start (exit status {process.returncode}):\n{log.read_text()[-2000:]}")
 
 
 @contextlib.contextmanager
@@ -91,7 +91,11 @@ def _running(command, ports, log):
         for port in ports:
             _wait_until_listening(process, port, log)
         yield ports
+        if process.poll() is not None:
+            raise RuntimeError(f"{process.args[0]} was lost:\n{log.read_text()[-2000:]}")
     finally:
+        if process.poll() is not None:
+            print(f"{process.args[0]} ended with status {process.returncode} (a signal, if negative)", flush=True)
         process.kill()  # The data is disposable.
         process.wait()
 

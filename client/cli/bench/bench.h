@@ -104,7 +104,8 @@ bool bench_cluster_open(struct bench_cluster *b, const struct cli_command *comma
                         const struct cli_target *target);
 /* Opens a scratch cluster regardless of the environment. If it is secure, the client is its administrator. */
 bool bench_cluster_open_scratch(struct bench_cluster *b, const struct cli_command *command, bool secure);
-/* Destroys a scratch cluster, or deletes the benchmark's topics and groups from an existing cluster. */
+/* Destroys a scratch cluster, or deletes the benchmark's topics and groups from an existing cluster. If a
+ * scratch cluster has lost a node, it keeps the files, prints an error and exits the process. */
 void bench_cluster_close(struct bench_cluster *b);
 /* Returns true for a scratch cluster. Otherwise prints an error and returns false. */
 bool bench_require_scratch(const struct bench_cluster *b);

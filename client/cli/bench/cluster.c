@@ -159,6 +159,10 @@ void bench_cluster_close(struct bench_cluster *b)
     guard_stop(&b->guard);
     delete_topics(b);
     flotilla_client_destroy(b->client);
+    if (!local_check_none_lost(&b->local)) {
+        cli_error(b->command, "the results are invalid: %s", b->local.error);
+        exit(CLI_FAILED);
+    }
     destroy_cluster(b);
     free(b->topics);
 }

@@ -447,6 +447,14 @@ static int run_guarded(struct demo *d)
     int status = run_demo(d);
     flotilla_client_destroy(d->client);
     guard_stop(&d->guard);
+    if (!local_check_none_lost(&d->cluster)) {
+        cli_error(d->command, "%s", d->cluster.error);
+        if (!d->keep) {
+            local_stop(&d->cluster, true, 10000); /* The logs are kept. */
+            return CLI_FAILED;
+        }
+        status = CLI_FAILED;
+    }
     if (d->keep) {
         status = leave_running(d, status);
     }

@@ -154,6 +154,11 @@ static void print_status_json(const struct local_cluster *c)
                                         "client_port", n->client_port, "kafka_port", n->kafka_port,
                                         "amqp_port", n->amqp_port, "sqs_port", n->sqs_port, "nats_port",
                                         n->nats_port, "peer_port", n->peer_port, "http_port", n->http_port));
+        if (state == LOCAL_DOWN) {
+            char end[LOCAL_END_SIZE];
+            json_object_set_new(json_array_get(nodes, i), "end",
+                                json_string(local_describe_end(c, n->id, end)));
+        }
     }
     json_t *root = json_pack("{s:s, s:s, s:b, s:o}", "directory", c->directory, "cluster_id", c->cluster_id,
                              "secure", c->secure, "nodes", nodes);
@@ -194,9 +199,22 @@ static void print_status(const struct local_cluster *c)
     }
     cli_table_print(table, stdout);
     cli_table_destroy(table);
+    for (const struct local_node *n = c->nodes; n < c->nodes + c->count; n++) {
+        char end[LOCAL_END_SIZE];
+        if (!n->is_retired && local_node_state(c, n->id, NULL) == LOCAL_DOWN) {
+            printf("Node %u %s.\n", n->id, local_describe_end(c, n->id, end));
+        }
+    }
     char url[64];
     if (local_console_url(c, url, sizeof(url))) {
         printf("\nConsole: %s\n", url);
+    }
+}
+
+static void warn_about_lost_node(const struct cli_command *self, struct local_cluster *c)
+{
+    if (!local_check_none_lost(c)) {
+        cli_error(self, "%s", c->error);
     }
 }
 
@@ -253,6 +271,7 @@ static int start(const struct cli_command *self, int argc, char **argv)
                         directory, directory);
     } else {
         warn_about_ignored(self, &c, nodes, port_base, &node_options);
+        warn_about_lost_node(self, &c);
     }
     cli_list_free(&node_options);
     for (unsigned id = 1; ok && id <= c.count; id++) {
@@ -481,6 +500,7 @@ static int restart_node(const struct cli_command *self, int argc, char **argv)
                   t.node);
         return CLI_FAILED;
     }
+    warn_about_lost_node(self, &t.cluster);
     bool ok = true;
     if (local_node_state(&t.cluster, t.node, NULL) != LOCAL_DOWN) {
         if (local_node_state(&t.cluster, t.node, NULL) == LOCAL_PAUSED) {
@@ -509,6 +529,7 @@ static int stop(const struct cli_command *self, int argc, char **argv)
         cli_error(self, "%s", t.cluster.error);
         return CLI_FAILED;
     }
+    warn_about_lost_node(self, &t.cluster);
     cli_line(stdout, "stopped the cluster in %s", t.cluster.directory);
     return CLI_OK;
 }
@@ -524,6 +545,7 @@ static int destroy(const struct cli_command *self, int argc, char **argv)
     if (parsed >= 0) {
         return parsed;
     }
+    warn_about_lost_node(self, &t.cluster);
     if (!local_destroy(&t.cluster)) {
         cli_error(self, "%s", t.cluster.error);
         return CLI_FAILED;

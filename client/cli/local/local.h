@@ -7,6 +7,9 @@
  *   DIR/node-N/data        the node's data directory
  *   DIR/node-N/log         the node's stdout and stderr
  *   DIR/node-N/pid         process id and start time, so a recycled pid is never signalled
+ *   DIR/node-N/end         the exit status or signal with which the node's latest process ended
+ *   DIR/node-N/lost        those of its ends that were unexpected; see local_check_none_lost
+ *   DIR/node-N/sent-*      marks that local_signal has asked the latest process to end
  *   DIR/security           for a secure cluster, the files that `flotilla init` writes
  *
  * Node ids are 1 to `count`; those above `founders` have joined later. Each node runs in its own session and
@@ -25,6 +28,8 @@ enum {
 /* If this environment variable is not empty, it names the flotillad to start, such as that of another build.
  */
 #define LOCAL_NODE_PROGRAM "FLOTILLAD"
+/* If this environment variable is set, it names a file that receives a line for each node that ends. */
+#define LOCAL_ENDS_FILE "FLOTILLAD_ENDS_FILE"
 
 struct local_node {
     unsigned id;
@@ -82,6 +87,13 @@ bool local_start_node(struct local_cluster *c, unsigned id);
  * that program's NULL-terminated argument list. */
 bool local_start_node_under(struct local_cluster *c, unsigned id, const char *const *wrapper);
 enum local_state local_node_state(const struct local_cluster *c, unsigned id, pid_t *pid);
+/* Returns how a node that is down has ended, such as "exited with status 3". The result may point to `out`.
+ */
+enum { LOCAL_END_SIZE = 80 };
+const char *local_describe_end(const struct local_cluster *c, unsigned id, char out[LOCAL_END_SIZE]);
+/* Returns false if the cluster has ever lost a node, even one that runs again. A node is lost if it ends by a
+ * signal that local_signal did not send, or with a status that flotillad does not use. */
+bool local_check_none_lost(struct local_cluster *c);
 /* Returns the total CPU time of the running nodes. */
 double local_cpu_seconds(const struct local_cluster *c);
 /* Returns the memory of the machine, or the limit of the control group if that is lower. */

@@ -34,28 +34,22 @@ static const char *process_stat(pid_t pid, char *text, size_t size)
     return name_end != NULL && name_end[1] == ' ' ? name_end + 2 : NULL;
 }
 
-static uint64_t process_start_time(pid_t pid)
-{
-    char text[1024];
-    const char *at = process_stat(pid, text, sizeof(text));
-    uint64_t start = 0;
-    char state = 0;
-    int threads = 0;
-    if (at == NULL ||
-        sscanf(at, "%c %*d %*d %*d %*d %*d %*u %*u %*u %*u %*u %*u %*u %*d %*d %*d %*d %d %*d %" SCNu64,
-               &state, &threads, &start) != 3) {
-        return 0;
-    }
-    /* A killed process holds its file locks until its last thread has exited, so it counts as running until
-     * then. */
-    return (state == 'Z' && threads <= 1) || state == 'X' ? 0 : start;
-}
+struct process {
+    char state;
+    int parent, threads;
+    uint64_t start_time; /* 0 if there is no such process. */
+};
 
-static bool process_stopped(pid_t pid)
+static struct process inspect_process(pid_t pid)
 {
     char text[1024];
     const char *at = process_stat(pid, text, sizeof(text));
-    return at != NULL && (*at == 'T' || *at == 't');
+    struct process p = {0};
+    if (at != NULL) {
+        sscanf(at, "%c %d %*d %*d %*d %*d %*u %*u %*u %*u %*u %*u %*u %*d %*d %*d %*d %d %*d %" SCNu64,
+               &p.state, &p.parent, &p.threads, &p.start_time);
+    }
+    return p;
 }
 
 struct usage {
@@ -114,11 +108,11 @@ enum local_state local_node_state(const struct local_cluster *c, unsigned id, pi
 {
     char path[4200];
     local_node_path(c, id, "pid", path, sizeof(path));
-    int process = 0;
+    int process = 0, watcher = 0;
     uint64_t started = 0;
     FILE *f = fopen(path, "re");
     if (f != NULL) {
-        if (fscanf(f, "%d %" SCNu64, &process, &started) != 2) {
+        if (fscanf(f, "%d %" SCNu64 " %d", &process, &started, &watcher) < 2) {
             process = 0;
         }
         fclose(f);
@@ -126,14 +120,23 @@ enum local_state local_node_state(const struct local_cluster *c, unsigned id, pi
     if (process <= 0 || started == 0) {
         return LOCAL_DOWN;
     }
-    (void)waitpid(process, NULL, WNOHANG); /* Reap the process if it is a child of this one. */
-    if (process_start_time(process) != started) {
+    const struct process p = inspect_process(process);
+    if (p.start_time != started || p.state == 'X') {
+        return LOCAL_DOWN;
+    }
+    /* A killed process holds its file locks until its last thread has exited, so it counts as running until
+     * then, and until its watcher has recorded the end. */
+    if (p.state == 'Z' && p.threads <= 1 && (watcher == 0 || p.parent != watcher)) {
+        siginfo_t end = {0};
+        if (waitid(P_PID, (id_t)process, &end, WEXITED | WNOHANG) == 0 && end.si_pid != 0) {
+            local_record_end(c, id, &end);
+        }
         return LOCAL_DOWN;
     }
     if (pid != NULL) {
         *pid = process;
     }
-    return process_stopped(process) ? LOCAL_PAUSED : LOCAL_RUNNING;
+    return p.state == 'T' || p.state == 't' ? LOCAL_PAUSED : LOCAL_RUNNING;
 }
 
 /* ---- starting ---- */
@@ -284,6 +287,59 @@ static _Noreturn void exec_node(char **arguments, const char *log, bool owned, p
     _exit(127);
 }
 
+/* Starts the node, sends its pid or a negative errno value to `report_fd`, and records the node's end. */
+static _Noreturn void watch_node(const struct local_cluster *c, unsigned id, char **arguments,
+                                 const char *log, int report_fd)
+{
+    sigset_t all;
+    sigfillset(&all);
+    sigprocmask(SIG_SETMASK, &all, NULL);
+    signal(SIGCHLD, SIG_DFL);
+    setsid();
+    pid_t pid = fork();
+    if (pid == 0) {
+        exec_node(arguments, log, false, 0);
+    }
+    pid = pid < 0 ? -errno : pid;
+    prctl(PR_SET_NAME, "flotilla-watch");
+    bool is_reported = write(report_fd, &pid, sizeof(pid)) == sizeof(pid);
+    close_range(0, ~0U, 0); /* A shell may be waiting for the end of the command's output. */
+    siginfo_t end;
+    if (is_reported && pid > 0 && waitid(P_PID, (id_t)pid, &end, WEXITED | WNOWAIT) == 0) {
+        local_record_end(c, id, &end);
+        waitpid(pid, NULL, 0);
+    }
+    _exit(0);
+}
+
+/* Only its parent learns how a process ended. An owned node is a child of this process, and any other node is
+ * the child of a watcher process, which outlives this one. Returns the node's pid or a negative errno value.
+ */
+static pid_t spawn_node(const struct local_cluster *c, unsigned id, char **arguments, const char *log,
+                        pid_t *watcher)
+{
+    pid_t self = getpid(), pid = -ECHILD;
+    int report[2];
+    if (c->owned) {
+        if ((pid = fork()) == 0) {
+            exec_node(arguments, log, true, self);
+        }
+        return pid < 0 ? -errno : pid;
+    }
+    if (pipe2(report, O_CLOEXEC) != 0) {
+        return -errno;
+    }
+    if ((*watcher = fork()) == 0) {
+        watch_node(c, id, arguments, log, report[1]);
+    }
+    pid = *watcher < 0 ? -errno : pid;
+    close(report[1]);
+    while (read(report[0], &pid, sizeof(pid)) < 0 && errno == EINTR) {
+    }
+    close(report[0]);
+    return pid;
+}
+
 bool local_start_node_under(struct local_cluster *c, unsigned id, const char *const *wrapper)
 {
     struct local_node *n = local_find_node(c, id);
@@ -304,21 +360,19 @@ bool local_start_node_under(struct local_cluster *c, unsigned id, const char *co
         argument(&a, "%s", wrapper[i]);
     }
     node_arguments(c, n, &a);
-    pid_t self = getpid(), pid = fork();
-    if (pid == 0) {
-        exec_node(a.items, log, c->owned, self);
-    }
+    local_clear_end(c, id);
+    pid_t watcher = 0, pid = spawn_node(c, id, a.items, log, &watcher);
     for (size_t i = 0; i < a.count; i++) {
         free(a.items[i]);
     }
     if (pid < 0) {
-        return local_fail(c, "cannot start node %u: %s", id, strerror(errno));
+        return local_fail(c, "cannot start node %u: %s", id, strerror(-pid));
     }
     FILE *f = fopen(pid_path, "we");
     if (f == NULL) {
         return local_fail(c, "cannot write %s: %s", pid_path, strerror(errno));
     }
-    fprintf(f, "%d %" PRIu64 "\n", (int)pid, process_start_time(pid));
+    fprintf(f, "%d %" PRIu64 " %d\n", (int)pid, inspect_process(pid).start_time, (int)watcher);
     fclose(f);
     return true;
 }
@@ -337,8 +391,11 @@ bool local_signal(struct local_cluster *c, unsigned id, int signal)
         return false;
     }
     if (local_node_state(c, id, &pid) == LOCAL_DOWN) {
-        return local_fail(c, "node %u is not running; `flotilla local restart %u` starts it", id, id);
+        char end[LOCAL_END_SIZE];
+        return local_fail(c, "node %u is not running; `flotilla local restart %u` starts it. It %s", id, id,
+                          local_describe_end(c, id, end));
     }
+    local_expect_end(c, id, signal);
     return kill(pid, signal) == 0 ||
            local_fail(c, "cannot signal node %u (pid %d): %s", id, (int)pid, strerror(errno));
 }

@@ -33,28 +33,14 @@ static bool cluster_is_ready(struct flotilla_client *client, unsigned nodes)
     return ready;
 }
 
-static void last_log_line(const struct local_cluster *c, unsigned id, char *out, size_t size)
-{
-    char path[4300], line[1024];
-    local_node_path(c, id, "log", path, sizeof(path));
-    FILE *f = fopen(path, "re");
-    out[0] = 0;
-    while (f != NULL && fgets(line, sizeof(line), f) != NULL) {
-        snprintf(out, size, "%.*s", (int)strcspn(line, "\n"), line);
-    }
-    if (f != NULL) {
-        fclose(f);
-    }
-}
-
 static bool check_running(struct local_cluster *c, unsigned id)
 {
-    char line[400];
+    char line[400], end[LOCAL_END_SIZE];
     if (local_node_state(c, id, NULL) != LOCAL_DOWN) {
         return true;
     }
-    last_log_line(c, id, line, sizeof(line));
-    return local_fail(c, "node %u stopped: %s", id, line);
+    local_last_line(c, id, "log", line, sizeof(line));
+    return local_fail(c, "node %u %s: %s", id, local_describe_end(c, id, end), line);
 }
 
 static unsigned count_members(const struct local_cluster *c)

@@ -108,6 +108,9 @@ class Flotilla(Cluster):
         self._local("start", "--nodes", len(self.nodes), *ports, *(f"--node-option={o}" for o in node_options))
         self._read_status()
 
+    def kill(self, node):
+        self._local("kill", node)
+
     def restart(self, node):
         self._local("restart", node)
         self._read_status()

@@ -63,6 +63,12 @@ static void take_down_leftover(void)
     }
     live = NULL;
     s->workload.stop = true;
+    for (unsigned node = 1; node <= s->cluster.count; node++) {
+        char end[LOCAL_END_SIZE];
+        if (local_node_state(&s->cluster, node, NULL) == LOCAL_DOWN) {
+            fprintf(stderr, "node %u is down: it %s\n", node, local_describe_end(&s->cluster, node, end));
+        }
+    }
     local_stop(&s->cluster, true, 10000);
     fprintf(stderr, "the failed test's nodes are stopped, their files are in %s\n", s->cluster.directory);
 }
@@ -76,6 +82,13 @@ static void set_live(struct scenario *s)
     }
     take_down_leftover();
     live = s;
+}
+
+static void check_none_lost(struct scenario *s)
+{
+    if (!local_check_none_lost(&s->cluster)) {
+        fail_msg("%s", s->cluster.error);
+    }
 }
 
 /* ---- start ---- */
@@ -289,6 +302,7 @@ void scenario_end(struct scenario *s)
     }
     local_stop(&s->cluster, false, 10000);
     check_logs(s);
+    check_none_lost(s);
     live = NULL;
     workload_close(&s->workload);
     flotilla_client_destroy(s->client);
@@ -318,6 +332,7 @@ static bool topic_settled(struct scenario *s)
 static bool settled(void *data)
 {
     struct scenario *s = data;
+    check_none_lost(s);
     return local_wait_ready(&s->cluster, 1000) && topic_settled(s);
 }
 
@@ -372,6 +387,7 @@ void scenario_kill(struct scenario *s, unsigned node)
 
 void scenario_start_node(struct scenario *s, unsigned node)
 {
+    check_none_lost(s);
     const char *network = s->networks[node - 1];
     char option[64];
     snprintf(option, sizeof(option), "--net=%s", network != NULL ? network : "");

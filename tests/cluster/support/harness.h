@@ -63,7 +63,7 @@ void scenario_end_load(struct scenario *s);
  * duplicated, reordered or altered. */
 void scenario_verify(struct scenario *s);
 /* Verifies the results if necessary, stops the cluster and frees the scenario. Fails the test if a node's log
- * contains a sanitizer report or a failed assertion. */
+ * contains a sanitizer report or a failed assertion, or if a node was lost (see local_check_none_lost). */
 void scenario_end(struct scenario *s);
 /* Rereads the topic from the beginning and verifies the records. Call scenario_verify first. */
 void scenario_audit(struct scenario *s);
