@@ -2,13 +2,14 @@
 # Moves nodes to other peer ports as docs/how-to/change-an-address.md describes it, and starts processes that the
 # cluster must reject: a node of another cluster, a copy of a running node, and a retired node.
 set -euo pipefail
+source "$(dirname "$0")/support/nodes.sh"
 export PATH=$1:$PATH
 base=$("$(dirname "$0")/support/free_ports")
 directory=$(mktemp -d)
 cd "$directory"
 export XDG_CONFIG_HOME=$directory/config
 declare -A pids
-trap '{ kill -9 "${pids[@]}"; wait; } 2>/dev/null || true; rm -rf "$directory"' EXIT
+trap 'status=$?; kill_nodes "${pids[@]}" || status=1; rm -rf "$directory"; exit $status' EXIT
 
 fail() { echo "FAILED: $*" >&2; tail -n 5 ./*.log >&2; exit 1; }
 wait_for() { # COMMAND...

@@ -2,12 +2,13 @@
 # Tests nodes with IPv6 addresses, and a node that advertises an address on which it does not listen. Skipped
 # (77) without IPv6.
 set -euo pipefail
+source "$(dirname "$0")/support/nodes.sh"
 export PATH=$1:$PATH
 grep -qs '^0*1 ' /proc/net/if_inet6 || { echo "no IPv6 here"; exit 77; }
 base=$("$(dirname "$0")/support/free_ports")
 directory=$(mktemp -d)
 declare -A pids
-trap 'kill -9 "${pids[@]}" 2>/dev/null || true; wait; rm -rf "$directory"' EXIT
+trap 'status=$?; kill_nodes "${pids[@]}" || status=1; rm -rf "$directory"; exit $status' EXIT
 
 fail() { echo "FAILED: $*" >&2; tail -n 3 "$directory"/*.log >&2; exit 1; }
 wait_for() { # DESCRIPTION COMMAND...

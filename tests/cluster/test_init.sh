@@ -2,18 +2,20 @@
 # Tests `flotilla init`, `flotilla cert` and `flotilla local start --secure`: the files that they write, and that the
 # commands which `init` prints start a cluster that admits only its administrator.
 set -euo pipefail
+source "$(dirname "$0")/support/nodes.sh"
 export PATH=$1:$PATH
 base=$("$(dirname "$0")/support/free_ports")
 directory=$(mktemp -d)
 cd "$directory"
 export HOME=$directory XDG_CONFIG_HOME=$directory
 pids=()
+lost=0
 stop_nodes() {
-    [ ${#pids[@]} -eq 0 ] || { kill -9 "${pids[@]}" && wait "${pids[@]}"; } 2>/dev/null || true
+    kill_nodes "${pids[@]}" || lost=1
     pids=()
 }
 trap 'stop_nodes; for d in "secure one" open; do flotilla local destroy --dir "$d" >/dev/null 2>&1 || true; done
-      rm -rf "$directory"' EXIT
+      rm -rf "$directory"; [ $lost = 0 ] || exit 1' EXIT
 
 fail() { echo "FAILED: $*" >&2; tail -n 5 ./*.log >&2 || true; exit 1; }
 # fails_with TEXT COMMAND...

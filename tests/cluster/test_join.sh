@@ -2,14 +2,21 @@
 # Tests `flotillad --join`, `flotilla cert node` and `flotilla local add` with real processes. The decisions of the
 # controller, and crashes at every step, are in tests/unit/app/test_join.c.
 set -euo pipefail
+source "$(dirname "$0")/support/nodes.sh"
 export PATH=$1:$PATH
 base=$("$(dirname "$0")/support/free_ports")
 directory=$(mktemp -d)
 cd "$directory"
 export HOME=$directory XDG_CONFIG_HOME=$directory FLOTILLA_MEMORY_BYTES=128MiB FLOTILLA_DISK_RESERVE=1MiB
-stop_nodes() { { kill -9 $(jobs -p) && wait; } 2>/dev/null || true; }
+pids=()
+lost=0
+stop_nodes() {
+    kill_nodes "${pids[@]}" || lost=1
+    pids=()
+    { kill -9 $(jobs -p) && wait; } 2>/dev/null || true
+}
 trap 'stop_nodes; for d in open secure; do flotilla local destroy --dir $d >/dev/null 2>&1 || true; done
-      rm -rf "$directory"' EXIT
+      rm -rf "$directory"; [ $lost = 0 ] || exit 1' EXIT
 
 fail() { echo "FAILED: $*" >&2; tail -n 8 ./*.log ./*/node-*/log >&2 2>/dev/null || true; exit 1; }
 fails_with() { # TEXT COMMAND...
@@ -37,7 +44,7 @@ ports() {
     echo "--client-port $first --http-port $((first + 2)) --kafka-port $((first + 3)) --amqp-port $((first + 4))"
 }
 rejected() { timeout 60 flotillad --data-dir "data-$1" --peer-port $((base + 10 * $1 + 1)) $(ports "$1") "${@:2}"; } # SLOT OPTION...
-start() { flotillad --data-dir "data-$1" --peer-port $((base + 10 * $1 + 1)) $(ports "$1") "${@:2}" >>"$1.log" 2>&1 & }
+start() { flotillad --data-dir "data-$1" --peer-port $((base + 10 * $1 + 1)) $(ports "$1") "${@:2}" >>"$1.log" 2>&1 & pids[$1]=$!; }
 
 # ---- a shared secret ----
 
@@ -86,16 +93,16 @@ unset FLOTILLA_BOOTSTRAP
 for kind in "" --peer-secret; do
     rm -rf c
     flotilla init --dir c --peers "1@$(peer 0)" $(ports 0) $kind >/dev/null
-    flotillad --config c/node*/flotilla.yaml >>0.log 2>&1 &
+    flotillad --config c/node*/flotilla.yaml >>0.log 2>&1 & pids[0]=$!
     flotilla cert node "7@$(peer 1)" --dir c $(ports 1) >printed
-    eval "exec $(grep '^  flotillad ' printed)" >>1.log 2>&1 &
+    eval "exec $(grep '^  flotillad ' printed)" >>1.log 2>&1 & pids[1]=$!
     FLOTILLA_CONTEXT=c/admin/context.json wait_for "the printed command adds the node" has_nodes 1 7
     fails_with 'never overwritten' flotilla cert node "7@$(peer 1)" --dir c
     if [ -z "$kind" ]; then
         flotilla cert node "8@$(peer 2)" --dir c $(ports 2) >/dev/null
         sed -i '/^node-id/d; /^cluster-id/d' c/node-8/flotilla.yaml
         fails_with 'flotilla://' flotillad --config c/node-8/flotilla.yaml --node-id 9
-        flotillad --config c/node-8/flotilla.yaml >>2.log 2>&1 &
+        flotillad --config c/node-8/flotilla.yaml >>2.log 2>&1 & pids[2]=$!
         FLOTILLA_CONTEXT=c/admin/context.json wait_for "the certificate supplies the ids" has_nodes 1 7 8
     fi
     stop_nodes

@@ -2,13 +2,14 @@
 # Makes the mistakes that a new operator makes on a cluster from `flotilla init`, and checks that none goes unnoticed.
 # It ends with the recovery from a lost password, as docs/how-to/initial-users.md describes it.
 set -euo pipefail
+source "$(dirname "$0")/support/nodes.sh"
 export PATH=$1:$PATH
 base=$("$(dirname "$0")/support/free_ports")
 directory=$(realpath "$(mktemp -d)")
 cd "$directory"
 export XDG_CONFIG_HOME=$directory/config
 pids=()
-trap '{ kill -9 "${pids[@]}"; wait; } 2>/dev/null || true; rm -rf "$directory"' EXIT
+trap 'status=$?; kill_nodes "${pids[@]}" || status=1; rm -rf "$directory"; exit $status' EXIT
 
 fail() { echo "FAILED: $*" >&2; exit 1; }
 prints() { # TEXT COMMAND...

@@ -2,13 +2,14 @@
 # Follows "Secure a running cluster" of docs/how-to/secure-a-cluster.md with the settings on that page. After each restart,
 # a client writes a record, and in the end all records must be readable.
 set -euo pipefail
+source "$(dirname "$0")/support/nodes.sh"
 export PATH=$1:$PATH
 guide=$(realpath "$(dirname "$0")/../../docs/how-to/secure-a-cluster.md")
 directory=$(mktemp -d)
 cd "$directory"
 export HOME=$directory XDG_CONFIG_HOME=$directory
 declare -A pids
-trap '{ kill -9 "${pids[@]}"; wait; } 2>/dev/null || true; rm -rf "$directory"' EXIT
+trap 'status=$?; kill_nodes "${pids[@]}" || status=1; rm -rf "$directory"; exit $status' EXIT
 
 fail() { echo "FAILED: $*" >&2; tail -n 5 ./*/log >&2; exit 1; }
 wait_for() { # DESCRIPTION COMMAND...

@@ -2,6 +2,7 @@
 
 A program tests the features that COMPAT_FEATURES names, and starts the names that it creates with COMPAT_PREFIX.
 For each feature it prints "pass FEATURE", "fail FEATURE REASON", or "none FEATURE" if the client lacks it."""
+import glob
 import os
 import shutil
 import socket
@@ -44,6 +45,9 @@ class Cluster:
                               **options).stdout
 
     def destroy(self):
+        self.local("stop", "--now")
+        if glob.glob(os.path.join(self.directory, "c", "node-*", "lost")):
+            raise RuntimeError(f"the cluster in {self.directory} has lost a node")
         self.local("destroy")
         shutil.rmtree(self.directory)
 

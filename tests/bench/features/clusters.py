@@ -109,7 +109,8 @@ class Flotilla(Cluster):
         self._read_status()
 
     def kill(self, node):
-        self._local("kill", node)
+        (self.directory / f"node-{node}" / "sent-kill").touch()  # As `local kill` does, which would add to the measured time.
+        super().kill(node)
 
     def restart(self, node):
         self._local("restart", node)
