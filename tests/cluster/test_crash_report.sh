@@ -34,7 +34,7 @@ expect_end() {
 }
 expect_trace() {
     expect_end $((128 + $(kill -l "$1"))) "$2"
-    grep -A 64 "$2" log | grep -Eq '(flotillad|crash_fault.so)\(.*\+0x' || fail "the log has no stack trace"
+    grep -Eq '(flotillad|crash_fault.so)\(.*\+0x' <(grep -A 64 "$2" log) || fail "the log has no stack trace"
 }
 
 echo "signals that a node survives, and a normal stop"
