@@ -1,7 +1,8 @@
 # test(NAME [LONG] [HEAVY] [SIMULATED] [NEEDS TARGET...] COMMAND PROGRAM ARGUMENT...) registers a test.
 #
 # PROGRAM is a target, or the path of a script in this directory. The target needs_NAME, with underscores for slashes, builds it
-# and the targets of NEEDS. All tests run in parallel, each with its own ports, and exit with 77 to be skipped.
+# and the targets of NEEDS. All tests run in parallel, each with its own ports. A test fails if it loses a node, and exits
+# with 77 to be skipped.
 #
 #   LONG       The test runs only in `./run test --all`. Use it for a test that takes more than a few seconds.
 #   HEAVY      The test keeps two cores busy, so fewer others run beside it.
@@ -15,7 +16,8 @@ function(test name)
   else()
     set(program ${CMAKE_CURRENT_SOURCE_DIR}/${program})
   endif()
-  add_test(NAME ${name} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/runner/with_ports ${program} ${test_COMMAND})
+  set(runner ${CMAKE_CURRENT_SOURCE_DIR}/runner)
+  add_test(NAME ${name} COMMAND ${runner}/with_ports ${runner}/watch_nodes ${program} ${test_COMMAND})
   string(REPLACE / _ needs needs/${name})
   add_custom_target(${needs})
   if(test_NEEDS)
@@ -155,7 +157,7 @@ unit_tests(cli cli)
 add_library(cluster_harness OBJECT cluster/support/harness.c cluster/support/raw.c cluster/support/corruption.c cluster/support/disk_faults.c cluster/support/scrape.c cluster/support/crowd.c cluster/support/users.c cluster/support/membership.c)
 target_link_libraries(cluster_harness PUBLIC cli PkgConfig::CURL ${CMOCKA_LIBRARY})
 # Tests preload these libraries into a node. They use no sanitizers, whose runtime would have to be loaded first.
-set(PRELOADED clock_fault disk_fault sync_meter)
+set(PRELOADED clock_fault crash_fault disk_fault sync_meter)
 foreach(name ${PRELOADED})
   add_library(${name} MODULE cluster/support/${name}.c)
   set_target_properties(${name} PROPERTIES PREFIX "" LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}

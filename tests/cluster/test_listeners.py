@@ -82,6 +82,9 @@ def take_forwarded():
     return b"".join(streams)
 
 
+lost = []
+
+
 class Node:
     def __init__(self, node_id):
         self.id = node_id
@@ -105,6 +108,8 @@ class Node:
 
     def kill(self):
         if self.process:
+            if self.process.poll() is not None:
+                lost.append(f"node {self.id} ended with status {self.process.returncode}")
             self.process.kill()
             self.process.wait()
         self.process = None
@@ -211,4 +216,5 @@ try:
 finally:
     for node in nodes:
         node.kill()
+    assert not lost, lost
 shutil.rmtree(directory)
