@@ -56,7 +56,7 @@ def run(directory, build, names):
     numbers = [number for name, number in selected(build, []).items() if name in names]
     command = ["ctest", "--test-dir", build, "--verbose", "--parallel", str(JOBS), "-I", ",".join(["0,0,0", *numbers])]
     outputs = collections.defaultdict(list)
-    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, errors="replace") as ctest:
+    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors="replace") as ctest:
         for line in ctest.stdout:
             if match := OUTPUT.fullmatch(line):
                 if match[2].startswith(END_OF_PREAMBLE):
@@ -66,6 +66,8 @@ def run(directory, build, names):
             elif match := RESULT.match(line):
                 print(line, end="", flush=True)
                 record(directory, Result(*match.group(2, 3, 4)), outputs.pop(match[1], []))
+            elif line.startswith(("CMake Error", "Could not find", "Unable to find")):
+                print(line, end="", flush=True)
 
 
 def main(directory, build, selection):
