@@ -129,6 +129,7 @@ static void close_cluster(void *data)
 {
     struct node *n = data;
     n->endpoints.service = NULL;
+    service_stop(&n->service);
     api_stop(&n->endpoints.api);
     sqs_server_stop(&n->sqs);
     tracer_stop(&n->service);

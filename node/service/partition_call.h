@@ -60,6 +60,7 @@ struct partition_call_ops;
  *   ERR_UNKNOWN_TOPIC, ERR_UNKNOWN_PARTITION
  *   ERR_LEADER_NOT_AVAILABLE  no ready leader; or ROUTE_UNKNOWN while this node's metadata may be stale
  *   ERR_NOT_LEADER            another node leads, or this node has no replica
+ *   ERR_SHUTTING_DOWN         the node is stopping
  *   ERR_FENCED_EPOCH          `expected_epoch` differs from the leader's epoch, in either direction */
 struct partition_call {
     /* Set by partition_call_init; the caller may change them before it submits the call. */

@@ -130,11 +130,10 @@ void router_finish_later(struct partition_call *call, int status)
     env_defer(call->service->env, &call->task, on_finish_task);
 }
 
-/* Refreshes the route after an error. A canceled call is skipped, because it may complete while the node
- * stops and the cluster module is already closed. */
+/* Refreshes the route after an error, unless the call was canceled or the cluster module may be closed. */
 static void update_route(struct partition_call *call, int status)
 {
-    if (status != 0 && call->session != NULL)
+    if (status != 0 && call->session != NULL && !call->service->is_stopped)
         call->route = router_route(call->service, call->raft_group_id);
 }
 
@@ -172,6 +171,8 @@ void router_retry_or_finish(struct partition_call *call, int status)
 
 static int resolve_call(struct partition_call *call, struct partition **partition)
 {
+    if (call->service->is_stopped)
+        return no_route(ERR_SHUTTING_DOWN, &call->route, partition);
     if (call->ops->authorize == NULL)
         return router_resolve(call->session, &call->id, &call->access, call->expected_epoch, &call->route,
                               partition);

@@ -69,6 +69,12 @@ void service_drain(struct service *s)
     s->draining = true;
 }
 
+void service_stop(struct service *s)
+{
+    s->is_stopped = true;
+    wait_queues_retry_all(&s->waits);
+}
+
 void service_close(struct service *s)
 {
     ASSERT(s->fetched_bytes == 0);

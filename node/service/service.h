@@ -72,7 +72,8 @@ struct service {
     struct transaction_host *transaction_host; /* See node/transaction/host.h. */
 
     /* Read-only. */
-    bool draining; /* True while the node is stopping. Calls then complete without waiting. */
+    bool draining;   /* True while the node is stopping. Calls then complete without waiting. */
+    bool is_stopped; /* True once the cluster module may be closed. */
 
     /* Private to the service layer. */
     struct list access_observers; /* See access/access.h. */
@@ -110,6 +111,9 @@ void service_peer_changed(struct service *s);
 size_t service_read_bytes(const struct service *s);
 /* Makes waiting calls complete soon, and keeps new calls from waiting. */
 void service_drain(struct service *s);
+/* Ends the calls that still wait for a partition, and fails new ones, with ERR_SHUTTING_DOWN. Call it after
+ * service_drain and before the cluster module closes: a call that was not canceled would use that module. */
+void service_stop(struct service *s);
 /* Frees the service's resources. Every call must have completed. */
 void service_close(struct service *s);
 

@@ -118,12 +118,17 @@ static uint64_t poll_interval_ns(const struct wait_queues *q)
 }
 
 /* A retry may add or remove waiters of any queue, so queues are deleted only after all retries. */
-static void on_poll(struct env_timer *timer)
+void wait_queues_retry_all(struct wait_queues *q)
 {
-    struct wait_queues *q = container_of(timer, struct wait_queues, poll);
     for (struct wait_queue *queue = q->by_group; queue != NULL; queue = queue->hh.next)
         retry_queue(queue);
     delete_empty_queues(q);
+}
+
+static void on_poll(struct env_timer *timer)
+{
+    struct wait_queues *q = container_of(timer, struct wait_queues, poll);
+    wait_queues_retry_all(q);
     if (q->by_group != NULL)
         env_timer_start(q->env, timer, poll_interval_ns(q), on_poll);
 }

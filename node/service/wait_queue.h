@@ -58,5 +58,7 @@ void wait_queue_add(struct wait_queues *q, struct waiter *w, uint64_t raft_group
 void wait_queue_remove(struct waiter *w);
 /* Retries the partition's waiters at the end of this loop iteration. */
 void wait_queue_wake(struct wait_queues *q, uint64_t raft_group_id);
+/* Retries all waiters immediately. Must not be called from a retry. */
+void wait_queues_retry_all(struct wait_queues *q);
 
 #endif

@@ -321,6 +321,31 @@ static unsigned lose_majority(void)
     return survivor;
 }
 
+/* A request that another node has relayed is not canceled when the node stops. */
+static void test_waiting_call_ends_when_node_stops(void **state)
+{
+    (void)state;
+    struct append a;
+    unsigned node = lose_majority();
+    start_append(&a, node, partition);
+    local_nodes_stop_node(&cluster, node, false);
+    assert_true(a.outcome.done);
+    assert_int_equal(a.outcome.status, ERR_SHUTTING_DOWN);
+}
+
+static void test_call_in_flight_ends_when_node_stops(void **state)
+{
+    (void)state;
+    struct append a;
+    for (unsigned i = 0; i < 3; i++)
+        if (i != leader)
+            local_nodes_stop_node(&cluster, i, false);
+    start_append(&a, leader, partition);
+    local_nodes_stop_node(&cluster, leader, false);
+    assert_true(a.outcome.done);
+    assert_int_not_equal(a.outcome.status, 0);
+}
+
 static void test_requests_wait_and_then_fail_when_partition_has_no_leader(void **state)
 {
     (void)state;
@@ -373,6 +398,8 @@ int main(void)
         TEST(test_fetch_returns_available_records_at_its_deadline, one_node),
         TEST(test_fetch_ignores_min_bytes_once_max_bytes_is_reached, one_node),
         TEST(test_expired_or_canceled_fetch_stops_waiting, one_node),
+        TEST(test_waiting_call_ends_when_node_stops, three_nodes),
+        TEST(test_call_in_flight_ends_when_node_stops, three_nodes),
         TEST(test_requests_wait_and_then_fail_when_partition_has_no_leader, three_nodes),
         TEST(test_canceled_requests_stop_waiting_for_leader, three_nodes),
     };
