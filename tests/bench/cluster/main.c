@@ -294,7 +294,7 @@ static const struct cli_command cmd_keyed = {
     .arguments = "",
     .summary = "Produce 10,000 keyed records/s of 1 KiB to 12, 120 and 1,000 partitions",
     .examples = "  ./run bench keyed\n  ./run bench keyed --sync-limit 500 --partitions 1000 --json\n"
-                "  ./run bench keyed --baseline ../previous/build/release/flotillad --json",
+                "  ./run bench keyed --baseline ../previous/build/production/flotillad --json",
     .run = run_keyed,
 };
 
