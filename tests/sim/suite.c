@@ -17,6 +17,9 @@
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
+#ifdef FLOTILLA_COVERAGE
+#include <gcov.h>
+#endif
 
 enum { TAIL_BYTES = 6000, MAX_RUN_S = 240, PROGRESS_S = 10, BATCH_MAX = 128 };
 
@@ -87,6 +90,9 @@ _Noreturn static void run_child(const struct suite *s, const struct job *job)
         outcome->log_end = lseek(fileno(job->log), 0, SEEK_CUR);
         failed = outcome->result.violation[0] != '\0';
     }
+#ifdef FLOTILLA_COVERAGE
+    __gcov_dump(); /* _exit would discard the coverage counters. */
+#endif
     _exit(0); /* _exit skips the leak check, because killed nodes do not free their memory. */
 }
 
