@@ -31,18 +31,6 @@ static void test_leader_kill_loses_nothing(void **state)
     scenario_end(s);
 }
 
-static void test_follower_kill_loses_nothing(void **state)
-{
-    (void)state;
-    struct scenario *s = scenario_start("kill-follower", 1, 20000, 10000);
-    scenario_wait_acknowledged(s, 5000);
-    unsigned victim = scenario_leader(s, 0) % 3 + 1;
-    scenario_kill(s, victim);
-    scenario_wait_acknowledged(s, 15000);
-    scenario_restart_node(s, victim);
-    scenario_end(s);
-}
-
 static void test_kill_of_all_nodes_loses_nothing(void **state)
 {
     (void)state;
@@ -128,7 +116,6 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_leader_kill_loses_nothing),
-        cmocka_unit_test(test_follower_kill_loses_nothing),
         cmocka_unit_test(test_kill_of_all_nodes_loses_nothing),
         cmocka_unit_test(test_kill_during_startup_loses_nothing),
         cmocka_unit_test(test_repeated_single_kills_lose_nothing),

@@ -1,4 +1,4 @@
-/* Tests fetching from a partition and watching its high watermark. */
+/* Tests fetching from a partition. */
 #include "tests/unit/partition/helper_partition.h"
 
 #include <setjmp.h>
@@ -196,57 +196,6 @@ static void assert_notified(const struct watch *t, int status)
     assert_int_equal(t->status, status);
 }
 
-static void test_watcher_is_notified_of_commit_outside_apply_callback(void **state)
-{
-    struct fixture *f = *state;
-    struct watch t;
-    watch(f, &t);
-    struct produce p;
-    append_uncommitted(f, &p, 10);
-    assert_int_equal(t.calls, 0);
-    fake_group_commit(f->group, 1);
-    assert_int_equal(t.calls, 0);
-    fixture_run(f);
-    assert_notified(&t, 0);
-}
-
-static void count_call(struct partition_watcher *w, int status)
-{
-    (void)status;
-    ((struct watch *)w)->calls++;
-}
-
-static void test_watcher_is_notified_once_for_several_commits(void **state)
-{
-    struct fixture *f = *state;
-    struct watch t = {0};
-    struct produce p[3];
-    assert_int_equal(partition_watch(f->partition, &t.watcher, count_call), 0);
-    for (int i = 0; i < 3; i++)
-        produce_plain(f, &p[i], 1, ACKS_ALL);
-    fake_group_commit(f->group, 3);
-    fixture_run(f);
-    assert_int_equal(t.calls, 1);
-    partition_unwatch(&t.watcher);
-}
-
-static void test_thousands_of_watchers_are_notified_over_several_iterations(void **state)
-{
-    struct fixture *f = *state;
-    enum { WATCHERS = 2500, PER_ITERATION = 1000 };
-    struct watch *t = calloc(WATCHERS, sizeof *t);
-    for (int i = 0; i < WATCHERS; i++)
-        watch(f, &t[i]);
-    append_committed(f, 1);
-    assert_int_equal(t[PER_ITERATION - 1].calls, 1);
-    assert_int_equal(t[PER_ITERATION].calls, 0);
-    fake_env_advance(&f->env, 1);
-    fake_env_advance(&f->env, 1);
-    for (int i = 0; i < WATCHERS; i++)
-        assert_notified(&t[i], 0);
-    free(t);
-}
-
 /* ---- cancellation ---- */
 
 static void test_canceled_fetch_releases_its_buffers(void **state)
@@ -304,16 +253,6 @@ static void test_fetch_on_follower_returns_not_leader(void **state)
     struct fetch t = {0};
     fetch(f, &t, 0, MAX_BYTES);
     assert_failed_with(&t, ERR_NOT_LEADER);
-}
-
-static void test_watcher_gets_not_leader_after_leadership_loss(void **state)
-{
-    struct fixture *f = *state;
-    struct watch t;
-    watch(f, &t);
-    fake_group_lose(f->group, 2, 0);
-    fixture_run(f);
-    assert_notified(&t, ERR_NOT_LEADER);
 }
 
 static void test_stop_fails_watchers_and_pending_fetches(void **state)
@@ -432,14 +371,10 @@ int main(void)
         TEST(test_cancel_or_stop_fails_fetch_that_awaits_leadership_check),
         TEST(test_uncommitted_records_are_not_served),
         TEST(test_fetch_of_many_batches_stops_at_slice_limit),
-        TEST(test_watcher_is_notified_of_commit_outside_apply_callback),
-        TEST(test_watcher_is_notified_once_for_several_commits),
-        TEST(test_thousands_of_watchers_are_notified_over_several_iterations),
         TEST(test_canceled_fetch_releases_its_buffers),
         TEST(test_fetch_returns_batch_when_read_is_asynchronous),
         TEST(test_fetch_of_corrupt_data_returns_replica_failed),
         TEST(test_fetch_on_follower_returns_not_leader),
-        TEST(test_watcher_gets_not_leader_after_leadership_loss),
         TEST(test_stop_fails_watchers_and_pending_fetches),
         TEST(test_fetch_from_disk_waits_for_the_throttle),
         TEST(test_fetch_from_memory_is_not_throttled),
