@@ -14,7 +14,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { PORT_FIRST = 19000, PORT_LAST = 31000, PORTS_PER_NODE = 10 };
+enum { PORT_FIRST = 19000, PORT_LAST = 30999, PORTS_PER_NODE = 10, PORTS_PER_CLUSTER = 100 };
 enum { AMQP_PORT_OFFSET = 4, SQS_PORT_OFFSET = 5, NATS_PORT_OFFSET = 6 };
 
 #define LOOPBACK "127.0.0.1"
@@ -104,6 +104,23 @@ static bool ports_free(const struct local_cluster *c, uint16_t *taken)
     return true;
 }
 
+/* Replaces the range in which ports are chosen, if the environment names one. */
+static bool read_port_range(struct local_cluster *c, uint32_t *first, uint32_t *last)
+{
+    const char *text = getenv("FLOTILLA_LOCAL_PORTS");
+    char rest;
+    if (text == NULL || text[0] == '\0') {
+        return true;
+    }
+    return (sscanf(text, "%5" SCNu32 "-%5" SCNu32 "%c", first, last, &rest) == 2 && *first >= 1024 &&
+            *first < *last && *last <= 65000 && *last + 1 - *first >= PORTS_PER_CLUSTER) ||
+           local_fail(
+               c,
+               "FLOTILLA_LOCAL_PORTS is \"%s\"; set it to a range of at least %d ports between 1024 and "
+               "65000, such as 20000-20999",
+               text, PORTS_PER_CLUSTER);
+}
+
 static bool choose_ports(struct local_cluster *c, int64_t base)
 {
     uint16_t taken = 0;
@@ -113,15 +130,19 @@ static bool choose_ports(struct local_cluster *c, int64_t base)
                local_fail(c, "port %u is in use; choose another --port-base, or omit it to use a free range",
                           taken);
     }
+    uint32_t first = PORT_FIRST, last = PORT_LAST;
+    if (!read_port_range(c, &first, &last)) {
+        return false;
+    }
     /* The search starts at a range derived from the pid, so concurrently started clusters rarely collide. */
-    int64_t ranges = (PORT_LAST - PORT_FIRST) / 100;
+    int64_t ranges = (last + 1 - first) / PORTS_PER_CLUSTER;
     for (int64_t i = 0; i < ranges; i++) {
-        assign_ports(c, PORT_FIRST + 100 * ((getpid() + i) % ranges));
+        assign_ports(c, first + PORTS_PER_CLUSTER * ((getpid() + i) % ranges));
         if (ports_free(c, &taken)) {
             return true;
         }
     }
-    return local_fail(c, "no free range of ports between %d and %d", PORT_FIRST, PORT_LAST);
+    return local_fail(c, "no free range of ports between %" PRIu32 " and %" PRIu32, first, last);
 }
 
 /* ---- cluster.json ---- */
@@ -158,13 +179,11 @@ static bool load_node(json_t *json, struct local_node *n, unsigned expected_id)
                              .host = LOOPBACK,
                              .replaces = (unsigned)json_integer_value(json_object_get(json, "replaces"))};
     bool has_client_port = port_of(json, "client_port", &n->client_port);
-    if (!port_of(json, "amqp_port", &n->amqp_port)) { /* An older version created the cluster. */
-        n->amqp_port = (uint16_t)(n->client_port + AMQP_PORT_OFFSET);
-    }
     n->sqs_port = (uint16_t)(n->client_port + SQS_PORT_OFFSET);
     n->nats_port = (uint16_t)(n->client_port + NATS_PORT_OFFSET);
-    return n->id == expected_id && has_client_port && port_of(json, "peer_port", &n->peer_port) &&
-           port_of(json, "http_port", &n->http_port) && port_of(json, "kafka_port", &n->kafka_port);
+    return n->id == expected_id && has_client_port && port_of(json, "amqp_port", &n->amqp_port) &&
+           port_of(json, "peer_port", &n->peer_port) && port_of(json, "http_port", &n->http_port) &&
+           port_of(json, "kafka_port", &n->kafka_port);
 }
 
 bool local_load(struct local_cluster *c, const char *directory)
@@ -193,8 +212,7 @@ bool local_load(struct local_cluster *c, const char *directory)
         ok = load_node(json_array_get(nodes, i), &c->nodes[i], (unsigned)i + 1);
         c->count++;
     }
-    json_t *founders = json_object_get(root, "founders"); /* An older version could not add nodes. */
-    c->founders = founders != NULL ? (unsigned)json_integer_value(founders) : c->count;
+    c->founders = (unsigned)json_integer_value(json_object_get(root, "founders"));
     json_decref(root);
     if (!ok || c->founders < 1 || c->founders > c->count || c->founders > LOCAL_FOUNDERS_MAX) {
         return local_fail(c, "%s is corrupt; remove %s and start a new cluster", path, c->directory);
