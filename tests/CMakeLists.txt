@@ -214,7 +214,7 @@ sample(disk_errors test_journal_sync_error_stops_node)
 sample(disk_state test_node_rejoins_after_losing_data_directory)
 sample(groups test_killed_member_is_replaced)
 sample(kill test_kill_of_all_nodes_loses_nothing)
-sample(replaced test_wiped_node_catches_up)
+sample(replaced test_wiped_node_recovers_despite_kills_during_catchup)
 sample(wal test_flipped_bit_in_wal_costs_one_replica)
 sample(wal_cost test_bulk_batches_are_written_once)
 

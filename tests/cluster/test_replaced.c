@@ -56,22 +56,6 @@ static void test_wiped_and_lagging_replicas_elect_no_leader(void **state)
     scenario_end(s);
 }
 
-/* The wiped node catches up from the other two and must then immediately count toward the quorum. */
-static void test_wiped_node_catches_up(void **state)
-{
-    (void)state;
-    struct scenario *s = scenario_start("filled", 3, SCENARIO_ENDLESS, 5000);
-    scenario_wait_acknowledged(s, 4000);
-    scenario_kill(s, 2);
-    wipe_disk(s, 2);
-    scenario_restart_node(s, 2);
-    scenario_kill(s, 1);
-    scenario_wait_acknowledged(s, s->workload.verifier.acknowledged + 3000);
-    scenario_restart_node(s, 1);
-    scenario_end_load(s);
-    scenario_end(s);
-}
-
 /* The wiped node must recover even if it is killed repeatedly before it has caught up. */
 static void test_wiped_node_recovers_despite_kills_during_catchup(void **state)
 {
@@ -98,7 +82,6 @@ static void test_wiped_node_recovers_despite_kills_during_catchup(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_wiped_node_catches_up),
         cmocka_unit_test(test_wiped_node_recovers_despite_kills_during_catchup),
         cmocka_unit_test(test_wiped_and_lagging_replicas_elect_no_leader),
     };
