@@ -14,8 +14,7 @@ import sys
 ROOT = pathlib.Path(__file__).resolve().parents[1]
 BUILD = ROOT / "build/coverage"  # ./run configures it
 REPORT = BUILD / "report"
-SEEDS = "sim/cluster_sample"
-DEFAULT_TESTS = ["^unit/", "^sim/consensus$", f"^{SEEDS}$"]
+DEFAULT_TESTS = ["^unit/", "^sim/(consensus|cluster_sample)$"]
 # The name of each figure in the output, and in gcovr's summary.
 FIGURES = {"lines": "line_total", "lines_covered": "line_covered", "branches": "branch_total", "branches_covered": "branch_covered"}
 
@@ -31,11 +30,9 @@ def run_tests(pattern, jobs):
     names = [test["name"] for test in json.loads(listing)["tests"]]
     if not names:
         sys.exit(f"coverage: no test matches {pattern}. List the names with: ctest --test-dir build/coverage -N")
-    # Only these tests have a target of their own name. The others may need any program.
-    targets = {name.replace("/", "_") if name.startswith(("unit/", "fuzz/")) or name == "sim/consensus" else
-               "sim" if name == SEEDS else "all" for name in names}
+    targets = ["needs_" + name.replace("/", "_") for name in names]
     print("building build/coverage", file=sys.stderr)
-    if not run("ninja", f"-j{jobs}", *([] if sys.stderr.isatty() else ["--quiet"]), *sorted(targets)):
+    if not run("ninja", f"-j{jobs}", *([] if sys.stderr.isatty() else ["--quiet"]), *targets):
         sys.exit("coverage: the build failed")
     for counters in BUILD.rglob("*.gcda"):
         counters.unlink()
