@@ -126,12 +126,21 @@ static void test_stop_fails_in_flight_produce_requests(void **state)
     assert_int_equal(f->cluster.stopped, 1);
 }
 
+static void release_fetched(struct fetch_req *req, int status)
+{
+    assert_int_equal(status, 0);
+    for (unsigned i = 0; i < req->read.n; i++)
+        slice_unref(&req->read.slices[i]);
+}
+
 static void test_metrics_count_records_and_responses(void **state)
 {
     struct fixture *f = *state;
     append_committed(f, 5);
     struct produce p;
     produce_plain(f, &p, 1, 7);
+    struct fetch_req fetch = {0};
+    partition_fetch(f->partition, &fetch, 0, 1 << 20, NULL, release_fetched);
     fixture_run(f);
     struct metrics_printer printer;
     struct bytes text;
@@ -142,6 +151,7 @@ static void test_metrics_count_records_and_responses(void **state)
     bytes_put_u8(&text, 0);
     const char *lines[] = {
         "flotilla_partition_records_in_total{topic=\"orders\",partition=\"3\"} 5",
+        "flotilla_partition_records_out_total{topic=\"orders\",partition=\"3\"} 5",
         "flotilla_partition_high_watermark{topic=\"orders\",partition=\"3\"} 5",
         "flotilla_partition_leader{topic=\"orders\",partition=\"3\"} 1",
         "flotilla_produce_acks_total{durability=\"all\"} 1",

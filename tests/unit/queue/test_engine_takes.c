@@ -296,6 +296,21 @@ static void test_empty_take_and_watch_write_nothing(void **state)
     rig_stop(r);
 }
 
+/* A receipt can outlive a seek. Its settlement must not succeed while the message is in the backlog. */
+static void test_done_for_message_in_backlog_is_lost(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("");
+    const Flotilla__QueueTake take = TAKE(.messages = 1, .lease_ms = TICK_MS);
+    const Flotilla__DetachedSettlement done = DETACHED(.delivery = 1, .outcome = OUTCOME_DONE);
+    rig_publish(r, 1, MESSAGE(.key = "a"));
+    rig_await(r);
+    assert_false(settle(r, done));
+    assert_int_equal(count_taken(r, take), 1);
+    assert_true(settle(r, done));
+    rig_stop(r);
+}
+
 /* A deposed leader sees a message in its backlog that its successor has leased. */
 static void test_settlement_without_an_effect_waits_for_a_commit(void **state)
 {
@@ -359,6 +374,7 @@ int main(void)
         cmocka_unit_test(test_takes_with_random_faults_match_the_model),
         cmocka_unit_test(test_key_run_blocks_its_key_until_the_last_lease_ends),
         cmocka_unit_test(test_empty_take_and_watch_write_nothing),
+        cmocka_unit_test(test_done_for_message_in_backlog_is_lost),
         cmocka_unit_test(test_settlement_without_an_effect_waits_for_a_commit),
         cmocka_unit_test(test_take_with_counted_backlog_reports_zero_only_after_the_last_message),
         cmocka_unit_test(test_take_counts_the_messages_of_later_takes_as_remaining),
