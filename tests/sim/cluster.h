@@ -50,7 +50,7 @@ struct sim_node {
     uint64_t join_crash_ns; /* If not 0, the node loses power at this time if it is still joining. */
     bool frozen;
     bool failed;  /* True if the node has reported a fatal error. */
-    bool stopped; /* True once a graceful stop has completed. */
+    bool stopped; /* True once a graceful stop has freed `node`, until the next cluster_step clears it. */
     bool stopping;
     /* True if the node ran since the previous cluster_step, or has just been started. cluster_step sets
      * it. */

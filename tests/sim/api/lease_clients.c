@@ -50,7 +50,7 @@ static int64_t now_ms(const struct lease_clients *l)
 static void read_clocks(struct lease_clients *l)
 {
     for (const struct sim_node *n = l->cluster->nodes; n < l->cluster->nodes + l->cluster->count; n++) {
-        if (n->node == NULL)
+        if (n->node == NULL || n->stopped)
             continue;
         int64_t offset_ms = env_wall_ms(n->node->env) - now_ms(l);
         if (offset_ms < l->min_clock_offset_ms)
