@@ -272,6 +272,29 @@ static void test_last_super_user_remains_when_certificates_or_tokens_are_accepte
     assert_int_equal(delete_user(0, "admin"), 0);
 }
 
+/* The author of such a rule would rely on a restriction that does not exist. */
+static void test_rule_that_can_match_nothing_is_rejected(void **state)
+{
+    static const struct {
+        enum acl_pattern pattern;
+        const char *name;
+        int status;
+    } cases[] = {{ACL_LITERAL, "orders*", ERR_INVALID_ARGUMENT},
+                 {ACL_LITERAL, ".", ERR_INVALID_ARGUMENT},
+                 {ACL_PREFIXED, "orders/", ERR_INVALID_ARGUMENT},
+                 {ACL_PREFIXED, "*", ERR_INVALID_ARGUMENT},
+                 {ACL_PREFIXED, ".", 0},
+                 {ACL_PREFIXED, "..", 0}};
+    struct acl rules[] = {read_orders, read_orders};
+    struct call c;
+    (void)state;
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        rules[1].pattern = cases[i].pattern;
+        rules[1].name = cases[i].name;
+        assert_int_equal(create_acls(prepare(&c, 1, "admin"), rules, 2), cases[i].status);
+    }
+}
+
 static void test_acl_changes_beyond_request_limit_are_rejected(void **state)
 {
     (void)state;
@@ -547,6 +570,19 @@ static void test_user_keeps_debt_after_changing_and_flooding_client_ids(void **s
     assert_int_equal(charge("alice", "second", RATE), 3000);
 }
 
+static void test_quota_with_misleading_name_can_be_removed_but_not_set(void **state)
+{
+    static const struct quota_entity entities[] = {{QUOTA_NAMED, QUOTA_UNUSED, "*", NULL},
+                                                   {QUOTA_NAMED, QUOTA_UNUSED, "User:alice", NULL},
+                                                   {QUOTA_UNUSED, QUOTA_NAMED, NULL, "*"}};
+    struct call c;
+    (void)state;
+    for (size_t i = 0; i < sizeof(entities) / sizeof(entities[0]); i++) {
+        assert_int_equal(set_quota(prepare(&c, 0, "admin"), entities[i], RATE), ERR_INVALID_ARGUMENT);
+        assert_int_equal(set_quota(prepare(&c, 0, "admin"), entities[i], 0), 0);
+    }
+}
+
 static void test_default_quota_gives_each_user_and_client_id_its_own_budget(void **state)
 {
     (void)state;
@@ -570,6 +606,7 @@ int main(void)
         TEST(test_invalid_credentials_are_rejected, set_up_secure),
         TEST(test_one_super_user_remains_when_two_nodes_delete_both, set_up_secure),
         TEST(test_last_super_user_remains_when_certificates_or_tokens_are_accepted, set_up_secure),
+        TEST(test_rule_that_can_match_nothing_is_rejected, set_up_secure),
         TEST(test_acl_changes_beyond_request_limit_are_rejected, set_up_secure),
         TEST(test_calls_need_their_right_on_the_cluster, set_up_secure),
         TEST(test_changes_are_audited_without_secrets_after_session_has_ended, set_up_secure),
@@ -582,6 +619,7 @@ int main(void)
         TEST(test_invalid_file_stops_start_without_revealing_content, set_up_secure),
         TEST(test_quota_change_applies_to_open_session_and_overrides_setting, set_up_open),
         TEST(test_user_keeps_debt_after_changing_and_flooding_client_ids, set_up_open),
+        TEST(test_quota_with_misleading_name_can_be_removed_but_not_set, set_up_open),
         TEST(test_default_quota_gives_each_user_and_client_id_its_own_budget, set_up_open),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -257,6 +257,7 @@ static void expect_explanation(struct access_request request, bool allowed, cons
     assert_int_equal(authorize_explain(&admin, &request, &explanation), 0);
     assert_string_equal(explanation.reason, reason);
     assert_int_equal(explanation.allowed, allowed);
+    assert_int_equal(explanation.denied_by_rule, !allowed && strstr(reason, "a rule denies") != NULL);
 }
 
 static void test_explanation_names_the_cause(void **state)
