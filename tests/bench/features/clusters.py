@@ -107,6 +107,10 @@ class Flotilla(Cluster):
         self._local("start", "--nodes", len(self.nodes), *(f"--node-option={o}" for o in node_options))
         self._read_status()
 
+    def kill(self, node):
+        (self.directory / f"node-{node}" / "sent-kill").touch()  # As `local kill` does, which would add to the measured time.
+        super().kill(node)
+
     def restart(self, node):
         self._local("restart", node)
         self._read_status()
