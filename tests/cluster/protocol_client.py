@@ -9,6 +9,7 @@ import re
 import socket
 import struct
 import sys
+import time
 
 HELLO, ERROR, METADATA, PRODUCE, FETCH, LIST_OFFSET = 1, 2, 3, 4, 5, 6
 SUBSCRIBE, CREDIT, UNSUBSCRIBE, PUSH, INIT_PRODUCER, CREATE_TOPIC = 7, 8, 9, 10, 11, 12
@@ -316,6 +317,11 @@ def check_produce_and_read(client):
         beyond = node.try_call(FETCH, "Fetch", {**where, "offset": len(mine) + 1})
         assert beyond["status"]["error"] == OFFSET_OUT_OF_RANGE
         other = next(n for n in client.metadata["nodes"] if n["id"] != node.node_id)
+        deadline = time.monotonic() + 30
+        while not any(p["index"] == partition and p["leader_id"] == node.node_id
+                      for p in client.node(other["id"]).call(METADATA, "Metadata", {"topics": ["documented.topic"]})["topics"][0]["partitions"]):
+            assert time.monotonic() < deadline, "a follower does not learn the leader"
+            time.sleep(0.01)
         rejected = client.node(other["id"]).try_call(PRODUCE, "Produce", {**where, "acks": -1}, build_batch([(None, b"x")]))
         assert rejected["status"]["error"] == NOT_LEADER and rejected["status"]["leader_id"] == node.node_id, rejected
 

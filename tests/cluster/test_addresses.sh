@@ -35,8 +35,8 @@ for node in 1 2 3; do wait_for "node $node is ready" is_ready $node '[::1]'; don
 flotilla topic create orders --partitions 3 >/dev/null
 seq 100 | flotilla produce orders
 [ "$(flotilla consume orders --from beginning --exit-at-end | wc -l)" -eq 100 ] || fail "records are missing"
-wait_for "an address that can be given to --bootstrap" status_has "[::1]:$((base + 13))"
-! status_has 'does not respond' || fail "$(cat "$directory/status")"
+all_respond() { status_has "[::1]:$((base + 13))" && ! grep -q 'does not respond' "$directory/status"; }
+wait_for "every node responds at an address that can be given to --bootstrap" all_respond
 
 restart 3 --listen-host :: --insecure true --advertise-host 127.0.0.1
 wait_for 'HTTP on "::" accepts IPv4, like the other ports' is_ready 3 127.0.0.1
@@ -44,7 +44,7 @@ wait_for "node 3 responds over IPv4" status_has "\"host\":\"127.0.0.1\",\"port\"
 
 restart 3 --advertise-host 127.0.0.1
 wait_for "the status names the unreachable node" status_has "node 3: up, but does not respond at 127.0.0.1:$((base + 13))"
-status_has '"alive":true,"answered":false' --json || fail "$(cat "$directory/status")"
+wait_for "the JSON status marks it" status_has '"alive":true,"answered":false' --json
 
 doctor() { flotilla doctor --json -- --node-id 1 --peers "$peers" --data-dir "$directory/1" "$@" || true; }
 [[ $(doctor --listen-host 0.0.0.0 --insecure true) == *'has no IPv4 address'* ]] || fail "doctor does not report the unreachable listen address"

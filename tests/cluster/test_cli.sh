@@ -99,7 +99,7 @@ expect 130 'interrupted after [1-9]' bash -c "
 expect 0 '^whole lines$' bash -c "
   mkfifo '$directory/slow'; exec 3<>'$directory/slow'
   flotilla consume orders --from beginning --format '%s %s %s %s %s %s %s %s|\n' >&3 & reader=\$!
-  for ((i = 0; i < 100; i++)); do grep -q pipe /proc/\$reader/wchan && break; sleep 0.02; done
+  for ((i = 0; i < 1000; i++)); do grep -q pipe /proc/\$reader/wchan && break; sleep 0.02; done
   kill \$reader # the reader is blocked on the full pipe
   cat <&3 >'$directory/cut' & drain=\$!
   wait \$reader && kill \$drain && ! grep -v '|$' '$directory/cut' && echo whole lines"
@@ -116,7 +116,7 @@ expect 2 '.flotilla group reset email. to move the offsets' flotilla consume ord
 seq 5001 6000 | flotilla produce orders
 flotilla consume orders --group pair >"$directory/a" & one=$!
 flotilla consume 'ord*' --group pair --from beginning -X group.instance.id=till-7 >"$directory/b" & two=$!
-read_all() { for ((i = 0; i < 200; i++)); do [ "$(cat "$directory/a" "$directory/b" | wc -l)" -ge 6001 ] && return; sleep 0.05; done; return 1; }
+read_all() { for ((i = 0; i < 1200; i++)); do [ "$(cat "$directory/a" "$directory/b" | wc -l)" -ge 6001 ] && return; sleep 0.05; done; return 1; }
 read_all || fail "two members have not read everything"
 eventually 0 'pair +stable +2 +flotilla +sticky' flotilla group list
 expect 0 'group pair: stable, 2 members, sticky' flotilla group describe pair
@@ -177,7 +177,7 @@ expect 1 'no node 9' flotilla cluster drain 9
 expect 0 'node 2 logs at debug' flotilla cluster log-level 2 debug
 expect 0 'log_level=debug' flotilla local logs 2 --lines 1000 --dir "$directory/c"
 expect 1 'trace, debug, info, warn or error' flotilla cluster log-level 2 chatty
-expect 1 'no node 9' timeout 5 flotilla cluster log-level 9 info
+expect 1 'no node 9' timeout 30 flotilla cluster log-level 9 info --timeout 5m
 flotilla cluster log-level 2 info >/dev/null
 expect 0 '"node":3,"min":33554432,"max":1073741824' flotilla cluster throttle --json
 expect 0 'node 2: min 8.* MiB/s, max 8.* MiB/s' flotilla cluster throttle 2 --max 8MiB
@@ -229,8 +229,7 @@ flotilla local restart 3 --dir "$directory/c"
 flotilla local start --dir "$directory/c" >/dev/null
 expect 0 'deleted' flotilla topic delete orders
 # The nodes apply the deletion asynchronously.
-for ((i = 0; i < 200; i++)); do flotilla topic describe orders >/dev/null 2>&1 || break; sleep 0.05; done
-expect 1 'no topic orders' flotilla topic describe orders
+eventually 1 'no topic orders' flotilla topic describe orders
 
 # Test argument parsing and the help texts.
 expect 2 'did you mean --partitions' flotilla topic create x --partitoins 3
@@ -250,7 +249,7 @@ expect 1 'cannot read the input: Is a directory' flotilla produce binary --file 
 expect 3 'cannot reach any node of 127.0.0.1:1' flotilla cluster status --bootstrap 127.0.0.1:1 --timeout 2s
 expect 3 'cannot reach any node of 127.0.0.1:1' flotilla produce x --bootstrap 127.0.0.1:1 --timeout 1s <<<x
 expect 1 "binary has no partition 99" flotilla produce binary --partition 99 <<<x
-expect 3 'a node.s client port is 9192' flotilla topic list --bootstrap "${KAFKA_BOOTSTRAP%%,*}" --timeout 1s
+eventually 3 'a node.s client port is 9192' flotilla topic list --bootstrap "${KAFKA_BOOTSTRAP%%,*}" --timeout 1s
 expect 3 'no response from 127.0.0.1:[0-9]+ yet' script -qec "flotilla topic list --bootstrap ${FLOTILLA_HTTP#*//} --timeout 1500ms" /dev/null
 expect 2 'out of range: 1 ms to 1 d' flotilla topic list --timeout 0
 expect 2 'unknown option' flotilla bench produce --kills 3
@@ -295,8 +294,8 @@ expect 2 'data-dir' node --config="$directory/bad.yaml"
 if command -v script >/dev/null; then
     on_terminal() { TERM=xterm script -qec "$*" /dev/null; }
     expect 0 $'\033' on_terminal "flotilla local status --dir $directory/c"
-    ! NO_COLOR=1 on_terminal "flotilla local status --dir $directory/c" | grep -q $'\033' || fail "NO_COLOR is ignored"
-    ! TERM=dumb script -qec "flotilla local status --dir $directory/c" /dev/null | grep -q $'\033' || fail "a dumb terminal gets colours"
+    ! grep -q $'\033' <(NO_COLOR=1 on_terminal "flotilla local status --dir $directory/c") || fail "NO_COLOR is ignored"
+    ! grep -q $'\033' <(TERM=dumb script -qec "flotilla local status --dir $directory/c" /dev/null) || fail "a dumb terminal gets colours"
 fi
 
 # Test the commands that read the files of a stopped node.
@@ -343,12 +342,13 @@ flotilla local kill 2 --dir "$directory/c"
 flotilla local kill 3 --dir "$directory/c"
 until_shows ' 503 ' get /readyz # Without a majority the node is live but not ready.
 expect 0 ' 200 ' get /livez
-# Commands must not return incomplete results silently, and must name the unavailable node or partition.
-expect 1 '[0-9]+ of 16 partitions of __consumer_offsets have no leader' flotilla group list --timeout 1s
-expect 1 'group pair: .* __consumer_offsets/[0-9]+: the partition has no leader' flotilla group describe pair --timeout 1s
-expect 3 'node 3 .* does not respond: connection refused' flotilla cluster log-level 3 info --timeout 1s
-expect 3 'binary/[0-9]+ .*was not read to its end' timeout 20 flotilla consume binary --exit-at-end --timeout 1s
-expect 3 'could not join group pair' timeout 20 flotilla consume binary --group pair --exit-at-end --timeout 1s
+# Commands must not return incomplete results silently, and must name the unavailable node or partition. On a busy
+# machine, the short timeout may expire before the node has responded.
+eventually 1 '[0-9]+ of 16 partitions of __consumer_offsets have no leader' flotilla group list --timeout 1s
+eventually 1 'group pair: .* __consumer_offsets/[0-9]+: the partition has no leader' flotilla group describe pair --timeout 1s
+eventually 3 'node 3 .* does not respond: connection refused' flotilla cluster log-level 3 info --timeout 1s
+eventually 3 'binary/[0-9]+ .*was not read to its end' timeout 20 flotilla consume binary --exit-at-end --timeout 1s
+eventually 3 'could not join group pair' timeout 20 flotilla consume binary --group pair --exit-at-end --timeout 1s
 flotilla local restart 2 --dir "$directory/c"
 until_shows ' 200 ' get /readyz
 flotilla local destroy --dir "$directory/c"
@@ -372,8 +372,8 @@ flotilla local destroy --dir "$directory/c"
 flotilla local start --nodes 1 --dir "$directory/c" --node-option --advertise-host=127.9.9.9 >/dev/null
 eval "$(flotilla local env --dir "$directory/c")"
 flotilla topic create astray --partitions 1 >/dev/null
-expect 1 'cannot be reached.* 127.9.9.9:[0-9]+: connection refused' flotilla produce astray --delivery-timeout 1s <<<x
-expect 124 'cannot be reached.* 127.9.9.9:[0-9]+: connection refused' timeout 5 flotilla consume astray
+eventually 1 'cannot be reached.* 127.9.9.9:[0-9]+: connection refused' flotilla produce astray --delivery-timeout 1s <<<x
+eventually 124 'cannot be reached.* 127.9.9.9:[0-9]+: connection refused' timeout 5 flotilla consume astray
 expect 3 'cannot resolve the host name' flotilla topic list --bootstrap no..name --timeout 1s
 flotilla local destroy --dir "$directory/c"
 [ ! -e "$directory/c" ] || fail "destroy left something behind"

@@ -250,7 +250,7 @@ node.issue("app", usage="clientAuth")
 write_issuer_keys()
 write_token("token")
 node.access_options = ["--access-control", "enforce", "--super-users", "admin", "--initial-users-file", "users",
-                       "--session-lifetime", "1s", "--oauth-issuer", "issuer", "--oauth-audience", "flotilla",
+                       "--session-lifetime", "5s", "--oauth-issuer", "issuer", "--oauth-audience", "flotilla",
                        "--oauth-jwks-url", f"file://{node.path('keys.json')}"]
 with node:
     check_mechanisms()

@@ -41,7 +41,7 @@ prints "\"password_file\":\"$directory/password\"" flotilla context show prod --
 prints 'open (current)' flotilla context show
 prints alice flotilla context list
 # Lesson: a tool stored passwords in its profiles and printed them.
-! { flotilla context show prod; flotilla context list --json; cat config/flotilla/contexts/*; } | grep -qF "$secret" ||
+! grep -qF "$secret" <(flotilla context show prod; flotilla context list --json; cat config/flotilla/contexts/*) ||
     fail "a context holds the password"
 
 fails_with 'already exists' flotilla context create prod -b other:1

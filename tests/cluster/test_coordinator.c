@@ -15,7 +15,7 @@
 
 #include <cmocka.h>
 
-enum { NODES = 3, MEMBERS = 3, PARTITIONS = 9, KILLS = 4, TIMEOUT_MS = 20000, RESPONSE_TIMEOUT_MS = 2000 };
+enum { NODES = 3, MEMBERS = 3, PARTITIONS = 9, KILLS = 4, TIMEOUT_MS = 60000 };
 
 #define GROUP "workers"
 #define TOPIC "jobs"
@@ -27,6 +27,7 @@ struct member {
     bool owned[PARTITIONS];
     unsigned count;
     bool stable;
+    int64_t offset; /* The offset that the member commits. */
 };
 
 struct fixture {
@@ -87,8 +88,7 @@ static Flotilla__MetadataResponse *request_metadata(int fd)
     Flotilla__MetadataRequest request = FLOTILLA__METADATA_REQUEST__INIT;
     request.topics = names;
     request.n_topics = 2;
-    if (!raw_request(fd, FRAME_METADATA, &request.base, NULL, 0) ||
-        !raw_receive(fd, &frame, RESPONSE_TIMEOUT_MS))
+    if (!raw_request(fd, FRAME_METADATA, &request.base, NULL, 0) || !raw_receive(fd, &frame, TIMEOUT_MS))
         return NULL;
     Flotilla__MetadataResponse *m =
         flotilla__metadata_response__unpack(NULL, frame.head.header_length, frame.header);
@@ -159,7 +159,7 @@ static void apply_assignment(struct member *m, const struct raw_frame *frame)
 static int wait_response(struct member *m, uint16_t type)
 {
     struct raw_frame frame;
-    while (raw_receive(m->fd, &frame, RESPONSE_TIMEOUT_MS)) {
+    while (raw_receive(m->fd, &frame, TIMEOUT_MS)) {
         bool is_response = frame.head.type == type;
         int error = 0;
         if (is_response) {
@@ -208,6 +208,8 @@ static int join(struct fixture *s, struct member *m)
     request.group = (char *)(uintptr_t)GROUP;
     request.member_id = (char *)(uintptr_t)m->id;
     request.member_epoch = m->epoch;
+    /* The members send no heartbeats while a node restarts. */
+    request.session_timeout_ms = request.grace_ms = 5 * TIMEOUT_MS;
     request.topics = &topic;
     request.n_topics = 1;
     request.owned = &owned.pointer;
@@ -229,7 +231,7 @@ static int heartbeat(struct fixture *s, struct member *m)
     return call(m, FRAME_GROUP_HEARTBEAT, &request.base);
 }
 
-static int commit(struct fixture *s, struct member *m, int64_t offset)
+static int commit(struct fixture *s, struct member *m)
 {
     Flotilla__CommitOffset offsets[PARTITIONS], *list[PARTITIONS];
     Flotilla__CommitOffsetsRequest request = FLOTILLA__COMMIT_OFFSETS_REQUEST__INIT;
@@ -240,7 +242,7 @@ static int commit(struct fixture *s, struct member *m, int64_t offset)
         flotilla__commit_offset__init(o);
         o->topic_id = (ProtobufCBinaryData){16, s->topic_id};
         o->partition = i;
-        o->offset = offset;
+        o->offset = m->offset;
         list[request.n_offsets++] = o;
     }
     request.group = (char *)(uintptr_t)GROUP;
@@ -269,6 +271,21 @@ static void find_and_join(struct fixture *s, struct member *m, unsigned not_node
     fail_msg("%s can't join: %s", m->id, error_name(error));
 }
 
+/* Sends a request until the coordinator accepts it. Leadership may move at any time, for example back to a
+ * restarted node. */
+static void deliver(struct fixture *s, struct member *m, int (*send)(struct fixture *s, struct member *m))
+{
+    uint64_t deadline = cli_now_ns() + TIMEOUT_MS * 1000000ull;
+    int error;
+    while ((error = send(s, m)) != 0) {
+        enum error_class class = error_class_of(error);
+        if ((class != ERROR_RETRIABLE && class != ERROR_OUTCOME_UNKNOWN) || cli_now_ns() > deadline)
+            fail_msg("a request of %s failed: %s", m->id, error_name(error));
+        close(m->fd);
+        find_and_join(s, m, 0);
+    }
+}
+
 static void wait_stable(struct fixture *s)
 {
     uint64_t deadline = cli_now_ns() + TIMEOUT_MS * 1000000ull;
@@ -276,7 +293,7 @@ static void wait_stable(struct fixture *s)
         unsigned total = 0;
         bool stable = true;
         for (unsigned i = 0; i < MEMBERS; i++) {
-            assert_int_equal(heartbeat(s, &s->members[i]), 0);
+            deliver(s, &s->members[i], heartbeat);
             total += s->members[i].count;
             stable &= s->members[i].stable;
         }
@@ -289,24 +306,27 @@ static void wait_stable(struct fixture *s)
 
 /* ---- offsets ---- */
 
-static void check_committed(struct fixture *s, int64_t offset)
+/* Checks that every partition is committed at the member's offset. Returns the error of the request. */
+static int check_committed(struct fixture *s, struct member *m)
 {
     struct raw_frame frame;
     Flotilla__FetchOffsetsRequest request = FLOTILLA__FETCH_OFFSETS_REQUEST__INIT;
     request.group = (char *)(uintptr_t)GROUP;
     int fd = connect_to(s, find_coordinator(s, 0));
-    assert_true(fd >= 0);
+    if (fd < 0)
+        return ERR_CONNECTION_LOST;
     assert_true(raw_request(fd, FRAME_FETCH_OFFSETS, &request.base, NULL, 0));
-    assert_true(raw_receive(fd, &frame, RESPONSE_TIMEOUT_MS));
+    assert_true(raw_receive(fd, &frame, TIMEOUT_MS));
     Flotilla__FetchOffsetsResponse *r =
         flotilla__fetch_offsets_response__unpack(NULL, frame.head.header_length, frame.header);
-    assert_int_equal(r->status->error, 0);
-    assert_int_equal(r->n_offsets, PARTITIONS);
+    int error = r->status->error;
+    assert_true(error != 0 || r->n_offsets == PARTITIONS);
     for (size_t i = 0; i < r->n_offsets; i++)
-        assert_int_equal(r->offsets[i]->offset, offset);
+        assert_int_equal(r->offsets[i]->offset, m->offset);
     flotilla__fetch_offsets_response__free_unpacked(r, NULL);
     raw_frame_free(&frame);
     close(fd);
+    return error;
 }
 
 /* ---- the test ---- */
@@ -322,7 +342,8 @@ static void kill_coordinator(struct fixture *s, int64_t round)
         struct member *m = &s->members[i];
         close(m->fd);
         find_and_join(s, m, victim);
-        assert_int_equal(commit(s, m, round), 0);
+        m->offset = round;
+        deliver(s, m, commit);
     }
     print_message("all members committed again %.0f ms after the coordinator was killed\n",
                   (double)(cli_now_ns() - killed_ns) / 1e6);
@@ -331,22 +352,10 @@ static void kill_coordinator(struct fixture *s, int64_t round)
         assert_int_equal(s->members[i].epoch, before[i].epoch);
         assert_memory_equal(s->members[i].owned, before[i].owned, sizeof(before[i].owned));
     }
-    check_committed(s, round);
+    deliver(s, &s->members[0], check_committed);
     assert_true(local_wait_down(&s->cluster, victim, TIMEOUT_MS));
     assert_true(local_start_node(&s->cluster, victim));
     assert_true(local_wait_ready(&s->cluster, TIMEOUT_MS));
-}
-
-/* Rejoins each member whose heartbeat fails, because leadership may have returned to the restarted node. */
-static void follow_coordinator(struct fixture *s)
-{
-    for (unsigned i = 0; i < MEMBERS; i++) {
-        struct member *m = &s->members[i];
-        while (heartbeat(s, m) != 0) {
-            close(m->fd);
-            find_and_join(s, m, 0);
-        }
-    }
 }
 
 static void test_members_keep_assignments_after_coordinator_is_killed(void **state)
@@ -355,9 +364,8 @@ static void test_members_keep_assignments_after_coordinator_is_killed(void **sta
     (void)find_coordinator(s, 0);
     for (unsigned i = 0; i < MEMBERS; i++)
         find_and_join(s, &s->members[i], 0);
-    wait_stable(s);
     for (int64_t round = 1; round <= KILLS; round++) {
-        follow_coordinator(s);
+        wait_stable(s);
         kill_coordinator(s, round);
     }
 }

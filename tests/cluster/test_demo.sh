@@ -10,7 +10,7 @@ export TMPDIR
 trap 'rm -rf "$input" "$TMPDIR"' EXIT
 fail() { echo "FAILED: $*" >&2; exit 1; }
 cat /var/lib/dpkg/info/*.list 2>/dev/null | head -n 120000 >"$input" || true
-[ -s "$input" ] || find / -xdev 2>/dev/null | head -n 120000 >"$input"
+[ -s "$input" ] || head -n 120000 <(find / -xdev 2>/dev/null) >"$input"
 lines=$(wc -l <"$input")
 out=$(flotilla demo --file "$input" --rate 15000 --json | tail -n 1)
 echo "$out"

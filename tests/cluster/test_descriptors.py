@@ -29,7 +29,7 @@ def flotilla(*arguments, check=True):
 
 
 def topic(*arguments, **options):
-    return flotilla("topic", *arguments, "--bootstrap", bootstrap, **options)
+    return flotilla("topic", *arguments, "--bootstrap", bootstrap, "--timeout", "4m", **options)
 
 
 def flood(port, count):

@@ -51,7 +51,9 @@ static void test_corruption_on_stopped_node_is_repaired(void **state)
     unsigned node = scenario_leader(s, 0);
     scenario_verify(s);
     scenario_wait_settled(s);
-    cli_sleep_ms(2500); /* The durable index in the journal lags by up to two seconds. */
+    scenario_stop_node(s, node); /* The journal's durable index lags, but a planned stop updates it. */
+    scenario_restart_node(s, node);
+    scenario_wait_leader(s, node);
     for (size_t i = 0; i < DISK_FAULT_COUNT; i++) {
         if (only == NULL || strstr(disk_faults[i].name, only) != NULL) {
             corrupt_and_repair(s, node, &disk_faults[i]);

@@ -22,7 +22,6 @@ static void test_corrupt_metadata_log_is_repaired(void **state)
     (void)state;
     struct scenario *s = scenario_start("metadata-corrupt", 3, SCENARIO_ENDLESS, 4000);
     struct replica_files files;
-    cli_sleep_ms(2500); /* The durable index in the journal lags by up to two seconds. */
     for (size_t i = 0; i < sizeof(ways) / sizeof(ways[0]); i++) {
         char data[CORRUPTION_PATH_MAX];
         unsigned node = (unsigned)i % 3 + 1;
@@ -72,7 +71,6 @@ static void test_partition_stays_offline_and_keeps_data_if_majority_is_corrupt(v
     uint64_t left = 0; /* Bytes that remain on node 1 after the truncation. */
     scenario_verify(s);
     scenario_wait_settled(s);
-    cli_sleep_ms(2500); /* The durable index in the journal lags by up to two seconds. */
     for (unsigned node = 1; node <= 3; node++) {
         from[node] = scenario_log_size(s, node);
         scenario_stop_node(s, node);
@@ -301,7 +299,6 @@ static void test_swapped_partition_directories_are_repaired(void **state)
     unsigned node = scenario_leader(s, 0);
     scenario_verify(s);
     scenario_wait_settled(s);
-    cli_sleep_ms(2500); /* The durable index in the journal lags by up to two seconds. */
     scenario_stop_node(s, node);
     scenario_data_path(s, node, "groups/0000000000000011", a);
     scenario_data_path(s, node, "groups/0000000000000012", b);

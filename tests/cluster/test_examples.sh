@@ -13,7 +13,12 @@ prints() {
     out=$(timeout 60 "$@") || fail "$*: exit $?: $out"
     grep -qx -- "$line" <<<"$out" || fail "$*: no \"$line\" in: $out"
 }
+await() { # DESCRIPTION COMMAND...
+    for _ in $(seq 600); do "${@:2}" && return; sleep 0.1; done
+    fail "timed out: $1"
+}
 
+export FLOTILLA_ELECTION_TIMEOUT=3s # A busy machine must cause no election.
 flotilla local start --nodes 3 --dir "$directory/c" >/dev/null
 eval "$(flotilla local env --dir "$directory/c")"
 flotilla topic create hello >/dev/null
@@ -30,9 +35,11 @@ awk '{ steps[$2] = steps[$2] substr($3, index($3, "step") + 7, 1); places[$2 " "
 # Two members share the partitions. When one stops, the other takes over its partitions.
 example_group_member "$FLOTILLA_BOOTSTRAP" pair orders >"$directory/one" 2>"$directory/one.log" & one=$!
 example_group_member "$FLOTILLA_BOOTSTRAP" pair 'ord*' >"$directory/two" 2>"$directory/two.log" & two=$!
-for ((i = 0; i < 200; i++)); do [ "$(cat "$directory/one" "$directory/two" | wc -l)" -ge 3000 ] && break; sleep 0.1; done
+has_lines() { [ "$(cat "${@:3}" | grep -c "$2")" -ge "$1" ]; } # COUNT PATTERN FILE...
+for member in one two; do await "member $member has partitions" has_lines 1 ^reading "$directory/$member.log"; done
+await "the members process everything" has_lines 3000 '' "$directory/one" "$directory/two"
 kill "$one" && wait "$one" || fail "a member did not exit cleanly: $(cat "$directory/one.log")"
-for ((i = 0; i < 100; i++)); do [ "$(grep -c ^reading "$directory/two.log")" -ge 6 ] && break; sleep 0.1; done
+await "the other member takes over" has_lines 6 ^reading "$directory/two.log"
 kill "$two" && wait "$two" || fail "a member did not exit cleanly: $(cat "$directory/two.log")"
 [ "$(sort "$directory/one" "$directory/two" | uniq | wc -l)" -eq 3000 ] || fail "the members have not processed everything"
 [ "$(cat "$directory/one" "$directory/two" | wc -l)" -eq 3000 ] || fail "the members have processed records twice"

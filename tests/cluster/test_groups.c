@@ -14,6 +14,9 @@
 
 enum { NODES = 3, PARTITIONS = 12, RATE = 2000, TIMEOUT_MS = 20000 };
 
+/* A member whose connection is lost on a busy machine keeps its assignment. */
+static const char *const patient[] = {"grace.ms", "60000", "session.timeout.ms", "60000", NULL};
+
 struct fixture {
     struct local_cluster cluster;
     struct flotilla_client *client;
@@ -109,7 +112,7 @@ static void finish(struct consumer_workload *c)
 
 static void test_records_are_processed_once_when_members_join_and_leave_cleanly(void **state)
 {
-    struct consumer_workload *c = start_workload(*state, "in-order", NULL);
+    struct consumer_workload *c = start_workload(*state, "in-order", patient);
     static const unsigned sizes[] = {1, 3, 6, 14, 4, 2};
     int members[16];
     unsigned size = 0;
@@ -176,7 +179,7 @@ static unsigned coordinator(struct fixture *s, const char *group)
 static void test_coordinator_kill_causes_no_rebalance(void **state)
 {
     struct fixture *s = *state;
-    struct consumer_workload *c = start_workload(s, "coordinator", NULL);
+    struct consumer_workload *c = start_workload(s, "coordinator", patient);
     for (int i = 0; i < 3; i++) {
         join(c, false);
     }
@@ -186,7 +189,7 @@ static void test_coordinator_kill_causes_no_rebalance(void **state)
     assert_true(local_signal(&s->cluster, node, SIGKILL));
     assert_true(consumer_workload_wait_commit(c, cli_now_ns(), TIMEOUT_MS) >= 0);
     wait_stable(c);
-    assert_true(local_wait_down(&s->cluster, node, 10000));
+    assert_true(local_wait_down(&s->cluster, node, TIMEOUT_MS));
     assert_true(local_start_node(&s->cluster, node));
     assert_true(local_wait_ready(&s->cluster, 30000));
     assert_true(consumer_workload_wait_commit(c, cli_now_ns(), TIMEOUT_MS) >= 0);

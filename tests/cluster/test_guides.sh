@@ -8,6 +8,7 @@ run_markdown=$root/tests/cluster/support/run_markdown.sh
 directory=$(mktemp -d)
 trap 'flotilla local destroy --dir "$directory/queues" >/dev/null 2>&1 || true; rm -rf "$directory"' EXIT
 cd "$directory"
+export FLOTILLA_ELECTION_TIMEOUT=3s # A busy machine must cause no election.
 
 "$run_markdown" <"$root/docs/queues/README.md" >/dev/null
 eval "$(flotilla local env --dir queues)"
@@ -16,7 +17,7 @@ declare -A pids
 for guide in "$root"/docs/queues/*.md "$root"/docs/how-to/{share-groups,schemas}.md; do
     name=$(basename "$guide")
     [ "$name" != README.md ] || continue
-    timeout 120 "$run_markdown" <"$guide" >"$name.out" 2>&1 &
+    timeout 600 "$run_markdown" <"$guide" >"$name.out" 2>&1 &
     pids[$name]=$!
 done
 status=0

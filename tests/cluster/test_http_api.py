@@ -20,6 +20,7 @@ import urllib.parse
 
 os.environ["PATH"] = os.path.realpath(sys.argv[1]) + ":" + os.environ["PATH"]
 TYPES = {"string": str, "integer": int, "number": float, "boolean": bool, "object": dict, "array": list, "null": type(None)}
+STABLE_LEADERS = "--node-option=--election-timeout=3s"  # A busy machine must cause no election.
 called, documented = set(), set()
 
 
@@ -543,7 +544,7 @@ def check_survivors_serve_after_a_kill(c, nodes):
 
 
 def test_open_cluster():
-    with cluster("--node-option=--http-hosts=proxy.example,lb.example") as c:
+    with cluster(STABLE_LEADERS, "--node-option=--http-hosts=proxy.example,lb.example") as c:
         nodes = [Client(address) for address in c.addresses]
         for check in (check_topics, check_records_through_every_node, check_queues_and_exchanges, check_dead_letters,
                       check_request_is_known_to_every_node,
@@ -605,14 +606,14 @@ def check_node_removal(c, api):
 
 
 def test_maintenance():
-    with cluster("--nodes", "4") as c:
+    with cluster(STABLE_LEADERS, "--nodes", "4") as c:
         api = Client(c.addresses[0])
         check_placement_and_balance(api)
         check_node_removal(c, api)
 
 
 def test_dead_leader_gives_partial_offsets_and_no_change():
-    with cluster() as c:
+    with cluster(STABLE_LEADERS) as c:
         api, names = Client(c.addresses[0]), [f"g{number}" for number in range(6)]
         fill_topic(api, "t")
         for name in names:
@@ -711,7 +712,7 @@ def check_users_and_acls(c, tls, admin):
 
 
 def test_secure_cluster():
-    with cluster("--secure") as c:
+    with cluster(STABLE_LEADERS, "--secure") as c:
         tls = ssl.create_default_context(cafile=c.environment["FLOTILLA_CA_FILE"])
         c.tool("topic", "create", "secret", "--partitions", "1", "--replicas", "1")
         c.tool("queue", "create", "secret")

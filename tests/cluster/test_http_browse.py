@@ -5,7 +5,7 @@ import ssl
 import time
 import urllib.parse
 
-from test_http_api import Client, cluster, eventually, run_cases, values
+from test_http_api import STABLE_LEADERS, Client, cluster, eventually, run_cases, values
 
 
 def pages(api, path, member, **query):
@@ -157,7 +157,7 @@ def check_missing_leader_omits_only_its_figures(c, api):
 
 
 def test_open_cluster():
-    with cluster() as c:
+    with cluster(STABLE_LEADERS) as c:
         api = Client(c.addresses[0])
         for check in (check_search_merges_partitions, check_search_of_mixed_sizes_finds_each_record_once,
                       check_search_ignores_markers_and_disordered_times, check_lag, check_dead_letters,

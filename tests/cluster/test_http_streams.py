@@ -10,7 +10,7 @@ import ssl
 import sys
 
 sys.dont_write_bytecode = True
-from test_http_api import Client, Stream, cluster, eventually, fill_topic, run_cases, values
+from test_http_api import STABLE_LEADERS, Client, Stream, cluster, eventually, fill_topic, run_cases, values
 
 
 def metric(api, name):
@@ -146,7 +146,7 @@ def check_all(c):
 
 
 def test_open_cluster():
-    with cluster() as c:
+    with cluster(STABLE_LEADERS) as c:
         check_all(c)
 
 
@@ -216,7 +216,7 @@ def check_stream_ends_with_its_right_or_user(c, admin, clients):
 
 
 def test_secure_cluster():
-    with cluster("--secure") as c:
+    with cluster(STABLE_LEADERS, "--secure") as c:
         tls = ssl.create_default_context(cafile=c.environment["FLOTILLA_CA_FILE"])
         with open(os.open(c.directory + "/password", os.O_WRONLY | os.O_CREAT, 0o600), "w") as file:
             file.write(password := os.urandom(12).hex())

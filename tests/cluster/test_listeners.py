@@ -103,7 +103,7 @@ class Node:
             self.process = subprocess.Popen(
                 [f"{build}/flotillad", f"--node-id={self.id}", f"--data-dir={directory}/{self.id}",
                  "--peers=" + ",".join(node.peer for node in nodes), "--offsets-partitions=3",
-                 "--group-initial-delay=0ms"],
+                 "--group-initial-delay=0ms", "--election-timeout=3s"],  # A busy machine must cause no election.
                 env={"FLOTILLA_LISTENERS": ",".join(listeners)}, stderr=log)
 
     def kill(self):

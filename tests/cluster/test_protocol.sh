@@ -7,6 +7,7 @@ root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 directory=$(mktemp -d)
 trap 'flotilla local destroy --dir "$directory/c" >/dev/null 2>&1 || true; rm -rf "$directory"' EXIT
 
+export FLOTILLA_ELECTION_TIMEOUT=3s # A busy machine must cause no election.
 flotilla local start --nodes 3 --dir "$directory/c" >/dev/null
 eval "$(flotilla local env --dir "$directory/c")"
 python3 -B "$root/tests/cluster/protocol_client.py" "$root/proto/schema/client.proto" "${FLOTILLA_BOOTSTRAP%%,*}"

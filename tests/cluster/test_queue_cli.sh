@@ -7,6 +7,7 @@ fail() { echo "FAILED: $*" >&2; exit 1; }
 directory=$(mktemp -d)
 trap 'kill $(jobs -p) 2>/dev/null || true; flotilla local destroy --dir "$directory/c" >/dev/null 2>&1; rm -rf "$directory"' EXIT
 cd "$directory"
+export FLOTILLA_ELECTION_TIMEOUT=3s # A busy machine must cause no election.
 
 exits() { # STATUS PATTERN ARGUMENT...: runs flotilla, and matches its output as one line with single spaces.
     local status=0
@@ -18,6 +19,15 @@ prints() { exits 0 "$@"; }
 eventually() { # COMMAND...
     for _ in $(seq 400); do ("$@") 2>last && return; sleep 0.05; done
     fail "timed out: $* $(cat last)"
+}
+# The timeout also limits the time to connect. Exit status 3 means that it expired before the command began to wait.
+waits_in_vain() { # PATTERN ARGUMENT...
+    local timeout status
+    for timeout in 200ms 2s 20s; do
+        flotilla "${@:2}" --timeout $timeout >out 2>&1 && status=0 || status=$?
+        [ $status = 3 ] || break
+    done
+    [ $status = 1 ] && grep -q "$1" out || fail "flotilla ${*:2} exited with $status: $(cat out)"
 }
 has() { prints "$2" queue describe "$1" --json; } # QUEUE PATTERN
 finish() { kill -TERM "$1"; wait "$1" || fail "a worker exited with $? after SIGTERM"; }
@@ -63,8 +73,8 @@ prints '^Message 0:1 .* color=red Body two $' queue peek jobs --filter "color = 
 prints 'delayed until 2999-01-01T00:00:00Z' queue peek jobs --full
 prints '^urgent $' queue receive jobs
 prints '"deliveries":1.*"key":"ada","body":"one"' queue receive jobs --outcome release --json
-prints '^one two three four $' queue receive jobs --count 0 --timeout 1s
-exits 1 'no message arrived' queue receive jobs --timeout 100ms
+prints '^one two three four $' queue receive jobs --count 4
+waits_in_vain 'no message arrived' queue receive jobs
 exits 1 'jobs' queue delete jobs --if-empty
 prints 'purged 2 messages' queue purge jobs
 
@@ -81,7 +91,7 @@ if command -v script >/dev/null; then
 fi
 prints 'paused jobs' queue pause jobs
 prints 'paused by a user' queue describe jobs
-exits 1 'no message arrived' queue receive jobs --timeout 200ms
+waits_in_vain 'no message arrived' queue receive jobs
 prints 'resumed jobs' queue resume jobs
 prints '1 acknowledged' queue work jobs --count 1 -- cmp - binary
 
@@ -116,10 +126,10 @@ has jobs '"dead_letters":0'
 
 # A command outlives its lease, and SIGTERM lets both running commands finish.
 prints 'sent' queue send jobs 1 2
-flotilla queue work jobs --concurrency 2 --lease 2s -- sh -c 'touch started$(cat); until [ -e go ]; do sleep 0.05; done' 2>work.log &
+flotilla queue work jobs --concurrency 2 --lease 6s -- sh -c 'touch started$(cat); until [ -e go ]; do sleep 0.05; done' 2>work.log &
 eventually test -e started1 -a -e started2
 kill -TERM $!
-sleep 3
+sleep 7
 touch go
 wait $! || fail "queue work exited with $?: $(cat work.log)"
 grep -q '^2 acknowledged, 0 failed' work.log || fail "$(cat work.log)"
@@ -150,7 +160,7 @@ printf '{"total":5}\n{"total":500}\n' | flotilla produce orders
 prints '^."total":500. $' queue receive large --outcome reject
 prints 'moved 1' queue dead redrive large --all
 prints '^."total":500. $' queue receive large
-prints '^."total":5. ."total":500. $' queue receive all --count 0 --timeout 1s
+prints '^."total":5. ."total":500. $' queue receive all --count 0 --timeout 4s
 
 # ---- exchanges ----
 
@@ -182,7 +192,7 @@ prints 'deleted events' exchange delete events --if-unused
 # ---- request-reply ----
 
 prints 'created' queue create upper
-exits 1 'no reply' request upper unheard --timeout 200ms
+waits_in_vain 'no reply' request upper unheard
 flotilla reply upper -- tr a-z A-Z 2>reply.log &
 prints '^HELLO$' request upper hello
 head -c 1000000 /dev/zero | tr '\0' a | flotilla request upper | tr -d -c A | wc -c | grep -qx 1000000 || fail "a large reply"

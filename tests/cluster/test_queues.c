@@ -141,7 +141,7 @@ struct summary {
 /* Waits until the queue has a leader. */
 static struct summary describe(const char *queue)
 {
-    for (int attempt = 0; attempt < 20; attempt++) {
+    for (uint64_t end_ns = cli_now_ns() + TIMEOUT_MS * 1000000ull; cli_now_ns() < end_ns; cli_sleep_ms(10)) {
         const struct flotilla_queue_info *info;
         expect(0, flotilla_queue_describe(client, queue, TIMEOUT_MS, &info, ERROR));
         struct summary s = {.leader = info->leader_id, .dead_letters = info->dead_letters};
@@ -415,7 +415,7 @@ static void test_receiver_with_max_messages_leases_no_others(void **state)
 static void test_busy_application_loses_only_the_lease_that_it_holds(void **state)
 {
     (void)state;
-    create_queue("busy", LIST("lease", "2s", "backoff-min", "1h", "backoff-max", "1h"));
+    create_queue("busy", LIST("lease", "6s", "backoff-min", "1h", "backoff-max", "1h"));
     send_numbers("busy", 3);
     struct flotilla_receiver *receiver = open_receiver(client, "busy", NULL);
     const struct flotilla_message *held = receive(receiver, "0");
@@ -654,6 +654,7 @@ static void test_stopped_node_of_the_client_counts_no_failure(void **state)
 static int open_cluster(void **state)
 {
     (void)state;
+    setenv("FLOTILLA_ELECTION_TIMEOUT", "3s", 1); /* A busy machine must cause no election. */
     if (!local_scratch(&cluster, NODES))
         return -1;
     client = connect_to(1, NULL);

@@ -78,7 +78,7 @@ registers long 100002
 flotilla topic create later --replicas 1 >/dev/null
 
 flotilla local add --dir c --count 2 >/dev/null
-has_metric 'flotilla_joins_total 2'
+eventually has_metric 'flotilla_joins_total 2'
 eventually prints '' cluster status
 eventually prints '"in_sync":\[[145],[145],[145]\]' topic describe t --json
 prints '^a b c $' consume t --from beginning --exit-at-end

@@ -75,8 +75,9 @@ def test_largest_message_may_be_fully_escaped(queue):
 
 
 def test_unfinished_bodies_do_not_block_small_requests(queue):
-    stalled = [send("ListQueues", " " * 4 * MIB, {"Content-Length": 5 * MIB}) for _ in range(4)]
-    time.sleep(0.5)  # A probe that overlaps with an upload would cause the upload to be discarded.
+    stalled = [send("ListQueues", " " * 4 * MIB, {"Content-Length": 5 * MIB, "User-Agent": "stalled"}) for _ in range(4)]
+    # A probe that overlaps with an upload would cause the upload to be discarded.
+    wait_for(lambda: sum(c["bytes_in"] > 4 * MIB for c in json.loads(get("/v1/connections?search=stalled"))["items"]) == 4)
     wait_for(lambda: call("ListQueues", "{}" + " " * 5 * MIB)[0] == "RequestThrottled;Sender")
     assert call("SendMessage", QueueUrl=queue, MessageBody="small")[0] is None
     stalled.clear()

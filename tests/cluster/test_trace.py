@@ -13,7 +13,7 @@ import sys
 
 sys.dont_write_bytecode = True
 import amqp_client  # noqa: E402
-from test_http_api import Client, cluster, eventually, run_cases, values  # noqa: E402
+from test_http_api import STABLE_LEADERS, Client, cluster, eventually, run_cases, values  # noqa: E402
 
 
 def trace(api, id):
@@ -104,7 +104,7 @@ def check_dead_node_gives_partial_result(c, nodes):
 
 
 def test_three_nodes():
-    with cluster() as c:
+    with cluster(STABLE_LEADERS) as c:
         nodes = [Client(address) for address in c.addresses]
         for check in (check_dead_letter_is_followed_to_its_end, check_topic_shows_groups_and_attached_queues,
                       check_transient_queue_is_searched_unless_exclusive, check_result_is_limited,

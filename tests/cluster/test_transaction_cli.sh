@@ -6,6 +6,7 @@ fail() { echo "FAILED: $*" >&2; exit 1; }
 directory=$(mktemp -d)
 trap 'kill $(jobs -p) 2>/dev/null || true; flotilla local destroy --dir "$directory/c" >/dev/null 2>&1; rm -rf "$directory"' EXIT
 cd "$directory"
+export FLOTILLA_ELECTION_TIMEOUT=3s # A busy machine must cause no election.
 
 exits() { # STATUS PATTERN ARGUMENT...: runs flotilla, and matches its output as one line with single spaces.
     local status=0 text
@@ -70,7 +71,7 @@ exits 1 'transaction a: ' transaction abort a
 open a aborted
 prints 'aborted the transaction of a' transaction abort a
 finish 1 'has not committed'
-open a expired --transaction-timeout 1s
+open a expired --transaction-timeout 4s # The record must be written within this time.
 eventually prints 'CompleteAbort' transaction describe a
 finish 1 'has not committed'
 open a fenced
@@ -92,6 +93,7 @@ echo late >&3
 finish 1 'timed out, was aborted.*has not committed.*longer --transaction-timeout'
 
 # A group's offset passes the markers and the aborted records at the end of the partition.
+eventually prints 'no open transactions' transaction describe --topic t --partition 0
 holds 'one two three ' --group g
 prints 'lag 0 records' group describe g
 
@@ -110,7 +112,7 @@ topic=single open c forced --partition "$partition"
 id=$(flotilla transaction describe c --json | sed 's/.*"producer_id":\([0-9]*\).*/\1/')
 for node in 2 3; do flotilla local kill $node --dir c >/dev/null; done
 prints "cannot look up.*aborted the transaction of producer $id in single/$partition" \
-    transaction abort --topic single --partition "$partition" --producer "$id" --force --timeout 2s
+    transaction abort --topic single --partition "$partition" --producer "$id" --force --timeout 5s
 for node in 2 3; do flotilla local restart $node --dir c >/dev/null; done
 echo late >&3
 finish 1 'has not committed'

@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-enum { NODES = 3 };
+enum { NODES = 3, WAIT_MS = 30000 };
 
 static struct local_nodes cluster;
 
@@ -52,7 +52,7 @@ static void test_all_nodes_report_same_members_and_cluster_id(void **state)
     for (uint32_t node = 1; node <= NODES; node++) {
         struct client c;
         connect_to(&c, node);
-        run_until(cluster.env, knows_all_nodes, &c, 10000);
+        run_until(cluster.env, knows_all_nodes, &c, WAIT_MS);
         Flotilla__MetadataResponse *m = client_metadata(&c, "__consumer_offsets", 0);
         if (node == 1)
             snprintf(cluster_id, sizeof(cluster_id), "%s", m->cluster_id);
@@ -94,7 +94,7 @@ static bool try_produce(void *data)
 
 static uint32_t produce_at_leader(struct attempt a)
 {
-    run_until(cluster.env, try_produce, &a, 10000);
+    run_until(cluster.env, try_produce, &a, WAIT_MS);
     return a.leader_id;
 }
 
@@ -203,7 +203,7 @@ static void set_drain(struct client *c, uint32_t node, bool drain)
     Flotilla__DrainNodeRequest request = FLOTILLA__DRAIN_NODE_REQUEST__INIT;
     request.node_id = node;
     request.drain = drain;
-    request.timeout_ms = 10000;
+    request.timeout_ms = 15000;
     assert_int_equal(client_call_status(c, FRAME_DRAIN_NODE, &request.base), 0);
 }
 
@@ -298,7 +298,7 @@ static bool all_agree_on_coordinator(void *data)
 static void test_all_nodes_agree_on_group_coordinator(void **state)
 {
     (void)state;
-    run_until(cluster.env, all_agree_on_coordinator, NULL, 10000);
+    run_until(cluster.env, all_agree_on_coordinator, NULL, WAIT_MS);
 }
 
 /* Checks that a node stops even though it has lost its majority and cannot complete its pending requests. */
@@ -347,8 +347,11 @@ static void stop_with_pending_requests(bool planned, const char *topic)
     client_wait_end(&leader);
     client_close(&leader);
     bytes_close(&batch);
-    for (uint32_t node = 1; node <= NODES; node++)
+    for (uint32_t node = 1; node <= NODES; node++) {
+        cluster.configs[node - 1].election_timeout_ms =
+            200; /* No leader is left, so the nodes wait for it. */
         local_nodes_start_node(&cluster, node - 1);
+    }
 }
 
 static void test_node_without_majority_stops_despite_pending_requests(void **state)

@@ -278,7 +278,7 @@ static void open_consensus(struct test_node *n)
         .rpc = n->rpc,
         .node_id = n->id,
         .heartbeat_ms = 20,
-        .election_timeout_ms = 150,
+        .election_timeout_ms = 3000, /* A busy machine must cause no election. */
         .max_batch_bytes = 8 << 20,
         .guards = GUARD_ALL,
         .leader_changed = on_leader_changed,
@@ -561,7 +561,7 @@ static void test_planned_stop_transfers_partition_and_controller_leadership(void
     create(f, 1, "t", 12);
     assert_false(leads_nothing(f, other, leaving, "t"));
     unsigned still_leads = UINT32_MAX;
-    cluster_transfer_leaderships(cluster_of(f, leaving), 5000, on_transferred, &still_leads);
+    cluster_transfer_leaderships(cluster_of(f, leaving), WAIT_MS, on_transferred, &still_leads);
     RUN_UNTIL(f, still_leads != UINT32_MAX);
     assert_int_equal(still_leads, 0);
     RUN_UNTIL(f, leads_nothing(f, other, leaving, "t") && controller(f, other) != leaving);
@@ -572,7 +572,7 @@ static void test_drain_moves_leaderships_and_undrain_restores_them(void **state)
     struct fixture *f = *state;
     create(f, 1, "t", 9);
     struct operation o = {0};
-    cluster_drain_node(cluster_of(f, 1), &o.op, 2, true, 10000, on_done);
+    cluster_drain_node(cluster_of(f, 1), &o.op, 2, true, WAIT_MS, on_done);
     RUN_UNTIL(f, o.is_done);
     assert_int_equal(o.op.status, 0);
     assert_int_equal(o.op.still_leads, 0);

@@ -10,6 +10,9 @@
 
 enum { WAIT_MS = 20000 }; /* This is far longer than any step takes, even on a slow machine. */
 
+/* The election timeout of tests that assume a stable leader, but also wait for this timeout. */
+enum { STABLE_MS = 2500 };
+
 static struct test_cluster cluster;
 static struct env *env;
 
@@ -176,6 +179,7 @@ static void test_follower_catches_up_by_fetching_segment_files(void **state)
 {
     (void)state;
     cluster.entry_memory_bytes = 256 * 1024;
+    cluster.election_timeout_ms = STABLE_MS;
     start_all();
     propose_acked(10, 100);
     stop(&cluster.nodes[2], false);
@@ -238,6 +242,7 @@ static bool other_leads(struct test_cluster *c, void *data)
 static void test_minority_commits_nothing(void **state)
 {
     (void)state;
+    cluster.election_timeout_ms = STABLE_MS;
     start_all();
     propose_acked(50, 100);
     struct test_node *leader = cluster_leader(&cluster, 0);
@@ -278,6 +283,7 @@ static bool read_done(struct test_cluster *c, void *data)
 static void test_read_index_succeeds_only_with_majority(void **state)
 {
     (void)state;
+    cluster.election_timeout_ms = STABLE_MS;
     start_all();
     struct test_node *leader = cluster_leader(&cluster, 0);
     struct reading first = {.req = {.data = &first}}, second = {.req = {.data = &second}};

@@ -2,7 +2,8 @@
 #include "tests/unit/env/helper_env.h"
 #include "tests/unit/fake_resolver.h"
 
-static const uint64_t TIMEOUT_NS = 200 * MS;
+/* Some attempts wait for this timeout, and others must succeed within it on a busy machine. */
+static const uint64_t TIMEOUT_NS = 2500 * MS;
 
 struct attempt {
     struct env_stream *stream;

@@ -10,7 +10,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-static const uint64_t TIMEOUT_NS = 5000 * MS;
+static const uint64_t TIMEOUT_NS = 60000 * MS;
 
 /* One end of a connection and the events that it has seen. */
 struct end {

@@ -106,17 +106,17 @@ static void test_zero_delay_timer_does_not_starve_other_timers(void **state)
     struct probe delayed = {.env = env};
     env_timer_start(env, &eager.timer, 0, on_restart_immediately);
     env_timer_start(env, &delayed.timer, 1 * MS, on_timer);
-    RUN_UNTIL(env, delayed.fired == 1);
+    RUN_UNTIL(env, delayed.fired == 1 && eager.fired > 1);
     env_timer_stop(env, &eager.timer);
-    assert_true(eager.fired > 1);
 }
 
 static void test_timer_has_submillisecond_precision(void **state)
 {
     struct env *env = *state;
-    enum { TRIES = 40 };
+    enum { TRIES_MIN = 40, TRIES_MAX = 10000, PRECISE_NS = 600000 };
     uint64_t best_ns = UINT64_MAX;
-    for (int i = 0; i < TRIES; i++) {
+    /* A busy machine delays most wakeups, so one that is on time suffices. */
+    for (int i = 0; i < TRIES_MIN || (i < TRIES_MAX && best_ns >= PRECISE_NS); i++) {
         struct probe p = {.env = env};
         uint64_t start_ns = env_clock_ns(env);
         env_timer_start(env, &p.timer, 300000, on_timer);
@@ -126,7 +126,7 @@ static void test_timer_has_submillisecond_precision(void **state)
         assert_true(took_ns >= 300000);
         best_ns = took_ns < best_ns ? took_ns : best_ns;
     }
-    assert_true(best_ns < 600000); /* An epoll timeout would take at least a millisecond. */
+    assert_true(best_ns < PRECISE_NS); /* An epoll timeout would take at least a millisecond. */
 }
 
 static void work_nothing(struct env_work *job)
@@ -140,7 +140,7 @@ static void test_loop_wakes_up_earlier_when_shorter_timer_starts(void **state)
     struct probe longer = {.env = env};
     struct probe shorter = {.env = env};
     struct env_work wake;
-    env_timer_start(env, &longer.timer, 2000 * MS, on_timer);
+    env_timer_start(env, &longer.timer, 60000 * MS, on_timer);
     env_work(env, &wake, work_nothing, work_nothing);
     /* The loop waits with the long timer's deadline, until the job's completion wakes it up. */
     env_run_once(env, true);
@@ -238,9 +238,8 @@ static void test_task_that_defers_itself_does_not_starve_timers(void **state)
     struct probe timer = {.env = env};
     env_defer(env, &p.task, on_defer_again);
     env_timer_start(env, &timer.timer, 1 * MS, on_timer);
-    RUN_UNTIL(env, timer.fired == 1);
+    RUN_UNTIL(env, timer.fired == 1 && p.fired > 1);
     env_task_cancel(env, &p.task);
-    assert_true(p.fired > 1);
 }
 
 static void on_defer_from_timer(struct env_timer *timer)

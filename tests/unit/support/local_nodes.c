@@ -35,7 +35,8 @@ static void configure(struct local_nodes *cluster, unsigned index, const uint16_
     c->offsets_partitions = 2;
     c->disk_reserve_bytes = 256 * 1024; /* The reserve file of a simulated disk takes real memory. */
     c->heartbeat_ms = 30;
-    c->election_timeout_ms = 200;
+    /* A busy machine must cause no election among real nodes. */
+    c->election_timeout_ms = cluster->sim == NULL && cluster->count > 1 ? 3000 : 200;
     c->shutdown_timeout_ms = 1000;
     snprintf(c->data_dir, sizeof(c->data_dir), "%s/%u", cluster->directory, index + 1);
     if (cluster->count == 1)

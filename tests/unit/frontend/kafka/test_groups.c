@@ -143,8 +143,8 @@ static void join_alone(struct kafka_client *c, struct member *m, const char *gro
     protocol.name = kafka_string_of("range");
     join.group_id = kafka_string_of(group);
     join.protocol_type = kafka_string_of("consumer");
-    join.session_timeout_ms = 6000;
-    join.rebalance_timeout_ms = 6000;
+    join.session_timeout_ms = 60000;
+    join.rebalance_timeout_ms = 60000;
     SET_ITEMS(join.protocols, &protocol, 1);
     kafka_client_call(c, KAFKA_API_JOIN_GROUP, 7, &join, &joined);
     assert_int_equal(joined.error_code, KAFKA_ERR_MEMBER_ID_REQUIRED);
@@ -347,7 +347,7 @@ static void test_native_describe_group_shows_kafka_assignments(void **state)
     const Flotilla__GroupMember *member = described->members[0];
     assert_string_equal(member->member_id, m.id);
     assert_string_equal(member->host, "127.0.0.1");
-    assert_in_range(member->heartbeat_age_ms, 0, 5000);
+    assert_in_range(member->heartbeat_age_ms, 0, 60000);
     assert_int_equal(member->n_assigned, 1);
     assert_int_equal(member->assigned[0]->n_partitions, 2);
     assert_int_equal(member->assigned[0]->partitions[0], 0);

@@ -14,17 +14,10 @@ enum { NODES = 3, TIMEOUT_MS = 20000, RECORDS = 10, DELETED = 4 };
 static const char topic_name[] = "moving";
 static struct local_nodes cluster;
 
-/* Sets a long election timeout, so a busy machine causes no election. All leader changes in these tests are
- * planned. */
-static void long_election_timeout(struct node_config *config)
-{
-    config->election_timeout_ms = 3000;
-}
-
 static int setup(void **state)
 {
     *state = &cluster;
-    local_nodes_open(&cluster, NODES, long_election_timeout);
+    local_nodes_open(&cluster, NODES, NULL);
     return 0;
 }
 
