@@ -74,10 +74,18 @@ def test_largest_message_may_be_fully_escaped(queue):
     assert call("ListQueues", "{}" + " " * 7 * MIB)[0] == "InvalidParameterValue;Sender"
 
 
+def is_read(connection):
+    """Returns true if the kernel holds no bytes of this connection, at either end."""
+    ends = {"%04X" % connection.sock.getsockname()[1], "%04X" % node["sqs_port"]}
+    with open("/proc/net/tcp") as table:
+        rows = [line.split() for line in table]
+    return [row[4] for row in rows if {row[1][-4:], row[2][-4:]} == ends and row[3] == "01"] == ["00000000:00000000"] * 2
+
+
 def test_unfinished_bodies_do_not_block_small_requests(queue):
-    stalled = [send("ListQueues", " " * 4 * MIB, {"Content-Length": 5 * MIB, "User-Agent": "stalled"}) for _ in range(4)]
+    stalled = [send("ListQueues", " " * 4 * MIB, {"Content-Length": 5 * MIB}) for _ in range(4)]
     # A probe that overlaps with an upload would cause the upload to be discarded.
-    wait_for(lambda: sum(c["bytes_in"] > 4 * MIB for c in json.loads(get("/v1/connections?search=stalled"))["items"]) == 4)
+    wait_for(lambda: all(map(is_read, stalled)))
     wait_for(lambda: call("ListQueues", "{}" + " " * 5 * MIB)[0] == "RequestThrottled;Sender")
     assert call("SendMessage", QueueUrl=queue, MessageBody="small")[0] is None
     stalled.clear()
