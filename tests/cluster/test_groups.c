@@ -256,8 +256,8 @@ static bool is_assigned(void *data)
     bool stable = true;
     for (size_t i = 0; i < s->count; i++) {
         const struct flotilla_membership *m = NULL;
-        drain_reader(&s->readers[i]);
         assert_int_equal(flotilla_consumer_membership(s->readers[i].consumer, &m), 0);
+        drain_reader(&s->readers[i]); /* Runs the callbacks for that membership. */
         owned += m->partition_count;
         stable &= m->is_stable != 0;
         flotilla_result_free(m);
