@@ -124,12 +124,14 @@ prints '"redriven":2' queue dead redrive jobs --all --rate 20 --json
 prints '^flaky poison $' queue receive jobs --count 2
 has jobs '"dead_letters":0'
 
-# A command outlives its lease, and SIGTERM lets both running commands finish.
+# A command outlives its lease and a stall of the nodes, and SIGTERM lets both running commands finish.
 prints 'sent' queue send jobs 1 2
 flotilla queue work jobs --concurrency 2 --lease 6s -- sh -c 'touch started$(cat); until [ -e go ]; do sleep 0.05; done' 2>work.log &
 eventually test -e started1 -a -e started2
 kill -TERM $!
-sleep 7
+nodes=$(cut -d' ' -f1 c/node-*/pid)
+kill -STOP $nodes && sleep 1.5 && kill -CONT $nodes
+sleep 5.5
 touch go
 wait $! || fail "queue work exited with $?: $(cat work.log)"
 grep -q '^2 acknowledged, 0 failed' work.log || fail "$(cat work.log)"

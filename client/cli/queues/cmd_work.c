@@ -222,6 +222,17 @@ static int serve(struct work *w)
     return status;
 }
 
+/* Works like session_open_for_messages. Leases end with their connection, and the running commands would then
+ * be repeated, so the client waits for a stalled node longer than its default of one second. */
+static int connect_patiently(const struct cli_command *self, struct cli_session *s)
+{
+    struct flotilla_options *options = flotilla_options_create();
+    s->client =
+        cli_set(self, options, "request.timeout.ms", "5000") ? cli_connect(self, &s->target, options) : NULL;
+    flotilla_options_destroy(options);
+    return s->client != NULL ? -1 : CLI_USAGE;
+}
+
 static int run(const struct cli_command *self, int argc, char **argv)
 {
     struct work w = {.command = self, .session = CLI_SESSION, .concurrency = 1};
@@ -238,7 +249,7 @@ static int run(const struct cli_command *self, int argc, char **argv)
     };
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s->rest, 2, &s->rest_count, argc);
     if (status < 0)
-        status = session_open_for_messages(self, s);
+        status = connect_patiently(self, s);
     if (status < 0)
         status = cli_end(self, s, serve(&w));
     return status >= 0 ? status : interrupt_count() > 1 ? CLI_INTERRUPTED : CLI_OK;
