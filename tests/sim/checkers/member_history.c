@@ -106,9 +106,11 @@ static void check_is_newest(struct member_history *h, const struct sim_node *n, 
 static void check_change(struct member_history *h, const struct sim_node *n, const struct raft_group *g,
                          const struct probed_configuration *now)
 {
-    const struct probed_configuration *before = committed_at(h, now->index - 1);
     const struct partition_meta *p = partition_on(h, n);
     uint64_t commit = raft_group_commit_index(g), commit_term = probe_term(g, commit);
+    /* Beyond its commit index, the log of a deposed leader differs from what its successor has committed. */
+    const struct probed_configuration *before =
+        committed_at(h, commit < now->index ? commit : now->index - 1);
     h->change_term = raft_group_term(g);
     h->change_index = now->index;
     if (commit_term != 0 && commit_term != h->change_term)
