@@ -120,12 +120,22 @@ static void unskip(struct served_queue *q, const struct passage *p)
         PLAN(q, OPERATION_UNSKIP, .unskip = {p->skipped_first, p->skipped_end});
 }
 
+/* Returns true if the cursor may open a range on its way. Its new position is not in the queue's state yet,
+ * so the ranges that it has just passed or opened would seem to await it. */
+static bool may_open(const struct served_queue *q, const struct passage *p)
+{
+    if (served_queue_capacity(q) > 0)
+        return true;
+    const struct range *oldest = range_set_from(&q->state->open, 0);
+    return awaits_cursor(q, oldest) && (oldest->level != p->level || oldest->first >= p->offset);
+}
+
 /* Returns false if the record needs state for which the queue has no capacity. */
 static bool pass(struct served_queue *q, struct passage *p, enum record_kind kind,
                  const struct message_facts *facts)
 {
     if (kind == EARLY) {
-        if (cursor_capacity(q) == 0)
+        if (!may_open(q, p))
             return false;
         struct range range = served_queue_new_range(q, p->offset, facts);
         range.state = MESSAGE_DELAYED;

@@ -137,6 +137,23 @@ static void test_waiting_ranges_before_a_lease_count_against_the_open_limit(void
     rig_stop(r);
 }
 
+static void test_keyed_messages_that_are_not_due_count_against_the_open_limit(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("topic=t;order=key");
+    r->env->small_limits = 1u << SCALED_LIMIT_OPEN_MESSAGES;
+    uint64_t limit = open_messages_limit(r->env);
+    rig_consume(r, 1, 100);
+    for (uint64_t i = 0; i < 2 * limit; i++)
+        rig_stage(r, MESSAGE(.key = "a", .due_in_ms = 1000));
+    rig_publish_staged(r);
+    rig_run(r, 5);
+    assert_int_equal(rig_committed_state(r)->open.messages, limit);
+    rig_run(r, 1000);
+    assert_received(r, 1, "0");
+    rig_stop(r);
+}
+
 static void test_higher_priority_is_delivered_first(void **state)
 {
     (void)state;
@@ -388,6 +405,7 @@ int main(void)
         cmocka_unit_test(test_steady_delayed_traffic_does_not_pin_the_log),
         cmocka_unit_test(test_message_behind_the_timer_of_a_fast_clock_waits_for_its_time),
         cmocka_unit_test(test_waiting_ranges_before_a_lease_count_against_the_open_limit),
+        cmocka_unit_test(test_keyed_messages_that_are_not_due_count_against_the_open_limit),
         cmocka_unit_test(test_higher_priority_is_delivered_first),
         cmocka_unit_test(test_key_stays_blocked_during_a_backoff),
         cmocka_unit_test(test_delayed_message_blocks_its_key),
