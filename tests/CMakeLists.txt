@@ -1,4 +1,4 @@
-# test(NAME [LONG] [HEAVY] [SIMULATED] [NEEDS TARGET...] COMMAND PROGRAM ARGUMENT...) registers a test.
+# test(NAME [LONG] [HEAVY] [ALONE] [SIMULATED] [NEEDS TARGET...] COMMAND PROGRAM ARGUMENT...) registers a test.
 #
 # PROGRAM is a target, or the path of a script in this directory. The target needs_NAME, with underscores for slashes, builds it
 # and the targets of NEEDS. All tests run in parallel, each with its own ports. A test fails if it loses a node, and exits
@@ -6,9 +6,10 @@
 #
 #   LONG       The test runs only in `./run test --all`. Use it for a test that takes more than a few seconds.
 #   HEAVY      The test keeps two cores busy, so fewer others run beside it.
+#   ALONE      The test limits how long clients may pause, so no other runs beside it.
 #   SIMULATED  The test kills simulated processes. They do not free their memory, so leak detection is off.
 function(test name)
-  cmake_parse_arguments(PARSE_ARGV 1 test "LONG;HEAVY;SIMULATED" "" "NEEDS;COMMAND")
+  cmake_parse_arguments(PARSE_ARGV 1 test "LONG;HEAVY;ALONE;SIMULATED" "" "NEEDS;COMMAND")
   list(POP_FRONT test_COMMAND program)
   if(TARGET ${program})
     list(APPEND test_NEEDS ${program})
@@ -37,6 +38,9 @@ function(test name)
   endif()
   if(test_HEAVY)
     set_tests_properties(${name} PROPERTIES PROCESSORS 2)
+  endif()
+  if(test_ALONE)
+    set_tests_properties(${name} PROPERTIES RUN_SERIAL ON)
   endif()
   if(NOT name MATCHES "^(unit|style)/") # The slower tests start first, so that none runs alone at the end.
     set_tests_properties(${name} PROPERTIES COST 100)
@@ -246,14 +250,14 @@ if(RDKAFKA_FOUND AND RABBITMQ_FOUND)
   target_link_libraries(torture PRIVATE cluster_harness torture_checkers PkgConfig::RABBITMQ)
   add_dependencies(torture flotillad flotilla disk_fault torture_librdkafka torture_bank)
   set_target_properties(torture torture_librdkafka torture_bank PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
-  test(cluster/torture LONG HEAVY COMMAND torture --open 1)
-  test(cluster/torture_java LONG HEAVY NEEDS torture COMMAND torture/with_java.sh ${BUILD} 3)
+  test(cluster/torture LONG ALONE COMMAND torture --open 1)
+  test(cluster/torture_java LONG ALONE NEEDS torture COMMAND torture/with_java.sh ${BUILD} 3)
   add_executable(replace_nodes torture/replace_nodes.c torture/clients.c torture/kafka_client.c torture/monitor.c
                                torture/driver.c torture/amqp_client.c torture/queues.c)
   target_link_libraries(replace_nodes PRIVATE cluster_harness torture_checkers PkgConfig::RABBITMQ)
   add_dependencies(replace_nodes flotillad flotilla torture_librdkafka)
   set_target_properties(replace_nodes PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
-  test(cluster/replace_nodes LONG HEAVY COMMAND replace_nodes)
+  test(cluster/replace_nodes LONG ALONE COMMAND replace_nodes)
 endif()
 
 # tests/fuzz/**/fuzz_*.c are libFuzzer targets. Ordinary builds replay a corpus and some thousand mutations of it; `./run fuzz`

@@ -218,9 +218,11 @@ static void choose_kafka_clients(struct torture *t)
 
 static void begin(struct torture *t)
 {
+    /* The Java client renews a session only if it sends a request in the last 5 to 15 % of its lifetime, and
+     * otherwise loses the connection. With a shorter lifetime, it spends its time logging in again. */
     const char *const options[] = {"--memory-bytes=256MiB", "--allow-fault-injection=true",
                                    "--cleaner-check=500ms",
-                                   is_open ? "--access-control=off" : "--session-lifetime=10s"};
+                                   is_open ? "--access-control=off" : "--session-lifetime=30s"};
     char segment_bytes[24]; /* Scaled so that short and long runs create equally many segments. */
     snprintf(segment_bytes, sizeof(segment_bytes), "%u", minutes * 65536);
     const char *const config[] = {"segment.bytes", segment_bytes};
