@@ -135,13 +135,26 @@ def server_context(name):
     return context
 
 
+def accept_tls(listener, context):
+    """Passes over the connections that the client gives up before its hello, as it does if it stalls beyond its connect timeout."""
+    while True:
+        connection = listener.accept()[0]
+        try:
+            has_hello = connection.recv(1, socket.MSG_PEEK)
+        except ConnectionResetError:
+            has_hello = False
+        if has_hello:
+            return context.wrap_socket(connection, server_side=True)
+        connection.close()
+
+
 def check_bad_certificate(name, host, text):
     """A node does not start with such a certificate, so the test plays the server."""
     with socket.create_server((host, 0)) as listener:
         listener.settimeout(TIMEOUT_S)
         tool = start("topic", "list", *CA, to=f"{host}:{listener.getsockname()[1]}")
         try:
-            server_context(name).wrap_socket(listener.accept()[0], server_side=True)
+            accept_tls(listener, server_context(name))
             node.check(False, f"the client accepted the certificate {name} for {host}")
         except OSError:
             errors = tool.communicate()[1]
@@ -175,7 +188,7 @@ def check_new_connection_uses_changed_ca_file_and_sends_sni():
                 connection = listener.accept()[0]
                 write("changing.pem", content)
                 connection.close()
-                context.wrap_socket(listener.accept()[0], server_side=True).close()
+                accept_tls(listener, context).close()
         finally:
             tool.kill()
             tool.communicate()
