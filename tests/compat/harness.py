@@ -16,7 +16,7 @@ from install import TREE
 sys.path.append(os.path.join(TREE, "tests", "cluster"))
 from ports import free_port  # noqa: E402, F401
 
-CLIENT_TIMEOUT_S = 420
+CLIENT_TIMEOUT_S = 1500  # Only for a hang. Kafka's tools start dozens of JVMs, which takes minutes on a busy machine.
 
 
 class Cluster:

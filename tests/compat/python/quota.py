@@ -12,8 +12,10 @@ from confluent_kafka import Producer
 from kafka import KafkaConsumer
 
 QUOTA = 1 << 20
-RECORDS, VALUE = 400, os.urandom(10000)
-SECONDS = RECORDS * len(VALUE) / QUOTA - 1  # The quota allows a burst of one second.
+RECORDS, VALUE = 600, os.urandom(10000)
+FETCH_BYTES = 2 * QUOTA  # One response exceeds the quota, so even a slow consumer is throttled.
+# The quota allows a burst of one second, and the last response arrives before its delay.
+SECONDS = (RECORDS * len(VALUE) - FETCH_BYTES) / QUOTA - 1
 TOPIC = "metered"
 
 
@@ -43,7 +45,8 @@ def produce(bootstrap):
 
 
 def consume(bootstrap):
-    consumer = KafkaConsumer(TOPIC, bootstrap_servers=bootstrap, auto_offset_reset="earliest", consumer_timeout_ms=20000)
+    consumer = KafkaConsumer(TOPIC, bootstrap_servers=bootstrap, auto_offset_reset="earliest", consumer_timeout_ms=60000,
+                             max_partition_fetch_bytes=FETCH_BYTES)
     values = [next(consumer).value for _ in range(RECORDS)]
     assert values == [VALUE] * RECORDS
     throttled = consumer.metrics()["consumer-metrics"]["throttle-time-max"]
