@@ -25,14 +25,26 @@ static void expect(const struct scenario *s, const char *arguments, const char *
         fail_msg("flotilla %s did not print %s", arguments, pattern);
 }
 
+/* The old version takes this variable for an unknown setting. The cluster has chosen its ports by now. */
+static void hide_port_range(struct scenario *s)
+{
+    (void)s;
+    unsetenv("FLOTILLA_LOCAL_PORTS");
+}
+
 static void upgrade(bool kills)
 {
+    char port_range[32];
+    const char *given = getenv("FLOTILLA_LOCAL_PORTS");
+    snprintf(port_range, sizeof(port_range), "%s", given != NULL ? given : "");
     setenv(LOCAL_NODE_PROGRAM, old_flotillad, 1);
     struct scenario *s = scenario_start_with(&(struct scenario_options){.topic = "upgraded",
                                                                         .partitions = PARTITIONS,
                                                                         .count = SCENARIO_ENDLESS,
                                                                         .rate = RATE,
-                                                                        .secure = true});
+                                                                        .secure = true,
+                                                                        .prepare = hide_port_range});
+    setenv("FLOTILLA_LOCAL_PORTS", port_range, 1);
     expect(s, "queue create jobs", "");
     expect(s, "queue send jobs waiting", "");
     expect(s, "topic create notes --partitions 1", "");

@@ -392,11 +392,7 @@ void scenario_start_node(struct scenario *s, unsigned node)
     char option[64];
     snprintf(option, sizeof(option), "--net=%s", network != NULL ? network : "");
     const char *const wrapper[] = {network != NULL ? "nsenter" : NULL, option, NULL};
-    const char *program = s->programs[node - 1];
-    /* An older program takes this variable for an unknown setting. */
-    const char *script = "unset FLOTILLA_LOCAL_PORTS; shift; exec \"$0\" \"$@\"";
-    const char *const replace_program[] = {"sh", "-c", script, program, NULL};
-    if (!local_start_node_under(&s->cluster, node, program != NULL ? replace_program : wrapper)) {
+    if (!local_start_node_under(&s->cluster, node, wrapper)) {
         fail_msg("%s", s->cluster.error);
     }
 }

@@ -23,8 +23,6 @@ struct scenario {
     bool verified;
     /* Path of each node's network namespace, or NULL for the test's namespace. */
     const char *networks[LOCAL_NODES_MAX];
-    /* Path of each node's flotillad, or NULL for the current build. Cannot be combined with `networks`. */
-    const char *programs[LOCAL_NODES_MAX];
 };
 
 struct scenario_options {
