@@ -4,6 +4,7 @@
 Each rule of docs/alerts.yml must be false on a healthy cluster, must fire after its fault is injected,
 and must have a runbook entry. docs/reference/metrics.md must list every exported metric; --write
 regenerates it. Skipped (77) without PyYAML."""
+import contextlib
 import json
 import os
 import re
@@ -221,10 +222,14 @@ def send_garbage_as_peer(node, cluster_id, peer):
     peer_hello, peer_raft = 64, 65  # proto/frame.h
     with socket.create_connection(("127.0.0.1", ports[node]["peer"])) as s:
         s.sendall(frame(peer_hello, hello))
-        s.settimeout(5)
+        s.settimeout(60)
         s.recv(4096)
         s.sendall(frame(peer_raft, b"\xff\xff\xff\xff"))
-        time.sleep(0.1)  # Let the node read the message before the connection closes.
+        # Closing a socket with unread data resets the connection, and the node might then never read the message.
+        s.shutdown(socket.SHUT_WR)
+        with contextlib.suppress(ConnectionResetError):
+            while s.recv(4096):
+                pass
 
 
 def fail_logins(node, count):
