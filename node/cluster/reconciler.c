@@ -377,13 +377,15 @@ static bool has_caught_up(const struct cluster *c)
 /* Returns false while opening the replica could bring back a deleted or moved one. After a restart the
  * metadata begins at its last snapshot, which may predate a deletion that this node has already carried out.
  * A replica without local state therefore waits for current metadata. Existing replicas do not wait, so they
- * can serve without a controller. */
+ * can serve without a controller. A replica in a forced recovery waits too: if its log is empty, it surveys
+ * the voters that the metadata names when it opens, and a voter that has since moved away never responds. */
 static bool may_open(const struct cluster *c, const struct partition_meta *partition)
 {
     struct journal_group state;
     journal_get(c->options.journal, partition->raft_group_id, &state);
     bool may_be_erased = state.wiped && removal_metadata_is_behind(c, partition);
-    return ((state.term != 0 || state.corrupt) && !may_be_erased) || has_caught_up(c);
+    bool has_state = state.term != 0 || state.corrupt;
+    return (has_state && !may_be_erased && state.mark != JOURNAL_MARK_RECOVER) || has_caught_up(c);
 }
 
 static void reconcile_partition(struct cluster *c, const struct topic_meta *topic,

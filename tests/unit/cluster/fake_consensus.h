@@ -68,7 +68,9 @@ struct consensus {
     unsigned disk_count;
     uint64_t wiped[FAKE_DISK_MAX]; /* The Raft groups that are marked as wiped in the journal. */
     unsigned wiped_count;
-    uint64_t evicted; /* The last deleted Raft group whose leader entry was evicted. */
+    bool
+        is_force_recovered; /* The journal has a term and the mark of --force-recover for every Raft group. */
+    uint64_t evicted;       /* The last deleted Raft group whose leader entry was evicted. */
 };
 
 struct fake_forward {

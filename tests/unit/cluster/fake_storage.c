@@ -10,7 +10,8 @@
 void journal_get(const struct journal *j, uint64_t group, struct journal_group *state)
 {
     const struct consensus *node = (const struct consensus *)j;
-    *state = (struct journal_group){0};
+    *state = node->is_force_recovered ? (struct journal_group){.term = 2, .mark = JOURNAL_MARK_RECOVER}
+                                      : (struct journal_group){0};
     for (unsigned i = 0; i < node->wiped_count; i++) {
         state->corrupt = state->wiped |= node->wiped[i] == group;
     }

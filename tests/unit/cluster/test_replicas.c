@@ -330,11 +330,8 @@ static void test_orphan_scan_erases_only_deleted_partitions(void **state)
     assert_int_equal(n->erased_count, 1);
 }
 
-/* Without a controller, the node cannot know whether its metadata predates a deletion that it has already
- * carried out. The fake journal has no state for any replica, as after an erasure. */
-static void test_replica_without_local_state_waits_for_current_metadata(void **state)
+static void assert_restarted_replicas_wait_for_controller(struct fixture *f)
 {
-    struct fixture *f = *state;
     struct test_node *n = &f->nodes[0];
     assert_int_equal(create_on(f, 1, "t", 1, 3), 0);
     close_node(f, 1);
@@ -346,6 +343,21 @@ static void test_replica_without_local_state_waits_for_current_metadata(void **s
     assert_int_equal(n->running_count, 0);
     fake_world_elect(&f->world, METADATA_GROUP_ID, 2);
     RUN_UNTIL(f, n->running_count == OFFSETS_PARTITIONS + 1);
+}
+
+/* Without a controller, the node cannot know whether its metadata predates a deletion that it has already
+ * carried out. The fake journal has no state for any replica, as after an erasure. */
+static void test_replica_without_local_state_waits_for_current_metadata(void **state)
+{
+    assert_restarted_replicas_wait_for_controller(*state);
+}
+
+/* Older metadata may name a voter that has since erased its replica, and so never responds to the survey. */
+static void test_force_recovered_replica_waits_for_current_metadata(void **state)
+{
+    struct fixture *f = *state;
+    fake_node(&f->world, 1)->is_force_recovered = true;
+    assert_restarted_replicas_wait_for_controller(f);
 }
 
 static void test_deleted_partition_is_removed_from_leader_table(void **state)
@@ -399,6 +411,7 @@ int main(void)
         WITH_CLUSTER(test_node_with_full_disk_starts_and_recovers),
         WITH_CLUSTER(test_orphan_scan_erases_only_deleted_partitions),
         WITH_CLUSTER(test_replica_without_local_state_waits_for_current_metadata),
+        WITH_CLUSTER(test_force_recovered_replica_waits_for_current_metadata),
         WITH_CLUSTER(test_deleted_partition_is_removed_from_leader_table),
         WITH_CLUSTER(test_existing_replicas_open_with_higher_concurrency_than_new_ones),
     };
