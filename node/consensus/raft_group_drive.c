@@ -56,8 +56,9 @@ static bool reload_when_idle(struct raft_group *g)
         return false; /* The corrupt flag must be durable before acknowledged entries are discarded. */
     uint64_t from = g->reload.from_index;
     g->reload.from_index = 0;
-    LOG(g->consensus->options.logger, LOG_WARN, "reloading the replica", "group=%s from=%llu", g->name,
-        (unsigned long long)from);
+    g->reload.count++;
+    LOG(g->consensus->options.logger, LOG_WARN, "reloading the replica", "group=%s from=%llu reloads=%u",
+        g->name, (unsigned long long)from, g->reload.count);
     raft_group_stop(g);
     if (g->reload.discards_all)
         log_reset(g->log, 1, 0, 0);

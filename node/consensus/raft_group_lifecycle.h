@@ -44,6 +44,7 @@ struct lifecycle {
 struct reload {
     uint64_t from_index; /* The first entry to remove; 0 if no reload is requested. */
     bool discards_all;   /* True to discard the snapshot too, and fetch everything from a leader. */
+    unsigned count;      /* Number of reloads since the replica was opened. */
 };
 
 /* Starts libraft from the state on disk. Returns 0, or an error and its description in `message`. */

@@ -4,12 +4,14 @@
 #include <inttypes.h>
 
 /* A leader can make a replica rebuild its log, which also marks it as corrupt. That may have begun since the
- * restart, or during a graceful stop, when no checks run. An empty replica counts as wiped if it crashes
- * while it stores its first entries. */
+ * restart, or during a graceful stop, when no checks run. The rebuild includes a reload, after which the
+ * replica has no leader. An empty replica has no record in the journal, so it may count as wiped after a
+ * crash. */
 static bool may_be_rebuilding(const struct durability *d, const struct sim_node *n,
                               const struct raft_group *g)
 {
-    return raft_group_leader(g) != 0 || d->stop_count != n->stop_count || d->index == 0;
+    return raft_group_leader(g) != 0 || probe_has_reloaded(g) || d->stop_count != n->stop_count ||
+           d->was_empty;
 }
 
 static void check_restart(const struct durability *d, struct history *history, const char *name,
@@ -44,6 +46,8 @@ void durability_check(struct durability *d, struct history *history, const char 
     uint64_t durable = log_durable_index(raft_group_log(g)), committed = raft_group_commit_index(g);
     bool is_repair_durable = journal_durable(n->node->journal) >= probe_repair_sequence(g);
     *d = (struct durability){.was_intact = !probe_needs_repair(g) && is_repair_durable,
+                             .was_empty =
+                                 durable == 0 || committed == 0 || log_last_index(raft_group_log(g)) == 1,
                              .index = durable < committed ? durable : committed,
                              .incarnation = n->incarnation,
                              .wipe_count = n->wipe_count,

@@ -12,6 +12,7 @@
 /* The state of one replica at its previous check. It must be zeroed at first. */
 struct durability {
     bool was_intact;
+    bool was_empty; /* It had no durable and committed entry, or only the initial configuration. */
     uint64_t index; /* The entries up to it were durable and committed, so no truncation removes them. */
     unsigned incarnation, wipe_count, stop_count; /* Of its node. */
 };

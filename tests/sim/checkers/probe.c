@@ -23,6 +23,11 @@ bool probe_needs_repair(const struct raft_group *g)
     return g->repair.is_corrupt;
 }
 
+bool probe_has_reloaded(const struct raft_group *g)
+{
+    return g->reload.count > 0;
+}
+
 uint64_t probe_repair_sequence(const struct raft_group *g)
 {
     return g->repair.sequence;

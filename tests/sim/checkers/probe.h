@@ -13,6 +13,8 @@ bool probe_entry(const struct raft_group *g, uint64_t index, uint64_t *term, uin
 bool probe_is_corrupt(const struct raft_group *g);
 /* Returns true if the replica is corrupt, wiped or rebuilding its log, in a Raft group of any size. */
 bool probe_needs_repair(const struct raft_group *g);
+/* Returns true if libraft was restarted to remove entries since the replica was opened. */
+bool probe_has_reloaded(const struct raft_group *g);
 /* Returns the journal position from which the end of the last repair is durable. */
 uint64_t probe_repair_sequence(const struct raft_group *g);
 /* A replica's in-memory term and vote. probe_vote returns false if libraft is not running. */
