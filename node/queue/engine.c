@@ -601,10 +601,10 @@ void queue_engine_link_reset(struct queue_engine *e, uint32_t node_id)
     mover_link_reset(e->replica.mover, node_id);
 }
 
-void queue_engine_node_died(struct queue_engine *e, uint32_t node_id, uint64_t live_boot)
+void queue_engine_node_died(struct queue_engine *e, uint32_t node_id)
 {
     if (e->leader != NULL)
-        leader_node_died(e->leader, node_id, live_boot);
+        leader_node_died(e->leader, node_id);
 }
 
 bool queue_engine_is_unused(const struct queue_engine *e, uint64_t queue_id)

@@ -84,9 +84,10 @@ void queue_engine_definitions_changed(struct queue_engine *e);
 /* Reports that frames to or from the node may have been lost. Its holders are detached, and keep their leases
  * for HOLDER_GRACE_MS. */
 void queue_engine_link_reset(struct queue_engine *e, uint32_t node_id);
-/* Reports that every process of the node has ended, except the one with `live_boot`, which may be 0. The
- * messages of their holders return immediately. */
-void queue_engine_node_died(struct queue_engine *e, uint32_t node_id, uint64_t live_boot);
+/* Reports that a process of the node has ended. The messages of a holder return immediately if the host's
+ * `has_ended` is true for it. The report can be late, so another process of the node may already be running.
+ */
+void queue_engine_node_died(struct queue_engine *e, uint32_t node_id);
 
 /* Returns true if this engine leads and knows the queue. */
 bool queue_engine_serves(const struct queue_engine *e, uint64_t queue_id);

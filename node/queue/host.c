@@ -290,21 +290,11 @@ static void on_reset(void *data, uint32_t node_id)
         queue_engine_link_reset(h->engine, node_id);
 }
 
-static void end_processes(const struct queue_host *host, uint32_t node_id, uint64_t live_boot)
-{
-    for (const struct hosted_engine *h = host->engines; h != NULL; h = h->hh.next)
-        queue_engine_node_died(h->engine, node_id, live_boot);
-}
-
-static void on_peer_dead(void *data, uint32_t node_id)
-{
-    end_processes(data, node_id, 0);
-}
-
-static void on_peer_restarted(void *data, uint32_t node_id)
+static void on_process_ended(void *data, uint32_t node_id)
 {
     const struct queue_host *host = data;
-    end_processes(host, node_id, rpc_peer_session(host->options.rpc, node_id));
+    for (const struct hosted_engine *h = host->engines; h != NULL; h = h->hh.next)
+        queue_engine_node_died(h->engine, node_id);
 }
 
 /* ---- lifecycle ---- */
@@ -332,8 +322,8 @@ struct queue_host *queue_host_create(const struct queue_host_options *options)
     host->link = queue_link_create(options->env, options->metrics, options->rpc, options->node_id);
     host->receiver = (struct queue_link_receiver){.data = host, .frame = on_frame, .reset = on_reset};
     queue_link_set_receiver(host->link, QUEUE_LINK_ENGINES, &host->receiver);
-    host->observer =
-        (struct rpc_observer){.data = host, .peer_dead = on_peer_dead, .peer_restarted = on_peer_restarted};
+    host->observer = (struct rpc_observer){
+        .data = host, .peer_dead = on_process_ended, .peer_restarted = on_process_ended};
     rpc_add_observer(options->rpc, &host->observer);
     host->log_owner =
         (struct partition_log_owner){.opened = add_engine, .closed = remove_engine, .data = host};

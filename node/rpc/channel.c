@@ -204,6 +204,16 @@ static void on_peer_changed(void *data, uint32_t node_id, bool up)
         channel->options.reset(channel->options.data, node_id);
 }
 
+/* A process that has sent frames may end before the link to it comes up, and the link then never goes down.
+ */
+static void on_peer_dead(void *data, uint32_t node_id)
+{
+    struct rpc_channel *channel = data;
+    struct channel_peer *p = find_peer(channel, node_id);
+    if (p != NULL && p->boot != 0 && !rpc_session_has_ended(channel->rpc, node_id, p->boot))
+        start_epoch(p, p->epoch + 1);
+}
+
 static void free_peer(struct channel_peer *p)
 {
     list_remove(&p->node);
@@ -280,8 +290,10 @@ struct rpc_channel *rpc_channel_create(struct rpc *rpc, const struct rpc_channel
     struct rpc_channel *channel = memory_alloc(sizeof *channel);
     *channel = (struct rpc_channel){.env = rpc->options.env, .rpc = rpc, .options = *options};
     list_init(&channel->peers);
-    channel->observer = (struct rpc_observer){
-        .data = channel, .peer_changed = on_peer_changed, .peer_removed = on_peer_removed};
+    channel->observer = (struct rpc_observer){.data = channel,
+                                              .peer_changed = on_peer_changed,
+                                              .peer_dead = on_peer_dead,
+                                              .peer_removed = on_peer_removed};
     rpc_add_observer(rpc, &channel->observer);
     rpc_set_message_handler(rpc, channel->options.type, on_frame, channel);
     return channel;

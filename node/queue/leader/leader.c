@@ -311,11 +311,11 @@ void leader_link_reset(struct leader *l, uint32_t node_id)
     leader_wake(l);
 }
 
-void leader_node_died(struct leader *l, uint32_t node_id, uint64_t live_boot)
+void leader_node_died(struct leader *l, uint32_t node_id)
 {
     read_clock(l);
     for (size_t i = 0; i < l->queues.count; i++)
-        holders_node_died(l->queues.items[i], node_id, live_boot);
+        holders_node_died(l->queues.items[i], node_id);
     leader_wake(l);
 }
 

@@ -51,7 +51,7 @@ bool leader_serves(const struct leader *l, uint64_t queue_id);
 struct message_fate leader_fate(const struct leader *l, uint64_t queue_id, const struct record *record);
 bool leader_is_unused(const struct leader *l, uint64_t queue_id);
 void leader_link_reset(struct leader *l, uint32_t node_id);
-void leader_node_died(struct leader *l, uint32_t node_id, uint64_t live_boot);
+void leader_node_died(struct leader *l, uint32_t node_id);
 void leader_each_stats(struct leader *l,
                        void (*each)(void *data, uint64_t queue_id, const struct queue_stats *stats),
                        void *data);

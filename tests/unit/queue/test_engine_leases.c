@@ -283,9 +283,11 @@ static void test_detach_and_node_death_return_messages_without_backoff(void **st
     rig_detach(r, 1);
     rig_consume(r, 2, 2);
     assert_received(r, 2, "0-1#2");
-    queue_engine_node_died(r->leader->engine, RIG_ROUTER_NODE, RIG_ROUTER_BOOT);
+    /* A late report is about an earlier process of the node. */
+    queue_engine_node_died(r->leader->engine, RIG_ROUTER_NODE);
     assert_int_equal(rig_describe(r)->in_flight, 2);
-    queue_engine_node_died(r->leader->engine, RIG_ROUTER_NODE, 0);
+    r->router_has_ended = true;
+    queue_engine_node_died(r->leader->engine, RIG_ROUTER_NODE);
     assert_int_equal(rig_describe(r)->ready, 2);
     assert_int_equal(range_set_at(&rig_committed_state(r)->open, 0)->failures, 2);
     rig_stop(r);

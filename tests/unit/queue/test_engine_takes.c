@@ -209,7 +209,7 @@ static void kill_nodes(struct model *m)
         rig_restart_from_snapshot(r, replica);
     r->router_has_ended = true;
     rig_elect(r, replica);
-    queue_engine_node_died(r->leader->engine, RIG_ROUTER_NODE, 0);
+    queue_engine_node_died(r->leader->engine, RIG_ROUTER_NODE);
 }
 
 /* Returns the first violated invariant, or NULL. `sabotage` is SABOTAGES for none. */

@@ -150,6 +150,38 @@ static void test_link_frame_for_an_ended_process_is_dropped(void **state)
     end_close(&b);
 }
 
+static bool is_linked_to_first(void *node)
+{
+    return rpc_peer_is_up(((struct test_node *)node)->rpc, 1);
+}
+
+static bool has_received(void *end)
+{
+    return ((struct end *)end)->total_received > 0;
+}
+
+/* The link to the process never comes up, so it cannot go down either. */
+static void test_link_death_of_a_process_that_was_never_reached_resets(void **state)
+{
+    struct nodes *s = *state;
+    struct end a, b;
+    sim_network_latency(s->sim, 1000000, 1000000);
+    sim_host_kill(s->node[2].host);
+    run_ms(s, 5000);
+    end_open(&a, &s->node[1], 2);
+    node_restart(s, &s->node[2]);
+    end_open(&b, &s->node[2], 1);
+    assert_true(sim_run_until(s->sim, 1000000000, is_linked_to_first, &s->node[2]));
+    send_next(&b, 10);
+    assert_true(sim_run_until(s->sim, 1000000000, has_received, &a));
+    sim_host_kill(s->node[2].host);
+    run_ms(s, 5000);
+    assert_false(rpc_session_has_ended(s->node[1].rpc, 2, a.from.boot));
+    assert_int_equal(a.resets, 1);
+    end_close(&a);
+    node_restart(s, &s->node[2]);
+}
+
 /* on_frame fails the test if a frame is missing or repeated between two resets. */
 static void test_link_random_faults_never_hide_a_gap(void **state)
 {
@@ -197,6 +229,7 @@ int main(void)
         TEST(test_link_lost_last_frame_resets_both_nodes),
         TEST(test_link_frame_dropped_by_the_sender_resets_both_nodes),
         TEST(test_link_frame_for_an_ended_process_is_dropped),
+        TEST(test_link_death_of_a_process_that_was_never_reached_resets),
         TEST(test_link_random_faults_never_hide_a_gap),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -165,12 +165,17 @@ static void disconnect(struct served_queue *q, struct holder *h, int poll_error)
         q->holders->absent_owner = NULL;
 }
 
+static bool has_ended(const struct served_queue *q, const struct holder *h)
+{
+    const struct queue_engine_host *host = q->leader->replica->host;
+    return host->has_ended(host->data, (struct queue_peer){h->id.node_id, h->id.boot});
+}
+
 static void begin_grace(struct served_queue *q, struct holders *hs, struct holder *h)
 {
     /* The death of a process may have been reported before this replica led. The next pass then removes its
      * holders. */
-    const struct queue_engine_host *host = q->leader->replica->host;
-    if (host->has_ended(host->data, (struct queue_peer){h->id.node_id, h->id.boot})) {
+    if (has_ended(q, h)) {
         h->grace_until_ns = 0;
         list_push_front(&hs->in_grace, &h->in_grace);
     } else {
@@ -261,11 +266,11 @@ void holders_link_reset(struct served_queue *q, uint32_t node_id)
     choose_active(q);
 }
 
-void holders_node_died(struct served_queue *q, uint32_t node_id, uint64_t live_boot)
+void holders_node_died(struct served_queue *q, uint32_t node_id)
 {
     for (size_t i = q->holders->all.count; i-- > 0;) {
         struct holder *h = q->holders->all.items[i];
-        if (h->id.node_id == node_id && h->id.boot != live_boot)
+        if (h->id.node_id == node_id && has_ended(q, h))
             remove_holder(q, h);
     }
 }

@@ -67,7 +67,7 @@ void holders_configure(struct served_queue *q);
 /* Executes an attach, credit, poll, settle, cancel or detach. */
 void holders_receive(struct served_queue *q, const struct recipient *from, const Flotilla__QueueFrame *frame);
 void holders_link_reset(struct served_queue *q, uint32_t node_id);
-void holders_node_died(struct served_queue *q, uint32_t node_id, uint64_t live_boot);
+void holders_node_died(struct served_queue *q, uint32_t node_id);
 void holders_end_grace(struct served_queue *q);
 /* Restarts the timer of `expires`. */
 void holders_note_use(struct served_queue *q);
