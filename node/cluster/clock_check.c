@@ -78,9 +78,12 @@ static struct clock_verdict verdict_without_majority(const struct clock_check *c
     int64_t earliest_ms = b->bases_ms[0];
     int64_t latest_ms = b->bases_ms[b->count - 1];
     int64_t farthest_ms = own_ms - earliest_ms > latest_ms - own_ms ? earliest_ms : latest_ms;
+    int64_t estimate_ms = c->has_accepted ? c->accepted_base_ms : latest_ms;
+    /* The estimate includes the delay of a sample and the drift of the uptime. Switching to it from a clock
+     * that agrees with it would make the time jump, and leases would end early. */
     return (struct clock_verdict){
         .state = agree(own_ms, farthest_ms) ? CLOCK_UNCONFIRMED : CLOCK_DISPUTED,
-        .time_ms = now.uptime_ms + (c->has_accepted ? c->accepted_base_ms : latest_ms),
+        .time_ms = agree(own_ms, estimate_ms) ? now.wall_ms : now.uptime_ms + estimate_ms,
         .offset_ms = own_ms - farthest_ms,
     };
 }

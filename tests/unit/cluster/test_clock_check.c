@@ -116,6 +116,26 @@ static void test_clock_is_unconfirmed_when_peer_samples_are_stale(void **state)
     assert_verdict(&n, -days_ms, CLOCK_UNCONFIRMED, 0);
 }
 
+/* A jump of the time would end the leases of a queue early, although every wall clock is right. */
+static void test_correct_clock_does_not_jump_when_majority_is_lost(void **state)
+{
+    (void)state;
+    /* A delayed sample is behind, and a fast uptime puts it ahead. */
+    for (int64_t error_ms = -300; error_ms <= 300; error_ms += 600) {
+        struct node n = node_of(5);
+        sample(&n, 1, error_ms);
+        assert_verdict(&n, 0, CLOCK_UNCONFIRMED, 0);
+        sample(&n, 2, error_ms);
+        update(&n, 0);
+        assert_verdict(&n, 0, CLOCK_TRUSTED, 0);
+        n.uptime_ms += CLOCK_SAMPLE_AGE_MAX_MS + 1;
+        assert_verdict(&n, 0, CLOCK_UNCONFIRMED, 0);
+        assert_verdict(&n, error_ms + CLOCK_TOLERANCE_MS + 1, CLOCK_UNCONFIRMED, error_ms);
+        sample(&n, 1, days_ms);
+        assert_verdict(&n, 0, CLOCK_DISPUTED, 0);
+    }
+}
+
 static void test_out_of_range_samples_are_ignored(void **state)
 {
     (void)state;
@@ -174,6 +194,7 @@ int main(void)
         cmocka_unit_test(test_node_started_with_wrong_clock_uses_later_time_until_majority_agrees),
         cmocka_unit_test(test_two_nodes_that_disagree_keep_the_last_agreed_time),
         cmocka_unit_test(test_clock_is_unconfirmed_when_peer_samples_are_stale),
+        cmocka_unit_test(test_correct_clock_does_not_jump_when_majority_is_lost),
         cmocka_unit_test(test_out_of_range_samples_are_ignored),
         cmocka_unit_test(test_single_node_accepts_clock_jump_after_waiting_as_long_as_the_jump),
         cmocka_unit_test(test_clock_is_trusted_again_after_jump_on_all_nodes_is_reverted),
