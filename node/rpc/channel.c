@@ -204,16 +204,6 @@ static void on_peer_changed(void *data, uint32_t node_id, bool up)
         channel->options.reset(channel->options.data, node_id);
 }
 
-/* A process that has sent frames may end before the link to it comes up, and the link then never goes down.
- */
-static void on_peer_dead(void *data, uint32_t node_id)
-{
-    struct rpc_channel *channel = data;
-    struct channel_peer *p = find_peer(channel, node_id);
-    if (p != NULL && p->boot != 0 && !rpc_session_has_ended(channel->rpc, node_id, p->boot))
-        start_epoch(p, p->epoch + 1);
-}
-
 static void free_peer(struct channel_peer *p)
 {
     list_remove(&p->node);
@@ -277,6 +267,10 @@ static void on_frame(void *data, uint32_t from, const struct frame *frame)
         channel->options.acknowledged(channel->options.data, from);
     if (header.frame_size == 0 || (header.to_boot != 0 && header.to_boot != channel->rpc->session))
         return;
+    /* The receiver may keep state for the sender, and only a link that goes down ends that state. Both nodes
+     * get a reset when the link comes up, which reports this loss. */
+    if (!rpc_peer_is_up(channel->rpc, from))
+        return;
     const struct slice payload = {frame->payload.owner, frame->payload.data + header.frame_size,
                                   frame->payload.size - header.frame_size};
     channel->options.received(channel->options.data, from, header.boot,
@@ -290,10 +284,8 @@ struct rpc_channel *rpc_channel_create(struct rpc *rpc, const struct rpc_channel
     struct rpc_channel *channel = memory_alloc(sizeof *channel);
     *channel = (struct rpc_channel){.env = rpc->options.env, .rpc = rpc, .options = *options};
     list_init(&channel->peers);
-    channel->observer = (struct rpc_observer){.data = channel,
-                                              .peer_changed = on_peer_changed,
-                                              .peer_dead = on_peer_dead,
-                                              .peer_removed = on_peer_removed};
+    channel->observer = (struct rpc_observer){
+        .data = channel, .peer_changed = on_peer_changed, .peer_removed = on_peer_removed};
     rpc_add_observer(rpc, &channel->observer);
     rpc_set_message_handler(rpc, channel->options.type, on_frame, channel);
     return channel;

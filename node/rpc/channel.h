@@ -18,7 +18,8 @@ struct rpc_channel_options {
     size_t backlog_bytes_max; /* A longer backlog is discarded, which causes a reset. */
     uint64_t *resets;         /* If not NULL, counts the resets with peers that have used the channel. */
     void *data;
-    /* `session` is the sender's rpc_session. */
+    /* `session` is the sender's rpc_session. Is called only while the link to the sender is up, so a reset
+     * follows when that process ends or its node is removed. */
     void (*received)(void *data, uint32_t node_id, uint64_t session, const struct rpc_received *frame);
     /* Is also called whenever the link to a peer comes up or goes down. */
     void (*reset)(void *data, uint32_t node_id);

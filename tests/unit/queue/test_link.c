@@ -150,36 +150,28 @@ static void test_link_frame_for_an_ended_process_is_dropped(void **state)
     end_close(&b);
 }
 
-static bool is_linked_to_first(void *node)
-{
-    return rpc_peer_is_up(((struct test_node *)node)->rpc, 1);
-}
-
-static bool has_received(void *end)
-{
-    return ((struct end *)end)->total_received > 0;
-}
-
-/* The link to the process never comes up, so it cannot go down either. */
-static void test_link_death_of_a_process_that_was_never_reached_resets(void **state)
+/* If the sender ended now, no reset would tell the receiver to release what the frame has claimed. */
+static void test_link_frame_from_an_unreachable_peer_is_dropped(void **state)
 {
     struct nodes *s = *state;
     struct end a, b;
-    sim_network_latency(s->sim, 1000000, 1000000);
-    sim_host_kill(s->node[2].host);
-    run_ms(s, 5000);
+    rpc_set_peer(s->node[1].rpc, 2, "nowhere", PORT, 0);
+    run_ms(s, 1000);
+    assert_true(!rpc_peer_is_up(s->node[1].rpc, 2) && rpc_peer_is_up(s->node[2].rpc, 1));
     end_open(&a, &s->node[1], 2);
-    node_restart(s, &s->node[2]);
     end_open(&b, &s->node[2], 1);
-    assert_true(sim_run_until(s->sim, 1000000000, is_linked_to_first, &s->node[2]));
     send_next(&b, 10);
-    assert_true(sim_run_until(s->sim, 1000000000, has_received, &a));
-    sim_host_kill(s->node[2].host);
-    run_ms(s, 5000);
-    assert_false(rpc_session_has_ended(s->node[1].rpc, 2, a.from.boot));
-    assert_int_equal(a.resets, 1);
+    run_ms(s, 1000);
+    assert_int_equal(a.total_received, 0);
+
+    rpc_set_peer(s->node[1].rpc, 2, sim_host_name(s->node[2].host), PORT, 0);
+    run_ms(s, 50);
+    assert_true(a.resets > 0 && b.resets > 0);
+    send_next(&b, 10);
+    run_ms(s, 50);
+    assert_int_equal(a.total_received, 1);
     end_close(&a);
-    node_restart(s, &s->node[2]);
+    end_close(&b);
 }
 
 /* on_frame fails the test if a frame is missing or repeated between two resets. */
@@ -229,7 +221,7 @@ int main(void)
         TEST(test_link_lost_last_frame_resets_both_nodes),
         TEST(test_link_frame_dropped_by_the_sender_resets_both_nodes),
         TEST(test_link_frame_for_an_ended_process_is_dropped),
-        TEST(test_link_death_of_a_process_that_was_never_reached_resets),
+        TEST(test_link_frame_from_an_unreachable_peer_is_dropped),
         TEST(test_link_random_faults_never_hide_a_gap),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
