@@ -134,7 +134,7 @@ void deliveries_decided(struct queue_verifier *v, const struct receipt *receipt,
 /* ---- progress.c ---- */
 
 /* Returns true if the queue has settled all its messages, except those that a wrong clock has scheduled for
- * the far future. Otherwise `why` describes one. */
+ * the far future, and those that wait for them. Otherwise `why` describes one. */
 bool progress_queue_is_drained(struct queue_verifier *v, const struct definition *d, char *why,
                                size_t why_size);
 
