@@ -238,12 +238,7 @@ static int data_dir_read_copy(const struct data_dir *d, struct identity *copy)
     char path[FORMAT_PATH_MAX];
 
     format_path(path, d->path, "identity.copy");
-    int status = identity_read(d->env, path, copy);
-    if (status != ERR_UNSUPPORTED_VERSION || copy->feature_level >= FEATURE_LEVEL_MIN)
-        return status;
-    /* An upgrade does not rewrite the copy, so a low level in it does not mean an old directory. */
-    copy->feature_level = FEATURE_LEVEL_MIN;
-    return 0;
+    return identity_read(d->env, path, copy);
 }
 
 /* The settings cannot supply a random cluster id or an id that the cluster chose, so a corrupt identity can
@@ -253,7 +248,8 @@ static void data_dir_update_copy(const struct data_dir *d)
     struct identity copy;
 
     if (data_dir_read_copy(d, &copy) != 0 || identity_owner(&copy) != d->owner ||
-        copy.directory_id != d->identity.directory_id)
+        copy.directory_id != d->identity.directory_id || copy.feature_level != d->identity.feature_level ||
+        copy.format != DATA_FORMAT_VERSION)
         (void)identity_write_copy(d->env, d->path, &d->identity);
 }
 
@@ -275,6 +271,30 @@ static int data_dir_error_version(const struct data_dir *d, const struct identit
                      "%s needs feature level %" PRIu32 ", and this flotillad supports levels %d to %" PRIu32
                      ": run the version that the other nodes of the cluster run",
                      d->path, found->feature_level, FEATURE_LEVEL_MIN, env_max_feature_level(d->env));
+}
+
+/* Rejects a directory of another version. Without the identity, only its copy shows the version, because the
+ * journal's header is the same at every feature level. Changes nothing on disk. */
+static int data_dir_check_version(const struct data_dir *d, const struct error_buffer *c)
+{
+    char path[FORMAT_PATH_MAX];
+    struct identity found;
+
+    format_path(path, d->path, "identity");
+    int status = identity_read(d->env, path, &found);
+    if (status == ERR_UNSUPPORTED_VERSION)
+        return data_dir_error_version(d, &found, c);
+    if (status != ERR_NOT_FOUND && status != ERR_CORRUPT)
+        return 0;
+    status = data_dir_read_copy(d, &found);
+    if (status == 0 || (status != ERR_UNSUPPORTED_VERSION && !data_dir_is_ours(d)))
+        return 0;
+    return set_error(
+        c, ERR_UNSUPPORTED_VERSION,
+        "%s is missing or corrupt, and identity.copy does not show feature level %d and a format "
+        "that this flotillad reads: restore the file from a backup, or start the older or newer "
+        "version that wrote the directory, or choose an empty directory; nothing was changed",
+        path, FEATURE_LEVEL_MIN);
 }
 
 enum data_dir_owned { OWNED_BY_US, NOT_OWNED, OWNED_WITHOUT_IDENTITY };
@@ -368,14 +388,11 @@ static int data_dir_acquire(struct data_dir *d, const struct error_buffer *c)
 
 static int data_dir_prepare(struct data_dir *d, const struct identity *wanted, const struct error_buffer *c)
 {
-    char path[FORMAT_PATH_MAX];
-    struct identity found;
-
     /* Locking may create a file, and a directory of another version must stay untouched. */
-    format_path(path, d->path, "identity");
-    if (identity_read(d->env, path, &found) == ERR_UNSUPPORTED_VERSION)
-        return data_dir_error_version(d, &found, c);
-    int status = data_dir_acquire(d, c);
+    int status = data_dir_check_version(d, c);
+
+    if (status == 0)
+        status = data_dir_acquire(d, c);
     if (status == 0)
         status = data_dir_identify(d, wanted, c);
     if (status != 0)
@@ -458,7 +475,9 @@ int data_dir_check(struct env *env, const char *path, uint32_t node_id, const ch
 
     if (status != 0)
         return status;
-    status = data_dir_read_owner(d, &wanted, &c, &owned);
+    status = data_dir_check_version(d, &c);
+    if (status == 0)
+        status = data_dir_read_owner(d, &wanted, &c, &owned);
     data_dir_close(d);
     return status;
 }
@@ -502,7 +521,8 @@ static int data_dir_find_identity(const struct data_dir *d, struct identity *ide
     int status = identity_read(d->env, path, identity);
     if (status != ERR_NOT_FOUND && status != ERR_CORRUPT)
         return status == ERR_UNSUPPORTED_VERSION ? 0 : status;
-    if (data_dir_read_copy(d, identity) == 0 && identity->node_id != 0)
+    int copy_status = data_dir_read_copy(d, identity);
+    if ((copy_status == 0 || copy_status == ERR_UNSUPPORTED_VERSION) && identity->node_id != 0)
         return 0;
     return data_dir_find_journal(d, &is_ours) == 0 ? ERR_CORRUPT : status;
 }

@@ -10,7 +10,7 @@
 
 struct test_dir {
     char path[HELPER_PATH_MAX];
-    char message[256];
+    char message[1024];
 };
 
 static struct test_dir test_dir_in(struct fixture *f)
@@ -117,7 +117,10 @@ static void test_new_data_dir_is_at_lowest_level_at_once_and_old_copy_is_no_obst
     assert_int_equal(identity_read(f->env, path, &identity), 0);
     assert_int_equal(identity.feature_level, FEATURE_LEVEL_MIN);
     data_dir_close(dir);
+    /* Earlier builds did not update the copy when the level rose. The next start does. */
     write_identity(f, &p, "identity.copy", 1, "");
+    assert_int_equal(open_dir(f, &p, 2, "blue", &dir), 0);
+    data_dir_close(dir);
     assert_int_equal(remove(path), 0);
     assert_int_equal(data_dir_read_identity(f->env, p.path, &identity), 0);
     assert_int_equal(open_dir(f, &p, 2, "blue", &dir), 0);
@@ -216,6 +219,38 @@ static void test_lost_identity_file_is_restored_from_journal(void **state)
     }
 }
 
+static void test_data_dir_without_identity_or_current_copy_is_rejected_and_left_untouched(void **state)
+{
+    static const struct {
+        unsigned level; /* 0 stands for a version that wrote no copy. */
+        const char *more;
+    } copies[] = {{0, ""}, {1, ""}, {FEATURE_LEVEL_MAX + 1, ""}, {FEATURE_LEVEL_MIN, "format=1000\n"}};
+    struct fixture *f = *state;
+    struct test_dir p = test_dir_in(f);
+    struct data_dir *dir;
+    char path[HELPER_PATH_MAX + 32], before[128], after[128];
+
+    assert_int_equal(mkdir(p.path, 0700), 0);
+    write_journal(&p, identity_owner(&(struct identity){.node_id = 2, .cluster_id = "blue"}));
+    file_in(&p, "identity", path);
+    for (size_t i = 0; i < sizeof(copies) / sizeof(copies[0]); i++) {
+        if (copies[i].level != 0)
+            write_identity(f, &p, "identity.copy", copies[i].level, copies[i].more);
+        for (int is_corrupt = 0; is_corrupt < 2; is_corrupt++) {
+            if (is_corrupt)
+                helper_fill(path, 0, "x", 1);
+            fingerprint(&p, before);
+            assert_int_equal(open_dir(f, &p, 2, "blue", &dir), ERR_UNSUPPORTED_VERSION);
+            assert_non_null(strstr(p.message, "feature level 10"));
+            assert_int_equal(data_dir_check(f->env, p.path, 2, "blue", p.message, sizeof(p.message)),
+                             ERR_UNSUPPORTED_VERSION);
+            fingerprint(&p, after);
+            assert_string_equal(before, after);
+        }
+        assert_int_equal(remove(path), 0);
+    }
+}
+
 static void note_group(void *data, uint64_t raft_group_id)
 {
     *(uint64_t *)data += raft_group_id;
@@ -302,6 +337,7 @@ int main(void)
         TEST(test_data_dir_with_corrupt_identity_is_rejected),
         TEST(test_data_dir_opens_despite_bit_flip_in_page_cache),
         TEST(test_lost_identity_file_is_restored_from_journal),
+        TEST(test_data_dir_without_identity_or_current_copy_is_rejected_and_left_untouched),
         TEST(test_data_dir_lists_replicas_and_requires_their_journal),
         TEST(test_data_dir_with_wal_files_requires_its_journal),
         TEST(test_data_dir_open_rejects_invalid_arguments),
