@@ -25,7 +25,7 @@ void broker_access_hello(const struct broker_session *s, Flotilla__HelloResponse
 
 bool broker_denies(const struct broker *b, uint16_t type)
 {
-    return (b->access.denied_types >> type & 1) != 0;
+    return type < 64 && (b->access.denied_types >> type & 1) != 0;
 }
 
 /* Checks the client-final-message, and writes the server-final-message. */
