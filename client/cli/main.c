@@ -6,6 +6,7 @@
 #include "client/cli/util/man.h"
 
 #include "proto/util/nearest.h"
+#include "proto/util/standard_fds.h"
 #include <errno.h>
 #include <signal.h>
 #include <string.h>
@@ -177,6 +178,7 @@ static int flush_output(int status)
 
 int main(int argc, char **argv)
 {
+    standard_fds_reserve();
     signal(SIGPIPE, SIG_IGN);
     interrupt_init();
     return flush_output(run(argc, argv));

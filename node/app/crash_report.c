@@ -1,14 +1,15 @@
 /* Reports the signals and the calls of exit() that end the process. See crash_report.h. */
 #include "node/app/crash_report.h"
+#include "proto/util/log_output.h"
 #include <dlfcn.h>
 #include <errno.h>
 #include <execinfo.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdbool.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 enum { FRAMES_MAX = 64, HANDLER_STACK_BYTES = 48 * 1024 };
@@ -66,15 +67,17 @@ static const struct report *find_report(const struct report *r, int number)
     return r;
 }
 
-static bool print(const char *text)
+static bool print(const char *text, int wait_ms)
 {
-    return write(STDERR_FILENO, text, strlen(text)) > 0;
+    return log_output_write(STDERR_FILENO, text, strlen(text), wait_ms);
 }
 
 static void print_trace(void)
 {
     void *frames[FRAMES_MAX];
-    backtrace_symbols_fd(frames, backtrace(frames, FRAMES_MAX), STDERR_FILENO);
+    int count = backtrace(frames, FRAMES_MAX);
+    for (int i = 0; i < count && log_output_wait(STDERR_FILENO, LOG_FATAL_WAIT_MS); i++)
+        backtrace_symbols_fd(&frames[i], 1, STDERR_FILENO);
 }
 
 /* The default action is restored only after the report, or a fault on a second thread could cut it off. */
@@ -83,8 +86,8 @@ static void on_fatal_signal(int number)
     const struct report *r = find_report(fatal_signals, number);
     /* Code that is shared with the client library aborts without a message if an allocation fails. */
     if (number == SIGABRT && errno == ENOMEM)
-        print("flotillad: out of memory\n");
-    if (print(r->message) && r->has_trace)
+        print("flotillad: out of memory\n", LOG_FATAL_WAIT_MS);
+    if (print(r->message, LOG_FATAL_WAIT_MS) && r->has_trace)
         print_trace();
     signal(number, SIG_DFL);
     raise(number);
@@ -93,7 +96,7 @@ static void on_fatal_signal(int number)
 static void on_harmless_signal(int number)
 {
     int saved = errno;
-    print(find_report(harmless_signals, number)->message);
+    print(find_report(harmless_signals, number)->message, LOG_WAIT_MS);
     errno = saved;
 }
 
@@ -104,7 +107,8 @@ static void on_file_too_large(int number)
     (void)number;
     if (!atomic_exchange(&is_reported, true))
         print("flotillad: a write has passed the file size limit, which the node treats like a full disk; "
-              "remove the limit (ulimit -f, LimitFSIZE=)\n");
+              "remove the limit (ulimit -f, LimitFSIZE=)\n",
+              LOG_WAIT_MS);
 }
 
 static void on_process_exit(int status, void *data)
@@ -112,7 +116,7 @@ static void on_process_exit(int status, void *data)
     (void)data;
     if (is_exit_expected)
         return;
-    dprintf(STDERR_FILENO, "flotillad " FLOTILLA_VERSION " has crashed with a call of exit(%d):\n", status);
+    log_output_fatal("flotillad " FLOTILLA_VERSION " has crashed with a call of exit(%d):\n", status);
     print_trace();
     /* The library's status could be mistaken for a clean stop or a configuration error. */
     signal(SIGABRT, SIG_DFL);
@@ -125,6 +129,18 @@ static void handle(int number, void (*handler)(int number))
     struct sigaction current;
     if (sigaction(number, NULL, &current) == 0 && current.sa_handler == SIG_DFL)
         sigaction(number, &action, NULL);
+}
+
+/* The C library reserves the signals just below SIGRTMIN and rejects them in sigaction, but handles them only
+ * once it needs them. Until then they get the action of SIGRTMIN, whose layout depends on the architecture.
+ */
+static void handle_reserved_signals(void)
+{
+    unsigned long action[16];
+    if (syscall(SYS_rt_sigaction, SIGRTMIN, NULL, action, NSIG / 8) != 0)
+        return;
+    for (int number = __SIGRTMIN; number < SIGRTMIN; number++)
+        syscall(SYS_rt_sigaction, number, action, NULL, NSIG / 8);
 }
 
 /* Lets the calling thread run a handler after a fault. The kernel kills the process without one if the signal
@@ -155,6 +171,7 @@ void crash_report_install(void)
         handle(r->number, on_harmless_signal);
     for (int number = SIGRTMIN; number <= SIGRTMAX; number++)
         handle(number, on_harmless_signal);
+    handle_reserved_signals();
     handle(SIGPIPE, SIG_IGN);
     handle(SIGXFSZ, on_file_too_large);
     handle(SIGHUP, SIG_IGN);

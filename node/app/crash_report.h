@@ -4,7 +4,7 @@
 
 #include <pthread.h>
 
-/* Handles every signal whose default action ends the process. Call it first in main.
+/* Handles every signal whose default action ends the process. Call it early in main.
  *
  * - A fault, SIGABRT or SIGQUIT is reported with a stack trace, and still ends the process with a core dump.
  * - SIGTERM and SIGINT are reported and end the process, until the caller installs its own handlers.

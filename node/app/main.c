@@ -7,9 +7,13 @@
 #include "node/config/config.h"
 #include "node/env/env.h"
 #include "node/env/heap_trim_timer.h"
+#include "node/frontend/common/file_budget.h"
 #include "node/frontend/http/console.h"
 #include "proto/error.h"
+#include "proto/util/log_output.h"
+#include "proto/util/standard_fds.h"
 #include "proto/util/units.h"
+#include <inttypes.h>
 #include <jansson.h>
 #include <malloc.h>
 #include <signal.h>
@@ -60,8 +64,9 @@ static void on_stopped(void *data)
 static void on_stop_timeout(struct env_timer *timer)
 {
     (void)timer;
-    fprintf(stderr, "flotillad: the files could not be closed in time: the disk is full or does not respond. "
-                    "No acknowledged record is lost; check the disk, then start the node again\n");
+    log_output_fatal(
+        "flotillad: the files could not be closed in time: the disk is full or does not respond. "
+        "No acknowledged record is lost; check the disk, then start the node again\n");
     _exit(EXIT_FAILED);
 }
 
@@ -82,7 +87,7 @@ static void on_signal(void *data, int number)
     struct daemon *d = data;
     const char *name = number == SIGINT ? "SIGINT" : "SIGTERM";
     if (d->stopping || (d->join == NULL && d->node == NULL)) {
-        fprintf(stderr, "flotillad: stopped immediately by %s, which arrived during the shutdown\n", name);
+        log_output_fatal("flotillad: stopped immediately by %s, which arrived during the shutdown\n", name);
         _exit(d->status);
     }
     d->stop_signal = name;
@@ -117,7 +122,7 @@ static void handle_signals(struct daemon *d)
 static void on_fatal(void *data, int status, const char *message)
 {
     struct daemon *d = data;
-    fprintf(stderr, "flotillad: %s\n", message);
+    log_output_fatal("flotillad: %s\n", message);
     d->status = status == ERR_NODE_RETIRED || status == ERR_NODE_MISMATCH ? EXIT_EXPELLED : EXIT_FAILED;
     stop(d, status == ERR_NODE_RETIRED); /* A decommissioned node completes the requests of its clients. */
 }
@@ -130,6 +135,21 @@ static uint64_t raise_file_limit(void)
         return UINT64_MAX;
     const struct rlimit raised = {limit.rlim_max, limit.rlim_max};
     return setrlimit(RLIMIT_NOFILE, &raised) == 0 ? raised.rlim_cur : limit.rlim_cur;
+}
+
+/* Returns true if the limit of open files suffices. Without a few free descriptors, even the creation of the
+ * event loop aborts. */
+static bool prepare_file_limit(struct node_config *config)
+{
+    config->file_limit = raise_file_limit();
+    uint64_t minimum = file_budget_minimum(config);
+    if (config->file_limit >= minimum)
+        return true;
+    log_output_fatal("flotillad: too few open files are allowed: %" PRIu64 ", a node needs at least %" PRIu64
+                     ", and more with every client; raise the limit (ulimit -n, or LimitNOFILE= in a systemd "
+                     "unit)\n",
+                     config->file_limit, minimum);
+    return false;
 }
 
 /* Makes malloc keep freed memory. Batches use short-lived buffers of a few hundred KiB. If each were returned
@@ -168,7 +188,7 @@ static void notify_systemd(void)
 
 static void report_not_started(struct daemon *d, int status, const char *message)
 {
-    fprintf(stderr, "flotillad: %s\n", message);
+    log_output_fatal("flotillad: %s\n", message);
     d->status = status == ERR_NODE_RETIRED ? EXIT_EXPELLED : EXIT_NOT_STARTED;
 }
 
@@ -210,9 +230,8 @@ static bool join(struct daemon *d)
     return !d->stopping && d->status == EXIT_STOPPED;
 }
 
-static int run(struct node_config *config)
+static int run(const struct node_config *config)
 {
-    config->file_limit = raise_file_limit();
     struct daemon d = {.env = env_uv_create(0), .config = config, .status = EXIT_STOPPED};
     keep_freed_memory();
     if (!node_must_join(d.env, config) || join(&d))
@@ -222,7 +241,7 @@ static int run(struct node_config *config)
         env_run(d.env);
     heap_trim_timer_stop(&d.heap_trim_timer);
     if (d.stop_signal != NULL) /* The log level may have suppressed the node's own lines. */
-        fprintf(stderr, "flotillad: stopped by %s\n", d.stop_signal);
+        log_output_fatal("flotillad: stopped by %s\n", d.stop_signal);
     env_destroy(d.env);
     return d.status;
 }
@@ -232,7 +251,10 @@ static int repair(const struct node_config *config)
     struct env *env = env_uv_create(0);
     char message[2048];
     int rv = repair_command_run(env, config, config->repair, message, sizeof(message));
-    fprintf(rv == 0 ? stdout : stderr, "flotillad: %s\n", message);
+    if (rv == 0)
+        printf("flotillad: %s\n", message);
+    else
+        log_output_fatal("flotillad: %s\n", message);
     env_destroy(env);
     return rv == 0 ? EXIT_STOPPED : EXIT_NOT_STARTED;
 }
@@ -251,7 +273,7 @@ static int run_command(int argc, char **argv)
     char message[1024];
     json_set_alloc_funcs(malloc, wipe_and_free);
     if (config_load(&config, argc, argv, environ, message, sizeof(message)) != 0) {
-        fprintf(stderr, "flotillad: %s\n", message);
+        log_output_fatal("flotillad: %s\n", message);
         return EXIT_CONFIGURATION;
     }
     if (config.help)
@@ -262,6 +284,8 @@ static int run_command(int argc, char **argv)
         config_print_man(STDOUT_FILENO);
     else if (config.print_defaults)
         config_print_defaults(STDOUT_FILENO);
+    else if (!prepare_file_limit(&config))
+        return EXIT_NOT_STARTED;
     else if (config.repair != REPAIR_NONE)
         return repair(&config);
     else
@@ -278,6 +302,8 @@ __attribute__((visibility("default"))) int pthread_create(pthread_t *thread, con
 
 int main(int argc, char **argv)
 {
+    standard_fds_reserve();
+    log_output_init();
     crash_report_install();
     int status = run_command(argc, argv);
     crash_report_expect_exit();

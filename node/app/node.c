@@ -45,19 +45,6 @@ static int complete_config(struct start *s)
     return rv != 0 ? rv : config_identify(n->env, &n->config, s->message, s->message_size);
 }
 
-static int check_file_limit(struct start *s)
-{
-    uint64_t limit = s->node->config.file_limit;
-    uint64_t minimum = file_budget_minimum(&s->node->config);
-    if (limit == 0 || limit >= minimum)
-        return 0;
-    snprintf(s->message, s->message_size,
-             "too few open files are allowed: %" PRIu64 ", a node needs at least %" PRIu64
-             ", and more with every client; raise the limit (ulimit -n, or LimitNOFILE= in a systemd unit)",
-             limit, minimum);
-    return ERR_TOO_MANY_FILES;
-}
-
 static int read_initial_users(struct start *s)
 {
     struct node *n = s->node;
@@ -461,11 +448,10 @@ int node_start(struct env *env, const struct node_config *config, struct node **
                size_t message_size)
 {
     static int (*const steps[])(struct start * s) = {
-        check_file_limit,  open_keyring,      read_initial_users, open_data_dir,
-        read_address_book, open_disk_reserve, divide_files,       open_audit_log,
-        open_oauth,        listen_clients,    open_journal,       open_wal,
-        start_rpc,         start_consensus,   create_broker,      create_transaction_host,
-        create_queue_host, start_cluster,     start_cleaner};
+        open_keyring,      read_initial_users, open_data_dir,   read_address_book, open_disk_reserve,
+        divide_files,      open_audit_log,     open_oauth,      listen_clients,    open_journal,
+        open_wal,          start_rpc,          start_consensus, create_broker,     create_transaction_host,
+        create_queue_host, start_cluster,      start_cleaner};
     struct start s = {create(env, config), message, message_size};
     int rv = complete_config(&s);
     s.node->logger = logger_create(STDERR_FILENO, s.node->config.node_id, config->log_level, wall_ms, env);

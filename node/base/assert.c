@@ -1,9 +1,9 @@
 /* Reports failed assertions and tracks the loggers whose recent lines are dumped. */
 #include "node/base/assert.h"
 #include "node/base/logger.h"
+#include "proto/util/log_output.h"
 #include <stdatomic.h>
 #include <stddef.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
@@ -33,7 +33,7 @@ void assert_unregister_logger(const struct logger *l)
 
 void assert_failed(const char *expression, const char *file, int line, const char *function)
 {
-    dprintf(STDERR_FILENO, "%s:%d: %s: assertion failed: %s\n", file, line, function, expression);
+    log_output_fatal("%s:%d: %s: assertion failed: %s\n", file, line, function, expression);
     for (int i = 0; i < MAX_LOGGERS; i++) {
         const struct logger *l = atomic_exchange(&loggers[i], NULL);
         if (l != NULL)

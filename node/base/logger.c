@@ -2,7 +2,8 @@
 #include "node/base/logger.h"
 #include "node/base/assert.h"
 #include "node/base/memory.h"
-#include <errno.h>
+#include "proto/util/log_output.h"
+#include <inttypes.h>
 #include <stdarg.h>
 #include <stdbool.h>
 #include <stddef.h>
@@ -10,7 +11,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
-#include <unistd.h>
 
 enum {
     LINE_SIZE = 2048, /* Longer lines are truncated. */
@@ -28,7 +28,8 @@ struct logger {
     enum log_level level;
     int64_t (*wall_ms)(void *data);
     void *data;
-    time_t date_of; /* The second that is formatted in `date`. */
+    uint64_t dropped; /* Lines that could not be written since the last one that could. */
+    time_t date_of;   /* The second that is formatted in `date`. */
     char date[32];
     size_t at;    /* Position in the ring of the next byte to write. */
     bool wrapped; /* True if the bytes from `at` on hold old lines, the first of which is incomplete. */
@@ -139,19 +140,6 @@ static void ring_append(struct logger *l, const char *line, size_t size)
     }
 }
 
-static void write_all(int fd, const char *data, size_t size)
-{
-    while (size > 0) {
-        ssize_t n = write(fd, data, size);
-        if (n < 0 && errno == EINTR)
-            continue;
-        if (n <= 0)
-            return; /* A failure to write the log must not stop the node. */
-        data += n;
-        size -= (size_t)n;
-    }
-}
-
 /* Appends to `line`, truncating if necessary, and returns the new length. One byte is reserved for the
  * newline. */
 static size_t __attribute__((format(printf, 3, 0)))
@@ -203,6 +191,16 @@ static void line_flatten(char *from, const char *end)
     }
 }
 
+/* Reports the dropped lines, and returns true on success. It does not wait, so a stuck reader delays the node
+ * only once. */
+static bool report_dropped(struct logger *l)
+{
+    char line[LINE_SIZE];
+    size_t size = line_begin(l, line, LOG_ERROR);
+    size = line_print(line, size, " lines=%" PRIu64 " msg=\"log lines dropped\"\n", l->dropped);
+    return log_output_write(l->fd, line, size, 0);
+}
+
 void logger_write(struct logger *l, enum log_level level, const char *message, const char *fields, ...)
 {
     if (l == NULL)
@@ -222,25 +220,32 @@ void logger_write(struct logger *l, enum log_level level, const char *message, c
     line_flatten(line, line + at);
     line[at++] = '\n';
     ring_append(l, line, at);
-    if (level >= l->level)
-        write_all(l->fd, line, at);
+    if (level < l->level)
+        return;
+    if (l->dropped > 0 && report_dropped(l))
+        l->dropped = 0;
+    if (l->dropped > 0 || !log_output_write(l->fd, line, at, LOG_WAIT_MS))
+        l->dropped++;
 }
 
 void logger_dump_recent(const struct logger *l, int fd)
 {
-    dprintf(fd, "--- recent log of node %u ---\n", l->node_id);
+    char heading[64];
+    int n = snprintf(heading, sizeof(heading), "--- recent log of node %u ---\n", l->node_id);
+    if (!log_output_write(fd, heading, (size_t)n, LOG_FATAL_WAIT_MS))
+        return;
     if (l->wrapped) {
         const char *old = l->ring + l->at;
         size_t size = RING_SIZE - l->at;
         const char *cut = memchr(old, '\n', size);
         if (cut != NULL) {
-            write_all(fd, cut + 1, size - (size_t)(cut + 1 - old));
+            log_output_write(fd, cut + 1, size - (size_t)(cut + 1 - old), LOG_FATAL_WAIT_MS);
         } else { /* The incomplete line continues at the start of the ring. */
             cut = memchr(l->ring, '\n', l->at);
             const char *begin = cut == NULL ? l->ring : cut + 1;
-            write_all(fd, begin, l->at - (size_t)(begin - l->ring));
+            log_output_write(fd, begin, l->at - (size_t)(begin - l->ring), LOG_FATAL_WAIT_MS);
             return;
         }
     }
-    write_all(fd, l->ring, l->at);
+    log_output_write(fd, l->ring, l->at, LOG_FATAL_WAIT_MS);
 }

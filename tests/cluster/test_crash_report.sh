@@ -26,10 +26,14 @@ await_log() {
     done
 }
 start() { launch "$@"; await_log 'msg="started"'; }
-expect_end() {
+await_client() { flotilla topic list --bootstrap 127.0.0.1:"$base" --timeout 60s >/dev/null 2>&1 || fail "the node does not respond"; }
+expect_status() {
     local status=0
     wait $node 2>/dev/null || status=$?
     [ $status = "$1" ] || fail "the node exited with $status instead of $1"
+}
+expect_end() {
+    expect_status "$1"
     grep -q "$2" log || fail "the log lacks: $2"
 }
 expect_trace() {
@@ -76,6 +80,32 @@ wait $! || fail "the record was not stored after the limit was removed"
 kill -TERM $node
 expect_end 0 'stopped by SIGTERM'
 
+echo "a log that is never read"
+mkfifo stuck
+exec 3<>stuck
+! dd if=/dev/zero of=stuck bs=4096 oflag=nonblock 2>/dev/null || fail "the pipe is not full"
+for end in TERM:0 ABRT:134; do
+    launch sh -c 'exec "$@" 2>stuck' -
+    await_client
+    kill -USR1 $node
+    kill -${end%:*} $node
+    expect_status ${end#*:}
+done
+exec 3>&-
+
+echo "closed standard descriptors"
+launch sh -c 'exec "$@" <&- >&- 2>&-' -
+await_client
+status=0
+flotilla topic create t --partitions 1 --bootstrap 127.0.0.1:"$base" <&- >&- 2>&- || status=$?
+[ $status = 1 ] || fail "a command that cannot write its output exited with $status instead of 1"
+kill -TERM $node
+expect_status 0
+
+echo "too few descriptors for an event loop"
+launch prlimit --nofile=8
+expect_end 1 'too few open files are allowed: 8'
+
 echo "fatal signals"
 start
 kill -ABRT $node
@@ -104,6 +134,13 @@ if ! grep -Eq '__[at]san_init' "$build/flotillad"; then
     expect_trace ABRT 'has crashed with a call of exit'
     launch "$preload" CRASH_FAULT="malloc listen"
     expect_end 134 'out of memory'
+
+    echo "a signal that the C library reserves"
+    start
+    kill -32 $node
+    await_log 'real-time signal'
+    kill -TERM $node
+    expect_end 0 'stopped by SIGTERM'
 fi
 
 echo "a local cluster that loses a node"

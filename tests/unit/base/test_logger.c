@@ -8,6 +8,7 @@
 
 #include "node/base/assert.h"
 #include "node/base/logger.h"
+#include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -65,6 +66,34 @@ static void test_logger_writes_one_line_when_values_contain_newlines(void **stat
     free(text);
     logger_destroy(l);
     close(fd);
+}
+
+static void test_logger_with_stuck_reader_drops_lines_and_reports_their_number(void **state)
+{
+    (void)state;
+    int fds[2];
+    char text[4096] = "";
+    assert_int_equal(pipe(fds), 0);
+    struct logger *l = logger_create(fds[1], 2, LOG_INFO, fixed_wall_ms, NULL);
+    int capacity = fcntl(fds[1], F_GETPIPE_SZ);
+    for (int at = 0; at < capacity; at += (int)sizeof(text))
+        assert_int_equal(write(fds[1], text, sizeof(text)), sizeof(text));
+    alarm(30); /* This ends the test if the logger blocks, or waits for every line. */
+    for (int i = 0; i < 1000; i++)
+        LOG(l, LOG_INFO, "lost", "");
+    alarm(0);
+    for (int at = 0; at < capacity; at += (int)sizeof(text))
+        assert_int_equal(read(fds[0], text, sizeof(text)), sizeof(text));
+    LOG(l, LOG_INFO, "one", "");
+    LOG(l, LOG_INFO, "two", "");
+    assert_true(read(fds[0], text, sizeof(text) - 1) > 0);
+    assert_string_equal(
+        text, "time=2026-03-01T10:00:00.123Z level=error node=2 lines=1000 msg=\"log lines dropped\"\n"
+              "time=2026-03-01T10:00:00.123Z level=info node=2 msg=\"one\"\n"
+              "time=2026-03-01T10:00:00.123Z level=info node=2 msg=\"two\"\n");
+    logger_destroy(l);
+    close(fds[0]);
+    close(fds[1]);
 }
 
 static void test_logger_quote_escapes_and_truncates(void **state)
@@ -145,6 +174,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_logger_line_has_documented_format),
         cmocka_unit_test(test_logger_writes_one_line_when_values_contain_newlines),
+        cmocka_unit_test(test_logger_with_stuck_reader_drops_lines_and_reports_their_number),
         cmocka_unit_test(test_logger_quote_escapes_and_truncates),
         cmocka_unit_test(test_logger_ring_keeps_newest_complete_lines_after_wrapping),
         cmocka_unit_test(test_failed_assertion_dumps_recent_log_lines),
