@@ -209,10 +209,11 @@ static void choose_kafka_clients(struct torture *t)
     local_program("torture_librdkafka", librdkafka_driver, sizeof(librdkafka_driver));
     t->kafka[t->kafka_count++] = (struct kafka_client){.name = "librdkafka", .command = {librdkafka_driver}};
     if (java_class_path != NULL) {
-        /* Disable the JVM's optimizing compiler, which would take CPU time from the nodes. */
+        /* The optimizing compiler must stay on, because only it uses the CPU's instructions for AES and SHA.
+         * The consumer's one thread also does the logins, and cannot commit during them. */
         t->kafka[t->kafka_count++] = (struct kafka_client){
             .name = "java",
-            .command = {"java", "-Xmx256m", "-XX:TieredStopAtLevel=1", "-cp", java_class_path, "Driver"}};
+            .command = {"java", "-Xmx256m", "-XX:+UseSerialGC", "-cp", java_class_path, "Driver"}};
     }
 }
 

@@ -36,9 +36,10 @@ public class Driver {
     static void receive(Consumer<String, String> consumer, Map<TopicPartition, OffsetAndMetadata> positions) {
         for (long end = System.nanoTime() + COMMIT_INTERVAL.toNanos(); System.nanoTime() < end;) {
             ConsumerRecords<String, String> records = consumer.poll(COMMIT_INTERVAL);
+            StringBuilder lines = new StringBuilder(); // A write for each line would slow a consumer that is behind.
             for (ConsumerRecord<String, String> r : records)
-                System.out.println(
-                    "record " + r.partition() + " " + r.offset() + " " + recordNumber(r) + " " + r.key() + " " + r.value());
+                lines.append("record " + r.partition() + " " + r.offset() + " " + recordNumber(r) + " " + r.key() + " " + r.value() + "\n");
+            System.out.print(lines);
             positions.putAll(records.nextOffsets());
         }
     }
