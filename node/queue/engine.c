@@ -528,6 +528,12 @@ static void reject(struct queue_engine *e, struct queue_peer from, const Flotill
     }
 }
 
+static bool is_deleted(const struct queue_replica *r, uint64_t queue_id)
+{
+    return r->host->queue_was_deleted(r->host->data, queue_id) ||
+           queue_table_has_deleted(&r->committed, queue_id);
+}
+
 /* Returns 0 if the log may store records for the queues up to `queue_id`. */
 static int check_queues_started(const struct queue_engine *e, uint64_t queue_id)
 {
@@ -536,8 +542,8 @@ static int check_queues_started(const struct queue_engine *e, uint64_t queue_id)
     if (r->log->is_private)
         return e->leader != NULL && leader_has_queues(e->leader) ? 0 : ERR_QUEUE_LOADING;
     /* An attached queue starts where the log ends at its creation, and would miss an earlier record. */
-    bool has_started = queue_id == 0 || queue_table_find(&r->committed, queue_id) != NULL ||
-                       r->host->queue_was_deleted(r->host->data, queue_id);
+    bool has_started =
+        queue_id == 0 || queue_table_find(&r->committed, queue_id) != NULL || is_deleted(r, queue_id);
     return has_started ? 0 : ERR_QUEUE_LOADING;
 }
 
@@ -558,14 +564,13 @@ static void receive_move(struct queue_engine *e, struct queue_peer from, const F
 /* Returns 0 if this engine can execute the router's frame. */
 static int check_request(struct queue_engine *e, const Flotilla__QueueFrame *frame)
 {
-    const struct queue_engine_host *host = e->replica.host;
     if (!e->leads || frame->term != e->term)
         return ERR_NOT_LEADER;
     if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_APPEND)
         return check_queues_started(e, frame->queue_id);
     if (e->leader != NULL && leader_serves(e->leader, frame->queue_id))
         return 0;
-    return host->queue_was_deleted(host->data, frame->queue_id) ? ERR_UNKNOWN_QUEUE : ERR_QUEUE_LOADING;
+    return is_deleted(&e->replica, frame->queue_id) ? ERR_UNKNOWN_QUEUE : ERR_QUEUE_LOADING;
 }
 
 void queue_engine_receive(struct queue_engine *e, struct queue_peer from, const Flotilla__QueueFrame *frame,

@@ -242,17 +242,30 @@ void leader_destroy(struct leader *l)
     free(l);
 }
 
+struct definition_visit {
+    struct leader *leader;
+    uint64_t lowest_uncreated; /* The id of a queue whose state must still be created, or UINT64_MAX. */
+};
+
 static void define_queue(void *data, const struct queue_meta *meta, uint32_t partitions)
 {
-    struct leader *l = data;
+    struct definition_visit *visit = data;
+    struct leader *l = visit->leader;
+    /* This node's metadata is behind that of an earlier leader. A new state would deliver the settled
+     * messages again. */
+    if (queue_table_has_deleted(&l->plan.ahead, meta->id))
+        return;
     struct served_queue *q = find_queue(l, meta->id);
     if (q != NULL)
         served_queue_configure(q, meta, partitions);
     else if ((q = served_queue_create(l, meta, partitions)) != NULL)
         sorted_set_insert(&l->queues, &meta->id, compare_id, q);
+    else if (queue_table_find(&l->plan.ahead, meta->id) == NULL && meta->id < visit->lowest_uncreated)
+        visit->lowest_uncreated = meta->id;
 }
 
-static void drop_deleted_queues(struct leader *l)
+/* The state of a queue above `lowest_uncreated` stays, because its drop would mark that queue as deleted. */
+static void drop_deleted_queues(struct leader *l, uint64_t lowest_uncreated)
 {
     const struct queue_engine_host *host = l->replica->host;
     const struct queue_state *state;
@@ -263,16 +276,18 @@ static void drop_deleted_queues(struct leader *l)
         struct served_queue *q = sorted_set_remove(&l->queues, &id, compare_id);
         if (q != NULL)
             served_queue_destroy(q, ERR_UNKNOWN_QUEUE);
-        plan_add(&l->plan, &(struct operation){.type = OPERATION_DROP, .queue_id = id});
+        if (id < lowest_uncreated)
+            plan_add(&l->plan, &(struct operation){.type = OPERATION_DROP, .queue_id = id});
     }
 }
 
 void leader_read_definitions(struct leader *l)
 {
     const struct queue_engine_host *host = l->replica->host;
+    struct definition_visit visit = {l, UINT64_MAX};
     read_clock(l);
-    drop_deleted_queues(l);
-    host->each_queue(host->data, l->log->id, define_queue, l);
+    host->each_queue(host->data, l->log->id, define_queue, &visit);
+    drop_deleted_queues(l, visit.lowest_uncreated);
     leader_wake(l);
 }
 

@@ -23,6 +23,7 @@ static void destroy_queue(void *item)
 void queue_table_clear(struct queue_table *t)
 {
     sorted_set_clear(&t->queues, destroy_queue);
+    t->highest_dropped = 0;
 }
 
 const struct queue_state *queue_table_find(const struct queue_table *t, uint64_t id)
@@ -34,6 +35,11 @@ const struct queue_state *queue_table_from(const struct queue_table *t, uint64_t
 {
     size_t i = sorted_set_position(&t->queues, &id, compare_id);
     return i < t->queues.count ? t->queues.items[i] : NULL;
+}
+
+bool queue_table_has_deleted(const struct queue_table *t, uint64_t id)
+{
+    return id != 0 && id <= t->highest_dropped && queue_table_find(t, id) == NULL;
 }
 
 uint64_t queue_table_size_bytes(const struct queue_table *t)
@@ -282,6 +288,8 @@ int queue_table_execute(struct queue_table *t, const struct operation *op)
     switch (op->type) {
     case OPERATION_DROP:
         destroy_queue(sorted_set_remove(&t->queues, &op->queue_id, compare_id));
+        if (op->queue_id > t->highest_dropped)
+            t->highest_dropped = op->queue_id;
         return 0;
     case OPERATION_FLAGS:
         if (op->flags > QUEUE_FLAGS_ALL)
@@ -378,6 +386,10 @@ static void snapshot_queue(const struct queue_state *q, struct bytes *out)
 
 void queue_table_snapshot(const struct queue_table *t, struct bytes *out)
 {
+    if (t->highest_dropped != 0) {
+        operation_encode(&(struct operation){OPERATION_CREATE, t->highest_dropped, .create = {1, 0}}, out);
+        operation_encode(&(struct operation){.type = OPERATION_DROP, .queue_id = t->highest_dropped}, out);
+    }
     for (size_t i = 0; i < t->queues.count; i++)
         snapshot_queue(t->queues.items[i], out);
 }

@@ -70,6 +70,7 @@ struct queue_state {
 /* A zeroed struct is an empty table. */
 struct queue_table {
     struct sorted_set queues; /* Read-only: struct queue_state, by id. */
+    uint64_t highest_dropped; /* Read-only: a queue id, or 0. */
 };
 
 void queue_table_clear(struct queue_table *t);
@@ -77,6 +78,9 @@ void queue_table_clear(struct queue_table *t);
 const struct queue_state *queue_table_find(const struct queue_table *t, uint64_t id);
 /* Returns the first queue with at least this id, or NULL. */
 const struct queue_state *queue_table_from(const struct queue_table *t, uint64_t id);
+/* Returns true if the table proves that the queue is deleted. Ids rise, and a leader drops a queue only after
+ * it has created all queues of the log with lower ids. */
+bool queue_table_has_deleted(const struct queue_table *t, uint64_t id);
 
 /* Returns 0, or ERR_CORRUPT without a change if the operation does not fit the state. */
 int queue_table_execute(struct queue_table *t, const struct operation *op);

@@ -189,6 +189,9 @@ static void execute(struct log_model *log, const struct operation *op)
     struct queue_model *q = replay_queue(log, op->queue_id);
     if (q != NULL)
         change_fates(q, op);
+    if (queue_table_has_deleted(&log->table, op->queue_id))
+        VERIFIER_FAIL(v, "log %s, index %" PRIu64 ": the deleted queue %" PRIu64 " returns", log->name,
+                      log->index, op->queue_id);
     if (queue_table_execute(&log->table, op) != 0) {
         VERIFIER_FAIL(v, "log %s, index %" PRIu64 ": operation %d does not fit the committed state",
                       log->name, log->index, op->type);

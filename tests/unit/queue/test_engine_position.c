@@ -67,6 +67,52 @@ static void test_start_time_is_found_after_an_election_and_an_error(void **state
     rig_stop(r);
 }
 
+static void test_deleted_queue_does_not_return_under_a_leader_with_old_metadata(void **state)
+{
+    static const char *const settings[] = {"topic=t;start=earliest", ""};
+    (void)state;
+    for (size_t i = 0; i < sizeof(settings) / sizeof(settings[0]); i++) {
+        struct rig *r = rig_start(settings[i]);
+        rig_publish(r, 2, MESSAGE(0));
+        rig_consume(r, 1, 10);
+        assert_received(r, 1, "0-1");
+        rig_settle(r, 1, OUTCOME_DONE, 0, 2, 1);
+        rig_delete(r, 1);
+        rig_run(r, 5);
+        rig_restart_from_snapshot(r, 1);
+        r->queues[1].state = RIG_DEFINED;
+        for (unsigned replica = 1; replica < RIG_REPLICAS; replica++) {
+            rig_elect(r, replica);
+            rig_consume(r, 2, 10);
+            assert_received(r, 2, "");
+            assert_int_equal(rig_await(r)->error, ERR_UNKNOWN_QUEUE);
+        }
+        rig_stop(r);
+    }
+}
+
+static void test_queue_that_searches_its_start_survives_the_deletion_of_a_newer_one(void **state)
+{
+    struct rig *r = rig_start(NULL);
+    (void)state;
+    rig_publish(r, 3, MESSAGE(0));
+    rig_run(r, 5);
+    r->search_error = ERR_REPLICA_FAILED;
+    rig_define(r, 1, "topic=t;start-time=0");
+    rig_define(r, 2, "topic=t");
+    rig_run(r, 5);
+    rig_delete(r, 2);
+    rig_run(r, 5);
+    assert_false(queue_engine_serves(r->leader->engine, 1) || queue_engine_serves(r->leader->engine, 2));
+    rig_elect(r, 1);
+    r->search_error = 0;
+    rig_run(r, 500);
+    assert_position(r, 0, 0, 3);
+    r->queue_id = 2;
+    assert_null(rig_committed_state(r));
+    rig_stop(r);
+}
+
 static void test_seek_backward_delivers_settled_open_and_delayed_messages_as_new(void **state)
 {
     struct rig *r = rig_start("topic=t");
@@ -167,6 +213,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_start_offset_is_limited_to_the_log),
         cmocka_unit_test(test_start_time_is_found_after_an_election_and_an_error),
+        cmocka_unit_test(test_deleted_queue_does_not_return_under_a_leader_with_old_metadata),
+        cmocka_unit_test(test_queue_that_searches_its_start_survives_the_deletion_of_a_newer_one),
         cmocka_unit_test(test_seek_backward_delivers_settled_open_and_delayed_messages_as_new),
         cmocka_unit_test(test_seek_is_rejected_with_a_consumer_a_lease_or_a_move),
         cmocka_unit_test(test_deliveries_are_counted_and_survive_an_election),
