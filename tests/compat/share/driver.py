@@ -23,7 +23,9 @@ from secure import check
 
 
 class Consumer(contextlib.AbstractContextManager):
-    """A delivery is a pair of a value and its delivery count."""
+    """A delivery is a pair of a value and its delivery count.
+
+    Even with a limit, franz-go sometimes sends one more fetch as a poll returns, and holds its records for the next poll."""
 
     def __init__(self, program, group, topic, mode="explicit", limit=0):
         self.program, self.name = program, "consumer-%d" % next(numbers)

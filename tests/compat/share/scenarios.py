@@ -128,19 +128,21 @@ def expiry(case):
 
 
 def renew(case):
-    """A renewed lock outlasts one that another consumer acquired later."""
+    """A renewed lock outlasts one that was acquired later."""
     case.create_group("share.record.lock.duration.ms=%d" % (LOCK_S * 1000))
     renewed, abandoned = case.produce(2)
     with contextlib.ExitStack() as stack:
         holder = stack.enter_context(case.consumer(limit=1))
         holder.expect([renewed], then=None)
-        stack.enter_context(case.consumer(limit=1)).expect([abandoned], then=None)
         other = stack.enter_context(case.consumer(limit=1))
         for _ in until_timeout(lambda: "no lock expired"):
             holder.settle(renew=[renewed])
             if case.client.name == "java":  # Its next poll returns a renewed record again.
                 holder.expect([renewed], then=None)
-            if deliveries := other.poll():
+            deliveries = other.poll()
+            if deliveries == [(abandoned, 1)]:  # This is skipped if the holder has fetched the record ahead.
+                other = stack.enter_context(case.consumer(limit=1))
+            elif deliveries:
                 break
         same(deliveries, [(abandoned, 2)])
         other.settle(accept=[abandoned])
@@ -151,13 +153,21 @@ def renew(case):
 def many_consumers(case):
     """Four consumers hold different records of one batch at the same time."""
     case.create_group()
-    values = case.produce(8, codec="zstd")
+    values = case.produce(16, codec="zstd")  # Each consumer may fetch twice.
     with contextlib.ExitStack() as stack:
         consumers = [stack.enter_context(case.consumer(limit=2)) for _ in range(4)]
         held = [dict(consumer.receive()) for consumer in consumers]
-        same(sorted(value for share in held for value in share), sorted(values))
-        for consumer, share in zip(consumers, held):
-            consumer.settle(accept=share)
+        same([len(share) for share in held], [2] * 4)
+        received = []
+        for _ in until_timeout(lambda: "only these records arrived: %s" % received):
+            for consumer, share in zip(consumers, held):
+                received += share.items()
+                if share:
+                    consumer.settle(accept=share)
+            if len(received) >= len(values):
+                break
+            held = [dict(consumer.poll()) for consumer in consumers]
+        same(sorted(received), sorted((value, 1) for value in values))
     case.check_drained()
 
 
@@ -271,7 +281,7 @@ def altered(case):
 def key_order(case):
     case.create_queue("--order", "key", "--backoff-min", "100ms", "--lease", "5m")
     ada = case.produce(3, key="ada")
-    with case.consumer(limit=10) as first:
+    with Consumer(case.java, case.group, case.topic, limit=10) as first:  # It must not fetch the other key's records ahead.
         first.expect(ada[:1], then=None)
         with case.consumer(limit=10) as second:
             for value in case.produce(3, key="bob"):
