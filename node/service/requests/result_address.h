@@ -20,12 +20,14 @@
 enum {
     REQUEST_ID_LENGTH = 32,
     CALLBACK_URL_MAX = 180, /* The space that remains in AMQP's reply-to. */
+    /* The expiry of a request that a node accepted while no majority confirmed its clock. */
+    RESULT_EXPIRY_UNKNOWN = 0,
 };
 
 struct result_address {
     uint64_t queue_id;
     char id[REQUEST_ID_LENGTH + 1];
-    int64_t expires_ms;
+    int64_t expires_ms; /* Since the epoch, or RESULT_EXPIRY_UNKNOWN. */
     char callback_url[CALLBACK_URL_MAX + 1];
 };
 

@@ -64,7 +64,7 @@ static void connect_to_server(unsigned node)
     links[node].env->http = &links[node].base;
 }
 
-/* ---- the test ---- */
+/* ---- the tests ---- */
 
 static void configure(struct node_config *config)
 {
@@ -90,64 +90,115 @@ static void on_found(struct result_req *req, const struct record *reply)
     replies_found++;
 }
 
-static bool is_ahead(unsigned node, int64_t expires_ms)
+/* Returns how far the node's time is from `time_ms` if no majority confirms it, and otherwise 0. */
+static int64_t unconfirmed_distance_ms(unsigned node, int64_t time_ms)
 {
     const struct cluster *c = cluster->nodes[node]->cluster;
-    return !cluster_clock_trusted(c) && cluster_time_ms(c) > expires_ms;
+    return cluster_clock_trusted(c) ? 0 : cluster_time_ms(c) - time_ms;
 }
 
-static void test_reply_through_node_with_untrusted_clock_does_not_expire(void **state)
+static struct visitor visitor;
+static struct submit_req request;
+
+static void open_cluster(void **state)
 {
-    static struct test_publisher worker;
-    struct visitor v;
-    struct call_outcome outcome = {0};
+    is_server_up = false;
+    callbacks = replies_found = 0;
     local_nodes_open_simulated(cluster, 1, NODES, configure);
     *state = cluster;
     for (unsigned i = 0; i < NODES; i++)
         connect_to_server(i);
-    visitor_init(&v, cluster, 0, NULL);
-    visitor_declare(&v, "q", "callback-secret=whsec_AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA");
-    struct submit_req request = {&outcome,
-                                 VHOST_DEFAULT,
-                                 "q",
-                                 .callback_url = "http://caller.example/done",
-                                 .result_ttl_ms = RESULT_TTL_DEFAULT_MS,
-                                 .timeout_ms = AWAIT_MS};
-    request_submit(&v.session, &request, on_submitted);
-    assert_int_equal(await_call(cluster, &outcome), 0);
+    visitor_init(&visitor, cluster, 0, NULL);
+    visitor_declare(&visitor, "q", "callback-secret=whsec_AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA");
+}
 
-    /* A node that starts while no two clocks agree uses the one that is furthest ahead. The reply's queues
-     * keep leaders with the correct time, because a restarted node does not lead immediately. */
-    sim_host_step_wall_clock(cluster->hosts[0], days_ms);
-    sim_host_step_wall_clock(cluster->hosts[1], -days_ms);
+/* A node that starts while no two clocks agree uses the one that is furthest ahead. */
+static void restart_first_node(void)
+{
     local_nodes_stop_node(cluster, 0, true);
     local_nodes_start_node(cluster, 0);
     connect_to_server(0);
-    visitor_init(&v, cluster, 0, NULL);
-    AWAIT(is_ahead(0, request.address.expires_ms));
+    visitor_init(&visitor, cluster, 0, NULL);
+}
 
+static void submit(void)
+{
+    struct call_outcome outcome = {0};
+    request = (struct submit_req){&outcome,
+                                  VHOST_DEFAULT,
+                                  "q",
+                                  .callback_url = "http://caller.example/done",
+                                  .result_ttl_ms = RESULT_TTL_DEFAULT_MS,
+                                  .timeout_ms = AWAIT_MS};
+    request_submit(&visitor.session, &request, on_submitted);
+    assert_int_equal(await_call(cluster, &outcome), 0);
+}
+
+static void reply_and_poll(void)
+{
+    static struct test_publisher worker;
     char address[QUEUE_NAME_MAX + 1];
     result_address_format(&request.address, address);
-    test_publisher_open(&worker, &v, (struct publisher_options){0});
+    test_publisher_open(&worker, &visitor, (struct publisher_options){0});
     test_publish(&worker, address, 1);
     test_publisher_confirm(&worker);
     publisher_destroy(worker.publisher);
-    struct result_req poll = {&outcome, request.ticket, .timeout_ms = AWAIT_MS, .found = on_found};
-    result_fetch(&v.session, &poll, on_fetched);
-    assert_int_equal(await_call(cluster, &outcome), 0);
 
-    /* Expiry resumes when the clocks agree again. */
-    sim_host_step_wall_clock(cluster->hosts[0], -days_ms);
-    sim_host_step_wall_clock(cluster->hosts[1], days_ms);
+    struct call_outcome outcome = {0};
+    struct result_req poll = {&outcome, request.ticket, .timeout_ms = AWAIT_MS, .found = on_found};
+    result_fetch(&visitor.session, &poll, on_fetched);
+    assert_int_equal(await_call(cluster, &outcome), 0);
+    assert_int_equal(replies_found, 1);
+}
+
+/* Expiry has the time to remove the callback first. */
+static void await_callback(void)
+{
     sim_run_for(cluster->sim, SEVERAL_CHECKS_MS * NS_PER_MS);
     is_server_up = true;
     AWAIT(callbacks > 0);
-    assert_int_equal(replies_found, 1);
+}
+
+static void test_reply_through_node_with_untrusted_clock_does_not_expire(void **state)
+{
+    open_cluster(state);
+    submit();
+
+    /* The reply's queues keep leaders with the correct time, because a restarted node does not lead
+     * immediately. */
+    sim_host_step_wall_clock(cluster->hosts[0], days_ms);
+    sim_host_step_wall_clock(cluster->hosts[1], -days_ms);
+    restart_first_node();
+    AWAIT(unconfirmed_distance_ms(0, request.address.expires_ms) > 0);
+    reply_and_poll();
+
+    sim_host_step_wall_clock(cluster->hosts[0], -days_ms);
+    sim_host_step_wall_clock(cluster->hosts[1], days_ms);
+    await_callback();
+}
+
+static void test_request_through_node_with_untrusted_clock_does_not_expire(void **state)
+{
+    open_cluster(state);
+    int64_t true_time_ms = cluster_time_ms(cluster->nodes[0]->cluster);
+    for (unsigned i = 0; i < NODES; i++)
+        sim_host_step_wall_clock(cluster->hosts[i], -days_ms * (i + 1));
+    restart_first_node();
+    submit();
+    assert_true(unconfirmed_distance_ms(0, true_time_ms) < -RESULT_TTL_MAX_MS);
+
+    for (unsigned i = 0; i < NODES; i++)
+        sim_host_step_wall_clock(cluster->hosts[i], days_ms * (i + 1));
+    AWAIT(cluster_clock_trusted(cluster->nodes[2]->cluster));
+    visitor_init(&visitor, cluster, 2, NULL);
+    reply_and_poll();
+    await_callback();
 }
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test_teardown(
-        test_reply_through_node_with_untrusted_clock_does_not_expire, local_nodes_tear_down)};
+#define TEST(name) cmocka_unit_test_teardown(name, local_nodes_tear_down)
+    const struct CMUnitTest tests[] = {TEST(test_reply_through_node_with_untrusted_clock_does_not_expire),
+                                       TEST(test_request_through_node_with_untrusted_clock_does_not_expire)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
