@@ -283,7 +283,7 @@ static const char *const required_counters[] = {"elections",
 static const uint64_t failed_before[] = {60,      7000209, 7000400,       7400653, 7400971, 7401334, 7401445,
                                          7401769, 7402773, 7787639,       7918523, 8400455, 8902589, 2600883,
                                          2601294, 2701598, 1798369799252, 300111,  400114,  400178,  1004642,
-                                         1007674, 1017212, 1005955,       1010784, 1312028};
+                                         1007674, 1017212, 1005955,       1010784, 1312028, 1400401};
 
 static unsigned count_missing(const struct counters *c, bool report)
 {

@@ -7,6 +7,7 @@
 
 #include "node/cluster/cluster.h"
 #include "node/env/env_ops.h"
+#include "node/storage/journal/journal.h"
 
 enum { FAKE_NODES_MAX = 7, FAKE_GROUPS_MAX = 2600, FAKE_LOG_MAX = 4096, FAKE_DISK_MAX = 64 };
 
@@ -68,9 +69,8 @@ struct consensus {
     unsigned disk_count;
     uint64_t wiped[FAKE_DISK_MAX]; /* The Raft groups that are marked as wiped in the journal. */
     unsigned wiped_count;
-    bool
-        is_force_recovered; /* The journal has a term and the mark of --force-recover for every Raft group. */
-    uint64_t evicted;       /* The last deleted Raft group whose leader entry was evicted. */
+    struct journal_group journal_state; /* What the journal returns for every Raft group. */
+    uint64_t evicted;                   /* The last deleted Raft group whose leader entry was evicted. */
 };
 
 struct fake_forward {

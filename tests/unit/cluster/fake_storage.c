@@ -10,8 +10,7 @@
 void journal_get(const struct journal *j, uint64_t group, struct journal_group *state)
 {
     const struct consensus *node = (const struct consensus *)j;
-    *state = node->is_force_recovered ? (struct journal_group){.term = 2, .mark = JOURNAL_MARK_RECOVER}
-                                      : (struct journal_group){0};
+    *state = node->journal_state;
     for (unsigned i = 0; i < node->wiped_count; i++) {
         state->corrupt = state->wiped |= node->wiped[i] == group;
     }

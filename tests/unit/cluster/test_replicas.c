@@ -356,8 +356,27 @@ static void test_replica_without_local_state_waits_for_current_metadata(void **s
 static void test_force_recovered_replica_waits_for_current_metadata(void **state)
 {
     struct fixture *f = *state;
-    fake_node(&f->world, 1)->is_force_recovered = true;
+    fake_node(&f->world, 1)->journal_state = (struct journal_group){.term = 1, .mark = JOURNAL_MARK_RECOVER};
     assert_restarted_replicas_wait_for_controller(f);
+}
+
+/* A crash while the replica was being erased leaves its state without its files. It would continue with an
+ * empty log, and report the deleted records as lost. */
+static void test_only_replica_waits_for_current_metadata(void **state)
+{
+    struct fixture *f = *state;
+    struct test_node *n = &f->nodes[0];
+    assert_int_equal(create_on(f, 1, "t", 3, 1), 0);
+    close_node(f, 1);
+    fake_world_elect(&f->world, METADATA_GROUP_ID, 0);
+    fake_node(&f->world, 1)->journal_state.term = 1;
+    memset(n, 0, sizeof *n);
+    start_node(f, 1);
+    RUN_UNTIL(f, n->is_started && topic_on(f, 1, "t") != NULL);
+    fake_world_run(&f->world, 2000);
+    assert_int_equal(n->running_count, OFFSETS_PARTITIONS);
+    fake_world_elect(&f->world, METADATA_GROUP_ID, 2);
+    RUN_UNTIL(f, n->running_count == OFFSETS_PARTITIONS + 1);
 }
 
 static void test_deleted_partition_is_removed_from_leader_table(void **state)
@@ -412,6 +431,7 @@ int main(void)
         WITH_CLUSTER(test_orphan_scan_erases_only_deleted_partitions),
         WITH_CLUSTER(test_replica_without_local_state_waits_for_current_metadata),
         WITH_CLUSTER(test_force_recovered_replica_waits_for_current_metadata),
+        WITH_CLUSTER(test_only_replica_waits_for_current_metadata),
         WITH_CLUSTER(test_deleted_partition_is_removed_from_leader_table),
         WITH_CLUSTER(test_existing_replicas_open_with_higher_concurrency_than_new_ones),
     };
