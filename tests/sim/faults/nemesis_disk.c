@@ -207,7 +207,8 @@ void nemesis_recheck_durable_points(struct nemesis *n, const struct sim_node *no
     }
 }
 
-/* Returns true once the journal on disk records the target bytes of the pending corruption as durable. */
+/* Returns true once the journal on disk records the target bytes of the pending corruption as durable. A
+ * truncation also removes all later entries, so it waits until a replay of the WAL cannot hide their loss. */
 bool nemesis_corruption_is_ready(struct nemesis *n)
 {
     struct journal_group state = {0};
@@ -224,7 +225,9 @@ bool nemesis_corruption_is_ready(struct nemesis *n)
         o->incarnation = o->node->incarnation;
         o->journal_sequence = journal->sequence;
     }
-    return journal_durable(journal) >= o->journal_sequence;
+    bool may_be_hidden = o->kind == SIM_TRUNCATED_FILE && o->raft_group_id != METADATA_GROUP_ID &&
+                         replay_could_hide_truncation(o->node, o->raft_group_id);
+    return journal_durable(journal) >= o->journal_sequence && !may_be_hidden;
 }
 
 void nemesis_corrupt_file(struct nemesis *n)
