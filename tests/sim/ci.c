@@ -280,10 +280,10 @@ static const char *const required_counters[] = {"elections",
 /* Seeds that have failed in the past. They are cheap to run but prove little, because a seed's events change
  * with the code. Each bug also has its own regression test (see "Bugs found" in
  * docs/internals/simulation.md). */
-static const uint64_t failed_before[] = {60,      7000209, 7000400,       7400653, 7400971, 7401334, 7401445,
-                                         7401769, 7402773, 7787639,       7918523, 8400455, 8902589, 2600883,
-                                         2601294, 2701598, 1798369799252, 300111,  400114,  400178,  1004642,
-                                         1007674, 1017212, 1005955,       1010784, 1312028, 1400401, 1514804};
+static const uint64_t failed_before[] = {
+    60,      7000209, 7000400, 7400653, 7400971, 7401334, 7401445,       7401769, 7402773, 7787639,
+    7918523, 8400455, 8902589, 2600883, 2601294, 2701598, 1798369799252, 300111,  400114,  400178,
+    1004642, 1007674, 1017212, 1005955, 1010784, 1312028, 1400401,       1514804, 1607739};
 
 static unsigned count_missing(const struct counters *c, bool report)
 {

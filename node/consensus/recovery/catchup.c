@@ -541,6 +541,10 @@ bool catchup_intercept(struct raft_group *g, struct message *message)
     if (libraft_is_writing(g->libraft) || libraft_is_storing_snapshot(g->libraft) ||
         libraft_state(g->libraft) == LIBRAFT_LEADER || g->reload.from_index != 0)
         return true; /* The leader will resend the snapshot. */
+    /* A catch-up marks all entries after libraft's last one as fetched. Conflicting ones that a crash brings
+     * back would then count as committed. */
+    if (!g->catchup && log_is_removing(g->log))
+        return true;
     if (!g->catchup && !guard_install(g->libraft)) {
         skip_fetch(g, s);
         return false;

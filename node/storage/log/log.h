@@ -173,6 +173,8 @@ void log_append(struct log *log, struct log_append_req *req, const struct log_en
  * longer in the tail cache, locating it blocks on a read of limited size. If it lies inside a gap, the entire
  * gap is removed. */
 void log_truncate_suffix(struct log *log, uint64_t index);
+/* Returns true while a truncation or a reset is not durable, so that a crash could bring entries back. */
+bool log_is_removing(const struct log *log);
 /* Advances the log start offset to `offset`, but not past the entry `limit_index`, and deletes the segments
  * that lie entirely below it. */
 void log_truncate_prefix(struct log *log, int64_t offset, uint64_t limit_index);

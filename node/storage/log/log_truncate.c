@@ -147,6 +147,22 @@ void log_reset(struct log *log, uint64_t next_index, uint64_t previous_term, int
     log_schedule(log);
 }
 
+static bool has_removal(const struct list *operations)
+{
+    LIST_FOR_EACH (node, operations) {
+        enum operation_kind kind = LIST_ITEM(node, struct operation, node)->kind;
+        if (kind == OPERATION_TRUNCATE || kind == OPERATION_REMOVE)
+            return true;
+    }
+    return false;
+}
+
+bool log_is_removing(const struct log *log)
+{
+    return has_removal(&log->operations) ||
+           (log->flush_kind != FLUSH_NONE && has_removal(&log->flush.operations));
+}
+
 /* ---- truncating the prefix ---- */
 
 /* Returns the offset after the entry `index`, or a slightly lower one if only the sparse index is

@@ -1,11 +1,14 @@
 /* A replica dies during a catch-up. The fetched entries far exceed its memory budget, and libraft does not
  * know them yet. These tests use simulated disks. */
 #include "node/consensus/libraft/instance.h"
+#include "node/storage/log/log_internal.h"
 #include "tests/unit/consensus/helper_simulated.h"
+#include <inttypes.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdio.h>
 
 #include <cmocka.h>
 
@@ -180,6 +183,45 @@ static void test_catchup_waits_for_journal_without_polling(void **state)
     simulated_settle(&simulated);
 }
 
+static bool has_rolled_back(void *data)
+{
+    (void)data;
+    return is_open(NULL) && group()->reload.count > 0;
+}
+
+/* After the crash, the entries that the truncation did not remove must not count as fetched and committed. */
+static void test_conflicting_entries_stay_removed_after_crash_in_next_catchup(void **state)
+{
+    (void)state;
+    simulated_settle(&simulated);
+    struct test_node *deposed = cluster_leader(cluster, 0);
+    behind = deposed->id - 1;
+    for (unsigned i = 1; i < NODES; i++)
+        simulated_kill(&simulated, (behind + i) % NODES);
+    for (unsigned i = 0; i < 30; i++)
+        assert_true(cluster_propose(cluster, deposed, 0, 100));
+    sim_run_for(simulated.sim, 100ull * MS);
+    simulated_kill(&simulated, behind);
+    simulated_start_all_but(&simulated, behind);
+    for (unsigned i = 1; i < NODES; i++)
+        simulated_await_open(&simulated, (behind + i) % NODES);
+    simulated_propose(&simulated, BATCHES, PAYLOAD);
+
+    simulated_start(&simulated, behind);
+    assert_true(simulated_run_until(&simulated, 20000, has_rolled_back, NULL));
+    const struct log *log = raft_group_log(group());
+    char segment[512];
+    snprintf(segment, sizeof segment, "%s/%020" PRIu64 ".log", log->directory,
+             log_active(log)->header.base_index);
+    sim_disk_stall_next_sync(simulated.hosts[behind], segment, 10000ull * MS);
+    sim_run_for(simulated.sim, 5000ull * MS);
+    simulated_crash(&simulated, behind);
+    simulated_start(&simulated, behind);
+    simulated_await_open(&simulated, behind);
+    assert_int_equal(log_last_index(raft_group_log(group())), libraft_last_index(group()->libraft));
+    simulated_settle(&simulated);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down)
@@ -190,6 +232,7 @@ int main(void)
         TEST(test_entries_that_replace_fetched_entries_survive_restart),
         TEST(test_catchup_completes_after_serving_replica_reopens),
         TEST(test_catchup_waits_for_journal_without_polling),
+        TEST(test_conflicting_entries_stay_removed_after_crash_in_next_catchup),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
