@@ -56,7 +56,7 @@ static void on_scanned(struct inspect_req *scan, int status)
 static bool has_expired(const struct result_req *req)
 {
     const struct cluster *cluster = req->session->service->cluster;
-    return req->address.expires_ms != RESULT_EXPIRY_UNKNOWN && cluster_clock_trusted(cluster) &&
+    return result_address_has_deadline(&req->address) && cluster_clock_trusted(cluster) &&
            cluster_time_ms(cluster) >= req->address.expires_ms;
 }
 

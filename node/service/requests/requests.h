@@ -14,7 +14,7 @@
 #include "node/service/queues/inspect.h"
 #include "node/service/requests/ticket.h"
 
-enum { RESULT_TTL_DEFAULT_MS = 3600 * 1000, RESULT_TTL_MAX_MS = 24 * 3600 * 1000 };
+enum { RESULT_TTL_DEFAULT_MS = 3600 * 1000 };
 
 struct submit_req {
     void *data;

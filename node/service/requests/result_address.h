@@ -20,16 +20,23 @@
 enum {
     REQUEST_ID_LENGTH = 32,
     CALLBACK_URL_MAX = 180, /* The space that remains in AMQP's reply-to. */
-    /* The expiry of a request that a node accepted while no majority confirmed its clock. */
-    RESULT_EXPIRY_UNKNOWN = 0,
+    RESULT_TTL_MAX_MS = 24 * 3600 * 1000,
 };
 
 struct result_address {
     uint64_t queue_id;
     char id[REQUEST_ID_LENGTH + 1];
-    int64_t expires_ms; /* Since the epoch, or RESULT_EXPIRY_UNKNOWN. */
+    /* Since the epoch. If no majority confirmed the clock of the node that accepted the request, it is the
+     * result's TTL instead, and counts from the reply. */
+    int64_t expires_ms;
     char callback_url[CALLBACK_URL_MAX + 1];
 };
+
+/* Returns true if `expires_ms` is a time, and false if it is a TTL. */
+static inline bool result_address_has_deadline(const struct result_address *address)
+{
+    return address->expires_ms > RESULT_TTL_MAX_MS;
+}
 
 void result_address_format(const struct result_address *address, char text[QUEUE_NAME_MAX + 1]);
 /* Writes the part before EXPIRES_MS, which all repetitions of a request share. */

@@ -88,8 +88,8 @@ static void on_end_read(struct inspect_req *scan, int status)
         return;
     struct ticket *ticket = &req->contents;
     /* A time that no majority confirms may be far behind, and the result would expire before the reply. */
-    ticket->expires_ms = cluster_clock_trusted(s->cluster) ? cluster_time_ms(s->cluster) + req->result_ttl_ms
-                                                           : RESULT_EXPIRY_UNKNOWN;
+    ticket->expires_ms =
+        req->result_ttl_ms + (cluster_clock_trusted(s->cluster) ? cluster_time_ms(s->cluster) : 0);
     ticket->offset = scan->end_offset + env_sabotaged(s->env, SABOTAGE_RESULT_SKIPPED);
     if (req->idempotency_key != NULL)
         ticket_set_key(ticket, req->idempotency_key);

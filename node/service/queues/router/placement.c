@@ -475,9 +475,10 @@ static void build_result(struct attempt *a, const struct result_address *address
     record.key_size = strlen(a->publication->routing_key);
     /* A time that no majority confirms may be far ahead. The queue's leader counts the TTL from its own time,
      * and would drop the reply early. */
-    bool is_known =
-        address->expires_ms != RESULT_EXPIRY_UNKNOWN && cluster_clock_trusted(p->router->service->cluster);
-    int64_t ttl_ms = is_known ? address->expires_ms - record.timestamp_ms : RESULT_TTL_MAX_MS;
+    int64_t ttl_ms = address->expires_ms;
+    if (result_address_has_deadline(address))
+        ttl_ms = cluster_clock_trusted(p->router->service->cluster) ? ttl_ms - record.timestamp_ms
+                                                                    : RESULT_TTL_MAX_MS;
     snprintf(p->ttl, sizeof p->ttl, "%" PRId64, ttl_ms > 0 ? ttl_ms : 0);
     add_header(p, HEADER_TTL, p->ttl);
     set_record(a, record);

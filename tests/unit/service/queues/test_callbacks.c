@@ -121,16 +121,24 @@ static void restart_first_node(void)
     visitor_init(&visitor, cluster, 0, NULL);
 }
 
-static void submit(void)
+static void submit(int64_t result_ttl_ms)
 {
     struct call_outcome outcome = {0};
     request = (struct submit_req){&outcome,
                                   VHOST_DEFAULT,
                                   "q",
                                   .callback_url = "http://caller.example/done",
-                                  .result_ttl_ms = RESULT_TTL_DEFAULT_MS,
+                                  .result_ttl_ms = result_ttl_ms,
                                   .timeout_ms = AWAIT_MS};
     request_submit(&visitor.session, &request, on_submitted);
+    assert_int_equal(await_call(cluster, &outcome), 0);
+}
+
+static void poll_result(void)
+{
+    struct call_outcome outcome = {0};
+    struct result_req poll = {&outcome, request.ticket, .timeout_ms = AWAIT_MS, .found = on_found};
+    result_fetch(&visitor.session, &poll, on_fetched);
     assert_int_equal(await_call(cluster, &outcome), 0);
 }
 
@@ -143,11 +151,7 @@ static void reply_and_poll(void)
     test_publish(&worker, address, 1);
     test_publisher_confirm(&worker);
     publisher_destroy(worker.publisher);
-
-    struct call_outcome outcome = {0};
-    struct result_req poll = {&outcome, request.ticket, .timeout_ms = AWAIT_MS, .found = on_found};
-    result_fetch(&visitor.session, &poll, on_fetched);
-    assert_int_equal(await_call(cluster, &outcome), 0);
+    poll_result();
     assert_int_equal(replies_found, 1);
 }
 
@@ -162,7 +166,7 @@ static void await_callback(void)
 static void test_reply_through_node_with_untrusted_clock_does_not_expire(void **state)
 {
     open_cluster(state);
-    submit();
+    submit(RESULT_TTL_DEFAULT_MS);
 
     /* The reply's queues keep leaders with the correct time, because a restarted node does not lead
      * immediately. */
@@ -177,28 +181,35 @@ static void test_reply_through_node_with_untrusted_clock_does_not_expire(void **
     await_callback();
 }
 
-static void test_request_through_node_with_untrusted_clock_does_not_expire(void **state)
+static void test_result_ttl_counts_from_the_reply_if_the_request_had_no_trusted_time(void **state)
 {
+    enum { TTL_MS = 3 * SEVERAL_CHECKS_MS };
     open_cluster(state);
     int64_t true_time_ms = cluster_time_ms(cluster->nodes[0]->cluster);
     for (unsigned i = 0; i < NODES; i++)
         sim_host_step_wall_clock(cluster->hosts[i], -days_ms * (i + 1));
     restart_first_node();
-    submit();
+    submit(TTL_MS);
     assert_true(unconfirmed_distance_ms(0, true_time_ms) < -RESULT_TTL_MAX_MS);
 
     for (unsigned i = 0; i < NODES; i++)
         sim_host_step_wall_clock(cluster->hosts[i], days_ms * (i + 1));
     AWAIT(cluster_clock_trusted(cluster->nodes[2]->cluster));
     visitor_init(&visitor, cluster, 2, NULL);
+    sim_run_for(cluster->sim, TTL_MS * NS_PER_MS);
     reply_and_poll();
     await_callback();
+
+    sim_run_for(cluster->sim, TTL_MS * NS_PER_MS);
+    poll_result();
+    assert_int_equal(replies_found, 1);
 }
 
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_teardown(name, local_nodes_tear_down)
-    const struct CMUnitTest tests[] = {TEST(test_reply_through_node_with_untrusted_clock_does_not_expire),
-                                       TEST(test_request_through_node_with_untrusted_clock_does_not_expire)};
+    const struct CMUnitTest tests[] = {
+        TEST(test_reply_through_node_with_untrusted_clock_does_not_expire),
+        TEST(test_result_ttl_counts_from_the_reply_if_the_request_had_no_trusted_time)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -8,7 +8,7 @@
 
 static json_t *describe(const struct result_address *address, const char *ticket, json_t *reply)
 {
-    json_t *expiry = address->expires_ms != RESULT_EXPIRY_UNKNOWN ? json_integer(address->expires_ms) : NULL;
+    json_t *expiry = result_address_has_deadline(address) ? json_integer(address->expires_ms) : NULL;
     return json_pack("{ss ss+ ss so* sO*}", "id", address->id, "url", RESULT_PATH, ticket, "state",
                      reply != NULL ? "done" : "pending", "expires_ms", expiry, "reply", reply);
 }
