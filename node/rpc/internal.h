@@ -78,14 +78,19 @@ struct peer_address {
     uint16_t port;
 };
 
+/* The addresses of a peer, in the order in which they are tried. */
+enum peer_target { TARGET_KNOWN, TARGET_FALLBACK, TARGET_GOSSIPED, TARGET_COUNT };
+
 struct rpc_peer {
     struct list node; /* Link in rpc.peers. */
     struct rpc *rpc;
     uint32_t id;
     struct peer_address address;
     uint64_t address_version;
-    struct peer_address fallback;
-    bool uses_fallback; /* The current or next connection goes to `fallback`. */
+    struct peer_address fallback; /* From the peer's HELLO or from the configuration. */
+    struct peer_address gossiped; /* The address with the highest version that other nodes have reported. */
+    uint64_t gossiped_version;
+    enum peer_target target; /* Where the current or next connection goes. */
     /* The peer has connected without rpc_set_peer. It is removed once it has been unreachable for a while. */
     bool is_guest;
     bool is_removed; /* The struct is freed when its last stream has closed. */
@@ -249,7 +254,8 @@ void peer_receive_addresses(void *data, uint32_t from, const struct frame *frame
 /* Returns the address of the current or next connection. */
 static inline const struct peer_address *peer_target(const struct rpc_peer *p)
 {
-    return p->uses_fallback ? &p->fallback : &p->address;
+    const struct peer_address *addresses[TARGET_COUNT] = {&p->address, &p->fallback, &p->gossiped};
+    return addresses[p->target];
 }
 static inline bool peer_is_up(const struct rpc_peer *p)
 {

@@ -112,7 +112,9 @@ void peer_disconnect(struct rpc_peer *p)
 
 static void retry_later(struct rpc_peer *p)
 {
-    p->uses_fallback = !p->uses_fallback && p->fallback.host != NULL;
+    do
+        p->target = (p->target + 1) % TARGET_COUNT;
+    while (p->target != TARGET_KNOWN && peer_target(p)->host == NULL);
     timer_start(p, p->backoff_ms);
     p->backoff_ms = p->backoff_ms * 2 > BACKOFF_MAX_MS ? BACKOFF_MAX_MS : p->backoff_ms * 2;
 }
@@ -206,7 +208,7 @@ static void send_hello(struct rpc_peer *p)
     hello.lineage = rpc->generation.lineage;
     hello.generation = rpc->generation.count;
     hello.to_address_version = p->address_version;
-    hello.to_address_has_failed = p->uses_fallback;
+    hello.to_address_has_failed = p->target != TARGET_KNOWN;
     p->state = PEER_HANDSHAKING;
     p->last_ping_ms = env_now_ms(env_of(p));
     peer_send(p,
@@ -452,7 +454,7 @@ static void on_connected(void *data, struct env_stream *stream, int status)
         start_handshake(p);
         return;
     }
-    bool is_dead = status == ERR_CONNECTION_REFUSED && p->suspect && !p->blocked && !p->uses_fallback;
+    bool is_dead = status == ERR_CONNECTION_REFUSED && p->suspect && !p->blocked && p->target == TARGET_KNOWN;
     peer_fail(p, status, "connect");
     if (is_dead) {
         p->suspect = false;

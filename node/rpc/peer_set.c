@@ -71,6 +71,7 @@ void peer_free_if_unused(struct rpc_peer *p)
         return;
     free(p->address.host);
     free(p->fallback.host);
+    free(p->gossiped.host);
     free(p->output.slices);
     free(p);
 }
@@ -164,10 +165,13 @@ static bool address_is_valid(const char *host, uint32_t port)
            host_parse(host, parsed, message, sizeof message) == 0;
 }
 
-static void drop_fallback(struct rpc_peer *p)
+/* Gossip that is newer than the known address stays, because it may never be repeated. */
+static void drop_fallbacks(struct rpc_peer *p)
 {
     address_set(&p->fallback, NULL, 0);
-    p->uses_fallback = false;
+    if (p->gossiped_version <= p->address_version)
+        address_set(&p->gossiped, NULL, 0);
+    p->target = TARGET_KNOWN;
 }
 
 static void report_address(const struct rpc_peer *p)
@@ -197,7 +201,7 @@ void rpc_set_peer(struct rpc *rpc, uint32_t node_id, const char *host, uint16_t 
     if (address_equals(&p->address, host, port))
         return;
     address_set(&p->address, host, port);
-    drop_fallback(p);
+    drop_fallbacks(p);
     peer_connect_anew(p);
 }
 
@@ -240,19 +244,21 @@ static void on_gossip_due(struct env_timer *timer)
         peer_send_addresses(rpc->index[i]);
 }
 
-/* A peer that has connected to this node has reported its address itself, which is more recent. */
+/* An address is kept even if this node has connections with the peer, because they may be half-open. It does
+ * not replace the address in the peer's HELLO, whose version is too low if the peer has lost its disk. */
 void peer_receive_addresses(void *data, uint32_t from, const struct frame *frame)
 {
     struct rpc *rpc = data;
     const Flotilla__PeerAddresses *message = rpc_unpack(rpc, &flotilla__peer_addresses__descriptor, frame);
-    const struct tls_context *credentials;
     (void)from;
     for (size_t i = 0; message != NULL && i < message->n_nodes; i++) {
         const Flotilla__PeerAddress *record = message->nodes[i];
-        const struct rpc_peer *p = peer_find(rpc, record->node_id);
-        if (p != NULL && record->address_version > p->address_version &&
-            address_is_valid(record->host, record->port) && inbound_stream(p, &credentials) == NULL)
-            rpc_set_fallback_address(rpc, p->id, record->host, (uint16_t)record->port);
+        struct rpc_peer *p = peer_find(rpc, record->node_id);
+        if (p == NULL || record->address_version <= p->address_version ||
+            record->address_version < p->gossiped_version || !address_is_valid(record->host, record->port))
+            continue;
+        address_set(&p->gossiped, record->host, record->port);
+        p->gossiped_version = record->address_version;
     }
 }
 
@@ -306,15 +312,16 @@ struct rpc_peer *peer_accept_hello(struct rpc *rpc, const Flotilla__PeerHello *h
 void peer_learn_address(struct rpc_peer *p, const Flotilla__PeerHelloResponse *r)
 {
     bool is_newer = r->address_version > p->address_version && address_is_valid(r->host, r->port);
-    if (is_newer || !p->uses_fallback)
-        drop_fallback(p);
+    if (is_newer)
+        p->address_version = r->address_version;
+    if (is_newer || p->target == TARGET_KNOWN)
+        drop_fallbacks(p);
     if (!is_newer)
         return;
     if (!address_equals(&p->address, r->host, r->port))
         LOG(p->rpc->options.logger, LOG_INFO, "peer address changed", "peer=%u host=%s port=%u", p->id,
             r->host, r->port);
     address_set(&p->address, r->host, r->port);
-    p->address_version = r->address_version;
     report_address(p);
     if (!env_timer_running(&p->rpc->gossip))
         env_timer_start(p->rpc->options.env, &p->rpc->gossip, GOSSIP_DELAY_MS * NS_PER_MS, on_gossip_due);

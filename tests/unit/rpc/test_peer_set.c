@@ -93,6 +93,50 @@ static void test_moved_node_raises_its_version_if_it_has_lost_the_counter(void *
     assert_int_equal(other.version, 6);
 }
 
+/* Node 1 moves and does not know node 2, whose connections with the previous process are half-open. */
+static void move_without_knowing_node_2(struct nodes *s, struct events *moved)
+{
+    rpc_remove_peer(start_on_spare(s, 1, 1, moved), 2);
+    run_ms(s, 10000);
+    assert_int_equal(rpc_peer_session(s->node[2].rpc, 1), rpc_session(s->node[0].rpc));
+}
+
+static void test_gossip_is_kept_while_the_link_to_the_old_address_seems_up(void **state)
+{
+    struct nodes *s = *state;
+    struct events moved;
+    sim_link_mute(s->node[1].host, s->node[2].host);
+    sim_host_kill(s->node[1].host);
+    move_without_knowing_node_2(s, &moved);
+}
+
+static void test_gossip_is_kept_despite_a_connection_from_the_previous_process(void **state)
+{
+    struct nodes *s = *state;
+    struct events moved;
+    sim_link_mute(s->node[1].host, s->node[2].host);
+    sim_host_kill(s->node[1].host);
+    run_ms(s, 5000);
+    assert_false(rpc_peer_is_up(s->node[2].rpc, 1));
+    move_without_knowing_node_2(s, &moved);
+}
+
+static void test_outdated_gossip_does_not_replace_the_address_in_a_handshake(void **state)
+{
+    struct nodes *s = *state;
+    struct events moved;
+    sim_host_kill(s->node[1].host);
+    sim_link_cut(s->node[0].host, s->node[3].host);
+    rpc_set_peer(s->node[3].rpc, 1, "elsewhere", PORT, 5);
+    run_ms(s, 5000);
+    start_on_spare(s, 1, 0, &moved);
+    for (unsigned i = 0; i < 100; i++) {
+        peer_send_addresses(peer_find(s->node[3].rpc, 2));
+        run_ms(s, 100);
+    }
+    assert_int_equal(rpc_peer_session(s->node[2].rpc, 1), rpc_session(s->node[0].rpc));
+}
+
 static void test_copy_of_running_node_is_expelled_despite_higher_version(void **state)
 {
     struct nodes *s = *state;
@@ -169,6 +213,9 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_moved_node_is_reached_at_the_address_in_its_handshake),
         TEST(test_moved_node_raises_its_version_if_it_has_lost_the_counter),
+        TEST(test_gossip_is_kept_while_the_link_to_the_old_address_seems_up),
+        TEST(test_gossip_is_kept_despite_a_connection_from_the_previous_process),
+        TEST(test_outdated_gossip_does_not_replace_the_address_in_a_handshake),
         TEST(test_copy_of_running_node_is_expelled_despite_higher_version),
         TEST(test_restarted_peer_keeps_known_address_while_a_copy_runs),
         TEST(test_unknown_node_is_a_guest_until_it_stays_away),
