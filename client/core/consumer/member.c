@@ -426,6 +426,10 @@ void core_member_on_assignment(struct core_endpoint *e, const struct core_frame 
         member_on_error(m, push->status);
         return;
     }
+    /* The coordinator repeats the assignment after it has responded to the join. An earlier one may belong to
+     * an abandoned join, and has no lease. */
+    if (m->state != MEMBER_IN)
+        return;
     m->epoch = push->member_epoch;
     m->is_stable = push->stable;
     core_member_set_targets(m, push->assigned, push->n_assigned);

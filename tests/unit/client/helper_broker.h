@@ -103,6 +103,7 @@ struct broker {
     bool topic_exists;
     uint32_t partition_count;
     bool is_cut_off;
+    bool omits_join_responses; /* The push that follows the response is still sent. */
     struct broker_partition partitions[BROKER_MAX_PARTITIONS];
     struct broker_partition offsets; /* The only partition of __consumer_offsets. */
     uint16_t ports[BROKER_NODES];

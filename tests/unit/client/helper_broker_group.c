@@ -125,7 +125,8 @@ static void on_join(struct broker_session *s, const struct frame_head *head, con
         m.member_epoch = member->epoch;
         m.heartbeat_interval_ms = HEARTBEAT_MS;
     }
-    send_response(s, head, &m.base);
+    if (!s->broker->omits_join_responses)
+        send_response(s, head, &m.base);
     if (status.error == 0)
         push(s->broker, member, 0);
     flotilla__join_group_request__free_unpacked(request, NULL);

@@ -548,6 +548,24 @@ static void test_member_loses_partitions_after_session_timeout_without_coordinat
     consumer_stop(c);
 }
 
+/* Such an assignment follows an abandoned join, and the member has no lease for it. */
+static void test_member_ignores_assignment_before_response_to_its_join(void **state)
+{
+    struct consumer *c = join(default_options, true);
+
+    (void)state;
+    run(c, 20);
+    c->n.broker.omits_join_responses = true;
+    broker_member_fence(&c->n.broker, member(c), ERR_FENCED_MEMBER);
+    run(c, 20);
+    assign(c, 0x3);
+    run(c, 20);
+    assert_int_equal(owned(c), 0);
+    run(c, 4000);
+    assert_int_equal(member(c)->joins, 2);
+    consumer_stop(c);
+}
+
 static void test_member_with_pattern_resolves_assigned_topic_ids(void **state)
 {
     struct core_join pattern = {.pattern = "ord*"};
@@ -631,6 +649,7 @@ int main(void)
         cmocka_unit_test(test_member_owns_no_partitions_when_it_rejoins_after_leaving),
         cmocka_unit_test(test_two_concurrent_leave_calls_both_complete),
         cmocka_unit_test(test_member_loses_partitions_after_session_timeout_without_coordinator),
+        cmocka_unit_test(test_member_ignores_assignment_before_response_to_its_join),
         cmocka_unit_test(test_member_with_pattern_resolves_assigned_topic_ids),
         cmocka_unit_test(test_member_waits_for_metadata_when_assigned_new_partition),
         cmocka_unit_test(test_member_reads_from_seek_offset_and_commits_with_metadata),
