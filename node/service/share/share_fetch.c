@@ -103,23 +103,43 @@ static struct share_result result_of(const struct share_partition *p)
     return result;
 }
 
+/* Moves as many of the partition's records to the result as fit, and returns their size. As in Kafka's
+ * fetches (KIP-74), the first record of a response may exceed the limit, so that the member makes progress.
+ */
+static size_t take_records(struct share_session *s, const struct share_partition *p,
+                           struct share_result *result, size_t used_bytes, size_t max_bytes)
+{
+    share_reader_trim(p->reader, max_bytes - used_bytes, used_bytes == 0);
+    size_t size_bytes = p->reader->size_bytes;
+    s->all->fetched_records += p->reader->records;
+    share_reader_take(p->reader, result);
+    return size_bytes;
+}
+
 static void collect_results(struct share_call *call, size_t max_bytes)
 {
     struct share_session *s = call->session;
     struct bytes results = {0};
     size_t size_bytes = 0;
+    struct list *passed_over = NULL; /* The first partition that had records, of which none fit. */
     LIST_FOR_EACH (node, &s->partitions) {
         const struct share_partition *p = share_partition_of(node);
         struct share_result result = result_of(p);
-        if (p->reader != NULL && result.status == 0 && size_bytes < max_bytes) {
-            size_bytes += p->reader->size_bytes;
-            s->all->fetched_records += p->reader->records;
-            share_reader_take(p->reader, &result);
-        }
+        bool has_records = p->reader != NULL && result.status == 0 && p->reader->records > 0;
+        if (has_records && size_bytes < max_bytes)
+            size_bytes += take_records(s, p, &result, size_bytes, max_bytes);
+        if (has_records && result.run_count == 0 && passed_over == NULL)
+            passed_over = node;
         s->all->failed_acks += result.ack_status != 0;
         if (p->entry != NULL || result.run_count > 0 ||
             (call->is_fetch && p->is_fetched && result.status != 0))
             bytes_append(&results, &result, sizeof result);
+    }
+    /* The next response begins with that partition. Otherwise a large record might never fit. */
+    while (passed_over != NULL && list_first(&s->partitions) != passed_over) {
+        struct list *first = list_first(&s->partitions);
+        list_remove(first);
+        list_push(&s->partitions, first);
     }
     call->results = (struct share_result *)results.data;
     call->result_count = results.size / sizeof *call->results;
@@ -139,7 +159,7 @@ static void free_results(struct share_result *results, size_t count)
     free(results);
 }
 
-/* Completes the results with about `max_bytes` of records, and schedules the callback. It may destroy the
+/* Completes the results with up to `max_bytes` of records, and schedules the callback. It may destroy the
  * session. */
 static void finish(struct share_call *call, size_t max_bytes)
 {

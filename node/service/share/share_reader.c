@@ -40,16 +40,67 @@ static void return_collected(struct share_reader *r)
     free(unsent.runs);
 }
 
-static void on_run(void *data, struct delivered_run *d)
+static void collect(struct share_reader *r, const struct delivered_run *d)
 {
-    struct share_reader *r = data;
-    if (!r->is_polling) {
-        return_run(r, d);
-        return;
-    }
     bytes_append(&r->runs, d, sizeof *d);
     r->records += d->run.count;
     r->size_bytes += BATCH_HEADER_SIZE + d->bytes.size;
+}
+
+/* Collects the start of the run that fits, and leaves the offsets of the other records in `d`. */
+static void collect_fitting(struct share_reader *r, struct delivered_run *d, size_t max_bytes,
+                            bool keeps_first)
+{
+    struct run_reader reader = {0};
+    struct delivered_run head = *d;
+    size_t size = 0;
+    run_reader_start(&reader, &d->run, d->bytes.data, d->bytes.size);
+    for (head.run.count = 0; head.run.count < d->run.count && run_reader_skip(&reader, 1) == 0;
+         head.run.count++) {
+        size_t end = (size_t)(run_reader_position(&reader) - d->bytes.data);
+        bool is_first = r->records + head.run.count == 0;
+        if (r->size_bytes + BATCH_HEADER_SIZE + end > max_bytes && !(is_first && keeps_first))
+            break;
+        size = end;
+    }
+    if (head.run.count == 0)
+        return;
+    head.bytes = slice_sub(d->bytes, 0, size);
+    collect(r, &head);
+    d->run.first_offset += head.run.count;
+    d->run.count -= head.run.count;
+}
+
+void share_reader_trim(struct share_reader *r, size_t max_bytes, bool keeps_first)
+{
+    if (r->size_bytes <= max_bytes)
+        return;
+    struct bytes all = r->runs;
+    struct delivered_run *runs = (struct delivered_run *)all.data;
+    bytes_init(&r->runs);
+    r->records = 0;
+    r->size_bytes = 0;
+    bool is_full = false;
+    for (size_t i = 0; i < all.size / sizeof *runs; i++) {
+        if (!is_full)
+            collect_fitting(r, &runs[i], max_bytes, keeps_first);
+        is_full = runs[i].run.count > 0;
+        if (is_full)
+            return_run(r, &runs[i]);
+        else
+            slice_unref(&runs[i].bytes);
+    }
+    r->has_work |= is_full;
+    bytes_close(&all);
+}
+
+static void on_run(void *data, struct delivered_run *d)
+{
+    struct share_reader *r = data;
+    if (r->is_polling)
+        collect(r, d);
+    else
+        return_run(r, d);
 }
 
 static void on_available(void *data)

@@ -39,6 +39,9 @@ void share_reader_acknowledge(struct share_reader *r, const struct share_entry *
 /* Returns true if no poll is pending, and one may find records. */
 bool share_reader_can_poll(const struct share_reader *r);
 void share_reader_poll(struct share_reader *r, uint32_t records, size_t size_bytes);
+/* Returns the last collected records to the queue as undelivered, until `size_bytes` is at most `max_bytes`.
+ * With `keeps_first`, one record stays whatever its size. */
+void share_reader_trim(struct share_reader *r, size_t max_bytes, bool keeps_first);
 /* Moves the collected records to `result`, whose owner must release the runs and free their array. */
 void share_reader_take(struct share_reader *r, struct share_result *result);
 /* Ends the current call. Records that it has not taken, or that arrive later, return as undelivered. */

@@ -363,11 +363,29 @@ static void test_long_poll_respects_byte_limits(void **state)
     publish(1);
     run_ms(SETTLE_MS);
     publish(4);
-    assert_string_equal(wait_fetch(a), "[0-2#1]");
+    assert_string_equal(wait_fetch(a), "[0-1#1]");
     b->request.max_bytes = 1;
-    assert_string_equal(fetch(b, 100), "[3-3#1]");
+    assert_string_equal(fetch(b, 100), "[2-2#1]");
     send_fetch(a, 100, LONG_WAIT_MS); /* It must not wait for more until the lease has ended. */
-    assert_string_equal(wait_fetch(a), "[4-4#1]");
+    assert_string_equal(wait_fetch(a), "[3-4#1]");
+}
+
+/* Each poll of a partition leases at least one record, but only one of them fits. */
+static void test_partitions_share_max_bytes_and_take_turns(void **state)
+{
+    char value[1000] = "";
+    (void)state;
+    memset(value, 'x', sizeof value - 1);
+    open_nodes(SEED, 1, NULL);
+    declare(PARTITIONS_MAX, "");
+    for (uint32_t i = 0; i < PARTITIONS_MAX; i++)
+        assert_int_equal(produce(&nodes.admin, topic_id.bytes, i, value, 2, -1, NULL), 0);
+    a->request.max_bytes = 1500;
+    for (int32_t i = 0; i < 2 * PARTITIONS_MAX; i++) {
+        run_ms(SETTLE_MS);
+        assert_string_equal(fetch(a, 100), i < PARTITIONS_MAX ? "[0-0#1]" : "[1-1#1]");
+    }
+    assert_int_equal(visitor_describe(&admin, queue_id).retried, 0);
 }
 
 static void test_priorities_arrive_in_offset_order(void **state)
@@ -409,8 +427,8 @@ static void test_quota_limits_and_throttles_fetch(void **state)
     declare(1, "");
     publisher.padding = 1000;
     publish(10);
-    assert_string_equal(fetch(a, 10), "[0-2#1]");
-    assert_string_equal(fetch(a, 10), "[3-5#1]");
+    assert_string_equal(fetch(a, 10), "[0-1#1]");
+    assert_string_equal(fetch(a, 10), "[2-3#1]");
     assert_true(a->response.throttle_time_ms > 0);
 }
 
@@ -594,6 +612,7 @@ int main(void)
         cmocka_unit_test_teardown(test_forgotten_partition_takes_only_acks, tear_down),
         cmocka_unit_test_teardown(test_lease_expires_unless_renewed, tear_down),
         cmocka_unit_test_teardown(test_long_poll_respects_byte_limits, tear_down),
+        cmocka_unit_test_teardown(test_partitions_share_max_bytes_and_take_turns, tear_down),
         cmocka_unit_test_teardown(test_priorities_arrive_in_offset_order, tear_down),
         cmocka_unit_test_teardown(test_partitions_share_max_records_and_take_turns, tear_down),
         cmocka_unit_test_teardown(test_quota_limits_and_throttles_fetch, tear_down),
