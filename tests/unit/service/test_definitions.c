@@ -247,6 +247,8 @@ static void test_indirect_targets_need_the_right_to_write(void **state)
     (void)state;
     allow(ACL_CREATE, ACL_QUEUE, "*");
     allow(ACL_CREATE, ACL_EXCHANGE, "*");
+    allow(ACL_READ, ACL_QUEUE, "*");
+    allow(ACL_READ, ACL_EXCHANGE, "*");
     allow(ACL_WRITE, ACL_QUEUE, "mine");
     assert_int_equal(RUN(queue_declare, alice, QUEUE("a", WITH({"dead-letter-queue", "a.dead"}))), 0);
     assert_int_equal(RUN(queue_declare, alice, QUEUE("b", WITH({"dead-letter-queue", "theirs"}))),
@@ -261,6 +263,79 @@ static void test_indirect_targets_need_the_right_to_write(void **state)
     assert_int_equal(
         RUN(exchange_declare, alice, &((struct exchange_meta){"/", "e", EXCHANGE_DIRECT, .alternate = "f"})),
         ERR_EXCHANGE_DENIED);
+}
+
+static void test_dead_letters_and_alternates_need_the_right_to_read_their_source(void **state)
+{
+    static const struct queue_setting flows[] = {{"dead-letter-queue", "mine"},
+                                                 {"dead-letter-exchange", "e"},
+                                                 {"ttl", "1h"},
+                                                 {"max-length", "0"},
+                                                 {"max-bytes", "0"},
+                                                 {"max-attempts", "1"},
+                                                 {"lease", "1s"},
+                                                 {"consumer-timeout", "1s"}};
+    const struct exchange_meta exchange = {"/", "source", EXCHANGE_DIRECT, .alternate = "e"};
+    (void)state;
+    allow(ACL_CREATE, ACL_QUEUE, "*");
+    allow(ACL_ALTER, ACL_QUEUE, "*");
+    allow(ACL_WRITE, ACL_QUEUE, "*");
+    allow(ACL_CREATE, ACL_EXCHANGE, "*");
+    allow(ACL_WRITE, ACL_EXCHANGE, "*");
+    assert_int_equal(RUN(queue_declare, alice, QUEUE("q")), 0);
+    for (size_t i = 0; i < sizeof(flows) / sizeof(flows[0]); i++) {
+        const char *name = flows[i].name, *value = flows[i].value;
+        assert_int_equal(RUN(queue_declare, alice, QUEUE("new", WITH({name, value}))), ERR_QUEUE_DENIED);
+        assert_int_equal(RUN(queue_alter, alice, "/", "q", SETTINGS({name, value})), ERR_QUEUE_DENIED);
+    }
+    assert_int_equal(RUN(exchange_declare, alice, &exchange), ERR_EXCHANGE_DENIED);
+    allow(ACL_READ, ACL_EXCHANGE, "source");
+    assert_int_equal(RUN(exchange_declare, alice, &exchange), 0);
+
+    /* These settings move no further message. */
+    assert_int_equal(RUN(queue_alter, alice, "/", "q", SETTINGS({"max-attempts", "none"})), 0);
+    assert_int_equal(RUN(queue_alter, alice, "/", "q", SETTINGS({"dead-letter-on", "failed"}, {"ttl", "1s"})),
+                     0);
+    assert_int_equal(RUN(queue_alter, alice, "/", "q", SETTINGS({"dead-letter-on", "all"})),
+                     ERR_QUEUE_DENIED);
+    assert_int_equal(
+        RUN(queue_alter, alice, "/", "q", SETTINGS({"dead-letter", "drop"}, {"max-attempts", "1"})), 0);
+    assert_int_equal(RUN(queue_alter, alice, "/", "q", SETTINGS({"dead-letter", "queue"})), ERR_QUEUE_DENIED);
+    assert_int_equal(
+        RUN(queue_declare, alice, QUEUE("r", WITH({"max-length", "5"}, {"overflow", "reject-publish"}))), 0);
+    assert_int_equal(RUN(queue_alter, alice, "/", "r", SETTINGS({"overflow", "drop-head"})),
+                     ERR_QUEUE_DENIED);
+
+    allow(ACL_READ, ACL_QUEUE, "q");
+    assert_int_equal(RUN(queue_alter, alice, "/", "q", SETTINGS({"dead-letter", "queue"})), 0);
+}
+
+static void test_existing_queue_with_the_default_dead_letter_name_needs_the_right_to_write(void **state)
+{
+    (void)state;
+    assert_int_equal(RUN(queue_declare, admin, QUEUE("own.dead")), 0);
+    assert_int_equal(RUN(queue_declare, admin, QUEUE("read.dead")), 0);
+    allow(ACL_ALL, ACL_QUEUE, "own");
+    assert_int_equal(RUN(queue_declare, alice, QUEUE("own")), ERR_QUEUE_DENIED);
+    allow(ACL_WRITE, ACL_QUEUE, "own.dead");
+    assert_int_equal(RUN(queue_declare, alice, QUEUE("own")), 0);
+
+    /* A mere consumer cannot put its own messages there. */
+    allow(ACL_CREATE, ACL_QUEUE, "read");
+    allow(ACL_READ, ACL_QUEUE, "read");
+    assert_int_equal(RUN(queue_declare, alice, QUEUE("read", WITH({"ttl", "0"}))), ERR_QUEUE_DENIED);
+    assert_int_equal(RUN(queue_declare, alice, QUEUE("read")), 0);
+}
+
+static void test_generated_exclusive_queue_needs_no_rule_to_have_dead_letters(void **state)
+{
+    (void)state;
+    allow_prefix(ACL_CREATE, ACL_QUEUE, "amq.gen-");
+    allow(ACL_WRITE, ACL_EXCHANGE, "e");
+    assert_int_equal(RUN(queue_declare, alice, QUEUE("", WITH({"dead-letter-exchange", "e"}))),
+                     ERR_QUEUE_DENIED);
+    assert_int_equal(
+        RUN(queue_declare, alice, QUEUE("", WITH({"dead-letter-exchange", "e"}), .is_exclusive = true)), 0);
 }
 
 static void test_attaching_and_binding_need_rights_on_the_topic(void **state)
@@ -354,6 +429,9 @@ int main(void)
         TEST(test_generated_queue_is_usable_by_its_creator_only),
         TEST(test_each_operation_on_a_queue_needs_its_right),
         TEST(test_indirect_targets_need_the_right_to_write),
+        TEST(test_dead_letters_and_alternates_need_the_right_to_read_their_source),
+        TEST(test_existing_queue_with_the_default_dead_letter_name_needs_the_right_to_write),
+        TEST(test_generated_exclusive_queue_needs_no_rule_to_have_dead_letters),
         TEST(test_attaching_and_binding_need_rights_on_the_topic),
         TEST(test_default_exchange_as_a_target_for_any_queue_needs_all_topics),
         TEST(test_rule_for_one_virtual_host_does_not_reach_another),

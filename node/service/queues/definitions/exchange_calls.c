@@ -35,8 +35,11 @@ static int create_exchange(struct definition_op *op)
     const struct exchange_meta *e = &op->exchange;
     char detail[AUDITED_DETAIL_SIZE];
     int rc = op_check_new_name(op);
-
-    if (rc != 0 || (e->alternate != NULL && (rc = op_require_exchange_target(op, e->alternate, NULL)) != 0))
+    if (rc == 0 && e->alternate != NULL)
+        rc = op_require(op, ACL_READ, ACL_EXCHANGE, op->name);
+    if (rc == 0 && e->alternate != NULL)
+        rc = op_require_exchange_target(op, e->alternate, NULL);
+    if (rc != 0)
         return rc;
     snprintf(detail, sizeof(detail), "type=%s%s%s", exchange_type_name(e->type),
              e->alternate != NULL ? " alternate=" : "", e->alternate != NULL ? e->alternate : "");

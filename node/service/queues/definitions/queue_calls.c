@@ -48,20 +48,103 @@ static int check_webhook(struct definition_op *op, const char *url, bool is_tran
     return rc;
 }
 
+/* ---- the rights for dead letters ---- */
+
+static bool has_other_dead_letter_target(const struct queue_settings *a, const struct queue_settings *b)
+{
+    return a->dead_letter != b->dead_letter || !queue_settings_agree(a, b, "dead-letter-queue") ||
+           !queue_settings_agree(a, b, "dead-letter-exchange") ||
+           !queue_settings_agree(a, b, "dead-letter-routing-key");
+}
+
+/* The limits with which a queue turns messages into dead letters. Each may be QUEUE_NO_LIMIT. */
+struct death_limits {
+    int64_t ttl_ms, max_length, max_bytes;
+};
+
+static struct death_limits death_limits_of(const struct queue_settings *s)
+{
+    if (s->dead_letter_on == DEAD_LETTER_ON_FAILED)
+        return (struct death_limits){QUEUE_NO_LIMIT, QUEUE_NO_LIMIT, QUEUE_NO_LIMIT};
+    if (s->overflow == OVERFLOW_REJECT_PUBLISH)
+        return (struct death_limits){s->ttl_ms, QUEUE_NO_LIMIT, QUEUE_NO_LIMIT};
+    return (struct death_limits){s->ttl_ms, s->max_length, s->max_bytes};
+}
+
+static bool is_lowered(int64_t before, int64_t after)
+{
+    return after != QUEUE_NO_LIMIT && (before == QUEUE_NO_LIMIT || after < before);
+}
+
+/* Returns true if the change can make dead letters of messages that would have stayed in the queue. */
+static bool causes_more_deaths(const struct queue_settings *before, const struct queue_settings *after)
+{
+    struct death_limits a = death_limits_of(before), b = death_limits_of(after);
+    if (is_lowered(a.ttl_ms, b.ttl_ms) || is_lowered(a.max_length, b.max_length) ||
+        is_lowered(a.max_bytes, b.max_bytes))
+        return true;
+    return after->max_attempts != QUEUE_NO_LIMIT &&
+           (is_lowered(before->max_attempts, after->max_attempts) ||
+            is_lowered(before->lease_ms, after->lease_ms) ||
+            is_lowered(before->consumer_timeout_ms, after->consumer_timeout_ms));
+}
+
+/* Requires the rights to write the dead letters. The cluster creates a missing NAME.dead itself. */
 static int require_dead_letter_target(struct definition_op *op, const struct queue_settings *settings)
 {
-    char standard[QUEUE_NAME_MAX + 1];
+    char standard[QUEUE_NAME_MAX + 1], name[QUEUE_NAME_MAX + 1];
     if (settings->dead_letter == DEAD_LETTER_EXCHANGE)
         return op_require_exchange_target(op, settings->dead_letter_exchange,
                                           settings->dead_letter_routing_key);
+    queue_dead_letter_name(op->name, &(struct queue_settings){0}, standard);
+    queue_dead_letter_name(op->name, settings, name);
+    return strcmp(name, standard) == 0 && op_queue(op, name) == NULL ? 0 : op_require_queue_target(op, name);
+}
+
+/* Returns true if the change sends messages to a target that they would not have reached. */
+static bool adds_dead_letters(const struct queue_settings *before, const struct queue_settings *after)
+{
+    if (after->dead_letter == DEAD_LETTER_DROP)
+        return false;
+    return has_other_dead_letter_target(before, after) || causes_more_deaths(before, after);
+}
+
+static int require_dead_letter_flow(struct definition_op *op, const struct queue_settings *settings)
+{
+    int rc = op_require(op, ACL_READ, ACL_QUEUE, op->name);
+    return rc != 0 ? rc : require_dead_letter_target(op, settings);
+}
+
+/* With the default settings, only a consumer causes dead letters. They need no right, unless the user could
+ * pass its own messages to an existing NAME.dead, or they would be written to a topic. */
+static int require_default_dead_letters(struct definition_op *op, const struct queue_settings *settings)
+{
+    char name[QUEUE_NAME_MAX + 1];
+    queue_dead_letter_name(op->name, settings, name);
+    const struct queue_meta *target = op_queue(op, name);
+    if (target == NULL)
+        return 0;
+    bool may_send =
+        permits_in_vhost(op->session, ACL_WRITE, ACL_QUEUE, op->vhost, op->name) ||
+        (settings->topic != NULL && authorize_permits(op->session, ACL_WRITE, ACL_TOPIC, settings->topic));
+    if (may_send && permits_in_vhost(op->session, ACL_READ, ACL_QUEUE, op->vhost, op->name))
+        return op_require_queue_target(op, name);
+    return target->storage == QUEUE_ATTACHED ? op_require(op, ACL_WRITE, ACL_TOPIC, target->settings.topic)
+                                             : 0;
+}
+
+static int require_dead_letters_of_new_queue(struct definition_op *op, const struct queue_settings *settings)
+{
+    struct queue_settings defaults;
     if (settings->dead_letter == DEAD_LETTER_DROP)
         return 0;
-    queue_dead_letter_name(op->name, &(struct queue_settings){0}, standard);
-    if (settings->dead_letter_queue != NULL && strcmp(settings->dead_letter_queue, standard) != 0)
-        return op_require_queue_target(op, settings->dead_letter_queue);
-    const struct queue_meta *q = op_queue(op, standard);
-    return q != NULL && q->storage == QUEUE_ATTACHED ? op_require(op, ACL_WRITE, ACL_TOPIC, q->settings.topic)
-                                                     : 0;
+    int rc = parse_settings(op, NULL, 0, &defaults);
+    if (rc != 0 || !adds_dead_letters(&defaults, settings))
+        return rc != 0 ? rc : require_default_dead_letters(op, settings);
+    /* The owner of such a queue has every right on it once it exists. */
+    if (op->queue.is_exclusive && op->queue.name[0] == '\0')
+        return require_dead_letter_target(op, settings);
+    return require_dead_letter_flow(op, settings);
 }
 
 struct target_search {
@@ -91,6 +174,8 @@ static bool is_dead_letter_target(const struct definition_op *op)
     return search.is_found;
 }
 
+/* ---- declaring ---- */
+
 void op_describe_settings(const struct queue_setting *set, size_t count, char detail[AUDITED_DETAIL_SIZE])
 {
     detail[0] = '\0';
@@ -99,8 +184,6 @@ void op_describe_settings(const struct queue_setting *set, size_t count, char de
             detail + used, AUDITED_DETAIL_SIZE - used, "%s%s=%s", i > 0 ? " " : "", set[i].name,
             set[i].value != NULL ? queue_setting_shown(set[i].name, set[i].value) : "default");
 }
-
-/* ---- declaring ---- */
 
 static bool is_transient(const struct queue_declaration *d)
 {
@@ -196,7 +279,7 @@ static int check_new_queue(struct definition_op *op, const struct queue_settings
                               "a transient queue cannot have topic, partitions or replicas");
     int rc = op->queue.name[0] != '\0' ? op_check_new_name(op) : 0;
     if (rc == 0)
-        rc = require_dead_letter_target(op, settings);
+        rc = require_dead_letters_of_new_queue(op, settings);
     if (rc == 0)
         rc = check_webhook(op, settings->webhook_url, is_transient(&op->queue));
     return rc == 0 && settings->topic != NULL ? check_attachment(op, settings) : rc;
@@ -316,13 +399,6 @@ void queue_find_deduplicating(const struct session *session, struct definition_r
     definition_op_start(session, req, &call, cb);
 }
 
-static bool has_other_dead_letter_target(const struct queue_settings *a, const struct queue_settings *b)
-{
-    return a->dead_letter != b->dead_letter || !queue_settings_agree(a, b, "dead-letter-queue") ||
-           !queue_settings_agree(a, b, "dead-letter-exchange") ||
-           !queue_settings_agree(a, b, "dead-letter-routing-key");
-}
-
 static int check_changes(struct definition_op *op, const struct queue_meta *q)
 {
     struct queue_setting all[2 * QUEUE_SETTINGS_MAX];
@@ -342,9 +418,8 @@ static int check_changes(struct definition_op *op, const struct queue_meta *q)
     rc = parse_settings(op, all, q->set_count + op->alter.count, &settings);
     if (rc == 0 && !queue_settings_agree(&q->settings, &settings, "webhook-url"))
         rc = check_webhook(op, settings.webhook_url, q->storage == QUEUE_TRANSIENT);
-    if (rc != 0 || !has_other_dead_letter_target(&q->settings, &settings))
-        return rc;
-    return require_dead_letter_target(op, &settings);
+    return rc == 0 && adds_dead_letters(&q->settings, &settings) ? require_dead_letter_flow(op, &settings)
+                                                                 : rc;
 }
 
 static bool changes_anything(const struct definition_op *op, const struct queue_meta *q)
