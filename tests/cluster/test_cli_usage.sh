@@ -98,6 +98,12 @@ for command in 'topic delete t' 'group delete g' 'queue delete q' 'queue purge q
     expect 1 'nothing was deleted' typing n "flotilla $command"
 done
 expect 1 "deletes topic t and all its records in the cluster at $FLOTILLA_BOOTSTRAP" typing '' 'flotilla topic delete t'
+flotilla queue create invoicing --topic t >/dev/null
+flotilla vhost create shop >/dev/null
+flotilla queue create shipping --topic t --vhost shop >/dev/null
+expect 1 'queue invoicing reads' typing n 'flotilla topic delete t'
+expect 1 'queue shipping in the virtual host shop reads' typing n 'flotilla topic delete t'
+and_not 'queue q '
 expect 0 'deleted t' typing y 'flotilla topic delete t'
 expect 0 'deleted q' typing n 'flotilla queue delete q --yes'
 and_not Continue

@@ -532,6 +532,9 @@ static int delete_topic(const struct cli_command *self, int argc, char **argv)
         .kind = "topic", .effect = " and all its records", .missing = FLOTILLA_ERR_UNKNOWN_TOPIC};
     struct cli_option options[] = {DELETION_OPTIONS(d), CLI_TARGET_OPTIONS(s.target)};
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 1, &s.rest_count, 1);
+    if (status < 0 && deletion_asks(d.yes)) {
+        status = deletion_name_queues_of_topic(self, &s);
+    }
     if (status >= 0 || (status = deletion_open(self, &s, &d)) >= 0) {
         return status;
     }

@@ -1,5 +1,6 @@
 #include "client/cli/usage/deletion.h"
 
+#include "flotilla_queues.h"
 #include <stdarg.h>
 #include <string.h>
 #include <strings.h>
@@ -15,12 +16,17 @@ static bool read_yes(void)
     return strcasecmp(line, "y") == 0 || strcasecmp(line, "yes") == 0;
 }
 
+bool deletion_asks(bool yes)
+{
+    return !yes && cli_is_terminal(stdin) && cli_is_terminal(stderr);
+}
+
 int deletion_confirm(const struct cli_command *command, struct cli_target *target, bool yes,
                      const char *format, ...)
 {
     char question[1024];
     va_list arguments;
-    if (yes || !cli_is_terminal(stdin) || !cli_is_terminal(stderr)) {
+    if (!deletion_asks(yes)) {
         return -1;
     }
     if (target != NULL && !cli_resolve(command, target)) {
@@ -37,6 +43,45 @@ int deletion_confirm(const struct cli_command *command, struct cli_target *targe
     }
     cli_error(command, "nothing was deleted; --yes skips the question");
     return CLI_FAILED;
+}
+
+/* A client works in one virtual host. Returns 0 or a library error, which is explained in the session. */
+static int name_queues_in_vhost(const struct cli_command *command, struct cli_session *s, const char *vhost)
+{
+    const struct flotilla_queues *list = NULL;
+    bool is_default = strcmp(vhost, "/") == 0;
+    flotilla_client_destroy(s->client);
+    s->target.vhost = vhost;
+    s->client = cli_connect(command, &s->target, NULL);
+    s->target.vhost = NULL;
+    int status = s->client != NULL
+                     ? flotilla_queue_list(s->client, 0, (int)s->target.timeout_ms, &list, CLI_ERROR(*s))
+                     : FLOTILLA_ERR_INVALID_ARGUMENT;
+    for (size_t i = 0; status == 0 && i < list->count; i++) {
+        if (strcmp(list->queues[i]->topic, s->rest[0]) == 0) {
+            cli_line(stderr, "The queue %s%s%s reads this topic, and is deleted with its messages.",
+                     list->queues[i]->name, is_default ? "" : " in the virtual host ",
+                     is_default ? "" : vhost);
+        }
+    }
+    flotilla_result_free(list);
+    return status == FLOTILLA_ERR_UNKNOWN_VHOST ? 0 : status;
+}
+
+int deletion_name_queues_of_topic(const struct cli_command *command, struct cli_session *s)
+{
+    const struct flotilla_vhosts *vhosts = NULL;
+    if ((s->client = cli_connect(command, &s->target, NULL)) == NULL) {
+        return CLI_USAGE;
+    }
+    int status = flotilla_vhost_list(s->client, (int)s->target.timeout_ms, &vhosts, CLI_ERROR(*s));
+    for (size_t i = 0; status == 0 && i < vhosts->count; i++) {
+        status = name_queues_in_vhost(command, s, vhosts->names[i]);
+    }
+    flotilla_result_free(vhosts);
+    flotilla_client_destroy(s->client);
+    s->client = NULL;
+    return status != 0 ? cli_end(command, s, status) : -1;
 }
 
 int deletion_open(const struct cli_command *command, struct cli_session *s, const struct deletion *d)

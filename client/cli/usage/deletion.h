@@ -19,10 +19,17 @@ struct deletion {
     YES_OPTION((d).yes)
 /* clang-format on */
 
-/* Asks the question, unless `yes` is true, or stdin or stderr is not a terminal. If `target` is not NULL, the
- * question also names its cluster. Returns -1 to continue, or an exit status after printing why not. */
+/* Returns false if `yes` is true, or stdin or stderr is not a terminal. */
+bool deletion_asks(bool yes);
+/* Asks the question if deletion_asks. If `target` is not NULL, the question also names its cluster. Returns
+ * -1 to continue, or an exit status after printing why not. */
 int deletion_confirm(const struct cli_command *command, struct cli_target *target, bool yes,
                      const char *format, ...) __attribute__((format(printf, 4, 5)));
+
+/* Prints the queues that are deleted together with the session's topic, in all virtual hosts that the user
+ * may list. The session must not be open. Returns -1 to continue, or an exit status after printing an error.
+ */
+int deletion_name_queues_of_topic(const struct cli_command *command, struct cli_session *s);
 
 /* Works like cli_open, but asks first. */
 int deletion_open(const struct cli_command *command, struct cli_session *s, const struct deletion *d);
