@@ -50,6 +50,7 @@ struct amqp_source *amqp_source_open(struct amqp_call *call, struct receiver_opt
 
     options->data = source;
     options->lease = LEASE_FIXED;
+    options->hands_over_on_cancel = true;
     options->lease_lost = on_lease_lost;
     source->receiver = receiver_open(amqp_call_session(call), options);
     if (source->is_consumer && is_paused(ch))

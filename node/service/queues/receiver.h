@@ -50,6 +50,8 @@ struct receiver_options {
     bool is_consumer;
     bool polls_as_consumer; /* The queue counts the receiver as a consumer, although it polls. */
     bool is_exclusive;
+    /* After receiver_cancel, the next single active consumer need not wait for this one's messages. */
+    bool hands_over_on_cancel;
     int32_t priority;
     uint32_t prefetch;          /* Limit on a consumer's unsettled messages; 0 selects PREFETCH_MAX. */
     struct prefetch_pool *pool; /* May be NULL. */

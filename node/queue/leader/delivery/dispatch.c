@@ -132,24 +132,10 @@ static bool is_paused(const struct served_queue *q)
     return q->settings.paused != QUEUE_RUNNING || (q->state->flags & QUEUE_TRIPPED) != 0;
 }
 
-/* A new active consumer gets nothing until the leases of all other holders have ended. */
-static bool awaits_predecessor(struct served_queue *q)
-{
-    struct holders *hs = q->holders;
-    if (hs->active_must_wait) {
-        const struct range_set *open = &q->state->open;
-        const struct range *first = range_set_first(open, RANGES_BY_HOLDER);
-        struct range after_active = {.holder = hs->active->id, .first = INT64_MAX};
-        hs->active_must_wait =
-            first != NULL && (holder_id_compare(&first->holder, &hs->active->id) != 0 ||
-                              range_set_next(open, RANGES_BY_HOLDER, &after_active) != NULL);
-    }
-    return hs->active_must_wait;
-}
-
 bool dispatch_find(struct served_queue *q, const struct range *after, struct run *run)
 {
-    if (is_paused(q) || awaits_predecessor(q) || in_flight_allowance(q) == 0 || !backlog_find(q, after, run))
+    if (is_paused(q) || holders_await_predecessor(q) || in_flight_allowance(q) == 0 ||
+        !backlog_find(q, after, run))
         return false;
     if (rate_allowance(q) > 0)
         return true;

@@ -59,6 +59,30 @@ bool holder_may_lease(const struct served_queue *q, const struct holder *h)
     return !q->settings.single_active_consumer || (hs->active != NULL ? h == hs->active : !h->is_consumer);
 }
 
+/* Returns the first lease of the holder that follows `id`, or NULL. */
+static const struct range *lease_after_holder(const struct range_set *open, struct holder_id id)
+{
+    return range_set_next(open, RANGES_BY_HOLDER, &(struct range){.holder = id, .first = INT64_MAX});
+}
+
+static bool delays_successor(const struct served_queue *q, const struct holder_id *id)
+{
+    const struct holder *h = find_holder(q, id);
+    return h == NULL || (h != q->holders->active && (!h->has_handed_over || q->settings.ordered_by_key));
+}
+
+bool holders_await_predecessor(struct served_queue *q)
+{
+    struct holders *hs = q->holders;
+    if (!hs->active_must_wait)
+        return false;
+    const struct range *r = range_set_first(&q->state->open, RANGES_BY_HOLDER);
+    while (r != NULL && !delays_successor(q, &r->holder))
+        r = lease_after_holder(&q->state->open, r->holder);
+    hs->active_must_wait = r != NULL;
+    return hs->active_must_wait;
+}
+
 void holder_update(struct served_queue *q, struct holder *h)
 {
     struct sorted_set *eligible = &q->holders->eligible;
@@ -157,7 +181,7 @@ static void stop_serving(struct served_queue *q, struct holder *h, int poll_erro
 static void disconnect(struct served_queue *q, struct holder *h, int poll_error)
 {
     stop_serving(q, h, poll_error);
-    h->is_attached = false;
+    h->is_attached = h->has_handed_over = false;
     range_set_clear(&h->unsent);
     list_remove(&h->resending);
     list_remove(&h->in_grace);
@@ -211,7 +235,7 @@ struct holders *holders_create(struct served_queue *q)
     /* Detached leases sort first, and have no holder to wait for. */
     const struct range first_held = {.holder.node_id = 1};
     for (const struct range *r = range_set_seek(open, RANGES_BY_HOLDER, &first_held); r != NULL;
-         r = range_set_next(open, RANGES_BY_HOLDER, &(struct range){.holder = r->holder, .first = INT64_MAX}))
+         r = lease_after_holder(open, r->holder))
         begin_grace(q, hs, add_holder(hs, &r->holder));
     if (q->state->owner.node_id != 0 && hs->absent_owner == NULL)
         begin_grace(q, hs, add_holder(hs, &q->state->owner));
@@ -525,8 +549,9 @@ static void on_settle(struct served_queue *q, const struct holder *h, const stru
 }
 
 /* The leases that the router has not received would otherwise follow the result. */
-static void on_cancel(struct served_queue *q, struct holder *h)
+static void on_cancel(struct served_queue *q, struct holder *h, const Flotilla__QueueCancel *cancel)
 {
+    h->has_handed_over = cancel->hands_over;
     stop_serving(q, h, 0);
     if (q->holders->absent_owner == h)
         q->holders->absent_owner = NULL;
@@ -564,7 +589,7 @@ void holders_receive(struct served_queue *q, const struct recipient *from, const
         break;
     case FLOTILLA__QUEUE_FRAME__BODY_CANCEL:
         if (h != NULL)
-            on_cancel(q, h);
+            on_cancel(q, h, frame->cancel);
         respond(q, from, 0, NULL);
         break;
     case FLOTILLA__QUEUE_FRAME__BODY_DETACH:

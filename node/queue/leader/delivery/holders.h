@@ -19,6 +19,7 @@ struct holder {
     struct holder_id id;
     uint32_t attachment;
     bool is_attached, is_consumer;
+    bool has_handed_over; /* It has canceled, and its leases do not delay the next single active consumer. */
     int32_t priority;
     int64_t lease_ms;
     uint64_t arrival;        /* Orders the consumers by the time of their attachment. */
@@ -86,6 +87,8 @@ void holders_inherit_trip(struct served_queue *q);
 void holders_report_expiry(struct served_queue *q, const struct holder_id *id, const struct range *range);
 
 struct recipient holder_recipient(const struct served_queue *q, const struct holder *h);
+/* Returns true while a new single active consumer must wait for the leases of other holders to end. */
+bool holders_await_predecessor(struct served_queue *q);
 /* Returns false if `single-active-consumer` keeps messages from the holder. */
 bool holder_may_lease(const struct served_queue *q, const struct holder *h);
 /* Adds the holder to the eligible ones or removes it, after a change of its credit or its state. */

@@ -523,7 +523,7 @@ static void on_connected(struct log_client *c)
 static void on_disconnected(struct log_client *c)
 {
     struct holder *h = container_of(c, struct holder, client);
-    h->is_attached = h->is_canceled = false;
+    h->is_attached = h->is_canceled = h->has_handed_over = false;
     h->credit_messages = h->credit_bytes = 0;
     h->polled_messages = 0;
     h->owner->changed(h->owner);
@@ -589,6 +589,16 @@ static void send_cancel(struct holder *h)
     log_client_request(&h->client, &h->cancel, &frame, NULL, on_canceled);
 }
 
+/* It needs no result, because a new connection repeats it. */
+static void send_handover(struct holder *h)
+{
+    Flotilla__QueueCancel cancel = FLOTILLA__QUEUE_CANCEL__INIT;
+    Flotilla__QueueFrame frame = frame_of(h, FLOTILLA__QUEUE_FRAME__BODY_CANCEL);
+    cancel.hands_over = h->has_handed_over = true;
+    frame.cancel = &cancel;
+    log_client_send(&h->client, &frame, NULL);
+}
+
 static void send_detach(struct holder *h)
 {
     Flotilla__QueueDetach detach = FLOTILLA__QUEUE_DETACH__INIT;
@@ -599,7 +609,7 @@ static void send_detach(struct holder *h)
 
 /* The cancel precedes the settlements, so that leftover credit does not lease the returned messages again.
  * The detach waits for the cancel's result, so that it counts no failure for a message that was still in
- * flight. */
+ * flight. So does the handover, so that the successor receives such a message before the later ones. */
 void holder_advance(struct holder *h, enum holder_goal goal, bool is_awaited)
 {
     if (goal != HOLDER_STAY && (h->attachment == 0 || (h->is_detached && list_empty(&h->settlements))))
@@ -609,6 +619,8 @@ void holder_advance(struct holder *h, enum holder_goal goal, bool is_awaited)
     if (goal != HOLDER_STAY && !h->is_canceled && !log_request_is_pending(&h->cancel))
         send_cancel(h);
     send_settlements(h, is_awaited);
+    if (goal == HOLDER_CANCEL && h->is_canceled && h->owner->hands_over_on_cancel && !h->has_handed_over)
+        send_handover(h);
     if (goal == HOLDER_LEAVE && h->is_canceled && !h->is_detached && !log_request_is_pending(&h->poll) &&
         !log_request_is_pending(&h->detach))
         send_detach(h);

@@ -19,7 +19,7 @@ struct holder_owner {
     struct queue_router *router;
     uint64_t queue_id;
     uint64_t lease_ms;
-    bool is_consumer, is_exclusive;
+    bool is_consumer, is_exclusive, hands_over_on_cancel;
     int32_t priority;
     uint64_t settle_position; /* Counts the holders' requests to settle. */
 
@@ -42,6 +42,7 @@ struct holder {
     bool is_attached;
     bool was_attached;
     bool is_canceled; /* The leader has confirmed the cancel, and sends no more messages. */
+    bool has_handed_over;
     bool is_detached;
     bool has_ended;
 

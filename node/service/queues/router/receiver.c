@@ -475,6 +475,7 @@ struct receiver *receiver_open(const struct session *session, const struct recei
                                      .queue_id = options->queue_id,
                                      .is_consumer = options->is_consumer || options->polls_as_consumer,
                                      .is_exclusive = options->is_exclusive,
+                                     .hands_over_on_cancel = options->hands_over_on_cancel,
                                      .priority = options->priority,
                                      .changed = on_holder_changed,
                                      .lease_lost = on_lease_lost,

@@ -401,6 +401,52 @@ static void test_scan_visits_all_partitions_and_redrives(void **state)
     assert_int_equal(scan_all((struct scan){.action = SCAN_COUNT}), 0);
 }
 
+/* The active consumer keeps message 0, and its router has buffered the next two. */
+static void cancel_active_consumer(const char *settings, bool hands_over)
+{
+    struct receiver_req req = {.data = &outcome};
+    fill_queue(settings, 1);
+    open_receiver(
+        r, (struct receiver_options){.is_consumer = true, .prefetch = 3, .hands_over_on_cancel = hands_over});
+    test_receiver_expect(r, 1);
+    test_consume(second, &f.at[f.leader], f.queue_id, 0);
+    receiver_pause(r->receiver, true);
+    test_publish(p, "q", 4);
+    test_publisher_confirm(p);
+    receiver_cancel(r->receiver, &req, on_receiver_done);
+    assert_int_equal(await_call(cluster, &outcome), 0);
+}
+
+static void test_successor_starts_in_order_when_the_active_consumer_hands_over(void **state)
+{
+    (void)state;
+    cancel_active_consumer("lease=1h single-active-consumer=true", true);
+    test_receiver_expect(second, 4);
+    for (unsigned i = 0; i < 4; i++)
+        assert_int_equal(second->messages[i].number, i + 1);
+}
+
+static void expect_successor_after_settlement(void)
+{
+    test_receiver_expect(second, 0);
+    test_settle(r, 1, OUTCOME_DONE);
+    test_receiver_expect(second, 4);
+}
+
+static void test_successor_waits_without_a_handover(void **state)
+{
+    (void)state;
+    cancel_active_consumer("lease=1h single-active-consumer=true", false);
+    expect_successor_after_settlement();
+}
+
+static void test_successor_waits_in_an_ordered_queue(void **state)
+{
+    (void)state;
+    cancel_active_consumer("lease=1h single-active-consumer=true order=key", true);
+    expect_successor_after_settlement();
+}
+
 static void test_describe_without_leader_times_out_or_is_canceled(void **state)
 {
     (void)state;
@@ -492,6 +538,12 @@ int main(void)
                                         router_fixture_tear_down),
         cmocka_unit_test_setup_teardown(test_purge_counts_all_partitions, set_up, router_fixture_tear_down),
         cmocka_unit_test_setup_teardown(test_scan_visits_all_partitions_and_redrives, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_successor_starts_in_order_when_the_active_consumer_hands_over,
+                                        set_up, router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_successor_waits_without_a_handover, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_successor_waits_in_an_ordered_queue, set_up,
                                         router_fixture_tear_down),
         cmocka_unit_test_setup_teardown(test_describe_without_leader_times_out_or_is_canceled, set_up,
                                         router_fixture_tear_down),
