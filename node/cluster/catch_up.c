@@ -1,19 +1,24 @@
 /* Waits until this node has applied a version of the metadata: for cluster_catch_up, and for a peer that
- * completes a batch of changes (queue_batches.c).
+ * completes a change (peer_wait.h). Also implements cluster_complete_definitions, which waits for the peers.
  *
  * To catch up, the node requests the controller's version, which the controller confirms with ReadIndex. A
  * call may only use a request that was sent after it, so calls that arrive during a request share the next
  * one. */
 #include "node/cluster/internal.h"
+#include "node/cluster/peer_wait.h"
 #include "node/cluster/queue_changes.h"
 #include "proto/error.h"
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { CATCH_UP_TIMEOUT_MS = 10000 };
+enum {
+    CATCH_UP_TIMEOUT_MS = 10000,
+    APPLY_WAIT_MS = PEER_WAIT_MS * 3 / 4, /* Leaves time for the response to reach the peer. */
+};
 
 struct waiter {
     struct list node;
+    struct cluster *cluster;
     struct cluster_op *op; /* Either a local operation or a peer's call. */
     struct rpc_call *call;
     uint64_t version;
@@ -23,6 +28,7 @@ struct waiter {
 static struct waiter *add_waiter(struct cluster *c, struct list *list, uint64_t timeout_ms)
 {
     struct waiter *w = memory_zalloc(sizeof *w);
+    w->cluster = c;
     w->deadline_ns = env_now_ns(c->env) + timeout_ms * NS_PER_MS;
     list_push(list, &w->node);
     cluster_wake(c);
@@ -34,11 +40,24 @@ static struct waiter *first_waiter(const struct list *list)
     return LIST_ITEM(list_first(list), struct waiter, node);
 }
 
+/* The peer need not wait any longer, because this node stops routing until it has applied the version. */
+static void respond(struct cluster *c, struct rpc_call *call, uint64_t version)
+{
+    struct id_set holders = {0};
+    routing_lease_announce(c, version);
+    routing_lease_add_holders(c, &holders);
+    Flotilla__AwaitVersionResponse response = FLOTILLA__AWAIT_VERSION_RESPONSE__INIT;
+    response.lease_holders = holders.ids;
+    response.n_lease_holders = holders.count;
+    rpc_respond(call, 0, &(struct rpc_body){.header = &response.base});
+    id_set_close(&holders);
+}
+
 static void complete(struct waiter *w, int status)
 {
     struct cluster_op *op = w->op;
     if (op == NULL)
-        rpc_respond(w->call, status, NULL);
+        respond(w->cluster, w->call, w->version);
     list_remove(&w->node);
     free(w);
     if (op == NULL)
@@ -71,10 +90,12 @@ void catch_up_handle_await(void *data, struct rpc_call *call, const struct rpc_r
     struct cluster *c = data;
     Flotilla__AwaitVersionRequest *body =
         flotilla__await_version_request__unpack(NULL, request->header_size, request->header);
-    if (body == NULL || c->phase != CLUSTER_RUNNING || c->metadata_log.has_failed) {
+    if (body == NULL || c->phase != CLUSTER_RUNNING) {
         rpc_respond(call, body == NULL ? ERR_PROTOCOL : ERR_NOT_READY, NULL);
+    } else if (c->metadata_log.has_failed || c->catch_up.is_slow) {
+        respond(c, call, body->version);
     } else {
-        struct waiter *w = add_waiter(c, &c->catch_up.applying, PEER_WAIT_MS);
+        struct waiter *w = add_waiter(c, &c->catch_up.applying, APPLY_WAIT_MS);
         w->call = call;
         w->version = body->version;
     }
@@ -108,17 +129,65 @@ static void request_version(struct cluster *c)
     request_send(c, &request, CATCH_UP_TIMEOUT_MS, on_version, c);
 }
 
+bool cluster_definitions_are_complete(const struct cluster *c)
+{
+    return metadata_queues_version(c->metadata_log.metadata) == c->queues.reported_version &&
+           c->queues.changed_version <= c->queues.completed_version;
+}
+
+void cluster_complete_definitions(struct cluster *c, struct cluster_op *op, void (*cb)(struct cluster_op *op))
+{
+    struct waiter *w = add_waiter(c, &c->catch_up.completing, CATCH_UP_TIMEOUT_MS);
+    op->cb = cb;
+    w->op = op;
+    w->version = metadata_version(c->metadata_log.metadata);
+}
+
+static void check_completing(struct cluster *c)
+{
+    struct catch_up *u = &c->catch_up;
+    bool is_done = u->peers != NULL && peer_wait_is_done(u->peers);
+    while (!list_empty(&u->completing)) {
+        struct waiter *w = first_waiter(&u->completing);
+        bool is_complete = w->version <= c->queues.completed_version;
+        if (!is_complete && w->deadline_ns > env_now_ns(c->env))
+            break;
+        complete(w, is_complete ? 0 : ERR_TIMED_OUT);
+    }
+    if (is_done || list_empty(&u->completing)) {
+        peer_wait_release(u->peers);
+        u->peers = NULL;
+    }
+    if (u->peers == NULL && !list_empty(&u->completing)) {
+        u->peers = peer_wait_start(c, metadata_version(c->metadata_log.metadata));
+        cluster_wake(c); /* Without peers, the wait is done already. */
+    }
+}
+
+static void on_deadline(struct env_timer *timer)
+{
+    cluster_wake(container_of(timer, struct cluster, catch_up.timer));
+}
+
 void catch_up_step(struct cluster *c)
 {
     struct catch_up *u = &c->catch_up;
     uint64_t now = env_now_ns(c->env), version = metadata_version(c->metadata_log.metadata);
-    /* A callback adds waiters only to `unsent`. */
+    uint64_t deadline_ns = UINT64_MAX;
+    u->is_slow &= routing_lease_is_behind(c);
+    /* No callback adds a waiter to `applying`. */
     for (struct list *node = list_first(&u->applying), *next; node != &u->applying; node = next) {
         struct waiter *w = LIST_ITEM(node, struct waiter, node);
         next = node->next;
+        u->is_slow |= w->call != NULL && w->version > version && w->deadline_ns <= now;
         if (w->version <= version || w->deadline_ns <= now)
             complete(w, w->version <= version ? 0 : ERR_TIMED_OUT);
+        else if (w->deadline_ns < deadline_ns)
+            deadline_ns = w->deadline_ns;
     }
+    if (deadline_ns != UINT64_MAX)
+        env_timer_start(c->env, &u->timer, deadline_ns - now, on_deadline);
+    check_completing(c);
     while (!list_empty(&u->unsent) && first_waiter(&u->unsent)->deadline_ns <= now)
         complete(first_waiter(&u->unsent), ERR_TIMED_OUT);
     if (!list_empty(&u->unsent) && list_empty(&u->sent))
@@ -130,10 +199,14 @@ void catch_up_init(struct catch_up *u)
     list_init(&u->unsent);
     list_init(&u->sent);
     list_init(&u->applying);
+    list_init(&u->completing);
 }
 
 void catch_up_close(struct cluster *c)
 {
     complete_all(&c->catch_up.applying, ERR_SHUTTING_DOWN);
     complete_all(&c->catch_up.unsent, ERR_SHUTTING_DOWN);
+    complete_all(&c->catch_up.completing, ERR_SHUTTING_DOWN);
+    peer_wait_release(c->catch_up.peers);
+    env_timer_stop(c->env, &c->catch_up.timer);
 }

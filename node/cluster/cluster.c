@@ -33,6 +33,7 @@ static void run_steps(struct env_task *task)
         metadata_members_step(c);
         departures_step(c);
         queue_changes_step(c);
+        routing_lease_step(c);
         requests_step(c);
         operations_step(c);
         ids_step(c);
@@ -105,6 +106,7 @@ static struct cluster *create(const struct cluster_options *options,
     ids_init(&c->ids);
     queue_batches_init(&c->queues);
     catch_up_init(&c->catch_up);
+    routing_lease_init(&c->lease);
     return c;
 }
 
@@ -181,6 +183,7 @@ static void register_with_rpc(struct cluster *c)
     rpc_set_request_handler(c->options.rpc, RPC_REQUEST_PREPARE_LEVEL, upgrade_handle_prepare, c);
     rpc_set_request_handler(c->options.rpc, RPC_REQUEST_RECOVERY, recovery_handle_request, c);
     rpc_set_request_handler(c->options.rpc, RPC_REQUEST_AWAIT_VERSION, catch_up_handle_await, c);
+    rpc_set_request_handler(c->options.rpc, RPC_REQUEST_ROUTING_LEASE, routing_lease_handle_request, c);
     rpc_set_join_handler(c->options.rpc, join_handle_request, c);
 }
 
@@ -221,6 +224,7 @@ static void on_closed(struct env_task *task)
     rpc_set_request_handler(c->options.rpc, RPC_REQUEST_PREPARE_LEVEL, NULL, NULL);
     rpc_set_request_handler(c->options.rpc, RPC_REQUEST_RECOVERY, NULL, NULL);
     rpc_set_request_handler(c->options.rpc, RPC_REQUEST_AWAIT_VERSION, NULL, NULL);
+    rpc_set_request_handler(c->options.rpc, RPC_REQUEST_ROUTING_LEASE, NULL, NULL);
     rpc_set_join_handler(c->options.rpc, NULL, NULL);
     destroy(c);
     closed(data);
@@ -263,6 +267,7 @@ void cluster_close(struct cluster *c, bool clean, void (*closed)(void *data), vo
     operations_close(c);
     queue_batches_close(c);
     catch_up_close(c);
+    routing_lease_close(c);
     ids_close(c);
     cluster_metrics_remove(c);
     env_task_cancel(c->env, &c->step_task);

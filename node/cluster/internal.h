@@ -5,6 +5,7 @@
 #define CLUSTER_INTERNAL_H
 
 #include "node/base/hash.h"
+#include "node/base/id_set.h"
 #include "node/base/log_limit.h"
 #include "node/base/memory.h"
 #include "node/base/metrics.h"
@@ -28,6 +29,9 @@ enum {
     INTERNAL_REPLICAS = 3, /* The replication factor of the internal topics, if there are enough nodes. */
     PEER_WAIT_MS = 1000,   /* The longest time that a change of definitions waits for a peer to apply it. */
     QUEUE_CHANGE_BYTES_MAX = 128 << 10, /* Limit on the encoded size of one such change. */
+    /* The duration of a routing lease. The voter allows for a holder whose clock runs slower. */
+    ROUTING_LEASE_MS = 1400,
+    ROUTING_LEASE_GRANTED_MS = 1500,
 };
 
 /* The leadership policy's state for one Raft group on this node. */
@@ -154,7 +158,9 @@ struct queue_batches {
     uint64_t sequence;         /* The number of batches so far. */
     struct cluster_op cleanup; /* Deletes the transient queues of one process. */
     bool is_cleaning;
-    uint64_t reported_version; /* The version at the last call of queues_changed. */
+    uint64_t reported_version;  /* The metadata_queues_version at the last call of queues_changed. */
+    uint64_t changed_version;   /* The metadata version at that time. */
+    uint64_t completed_version; /* The highest metadata version for which a peer_wait is done. */
 };
 
 /* A waiter passes through the lists in this order. */
@@ -162,6 +168,32 @@ struct catch_up {
     struct list unsent;
     struct list sent; /* Not empty while a request to the controller is in flight. */
     struct list applying;
+    struct env_timer timer; /* Fires at the first deadline in `applying`. */
+    bool is_slow;           /* A peer has waited in vain for a version that is still not applied. */
+    /* The callers of cluster_complete_definitions, which share one wait at a time. */
+    struct list completing;
+    struct peer_wait *peers;
+};
+
+struct routing_grant {
+    int64_t until_ms;
+    struct grant_request *request; /* The one in flight, or NULL. */
+};
+
+/* See routing_lease.c. */
+struct routing_lease {
+    uint64_t announced_version; /* The highest version that this node has been told to await. */
+    uint64_t former_version;    /* The same for the time before a restoration, until that completes. */
+    struct node_set voters;
+    struct node_set restored_voters; /* `voters` at the start of the last restoration. */
+    bool is_restoring, is_restored;  /* Only a restored voter grants leases. */
+    int64_t unknown_grants_until_ms;
+
+    struct routing_grant grants[NODE_SET_MAX]; /* In the order of `voters`. */
+    int64_t until_ms;
+    int64_t used_ms;
+    struct env_timer timer;
+    struct list unleased, applying; /* A routing_wait passes through the lists in this order. */
 };
 
 struct readiness {
@@ -213,6 +245,7 @@ struct cluster {
     struct access_state access;
     struct queue_batches queues;
     struct catch_up catch_up;
+    struct routing_lease lease;
     struct readiness readiness;
     struct cluster_clock clock;
     struct id_range ids;
@@ -284,6 +317,20 @@ void catch_up_handle_await(void *data, struct rpc_call *call, const struct rpc_r
 /* These two must follow requests_close. */
 void queue_batches_close(struct cluster *c);
 void catch_up_close(struct cluster *c);
+
+/* ---- routing_lease.c ---- */
+
+void routing_lease_init(struct routing_lease *l);
+void routing_lease_step(struct cluster *c);
+void routing_lease_close(struct cluster *c);
+/* Keeps this node, and those that it grants a lease from now on, from routing by an older version. */
+void routing_lease_announce(struct cluster *c, uint64_t version);
+/* Returns true if this node has not applied an announced version yet. */
+bool routing_lease_is_behind(const struct cluster *c);
+/* Adds the peers that may hold a lease from this node. */
+void routing_lease_add_holders(const struct cluster *c, struct id_set *holders);
+/* Handles RPC_REQUEST_ROUTING_LEASE. `data` is the cluster. */
+void routing_lease_handle_request(void *data, struct rpc_call *call, const struct rpc_received *request);
 
 /* ---- clock.c ---- */
 

@@ -3,7 +3,7 @@
  * commands.
  *
  * A batch is complete when the controller has committed it, this node has applied it and read its receipt
- * (metadata/queues/queue_apply.c), and the connected peers have applied it or exceeded PEER_WAIT_MS. */
+ * (metadata/queues/queue_apply.c), and no other node can route without it (peer_wait.h). */
 #include "node/cluster/internal.h"
 #include "node/cluster/metadata/queues/queue_tables.h"
 #include "node/cluster/peer_wait.h"
@@ -139,9 +139,9 @@ static bool read_receipt(struct queue_batch *b)
 static void check_batch(struct queue_batch *b)
 {
     struct cluster *c = b->cluster;
-    if (b->peers == NULL || !peer_wait_is_done(b->peers))
+    if (b->peers == NULL)
         return;
-    if (!read_receipt(b)) {
+    if (!peer_wait_is_done(b->peers) || !read_receipt(b)) {
         if (env_now_ns(c->env) < b->deadline_ns && !c->metadata_log.has_failed)
             return;
         set_status(b, ERR_TIMED_OUT);

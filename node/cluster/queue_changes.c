@@ -140,6 +140,7 @@ void queue_changes_step(struct cluster *c)
     uint64_t version = metadata_queues_version(c->metadata_log.metadata);
     if (version != c->queues.reported_version) {
         c->queues.reported_version = version;
+        c->queues.changed_version = metadata_version(c->metadata_log.metadata);
         if (c->options.queues_changed != NULL)
             c->options.queues_changed(c->options.data);
     }

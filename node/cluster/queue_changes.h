@@ -1,8 +1,8 @@
 /* Changes to virtual hosts, queues, exchanges and bindings. They follow the rules of the administrative
  * operations in cluster.h. A change is copied and takes effect at most once, and the changes of one node take
- * effect in the order of the calls. It completes when every reachable node has applied it, or
- * has failed to do so within a second. Every change fails with
- * ERR_TOO_LARGE at a limit. `only_check` is not supported.
+ * effect in the order of the calls. It completes when no node can route by the former definitions
+ * (routing_lease.h), and every reachable one has applied it or has failed to do so within a second. Every
+ * change fails with ERR_TOO_LARGE at a limit. `only_check` is not supported.
  *
  * The transient queues of a process are deleted when its node restarts or has been down for
  * TRANSIENT_OWNER_DOWN_MS. A process that was only cut off then finds that its queues are deleted. */
@@ -69,5 +69,12 @@ void cluster_delete_vhost(struct cluster *c, struct cluster_op *op, const char *
 /* Completes once this node has applied every change that was committed before the call. Concurrent calls
  * share one request to the controller. Fails with ERR_TIMED_OUT while the controller is unreachable. */
 void cluster_catch_up(struct cluster *c, struct cluster_op *op, void (*cb)(struct cluster_op *op));
+/* Returns true if no node can route by definitions that are older than this node's. A call that finds its
+ * change already made must not succeed earlier, because that change may still be waiting for a node. */
+bool cluster_definitions_are_complete(const struct cluster *c);
+/* Completes once that is true of the definitions that this node has now. It needs no controller, and fails
+ * with ERR_TIMED_OUT while a majority of the voters is unreachable. */
+void cluster_complete_definitions(struct cluster *c, struct cluster_op *op,
+                                  void (*cb)(struct cluster_op *op));
 
 #endif

@@ -121,7 +121,11 @@
     X(STALE_MEMBERS_KEPT, "a share group keeps the members of its coordinator's earlier term")               \
     X(INTEREST_NOT_RESENT, "a node does not send its subscriptions again after a lost connection")           \
     X(GROUP_SERVED_TWICE, "a node delivers a forwarded message to queue groups that were not selected")      \
-    X(CAPTURE_NOT_AWAITED, "a change of a stream completes before the other nodes have applied it")          \
+    X(ROUTING_UNLEASED, "a node routes messages without a lease on the definitions")                         \
+    X(REDRIVEN_TO_TOPIC, "a message for one attached queue is appended to the queue's topic")                \
+    X(LAST_ATTEMPT_SHARED, "a message's last attempt is delivered together with other messages")             \
+    X(TRANSIENT_OVERFLOW_DROPPED, "a transient queue rejects messages when its memory is used up")           \
+    X(CLEANUP_UNFENCED, "a declaration accepts an object whose automatic deletion is under way")             \
     X(SCHEMA_REVISION_IGNORED, "a schema is registered although its subject has changed since the check")    \
     X(STALE_CONTRACT, "a node rejects a message by a contract without catching up with the metadata")        \
     X(CHECK_OVERTAKEN, "a publisher's message overtakes one that is being checked against its contract")     \

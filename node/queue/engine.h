@@ -45,9 +45,7 @@ struct queue_engine_host {
 
     /* Returns the cluster metadata. The mover uses it to route dead letters. */
     const struct metadata *(*metadata)(void *data);
-    /* Returns true if that metadata has every change that was committed before `time_ms` of the logs' clock.
-     * Otherwise the node starts to catch up, and the caller must ask again later. */
-    bool (*metadata_covers)(void *data, int64_t time_ms);
+    bool (*may_route)(void *data); /* Works like cluster_may_route. */
     /* Calls `each` for every queue that reads the log. `partitions` is the number of the queue's partitions.
      */
     void (*each_queue)(void *data, uint64_t log_id,

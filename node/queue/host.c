@@ -3,6 +3,7 @@
 
 #include "node/base/assert.h"
 #include "node/base/memory.h"
+#include "node/cluster/routing_lease.h"
 #include "node/queue/records/record_cache.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -161,9 +162,10 @@ static const struct metadata *get_metadata(void *data)
     return host_metadata(data);
 }
 
-static bool metadata_covers(void *data, int64_t time_ms)
+static bool may_route(void *data)
 {
-    return host_metadata_covers(data, time_ms);
+    const struct queue_host *host = data;
+    return host->cluster != NULL && cluster_may_route(host->cluster);
 }
 
 struct queue_visit {
@@ -310,7 +312,7 @@ struct queue_host *queue_host_create(const struct queue_host_options *options)
                                                 .records = record_budget_create(options->cache_bytes),
                                                 .carry = CARRY_LIMITS_DEFAULT,
                                                 .metadata = get_metadata,
-                                                .metadata_covers = metadata_covers,
+                                                .may_route = may_route,
                                                 .each_queue = each_queue,
                                                 .queue_was_deleted = queue_was_deleted,
                                                 .leader = get_leader,
@@ -351,7 +353,7 @@ void queue_host_stop(struct queue_host *host)
 
 void queue_host_destroy(struct queue_host *host)
 {
-    ASSERT(host->engines == NULL && host->requests == NULL && !host->catch_up.is_pending);
+    ASSERT(host->engines == NULL && host->requests == NULL);
     queue_link_destroy(host->link);
     record_budget_destroy(host->services.records);
     metadata_destroy(host->no_metadata);

@@ -1,7 +1,7 @@
 /* The state that the files of the queue host share:
  *
  *   host.c           the engines, and the events that reach them
- *   host_requests.c  the changes of definitions and the catch-ups that engines request
+ *   host_requests.c  the changes of definitions that engines request
  *   host_metrics.c   the metrics of each queue */
 #ifndef QUEUE_HOST_INTERNAL_H
 #define QUEUE_HOST_INTERNAL_H
@@ -41,13 +41,6 @@ struct host_metrics {
     struct metric node_metrics[3];
 };
 
-struct host_catch_up {
-    struct cluster_op op;
-    bool is_pending;
-    int64_t started_ms; /* Of `op`, by the cluster's clock. */
-    int64_t covered_ms; /* The start of the last one that succeeded. */
-};
-
 struct queue_host {
     struct queue_host_options options;
     struct cluster *cluster; /* NULL before queue_host_set_cluster and after queue_host_stop. */
@@ -63,7 +56,6 @@ struct queue_host {
     struct known_queue *queues;    /* Hash table, keyed by queue id. */
     uint64_t generation;
     struct host_request *requests; /* Hash table, keyed by queue id and kind. */
-    struct host_catch_up catch_up;
     struct host_metrics metrics;
 
     /* Only the simulator sets this. It learns of each engine before the engine's log reports anything. */
@@ -86,8 +78,6 @@ struct known_queue *host_find_queue(const struct queue_host *host, uint64_t queu
 void host_request(struct queue_host *host, enum host_request_kind kind, uint64_t queue_id);
 /* Frees the requests that are waiting. The others are freed when the cluster completes them. */
 void host_requests_stop(struct queue_host *host);
-/* Implements `metadata_covers` of struct queue_engine_host. */
-bool host_metadata_covers(struct queue_host *host, int64_t time_ms);
 
 /* ---- host_metrics.c ---- */
 

@@ -133,28 +133,3 @@ void host_requests_stop(struct queue_host *host)
         if (env_timer_running(&r->timer))
             destroy(r);
 }
-
-/* ---- catching up ---- */
-
-static void on_caught_up(struct cluster_op *op)
-{
-    struct host_catch_up *c = container_of(op, struct host_catch_up, op);
-    c->is_pending = false;
-    if (op->status == 0)
-        c->covered_ms = c->started_ms;
-}
-
-bool host_metadata_covers(struct queue_host *host, int64_t time_ms)
-{
-    struct host_catch_up *c = &host->catch_up;
-    if (host->cluster == NULL)
-        return false;
-    int64_t now_ms = cluster_time_ms(host->cluster);
-    if (time_ms < c->covered_ms && c->covered_ms <= now_ms) /* The clock may have been set back. */
-        return true;
-    if (!c->is_pending) {
-        *c = (struct host_catch_up){.is_pending = true, .started_ms = now_ms, .covered_ms = c->covered_ms};
-        cluster_catch_up(host->cluster, &c->op, on_caught_up);
-    }
-    return false;
-}

@@ -203,7 +203,7 @@ enum rpc_request_type {
     RPC_REQUEST_CONTROLLER = 1,         /* ControllerRequest, ControllerResponse */
     RPC_REQUEST_WATERMARKS = 2,         /* WatermarksRequest, WatermarksResponse */
     RPC_REQUEST_PREPARE_LEVEL = 3,      /* PrepareLevelRequest, no response header */
-    RPC_REQUEST_AWAIT_VERSION = 4,      /* AwaitVersionRequest, no response header */
+    RPC_REQUEST_AWAIT_VERSION = 4,      /* AwaitVersionRequest, AwaitVersionResponse */
     RPC_REQUEST_VERIFY_TRANSACTION = 5, /* VerifyRequest, no response header */
     RPC_REQUEST_WRITE_MARKERS = 6,      /* MarkersRequest, MarkersResponse */
     RPC_REQUEST_CLEANER_PROGRESS = 7,   /* CleanerProgressRequest, CleanerProgressResponse */
@@ -216,6 +216,7 @@ enum rpc_request_type {
     RPC_REQUEST_CONNECTIONS = 18,       /* those of LIST_CONNECTIONS */
     RPC_REQUEST_DISCONNECT = 19,        /* DisconnectRequest, no response header */
     RPC_REQUEST_PARTITION = 20,         /* like RPC_REQUEST_RELAY */
+    RPC_REQUEST_ROUTING_LEASE = 21,     /* RoutingLeaseRequest, RoutingLeaseResponse */
     RPC_REQUEST_TYPE_END
 };
 

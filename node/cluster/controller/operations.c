@@ -172,12 +172,10 @@ static bool has_subjects(const struct operation *o)
     return topic_captures(metadata_topic(o->cluster->metadata_log.metadata, o->name));
 }
 
-/* A node cannot afford to catch up for every subject that no topic captures. A change of such a topic
- * therefore waits for the other nodes. */
+/* The subjects that a topic captures route messages, like bindings. */
 static bool awaits_peers(struct operation *o)
 {
-    if (o->peers == NULL && (o->had_subjects || has_subjects(o)) &&
-        !env_sabotaged(o->cluster->env, SABOTAGE_CAPTURE_NOT_AWAITED)) {
+    if (o->peers == NULL && (o->had_subjects || has_subjects(o))) {
         o->peers = peer_wait_start(o->cluster, o->version);
     }
     return o->peers != NULL && !peer_wait_is_done(o->peers);
@@ -198,7 +196,11 @@ static void check(struct operation *o, bool is_late)
         finish(o, ERR_CONFLICT, "%s", error_text(ERR_CONFLICT));
         return;
     }
-    if (!is_late && awaits_peers(o)) {
+    if (awaits_peers(o)) {
+        if (is_late) {
+            finish(o, ERR_TIMED_OUT,
+                   "the change is committed, but a majority of the nodes has not confirmed it");
+        }
         return;
     }
     switch (o->kind) {

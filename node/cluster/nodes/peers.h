@@ -27,8 +27,9 @@ struct peer_state {
     uint64_t up_since_ns; /* Time at which the peer connected, or 0 if it is down. */
     /* Time at which the peer went down, or entered the table if it never connected. */
     uint64_t lost_ns;
-    bool is_leaving;       /* The node was leaving when the metadata last listed it. */
-    uint64_t parted_by_ns; /* For a retired node that is still stopping, the deadline; otherwise 0. */
+    int64_t lease_until_ms; /* The end of the routing lease that this node has granted, by env_uptime_ms. */
+    bool is_leaving;        /* The node was leaving when the metadata last listed it. */
+    uint64_t parted_by_ns;  /* For a retired node that is still stopping, the deadline; otherwise 0. */
 };
 
 /* The state behind the table. */

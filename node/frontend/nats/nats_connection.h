@@ -11,6 +11,7 @@
 #include "node/frontend/nats/jetstream/jetstream.h"
 #include "node/frontend/nats/nats_frontend.h"
 #include "node/service/discovery.h"
+#include "node/service/subjects/captures.h"
 
 /* These are the defaults of the NATS server. */
 enum {
@@ -21,11 +22,12 @@ enum {
 
 /* The reasons for which a connection does not read, as bits. */
 enum nats_wait {
-    NATS_WAIT_METADATA = 1,  /* CONNECT arrived while the node was starting. */
-    NATS_WAIT_INTEREST = 2,  /* PONG waits until the other nodes know the subscriptions. */
-    NATS_WAIT_SPACE = 4,     /* A link to another node is full. */
-    NATS_WAIT_DELAY = 8,     /* The client is over its quota, or too fast for a subscriber. */
-    NATS_WAIT_JETSTREAM = 16 /* See jetstream_client_is_full. */
+    NATS_WAIT_METADATA = 1,   /* CONNECT arrived while the node was starting. */
+    NATS_WAIT_INTEREST = 2,   /* PONG waits until the other nodes know the subscriptions. */
+    NATS_WAIT_SPACE = 4,      /* A link to another node is full. */
+    NATS_WAIT_DELAY = 8,      /* The client is over its quota, or too fast for a subscriber. */
+    NATS_WAIT_JETSTREAM = 16, /* See jetstream_client_is_full. */
+    NATS_WAIT_ROUTING = 32    /* The node may not know which streams capture a subject. */
 };
 
 /* The options of CONNECT. */
@@ -46,6 +48,9 @@ struct nats_connection {
     struct discovery metadata_wait;
     struct subject_wait interest_wait, space_wait;
     struct env_timer delay;
+    struct routing_wait routing_wait;
+    struct env_timer routing_timeout;
+    bool input_may_be_routed; /* True after that wait, for the operations that had arrived. */
 
     bool pulls_paused;
     bool is_slow; /* True once a message was dropped. `close_slow` is then pending. */
@@ -90,6 +95,8 @@ void nats_info_announce_stop(struct connection *base);
 
 /* ---- publish.c and subscriptions.c ---- */
 
+/* Returns true if the next operation may run. Otherwise the connection waits for a routing lease. */
+bool nats_may_route(struct nats_connection *c);
 void nats_publish(struct nats_connection *c, const struct nats_operation *op);
 void nats_subscribe(struct nats_connection *c, const struct nats_operation *op);
 void nats_unsubscribe(struct nats_connection *c, const struct nats_operation *op);

@@ -25,6 +25,7 @@ struct nats_frontend {
     uint32_t nodes_digest;       /* Checksum of the cluster's NATS addresses at the last poll. */
     struct slice large_payload;  /* The last large payload that was delivered, which its subscribers share. */
     bool has_lagging_subscriber; /* Set by a delivery, so that the publish that caused it can slow down. */
+    bool is_cut_off;             /* The node has waited in vain for a routing lease, and still has none. */
 
     uint64_t operations[NATS_VERBS], failures[NATS_FAILURES];
     uint64_t deliveries, rejections, no_responders;

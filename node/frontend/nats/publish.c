@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { LAGGING_SUBSCRIBER_DELAY_MS = 2 };
+enum { LAGGING_SUBSCRIBER_DELAY_MS = 2, ROUTING_TIMEOUT_MS = 2000 };
 
 /* ---- backpressure ---- */
 
@@ -45,6 +45,42 @@ static void apply_backpressure(struct nats_connection *c)
     delay_reading(c, c->frontend->has_lagging_subscriber ? LAGGING_SUBSCRIBER_DELAY_MS : 0);
 }
 
+/* ---- the routing lease ---- */
+
+static void on_leased(struct routing_wait *wait)
+{
+    struct nats_connection *c = container_of(wait, struct nats_connection, routing_wait);
+    env_timer_stop(c->base.server->env, &c->routing_timeout);
+    c->input_may_be_routed = true;
+    nats_connection_end_wait(c, NATS_WAIT_ROUTING);
+}
+
+/* Core NATS needs no majority, so the node continues with the streams that it knows. */
+static void on_routing_timeout(struct env_timer *timer)
+{
+    struct nats_connection *c = container_of(timer, struct nats_connection, routing_timeout);
+    routing_wait_cancel(&c->routing_wait);
+    c->frontend->is_cut_off = true;
+    nats_connection_end_wait(c, NATS_WAIT_ROUTING);
+}
+
+bool nats_may_route(struct nats_connection *c)
+{
+    const struct server *s = c->base.server;
+    if (c->input_may_be_routed)
+        return true;
+    if (captures_are_current(s->service)) {
+        c->frontend->is_cut_off = false;
+        return true;
+    }
+    if (c->frontend->is_cut_off)
+        return true;
+    captures_await(s->service, &c->routing_wait, on_leased);
+    env_timer_start(s->env, &c->routing_timeout, ROUTING_TIMEOUT_MS * NS_PER_MS, on_routing_timeout);
+    nats_connection_begin_wait(c, NATS_WAIT_ROUTING);
+    return false;
+}
+
 /* ---- publishing ---- */
 
 static void report_no_responders(struct nats_connection *c, const struct subject_message *request)
@@ -68,7 +104,7 @@ static int route(struct nats_connection *c, const struct subject_message *messag
     if (strlen(message->subject) <= SUBJECT_MAX && jetstream_execute(c->jetstream, message))
         return 0;
     int rv = subject_publish(&c->base.session, message);
-    if ((rv == 0 || rv == ERR_NO_ROUTE) && jetstream_capture(c->jetstream, message))
+    if ((rv == 0 || rv == ERR_NO_ROUTE) && jetstream_capture(c->jetstream, message, c->frontend->is_cut_off))
         return 0;
     return rv;
 }

@@ -19,7 +19,6 @@ enum {
     VISITS_PER_SWEEP = 1024, /* In one plan. */
     PAUSE_PER_VISIT_US = 20,
     STALL_MS = 1000,
-    FUTURE_DEPARTURE_AGE_MS = 1000, /* The age assumed for a departure that a faster clock has dated. */
     /* Once the table has this many legs, each target is limited to its reserve, so stalled targets cannot
      * stop the others. */
     SHARED_LEGS_MAX = 8192,
@@ -203,15 +202,6 @@ static enum visit finish(struct mover *m, const struct departure *departure, enu
     return VISIT_ROUTED;
 }
 
-/* Returns true if this node knows the exchanges and bindings that existed when the message departed. A node
- * can lead a partition while its metadata is behind, for example after a restart. */
-static bool knows_routes_of(const struct mover *m, const struct departure *departure)
-{
-    int64_t now_ms = m->log->ops->time_ms(m->log);
-    int64_t time_ms = departure->time_ms <= now_ms ? departure->time_ms : now_ms - FUTURE_DEPARTURE_AGE_MS;
-    return m->host->metadata_covers(m->host->data, time_ms);
-}
-
 /* Routes the message to `target`, or by its envelope if that is NULL. */
 static enum visit route(struct mover *m, const struct routed *r, const struct queue_meta *target)
 {
@@ -228,8 +218,6 @@ static enum visit route(struct mover *m, const struct routed *r, const struct qu
         choose_queue(m, r, target);
     else if (r->envelope.size > 0)
         choose_by_exchange(m, r);
-    if (chosen_count(m) == 0 && r->move == NULL && r->envelope.size > 0 && !knows_routes_of(m, r->departure))
-        return VISIT_WAIT;
     if (chosen_count(m) == 0 && r->move == NULL)
         return finish(m, r->departure, MOVE_DROPPED);
     enum visit visit = check_capacity(m);
@@ -368,7 +356,7 @@ static void readmit_targets(struct mover *m)
 void move_route_plan(struct mover *m)
 {
     add_sweeps(m);
-    if (m->sweeps == NULL)
+    if (m->sweeps == NULL || !m->host->may_route(m->host->data))
         return;
     readmit_targets(m);
 

@@ -22,6 +22,8 @@ struct topic_destination {
      * reported as such regardless of the condition. */
     bool has_expected_offset;
     int64_t expected_offset;
+    /* If true, the topic was chosen without a routing lease, and must still capture the routing key. */
+    bool may_be_stale;
 };
 
 struct publication {

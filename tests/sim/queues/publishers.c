@@ -105,8 +105,9 @@ static struct topic_destination topic_of(const struct sim_publisher *p, struct t
         return (struct topic_destination){0};
     m->has_expected_offset = strcmp(m->to.queue, DEDUP_TOPIC) == 0 && draw(p, 8) == 0;
     m->expected_offset = p->topic_end;
-    return (struct topic_destination){m->to.queue, PUBLISH_ANY_PARTITION, m->has_expected_offset,
-                                      m->expected_offset};
+    return (struct topic_destination){m->to.queue, PUBLISH_ANY_PARTITION,
+                                      .has_expected_offset = m->has_expected_offset,
+                                      .expected_offset = m->expected_offset};
 }
 
 static void compose(struct sim_publisher *p, struct draft *d)

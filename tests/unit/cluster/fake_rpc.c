@@ -87,6 +87,7 @@ uint32_t rpc_peer_max_feature_level(const struct rpc *rpc, uint32_t node_id)
 struct rpc_call {
     struct fake_world *world;
     uint64_t ticket;
+    uint32_t sender;
 };
 
 static void forward_free(struct fake_forward *f)
@@ -136,7 +137,7 @@ static void on_forward_arrived(struct env_task *task)
         env_defer(&f->world->env.env, &f->task, on_forward_responded);
     } else {
         struct rpc_call *call = memory_alloc(sizeof *call);
-        *call = (struct rpc_call){f->world, f->ticket};
+        *call = (struct rpc_call){f->world, f->ticket, f->from};
         to->rpc.handlers[f->type](
             to->rpc.handler_data, call,
             &(struct rpc_received){.header = request.data, .header_size = request.size});
@@ -197,6 +198,11 @@ int rpc_request_send(struct rpc *rpc, struct rpc_request *req, uint32_t node_id,
     env_defer(&c->world->env.env, &f->task, on_forward_arrived);
     env_timer_start(&c->world->env.env, &f->timer, timeout_ms * 1000000, on_forward_timeout);
     return 0;
+}
+
+uint32_t rpc_call_sender(const struct rpc_call *call)
+{
+    return call->sender;
 }
 
 void rpc_respond(struct rpc_call *call, int status, const struct rpc_body *body)

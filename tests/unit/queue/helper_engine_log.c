@@ -402,9 +402,8 @@ static void host_trip_breaker(void *data, uint64_t queue_id)
     ((struct rig *)data)->breaker_trips++;
 }
 
-static bool host_metadata_covers(void *data, int64_t time_ms)
+static bool host_may_route(void *data)
 {
-    (void)time_ms;
     return !((struct rig *)data)->metadata_is_stale;
 }
 
@@ -499,7 +498,7 @@ struct rig *rig_start_seeded(const char *settings, uint64_t seed)
                                          .leader = host_leader,
                                          .has_ended = host_has_ended,
                                          .send = rig_record_frame,
-                                         .metadata_covers = host_metadata_covers,
+                                         .may_route = host_may_route,
                                          .trip_breaker = host_trip_breaker,
                                          .delete_unused = host_delete_unused};
     r->partitions = 1;

@@ -1,5 +1,6 @@
 #include "tests/unit/support/router_clients.h"
 #include "node/app/node_internal.h"
+#include "node/cluster/routing_lease.h"
 #include "proto/util/units.h"
 #include <setjmp.h>
 #include <stdarg.h>
@@ -158,6 +159,9 @@ void test_publisher_open(struct test_publisher *p, struct visitor *v, struct pub
     options.writable = on_writable;
     options.blocked = on_blocked;
     *p = (struct test_publisher){.cluster = v->cluster, .publisher = publisher_create(&v->session, &options)};
+    /* Tests may isolate the node next, and expect it to route. */
+    for (unsigned ms = 0; ms < SETTLE_MS && !cluster_may_route(v->session.service->cluster); ms++)
+        sim_run_for(v->cluster->sim, NS_PER_MS);
 }
 
 void test_publish_one(struct test_publisher *p, struct publication publication)

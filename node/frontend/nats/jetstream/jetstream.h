@@ -29,8 +29,10 @@ bool jetstream_execute(struct jetstream_client *client, const struct subject_mes
 /* Returns true for the subjects that jetstream_execute handles. */
 bool jetstream_owns_subject(const char *subject);
 /* Stores a message that subject_publish has accepted, if a stream captures its subject. Returns true in that
- * case, so the caller must not report that there are no responders. */
-bool jetstream_capture(struct jetstream_client *client, const struct subject_message *message);
+ * case, so the caller must not report that there are no responders. `may_be_stale` is true if this node has
+ * no routing lease. The message is then stored only once a lease has confirmed its stream. */
+bool jetstream_capture(struct jetstream_client *client, const struct subject_message *message,
+                       bool may_be_stale);
 
 /* Returns the name of a request under $JS.API, or NULL after the last. Tests use it to cover all of them. */
 const char *jetstream_operation_name(size_t index);

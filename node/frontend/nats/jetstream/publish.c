@@ -141,7 +141,8 @@ void js_publisher_destroy(struct js_publisher *p)
 /* ---- capturing ---- */
 
 static bool store(struct jetstream_client *client, const struct capture *stream,
-                  const struct subject_message *message, const char *inbox, struct js_error *error)
+                  const struct subject_message *message, const char *inbox, bool may_be_stale,
+                  struct js_error *error)
 {
     struct js_incoming incoming;
     if (message->size > stream->max_message_bytes)
@@ -154,7 +155,8 @@ static bool store(struct jetstream_client *client, const struct capture *stream,
                                             .record = incoming.record,
                                             .topic = {.name = stream->topic,
                                                       .has_expected_offset = incoming.has_last_sequence,
-                                                      .expected_offset = incoming.last_sequence}};
+                                                      .expected_offset = incoming.last_sequence,
+                                                      .may_be_stale = may_be_stale}};
     struct js_publisher *p = publisher_of(client);
     uint64_t sequence = publisher_send(p->publisher, &publication);
     if (inbox != NULL)
@@ -162,7 +164,8 @@ static bool store(struct jetstream_client *client, const struct capture *stream,
     return true;
 }
 
-bool jetstream_capture(struct jetstream_client *client, const struct subject_message *message)
+bool jetstream_capture(struct jetstream_client *client, const struct subject_message *message,
+                       bool may_be_stale)
 {
     struct jetstream *js = client->js;
     const struct capture *stream = captures_find(js->captures, message->subject);
@@ -170,7 +173,7 @@ bool jetstream_capture(struct jetstream_client *client, const struct subject_mes
         return false;
     const char *inbox = stream->acknowledges ? message->reply : NULL;
     struct js_error error;
-    if (!store(client, stream, message, inbox, &error)) {
+    if (!store(client, stream, message, inbox, may_be_stale, &error)) {
         js->counters[JS_REJECTED]++;
         send_error(js->service, inbox, stream->topic, &error);
     }

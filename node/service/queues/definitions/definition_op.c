@@ -117,6 +117,25 @@ int op_confirm(struct definition_op *op, int status)
     return OP_PENDING;
 }
 
+static void on_definitions_complete(struct cluster_op *change)
+{
+    if (change->status != 0)
+        fail_with_change(change->data);
+    else
+        finish(change->data, 0);
+}
+
+int op_unchanged(struct definition_op *op)
+{
+    struct cluster *cluster = op->service->cluster;
+    if (!cluster_may_route(cluster) && !op->has_caught_up)
+        return op_confirm(op, 0);
+    if (cluster_definitions_are_complete(cluster))
+        return 0;
+    cluster_complete_definitions(cluster, &op->change, on_definitions_complete);
+    return OP_PENDING;
+}
+
 int op_create_events_topic(struct definition_op *op)
 {
     cluster_create_internal_topic(op->service->cluster, &op->change, EVENTS_TOPIC, 1, 0, op_on_step);

@@ -8,6 +8,7 @@
 #define SERVICE_QUEUES_DEFINITIONS_DEFINITION_OP_H
 
 #include "node/cluster/queue_changes.h"
+#include "node/cluster/routing_lease.h"
 #include "node/service/access/access.h"
 #include "node/service/queues/definitions.h"
 #include "node/service/queues/queue_access.h"
@@ -59,6 +60,9 @@ __attribute__((format(printf, 3, 4))) int op_fail(struct definition_op *op, int 
 /* Returns `status`, which depends on something being absent, if the node has caught up during this call.
  * Otherwise starts to catch up and returns OP_PENDING. */
 int op_confirm(struct definition_op *op, int status);
+/* Ends a call that has found its object as it should be. Returns 0, or OP_PENDING while this node may be
+ * behind, or another one may still route without the object. */
+int op_unchanged(struct definition_op *op);
 /* Creates EVENTS_TOPIC, evaluates the call again, and returns OP_PENDING. */
 int op_create_events_topic(struct definition_op *op);
 /* Works like op_confirm, with a message for ERR_UNKNOWN_QUEUE, ERR_UNKNOWN_EXCHANGE or ERR_UNKNOWN_VHOST. */

@@ -67,7 +67,7 @@ static int evaluate_declare(struct definition_op *op)
         return create_exchange(op);
     const char *difference = find_difference(e, existing);
     if (difference == NULL)
-        return 0;
+        return op_unchanged(op);
     return op_confirm(op,
                       op_fail(op, ERR_DEFINITION_DIFFERS, "inequivalent %s for exchange '%s' in vhost '%s'",
                               difference, op->name, op->vhost));
@@ -184,7 +184,7 @@ static int evaluate_add(struct definition_op *op)
     if ((rc = check_arguments(op)) != 0)
         return rc;
     if (metadata_has_binding(op_metadata(op), op->vhost, b))
-        return 0;
+        return op_unchanged(op);
     describe_binding(b, detail);
     op_begin_creation(op, "bind", detail);
     cluster_add_binding(op->service->cluster, &op->change, op->vhost, b, op_on_changed);
@@ -198,7 +198,7 @@ static int evaluate_remove(struct definition_op *op)
     if (rc != 0)
         return rc;
     if (!metadata_has_binding(op_metadata(op), op->vhost, &op->binding))
-        return op_confirm(op, 0);
+        return op_unchanged(op);
     describe_binding(&op->binding, detail);
     op_begin_change(op, "unbind", detail);
     cluster_remove_binding(op->service->cluster, &op->change, op->vhost, &op->binding, op_on_changed);

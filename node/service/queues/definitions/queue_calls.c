@@ -323,7 +323,7 @@ static int evaluate_declare(struct definition_op *op)
     if (q != NULL) {
         /* The queue that is in the way may have been deleted through another node. */
         rc = compare_existing(op, q, &settings);
-        return rc == 0 ? 0 : op_confirm(op, rc);
+        return rc == 0 ? op_unchanged(op) : op_confirm(op, rc);
     }
     rc = check_new_queue(op, &settings);
     return rc != 0 ? rc : create_queue(op);
@@ -438,7 +438,7 @@ static int evaluate_alter(struct definition_op *op)
     if (rc != 0 || (rc = check_changes(op, q)) != 0)
         return rc;
     if (!changes_anything(op, q))
-        return op_confirm(op, 0);
+        return op_unchanged(op);
     op_describe_settings(op->alter.changes, op->alter.count, detail);
     op_begin_change(op, "alter-queue", detail);
     cluster_alter_queue(op->service->cluster, &op->change, q->id, op->alter.changes, op->alter.count,

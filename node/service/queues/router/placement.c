@@ -1,6 +1,7 @@
 #include "node/service/queues/router/placement.h"
 
 #include "node/base/memory.h"
+#include "node/cluster/metadata/topic_subjects.h"
 #include "node/config/config.h"
 #include "node/env/sabotage.h"
 #include "node/service/queues/queue_access.h"
@@ -419,6 +420,13 @@ static int place_in_queues(struct attempt *a)
 
 /* ---- topics ---- */
 
+static bool captures_subject(const struct topic_meta *topic, const char *subject)
+{
+    struct subject_list list;
+    return topic_captures(topic) && subject_list_parse(&list, topic_setting(topic, LABEL_SUBJECTS)) &&
+           subject_list_overlaps(&list, subject);
+}
+
 static int find_topic(struct attempt *a, const struct topic_meta **topic)
 {
     const struct topic_destination *to = &a->publication->topic;
@@ -428,6 +436,9 @@ static int find_topic(struct attempt *a, const struct topic_meta **topic)
     *topic = metadata_topic(a->metadata, to->name);
     if (*topic == NULL)
         return reject(a, ERR_UNKNOWN_TOPIC, "no topic '%s'", to->name);
+    if (to->may_be_stale && !captures_subject(*topic, a->publication->routing_key))
+        return reject(a, ERR_UNKNOWN_TOPIC, "stream '%s' no longer has this subject; send the message again",
+                      to->name);
     if (to->partition != PUBLISH_ANY_PARTITION && (uint32_t)to->partition >= (*topic)->partition_count)
         return reject(a, ERR_UNKNOWN_PARTITION, "topic '%s' has no partition %" PRId32, to->name,
                       to->partition);

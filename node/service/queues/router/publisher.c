@@ -1,13 +1,14 @@
 /* A message is placed (placement.h), added to the appenders of its queue logs, and reported when all of them
- * and all earlier messages are done. A message without a route is held until this node has caught up with the
- * metadata log, and one for a contract may be held until it is checked (publish_check.h). The publisher's
- * later messages are held behind it. A publisher waits for at most one catch-up or check, which serves many
- * messages. */
+ * and all earlier messages are done. A message is held while this node has no routing lease
+ * (routing_lease.h), for a catch-up with the metadata log if its exchange or topic is unknown, and until it
+ * is checked against a contract (publish_check.h). The publisher's later messages are held behind it. A
+ * publisher has at most one such wait, which serves many messages. */
 #include "node/service/queues/publisher.h"
 
 #include "node/base/assert.h"
 #include "node/base/memory.h"
 #include "node/cluster/queue_changes.h"
+#include "node/cluster/routing_lease.h"
 #include "node/env/sabotage.h"
 #include "node/service/queues/router/publish_check.h"
 #include <stdlib.h>
@@ -45,15 +46,8 @@ struct message {
     bool is_duplicate;
     bool is_blocked;
     bool is_in_check;         /* True while a check reads `copy`. */
-    struct publication *copy; /* Set if the message is or was held. */
+    struct publication *copy; /* Set if the message is or was held, or must be returned. */
     struct verdict *verdict;  /* Of the last check, while the message is held. */
-};
-
-/* This node's knowledge of the definitions that existed when a message was sent. */
-enum knowledge {
-    MAY_BE_STALE,
-    CUT_OFF, /* The catch-up failed. An exchange or a binding that is missing here may still exist. */
-    CAUGHT_UP,
 };
 
 struct publisher {
@@ -79,8 +73,10 @@ struct publisher {
     struct list held; /* The messages that are not placed yet, in order. */
     struct cluster_op catch_up;
     uint64_t catch_up_sequence; /* The last message that precedes the pending catch-up, or 0. */
-    uint64_t known_sequence;    /* The same for the last completed catch-up, whose outcome is `knowledge`. */
-    enum knowledge knowledge;
+    uint64_t known_sequence;    /* The same for the last catch-up that has succeeded. */
+    struct routing_wait lease_wait;
+    uint64_t lease_sequence;  /* The last message that precedes the pending wait. */
+    uint64_t leased_sequence; /* The messages up to this one may be routed. */
     struct publish_check check;
 };
 
@@ -89,7 +85,8 @@ static void check_held(struct publisher *p);
 
 static bool is_waiting(const struct publisher *p)
 {
-    return p->catch_up_sequence != 0 || !publish_check_is_empty(&p->check);
+    return p->catch_up_sequence != 0 || routing_wait_is_pending(&p->lease_wait) ||
+           !publish_check_is_empty(&p->check);
 }
 
 static void report_soon(struct publisher *p)
@@ -235,7 +232,7 @@ static struct publish_result result_of(const struct message *m)
                                     .is_duplicate = m->is_duplicate,
                                     .partition = m->partition,
                                     .offset = m->offset};
-    if (m->status == ERR_NO_ROUTE && !m->copy->is_mandatory)
+    if (m->status == ERR_NO_ROUTE && (m->copy == NULL || !m->copy->is_mandatory))
         return result;
     result.status = m->status;
     result.message = m->error != NULL ? m->error : "";
@@ -315,6 +312,8 @@ static void on_report(struct env_task *task)
 {
     struct publisher *p = container_of(task, struct publisher, report);
     report_messages(p);
+    if (list_empty(&p->held))
+        routing_wait_cancel(&p->lease_wait);
     if (!p->is_destroyed && p->reported_blocked != (p->blocked_count > 0)) {
         p->reported_blocked = p->blocked_count > 0;
         if (p->options.blocked != NULL)
@@ -352,16 +351,29 @@ static void store(struct message *m, const struct publication *pub, const struct
     }
 }
 
-static bool needs_catch_up(int status, enum knowledge knowledge)
+static bool is_missing(int status)
 {
-    if (status == ERR_NO_ROUTE)
-        return knowledge == MAY_BE_STALE;
-    bool is_missing = status == ERR_UNKNOWN_EXCHANGE || status == ERR_UNKNOWN_VHOST ||
-                      status == ERR_UNKNOWN_TOPIC || status == ERR_UNKNOWN_PARTITION;
-    return is_missing && knowledge != CAUGHT_UP;
+    return status == ERR_UNKNOWN_EXCHANGE || status == ERR_UNKNOWN_VHOST || status == ERR_UNKNOWN_TOPIC ||
+           status == ERR_UNKNOWN_PARTITION;
 }
 
 static void on_caught_up(struct cluster_op *op);
+static void on_leased(struct routing_wait *wait);
+
+/* Returns true if the definitions are recent enough for the message. Otherwise starts to wait for that. */
+static bool may_route(struct publisher *p, const struct message *m)
+{
+    struct cluster *cluster = p->router->service->cluster;
+    if (m->sequence > p->leased_sequence && cluster_may_route(cluster))
+        p->leased_sequence = p->sent;
+    if (m->sequence <= p->leased_sequence)
+        return true;
+    if (!is_waiting(p)) {
+        p->lease_sequence = p->sent;
+        cluster_await_routing(cluster, &p->lease_wait, on_leased);
+    }
+    return false;
+}
 
 static void catch_up(struct publisher *p)
 {
@@ -372,8 +384,7 @@ static void catch_up(struct publisher *p)
     cluster_catch_up(p->router->service->cluster, &p->catch_up, on_caught_up);
 }
 
-/* Stores or fails the message. If that needs a catch-up or a check first, it schedules one and returns false.
- */
+/* Stores or fails the message. If it must wait first, it starts that wait and returns false. */
 static bool place(struct publisher *p, struct message *m, const struct publication *pub)
 {
     if (p->router->is_stopped) {
@@ -384,10 +395,11 @@ static bool place(struct publisher *p, struct message *m, const struct publicati
         set_error(m, ERR_CANCELED, "discarded, because an earlier message has failed");
         return true;
     }
+    if (!may_route(p, m))
+        return false;
     struct placement placement;
     int status = placer_place(p->router->placer, p->session, &p->rights, p->vhost, pub, &placement);
-    enum knowledge knowledge = m->sequence <= p->known_sequence ? p->knowledge : MAY_BE_STALE;
-    if (needs_catch_up(status, knowledge)) {
+    if (is_missing(status) && m->sequence > p->known_sequence) {
         catch_up(p);
         return false;
     }
@@ -399,12 +411,12 @@ static bool place(struct publisher *p, struct message *m, const struct publicati
     }
     if (status == 0)
         store(m, pub, &placement);
-    else if (status == ERR_NO_ROUTE && knowledge == CUT_OFF && !pub->is_mandatory)
-        set_error(m, ERR_TIMED_OUT,
-                  "the message matches no known queue, and this node cannot check for newer definitions; "
-                  "check the cluster's health");
     else
         set_error(m, status, placement.error);
+    if (status == ERR_NO_ROUTE && pub->is_mandatory && m->copy == NULL) {
+        m->copy = publication_copy(pub);
+        charge(m, publication_size(pub));
+    }
     p->has_failed = p->options.stops_at_error && status != 0 && status != ERR_NO_ROUTE &&
                     error_class_of(status) == ERROR_BAD_ARGUMENT;
     return true;
@@ -446,9 +458,17 @@ static void place_held(struct publisher *p)
 static void on_caught_up(struct cluster_op *op)
 {
     struct publisher *p = container_of(op, struct publisher, catch_up);
-    p->known_sequence = p->catch_up_sequence;
-    p->knowledge = op->status == 0 ? CAUGHT_UP : CUT_OFF;
+    if (op->status == 0)
+        p->known_sequence = p->catch_up_sequence;
     p->catch_up_sequence = 0;
+    place_held(p);
+}
+
+static void on_leased(struct routing_wait *wait)
+{
+    struct publisher *p = container_of(wait, struct publisher, lease_wait);
+    if (p->lease_sequence > p->leased_sequence)
+        p->leased_sequence = p->lease_sequence;
     place_held(p);
 }
 
@@ -542,6 +562,8 @@ struct publisher *publisher_create(const struct session *session, const struct p
     list_init(&p->held);
     list_init(&p->full_node);
     list_push(&p->router->publishers, &p->node);
+    if (!p->router->is_stopped) /* An idle node requests its lease before the first message. */
+        cluster_may_route(session->service->cluster);
     return p;
 }
 
@@ -559,8 +581,11 @@ void publisher_destroy(struct publisher *p)
 
 void publishers_stop(struct queue_router *r)
 {
-    LIST_FOR_EACH (node, &r->publishers)
-        place_held(LIST_ITEM(node, struct publisher, node));
+    LIST_FOR_EACH (node, &r->publishers) {
+        struct publisher *p = LIST_ITEM(node, struct publisher, node);
+        routing_wait_cancel(&p->lease_wait);
+        place_held(p);
+    }
 }
 
 void publishers_destroy(struct queue_router *r)

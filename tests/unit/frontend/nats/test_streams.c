@@ -203,8 +203,31 @@ static void test_change_of_subjects_waits_for_slow_node(void **state)
     start(4);
     EXPECT(CREATE("S", ""), OK);
     assert_true(slow_node_has_update("x"));
-    cluster->env->sabotage = SABOTAGE_BIT(SABOTAGE_CAPTURE_NOT_AWAITED);
-    assert_false(slow_node_has_update("y"));
+}
+
+static void test_publish_at_node_that_missed_a_change_of_subjects_reaches_the_new_stream(void **state)
+{
+    (void)state;
+    start(3);
+    EXPECT(CREATE("S", ",'subjects':['x']"), OK);
+    EXPECT(publish("x", NULL), "'stream':'S'");
+    sim_host_freeze(cluster->hosts[2]);
+    EXPECT(UPDATE("S", ",'subjects':['y']"), OK);
+    EXPECT(CREATE("T", ",'subjects':['x']"), OK);
+    sim_host_thaw(cluster->hosts[2]);
+    EXPECT(publish("x", NULL), "'stream':'T'");
+}
+
+static void test_node_without_a_majority_continues_core_nats(void **state)
+{
+    (void)state;
+    start(3);
+    sim_host_isolate(cluster->hosts[0]);
+    sim_run_for(cluster->sim, 5 * NS_PER_S);
+    nats_client_send(&a, "SUB x 9\r\n");
+    nats_client_publish(&a, "x", NULL, NULL, "1");
+    assert_string_equal(nats_client_message(&a), "1");
+    sim_heal_all(cluster->sim);
 }
 
 static void test_creation_does_not_override_the_retention_of_a_topic(void **state)
@@ -414,6 +437,9 @@ int main(void)
         cmocka_unit_test_teardown(test_bad_request_is_rejected_by_name, tear_down),
         cmocka_unit_test_teardown(test_concurrent_creations_agree, tear_down),
         cmocka_unit_test_teardown(test_change_of_subjects_waits_for_slow_node, tear_down),
+        cmocka_unit_test_teardown(
+            test_publish_at_node_that_missed_a_change_of_subjects_reaches_the_new_stream, tear_down),
+        cmocka_unit_test_teardown(test_node_without_a_majority_continues_core_nats, tear_down),
         cmocka_unit_test_teardown(test_creation_does_not_override_the_retention_of_a_topic, tear_down),
         cmocka_unit_test_teardown(test_reply_subject_cannot_make_a_responder_call_jetstream, tear_down),
         cmocka_unit_test_teardown(test_topic_becomes_stream_and_keeps_one_partition, tear_down),

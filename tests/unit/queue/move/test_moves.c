@@ -590,6 +590,7 @@ static void test_dead_letter_without_route_waits_for_current_metadata(void **sta
     world_publish(w, "q", 0, 3, false);
     world_run(w, 100);
     create_bound(w, "amq.fanout", "late", "", "");
+    world_rig(w, "q")->metadata_is_stale = false;
     world_settle(w);
     assert_string_equal(world_ids(w, "late"), "0-2");
 }

@@ -455,6 +455,7 @@ static void test_publish_without_route_on_cut_off_node_is_not_confirmed(void **s
 {
     (void)state;
     router_fixture_declare(&f, "");
+    reopen_publisher((struct publisher_options){.timeout_ms = 5000});
     sim_host_isolate(cluster->hosts[f.follower]);
     visitor_bind(&f.at[f.leader], "amq.direct", "q", "rk");
     test_publish_one(p, (struct publication){.exchange = "amq.direct", .routing_key = "rk"});

@@ -474,7 +474,7 @@ static void test_router_stop_completes_all_pending_work(void **state)
     receiver_flush(r->receiver, &flush, on_receiver_done);
     queue_purge(&f.at[f.follower].session, &req, f.queue_id, on_inspected);
     test_publish(p, "q", 1);
-    test_publish(p, "absent", 1);
+    test_publish_one(p, (struct publication){.exchange = "absent", .routing_key = ""});
     queue_router_stop(f.at[f.follower].session.service->queue_router);
     assert_int_equal(await_call(cluster, &flushed), ERR_SHUTTING_DOWN);
     assert_int_equal(await_call(cluster, &outcome), ERR_SHUTTING_DOWN);

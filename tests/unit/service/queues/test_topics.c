@@ -75,7 +75,7 @@ static void publish(const char *ids)
 
 static void publish_at(int64_t offset, const char *ids)
 {
-    publish_to(p, (struct topic_destination){"t", 0, true, offset}, ids);
+    publish_to(p, (struct topic_destination){"t", 0, true, .expected_offset = offset}, ids);
 }
 
 /* Checks the offsets of the pending messages. A duplicate has the suffix "d", and a conflict "c". */
