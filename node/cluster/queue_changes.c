@@ -60,6 +60,18 @@ void cluster_create_queue(struct cluster *c, struct cluster_op *op, const struct
     free(record.settings);
 }
 
+void cluster_add_inbox(struct cluster *c, struct cluster_op *op, const struct queue_meta *q,
+                       void (*cb)(struct cluster_op *op))
+{
+    const struct topic_meta *topic = metadata_topic_by_id(c->metadata_log.metadata, q->topic_id);
+    uint32_t replicas = partition_target(&topic->partitions[0]).count;
+    Flotilla__CreateQueue create = FLOTILLA__CREATE_QUEUE__INIT;
+    create.inbox_of = q->id;
+    create.partitions = 1;
+    create.replicas = replicas > c->options.default_replicas ? replicas : 0;
+    queue_batches_add(c, op, CHANGE(CREATE_QUEUE, create_queue, &create), cb);
+}
+
 void cluster_alter_queue(struct cluster *c, struct cluster_op *op, uint64_t queue_id,
                          const struct queue_setting *changes, size_t count, void (*cb)(struct cluster_op *op))
 {

@@ -280,18 +280,19 @@ static void on_compacted(void *data)
 
 /* ---- leadership ---- */
 
-static void note_queue(void *newest_id, const struct queue_meta *q, uint32_t partitions)
+static void note_queue(void *has_queue, const struct queue_meta *q, uint32_t partitions)
 {
+    (void)q;
     (void)partitions;
-    if (q->id > *(uint64_t *)newest_id)
-        *(uint64_t *)newest_id = q->id;
+    *(bool *)has_queue = true;
 }
 
-uint64_t queue_log_newest_queue(const struct queue_engine_host *host, uint64_t log_id)
+static bool has_queues(const struct queue_replica *r)
 {
-    uint64_t id = 0;
-    host->each_queue(host->data, log_id, note_queue, &id);
-    return id;
+    bool has_queue = r->committed.queues.count > 0;
+    if (!has_queue)
+        r->host->each_queue(r->host->data, r->log->id, note_queue, &has_queue);
+    return has_queue;
 }
 
 static void start_leader(struct queue_engine *e)
@@ -316,9 +317,7 @@ static void stop_leader(struct queue_engine *e)
 
 void queue_engine_definitions_changed(struct queue_engine *e)
 {
-    const struct queue_replica *r = &e->replica;
-    if (e->leads && e->leader == NULL &&
-        (r->committed.queues.count > 0 || queue_log_newest_queue(r->host, r->log->id) != 0))
+    if (e->leads && e->leader == NULL && has_queues(&e->replica))
         start_leader(e);
     if (e->leader != NULL)
         leader_read_definitions(e->leader);
@@ -550,15 +549,10 @@ static int check_queues_started(const struct queue_engine *e, uint64_t queue_id)
 static void receive_move(struct queue_engine *e, struct queue_peer from, const Flotilla__QueueFrame *frame,
                          const struct slice *batch)
 {
-    int status = e->leads ? check_queues_started(e, frame->queue_id) : ERR_NOT_LEADER;
-    if (status != 0) {
-        reject(e, from, frame, status);
-        return;
-    }
-    /* The topic may have lost its last queue since the move was assigned, and the source still waits. */
-    if (e->leader == NULL)
-        start_leader(e);
-    mover_receive(e->replica.mover, from, frame, batch);
+    if (e->leader != NULL && leader_has_queues(e->leader))
+        mover_receive(e->replica.mover, from, frame, batch);
+    else
+        reject(e, from, frame, e->leads ? ERR_QUEUE_LOADING : ERR_NOT_LEADER);
 }
 
 /* Returns 0 if this engine can execute the router's frame. */

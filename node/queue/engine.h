@@ -46,8 +46,7 @@ struct queue_engine_host {
     /* Returns the cluster metadata. The mover uses it to route dead letters. */
     const struct metadata *(*metadata)(void *data);
     bool (*may_route)(void *data); /* Works like cluster_may_route. */
-    /* Calls `each` for every queue that reads the log. `partitions` is the number of the queue's partitions.
-     */
+    /* Calls `each` for every queue that reads the log. `partitions` is the number of the queue's logs. */
     void (*each_queue)(void *data, uint64_t log_id,
                        void (*each)(void *each_data, const struct queue_meta *q, uint32_t partitions),
                        void *each_data);
@@ -61,13 +60,11 @@ struct queue_engine_host {
 
     /* These requests change definitions. The host retries them, and ignores repetitions. */
     void (*create_dead_letter_queue)(void *data, uint64_t queue_id);
+    void (*create_inbox)(void *data, uint64_t queue_id);
     void (*trip_breaker)(void *data, uint64_t queue_id);
     /* Reports that `auto-delete` or `expires` has come into effect. */
     void (*delete_unused)(void *data, uint64_t queue_id);
 };
-
-/* Returns the highest id among the queues that read the log, or 0 if there are none. */
-uint64_t queue_log_newest_queue(const struct queue_engine_host *host, uint64_t log_id);
 
 /* Creates the engine and makes it the log's listener. An engine whose log has no queues is small and idle. */
 struct queue_engine *queue_engine_create(struct queue_log *log, const struct queue_engine_host *host);

@@ -104,6 +104,11 @@ static void notify_engines(const struct queue_host *host, const struct known_que
     }
 }
 
+static uint32_t count_logs(const struct metadata *m, const struct queue_meta *q)
+{
+    return queue_partition_count(m, q) + (q->inbox != NULL);
+}
+
 static void compare_queue(void *data, const struct queue_meta *q)
 {
     struct queue_host *host = data;
@@ -117,15 +122,15 @@ static void compare_queue(void *data, const struct queue_meta *q)
             open_transient_log(host, q);
     }
     k->generation = host->generation;
-    /* Only an attached queue can gain partitions. */
+    /* Only an attached queue can gain logs. */
     if (k->log_count > 0 && k->changed == q->changed &&
-        (q->storage != QUEUE_ATTACHED || k->log_count == queue_partition_count(m, q)))
+        (q->storage != QUEUE_ATTACHED || k->log_count == count_logs(m, q)))
         return;
     k->changed = q->changed;
-    k->log_count = queue_partition_count(m, q);
+    k->log_count = count_logs(m, q);
     k->log_ids = memory_realloc(k->log_ids, (k->log_count + 1) * sizeof *k->log_ids);
-    for (uint32_t i = 0; i < k->log_count; i++)
-        k->log_ids[i] = queue_log_id(m, q, i);
+    for (uint32_t i = 0, partitions = queue_partition_count(m, q); i < k->log_count; i++)
+        k->log_ids[i] = i < partitions ? queue_log_id(m, q, i) : queue_input_log_id(m, q, 0);
     notify_engines(host, k);
 }
 
@@ -171,13 +176,13 @@ static bool may_route(void *data)
 struct queue_visit {
     void (*each)(void *data, const struct queue_meta *q, uint32_t partitions);
     void *data;
-    uint32_t partitions;
+    const struct metadata *metadata;
 };
 
 static void visit_queue(void *data, const struct queue_meta *q)
 {
     const struct queue_visit *visit = data;
-    visit->each(visit->data, q, visit->partitions);
+    visit->each(visit->data, q, count_logs(visit->metadata, q));
 }
 
 static void each_queue(void *data, uint64_t log_id,
@@ -194,8 +199,7 @@ static void each_queue(void *data, uint64_t log_id,
     const struct partition_meta *partition;
     const struct topic_meta *topic = metadata_topic_by_group(m, log_id, &partition);
     if (topic != NULL)
-        metadata_each_queue_of_topic(m, topic->id, visit_queue,
-                                     &(struct queue_visit){each, each_data, topic->partition_count});
+        metadata_each_queue_of_topic(m, topic->id, visit_queue, &(struct queue_visit){each, each_data, m});
 }
 
 static bool queue_was_deleted(void *data, uint64_t queue_id)
@@ -248,6 +252,11 @@ static void send_frame(void *data, struct queue_peer to, const Flotilla__QueueFr
 static void create_dead_letter_queue(void *data, uint64_t queue_id)
 {
     host_request(data, REQUEST_DEAD_LETTER_QUEUE, queue_id);
+}
+
+static void create_inbox(void *data, uint64_t queue_id)
+{
+    host_request(data, REQUEST_INBOX, queue_id);
 }
 
 static void trip_breaker(void *data, uint64_t queue_id)
@@ -319,6 +328,7 @@ struct queue_host *queue_host_create(const struct queue_host_options *options)
                                                 .has_ended = has_ended,
                                                 .send = send_frame,
                                                 .create_dead_letter_queue = create_dead_letter_queue,
+                                                .create_inbox = create_inbox,
                                                 .trip_breaker = trip_breaker,
                                                 .delete_unused = delete_unused};
     host->link = queue_link_create(options->env, options->metrics, options->rpc, options->node_id);

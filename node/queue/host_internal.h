@@ -30,7 +30,7 @@ struct known_queue {
     UT_hash_handle hh;
 };
 
-enum host_request_kind { REQUEST_DEAD_LETTER_QUEUE, REQUEST_BREAKER, REQUEST_DELETION };
+enum host_request_kind { REQUEST_DEAD_LETTER_QUEUE, REQUEST_INBOX, REQUEST_BREAKER, REQUEST_DELETION };
 
 struct host_metrics {
     struct queue_series *series; /* Hash table, keyed by queue and partition. */

@@ -83,8 +83,10 @@ static struct queue_series *series_create(struct queue_host *host, const struct 
     HASH_ADD(hh, host->metrics.series, key, sizeof series->key, series);
     metrics_encode_label(q->vhost, vhost, sizeof vhost);
     metrics_encode_label(q->name, queue, sizeof queue);
-    snprintf(labels, sizeof labels, "vhost=\"%s\",queue=\"%s\",partition=\"%" PRIu32 "\"", vhost, queue,
-             log->partition);
+    char partition[12] = "inbox";
+    if (!log->is_private || q->storage != QUEUE_ATTACHED)
+        snprintf(partition, sizeof partition, "%" PRIu32, log->partition);
+    snprintf(labels, sizeof labels, "vhost=\"%s\",queue=\"%s\",partition=\"%s\"", vhost, queue, partition);
 #define X(id, name, help, value)                                                                             \
     metrics_add_gauge(m, &series->metrics[GAUGE_##id], name, help, labels, read_gauge,                       \
                       &series->gauges[GAUGE_##id]);

@@ -1,5 +1,5 @@
-/* Carries out the changes of definitions that engines request: creating a dead-letter queue, pausing a queue
- * whose breaker has tripped, and deleting an unused queue.
+/* Carries out the changes of definitions that engines request: creating a dead-letter queue or an inbox,
+ * pausing a queue whose breaker has tripped, and deleting an unused queue.
  *
  * A failed request is retried only while its reason still holds on this node. A leader that was cut off from
  * its consumers must not delete their queue after it has rejoined the cluster. */
@@ -85,6 +85,8 @@ static void pause_queue(struct host_request *r, const struct queue_meta *q)
 
 static bool is_wanted(const struct host_request *r, const struct queue_meta *q)
 {
+    if (r->key.kind == REQUEST_INBOX) /* The mover repeats its request for as long as it waits. */
+        return q->inbox == NULL && r->failures < ATTEMPTS_PER_WARNING;
     if (r->key.kind == REQUEST_BREAKER && q->settings.paused != QUEUE_RUNNING)
         return false;
     const struct known_queue *k = host_find_queue(r->host, q->id);
@@ -106,6 +108,8 @@ static void on_timer(struct env_timer *timer)
         destroy(r);
     else if (r->key.kind == REQUEST_DEAD_LETTER_QUEUE)
         create_dead_letter_queue(r, q);
+    else if (r->key.kind == REQUEST_INBOX)
+        cluster_add_inbox(r->host->cluster, &r->op, q, on_done);
     else if (r->key.kind == REQUEST_BREAKER)
         pause_queue(r, q);
     else

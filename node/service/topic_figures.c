@@ -44,5 +44,6 @@ bool view_queue_has_leaders(const struct service *s, const struct queue_meta *q,
     if (q->storage == QUEUE_TRANSIENT)
         return view_node_is_alive(s, q->owner.node_id);
     const struct topic_meta *topic = metadata_topic_by_id(view_metadata(s), q->topic_id);
-    return topic != NULL && view_topic_health(s, topic).leaderless == 0;
+    return topic != NULL && view_topic_health(s, topic).leaderless == 0 &&
+           (q->inbox == NULL || view_topic_health(s, q->inbox).leaderless == 0);
 }

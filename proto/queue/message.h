@@ -27,9 +27,6 @@
 #define HEADER_USER            "flotilla-user"        /* The publisher's user. See below. */
 /* The broker verifies HEADER_USER for queue publishers only. A producer of a topic can write any header. */
 
-/* A queue id. Of the queues that are attached to the topic, only this one receives the record, whatever its
- * filter. The broker sets it when it moves a message into an attached queue. */
-#define HEADER_ONLY_QUEUE "flotilla-only-queue"
 /* The original types of the headers that are not reserved, so reserved ones can be added and removed without
  * changing it. The AMQP frontend defines the format. */
 #define HEADER_TYPES "flotilla-types"
@@ -61,6 +58,10 @@ struct message_ref {
     int64_t offset;
 };
 
+/* The messages that are sent to an attached queue, and not to its topic, are stored in the queue's inbox
+ * (decision 113). Clients see them in partition 0, from this offset on. */
+#define INBOX_FIRST_OFFSET INT64_C(1000000000000000)
+
 /* The result of a delivery. The values are part of the wire formats. */
 enum message_outcome {
     OUTCOME_DONE = 1,
@@ -83,7 +84,6 @@ struct message_facts {
     uint32_t body_size;
     int16_t priority; /* Clamped to MESSAGE_PRIORITY_LEVELS - 1, or MESSAGE_NO_PRIORITY. */
     bool has_id;      /* True if HEADER_MESSAGE_ID is present and not empty. */
-    bool names_queue; /* True if HEADER_ONLY_QUEUE is present. */
 };
 void message_facts_of(const struct record *record, struct message_facts *facts);
 

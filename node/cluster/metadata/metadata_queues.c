@@ -125,6 +125,13 @@ uint64_t queue_log_id(const struct metadata *m, const struct queue_meta *q, uint
     return metadata_topic_by_id(m, q->topic_id)->partitions[partition].raft_group_id;
 }
 
+uint64_t queue_input_log_id(const struct metadata *m, const struct queue_meta *q, uint32_t partition)
+{
+    if (q->storage != QUEUE_ATTACHED)
+        return queue_log_id(m, q, partition);
+    return q->inbox != NULL ? q->inbox->partitions[0].raft_group_id : 0;
+}
+
 bool metadata_queue_log_was_deleted(const struct metadata *m, uint64_t log_id)
 {
     if ((log_id & QUEUE_LOG_TRANSIENT) != 0)

@@ -65,7 +65,10 @@ struct queue_meta {
     const char *name;
     enum queue_storage storage;
     uint8_t topic_id[TOPIC_ID_SIZE]; /* Unused for a transient queue. */
-    struct queue_owner owner;        /* Only for a transient queue. */
+    /* The private topic, of one partition, for the messages that are sent to an attached queue. It is NULL
+     * until the first one, and for other queues. */
+    const struct topic_meta *inbox;
+    struct queue_owner owner; /* Only for a transient queue. */
     struct queue_settings settings;
     const struct queue_setting *set; /* The explicit settings and the labels, in name order. */
     size_t set_count;
@@ -101,6 +104,9 @@ void metadata_each_queue_of_topic(const struct metadata *m, const uint8_t topic_
 #define QUEUE_LOG_TRANSIENT (UINT64_C(1) << 63)
 uint32_t queue_partition_count(const struct metadata *m, const struct queue_meta *q);
 uint64_t queue_log_id(const struct metadata *m, const struct queue_meta *q, uint32_t partition);
+/* Returns the log for the messages that are sent to a partition of the queue: for an attached queue its
+ * inbox, or 0 if it has none yet. */
+uint64_t queue_input_log_id(const struct metadata *m, const struct queue_meta *q, uint32_t partition);
 bool metadata_queue_log_was_deleted(const struct metadata *m, uint64_t log_id);
 
 /* ---- the settings of share groups, which the metadata stores and does not interpret ---- */

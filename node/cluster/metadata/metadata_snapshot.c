@@ -110,6 +110,8 @@ static size_t fill_topics(const struct metadata *m, struct topic_pack *packs)
         const struct queue_meta *q = m->queues.queues.items[i];
         if (q->storage == QUEUE_OWN_TOPIC) {
             topic_pack_fill(&packs[count++], &tables_topic_by_id(m, q->topic_id, TOPIC_ID_SIZE)->meta);
+        } else if (q->inbox != NULL) {
+            topic_pack_fill(&packs[count++], &tables_topic_by_id(m, q->inbox->id, TOPIC_ID_SIZE)->meta);
         }
     }
     return count;

@@ -51,7 +51,7 @@ struct message_fate backlog_fate(const struct served_queue *q, const struct reco
     if (open != NULL)
         return (struct message_fate){MESSAGE_FATE_UNSETTLED, open->state, open->deliveries, open->failures,
                                      open->state == MESSAGE_DELAYED ? open->time_ms : 0};
-    if (!log->is_private && !served_queue_selects(q, record))
+    if (!served_queue_selects(q, record))
         return (struct message_fate){.kind = MESSAGE_FATE_FILTERED};
     if (!log->is_private && record->offset < q->state->floor)
         return (struct message_fate){.kind = MESSAGE_FATE_SKIPPED};

@@ -18,10 +18,10 @@
 /* Returns -1 while the search for `start-time` is pending. */
 static int64_t find_start(struct leader *l, const struct queue_settings *s)
 {
-    int64_t offset = queue_settings_start_offset(s, l->log->partition);
+    int64_t offset = l->log->is_private ? 0 : queue_settings_start_offset(s, l->log->partition);
     if (offset >= 0)
         return offset;
-    if (l->log->is_private || s->start == QUEUE_START_EARLIEST)
+    if (s->start == QUEUE_START_EARLIEST)
         return 0;
     return s->start_time_ms != QUEUE_NO_LIMIT ? time_search_find(l->start_search, s->start_time_ms) : l->end;
 }
@@ -63,7 +63,7 @@ struct served_queue *served_queue_create(struct leader *l, const struct queue_me
 {
     struct selector *filter = NULL;
     char message[160], quoted[200];
-    const char *text = meta->settings.filter;
+    const char *text = l->log->is_private ? NULL : meta->settings.filter;
     if (text != NULL && *text != '\0' && selector_compile(text, &filter, message, sizeof(message)) != 0) {
         LOG(l->replica->host->logger, LOG_ERROR, "cannot serve a queue whose filter is invalid",
             "partition=%s queue_id=%" PRIu64 " error=%s", l->log->name, meta->id,
@@ -84,6 +84,7 @@ struct served_queue *served_queue_create(struct leader *l, const struct queue_me
     q->state = state;
     q->inherited_dead_lettered = state->totals[TOTAL_DEAD_LETTERED];
     q->filter = filter;
+    q->is_inbox = l->log->is_private && meta->storage == QUEUE_ATTACHED;
     q->partitions = partitions > 0 ? partitions : 1;
     q->last_pass_ms = l->now_ms;
     list_init(&q->requests);
@@ -213,7 +214,7 @@ enum read_result served_queue_read(struct served_queue *q, int64_t offset, struc
 
 bool served_queue_matches(struct served_queue *q, const struct cached_record *record)
 {
-    if (q->leader->log->is_private || (q->filter == NULL && !record->facts.names_queue))
+    if (q->filter == NULL)
         return true;
     struct record decoded;
     record_cache_decode(q->leader->records, record, &decoded);
@@ -222,9 +223,6 @@ bool served_queue_matches(struct served_queue *q, const struct cached_record *re
 
 bool served_queue_selects(const struct served_queue *q, const struct record *record)
 {
-    int64_t only_queue_id;
-    if (message_header_number(message_header(record, HEADER_ONLY_QUEUE), &only_queue_id))
-        return (uint64_t)only_queue_id == q->id;
     return q->filter == NULL || selector_matches(q->filter, record);
 }
 

@@ -56,7 +56,8 @@ struct served_queue {
     struct queue_settings settings; /* Without its strings. */
     struct selector *filter;        /* May be NULL. */
     uint64_t changed;               /* As in struct queue_meta. */
-    uint32_t partitions;
+    uint32_t partitions;            /* The number of the queue's logs. */
+    bool is_inbox;
     bool has_webhook;
 
     unsigned reads_left; /* In the current step. */
@@ -131,10 +132,9 @@ bool served_queue_spend(struct served_queue *q);
  * READ_HOLE, only record->hole_end is set. */
 enum read_result { READ_DONE, READ_LATER, READ_DELETED, READ_UNPARSABLE, READ_HOLE };
 enum read_result served_queue_read(struct served_queue *q, int64_t offset, struct cached_record *record);
-/* Returns false if the filter or HEADER_ONLY_QUEUE excludes the record, which is never so in a private log.
- */
+/* Returns false if the filter excludes the record, which is never so in a private log. */
 bool served_queue_matches(struct served_queue *q, const struct cached_record *record);
-/* Works like served_queue_matches, for a decoded record of a log that is not private. */
+/* Works like served_queue_matches, for a decoded record. */
 bool served_queue_selects(const struct served_queue *q, const struct record *record);
 unsigned served_queue_level(const struct served_queue *q, int16_t priority);
 /* Returns the state in which the queue takes up the record. */

@@ -76,8 +76,7 @@ static bool is_replaced(const struct record_header *header, const struct letter_
         message_header_has_name(header, HEADER_DEAD_REASON) ||
         message_header_has_name(header, HEADER_DEAD_ERROR) ||
         message_header_has_name(header, HEADER_DEAD_DELIVERIES) ||
-        message_header_has_name(header, HEADER_DEAD_CHAIN) ||
-        message_header_has_name(header, HEADER_ONLY_QUEUE))
+        message_header_has_name(header, HEADER_DEAD_CHAIN))
         return true;
     if (input->departure->reason == 0)
         return false;
@@ -256,10 +255,6 @@ void letter_compose(struct letter *letter, const struct letter_input *input)
             letter->headers[letter->record.header_count++] = record->headers[i];
     if (input->departure->reason != 0)
         add_dead_letter_headers(letter, input);
-    if (input->only_queue_id != 0) {
-        snprintf(letter->only_queue, sizeof(letter->only_queue), "%" PRIu64, input->only_queue_id);
-        add_text(letter, HEADER_ONLY_QUEUE, letter->only_queue);
-    }
 }
 
 void letter_close(struct letter *letter)

@@ -22,7 +22,6 @@ struct letter_input {
     const struct departure *departure;
     const char *queue; /* The name of the queue that the message leaves. */
     const struct slice *envelope;
-    uint64_t only_queue_id; /* The value of HEADER_ONLY_QUEUE, or 0. */
     uint64_t source_log_id;
     uint64_t target_log_id; /* 0 while the letter is being routed. */
 };
@@ -39,7 +38,7 @@ struct letter {
     size_t capacity;               /* Of `headers` and `routing_keys`. */
     struct bytes keys, newest_death;
     unsigned chain_length; /* The COUNT of HEADER_DEAD_CHAIN. */
-    char deliveries[24], only_queue[24], chain[48];
+    char deliveries[24], chain[48];
 };
 
 void letter_compose(struct letter *letter, const struct letter_input *input);

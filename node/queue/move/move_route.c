@@ -11,6 +11,7 @@
 #include "node/queue/move/mover_internal.h"
 
 #include "node/base/memory.h"
+#include "node/env/sabotage.h"
 #include "proto/partitioner.h"
 #include <stdlib.h>
 
@@ -59,91 +60,59 @@ static size_t chosen_count(const struct mover *m)
     return m->legs.size / sizeof(struct leg_assignment);
 }
 
+static uint64_t input_log(const struct mover *m, const struct queue_meta *q, uint32_t partition)
+{
+    return env_sabotaged(m->log->env, SABOTAGE_REDRIVEN_TO_TOPIC)
+               ? queue_log_id(mover_metadata(m), q, partition)
+               : queue_input_log_id(mover_metadata(m), q, partition);
+}
+
 static uint64_t choose_log(const struct mover *m, const struct queue_meta *q)
 {
     const struct record *record = &m->letter.record;
     uint32_t count = queue_partition_count(mover_metadata(m), q);
-    uint32_t partition =
-        record->key != NULL
-            ? partition_for_key(record->key, record->key_size, count)
-            : (uint32_t)(((uint64_t)record->offset / KEYLESS_RUN + m->log->partition) % count);
-    return queue_log_id(mover_metadata(m), q, partition);
+    return input_log(m, q,
+                     record->key != NULL
+                         ? partition_for_key(record->key, record->key_size, count)
+                         : (uint32_t)(((uint64_t)record->offset / KEYLESS_RUN + m->log->partition) % count));
 }
 
-/* Returns the id of `q` if the other queues of its topic must ignore the copy, and otherwise 0. They have had
- * the original of a redriven message, and of a dead letter that stays in its topic. */
-static uint64_t only_queue_of(const struct routed *r, const struct queue_meta *q)
+/* Returns true if a leg from an earlier routing reaches the log. */
+static bool has_leg_to(const struct routed *r, uint64_t log_id)
 {
-    if (q->storage != QUEUE_ATTACHED)
-        return 0;
-    bool shares_topic =
-        r->source->storage == QUEUE_ATTACHED && memcmp(q->topic_id, r->source->topic_id, TOPIC_ID_SIZE) == 0;
-    return r->departure->reason == 0 || shares_topic ? q->id : 0;
-}
-
-/* Returns true if a leg from an earlier routing reaches the queue. The number of partitions may have grown
- * since then. */
-static bool has_leg_to(const struct mover *m, const struct routed *r, const struct queue_meta *q)
-{
-    if (r->move == NULL)
-        return false;
-    for (uint32_t i = queue_partition_count(mover_metadata(m), q); i-- > 0;) {
-        uint64_t log_id = queue_log_id(mover_metadata(m), q, i);
-        for (const struct leg *leg = r->move->legs; leg != NULL; leg = leg->next)
-            if (leg->target->log_id == log_id && leg->only_queue_id == only_queue_of(r, q))
-                return true;
-    }
+    for (const struct leg *leg = r->move != NULL ? r->move->legs : NULL; leg != NULL; leg = leg->next)
+        if (leg->target->log_id == log_id)
+            return true;
     return false;
 }
 
-/* Returns true if the message would pass for one of the cluster's own events. */
-static bool forges_event(const struct mover *m, const struct routed *r, const struct queue_meta *q)
+/* Returns false if the message must wait for the creation of the queue's inbox. */
+static bool choose_queue(struct mover *m, const struct routed *r, const struct queue_meta *q)
 {
-    if (q->storage != QUEUE_ATTACHED || only_queue_of(r, q) != 0)
-        return false;
-    const struct topic_meta *topic = metadata_topic_by_id(mover_metadata(m), q->topic_id);
-    return topic != NULL && topic->internal;
+    if (r->departure->reason != 0 && letter_completes_cycle(&m->letter, q->name))
+        return true;
+    struct leg_assignment leg = {.log_id = choose_log(m, q)};
+    if (leg.log_id == 0)
+        m->host->create_inbox(m->host->data, q->id);
+    else if (!has_leg_to(r, leg.log_id))
+        bytes_append(&m->legs, &leg, sizeof(leg));
+    return leg.log_id != 0;
 }
 
-static void choose_queue(struct mover *m, const struct routed *r, const struct queue_meta *q)
-{
-    if (has_leg_to(m, r, q) || forges_event(m, r, q) ||
-        (r->departure->reason != 0 && letter_completes_cycle(&m->letter, q->name)))
-        return;
-    struct leg_assignment leg = {.log_id = choose_log(m, q), .only_queue_id = only_queue_of(r, q)};
-    bytes_append(&m->legs, &leg, sizeof(leg));
-}
-
-static int compare_legs(const void *left, const void *right)
-{
-    const struct leg_assignment *a = left, *b = right;
-    if (a->log_id != b->log_id)
-        return a->log_id < b->log_id ? -1 : 1;
-    return (a->only_queue_id > b->only_queue_id) - (a->only_queue_id < b->only_queue_id);
-}
-
-static void choose_by_exchange(struct mover *m, const struct routed *r)
+/* Has the result of choose_queue. */
+static bool choose_by_exchange(struct mover *m, const struct routed *r)
 {
     struct routing_input input = {.vhost = r->source->vhost,
                                   .exchange = m->letter.exchange,
                                   .routing_keys = m->letter.routing_keys,
                                   .routing_key_count = m->letter.routing_key_count,
                                   .record = &m->letter.record};
+    bool is_complete = true;
     if (metadata_route(mover_metadata(m), &input, &m->routing) != 0)
-        return;
+        return true;
     for (size_t i = 0; i < m->routing.count; i++)
-        choose_queue(m, r, m->routing.queues[i]);
-    if (chosen_count(m) < 2)
-        return;
-
-    /* Queues that are attached to one topic share a copy. */
-    struct leg_assignment *legs = chosen_legs(m);
-    qsort(legs, chosen_count(m), sizeof(*legs), compare_legs);
-    size_t count = 1;
-    for (size_t i = 1; i < chosen_count(m); i++)
-        if (compare_legs(&legs[i], &legs[count - 1]) != 0)
-            legs[count++] = legs[i];
-    m->legs.size = count * sizeof(*legs);
+        is_complete &= choose_queue(m, r, m->routing.queues[i]);
+    return is_complete;
 }
 
 /* ---- assigning sequence numbers ---- */
@@ -178,9 +147,7 @@ static void assign(struct mover *m, const struct routed *r, struct move_key key)
     }
     for (size_t i = 0; i < count; i++) {
         const struct move_target *target = move_table_target(&m->ahead, legs[i].log_id);
-        if (i > 0 && legs[i].log_id == legs[i - 1].log_id)
-            legs[i].sequence = legs[i - 1].sequence + 1;
-        else if (target != NULL && target->last_sequence > m->sequence_base)
+        if (target != NULL && target->last_sequence > m->sequence_base)
             legs[i].sequence = target->last_sequence + 1;
         else
             legs[i].sequence = m->sequence_base + 1;
@@ -214,10 +181,8 @@ static enum visit route(struct mover *m, const struct routed *r, const struct qu
         return finish(m, r->departure, MOVE_DROPPED);
 
     bytes_clear(&m->legs);
-    if (target != NULL)
-        choose_queue(m, r, target);
-    else if (r->envelope.size > 0)
-        choose_by_exchange(m, r);
+    if (target != NULL ? !choose_queue(m, r, target) : r->envelope.size > 0 && !choose_by_exchange(m, r))
+        return VISIT_WAIT;
     if (chosen_count(m) == 0 && r->move == NULL)
         return finish(m, r->departure, MOVE_DROPPED);
     enum visit visit = check_capacity(m);

@@ -43,7 +43,6 @@ static int compose(struct mover *m, const struct leg *leg)
     return mover_compose(m, (struct letter_input){.departure = &departure,
                                                   .queue = source->name,
                                                   .envelope = &move->envelope,
-                                                  .only_queue_id = leg->only_queue_id,
                                                   .target_log_id = leg->target->log_id});
 }
 
@@ -82,7 +81,6 @@ static void send_batch(struct mover *m, struct move_target *target, struct queue
     Flotilla__QueueFrame frame = FLOTILLA__QUEUE_FRAME__INIT;
     frame.log_id = target->log_id;
     frame.term = leader.term;
-    frame.queue_id = queue_log_newest_queue(m->host, target->log_id);
     frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_MOVE;
     frame.move = &move;
 

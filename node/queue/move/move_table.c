@@ -96,11 +96,7 @@ static void add_leg(struct move_table *t, struct move *move, const struct leg_as
 {
     struct move_target *target = ensure_target(t, assignment->log_id);
     struct leg *leg = memory_alloc(sizeof(*leg));
-    *leg = (struct leg){.move = move,
-                        .target = target,
-                        .sequence = assignment->sequence,
-                        .only_queue_id = assignment->only_queue_id,
-                        .next = move->legs};
+    *leg = (struct leg){.move = move, .target = target, .sequence = assignment->sequence, .next = move->legs};
     move->legs = leg;
     move->unconfirmed++;
 
@@ -249,7 +245,7 @@ void move_put_assign(struct bytes *out, struct move_key key, const struct slice 
     for (size_t i = 0; i < count; i++) {
         put_log(out, legs[i].log_id);
         put_number(out, legs[i].sequence);
-        put_number(out, legs[i].only_queue_id);
+        put_number(out, 0); /* Reserved. */
     }
 }
 
@@ -282,7 +278,7 @@ static void snapshot_move(const struct move *move, struct bytes *out)
         count++;
     struct leg_assignment *legs = memory_alloc(count * sizeof(*legs)), *at = legs + count;
     for (const struct leg *leg = move->legs; leg != NULL; leg = leg->next)
-        *--at = (struct leg_assignment){leg->target->log_id, leg->sequence, leg->only_queue_id};
+        *--at = (struct leg_assignment){leg->target->log_id, leg->sequence};
     const struct move *previous = move->hh.prev;
     bool is_repeated = previous != NULL && envelope_equals(&previous->envelope, &move->envelope);
     move_put_assign(out, move->key, is_repeated ? NULL : &move->envelope, legs, count);
@@ -347,7 +343,7 @@ static bool apply_assign(struct move_table *t, struct reader *r, struct slice *e
         struct leg_assignment leg;
         leg.log_id = read_log(r);
         leg.sequence = read_number(r);
-        leg.only_queue_id = read_number(r);
+        (void)read_number(r);
         add_leg(t, move, &leg);
     }
     move->needs_route = false;

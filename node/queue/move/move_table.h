@@ -38,8 +38,7 @@ struct leg {
     struct leg *next; /* Of the same move. */
     struct move_target *target;
     uint64_t sequence;
-    uint64_t only_queue_id; /* The value of HEADER_ONLY_QUEUE, or 0. */
-    struct list node;       /* In target->unconfirmed, or unlinked. */
+    struct list node; /* In target->unconfirmed, or unlinked. */
 };
 
 /* The leader's progress with one target. It is not replicated. */
@@ -104,7 +103,6 @@ void move_table_confirm(struct move_table *t, struct move_target *target, uint64
 struct leg_assignment {
     uint64_t log_id;
     uint64_t sequence;
-    uint64_t only_queue_id;
 };
 
 /* Creates the move if necessary, adds the legs and clears `needs_route`. */

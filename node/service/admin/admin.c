@@ -333,6 +333,10 @@ static int find_queue_storage(const struct metadata *m, const char *vhost, const
     const struct queue_meta *queue = metadata_queue(m, vhost[0] != '\0' ? vhost : VHOST_DEFAULT, name);
     if (queue == NULL)
         return ERR_UNKNOWN_QUEUE;
+    if (queue->inbox != NULL) {
+        *topic = queue->inbox;
+        return 0;
+    }
     if (queue->storage != QUEUE_OWN_TOPIC) {
         *reason = queue->storage == QUEUE_TRANSIENT
                       ? "the queue is transient and has no replicas"

@@ -62,8 +62,7 @@ static void restart_at(struct event_writer *w, int64_t offset)
 
 static void apply_record(struct event_writer *w, const struct record *r)
 {
-    /* An attached queue stores its redriven messages in the topic. They are copies of earlier events. */
-    if (r->key == NULL || message_header(r, HEADER_ONLY_QUEUE) != NULL)
+    if (r->key == NULL)
         return;
     json_t *event = json_loadb((const char *)r->value, r->value_size, 0, NULL);
     const char *state = json_string_value(json_object_get(event, "state"));

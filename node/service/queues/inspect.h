@@ -12,7 +12,8 @@
 #include "proto/queue/message.h"
 #include "proto/queue/stats.h"
 
-/* A position in a scan. A scan that starts with a zeroed cursor covers the whole queue. */
+/* A position in a scan. A scan that starts with a zeroed cursor covers the whole queue. It visits an inbox
+ * last. The cursor's end_offset is 0 after a step that has completed a partition. */
 struct scan_cursor {
     uint32_t partition;
     int64_t offset;
@@ -30,10 +31,13 @@ struct inspect_req {
     uint32_t leader_id;        /* The node that leads the first partition. */
     uint64_t count;            /* Messages that were purged, deleted or selected. */
     struct scan_cursor cursor; /* Where a scan continues. */
-    int64_t end_offset;        /* The offset at which the scan of the step's partition ends. */
-    bool is_complete;          /* True if the scan has reached the end. */
+    /* The offset at which the scan of the step's partition ends. After a describe, the end of the inbox, or 0
+     * if the queue has never had a message there. */
+    int64_t end_offset;
+    bool is_complete; /* True if the scan has reached the end. */
     char message[512];
-    /* The counts and the position of each partition, after a successful queue_describe. The array is valid
+    /* The counts and the position of each partition, after a successful queue_describe. Those of an inbox
+     * count in partition 0, but do not affect its position. The array is valid
      * during the callback. */
     const struct queue_stats *partitions;
     uint32_t partition_count;

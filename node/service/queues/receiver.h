@@ -43,7 +43,7 @@ enum receiver_lease {
 
 struct receiver_options {
     uint64_t queue_id;  /* From queue_find (definitions.h). */
-    bool has_partition; /* The receiver reads only `partition`, which must exist. */
+    bool has_partition; /* The receiver reads only `partition`, which must exist. 0 includes the inbox. */
     uint32_t partition;
     bool is_authorized; /* The caller is a service that checks other rights in place of those on the queue. */
     /* A consumer gets messages as they become ready. Any other receiver gets them only from receiver_poll. */

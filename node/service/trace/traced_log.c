@@ -30,7 +30,9 @@ bool traced_log_find(struct traced_log *log, const struct session *session, uint
     if (log_id & QUEUE_LOG_TRANSIENT) {
         add_if_readable(log, metadata_queue_by_id(m, log_id & ~QUEUE_LOG_TRANSIENT));
     } else if ((topic = metadata_topic_by_group(m, log_id, &partition)) != NULL) {
+        const struct queue_meta *owner = metadata_queue_by_id(m, topic->queue_id);
         log->partition = partition->index;
+        log->first_offset = owner != NULL && owner->inbox == topic ? INBOX_FIRST_OFFSET : 0;
         if (topic->queue_id == 0 && !topic->internal &&
             authorize_permits(session, ACL_READ, ACL_TOPIC, topic->name))
             log->topic = topic;
@@ -195,6 +197,7 @@ void traced_log_add_record(const struct traced_log *log, const struct batch_head
     m.partition = log->partition;
     m.transaction = findings_text(f, transactions[transaction]);
     describe_content(f, record, &m);
+    m.offset += log->first_offset;
     describe_history(f, record, &m);
     findings_add_message(f, findings_copy(f, &m, sizeof(m)));
 }

@@ -76,12 +76,16 @@ static void read_queue(void *data, const struct queue_meta *q)
         s->max_length = q->settings.max_length;
     for (; d->partitions < queue_partition_count(r->metadata, q); d->partitions++)
         d->log_ids[d->partitions] = queue_log_id(r->metadata, q, d->partitions);
+    if (q->inbox != NULL)
+        d->inbox_log_id = queue_input_log_id(r->metadata, q, 0);
 }
 
 const struct definition *catalog_owner_of_log(const struct catalog *c, uint64_t log_id)
 {
     for (uint64_t id = 0; id < catalog_id_limit(c); id++) {
         const struct definition *d = catalog_find(c, id);
+        if (d != NULL && d->inbox_log_id == log_id)
+            return d;
         for (uint32_t i = 0; d != NULL && d->storage != QUEUE_ATTACHED && i < d->partitions; i++)
             if (d->log_ids[i] == log_id)
                 return d;

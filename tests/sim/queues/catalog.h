@@ -30,8 +30,9 @@ struct definition {
     int color; /* The color that the filter selects, or -1. */
     uint32_t partitions;
     uint64_t log_ids[HISTORY_PARTITIONS];
-    bool is_deleted;    /* True once some node has applied the deletion. */
-    int64_t seek_limit; /* All offsets that the operator has requested in seeks are below it. */
+    uint64_t inbox_log_id; /* 0 if it has none. */
+    bool is_deleted;       /* True once some node has applied the deletion. */
+    int64_t seek_limit;    /* All offsets that the operator has requested in seeks are below it. */
 };
 
 struct destination {
@@ -72,7 +73,7 @@ struct definition *catalog_find(const struct catalog *c, uint64_t id); /* Return
 const struct definition *catalog_first_named(const struct catalog *c, const char *name);
 /* Returns a random queue that is not deleted, or NULL if the draw finds none. */
 const struct definition *catalog_any_queue(const struct catalog *c);
-/* Returns the queue whose private log this is, or NULL. */
+/* Returns the queue whose private log or inbox this is, or NULL. */
 const struct definition *catalog_owner_of_log(const struct catalog *c, uint64_t log_id);
 
 /* Adds a route before it is requested. Returns NULL if it was added before, or at the limit. A late retry of

@@ -83,6 +83,11 @@ void deliveries_settling(struct log_model *log, uint64_t queue_id,
 
 /* ---- applications ---- */
 
+static int64_t offset_in_log(const struct receipt *receipt)
+{
+    return receipt->ref.offset % INBOX_FIRST_OFFSET;
+}
+
 /* Returns the queue that has the message at the receipt's position. A name can have had several queues, and a
  * queue that was dropped is no longer known. */
 static struct queue_model *find_queue(struct queue_verifier *v, const struct receipt *receipt,
@@ -95,14 +100,16 @@ static struct queue_model *find_queue(struct queue_verifier *v, const struct rec
         const struct definition *d = catalog_find(&v->catalog, id);
         if (d == NULL || strcmp(d->name, receipt->queue) != 0 || receipt->ref.partition >= d->partitions)
             continue;
-        const struct log_model *log = replay_find(v, d->log_ids[receipt->ref.partition]);
-        if (log == NULL || receipt->ref.offset >= replay_end(log) ||
-            replay_record(log, receipt->ref.offset)->message != m)
+        const struct log_model *log =
+            replay_find(v, receipt->ref.offset >= INBOX_FIRST_OFFSET ? d->inbox_log_id
+                                                                     : d->log_ids[receipt->ref.partition]);
+        if (log == NULL || offset_in_log(receipt) >= replay_end(log) ||
+            replay_record(log, offset_in_log(receipt))->message != m)
             continue;
         struct queue_model *q = replay_queue(log, id);
         /* A dead letter that was routed again can have the same offset in the successor of its target. */
         if (q != NULL &&
-            (found == NULL || replay_copy(q, receipt->ref.offset)->deliveries >= receipt->ref.delivery))
+            (found == NULL || replay_copy(q, offset_in_log(receipt))->deliveries >= receipt->ref.delivery))
             found = q;
         if (q == NULL)
             *is_dropped = d->is_deleted;
@@ -123,7 +130,7 @@ void deliveries_received(struct queue_verifier *v, const struct receipt *receipt
                 receipt->queue, ref->offset, ref->partition);
         return;
     }
-    struct copy *c = replay_copy(q, ref->offset);
+    struct copy *c = replay_copy(q, offset_in_log(receipt));
     if (ref->delivery > 0 && ref->delivery <= c->deliveries_before_seek)
         return;
     uint64_t bit = ref->delivery < 64 ? UINT64_C(1) << ref->delivery : 0;
@@ -139,6 +146,6 @@ void deliveries_decided(struct queue_verifier *v, const struct receipt *receipt,
     struct queue_model *q = find_queue(v, receipt, &is_dropped);
     if (q == NULL)
         return;
-    replay_copy(q, receipt->ref.offset)->is_acknowledged |= outcome == OUTCOME_DONE;
-    replay_copy(q, receipt->ref.offset)->is_rejected |= outcome == OUTCOME_DEAD;
+    replay_copy(q, offset_in_log(receipt))->is_acknowledged |= outcome == OUTCOME_DONE;
+    replay_copy(q, offset_in_log(receipt))->is_rejected |= outcome == OUTCOME_DEAD;
 }

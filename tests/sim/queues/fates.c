@@ -60,7 +60,8 @@ static void begin_lease(struct queue_model *q, int64_t offset, const struct rang
     count(q, "queue_leases_ordered", lease->key_hash != 0);
     count(q, "queue_leases_single_active", d->settings.single_active_consumer);
     count(q, "queue_leases_attached", d->storage == QUEUE_ATTACHED);
-    count(q, "queue_leases_filtered", d->color >= 0);
+    count(q, "queue_leases_from_inbox", d->inbox_log_id == q->log->id);
+    count(q, "queue_leases_filtered", d->color >= 0 && !q->log->is_private);
     count(q, "queue_leases_transient", d->storage == QUEUE_TRANSIENT);
     count(q, "queue_leases_partitioned", q->log->is_private && q->log->partition > 0);
 }

@@ -47,7 +47,7 @@ static int64_t *tally(struct tracked_message *m, enum tally_kind kind, uint64_t 
 
 static uint64_t store_of(const struct definition *d)
 {
-    return d == NULL || d->storage == QUEUE_ATTACHED ? SHARED_STORE : d->id;
+    return d == NULL ? SHARED_STORE : d->id;
 }
 
 /* ---- identities ---- */
@@ -257,9 +257,8 @@ static uint64_t source_id(const struct queue_verifier *v, const char *name)
 static void on_moved(struct queue_verifier *v, struct tracked_message *m, const struct arrival *a)
 {
     const struct record_header *dead_queue = message_header(a->record, HEADER_DEAD_QUEUE);
-    int64_t only_queue = 0, arrivals, departures;
-    message_header_number(message_header(a->record, HEADER_ONLY_QUEUE), &only_queue);
-    uint64_t store = a->owner != NULL ? a->owner->id : (uint64_t)only_queue;
+    int64_t arrivals, departures;
+    uint64_t store = store_of(a->owner);
     if (dead_queue != NULL) {
         char name[SIM_QUEUE_NAME_SIZE];
         snprintf(name, sizeof(name), "%.*s", (int)dead_queue->value_size, dead_queue->value);
@@ -282,7 +281,9 @@ static void on_moved(struct queue_verifier *v, struct tracked_message *m, const 
 
 void messages_arrived(struct queue_verifier *v, struct tracked_message *m, const struct arrival *arrival)
 {
-    if (arrival->is_move)
+    if (arrival->owner == NULL && (arrival->is_move || (m->source != NULL && !m->to.is_topic)))
+        VERIFIER_FAIL(v, "message %" PRIx64 " was meant for a queue, but is stored in a topic", m->id);
+    else if (arrival->is_move)
         on_moved(v, m, arrival);
     else if (m->source != NULL)
         on_published(v, m, arrival);
@@ -297,9 +298,7 @@ void messages_departed(struct queue_verifier *v, struct tracked_message *m, cons
 static int64_t dead_letters_in(const struct queue_verifier *v, struct tracked_message *m,
                                const struct definition *source, const struct definition *target)
 {
-    uint64_t id = source_id(v, source->name);
-    int64_t count = *tally(m, DEAD_ARRIVED, id, target->id);
-    return count + (target->storage == QUEUE_ATTACHED ? *tally(m, DEAD_ARRIVED, id, SHARED_STORE) : 0);
+    return *tally(m, DEAD_ARRIVED, source_id(v, source->name), target->id);
 }
 
 /* Returns true if the dead-letter queue has all the copies that the source has settled. */

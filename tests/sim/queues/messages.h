@@ -1,6 +1,7 @@
 /* Follows each message through all logs. The first eight bytes of a body are the message's id, so a message
  * keeps its identity when it is moved or appended again.
  *
+ * - A topic stores only the messages that were published to it, and none that were moved.
  * - A message is stored only in queues to which it had a route, once in each, in its publisher's order. Only
  *   a client that has repeated a request may cause a second copy.
  * - A confirmed message is in every queue whose route its node had from before the publish to the
@@ -18,7 +19,7 @@
 #include "tests/sim/queues/verifier.h"
 
 enum { MESSAGE_BODY_SIZE_MAX = 6000, MESSAGE_HEADERS_MAX = 5 };
-/* A store is the storage of a queue: its id, or this value for the topic that attached queues share. */
+/* A store is the storage of a queue: its id, or this value for a topic. */
 enum { SHARED_STORE = 0 };
 
 /* One publisher of the workload. */

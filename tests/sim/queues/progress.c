@@ -129,8 +129,8 @@ static bool partition_is_drained(struct queue_model *q, char *why, size_t why_si
 bool progress_queue_is_drained(struct queue_verifier *v, const struct definition *d, char *why,
                                size_t why_size)
 {
-    for (uint32_t i = 0; i < d->partitions; i++) {
-        const struct log_model *log = replay_find(v, d->log_ids[i]);
+    for (uint32_t i = 0; i < d->partitions + (d->inbox_log_id != 0); i++) {
+        const struct log_model *log = replay_find(v, i < d->partitions ? d->log_ids[i] : d->inbox_log_id);
         struct queue_model *q = log != NULL ? replay_queue(log, d->id) : NULL;
         if (q == NULL)
             snprintf(why, why_size, "partition %u of queue %s has no state", i, d->name);

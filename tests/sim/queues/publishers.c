@@ -77,9 +77,9 @@ static struct tracked_message *add_message(struct sim_publisher *p)
     struct destination to = {.exchange = draw(p, 2) == 0 ? BY_NAME : BY_DIRECT + draw(p, 4),
                              .key = draw(p, ROUTING_KEYS)};
     memcpy(to.queue, plan_any_target(p->all->plan)->name, sizeof(to.queue));
-    if (can_publish_to_topics(p) && draw(p, 4) == 0) {
+    if (can_publish_to_topics(p) && draw(p, 3) == 0) {
         to = (struct destination){.exchange = BY_NAME, .is_topic = true};
-        strcpy(to.queue, draw(p, 4) == 0 ? SHARED_TOPIC : DEDUP_TOPIC);
+        strcpy(to.queue, draw(p, 2) == 0 ? SHARED_TOPIC : DEDUP_TOPIC);
     }
     struct tracked_message *original = NULL;
     if (p->source.sent > 0 && draw(p, 8) == 0) {

@@ -61,7 +61,7 @@ bool replay_is_unsettled(struct queue_model *q, int64_t offset)
 {
     const struct record_model *r = replay_record(q->log, offset);
     const struct definition *d = q->definition;
-    bool belongs = r->only_queue_id != 0 ? r->only_queue_id == d->id : d->color < 0 || d->color == r->color;
+    bool belongs = q->log->is_private || d->color < 0 || d->color == r->color;
     return offset >= q->unsettled_from && belongs && replay_copy(q, offset)->fate != FATE_SETTLED;
 }
 
@@ -257,17 +257,16 @@ void replay_apply_state(struct log_model *log, uint64_t index, const void *bytes
 static void add_record(struct log_model *log, const struct record *record, struct arrival *arrival)
 {
     struct record_model r = {.message = messages_identify(log->verifier, record->value, record->value_size)};
-    int64_t color = -1, only_queue_id = 0;
+    int64_t color = -1;
     message_facts_of(record, &r.facts);
     message_header_number(message_header(record, HEADER_COLOR), &color);
-    message_header_number(message_header(record, HEADER_ONLY_QUEUE), &only_queue_id);
     r.color = (int)color;
-    r.only_queue_id = (uint64_t)only_queue_id;
     bool is_carried = message_header_number(message_header(record, HEADER_CARRIED), &r.facts.timestamp_ms);
     bytes_append(&log->records, &r, sizeof(r));
     arrival->record = record;
+    bool is_inbox = arrival->owner != NULL && arrival->owner->inbox_log_id == log->id;
     if (r.message != NULL)
-        messages_stored_at(r.message, log->partition, record->offset);
+        messages_stored_at(r.message, log->partition, record->offset + (is_inbox ? INBOX_FIRST_OFFSET : 0));
     if (!arrival->is_move && arrival->owner != NULL && arrival->owner->settings.delay_ms > 0 &&
         r.facts.due_ms == 0)
         VERIFIER_FAIL(log->verifier, "log %s: offset %" PRId64 " lacks the delay of its queue", log->name,

@@ -21,7 +21,6 @@
 struct record_model {
     struct tracked_message *message;
     struct message_facts facts;
-    uint64_t only_queue_id;
     int color;
 };
 

@@ -338,7 +338,7 @@ static void test_generated_exclusive_queue_needs_no_rule_to_have_dead_letters(vo
         RUN(queue_declare, alice, QUEUE("", WITH({"dead-letter-exchange", "e"}), .is_exclusive = true)), 0);
 }
 
-static void test_attaching_and_binding_need_rights_on_the_topic(void **state)
+static void test_attaching_needs_a_right_on_the_topic_and_binding_does_not(void **state)
 {
     const struct binding_meta binding = {"amq.direct", "q", .routing_key = "k"};
     uint8_t id[TOPIC_ID_SIZE];
@@ -352,26 +352,22 @@ static void test_attaching_and_binding_need_rights_on_the_topic(void **state)
     allow(ACL_READ, ACL_EXCHANGE, "amq.direct");
     assert_int_equal(RUN(binding_add, alice, "/", &binding), ERR_QUEUE_DENIED);
     allow(ACL_WRITE, ACL_QUEUE, "q");
-    assert_int_equal(RUN(binding_add, alice, "/", &binding), ERR_TOPIC_DENIED);
-    allow(ACL_WRITE, ACL_TOPIC, "t");
     assert_int_equal(RUN(binding_add, alice, "/", &binding), 0);
     assert_true(metadata_has_binding(metadata(), "/", &binding));
     assert_int_equal(RUN(binding_remove, alice, "/", &binding), 0);
     assert_false(metadata_has_binding(metadata(), "/", &binding));
 }
 
-static void test_default_exchange_as_a_target_for_any_queue_needs_all_topics(void **state)
+static void test_default_exchange_as_a_target_needs_the_right_to_write_to_all_queues(void **state)
 {
     const struct exchange_meta exchange = {"/", "e", EXCHANGE_DIRECT, .alternate = ""};
     (void)state;
-    allow(ACL_ALL, ACL_QUEUE, "*");
+    allow_prefix(ACL_ALL, ACL_QUEUE, "q");
     allow(ACL_ALL, ACL_EXCHANGE, "*");
-    allow(ACL_READ, ACL_TOPIC, "*");
-    allow_prefix(ACL_WRITE, ACL_TOPIC, "mine");
     assert_int_equal(RUN(queue_declare, alice, QUEUE("q", WITH({"dead-letter-exchange", ""}))),
-                     ERR_TOPIC_DENIED);
-    assert_int_equal(RUN(exchange_declare, alice, &exchange), ERR_TOPIC_DENIED);
-    allow(ACL_WRITE, ACL_TOPIC, "*");
+                     ERR_QUEUE_DENIED);
+    assert_int_equal(RUN(exchange_declare, alice, &exchange), ERR_QUEUE_DENIED);
+    allow(ACL_WRITE, ACL_QUEUE, "*");
     assert_int_equal(RUN(queue_declare, alice, QUEUE("q", WITH({"dead-letter-exchange", ""}))), 0);
     assert_int_equal(RUN(exchange_declare, alice, &exchange), 0);
 }
@@ -393,30 +389,6 @@ static void test_rule_for_one_virtual_host_does_not_reach_another(void **state)
     assert_int_equal(RUN(vhost_delete, admin, "shop"), 0);
 }
 
-static void test_dead_letters_into_a_topic_need_the_right_to_write_in_any_order(void **state)
-{
-    uint8_t id[TOPIC_ID_SIZE];
-    (void)state;
-    create_topic(&node.admin, "t", 1, 1, id);
-    allow(ACL_ALL, ACL_QUEUE, "*");
-    allow(ACL_READ, ACL_TOPIC, "t");
-    assert_int_equal(RUN(queue_declare, alice, QUEUE("a")), 0);
-    assert_int_equal(RUN(queue_declare, alice, QUEUE("a.dead", WITH({"topic", "t"}))), ERR_TOPIC_DENIED);
-    assert_int_equal(RUN(queue_declare, alice,
-                         QUEUE("b", WITH({"dead-letter-exchange", ""}, {"dead-letter-routing-key", "key"}))),
-                     0);
-    assert_int_equal(RUN(queue_declare, alice, QUEUE("key", WITH({"topic", "t"}))), ERR_TOPIC_DENIED);
-
-    assert_int_equal(RUN(queue_declare, alice, QUEUE("c.dead", WITH({"topic", "t"}))), 0);
-    assert_int_equal(RUN(queue_declare, alice, QUEUE("c")), ERR_TOPIC_DENIED);
-    assert_int_equal(RUN(queue_declare, alice, QUEUE("c", WITH({"dead-letter", "drop"}))), 0);
-    assert_int_equal(RUN(queue_alter, alice, "/", "c", SETTINGS({"dead-letter", "queue"})), ERR_TOPIC_DENIED);
-
-    allow(ACL_WRITE, ACL_TOPIC, "t");
-    assert_int_equal(RUN(queue_declare, alice, QUEUE("a.dead", WITH({"topic", "t"}))), 0);
-    assert_int_equal(RUN(queue_alter, alice, "/", "c", SETTINGS({"dead-letter", "queue"})), 0);
-}
-
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
@@ -432,10 +404,9 @@ int main(void)
         TEST(test_dead_letters_and_alternates_need_the_right_to_read_their_source),
         TEST(test_existing_queue_with_the_default_dead_letter_name_needs_the_right_to_write),
         TEST(test_generated_exclusive_queue_needs_no_rule_to_have_dead_letters),
-        TEST(test_attaching_and_binding_need_rights_on_the_topic),
-        TEST(test_default_exchange_as_a_target_for_any_queue_needs_all_topics),
+        TEST(test_attaching_needs_a_right_on_the_topic_and_binding_does_not),
+        TEST(test_default_exchange_as_a_target_needs_the_right_to_write_to_all_queues),
         TEST(test_rule_for_one_virtual_host_does_not_reach_another),
-        TEST(test_dead_letters_into_a_topic_need_the_right_to_write_in_any_order),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

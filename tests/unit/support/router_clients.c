@@ -185,6 +185,14 @@ void test_publish(struct test_publisher *p, const char *queue, unsigned count)
         test_publish_one(p, (struct publication){.routing_key = queue});
 }
 
+void test_publish_to_topic(struct test_publisher *p, const char *topic, unsigned count)
+{
+    while (count-- > 0)
+        test_publish_one(p,
+                         (struct publication){.routing_key = "",
+                                              .topic = {.name = topic, .partition = PUBLISH_ANY_PARTITION}});
+}
+
 int test_publisher_await(struct test_publisher *p)
 {
     struct local_nodes *cluster = p->cluster;

@@ -59,6 +59,7 @@ void test_publisher_open(struct test_publisher *p, struct visitor *v, struct pub
 /* Sets the body, and an empty exchange if there is none. */
 void test_publish_one(struct test_publisher *p, struct publication publication);
 void test_publish(struct test_publisher *p, const char *queue, unsigned count);
+void test_publish_to_topic(struct test_publisher *p, const char *topic, unsigned count);
 /* Waits for all messages, and returns the status of the last one. */
 int test_publisher_await(struct test_publisher *p);
 /* Waits for all messages, which must succeed. */

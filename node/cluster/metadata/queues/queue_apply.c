@@ -63,6 +63,21 @@ static int add_private_topic(struct metadata *m, const Flotilla__CreateQueue *ch
     return tables_create_topic(m, &topic);
 }
 
+static int add_inbox(struct metadata *m, const Flotilla__CreateQueue *change)
+{
+    struct queue_entry *q = tables_queue_by_id(&m->queues, change->inbox_of);
+    if (q == NULL || q->meta.storage != QUEUE_ATTACHED)
+        return ERR_UNKNOWN_QUEUE;
+    if (q->meta.inbox != NULL)
+        return 0;
+    int rc = add_private_topic(m, change, q->meta.id);
+    if (rc != 0)
+        return rc;
+    Flotilla__QueueRecord record = *q->record;
+    record.inbox_topic_id = change->topic->id;
+    return tables_update_queue(m, q, &record);
+}
+
 static int create_queue(struct metadata *m, const Flotilla__CreateQueue *change, uint64_t *queue_id)
 {
     struct queue_tables *t = &m->queues;
@@ -74,7 +89,7 @@ static int create_queue(struct metadata *m, const Flotilla__CreateQueue *change,
     record.id = t->last_queue_id + 1;
     record.settings = set.items;
     record.n_settings = set.count;
-    record.topic_id = (ProtobufCBinaryData){0, NULL};
+    record.topic_id = record.inbox_topic_id = (ProtobufCBinaryData){0, NULL};
     int rc = tables_check_queue(t, &record, &settings);
     if (rc == ERR_EXISTS)
         *queue_id = metadata_queue(m, record.vhost, record.name)->id;
@@ -126,7 +141,7 @@ static int alter_queue(struct metadata *m, const Flotilla__AlterQueue *change)
     if (t->bytes + definition_size(&record.base) >
         DEFINITIONS_BYTES_MAX + extra + definition_size(&q->record->base))
         return ERR_TOO_LARGE;
-    return tables_update_queue(t, q, &record);
+    return tables_update_queue(m, q, &record);
 }
 
 static int put_move_task(struct metadata *m, Flotilla__MoveTaskRecord *task)
@@ -153,7 +168,7 @@ static int put_move_task(struct metadata *m, Flotilla__MoveTaskRecord *task)
     /* A task can end while the tables are full. */
     if (is_new && !has_space(t, &record.base))
         return ERR_TOO_LARGE;
-    return tables_update_queue(t, q, &record);
+    return tables_update_queue(m, q, &record);
 }
 
 static int delete_queue(struct metadata *m, uint64_t id)
@@ -265,7 +280,8 @@ static int apply_change(struct metadata *m, const Flotilla__QueueChange *change,
     struct queue_tables *t = &m->queues;
     switch (change->change_case) {
     case FLOTILLA__QUEUE_CHANGE__CHANGE_CREATE_QUEUE:
-        return create_queue(m, change->create_queue, queue_id);
+        return change->create_queue->inbox_of != 0 ? add_inbox(m, change->create_queue)
+                                                   : create_queue(m, change->create_queue, queue_id);
     case FLOTILLA__QUEUE_CHANGE__CHANGE_ALTER_QUEUE:
         return alter_queue(m, change->alter_queue);
     case FLOTILLA__QUEUE_CHANGE__CHANGE_DELETE_QUEUE:

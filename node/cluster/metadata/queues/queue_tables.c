@@ -351,6 +351,20 @@ static void adopt_record(struct queue_tables *t, struct queue_entry *q, const Fl
     q->meta.changed_ms = record->changed_ms;
 }
 
+static struct topic_entry *inbox_of(const struct metadata *m, const Flotilla__QueueRecord *record)
+{
+    return tables_topic_by_id(m, record->inbox_topic_id.data, record->inbox_topic_id.len);
+}
+
+static void link_inbox(struct metadata *m, struct queue_entry *q)
+{
+    struct topic_entry *inbox = inbox_of(m, q->record);
+    if (inbox == NULL || q->meta.inbox != NULL)
+        return;
+    q->meta.inbox = &inbox->meta;
+    sorted_set_insert(&inbox->queues, &q->meta.id, compare_queue_id, q);
+}
+
 size_t tables_transient_through(const struct queue_tables *t, struct queue_owner owner)
 {
     return sorted_set_position(&t->transient, &(struct queue_meta){.id = UINT64_MAX, .owner = owner},
@@ -369,6 +383,10 @@ int tables_add_queue(struct metadata *m, const Flotilla__QueueRecord *record)
     struct topic_entry *topic = tables_topic_by_id(m, record->topic_id.data, record->topic_id.len);
     bool is_transient = record->owner_node_id != 0;
     if (!is_transient && (topic == NULL || topic->meta.queue_id != (settings.topic != NULL ? 0 : record->id)))
+        return ERR_UNKNOWN_TOPIC;
+    const struct topic_entry *inbox = inbox_of(m, record);
+    if (record->inbox_topic_id.len > 0 &&
+        (inbox == NULL || inbox->meta.queue_id != record->id || settings.topic == NULL))
         return ERR_UNKNOWN_TOPIC;
 
     struct queue_entry *q = memory_zalloc(sizeof *q);
@@ -389,12 +407,13 @@ int tables_add_queue(struct metadata *m, const Flotilla__QueueRecord *record)
         memcpy(q->meta.topic_id, topic->meta.id, TOPIC_ID_SIZE);
         sorted_set_insert(&topic->queues, &q->meta.id, compare_queue_id, q);
     }
+    link_inbox(m, q);
     return 0;
 }
 
-int tables_update_queue(struct queue_tables *t, struct queue_entry *queue,
-                        const Flotilla__QueueRecord *record)
+int tables_update_queue(struct metadata *m, struct queue_entry *queue, const Flotilla__QueueRecord *record)
 {
+    struct queue_tables *t = &m->queues;
     struct queue_setting set[QUEUE_SETTINGS_MAX];
     struct queue_settings settings;
     int rc = parse_settings(record, set, &settings);
@@ -404,6 +423,7 @@ int tables_update_queue(struct queue_tables *t, struct queue_entry *queue,
     release(t, &former->base);
     free((void *)queue->meta.set);
     adopt_record(t, queue, record);
+    link_inbox(m, queue);
     flotilla__queue_record__free_unpacked(former, NULL);
     return 0;
 }
@@ -432,6 +452,11 @@ void tables_remove_queue(struct metadata *m, struct queue_entry *queue)
         sorted_set_remove(&topic->queues, &queue->meta.id, compare_queue_id);
         if (queue->meta.storage == QUEUE_OWN_TOPIC)
             tables_remove_topic(m, topic);
+    }
+    if (queue->meta.inbox != NULL) {
+        struct topic_entry *inbox = inbox_of(m, queue->record);
+        sorted_set_remove(&inbox->queues, &queue->meta.id, compare_queue_id);
+        tables_remove_topic(m, inbox);
     }
     release(t, &queue->record->base);
     queue_destroy(queue);

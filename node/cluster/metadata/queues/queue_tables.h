@@ -92,10 +92,10 @@ int tables_check_queue(const struct queue_tables *t, const Flotilla__QueueRecord
                        struct queue_settings *settings);
 /* The id must be above those of all other queues, and the queue's topic must exist. */
 int tables_add_queue(struct metadata *m, const Flotilla__QueueRecord *record);
-/* Replaces the queue's record with one that differs only in settings that are not fixed. */
-int tables_update_queue(struct queue_tables *t, struct queue_entry *queue,
-                        const Flotilla__QueueRecord *record);
-/* Also removes the bindings and the private topic. */
+/* Replaces the queue's record with one that differs only in settings that are not fixed, or in
+ * having an inbox. */
+int tables_update_queue(struct metadata *m, struct queue_entry *queue, const Flotilla__QueueRecord *record);
+/* Also removes the bindings, and the private topic or the inbox. */
 void tables_remove_queue(struct metadata *m, struct queue_entry *queue);
 
 struct exchange_entry *tables_exchange(const struct vhost_entry *vhost, const char *name);

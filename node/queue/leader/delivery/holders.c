@@ -326,7 +326,7 @@ static uint64_t unused_from_ns(const struct served_queue *q)
     const struct holders *hs = q->holders;
     uint64_t from_ns = UINT64_MAX;
     /* A consumer attaches to every partition, so the first one decides for all. */
-    if (hs->consumers > 0 || q->leader->log->partition != 0)
+    if (hs->consumers > 0 || q->leader->log->partition != 0 || q->is_inbox)
         return UINT64_MAX;
     if (q->settings.auto_delete && (q->state->flags & QUEUE_HAD_CONSUMER))
         from_ns = 0;

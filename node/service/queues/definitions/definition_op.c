@@ -192,25 +192,12 @@ int op_require_declare(struct definition_op *op, enum acl_resource resource, boo
     return op_require(op, ACL_CREATE, resource, op->name);
 }
 
-int op_require_queue_target(struct definition_op *op, const char *queue)
-{
-    const struct queue_meta *q = op_queue(op, queue);
-    int denial = op_require(op, ACL_WRITE, ACL_QUEUE, queue);
-    if (denial != 0 || q == NULL || q->storage != QUEUE_ATTACHED)
-        return denial;
-    return op_require(op, ACL_WRITE, ACL_TOPIC, q->settings.topic);
-}
-
 int op_require_exchange_target(struct definition_op *op, const char *exchange, const char *routing_key)
 {
     if (exchange[0] != '\0')
         return op_require(op, ACL_WRITE, ACL_EXCHANGE, exchange);
-    if (routing_key != NULL)
-        return op_require_queue_target(op, routing_key);
-    /* Messages can reach any queue, including one that is attached to any topic later. Only a rule for all
-     * names covers the name "*". */
-    int denial = op_require(op, ACL_WRITE, ACL_QUEUE, ACL_WILDCARD);
-    return denial != 0 ? denial : op_require(op, ACL_WRITE, ACL_TOPIC, ACL_WILDCARD);
+    /* Without a routing key, messages can reach any queue. Only a rule for all names covers the name "*". */
+    return op_require(op, ACL_WRITE, ACL_QUEUE, routing_key != NULL ? routing_key : ACL_WILDCARD);
 }
 
 /* ---- changes ---- */

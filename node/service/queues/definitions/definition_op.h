@@ -76,9 +76,8 @@ int op_require(struct definition_op *op, enum acl_operation operation, enum acl_
 /* Requires the right to declare the call's object: create, or describe if it exists. May return OP_PENDING.
  */
 int op_require_declare(struct definition_op *op, enum acl_resource resource, bool exists);
-/* Require the rights to send messages to a queue or an exchange, which need not exist. For the default
+/* Requires the right to send messages to an exchange, which need not exist. For the default
  * exchange, `routing_key` names the queue; NULL stands for any. */
-int op_require_queue_target(struct definition_op *op, const char *queue);
 int op_require_exchange_target(struct definition_op *op, const char *exchange, const char *routing_key);
 
 /* Must precede a call of queue_changes.h with `change` and op_on_changed. `operation` is static, and names

@@ -143,7 +143,7 @@ static int check_binding(struct definition_op *op)
     if (rc != 0 || b->to_exchange)
         return rc != 0 ? rc : op_require_exchange_target(op, op->name, NULL);
     const struct queue_meta *q = op_queue(op, op->name);
-    rc = op_require_queue_target(op, op->name);
+    rc = op_require(op, ACL_WRITE, ACL_QUEUE, op->name);
     return rc != 0 || q == NULL ? rc : op_check_owner(op, q);
 }
 

@@ -98,7 +98,9 @@ static int require_dead_letter_target(struct definition_op *op, const struct que
                                           settings->dead_letter_routing_key);
     queue_dead_letter_name(op->name, &(struct queue_settings){0}, standard);
     queue_dead_letter_name(op->name, settings, name);
-    return strcmp(name, standard) == 0 && op_queue(op, name) == NULL ? 0 : op_require_queue_target(op, name);
+    return strcmp(name, standard) == 0 && op_queue(op, name) == NULL
+               ? 0
+               : op_require(op, ACL_WRITE, ACL_QUEUE, name);
 }
 
 /* Returns true if the change sends messages to a target that they would not have reached. */
@@ -116,21 +118,19 @@ static int require_dead_letter_flow(struct definition_op *op, const struct queue
 }
 
 /* With the default settings, only a consumer causes dead letters. They need no right, unless the user could
- * pass its own messages to an existing NAME.dead, or they would be written to a topic. */
+ * pass its own messages to an existing NAME.dead. */
 static int require_default_dead_letters(struct definition_op *op, const struct queue_settings *settings)
 {
     char name[QUEUE_NAME_MAX + 1];
     queue_dead_letter_name(op->name, settings, name);
-    const struct queue_meta *target = op_queue(op, name);
-    if (target == NULL)
+    if (op_queue(op, name) == NULL)
         return 0;
     bool may_send =
         permits_in_vhost(op->session, ACL_WRITE, ACL_QUEUE, op->vhost, op->name) ||
         (settings->topic != NULL && authorize_permits(op->session, ACL_WRITE, ACL_TOPIC, settings->topic));
     if (may_send && permits_in_vhost(op->session, ACL_READ, ACL_QUEUE, op->vhost, op->name))
-        return op_require_queue_target(op, name);
-    return target->storage == QUEUE_ATTACHED ? op_require(op, ACL_WRITE, ACL_TOPIC, target->settings.topic)
-                                             : 0;
+        return op_require(op, ACL_WRITE, ACL_QUEUE, name);
+    return 0;
 }
 
 static int require_dead_letters_of_new_queue(struct definition_op *op, const struct queue_settings *settings)
@@ -145,33 +145,6 @@ static int require_dead_letters_of_new_queue(struct definition_op *op, const str
     if (op->queue.is_exclusive && op->queue.name[0] == '\0')
         return require_dead_letter_target(op, settings);
     return require_dead_letter_flow(op, settings);
-}
-
-struct target_search {
-    const char *name;
-    bool is_found;
-};
-
-static void check_dead_letter_name(void *data, const struct queue_meta *source)
-{
-    struct target_search *search = data;
-    const struct queue_settings *s = &source->settings;
-    char name[QUEUE_NAME_MAX + 1];
-    if (s->dead_letter == DEAD_LETTER_QUEUE) {
-        queue_dead_letter_name(source->name, s, name);
-        search->is_found |= strcmp(name, search->name) == 0;
-    } else if (s->dead_letter == DEAD_LETTER_EXCHANGE && s->dead_letter_exchange[0] == '\0' &&
-               s->dead_letter_routing_key != NULL) {
-        search->is_found |= strcmp(s->dead_letter_routing_key, search->name) == 0;
-    }
-}
-
-/* Returns true if a queue names the call's queue as the target of its dead letters. */
-static bool is_dead_letter_target(const struct definition_op *op)
-{
-    struct target_search search = {.name = op->name};
-    metadata_each_queue_of_vhost(op_metadata(op), op->vhost, check_dead_letter_name, &search);
-    return search.is_found;
 }
 
 /* ---- declaring ---- */
@@ -254,8 +227,6 @@ static int check_filter(struct definition_op *op, const char *filter)
 static int check_attachment(struct definition_op *op, const struct queue_settings *settings)
 {
     int rc = op_require(op, ACL_READ, ACL_TOPIC, settings->topic);
-    if (rc == 0 && is_dead_letter_target(op)) /* The dead letters would be written to the topic. */
-        rc = op_require(op, ACL_WRITE, ACL_TOPIC, settings->topic);
     if (rc == 0 && settings->filter != NULL)
         rc = check_filter(op, settings->filter);
     if (rc != 0)

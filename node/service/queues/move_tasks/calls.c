@@ -75,8 +75,9 @@ static void store_new_task(struct call *c)
     task.started_ms = cluster_time_ms(s->cluster);
     task.total = queue->stats.ready + queue->stats.delayed;
     task.acknowledged = queue->stats.acknowledged + queue->stats.moving;
-    task.n_end_offsets = queue->partition_count;
-    task.end_offsets = memory_alloc(task.n_end_offsets * sizeof(*task.end_offsets));
+    task.n_end_offsets = queue->partition_count + (queue->end_offset > 0);
+    task.end_offsets = memory_alloc((queue->partition_count + 1) * sizeof(*task.end_offsets));
+    task.end_offsets[queue->partition_count] = queue->end_offset;
     for (uint32_t i = 0; i < queue->partition_count; i++)
         task.end_offsets[i] = queue->partitions[i].position.end_offset;
     store(c, &task, "start-move-task");

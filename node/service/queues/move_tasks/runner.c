@@ -48,7 +48,7 @@ struct run {
     struct cluster_op change;
     UT_hash_handle hh;
 
-    uint32_t partition;
+    uint32_t partition; /* An index into the task's end offsets, of which the last can be that of an inbox. */
     int64_t search_offset, pass_offset;
     char origin[QUEUE_NAME_MAX + 1]; /* The result of the search. Empty between passes. */
     uint64_t target_id;              /* Of the last pass. */
@@ -147,7 +147,14 @@ static void on_scan_failed(struct run *r, int status)
 static void next_partition(struct run *r)
 {
     r->partition++;
-    r->search_offset = 0;
+    r->search_offset = r->pass_offset = 0;
+}
+
+static struct scan_cursor cursor_at(const struct run *r, int64_t offset, int64_t end_offset)
+{
+    if (end_offset <= INBOX_FIRST_OFFSET)
+        return (struct scan_cursor){r->partition, offset, end_offset};
+    return (struct scan_cursor){0, offset > INBOX_FIRST_OFFSET ? offset : INBOX_FIRST_OFFSET, end_offset};
 }
 
 static void on_message(struct inspect_req *inspection, const struct scanned_message *m)
@@ -171,7 +178,7 @@ static void on_searched(struct inspect_req *inspection, int status)
         on_scan_failed(r, status);
         return;
     }
-    if (r->origin[0] == '\0' && inspection->cursor.partition != r->partition)
+    if (r->origin[0] == '\0' && inspection->cursor.end_offset == 0)
         next_partition(r);
     else if (r->origin[0] == '\0')
         r->search_offset = inspection->cursor.offset;
@@ -180,10 +187,8 @@ static void on_searched(struct inspect_req *inspection, int status)
 
 static void search(struct run *r, int64_t end_offset)
 {
-    const struct scan scan = {SCAN_LIST,
-                              {r->partition, r->search_offset, end_offset},
-                              .max_messages = SEARCH_MESSAGES,
-                              .each = on_message};
+    const struct scan scan = {SCAN_LIST, cursor_at(r, r->search_offset, end_offset),
+                              .max_messages = SEARCH_MESSAGES, .each = on_message};
     queue_scan(&r->session, &r->inspection, r->queue_id, &scan, on_searched);
 }
 
@@ -196,8 +201,8 @@ static void on_redriven(struct inspect_req *inspection, int status)
     }
     if (r->runner != NULL)
         r->runner->messages += inspection->count;
-    r->pass_offset = inspection->cursor.offset;
-    if (inspection->cursor.partition != r->partition ||
+    r->pass_offset = inspection->cursor.end_offset != 0 ? inspection->cursor.offset : 0;
+    if (inspection->cursor.end_offset == 0 ||
         env_sabotaged(r->session.service->env, SABOTAGE_MOVE_TASK_ENDS_EARLY)) {
         r->origin[0] = '\0';
         if (!r->returns_to_origins)
@@ -219,8 +224,7 @@ static void redrive(struct run *r, const char *vhost, const char *name, int64_t 
     }
     if (r->returns_to_origins && end_offset - r->search_offset > PASS_OFFSETS)
         end_offset = r->search_offset + PASS_OFFSETS;
-    const struct scan scan = {SCAN_REDRIVE,
-                              {r->partition, r->pass_offset, end_offset},
+    const struct scan scan = {SCAN_REDRIVE, cursor_at(r, r->pass_offset, end_offset),
                               .dead_queue = r->returns_to_origins ? r->origin : NULL,
                               .max_messages = r->rate > 0 ? (r->rate - 1) / STEPS_PER_S + 1 : STEP_MESSAGES,
                               .target_queue_id = target->id};

@@ -55,7 +55,7 @@ struct appender {
     struct env_task send;
     struct env_timer sweep;
     bool is_screened;
-    uint64_t attached_queue_id; /* The highest of all messages so far. */
+    uint64_t attached_queue_id; /* The newest queue of the log's topic that this node has known. */
     uint64_t pipeline_until_ns;
 
     int64_t producer_id; /* -1 until one is allocated. */
@@ -473,8 +473,6 @@ void appender_add(struct queue_router *r, const struct append_target *target, co
 {
     struct appender *a = find_or_create(r, target->log_id);
     a->is_screened = target->is_screened;
-    if (target->attached_queue_id > a->attached_queue_id)
-        a->attached_queue_id = target->attached_queue_id;
     struct outgoing_batch *b = list_empty(&a->batches) ? NULL : batch_of(list_last(&a->batches));
     /* A batch waits for disk space or fails as a whole, so its messages must agree. */
     if (b == NULL || b->waits_for_disk != req->waits_for_disk || !has_room(b, target, size)) {

@@ -29,7 +29,7 @@ struct append_req {
 struct append_target {
     uint64_t log_id;
     uint32_t partition;
-    uint64_t attached_queue_id; /* The newest attached queue that the message is routed to, or 0. */
+    int64_t first_offset; /* The offset under which clients see the log's first record. */
     size_t max_batch_bytes;
     bool is_screened; /* See queue_settings_screen_publishes. */
 

@@ -179,13 +179,13 @@ static bool can_poll(const struct holder *h)
 static size_t poll_partitions(struct receiver *r, size_t messages, size_t bytes)
 {
     size_t candidates = 0, asked = 0;
-    for (uint32_t i = 0; i < r->holder_count; i++)
+    for (uint32_t i = 0; i < r->logs.count; i++)
         candidates += can_poll(r->holders[i]);
     if (candidates == 0 || bytes == 0)
         return 0;
-    size_t bytes_each = bytes / r->holder_count + 1;
+    size_t bytes_each = bytes / r->logs.count + 1;
     while (candidates > 0 && asked < messages) {
-        struct holder *h = r->holders[r->next_poll++ % r->holder_count];
+        struct holder *h = r->holders[r->next_poll++ % r->logs.count];
         if (!can_poll(h))
             continue;
         size_t share = (messages - asked + candidates - 1) / candidates;
@@ -199,7 +199,7 @@ static size_t poll_partitions(struct receiver *r, size_t messages, size_t bytes)
 /* Attaching again withdraws standing credit, and drops a pending poll. */
 static void select_mode(struct receiver *r)
 {
-    bool is_standing = r->holder_count == 1 && !has_limited_pool(r);
+    bool is_standing = r->logs.count == 1 && !has_limited_pool(r);
     if (is_standing == r->has_standing_credit)
         return;
     struct holder *h = r->holders[0];
@@ -212,7 +212,7 @@ static void select_mode(struct receiver *r)
 static size_t count_reserved(const struct receiver *r)
 {
     size_t reserved = 0;
-    for (uint32_t i = 0; i < r->holder_count; i++)
+    for (uint32_t i = 0; i < r->logs.count; i++)
         reserved += r->holders[i]->buffered.size + r->holders[i]->polled_messages;
     return reserved;
 }
@@ -227,7 +227,7 @@ static size_t ask(struct receiver *r, size_t limit)
         return 0;
     size_t messages = smaller(room(prefetch_of(r), r->unsettled + count_reserved(r)), limit);
     size_t bytes = credit_window_bytes(r);
-    for (uint32_t i = 0; i < r->holder_count; i++)
+    for (uint32_t i = 0; i < r->logs.count; i++)
         bytes = room(bytes, r->holders[i]->buffered_bytes);
     if (!r->has_standing_credit)
         return poll_partitions(r, messages, bytes);

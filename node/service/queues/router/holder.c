@@ -77,13 +77,18 @@ static struct lease_range checked_range(int64_t first, uint32_t count, uint32_t 
     return is_valid ? (struct lease_range){first, count, delivery} : (struct lease_range){0};
 }
 
-static struct lease_range decode_range(const Flotilla__LeaseRange *range)
+static int64_t decode_offset(const struct holder *h, int64_t offset)
 {
-    return checked_range(range->first, range->count, range->delivery);
+    return offset >= 0 && offset < INBOX_FIRST_OFFSET ? h->first_offset + offset : -1;
+}
+
+static struct lease_range decode_range(const struct holder *h, const Flotilla__LeaseRange *range)
+{
+    return checked_range(decode_offset(h, range->first), range->count, range->delivery);
 }
 
 /* Returns the set's ranges in a single allocation, or NULL if it is empty. */
-static Flotilla__LeaseRange **encode_ranges(const struct lease_set *set)
+static Flotilla__LeaseRange **encode_ranges(const struct holder *h, const struct lease_set *set)
 {
     size_t count = set->range_count;
     if (count == 0)
@@ -92,7 +97,7 @@ static Flotilla__LeaseRange **encode_ranges(const struct lease_set *set)
     Flotilla__LeaseRange *ranges = (Flotilla__LeaseRange *)(pointers + count);
     for (size_t i = 0; i < count; i++) {
         flotilla__lease_range__init(&ranges[i]);
-        ranges[i].first = set->ranges[i].first;
+        ranges[i].first = set->ranges[i].first - h->first_offset;
         ranges[i].count = set->ranges[i].count;
         ranges[i].delivery = set->ranges[i].delivery;
         pointers[i] = &ranges[i];
@@ -112,7 +117,7 @@ static void report_lost(struct holder *h, struct lease_range range, int cause)
 static void lose_leases(struct holder *h, Flotilla__LeaseRange *const *ranges, size_t count, int cause)
 {
     for (size_t i = 0; i < count; i++) {
-        struct lease_range range = decode_range(ranges[i]), taken;
+        struct lease_range range = decode_range(h, ranges[i]), taken;
         lease_set_remove(&h->buffered, range);
         while (lease_set_take(&h->held, range, &taken)) {
             lease_set_add(&h->lost, taken);
@@ -199,7 +204,7 @@ static void on_settled(struct log_request *req, const Flotilla__QueueResult *res
         struct settlement *s = &r->settlements[i];
         for (size_t j = 0; j < result->n_lost; j++) {
             struct lease_range taken;
-            while (lease_set_take(&s->leases, decode_range(result->lost[j]), &taken)) {
+            while (lease_set_take(&s->leases, decode_range(h, result->lost[j]), &taken)) {
                 if (is_loss_reported(r, s))
                     report_lost(h, taken, ERR_LEASE_LOST);
                 else if (s->outcome == OUTCOME_EXTEND)
@@ -217,7 +222,7 @@ static void send_settle_request(struct holder *h, struct settle_request *r, bool
         const struct settlement *s = &r->settlements[i];
         pointers[i] = &settlements[i];
         flotilla__queue_settlement__init(&settlements[i]);
-        settlements[i].ranges = encode_ranges(&s->leases);
+        settlements[i].ranges = encode_ranges(h, &s->leases);
         settlements[i].n_ranges = s->leases.range_count;
         settlements[i].outcome = s->outcome;
         settlements[i].delay_ms = s->delay_ms;
@@ -300,7 +305,7 @@ static void drop_runs(struct holder *h)
 
 static void buffer_run(struct holder *h, const Flotilla__RecordRun *wire, struct slice bytes)
 {
-    struct lease_range range = checked_range(wire->first, wire->count, wire->deliveries);
+    struct lease_range range = checked_range(decode_offset(h, wire->first), wire->count, wire->deliveries);
     struct buffered_run *run = memory_alloc(sizeof *run);
     *run = (struct buffered_run){
         .run = {range.first, range.count, wire->base_timestamp_ms, wire->is_log_append_time},
@@ -506,7 +511,7 @@ static void on_connected(struct log_client *c)
             add_all(&known, &settle_request_of(node)->settlements[i].leases);
     }
     Flotilla__QueueAttach attach = FLOTILLA__QUEUE_ATTACH__INIT;
-    attach.held = encode_ranges(&known);
+    attach.held = encode_ranges(h, &known);
     attach.n_held = known.range_count;
     attach.lease_ms = h->owner->lease_ms;
     attach.is_consumer = h->owner->is_consumer;
@@ -642,18 +647,19 @@ void holder_end(struct holder *h)
     }
 }
 
-struct holder *holder_create(struct holder_owner *owner, uint64_t log_id, uint32_t partition)
+struct holder *holder_create(struct holder_owner *owner, struct queue_log_ref log)
 {
     static const struct log_client_callbacks callbacks = {on_connected, on_disconnected};
     struct queue_router *r = owner->router;
     struct holder *h = memory_zalloc(sizeof *h);
     h->owner = owner;
-    h->partition = partition;
+    h->partition = log.partition;
+    h->first_offset = log.first_offset;
     h->id = ++r->last_id;
     list_init(&h->runs);
     list_init(&h->settlements);
     HASH_ADD(hh, r->holders, id, sizeof h->id, h);
-    log_client_open(&h->client, r, log_id, &callbacks);
+    log_client_open(&h->client, r, log.id, &callbacks);
     return h;
 }
 

@@ -1,4 +1,4 @@
-/* A holder is a receiver's part in one partition. It attaches to the partition's leader, buffers the leased
+/* A holder is a receiver's part in one queue log. It attaches to the log's leader, buffers the leased
  * messages, and repeats its settlements until they are committed. The receiver decides when it gets credit.
  *
  * A message passes through these sets:
@@ -13,6 +13,7 @@
 #include "node/service/queues/receiver.h"
 #include "node/service/queues/router/lease_set.h"
 #include "node/service/queues/router/log_client.h"
+#include "node/service/queues/router/queue_logs.h"
 
 /* The state that the holders of one receiver share. The callbacks must not destroy a holder. */
 struct holder_owner {
@@ -34,6 +35,7 @@ struct holder {
     struct holder_owner *owner;
     struct log_client client;
     uint32_t partition;
+    int64_t first_offset; /* The holder uses the offsets that clients see, which are higher by this much. */
     uint64_t id;
     UT_hash_handle hh;
 
@@ -64,7 +66,7 @@ struct holder {
     size_t settle_count;
 };
 
-struct holder *holder_create(struct holder_owner *owner, uint64_t log_id, uint32_t partition);
+struct holder *holder_create(struct holder_owner *owner, struct queue_log_ref log);
 void holder_destroy(struct holder *h);
 /* Drops the settlements, and sends a last detach without waiting for its result. */
 void holder_end(struct holder *h);

@@ -5,6 +5,7 @@
 #include "node/service/queues/definitions.h"
 #include "node/service/queues/queue_access.h"
 #include "node/service/queues/router/log_client.h"
+#include "node/service/queues/router/queue_logs.h"
 #include "node/service/queues/router/redrive_check.h"
 #include <inttypes.h>
 #include <stdarg.h>
@@ -22,7 +23,7 @@ struct part {
     struct inspect_op *op;
     struct log_client client;
     struct log_request request;
-    uint32_t partition;
+    struct queue_log_ref log;
 };
 
 struct inspect_op {
@@ -45,8 +46,8 @@ struct inspect_op {
     struct scan_cursor after_range; /* Where the caller's scan continues if the entire range moves. */
 
     struct part *parts;
-    struct queue_stats *partitions; /* For a describe: one per part. */
-    uint32_t part_count, open_parts;
+    struct queue_stats *partitions; /* For a describe. */
+    uint32_t partition_count, part_count, open_parts;
     struct env_timer timeout;
     struct env_task complete;
     struct definition_req deletion;
@@ -55,7 +56,7 @@ struct inspect_op {
     int status;
 };
 
-static void ask_leader(struct part *part, const struct queue_meta *q);
+static void ask_leader(struct part *part);
 
 /* ---- completion ---- */
 
@@ -68,7 +69,7 @@ static void on_complete(struct env_task *task)
     struct queue_stats *partitions = op->partitions;
     if (status == 0 && partitions != NULL) {
         req->partitions = partitions;
-        req->partition_count = op->part_count;
+        req->partition_count = op->partition_count;
     }
     list_remove(&op->node);
     free(op->parts);
@@ -199,15 +200,20 @@ static void add_stats(struct queue_stats *sum, const Flotilla__QueueStats *part)
         snprintf(sum->hot_key, sizeof sum->hot_key, "%s", part->hot_key);
 }
 
-static void store_partition(struct queue_stats *stats, const Flotilla__QueueStats *part)
+static void store_partition(struct inspect_op *op, struct queue_log_ref log, const Flotilla__QueueStats *part)
 {
+    struct queue_stats *stats = &op->partitions[log.partition];
     add_stats(stats, part);
-    stats->position = (struct queue_position){part->ack_floor, part->next_offset, part->end_offset};
+    if (log.first_offset == 0)
+        stats->position = (struct queue_position){part->ack_floor, part->next_offset, part->end_offset};
+    else if (part->end_offset > 0)
+        op->req->end_offset = log.first_offset + part->end_offset;
 }
 
 static int list_run(struct inspect_op *op, const Flotilla__RecordRun *wire, const unsigned char *bytes)
 {
-    struct record_run run = {wire->first, wire->count, wire->base_timestamp_ms, wire->is_log_append_time};
+    struct record_run run = {op->parts[0].log.first_offset + wire->first, wire->count,
+                             wire->base_timestamp_ms, wire->is_log_append_time};
     struct scanned_message message = {.ref = {op->scan.cursor.partition, wire->deliveries, 0},
                                       .failures = wire->failures,
                                       .state = (enum message_state)wire->state,
@@ -238,6 +244,21 @@ static void list_messages(struct inspect_op *op, const Flotilla__QueueResult *re
     }
 }
 
+static bool is_in_inbox(struct scan_cursor cursor)
+{
+    return cursor.partition == 0 && cursor.offset >= INBOX_FIRST_OFFSET;
+}
+
+/* Sets the cursor to the start of the partition or, after the last one, of the inbox. */
+static void continue_scan_at(struct inspect_op *op, const struct queue_meta *q, uint32_t partition)
+{
+    bool is_past_last = partition >= queue_partition_count(router_metadata(op->router), q);
+    bool has_inbox_left = q->inbox != NULL && !is_in_inbox(op->scan.cursor);
+    op->req->cursor = is_past_last && has_inbox_left ? (struct scan_cursor){.offset = INBOX_FIRST_OFFSET}
+                                                     : (struct scan_cursor){.partition = partition};
+    op->req->is_complete = is_past_last && !has_inbox_left;
+}
+
 static void finish_scan(struct inspect_op *op, struct scan_cursor next)
 {
     const struct queue_meta *q = find_queue(op, op->queue_id);
@@ -245,22 +266,24 @@ static void finish_scan(struct inspect_op *op, struct scan_cursor next)
         return;
     struct inspect_req *req = op->req;
     req->end_offset = next.end_offset;
-    req->cursor =
-        next.offset < next.end_offset ? next : (struct scan_cursor){.partition = next.partition + 1};
-    req->is_complete = req->cursor.partition >= queue_partition_count(router_metadata(op->router), q);
+    if (next.offset < next.end_offset)
+        req->cursor = next;
+    else if (is_in_inbox(op->scan.cursor))
+        continue_scan_at(op, q, queue_partition_count(router_metadata(op->router), q));
+    else
+        continue_scan_at(op, q, next.partition + 1);
     succeed(op);
 }
 
 static void redrive_range(struct inspect_op *op, int64_t end_offset)
 {
-    const struct queue_meta *q = find_queue(op, op->queue_id);
-    if (q == NULL)
+    if (find_queue(op, op->queue_id) == NULL)
         return;
     redrive_check_destroy(op->check);
     op->check = NULL;
     op->is_checked = true;
     op->scan.cursor.end_offset = end_offset;
-    ask_leader(&op->parts[0], q);
+    ask_leader(&op->parts[0]);
 }
 
 static void on_redrive_checked(void *data, const struct redrive_verdict *v)
@@ -291,7 +314,9 @@ static void check_redrive(struct inspect_op *op, const Flotilla__QueueResult *re
 static void on_scanned(struct inspect_op *op, const Flotilla__QueueResult *result,
                        const struct slice *payload)
 {
-    struct scan_cursor next = {op->scan.cursor.partition, result->next_offset, result->end_offset};
+    int64_t first = op->parts[0].log.first_offset;
+    struct scan_cursor next = {op->scan.cursor.partition, first + result->next_offset,
+                               first + result->end_offset};
     if (op->check != NULL && result->n_runs > 0) {
         op->after_range = next;
         check_redrive(op, result, payload);
@@ -327,16 +352,16 @@ static void on_result(struct log_request *request, const Flotilla__QueueResult *
         finish(op, result->error, "%s", log_result_text(result));
         return;
     }
-    if (part->partition == 0)
+    if (part->log.partition == 0 && part->log.first_offset == 0)
         op->req->leader_id = part->client.leader.node_id;
     log_client_close(&part->client);
     op->req->count += result->count;
     if (result->stats != NULL)
         add_stats(&op->req->stats, result->stats);
     if (result->stats != NULL && op->partitions != NULL)
-        store_partition(&op->partitions[part->partition], result->stats);
+        store_partition(op, part->log, result->stats);
     if (op->kind == INSPECT_SEEK)
-        op->req->cursor = (struct scan_cursor){part->partition, .offset = result->next_offset};
+        op->req->cursor = (struct scan_cursor){part->log.partition, .offset = result->next_offset};
     if (--op->open_parts > 0)
         return;
     if (op->kind == INSPECT_SCAN)
@@ -349,7 +374,7 @@ static void on_result(struct log_request *request, const Flotilla__QueueResult *
 
 /* ---- requests ---- */
 
-static Flotilla__QueueScan encode_scan(const struct scan *scan)
+static Flotilla__QueueScan encode_scan(const struct scan *scan, int64_t first_offset)
 {
     static const Flotilla__ScanAction actions[] = {[SCAN_LIST] = FLOTILLA__SCAN_ACTION__SCAN_LIST,
                                                    [SCAN_COUNT] = FLOTILLA__SCAN_ACTION__SCAN_COUNT,
@@ -357,8 +382,8 @@ static Flotilla__QueueScan encode_scan(const struct scan *scan)
                                                    [SCAN_REDRIVE] = FLOTILLA__SCAN_ACTION__SCAN_REDRIVE};
     Flotilla__QueueScan wire = FLOTILLA__QUEUE_SCAN__INIT;
     wire.action = actions[scan->action];
-    wire.from_offset = scan->cursor.offset;
-    wire.end_offset = scan->cursor.end_offset;
+    wire.from_offset = scan->cursor.offset - first_offset;
+    wire.end_offset = scan->cursor.end_offset > 0 ? scan->cursor.end_offset - first_offset : 0;
     wire.max_messages = scan->max_messages;
     wire.target_queue_id = scan->target_queue_id;
     if (scan->selector != NULL)
@@ -375,7 +400,7 @@ static void on_connected(struct log_client *c)
     Flotilla__QueueDescribe describe = FLOTILLA__QUEUE_DESCRIBE__INIT;
     Flotilla__QueuePurge purge = FLOTILLA__QUEUE_PURGE__INIT;
     Flotilla__QueueSeek seek = FLOTILLA__QUEUE_SEEK__INIT;
-    Flotilla__QueueScan scan = encode_scan(&op->scan);
+    Flotilla__QueueScan scan = encode_scan(&op->scan, part->log.first_offset);
     Flotilla__QueueFrame frame = FLOTILLA__QUEUE_FRAME__INIT;
     frame.queue_id = op->queue_id;
     if (op->kind == INSPECT_SCAN) {
@@ -408,25 +433,29 @@ static void on_timeout(struct env_timer *timer)
         finish(op, ERR_TIMED_OUT, "the queue's leader did not respond in time; check the cluster's health");
 }
 
-static void ask_leader(struct part *part, const struct queue_meta *q)
+static void ask_leader(struct part *part)
 {
     static const struct log_client_callbacks callbacks = {.connected = on_connected};
-    struct queue_router *r = part->op->router;
     part->op->open_parts++;
-    log_client_open(&part->client, r, queue_log_id(router_metadata(r), q, part->partition), &callbacks);
+    log_client_open(&part->client, part->op->router, part->log.id, &callbacks);
 }
 
-static void ask_leaders(struct inspect_op *op, const struct queue_meta *q, uint32_t first, uint32_t count)
+/* Asks the leader of the log that has the position `only`, or with NULL those of all logs. */
+static void ask_leaders(struct inspect_op *op, const struct queue_meta *q, const struct scan_cursor *only)
 {
     struct queue_router *r = op->router;
-    op->parts = memory_zalloc(count * sizeof *op->parts);
-    op->part_count = count;
+    struct queue_logs logs = {.has_partition = only != NULL, .partition = only != NULL ? only->partition : 0};
+    op->partition_count = queue_partition_count(router_metadata(r), q);
+    op->parts = memory_zalloc((only != NULL ? 1 : op->partition_count + 1) * sizeof *op->parts);
     if (op->kind == INSPECT_DESCRIBE)
-        op->partitions = memory_zalloc(count * sizeof *op->partitions);
-    for (uint32_t i = 0; i < count; i++) {
-        op->parts[i].op = op;
-        op->parts[i].partition = first + i;
-        ask_leader(&op->parts[i], q);
+        op->partitions = memory_zalloc(op->partition_count * sizeof *op->partitions);
+    for (struct queue_log_ref log; queue_logs_add(&logs, router_metadata(r), q, &log);) {
+        if (only != NULL && is_in_inbox(*only) != (log.first_offset > 0))
+            continue;
+        struct part *part = &op->parts[op->part_count++];
+        part->op = op;
+        part->log = log;
+        ask_leader(part);
     }
     uint64_t timeout_ms = deletes_unconditionally(op) ? DELETE_COUNT_TIMEOUT_MS : op->req->timeout_ms;
     if (timeout_ms > 0)
@@ -439,23 +468,13 @@ static bool prepare_redrive(struct inspect_op *op, uint64_t queue_id)
     const struct queue_meta *q = find_queue(op, queue_id);
     if (q == NULL)
         return false;
-    const struct topic_meta *topic =
-        q->storage == QUEUE_ATTACHED ? metadata_topic_by_id(router_metadata(op->router), q->topic_id) : NULL;
     int status = authorize_queue(op->session, NULL, ACL_WRITE, q->vhost, q->name);
-    if (status == 0 && topic != NULL)
-        status = authorize(op->session, ACL_WRITE, ACL_TOPIC, topic->name);
-    if (status != 0) {
-        finish(op, status, "user '%s' may not write to %squeue '%s' in vhost '%s'", op->session->user,
-               status == ERR_TOPIC_DENIED ? "the topic of " : "", q->name, q->vhost);
-    } else if (topic != NULL && topic_config_compacts(&topic->config)) {
-        status = ERR_INVALID_ARGUMENT;
-        finish(op, status,
-               "topic '%s', which stores queue '%s', is compacted, so a redriven message could replace the "
-               "latest record of its key; redrive to another queue",
-               topic->name, q->name);
-    }
+    if (status != 0)
+        finish(op, status, "user '%s' may not write to queue '%s' in vhost '%s'", op->session->user, q->name,
+               q->vhost);
     struct contract_owner owner;
-    if (status == 0 && op->scan.action == SCAN_REDRIVE && contract_of_queue(q, topic, &owner))
+    if (status == 0 && op->scan.action == SCAN_REDRIVE &&
+        contract_of_queue(router_metadata(op->router), q, &owner))
         op->check = redrive_check_create(owner);
     return status == 0;
 }
@@ -469,11 +488,14 @@ static void start_scan(struct inspect_op *op, const struct queue_meta *q, uint32
         return;
     if (cursor->offset < 0 || cursor->end_offset < 0) {
         finish(op, ERR_INVALID_ARGUMENT, "the offsets of a scan must not be negative");
-    } else if (cursor->partition >= partitions) {
+    } else if (cursor->partition >= partitions ||
+               (is_in_inbox(*cursor) &&
+                (q->inbox == NULL || (cursor->end_offset > 0 && cursor->end_offset <= cursor->offset)))) {
+        op->req->cursor = (struct scan_cursor){.partition = partitions};
         op->req->is_complete = true;
         succeed(op);
     } else {
-        ask_leaders(op, q, cursor->partition, 1);
+        ask_leaders(op, q, cursor);
     }
 }
 
@@ -492,7 +514,7 @@ static void start_seek(struct inspect_op *op, const struct queue_meta *q, uint32
     else if (op->target.partition >= partitions)
         finish(op, ERR_UNKNOWN_PARTITION, "queue '%s' has the partitions 0 to %u", q->name, partitions - 1);
     else
-        ask_leaders(op, q, op->target.partition, 1);
+        ask_leaders(op, q, &(struct scan_cursor){.partition = op->target.partition});
 }
 
 static void start(const struct session *session, struct inspect_req *req, uint64_t queue_id,
@@ -519,7 +541,7 @@ static void start(const struct session *session, struct inspect_req *req, uint64
     else if (op->kind == INSPECT_SEEK)
         start_seek(op, q, partitions);
     else
-        ask_leaders(op, q, 0, partitions);
+        ask_leaders(op, q, NULL);
 }
 
 /* ---- the interface ---- */

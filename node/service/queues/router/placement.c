@@ -162,8 +162,7 @@ static void add_header(struct placer *p, const char *name, const char *value)
 static bool is_replaced(const struct record_header *h, const struct publication *pub)
 {
     return is_named(h, HEADER_EXCHANGE) || is_named(h, HEADER_ROUTING_KEY) || is_named(h, HEADER_CARRIED) ||
-           is_named(h, HEADER_ONLY_QUEUE) || is_named(h, HEADER_DEAD_CHAIN) ||
-           (pub->delay_ms > 0 && is_named(h, HEADER_DUE));
+           is_named(h, HEADER_DEAD_CHAIN) || (pub->delay_ms > 0 && is_named(h, HEADER_DUE));
 }
 
 /* Returns true if the only reader of the message is the queue that its routing key names, or if a message
@@ -172,8 +171,7 @@ static bool routing_key_is_implied(const struct attempt *a)
 {
     if (a->publication->topic.name != NULL)
         return a->publication->routing_key[0] == '\0';
-    return a->input.exchange[0] == '\0' && !a->placement->is_reply && a->input.routing_key_count == 1 &&
-           a->placer->routing.queues[0]->storage != QUEUE_ATTACHED;
+    return a->input.exchange[0] == '\0' && !a->placement->is_reply && a->input.routing_key_count == 1;
 }
 
 /* Stores the record in the placement, with the placer's headers. */
@@ -280,7 +278,6 @@ static uint32_t sticky_partition(struct placer *p, uint32_t partitions)
     return p->sticky % partitions;
 }
 
-/* Returns the same partition for all queues that are attached to one topic. */
 static uint32_t choose_partition(struct attempt *a, uint32_t partitions, bool drops_duplicates)
 {
     const struct record *record = &a->placement->record;
@@ -301,15 +298,6 @@ static bool is_delayed(const struct record *record)
            due_ms > record->timestamp_ms;
 }
 
-static struct append_target *find_target(const struct placer *p, uint64_t log_id)
-{
-    struct append_target *targets = (struct append_target *)p->targets.data;
-    for (size_t i = p->targets.size / sizeof *targets; i-- > 0;)
-        if (targets[i].log_id == log_id)
-            return &targets[i];
-    return NULL;
-}
-
 /* Checks the message against the topic's settings, and completes the target. The partition would reject the
  * entire batch, which also has other publishers' messages. */
 static int fit_to_topic(struct attempt *a, const struct topic_meta *topic, struct append_target *target)
@@ -328,14 +316,6 @@ static int fit_to_topic(struct attempt *a, const struct topic_meta *topic, struc
     if (topic->config.dedup_window_ms > 0 && message_dedup_id(record) != NULL)
         target->dedup_window_ms = topic->config.dedup_window_ms;
     return 0;
-}
-
-/* Continues an error that ends with the name of the queue's topic. */
-static int reject_for_queue(struct attempt *a, int status, const struct queue_meta *q)
-{
-    size_t used = strlen(a->placer->error);
-    snprintf(a->placer->error + used, sizeof a->placer->error - used, ", which stores queue '%s'", q->name);
-    return status;
 }
 
 static int64_t default_delay_ms(const struct attempt *a, const struct queue_meta *q)
@@ -363,33 +343,22 @@ static int add_target(struct attempt *a, const struct queue_meta *q)
         return reject(a, ERR_TOO_LARGE,
                       "a body of %zu bytes is over max-message-bytes=%" PRId64 " of queue '%s'", body_size,
                       q->settings.max_message_bytes, q->name);
-    const struct topic_meta *topic =
-        q->storage == QUEUE_ATTACHED ? metadata_topic_by_id(a->metadata, q->topic_id) : NULL;
-    bool drops_duplicates =
-        topic != NULL ? topic->config.dedup_window_ms > 0 : q->settings.dedup_window_ms != QUEUE_NO_LIMIT;
-    uint32_t partition = choose_partition(a, queue_partition_count(a->metadata, q), drops_duplicates);
-    struct append_target target = {.log_id = queue_log_id(a->metadata, q, partition),
-                                   .partition = partition,
+    uint32_t partition = choose_partition(a, queue_partition_count(a->metadata, q),
+                                          q->settings.dedup_window_ms != QUEUE_NO_LIMIT);
+    bool is_attached = q->storage == QUEUE_ATTACHED;
+    struct append_target target = {.log_id = queue_input_log_id(a->metadata, q, partition),
+                                   .partition = is_attached ? 0 : partition,
+                                   .first_offset = is_attached ? INBOX_FIRST_OFFSET : 0,
                                    .max_batch_bytes = BATCH_MAX_SIZE,
                                    .delay_ms = default_delay_ms(a, q),
                                    .is_screened = queue_settings_screen_publishes(&q->settings)};
-    if (topic != NULL) {
-        struct append_target *shared = find_target(a->placer, target.log_id);
-        if (shared != NULL) {
-            if (q->id > shared->attached_queue_id)
-                shared->attached_queue_id = q->id;
-            return 0;
-        }
-        target.attached_queue_id = q->id;
-        int status = authorize_topic(a, topic->name);
-        if (status == 0)
-            status = fit_to_topic(a, topic, &target);
-        if (status != 0)
-            return reject_for_queue(a, status, q);
-    }
+    if (env_sabotaged(a->placer->router->env, SABOTAGE_REDRIVEN_TO_TOPIC))
+        target.log_id = queue_log_id(a->metadata, q, partition);
+    if (target.log_id == 0)
+        a->placement->lacks_inbox = q;
     bytes_append(&a->placer->targets, &target, sizeof target);
     struct contract_owner owner;
-    if (contract_of_queue(q, topic, &owner))
+    if (contract_of_queue(a->metadata, q, &owner))
         add_contract(a, &owner);
     return 0;
 }
@@ -412,8 +381,8 @@ static int place_in_queues(struct attempt *a)
     a->placement->target_count = p->targets.size / sizeof(struct append_target);
     if (status == 0 && a->placement->size * a->placement->target_count > COPIES_BYTES_MAX)
         return reject(a, ERR_TOO_LARGE,
-                      "%zu copies of a message of %zu bytes exceed the limit of %d bytes; attach the queues "
-                      "to one topic, where they share a copy",
+                      "%zu copies of a message of %zu bytes exceed the limit of %d bytes; produce it "
+                      "to a topic, whose attached queues share a copy",
                       a->placement->target_count, a->placement->size, COPIES_BYTES_MAX);
     return status;
 }

@@ -32,6 +32,8 @@ struct placement {
     size_t target_count;
     const struct contract_owner *contracts; /* Those of the targets. The caller checks them. */
     size_t contract_count;
+    const struct queue_meta
+        *lacks_inbox; /* If not NULL, that queue must get one before the message is stored. */
     const char *error;
 };
 

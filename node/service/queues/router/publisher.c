@@ -1,8 +1,8 @@
 /* A message is placed (placement.h), added to the appenders of its queue logs, and reported when all of them
- * and all earlier messages are done. A message is held while this node has no routing lease
- * (routing_lease.h), for a catch-up with the metadata log if its exchange or topic is unknown, and until it
- * is checked against a contract (publish_check.h). The publisher's later messages are held behind it. A
- * publisher has at most one such wait, which serves many messages. */
+ * and all earlier messages are done. It is held, with the publisher's later messages, while it needs one of
+ * these: a routing lease (routing_lease.h), a catch-up with the metadata log because its exchange or topic is
+ * unknown, the creation of an inbox, or a check against a contract (publish_check.h). A publisher has at most
+ * one such wait, which serves many messages. */
 #include "node/service/queues/publisher.h"
 
 #include "node/base/assert.h"
@@ -39,7 +39,7 @@ struct message {
     uint32_t open_appends; /* The number of appenders that are not done with it. */
     int status;
     char *error;
-    int64_t offset;
+    int64_t offset, first_offset; /* See struct append_target. */
     uint32_t partition;
     bool has_one_log;
     bool is_for_topic;
@@ -74,6 +74,8 @@ struct publisher {
     struct cluster_op catch_up;
     uint64_t catch_up_sequence; /* The last message that precedes the pending catch-up, or 0. */
     uint64_t known_sequence;    /* The same for the last catch-up that has succeeded. */
+    struct cluster_op inbox_creation;
+    uint64_t inbox_sequence; /* The message for which that is pending, or 0. */
     struct routing_wait lease_wait;
     uint64_t lease_sequence;  /* The last message that precedes the pending wait. */
     uint64_t leased_sequence; /* The messages up to this one may be routed. */
@@ -85,7 +87,7 @@ static void check_held(struct publisher *p);
 
 static bool is_waiting(const struct publisher *p)
 {
-    return p->catch_up_sequence != 0 || routing_wait_is_pending(&p->lease_wait) ||
+    return p->catch_up_sequence != 0 || p->inbox_sequence != 0 || routing_wait_is_pending(&p->lease_wait) ||
            !publish_check_is_empty(&p->check);
 }
 
@@ -205,7 +207,7 @@ static void on_appended(struct append_req *req, const struct append_outcome *out
     if (outcome->is_log_deleted && m->is_for_topic)
         set_error(m, ERR_UNKNOWN_TOPIC, "the topic has been deleted");
     if (m->has_one_log && !outcome->is_log_deleted)
-        m->offset = outcome->offset;
+        m->offset = outcome->offset >= 0 ? m->first_offset + outcome->offset : -1;
     m->is_duplicate |= outcome->is_duplicate;
     if (--m->open_appends > 0)
         return;
@@ -341,6 +343,7 @@ static void store(struct message *m, const struct publication *pub, const struct
     m->is_for_topic = pub->topic.name != NULL;
     m->has_one_log = placement->target_count == 1;
     m->partition = m->has_one_log ? placement->targets[0].partition : 0;
+    m->first_offset = m->has_one_log ? placement->targets[0].first_offset : 0;
     m->open_appends = (uint32_t)placement->target_count;
     charge(m, placement->size * placement->target_count);
     for (size_t i = 0; i < placement->target_count; i++) {
@@ -359,6 +362,7 @@ static bool is_missing(int status)
 
 static void on_caught_up(struct cluster_op *op);
 static void on_leased(struct routing_wait *wait);
+static void on_inbox_created(struct cluster_op *op);
 
 /* Returns true if the definitions are recent enough for the message. Otherwise starts to wait for that. */
 static bool may_route(struct publisher *p, const struct message *m)
@@ -384,6 +388,15 @@ static void catch_up(struct publisher *p)
     cluster_catch_up(p->router->service->cluster, &p->catch_up, on_caught_up);
 }
 
+static void create_inbox(struct publisher *p, const struct message *m, const struct queue_meta *q)
+{
+    if (is_waiting(p))
+        return;
+    p->inbox_sequence = m->sequence;
+    p->inbox_creation = (struct cluster_op){0};
+    cluster_add_inbox(p->router->service->cluster, &p->inbox_creation, q, on_inbox_created);
+}
+
 /* Stores or fails the message. If it must wait first, it starts that wait and returns false. */
 static bool place(struct publisher *p, struct message *m, const struct publication *pub)
 {
@@ -401,6 +414,10 @@ static bool place(struct publisher *p, struct message *m, const struct publicati
     int status = placer_place(p->router->placer, p->session, &p->rights, p->vhost, pub, &placement);
     if (is_missing(status) && m->sequence > p->known_sequence) {
         catch_up(p);
+        return false;
+    }
+    if (status == 0 && placement.lacks_inbox != NULL) {
+        create_inbox(p, m, placement.lacks_inbox);
         return false;
     }
     if (status == 0 && placement.contract_count > 0)
@@ -469,6 +486,23 @@ static void on_leased(struct routing_wait *wait)
     struct publisher *p = container_of(wait, struct publisher, lease_wait);
     if (p->lease_sequence > p->leased_sequence)
         p->leased_sequence = p->lease_sequence;
+    place_held(p);
+}
+
+/* The message waits for a controller as it would for a leader, and fails only if there is no room for a log.
+ */
+static void on_inbox_created(struct cluster_op *op)
+{
+    struct publisher *p = container_of(op, struct publisher, inbox_creation);
+    struct message *m =
+        list_empty(&p->held) ? NULL : LIST_ITEM(list_first(&p->held), struct message, held_node);
+    bool is_rejected = op->status == ERR_INVALID_PARTITIONS || op->status == ERR_INVALID_REPLICATION ||
+                       op->status == ERR_TOO_LARGE;
+    if (is_rejected && m != NULL && m->sequence == p->inbox_sequence) {
+        set_error(m, op->status, op->message);
+        list_remove(&m->held_node);
+    }
+    p->inbox_sequence = 0;
     place_held(p);
 }
 

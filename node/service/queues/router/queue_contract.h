@@ -14,12 +14,12 @@ static inline bool contract_of_topic(const struct topic_meta *topic, struct cont
     return topic_has_contract(&topic->config);
 }
 
-/* `topic` is the one to which the queue is attached, or NULL. */
-static inline bool contract_of_queue(const struct queue_meta *q, const struct topic_meta *topic,
+/* An attached queue has the contract of its topic, also for the messages in its inbox. */
+static inline bool contract_of_queue(const struct metadata *m, const struct queue_meta *q,
                                      struct contract_owner *owner)
 {
-    if (topic != NULL)
-        return contract_of_topic(topic, owner);
+    if (q->storage == QUEUE_ATTACHED)
+        return contract_of_topic(metadata_topic_by_id(m, q->topic_id), owner);
     *owner = (struct contract_owner){.queue_id = q->id};
     return q->settings.schema_validation != CONTRACT_NONE;
 }

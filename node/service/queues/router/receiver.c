@@ -27,23 +27,19 @@ void receiver_wake(struct receiver *r)
     env_defer(r->owner.router->env, &r->run, on_run);
 }
 
-static uint32_t first_partition(const struct receiver *r)
+/* Returns NULL if the receiver does not read the message's log, or is leaving. */
+static struct holder *holder_of(const struct receiver *r, uint32_t partition, int64_t offset)
 {
-    return r->options.has_partition ? r->options.partition : 0;
-}
-
-/* Returns NULL if the receiver does not read the partition, or is leaving. */
-static struct holder *holder_of(const struct receiver *r, uint32_t partition)
-{
-    uint32_t index = partition - first_partition(r);
-    return index < r->holder_count && r->goal != HOLDER_LEAVE ? r->holders[index] : NULL;
+    uint32_t index;
+    return r->goal != HOLDER_LEAVE && queue_logs_find(&r->logs, partition, offset, &index) ? r->holders[index]
+                                                                                           : NULL;
 }
 
 /* ---- ending ---- */
 
 static void end_holders(struct receiver *r, int leave_status)
 {
-    for (uint32_t i = 0; i < r->holder_count; i++) {
+    for (uint32_t i = 0; i < r->logs.count; i++) {
         if (!r->holders[i]->has_ended)
             r->leave_status = leave_status;
         holder_end(r->holders[i]);
@@ -87,7 +83,7 @@ static void free_receiver(struct receiver *r)
     env_task_cancel(router->env, &r->run);
     env_timer_stop(router->env, &r->quota_delay);
     env_timer_stop(router->env, &r->leave_timeout);
-    for (uint32_t i = 0; i < r->holder_count; i++)
+    for (uint32_t i = 0; i < r->logs.count; i++)
         holder_destroy(r->holders[i]);
     list_remove(&r->node);
     router->receiver_count--;
@@ -183,8 +179,8 @@ static void on_quota_delay(struct env_timer *timer)
 static void deliver(struct receiver *r)
 {
     size_t bytes = 0;
-    for (uint32_t i = 0; i < r->holder_count; i++)
-        bytes += deliver_from(r, r->holders[(r->next_delivery + i) % r->holder_count]);
+    for (uint32_t i = 0; i < r->logs.count; i++)
+        bytes += deliver_from(r, r->holders[(r->next_delivery + i) % r->logs.count]);
     if (bytes == 0 || r->is_closed)
         return;
     r->next_delivery++;
@@ -199,7 +195,7 @@ static void complete_poll(struct receiver *r, int status)
 {
     struct receiver_req *req = r->poll;
     r->poll = NULL;
-    for (uint32_t i = 0; i < r->holder_count; i++)
+    for (uint32_t i = 0; i < r->logs.count; i++)
         req->remaining += r->holders[i]->remaining;
     receiver_wake(r); /* Returns messages that are left in the buffers. */
     req->cb(req, status);
@@ -213,7 +209,7 @@ static void advance_poll(struct receiver *r)
         return;
     }
     bool is_complete = true;
-    for (uint32_t i = 0; i < r->holder_count; i++) {
+    for (uint32_t i = 0; i < r->logs.count; i++) {
         if (log_request_is_pending(&r->holders[i]->poll))
             return;
         is_complete &= r->holders[i]->was_polled && r->holders[i]->buffered.size == 0;
@@ -224,8 +220,8 @@ static void advance_poll(struct receiver *r)
         complete_poll(r, is_complete || delivered > 0 || r->poll->position == 0 ? 0 : ERR_OVERLOADED);
         return;
     }
-    for (uint32_t i = 0; i < r->holder_count && wants_delivery(r); i++) {
-        struct holder *h = r->holders[r->next_poll++ % r->holder_count];
+    for (uint32_t i = 0; i < r->logs.count && wants_delivery(r); i++) {
+        struct holder *h = r->holders[r->next_poll++ % r->logs.count];
         if (h->is_attached && !h->was_polled) {
             size_t bytes = credit_window_bytes(r);
             holder_poll(h, wanted, bytes < r->poll_max_bytes ? bytes : r->poll_max_bytes,
@@ -240,7 +236,7 @@ static void advance_poll(struct receiver *r)
 
 static void report_available(struct receiver *r)
 {
-    for (uint32_t i = 0; i < r->holder_count; i++) {
+    for (uint32_t i = 0; i < r->logs.count; i++) {
         if (r->holders[i]->is_attached && r->holders[i]->has_work) {
             r->options.available(r->options.data);
             return;
@@ -265,7 +261,7 @@ static bool holder_has_done(const struct holder *h, const struct receiver_req *r
 
 static bool is_done(const struct receiver *r, const struct receiver_req *req)
 {
-    for (uint32_t i = 0; i < r->holder_count; i++)
+    for (uint32_t i = 0; i < r->logs.count; i++)
         if (!holder_has_done(r->holders[i], req))
             return false;
     return true;
@@ -314,7 +310,7 @@ static void report_state(struct receiver *r)
     }
     if (r->is_opened || r->goal != HOLDER_STAY)
         return;
-    for (uint32_t i = 0; i < r->holder_count; i++)
+    for (uint32_t i = 0; i < r->logs.count; i++)
         if (!r->holders[i]->was_attached)
             return;
     r->is_opened = true;
@@ -328,7 +324,7 @@ static bool advance_holders(struct receiver *r)
     bool keeps_messages = r->goal == HOLDER_STAY && (r->options.is_consumer || r->poll != NULL);
     bool is_awaited = !list_empty(&r->requests) || r->goal != HOLDER_STAY;
     bool have_ended = true;
-    for (uint32_t i = 0; i < r->holder_count; i++) {
+    for (uint32_t i = 0; i < r->logs.count; i++) {
         if (!keeps_messages || credit_evicts_buffered(r, r->holders[i]))
             holder_return_buffered(r->holders[i]);
         holder_advance(r->holders[i], r->goal, is_awaited);
@@ -363,24 +359,19 @@ static uint64_t lease_of(const struct receiver_options *options, const struct qu
     return lease_ms > 0 ? (uint64_t)lease_ms : 0;
 }
 
-/* Applies the lease setting, and adds a holder for each new partition. */
+/* Applies the lease setting, and adds a holder for each new log. */
 static void follow_queue(struct receiver *r, const struct queue_meta *q)
 {
     uint64_t lease_ms = lease_of(&r->options, &q->settings);
-    for (uint32_t i = 0; i < r->holder_count && lease_ms != r->owner.lease_ms; i++)
+    for (uint32_t i = 0; i < r->logs.count && lease_ms != r->owner.lease_ms; i++)
         holder_reattach(r->holders[i]);
     r->owner.lease_ms = lease_ms;
 
-    const struct metadata *m = router_metadata(r->owner.router);
-    uint32_t partitions = r->options.has_partition ? 1 : queue_partition_count(m, q);
-    if (partitions <= r->holder_count)
-        return;
-    r->holders = memory_realloc(r->holders, partitions * sizeof *r->holders);
-    for (; r->holder_count < partitions; r->holder_count++) {
-        uint32_t partition = first_partition(r) + r->holder_count;
-        r->holders[r->holder_count] = holder_create(&r->owner, queue_log_id(m, q, partition), partition);
+    for (struct queue_log_ref log; queue_logs_add(&r->logs, router_metadata(r->owner.router), q, &log);) {
+        r->holders = memory_realloc(r->holders, r->logs.count * sizeof *r->holders);
+        r->holders[r->logs.count - 1] = holder_create(&r->owner, log);
+        receiver_wake(r);
     }
-    receiver_wake(r);
 }
 
 /* Returns the receiver's queue. If there is none, it ends the receiver and returns NULL. */
@@ -482,6 +473,8 @@ struct receiver *receiver_open(const struct session *session, const struct recei
                                      .failed = on_holder_failed};
     r->session = session;
     r->options = *options;
+    if (options->has_partition)
+        r->logs = (struct queue_logs){.has_partition = true, .partition = options->partition};
     r->poll_max_bytes = SIZE_MAX;
     list_init(&r->requests);
     list_push(&router->receivers, &r->node);
@@ -503,7 +496,7 @@ int receiver_settle(struct receiver *r, struct message_ref ref, enum message_out
 {
     if (r->goal == HOLDER_LEAVE)
         return 0;
-    struct holder *h = holder_of(r, ref.partition);
+    struct holder *h = holder_of(r, ref.partition, ref.offset);
     if (h == NULL || outcome < OUTCOME_DONE || outcome > OUTCOME_UNSENT || delay_ms < -1 ||
         r->options.settles_on_delivery)
         return ERR_INVALID_ARGUMENT;
@@ -516,19 +509,17 @@ int receiver_settle(struct receiver *r, struct message_ref ref, enum message_out
 
 bool receiver_holds(const struct receiver *r, uint32_t partition, int64_t first, int64_t end)
 {
-    const struct holder *h = holder_of(r, partition);
+    const struct holder *h = holder_of(r, partition, first);
     struct lease_range range;
     while (h != NULL && lease_set_find(&h->held, first, end, &range) && range.first == first)
         first += range.count;
     return first >= end;
 }
 
-int receiver_settle_range(struct receiver *r, uint32_t partition, int64_t first, int64_t end,
-                          enum message_outcome outcome, const char *error)
+static int settle_held(struct receiver *r, struct holder *h, int64_t first, int64_t end,
+                       enum message_outcome outcome, const char *error)
 {
-    struct holder *h = holder_of(r, partition);
     struct lease_range range;
-    receiver_wake(r);
     for (; h != NULL && lease_set_find(&h->held, first, end, &range); first = range.first + range.count) {
         int status = holder_settle_range(h, range, outcome, -1, error);
         if (status != 0)
@@ -537,6 +528,15 @@ int receiver_settle_range(struct receiver *r, uint32_t partition, int64_t first,
             credit_settled(r, range.count);
     }
     return 0;
+}
+
+int receiver_settle_range(struct receiver *r, uint32_t partition, int64_t first, int64_t end,
+                          enum message_outcome outcome, const char *error)
+{
+    struct holder *h = holder_of(r, partition, first), *last = holder_of(r, partition, end - 1);
+    receiver_wake(r);
+    int status = settle_held(r, h, first, end, outcome, error);
+    return status == 0 && last != h ? settle_held(r, last, first, end, outcome, error) : status;
 }
 
 uint32_t receiver_unsettled(const struct receiver *r)
@@ -557,7 +557,7 @@ void receiver_poll(struct receiver *r, struct receiver_req *req, uint32_t max, r
     req->delivered = 0;
     req->remaining = 0;
     r->poll = req;
-    for (uint32_t i = 0; i < r->holder_count; i++)
+    for (uint32_t i = 0; i < r->logs.count; i++)
         r->holders[i]->was_polled = false;
     receiver_wake(r);
 }
@@ -579,7 +579,7 @@ void receiver_close(struct receiver *r, struct receiver_req *req, receiver_cb cb
 {
     /* The messages did not cause the node's stop, so it must not count against their attempts. */
     if (r->goal != HOLDER_LEAVE && r->owner.router->service->draining)
-        for (uint32_t i = 0; i < r->holder_count; i++)
+        for (uint32_t i = 0; i < r->logs.count; i++)
             holder_release_held(r->holders[i]);
     r->is_closed = true;
     leave(r);

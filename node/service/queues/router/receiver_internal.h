@@ -14,8 +14,8 @@ struct receiver {
     struct env_task run;
     struct env_timer quota_delay, leave_timeout;
 
-    struct holder **holders; /* In the order of their partitions. */
-    uint32_t holder_count;
+    struct queue_logs logs;
+    struct holder **holders;           /* One for each log. */
     uint32_t next_delivery, next_poll; /* The partitions take turns. */
 
     struct list requests;      /* The receiver_reqs other than the poll. */

@@ -79,7 +79,7 @@ static void connect_to(struct member *m, unsigned node)
 
 static void publish(unsigned count)
 {
-    test_publish(&publisher, "g@t", count);
+    test_publish_to_topic(&publisher, "t", count);
     test_publisher_confirm(&publisher);
 }
 
@@ -164,7 +164,7 @@ static void check_records(const struct kafka_share_fetch_partition *p)
         while (batch_reader_next(&reader, &record) == 1) {
             assert_true(range < p->acquired_records.count);
             assert_int_equal(record.offset, ranges[range].first_offset + index++);
-            assert_true(partition_count > 1 || message_number(&record) == record.offset);
+            assert_true(partition_count > 1 || message_number(&record) == record.offset % INBOX_FIRST_OFFSET);
             if (record.offset == ranges[range].last_offset) {
                 range++;
                 index = 0;
@@ -255,6 +255,20 @@ static void test_ack_types_settle_their_records(void **state)
     assert_int_equal(visitor_describe(&admin, queue_id).acknowledged, 2);
     assert_int_equal(visitor_describe(&admin, queue_id).consumers, 2);
     assert_int_equal(local_nodes_metric(cluster, a->node, "flotilla_share_fetched_records_total"), 12);
+}
+
+static void test_messages_sent_to_the_queue_arrive_in_the_first_partition(void **state)
+{
+    (void)state;
+    start("", 0);
+    assert_string_equal(fetch(a, 5), "");
+    test_publish(&publisher, "g@t", 2);
+    test_publisher_confirm(&publisher);
+    fetch(a, 5);
+    assert_int_equal(a->result.acquired_records.items[0].first_offset, INBOX_FIRST_OFFSET);
+    assert_int_equal(ack(a, 0, 0, "A"), KAFKA_ERR_INVALID_RECORD_STATE);
+    assert_int_equal(ack(a, INBOX_FIRST_OFFSET, INBOX_FIRST_OFFSET + 1, "A"), 0);
+    assert_int_equal(visitor_describe(&admin, queue_id).acknowledged, 2);
 }
 
 static void test_invalid_acks_change_nothing(void **state)
@@ -394,7 +408,8 @@ static void test_priorities_arrive_in_offset_order(void **state)
     const struct record_header urgent = {HEADER_PRIORITY, strlen(HEADER_PRIORITY), (const unsigned char *)"1",
                                          1};
     start("priorities=2", 3);
-    test_publish_one(&publisher, (struct publication){.routing_key = "g@t",
+    test_publish_one(&publisher, (struct publication){.routing_key = "",
+                                                      .topic.name = "t",
                                                       .record = {.headers = &urgent, .header_count = 1}});
     test_publisher_confirm(&publisher);
     assert_string_equal(fetch(a, 2), "[0-0#1][3-3#1]");
@@ -605,6 +620,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_teardown(test_ack_types_settle_their_records, tear_down),
+        cmocka_unit_test_teardown(test_messages_sent_to_the_queue_arrive_in_the_first_partition, tear_down),
         cmocka_unit_test_teardown(test_invalid_acks_change_nothing, tear_down),
         cmocka_unit_test_teardown(test_sessions_check_epochs_and_limits, tear_down),
         cmocka_unit_test_teardown(test_close_and_disconnect_return_records, tear_down),

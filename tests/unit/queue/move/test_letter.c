@@ -11,7 +11,6 @@ struct composition {
     enum death_reason reason;
     const char *error;
     struct queue_settings settings;
-    uint64_t only_queue_id;
     const char *cycle_queue; /* The result ends in "cycle" if the letter would complete one in this queue. */
 };
 
@@ -43,8 +42,8 @@ static const char *compose(struct composition c)
     unsigned char memory[ENVELOPE_MAX];
     struct slice envelope = envelope_of(&c.settings, memory);
     struct letter letter = {0};
-    letter_compose(&letter, &(struct letter_input){&record, &departure, "q", &envelope, c.only_queue_id,
-                                                   SOURCE_LOG, TARGET_LOG});
+    letter_compose(&letter,
+                   &(struct letter_input){&record, &departure, "q", &envelope, SOURCE_LOG, TARGET_LOG});
     assert_ptr_equal(letter.record.key, record.key);
     assert_int_equal(letter.record.timestamp_ms, 50);
 
@@ -76,8 +75,7 @@ static void test_dead_letter_first_death_replaces_timing_with_history(void **sta
 {
     (void)state;
     assert_string_equal(
-        COMPOSE("a: 1\n~ttl: 500\n~due: 9\n~exchange: shop\n~routing-key: paid\n~only-queue: 4\n",
-                DEATH_REJECTED, "oops"),
+        COMPOSE("a: 1\n~ttl: 500\n~due: 9\n~exchange: shop\n~routing-key: paid\n", DEATH_REJECTED, "oops"),
         "a: 1\n~exchange: shop\n~routing-key: paid\n"
         "~death: queue=q&reason=rejected&count=1&time=50&exchange=shop&routing-key=paid&original-ttl=500\n"
         "~first-death: "
@@ -132,9 +130,9 @@ static void test_redrive_removes_only_dead_headers(void **state)
     (void)state;
     assert_string_equal(
         COMPOSE("a: 1\n~death: x\n~dead-queue: q\n~dead-reason: r\n~dead-error: e\n~dead-deliveries: 1\n"
-                "~dead-chain: 1@7\n~only-queue: 4\n~ttl: 5\n",
-                .only_queue_id = 9),
-        "a: 1\n~death: x\n~ttl: 5\n~only-queue: 9\n");
+                "~dead-chain: 1@7\n~ttl: 5\n",
+                .cycle_queue = NULL),
+        "a: 1\n~death: x\n~ttl: 5\n");
 }
 
 static bool is_cycle(const char *headers, enum death_reason reason, const char *queue)

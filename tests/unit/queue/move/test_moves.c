@@ -128,20 +128,6 @@ static void test_cycle_with_rejection_returns_to_own_log_and_counts(void **state
     assert_non_null(strstr(world_last_header(w, "q", HEADER_DEATH), "queue=q&reason=rejected&count=3&"));
 }
 
-static void test_attached_targets_of_one_topic_share_a_copy(void **state)
-{
-    struct world *w = *state;
-    world_create_topic(w, "t");
-    world_create_queue(w, "q", "max-length=0;" FANOUT);
-    create_bound(w, "amq.fanout", "a", "", "topic=t");
-    create_bound(w, "amq.fanout", "b", "", "topic=t");
-    world_publish(w, "q", 0, 2, false);
-    world_settle(w);
-    assert_string_equal(world_ids(w, "a"), "0-1");
-    assert_int_equal(stats_of(w, "a")->ready, 2);
-    assert_int_equal(stats_of(w, "b")->ready, 2);
-}
-
 struct partition_check {
     uint32_t partition;
     unsigned count;
@@ -185,35 +171,23 @@ static void test_redrive_keeps_history_and_removes_dead_headers(void **state)
     assert_int_equal(stats_of(w, "q.dead")->ready, 0);
 }
 
-static void test_redrive_to_attached_queue_reaches_only_that_queue(void **state)
+static void test_redrive_to_attached_queue_waits_for_its_inbox_and_leaves_the_topic_alone(void **state)
 {
     struct world *w = *state;
     world_create_topic(w, "t");
     world_create_queue(w, "target", "topic=t;filter=color = 'red'");
-    world_create_queue(w, "other", "topic=t;max-length=5");
     world_create_queue(w, "dead", "");
     world_publish(w, "dead", 0, 10, false);
     world_redrive(w, "dead", "target");
+    world_run(w, 100);
+    assert_int_equal(world_moving(w, "dead"), 10);
+    world_create_inbox(w, "target");
     world_settle(w);
-    world_publish(w, "other", 10, 1, false);
-    rig_consume(world_rig(w, "target"), 1, 100);
-    assert_received(world_rig(w, "target"), 1, "0-9");
-    rig_consume(world_rig(w, "other"), 2, 100);
-    assert_received(world_rig(w, "other"), 2, "10");
-    assert_int_equal(stats_of(w, "other")->moving, 0);
-}
-
-static void test_dead_letter_within_its_topic_does_not_return_to_its_queue(void **state)
-{
-    struct world *w = *state;
-    world_create_topic(w, "t");
-    world_create_queue(w, "q", "topic=t;max-length=0");
-    world_create_queue(w, "q.dead", "topic=t;filter=color = 'none'");
-    world_publish(w, "q", 0, 1, false);
-    world_settle(w);
-    assert_string_equal(world_ids(w, "q"), "0 0");
-    rig_consume(world_rig(w, "q.dead"), 1, 100);
-    assert_received(world_rig(w, "q.dead"), 1, "1");
+    assert_string_equal(world_ids(w, "target"), "");
+    struct rig *inbox = w->logs[w->log_count - 1].rig;
+    inbox->queue_id = world_queue_id(w, "target");
+    rig_consume(inbox, 1, 100);
+    assert_received(inbox, 1, "0-9");
 }
 
 static void test_redrive_target_deleted_makes_messages_ready_again(void **state)
@@ -550,7 +524,7 @@ static void test_operations_truncated_are_corrupt(void **state)
 {
     (void)state;
     struct bytes operation = {0};
-    struct leg_assignment legs[] = {{QUEUE_LOG_TRANSIENT | 300, 1, 0}, {4, 1000, 9}};
+    struct leg_assignment legs[] = {{QUEUE_LOG_TRANSIENT | 300, 1}, {4, 1000}};
     move_put_assign(&operation, (struct move_key){1, 2}, &(struct slice){NULL, (unsigned char *)"x", 2}, legs,
                     2);
     struct move_table table;
@@ -563,23 +537,6 @@ static void test_operations_truncated_are_corrupt(void **state)
     assert_non_null(move_table_target(&table, QUEUE_LOG_TRANSIENT | 300));
     move_table_clear(&table);
     bytes_close(&operation);
-}
-
-static void test_move_to_topic_that_lost_its_last_queue_completes(void **state)
-{
-    struct world *w = *state;
-    world_create_topic(w, "t");
-    world_create_queue(w, "q", "max-length=0");
-    world_create_queue(w, "q.dead", "topic=t");
-    struct world_log *topic = world_log(w, "q.dead", 0);
-    topic->has_no_leader = true;
-    world_publish(w, "q", 0, 3, false);
-    world_run(w, 10);
-    world_delete_queue(w, "q.dead");
-    world_run(w, 10);
-    rig_elect(topic->rig, 1);
-    topic->has_no_leader = false;
-    world_settle(w);
 }
 
 static void test_dead_letter_without_route_waits_for_current_metadata(void **state)
@@ -604,11 +561,9 @@ int main(void)
         TEST(test_exchange_routes_by_dead_letter_key_or_drops),
         TEST(test_cycle_without_rejection_is_dropped),
         TEST(test_cycle_with_rejection_returns_to_own_log_and_counts),
-        TEST(test_attached_targets_of_one_topic_share_a_copy),
         TEST(test_target_with_partitions_gets_each_key_where_kafka_puts_it),
         TEST(test_redrive_keeps_history_and_removes_dead_headers),
-        TEST(test_redrive_to_attached_queue_reaches_only_that_queue),
-        TEST(test_dead_letter_within_its_topic_does_not_return_to_its_queue),
+        TEST(test_redrive_to_attached_queue_waits_for_its_inbox_and_leaves_the_topic_alone),
         TEST(test_redrive_target_deleted_makes_messages_ready_again),
         TEST(test_redrive_target_deleted_keeps_delays_and_back_offs),
         TEST(test_redrive_target_deleted_keeps_order_by_key),
@@ -629,7 +584,6 @@ int main(void)
         TEST(test_mass_expiry_moves_in_large_batches),
         TEST(test_move_frame_malformed_is_rejected),
         TEST(test_operations_truncated_are_corrupt),
-        TEST(test_move_to_topic_that_lost_its_last_queue_completes),
         TEST(test_dead_letter_without_route_waits_for_current_metadata),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -107,6 +107,8 @@ static void host_each_queue(void *rig, uint64_t log_id,
         for (uint32_t i = 0; i < count; i++)
             if (queue_log_id(w->metadata, q, i) == log_id)
                 each(each_data, q, count);
+        if (q != NULL && q->inbox != NULL && queue_input_log_id(w->metadata, q, 0) == log_id)
+            each(each_data, q, count);
     }
 }
 
@@ -127,6 +129,11 @@ static void host_create_dead_letter_queue(void *rig, uint64_t queue_id)
     world_of(rig)->dead_letter_queue_requests++;
 }
 
+static void host_create_inbox(void *rig, uint64_t queue_id)
+{
+    world_of(rig)->requested_inbox = queue_id;
+}
+
 static void add_log(struct world *w, uint64_t id, uint32_t partition, bool is_private)
 {
     assert_true(w->log_count < WORLD_LOGS_MAX);
@@ -139,6 +146,7 @@ static void add_log(struct world *w, uint64_t id, uint32_t partition, bool is_pr
     r->host.queue_was_deleted = host_queue_was_deleted;
     r->host.leader = host_leader;
     r->host.create_dead_letter_queue = host_create_dead_letter_queue;
+    r->host.create_inbox = host_create_inbox;
     for (unsigned i = 0; i < RIG_REPLICAS; i++) {
         r->replicas[i].log.id = id;
         r->replicas[i].log.partition = partition;
@@ -248,6 +256,17 @@ void world_create_queue(struct world *w, const char *name, const char *settings)
     change(w, &CHANGE(CREATE_QUEUE, create_queue, &create));
     if (is_transient)
         add_log(w, world_queue_id(w, name) | QUEUE_LOG_TRANSIENT, 0, true);
+    report_definitions(w);
+}
+
+void world_create_inbox(struct world *w, const char *queue)
+{
+    struct topic topic;
+    assert_int_equal(w->requested_inbox, world_queue_id(w, queue));
+    place_topic(w, &topic, 1, true);
+    change(w, &CHANGE(CREATE_QUEUE, create_queue,
+                      &RECORD(CreateQueue, create_queue, .topic = &topic.record,
+                              .inbox_of = w->requested_inbox)));
     report_definitions(w);
 }
 

@@ -23,6 +23,7 @@ struct world {
     struct list frames;
     uint64_t now_ms, changes;
     unsigned dead_letter_queue_requests, move_frames;
+    uint64_t requested_inbox; /* The id of the queue for which a mover last requested one. */
     struct bytes text;
 
     /* The test sets these fields. */
@@ -42,6 +43,8 @@ void world_settle(struct world *w);
 void world_create_topic(struct world *w, const char *name);
 /* Creates the queue, and a log for each of its own partitions. A name that starts with "tmp" is transient. */
 void world_create_queue(struct world *w, const char *name, const char *settings);
+/* Creates the inbox that a mover has requested. */
+void world_create_inbox(struct world *w, const char *queue);
 void world_alter_queue(struct world *w, const char *name, const char *settings);
 void world_delete_queue(struct world *w, const char *name);
 void world_bind(struct world *w, const char *exchange, const char *queue, const char *routing_key);

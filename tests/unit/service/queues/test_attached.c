@@ -1,8 +1,10 @@
-/* Tests queues that are attached to a topic with transactions or compaction, on three simulated nodes. */
+/* Tests queues that are attached to a topic with transactions or compaction, and their inboxes, on three
+ * simulated nodes. */
 #include "tests/unit/support/router_fixture.h"
 #include "tests/unit/support/transaction_producer.h"
 
 #include "node/app/node_internal.h"
+#include "node/service/queues/leases.h"
 #include <setjmp.h>
 #include <stdarg.h>
 
@@ -89,7 +91,7 @@ static void test_waiting_consumer_gets_only_committed_records_across_a_failover(
     router_fixture_declare(&f, "topic=t");
     consume(f.queue_id);
     send_records(2);
-    test_publish(p, "q", 1);
+    test_publish_to_topic(p, "t", 1);
     test_publisher_confirm(p);
     test_receiver_expect(r, 0);
     end_transaction(false);
@@ -156,7 +158,8 @@ static void compact_topic(void)
 static void publish_key(unsigned key)
 {
     test_publish_one(p,
-                     (struct publication){.routing_key = "q",
+                     (struct publication){.routing_key = "",
+                                          .topic.name = "t",
                                           .record = {.key = (unsigned char *)&key, .key_size = sizeof key}});
 }
 
@@ -220,35 +223,133 @@ static void test_publish_without_key_to_a_compacted_topic_fails_alone(void **sta
     compact_topic();
     router_fixture_declare(&f, "topic=t");
     publish_key(1);
-    test_publish(p, "q", 1);
+    test_publish_to_topic(p, "t", 1);
     publish_key(2);
     assert_int_equal(test_publisher_await(p), 0);
     assert_true(p->status[0] == 0 && p->status[1] == ERR_INVALID_ARGUMENT);
 }
 
-static void test_redrive_to_a_compacted_topic_is_rejected(void **state)
+/* ---- inboxes ---- */
+
+static uint64_t ready(uint64_t queue_id)
 {
-    (void)state;
-    compact_topic();
-    router_fixture_declare(&f, "topic=t");
-    uint64_t source = visitor_declare(&f.at[0], "source", "");
-    struct call_outcome outcome = {0};
-    struct inspect_req req = {.data = &outcome};
-    const struct scan scan = {.action = SCAN_REDRIVE, .target_queue_id = f.queue_id};
-    queue_scan(&f.at[0].session, &req, source, &scan, on_inspected);
-    assert_int_equal(await_call(cluster, &outcome), ERR_INVALID_ARGUMENT);
+    return visitor_describe(&f.at[f.follower], queue_id).ready;
 }
 
-static void test_dead_letter_without_key_to_a_compacted_topic_is_delivered(void **state)
+/* Scans the whole queue, and returns the number of selected messages. */
+static uint64_t scan_all(uint64_t queue_id, struct scan scan)
+{
+    struct call_outcome outcome = {0};
+    struct inspect_req req = {.data = &outcome};
+    uint64_t count = 0;
+    for (; !req.is_complete; scan.cursor = req.cursor) {
+        queue_scan(&f.at[0].session, &req, queue_id, &scan, on_inspected);
+        assert_int_equal(await_call(cluster, &outcome), 0);
+        count += req.count;
+    }
+    return count;
+}
+
+static void test_messages_for_one_queue_change_neither_the_topic_nor_its_other_queues(void **state)
 {
     (void)state;
     compact_topic();
-    router_fixture_declare(&f, "topic=t");
-    visitor_declare(&f.at[0], "source", "ttl=1ms dead-letter-queue=q");
-    test_publish(p, "source", 1);
-    router_fixture_run(&f, CLEANING_MS);
+    router_fixture_declare(&f, "topic=t filter=color='red' start-offsets=0:7");
+    uint64_t other = visitor_declare(&f.at[0], "other", "topic=t");
+    uint64_t source = visitor_declare(&f.at[0], "source", "");
+    visitor_declare(&f.at[0], "dying", "ttl=1ms dead-letter-queue=q");
+    visitor_bind(&f.at[0], "amq.direct", "q", "rk");
     consume(f.queue_id);
-    test_receiver_expect(r, 1);
+    test_publish(p, "dying", 1);
+    test_publish(p, "source", 1);
+    test_publish(p, "q", 1);
+    test_publish_one(p, (struct publication){.exchange = "amq.direct", .routing_key = "rk"});
+    test_publisher_confirm(p);
+    assert_int_equal(scan_all(source, (struct scan){SCAN_REDRIVE, .target_queue_id = f.queue_id}), 1);
+    test_receiver_expect(r, 4);
+    assert_true(p->offset[3] >= INBOX_FIRST_OFFSET && r->messages[3].ref.offset == INBOX_FIRST_OFFSET + 3);
+    assert_drained(f.queue_id, 4);
+    assert_int_equal(ready(other), 0);
+    assert_int_equal(partition_outcome(cluster, "t", 0).high_watermark, 0);
+}
+
+static void test_scans_and_counts_cover_topic_and_inbox_after_a_restart(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "topic=t");
+    publish_key(0);
+    test_publish(p, "q", 2);
+    test_publisher_confirm(p);
+    local_nodes_stop_node(cluster, f.leader, true);
+    local_nodes_start_node(cluster, f.leader);
+    visitor_init(&f.at[f.leader], cluster, f.leader, NULL);
+    assert_int_equal(visitor_describe(&f.at[f.leader], f.queue_id).ready, 3);
+    assert_int_equal(scan_all(f.queue_id, (struct scan){.action = SCAN_COUNT}), 3);
+    const struct scan_cursor second = {0, INBOX_FIRST_OFFSET + 1, INBOX_FIRST_OFFSET + 2};
+    assert_int_equal(scan_all(f.queue_id, (struct scan){.action = SCAN_DISCARD, .cursor = second}), 1);
+    consume(f.queue_id);
+    test_receiver_expect(r, 2);
+    assert_int_equal(r->messages[0].number + r->messages[1].number, 0 + 1);
+}
+
+static struct lease_settlement settlements[2];
+static unsigned leased;
+
+static bool on_leased(void *data, const struct delivery *d)
+{
+    (void)data;
+    settlements[leased++] = (struct lease_settlement){.ref = {f.queue_id, d->ref}, .outcome = OUTCOME_DONE};
+    return true;
+}
+
+static void on_lease_call_done(void *data, int status)
+{
+    *(struct call_outcome *)data = (struct call_outcome){true, status};
+}
+
+/* Both messages are the first of their log. */
+static void test_receipts_distinguish_topic_and_inbox(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "topic=t");
+    publish_key(0);
+    test_publish(p, "q", 1);
+    test_publisher_confirm(p);
+    struct call_outcome outcome = {0};
+    struct lease_receive req = {f.queue_id,
+                                2,
+                                SIZE_MAX,
+                                1000,
+                                LEASE_MAX_MS,
+                                .data = &outcome,
+                                .deliver = on_leased,
+                                .done = on_lease_call_done};
+    while (leased < 2) {
+        assert_int_equal(lease_receive(&f.at[f.follower].session, &req), 0);
+        assert_int_equal(await_call(cluster, &outcome), 0);
+    }
+    for (unsigned i = 0; i < 2; i++) {
+        assert_int_equal(lease_settle(&f.at[f.leader].session, &settlements[i], on_lease_call_done, &outcome),
+                         0);
+        assert_int_equal(await_call(cluster, &outcome), 0);
+        assert_int_equal(visitor_describe(&f.at[0], f.queue_id).in_flight, 1 - i);
+    }
+}
+
+static void test_inbox_is_deleted_with_its_queue(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "topic=t");
+    const struct metadata *m = cluster_metadata(cluster->nodes[0]->cluster);
+    size_t partitions = metadata_partition_count(m);
+    test_publish(p, "q", 1);
+    test_publisher_confirm(p);
+    assert_int_equal(metadata_partition_count(m), partitions + 1);
+    struct call_outcome outcome = {0};
+    struct inspect_req req = {.data = &outcome};
+    queue_delete_if(&f.at[0].session, &req, f.queue_id, false, false, on_inspected);
+    assert_int_equal(await_call(cluster, &outcome), 0);
+    assert_int_equal(metadata_partition_count(m), partitions);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
@@ -261,8 +362,10 @@ int main(void)
         TEST(test_compaction_waits_for_a_backlog_and_a_later_queue_gets_the_rest),
         TEST(test_queue_without_hold_does_not_deliver_compacted_records_from_its_cache),
         TEST(test_publish_without_key_to_a_compacted_topic_fails_alone),
-        TEST(test_redrive_to_a_compacted_topic_is_rejected),
-        TEST(test_dead_letter_without_key_to_a_compacted_topic_is_delivered),
+        TEST(test_messages_for_one_queue_change_neither_the_topic_nor_its_other_queues),
+        TEST(test_scans_and_counts_cover_topic_and_inbox_after_a_restart),
+        TEST(test_receipts_distinguish_topic_and_inbox),
+        TEST(test_inbox_is_deleted_with_its_queue),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

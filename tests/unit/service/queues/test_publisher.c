@@ -95,12 +95,12 @@ static void test_publish_replaces_reserved_headers(void **state)
     (void)state;
     router_fixture_declare(&f, "");
     visitor_bind(&f.at[0], "amq.direct", "q", "rk");
-    const struct record_header headers[] = {
-        header(HEADER_EXCHANGE, "forged"), header("a", "1"),        header("flotilla-carried", "7"),
-        header(HEADER_ONLY_QUEUE, "9"),    header(HEADER_KEY, "k"), header("flotilla-dead-chain", "1@1")};
+    const struct record_header headers[] = {header(HEADER_EXCHANGE, "forged"), header("a", "1"),
+                                            header("flotilla-carried", "7"), header(HEADER_KEY, "k"),
+                                            header("flotilla-dead-chain", "1@1")};
     test_publish_one(p, (struct publication){.exchange = "amq.direct",
                                              .routing_key = "rk",
-                                             .record = {.headers = headers, .header_count = 6}});
+                                             .record = {.headers = headers, .header_count = 5}});
     test_consume(r, &f.at[0], f.queue_id, 0);
     test_receiver_expect(r, 1);
     assert_string_equal(r->last_record, "k;a=1;flotilla-exchange=amq.direct;flotilla-routing-key=rk");
@@ -120,7 +120,7 @@ static void test_publish_with_cc_and_bcc_reaches_each_queue_once(void **state)
     assert_true(ready(f.queue_id) == 1 && ready(copy) == 1 && ready(blind) == 1);
 }
 
-static void test_publish_to_fanout_stores_one_copy_per_topic(void **state)
+static void test_publish_to_fanout_reaches_each_kind_of_queue(void **state)
 {
     (void)state;
     create_test_topic(2);
@@ -144,7 +144,7 @@ static void test_publish_over_topic_limit_fails_alone(void **state)
     router_fixture_declare(&f, "topic=t");
     for (unsigned i = 0; i < 5; i++) {
         p->padding = i == 2 ? 2 * MIB : MIB / 2;
-        test_publish(p, "q", 1);
+        test_publish_to_topic(p, "t", 1);
     }
     test_publisher_await(p);
     for (unsigned i = 0; i < 5; i++)
@@ -499,7 +499,7 @@ int main(void)
                                         router_fixture_tear_down),
         cmocka_unit_test_setup_teardown(test_publish_with_cc_and_bcc_reaches_each_queue_once, set_up,
                                         router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_publish_to_fanout_stores_one_copy_per_topic, set_up,
+        cmocka_unit_test_setup_teardown(test_publish_to_fanout_reaches_each_kind_of_queue, set_up,
                                         router_fixture_tear_down),
         cmocka_unit_test_setup_teardown(test_publish_over_topic_limit_fails_alone, set_up,
                                         router_fixture_tear_down),

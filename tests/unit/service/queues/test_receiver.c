@@ -243,7 +243,7 @@ static void test_consumer_follows_new_partitions_of_its_topic(void **state)
     cluster_alter_topic(controller, &op, "t", 3, NULL, 0, 0, on_altered);
     assert_int_equal(await_call(cluster, &outcome), 0);
     for (unsigned i = 0; i < 30; i++) {
-        test_publish(p, "q", 1);
+        test_publish_to_topic(p, "t", 1);
         test_publisher_confirm(p);
     }
     test_receiver_expect(r, 31);

@@ -85,7 +85,7 @@ static void test_publish_needs_write_on_exchange_or_queue(void **state)
     assert_int_equal(visitor_describe(&f.at[0], f.queue_id).ready, 2);
 }
 
-static void test_publish_to_attached_queue_needs_write_on_topic(void **state)
+static void test_publish_to_attached_queue_needs_no_right_on_topic(void **state)
 {
     (void)state;
     struct client c;
@@ -95,8 +95,6 @@ static void test_publish_to_attached_queue_needs_write_on_topic(void **state)
     client_close(&c);
     declare_for_alice("topic=t");
     allow(ACL_WRITE, ACL_QUEUE, "q");
-    assert_int_equal(publish("", "q"), ERR_TOPIC_DENIED);
-    allow(ACL_WRITE, ACL_TOPIC, "t");
     assert_int_equal(publish("", "q"), 0);
 }
 
@@ -244,7 +242,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_publish_needs_write_on_exchange_or_queue, set_up,
                                         router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_publish_to_attached_queue_needs_write_on_topic, set_up,
+        cmocka_unit_test_setup_teardown(test_publish_to_attached_queue_needs_no_right_on_topic, set_up,
                                         router_fixture_tear_down),
         cmocka_unit_test_setup_teardown(test_topic_publish_and_queries_need_their_rights, set_up,
                                         router_fixture_tear_down),

@@ -242,7 +242,7 @@ static void test_publish_selects_partition_and_reaches_attached_queue(void **sta
     publish_to(p, (struct topic_destination){.name = "t", .partition = 2}, " ");
     publish_to(p, (struct topic_destination){.name = "t", .partition = PUBLISH_ANY_PARTITION}, "abcd");
     test_publisher_confirm(p);
-    publish_to(p, (struct topic_destination){0}, "abcd");
+    publish_to(p, (struct topic_destination){.name = "t", .partition = PUBLISH_ANY_PARTITION}, "abcd");
     test_publisher_confirm(p);
     test_receiver_expect(&f.receivers[0], 5);
     assert_int_equal(p->partition[0], 2);

@@ -297,7 +297,8 @@ static bool on_delivery(void *data, const struct delivery *d)
     p->messages_left--;
     p->bytes_left -= size;
     p->consumer->last_consumer_sequence = p->ack.consumer_sequence;
-    p->consumer->last_stream_sequence = (uint64_t)d->ref.offset + 1;
+    if (d->ref.offset < INBOX_FIRST_OFFSET)
+        p->consumer->last_stream_sequence = (uint64_t)d->ref.offset + 1;
     apply_ack_policy(p);
     return true;
 }

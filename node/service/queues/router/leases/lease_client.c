@@ -43,7 +43,7 @@ int lease_check_access(const struct session *session, uint64_t queue_id)
 static void on_flush(struct env_task *task)
 {
     struct lease_client *c = container_of(task, struct lease_client, flush);
-    for (uint32_t i = 0; i < c->partition_count; i++) {
+    for (uint32_t i = 0; i < c->logs.count; i++) {
         if (log_client_is_connected(&c->partitions[i]->log)) {
             settlements_send(c->partitions[i]);
             polls_watch(c->partitions[i]);
@@ -73,17 +73,15 @@ static void add_new_partitions(struct lease_client *c)
     static const struct log_client_callbacks callbacks = {on_connected, on_disconnected};
     const struct metadata *m = router_metadata(c->router);
     const struct queue_meta *q = metadata_queue_by_id(m, c->queue_id);
-    uint32_t count = queue_partition_count(m, q);
-    if (count <= c->partition_count)
-        return;
-    c->partitions = memory_realloc(c->partitions, count * sizeof *c->partitions);
-    for (; c->partition_count < count; c->partition_count++) {
-        struct lease_partition *p = c->partitions[c->partition_count] = memory_zalloc(sizeof *p);
+    for (struct queue_log_ref log; queue_logs_add(&c->logs, m, q, &log);) {
+        c->partitions = memory_realloc(c->partitions, c->logs.count * sizeof *c->partitions);
+        struct lease_partition *p = c->partitions[c->logs.count - 1] = memory_zalloc(sizeof *p);
         p->client = c;
-        p->index = c->partition_count;
+        p->index = c->logs.count - 1;
+        p->ref = log;
         list_init(&p->takers);
         list_init(&p->batches);
-        log_client_open(&p->log, c->router, queue_log_id(m, q, p->index), &callbacks);
+        log_client_open(&p->log, c->router, log.id, &callbacks);
     }
 }
 
@@ -94,7 +92,7 @@ static void destroy_client(struct lease_client *c, int status)
 {
     polls_fail(c, status);
     on_flush(&c->flush);
-    for (uint32_t i = 0; i < c->partition_count; i++) {
+    for (uint32_t i = 0; i < c->logs.count; i++) {
         log_client_close(&c->partitions[i]->log);
         settlements_fail(c->partitions[i], status == ERR_SHUTTING_DOWN ? ERR_OUTCOME_UNKNOWN : status);
         free(c->partitions[i]);
@@ -110,7 +108,7 @@ static void on_idle_check(struct env_timer *timer)
 {
     struct lease_client *c = container_of(timer, struct lease_client, idle_check);
     bool is_idle = list_empty(&c->polls);
-    for (uint32_t i = 0; i < c->partition_count; i++)
+    for (uint32_t i = 0; i < c->logs.count; i++)
         is_idle &= list_empty(&c->partitions[i]->batches);
     if (is_idle)
         destroy_client(c, 0);

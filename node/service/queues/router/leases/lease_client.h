@@ -8,26 +8,28 @@
 
 #include "node/service/queues/leases.h"
 #include "node/service/queues/router/log_client.h"
+#include "node/service/queues/router/queue_logs.h"
 
 enum { LEASE_LEADER_TIMEOUT_MS = 10000 };
 
 struct lease_partition {
     struct lease_client *client;
-    uint32_t index;
+    uint32_t index; /* In the client's `partitions`. */
+    struct queue_log_ref ref;
     struct log_client log;
     struct log_request watch;
-    uint64_t ready;      /* According to the last response. */
-    struct list takers;  /* The polls with a pending take. */
-    struct list batches; /* Of uncommitted settlements, oldest first. */
+    uint64_t ready, delivered; /* According to the last response. */
+    struct list takers;        /* The polls with a pending take. */
+    struct list batches;       /* Of uncommitted settlements, oldest first. */
 };
 
 struct lease_client {
     struct queue_router *router;
     uint64_t queue_id;
     UT_hash_handle hh;
-    struct lease_partition **partitions;
-    uint32_t partition_count;
-    uint32_t next_partition; /* The partitions take turns in being polled first. */
+    struct queue_logs logs;
+    struct lease_partition **partitions; /* One for each log. */
+    uint32_t next_partition;             /* The partitions take turns in being polled first. */
     struct list polls;
     struct list waiters; /* The polls that wait for a message or a leader, oldest first. */
     struct env_task flush;

@@ -118,7 +118,7 @@ static size_t deliver_run(struct lease_poll *poll, const struct taken_run *run, 
     size_t bytes = 0;
     run_reader_start(&reader, &run->run, run->bytes.data, run->bytes.size);
     while (run_reader_next(&reader, &d.record) > 0) {
-        d.ref = (struct message_ref){run->partition->index, run->delivery, d.record.offset};
+        d.ref = (struct message_ref){run->partition->ref.partition, run->delivery, d.record.offset};
         *is_wanted = *is_wanted && poll->req->deliver(poll->req->data, &d);
         if (!*is_wanted) {
             settlements_return(run->partition, run->take, &d.ref);
@@ -172,16 +172,16 @@ static int keep_runs(struct lease_poll *poll, const Flotilla__QueueResult *resul
     for (size_t i = 0; i < result->n_runs; i++) {
         const Flotilla__RecordRun *wire = result->runs[i];
         if (wire->size > payload->size - at || wire->count > poll->req->max_messages - poll->messages ||
-            wire->first < 0 || wire->first > INT64_MAX - wire->count)
+            wire->first < 0 || wire->first >= INBOX_FIRST_OFFSET)
             return ERR_CORRUPT;
         struct taken_run *run = memory_alloc(sizeof *run);
-        *run = (struct taken_run){
-            .partition = poll->taking_from,
-            .take = poll->take,
-            .run = {wire->first, wire->count, wire->base_timestamp_ms, wire->is_log_append_time},
-            .delivery = wire->deliveries,
-            .failures = wire->failures,
-            .bytes = slice_sub(*payload, at, wire->size)};
+        *run = (struct taken_run){.partition = poll->taking_from,
+                                  .take = poll->take,
+                                  .run = {poll->taking_from->ref.first_offset + wire->first, wire->count,
+                                          wire->base_timestamp_ms, wire->is_log_append_time},
+                                  .delivery = wire->deliveries,
+                                  .failures = wire->failures,
+                                  .bytes = slice_sub(*payload, at, wire->size)};
         list_push(&poll->runs, &run->node);
         at += wire->size;
         poll->messages += wire->count;
@@ -208,11 +208,16 @@ static void on_taken(struct log_request *request, const Flotilla__QueueResult *r
         return;
     }
     p->ready = result->count;
+    if (result->delivered > p->delivered)
+        p->delivered = result->delivered;
     poll->req->delivered = result->delivered;
     /* The results of other polls can change these counts before this one delivers. */
     poll->req->remaining = 0;
-    for (uint32_t i = 0; i < p->client->partition_count; i++)
-        poll->req->remaining += p->client->partitions[i]->ready;
+    for (uint32_t i = 0; i < p->client->logs.count; i++) {
+        const struct lease_partition *other = p->client->partitions[i];
+        poll->req->remaining += other->ready;
+        poll->req->delivered += other != p || result->n_runs == 0 ? other->delivered : 0;
+    }
     if (p->index < poll->partition_count)
         poll->has_visited[p->index] = true;
     poll->taking_from = NULL;
@@ -410,7 +415,7 @@ int lease_receive(const struct session *session, struct lease_receive *req)
         return ERR_OVERLOADED;
 
     struct lease_client *c = lease_client_of(r, req->queue_id);
-    struct lease_poll *poll = memory_zalloc(sizeof *poll + c->partition_count * sizeof poll->has_visited[0]);
+    struct lease_poll *poll = memory_zalloc(sizeof *poll + c->logs.count * sizeof poll->has_visited[0]);
     uint64_t now_ns = env_now_ns(r->env);
     poll->client = c;
     poll->req = req;
@@ -420,7 +425,7 @@ int lease_receive(const struct session *session, struct lease_receive *req)
     poll->lease_ms = lease_ms_of(r, req);
     poll->max_bytes = max_bytes_of(session, req);
     poll->first_partition = c->next_partition++;
-    poll->partition_count = c->partition_count;
+    poll->partition_count = c->logs.count;
     list_init(&poll->place);
     list_init(&poll->runs);
     list_push(&c->polls, &poll->node);

@@ -172,7 +172,7 @@ void settlements_return(struct lease_partition *p, uint64_t take, const struct m
     s.wire.take = take;
     s.wire.error = NULL;
     if (message != NULL) {
-        s.wire.offset = message->offset;
+        s.wire.offset = message->offset - p->ref.first_offset;
         s.wire.delivery = message->delivery;
     }
     if (p->client->router->settlement_bytes < 2 * NODE_BYTES_MAX)
@@ -209,16 +209,18 @@ int lease_settle(const struct session *session, const struct lease_settlement *s
     if (r->settlement_bytes >= NODE_BYTES_MAX)
         return ERR_OVERLOADED;
     struct lease_client *c = lease_client_of(r, settlement->ref.queue_id);
-    if (message->partition >= c->partition_count)
+    uint32_t index;
+    if (!queue_logs_find(&c->logs, message->partition, message->offset, &index))
         return view_missing_error(r->service, ERR_INVALID_ARGUMENT);
     struct settlement s = {FLOTILLA__DETACHED_SETTLEMENT__INIT, done, data};
-    s.wire.offset = message->offset + env_sabotaged(r->env, SABOTAGE_SETTLEMENT_MISDIRECTED);
+    s.wire.offset = message->offset - c->partitions[index]->ref.first_offset +
+                    env_sabotaged(r->env, SABOTAGE_SETTLEMENT_MISDIRECTED);
     s.wire.delivery = message->delivery;
     s.wire.outcome = settlement->outcome;
     s.wire.delay_ms = settlement->delay_ms;
     s.wire.covers_later_deliveries = settlement->covers_later_deliveries;
     s.wire.error = copy_error(settlement->error);
-    add(c->partitions[message->partition], &s);
+    add(c->partitions[index], &s);
     return 0;
 }
 
