@@ -297,9 +297,13 @@ static int create_queue_host(struct start *s)
                                                .metrics = &n->metrics,
                                                .rpc = n->rpc,
                                                .broker = n->broker,
+                                               .reserve = n->reserve,
+                                               .data_dir = n->config.data_dir,
                                                .node_id = n->config.node_id,
                                                .cache_bytes = n->config.queue_cache_bytes,
-                                               .transient_bytes = n->config.queue_transient_bytes};
+                                               .transient_bytes = n->config.queue_transient_bytes,
+                                               .exclusive_queue_lost = node_on_exclusive_queue_lost,
+                                               .data = n};
     n->service.queue_host = queue_host_create(&options);
     return 0;
 }
@@ -367,6 +371,7 @@ static int start_cluster(struct start *s)
                                             .accepts_plaintext_joins = accepts_plaintext_nodes(&n->config),
                                             .access_changed = node_on_access_changed,
                                             .queues_changed = node_on_queues_changed,
+                                            .describe_space = node_describe_space,
                                             .expelled = node_on_expelled,
                                             .data = n};
     int rv = cluster_start(&options, &n->cluster, node_on_cluster_started);

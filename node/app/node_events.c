@@ -4,6 +4,7 @@
 #include "node/queue/host.h"
 #include "node/service/access/access.h"
 #include "node/service/metadata_view.h"
+#include "node/service/queues/definitions.h"
 #include "node/service/queues/move_tasks/runner.h"
 #include "node/service/queues/queue_router.h"
 #include "node/service/session.h"
@@ -130,6 +131,18 @@ void node_on_queues_changed(void *data)
         webhooks_review(n->webhooks);
     if (n->move_tasks != NULL)
         move_task_runner_review(n->move_tasks);
+}
+
+void node_on_exclusive_queue_lost(void *data, uint64_t session_id)
+{
+    queues_report_lost(&((struct node *)data)->service, session_id);
+}
+
+void node_describe_space(void *data, char *text, size_t size)
+{
+    const struct node *n = data;
+    if (n->serves_queues)
+        queue_host_describe_space(n->service.queue_host, text, size);
 }
 
 void node_on_cluster_started(void *data, int status, const char *message)

@@ -4,6 +4,7 @@
 #define APP_NODE_EVENTS_H
 
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 void node_on_journal_durable(void *data, uint64_t sequence);
@@ -13,6 +14,8 @@ void node_on_leader_changed(void *data, uint64_t group_id, uint32_t node_id, uin
 void node_on_peer_changed(void *data, uint32_t node_id, bool up);
 void node_on_access_changed(void *data);
 void node_on_queues_changed(void *data);
+void node_on_exclusive_queue_lost(void *data, uint64_t session_id);
+void node_describe_space(void *data, char *text, size_t size);
 void node_on_cluster_started(void *data, int status, const char *message);
 void node_on_expelled(void *data, int status, const char *reason);
 

@@ -87,6 +87,8 @@ struct cluster_options {
     /* Called after metadata_queues_version has changed, before the callback of the operation that changed it.
      * It is never called while a command is being applied. May be NULL. */
     void (*queues_changed)(void *data);
+    /* Appends to a problem's message what uses the disk. May be NULL. */
+    void (*describe_space)(void *data, char *text, size_t size);
     /* Called once if this node must stop for good: with ERR_NODE_RETIRED after that has been recorded in the
      * data directory, or with ERR_NODE_MISMATCH if another process runs as this node. May be NULL. */
     void (*expelled)(void *data, int status, const char *reason);

@@ -43,7 +43,7 @@ void problem_add(struct problem_list *list, enum problem_kind kind, const char *
     va_end(arguments);
 }
 
-static void check_disk(const struct cluster *c, struct problem_list *list)
+static void check_free_space(const struct cluster *c, struct problem_list *list)
 {
     struct env_disk_usage disk;
     unsigned read_only = readiness_disk_full(c);
@@ -61,6 +61,14 @@ static void check_disk(const struct cluster *c, struct problem_list *list)
         problem_add(list, PROBLEM_DISK_LOW, "only %" PRIu64 " of %" PRIu64 " MiB are free on the disk",
                     disk.free_bytes / MIB, disk.size_bytes / MIB);
     }
+}
+
+static void check_disk(const struct cluster *c, struct problem_list *list)
+{
+    struct problem *added = &list->items[list->count];
+    check_free_space(c, list);
+    if (added < &list->items[list->count] && c->options.describe_space != NULL)
+        c->options.describe_space(c->options.data, added->message, sizeof added->message);
 }
 
 static void check_clock(const struct cluster *c, struct problem_list *list)

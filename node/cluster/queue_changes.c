@@ -90,6 +90,23 @@ void cluster_delete_queue(struct cluster *c, struct cluster_op *op, uint64_t que
     queue_batches_add(c, op, CHANGE(DELETE_QUEUE, delete_queue, queue_id), cb);
 }
 
+static void add_cleanup(struct cluster *c, struct cluster_op *op, Flotilla__QueueChange *change,
+                        uint64_t cause_version, void (*cb)(struct cluster_op *op))
+{
+    Flotilla__Cleanup cleanup = FLOTILLA__CLEANUP__INIT;
+    cleanup.cause_version = cause_version;
+    cleanup.time_ms = cluster_time_ms(c);
+    change->cleanup = &cleanup;
+    queue_batches_add(c, op, change, cb);
+    change->cleanup = NULL;
+}
+
+void cluster_clean_up_queue(struct cluster *c, struct cluster_op *op, uint64_t queue_id,
+                            uint64_t cause_version, void (*cb)(struct cluster_op *op))
+{
+    add_cleanup(c, op, CHANGE(DELETE_QUEUE, delete_queue, queue_id), cause_version, cb);
+}
+
 void cluster_alter_group(struct cluster *c, struct cluster_op *op, const char *group,
                          const struct queue_setting *changes, size_t count, void (*cb)(struct cluster_op *op))
 {
@@ -104,13 +121,15 @@ void cluster_alter_group(struct cluster *c, struct cluster_op *op, const char *g
 /* ---- the transient queues of sessions and processes that have ended ---- */
 
 static void end_owner(struct cluster *c, struct cluster_op *op, const struct queue_owner *owner,
-                      void (*cb)(struct cluster_op *op))
+                      uint64_t cause_version, void (*cb)(struct cluster_op *op))
 {
     Flotilla__EndOwner end = FLOTILLA__END_OWNER__INIT;
     end.node_id = owner->node_id;
     end.boot = owner->boot;
     end.session_id = owner->session_id;
-    queue_batches_add(c, op, CHANGE(END_OWNER, end_owner, &end), cb);
+    if (owner->session_id == 0)
+        end.last_queue_id = metadata_last_queue_id(c->metadata_log.metadata);
+    add_cleanup(c, op, CHANGE(END_OWNER, end_owner, &end), cause_version, cb);
 }
 
 void cluster_put_move_task(struct cluster *c, struct cluster_op *op, const Flotilla__MoveTaskRecord *task,
@@ -120,10 +139,11 @@ void cluster_put_move_task(struct cluster *c, struct cluster_op *op, const Floti
 }
 
 void cluster_delete_session_queues(struct cluster *c, struct cluster_op *op, uint64_t session_id,
-                                   void (*cb)(struct cluster_op *op))
+                                   uint64_t cause_version, void (*cb)(struct cluster_op *op))
 {
     ASSERT(session_id != 0);
-    end_owner(c, op, &(struct queue_owner){c->self.id, rpc_session(c->options.rpc), session_id}, cb);
+    end_owner(c, op, &(struct queue_owner){c->self.id, rpc_session(c->options.rpc), session_id},
+              cause_version, cb);
 }
 
 static void on_process_ended(struct cluster_op *op)
@@ -140,11 +160,13 @@ static void end_if_gone(void *data, const struct queue_owner *process)
     struct cluster *c = data;
     bool is_gone = process->node_id == c->self.id
                        ? process->boot != rpc_session(c->options.rpc)
-                       : c->metadata_log.is_ready && cluster_node_down_for(c, process->node_id, down_ns);
+                       : c->metadata_log.is_ready &&
+                             (cluster_node_down_for(c, process->node_id, down_ns) ||
+                              rpc_session_has_ended(c->options.rpc, process->node_id, process->boot));
     if (!is_gone || c->queues.is_cleaning || !cluster_metadata_current(c))
         return;
     c->queues.is_cleaning = true;
-    end_owner(c, &c->queues.cleanup, process, on_process_ended);
+    end_owner(c, &c->queues.cleanup, process, 0, on_process_ended);
 }
 
 void queue_changes_step(struct cluster *c)
@@ -176,6 +198,16 @@ void cluster_create_exchange(struct cluster *c, struct cluster_op *op, const str
     record.alternate = (char *)(record.has_alternate ? exchange->alternate : "");
     record.declaration = binary(exchange->declaration.data, exchange->declaration.size);
     queue_batches_add(c, op, CHANGE(CREATE_EXCHANGE, create_exchange, &record), cb);
+}
+
+void cluster_renew_exchange(struct cluster *c, struct cluster_op *op, const char *vhost, const char *name,
+                            void (*cb)(struct cluster_op *op))
+{
+    Flotilla__ExchangeRecord record = FLOTILLA__EXCHANGE_RECORD__INIT;
+    record.vhost = (char *)vhost;
+    record.name = (char *)name;
+    record.renewed_ms = cluster_time_ms(c);
+    queue_batches_add(c, op, CHANGE(RENEW_EXCHANGE, renew_exchange, &record), cb);
 }
 
 void cluster_delete_exchange(struct cluster *c, struct cluster_op *op, const char *vhost, const char *name,

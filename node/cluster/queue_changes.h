@@ -4,7 +4,7 @@
  * (routing_lease.h), and every reachable one has applied it or has failed to do so within a second. Every
  * change fails with ERR_TOO_LARGE at a limit. `only_check` is not supported.
  *
- * The transient queues of a process are deleted when its node restarts or has been down for
+ * The transient queues of a process are deleted when it is known to have ended, or its node has been down for
  * TRANSIENT_OWNER_DOWN_MS. A process that was only cut off then finds that its queues are deleted. */
 #ifndef CLUSTER_QUEUE_CHANGES_H
 #define CLUSTER_QUEUE_CHANGES_H
@@ -36,6 +36,11 @@ void cluster_alter_queue(struct cluster *c, struct cluster_op *op, uint64_t queu
                          void (*cb)(struct cluster_op *op));
 void cluster_delete_queue(struct cluster *c, struct cluster_op *op, uint64_t queue_id,
                           void (*cb)(struct cluster_op *op));
+/* Works like cluster_delete_queue for a queue that has ended by itself. `cause_version` is the
+ * metadata_version at the client's request that ended it, or 0 if there was none. An auto-delete exchange
+ * that has been renewed since stays. */
+void cluster_clean_up_queue(struct cluster *c, struct cluster_op *op, uint64_t queue_id,
+                            uint64_t cause_version, void (*cb)(struct cluster_op *op));
 /* Changes the stored settings of a share group. */
 void cluster_alter_group(struct cluster *c, struct cluster_op *op, const char *group,
                          const struct queue_setting *changes, size_t count,
@@ -43,13 +48,16 @@ void cluster_alter_group(struct cluster *c, struct cluster_op *op, const char *g
 /* Adds a task or advances its state; see metadata/move_tasks.h. */
 void cluster_put_move_task(struct cluster *c, struct cluster_op *op, const Flotilla__MoveTaskRecord *task,
                            void (*cb)(struct cluster_op *op));
-/* Deletes the queues that are exclusive to a session of this process. */
+/* Deletes the queues that are exclusive to a session of this process, like cluster_clean_up_queue. */
 void cluster_delete_session_queues(struct cluster *c, struct cluster_op *op, uint64_t session_id,
-                                   void (*cb)(struct cluster_op *op));
+                                   uint64_t cause_version, void (*cb)(struct cluster_op *op));
 
 /* Fails with ERR_EXISTS or ERR_UNKNOWN_VHOST. */
 void cluster_create_exchange(struct cluster *c, struct cluster_op *op, const struct exchange_meta *exchange,
                              void (*cb)(struct cluster_op *op));
+/* Records that an auto-delete exchange has been declared again. Fails with ERR_UNKNOWN_EXCHANGE. */
+void cluster_renew_exchange(struct cluster *c, struct cluster_op *op, const char *vhost, const char *name,
+                            void (*cb)(struct cluster_op *op));
 /* Also deletes the bindings from and to the exchange. Fails with ERR_UNKNOWN_EXCHANGE, with ERR_RESERVED_NAME
  * for a predefined exchange, and under `if_unused` with ERR_IN_USE if it is the source of a binding. */
 void cluster_delete_exchange(struct cluster *c, struct cluster_op *op, const char *vhost, const char *name,

@@ -239,24 +239,32 @@ static int on_restore(void *data, const void *state, size_t size)
     return mover_restore(mover_of(e), mover, mover_size);
 }
 
-static int64_t on_held_offset(void *data)
+uint64_t queue_engine_slowest_queue(const struct queue_engine *e, int64_t *held)
 {
-    const struct queue_replica *r = &((struct queue_engine *)data)->replica;
-    /* The records of a private log can be committed before the creation of its queue. */
-    int64_t held = r->log->is_private && r->committed.queues.count == 0 ? 0 : INT64_MAX;
+    const struct queue_replica *r = &e->replica;
+    uint64_t id = 0;
+    *held = INT64_MAX;
     for (size_t i = 0; i < r->committed.queues.count; i++) {
         const struct queue_state *q = r->committed.queues.items[i];
-        if (!(q->flags & QUEUE_HOLDS_LOG))
-            continue;
-        int64_t offset = queue_state_backlog_offset(q);
-        const struct range *oldest = range_set_from(&q->open, 0);
-        if (oldest != NULL && oldest->first < offset &&
-            !env_sabotaged(r->log->env, SABOTAGE_OPEN_RANGE_TRIMMED))
-            offset = oldest->first;
+        int64_t offset = env_sabotaged(r->log->env, SABOTAGE_OPEN_RANGE_TRIMMED)
+                             ? queue_state_backlog_offset(q)
+                             : queue_state_next_needed(q, 0);
         offset = q->keep_from < offset ? q->keep_from : offset;
-        held = offset < held ? offset : held;
+        if ((q->flags & QUEUE_HOLDS_LOG) && offset < *held) {
+            *held = offset;
+            id = q->id;
+        }
     }
-    return held;
+    return id;
+}
+
+static int64_t on_held_offset(void *data)
+{
+    const struct queue_engine *e = data;
+    int64_t held;
+    queue_engine_slowest_queue(e, &held);
+    /* The records of a private log can be committed before the creation of its queue. */
+    return e->replica.log->is_private && e->replica.committed.queues.count == 0 ? 0 : held;
 }
 
 static bool on_is_held(void *data, int64_t first, int64_t end)
@@ -264,7 +272,7 @@ static bool on_is_held(void *data, int64_t first, int64_t end)
     const struct queue_table *t = &((struct queue_engine *)data)->replica.committed;
     for (size_t i = 0; i < t->queues.count; i++) {
         const struct queue_state *q = t->queues.items[i];
-        if (end > q->keep_from || queue_state_next_unsettled(q, first) < end)
+        if (end > q->keep_from || queue_state_next_needed(q, first) < end)
             return true;
     }
     return t->queues.count == 0;
@@ -604,11 +612,6 @@ void queue_engine_node_died(struct queue_engine *e, uint32_t node_id)
 {
     if (e->leader != NULL)
         leader_node_died(e->leader, node_id);
-}
-
-bool queue_engine_is_unused(const struct queue_engine *e, uint64_t queue_id)
-{
-    return e->leader != NULL && leader_is_unused(e->leader, queue_id);
 }
 
 bool queue_engine_serves(const struct queue_engine *e, uint64_t queue_id)

@@ -16,6 +16,7 @@
 #include "node/queue/fate.h"
 #include "node/queue/link.h"
 #include "node/queue/log/queue_log.h"
+#include "proto/queue/death.h"
 #include "proto/queue/stats.h"
 
 /* Time for which the leases of a holder outlive an election or the loss of its connection. */
@@ -45,7 +46,8 @@ struct queue_engine_host {
 
     /* Returns the cluster metadata. The mover uses it to route dead letters. */
     const struct metadata *(*metadata)(void *data);
-    bool (*may_route)(void *data); /* Works like cluster_may_route. */
+    bool (*may_route)(void *data);      /* Works like cluster_may_route. */
+    bool (*may_be_cut_off)(void *data); /* Returns true if this node knows no controller. */
     /* Calls `each` for every queue that reads the log. `partitions` is the number of the queue's logs. */
     void (*each_queue)(void *data, uint64_t log_id,
                        void (*each)(void *each_data, const struct queue_meta *q, uint32_t partitions),
@@ -62,8 +64,12 @@ struct queue_engine_host {
     void (*create_dead_letter_queue)(void *data, uint64_t queue_id);
     void (*create_inbox)(void *data, uint64_t queue_id);
     void (*trip_breaker)(void *data, uint64_t queue_id);
-    /* Reports that `auto-delete` or `expires` has come into effect. */
-    void (*delete_unused)(void *data, uint64_t queue_id);
+    /* Reports that `auto-delete` or `expires` has come into effect. See cluster_clean_up_queue. */
+    void (*delete_unused)(void *data, uint64_t queue_id, uint64_t cause_version);
+    /* Returns true if the queue is transient, and its owner is ending it. */
+    bool (*is_ending)(void *data, uint64_t queue_id);
+    /* Reports messages that the leader drops. `reason` is 0 for those without a route. */
+    void (*dropped)(void *data, uint64_t queue_id, enum death_reason reason, uint64_t count);
 };
 
 /* Creates the engine and makes it the log's listener. An engine whose log has no queues is small and idle. */
@@ -90,9 +96,9 @@ bool queue_engine_serves(const struct queue_engine *e, uint64_t queue_id);
  * undecided or aborted transaction. */
 struct message_fate queue_engine_fate(const struct queue_engine *e, uint64_t queue_id,
                                       const struct record *record);
-/* Returns true if this engine would ask for the queue's deletion now, because of `auto-delete` or `expires`.
- */
-bool queue_engine_is_unused(const struct queue_engine *e, uint64_t queue_id);
+/* Returns the queue that holds the oldest record, and stores that offset. Without one, returns 0 and stores
+ * INT64_MAX. */
+uint64_t queue_engine_slowest_queue(const struct queue_engine *e, int64_t *offset);
 
 /* On a leader, calls `each` with the current counts of every queue. Does not wait for disk reads, so a count
  * may be slightly out of date. */

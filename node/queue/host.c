@@ -118,8 +118,10 @@ static void compare_queue(void *data, const struct queue_meta *q)
         k = memory_zalloc(sizeof *k);
         k->id = q->id;
         HASH_ADD(hh, host->queues, id, sizeof k->id, k);
-        if (is_own_transient_queue(host, q))
+        if (is_own_transient_queue(host, q)) {
+            k->session_id = q->owner.session_id;
             open_transient_log(host, q);
+        }
     }
     k->generation = host->generation;
     /* Only an attached queue can gain logs. */
@@ -154,10 +156,31 @@ void queue_host_definitions_changed(struct queue_host *host)
     HASH_ITER (hh, host->queues, k, next) {
         if (k->generation == host->generation)
             continue;
+        uint64_t surprised_session = k->is_ending ? 0 : k->session_id;
         notify_engines(host, k);
         remove_queue(host, k);
+        if (surprised_session != 0)
+            host->options.exclusive_queue_lost(host->options.data, surprised_session);
     }
     host_metrics_wake(host);
+}
+
+void queue_host_end_queue(struct queue_host *host, uint64_t queue_id)
+{
+    struct known_queue *k = host_find_queue(host, queue_id);
+    if (k != NULL && k->session_id != 0)
+        k->is_ending = true;
+}
+
+void queue_host_end_session(struct queue_host *host, uint64_t session_id)
+{
+    for (struct known_queue *k = host->queues; k != NULL; k = k->hh.next)
+        k->is_ending |= k->session_id == session_id;
+}
+
+void queue_host_drain(struct queue_host *host)
+{
+    host->is_draining = true;
 }
 
 /* ---- the engines' services ---- */
@@ -171,6 +194,12 @@ static bool may_route(void *data)
 {
     const struct queue_host *host = data;
     return host->cluster != NULL && cluster_may_route(host->cluster);
+}
+
+static bool may_be_cut_off(void *data)
+{
+    const struct queue_host *host = data;
+    return host->cluster == NULL || cluster_controller(host->cluster) == 0;
 }
 
 struct queue_visit {
@@ -227,7 +256,7 @@ struct message_fate queue_host_fate(const struct queue_host *host, uint64_t log_
     return hosted != NULL ? queue_engine_fate(hosted->engine, queue_id, record) : (struct message_fate){0};
 }
 
-const struct queue_log *queue_host_transient_log(const struct queue_host *host, uint64_t log_id)
+struct queue_log *queue_host_transient_log(const struct queue_host *host, uint64_t log_id)
 {
     const struct hosted_engine *hosted = log_id & QUEUE_LOG_TRANSIENT ? host_find_engine(host, log_id) : NULL;
     return hosted != NULL ? hosted->log : NULL;
@@ -264,8 +293,21 @@ static void trip_breaker(void *data, uint64_t queue_id)
     host_request(data, REQUEST_BREAKER, queue_id);
 }
 
-static void delete_unused(void *data, uint64_t queue_id)
+static bool is_ending(void *data, uint64_t queue_id)
 {
+    const struct queue_host *host = data;
+    const struct known_queue *k = host_find_queue(host, queue_id);
+    return k != NULL && (k->is_ending || (host->is_draining &&
+                                          host_find_engine(host, QUEUE_LOG_TRANSIENT | queue_id) != NULL));
+}
+
+static void delete_unused(void *data, uint64_t queue_id, uint64_t cause_version)
+{
+    struct known_queue *k = host_find_queue(data, queue_id);
+    if (k == NULL)
+        return;
+    k->is_ending = true;
+    k->cause_version = cause_version;
     host_request(data, REQUEST_DELETION, queue_id);
 }
 
@@ -315,13 +357,20 @@ struct queue_host *queue_host_create(const struct queue_host_options *options)
     struct queue_host *host = memory_zalloc(sizeof *host);
     host->options = *options;
     host->no_metadata = metadata_create();
-    host->transient_budget.limit_bytes = options->transient_bytes;
+    snprintf(host->transient_directory, sizeof host->transient_directory, "%s/transient", options->data_dir);
+    host->transient_budget = (struct memory_log_budget){.env = options->env,
+                                                        .logger = options->logger,
+                                                        .reserve = options->reserve,
+                                                        .directory = host->transient_directory,
+                                                        .limit_bytes = options->transient_bytes};
+    memory_log_budget_init(&host->transient_budget);
     host->services = (struct queue_engine_host){.data = host,
                                                 .logger = options->logger,
                                                 .records = record_budget_create(options->cache_bytes),
                                                 .carry = CARRY_LIMITS_DEFAULT,
                                                 .metadata = get_metadata,
                                                 .may_route = may_route,
+                                                .may_be_cut_off = may_be_cut_off,
                                                 .each_queue = each_queue,
                                                 .queue_was_deleted = queue_was_deleted,
                                                 .leader = get_leader,
@@ -330,7 +379,9 @@ struct queue_host *queue_host_create(const struct queue_host_options *options)
                                                 .create_dead_letter_queue = create_dead_letter_queue,
                                                 .create_inbox = create_inbox,
                                                 .trip_breaker = trip_breaker,
-                                                .delete_unused = delete_unused};
+                                                .delete_unused = delete_unused,
+                                                .is_ending = is_ending,
+                                                .dropped = host_report_drop};
     host->link = queue_link_create(options->env, options->metrics, options->rpc, options->node_id);
     host->receiver = (struct queue_link_receiver){.data = host, .frame = on_frame, .reset = on_reset};
     queue_link_set_receiver(host->link, QUEUE_LINK_ENGINES, &host->receiver);

@@ -11,6 +11,7 @@
 
 struct broker;
 struct cluster;
+struct disk_reserve;
 struct metrics;
 struct queue_host;
 struct rpc;
@@ -20,10 +21,16 @@ struct queue_host_options {
     struct logger *logger;
     struct metrics *metrics;
     struct rpc *rpc;
-    struct broker *broker; /* Must not have opened a replica yet. */
+    struct broker *broker;        /* Must not have opened a replica yet. */
+    struct disk_reserve *reserve; /* May be NULL. */
+    const char *data_dir;
     uint32_t node_id;
     size_t cache_bytes;     /* Memory for parsed records. */
     size_t transient_bytes; /* Memory for the messages of transient queues. */
+    /* Reports that the cluster has deleted an exclusive queue of this process, whose session has not ended.
+     */
+    void (*exclusive_queue_lost)(void *data, uint64_t session_id);
+    void *data;
 };
 
 struct queue_host *queue_host_create(const struct queue_host_options *options);
@@ -42,10 +49,23 @@ struct message_fate queue_host_fate(const struct queue_host *host, uint64_t log_
                                     const struct record *record);
 /* Returns the log of a transient queue of this process, or NULL. It is valid until control returns to the
  * event loop. */
-const struct queue_log *queue_host_transient_log(const struct queue_host *host, uint64_t log_id);
+struct queue_log *queue_host_transient_log(const struct queue_host *host, uint64_t log_id);
 /* Reports that metadata_queues_version, or the partitions of a topic, may have changed. */
 void queue_host_definitions_changed(struct queue_host *host);
 
+/* These three report that queues of this process are about to be deleted: an exclusive one, those of a
+ * session, or all transient ones. A declaration then replaces the queue. */
+void queue_host_end_queue(struct queue_host *host, uint64_t queue_id);
+void queue_host_end_session(struct queue_host *host, uint64_t session_id);
+void queue_host_drain(struct queue_host *host);
+
+/* Visits some of the queues that have dropped a message within the last `window_ms`, at `max-attempts` or for
+ * lack of a route. `cause` completes "messages that". */
+void queue_host_each_drop(const struct queue_host *host, uint64_t window_ms,
+                          void (*each)(void *data, const struct queue_meta *q, const char *cause),
+                          void *data);
+/* Appends to `text` a clause that names the topics and queues which use most of this node's disk. */
+void queue_host_describe_space(const struct queue_host *host, char *text, size_t size);
 /* Visits the queue partitions in this node's metrics that have ready messages, or in which messages have
  * become dead letters within the last `window_ms`. The messages in a dead-letter queue do not count as
  * ready. */

@@ -2,15 +2,18 @@
  *
  *   host.c           the engines, and the events that reach them
  *   host_requests.c  the changes of definitions that engines request
- *   host_metrics.c   the metrics of each queue */
+ *   host_metrics.c   the metrics of each queue
+ *   host_reports.c   dropped messages, and the use of the disk */
 #ifndef QUEUE_HOST_INTERNAL_H
 #define QUEUE_HOST_INTERNAL_H
 
+#include "node/base/log_limit.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/cluster_op.h"
 #include "node/queue/host.h"
 #include "node/queue/log/memory_log.h"
 #include "node/queue/log/partition_log.h"
+#include <limits.h>
 
 struct hosted_engine {
     uint64_t log_id;
@@ -27,7 +30,16 @@ struct known_queue {
     uint64_t *log_ids;
     uint32_t log_count;
     bool holds_dead_letters; /* True if it is the dead-letter queue of another queue. */
+    bool is_ending;          /* This process has asked for its deletion. */
+    uint64_t session_id;     /* Not 0 if it is exclusive to a session of this process. */
+    uint64_t cause_version;  /* For the request to delete it. */
     UT_hash_handle hh;
+};
+
+enum { RECENT_DROPS = 32 };
+struct recent_drop {
+    uint64_t queue_id, time_ms;
+    enum death_reason reason;
 };
 
 enum host_request_kind { REQUEST_DEAD_LETTER_QUEUE, REQUEST_INBOX, REQUEST_BREAKER, REQUEST_DELETION };
@@ -38,7 +50,7 @@ struct host_metrics {
     uint64_t marked_generation; /* The host's generation for which holds_dead_letters was computed. */
     uint64_t omitted;
     struct env_timer refresh;
-    struct metric node_metrics[3];
+    struct metric node_metrics[4];
 };
 
 struct queue_host {
@@ -50,6 +62,7 @@ struct queue_host {
     struct partition_log_owner log_owner;
     struct queue_engine_host services;
     struct memory_log_budget transient_budget;
+    char transient_directory[PATH_MAX];
     struct metadata *no_metadata; /* Stands in for the cluster's metadata while replicas close. */
 
     struct hosted_engine *engines; /* Hash table, keyed by log id. */
@@ -57,6 +70,9 @@ struct queue_host {
     uint64_t generation;
     struct host_request *requests; /* Hash table, keyed by queue id and kind. */
     struct host_metrics metrics;
+    struct recent_drop drops[RECENT_DROPS];
+    struct log_limit drop_logs[2]; /* For information and for warnings. */
+    bool is_draining;
 
     /* Only the simulator sets this. It learns of each engine before the engine's log reports anything. */
     struct {
@@ -78,6 +94,11 @@ struct known_queue *host_find_queue(const struct queue_host *host, uint64_t queu
 void host_request(struct queue_host *host, enum host_request_kind kind, uint64_t queue_id);
 /* Frees the requests that are waiting. The others are freed when the cluster completes them. */
 void host_requests_stop(struct queue_host *host);
+
+/* ---- host_reports.c ---- */
+
+/* Implements `dropped` of struct queue_engine_host. */
+void host_report_drop(void *data, uint64_t queue_id, enum death_reason reason, uint64_t count);
 
 /* ---- host_metrics.c ---- */
 

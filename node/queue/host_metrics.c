@@ -232,6 +232,11 @@ static double read_transient_bytes(void *data)
     return (double)((const struct queue_host *)data)->transient_budget.used_bytes;
 }
 
+static double read_spilled_bytes(void *data)
+{
+    return (double)((const struct queue_host *)data)->transient_budget.spilled_bytes;
+}
+
 static double read_omitted(void *data)
 {
     return (double)((const struct queue_host *)data)->metrics.omitted;
@@ -249,6 +254,8 @@ void host_metrics_start(struct queue_host *host)
         m, &metrics[2], "flotilla_queue_partitions_omitted",
         "Queue partitions that this node leads but has no series for, because of the limit on series.", NULL,
         read_omitted, host);
+    metrics_add_gauge(m, &metrics[3], "flotilla_queue_transient_disk_bytes",
+                      "Backlog of transient queues that is on disk.", NULL, read_spilled_bytes, host);
 }
 
 void host_metrics_stop(struct queue_host *host)

@@ -1,8 +1,7 @@
 /* Carries out the changes of definitions that engines request: creating a dead-letter queue or an inbox,
  * pausing a queue whose breaker has tripped, and deleting an unused queue.
  *
- * A failed request is retried only while its reason still holds on this node. A leader that was cut off from
- * its consumers must not delete their queue after it has rejoined the cluster. */
+ * A failed request is retried only while its reason still holds on this node. */
 #include "node/queue/host_internal.h"
 
 #include "node/base/memory.h"
@@ -87,13 +86,14 @@ static bool is_wanted(const struct host_request *r, const struct queue_meta *q)
 {
     if (r->key.kind == REQUEST_INBOX) /* The mover repeats its request for as long as it waits. */
         return q->inbox == NULL && r->failures < ATTEMPTS_PER_WARNING;
+    if (r->key.kind == REQUEST_DELETION)
+        return host_find_queue(r->host, q->id) != NULL;
     if (r->key.kind == REQUEST_BREAKER && q->settings.paused != QUEUE_RUNNING)
         return false;
     const struct known_queue *k = host_find_queue(r->host, q->id);
     for (uint32_t i = 0; k != NULL && i < k->log_count; i++) {
         const struct hosted_engine *h = host_find_engine(r->host, k->log_ids[i]);
-        if (h != NULL && (r->key.kind == REQUEST_DELETION ? queue_engine_is_unused(h->engine, q->id)
-                                                          : queue_engine_serves(h->engine, q->id)))
+        if (h != NULL && queue_engine_serves(h->engine, q->id))
             return true;
     }
     return false;
@@ -113,7 +113,8 @@ static void on_timer(struct env_timer *timer)
     else if (r->key.kind == REQUEST_BREAKER)
         pause_queue(r, q);
     else
-        cluster_delete_queue(r->host->cluster, &r->op, q->id, on_done);
+        cluster_clean_up_queue(r->host->cluster, &r->op, q->id,
+                               host_find_queue(r->host, q->id)->cause_version, on_done);
 }
 
 void host_request(struct queue_host *host, enum host_request_kind kind, uint64_t queue_id)

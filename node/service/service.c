@@ -3,6 +3,7 @@
 #include "node/base/assert.h"
 #include "node/config/config.h"
 #include "node/partition/partition.h"
+#include "node/queue/host.h"
 #include "node/service/access/authorize.h"
 #include "node/service/access/login.h"
 #include "node/service/queues/definitions.h"
@@ -67,6 +68,8 @@ size_t service_read_bytes(const struct service *s)
 void service_drain(struct service *s)
 {
     s->draining = true;
+    if (s->queue_host != NULL)
+        queue_host_drain(s->queue_host);
 }
 
 void service_stop(struct service *s)

@@ -6,7 +6,7 @@
 
 #define DELAYED_TYPE "x-delayed-message"
 
-enum { PRIORITY_MAX = 255 };
+enum { PRIORITY_MAX = 255, QUORUM_DELIVERY_LIMIT = 20 };
 
 static bool reject(struct amqp_argument_error *error, const char *name, const char *reason)
 {
@@ -233,14 +233,28 @@ static void set_retry_defaults(struct amqp_queue_plan *plan, const struct given 
 
 static void set_defaults(struct amqp_queue_plan *plan, const struct given given[QUEUE_ARGUMENTS])
 {
-    if (!given[DELIVERY_LIMIT].is_present)
+    bool is_quorum = amqp_text_is(given[QUEUE_TYPE].text, "quorum");
+    /* RabbitMQ's quorum queues have no reject-publish-dlx, so such a queue behaves like a classic one. */
+    bool has_default_limit =
+        is_quorum && !given[DELIVERY_LIMIT].is_present &&
+        (given[DEAD_EXCHANGE].is_present || !amqp_text_is(given[OVERFLOW].text, "reject-publish-dlx"));
+    if (has_default_limit)
+        set_number(plan, "max-attempts", QUORUM_DELIVERY_LIMIT + 1);
+    else if (!given[DELIVERY_LIMIT].is_present)
         set(plan, "max-attempts", "none");
-    if (!given[DEAD_EXCHANGE].is_present)
+    /* RabbitMQ drops a message at its default limit, although the user has not chosen that. */
+    if (!given[DEAD_EXCHANGE].is_present && has_default_limit)
+        set(plan, "dead-letter-on", "exhausted");
+    else if (!given[DEAD_EXCHANGE].is_present)
         set(plan, "dead-letter", "drop");
+    if (!given[CONSUMER_TIMEOUT].is_present) {
+        char text[AMQP_NUMBER_TEXT_SIZE];
+        snprintf(text, sizeof(text), "%dm", AMQP_CONSUMER_TIMEOUT_MS / 60000);
+        set(plan, "consumer-timeout", text);
+    }
     set_retry_defaults(plan, given);
     /* A quorum queue of RabbitMQ always has priorities. Order by key excludes them. */
-    if (amqp_text_is(given[QUEUE_TYPE].text, "quorum") && !given[MAX_PRIORITY].is_present &&
-        !amqp_text_is(given[ORDER].text, "key")) {
+    if (is_quorum && !given[MAX_PRIORITY].is_present && !amqp_text_is(given[ORDER].text, "key")) {
         set_number(plan, "priorities", MESSAGE_PRIORITY_LEVELS);
         set(plan, "default-priority", "4");
     }

@@ -108,8 +108,8 @@ static const struct key keys[] = {
      DURATION, FIELD(dedup_window_ms), LIMIT(1, DURATION_MAX_MS)},
     {{"dead-letter", "queue", "The destination of dead letters.", false},
      CHOICE, FIELD(dead_letter), .choices = {"queue", "exchange", "drop"}},
-    {{"dead-letter-on", "all", "With failed, messages that expire or exceed a length limit are dropped instead.", false},
-     CHOICE, FIELD(dead_letter_on), .choices = {"all", "failed"}},
+    {{"dead-letter-on", "all", "With failed, messages that expire or exceed a length limit are dropped instead. With exhausted, rejected ones are too.", false},
+     CHOICE, FIELD(dead_letter_on), .choices = {"all", "failed", "exhausted"}},
     {{"dead-letter-queue", "", "The queue for dead letters, instead of NAME.dead. It is created on demand.", false},
      TEXT, FIELD(dead_letter_queue), RANGE(1, QUEUE_NAME_MAX)},
     {{"dead-letter-exchange", "", "The exchange for dead letters. An empty name is the default exchange.", false},
@@ -362,8 +362,8 @@ static const char *check_delivery(const struct queue_settings *s)
 
 static const char *check_dead_letters(const struct queue_settings *s)
 {
-    if (s->dead_letter_on == DEAD_LETTER_ON_FAILED && s->overflow == OVERFLOW_REJECT_PUBLISH_DLX)
-        return "dead-letter-on=failed excludes overflow=reject-publish-dlx; use reject-publish";
+    if (s->dead_letter_on != DEAD_LETTER_ON_ALL && s->overflow == OVERFLOW_REJECT_PUBLISH_DLX)
+        return "overflow=reject-publish-dlx needs dead-letter-on=all; use reject-publish";
     if (s->dead_letter != DEAD_LETTER_QUEUE && s->dead_letter_queue != NULL)
         return "dead-letter-queue needs dead-letter=queue";
     if (s->dead_letter == DEAD_LETTER_EXCHANGE)

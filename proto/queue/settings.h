@@ -24,8 +24,11 @@ enum queue_backoff { BACKOFF_EXPONENTIAL, BACKOFF_LINEAR };
 enum queue_backoff_on { BACKOFF_ON_FAILED, BACKOFF_ON_RELEASED, BACKOFF_ON_ALL, BACKOFF_ON_NONE };
 enum queue_overflow { OVERFLOW_DROP_HEAD, OVERFLOW_REJECT_PUBLISH, OVERFLOW_REJECT_PUBLISH_DLX };
 enum queue_dead_letter { DEAD_LETTER_QUEUE, DEAD_LETTER_EXCHANGE, DEAD_LETTER_DROP };
-/* With DEAD_LETTER_ON_FAILED, the messages that expire or exceed a length limit are dropped. */
-enum queue_dead_letter_on { DEAD_LETTER_ON_ALL, DEAD_LETTER_ON_FAILED };
+/* With DEAD_LETTER_ON_FAILED, the messages that expire or exceed a length limit are dropped. With
+ * DEAD_LETTER_ON_EXHAUSTED, the rejected ones are too. */
+enum queue_dead_letter_on { DEAD_LETTER_ON_ALL, DEAD_LETTER_ON_FAILED, DEAD_LETTER_ON_EXHAUSTED };
+
+enum { AMQP_CONSUMER_TIMEOUT_MS = 30 * 60 * 1000 }; /* The default of a queue that is declared over AMQP. */
 enum queue_paused { QUEUE_RUNNING, QUEUE_PAUSED_BY_USER, QUEUE_PAUSED_BY_BREAKER };
 
 /* Each comment gives the setting's name, its values and, in brackets, its default. Strings point to the text
@@ -85,7 +88,7 @@ struct queue_settings {
     bool counts_backlog;       /* count-backlog: read ahead to count the ready messages [false] */
     int64_t delay_ms;          /* delay: for messages without their own; only for own storage [0] */
     int64_t max_message_bytes; /* max-message-bytes: limit on a body; only for own storage [none] */
-    enum queue_dead_letter_on dead_letter_on; /* dead-letter-on: all, failed [all] */
+    enum queue_dead_letter_on dead_letter_on; /* dead-letter-on [all] */
 
     /* These settings are only for own storage. */
     enum contract_level schema_validation; /* schema-validation: none, id, payload [none] */

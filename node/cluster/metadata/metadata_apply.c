@@ -94,7 +94,7 @@ static int apply_delete_topic(struct metadata *m, const Flotilla__MetadataComman
         return ERR_UNKNOWN_TOPIC;
     }
     while (topic->queues.count > 0) {
-        tables_remove_queue(m, topic->queues.items[topic->queues.count - 1]);
+        tables_remove_queue(m, topic->queues.items[topic->queues.count - 1], NULL);
     }
     m->queues.version++; /* Routers also publish to topics without queues. */
     remember_deletion(&m->deleted_topics, topic->meta.name, m->next_producer_id);

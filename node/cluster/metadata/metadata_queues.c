@@ -49,6 +49,11 @@ const struct queue_meta *metadata_queue_by_id(const struct metadata *m, uint64_t
     return q != NULL ? &q->meta : NULL;
 }
 
+uint64_t metadata_last_queue_id(const struct metadata *m)
+{
+    return m->queues.last_queue_id;
+}
+
 bool metadata_queue_was_deleted(const struct metadata *m, uint64_t id)
 {
     return id != 0 && id <= m->queues.last_queue_id && metadata_queue_by_id(m, id) == NULL;

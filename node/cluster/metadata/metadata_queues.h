@@ -84,6 +84,7 @@ const struct queue_meta *metadata_queue(const struct metadata *m, const char *vh
 const struct queue_meta *metadata_queue_by_id(const struct metadata *m, uint64_t id);
 /* Returns true if the queue existed and has been deleted. An id that is merely unknown may be a newer one. */
 bool metadata_queue_was_deleted(const struct metadata *m, uint64_t id);
+uint64_t metadata_last_queue_id(const struct metadata *m);
 /* Calls `each` for every queue, in id order. */
 void metadata_each_queue(const struct metadata *m, void (*each)(void *data, const struct queue_meta *q),
                          void *data);

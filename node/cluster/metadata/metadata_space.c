@@ -25,6 +25,7 @@ static enum demand demand_of_queue_change(const Flotilla__QueueChange *change)
     case FLOTILLA__QUEUE_CHANGE__CHANGE_ALTER_QUEUE:
     case FLOTILLA__QUEUE_CHANGE__CHANGE_ALTER_GROUP:
     case FLOTILLA__QUEUE_CHANGE__CHANGE_PUT_MOVE_TASK:
+    case FLOTILLA__QUEUE_CHANGE__CHANGE_RENEW_EXCHANGE:
         return ADJUSTMENT;
     default:
         return ADDITION;

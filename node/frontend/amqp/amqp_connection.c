@@ -178,6 +178,7 @@ void amqp_connection_begin_close(struct amqp_connection *c)
     if (c->phase == AMQP_CLOSING)
         return;
     c->phase = AMQP_CLOSING;
+    c->base.session.is_lost = !c->client_is_closing;
     c->closing = request_create(&c->base, &c->requests, slice_none(), 0);
     pause_deliveries(c, true);
     FOR_EACH_CHANNEL (ch, c) {

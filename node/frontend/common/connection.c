@@ -126,6 +126,7 @@ void connection_close(struct connection *c)
     large_frames_note_closed(c);
     login_close(&c->login);
     prelogin_remove(c);
+    c->session.is_lost = true; /* An orderly end has released the queues before. */
     c->protocol->detach(c);
     connection_drop_output(c);
     if (!c->parsing)

@@ -47,7 +47,7 @@ bool backlog_contains(struct served_queue *q, const struct cached_record *record
 struct message_fate backlog_fate(const struct served_queue *q, const struct record *record)
 {
     const struct queue_log *log = q->leader->log;
-    const struct range *open = range_set_at(&q->state->open, record->offset);
+    const struct range *open = range_set_at_record(&q->state->open, record->offset);
     if (open != NULL)
         return (struct message_fate){MESSAGE_FATE_UNSETTLED, open->state, open->deliveries, open->failures,
                                      open->state == MESSAGE_DELAYED ? open->time_ms : 0};
@@ -222,13 +222,14 @@ void backlog_note_losses(struct served_queue *q)
         }
     /* A holder can still settle a deleted message, and the mover decides about those that are moving. */
     const struct range *r;
-    for (int64_t offset = 0; (r = range_set_from(&s->open, offset)) != NULL && r->first < start;) {
-        offset = r->end;
+    for (int64_t offset = 0;
+         (r = range_set_from_record(&s->open, offset)) != NULL && range_first_record(r) < start;) {
+        offset = r->end + r->carried_by;
         if (r->state != MESSAGE_READY && r->state != MESSAGE_DELAYED)
             continue;
         if (!served_queue_spend(q))
             return;
-        PLAN(q, OPERATION_SETTLE, .settle = {r->first, min_i64(r->end, start), TOTAL_LOST});
+        PLAN(q, OPERATION_SETTLE, .settle = {r->first, min_i64(r->end, start - r->carried_by), TOTAL_LOST});
     }
 }
 

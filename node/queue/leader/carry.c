@@ -14,6 +14,7 @@ enum {
     FUTILE_BYTES_PER_MS = 256, /* Limit on the average rate at which surveys read without a result. */
     STEP_BYTES = 1024 * 1024,
     STEP_MESSAGES = 1024,
+    WATCHES_PER_WAIT = 5, /* Most messages are settled while they are watched, and so are never copied. */
 };
 
 static const struct carry_limits *limits_of(const struct served_queue *q)
@@ -30,26 +31,28 @@ static void pause_for(struct served_queue *q, uint64_t duration_ms)
 void carry_postpone(struct served_queue *q)
 {
     pause_for(q, (uint64_t)limits_of(q)->wait_ms);
+    q->carry.futile_settled = 0;
 }
 
 int64_t carry_next_offset(const struct served_queue *q)
 {
-    return q->carry.phase != CARRY_IDLE ? q->carry.offset : INT64_MAX;
+    return q->carry.phase >= CARRY_SURVEYING ? q->carry.offset : INT64_MAX;
 }
 
 /* ---- the messages that can be carried ---- */
 
 static int64_t oldest_live_offset(const struct queue_state *s)
 {
-    return queue_state_next_unsettled(s, 0);
+    return queue_state_next_needed(s, 0);
 }
 
-/* Moves `carry.offset` past the records that the log frees by itself. Returns true if it is below `end`. */
+/* Moves `carry.offset` past the settled records, unless a survey must measure them because the log does not
+ * free them by itself. Returns true if it is below `end`. */
 static bool skip_gap(struct served_queue *q, int64_t end)
 {
     struct carry *c = &q->carry;
-    if (q->leader->log->has_gaps && c->offset < end)
-        c->offset = min_i64(queue_state_next_unsettled(q->state, c->offset), end);
+    if ((q->leader->log->has_gaps || c->phase == CARRY_COPYING) && c->offset < end)
+        c->offset = min_i64(queue_state_next_needed(q->state, c->offset), end);
     return c->offset < end;
 }
 
@@ -72,36 +75,14 @@ static bool ends_late(const struct served_queue *q, int64_t time_ms)
     return time_ms - now_ms >= time_after(backlog_age_ms, limits_of(q)->wait_ms);
 }
 
-/* Returns true if another message may have the key of `r`. The copy would change places with it. */
-static bool has_follower(const struct served_queue *q, const struct range *r)
-{
-    if (r->key_hash == 0)
-        return false;
-    const struct range *next = range_set_next(&q->state->open, RANGES_BY_KEY, r);
-    return q->state->passed < q->leader->end || (next != NULL && next->key_hash == r->key_hash);
-}
-
-static bool can_carry_range(const struct served_queue *q, const struct range *r)
-{
-    if (q->has_webhook && r->deliveries > 0) /* The id that its endpoint has seen contains the offset. */
-        return false;
-    /* A late acknowledgement names the old offset, so a back-off that has just begun stays in place. */
-    bool is_recent =
-        r->duration_ms > 0 && r->time_ms - r->duration_ms > q->leader->now_ms - limits_of(q)->wait_ms;
-    return r->state == MESSAGE_DELAYED && ends_late(q, r->time_ms) && !is_recent && !has_follower(q, r);
-}
-
 enum verdict { SETTLED, WAITING, IMMOVABLE, NOT_LOADED };
 
 static enum verdict examine(struct served_queue *q, int64_t offset, struct cached_record *record)
 {
-    const struct range *open = range_set_at(&q->state->open, offset);
-    if (open != NULL && !can_carry_range(q, open))
-        return IMMOVABLE;
     enum read_result result = served_queue_read(q, offset, record);
     if (result != READ_DONE)
         return result == READ_LATER ? NOT_LOADED : IMMOVABLE;
-    if (open != NULL)
+    if (range_set_at_record(&q->state->open, offset) != NULL)
         return WAITING;
     if (!backlog_contains(q, record))
         return SETTLED;
@@ -110,22 +91,45 @@ static enum verdict examine(struct served_queue *q, int64_t offset, struct cache
 
 /* ---- surveys ---- */
 
-/* The counts decide without a read. Ten million delayed messages are thus left alone until at least as many
+/* Returns an estimate of the settled records that a carry could free, or 0 if it is not worth a survey. The
+ * counts decide without a read. Ten million delayed messages are thus left alone until at least as many
  * settled ones lie among them. */
-static void consider_survey(struct served_queue *q)
+static int64_t count_freeable(const struct served_queue *q)
 {
     const struct queue_state *s = q->state;
+    if (s->deferred == 0 && (s->open.messages == 0 || q->leader->log->has_gaps))
+        return 0;
+    int64_t first = oldest_live_offset(s), waiting = (int64_t)(s->deferred + s->open.messages);
+    int64_t settled = prefix_end(q) - first - waiting;
+    if (settled < waiting || settled == q->carry.futile_settled)
+        return 0;
+    return range_set_at_record(&s->open, first) != NULL || ends_late(q, s->spans[0].last.due_ms) ? settled
+                                                                                                 : 0;
+}
+
+/* Starts a survey if a message of the prefix is still unsettled after a watch. */
+static void consider_survey(struct served_queue *q)
+{
     struct carry *c = &q->carry;
-    int64_t waiting = (int64_t)(s->deferred + s->open.messages_in[MESSAGE_DELAYED]);
-    if (waiting == 0 || env_now_ns(q->leader->log->env) < c->paused_until_ns)
+    int64_t settled = count_freeable(q);
+    if (settled == 0)
         return;
-    int64_t first = oldest_live_offset(s), end = prefix_end(q);
-    const struct range *oldest = range_set_at(&s->open, first);
-    if (end - first < 2 * waiting || end - first - waiting == c->futile_settled ||
-        (oldest != NULL ? !can_carry_range(q, oldest) : !ends_late(q, s->spans[0].last.due_ms)))
-        return;
-    *c = (struct carry){
-        .phase = CARRY_SURVEYING, .offset = first, .end = end, .settled = end - first - waiting};
+    uint64_t now_ns = env_now_ns(q->leader->log->env);
+    /* The reads of repeated surveys stay proportional to the traffic if each has twice the records. */
+    bool has_doubled = c->futile_settled > 0 && settled / 2 >= c->futile_settled;
+    if (now_ns < c->paused_until_ns && !has_doubled) {
+        leader_wake_in(q->leader, c->paused_until_ns - now_ns);
+    } else if (c->phase == CARRY_WATCHING && oldest_live_offset(q->state) < c->end) {
+        *c = (struct carry){.phase = CARRY_SURVEYING,
+                            .offset = oldest_live_offset(q->state),
+                            .end = prefix_end(q),
+                            .settled = settled};
+    } else {
+        uint64_t watch_ns = (uint64_t)limits_of(q)->wait_ms * NS_PER_MS / WATCHES_PER_WAIT;
+        *c = (struct carry){
+            .phase = CARRY_WATCHING, .end = prefix_end(q), .paused_until_ns = now_ns + watch_ns};
+        leader_wake_in(q->leader, watch_ns);
+    }
 }
 
 static void survey(struct served_queue *q)
@@ -184,20 +188,22 @@ static void add_record(struct step *step, const struct record *record)
     bytes_close(&headers);
 }
 
-/* The copy of a deferred record joins the backlog. That of an open message is opened with the same state. */
+/* The copy of a deferred record joins the backlog. An open message keeps its offset and its state, and
+ * refers to its copy. */
 static void add_copy(struct served_queue *q, struct step *step, const struct cached_record *cached)
 {
     struct opened_copy copy = {q->leader->end + step->copies.count, cached->facts};
     struct record record;
     record_cache_decode(q->leader->records, cached, &record);
     add_record(step, &record);
-    const struct range *open = range_set_at(&q->state->open, record.offset);
+    const struct range *open = range_set_at_record(&q->state->open, record.offset);
     if (open == NULL)
         return;
     struct operation skip = {OPERATION_SKIP, q->id, .range = backlog_skip_range(q, copy.offset, &copy.facts)};
     struct operation put = {OPERATION_PUT, q->id, .range = *open};
-    put.range.first = copy.offset;
-    put.range.end = copy.offset + 1;
+    put.range.first = record.offset - open->carried_by;
+    put.range.end = put.range.first + 1;
+    put.range.carried_by = copy.offset - put.range.first;
     operation_encode(&skip, &step->operations);
     operation_encode(&put, &step->operations);
     bytes_append(&step->opened, &copy, sizeof(copy));
@@ -278,11 +284,11 @@ void carry_plan(struct served_queue *q)
         return;
     if (q->carry.phase == CARRY_COPYING)
         copy(q);
-    if (q->carry.phase == CARRY_IDLE)
+    if (q->carry.phase < CARRY_SURVEYING)
         consider_survey(q);
     if (q->carry.phase != CARRY_SURVEYING)
         return;
     survey(q);
-    if (q->carry.phase == CARRY_COPYING)
+    if (q->carry.phase != CARRY_SURVEYING)
         leader_wake_in(q->leader, 0);
 }

@@ -54,12 +54,6 @@ struct message_fate leader_fate(const struct leader *l, uint64_t queue_id, const
     return q != NULL ? backlog_fate(q, record) : (struct message_fate){0};
 }
 
-bool leader_is_unused(const struct leader *l, uint64_t queue_id)
-{
-    const struct served_queue *q = find_queue(l, queue_id);
-    return q != NULL && holders_queue_is_unused(q);
-}
-
 /* While no transaction is undecided, the queues include the proposed records, so that a lease can commit
  * together with its message. */
 static void advance_end(struct leader *l)
@@ -130,11 +124,11 @@ static void plan_queues(struct leader *l)
         unsigned share = STEP_RECORDS / (unsigned)l->queues.count;
         served_queue_plan(q, share > STEP_RECORDS_PER_QUEUE ? share : STEP_RECORDS_PER_QUEUE);
         is_complete &= !q->is_dispatching;
-        const struct range *oldest = range_set_from(&q->state->open, 0);
+        const struct range *oldest = range_set_from_record(&q->state->open, 0);
         needed = min_i64(needed, queue_state_lowest_cursor(q->state));
         needed = min_i64(needed, carry_next_offset(q));
         if (oldest != NULL)
-            needed = min_i64(needed, oldest->first);
+            needed = min_i64(needed, range_first_record(oldest));
     }
     l->clock_stepped_back = false;
     if (is_complete)
@@ -398,6 +392,7 @@ bool leader_next_departure(struct leader *l, uint64_t queue_id, int64_t offset, 
             continue;
         *departure = (struct departure){.queue_id = q->id,
                                         .offset = max_i64(from, r->first),
+                                        .carried_by = r->carried_by,
                                         .reason = r->reason,
                                         .target_queue_id = r->target_queue_id,
                                         .time_ms = r->time_ms,
@@ -429,6 +424,8 @@ void leader_finish_move(struct leader *l, uint64_t queue_id, int64_t offset, enu
     if (r == NULL || r->state != MESSAGE_MOVING)
         return;
     struct operation op = {OPERATION_SETTLE, queue_id, .settle = {offset, offset + 1, TOTAL_DROPPED}};
+    if (result == MOVE_DROPPED)
+        l->replica->host->dropped(l->replica->host->data, queue_id, 0, 1);
     if (result == MOVE_COMPLETED)
         op.settle.total = r->reason != 0 ? TOTAL_DEAD_LETTERED : TOTAL_ACKNOWLEDGED;
     if (result == MOVE_RETURNED) {

@@ -49,7 +49,6 @@ bool leader_has_queues(const struct leader *l);
 int64_t leader_limit_offset(const struct leader *l, int64_t offset);
 bool leader_serves(const struct leader *l, uint64_t queue_id);
 struct message_fate leader_fate(const struct leader *l, uint64_t queue_id, const struct record *record);
-bool leader_is_unused(const struct leader *l, uint64_t queue_id);
 void leader_link_reset(struct leader *l, uint32_t node_id);
 void leader_node_died(struct leader *l, uint32_t node_id);
 void leader_each_stats(struct leader *l,

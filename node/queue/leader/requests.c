@@ -3,6 +3,7 @@
 #include "node/env/sabotage.h"
 #include "node/queue/leader/delivery/holders.h"
 #include "node/queue/leader/delivery/leases.h"
+#include "node/queue/leader/delivery/unused.h"
 #include "node/queue/leader/limits.h"
 #include "node/queue/leader/scan.h"
 #include "node/queue/leader/stats.h"
@@ -34,6 +35,17 @@ static void destroy_request(struct served_queue *q, struct request *r)
     free(r);
 }
 
+/* Returns ERR_UNKNOWN_QUEUE if it is too late to use the queue. */
+static int note_use(struct served_queue *q, const Flotilla__QueueDescribe *describe)
+{
+    if (describe->counts_as_use)
+        unused_note_use(q);
+    if (describe->counts_as_use && describe->is_declaration)
+        unused_note_declaration(q);
+    return (describe->counts_as_use || describe->is_declaration) && unused_is_doomed(q) ? ERR_UNKNOWN_QUEUE
+                                                                                        : 0;
+}
+
 void requests_receive(struct served_queue *q, const struct recipient *from, const Flotilla__QueueFrame *frame)
 {
     struct leader *l = q->leader;
@@ -42,12 +54,12 @@ void requests_receive(struct served_queue *q, const struct recipient *from, cons
     int status = q->request_count < REQUESTS_MAX ? 0 : ERR_OVERLOADED;
     if (status == 0 && frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_SCAN)
         status = scan_create(frame->scan, &scan, message, sizeof(message));
+    if (status == 0 && frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_DESCRIBE)
+        status = note_use(q, frame->describe);
     if (status != 0) {
         outputs_push_result(&l->outputs, from, status, message);
         return;
     }
-    if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_DESCRIBE && frame->describe->counts_as_use)
-        holders_note_use(q);
     struct request *r = memory_alloc(sizeof(*r));
     *r = (struct request){.from = *from,
                           .kind = frame->body_case,

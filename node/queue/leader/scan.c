@@ -71,8 +71,12 @@ static bool is_selected(struct served_queue *q, const struct scan *scan, const s
 
 static int64_t next_candidate(const struct served_queue *q, int64_t offset)
 {
-    return queue_state_next_unsettled(q->state,
-                                      max_i64(offset, q->leader->log->ops->start_offset(q->leader->log)));
+    int64_t next = queue_state_next_unsettled(q->state, offset),
+            start = q->leader->log->ops->start_offset(q->leader->log);
+    const struct range *open = next < start ? range_set_at(&q->state->open, next) : NULL;
+    if (open != NULL && next + open->carried_by >= start)
+        return next;
+    return queue_state_next_unsettled(q->state, max_i64(next, start));
 }
 
 /* Discards or redrives one message. Returns 0, ERR_QUEUE_STATE_FULL, or ERR_OVERLOADED if the mover must

@@ -7,6 +7,7 @@
 #include "node/queue/leader/delivery/holders.h"
 #include "node/queue/leader/delivery/leases.h"
 #include "node/queue/leader/delivery/takes.h"
+#include "node/queue/leader/delivery/unused.h"
 #include "node/queue/leader/limits.h"
 #include "node/queue/leader/requests.h"
 #include "node/queue/leader/timer.h"
@@ -171,7 +172,7 @@ void served_queue_plan(struct served_queue *q, unsigned records)
     takes_finish(q, is_waiting || q->is_dispatching);
     requests_plan(q, is_waiting, records);
     run_step(q, records, carry_plan);
-    holders_check_unused(q);
+    unused_check(q);
     if (!q->is_dispatching)
         q->last_pass_ms = q->leader->now_ms;
 }
@@ -194,12 +195,18 @@ enum read_result served_queue_read(struct served_queue *q, int64_t offset, struc
     struct leader *l = q->leader;
     if (!served_queue_spend(q))
         return READ_LATER;
-    int status = record_cache_get(l->records, offset, record);
-    if (status == 0)
+    const struct range *open = offset < q->state->floor ? range_set_at(&q->state->open, offset) : NULL;
+    int64_t carried_by = open != NULL ? open->carried_by : 0;
+    int status = record_cache_get(l->records, offset + carried_by, record);
+    if (status == 0) {
+        record->run.first_offset = offset;
         return READ_DONE;
-    if (status == ERR_NOT_FOUND)
+    }
+    if (status == ERR_NOT_FOUND) {
+        record->hole_end = carried_by != 0 ? offset + 1 : record->hole_end;
         return READ_HOLE;
-    if (status == ERR_OFFSET_OUT_OF_RANGE && offset < l->log->ops->start_offset(l->log))
+    }
+    if (status == ERR_OFFSET_OUT_OF_RANGE && offset + carried_by < l->log->ops->start_offset(l->log))
         return READ_DELETED;
     if (status != ERR_CORRUPT) {
         q->is_waiting = true;

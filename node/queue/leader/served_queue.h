@@ -37,9 +37,9 @@ struct unindexed {
 
 /* Private to carry.c. */
 struct carry {
-    enum { CARRY_IDLE, CARRY_SURVEYING, CARRY_COPYING } phase;
+    enum { CARRY_IDLE, CARRY_WATCHING, CARRY_SURVEYING, CARRY_COPYING } phase;
     int64_t offset;
-    int64_t end;  /* Of the survey. */
+    int64_t end;  /* Of the survey, or of the watched prefix. */
     int64_t goal; /* The end of the longest prefix that is worth freeing, or 0. */
     uint64_t read_bytes, waiting_bytes;
     int64_t settled;        /* The estimated number of settled records in the survey. */
@@ -70,6 +70,13 @@ struct served_queue {
         struct unindexed older, newer; /* The newer group grows while the index catches up with the older. */
         int64_t indexed_end;           /* The index must cover the earlier groups, which end here. */
     } timer;
+    struct {
+        uint64_t used_ns, kept_until_ns;
+        uint64_t declared_ns;   /* Of a declaration that no new consumer has followed, or 0. */
+        uint64_t cause_version; /* As in cluster_clean_up_queue. */
+        uint64_t doomed_entry;
+        bool is_reported;
+    } unused; /* Private to delivery/unused.c. */
     struct carry carry;
     struct holders *holders;
     struct limits *limits;
@@ -108,6 +115,7 @@ static inline struct range range_in_state(const struct range *r, int64_t first, 
                           .level = r->level,
                           .deliveries = r->deliveries,
                           .failures = r->failures,
+                          .carried_by = r->carried_by,
                           .body_size = r->body_size,
                           .key_hash = r->key_hash};
 }
@@ -129,7 +137,8 @@ void served_queue_begin_step(struct served_queue *q, unsigned records);
 /* Counts one unit of work. Returns false, and schedules another pass, if the step has reached its limit. */
 bool served_queue_spend(struct served_queue *q);
 /* An unparsable record has a valid checksum, so no replica has a better copy. It counts as lost. After
- * READ_HOLE, only record->hole_end is set. */
+ * READ_HOLE, only record->hole_end is set. A carried message is read from its copy, and has its own offset.
+ */
 enum read_result { READ_DONE, READ_LATER, READ_DELETED, READ_UNPARSABLE, READ_HOLE };
 enum read_result served_queue_read(struct served_queue *q, int64_t offset, struct cached_record *record);
 /* Returns false if the filter excludes the record, which is never so in a private log. */

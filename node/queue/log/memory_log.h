@@ -1,24 +1,45 @@
 /* The queue log (queue_log.h) of a transient queue. It keeps batches in memory and commits at the end of the
  * loop iteration. It is private, always leads in term 1, and frees the batches that the listener does not
- * hold, wherever they are. */
+ * hold, wherever they are.
+ *
+ * While half of the node's budget is used, the largest log *spills* its oldest batches to files. */
 #ifndef QUEUE_LOG_MEMORY_LOG_H
 #define QUEUE_LOG_MEMORY_LOG_H
 
+#include "node/base/logger.h"
 #include "node/base/metrics.h"
 #include "node/queue/log/queue_log.h"
 
-/* The memory that all transient queues of a node share. */
+struct disk_reserve;
+
+/* The memory and the directory that all transient queues of a node share. */
 struct memory_log_budget {
+    struct env *env;
+    struct logger *logger;        /* May be NULL. */
+    struct disk_reserve *reserve; /* May be NULL. */
+    const char *directory;        /* Is created when it is needed. */
     size_t limit_bytes;
-    size_t used_bytes;       /* Read-only. */
-    struct traffic appended; /* Read-only. */
+
+    size_t used_bytes; /* This field and the next two are read-only. */
+    uint64_t spilled_bytes;
+    struct traffic appended;
+
+    struct list logs; /* The remaining fields are private. */
+    struct memory_entry *writing;
+    struct env_timer retry;
+    int write_status;
+    uint64_t files;
 };
+
+/* The caller has set the first five fields, and zeroed the others. Removes the directory, blocking. The
+ * budget needs no close after its logs are destroyed. */
+void memory_log_budget_init(struct memory_log_budget *budget);
 
 struct memory_log_options {
     struct env *env;
     uint64_t id;
     const char *name; /* Copied. */
-    /* An append fails with ERR_QUEUE_FULL if the budget is used up, or if this log has a quarter of it. */
+    /* Without memory, an append fails with ERR_OVERLOADED, or with ERR_READ_ONLY if the disk is full too. */
     struct memory_log_budget *budget;
     int64_t (*time_ms)(void *data);
     bool (*clock_trusted)(void *data);
@@ -29,14 +50,12 @@ struct memory_log_options {
 struct queue_log *memory_log_create(const struct memory_log_options *options);
 /* Reports leadership to the listener. */
 void memory_log_start(struct queue_log *log);
-/* Stores new references to the committed batches from `offset` on: about `max_bytes`, and at least one if
- * there is any. Returns their number. */
-unsigned memory_log_peek(const struct queue_log *log, int64_t offset, size_t max_bytes, struct slice *slices,
-                         unsigned max_slices);
+/* Returns the size of the log's files. */
+uint64_t memory_log_spilled_bytes(const struct queue_log *log);
 /* Reports the end of leadership to the listener, and fails the pending appends with ERR_UNKNOWN_QUEUE from
  * inside this call. */
 void memory_log_stop(struct queue_log *log);
-/* The log must be stopped, and its reads canceled. */
+/* The log must be stopped. Fails the pending reads with ERR_UNKNOWN_QUEUE from inside this call. */
 void memory_log_destroy(struct queue_log *log);
 
 #endif

@@ -133,9 +133,10 @@ void mover_finish(struct mover *m, struct move_key key, enum move_result result)
 int mover_compose(struct mover *m, struct letter_input input)
 {
     struct cached_record cached;
-    int status = record_cache_get(m->records, input.departure->offset, &cached);
+    int status = record_cache_get(m->records, input.departure->offset + input.departure->carried_by, &cached);
     if (status != 0)
         return status;
+    cached.run.first_offset = input.departure->offset;
     struct record record;
     record_cache_decode(m->records, &cached, &record);
     input.record = &record;

@@ -23,8 +23,9 @@ static const uint8_t argument_counts[OPERATION_TYPES] = {
     X(9, body_size, uint32_t, UINT32_MAX)                                                                    \
     X(10, reason, uint8_t, DEATH_DELIVERY_LIMIT)                                                             \
     X(11, target_queue_id, uint64_t, UINT64_MAX)                                                             \
-    X(12, error_size, uint32_t, MESSAGE_ERROR_MAX)
-enum { RANGE_FIELD_COUNT = 13 };
+    X(12, error_size, uint32_t, MESSAGE_ERROR_MAX)                                                           \
+    X(13, carried_by, int64_t, (uint64_t)(INT64_MAX - range->end))
+enum { RANGE_FIELD_COUNT = 14 };
 
 static bool has_range(enum operation_type type)
 {

@@ -20,7 +20,7 @@ enum operation_type {
     OPERATION_COUNT,  /* Adds to a total. */
     OPERATION_PURGE,  /* Settles everything below an offset that is neither leased nor moving. */
     OPERATION_KEEP,   /* Sets the start of the window for duplicate detection. */
-    OPERATION_CARRY,  /* Voids everything below an offset, including `count` deferred records. */
+    OPERATION_CARRY,  /* Voids the records below an offset, including `count` deferred ones. */
     OPERATION_OWNER,  /* Names the exclusive or the single active consumer. */
     OPERATION_SEEK,   /* Restarts the queue at an offset, without open messages. */
     OPERATION_TYPES,

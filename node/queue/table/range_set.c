@@ -28,6 +28,8 @@ static int compare(enum range_order order, const struct range *a, const struct r
     int result = 0;
     if (order == RANGES_BY_KEY || order == RANGES_LEASED_BY_KEY)
         result = COMPARE(a->key_hash, b->key_hash);
+    else if (order == RANGES_CARRIED)
+        result = COMPARE(range_first_record(a), range_first_record(b));
     else if (order == RANGES_BY_HOLDER)
         result = holder_id_compare(&a->holder, &b->holder);
     else if (order == RANGES_READY && a->level != b->level)
@@ -128,6 +130,33 @@ const struct range *range_set_at(const struct range_set *set, int64_t offset)
     return r != NULL && r->first <= offset ? r : NULL;
 }
 
+/* Returns the first range of the order whose records end after the offset. */
+static const struct range *seek_record(const struct range_set *set, enum range_order order, int64_t offset)
+{
+    struct range_node *found = NULL;
+    for (struct range_node *node = set->roots[order]; node != NULL;) {
+        const struct range *r = &node->range;
+        bool qualifies = r->end + r->carried_by > offset && (order == RANGES_CARRIED || r->carried_by == 0);
+        if (qualifies)
+            found = node;
+        node = *child(node, order, qualifies ? LEFT : RIGHT);
+    }
+    return range_of(found);
+}
+
+const struct range *range_set_from_record(const struct range_set *set, int64_t record_offset)
+{
+    const struct range *carried = seek_record(set, RANGES_CARRIED, record_offset);
+    const struct range *other = seek_record(set, RANGES_BY_OFFSET, record_offset);
+    return carried != NULL && (other == NULL || range_first_record(carried) < other->first) ? carried : other;
+}
+
+const struct range *range_set_at_record(const struct range_set *set, int64_t record_offset)
+{
+    const struct range *r = range_set_from_record(set, record_offset);
+    return r != NULL && range_first_record(r) <= record_offset ? r : NULL;
+}
+
 const struct range *range_set_seek(const struct range_set *set, enum range_order order,
                                    const struct range *probe)
 {
@@ -187,6 +216,8 @@ static bool belongs(const struct range_set *set, enum range_order order, const s
         return r->key_hash != 0 && r->state == MESSAGE_LEASED;
     case RANGES_BY_TIME:
         return r->state == MESSAGE_DELAYED || (r->state == MESSAGE_LEASED && r->time_ms != 0);
+    case RANGES_CARRIED:
+        return r->carried_by != 0;
     case RANGES_BY_HOLDER:
         return r->state == MESSAGE_LEASED;
     case RANGES_READY:
@@ -284,9 +315,10 @@ static bool can_merge(const struct range *a, const struct range *b)
 {
     return a->state == b->state && a->level == b->level && a->reason == b->reason &&
            a->deliveries == b->deliveries && a->failures == b->failures && a->body_size == b->body_size &&
-           a->key_hash == 0 && b->key_hash == 0 && a->time_ms == b->time_ms &&
-           a->duration_ms == b->duration_ms && holder_id_compare(&a->holder, &b->holder) == 0 &&
-           a->target_queue_id == b->target_queue_id && a->error_size == b->error_size &&
+           a->carried_by == b->carried_by && a->key_hash == 0 && b->key_hash == 0 &&
+           a->time_ms == b->time_ms && a->duration_ms == b->duration_ms &&
+           holder_id_compare(&a->holder, &b->holder) == 0 && a->target_queue_id == b->target_queue_id &&
+           a->error_size == b->error_size &&
            (a->error_size == 0 || memcmp(a->error, b->error, a->error_size) == 0);
 }
 

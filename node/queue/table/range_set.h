@@ -24,6 +24,8 @@ struct range {
     uint8_t level;  /* The priority level. */
     uint8_t reason; /* Moving: an enum death_reason, or 0 for a redrive. */
     uint32_t deliveries, failures;
+    /* After a carry, the records are this many offsets later in the log. The messages keep their offsets. */
+    int64_t carried_by;
     uint32_t body_size; /* Of each message. Only queues with `max-bytes` record it. */
     uint64_t key_hash;  /* Only queues with order by key record it. */
     /* Leased: the deadline. Delayed: the end of the wait. Moving: the time of the departure. Ready: the due
@@ -44,12 +46,18 @@ static inline uint64_t range_count(const struct range *r)
     return (uint64_t)(r->end - r->first);
 }
 
+static inline int64_t range_first_record(const struct range *r)
+{
+    return r->first + r->carried_by;
+}
+
 /* Each order contains some of the ranges. The offset breaks ties. */
 enum range_order {
     RANGES_BY_OFFSET,     /* All ranges. */
     RANGES_BY_KEY,        /* Those with a key hash. */
     RANGES_LEASED_BY_KEY, /* Those of them that are leased. */
     RANGES_BY_TIME,       /* Delayed ones, and leases with a deadline. */
+    RANGES_CARRIED,       /* Carried ones, by the offset of their records. */
     RANGES_BY_HOLDER,     /* Leased ones. */
     RANGES_READY, /* Ready ones that no earlier or leased range of their key blocks, by level and time. */
     RANGES_MOVING,
@@ -76,6 +84,11 @@ void range_set_remove(struct range_set *set, int64_t first, int64_t end);
 const struct range *range_set_from(const struct range_set *set, int64_t offset);
 /* Returns the range that contains `offset`. */
 const struct range *range_set_at(const struct range_set *set, int64_t offset);
+/* Returns the range with the first record at or after `record_offset`. Carried ranges must precede all others
+ * in the order of their own offsets. */
+const struct range *range_set_from_record(const struct range_set *set, int64_t record_offset);
+/* Returns the range whose records include `record_offset`. */
+const struct range *range_set_at_record(const struct range_set *set, int64_t record_offset);
 /* Returns the first range that does not sort before `probe`. */
 const struct range *range_set_seek(const struct range_set *set, enum range_order order,
                                    const struct range *probe);

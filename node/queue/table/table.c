@@ -87,6 +87,15 @@ int64_t queue_state_next_unsettled(const struct queue_state *q, int64_t offset)
     return next > offset ? next : offset;
 }
 
+int64_t queue_state_next_needed(const struct queue_state *q, int64_t offset)
+{
+    int64_t next = queue_state_backlog_offset(q);
+    const struct range *open = range_set_from_record(&q->open, offset);
+    if (open != NULL && range_first_record(open) < next)
+        next = range_first_record(open);
+    return next > offset ? next : offset;
+}
+
 uint64_t queue_state_backlog(const struct queue_state *q, int64_t end)
 {
     uint64_t count = (end > q->passed ? (uint64_t)(end - q->passed) : 0) + q->deferred;
@@ -251,7 +260,10 @@ static int carry(struct queue_state *q, int64_t end, uint64_t deferred)
 {
     if (end > queue_state_lowest_cursor(q) || deferred > q->deferred)
         return ERR_CORRUPT;
-    range_set_remove(&q->open, 0, end);
+    /* In data format 1, an open message was opened again at the offset of its copy. */
+    const struct range *left = range_set_from_record(&q->open, 0);
+    if (left != NULL && left->carried_by == 0)
+        range_set_remove(&q->open, left->first, end);
     range_set_remove(&q->skipped, 0, end);
     q->floor = end > q->floor ? end : q->floor;
     q->deferred -= deferred;

@@ -18,7 +18,8 @@ enum queue_flag {
     QUEUE_HOLDS_LOG = 1,
     QUEUE_HAD_CONSUMER = 2,
     QUEUE_TRIPPED = 4, /* The breaker has tripped in this log, and no leader has seen the resume. */
-    QUEUE_FLAGS_ALL = 7,
+    QUEUE_DOOMED = 8,  /* `auto-delete` or `expires` has come into effect, which is final. */
+    QUEUE_FLAGS_ALL = 15,
 };
 enum queue_total {
     TOTAL_ACKNOWLEDGED,
@@ -104,6 +105,9 @@ int64_t queue_state_highest_cursor(const struct queue_state *q);
 int64_t queue_state_backlog_offset(const struct queue_state *q);
 /* Returns the first offset from `offset` on that can hold an unsettled message. */
 int64_t queue_state_next_unsettled(const struct queue_state *q, int64_t offset);
+/* Returns the first offset from `offset` on whose record the queue can need. It differs for carried messages.
+ */
+int64_t queue_state_next_needed(const struct queue_state *q, int64_t offset);
 /* Returns the number of records that are not taken up, in a log that ends at `end`. */
 uint64_t queue_state_backlog(const struct queue_state *q, int64_t end);
 

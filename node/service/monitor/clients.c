@@ -30,6 +30,17 @@ void clients_remove(struct client_entry *entry)
     list_remove(&entry->node);
 }
 
+void clients_close(struct service *s, uint64_t session_id, const char *reason)
+{
+    LIST_FOR_EACH (node, &s->clients) {
+        struct client_entry *entry = LIST_ITEM(node, struct client_entry, node);
+        if (entry->session->id == session_id) {
+            entry->disconnect(entry, reason);
+            return;
+        }
+    }
+}
+
 /* An id is NODE-PROCESS-SESSION. The random middle part keeps an old id from matching after a restart. */
 static const char *id_of(const struct client_entry *entry, char id[ID_SIZE])
 {

@@ -24,6 +24,8 @@ struct client_entry {
 };
 void clients_add(struct client_entry *entry);
 void clients_remove(struct client_entry *entry);
+/* Disconnects the session of this node, if it has a connection. */
+void clients_close(struct service *s, uint64_t session_id, const char *reason);
 
 enum { CLIENTS_PAGE_MAX = 1000, CLIENTS_SKIP_MAX = 20000, CLIENTS_TEXT_MAX = 255 };
 

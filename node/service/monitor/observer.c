@@ -19,7 +19,8 @@ enum {
     RECENT_US_PER_PARTITION = 500, /* For clients, and for a lasting problem. */
     LASTING_MS = 35000, /* Exceeds the for_ms of every rule, so that one result cannot fire an alert. */
 };
-/* One dead letter is reported for this long, so that it also reaches a writer of events that starts later. */
+/* One dead letter or dropped message is reported for this long, so that it also reaches a writer of events
+ * that starts later. */
 enum { DEAD_LETTER_WINDOW_MS = 50000 };
 
 /* A queue or a consumer group. The counts of a queue cover the partitions that this node leads. */
@@ -222,16 +223,29 @@ add_condition(struct condition_list *list, const char *code, const struct watche
     va_end(arguments);
 }
 
+static void add_drop(void *list, const struct queue_meta *q, const char *cause)
+{
+    const struct watched names = {.vhost = (char *)(uintptr_t)q->vhost, .name = (char *)(uintptr_t)q->name};
+    add_condition(list, "messages_dropped", &names, "the queue drops messages that %s", cause);
+}
+
 static void list_conditions(const struct observer *o, struct condition_list *list)
 {
     const struct problem_list *problems = &o->status.problems;
     list->count = 0;
     for (unsigned i = 0; i < problems->count; i++)
         add_condition(list, problems->items[i].code, NULL, "%s", problems->items[i].message);
-    if (o->disk.is_filling)
+    if (o->disk.is_filling) {
         add_condition(list, "disk_filling", NULL,
                       "at its present rate, the disk will be full in %" PRIu64 " minutes",
                       o->disk.minutes_left);
+        queue_host_describe_space(o->service->queue_host, list->messages[list->count - 1],
+                                  ALERT_MESSAGE_SIZE);
+    }
+    const char *unroutable = queue_router_last_unroutable(o->service->queue_router, DEAD_LETTER_WINDOW_MS);
+    if (unroutable != NULL)
+        add_condition(list, "messages_unroutable", NULL, "published messages are dropped: %s", unroutable);
+    queue_host_each_drop(o->service->queue_host, DEAD_LETTER_WINDOW_MS, add_drop, list);
     for (const struct watched *w = o->watched; w != NULL; w = w->hh.next) {
         if (w->has_dead_letters)
             add_condition(list, "dead_letters", w, "messages are becoming dead letters");

@@ -61,10 +61,10 @@ struct queue_declaration {
     size_t compared_count;
 };
 
-/* Creates the queue, unless an equivalent one exists. The queue's leaders may not be ready yet;
- * queue_describe waits for them. Errors: ERR_DEFINITION_DIFFERS, ERR_QUEUE_LOCKED, ERR_RESERVED_NAME,
- * ERR_INVALID_CONFIG, ERR_INVALID_SELECTOR, ERR_UNKNOWN_TOPIC, ERR_UNKNOWN_VHOST, ERR_TOO_LARGE at a limit,
- * and denials. */
+/* Creates the queue, unless an equivalent one exists. A queue that is about to end by itself is replaced. The
+ * queue's leaders may not be ready yet; queue_describe waits for them. Errors: ERR_DEFINITION_DIFFERS,
+ * ERR_QUEUE_LOCKED, ERR_RESERVED_NAME, ERR_INVALID_CONFIG, ERR_INVALID_SELECTOR, ERR_UNKNOWN_TOPIC,
+ * ERR_UNKNOWN_VHOST, ERR_TOO_LARGE at a limit, and denials. */
 void queue_declare(const struct session *session, struct definition_req *req,
                    const struct queue_declaration *d, definition_cb cb);
 /* Finds a queue on which the session may perform `operation`. Errors: ERR_QUEUE_DENIED, ERR_UNKNOWN_QUEUE,
@@ -83,6 +83,10 @@ void queue_delete(const struct session *session, struct definition_req *req, con
 /* Deletes the session's exclusive queues. A frontend calls this once when a connection that may have some
  * closes. The names are free for new declarations on this node immediately. */
 void queues_end_session(const struct session *session);
+
+/* Closes the connection of a session whose exclusive queue the cluster has deleted, so that its client
+ * declares the queue again. Only the owner of the service calls it. */
+void queues_report_lost(struct service *s, uint64_t session_id);
 
 /* ---- exchanges and bindings ---- */
 

@@ -53,6 +53,11 @@ void inspect_req_cancel(struct inspect_req *req);
  * setting. */
 void queue_describe(const struct session *session, struct inspect_req *req, uint64_t queue_id,
                     bool counts_as_use, inspect_cb cb);
+/* Works like queue_describe for a client that declares an existing queue, and checks no right. Fails with
+ * ERR_UNKNOWN_QUEUE if the queue is about to be deleted. Only an equivalent declaration extends its life.
+ * Internal to the service layer. */
+void queue_redeclare(const struct session *session, struct inspect_req *req, uint64_t queue_id,
+                     bool is_equivalent, inspect_cb cb);
 /* Removes all messages that are not leased, and sets `count`. */
 void queue_purge(const struct session *session, struct inspect_req *req, uint64_t queue_id, inspect_cb cb);
 /* Works like queue_purge, and also removes the messages whose lease has no holder (leases.h). */

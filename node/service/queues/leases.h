@@ -97,8 +97,8 @@ struct lease_settlement {
  * those of one loop iteration share a frame. `done` may be NULL. It cannot be canceled, and reports:
  *
  *   0                    The outcome is committed. OUTCOME_DONE also succeeds after the lease's end unless
- * the message was leased again, and without an effect if the message has left the queue. ERR_LEASE_LOST The
- * settlement has no effect. After a purge or a carry, this can also be the result of a repeated OUTCOME_DONE.
+ *                        the message was leased again, and without an effect if it has left the queue.
+ *   ERR_LEASE_LOST       The settlement has no effect.
  *   ERR_UNKNOWN_QUEUE    The queue has been deleted.
  *   ERR_TIMED_OUT        No leader has responded for 10 seconds. The node keeps trying.
  *   ERR_OUTCOME_UNKNOWN  The node stops; or the lease has ended, perhaps by an attempt whose result was lost.

@@ -19,5 +19,7 @@ void queue_router_leader_changed(struct queue_router *r, uint64_t raft_group_id)
 void queue_router_definitions_changed(struct queue_router *r);
 /* Returns the messages that this node's clients have received. Their bytes are an upper estimate. */
 struct traffic queue_router_delivered(const struct queue_router *r);
+/* Returns why a published message was dropped within the last `window_ms`, or NULL if none was. */
+const char *queue_router_last_unroutable(const struct queue_router *r, uint64_t window_ms);
 
 #endif

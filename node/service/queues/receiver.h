@@ -25,6 +25,7 @@ void prefetch_pool_destroy(
 struct delivery {
     struct message_ref ref;
     uint32_t failures;
+    bool is_alone;        /* This last attempt must not share a batch (proto/queue/attempts.h). */
     struct record record; /* Valid during the callback. */
     struct buf *owner; /* Holds the record's bytes. A reference lets the frontend send them without a copy. */
 };
@@ -32,6 +33,7 @@ struct delivery {
 /* Consecutive messages with the same delivery number, which are not decoded. */
 struct delivered_run {
     uint32_t partition, delivery;
+    bool is_alone; /* As in struct delivery. */
     struct record_run run;
     struct slice bytes;
 };

@@ -13,6 +13,17 @@ static void return_run(struct share_reader *r, struct delivered_run *d)
     slice_unref(&d->bytes);
 }
 
+/* The caller takes over the collected runs. */
+static struct bytes take_runs(struct share_reader *r)
+{
+    struct bytes runs = r->runs;
+    bytes_init(&r->runs);
+    r->records = 0;
+    r->size_bytes = 0;
+    r->has_last_attempt = false;
+    return runs;
+}
+
 static int compare_runs(const void *a, const void *b)
 {
     const struct delivered_run *x = a, *y = b;
@@ -21,17 +32,15 @@ static int compare_runs(const void *a, const void *b)
 
 void share_reader_take(struct share_reader *r, struct share_result *result)
 {
-    result->runs = (struct delivered_run *)r->runs.data;
-    result->run_count = r->runs.size / sizeof *result->runs;
+    struct bytes runs = take_runs(r);
+    result->runs = (struct delivered_run *)runs.data;
+    result->run_count = runs.size / sizeof *result->runs;
     /* Priorities and delays reorder records, and a client takes one that is out of order for a gap. */
     if (result->run_count > 1)
         qsort(result->runs, result->run_count, sizeof *result->runs, compare_runs);
-    bytes_init(&r->runs);
-    r->records = 0;
-    r->size_bytes = 0;
 }
 
-static void return_collected(struct share_reader *r)
+void share_reader_return(struct share_reader *r)
 {
     struct share_result unsent;
     share_reader_take(r, &unsent);
@@ -45,6 +54,20 @@ static void collect(struct share_reader *r, const struct delivered_run *d)
     bytes_append(&r->runs, d, sizeof *d);
     r->records += d->run.count;
     r->size_bytes += BATCH_HEADER_SIZE + d->bytes.size;
+    r->has_last_attempt |= d->is_alone;
+}
+
+void share_reader_separate(struct share_reader *r, bool keeps_last_attempt)
+{
+    struct bytes all = take_runs(r);
+    struct delivered_run *runs = (struct delivered_run *)all.data;
+    for (size_t i = 0; i < all.size / sizeof *runs; i++) {
+        if (runs[i].is_alone == keeps_last_attempt && !r->has_last_attempt)
+            collect(r, &runs[i]);
+        else
+            return_run(r, &runs[i]);
+    }
+    bytes_close(&all);
 }
 
 /* Collects the start of the run that fits, and leaves the offsets of the other records in `d`. */
@@ -75,11 +98,8 @@ void share_reader_trim(struct share_reader *r, size_t max_bytes, bool keeps_firs
 {
     if (r->size_bytes <= max_bytes)
         return;
-    struct bytes all = r->runs;
+    struct bytes all = take_runs(r);
     struct delivered_run *runs = (struct delivered_run *)all.data;
-    bytes_init(&r->runs);
-    r->records = 0;
-    r->size_bytes = 0;
     bool is_full = false;
     for (size_t i = 0; i < all.size / sizeof *runs; i++) {
         if (!is_full)
@@ -199,7 +219,7 @@ static void on_lease_lost(void *data, struct message_ref ref, int cause)
     (void)cause;
     /* The protocol has no late acknowledgements, so the receiver need not remember the delivery. */
     receiver_settle(r->receiver, ref, OUTCOME_RELEASE, -1, NULL);
-    return_collected(r); /* The record may be among them. */
+    share_reader_return(r); /* The record may be among them. */
     if (entry != NULL && bsearch(&ref.offset, entry->acks, entry->ack_count, sizeof *entry->acks,
                                  compare_offset_with_ack) != NULL)
         end_acknowledging(r, ERR_LEASE_LOST);
@@ -209,7 +229,7 @@ static void on_lease_lost(void *data, struct message_ref ref, int cause)
 
 void share_reader_end_call(struct share_reader *r)
 {
-    return_collected(r);
+    share_reader_return(r);
     r->is_polling = false;
     r->acknowledging = NULL;
     r->ack_status = 0;
@@ -220,7 +240,7 @@ static void on_ended(void *data, int status, const char *message)
     struct share_reader *r = data;
     (void)message;
     r->status = status;
-    return_collected(r);
+    share_reader_return(r);
     r->changed(r->data);
 }
 

@@ -13,7 +13,8 @@ struct share_reader {
     uint64_t backlog; /* The ready records that the last poll left. */
     uint32_t records; /* The collected records, and their size. */
     size_t size_bytes;
-    int ack_status; /* Of the current call; ERR_OUTCOME_UNKNOWN until the commit. */
+    bool has_last_attempt; /* Among the collected records. */
+    int ack_status;        /* Of the current call; ERR_OUTCOME_UNKNOWN until the commit. */
 
     /* Private. */
     struct receiver *receiver; /* NULL once the reader is closed. */
@@ -42,6 +43,11 @@ void share_reader_poll(struct share_reader *r, uint32_t records, size_t size_byt
 /* Returns the last collected records to the queue as undelivered, until `size_bytes` is at most `max_bytes`.
  * With `keeps_first`, one record stays whatever its size. */
 void share_reader_trim(struct share_reader *r, size_t max_bytes, bool keeps_first);
+/* Returns collected records to the queue as undelivered: the last attempts, or with `keeps_last_attempt` all
+ * but the first of them. */
+void share_reader_separate(struct share_reader *r, bool keeps_last_attempt);
+/* Returns all collected records to the queue as undelivered. */
+void share_reader_return(struct share_reader *r);
 /* Moves the collected records to `result`, whose owner must release the runs and free their array. */
 void share_reader_take(struct share_reader *r, struct share_result *result);
 /* Ends the current call. Records that it has not taken, or that arrive later, return as undelivered. */

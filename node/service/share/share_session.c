@@ -134,8 +134,10 @@ struct share_session *share_session_open(struct share_sessions *all, const struc
     if (others == SHARE_SESSIONS_PER_CONNECTION ||
         (s == NULL && HASH_COUNT(all->by_key) == SHARE_SESSIONS_MAX))
         return NULL;
-    if (s == NULL)
+    if (s == NULL) {
         s = create_session(all, call);
+        s->created_ns = env_now_ns(call->client->service->env);
+    }
     s->client = *call->client;
     list_remove(&s->owner_node);
     list_push(call->owner, &s->owner_node);

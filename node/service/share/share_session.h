@@ -26,6 +26,7 @@ struct share_session {
     struct list owner_node;
     struct session client; /* A copy, because a session can pass to another connection. */
     int32_t next_epoch;
+    uint64_t created_ns;
     struct share_partition *by_id;
     struct list partitions;  /* The one that was polled last is at the end. */
     struct share_call *call; /* May be NULL. */

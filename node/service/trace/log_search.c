@@ -4,7 +4,6 @@
 #include "node/partition/partition.h"
 #include "node/queue/host.h"
 #include "node/queue/log/batch_walk.h"
-#include "node/queue/log/memory_log.h"
 #include "node/service/trace/tracer.h"
 #include "node/storage/trace/log_trace.h"
 #include "proto/util/units.h"
@@ -38,7 +37,8 @@ struct log_search {
 
     struct log_trace_lookup lookup;
     size_t next_range;
-    struct log_read_req read;
+    struct log_read_req read; /* Also holds the result of `transient_read`. */
+    struct queue_read transient_read;
 
     struct env_work job;
     int job_status;
@@ -250,12 +250,19 @@ static void advance_in_partition(struct log_search *s, struct log *log)
         on_read(&s->read, result < 0 ? result : 0);
 }
 
-static void advance_in_memory(struct log_search *s, const struct queue_log *log)
+static void on_transient_read(struct queue_read *read, int status, const struct slice *slices, unsigned count)
 {
+    struct log_search *s = container_of(read, struct log_search, transient_read);
+    for (; s->read.n < count && s->read.n < LOG_READ_MAX_SLICES; s->read.n++)
+        s->read.slices[s->read.n] = slice_ref(slices[s->read.n]);
+    on_read(&s->read, status == ERR_UNKNOWN_QUEUE ? ERR_OFFSET_OUT_OF_RANGE : status);
+}
+
+static void advance_in_memory(struct log_search *s, struct queue_log *log)
+{
+    s->transient_read.cb = on_transient_read;
     if (s->left.first < s->left.end)
-        s->read.n = memory_log_peek(log, s->left.first, READ_BYTES, s->read.slices, LOG_READ_MAX_SLICES);
-    if (s->read.n > 0)
-        on_read(&s->read, 0);
+        log->ops->read(log, &s->transient_read, s->left.first, READ_BYTES, false);
     else
         finish(s, 0);
 }

@@ -105,8 +105,10 @@ static bool may_die(struct queue_model *q, int64_t offset, enum death_reason rea
 static bool is_dropped_for(const struct queue_model *q, enum death_reason reason)
 {
     const struct queue_settings *s = &q->definition->settings;
-    return s->dead_letter == DEAD_LETTER_DROP || (s->dead_letter_on == DEAD_LETTER_ON_FAILED &&
-                                                  (reason == DEATH_EXPIRED || reason == DEATH_MAXLEN));
+    return s->dead_letter == DEAD_LETTER_DROP ||
+           (s->dead_letter_on == DEAD_LETTER_ON_EXHAUSTED && reason != DEATH_DELIVERY_LIMIT) ||
+           (s->dead_letter_on == DEAD_LETTER_ON_FAILED &&
+            (reason == DEATH_EXPIRED || reason == DEATH_MAXLEN));
 }
 
 static void depart(struct queue_model *q, int64_t offset, const struct range *range)
@@ -161,6 +163,15 @@ void fates_open(struct queue_model *q, int64_t offset, const struct range *range
     bool was_leased = c->fate == MESSAGE_LEASED;
     if (!replay_is_unsettled(q, offset))
         replay_fail(q, offset, "is opened, but is settled or is not a message of the queue");
+    if (range->carried_by != c->carried_by)
+        replay_fail(q, offset, "refers to the record of another message");
+    if (c->is_being_carried) {
+        if ((int)range->state != c->fate || range->deliveries != c->deliveries ||
+            range->failures != c->failures || range->time_ms != c->time_ms)
+            replay_fail(q, offset, "changes its state in a carry");
+        c->is_being_carried = false;
+        return;
+    }
     if (range->failures < c->failures || range->failures > c->failures + was_leased)
         replay_fail(q, offset, "goes from %u to %u failures", c->failures, range->failures);
     if (was_leased && range->state != MESSAGE_LEASED)
@@ -184,18 +195,21 @@ void fates_open(struct queue_model *q, int64_t offset, const struct range *range
 
 void fates_carry(struct queue_model *q, int64_t offset)
 {
-    int64_t from = q->unsettled_from;
-    while (from < offset && !replay_is_unsettled(q, from))
-        from++;
-    struct copy *original = replay_copy(q, from);
-    if (from == offset || replay_record(q->log, from)->message != replay_record(q->log, offset)->message ||
-        (original->fate != FATE_BACKLOG && original->fate != MESSAGE_DELAYED)) {
+    int64_t from = replay_oldest_record(q);
+    if (from >= offset || replay_record(q->log, from)->message != replay_record(q->log, offset)->message) {
         replay_fail(q, offset, "is a carried copy, but not of the oldest waiting message");
         return;
     }
-    *replay_copy(q, offset) = *original;
-    original->fate = FATE_SETTLED;
+    struct copy *original = replay_copy(q, from);
     count(q, "queue_messages_carried", true);
+    count(q, "queue_leases_carried", original->fate == MESSAGE_LEASED);
+    if (original->fate == FATE_BACKLOG) {
+        original->fate = FATE_SETTLED;
+    } else {
+        original->carried_by = offset - from;
+        original->is_being_carried = true;
+        replay_copy(q, offset)->fate = FATE_SETTLED;
+    }
 }
 
 void fates_seek(struct queue_model *q, int64_t offset)

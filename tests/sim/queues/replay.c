@@ -65,6 +65,24 @@ bool replay_is_unsettled(struct queue_model *q, int64_t offset)
     return offset >= q->unsettled_from && belongs && replay_copy(q, offset)->fate != FATE_SETTLED;
 }
 
+int64_t replay_oldest_record(struct queue_model *q)
+{
+    int64_t oldest = replay_end(q->log), oldest_record = oldest;
+    for (int64_t offset = q->unsettled_from; offset < oldest_record; offset++) {
+        if (replay_is_unsettled(q, offset) && offset + replay_copy(q, offset)->carried_by < oldest_record) {
+            oldest = offset;
+            oldest_record = offset + replay_copy(q, offset)->carried_by;
+        }
+    }
+    return oldest;
+}
+
+static bool needs_record_below(struct queue_model *q, int64_t end)
+{
+    int64_t oldest = replay_oldest_record(q);
+    return oldest < replay_end(q->log) && oldest + replay_copy(q, oldest)->carried_by < end;
+}
+
 void replay_fail(const struct queue_model *q, int64_t offset, const char *format, ...)
 {
     char text[256];
@@ -102,8 +120,9 @@ void replay_check_start(struct log_model *log, int64_t offset)
     for (size_t i = 0; i < log->queues.count && !log->has_size_limit; i++) {
         struct queue_model *q = log->queues.items[i];
         /* A node that restarts with older metadata reopens a deleted log, whose files may be partly gone. */
-        if (q->unsettled_from < offset && !q->definition->is_deleted)
-            replay_fail(q, q->unsettled_from, "is not settled, but a replica starts at %" PRId64, offset);
+        if (needs_record_below(q, offset) && !q->definition->is_deleted)
+            replay_fail(q, replay_oldest_record(q), "is not settled, but a replica starts at %" PRId64,
+                        offset);
     }
 }
 
@@ -169,9 +188,8 @@ static void change_fates(struct queue_model *q, const struct operation *op)
         for (int64_t offset = op->settle.first; offset < op->settle.end; offset++)
             fates_settle(q, offset, (enum queue_total)op->settle.total);
     } else if (op->type == OPERATION_CARRY && is_committed(q, op->carry.end)) {
-        for (int64_t offset = q->unsettled_from; offset < op->carry.end; offset++)
-            if (replay_is_unsettled(q, offset))
-                replay_fail(q, offset, "is voided by a carry without a copy");
+        if (needs_record_below(q, op->carry.end))
+            replay_fail(q, replay_oldest_record(q), "is voided by a carry without a copy");
     } else if (op->type == OPERATION_SEEK && is_committed(q, op->offset)) {
         fates_seek(q, op->offset);
     } else if (op->type == OPERATION_PURGE && is_committed(q, op->offset)) {

@@ -7,7 +7,7 @@
  * - No message is leased before it is due, ahead of an unsettled message of its key, beyond the rate, or
  *   while another single active consumer has leases.
  * - A lease ends only by a settlement, at its deadline, or together with its holder (holders.h).
- * - A carried message is live exactly once, and keeps its counts.
+ * - A carried message is live exactly once, and keeps its state. An open one also keeps its offset.
  * - A seek skips no more than was requested, and the messages from its offset on are new again.
  * - No lease exceeds max-in-flight, and a queue with a delay stores no published message without a due time.
  * - The log never starts above an unsettled message, unless it has a size limit. */
@@ -32,7 +32,8 @@ struct copy {
     int fate;
     uint32_t deliveries, failures;
     struct holder_id holder;
-    int64_t time_ms; /* As in struct range. */
+    int64_t time_ms, carried_by; /* As in struct range. */
+    bool is_being_carried;       /* Its copy is committed, and the tied entry is next. */
     struct move_facts move;
     uint32_t leases;   /* The number of committed leases. */
     uint32_t sent;     /* The number of deliveries that leaders have sent, without repetitions. */
@@ -95,6 +96,8 @@ struct queue_model *replay_queue(const struct log_model *log, uint64_t queue_id)
 struct copy *replay_copy(struct queue_model *q, int64_t offset);
 /* Returns true if the record belongs to the queue and is not settled. */
 bool replay_is_unsettled(struct queue_model *q, int64_t offset);
+/* Returns the unsettled message whose record is the first in the log, or replay_end. */
+int64_t replay_oldest_record(struct queue_model *q);
 /* Reports a violation that concerns one record of a queue. */
 void replay_fail(const struct queue_model *q, int64_t offset, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
@@ -103,7 +106,7 @@ void replay_fail(const struct queue_model *q, int64_t offset, const char *format
 
 void fates_open(struct queue_model *q, int64_t offset, const struct range *range);
 void fates_settle(struct queue_model *q, int64_t offset, enum queue_total cause);
-/* Passes the fate of a waiting message on to its copy at `offset`. */
+/* Follows a waiting message to its copy at `offset`. */
 void fates_carry(struct queue_model *q, int64_t offset);
 void fates_seek(struct queue_model *q, int64_t offset);
 /* Allows the queue with this name to purge and discard messages. */

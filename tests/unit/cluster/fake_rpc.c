@@ -20,6 +20,12 @@ uint64_t rpc_session(const struct rpc *rpc)
     return rpc->restarts << 8 | node_of(rpc)->node_id;
 }
 
+bool rpc_session_has_ended(const struct rpc *rpc, uint32_t node_id, uint64_t session)
+{
+    (void)rpc, (void)node_id, (void)session;
+    return false;
+}
+
 void rpc_add_observer(struct rpc *rpc, struct rpc_observer *observer)
 {
     list_push(&rpc->observers, &observer->node);

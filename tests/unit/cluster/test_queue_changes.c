@@ -211,7 +211,7 @@ static void test_transient_queues_end_with_their_session_or_process(void **state
     create_transient(1, "nine", 9);
     create_transient(2, "controller's", 8);
     create_transient(3, "third", 8);
-    cluster_delete_session_queues(cluster_of(f, 1), &o.op, 8, on_done);
+    cluster_delete_session_queues(cluster_of(f, 1), &o.op, 8, 0, on_done);
     assert_int_equal(await_operation(f, &o), 0);
     assert_null(queue_on(2, "eight"));
     assert_int_equal(metadata_definition_counts(metadata_on(2)).queues, 5);

@@ -407,10 +407,26 @@ static bool host_may_route(void *data)
     return !((struct rig *)data)->metadata_is_stale;
 }
 
-static void host_delete_unused(void *data, uint64_t queue_id)
+static bool host_may_be_cut_off(void *data)
 {
-    (void)queue_id;
+    return ((struct rig *)data)->metadata_is_stale;
+}
+
+static void host_delete_unused(void *data, uint64_t queue_id, uint64_t cause_version)
+{
+    (void)queue_id, (void)cause_version;
     ((struct rig *)data)->deletions++;
+}
+
+static bool host_is_ending(void *data, uint64_t queue_id)
+{
+    (void)data, (void)queue_id;
+    return false;
+}
+
+static void host_dropped(void *data, uint64_t queue_id, enum death_reason reason, uint64_t count)
+{
+    (void)data, (void)queue_id, (void)reason, (void)count;
 }
 
 static void report_definitions(struct rig *r)
@@ -499,8 +515,11 @@ struct rig *rig_start_seeded(const char *settings, uint64_t seed)
                                          .has_ended = host_has_ended,
                                          .send = rig_record_frame,
                                          .may_route = host_may_route,
+                                         .may_be_cut_off = host_may_be_cut_off,
                                          .trip_breaker = host_trip_breaker,
-                                         .delete_unused = host_delete_unused};
+                                         .delete_unused = host_delete_unused,
+                                         .is_ending = host_is_ending,
+                                         .dropped = host_dropped};
     r->partitions = 1;
     r->queue_id = 1;
     list_init(&r->rejected);

@@ -76,7 +76,7 @@ static void test_back_off_carried_twice_keeps_counts_timestamp_and_headers(void 
     assert_int_equal(d->failures, 1);
     assert_int_equal(d->timestamp_ms, published_ms);
     assert_int_equal(d->header_count, 1);
-    assert_received(r, 1, "802#2");
+    assert_received(r, 1, "0#2");
     rig_stop(r);
 }
 
@@ -109,7 +109,7 @@ static void test_election_at_any_entry_of_a_carry_leaves_each_message_live_once(
         rig_elect(r, 1);
         r->holds_commits = false;
         rig_consume(r, 1, 10);
-        assert_received_after(r, 2 * HOUR_MS, 1, "402#2 403");
+        assert_received_after(r, 2 * HOUR_MS, 1, "0#2 403");
         assert_counts(r, 0, 0, SETTLED);
         rig_stop(r);
     }
@@ -162,21 +162,41 @@ static void test_prefix_with_a_quarter_of_waiting_bytes_is_not_carried(void **st
     rig_stop(r);
 }
 
-static void test_leased_message_and_shared_log_are_not_carried(void **state)
+static void test_shared_log_is_not_carried(void **state)
 {
     (void)state;
-    for (int is_shared = 0; is_shared <= 1; is_shared++) {
-        struct rig *r = start(is_shared ? "topic=t" : "");
-        rig_publish(r, 1, MESSAGE(.due_in_ms = HOUR_MS));
-        rig_publish(r, 1, MESSAGE(.due_in_ms = is_shared ? HOUR_MS : 0));
-        add_settled(r);
-        rig_run(r, CARRY_MS);
-        assert_int_equal(r->end_offset, SETTLED + 2);
-        rig_stop(r);
-    }
+    struct rig *r = start("topic=t");
+    rig_publish(r, 1, MESSAGE(.due_in_ms = HOUR_MS));
+    add_settled(r);
+    rig_run(r, CARRY_MS);
+    assert_int_equal(r->end_offset, SETTLED + 1);
+    rig_stop(r);
 }
 
-static void test_message_with_a_follower_of_its_key_is_not_carried(void **state)
+static void test_leased_messages_free_the_log_and_keep_their_leases(void **state)
+{
+    (void)state;
+    struct rig *r = start("backoff-on=none");
+    rig_publish(r, 1, MESSAGE(.id = "7"));
+    rig_publish(r, 1, MESSAGE(.id = "8"));
+    for (int i = 1; i <= 2; i++) {
+        add_settled(r);
+        assert_received_after(r, 2500, 1, "");
+        assert_int_equal(r->start_offset, i * (SETTLED + 2));
+    }
+    assert_int_equal(rig_scan(r, SCAN(COUNT))->count, 2);
+    rig_settle(r, 1, OUTCOME_DONE, 0, 1, 1);
+    rig_settle(r, 1, OUTCOME_RETRY, 1, 1, 1);
+    rig_run(r, 5);
+    assert_int_equal(((const struct rig_delivery *)r->deliveries.data)->id, 8);
+    assert_received(r, 1, "1#2");
+    rig_settle(r, 1, OUTCOME_DONE, 1, 1, 2);
+    assert_counts(r, 0, 0, 2 * SETTLED + 2);
+    assert_int_equal(r->start_offset, r->end_offset);
+    rig_stop(r);
+}
+
+static void test_carried_message_stays_ahead_of_a_follower_of_its_key(void **state)
 {
     (void)state;
     struct rig *r = start("order=key");
@@ -184,6 +204,7 @@ static void test_message_with_a_follower_of_its_key_is_not_carried(void **state)
     add_settled(r);
     rig_publish(r, 1, MESSAGE(.key = "a"));
     assert_received_after(r, HOUR_MS + 1000, 1, "0#2");
+    assert_int_equal(r->start_offset, SETTLED + 1);
     rig_stop(r);
 }
 
@@ -195,8 +216,8 @@ static void test_carried_message_still_blocks_its_key(void **state)
     add_settled(r);
     rig_run(r, CARRY_MS);
     rig_publish(r, 1, MESSAGE(.key = "a"));
-    assert_received_after(r, HOUR_MS, 1, "401#2");
-    rig_settle(r, 1, OUTCOME_DONE, 401, 1, 2);
+    assert_received_after(r, HOUR_MS, 1, "0#2");
+    rig_settle(r, 1, OUTCOME_DONE, 0, 1, 2);
     assert_received(r, 1, "402");
     rig_stop(r);
 }
@@ -235,16 +256,6 @@ static void test_carried_message_does_not_count_towards_the_length(void **state)
     rig_stop(r);
 }
 
-static void test_message_keeps_its_offset_after_webhook_attempt(void **state)
-{
-    (void)state;
-    struct rig *r = start("webhook-url=http://a");
-    add_backed_off(r, MESSAGE(0));
-    add_settled(r);
-    assert_received_after(r, HOUR_MS + 1000, 1, "0#2");
-    rig_stop(r);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -255,12 +266,12 @@ int main(void)
         cmocka_unit_test(test_rejected_carry_changes_nothing_and_is_repeated),
         cmocka_unit_test(test_carry_of_many_messages_takes_several_steps),
         cmocka_unit_test(test_prefix_with_a_quarter_of_waiting_bytes_is_not_carried),
-        cmocka_unit_test(test_leased_message_and_shared_log_are_not_carried),
-        cmocka_unit_test(test_message_with_a_follower_of_its_key_is_not_carried),
+        cmocka_unit_test(test_shared_log_is_not_carried),
+        cmocka_unit_test(test_leased_messages_free_the_log_and_keep_their_leases),
+        cmocka_unit_test(test_carried_message_stays_ahead_of_a_follower_of_its_key),
         cmocka_unit_test(test_carried_message_still_blocks_its_key),
         cmocka_unit_test(test_carry_neither_shortens_nor_renews_the_window_of_duplicates),
         cmocka_unit_test(test_carried_message_does_not_count_towards_the_length),
-        cmocka_unit_test(test_message_keeps_its_offset_after_webhook_attempt),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -142,6 +142,7 @@ static void publish(struct model *m)
         rig_produce_staged(r, (int64_t)draw(m, RIG_PRODUCERS));
     else
         rig_publish_staged(r);
+    truncate_model(m); /* A carry can take the offsets of a rejected batch. */
 }
 
 static void make_holes(struct model *m)

@@ -7,6 +7,7 @@ enum { NOW_MS = 5000, PENDING = 1, BUDGET_BYTES = 40000 };
 
 struct fixture {
     struct sim *sim;
+    struct sim_host *host;
     struct memory_log_budget budget;
     struct queue_log *log;
     char events[64]; /* One letter per event: see the listener. */
@@ -103,8 +104,11 @@ static void start(struct fixture *f)
                                                        .admit = admit,
                                                        .batch_proposed = on_batch_proposed,
                                                        .plan = plan};
-    *f = (struct fixture){.sim = sim_create(1), .budget.limit_bytes = BUDGET_BYTES};
-    struct env *env = sim_host_env(sim_host_create(f->sim, "node"));
+    *f = (struct fixture){.sim = sim_create(1)};
+    f->host = sim_host_create(f->sim, "node");
+    struct env *env = sim_host_env(f->host);
+    f->budget = (struct memory_log_budget){env, .directory = "/spill", .limit_bytes = BUDGET_BYTES};
+    memory_log_budget_init(&f->budget);
     f->log = memory_log_create(
         &(struct memory_log_options){.env = env, .name = "q", .budget = &f->budget, .time_ms = time_ms});
     f->log->listener = &listener;
@@ -121,10 +125,20 @@ static void destroy_log(struct fixture *f)
     f->log = NULL;
 }
 
+static void count_file(void *count, const char *name)
+{
+    (void)name;
+    ++*(unsigned *)count;
+}
+
 static void stop(struct fixture *f)
 {
     destroy_log(f);
-    assert_int_equal(f->budget.used_bytes, 0);
+    assert_true(f->budget.used_bytes == 0 && f->budget.spilled_bytes == 0);
+    unsigned files = 0;
+    sim_run_for(f->sim, 1000000000);
+    env_dir_list(f->budget.env, f->budget.directory, count_file, &files);
+    assert_int_equal(files, 0);
     sim_destroy(f->sim);
 }
 
@@ -242,25 +256,65 @@ static void test_append_rejected_batch_keeps_its_sequence(void **state)
     stop(&f);
 }
 
-static void test_append_beyond_quarter_of_budget_fails_until_trimmed(void **state)
+static int64_t read_at(struct fixture *f, int64_t offset)
+{
+    struct request r;
+    submit_read(f, &r, offset);
+    sim_run_for(f->sim, 10000000);
+    return r.status != 0 ? r.status : r.first_offset;
+}
+
+static void test_backlog_beyond_the_budget_is_read_from_files(void **state)
 {
     (void)state;
     struct fixture f;
-    struct request r, deleted, kept, canceled;
+    struct request r, canceled;
     start(&f);
-    for (int i = 0; i < 8; i++)
+    for (int i = 0; i < 100; i++)
         assert_int_equal(append(&f, &r, -1), 0);
-    assert_int_equal(append(&f, &r, -1), ERR_QUEUE_FULL);
-    f.held_offset = 3;
+    assert_true(f.budget.used_bytes < BUDGET_BYTES * 3 / 4 && f.budget.spilled_bytes > 80000);
+    for (int64_t offset = 0; offset < 100; offset++)
+        assert_int_equal(read_at(&f, offset), offset);
+    assert_int_equal(sim_disk_flip(f.host, "/spill/q.0", 500), 0);
+    assert_int_equal(read_at(&f, 0), ERR_CORRUPT);
+    f.held_offset = 50;
     assert_int_equal(append(&f, &r, -1), 0);
-    submit_read(&f, &deleted, 2);
-    submit_read(&f, &kept, 5);
-    submit_read(&f, &canceled, 5);
+    assert_int_equal(read_at(&f, 2), ERR_OFFSET_OUT_OF_RANGE);
+    assert_in_range(f.budget.spilled_bytes, 30000, 50000);
+    submit_read(&f, &canceled, 50);
     f.log->ops->cancel_read(f.log, &canceled.read);
-    run(&f);
-    assert_int_equal(deleted.status, ERR_OFFSET_OUT_OF_RANGE);
-    assert_int_equal(kept.first_offset, 5);
-    assert_int_equal(canceled.status, PENDING);
+    submit_read(&f, &r, 50);
+    stop(&f);
+    assert_true(canceled.status == PENDING && r.status == ERR_UNKNOWN_QUEUE);
+}
+
+static void test_full_disk_blocks_only_the_log_with_a_backlog(void **state)
+{
+    (void)state;
+    struct fixture f;
+    struct request r;
+    start(&f);
+    sim_disk_fail_writes(f.host, 1000000);
+    int stored = 0;
+    while (append(&f, &r, -1) == 0)
+        stored++;
+    assert_int_equal(r.status, ERR_READ_ONLY);
+
+    struct queue_log *full = f.log;
+    f.log = memory_log_create(&(struct memory_log_options){
+        .env = f.budget.env, .name = "other", .budget = &f.budget, .time_ms = time_ms});
+    f.log->listener = full->listener;
+    f.log->listener_data = &f;
+    memory_log_start(f.log);
+    assert_int_equal(append(&f, &r, -1), 0);
+    destroy_log(&f);
+
+    f.log = full;
+    sim_disk_fail_writes(f.host, 0);
+    sim_run_for(f.sim, 1000000000);
+    assert_int_equal(append(&f, &r, -1), 0);
+    for (int64_t offset = 0; offset <= stored; offset++)
+        assert_int_equal(read_at(&f, offset), offset);
     stop(&f);
 }
 
@@ -319,7 +373,8 @@ int main(void)
         cmocka_unit_test(test_commit_of_one_iteration_applies_entries_in_order),
         cmocka_unit_test(test_append_resent_batch_is_stored_once),
         cmocka_unit_test(test_append_rejected_batch_keeps_its_sequence),
-        cmocka_unit_test(test_append_beyond_quarter_of_budget_fails_until_trimmed),
+        cmocka_unit_test(test_backlog_beyond_the_budget_is_read_from_files),
+        cmocka_unit_test(test_full_disk_blocks_only_the_log_with_a_backlog),
         cmocka_unit_test(test_append_behind_one_held_batch_never_fills_the_log),
         cmocka_unit_test(test_stop_with_pending_append_fails_it),
         cmocka_unit_test(test_destroy_from_callback_completes_other_appends),

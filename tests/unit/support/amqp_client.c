@@ -38,11 +38,23 @@ static void on_read(void *data, ssize_t n)
         wire_ended(&c->wire, (int)n);
 }
 
-void amqp_client_connect(struct amqp_client *c, struct env *env, uint16_t port, struct tls_context *tls)
+static void connect_at(struct amqp_client *c, struct env *env, const char *host, uint16_t port,
+                       struct tls_context *tls)
 {
     static const struct env_stream_callbacks callbacks = {on_alloc, on_read};
     *c = (struct amqp_client){.frame_max = FRAME_MAX, .space = malloc(SPACE_SIZE)};
-    wire_open_tls(&c->wire, env, port, tls, &callbacks, c);
+    wire_open_at(&c->wire, env, host, port, tls, &callbacks, c);
+}
+
+void amqp_client_connect(struct amqp_client *c, struct env *env, uint16_t port, struct tls_context *tls)
+{
+    connect_at(c, env, "127.0.0.1", port, tls);
+}
+
+void amqp_client_open_at(struct amqp_client *c, struct env *env, const char *host, uint16_t port)
+{
+    connect_at(c, env, host, port, NULL);
+    assert_int_equal(amqp_client_handshake(c, &(struct amqp_client_options){0}), 0);
 }
 
 void amqp_client_close(struct amqp_client *c)

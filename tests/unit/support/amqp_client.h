@@ -51,6 +51,8 @@ int amqp_client_handshake(struct amqp_client *c, const struct amqp_client_option
 /* Connects and performs the handshake, which must succeed. `options` may be NULL. */
 void amqp_client_open(struct amqp_client *c, struct env *env, uint16_t port,
                       const struct amqp_client_options *options);
+/* Works like amqp_client_open, to another simulated host. */
+void amqp_client_open_at(struct amqp_client *c, struct env *env, const char *host, uint16_t port);
 void amqp_client_close(struct amqp_client *c); /* Closes the socket without sending connection.close. */
 void amqp_client_open_channel(struct amqp_client *c, uint16_t channel); /* Also sets `channel`. */
 

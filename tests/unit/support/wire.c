@@ -69,9 +69,14 @@ void wire_open(struct wire *w, struct env *env, uint16_t port, const struct env_
 void wire_open_tls(struct wire *w, struct env *env, uint16_t port, struct tls_context *tls,
                    const struct env_stream_callbacks *callbacks, void *data)
 {
+    wire_open_at(w, env, "127.0.0.1", port, tls, callbacks, data);
+}
+
+void wire_open_at(struct wire *w, struct env *env, const char *host, uint16_t port, struct tls_context *tls,
+                  const struct env_stream_callbacks *callbacks, void *data)
+{
     *w = (struct wire){.env = env, .callbacks = callbacks, .data = data, .tls = tls};
-    assert_int_equal(env_connect(env, "127.0.0.1", port, (uint64_t)5000000000, &w->stream, on_connected, w),
-                     0);
+    assert_int_equal(env_connect(env, host, port, (uint64_t)5000000000, &w->stream, on_connected, w), 0);
     wire_wait(w, is_connected, w);
     assert_int_equal(w->status, 0);
 }

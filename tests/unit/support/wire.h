@@ -28,6 +28,9 @@ void wire_open(struct wire *w, struct env *env, uint16_t port, const struct env_
 /* Like wire_open, with TLS unless `tls` is NULL. */
 void wire_open_tls(struct wire *w, struct env *env, uint16_t port, struct tls_context *tls,
                    const struct env_stream_callbacks *callbacks, void *data);
+/* Like wire_open_tls, to another simulated host. */
+void wire_open_at(struct wire *w, struct env *env, const char *host, uint16_t port, struct tls_context *tls,
+                  const struct env_stream_callbacks *callbacks, void *data);
 void wire_close(struct wire *w);
 /* Sends `slice` and takes ownership of its reference. Write errors are ignored. */
 void wire_send(struct wire *w, struct slice slice);

@@ -171,16 +171,16 @@ static int put_move_task(struct metadata *m, Flotilla__MoveTaskRecord *task)
     return tables_update_queue(m, q, &record);
 }
 
-static int delete_queue(struct metadata *m, uint64_t id)
+static int delete_queue(struct metadata *m, uint64_t id, const Flotilla__Cleanup *cleanup)
 {
     struct queue_entry *q = tables_queue_by_id(&m->queues, id);
     if (q == NULL)
         return ERR_UNKNOWN_QUEUE;
-    tables_remove_queue(m, q);
+    tables_remove_queue(m, q, cleanup);
     return 0;
 }
 
-static int end_owner(struct metadata *m, const Flotilla__EndOwner *change)
+static int end_owner(struct metadata *m, const Flotilla__EndOwner *change, const Flotilla__Cleanup *cleanup)
 {
     const struct queue_owner last = {change->node_id, change->boot,
                                      change->session_id != 0 ? change->session_id : UINT64_MAX};
@@ -190,7 +190,8 @@ static int end_owner(struct metadata *m, const Flotilla__EndOwner *change)
         if (owner->node_id != change->node_id || owner->boot != change->boot ||
             owner->session_id < change->session_id)
             break;
-        tables_remove_queue(m, q);
+        if (change->last_queue_id == 0 || q->meta.id <= change->last_queue_id)
+            tables_remove_queue(m, q, cleanup);
     }
     return 0;
 }
@@ -204,6 +205,15 @@ static int create_exchange(struct metadata *m, const Flotilla__ExchangeRecord *r
     if (is_new && (t->exchange_count >= EXCHANGES_MAX || !has_space(t, &record->base)))
         return ERR_TOO_LARGE;
     return tables_add_exchange(t, record);
+}
+
+static int renew_exchange(struct metadata *m, const Flotilla__ExchangeRecord *change)
+{
+    struct exchange_entry *e = tables_exchange(tables_vhost(&m->queues, change->vhost), change->name);
+    if (e == NULL || e->record == NULL)
+        return ERR_UNKNOWN_EXCHANGE;
+    tables_renew_exchange(&m->queues, e, m->version + 1, change->renewed_ms);
+    return 0;
 }
 
 static int delete_exchange(struct queue_tables *t, const Flotilla__DeleteExchange *change)
@@ -223,7 +233,11 @@ static int add_binding(struct queue_tables *t, const Flotilla__BindingRecord *re
         return 0;
     if (t->binding_count >= BINDINGS_MAX || !has_space(t, &record->base))
         return ERR_TOO_LARGE;
-    return tables_add_binding(t, record);
+    int rc = tables_add_binding(t, record);
+    struct exchange_entry *source = tables_exchange(tables_vhost(t, record->vhost), record->source);
+    if (rc == 0 && source->meta.auto_delete)
+        tables_renew_exchange(t, source, 0, 0);
+    return rc;
 }
 
 static int remove_binding(struct queue_tables *t, const Flotilla__BindingRecord *record)
@@ -285,11 +299,13 @@ static int apply_change(struct metadata *m, const Flotilla__QueueChange *change,
     case FLOTILLA__QUEUE_CHANGE__CHANGE_ALTER_QUEUE:
         return alter_queue(m, change->alter_queue);
     case FLOTILLA__QUEUE_CHANGE__CHANGE_DELETE_QUEUE:
-        return delete_queue(m, change->delete_queue);
+        return delete_queue(m, change->delete_queue, change->cleanup);
     case FLOTILLA__QUEUE_CHANGE__CHANGE_END_OWNER:
-        return end_owner(m, change->end_owner);
+        return end_owner(m, change->end_owner, change->cleanup);
     case FLOTILLA__QUEUE_CHANGE__CHANGE_CREATE_EXCHANGE:
         return create_exchange(m, change->create_exchange);
+    case FLOTILLA__QUEUE_CHANGE__CHANGE_RENEW_EXCHANGE:
+        return renew_exchange(m, change->renew_exchange);
     case FLOTILLA__QUEUE_CHANGE__CHANGE_DELETE_EXCHANGE:
         return delete_exchange(t, change->delete_exchange);
     case FLOTILLA__QUEUE_CHANGE__CHANGE_ADD_BINDING:

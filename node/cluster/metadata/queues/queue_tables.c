@@ -191,9 +191,22 @@ static void binding_destroy(void *item)
     free(b);
 }
 
-/* Removes the binding. If that ends an auto-delete exchange, adds the exchange to `doomed`. A list replaces
- * recursion, because a chain of such exchanges can be thousands long. */
-static void unbind(struct queue_tables *t, struct binding_entry *b, struct list *doomed)
+/* The exchanges that a change is about to delete. A list replaces recursion, because a chain of auto-delete
+ * exchanges can be thousands long. */
+struct removal {
+    struct list doomed;
+    const Flotilla__Cleanup *cleanup; /* May be NULL. */
+};
+
+static bool is_renewed(const struct exchange_entry *e, const Flotilla__Cleanup *cleanup)
+{
+    enum { RENEWAL_MS = 60 * 1000 };
+    return cleanup != NULL && e->record->renewed_version > cleanup->cause_version &&
+           (uint64_t)e->record->renewed_ms + RENEWAL_MS >= (uint64_t)cleanup->time_ms;
+}
+
+/* Removes the binding, and dooms an auto-delete exchange that this ends. */
+static void unbind(struct queue_tables *t, struct binding_entry *b, struct removal *removal)
 {
     struct exchange_entry *source = b->source;
     sorted_set_remove(&source->bindings, &b->meta, compare_binding);
@@ -201,14 +214,15 @@ static void unbind(struct queue_tables *t, struct binding_entry *b, struct list 
     t->binding_count--;
     release(t, &b->record->base);
     binding_destroy(b);
-    if (source->meta.auto_delete && source->bindings.count == 0 && list_empty(&source->doomed))
-        list_push(doomed, &source->doomed);
+    if (source->meta.auto_delete && source->bindings.count == 0 && list_empty(&source->doomed) &&
+        !is_renewed(source, removal->cleanup))
+        list_push(&removal->doomed, &source->doomed);
 }
 
-static void unbind_inbound(struct queue_tables *t, struct list *inbound, struct list *doomed)
+static void unbind_inbound(struct queue_tables *t, struct list *inbound, struct removal *removal)
 {
     while (!list_empty(inbound))
-        unbind(t, LIST_ITEM(list_last(inbound), struct binding_entry, inbound), doomed);
+        unbind(t, LIST_ITEM(list_last(inbound), struct binding_entry, inbound), removal);
 }
 
 /* ---- exchanges ---- */
@@ -261,13 +275,22 @@ int tables_add_exchange(struct queue_tables *t, const Flotilla__ExchangeRecord *
     return 0;
 }
 
-static void remove_doomed(struct queue_tables *t, struct list *doomed)
+void tables_renew_exchange(struct queue_tables *t, struct exchange_entry *exchange, uint64_t version,
+                           int64_t time_ms)
 {
-    while (!list_empty(doomed)) {
-        struct exchange_entry *e = LIST_ITEM(list_first(doomed), struct exchange_entry, doomed);
+    t->bytes -= definition_size(&exchange->record->base);
+    exchange->record->renewed_version = version;
+    exchange->record->renewed_ms = time_ms;
+    t->bytes += definition_size(&exchange->record->base);
+}
+
+static void remove_doomed(struct queue_tables *t, struct removal *removal)
+{
+    while (!list_empty(&removal->doomed)) {
+        struct exchange_entry *e = LIST_ITEM(list_first(&removal->doomed), struct exchange_entry, doomed);
         while (e->bindings.count > 0)
-            unbind(t, e->bindings.items[e->bindings.count - 1], doomed);
-        unbind_inbound(t, &e->inbound, doomed);
+            unbind(t, e->bindings.items[e->bindings.count - 1], removal);
+        unbind_inbound(t, &e->inbound, removal);
         list_remove(&e->doomed);
         sorted_set_remove(&e->vhost->exchanges, e->meta.name, compare_exchange);
         e->vhost->declared_exchanges--;
@@ -279,18 +302,18 @@ static void remove_doomed(struct queue_tables *t, struct list *doomed)
 
 void tables_remove_exchange(struct queue_tables *t, struct exchange_entry *exchange)
 {
-    struct list doomed;
-    list_init(&doomed);
-    list_push(&doomed, &exchange->doomed);
-    remove_doomed(t, &doomed);
+    struct removal removal = {0};
+    list_init(&removal.doomed);
+    list_push(&removal.doomed, &exchange->doomed);
+    remove_doomed(t, &removal);
 }
 
 void tables_remove_binding(struct queue_tables *t, struct binding_entry *binding)
 {
-    struct list doomed;
-    list_init(&doomed);
-    unbind(t, binding, &doomed);
-    remove_doomed(t, &doomed);
+    struct removal removal = {0};
+    list_init(&removal.doomed);
+    unbind(t, binding, &removal);
+    remove_doomed(t, &removal);
 }
 
 /* ---- queues ---- */
@@ -436,13 +459,13 @@ static void queue_destroy(void *item)
     free(q);
 }
 
-void tables_remove_queue(struct metadata *m, struct queue_entry *queue)
+void tables_remove_queue(struct metadata *m, struct queue_entry *queue, const Flotilla__Cleanup *cleanup)
 {
     struct queue_tables *t = &m->queues;
-    struct list doomed;
-    list_init(&doomed);
-    unbind_inbound(t, &queue->inbound, &doomed);
-    remove_doomed(t, &doomed);
+    struct removal removal = {.cleanup = cleanup};
+    list_init(&removal.doomed);
+    unbind_inbound(t, &queue->inbound, &removal);
+    remove_doomed(t, &removal);
     sorted_set_remove(&t->queues, &queue->meta.id, compare_queue_id);
     sorted_set_remove(&queue->vhost->queues, queue->meta.name, compare_queue_name);
     if (queue->meta.storage == QUEUE_TRANSIENT) {

@@ -95,11 +95,14 @@ int tables_add_queue(struct metadata *m, const Flotilla__QueueRecord *record);
 /* Replaces the queue's record with one that differs only in settings that are not fixed, or in
  * having an inbox. */
 int tables_update_queue(struct metadata *m, struct queue_entry *queue, const Flotilla__QueueRecord *record);
-/* Also removes the bindings, and the private topic or the inbox. */
-void tables_remove_queue(struct metadata *m, struct queue_entry *queue);
+/* Also removes the bindings, and the private topic or the inbox. `cleanup` may be NULL. */
+void tables_remove_queue(struct metadata *m, struct queue_entry *queue, const Flotilla__Cleanup *cleanup);
 
 struct exchange_entry *tables_exchange(const struct vhost_entry *vhost, const char *name);
 int tables_add_exchange(struct queue_tables *t, const Flotilla__ExchangeRecord *record);
+/* Sets the two fields of a declared exchange's record. Routing does not depend on them. */
+void tables_renew_exchange(struct queue_tables *t, struct exchange_entry *exchange, uint64_t version,
+                           int64_t time_ms);
 void tables_remove_exchange(struct queue_tables *t, struct exchange_entry *exchange);
 
 struct binding_entry *tables_binding(const struct vhost_entry *vhost, const struct binding_meta *binding);

@@ -2,6 +2,7 @@
 #ifndef FRONTEND_NATS_JETSTREAM_CLIENT_H
 #define FRONTEND_NATS_JETSTREAM_CLIENT_H
 
+#include "node/base/id_map.h"
 #include "node/env/env.h"
 #include "node/frontend/nats/jetstream/jetstream.h"
 
@@ -30,6 +31,8 @@ struct jetstream_client {
     bool is_paused;                 /* See jetstream_client_pause. */
     struct list pulls;
     size_t pull_count;
+    struct list unacked; /* This field and the next belong to consumers/unacked.c. */
+    struct id_map unacked_by_queue;
 
     void (*writable)(void *data);
     void *data;

@@ -3,6 +3,7 @@
 #include "node/queue/leader/backlog.h"
 #include "node/queue/leader/delivery/holders.h"
 #include "node/queue/leader/delivery/leases.h"
+#include "node/queue/leader/delivery/suspects.h"
 #include "node/queue/leader/delivery/takes.h"
 #include "node/queue/leader/stats.h"
 #include "proto/util/units.h"
@@ -12,6 +13,7 @@ enum {
     /* Holders take single messages in turn, unless each of them can get a run of at least this length. */
     RUN_MIN = 16,
     RUN_MAX = 256,
+    IDLE_SEARCH_MAX = 64,
     RATE_BURST_MS = 50, /* The token bucket holds the tokens of this time, which makes up for late timers. */
     RATE_TICK_MS = 5,
 };
@@ -184,7 +186,18 @@ struct range dispatch_lease(struct served_queue *q, const struct lease_terms *te
 static uint64_t lease_run(struct served_queue *q, struct holder *h, struct run *run, uint64_t limit)
 {
     const struct lease_terms terms = {h->id, h->lease_ms > 0, h->lease_ms};
-    struct range lease = dispatch_lease(q, &terms, usable_credit(h), delivery_for(q, h), run, limit);
+    struct credit *credit = usable_credit(h);
+    bool is_pull = credit == &h->poll.credit && !h->poll.is_prefetch;
+    uint64_t allowed = is_pull ? suspects_pull_allowance(q, credit, &run->range)
+                               : suspects_holder_allowance(q, h, &run->range);
+    if (allowed == 0)
+        return 0;
+    struct range lease =
+        dispatch_lease(q, &terms, credit, delivery_for(q, h), run, allowed < limit ? allowed : limit);
+    if (is_pull)
+        suspects_add_to_pull(q, credit, &lease);
+    else
+        suspects_add_to_holder(q, h, &lease);
     if (output_is_full(h->delivery))
         end_delivery(q, h);
     return range_count(&lease);
@@ -205,16 +218,29 @@ static uint64_t share_per_turn(const struct served_queue *q)
     return share < RUN_MAX ? share : RUN_MAX;
 }
 
+/* A last attempt waits for its consumer's other messages, so it prefers a holder without any. */
+static struct holder *next_holder(const struct served_queue *q, const struct run *run)
+{
+    const struct sorted_set *eligible = &q->holders->eligible;
+    struct holder *first = eligible->items[0];
+    for (size_t i = 0; i < eligible->count && i < IDLE_SEARCH_MAX && suspects_is_alone(q, &run->range); i++) {
+        struct holder *h = eligible->items[i];
+        if (h->priority == first->priority && leases_of(q, &h->id, 0) == NULL)
+            return h;
+    }
+    return first;
+}
+
 static void lease_messages(struct served_queue *q)
 {
     struct holders *hs = q->holders;
     uint64_t share = share_per_turn(q), taken = 0;
     struct run run;
     while (hs->eligible.count > 0 && dispatch_has_capacity(q) && dispatch_find(q, NULL, &run)) {
-        struct holder *h = hs->eligible.items[0];
+        struct holder *h = next_holder(q, &run);
         taken += lease_run(q, h, &run, share - taken);
         plan_checkpoint(&q->leader->plan);
-        if (taken == share || usable_credit(h) == NULL) {
+        if (taken == share || usable_credit(h) == NULL || !holder_may_lease(q, h)) {
             holder_end_turn(q, h);
             taken = 0;
         }
@@ -248,6 +274,7 @@ void dispatch_messages(struct served_queue *q)
     while (!list_empty(resending) && !q->is_waiting)
         resend(q, LIST_ITEM(list_first(resending), struct holder, resending));
     refill(q);
+    suspects_resume_holders(q);
     takes_serve(q); /* Consumers with standing credit would leave nothing. */
     lease_messages(q);
     announce_messages(q);

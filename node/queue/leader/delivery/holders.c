@@ -1,6 +1,7 @@
 #include "node/queue/leader/delivery/holders.h"
 #include "node/base/memory.h"
 #include "node/queue/leader/delivery/leases.h"
+#include "node/queue/leader/delivery/unused.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
 
@@ -41,6 +42,7 @@ static struct holder *add_holder(struct holders *hs, const struct holder_id *id)
     list_init(&h->awaiting);
     list_init(&h->resending);
     list_init(&h->delivering);
+    list_init(&h->paused);
     sorted_set_insert(&hs->all, id, compare_id, h);
     return h;
 }
@@ -56,6 +58,8 @@ struct recipient holder_recipient(const struct served_queue *q, const struct hol
 bool holder_may_lease(const struct served_queue *q, const struct holder *h)
 {
     const struct holders *hs = q->holders;
+    if (!list_empty(&h->paused))
+        return false;
     return !q->settings.single_active_consumer || (hs->active != NULL ? h == hs->active : !h->is_consumer);
 }
 
@@ -162,25 +166,27 @@ void holder_end_poll(struct served_queue *q, struct holder *h, int error, uint64
 }
 
 /* Removes the holder's credit and its status as a consumer. */
-static void stop_serving(struct served_queue *q, struct holder *h, int poll_error)
+static void stop_serving(struct served_queue *q, struct holder *h, int poll_error, bool is_lost)
 {
     struct holders *hs = q->holders;
     holder_end_poll(q, h, poll_error, 0);
     list_remove(&h->awaiting);
+    list_remove(&h->paused);
+    h->suspects.count = 0;
     h->credit = (struct credit){0};
     holder_update(q, h);
     if (!h->is_consumer)
         return;
     h->is_consumer = false;
     hs->consumers--;
-    holders_note_use(q);
+    unused_note_consumer_end(q, is_lost);
     if (hs->exclusive == h)
         hs->exclusive = NULL;
 }
 
 static void disconnect(struct served_queue *q, struct holder *h, int poll_error)
 {
-    stop_serving(q, h, poll_error);
+    stop_serving(q, h, poll_error, true);
     h->is_attached = h->has_handed_over = false;
     range_set_clear(&h->unsent);
     list_remove(&h->resending);
@@ -227,10 +233,10 @@ struct holders *holders_create(struct served_queue *q)
     list_init(&hs->awaiting);
     list_init(&hs->resending);
     list_init(&hs->delivering);
-    hs->used_ns = hs->refilled_ns = now_ns(q);
+    list_init(&hs->paused);
+    unused_start(q);
+    hs->refilled_ns = now_ns(q);
     hs->tokens = 1;
-    if (q->state->flags & QUEUE_HAD_CONSUMER)
-        hs->consumers_expected_until_ns = now_ns(q) + HOLDER_GRACE_MS * NS_PER_MS;
     const struct range_set *open = &q->state->open;
     /* Detached leases sort first, and have no holder to wait for. */
     const struct range first_held = {.holder.node_id = 1};
@@ -271,7 +277,6 @@ void holders_configure(struct served_queue *q)
     struct holders *hs = q->holders;
     if (q->settings.paused != QUEUE_RUNNING)
         breaker_reset(&hs->breaker);
-    hs->is_reported_unused = false; /* The host drops its request if `expires` was raised. */
     choose_active(q);
 }
 
@@ -283,7 +288,7 @@ void holders_link_reset(struct served_queue *q, uint32_t node_id)
         if (h->id.node_id != node_id || !h->is_attached)
             continue;
         if (h->is_consumer)
-            hs->consumers_expected_until_ns = now_ns(q) + HOLDER_GRACE_MS * NS_PER_MS;
+            unused_expect_consumers(q);
         disconnect(q, h, ERR_NOT_LEADER);
         begin_grace(q, hs, h);
     }
@@ -312,49 +317,7 @@ void holders_end_grace(struct served_queue *q)
     }
 }
 
-/* ---- the queue's life cycle ---- */
-
-void holders_note_use(struct served_queue *q)
-{
-    q->holders->used_ns = now_ns(q);
-    q->holders->is_reported_unused = false;
-}
-
-/* Returns the time from which the queue counts as unused, or UINT64_MAX. */
-static uint64_t unused_from_ns(const struct served_queue *q)
-{
-    const struct holders *hs = q->holders;
-    uint64_t from_ns = UINT64_MAX;
-    /* A consumer attaches to every partition, so the first one decides for all. */
-    if (hs->consumers > 0 || q->leader->log->partition != 0 || q->is_inbox)
-        return UINT64_MAX;
-    if (q->settings.auto_delete && (q->state->flags & QUEUE_HAD_CONSUMER))
-        from_ns = 0;
-    else if (q->settings.expires_ms != QUEUE_NO_LIMIT &&
-             (uint64_t)q->settings.expires_ms < UINT64_MAX / 2 / NS_PER_MS)
-        from_ns = hs->used_ns + (uint64_t)q->settings.expires_ms * NS_PER_MS;
-    return from_ns > hs->consumers_expected_until_ns ? from_ns : hs->consumers_expected_until_ns;
-}
-
-bool holders_queue_is_unused(const struct served_queue *q)
-{
-    return unused_from_ns(q) <= now_ns(q);
-}
-
-void holders_check_unused(struct served_queue *q)
-{
-    struct holders *hs = q->holders;
-    if (hs->is_reported_unused)
-        return;
-    uint64_t from_ns = unused_from_ns(q);
-    if (from_ns <= now_ns(q)) {
-        const struct queue_engine_host *host = q->leader->replica->host;
-        hs->is_reported_unused = true;
-        host->delete_unused(host->data, q->id);
-    } else if (from_ns != UINT64_MAX) {
-        leader_wake_in(q->leader, from_ns - now_ns(q));
-    }
-}
+/* ---- the breaker ---- */
 
 static bool is_tripped(const struct served_queue *q)
 {
@@ -464,6 +427,8 @@ static int check_attach(const struct served_queue *q, const struct holder *h,
     const struct holders *hs = q->holders;
     if (!lease_ranges_are_valid(attach->held, attach->n_held))
         return ERR_INVALID_ARGUMENT;
+    if (attach->is_consumer && (q->state->flags & QUEUE_DOOMED) != 0 && unused_is_doomed(q))
+        return ERR_UNKNOWN_QUEUE;
     if (h == NULL && hs->all.count >= HOLDERS_MAX)
         return ERR_OVERLOADED;
     /* The router repeats the request, so the result depends on whether the owner returns. */
@@ -485,8 +450,11 @@ static void on_attach(struct served_queue *q, struct holder *h, const struct hol
         respond(q, from, status, NULL);
         return;
     }
+    if (attach->is_consumer && from->attachment == 1)
+        unused_note_new_consumer(q);
     if (h == NULL)
         h = add_holder(hs, id);
+    stop_serving(q, h, ERR_NOT_LEADER, !attach->is_consumer);
     disconnect(q, h, ERR_NOT_LEADER);
     h->is_attached = true;
     h->attachment = from->attachment;
@@ -495,7 +463,7 @@ static void on_attach(struct served_queue *q, struct holder *h, const struct hol
     h->arrival = ++hs->sequence;
     if (attach->is_consumer)
         become_consumer(q, h, attach->is_exclusive);
-    holders_note_use(q);
+    unused_note_use(q);
 
     struct output *result = output_create(from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
     reconcile(q, h, attach, result);
@@ -522,11 +490,12 @@ static void on_poll(struct served_queue *q, struct holder *h, const struct recip
     list_remove(&h->awaiting);
     h->poll.is_pending = true;
     h->poll.notify = poll->notify;
-    h->poll.credit = (struct credit){poll->messages, add_credit(0, poll->bytes)};
+    h->poll.is_prefetch = poll->is_prefetch;
+    h->poll.credit = (struct credit){.messages = poll->messages, .bytes = add_credit(0, poll->bytes)};
     h->poll.request_id = from->request_id;
     h->poll.after_append = q->leader->replica->appends_received;
     list_push(&q->holders->polling, &h->polling);
-    holders_note_use(q);
+    unused_note_use(q);
     holder_update(q, h);
 }
 
@@ -552,7 +521,7 @@ static void on_settle(struct served_queue *q, const struct holder *h, const stru
 static void on_cancel(struct served_queue *q, struct holder *h, const Flotilla__QueueCancel *cancel)
 {
     h->has_handed_over = cancel->hands_over;
-    stop_serving(q, h, 0);
+    stop_serving(q, h, 0, cancel->is_lost);
     if (q->holders->absent_owner == h)
         q->holders->absent_owner = NULL;
     leases_return_unsent(q, &h->id, &h->unsent);

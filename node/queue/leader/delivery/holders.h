@@ -9,6 +9,9 @@
 
 struct credit {
     int64_t messages, bytes;
+    /* Of a poll or a take: whether it has leased a message, and how many of them are near their limit. */
+    bool is_used;
+    uint32_t suspects;
 };
 static inline bool credit_is_left(const struct credit *c)
 {
@@ -28,21 +31,28 @@ struct holder {
 
     struct credit credit;
     struct {
-        bool is_pending, notify;
+        bool is_pending, notify, is_prefetch;
         struct credit credit;
         uint64_t request_id;
         uint64_t after_append; /* The poll sees the appends up to this one. */
     } poll;
+    /* A suspect is a message to which attempt_group_limit applies. These are the holder's latest ones. */
+    struct {
+        uint32_t count;
+        int64_t last_offset;
+        uint64_t until_ns; /* Until when they count. */
+    } suspects;
     struct range_set unsent; /* Leases that the router has not received. */
     struct output *delivery; /* The frame that the current pass is filling, or NULL. */
 
-    struct list in_grace, polling, awaiting, resending, delivering; /* Nodes of the lists below. */
+    struct list in_grace, polling, awaiting, resending, delivering, paused; /* Nodes of the lists below. */
 };
 
 struct holders {
     struct sorted_set all;      /* By id. */
     struct sorted_set eligible; /* Those that can take a message, in the order in which they are served. */
     struct list in_grace, polling, awaiting, resending, delivering;
+    struct list paused; /* Those that wait for the end of their suspects' leases. */
     uint64_t sequence;
     uint32_t consumers; /* Number of attached consumers. */
     struct holder *exclusive;
@@ -53,10 +63,6 @@ struct holders {
     double tokens; /* The rate limit's token bucket. */
     uint64_t refilled_ns;
     struct breaker breaker;
-
-    uint64_t used_ns;
-    uint64_t consumers_expected_until_ns; /* Consumers may be about to attach again. */
-    bool is_reported_unused;
 };
 
 /* Starts the grace period of the holders that have leases. */
@@ -70,12 +76,6 @@ void holders_receive(struct served_queue *q, const struct recipient *from, const
 void holders_link_reset(struct served_queue *q, uint32_t node_id);
 void holders_node_died(struct served_queue *q, uint32_t node_id);
 void holders_end_grace(struct served_queue *q);
-/* Restarts the timer of `expires`. */
-void holders_note_use(struct served_queue *q);
-/* Returns true if `auto-delete` or `expires` has come into effect. */
-bool holders_queue_is_unused(const struct served_queue *q);
-/* Asks the host to delete the queue in that case. */
-void holders_check_unused(struct served_queue *q);
 /* Feeds acknowledgements to the breaker. */
 void holders_note_done(struct served_queue *q, uint64_t count);
 /* Feeds failed messages to the breaker. Returns how many of them may become dead letters, which is none from
@@ -89,7 +89,7 @@ void holders_report_expiry(struct served_queue *q, const struct holder_id *id, c
 struct recipient holder_recipient(const struct served_queue *q, const struct holder *h);
 /* Returns true while a new single active consumer must wait for the leases of other holders to end. */
 bool holders_await_predecessor(struct served_queue *q);
-/* Returns false if `single-active-consumer` keeps messages from the holder. */
+/* Returns false if the holder is paused, or `single-active-consumer` keeps messages from it. */
 bool holder_may_lease(const struct served_queue *q, const struct holder *h);
 /* Adds the holder to the eligible ones or removes it, after a change of its credit or its state. */
 void holder_update(struct served_queue *q, struct holder *h);

@@ -24,15 +24,18 @@ static uint32_t error_size(const char *error)
 
 bool leases_drops_dead(const struct served_queue *q, enum death_reason reason)
 {
-    bool has_failed = reason == DEATH_REJECTED || reason == DEATH_DELIVERY_LIMIT;
-    return q->settings.dead_letter == DEAD_LETTER_DROP ||
-           (q->settings.dead_letter_on == DEAD_LETTER_ON_FAILED && !has_failed);
+    enum queue_dead_letter_on on = q->settings.dead_letter_on;
+    bool is_kept = on == DEAD_LETTER_ON_ALL || reason == DEATH_DELIVERY_LIMIT ||
+                   (on == DEAD_LETTER_ON_FAILED && reason == DEATH_REJECTED);
+    return q->settings.dead_letter == DEAD_LETTER_DROP || !is_kept;
 }
 
 void leases_dead_letter(struct served_queue *q, const struct range *range, enum death_reason reason,
                         const char *error)
 {
     if (leases_drops_dead(q, reason)) {
+        const struct queue_engine_host *host = q->leader->replica->host;
+        host->dropped(host->data, q->id, reason, range_count(range));
         PLAN(q, OPERATION_SETTLE, .settle = {range->first, range->end, TOTAL_DROPPED});
         return;
     }
@@ -330,12 +333,10 @@ void leases_return_unsent(struct served_queue *q, const struct holder_id *holder
 
 /* ---- detached leases ---- */
 
-/* Decides about a delivered message that is not open. Below the floor, a carry may have given it a new
- * offset, and a seek may have returned it to the backlog. */
+/* Decides about a delivered message that is not open. A seek may have returned it to the backlog. */
 static bool has_left_queue(const struct queue_state *s, int64_t offset)
 {
-    return offset >= s->floor &&
-           (offset < queue_state_highest_cursor(s) || range_set_at(&s->skipped, offset) != NULL);
+    return offset < queue_state_highest_cursor(s) || range_set_at(&s->skipped, offset) != NULL;
 }
 
 /* A router may repeat a settlement, so only an idempotent outcome can apply to a later delivery. With order

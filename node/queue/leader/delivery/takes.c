@@ -3,6 +3,8 @@
 #include "node/env/sabotage.h"
 #include "node/queue/leader/delivery/dispatch.h"
 #include "node/queue/leader/delivery/leases.h"
+#include "node/queue/leader/delivery/suspects.h"
+#include "node/queue/leader/delivery/unused.h"
 #include "node/queue/leader/limits.h"
 #include "node/queue/leader/stats.h"
 #include <stdlib.h>
@@ -86,14 +88,15 @@ static int on_take(struct served_queue *q, const struct recipient *from, const F
         return ERR_OVERLOADED;
     struct take *t = add_take(q, &q->takes, from);
     t->terms = (struct lease_terms){{0, from->peer.boot, from->request_id}, true, request->lease_ms};
-    t->credit =
-        (struct credit){request->messages, request->bytes < INT64_MAX ? (int64_t)request->bytes : INT64_MAX};
+    t->credit = (struct credit){.messages = request->messages,
+                                .bytes = request->bytes < INT64_MAX ? (int64_t)request->bytes : INT64_MAX,
+                                .is_used = request->has_others};
     t->log_end = q->leader->end;
     t->takes_key_runs = request->takes_key_runs;
     t->is_attempt = request->attempt != 0 && !env_sabotaged(q->leader->log->env, SABOTAGE_ATTEMPT_IGNORED);
     if (t->is_attempt)
         t->terms.holder = (struct holder_id){.number = request->attempt};
-    holders_note_use(q);
+    unused_note_use(q);
     return 0;
 }
 
@@ -142,7 +145,7 @@ static int on_settle(struct served_queue *q, const struct recipient *from,
         plan_checkpoint(plan);
     }
     outputs_push(&q->leader->outputs, result);
-    holders_note_use(q);
+    unused_note_use(q);
     plan->is_urgent = is_urgent;
     return 0;
 }
@@ -184,7 +187,11 @@ static bool serve(struct served_queue *q, struct take *t)
     t->result = output_create(&t->from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
     struct range lease;
     do {
-        lease = dispatch_lease(q, &t->terms, &t->credit, t->result, &run, UINT64_MAX);
+        uint64_t allowed = suspects_pull_allowance(q, &t->credit, &run.range);
+        if (allowed == 0)
+            break;
+        lease = dispatch_lease(q, &t->terms, &t->credit, t->result, &run, allowed);
+        suspects_add_to_pull(q, &t->credit, &lease);
         t->leased += range_count(&lease);
         plan_checkpoint(&q->leader->plan);
     } while (credit_is_left(&t->credit) && !output_is_full(t->result) &&

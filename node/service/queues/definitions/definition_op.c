@@ -17,7 +17,7 @@ const struct metadata *op_metadata(const struct definition_op *op)
 
 /* ---- running ---- */
 
-static void finish(struct definition_op *op, int status)
+void op_finish(struct definition_op *op, int status)
 {
     struct definition_req *req = op->req;
     definition_cb cb = op->cb;
@@ -31,7 +31,7 @@ static void finish(struct definition_op *op, int status)
 static void on_evaluated(struct env_task *task)
 {
     struct definition_op *op = container_of(task, struct definition_op, task);
-    finish(op, op->change.status);
+    op_finish(op, op->change.status);
 }
 
 void definition_op_start(const struct session *session, struct definition_req *req,
@@ -65,16 +65,18 @@ void definition_op_start(const struct session *session, struct definition_req *r
 
 void definition_req_cancel(struct definition_req *req)
 {
-    if (req->op != NULL)
-        req->op->session = NULL;
+    if (req->op == NULL)
+        return;
+    req->op->session = NULL;
+    inspect_req_cancel(&req->op->probe.req);
 }
 
-static void evaluate_again(struct definition_op *op)
+void op_evaluate_again(struct definition_op *op)
 {
     int status =
         op->session != NULL ? op->evaluate(op) : op_fail(op, ERR_CANCELED, "%s", error_text(ERR_CANCELED));
     if (status != OP_PENDING)
-        finish(op, status);
+        op_finish(op, status);
 }
 
 int op_fail(struct definition_op *op, int error, const char *format, ...)
@@ -94,7 +96,7 @@ static void fail_with_change(struct definition_op *op)
     else
         op_fail(op, change->status, "%s '%s' in vhost '%s': %s", op->kind, op->name, op->vhost,
                 change->message);
-    finish(op, change->status);
+    op_finish(op, change->status);
 }
 
 /* ---- missing objects ---- */
@@ -106,7 +108,7 @@ void op_on_step(struct cluster_op *change)
     if (change->status != 0)
         fail_with_change(op);
     else
-        evaluate_again(op);
+        op_evaluate_again(op);
 }
 
 int op_confirm(struct definition_op *op, int status)
@@ -122,7 +124,7 @@ static void on_definitions_complete(struct cluster_op *change)
     if (change->status != 0)
         fail_with_change(change->data);
     else
-        finish(change->data, 0);
+        op_finish(change->data, 0);
 }
 
 int op_unchanged(struct definition_op *op)
@@ -224,14 +226,14 @@ void op_on_changed(struct cluster_op *change)
     access_change_end(op->audit, change->status);
     op->has_caught_up = true;
     if (change->status == ERR_EXISTS && op->changes < CHANGES_MAX) {
-        evaluate_again(op);
+        op_evaluate_again(op);
     } else if (change->status != 0) {
         fail_with_change(op);
     } else {
         op->req->created = op->creates;
         if (change->queue_id != 0)
             op->req->queue_id = change->queue_id;
-        finish(op, 0);
+        op_finish(op, 0);
     }
 }
 

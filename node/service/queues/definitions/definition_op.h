@@ -11,6 +11,7 @@
 #include "node/cluster/routing_lease.h"
 #include "node/service/access/access.h"
 #include "node/service/queues/definitions.h"
+#include "node/service/queues/inspect.h"
 #include "node/service/queues/queue_access.h"
 
 #define RESERVED_PREFIX "amq."
@@ -40,6 +41,11 @@ struct definition_op {
     const struct session *session; /* NULL once the call is canceled. */
     struct definition_req *req;
     struct cluster_op change;
+    struct {
+        struct inspect_req req;
+        uint64_t queue_id;
+        unsigned count; /* Of the responses for that queue. */
+    } probe;            /* Belongs to cleanup.c. */
 
     /* Private. */
     definition_cb cb;
@@ -53,6 +59,10 @@ struct definition_op {
 void definition_op_start(const struct session *session, struct definition_req *req,
                          const struct definition_op *call, definition_cb cb);
 const struct metadata *op_metadata(const struct definition_op *op);
+
+/* Continues a pending call: runs its function again, or ends it with `status`. */
+void op_evaluate_again(struct definition_op *op);
+void op_finish(struct definition_op *op, int status);
 
 /* Writes the request's message and returns `error`. */
 __attribute__((format(printf, 3, 4))) int op_fail(struct definition_op *op, int error, const char *format,
@@ -101,6 +111,14 @@ bool declarations_equal(struct declaration a, struct declaration b);
 /* Checks and creates `op->queue`, without requiring a right on the queue itself. */
 int op_create_queue(struct definition_op *op);
 void op_describe_settings(const struct queue_setting *set, size_t count, char detail[AUDITED_DETAIL_SIZE]);
+
+/* ---- cleanup.c ---- */
+
+/* Returns 0 if the existing queue outlasts this declaration. Otherwise, returns OP_PENDING and evaluates the
+ * call again after asking the queue's leader, and after deleting the queue if it has ended. */
+int op_check_queue_lasts(struct definition_op *op, const struct queue_meta *q, bool is_equivalent);
+/* Works like op_unchanged for an equivalent exchange, and keeps a pending cleanup from deleting it. */
+int op_keep_exchange(struct definition_op *op, const struct exchange_meta *e);
 
 /* ---- exclusive_queues.c ---- */
 

@@ -67,7 +67,7 @@ static int evaluate_declare(struct definition_op *op)
         return create_exchange(op);
     const char *difference = find_difference(e, existing);
     if (difference == NULL)
-        return op_unchanged(op);
+        return op_keep_exchange(op, existing);
     return op_confirm(op,
                       op_fail(op, ERR_DEFINITION_DIFFERS, "inequivalent %s for exchange '%s' in vhost '%s'",
                               difference, op->name, op->vhost));

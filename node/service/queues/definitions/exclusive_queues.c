@@ -3,6 +3,8 @@
  * name can be declared again without waiting for it. */
 #include "node/base/memory.h"
 #include "node/base/sorted_set.h"
+#include "node/queue/host.h"
+#include "node/service/monitor/clients.h"
 #include "node/service/queues/definitions/definition_op.h"
 #include "proto/error.h"
 #include "proto/util/units.h"
@@ -14,9 +16,10 @@ static const uint64_t retry_pause_ns = NS_PER_S;
 struct owner {
     uint64_t session_id;
     bool has_ended;
+    uint64_t cause_version; /* As in cluster_clean_up_queue. */
     struct service *service;
     struct cluster_op deletion;
-    struct env_timer retry;
+    struct env_timer retry; /* Also closes the connection, before the session has ended. */
 };
 
 struct queue_definitions {
@@ -83,7 +86,7 @@ static void delete_queues(struct env_timer *timer)
     /* The cluster of a stopping node may be closed. The queues are then deleted with the process. */
     if (!owner->service->draining)
         cluster_delete_session_queues(owner->service->cluster, &owner->deletion, owner->session_id,
-                                      on_deleted);
+                                      owner->cause_version, on_deleted);
 }
 
 void queues_end_session(const struct session *session)
@@ -92,8 +95,27 @@ void queues_end_session(const struct session *session)
     if (owner == NULL || owner->has_ended)
         return;
     owner->has_ended = true;
+    env_timer_stop(owner->service->env, &owner->retry);
+    owner->cause_version = session->is_lost ? 0 : metadata_version(cluster_metadata(owner->service->cluster));
+    queue_host_end_session(owner->service->queue_host, session->id);
     /* The clients of a stopping node reconnect to another one, and may declare the same names there. */
-    cluster_delete_session_queues(owner->service->cluster, &owner->deletion, owner->session_id, on_deleted);
+    cluster_delete_session_queues(owner->service->cluster, &owner->deletion, owner->session_id,
+                                  owner->cause_version, on_deleted);
+}
+
+static void close_connection(struct env_timer *timer)
+{
+    const struct owner *owner = container_of(timer, struct owner, retry);
+    clients_close(
+        owner->service, owner->session_id,
+        "an exclusive queue of this connection was deleted while its node was unreachable; connect again");
+}
+
+void queues_report_lost(struct service *s, uint64_t session_id)
+{
+    struct owner *owner = find_owner(s, session_id);
+    if (owner != NULL && !owner->has_ended)
+        env_timer_start(s->env, &owner->retry, 0, close_connection);
 }
 
 /* ---- lookups ---- */

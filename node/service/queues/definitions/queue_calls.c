@@ -1,6 +1,7 @@
 /* Declares, finds, changes and deletes queues; see definitions.h. */
 #include "node/config/config.h"
 #include "node/config/webhook_hosts.h"
+#include "node/queue/host.h"
 #include "node/selector/selector.h"
 #include "node/service/queues/definitions/definition_op.h"
 #include "proto/error.h"
@@ -64,7 +65,7 @@ struct death_limits {
 
 static struct death_limits death_limits_of(const struct queue_settings *s)
 {
-    if (s->dead_letter_on == DEAD_LETTER_ON_FAILED)
+    if (s->dead_letter_on != DEAD_LETTER_ON_ALL)
         return (struct death_limits){QUEUE_NO_LIMIT, QUEUE_NO_LIMIT, QUEUE_NO_LIMIT};
     if (s->overflow == OVERFLOW_REJECT_PUBLISH)
         return (struct death_limits){s->ttl_ms, QUEUE_NO_LIMIT, QUEUE_NO_LIMIT};
@@ -86,7 +87,8 @@ static bool causes_more_deaths(const struct queue_settings *before, const struct
     return after->max_attempts != QUEUE_NO_LIMIT &&
            (is_lowered(before->max_attempts, after->max_attempts) ||
             is_lowered(before->lease_ms, after->lease_ms) ||
-            is_lowered(before->consumer_timeout_ms, after->consumer_timeout_ms));
+            (is_lowered(before->consumer_timeout_ms, after->consumer_timeout_ms) &&
+             after->consumer_timeout_ms < AMQP_CONSUMER_TIMEOUT_MS));
 }
 
 /* Requires the rights to write the dead letters. The cluster creates a missing NAME.dead itself. */
@@ -292,9 +294,11 @@ static int evaluate_declare(struct definition_op *op)
         (rc = parse_settings(op, op->queue.settings, op->queue.setting_count, &settings)) != 0)
         return rc;
     if (q != NULL) {
+        int conflict = compare_existing(op, q, &settings);
+        if ((rc = op_check_queue_lasts(op, q, conflict == 0)) != 0)
+            return rc;
         /* The queue that is in the way may have been deleted through another node. */
-        rc = compare_existing(op, q, &settings);
-        return rc == 0 ? op_unchanged(op) : op_confirm(op, rc);
+        return conflict == 0 ? op_unchanged(op) : op_confirm(op, conflict);
     }
     rc = check_new_queue(op, &settings);
     return rc != 0 ? rc : create_queue(op);
@@ -431,6 +435,7 @@ static int evaluate_delete(struct definition_op *op)
     if (rc != 0)
         return rc;
     op_begin_change(op, "delete-queue", "");
+    queue_host_end_queue(op->service->queue_host, q->id);
     cluster_delete_queue(op->service->cluster, &op->change, q->id, op_on_changed);
     return OP_PENDING;
 }

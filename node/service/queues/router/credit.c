@@ -223,7 +223,7 @@ static size_t ask(struct receiver *r, size_t limit)
     if (!r->options.is_consumer || !r->is_opened || r->goal != HOLDER_STAY)
         return 0;
     select_mode(r);
-    if (r->is_paused || env_timer_running(&r->quota_delay))
+    if (r->is_paused || env_timer_running(&r->quota_delay) || last_attempt_is_pending(r))
         return 0;
     size_t messages = smaller(room(prefetch_of(r), r->unsettled + count_reserved(r)), limit);
     size_t bytes = credit_window_bytes(r);

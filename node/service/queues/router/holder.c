@@ -1,6 +1,8 @@
 #include "node/service/queues/router/holder.h"
 
 #include "node/base/memory.h"
+#include "node/env/sabotage.h"
+#include "proto/queue/attempts.h"
 #include <stdlib.h>
 
 enum {
@@ -13,6 +15,7 @@ struct buffered_run {
     struct list node;
     struct record_run run;
     uint32_t delivery, failures;
+    bool is_alone;
     struct slice bytes;
 };
 
@@ -263,10 +266,12 @@ int holder_settle_range(struct holder *h, struct lease_range range, enum message
     bool is_held = lease_set_overlaps(&h->held, range);
     if (!is_held && !lease_set_overlaps(&h->lost, range))
         return ERR_INVALID_ARGUMENT;
-    if (outcome != OUTCOME_EXTEND)
+    if (outcome != OUTCOME_EXTEND) {
         lease_set_take(is_held ? &h->held : &h->lost, range, NULL);
-    else if (h->settle_count >= SETTLE_REQUESTS_MAX)
+        lease_set_remove(&h->overdue, range);
+    } else if (h->settle_count >= SETTLE_REQUESTS_MAX) {
         return ERR_OVERLOADED;
+    }
     /* A late acknowledgement still counts unless another holder has the message. */
     if (is_held || outcome == OUTCOME_DONE)
         add_settlement(h, range, outcome, delay_ms, error != NULL ? error : "");
@@ -285,11 +290,17 @@ static struct buffered_run *first_run(const struct holder *h)
     return LIST_ITEM(list_first(&h->runs), struct buffered_run, node);
 }
 
+static struct lease_range leases_of_run(const struct buffered_run *run)
+{
+    return (struct lease_range){run->run.first_offset, run->run.count, run->delivery};
+}
+
 static void drop_first_run(struct holder *h)
 {
     struct buffered_run *run = first_run(h);
     h->buffered_bytes -= run->bytes.size;
     h->owner->router->buffered_bytes -= run->bytes.size;
+    h->last_attempt_runs -= run->is_alone;
     h->is_reading = false;
     list_remove(&run->node);
     slice_unref(&run->bytes);
@@ -311,7 +322,10 @@ static void buffer_run(struct holder *h, const Flotilla__RecordRun *wire, struct
         .run = {range.first, range.count, wire->base_timestamp_ms, wire->is_log_append_time},
         .delivery = range.delivery,
         .failures = wire->failures,
+        .is_alone = attempt_is_alone(h->owner->max_attempts, wire->failures) &&
+                    !env_sabotaged(h->owner->router->env, SABOTAGE_LAST_ATTEMPT_SHARED),
         .bytes = bytes};
+    h->last_attempt_runs += run->is_alone;
     list_push(&h->runs, &run->node);
     lease_set_add(&h->buffered, range);
     h->buffered_bytes += bytes.size;
@@ -348,15 +362,41 @@ static void receive_messages(struct holder *h, const Flotilla__QueueDeliver *del
 /* Counts a failure for the messages that cannot be decoded, so that they end as dead letters. */
 static void fail_rest_of_run(struct holder *h, const struct buffered_run *run)
 {
-    struct lease_range range = {run->run.first_offset, run->run.count, run->delivery}, taken;
-    while (lease_set_take(&h->buffered, range, &taken))
+    struct lease_range taken;
+    while (lease_set_take(&h->buffered, leases_of_run(run), &taken))
         add_settlement(h, taken, OUTCOME_RETRY, -1, "the record cannot be decoded");
 }
 
-bool holder_take(struct holder *h, struct delivery *delivery)
+static bool is_waiting_last_attempt(const struct holder *h, const struct buffered_run *run)
+{
+    return run->is_alone && lease_set_overlaps(&h->buffered, leases_of_run(run));
+}
+
+bool holder_has_last_attempt(const struct holder *h)
+{
+    if (h->last_attempt_runs == 0)
+        return false;
+    LIST_FOR_EACH (node, &h->runs)
+        if (is_waiting_last_attempt(h, LIST_ITEM(node, struct buffered_run, node)))
+            return true;
+    return false;
+}
+
+void holder_extend_last_attempts(struct holder *h)
+{
+    LIST_FOR_EACH (node, &h->runs) {
+        const struct buffered_run *run = LIST_ITEM(node, struct buffered_run, node);
+        if (is_waiting_last_attempt(h, run) && h->settle_count < SETTLE_REQUESTS_MAX)
+            add_settlement(h, leases_of_run(run), OUTCOME_EXTEND, -1, "");
+    }
+}
+
+bool holder_take(struct holder *h, bool takes_last_attempt, struct delivery *delivery)
 {
     while (!list_empty(&h->runs)) {
         const struct buffered_run *run = first_run(h);
+        if (!takes_last_attempt && is_waiting_last_attempt(h, run))
+            return false;
         if (!h->is_reading)
             run_reader_start(&h->reader, &run->run, run->bytes.data, run->bytes.size);
         h->is_reading = true;
@@ -373,6 +413,7 @@ bool holder_take(struct holder *h, struct delivery *delivery)
         lease_set_add(&h->held, range);
         delivery->ref = (struct message_ref){h->partition, range.delivery, range.first};
         delivery->failures = run->failures;
+        delivery->is_alone = run->is_alone;
         delivery->owner = run->bytes.owner;
         return true;
     }
@@ -398,15 +439,18 @@ bool holder_take_run(struct holder *h, uint32_t max, struct delivered_run *out)
 {
     for (; !list_empty(&h->runs); drop_first_run(h)) {
         const struct buffered_run *run = first_run(h);
-        struct lease_range range = {run->run.first_offset, run->run.count, run->delivery}, taken;
-        if (!lease_set_take(&h->buffered, range, &taken))
+        struct lease_range taken;
+        if (!lease_set_take(&h->buffered, leases_of_run(run), &taken))
             continue;
         if (taken.count > max) {
             lease_set_add(&h->buffered,
                           (struct lease_range){taken.first + max, taken.count - max, taken.delivery});
             taken.count = max;
         }
-        *out = (struct delivered_run){.partition = h->partition, .delivery = taken.delivery, .run = run->run};
+        *out = (struct delivered_run){.partition = h->partition,
+                                      .delivery = taken.delivery,
+                                      .is_alone = run->is_alone,
+                                      .run = run->run};
         out->run.first_offset = taken.first;
         out->run.count = taken.count;
         if (slice_run(run, taken, &out->bytes)) {
@@ -472,6 +516,7 @@ void holder_poll(struct holder *h, uint32_t messages, uint64_t bytes, bool notif
     poll.messages = messages;
     poll.bytes = bytes;
     poll.notify = notify;
+    poll.is_prefetch = h->owner->prefetches;
     Flotilla__QueueFrame frame = frame_of(h, FLOTILLA__QUEUE_FRAME__BODY_POLL);
     frame.poll = &poll;
     h->polled_messages = messages;
@@ -498,6 +543,13 @@ static void add_all(struct lease_set *to, const struct lease_set *from)
 {
     for (size_t i = 0; i < from->range_count; i++)
         lease_set_add(to, from->ranges[i]);
+}
+
+void holder_mark_overdue(struct holder *h)
+{
+    lease_set_clear(&h->overdue);
+    add_all(&h->overdue, &h->held);
+    add_all(&h->overdue, &h->lost);
 }
 
 static void on_connected(struct log_client *c)
@@ -590,6 +642,7 @@ static void send_cancel(struct holder *h)
 {
     Flotilla__QueueCancel cancel = FLOTILLA__QUEUE_CANCEL__INIT;
     Flotilla__QueueFrame frame = frame_of(h, FLOTILLA__QUEUE_FRAME__BODY_CANCEL);
+    cancel.is_lost = h->owner->is_lost;
     frame.cancel = &cancel;
     log_client_request(&h->client, &h->cancel, &frame, NULL, on_canceled);
 }
@@ -670,6 +723,7 @@ void holder_destroy(struct holder *h)
     run_reader_close(&h->reader);
     lease_set_clear(&h->held);
     lease_set_clear(&h->lost);
+    lease_set_clear(&h->overdue);
     HASH_DEL(h->owner->router->holders, h);
     free(h);
 }

@@ -20,6 +20,9 @@ struct holder_owner {
     struct queue_router *router;
     uint64_t queue_id;
     uint64_t lease_ms;
+    int64_t max_attempts;
+    bool is_lost;    /* As in struct session. */
+    bool prefetches; /* The client has not asked for each poll. */
     bool is_consumer, is_exclusive, hands_over_on_cancel;
     int32_t priority;
     uint64_t settle_position; /* Counts the holders' requests to settle. */
@@ -58,9 +61,11 @@ struct holder {
     struct run_reader reader;
     bool is_reading; /* `reader` is in the first run. */
     size_t buffered_bytes;
+    size_t last_attempt_runs;
     struct lease_set buffered;
-    struct lease_set held; /* Delivered and not settled. */
-    struct lease_set lost; /* The same, but the lease has ended. */
+    struct lease_set held;    /* Delivered and not settled. */
+    struct lease_set lost;    /* The same, but the lease has ended. */
+    struct lease_set overdue; /* Those of `held` and `lost` for which a last attempt does not wait. */
 
     struct list settlements; /* Requests that are not committed yet, oldest first. */
     size_t settle_count;
@@ -79,7 +84,7 @@ void holder_poll(struct holder *h, uint32_t messages, uint64_t bytes, bool notif
 
 /* Takes the next buffered message, or returns false. The delivery is valid until the next call of one of
  * these three functions. */
-bool holder_take(struct holder *h, struct delivery *delivery);
+bool holder_take(struct holder *h, bool takes_last_attempt, struct delivery *delivery);
 /* Frees the buffer if all of its messages have been taken. */
 void holder_release_taken(struct holder *h);
 /* Settles the buffered messages with OUTCOME_UNSENT. */
@@ -89,6 +94,11 @@ void holder_return_buffered(struct holder *h);
 bool holder_take_run(struct holder *h, uint32_t max, struct delivered_run *out);
 /* Settles the held messages with OUTCOME_RELEASE. */
 void holder_release_held(struct holder *h);
+/* Returns true if a last attempt is buffered. */
+bool holder_has_last_attempt(const struct holder *h);
+void holder_extend_last_attempts(struct holder *h);
+/* Adds all delivered and unsettled messages to `overdue`. */
+void holder_mark_overdue(struct holder *h);
 /* Works like receiver_settle. */
 int holder_settle(struct holder *h, struct message_ref ref, enum message_outcome outcome, int64_t delay_ms,
                   const char *error);

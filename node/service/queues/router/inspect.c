@@ -36,7 +36,7 @@ struct inspect_op {
     uint64_t queue_id;
     enum acl_operation right;
     struct access_decision access;
-    bool counts_as_use, if_unused, if_empty, includes_detached;
+    bool counts_as_use, is_declaration, if_unused, if_empty, includes_detached;
     struct scan scan;
     struct scan_cursor target; /* Of a seek. */
     /* A redrive to a target with a contract lists and checks its messages first. It then moves only the range
@@ -124,8 +124,8 @@ static const struct queue_meta *find_queue(struct inspect_op *op, uint64_t queue
 static const struct queue_meta *access_queue(struct inspect_op *op)
 {
     const struct queue_meta *q = find_queue(op, op->queue_id);
-    if (q == NULL)
-        return NULL;
+    if (q == NULL || op->is_declaration)
+        return q;
     int status = authorize_queue(op->session, &op->access, op->right, q->vhost, q->name);
     if (status != 0)
         finish(op, status, "user '%s' may not %s queue '%s' in vhost '%s'", op->session->user,
@@ -348,6 +348,10 @@ static void on_result(struct log_request *request, const Flotilla__QueueResult *
         finish(op, ERR_IN_USE, "the queue has consumers or leased messages; stop its consumers first");
         return;
     }
+    if (result->error == ERR_UNKNOWN_QUEUE) {
+        finish(op, ERR_UNKNOWN_QUEUE, "the queue has been deleted");
+        return;
+    }
     if (result->error != 0) {
         finish(op, result->error, "%s", log_result_text(result));
         return;
@@ -418,6 +422,7 @@ static void on_connected(struct log_client *c)
         frame.seek = &seek;
     } else {
         describe.counts_as_use = op->counts_as_use;
+        describe.is_declaration = op->is_declaration;
         frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_DESCRIBE;
         frame.describe = &describe;
     }
@@ -550,6 +555,13 @@ void queue_describe(const struct session *session, struct inspect_req *req, uint
                     bool counts_as_use, inspect_cb cb)
 {
     struct inspect_op op = {.kind = INSPECT_DESCRIBE, .right = ACL_DESCRIBE, .counts_as_use = counts_as_use};
+    start(session, req, queue_id, &op, cb);
+}
+
+void queue_redeclare(const struct session *session, struct inspect_req *req, uint64_t queue_id,
+                     bool is_equivalent, inspect_cb cb)
+{
+    struct inspect_op op = {.kind = INSPECT_DESCRIBE, .counts_as_use = is_equivalent, .is_declaration = true};
     start(session, req, queue_id, &op, cb);
 }
 

@@ -11,6 +11,7 @@
 #include "node/cluster/routing_lease.h"
 #include "node/env/sabotage.h"
 #include "node/service/queues/router/publish_check.h"
+#include <stdio.h>
 #include <stdlib.h>
 
 enum {
@@ -242,12 +243,25 @@ static struct publish_result result_of(const struct message *m)
     return result;
 }
 
+static void report_unroutable(struct queue_router *r, const struct message *m)
+{
+    char quoted[2 * sizeof r->unroutable.reason];
+    r->unroutable.time_ms = env_now_ms(r->env);
+    snprintf(r->unroutable.reason, sizeof r->unroutable.reason, "%s",
+             m->error != NULL ? m->error : error_text(ERR_NO_ROUTE));
+    LOG_LIMITED(&r->unroutable.log, r->unroutable.time_ms, "", r->service->logger, LOG_WARN,
+                "dropped a published message that has no route", "reason=%s",
+                logger_quote(quoted, sizeof quoted, r->unroutable.reason));
+}
+
 /* Reports the oldest message. If it has timed out, its appenders or its check free it later. */
 static void report_message(struct publisher *p, struct message *m)
 {
     struct router_counters *counters = &p->router->counters;
     ++*(m->status == 0 ? &counters->confirmed
                        : (m->status == ERR_NO_ROUTE ? &counters->unroutable : &counters->rejected));
+    if (m->status == ERR_NO_ROUTE && result_of(m).status == 0)
+        report_unroutable(p->router, m);
     list_remove(&m->node);
     list_remove(&m->held_node);
     p->reported++;

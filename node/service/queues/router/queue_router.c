@@ -102,6 +102,13 @@ static void add_metrics(struct queue_router *r)
     ASSERT(next == r->metrics + ROUTER_METRICS);
 }
 
+const char *queue_router_last_unroutable(const struct queue_router *r, uint64_t window_ms)
+{
+    bool is_recent =
+        r->unroutable.reason[0] != '\0' && env_now_ms(r->env) - r->unroutable.time_ms < window_ms;
+    return is_recent ? r->unroutable.reason : NULL;
+}
+
 struct traffic queue_router_delivered(const struct queue_router *r)
 {
     return (struct traffic){r->counters.delivered, r->counters.delivered_bytes};

@@ -83,6 +83,7 @@ static void free_receiver(struct receiver *r)
     env_task_cancel(router->env, &r->run);
     env_timer_stop(router->env, &r->quota_delay);
     env_timer_stop(router->env, &r->leave_timeout);
+    env_timer_stop(router->env, &r->last_attempt.check);
     for (uint32_t i = 0; i < r->logs.count; i++)
         holder_destroy(r->holders[i]);
     list_remove(&r->node);
@@ -116,7 +117,7 @@ static void on_holder_failed(struct holder_owner *owner, int status, const char 
 static bool wants_delivery(const struct receiver *r)
 {
     if (r->goal != HOLDER_STAY || !r->is_opened || env_timer_running(&r->quota_delay) ||
-        !credit_allows_delivery(r))
+        !credit_allows_delivery(r) || last_attempt_is_running(r))
         return false;
     return r->poll != NULL ? r->poll->delivered < r->poll->position : r->options.is_consumer && !r->is_paused;
 }
@@ -126,6 +127,12 @@ static uint32_t poll_wanted(const struct receiver *r)
 {
     uint32_t wanted = (uint32_t)r->poll->position - r->poll->delivered;
     return wanted < PREFETCH_MAX - r->unsettled ? wanted : PREFETCH_MAX - r->unsettled;
+}
+
+/* A client that polls decides itself how many messages it holds. */
+static bool isolates(const struct receiver *r)
+{
+    return r->options.is_consumer && !r->options.settles_on_delivery;
 }
 
 /* This function and the next two return the number of bytes that they delivered. */
@@ -143,11 +150,11 @@ static size_t deliver_runs(struct receiver *r, struct holder *h)
     return bytes;
 }
 
-static size_t deliver_messages(struct receiver *r, struct holder *h)
+static size_t deliver_messages(struct receiver *r, struct holder *h, bool takes_last_attempt)
 {
     size_t bytes = 0;
     struct delivery delivery;
-    while (wants_delivery(r) && holder_take(h, &delivery)) {
+    while (wants_delivery(r) && holder_take(h, takes_last_attempt, &delivery)) {
         const struct record *record = &delivery.record;
         bytes += batch_record_size_bound(record->key_size, record->value_size, record->headers,
                                          record->header_count);
@@ -156,6 +163,8 @@ static size_t deliver_messages(struct receiver *r, struct holder *h)
             r->poll->delivered++;
         if (!r->options.settles_on_delivery)
             credit_delivered(r, 1);
+        if (delivery.is_alone && isolates(r))
+            last_attempt_begin(r, h, delivery.ref);
         r->options.deliver(r->options.data, &delivery);
         if (r->options.settles_on_delivery)
             holder_settle(h, delivery.ref, OUTCOME_DONE, -1, NULL);
@@ -163,9 +172,10 @@ static size_t deliver_messages(struct receiver *r, struct holder *h)
     return bytes;
 }
 
-static size_t deliver_from(struct receiver *r, struct holder *h)
+static size_t deliver_from(struct receiver *r, struct holder *h, bool takes_last_attempt)
 {
-    size_t bytes = r->options.deliver_run != NULL ? deliver_runs(r, h) : deliver_messages(r, h);
+    size_t bytes =
+        r->options.deliver_run != NULL ? deliver_runs(r, h) : deliver_messages(r, h, takes_last_attempt);
     r->owner.router->counters.delivered_bytes += bytes;
     holder_release_taken(h);
     return bytes;
@@ -180,7 +190,12 @@ static void deliver(struct receiver *r)
 {
     size_t bytes = 0;
     for (uint32_t i = 0; i < r->logs.count; i++)
-        bytes += deliver_from(r, r->holders[(r->next_delivery + i) % r->logs.count]);
+        bytes += deliver_from(r, r->holders[(r->next_delivery + i) % r->logs.count], !isolates(r));
+    for (uint32_t i = 0; i < r->logs.count; i++) {
+        struct holder *h = r->holders[(r->next_delivery + i) % r->logs.count];
+        if (holder_has_last_attempt(h) && last_attempt_may_begin(r))
+            bytes += deliver_from(r, h, true);
+    }
     if (bytes == 0 || r->is_closed)
         return;
     r->next_delivery++;
@@ -337,7 +352,9 @@ static void on_run(struct env_task *task)
 {
     struct receiver *r = container_of(task, struct receiver, run);
     report_state(r);
+    last_attempt_advance(r);
     deliver(r);
+    last_attempt_advance(r);
     bool have_ended = advance_holders(r);
     credit_replenish(r);
     if (r->poll != NULL)
@@ -366,6 +383,7 @@ static void follow_queue(struct receiver *r, const struct queue_meta *q)
     for (uint32_t i = 0; i < r->logs.count && lease_ms != r->owner.lease_ms; i++)
         holder_reattach(r->holders[i]);
     r->owner.lease_ms = lease_ms;
+    r->owner.max_attempts = q->settings.max_attempts;
 
     for (struct queue_log_ref log; queue_logs_add(&r->logs, router_metadata(r->owner.router), q, &log);) {
         r->holders = memory_realloc(r->holders, r->logs.count * sizeof *r->holders);
@@ -465,6 +483,7 @@ struct receiver *receiver_open(const struct session *session, const struct recei
     r->owner = (struct holder_owner){.router = router,
                                      .queue_id = options->queue_id,
                                      .is_consumer = options->is_consumer || options->polls_as_consumer,
+                                     .prefetches = options->is_consumer,
                                      .is_exclusive = options->is_exclusive,
                                      .hands_over_on_cancel = options->hands_over_on_cancel,
                                      .priority = options->priority,
@@ -581,6 +600,7 @@ void receiver_close(struct receiver *r, struct receiver_req *req, receiver_cb cb
     if (r->goal != HOLDER_LEAVE && r->owner.router->service->draining)
         for (uint32_t i = 0; i < r->logs.count; i++)
             holder_release_held(r->holders[i]);
+    r->owner.is_lost = r->session->is_lost;
     r->is_closed = true;
     leave(r);
     if (cb != NULL)

@@ -1,4 +1,4 @@
-/* The state of a receiver, which receiver.c and credit.c share. */
+/* The state of a receiver, which receiver.c, credit.c and last_attempt.c share. */
 #ifndef SERVICE_QUEUES_ROUTER_RECEIVER_INTERNAL_H
 #define SERVICE_QUEUES_ROUTER_RECEIVER_INTERNAL_H
 
@@ -34,6 +34,13 @@ struct receiver {
     struct list pool_node;
     size_t pool_reserved; /* This receiver's part of the pool's `reserved`. */
     bool has_standing_credit;
+
+    struct {
+        struct holder *holder; /* Of the one that is running, or NULL. */
+        struct env_timer check;
+        uint64_t progress_ns; /* The start of the wait, or the last check that followed a settlement. */
+        uint32_t unsettled;   /* At the last check. */
+    } last_attempt;           /* Belongs to last_attempt.c. */
 };
 
 /* Makes the receiver deliver, send and complete whatever is due, later in this loop iteration. */
@@ -53,5 +60,16 @@ void credit_settled(struct receiver *r, uint32_t count);
 void credit_replenish(struct receiver *r);
 /* Returns the number of bytes that the receiver may have in its buffers and in flight. */
 size_t credit_window_bytes(const struct receiver *r);
+
+/* ---- last_attempt.c, for consumers ---- */
+
+/* Returns true while the client must get no message. */
+bool last_attempt_is_running(const struct receiver *r);
+/* Returns true while a last attempt is buffered or running. The receiver then asks for no message. */
+bool last_attempt_is_pending(const struct receiver *r);
+bool last_attempt_may_begin(const struct receiver *r);
+void last_attempt_begin(struct receiver *r, struct holder *h, struct message_ref ref);
+/* Starts or stops the timer. Call it after each change. */
+void last_attempt_advance(struct receiver *r);
 
 #endif

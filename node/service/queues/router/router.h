@@ -8,6 +8,7 @@
 #ifndef SERVICE_QUEUES_ROUTER_ROUTER_H
 #define SERVICE_QUEUES_ROUTER_ROUTER_H
 
+#include "node/base/log_limit.h"
 #include "node/cluster/cluster.h"
 #include "node/queue/link.h"
 #include "node/service/access/access.h"
@@ -53,6 +54,11 @@ struct queue_router {
     struct reply_address *reply_addresses; /* By token. */
     struct reply_window *reply_windows;    /* By node id. */
 
+    struct {
+        uint64_t time_ms;
+        char reason[256]; /* Empty until the first one. */
+        struct log_limit log;
+    } unroutable; /* The last message that was dropped without an error to its publisher. */
     struct router_counters counters;
     struct metric metrics[ROUTER_METRICS];
 };

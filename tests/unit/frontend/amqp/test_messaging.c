@@ -520,6 +520,32 @@ static void test_delivery_tags_survive_elections(void **state)
         assert_int_equal(amqp_client_count(other, queues[i]), 0);
 }
 
+static void test_quorum_queue_keeps_only_messages_at_its_default_limit(void **state)
+{
+    (void)state;
+    amqp_client_declare(c, "jobs", "x-queue-type=quorum");
+    amqp_client_publish(c, "", "jobs", "rejected");
+    amqp_client_publish(c, "", "jobs", "poison");
+    amqp_client_consume(c, "jobs", "tag");
+    uint64_t rejected = amqp_client_delivery(c, "rejected");
+    amqp_client_send(c, METHOD(BASIC_REJECT, .delivery_tag = rejected));
+    for (int i = 0; i < 21; i++)
+        amqp_client_send(
+            c, METHOD(BASIC_REJECT, .delivery_tag = amqp_client_delivery(c, "poison"), .requeue = true));
+    amqp_client_expect_nothing(c, 3000);
+    assert_int_equal(amqp_client_count(c, "jobs.dead"), 1);
+    amqp_client_get(c, "jobs.dead", "poison");
+}
+
+static void test_delivery_times_out_after_half_an_hour_by_default(void **state)
+{
+    (void)state;
+    fill("a");
+    amqp_client_get(c, "q", "a");
+    amqp_client_expect_nothing(c, 30 * 60 * 1000 - QUIET_MS);
+    assert_int_equal(amqp_client_result(c), 406);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -553,6 +579,8 @@ int main(void)
         TEST(test_recover_counts_against_delivery_limit_of_each_held_message),
         TEST(test_attached_queue_delivers_records_of_topic),
         TEST(test_delivery_tags_survive_elections),
+        TEST(test_quorum_queue_keeps_only_messages_at_its_default_limit),
+        TEST(test_delivery_times_out_after_half_an_hour_by_default),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -243,13 +243,13 @@ static void rejoin_after_election(void)
 static void test_ack_types_settle_their_records(void **state)
 {
     (void)state;
-    start("max-attempts=2", 10);
+    start("max-attempts=3", 10);
     assert_string_equal(fetch(a, 5), "[0-4#1]");
     assert_string_equal(fetch(b, 2), "[5-6#1]");
     set_acks(a, 0, 4, "GALLJ");
     assert_string_equal(fetch(a, 3), "[2-3#2][7-7#1]");
     assert_int_equal(a->result.acknowledge_error_code, 0);
-    assert_int_equal(ack(a, 2, 3, "L"), 0);
+    assert_int_equal(ack(a, 2, 3, "J"), 0);
     assert_string_equal(fetch(b, 9), "[8-9#1]");
     AWAIT(visitor_describe(&admin, queue_id).dead_lettered == 3);
     assert_int_equal(visitor_describe(&admin, queue_id).acknowledged, 2);
@@ -616,6 +616,24 @@ static void test_random_history_detects_confirmed_lost_lease(void **state)
     assert_non_null(model.violation);
 }
 
+static void test_response_with_a_last_attempt_has_no_other_record(void **state)
+{
+    (void)state;
+    open_nodes(SEED, 1, NULL);
+    declare(PARTITIONS_MAX, "max-attempts=2 lease=10s");
+    for (unsigned i = 0; i < 8; i++)
+        publish(1);
+    while (visitor_describe(&admin, queue_id).in_flight < 8)
+        fetch(a, 100);
+    run_ms(11000);
+    for (unsigned i = 0; i < 8; i++) {
+        const char *ranges = fetch(b, 100);
+        int first, last, size = 0;
+        assert_int_equal(sscanf(ranges, "[%d-%d#2]%n", &first, &last, &size), 2);
+        assert_true(first == last && size > 0 && ranges[size] == '\0');
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -637,6 +655,7 @@ int main(void)
         cmocka_unit_test_teardown(test_rights_on_group_and_topic_apply_until_revoked, tear_down),
         cmocka_unit_test_teardown(test_random_history_loses_and_repeats_nothing, tear_down),
         cmocka_unit_test_teardown(test_random_history_detects_confirmed_lost_lease, tear_down),
+        cmocka_unit_test_teardown(test_response_with_a_last_attempt_has_no_other_record, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -154,6 +154,22 @@ static void test_concurrent_pulls_report_zero_pending_only_once(void **state)
     assert_string_equal(receive(4), "a:1.1.1.3 b:1.2.2.2 c:1.3.3.1 d:1.4.4.0");
 }
 
+static void test_last_attempt_waits_for_the_client_and_ends_its_batch(void **state)
+{
+    (void)state;
+    publish("abc");
+    CREATE(DURABLE ",'max_deliver':2");
+    assert_pull(ALL, "a:1.1.1.2 b:1.2.2.1 c:1.3.3.0 404");
+    nats_client_publish(&puller, acks[1], NULL, NULL, "-NAK");
+    nats_client_publish(&puller, acks[2], NULL, NULL, "-NAK");
+    assert_pull("{'batch':9,'expires':20" SECONDS "}", "408");
+    nats_client_publish(&puller, acks[3], NULL, NULL, "");
+    assert_pull("{'batch':9,'expires':20" SECONDS "}", "a:2.1.4.1 408");
+    assert_pull(ALL, "404");
+    nats_client_publish(&puller, acks[1], NULL, NULL, "");
+    assert_pull(ALL, "b:2.2.5.0 404");
+}
+
 static void test_acknowledgements_settle_at_another_node(void **state)
 {
     (void)state;
@@ -357,6 +373,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_filtered_consumer_counts_down_to_zero),
         TEST(test_concurrent_pulls_report_zero_pending_only_once),
+        TEST(test_last_attempt_waits_for_the_client_and_ends_its_batch),
         TEST(test_acknowledgements_settle_at_another_node),
         TEST(test_backoff_sets_the_wait_of_each_delivery),
         TEST(test_pull_reports_its_unused_credit),

@@ -7,7 +7,8 @@
     {                                                                                                        \
         literal, sizeof(literal) - 1                                                                         \
     }
-#define DEFAULTS "max-attempts=none dead-letter=drop backoff-on=none"
+#define ALWAYS   "consumer-timeout=30m backoff-on=none"
+#define DEFAULTS "max-attempts=none dead-letter=drop " ALWAYS
 
 static struct amqp_queue_plan plan_of(struct amqp_method declare)
 {
@@ -28,15 +29,16 @@ static void test_arguments_become_valid_settings(void **state)
         {TEXT("\x0Dx-message-ttll\0\0\0\1\0\0\0\0"), " ttl=4294967296ms | " DEFAULTS},
         {TEXT("\x0Ex-max-priorityB\xFF"), " priorities=32 | " DEFAULTS},
         {TEXT("\x0Ex-max-priorityb\5"), " priorities=6 | " DEFAULTS},
-        {TEXT("\x0Cx-queue-typeS\0\0\0\6quorum"), " | " DEFAULTS " priorities=32 default-priority=4"},
-        {TEXT("\x10x-delivery-limitb\2"), " max-attempts=3 | dead-letter=drop backoff-on=none"},
-        {TEXT("\x10x-delivery-limitb\xFF"), " max-attempts=none | dead-letter=drop backoff-on=none"},
+        {TEXT("\x0Cx-queue-typeS\0\0\0\6quorum"),
+         " | max-attempts=21 dead-letter-on=exhausted " ALWAYS " priorities=32 default-priority=4"},
+        {TEXT("\x10x-delivery-limitb\2"), " max-attempts=3 | dead-letter=drop " ALWAYS},
+        {TEXT("\x10x-delivery-limitb\xFF"), " max-attempts=none | dead-letter=drop " ALWAYS},
         {TEXT("\x16x-dead-letter-exchangeS\0\0\0\0"),
-         " dead-letter-exchange= dead-letter=exchange | max-attempts=none backoff-on=none"},
+         " dead-letter-exchange= dead-letter=exchange | max-attempts=none " ALWAYS},
         {TEXT("\x13x-delayed-retry-minb\x09"
               "\x14x-delayed-retry-typeS\0\0\0\x08returned"),
-         " backoff-min=9ms backoff-on=released | max-attempts=none dead-letter=drop backoff=linear jitter=0 "
-         "backoff-max=9ms"},
+         " backoff-min=9ms backoff-on=released | max-attempts=none dead-letter=drop consumer-timeout=30m "
+         "backoff=linear jitter=0 backoff-max=9ms"},
     };
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         struct amqp_queue_plan plan = plan_of((struct amqp_method){.arguments = cases[i].arguments});

@@ -1,4 +1,5 @@
 /* Tests publishers and reply addresses on three simulated nodes. */
+#include "node/service/monitor/monitor.h"
 #include "node/service/queues/reply.h"
 #include "proto/partitioner.h"
 #include "tests/unit/support/router_fixture.h"
@@ -289,26 +290,38 @@ static void test_publish_that_repeats_a_rejected_id_is_not_confirmed(void **stat
     assert_int_equal(p->status[2], ERR_QUEUE_FULL);
 }
 
-static void test_publish_to_full_transient_queue_recovers(void **state)
+static void find_disk_alert(void *message, const struct alert *alert)
+{
+    if (strcmp(alert->rule->code, "disk_full") == 0)
+        *(const char **)message = alert->message;
+}
+
+static void test_backlog_of_transient_queue_fills_the_disk_and_arrives(void **state)
 {
     (void)state;
     router_fixture_declare(&f, "");
     uint64_t queue_id = visitor_declare_exclusive(&f.at[f.leader], "x");
-    p->padding = 4 * MIB;
+    sim_disk_capacity(cluster->hosts[f.leader], 160 * MIB);
+    router_fixture_run(&f, 10000); /* The node measures its disk. */
+    p->padding = MIB;
     do
-        test_publish(p, "x", 3);
+        test_publish(p, "x", 1);
     while (test_publisher_await(p) == 0);
-    assert_int_equal(p->status[p->sent - 1], ERR_QUEUE_FULL);
-    unsigned stored = 0;
-    for (unsigned i = 0; i < p->sent; i++)
-        stored += p->status[i] == 0;
+    assert_int_equal(p->status[p->sent - 1], ERR_READ_ONLY);
+    assert_true(local_nodes_metric(cluster, f.leader, "flotilla_queue_transient_disk_bytes") > 32 * MIB);
+
+    const char *message = "";
+    router_fixture_run(&f, 10000);
+    monitor_each_alert(&f.at[f.follower].session, find_disk_alert, &message);
+    assert_non_null(strstr(message, "the largest data: queue 'x' in vhost '/'"));
+
     test_consume(r, &f.at[f.leader], queue_id, 0);
-    test_receiver_expect_in_order(r, stored);
-    test_settle(r, stored, OUTCOME_DONE);
-    test_receiver_flush(r);
+    test_receiver_expect_in_order(r, p->sent - 1);
+    test_settle(r, p->sent - 1, OUTCOME_DONE);
+    router_fixture_run(&f, 2000);
+    assert_int_equal(local_nodes_metric(cluster, f.leader, "flotilla_queue_transient_disk_bytes"), 0);
     test_publish(p, "x", 1);
     assert_int_equal(test_publisher_await(p), 0);
-    test_receiver_expect(r, stored + 1);
 }
 
 static void test_publish_to_deleted_queue_succeeds(void **state)
@@ -521,7 +534,7 @@ int main(void)
                                         router_fixture_tear_down),
         cmocka_unit_test_setup_teardown(test_publish_that_repeats_a_rejected_id_is_not_confirmed, set_up,
                                         router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_publish_to_full_transient_queue_recovers, set_up,
+        cmocka_unit_test_setup_teardown(test_backlog_of_transient_queue_fills_the_disk_and_arrives, set_up,
                                         router_fixture_tear_down),
         cmocka_unit_test_setup_teardown(test_publish_to_deleted_queue_succeeds, set_up,
                                         router_fixture_tear_down),

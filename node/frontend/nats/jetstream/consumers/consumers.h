@@ -4,6 +4,7 @@
 #define FRONTEND_NATS_JETSTREAM_CONSUMERS_CONSUMERS_H
 
 #include "node/frontend/nats/jetstream/request.h"
+#include "node/service/queues/receiver.h"
 
 /* ---- the handlers of $JS.API.CONSUMER ---- */
 
@@ -25,6 +26,17 @@ void js_pull_start(struct jetstream_client *client, const char *target, const ch
 void js_pulls_end(struct jetstream_client *client);
 /* Returns the number of the consumer's pulls at this node. */
 size_t js_pulls_waiting(const struct js_pulls *pulls, uint64_t queue_id);
+
+/* ---- unacked.c ---- */
+
+/* Returns false if the client must not get the message, because it or one that the client holds is at its
+ * last attempt. The client is then blocked until it has acknowledged all messages, or their leases end. */
+bool js_unacked_admit(struct jetstream_client *client, uint64_t queue_id, const struct delivery *d);
+bool js_unacked_blocks(struct jetstream_client *client, uint64_t queue_id);
+void js_unacked_add(struct jetstream_client *client, uint64_t queue_id, const struct delivery *d,
+                    int64_t lease_ms);
+void js_unacked_remove(struct jetstream_client *client, uint64_t queue_id, int64_t offset);
+void js_unacked_clear(struct jetstream_client *client);
 
 /* ---- acks.c ---- */
 

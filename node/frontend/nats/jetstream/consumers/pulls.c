@@ -50,7 +50,9 @@ struct pull {
     int64_t messages_left, bytes_left;
     uint64_t expiry_ns, heartbeat_ns; /* UINT64_MAX if there is none. */
     uint64_t retry_ns;
+    int64_t ack_wait_ms;
     bool needs_acks;
+    bool was_blocked;
     bool is_receiving;
     uint32_t accepted; /* Messages of the current result. */
     bool has_met_byte_limit;
@@ -223,6 +225,24 @@ static uint64_t end_ns(const struct pull *p)
     return p->is_receiving && p->expiry_ns != UINT64_MAX ? p->expiry_ns + GRACE_MS * NS_PER_MS : p->expiry_ns;
 }
 
+/* A client that waits for the rest of its batch would not acknowledge the messages that block it. So the pull
+ * ends early, but not so early that a client which repeats it would spin. Returns false if it has ended. */
+static bool wait_for_acks(struct pull *p)
+{
+    bool is_due = p->was_blocked || p->messages_left < p->request.batch;
+    if (p->request.no_wait && p->request.expires_ns == 0) {
+        end_with(p, "404 No Messages");
+        return false;
+    }
+    if (is_due && p->request.expires_ns > 0) {
+        end_with_rest(p, "408 Request Timeout");
+        return false;
+    }
+    p->was_blocked = true;
+    p->retry_ns = deadline_after(p, RETRY_MS * NS_PER_MS);
+    return true;
+}
+
 static void advance(struct pull *p, uint64_t now_ns)
 {
     if (now_ns >= end_ns(p) || !subject_has_subscribers(p->pulls->service, p->inbox)) {
@@ -233,6 +253,9 @@ static void advance(struct pull *p, uint64_t now_ns)
         p->heartbeat_ns = UINT64_MAX;
     if (now_ns >= p->heartbeat_ns)
         send_heartbeat(p);
+    if (!p->is_receiving && now_ns >= p->retry_ns && js_unacked_blocks(p->client, p->receive.queue_id) &&
+        !wait_for_acks(p))
+        return;
     bool can_receive = !p->is_receiving && now_ns >= p->retry_ns && !p->client->is_paused && !awaits_turn(p);
     int status = can_receive ? receive(p, now_ns) : 0;
     if (status != 0) {
@@ -280,7 +303,7 @@ static void describe_delivery(struct pull *p, const struct delivery *d)
 static bool on_delivery(void *data, const struct delivery *d)
 {
     struct pull *p = data;
-    if (p->accepted == 0 && p->client->is_paused)
+    if ((p->accepted == 0 && p->client->is_paused) || !js_unacked_admit(p->client, p->receive.queue_id, d))
         return false;
     char reply[SUBJECT_MAX + 1];
     describe_delivery(p, d);
@@ -299,6 +322,8 @@ static bool on_delivery(void *data, const struct delivery *d)
     p->consumer->last_consumer_sequence = p->ack.consumer_sequence;
     if (d->ref.offset < INBOX_FIRST_OFFSET)
         p->consumer->last_stream_sequence = (uint64_t)d->ref.offset + 1;
+    if (p->needs_acks)
+        js_unacked_add(p->client, p->receive.queue_id, d, p->ack_wait_ms);
     apply_ack_policy(p);
     return true;
 }
@@ -386,6 +411,7 @@ static void begin(struct pull *p, const struct queue_meta *q)
 
     uint64_t now_ns = env_now_ns(env_of(p));
     p->needs_acks = js_consumer_needs_acks(q);
+    p->ack_wait_ms = q->settings.lease_ms;
     p->messages_left = p->request.batch;
     p->bytes_left = p->request.max_bytes;
     p->expiry_ns = deadline_after(p, p->request.expires_ns);

@@ -4,7 +4,9 @@
  *
  * A poll keeps its messages until it ends, so an error or an abandonment can return all of them uncounted. */
 #include "node/base/memory.h"
+#include "node/env/sabotage.h"
 #include "node/service/queues/router/leases/lease_client.h"
+#include "proto/queue/attempts.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
 
@@ -35,7 +37,8 @@ struct lease_poll {
     uint64_t wait_until_ns, gather_until_ns;
     uint32_t lease_ms;
     size_t max_bytes;
-    int status; /* Not 0 once the poll must fail. */
+    bool is_alone; /* The poll's message is at its last attempt. */
+    int status;    /* Not 0 once the poll must fail. */
 
     struct lease_partition *taking_from; /* NULL unless a take is pending. */
     struct log_request request;
@@ -114,7 +117,7 @@ static void destroy_poll(struct lease_poll *poll)
 static size_t deliver_run(struct lease_poll *poll, const struct taken_run *run, bool *is_wanted)
 {
     struct run_reader reader = {0};
-    struct delivery d = {.failures = run->failures, .owner = run->bytes.owner};
+    struct delivery d = {.failures = run->failures, .is_alone = poll->is_alone, .owner = run->bytes.owner};
     size_t bytes = 0;
     run_reader_start(&reader, &run->run, run->bytes.data, run->bytes.size);
     while (run_reader_next(&reader, &d.record) > 0) {
@@ -164,6 +167,15 @@ static void fail_soon(struct lease_poll *poll, int status)
 
 /* ---- takes ---- */
 
+static bool is_alone(const struct lease_poll *poll, uint32_t failures)
+{
+    const struct queue_meta *q =
+        failures > 0 ? metadata_queue_by_id(router_metadata(poll->client->router), poll->client->queue_id)
+                     : NULL;
+    return q != NULL && attempt_is_alone(q->settings.max_attempts, failures) &&
+           !env_sabotaged(env_of(poll), SABOTAGE_LAST_ATTEMPT_SHARED);
+}
+
 /* Returns 0, or ERR_CORRUPT if the runs do not fit the payload or the request. */
 static int keep_runs(struct lease_poll *poll, const Flotilla__QueueResult *result,
                      const struct slice *payload)
@@ -186,6 +198,7 @@ static int keep_runs(struct lease_poll *poll, const Flotilla__QueueResult *resul
         at += wire->size;
         poll->messages += wire->count;
         poll->bytes += wire->size;
+        poll->is_alone = poll->messages == 1 && is_alone(poll, wire->failures);
         poll->client->router->buffered_bytes += wire->size;
     }
     return 0;
@@ -238,6 +251,7 @@ static void send_take(struct lease_poll *poll, struct lease_partition *p, uint64
     take.lease_ms = poll->lease_ms;
     take.takes_key_runs = poll->req->takes_key_runs;
     take.attempt = poll->req->attempt;
+    take.has_others = poll->messages > 0;
     Flotilla__QueueFrame frame = FLOTILLA__QUEUE_FRAME__INIT;
     frame.queue_id = p->client->queue_id;
     frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_TAKE;
@@ -268,7 +282,7 @@ static struct lease_partition *next_partition(const struct lease_poll *poll)
 static bool can_gather_more(const struct lease_poll *poll, uint64_t now_ns)
 {
     const struct queue_router *r = poll->client->router;
-    return poll->messages < poll->req->max_messages && poll->bytes < poll->max_bytes &&
+    return !poll->is_alone && poll->messages < poll->req->max_messages && poll->bytes < poll->max_bytes &&
            now_ns < poll->gather_until_ns && r->buffered_bytes < r->service->config->queue_delivery_bytes;
 }
 

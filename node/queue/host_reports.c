@@ -1,0 +1,134 @@
+/* Reports to the operator which messages the queues have dropped, and what uses the disk. */
+#include "node/queue/host_internal.h"
+
+#include "node/base/id_map.h"
+#include "node/base/memory.h"
+#include "node/partition/partition.h"
+#include "node/storage/log/log.h"
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+enum { SPACE_USERS_NAMED = 3, MIB = 1024 * 1024 };
+
+/* ---- dropped messages ---- */
+
+/* Returns the queue's slot, or else the oldest one. */
+static struct recent_drop *slot_for(struct queue_host *host, uint64_t queue_id)
+{
+    struct recent_drop *oldest = host->drops;
+    for (struct recent_drop *d = host->drops; d < host->drops + RECENT_DROPS; d++) {
+        if (d->queue_id == queue_id)
+            return d;
+        oldest = d->time_ms < oldest->time_ms ? d : oldest;
+    }
+    return oldest;
+}
+
+void host_report_drop(void *data, uint64_t queue_id, enum death_reason reason, uint64_t count)
+{
+    struct queue_host *host = data;
+    const struct queue_meta *q = metadata_queue_by_id(host_metadata(host), queue_id);
+    uint64_t now_ms = env_now_ms(host->options.env);
+    if (q == NULL)
+        return;
+    /* The other reasons are the purpose of a setting, or the decision of a consumer. */
+    bool is_alarming = reason == DEATH_DELIVERY_LIMIT || reason == 0;
+    if (is_alarming)
+        *slot_for(host, queue_id) = (struct recent_drop){queue_id, now_ms, reason};
+    char key[32], vhost[2 * QUEUE_NAME_MAX], name[2 * QUEUE_NAME_MAX];
+    snprintf(key, sizeof key, "%" PRIu64 "-%d:0", queue_id, (int)reason);
+    LOG_LIMITED(&host->drop_logs[is_alarming], now_ms, key, host->options.logger,
+                is_alarming ? LOG_WARN : LOG_INFO, "a queue has dropped messages",
+                "vhost=%s queue=%s reason=%s messages=%" PRIu64, logger_quote(vhost, sizeof vhost, q->vhost),
+                logger_quote(name, sizeof name, q->name),
+                reason != 0 ? death_reason_name(reason) : "no_route", count);
+}
+
+void queue_host_each_drop(const struct queue_host *host, uint64_t window_ms,
+                          void (*each)(void *data, const struct queue_meta *q, const char *cause), void *data)
+{
+    for (const struct recent_drop *d = host->drops; d < host->drops + RECENT_DROPS; d++) {
+        const struct queue_meta *q = metadata_queue_by_id(host_metadata(host), d->queue_id);
+        if (q != NULL && env_now_ms(host->options.env) - d->time_ms < window_ms)
+            each(data, q,
+                 d->reason != 0 ? "have used up their attempts" : "are dead letters without a route");
+    }
+}
+
+/* ---- disk space ---- */
+
+/* The local replicas of a topic, or a transient queue. */
+struct space_user {
+    uint64_t bytes;
+    const struct topic_meta *topic; /* NULL for a queue's own storage. */
+    const struct queue_meta *queue; /* Of a topic: an attached queue that is far behind, or NULL. */
+};
+
+/* Returns the queue that still needs a record from the first quarter of the log, or NULL. */
+static const struct queue_meta *slowest_queue(const struct queue_host *host, const struct hosted_engine *h)
+{
+    int64_t start = h->log->ops->start_offset(h->log), end = h->log->ops->stable_offset(h->log), offset;
+    uint64_t id = queue_engine_slowest_queue(h->engine, &offset);
+    return offset < start + (end - start + 3) / 4 ? metadata_queue_by_id(host_metadata(host), id) : NULL;
+}
+
+static void add_partition(const struct queue_host *host, const struct hosted_engine *h, struct id_map *topics,
+                          struct space_user *user)
+{
+    const struct partition_meta *partition;
+    const struct topic_meta *topic = metadata_topic_by_group(host_metadata(host), h->log_id, &partition);
+    const struct partition *p = broker_partition(host->options.broker, h->log_id);
+    if (topic == NULL || p == NULL)
+        return;
+    struct space_user *earlier = id_map_find(topics, (uintptr_t)topic);
+    if (earlier == NULL)
+        id_map_add(topics, (uintptr_t)topic, user);
+    user = earlier != NULL ? earlier : user;
+    user->bytes += log_size_bytes(raft_group_log(partition_group(p)));
+    user->topic = topic->queue_id == 0 ? topic : NULL;
+    if (user->queue == NULL)
+        user->queue = topic->queue_id != 0 ? metadata_queue_by_id(host_metadata(host), topic->queue_id)
+                                           : slowest_queue(host, h);
+}
+
+static int compare_size(const void *left, const void *right)
+{
+    const struct space_user *a = left, *b = right;
+    return (a->bytes < b->bytes) - (a->bytes > b->bytes);
+}
+
+static void describe_user(const struct space_user *u, const char *prefix, char *text, size_t size)
+{
+    uint64_t mib = (u->bytes + MIB - 1) / MIB;
+    if (u->topic != NULL && u->queue != NULL)
+        snprintf(text, size, "%stopic '%s' (%" PRIu64 " MiB, unsettled in queue '%s')", prefix,
+                 u->topic->name, mib, u->queue->name);
+    else if (u->topic != NULL)
+        snprintf(text, size, "%stopic '%s' (%" PRIu64 " MiB)", prefix, u->topic->name, mib);
+    else if (u->queue != NULL)
+        snprintf(text, size, "%squeue '%s' in vhost '%s' (%" PRIu64 " MiB)", prefix, u->queue->name,
+                 u->queue->vhost, mib);
+}
+
+void queue_host_describe_space(const struct queue_host *host, char *text, size_t size)
+{
+    struct space_user *users = memory_zalloc((HASH_COUNT(host->engines) + 1) * sizeof *users);
+    struct id_map topics = {0};
+    size_t count = 0;
+    for (const struct hosted_engine *h = host->engines; h != NULL; h = h->hh.next, count++) {
+        if (h->log_id & QUEUE_LOG_TRANSIENT)
+            users[count] = (struct space_user){
+                memory_log_spilled_bytes(h->log),
+                .queue = metadata_queue_by_id(host_metadata(host), h->log_id & ~QUEUE_LOG_TRANSIENT)};
+        else
+            add_partition(host, h, &topics, &users[count]);
+    }
+    qsort(users, count, sizeof *users, compare_size);
+    for (size_t i = 0; i < count && i < SPACE_USERS_NAMED && users[i].bytes >= MIB; i++) {
+        size_t used = strlen(text);
+        describe_user(&users[i], i == 0 ? "; the largest data: " : ", ", text + used, size - used);
+    }
+    id_map_close(&topics);
+    free(users);
+}

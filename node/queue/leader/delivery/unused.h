@@ -1,0 +1,26 @@
+/* Decides when `auto-delete` or `expires` ends a queue (decision 115). The leader first commits the flag
+ * QUEUE_DOOMED, and only then asks for the deletion. No leader can thus confirm a consumer or a declaration
+ * that this deletion would remove. */
+#ifndef QUEUE_LEADER_DELIVERY_UNUSED_H
+#define QUEUE_LEADER_DELIVERY_UNUSED_H
+
+#include "node/queue/leader/served_queue.h"
+
+/* Call it when the leader begins to serve the queue. */
+void unused_start(struct served_queue *q);
+/* Restarts the timer of `expires`. */
+void unused_note_use(struct served_queue *q);
+/* Keeps the queue for HOLDER_GRACE_MS, because its consumers may be about to attach again. */
+void unused_expect_consumers(struct served_queue *q);
+void unused_note_new_consumer(struct served_queue *q);
+/* `is_lost` is false if the client has ended the consumer itself. */
+void unused_note_consumer_end(struct served_queue *q, bool is_lost);
+/* Reports that a client has declared the queue again, and is probably about to consume from it. */
+void unused_note_declaration(struct served_queue *q);
+
+/* Returns true if the queue is about to be deleted, for any reason. */
+bool unused_is_doomed(const struct served_queue *q);
+/* Runs at the end of each pass. */
+void unused_check(struct served_queue *q);
+
+#endif

@@ -1,0 +1,108 @@
+/* Delivers the last attempt of a message to a consumer that holds nothing else (proto/queue/attempts.h).
+ *
+ * The leader leases it like any message, and then pauses that holder. The receiver asks no partition for
+ * more, and keeps the lease running until the client has settled its other messages. Other consumers are not
+ * affected. */
+#include "node/base/memory.h"
+#include "node/service/queues/router/receiver_internal.h"
+#include "proto/util/units.h"
+
+enum {
+    /* If the client settles nothing for the duration of a lease, within these limits, its messages become
+     * overdue. One long job thus does not stop a consumer. */
+    PATIENCE_MIN_MS = 30 * 1000,
+    PATIENCE_MAX_MS = 5 * 60 * 1000,
+    CHECK_MAX_MS = 10 * 1000,
+};
+
+static struct env *env_of(const struct receiver *r)
+{
+    return r->owner.router->env;
+}
+
+static bool client_is_idle(const struct receiver *r)
+{
+    size_t overdue = 0;
+    for (uint32_t i = 0; i < r->logs.count; i++)
+        overdue += r->holders[i]->overdue.size;
+    return r->unsettled <= overdue;
+}
+
+bool last_attempt_is_running(const struct receiver *r)
+{
+    return r->last_attempt.holder != NULL && !client_is_idle(r);
+}
+
+bool last_attempt_is_pending(const struct receiver *r)
+{
+    for (uint32_t i = 0; i < r->logs.count; i++)
+        if (holder_has_last_attempt(r->holders[i]))
+            return true;
+    return last_attempt_is_running(r);
+}
+
+bool last_attempt_may_begin(const struct receiver *r)
+{
+    for (uint32_t i = 0; i < r->logs.count; i++)
+        if (r->holders[i]->polled_messages > 0 && !holder_has_last_attempt(r->holders[i]))
+            return false;
+    return client_is_idle(r);
+}
+
+void last_attempt_begin(struct receiver *r, struct holder *h, struct message_ref ref)
+{
+    r->last_attempt.holder = h;
+    r->last_attempt.progress_ns = env_now_ns(env_of(r));
+    if (r->owner.lease_ms > 0) /* The wait must not shorten the attempt. */
+        holder_settle(h, ref, OUTCOME_EXTEND, -1, NULL);
+}
+
+static uint64_t patience_ns(const struct receiver *r)
+{
+    uint64_t lease_ms = r->owner.lease_ms;
+    if (lease_ms == 0 || lease_ms > PATIENCE_MAX_MS)
+        return PATIENCE_MAX_MS * NS_PER_MS;
+    return (lease_ms < PATIENCE_MIN_MS ? PATIENCE_MIN_MS : lease_ms) * NS_PER_MS;
+}
+
+static void stop_waiting_for_client(struct receiver *r)
+{
+    if (last_attempt_is_running(r))
+        holder_reattach(r->last_attempt.holder); /* This ends the leader's pause. */
+    for (uint32_t i = 0; i < r->logs.count; i++) {
+        holder_mark_overdue(r->holders[i]);
+        if (r->is_paused && holder_has_last_attempt(r->holders[i]))
+            holder_return_buffered(r->holders[i]);
+    }
+}
+
+static void on_check(struct env_timer *timer)
+{
+    struct receiver *r = container_of(timer, struct receiver, last_attempt.check);
+    uint64_t now_ns = env_now_ns(env_of(r));
+    if (r->unsettled < r->last_attempt.unsettled)
+        r->last_attempt.progress_ns = now_ns;
+    if (now_ns - r->last_attempt.progress_ns >= patience_ns(r))
+        stop_waiting_for_client(r);
+    for (uint32_t i = 0; i < r->logs.count && r->owner.lease_ms > 0; i++)
+        holder_extend_last_attempts(r->holders[i]);
+    receiver_wake(r);
+}
+
+void last_attempt_advance(struct receiver *r)
+{
+    if (!last_attempt_is_running(r))
+        r->last_attempt.holder = NULL;
+    if (r->goal != HOLDER_STAY || !last_attempt_is_pending(r)) {
+        env_timer_stop(env_of(r), &r->last_attempt.check);
+        r->last_attempt.progress_ns = 0;
+    } else if (!env_timer_running(&r->last_attempt.check)) {
+        uint64_t third_ms = r->owner.lease_ms / 3;
+        if (r->last_attempt.progress_ns == 0)
+            r->last_attempt.progress_ns = env_now_ns(env_of(r));
+        r->last_attempt.unsettled = r->unsettled;
+        env_timer_start(env_of(r), &r->last_attempt.check,
+                        (third_ms > 0 && third_ms < CHECK_MAX_MS ? third_ms : CHECK_MAX_MS) * NS_PER_MS,
+                        on_check);
+    }
+}

@@ -1,0 +1,26 @@
+/* A consumer that crashes or stalls fails all messages that it holds. So that one message cannot use up the
+ * attempts of others, deliveries get smaller as a message nears `max-attempts`, and its last attempt is made
+ * alone (decision 114). */
+#ifndef PROTO_QUEUE_ATTEMPTS_H
+#define PROTO_QUEUE_ATTEMPTS_H
+
+#include "proto/queue/settings.h"
+
+enum { ATTEMPTS_LIMITED = 5 }; /* The last attempts, to which attempt_group_limit applies. */
+
+/* Returns the number of messages that have failed before, including this one, that a consumer may get
+ * together: 256, 64, 16, 4 and 1 in the last attempts, and otherwise UINT32_MAX. */
+static inline uint32_t attempt_group_limit(int64_t max_attempts, uint32_t failures)
+{
+    if (failures == 0 || max_attempts == QUEUE_NO_LIMIT || max_attempts - failures > ATTEMPTS_LIMITED)
+        return UINT32_MAX;
+    return max_attempts - failures <= 1 ? 1 : UINT32_C(1) << 2 * (max_attempts - failures - 1);
+}
+
+/* Returns true if the consumer must get no other message together with this one. */
+static inline bool attempt_is_alone(int64_t max_attempts, uint32_t failures)
+{
+    return attempt_group_limit(max_attempts, failures) == 1;
+}
+
+#endif

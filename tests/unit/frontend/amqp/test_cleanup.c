@@ -1,0 +1,211 @@
+/* Tests clients that repeat their declarations while the cluster cleans up after their former connection. The
+ * first connection is to node 1, and the client comes back at node 2. */
+#include "node/app/node_internal.h"
+#include "tests/unit/proto/helper_cmocka.h"
+#include "tests/unit/support/amqp_client.h"
+#include "tests/unit/support/local_nodes.h"
+
+#define Q .queue = TEXT("q")
+#define X .exchange = TEXT("x")
+
+enum { SEED = 5, CLEANUP_MS = 40000 };
+
+static struct local_nodes cluster;
+static struct amqp_client first, second;
+static struct env *client_env;
+static struct amqp_method declaration;
+
+static void connect_to(struct amqp_client *c, unsigned index)
+{
+    amqp_client_open_at(c, client_env, sim_host_name(cluster.hosts[index]),
+                        node_amqp_port(cluster.nodes[index]));
+}
+
+static void declare(struct amqp_client *c)
+{
+    amqp_client_call(c, METHOD(EXCHANGE_DECLARE, X, .type = TEXT("fanout"), .auto_delete = true));
+    amqp_client_call(c, &declaration);
+}
+
+static void consume(struct amqp_client *c)
+{
+    amqp_client_bind(c, "q", "x", "");
+    amqp_client_consume(c, "q", "tag");
+}
+
+static void start(const struct amqp_method *queue)
+{
+    local_nodes_open_simulated(&cluster, SEED, LOCAL_NODES_MAX, NULL);
+    client_env = sim_host_env(sim_host_create(cluster.sim, "client"));
+    declaration = *queue;
+    connect_to(&first, 0);
+    connect_to(&second, 1);
+    declare(&first);
+    consume(&first);
+}
+
+static void stop(void)
+{
+    amqp_client_close(&first);
+    amqp_client_close(&second);
+    local_nodes_close(&cluster);
+}
+
+static void check_works_after_cleanup(struct amqp_client *c)
+{
+    run_loop_for(client_env, CLEANUP_MS);
+    amqp_client_publish(c, "x", "", "event");
+    amqp_client_delivery(c, "event");
+}
+
+static const struct amqp_method *kind_of_queue(unsigned kind)
+{
+    static const struct amqp_method kinds[] = {
+        {.kind = AMQP_QUEUE_DECLARE, Q, .auto_delete = true},
+        {.kind = AMQP_QUEUE_DECLARE, Q, .auto_delete = true, .durable = true},
+        {.kind = AMQP_QUEUE_DECLARE, Q, .exclusive = true},
+    };
+    return kind < sizeof kinds / sizeof kinds[0] ? &kinds[kind] : NULL;
+}
+
+/* The client pauses between its declarations and its binding, so the cleanup can come between them. */
+static void check_recovery(void (*lose_connection)(void))
+{
+    for (unsigned kind = 0; kind_of_queue(kind) != NULL; kind++) {
+        for (uint64_t pause_ms = 0; pause_ms <= 12000; pause_ms += 12000) {
+            start(kind_of_queue(kind));
+            lose_connection();
+            declare(&second);
+            run_loop_for(client_env, pause_ms);
+            consume(&second);
+            check_works_after_cleanup(&second);
+            if (cluster.nodes[0] != NULL)
+                sim_host_thaw(cluster.hosts[0]);
+            stop();
+        }
+    }
+}
+
+static void close_socket(void)
+{
+    amqp_client_close(&first);
+    connect_to(&first, 0);
+}
+
+static void kill_node(void)
+{
+    local_nodes_kill_node(&cluster, 0);
+}
+
+static void stop_node(void)
+{
+    local_nodes_stop_node(&cluster, 0, true);
+}
+
+static void freeze_node(void)
+{
+    sim_host_freeze(cluster.hosts[0]);
+}
+
+static void test_declarations_after_lost_connection_last(void **state)
+{
+    (void)state;
+    check_recovery(close_socket);
+}
+
+static void test_declarations_after_crash_last(void **state)
+{
+    (void)state;
+    check_recovery(kill_node);
+}
+
+static void test_declarations_after_stop_last(void **state)
+{
+    (void)state;
+    check_recovery(stop_node);
+}
+
+static void test_declarations_during_stall_last(void **state)
+{
+    (void)state;
+    check_recovery(freeze_node);
+}
+
+static void test_declarations_after_cancel_give_a_new_queue(void **state)
+{
+    (void)state;
+    for (unsigned kind = 0; kind < 2; kind++) {
+        start(kind_of_queue(kind));
+        for (unsigned i = 0; i < 10; i++) {
+            struct amqp_client *from = i % 2 == 0 ? &first : &second, *to = i % 2 == 0 ? &second : &first;
+            amqp_client_call(from, METHOD(BASIC_CANCEL, .consumer_tag = TEXT("tag")));
+            declare(to);
+            consume(to);
+        }
+        check_works_after_cleanup(&first);
+        stop();
+    }
+}
+
+static void test_cancel_deletes_what_a_publisher_has_declared_before(void **state)
+{
+    (void)state;
+    start(kind_of_queue(1));
+    declare(&second);
+    amqp_client_call(&first, METHOD(BASIC_CANCEL, .consumer_tag = TEXT("tag")));
+    assert_int_equal(amqp_client_try(&second, METHOD(QUEUE_DECLARE, Q, .passive = true)), 404);
+    run_loop_for(client_env, 1000);
+    assert_int_equal(amqp_client_try(&second, METHOD(EXCHANGE_DECLARE, X, .passive = true)), 404);
+    stop();
+}
+
+static void test_rejected_declaration_does_not_delay_cleanup(void **state)
+{
+    (void)state;
+    start(kind_of_queue(1));
+    assert_int_equal(amqp_client_try(&second, METHOD(QUEUE_DECLARE, Q, .durable = true)), 406);
+    close_socket();
+    run_loop_for(client_env, 1000);
+    amqp_client_call(&second, METHOD(QUEUE_DECLARE, Q, .durable = true));
+    stop();
+}
+
+static void test_exclusive_queue_of_live_connection_stays_locked(void **state)
+{
+    (void)state;
+    start(kind_of_queue(2));
+    assert_int_equal(amqp_client_try(&second, &declaration), 405);
+    check_works_after_cleanup(&first);
+    amqp_client_call(&first, METHOD(BASIC_CANCEL, .consumer_tag = TEXT("tag")));
+    amqp_client_call(&first, METHOD(QUEUE_DELETE, Q));
+    amqp_client_expect_nothing(&first, 1000);
+    stop();
+}
+
+static void test_stall_that_deletes_exclusive_queue_closes_its_connection(void **state)
+{
+    (void)state;
+    start(kind_of_queue(2));
+    freeze_node();
+    run_loop_for(client_env, CLEANUP_MS);
+    sim_host_thaw(cluster.hosts[0]);
+    int code = amqp_client_result(&first);
+    assert_int_equal(code != 0 ? code : amqp_client_result(&first), 320); /* basic.cancel may come first. */
+    stop();
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_declarations_after_lost_connection_last),
+        cmocka_unit_test(test_declarations_after_crash_last),
+        cmocka_unit_test(test_declarations_after_stop_last),
+        cmocka_unit_test(test_declarations_during_stall_last),
+        cmocka_unit_test(test_declarations_after_cancel_give_a_new_queue),
+        cmocka_unit_test(test_cancel_deletes_what_a_publisher_has_declared_before),
+        cmocka_unit_test(test_rejected_declaration_does_not_delay_cleanup),
+        cmocka_unit_test(test_exclusive_queue_of_live_connection_stays_locked),
+        cmocka_unit_test(test_stall_that_deletes_exclusive_queue_closes_its_connection),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,238 @@
+/* Tests that a message's last attempt is made alone, for consumers and for detached leases. */
+#include "node/service/monitor/monitor.h"
+#include "node/service/queues/leases.h"
+#include "tests/unit/proto/helper_cmocka.h"
+#include "tests/unit/support/router_fixture.h"
+
+enum { SEED = 11, MESSAGES = 200, POISON = 77 };
+
+static struct router_fixture f;
+static struct local_nodes *const cluster = &f.cluster;
+static struct test_publisher *const p = &f.publishers[0];
+static struct test_receiver *const r = &f.receivers[0], *const second = &f.receivers[1];
+
+static int set_up(void **state)
+{
+    router_fixture_open(&f, SEED, false);
+    *state = &f;
+    return 0;
+}
+
+static void publish(unsigned count)
+{
+    for (unsigned i = 0; i < count; i++) { /* Separate loop iterations spread them over the partitions. */
+        test_publish(p, "q", 1);
+        test_publisher_confirm(p);
+    }
+}
+
+static struct queue_stats stats(void)
+{
+    return visitor_describe(&f.at[f.follower], f.queue_id);
+}
+
+static bool holds_poison(void)
+{
+    for (unsigned i = r->settled; i < r->count; i++)
+        if (r->messages[i].number == POISON)
+            return true;
+    return false;
+}
+
+/* The consumer handles all that it has received as one batch, and crashes if that has the poison. */
+static void check_crashes_cost_one_message(const char *settings, unsigned attempts)
+{
+    router_fixture_declare(&f, settings);
+    publish(MESSAGES);
+    unsigned crashes = 0;
+    test_consume(r, &f.at[f.follower], f.queue_id, 0);
+    for (router_fixture_run(&f, SETTLE_MS); r->count > r->settled; router_fixture_run(&f, SETTLE_MS)) {
+        if (holds_poison()) {
+            crashes++;
+            test_receiver_close(r);
+            test_consume(r, &f.at[f.follower], f.queue_id, 0);
+        } else {
+            test_settle(r, r->count - r->settled, OUTCOME_DONE);
+        }
+    }
+    assert_int_equal(crashes, attempts);
+    assert_int_equal(stats().acknowledged, MESSAGES - 1);
+    assert_int_equal(stats().dead_lettered, 1);
+}
+
+static void test_crashing_consumer_loses_only_the_poison(void **state)
+{
+    (void)state;
+    check_crashes_cost_one_message("max-attempts=5", 5);
+}
+
+static void test_crashing_consumer_of_partitions_loses_only_the_poison(void **state)
+{
+    (void)state;
+    check_crashes_cost_one_message("max-attempts=2 partitions=4", 2);
+}
+
+static void test_deliveries_shrink_near_the_limit(void **state)
+{
+    (void)state;
+    static const unsigned sizes[] = {MESSAGES, 64, 16, 4, 1};
+    router_fixture_declare(&f, "max-attempts=5");
+    publish(MESSAGES);
+    for (size_t i = 0; i < sizeof sizes / sizeof sizes[0]; i++) {
+        test_consume(r, &f.at[f.follower], f.queue_id, 0);
+        test_receiver_expect(r, sizes[i]);
+        test_receiver_close(r);
+    }
+}
+
+/* Leaves the consumer with message 1, while message 0 waits for its last attempt. */
+static void fail_first_of_two(const char *settings)
+{
+    router_fixture_declare(&f, settings);
+    publish(2);
+    test_consume(r, &f.at[f.follower], f.queue_id, 0);
+    test_receiver_expect(r, 2);
+    test_settle(r, 1, OUTCOME_RETRY);
+    router_fixture_run(&f, SETTLE_MS);
+}
+
+static void extend_for(unsigned index, unsigned seconds)
+{
+    for (unsigned i = 0; i < seconds; i++) {
+        assert_int_equal(receiver_settle(r->receiver, r->messages[index].ref, OUTCOME_EXTEND, -1, NULL), 0);
+        router_fixture_run(&f, 1000);
+    }
+}
+
+static void test_last_attempt_outwaits_its_lease_and_stops_no_other_consumer(void **state)
+{
+    (void)state;
+    fail_first_of_two("max-attempts=2 backoff-on=none lease=3s");
+    test_receiver_open(second, &f.at[f.leader],
+                       (struct receiver_options){.queue_id = f.queue_id, .is_consumer = true});
+    second->acknowledges = true;
+    publish(5);
+    extend_for(1, 10);
+    assert_true(r->count == 2 && second->count == 5);
+    test_settle(r, 1, OUTCOME_DONE);
+    test_receiver_expect(r, 3);
+    router_fixture_run(&f, 2500);
+    assert_true(r->messages[2].failures == 1 && r->lost == 0);
+}
+
+static void test_long_jobs_stop_a_consumer_only_for_a_while(void **state)
+{
+    (void)state;
+    fail_first_of_two("max-attempts=2 backoff-on=none lease=1h");
+    publish(1);
+    test_receiver_expect(r, 2);
+    router_fixture_run(&f, 320 * 1000);
+    test_receiver_expect(r, 3);
+    router_fixture_run(&f, 320 * 1000);
+    test_receiver_expect(r, 4);
+}
+
+static void test_slow_consumer_gets_every_last_attempt_in_time(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "max-attempts=2 backoff-on=none lease=1s");
+    publish(20);
+    test_consume(r, &f.at[f.follower], f.queue_id, 0);
+    for (router_fixture_run(&f, 400); r->count > r->settled; router_fixture_run(&f, 400))
+        test_settle(r, 1, OUTCOME_DONE);
+    assert_int_equal(stats().acknowledged, 20);
+}
+
+static unsigned received;
+static bool is_received;
+
+static bool on_deliver(void *data, const struct delivery *d)
+{
+    (void)data, (void)d;
+    received++;
+    return true;
+}
+
+static void on_received(void *data, int status)
+{
+    (void)data;
+    assert_int_equal(status, 0);
+    is_received = true;
+}
+
+static unsigned receive(int64_t lease_ms)
+{
+    struct lease_receive req = {f.queue_id,         100, SIZE_MAX, 0, lease_ms, .deliver = on_deliver,
+                                .done = on_received};
+    received = 0;
+    is_received = false;
+    assert_int_equal(lease_receive(&f.at[f.follower].session, &req), 0);
+    AWAIT(is_received);
+    return received;
+}
+
+static void test_receive_has_one_last_attempt_or_none(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "max-attempts=2 backoff-on=none partitions=3");
+    publish(12);
+    assert_int_equal(receive(100), 12);
+    router_fixture_run(&f, SETTLE_MS);
+    for (unsigned i = 0; i < 12; i++)
+        assert_int_equal(receive(LEASE_MAX_MS), 1);
+}
+
+static void count_alert(void *data, const struct alert *alert)
+{
+    bool is_dropped = strcmp(alert->rule->code, "messages_dropped") == 0 && strcmp(alert->name, "q") == 0;
+    bool is_unroutable =
+        strcmp(alert->rule->code, "messages_unroutable") == 0 && strstr(alert->message, "'absent'") != NULL;
+    *(unsigned *)data += is_dropped + 10u * is_unroutable;
+}
+
+static unsigned alerts_after(uint64_t ms)
+{
+    unsigned count = 0;
+    router_fixture_run(&f, ms);
+    assert_int_equal(monitor_each_alert(&f.at[0].session, count_alert, &count), 0);
+    return count;
+}
+
+static void test_drop_at_the_limit_or_without_a_route_fires_an_alert(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "max-attempts=1 dead-letter=drop lease=1h");
+    publish(2);
+    test_consume(r, &f.at[f.follower], f.queue_id, 0);
+    test_receiver_expect(r, 2);
+    test_settle(r, 1, OUTCOME_DEAD);
+    assert_int_equal(alerts_after(10000), 0);
+    test_settle(r, 1, OUTCOME_RETRY);
+    assert_int_equal(alerts_after(10000), 1);
+    test_publish(p, "absent", 1);
+    assert_int_equal(alerts_after(10000), 11);
+    assert_int_equal(alerts_after(90000), 0);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_crashing_consumer_loses_only_the_poison, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_crashing_consumer_of_partitions_loses_only_the_poison, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_deliveries_shrink_near_the_limit, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_last_attempt_outwaits_its_lease_and_stops_no_other_consumer,
+                                        set_up, router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_long_jobs_stop_a_consumer_only_for_a_while, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_slow_consumer_gets_every_last_attempt_in_time, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_receive_has_one_last_attempt_or_none, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_drop_at_the_limit_or_without_a_route_fires_an_alert, set_up,
+                                        router_fixture_tear_down),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
