@@ -15,14 +15,17 @@ enum { MS = 1000000 };
 
 /* ---- starting ---- */
 
-static void configure_listeners(struct node_config *c)
+static void configure_listeners(struct node_config *c, bool has_protocols)
 {
     char text[256], message[320];
-    snprintf(text, sizeof(text),
-             "native://:%d kafka://:%d outside=native://:19192?advertise=gateway:%u "
-             "outside=kafka://:19092?advertise=gateway:%u",
-             CLUSTER_CLIENT_PORT, CLUSTER_KAFKA_PORT, CLUSTER_OUTSIDE_CLIENT_PORT + c->node_id,
-             CLUSTER_OUTSIDE_KAFKA_PORT + c->node_id);
+    int size = snprintf(text, sizeof(text),
+                        "native://:%d kafka://:%d outside=native://:19192?advertise=gateway:%u "
+                        "outside=kafka://:19092?advertise=gateway:%u",
+                        CLUSTER_CLIENT_PORT, CLUSTER_KAFKA_PORT, CLUSTER_OUTSIDE_CLIENT_PORT + c->node_id,
+                        CLUSTER_OUTSIDE_KAFKA_PORT + c->node_id);
+    if (has_protocols)
+        snprintf(text + size, sizeof(text) - (size_t)size, " amqp://:%d nats://:%d", CLUSTER_AMQP_PORT,
+                 CLUSTER_NATS_PORT);
     ASSERT(listener_list_parse(&c->listeners, text, message, sizeof(message)) == 0);
 }
 
@@ -50,7 +53,8 @@ static void configure(struct sim_node *n, const struct sim_cluster_options *opti
     configure_security(&c->security, options);
     c->guards_off = options->guards_off;
     c->group_consumer_session_timeout_ms = 1500; /* Kafka members cannot choose their own. */
-    configure_listeners(c);
+    configure_listeners(c, options->has_protocols);
+    c->queue_transient_bytes = options->has_protocols ? 32 * 1024 : 0;
     snprintf(c->webhook_hosts, sizeof(c->webhook_hosts), CLUSTER_WEBHOOK_HOST);
     c->peer_port = CLUSTER_PEER_PORT;
     c->log_level = options->log_level;

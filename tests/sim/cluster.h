@@ -18,6 +18,8 @@
 enum {
     CLUSTER_MAX_FOUNDERS = 7,
     CLUSTER_MAX_NODES = 11, /* The founders and all nodes that join later. */
+    CLUSTER_NATS_PORT = 4222,
+    CLUSTER_AMQP_PORT = 5672,
     CLUSTER_KAFKA_PORT = 9092,
     CLUSTER_CLIENT_PORT = 9192,
     CLUSTER_PEER_PORT = 9292,
@@ -87,6 +89,8 @@ struct sim_cluster_options {
     sabotage_mask sabotage; /* The enabled sabotages. */
     /* A mask of the limits in node/env/limits.h that are lowered, so a short run reaches them. */
     unsigned small_limits;
+    bool has_protocols; /* If true, the nodes listen for AMQP and NATS, and transient queues have little
+                           memory. */
     bool stores_access; /* If true, access-control is permissive. */
     bool is_secure;     /* If true, access-control is enforced, with the users of security/accounts.h. */
     uint64_t session_lifetime_ms;

@@ -26,6 +26,9 @@ static const char help[] =
     "  --no-kafka         add Kafka clients to no run\n"
     "  --queues           add a queue workload to every run (default: half of the seeds)\n"
     "  --no-queues        add a queue workload to no run\n"
+    "  --protocols        add AMQP, NATS, SQS and HTTP clients to every run, in place of --queues and "
+    "--secure\n"
+    "  --no-protocols     add them to no run (default: an eighth of the seeds)\n"
     "  --transactions     add a transaction workload to every run (default: a third of the seeds)\n"
     "  --no-transactions  add a transaction workload to no run\n"
     "  --compaction       add a compacted topic to every run (default: a third of the seeds)\n"
@@ -134,6 +137,10 @@ static bool parse_switch(struct command *c, const char *name)
     }
     if (strcmp(name, "--queues") == 0 || strcmp(name, "--no-queues") == 0) {
         o->run.queues = strcmp(name, "--queues") == 0 ? RUN_QUEUES_ON : RUN_QUEUES_OFF;
+        return true;
+    }
+    if (strcmp(name, "--protocols") == 0 || strcmp(name, "--no-protocols") == 0) {
+        o->run.protocols = strcmp(name, "--protocols") == 0 ? RUN_PROTOCOLS_ON : RUN_PROTOCOLS_OFF;
         return true;
     }
     if (strcmp(name, "--transactions") == 0 || strcmp(name, "--no-transactions") == 0) {

@@ -20,6 +20,7 @@
 #include "tests/sim/faults/lost_majority.h"
 #include "tests/sim/faults/nemesis.h"
 #include "tests/sim/membership/cluster_operator.h"
+#include "tests/sim/protocols/protocol_workload.h"
 #include "tests/sim/queues/queue_workload.h"
 #include "tests/sim/schemas/checked_queues.h"
 #include "tests/sim/schemas/schema_workload.h"
@@ -53,6 +54,8 @@ static const sabotage_mask MEMBERSHIP_SABOTAGES =
     2 * SABOTAGE_BIT(SABOTAGE_RETIRED_ACCEPTED) - SABOTAGE_BIT(SABOTAGE_NEWCOMER_BOOTSTRAPS);
 static const sabotage_mask API_SABOTAGES =
     2 * SABOTAGE_BIT(SABOTAGE_CANCEL_NOT_RELAYED) - SABOTAGE_BIT(SABOTAGE_KEY_NOT_REPLICATED);
+static const sabotage_mask PROTOCOL_SABOTAGES =
+    2 * SABOTAGE_BIT(SABOTAGE_CLEANUP_UNFENCED) - SABOTAGE_BIT(SABOTAGE_ROUTING_UNLEASED);
 static const sabotage_mask WAL_SABOTAGES =
     2 * SABOTAGE_BIT(SABOTAGE_WAL_LOSS_IGNORED) - SABOTAGE_BIT(SABOTAGE_WAL_NOT_SYNCED);
 
@@ -72,6 +75,7 @@ struct run {
     struct txn_workload *transactions;      /* NULL if the run has no transactions. */
     struct compaction_workload *compaction; /* NULL if the run has no compacted topic. */
     struct api_workload *api;               /* NULL if the run does not use the HTTP API. */
+    struct protocol_workload *protocols;    /* NULL if the run has none. */
     struct operator_plan plan;              /* All zero if the run has no cluster operator. */
     struct cluster_operator *cluster_operator;
     struct nemesis nemesis;
@@ -111,6 +115,7 @@ static bool step(struct run *r)
     txn_workload_step(r->transactions);
     compaction_workload_step(r->compaction);
     api_workload_step(r->api);
+    protocol_workload_step(r->protocols);
     checks_step(&r->checks, r->nemesis.faulty_disk);
     metadata_checks_step(&r->metadata_checks);
     placement_checks_step(&r->placement_checks);
@@ -160,6 +165,8 @@ static bool has_kafka_clients(const struct run_options *o)
  * pattern that is independent of the other choices. */
 static bool has_queues(const struct run_options *o)
 {
+    if (o->protocols == RUN_PROTOCOLS_ON)
+        return false;
     if (o->queues != RUN_QUEUES_OF_SEED)
         return o->queues == RUN_QUEUES_ON;
     if (o->sabotage != 0 || o->guards_off != 0)
@@ -193,6 +200,8 @@ static bool has_subjects(const struct run_options *o)
 {
     const sabotage_mask own =
         SABOTAGE_BIT(SABOTAGE_INTEREST_NOT_RESENT) | SABOTAGE_BIT(SABOTAGE_GROUP_SERVED_TWICE);
+    if (o->protocols == RUN_PROTOCOLS_ON)
+        return false;
     return o->sabotage != 0 || o->guards_off != 0 ? (o->sabotage & own) != 0 : o->seed % 5 >= 3;
 }
 
@@ -255,9 +264,23 @@ static bool has_events(const struct run *r)
 /* Returns true if access control is enforced. By default, it is in 8 of 21 runs without a deliberate bug. */
 static bool is_secure(const struct run_options *o)
 {
+    if (o->protocols == RUN_PROTOCOLS_ON)
+        return false;
     if (o->security != RUN_SECURITY_OF_SEED)
         return o->security == RUN_SECURITY_ON;
     return o->sabotage == 0 && o->guards_off == 0 && (o->seed % 3 == 1 || o->seed % 21 == 0);
+}
+
+/* Returns true if the run has the clients of the other protocols, which do not log in, and whose queues and
+ * subscriptions the checkers of the queue and subject workloads would not know. By default, two thirds of the
+ * remaining runs do. */
+static bool has_protocols(const struct run_options *o)
+{
+    if (o->protocols != RUN_PROTOCOLS_OF_SEED)
+        return o->protocols == RUN_PROTOCOLS_ON;
+    if (o->sabotage != 0 || o->guards_off != 0)
+        return (o->sabotage & PROTOCOL_SABOTAGES) != 0;
+    return !has_queues(o) && !has_subjects(o) && !is_secure(o) && o->seed / 3 % 3 != 0;
 }
 
 /* Half of the secure runs have sessions that expire during the run. */
@@ -370,6 +393,7 @@ static void set_up(struct run *r, struct run_result *result)
                                                 .guards_off = r->options->guards_off,
                                                 .sabotage = r->options->sabotage,
                                                 .small_limits = small_limits(r->options),
+                                                .has_protocols = has_protocols(r->options),
                                                 .stores_access = r->changes_access,
                                                 .is_secure = is_secure(r->options),
                                                 .session_lifetime_ms = lifetime_ms,
@@ -406,6 +430,10 @@ static void set_up(struct run *r, struct run_result *result)
         r->webhooks = webhook_workload_create(&r->cluster, &r->history);
     if (has_api(r->options))
         r->api = api_workload_create(&r->cluster, &r->workload);
+    if (options.has_protocols) {
+        r->protocols = protocol_workload_create(&r->cluster, &r->workload);
+        r->checks.queue_bytes = 1024 * 1024;
+    }
 }
 
 /* In every fourth run, nodes lose power while they bootstrap the cluster. */
@@ -484,6 +512,15 @@ static void prepare_for_api(struct run *r)
                  START_MS / 1000);
 }
 
+static void prepare_for_protocols(struct run *r)
+{
+    for (uint64_t end_ms = now_ms(r) + START_MS; now_ms(r) < end_ms && step(r);)
+        if (protocol_workload_set_up(r->protocols))
+            return;
+    history_fail(&r->history, "no progress: the queues of the protocols do not exist after %d s",
+                 START_MS / 1000);
+}
+
 static void await_compacted_topic(struct run *r)
 {
     for (uint64_t end_ms = now_ms(r) + START_MS; now_ms(r) < end_ms && step(r);)
@@ -523,6 +560,8 @@ static void start(struct run *r)
         prepare_for_api(r);
     if (has_events(r))
         await_events(r, alert_events_set_up, "exist");
+    if (r->protocols != NULL)
+        prepare_for_protocols(r);
 }
 
 /* Crashes a voter whose vote has elected a leader but may not be durable yet. A correct node almost never
@@ -636,6 +675,7 @@ static void heal(struct run *r)
     access_workload_end(&r->security);
     compaction_workload_end(r->compaction);
     api_workload_end(r->api);
+    protocol_workload_end(r->protocols);
     restart_failed(r);
     uint64_t end_ms = now_ms(r) + HEAL_MS;
     while (now_ms(r) < end_ms && step(r))
@@ -685,6 +725,7 @@ static void converge(struct run *r)
         else if (queue_workload_is_drained(r->queues, why, sizeof(why)) &&
                  webhook_workload_is_settled(r->webhooks, why, sizeof(why)) &&
                  checked_queues_are_settled(r->checked_queues, why, sizeof(why)) &&
+                 protocol_workload_is_settled(r->protocols, why, sizeof(why)) &&
                  subject_workload_is_settled(r->subjects, why, sizeof(why)) &&
                  checks_converged(&r->checks, why, sizeof(why)) &&
                  schema_workload_is_settled(r->schemas, why, sizeof(why)) &&

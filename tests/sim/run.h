@@ -13,6 +13,7 @@ enum run_kafka { RUN_KAFKA_OF_SEED, RUN_KAFKA_ON, RUN_KAFKA_OFF };
 enum run_queues { RUN_QUEUES_OF_SEED, RUN_QUEUES_ON, RUN_QUEUES_OFF };
 enum run_transactions { RUN_TRANSACTIONS_OF_SEED, RUN_TRANSACTIONS_ON, RUN_TRANSACTIONS_OFF };
 enum run_membership { RUN_MEMBERSHIP_OF_SEED, RUN_MEMBERSHIP_ON, RUN_MEMBERSHIP_OFF };
+enum run_protocols { RUN_PROTOCOLS_OF_SEED, RUN_PROTOCOLS_ON, RUN_PROTOCOLS_OFF };
 enum run_compaction { RUN_COMPACTION_OF_SEED, RUN_COMPACTION_ON, RUN_COMPACTION_OFF };
 
 struct run_options {
@@ -26,6 +27,7 @@ struct run_options {
     unsigned members;
     enum run_kafka kafka;               /* Selects whether Kafka clients take part. */
     enum run_queues queues;             /* Selects whether the run has a queue workload. */
+    enum run_protocols protocols;       /* Selects whether AMQP, NATS, SQS and HTTP clients take part. */
     enum run_transactions transactions; /* Selects whether the run has a transaction workload. */
     enum run_compaction compaction;     /* Selects whether the run has a compacted topic. */
     enum run_membership membership;     /* Selects whether an operator changes the nodes and replicas. */

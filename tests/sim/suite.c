@@ -3,6 +3,7 @@
 #include "node/base/memory.h"
 #include "node/consensus/consensus.h"
 #include "tests/sim/heap.h"
+#include "tests/sim/protocols/protocol_workload.h"
 #include "tests/sim/sabotages.h"
 #include "tests/sim/security/accounts.h"
 #include <inttypes.h>
@@ -198,6 +199,8 @@ void suite_print_replay(const struct run_options *o)
         printf(o->kafka == RUN_KAFKA_ON ? " --kafka" : " --no-kafka");
     if (o->queues != RUN_QUEUES_OF_SEED)
         printf(o->queues == RUN_QUEUES_ON ? " --queues" : " --no-queues");
+    if (o->protocols != RUN_PROTOCOLS_OF_SEED)
+        printf(o->protocols == RUN_PROTOCOLS_ON ? " --protocols" : " --no-protocols");
     if (o->transactions != RUN_TRANSACTIONS_OF_SEED)
         printf(o->transactions == RUN_TRANSACTIONS_ON ? " --transactions" : " --no-transactions");
     if (o->compaction != RUN_COMPACTION_OF_SEED)
@@ -356,6 +359,7 @@ void suite_run(const struct suite_options *o, struct suite_result *result)
 {
     struct suite *s = memory_zalloc(sizeof(*s));
     accounts_prepare();
+    protocol_workload_prepare();
     memset(result, 0, sizeof(*result));
     s->options = o;
     s->result = result;

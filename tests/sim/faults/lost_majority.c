@@ -28,7 +28,7 @@ struct kept_log {
     uint64_t raft_group_id;
     uint64_t first, last;
     uint32_t *crcs; /* Indexed by log index minus `first`; 0 for an entry that compaction has rewritten. */
-    bool is_verified;
+    bool is_of_queue, is_verified;
 };
 
 struct disaster {
@@ -98,8 +98,8 @@ static void remember_log(void *data, struct sim_node *node, struct raft_group *g
 {
     struct disaster *d = data;
     struct kept_log k = {
-        node, raft_group_id(g), log_first_index(raft_group_log(g)), raft_group_commit_index(g), NULL, false};
-    (void)p;
+        node, raft_group_id(g), log_first_index(raft_group_log(g)), raft_group_commit_index(g),
+        .is_of_queue = p != NULL && strstr(partition_topic(p), PRIVATE_TOPIC_PREFIX) != NULL};
     if (k.last < k.first)
         return;
     k.crcs = memory_zalloc((k.last - k.first + 1) * sizeof(*k.crcs));
@@ -159,11 +159,18 @@ static void for_survivors(struct disaster *d, void (*each)(void *data, struct si
             cluster_each_group(&d->cluster->nodes[i], each, d);
 }
 
+/* An auto-delete queue ends when the disaster disconnects its consumer. */
+static bool is_of_deleted_queue(const struct kept_log *k)
+{
+    return k->is_of_queue && cluster_node_is_up(k->node) &&
+           metadata_group_was_deleted(cluster_metadata(k->node->node->cluster), k->raft_group_id);
+}
+
 static void check_survivors(struct disaster *d)
 {
     for_survivors(d, verify_log);
     for (const struct kept_log *k = d->logs; k < d->logs + d->log_count; k++)
-        if (!k->is_verified)
+        if (!k->is_verified && !is_of_deleted_queue(k))
             report_violation(
                 d, "the last copy was destroyed: node %u has lost committed entries of group %" PRIu64,
                 k->node->id, k->raft_group_id);
@@ -306,6 +313,14 @@ static void recover(struct disaster *d)
         report_violation(d, "no progress: %d s after the forced recovery, %s", CONVERGE_MS / 1000, why);
 }
 
+/* Exempts the replicas that the healthy cluster has moved away since their logs were recorded. */
+static void excuse_moved_replicas(struct disaster *d)
+{
+    for (struct kept_log *k = d->logs; k < d->logs + d->log_count; k++)
+        k->is_verified = k->raft_group_id != METADATA_GROUP_ID && cluster_node_is_up(k->node) &&
+                         broker_partition(k->node->node->broker, k->raft_group_id) == NULL;
+}
+
 static void lose_disks(struct disaster *d)
 {
     d->is_rollback = d->nemesis->scenario.backups[0] != NULL && sim_random(d->cluster->sim, 3) != 0;
@@ -313,6 +328,7 @@ static void lose_disks(struct disaster *d)
     if (d->is_rollback)
         find_outdated_backups(d);
     run_for(d, SAVED_MS);
+    excuse_moved_replicas(d);
     lose_majority(d);
     recover(d);
     check_survivors(d);

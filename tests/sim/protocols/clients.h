@@ -1,0 +1,26 @@
+/* The applications of the protocol workload. Each `step` runs between the events of the simulation. */
+#ifndef SIM_PROTOCOLS_CLIENTS_H
+#define SIM_PROTOCOLS_CLIENTS_H
+
+#include "tests/sim/protocols/message_history.h"
+
+#define STREAM "orders"
+enum { TOPIC_DESTINATIONS = TO(TO_TOPIC) | TO(TO_BILLING) | TO(TO_SHIPPING) | TO(TO_PULL_CONSUMER) };
+
+/* Publishers, a client that changes bindings, workers that crash, and subscribers with temporary queues. */
+struct amqp_clients *amqp_clients_create(struct message_history *h, struct env *env);
+/* Returns true once the lasting queues exist. Messages are published only with `has_started`. */
+bool amqp_clients_step(struct amqp_clients *c, bool has_started);
+
+/* Creates the stream and its pull consumer, publishes to it, and fetches batches. */
+struct nats_client *nats_client_create(struct message_history *h, struct env *env, unsigned replicas);
+bool nats_client_step(struct nats_client *c, bool has_started); /* Returns true once both exist. */
+
+/* Attach queues to the stream's topic. They then use those through SQS and the HTTP API, redrive dead
+ * letters, and read the topic. */
+struct http_clients *http_clients_create(struct message_history *h);
+bool http_clients_step(struct http_clients *c, bool has_started); /* Returns true once the queues exist. */
+/* Does what a stopping HTTP listener does. */
+void http_clients_node_stopping(struct http_clients *c, const struct sim_node *n);
+
+#endif

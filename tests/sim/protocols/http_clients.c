@@ -1,0 +1,328 @@
+/* The clients of SQS and of the HTTP API. They call the handlers that the HTTP library would, on random
+ * nodes. */
+#include "node/base/memory.h"
+#include "node/frontend/http/api/gather.h"
+#include "tests/sim/protocols/clients.h"
+#include "tests/sim/queues/sessions.h"
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#define PULL_CONSUMER STREAM ":c"
+
+enum { PATIENCE_MS = 2000, BATCH = 6 };
+
+struct http_client;
+/* Gets the status 0 and no body if the connection has failed. */
+typedef void (*response_cb)(struct http_client *c, unsigned status, json_t *body);
+
+/* A call without a response is never freed, because its node may still use it. */
+struct call {
+    struct http_request request;
+    struct http_response response;
+    struct http_parameter target;
+    char text[64];
+    const struct sim_node *node;
+    unsigned incarnation;
+    response_cb cb;
+};
+
+struct http_client {
+    struct http_clients *all;
+    void (*start)(struct http_client *c); /* May start a call. */
+    uint64_t pause_max_ms;
+
+    struct call *call;           /* May be NULL. */
+    const struct sim_node *node; /* Of the next call. */
+    uint64_t due_ms;             /* Of the next call, or of the cancellation of this one. */
+    int64_t position;            /* Its meaning depends on the client. */
+    json_t *receipts;            /* Of the messages that it must acknowledge. */
+};
+
+enum { ADMINISTRATOR, SQS_SENDER, SQS_WORKER, API_WORKER, REDRIVER, READER, CLIENTS };
+
+struct http_clients {
+    struct message_history *history;
+    struct http_client clients[CLIENTS];
+};
+
+/* ---- calls ---- */
+
+static void on_resume(struct http_response *response)
+{
+    (void)response; /* The next step finds that it no longer waits. */
+}
+
+/* Takes over `body`, which may be NULL. */
+static struct call *call(struct http_client *c, const char *method, const char *path, json_t *body,
+                         response_cb cb)
+{
+    static const struct endpoint listener = {.name = "simulator", .address = {.host = "node", .port = 80}};
+    struct call *k = c->call = memory_alloc(sizeof *k);
+    *k = (struct call){{.method = method, .host = "node", .peer = "10.0.0.7:4000", .listener = &listener},
+                       {.status = 200, .max_body_bytes = SIZE_MAX, .resume = on_resume},
+                       .node = c->node,
+                       .incarnation = c->node->incarnation,
+                       .cb = cb};
+    c->node->node->endpoints.api.requests_max = CLIENTS * BATCH; /* It is 0 without a listener. */
+    snprintf(k->request.path, sizeof k->request.path, "%s", path);
+    size_t size = body != NULL ? json_dumpb(body, NULL, 0, JSON_COMPACT) : 0;
+    if (size > 0)
+        json_dumpb(body, (char *)bytes_extend(&k->request.body, size), size, JSON_COMPACT);
+    json_decref(body);
+    c->due_ms = message_history_now_ms(c->all->history) + PATIENCE_MS;
+    return k;
+}
+
+static void call_sqs(struct http_client *c, const char *action, json_t *body, response_cb cb)
+{
+    json_object_set_new(body, "QueueUrl", json_string("billing"));
+    struct call *k = call(c, "POST", "/", body, cb);
+    snprintf(k->text, sizeof k->text, "AmazonSQS.%s", action);
+    k->target = (struct http_parameter){"X-Amz-Target", k->text};
+    k->request.headers = &k->target;
+    k->request.header_count = 1;
+}
+
+static void cancel(struct call *k)
+{
+    void (*cancel_response)(struct http_response * response) = k->response.cancel;
+    k->response.cancel = NULL;
+    if (cancel_response != NULL)
+        cancel_response(&k->response);
+}
+
+static void end_call(struct http_client *c, unsigned status)
+{
+    struct call *k = c->call;
+    json_t *body =
+        status != 0 ? json_loadb((const char *)k->response.body.data, k->response.body.size, 0, NULL) : NULL;
+    c->call = NULL;
+    c->due_ms =
+        message_history_now_ms(c->all->history) + message_history_draw(c->all->history, c->pause_max_ms);
+    if (k->cb != NULL)
+        k->cb(c, status, body);
+    json_decref(body);
+    if (status != 0) {
+        bytes_close(&k->request.body);
+        bytes_close(&k->response.body);
+        free(k);
+    }
+}
+
+static void advance_call(struct http_client *c)
+{
+    struct call *k = c->call;
+    struct node *n = k->node->node;
+    if (n == NULL || k->node->incarnation != k->incarnation || k->node->stopping || k->node->failed)
+        end_call(c, 0);
+    else if (k->node->frozen)
+        return;
+    else if (!k->response.waits &&
+             (k->target.name != NULL ? sqs_server_handle(&n->sqs, &k->request, &k->response)
+                                     : endpoints_handle(&n->endpoints, &k->request, &k->response)))
+        end_call(c, k->response.status);
+    else if (message_history_now_ms(c->all->history) >= c->due_ms)
+        cancel(k);
+}
+
+static void step_client(struct http_client *c)
+{
+    struct message_history *h = c->all->history;
+    struct session unused;
+    if (c->call == NULL && message_history_now_ms(h) >= c->due_ms) {
+        struct sim_node *n = cluster_draw_node(h->cluster, cluster_members(h->cluster));
+        c->node = n;
+        if (sessions_open(n, &unused))
+            c->start(c);
+    }
+    if (c->call != NULL)
+        advance_call(c);
+}
+
+static bool is_success(unsigned status)
+{
+    return status >= 200 && status < 300;
+}
+
+/* ---- the administrator, whose position counts its steps ---- */
+
+enum { SET_UP_STEPS = 3 };
+
+static void on_set_up(struct http_client *c, unsigned status, json_t *body)
+{
+    (void)body;
+    c->position += is_success(status);
+}
+
+static void set_up(struct http_client *c)
+{
+    if (c->position == SET_UP_STEPS)
+        return;
+    if (c->position == 0)
+        call(c, "PATCH", "/v1/queues/" PULL_CONSUMER,
+             json_pack("{s{ss}}", "settings", "dead-letter", "queue"), on_set_up);
+    else
+        call(c, "PUT", c->position == 1 ? "/v1/queues/billing" : "/v1/queues/shipping",
+             json_pack("{s{ss ss ss ss}}", "settings", "topic", STREAM, "start", "earliest", "backoff-on",
+                       "none", "max-attempts", c->position == 1 ? "3" : "none"),
+             on_set_up);
+}
+
+static void on_redriven(struct http_client *c, unsigned status, json_t *body)
+{
+    if (is_success(status) && row_integer(body, "count") > 0)
+        message_history_count(c->all->history, "protocol_redrives");
+}
+
+static void redrive(struct http_client *c)
+{
+    bool is_billing = c->position++ % 2 == 0;
+    if (!message_history_is_done(c->all->history, is_billing ? TO_BILLING : TO_PULL_CONSUMER))
+        call(c, "POST",
+             is_billing ? "/v1/queues/billing.dead/redrive" : "/v1/queues/" PULL_CONSUMER ".dead/redrive",
+             json_pack("{ss}", "to", is_billing ? "billing" : PULL_CONSUMER), on_redriven);
+}
+
+static unsigned receive(struct http_client *c, enum destination d, json_t *message, const char *member,
+                        bool is_new)
+{
+    json_t *text = json_object_get(message, member);
+    return message_history_receive(c->all->history, d, json_string_value(text), json_string_length(text),
+                                   is_new);
+}
+
+/* ---- SQS. The sender's position is the number of its message. ---- */
+
+static void on_sent(struct http_client *c, unsigned status, json_t *body)
+{
+    (void)body;
+    if (is_success(status))
+        message_history_confirm(c->all->history, (unsigned)c->position);
+}
+
+static void send_to_billing(struct http_client *c)
+{
+    char body[SENT_BODY_MAX];
+    if (!message_history_may_send(c->all->history, TO(TO_BILLING)))
+        return;
+    c->position = message_history_send(c->all->history, TO(TO_BILLING), 0, body);
+    call_sqs(c, "SendMessage", json_pack("{ss}", "MessageBody", body), on_sent);
+}
+
+/* A batch with a poison message is left to its visibility timeout. */
+static void on_sqs_received(struct http_client *c, unsigned status, json_t *body)
+{
+    struct message_history *h = c->all->history;
+    json_t *messages = is_success(status) ? json_object_get(body, "Messages") : NULL, *m;
+    unsigned numbers[BATCH];
+    bool fails = false;
+    size_t i;
+    json_array_foreach(messages, i, m)
+    {
+        numbers[i] = receive(c, TO_BILLING, m, "Body", false);
+        fails = fails || message_history_crashes(h, TO_BILLING, numbers[i], ATTEMPTS);
+        if (atoi(json_string_value(
+                json_object_get(json_object_get(m, "Attributes"), "ApproximateReceiveCount"))) < ATTEMPTS)
+            continue;
+        message_history_count(h, "protocol_last_attempts_sqs");
+        if (json_array_size(messages) > 1)
+            message_history_fail(h, "message %u shares its last attempt with an SQS batch", numbers[i]);
+    }
+    for (i = 0; !fails && i < json_array_size(messages); i++) {
+        message_history_process(h, TO_BILLING, numbers[i]);
+        json_array_append_new(c->receipts,
+                              json_pack("{so sO}", "Id", json_sprintf("%zu", i), "ReceiptHandle",
+                                        json_object_get(json_array_get(messages, i), "ReceiptHandle")));
+    }
+}
+
+static void work_through_sqs(struct http_client *c)
+{
+    if (json_array_size(c->receipts) > 0)
+        call_sqs(c, "DeleteMessageBatch", json_pack("{sO}", "Entries", c->receipts), NULL);
+    else if (!message_history_is_done(c->all->history, TO_BILLING))
+        call_sqs(c, "ReceiveMessage",
+                 json_pack("{si si si s[s]}", "MaxNumberOfMessages", BATCH, "VisibilityTimeout", 1,
+                           "WaitTimeSeconds", 1, "AttributeNames", "ApproximateReceiveCount"),
+                 on_sqs_received);
+    json_array_clear(c->receipts);
+}
+
+/* ---- the HTTP API. The reader's position is its offset. ---- */
+
+static void on_api_received(struct http_client *c, unsigned status, json_t *body)
+{
+    json_t *messages = is_success(status) ? json_object_get(body, "messages") : NULL, *m;
+    size_t i;
+    json_array_foreach(messages, i, m)
+    {
+        message_history_process(c->all->history, TO_SHIPPING,
+                                receive(c, TO_SHIPPING, m, "value", row_integer(m, "deliveries") == 1));
+        json_array_append(c->receipts, json_object_get(m, "receipt"));
+    }
+}
+
+static void work_through_api(struct http_client *c)
+{
+    if (json_array_size(c->receipts) > 0)
+        call(c, "POST", "/v1/queues/shipping/settle",
+             json_pack("{sO}", "receipt", json_array_get(c->receipts, 0)), NULL);
+    else if (!message_history_is_done(c->all->history, TO_SHIPPING))
+        call(c, "POST", "/v1/queues/shipping/receive",
+             json_pack("{si si si}", "limit", BATCH, "wait_ms", 200, "lease_ms", 1000), on_api_received);
+    json_array_remove(c->receipts, 0);
+}
+
+static void on_read(struct http_client *c, unsigned status, json_t *body)
+{
+    json_t *record;
+    size_t i;
+    if (!is_success(status))
+        return;
+    json_array_foreach(json_object_get(body, "records"), i, record)
+    {
+        message_history_process(c->all->history, TO_TOPIC, receive(c, TO_TOPIC, record, "value", true));
+    }
+    c->position = row_integer(body, "next_offset");
+}
+
+static void read_topic(struct http_client *c)
+{
+    if (message_history_is_done(c->all->history, TO_TOPIC))
+        return;
+    struct call *k = call(c, "GET", "/v1/topics/" STREAM "/partitions/0/records", NULL, on_read);
+    snprintf(k->text, sizeof k->text, "%" PRId64, c->position);
+    k->request.query[k->request.query_count++] = (struct http_parameter){"offset", k->text};
+}
+
+/* ---- all clients ---- */
+
+struct http_clients *http_clients_create(struct message_history *h)
+{
+    struct http_clients *all = memory_alloc(sizeof *all);
+    *all = (struct http_clients){
+        h,
+        {[ADMINISTRATOR] = {all, set_up, .pause_max_ms = 10},
+         [SQS_SENDER] = {all, send_to_billing, .pause_max_ms = 300},
+         [SQS_WORKER] = {all, work_through_sqs, .pause_max_ms = 100, .receipts = json_array()},
+         [API_WORKER] = {all, work_through_api, .pause_max_ms = 5, .receipts = json_array()},
+         [REDRIVER] = {all, redrive, .pause_max_ms = 400},
+         [READER] = {all, read_topic, .pause_max_ms = 200}}};
+    return all;
+}
+
+bool http_clients_step(struct http_clients *c, bool has_started)
+{
+    for (unsigned i = has_started ? ADMINISTRATOR + 1 : 0; i < (has_started ? CLIENTS : ADMINISTRATOR + 1);
+         i++)
+        step_client(&c->clients[i]);
+    return c->clients[ADMINISTRATOR].position == SET_UP_STEPS;
+}
+
+void http_clients_node_stopping(struct http_clients *c, const struct sim_node *n)
+{
+    for (struct http_client *client = c->clients; client < c->clients + CLIENTS; client++)
+        if (client->call != NULL && client->call->node == n && client->call->incarnation == n->incarnation)
+            cancel(client->call);
+}

@@ -1,0 +1,228 @@
+/* A JetStream application on one connection. It publishes with a reply subject, and fetches batches as
+ * nats.py does: it acknowledges nothing until its pull has ended. */
+#include "node/base/memory.h"
+#include "node/frontend/nats/jetstream/consumers/wire.h"
+#include "tests/sim/protocols/client_socket.h"
+#include "tests/sim/protocols/clients.h"
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+enum { BATCH = 6, PING_MS = 500, RESPONSE_MS = 2000, SET_UP_MS = 100, SET_UP_REQUESTS = 2 };
+/* The node forgets a client's unacknowledged messages after ack_wait, which is a second. */
+enum { SAME_BATCH_MS = 800 };
+
+struct nats_client {
+    struct client_socket socket;
+    unsigned replicas;
+    bool has_greeted;
+    unsigned connections; /* Each has its own inbox. */
+    unsigned set_up;      /* The number of requests that have succeeded. */
+    uint64_t ping_ms, request_ms;
+
+    unsigned pull;      /* Names the inbox of the current pull. */
+    uint64_t pulled_ms; /* 0 without a pull. */
+    unsigned held, numbers[BATCH];
+    char acks[BATCH][SUBJECT_MAX + 1];
+    bool holds_last_attempt;
+};
+
+/* An operation of the server. */
+struct operation {
+    char subject[SUBJECT_MAX + 1], reply[SUBJECT_MAX + 1];
+    const char *body;
+    size_t body_size;
+    bool has_status;
+};
+
+static uint64_t now_ms(const struct nats_client *c)
+{
+    return message_history_now_ms(c->socket.history);
+}
+
+__attribute__((format(printf, 2, 3))) static void send_text(struct nats_client *c, const char *format, ...)
+{
+    char text[2 * SENT_BODY_MAX];
+    va_list arguments;
+    va_start(arguments, format);
+    int size = vsnprintf(text, sizeof text, format, arguments);
+    va_end(arguments);
+    client_socket_send(&c->socket, text, (size_t)size);
+}
+
+static void request(struct nats_client *c, const char *subject, const char *inbox, unsigned number,
+                    const char *body)
+{
+    send_text(c, "PUB %s in.%s.%u.%u %zu\r\n%s\r\n", subject, inbox, number, c->connections, strlen(body),
+              body);
+}
+
+static void disconnect(struct nats_client *c)
+{
+    client_socket_close(&c->socket);
+    c->has_greeted = false;
+    c->held = 0;
+    c->pulled_ms = 0;
+}
+
+/* ---- fetching ---- */
+
+/* A batch with a poison message fails completely. */
+static void end_batch(struct nats_client *c)
+{
+    struct message_history *h = c->socket.history;
+    bool fails = false;
+    for (unsigned i = 0; i < c->held && !fails; i++)
+        fails = message_history_crashes(h, TO_PULL_CONSUMER, c->numbers[i], ATTEMPTS);
+    if (fails && message_history_draw(h, 4) == 0) {
+        disconnect(c);
+        return;
+    }
+    for (unsigned i = 0; i < c->held; i++) {
+        if (!fails)
+            message_history_process(h, TO_PULL_CONSUMER, c->numbers[i]);
+        send_text(c, "PUB %s 4\r\n%s\r\n", c->acks[i], fails ? "-NAK" : "+ACK");
+    }
+    c->held = 0;
+    c->pulled_ms = 0;
+}
+
+/* The messages of an abandoned pull stay unacknowledged. */
+static void on_delivery(struct nats_client *c, const struct operation *op, const struct js_ack_subject *ack)
+{
+    struct message_history *h = c->socket.history;
+    unsigned number = message_history_receive(h, TO_PULL_CONSUMER, op->body, op->body_size, false);
+    bool is_last_attempt = ack->ref.message.delivery >= ATTEMPTS;
+    if (c->pulled_ms == 0)
+        return;
+    if (c->held > 0 && (is_last_attempt || c->holds_last_attempt) && now_ms(c) - c->pulled_ms < SAME_BATCH_MS)
+        message_history_fail(h,
+                             "a JetStream batch has messages %u and %u, although one is at its last attempt",
+                             c->numbers[0], number);
+    if (is_last_attempt)
+        message_history_count(h, "protocol_last_attempts_jetstream");
+    c->holds_last_attempt = is_last_attempt;
+    strcpy(c->acks[c->held], op->reply);
+    c->numbers[c->held++] = number;
+    if (c->held == BATCH)
+        end_batch(c);
+}
+
+/* ---- input ---- */
+
+static void on_message(struct nats_client *c, const struct operation *op)
+{
+    struct js_ack_subject ack;
+    unsigned number;
+    bool is_success = !op->has_status && memmem(op->body, op->body_size, "\"error\"", 7) == NULL;
+    if (js_ack_subject_parse(op->reply, &ack))
+        on_delivery(c, op, &ack);
+    else if (sscanf(op->subject, "in.pull.%u", &number) == 1 && number == c->pull)
+        end_batch(c);
+    else if (sscanf(op->subject, "in.sent.%u", &number) == 1 && is_success)
+        message_history_confirm(c->socket.history, number);
+    else if (sscanf(op->subject, "in.api.%u", &number) == 1 && is_success && number == c->set_up)
+        c->set_up++;
+}
+
+/* Handles the first operation of the input. Returns its size, or 0 if it is incomplete. */
+static size_t read_operation(struct nats_client *c)
+{
+    enum { WORDS_MAX = 6 };
+    const char *input = (const char *)c->socket.input.data;
+    const char *end = c->socket.input.size > 0 ? memmem(input, c->socket.input.size, "\r\n", 2) : NULL;
+    if (end == NULL)
+        return 0;
+    char line[3 * SUBJECT_MAX], *words[WORDS_MAX] = {line}, *rest = line;
+    size_t count = 0, line_size = (size_t)(end - input) + 2;
+    snprintf(line, sizeof line, "%.*s", (int)(end - input), input);
+    while (count < WORDS_MAX && rest != NULL)
+        words[count++] = strsep(&rest, " ");
+    bool has_headers = strcmp(words[0], "HMSG") == 0;
+    if (strcmp(words[0], "PING") == 0)
+        send_text(c, "PONG\r\n");
+    if (!has_headers && strcmp(words[0], "MSG") != 0)
+        return line_size;
+    size_t size = (size_t)atoi(words[count - 1]), headers = has_headers ? (size_t)atoi(words[count - 2]) : 0;
+    if (c->socket.input.size < line_size + size + 2)
+        return 0;
+    struct operation op = {.body = input + line_size + headers,
+                           .body_size = size - headers,
+                           .has_status = has_headers && input[line_size + strlen("NATS/1.0")] == ' '};
+    snprintf(op.subject, sizeof op.subject, "%s", words[1]);
+    snprintf(op.reply, sizeof op.reply, "%s", count == 5u + has_headers ? words[3] : "");
+    on_message(c, &op);
+    return line_size + size + 2;
+}
+
+/* ---- output ---- */
+
+static void set_up(struct nats_client *c)
+{
+    char stream[128];
+    snprintf(stream, sizeof stream,
+             "{\"name\":\"" STREAM "\",\"subjects\":[\"" STREAM ".*\"],\"num_replicas\":%u}", c->replicas);
+    c->request_ms = now_ms(c) + SET_UP_MS;
+    if (c->set_up == 0)
+        request(c, "$JS.API.STREAM.CREATE." STREAM, "api", 0, stream);
+    else
+        request(c, "$JS.API.CONSUMER.CREATE." STREAM ".c", "api", 1,
+                "{\"stream_name\":\"" STREAM
+                "\",\"config\":{\"durable_name\":\"c\",\"ack_policy\":\"explicit\","
+                "\"ack_wait\":1000000000,\"max_deliver\":3}}");
+}
+
+static void publish(struct nats_client *c)
+{
+    struct message_history *h = c->socket.history;
+    char body[SENT_BODY_MAX];
+    c->request_ms = now_ms(c) + message_history_draw(h, 80);
+    if (message_history_may_send(h, TOPIC_DESTINATIONS))
+        request(c, STREAM ".new", "sent", message_history_send(h, TOPIC_DESTINATIONS, 0, body), body);
+}
+
+/* A pull without a response is given up together with its connection, so that pulls do not overlap. */
+static void fetch(struct nats_client *c)
+{
+    if (c->pulled_ms != 0 && now_ms(c) - c->pulled_ms > RESPONSE_MS) {
+        disconnect(c);
+    } else if (c->pulled_ms == 0 && !message_history_is_done(c->socket.history, TO_PULL_CONSUMER)) {
+        c->pulled_ms = now_ms(c);
+        request(c, "$JS.API.CONSUMER.MSG.NEXT." STREAM ".c", "pull", ++c->pull,
+                "{\"batch\":6,\"expires\":150000000}");
+    }
+}
+
+bool nats_client_step(struct nats_client *c, bool has_started)
+{
+    for (size_t size; (size = read_operation(c)) > 0 && c->socket.is_open;)
+        client_socket_consume(&c->socket, size);
+    if (client_socket_is_lost(&c->socket))
+        disconnect(c);
+    client_socket_connect_if_due(&c->socket);
+    if (!c->socket.is_open)
+        return c->set_up == SET_UP_REQUESTS;
+    if (!c->has_greeted)
+        send_text(
+            c, "CONNECT {\"verbose\":false,\"headers\":true,\"no_responders\":true}\r\nSUB in.*.*.%u 1\r\n",
+            ++c->connections);
+    c->has_greeted = true;
+    if (now_ms(c) >= c->ping_ms) {
+        c->ping_ms = now_ms(c) + PING_MS;
+        send_text(c, "PING\r\n");
+    }
+    if (now_ms(c) >= c->request_ms && c->set_up < SET_UP_REQUESTS)
+        set_up(c);
+    else if (now_ms(c) >= c->request_ms && has_started)
+        publish(c);
+    if (has_started)
+        fetch(c);
+    return c->set_up == SET_UP_REQUESTS;
+}
+
+struct nats_client *nats_client_create(struct message_history *h, struct env *env, unsigned replicas)
+{
+    struct nats_client *c = memory_alloc(sizeof *c);
+    *c = (struct nats_client){{h, env, .port = CLUSTER_NATS_PORT}, .replicas = replicas};
+    return c;
+}

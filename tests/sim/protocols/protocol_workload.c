@@ -1,0 +1,77 @@
+#include "tests/sim/protocols/protocol_workload.h"
+#include "node/base/memory.h"
+#include "node/frontend/sqs/messages/text.h"
+#include "tests/sim/protocols/clients.h"
+
+struct protocol_workload {
+    struct message_history history;
+    struct cluster_observer next_observer;
+    struct amqp_clients *amqp;
+    struct nats_client *nats;
+    struct http_clients *http;
+    bool has_started;
+};
+
+static void on_node_started(void *data, struct sim_node *n)
+{
+    const struct cluster_observer *next = &((struct protocol_workload *)data)->next_observer;
+    if (next->started != NULL)
+        next->started(next->data, n);
+}
+
+static void on_node_stopping(void *data, struct sim_node *n)
+{
+    struct protocol_workload *w = data;
+    http_clients_node_stopping(w->http, n);
+    if (w->next_observer.stopping != NULL)
+        w->next_observer.stopping(w->next_observer.data, n);
+}
+
+void protocol_workload_prepare(void)
+{
+    json_decref(sqs_md5("", 0));
+}
+
+struct protocol_workload *protocol_workload_create(struct sim_cluster *cluster,
+                                                   const struct workload *workload)
+{
+    struct protocol_workload *w = memory_zalloc(sizeof *w);
+    struct env *env = sim_host_env(sim_host_create(cluster->sim, "applications"));
+    w->history.cluster = cluster;
+    w->history.history = workload->history;
+    w->amqp = amqp_clients_create(&w->history, env);
+    w->nats = nats_client_create(&w->history, env, workload->replicas);
+    w->http = http_clients_create(&w->history);
+    w->next_observer = cluster->observer;
+    cluster->observer = (struct cluster_observer){w, on_node_started, on_node_stopping};
+    return w;
+}
+
+bool protocol_workload_set_up(struct protocol_workload *w)
+{
+    if (w == NULL || w->has_started)
+        return true;
+    bool has_queues = amqp_clients_step(w->amqp, false);
+    w->has_started = nats_client_step(w->nats, false) && http_clients_step(w->http, false) && has_queues;
+    return w->has_started;
+}
+
+void protocol_workload_step(struct protocol_workload *w)
+{
+    if (w == NULL || !w->has_started)
+        return;
+    amqp_clients_step(w->amqp, true);
+    nats_client_step(w->nats, true);
+    http_clients_step(w->http, true);
+}
+
+void protocol_workload_end(struct protocol_workload *w)
+{
+    if (w != NULL)
+        w->history.has_ended = true;
+}
+
+bool protocol_workload_is_settled(struct protocol_workload *w, char *why, size_t why_size)
+{
+    return w == NULL || message_history_is_complete(&w->history, why, why_size);
+}
