@@ -29,8 +29,8 @@ enum {
     INTERNAL_REPLICAS = 3, /* The replication factor of the internal topics, if there are enough nodes. */
     PEER_WAIT_MS = 1000,   /* The longest time that a change of definitions waits for a peer to apply it. */
     QUEUE_CHANGE_BYTES_MAX = 128 << 10, /* Limit on the encoded size of one such change. */
-    /* The duration of a routing lease. The voter allows for a holder whose clock runs slower. */
-    ROUTING_LEASE_MS = 1400,
+    /* The duration of a routing lease. The voter allows for clocks that are each 10 % fast or slow. */
+    ROUTING_LEASE_MS = 1200,
     ROUTING_LEASE_GRANTED_MS = 1500,
 };
 

@@ -117,6 +117,22 @@ static void test_lease_outlasts_the_loss_of_the_controller(void **state)
     sim_host_thaw(cluster->hosts[controller]);
 }
 
+static void test_lease_ends_in_time_on_a_slow_clock(void **state)
+{
+    (void)state;
+    for (unsigned i = 0; i < LOCAL_NODES_MAX; i++)
+        sim_host_drift(cluster->hosts[i], i == sender ? -100000 : 100000);
+    for (unsigned round = 0; round < 10; round++) { /* Each begins at another time after a renewal. */
+        router_fixture_run(&f, 2 * LEASE_MS + 50 * round);
+        assert_true(cluster_may_route(f.at[sender].session.service->cluster));
+        sim_link_cut(cluster->hosts[controller], cluster->hosts[sender]);
+        sim_link_cut(cluster->hosts[other], cluster->hosts[sender]);
+        bind_late((char[]){(char)('a' + round), '\0'});
+        assert_false(cluster_may_route(f.at[sender].session.service->cluster));
+        sim_heal_all(cluster->sim);
+    }
+}
+
 static void test_isolated_node_delays_changes_only_until_its_lease_ends(void **state)
 {
     (void)state;
@@ -178,6 +194,7 @@ int main(void)
         TEST(test_node_with_a_slow_disk_holds_its_messages_and_delays_one_change),
         TEST(test_node_without_a_link_to_the_controller_routes_until_a_change),
         TEST(test_lease_outlasts_the_loss_of_the_controller),
+        TEST(test_lease_ends_in_time_on_a_slow_clock),
         TEST(test_isolated_node_delays_changes_only_until_its_lease_ends),
         TEST(test_repeated_binding_waits_like_the_first),
         TEST(test_restarted_voter_grants_no_lease_on_old_definitions),
