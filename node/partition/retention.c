@@ -178,7 +178,9 @@ static void partition_retain(struct partition *p)
         check_private(p);
     } else {
         trim(p, partition_start_offset(p));
-        if (raft_group_disk_is_full(p->group) || raft_group_is_ready_leader(p->group))
+        /* A leader that is behind on the metadata may not know that the limits have been raised. */
+        if (raft_group_disk_is_full(p->group) ||
+            (raft_group_is_ready_leader(p->group) && cluster_metadata_current(p->broker->cluster)))
             apply_limits(p);
     }
 }

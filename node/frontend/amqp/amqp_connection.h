@@ -7,6 +7,7 @@
 
 #include "node/frontend/amqp/amqp_frontend.h"
 #include "node/frontend/common/request.h"
+#include "node/service/queues/receiver.h"
 
 enum {
     AMQP_HANDSHAKE_TIMEOUT_MS = 10000,
@@ -64,6 +65,7 @@ struct amqp_connection {
 
     struct list waiting_gets; /* See get.c. */
     unsigned polling_gets;
+    struct last_attempt_turn last_attempts;
 
     struct env_timer heartbeat;
     unsigned silent_ticks; /* Half heartbeat intervals in which the node was reading and received nothing. */

@@ -138,7 +138,8 @@ static void decide(void *data, struct partition *p)
     struct cleaner_replica *r = &p->cleaner;
     struct batch_compact command;
     (void)data;
-    if (leads_compacted(p) && !r->is_proposed && next_command(p, &command))
+    if (leads_compacted(p) && cluster_metadata_current(p->broker->cluster) && !r->is_proposed &&
+        next_command(p, &command))
         r->is_proposed = raft_group_propose_compact(p->group, &r->proposal, &command, on_proposed) == 0;
 }
 

@@ -354,7 +354,11 @@ static int64_t expiry_ms(const struct served_queue *q, const struct head *head)
 
 static bool has_expired(const struct served_queue *q, const struct head *head)
 {
-    return q->leader->clock_trusted && expiry_ms(q, head) <= q->leader->now_ms;
+    int64_t now_ms = q->leader->now_ms;
+    if (!q->leader->clock_trusted || expiry_ms(q, head) > now_ms)
+        return false;
+    bool is_own = head->ttl_ms != MESSAGE_NO_TTL && time_after(head->since_ms, head->ttl_ms) <= now_ms;
+    return is_own || leader_may_discard(q->leader);
 }
 
 static bool record_has_expired(const struct served_queue *q, const struct cached_record *record)

@@ -77,6 +77,15 @@ static void read_clock(struct leader *l)
     l->now_ms =
         now_ms > 0 ? now_ms : 1; /* A time of 0 means none, and operations have no negative numbers. */
     l->clock_trusted = l->log->ops->clock_trusted(l->log);
+    l->has_current_settings = l->replica->host->may_route(l->replica->host->data);
+}
+
+bool leader_may_discard(struct leader *l)
+{
+    enum { RECHECK_MS = 100 };
+    if (!l->has_current_settings)
+        leader_wake_in(l, RECHECK_MS * NS_PER_MS);
+    return l->has_current_settings;
 }
 
 /* ---- passes ---- */
@@ -397,6 +406,7 @@ bool leader_next_departure(struct leader *l, uint64_t queue_id, int64_t offset, 
                                         .target_queue_id = r->target_queue_id,
                                         .time_ms = r->time_ms,
                                         .deliveries = r->deliveries,
+                                        .failures = r->failures,
                                         .error = r->error != NULL ? r->error : ""};
         return true;
     }
@@ -424,8 +434,9 @@ void leader_finish_move(struct leader *l, uint64_t queue_id, int64_t offset, enu
     if (r == NULL || r->state != MESSAGE_MOVING)
         return;
     struct operation op = {OPERATION_SETTLE, queue_id, .settle = {offset, offset + 1, TOTAL_DROPPED}};
-    if (result == MOVE_DROPPED)
-        l->replica->host->dropped(l->replica->host->data, queue_id, 0, 1);
+    if (result == MOVE_DROPPED || result == MOVE_DISCARDED)
+        l->replica->host->dropped(l->replica->host->data, queue_id, result == MOVE_DISCARDED ? r->reason : 0,
+                                  1);
     if (result == MOVE_COMPLETED)
         op.settle.total = r->reason != 0 ? TOTAL_DEAD_LETTERED : TOTAL_ACKNOWLEDGED;
     if (result == MOVE_RETURNED) {

@@ -19,6 +19,8 @@ struct leader {
     int64_t fresh_end; /* The records from here on have not been offered to the consumers yet. */
     int64_t now_ms;    /* The log's time in the current pass or request. */
     bool clock_trusted;
+    /* False while the node may lack a change of the settings. They then discard no message and no queue. */
+    bool has_current_settings;
     bool clock_stepped_back; /* Since the last pass that planned the queues. */
 
     struct queue_plan plan;
@@ -67,6 +69,8 @@ void leader_entry_committed(struct leader *l);
 
 /* Runs a pass now. */
 void leader_plan(struct leader *l);
+/* Returns `has_current_settings`. If that is false, it schedules another pass. */
+bool leader_may_discard(struct leader *l);
 /* Runs a pass at the end of the loop iteration. */
 void leader_wake(struct leader *l);
 /* During a pass, these request another after a delay, or at a time of the log's clock. */

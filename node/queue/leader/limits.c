@@ -164,7 +164,8 @@ static bool exceeds(const struct served_queue *q, struct length length)
 static void drop_head(struct served_queue *q)
 {
     struct run run;
-    for (int64_t from = 0; exceeds(q, ready_length(q)) && backlog_find_oldest(q, from, &run);
+    for (int64_t from = 0;
+         exceeds(q, ready_length(q)) && leader_may_discard(q->leader) && backlog_find_oldest(q, from, &run);
          from = run.range.end) {
         struct length rest = ready_length(q);
         do {

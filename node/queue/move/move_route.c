@@ -210,11 +210,28 @@ static const struct queue_meta *dead_letter_queue_of(const struct mover *m, cons
     return metadata_queue(mover_metadata(m), source->vhost, name);
 }
 
+bool queue_drops_dead(const struct queue_settings *s, enum death_reason reason)
+{
+    bool is_kept = s->dead_letter_on == DEAD_LETTER_ON_ALL || reason == DEATH_DELIVERY_LIMIT ||
+                   (s->dead_letter_on == DEAD_LETTER_ON_FAILED && reason == DEATH_REJECTED);
+    return s->dead_letter == DEAD_LETTER_DROP || !is_kept;
+}
+
+static bool has_attempts_left(const struct departure *d, const struct queue_settings *s)
+{
+    return d->reason == DEATH_DELIVERY_LIMIT &&
+           (s->max_attempts == QUEUE_NO_LIMIT || d->failures < s->max_attempts);
+}
+
 static enum visit route_dead_letter(struct mover *m, struct sweep *sweep, struct routed r)
 {
     unsigned char envelope[ENVELOPE_MAX];
-    r.envelope = envelope_of(&r.source->settings, envelope);
-    if (r.source->settings.dead_letter != DEAD_LETTER_QUEUE)
+    const struct queue_settings *s = &r.source->settings;
+    /* The leader leaves a drop to the mover while its settings may be outdated. */
+    if (queue_drops_dead(s, r.departure->reason))
+        return finish(m, r.departure, has_attempts_left(r.departure, s) ? MOVE_RETURNED : MOVE_DISCARDED);
+    r.envelope = envelope_of(s, envelope);
+    if (s->dead_letter != DEAD_LETTER_QUEUE)
         return route(m, &r, NULL);
     const struct queue_meta *target = dead_letter_queue_of(m, r.source);
     if (target != NULL)

@@ -25,14 +25,19 @@ struct departure {
     enum death_reason reason; /* 0 for a redrive. */
     uint64_t target_queue_id; /* Only for a redrive. */
     int64_t time_ms;
-    uint32_t deliveries;
+    uint32_t deliveries, failures;
     const char *error; /* The consumer's error text; never NULL. */
 };
 
+/* Returns true if the settings drop the messages that end for this reason. */
+bool queue_drops_dead(const struct queue_settings *s, enum death_reason reason);
+
 enum move_result {
     MOVE_COMPLETED,
-    MOVE_DROPPED,  /* No route, a cycle without a rejection, or a record that can no longer be read. */
-    MOVE_RETURNED, /* The target of a redrive was deleted, so the message stays in its queue. */
+    MOVE_DROPPED,   /* No route, a cycle without a rejection, or a record that can no longer be read. */
+    MOVE_DISCARDED, /* The queue's settings drop such a dead letter. */
+    MOVE_RETURNED,  /* The message stays in its queue, because a redrive's target is gone or it has attempts
+                       left. */
 };
 
 /* The engine's side. The mover calls these only on the leader, and they refer to the state that includes the

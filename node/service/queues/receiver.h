@@ -14,8 +14,17 @@ enum { PREFETCH_MAX = 65535 };
 
 struct receiver;
 
-/* A limit on the unsettled messages of several receivers together. A limit of 0 means none. */
-struct prefetch_pool *prefetch_pool_create(struct service *s);
+/* Lets the consumers of one connection make their last attempts one after the other, because a crash of the
+ * client fails them all (proto/queue/attempts.h). The fields are private, and it needs no close. */
+struct last_attempt_turn {
+    struct receiver *running;
+    struct list pending;
+};
+void last_attempt_turn_init(struct last_attempt_turn *turn);
+
+/* A limit on the unsettled messages of several receivers together. A limit of 0 means none. With a `turn`,
+ * which must outlive the pool, the receivers also count as one consumer for a last attempt. */
+struct prefetch_pool *prefetch_pool_create(struct service *s, struct last_attempt_turn *turn);
 void prefetch_pool_set_limit(struct prefetch_pool *pool, uint32_t limit);
 /* Keeps this part of the limit for receivers that hold no message, one message for each. */
 void prefetch_pool_set_spare(struct prefetch_pool *pool, uint32_t spare);

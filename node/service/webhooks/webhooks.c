@@ -311,7 +311,7 @@ struct webhooks *webhooks_create(struct service *s, uint32_t requests_max)
     struct webhooks *w = memory_zalloc(sizeof(*w));
     w->service = s;
     session_init_internal(&w->session, s);
-    w->pool = prefetch_pool_create(s);
+    w->pool = prefetch_pool_create(s, NULL);
     prefetch_pool_set_limit(w->pool, requests_max);
     /* A few endpoints that never respond must not stop all other webhooks. */
     prefetch_pool_set_spare(w->pool, requests_max / 4);

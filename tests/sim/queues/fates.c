@@ -121,9 +121,8 @@ static void depart(struct queue_model *q, int64_t offset, const struct range *ra
     else if (range->reason != 0 && !may_die(q, offset, range->reason, range->failures))
         replay_fail(q, offset, "is dead-lettered as '%s' without that cause",
                     death_reason_name(range->reason));
-    else if (range->reason != 0 && is_dropped_for(q, range->reason))
-        replay_fail(q, offset, "is dead-lettered, although the settings drop it");
-    c->move = (struct move_facts){q->definition, range->target_queue_id, q->log->rest_ns};
+    c->move = (struct move_facts){q->definition, range->target_queue_id, q->log->rest_ns,
+                                  .is_dropped = range->reason != 0 && is_dropped_for(q, range->reason)};
     messages_departed(q->log->verifier, replay_record(q->log, offset)->message, &c->move);
     count(q, counters[range->reason], true);
 }

@@ -337,6 +337,8 @@ void messages_move_ended(struct queue_verifier *v, struct tracked_message *m, co
     if (move->target_id != 0) {
         int64_t completed = ++*tally(m, REDRIVE_COMPLETED, move->target_id, 0);
         is_correct = is_stored && completed <= *tally(m, REDRIVE_ARRIVED, move->target_id, move->target_id);
+    } else if (move->is_dropped) {
+        is_correct = !is_stored;
     } else if (move->source->settings.dead_letter == DEAD_LETTER_QUEUE) {
         is_correct = is_stored && reached_queue(v, m, move->source);
     } else {

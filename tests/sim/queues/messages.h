@@ -77,6 +77,7 @@ struct move_facts {
     const struct definition *source;
     uint64_t target_id; /* The target of a redrive; 0 for a dead letter. */
     uint64_t since_ns;  /* The departure was planned, and routed, after this time. */
+    bool is_dropped;    /* By the settings. A leader without a routing lease leaves that to the mover. */
 };
 void messages_departed(struct queue_verifier *v, struct tracked_message *m, const struct move_facts *move);
 /* Checks a move that its source has settled, as stored or as dropped. */

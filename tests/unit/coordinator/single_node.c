@@ -45,6 +45,12 @@ int64_t cluster_time_ms(const struct cluster *c)
     return env_wall_ms(((const struct node *)c)->env);
 }
 
+bool cluster_metadata_current(const struct cluster *c)
+{
+    (void)c;
+    return true;
+}
+
 bool cluster_clock_trusted(const struct cluster *c)
 {
     (void)c;

@@ -392,6 +392,11 @@ bool cluster_clock_trusted(const struct cluster *c)
     return !((const struct fixture *)c)->cluster.clock_untrusted;
 }
 
+bool cluster_metadata_current(const struct cluster *c)
+{
+    return !((const struct fixture *)c)->cluster.is_behind;
+}
+
 uint32_t cluster_leader(const struct cluster *c, uint64_t raft_group_id, int32_t *leader_epoch)
 {
     const struct fixture *f = (const struct fixture *)c;

@@ -15,6 +15,7 @@ struct fake_cluster {
     unsigned failed;
     uint64_t erased_group_id; /* The Raft group id that was last removed from the journal. */
     bool clock_untrusted;
+    bool is_behind; /* On the metadata. */
 };
 
 /* One node with one partition, "orders/3". The node is the leader unless the test changes that. */

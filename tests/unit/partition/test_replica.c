@@ -191,6 +191,11 @@ static void test_retention_advances_start_offset_after_commit(void **state)
 
     f->topic.config.cleanup = TOPIC_CLEANUP_DELETE;
     broker_replica_callbacks.configure(f->broker, &f->topic, &f->meta);
+    f->cluster.is_behind = true;
+    fake_env_advance(&f->env, 1000);
+    assert_int_equal(f->group->count, 2); /* The limits may be outdated. */
+
+    f->cluster.is_behind = false;
     fake_env_advance(&f->env, 1000);
     assert_int_equal(f->group->retention_oldest_ms, f->env.wall_ms - 5000);
     assert_int_equal(f->group->count, 3);

@@ -1,6 +1,7 @@
 /* The ways in which messages and queues end without a consumer: expiry, limits, purges, scans and deletion.
  */
 #include "tests/unit/queue/helper_engine.h"
+#include <stdio.h>
 
 static const struct rig_message PLAIN = {0};
 
@@ -360,6 +361,25 @@ static void test_log_without_queues_has_no_leader_state_and_no_snapshot(void **s
     rig_stop(r);
 }
 
+static void test_outdated_settings_discard_nothing(void **state)
+{
+    static const char *const outdated[] = {"ttl=10ms", "max-length=0"};
+    (void)state;
+    for (size_t i = 0; i < sizeof outdated / sizeof outdated[0]; i++) {
+        char settings[64];
+        snprintf(settings, sizeof settings, "dead-letter=drop;%s", outdated[i]);
+        struct rig *r = rig_start(settings);
+        r->metadata_is_stale = true;
+        rig_publish(r, 3, PLAIN);
+        rig_run(r, 2000);
+        rig_define(r, 1, "dead-letter=drop");
+        r->metadata_is_stale = false;
+        rig_run(r, 2000);
+        assert_int_equal(rig_describe(r)->ready, 3);
+        rig_stop(r);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -384,6 +404,7 @@ int main(void)
         cmocka_unit_test(test_expires_restarts_with_each_use),
         cmocka_unit_test(test_deleted_queue_detaches_its_holders_and_releases_the_log),
         cmocka_unit_test(test_log_without_queues_has_no_leader_state_and_no_snapshot),
+        cmocka_unit_test(test_outdated_settings_discard_nothing),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

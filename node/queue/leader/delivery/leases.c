@@ -24,10 +24,7 @@ static uint32_t error_size(const char *error)
 
 bool leases_drops_dead(const struct served_queue *q, enum death_reason reason)
 {
-    enum queue_dead_letter_on on = q->settings.dead_letter_on;
-    bool is_kept = on == DEAD_LETTER_ON_ALL || reason == DEATH_DELIVERY_LIMIT ||
-                   (on == DEAD_LETTER_ON_FAILED && reason == DEATH_REJECTED);
-    return q->settings.dead_letter == DEAD_LETTER_DROP || !is_kept;
+    return q->leader->has_current_settings && queue_drops_dead(&q->settings, reason);
 }
 
 void leases_dead_letter(struct served_queue *q, const struct range *range, enum death_reason reason,

@@ -32,7 +32,7 @@ void leases_return_take(struct served_queue *q, const struct holder_id *take);
 /* Returns the holder's first lease that begins at or after `offset`, or NULL. */
 const struct range *leases_of(const struct served_queue *q, const struct holder_id *holder, int64_t offset);
 
-/* Returns true if the settings drop the messages that end for this reason. */
+/* Returns true if leases_dead_letter drops the messages that end for this reason itself. */
 bool leases_drops_dead(const struct served_queue *q, enum death_reason reason);
 /* Drops the messages or passes them to the mover, according to `dead-letter`. `error` may be NULL. */
 void leases_dead_letter(struct served_queue *q, const struct range *range, enum death_reason reason,

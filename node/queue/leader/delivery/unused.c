@@ -92,11 +92,11 @@ static void doom_if_unused(struct served_queue *q)
     if (unused_from_ns(q) <= now_ns(q) && q->unused.cause_version == 0 && host->may_be_cut_off(host->data))
         unused_expect_consumers(q);
     uint64_t from_ns = unused_from_ns(q);
-    if (from_ns <= now_ns(q)) {
+    if (from_ns <= now_ns(q) && leader_may_discard(q->leader)) {
         served_queue_set_flag(q, QUEUE_DOOMED, true);
         q->unused.doomed_entry = plan_position(&q->leader->plan);
         q->leader->plan.is_urgent = true;
-    } else if (from_ns != UINT64_MAX) {
+    } else if (from_ns > now_ns(q) && from_ns != UINT64_MAX) {
         leader_wake_in(q->leader, from_ns - now_ns(q));
     }
 }

@@ -21,16 +21,6 @@ static size_t node_limit_bytes(const struct queue_router *router)
     return router->service->config->queue_delivery_bytes;
 }
 
-struct prefetch_pool {
-    struct env *env;
-    struct list members; /* The member that has waited longest is first. */
-    struct env_task task;
-    bool has_more_room; /* A member may be able to deliver a message that it has held back. */
-    uint32_t limit, spare;
-    size_t unsettled;
-    size_t reserved; /* Messages that the members have buffered or polled for. */
-};
-
 static size_t smaller(size_t a, size_t b)
 {
     return a < b ? a : b;
@@ -46,10 +36,11 @@ static size_t room(size_t limit, size_t used)
 
 static void on_pool_task(struct env_task *task);
 
-struct prefetch_pool *prefetch_pool_create(struct service *s)
+struct prefetch_pool *prefetch_pool_create(struct service *s, struct last_attempt_turn *turn)
 {
     struct prefetch_pool *pool = memory_zalloc(sizeof *pool);
     pool->env = s->env;
+    pool->turn = turn;
     list_init(&pool->members);
     return pool;
 }
@@ -100,6 +91,7 @@ void credit_close(struct receiver *r)
 {
     if (r->pool == NULL)
         return;
+    last_attempt_leave(r);
     set_reserved(r, 0);
     r->pool->unsettled -= r->unsettled;
     list_remove(&r->pool_node);

@@ -1,8 +1,8 @@
 /* Delivers the last attempt of a message to a consumer that holds nothing else (proto/queue/attempts.h).
  *
  * The leader leases it like any message, and then pauses that holder. The receiver asks no partition for
- * more, and keeps the lease running until the client has settled its other messages. Other consumers are not
- * affected. */
+ * more, and keeps the lease running until the client has settled its other messages. The consumers of a pool
+ * with a turn wait together, and those of one turn begin one after the other. Others are not affected. */
 #include "node/base/memory.h"
 #include "node/service/queues/router/receiver_internal.h"
 #include "proto/util/units.h"
@@ -20,7 +20,7 @@ static struct env *env_of(const struct receiver *r)
     return r->owner.router->env;
 }
 
-static bool client_is_idle(const struct receiver *r)
+static bool is_idle(const struct receiver *r)
 {
     size_t overdue = 0;
     for (uint32_t i = 0; i < r->logs.count; i++)
@@ -28,9 +28,95 @@ static bool client_is_idle(const struct receiver *r)
     return r->unsettled <= overdue;
 }
 
-bool last_attempt_is_running(const struct receiver *r)
+static bool is_running(const struct receiver *r)
 {
-    return r->last_attempt.holder != NULL && !client_is_idle(r);
+    return r->last_attempt.holder != NULL && !is_idle(r);
+}
+
+/* ---- consumers that share a client ---- */
+
+void last_attempt_turn_init(struct last_attempt_turn *turn)
+{
+    turn->running = NULL;
+    list_init(&turn->pending);
+}
+
+static struct last_attempt_turn *turn_of(const struct receiver *r)
+{
+    return r->pool != NULL ? r->pool->turn : NULL;
+}
+
+static bool client_is_idle(const struct receiver *r)
+{
+    if (turn_of(r) == NULL)
+        return is_idle(r);
+    LIST_FOR_EACH (node, &r->pool->members)
+        if (!is_idle(LIST_ITEM(node, struct receiver, pool_node)))
+            return false;
+    return true;
+}
+
+static uint32_t client_unsettled(const struct receiver *r)
+{
+    return turn_of(r) != NULL ? (uint32_t)r->pool->unsettled : r->unsettled;
+}
+
+static void wake_pool(const struct prefetch_pool *pool)
+{
+    LIST_FOR_EACH (node, &pool->members)
+        receiver_wake(LIST_ITEM(node, struct receiver, pool_node));
+}
+
+static void wake_pending(const struct last_attempt_turn *turn)
+{
+    LIST_FOR_EACH (node, &turn->pending)
+        receiver_wake(LIST_ITEM(node, struct receiver, last_attempt.turn_node));
+}
+
+/* Publishes the receiver's state to the others of its turn, and wakes those that a change lets go on. */
+static void update_turn(struct receiver *r, bool is_pending, bool keeps_turn)
+{
+    struct last_attempt_turn *turn = turn_of(r);
+    if (turn->running == r && !keeps_turn) {
+        turn->running = NULL;
+        wake_pending(turn);
+    }
+    if (is_pending == r->last_attempt.is_listed)
+        return;
+    r->last_attempt.is_listed = is_pending;
+    if (is_pending) {
+        list_push(&turn->pending, &r->last_attempt.turn_node);
+        r->pool->last_attempts++;
+    } else {
+        list_remove(&r->last_attempt.turn_node);
+        if (--r->pool->last_attempts == 0)
+            wake_pool(r->pool);
+    }
+}
+
+static void advance_turn(struct receiver *r)
+{
+    bool idle = is_idle(r);
+    update_turn(r, r->goal == HOLDER_STAY ? last_attempt_is_pending(r) : is_running(r), is_running(r));
+    if (idle && !r->last_attempt.was_idle && r->pool->last_attempts > 0)
+        wake_pending(turn_of(r));
+    r->last_attempt.was_idle = idle;
+}
+
+void last_attempt_leave(struct receiver *r)
+{
+    if (turn_of(r) != NULL)
+        update_turn(r, false, false);
+}
+
+/* ---- one consumer ---- */
+
+bool last_attempt_stops_deliveries(const struct receiver *r)
+{
+    const struct last_attempt_turn *turn = turn_of(r);
+    if (turn == NULL || r->pool->last_attempts == 0)
+        return is_running(r);
+    return !r->last_attempt.is_listed || (turn->running != NULL && turn->running->pool == r->pool);
 }
 
 bool last_attempt_is_pending(const struct receiver *r)
@@ -38,7 +124,7 @@ bool last_attempt_is_pending(const struct receiver *r)
     for (uint32_t i = 0; i < r->logs.count; i++)
         if (holder_has_last_attempt(r->holders[i]))
             return true;
-    return last_attempt_is_running(r);
+    return is_running(r);
 }
 
 bool last_attempt_may_begin(const struct receiver *r)
@@ -46,12 +132,16 @@ bool last_attempt_may_begin(const struct receiver *r)
     for (uint32_t i = 0; i < r->logs.count; i++)
         if (r->holders[i]->polled_messages > 0 && !holder_has_last_attempt(r->holders[i]))
             return false;
-    return client_is_idle(r);
+    return (turn_of(r) == NULL || turn_of(r)->running == NULL) && client_is_idle(r);
 }
 
 void last_attempt_begin(struct receiver *r, struct holder *h, struct message_ref ref)
 {
     r->last_attempt.holder = h;
+    if (turn_of(r) != NULL) {
+        turn_of(r)->running = r;
+        update_turn(r, true, true);
+    }
     r->last_attempt.progress_ns = env_now_ns(env_of(r));
     if (r->owner.lease_ms > 0) /* The wait must not shorten the attempt. */
         holder_settle(h, ref, OUTCOME_EXTEND, -1, NULL);
@@ -65,22 +155,32 @@ static uint64_t patience_ns(const struct receiver *r)
     return (lease_ms < PATIENCE_MIN_MS ? PATIENCE_MIN_MS : lease_ms) * NS_PER_MS;
 }
 
-static void stop_waiting_for_client(struct receiver *r)
+static void mark_overdue(struct receiver *r)
 {
-    if (last_attempt_is_running(r))
+    if (is_running(r))
         holder_reattach(r->last_attempt.holder); /* This ends the leader's pause. */
     for (uint32_t i = 0; i < r->logs.count; i++) {
         holder_mark_overdue(r->holders[i]);
         if (r->is_paused && holder_has_last_attempt(r->holders[i]))
             holder_return_buffered(r->holders[i]);
     }
+    receiver_wake(r);
+}
+
+static void stop_waiting_for_client(struct receiver *r)
+{
+    if (turn_of(r) == NULL)
+        mark_overdue(r);
+    else
+        LIST_FOR_EACH (node, &r->pool->members)
+            mark_overdue(LIST_ITEM(node, struct receiver, pool_node));
 }
 
 static void on_check(struct env_timer *timer)
 {
     struct receiver *r = container_of(timer, struct receiver, last_attempt.check);
     uint64_t now_ns = env_now_ns(env_of(r));
-    if (r->unsettled < r->last_attempt.unsettled)
+    if (client_unsettled(r) < r->last_attempt.unsettled)
         r->last_attempt.progress_ns = now_ns;
     if (now_ns - r->last_attempt.progress_ns >= patience_ns(r))
         stop_waiting_for_client(r);
@@ -91,16 +191,18 @@ static void on_check(struct env_timer *timer)
 
 void last_attempt_advance(struct receiver *r)
 {
-    if (!last_attempt_is_running(r))
+    if (!is_running(r))
         r->last_attempt.holder = NULL;
-    if (r->goal != HOLDER_STAY || !last_attempt_is_pending(r)) {
+    if (turn_of(r) != NULL)
+        advance_turn(r);
+    if (!r->last_attempt.is_listed && (r->goal != HOLDER_STAY || !last_attempt_is_pending(r))) {
         env_timer_stop(env_of(r), &r->last_attempt.check);
         r->last_attempt.progress_ns = 0;
     } else if (!env_timer_running(&r->last_attempt.check)) {
         uint64_t third_ms = r->owner.lease_ms / 3;
         if (r->last_attempt.progress_ns == 0)
             r->last_attempt.progress_ns = env_now_ns(env_of(r));
-        r->last_attempt.unsettled = r->unsettled;
+        r->last_attempt.unsettled = client_unsettled(r);
         env_timer_start(env_of(r), &r->last_attempt.check,
                         (third_ms > 0 && third_ms < CHECK_MAX_MS ? third_ms : CHECK_MAX_MS) * NS_PER_MS,
                         on_check);

@@ -117,7 +117,7 @@ static void on_holder_failed(struct holder_owner *owner, int status, const char 
 static bool wants_delivery(const struct receiver *r)
 {
     if (r->goal != HOLDER_STAY || !r->is_opened || env_timer_running(&r->quota_delay) ||
-        !credit_allows_delivery(r) || last_attempt_is_running(r))
+        !credit_allows_delivery(r) || last_attempt_stops_deliveries(r))
         return false;
     return r->poll != NULL ? r->poll->delivered < r->poll->position : r->options.is_consumer && !r->is_paused;
 }

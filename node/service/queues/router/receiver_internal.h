@@ -5,6 +5,18 @@
 #include "node/service/access/authorize.h"
 #include "node/service/queues/router/holder.h"
 
+struct prefetch_pool {
+    struct env *env;
+    struct list members; /* The member that has waited longest is first. */
+    struct env_task task;
+    bool has_more_room; /* A member may be able to deliver a message that it has held back. */
+    uint32_t limit, spare;
+    size_t unsettled;
+    size_t reserved;                /* Messages that the members have buffered or polled for. */
+    struct last_attempt_turn *turn; /* May be NULL. */
+    unsigned last_attempts;         /* With `turn`: the members for which last_attempt_is_pending. */
+};
+
 struct receiver {
     struct holder_owner owner;
     struct list node;
@@ -38,9 +50,11 @@ struct receiver {
     struct {
         struct holder *holder; /* Of the one that is running, or NULL. */
         struct env_timer check;
-        uint64_t progress_ns; /* The start of the wait, or the last check that followed a settlement. */
-        uint32_t unsettled;   /* At the last check. */
-    } last_attempt;           /* Belongs to last_attempt.c. */
+        uint64_t progress_ns;  /* The start of the wait, or the last check that followed a settlement. */
+        uint32_t unsettled;    /* At the last check. */
+        struct list turn_node; /* In the turn's `pending`, if `is_listed`. */
+        bool is_listed, was_idle;
+    } last_attempt; /* Belongs to last_attempt.c. */
 };
 
 /* Makes the receiver deliver, send and complete whatever is due, later in this loop iteration. */
@@ -63,13 +77,15 @@ size_t credit_window_bytes(const struct receiver *r);
 
 /* ---- last_attempt.c, for consumers ---- */
 
-/* Returns true while the client must get no message. */
-bool last_attempt_is_running(const struct receiver *r);
+/* Returns true while the client must get no message from this receiver. */
+bool last_attempt_stops_deliveries(const struct receiver *r);
 /* Returns true while a last attempt is buffered or running. The receiver then asks for no message. */
 bool last_attempt_is_pending(const struct receiver *r);
 bool last_attempt_may_begin(const struct receiver *r);
 void last_attempt_begin(struct receiver *r, struct holder *h, struct message_ref ref);
 /* Starts or stops the timer. Call it after each change. */
 void last_attempt_advance(struct receiver *r);
+/* Gives up the turn. Call it before the receiver leaves its pool. */
+void last_attempt_leave(struct receiver *r);
 
 #endif

@@ -546,6 +546,54 @@ static void test_delivery_times_out_after_half_an_hour_by_default(void **state)
     assert_int_equal(amqp_client_result(c), 406);
 }
 
+/* Leaves one message in each of the queues "a" and "b", which both are at their last attempt. */
+static void fail_two_queues(void)
+{
+    for (const char *name = "a\0b\0"; *name != '\0'; name += 2) {
+        amqp_client_declare(c, name, "x-delivery-limit=1");
+        amqp_client_publish(c, "", name, name);
+        amqp_client_send(
+            c, METHOD(BASIC_REJECT, .delivery_tag = amqp_client_get(c, name, name), .requeue = true));
+        assert_int_equal(amqp_client_count(c, name), 1);
+    }
+}
+
+static void test_last_attempt_is_alone_among_the_consumers_of_a_channel(void **state)
+{
+    (void)state;
+    fail_two_queues();
+    amqp_client_declare(c, "q", "");
+    fill("1");
+    amqp_client_consume(c, "q", "q");
+    uint64_t tag = amqp_client_delivery(c, "1");
+    amqp_client_consume(c, "a", "a");
+    amqp_client_expect_nothing(c, QUIET_MS);
+    amqp_client_send(c, METHOD(BASIC_ACK, .delivery_tag = tag));
+    tag = amqp_client_delivery(c, "a");
+    fill("2");
+    amqp_client_consume(c, "b", "b");
+    for (const char *next = "b\0002\0"; *next != '\0'; next += 2) {
+        amqp_client_expect_nothing(c, QUIET_MS);
+        amqp_client_send(c, METHOD(BASIC_ACK, .delivery_tag = tag));
+        tag = amqp_client_delivery(c, next);
+    }
+}
+
+static void test_last_attempts_of_a_connection_take_turns(void **state)
+{
+    (void)state;
+    fail_two_queues();
+    amqp_client_consume(c, "a", "a");
+    uint64_t tag = amqp_client_delivery(c, "a");
+    amqp_client_open_channel(c, 2);
+    amqp_client_consume(c, "b", "b");
+    amqp_client_expect_nothing(c, QUIET_MS);
+    c->channel = 1;
+    amqp_client_send(c, METHOD(BASIC_ACK, .delivery_tag = tag));
+    c->channel = 2;
+    amqp_client_delivery(c, "b");
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -581,6 +629,8 @@ int main(void)
         TEST(test_delivery_tags_survive_elections),
         TEST(test_quorum_queue_keeps_only_messages_at_its_default_limit),
         TEST(test_delivery_times_out_after_half_an_hour_by_default),
+        TEST(test_last_attempt_is_alone_among_the_consumers_of_a_channel),
+        TEST(test_last_attempts_of_a_connection_take_turns),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

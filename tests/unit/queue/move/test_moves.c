@@ -548,6 +548,7 @@ static void test_dead_letter_without_route_waits_for_current_metadata(void **sta
     world_run(w, 100);
     create_bound(w, "amq.fanout", "late", "", "");
     world_rig(w, "q")->metadata_is_stale = false;
+    world_run(w, 200);
     world_settle(w);
     assert_string_equal(world_ids(w, "late"), "0-2");
 }

@@ -236,7 +236,7 @@ static void test_random_consumers_acknowledge_each_message_once(void **state)
         memset(is_acknowledged, 0, sizeof is_acknowledged);
         acknowledged = 0;
         router_fixture_declare(&f, seed % 2 == 0 ? "max-attempts=none" : "max-attempts=none partitions=3");
-        struct prefetch_pool *pool = prefetch_pool_create(f.at[f.follower].session.service);
+        struct prefetch_pool *pool = prefetch_pool_create(f.at[f.follower].session.service, NULL);
         for (unsigned i = 0; i < FIXTURE_RECEIVERS; i++)
             open_at_random(&f.receivers[i], pool);
         for (unsigned i = 0; i < 2000; i++)
@@ -271,17 +271,56 @@ static void test_expired_queue_that_is_used_again_is_not_deleted_by_a_retry(void
     assert_int_equal(r->end_status, 0);
 }
 
+/* A consumer at the leader fails a message while that node is cut off from the metadata. */
+static void fail_on_cut_off_leader(const char *settings)
+{
+    router_fixture_declare(&f, settings);
+    test_publish(p, "q", 1);
+    test_publisher_confirm(p);
+    test_consume(r, &f.at[f.leader], f.queue_id, 0);
+    test_receiver_expect(r, 1);
+    sim_host_isolate(cluster->hosts[f.leader]);
+    router_fixture_run(&f, 3000);
+    test_settle(r, 1, OUTCOME_RETRY);
+    test_receiver_close(r);
+    router_fixture_run(&f, 15000);
+    assert_int_equal(visitor_describe(&f.at[f.leader], f.queue_id).moving, 1);
+}
+
 static void test_dead_letter_without_route_on_cut_off_leader_waits_until_shutdown(void **state)
 {
     (void)state;
-    router_fixture_declare(&f, "replicas=1 ttl=1s dead-letter-exchange=amq.fanout");
-    test_publish(p, "q", 1);
-    test_publisher_confirm(p);
-    sim_host_isolate(cluster->hosts[f.leader]);
-    router_fixture_run(&f, 15000);
-    assert_int_equal(visitor_describe(&f.at[f.leader], f.queue_id).moving, 1);
+    fail_on_cut_off_leader("replicas=1 max-attempts=1 dead-letter-exchange=amq.fanout");
     local_nodes_stop_node(cluster, f.leader, true);
     sim_heal_all(cluster->sim);
+}
+
+static void test_cut_off_leader_drops_a_message_once_its_settings_are_confirmed(void **state)
+{
+    (void)state;
+    fail_on_cut_off_leader("replicas=1 max-attempts=1 dead-letter=drop");
+    sim_heal_all(cluster->sim);
+    router_fixture_run(&f, 5000);
+    assert_int_equal(visitor_describe(&f.at[f.leader], f.queue_id).dropped, 1);
+}
+
+static void on_altered(struct definition_req *req, int status)
+{
+    *(struct call_outcome *)req->data = (struct call_outcome){true, status};
+}
+
+static void test_cut_off_leader_keeps_a_message_whose_limit_was_raised(void **state)
+{
+    static const struct queue_setting raised = {"max-attempts", "2"};
+    struct call_outcome outcome = {0};
+    struct definition_req req = {.data = &outcome};
+    (void)state;
+    fail_on_cut_off_leader("replicas=1 max-attempts=1 dead-letter=drop");
+    queue_alter(&f.at[f.follower].session, &req, VHOST_DEFAULT, "q", &raised, 1, on_altered);
+    assert_int_equal(await_call(cluster, &outcome), 0);
+    sim_heal_all(cluster->sim);
+    router_fixture_run(&f, 5000);
+    assert_int_equal(visitor_describe(&f.at[f.leader], f.queue_id).ready, 1);
 }
 
 int main(void)
@@ -303,6 +342,10 @@ int main(void)
                                         set_up, router_fixture_tear_down),
         cmocka_unit_test_setup_teardown(test_dead_letter_without_route_on_cut_off_leader_waits_until_shutdown,
                                         set_up, router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_cut_off_leader_drops_a_message_once_its_settings_are_confirmed,
+                                        set_up, router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_cut_off_leader_keeps_a_message_whose_limit_was_raised, set_up,
+                                        router_fixture_tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
