@@ -186,6 +186,8 @@ expect 2 '1 to 255 bytes' flotilla acl revoke --topic ''
 expect 2 '1 to 255 bytes' flotilla acl revoke ''
 expect 2 'add --prefix' flotilla acl grant bob --consumer --topic 'orders*'
 expect 2 'does not apply to a group' flotilla acl grant bob --group g --operation write
+expect 0 alter-configs flotilla acl grant bob --group g --operation alter-configs
+flotilla acl revoke bob --group g --operation alter-configs >/dev/null
 expect 2 'unknown operation "raed"' flotilla acl grant bob --topic t --operation write,raed
 expect 1 'IPv4 address' flotilla acl grant bob --topic t --operation read --host example.com
 

@@ -69,7 +69,7 @@ static unsigned operations_of(enum acl_resource resource)
     case ACL_SCHEMA:
         return common | configs | OP(READ) | OP(WRITE) | OP(DELETE);
     case ACL_GROUP:
-        return common | OP(READ) | OP(DELETE);
+        return common | configs | OP(READ) | OP(DELETE);
     case ACL_CLUSTER:
         return common | configs | OP(CREATE) | OP(ALTER) | OP(CLUSTER_ACTION) | OP(IDEMPOTENT_WRITE);
     default:

@@ -283,6 +283,31 @@ static bool changes_queues(const struct queue_setting by_key[SHARE_SETTINGS])
     return false;
 }
 
+struct flow_check {
+    const struct definition_op *op;
+    struct share_queue_settings changes;
+    int status;
+};
+
+static void check_flow(void *data, const struct queue_meta *q)
+{
+    struct flow_check *c = data;
+    if (c->status == 0)
+        c->status = op_check_changes_of(c->op, q, c->changes.items, c->changes.count);
+}
+
+/* A lower limit can send more records to the dead-letter queue of a queue with custom settings. */
+static int check_dead_letter_rights(struct definition_op *op,
+                                    const struct queue_setting by_key[SHARE_SETTINGS])
+{
+    struct flow_check c = {.op = op};
+    for (enum key_index k = 0; k <= SESSION; k++)
+        if (by_key[k].name != NULL)
+            translate(&c.changes, &keys[k], by_key[k].value);
+    (void)share_each_queue(op->service, op->name, check_flow, &c);
+    return c.status == ERR_QUEUE_DENIED || c.status == ERR_EXCHANGE_DENIED ? ERR_GROUP_DENIED : c.status;
+}
+
 static int evaluate_alter(struct definition_op *op)
 {
     struct queue_setting by_key[SHARE_SETTINGS];
@@ -295,6 +320,8 @@ static int evaluate_alter(struct definition_op *op)
         return op_confirm(op, 0);
     if (changes_queues(by_key) && !share_queues_permit(op->session, ACL_ALTER, op->name))
         return op_fail(op, ERR_GROUP_DENIED, SHARE_QUEUE_DENIED_MESSAGE("alter"));
+    if ((rc = check_dead_letter_rights(op, by_key)) != 0)
+        return rc;
     return op->share.change->only_check ? 0 : submit_next_change(op, by_key);
 }
 

@@ -308,6 +308,12 @@ static void test_dead_letters_and_alternates_need_the_right_to_read_their_source
 
     allow(ACL_READ, ACL_QUEUE, "q");
     assert_int_equal(RUN(queue_alter, alice, "/", "q", SETTINGS({"dead-letter", "queue"})), 0);
+
+    /* A pause lets messages expire. */
+    assert_int_equal(RUN(queue_alter, alice, "/", "r", SETTINGS({"paused", "true"})), 0);
+    assert_int_equal(RUN(queue_declare, admin, QUEUE("timed", WITH({"ttl", "1s"}))), 0);
+    assert_int_equal(RUN(queue_alter, alice, "/", "timed", SETTINGS({"paused", "true"})), ERR_QUEUE_DENIED);
+    assert_int_equal(RUN(queue_alter, alice, "/", "timed", SETTINGS({"rate", "1"})), ERR_QUEUE_DENIED);
 }
 
 static void test_existing_queue_with_the_default_dead_letter_name_needs_the_right_to_write(void **state)
@@ -319,6 +325,12 @@ static void test_existing_queue_with_the_default_dead_letter_name_needs_the_righ
     assert_int_equal(RUN(queue_declare, alice, QUEUE("own")), ERR_QUEUE_DENIED);
     allow(ACL_WRITE, ACL_QUEUE, "own.dead");
     assert_int_equal(RUN(queue_declare, alice, QUEUE("own")), 0);
+
+    /* A producer could send messages that expire. */
+    assert_int_equal(RUN(queue_declare, admin, QUEUE("write.dead")), 0);
+    allow(ACL_CREATE, ACL_QUEUE, "write");
+    allow(ACL_WRITE, ACL_QUEUE, "write");
+    assert_int_equal(RUN(queue_declare, alice, QUEUE("write")), ERR_QUEUE_DENIED);
 
     /* A mere consumer cannot put its own messages there. */
     allow(ACL_CREATE, ACL_QUEUE, "read");

@@ -112,6 +112,11 @@ bool declarations_equal(struct declaration a, struct declaration b);
 int op_create_queue(struct definition_op *op);
 void op_describe_settings(const struct queue_setting *set, size_t count, char detail[AUDITED_DETAIL_SIZE]);
 
+/* Returns 0 if the changes of a queue's settings are valid, and the user has the rights for the dead letters
+ * that they can cause. */
+int op_check_changes_of(const struct definition_op *op, const struct queue_meta *q,
+                        const struct queue_setting *changes, size_t count);
+
 /* ---- cleanup.c ---- */
 
 /* Returns 0 if the existing queue outlasts this declaration. Otherwise, returns OP_PENDING and evaluates the

@@ -77,12 +77,22 @@ static bool is_lowered(int64_t before, int64_t after)
     return after != QUEUE_NO_LIMIT && (before == QUEUE_NO_LIMIT || after < before);
 }
 
+static bool slows_deliveries(const struct queue_settings *before, const struct queue_settings *after)
+{
+    return (before->paused == QUEUE_RUNNING && after->paused != QUEUE_RUNNING) ||
+           is_lowered(before->rate, after->rate) || is_lowered(before->max_in_flight, after->max_in_flight);
+}
+
 /* Returns true if the change can make dead letters of messages that would have stayed in the queue. */
 static bool causes_more_deaths(const struct queue_settings *before, const struct queue_settings *after)
 {
     struct death_limits a = death_limits_of(before), b = death_limits_of(after);
     if (is_lowered(a.ttl_ms, b.ttl_ms) || is_lowered(a.max_length, b.max_length) ||
         is_lowered(a.max_bytes, b.max_bytes))
+        return true;
+    bool has_limit =
+        b.ttl_ms != QUEUE_NO_LIMIT || b.max_length != QUEUE_NO_LIMIT || b.max_bytes != QUEUE_NO_LIMIT;
+    if (has_limit && slows_deliveries(before, after))
         return true;
     return after->max_attempts != QUEUE_NO_LIMIT &&
            (is_lowered(before->max_attempts, after->max_attempts) ||
@@ -119,8 +129,8 @@ static int require_dead_letter_flow(struct definition_op *op, const struct queue
     return rc != 0 ? rc : require_dead_letter_target(op, settings);
 }
 
-/* With the default settings, only a consumer causes dead letters. They need no right, unless the user could
- * pass its own messages to an existing NAME.dead. */
+/* The default settings need no right, unless the user could pass its own messages to an existing NAME.dead,
+ * by rejecting them or by giving them a lifetime. */
 static int require_default_dead_letters(struct definition_op *op, const struct queue_settings *settings)
 {
     char name[QUEUE_NAME_MAX + 1];
@@ -130,9 +140,9 @@ static int require_default_dead_letters(struct definition_op *op, const struct q
     bool may_send =
         permits_in_vhost(op->session, ACL_WRITE, ACL_QUEUE, op->vhost, op->name) ||
         (settings->topic != NULL && authorize_permits(op->session, ACL_WRITE, ACL_TOPIC, settings->topic));
-    if (may_send && permits_in_vhost(op->session, ACL_READ, ACL_QUEUE, op->vhost, op->name))
-        return op_require(op, ACL_WRITE, ACL_QUEUE, name);
-    return 0;
+    bool may_kill = settings->dead_letter_on == DEAD_LETTER_ON_ALL ||
+                    permits_in_vhost(op->session, ACL_READ, ACL_QUEUE, op->vhost, op->name);
+    return may_send && may_kill ? op_require(op, ACL_WRITE, ACL_QUEUE, name) : 0;
 }
 
 static int require_dead_letters_of_new_queue(struct definition_op *op, const struct queue_settings *settings)
@@ -395,6 +405,19 @@ static int check_changes(struct definition_op *op, const struct queue_meta *q)
         rc = check_webhook(op, settings.webhook_url, q->storage == QUEUE_TRANSIENT);
     return rc == 0 && adds_dead_letters(&q->settings, &settings) ? require_dead_letter_flow(op, &settings)
                                                                  : rc;
+}
+
+int op_check_changes_of(const struct definition_op *op, const struct queue_meta *q,
+                        const struct queue_setting *changes, size_t count)
+{
+    struct definition_op alter = {.kind = "queue",
+                                  q->vhost,
+                                  q->name,
+                                  .alter = {changes, count},
+                                  .service = op->service,
+                                  .session = op->session,
+                                  .req = op->req};
+    return check_changes(&alter, q);
 }
 
 static bool changes_anything(const struct definition_op *op, const struct queue_meta *q)

@@ -318,7 +318,7 @@ static const struct rule_row kafka_rows[] = {
     {KAFKA_API_DELETE_GROUPS, "groups_names=$GROUP", {GROUP(DELETE)}, .share_queue = AS_IN_KAFKA " lease=5s"},
     {KAFKA_API_DELETE_GROUPS, "groups_names=$GROUP", {GROUP(DELETE), QUEUE(DELETE)}, .share_queue = ""},
     {KAFKA_API_INCREMENTAL_ALTER_CONFIGS, DELIVERY_LIMIT, {GROUP(ALTER_CONFIGS)}, .share_queue = AS_IN_KAFKA},
-    {KAFKA_API_INCREMENTAL_ALTER_CONFIGS, DELIVERY_LIMIT, {GROUP(ALTER_CONFIGS), QUEUE(ALTER)},
+    {KAFKA_API_INCREMENTAL_ALTER_CONFIGS, DELIVERY_LIMIT, {GROUP(ALTER_CONFIGS), QUEUE(ALTER), QUEUE(READ)},
      .share_queue = "hold=false backoff-on=none dead-letter=queue"},
     {KAFKA_API_DESCRIBE_CONFIGS, "resources.resource_type=32 resources.resource_name=$GROUP", {GROUP(DESCRIBE_CONFIGS)}},
     {KAFKA_API_ALTER_CONFIGS, "resources.resource_type=32 resources.resource_name=$GROUP", {GROUP(ALTER_CONFIGS)}},
