@@ -62,7 +62,7 @@ void queue_host_drain(struct queue_host *host);
 /* Visits some of the queues that have dropped a message within the last `window_ms`, at `max-attempts` or for
  * lack of a route. `cause` completes "messages that". */
 void queue_host_each_drop(const struct queue_host *host, uint64_t window_ms,
-                          void (*each)(void *data, const struct queue_meta *q, const char *cause),
+                          void (*each)(void *data, const char *vhost, const char *name, const char *cause),
                           void *data);
 /* Appends to `text` a clause that names the topics and queues which use most of this node's disk. */
 void queue_host_describe_space(const struct queue_host *host, char *text, size_t size);

@@ -38,8 +38,9 @@ struct known_queue {
 
 enum { RECENT_DROPS = 32 };
 struct recent_drop {
-    uint64_t queue_id, time_ms;
+    uint64_t time_ms;
     enum death_reason reason;
+    char vhost[QUEUE_NAME_MAX + 1], name[QUEUE_NAME_MAX + 1]; /* The report outlasts the queue. */
 };
 
 enum host_request_kind { REQUEST_DEAD_LETTER_QUEUE, REQUEST_INBOX, REQUEST_BREAKER, REQUEST_DELETION };

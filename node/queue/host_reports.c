@@ -14,11 +14,11 @@ enum { SPACE_USERS_NAMED = 3, MIB = 1024 * 1024 };
 /* ---- dropped messages ---- */
 
 /* Returns the queue's slot, or else the oldest one. */
-static struct recent_drop *slot_for(struct queue_host *host, uint64_t queue_id)
+static struct recent_drop *slot_for(struct queue_host *host, const struct queue_meta *q)
 {
     struct recent_drop *oldest = host->drops;
     for (struct recent_drop *d = host->drops; d < host->drops + RECENT_DROPS; d++) {
-        if (d->queue_id == queue_id)
+        if (strcmp(d->name, q->name) == 0 && strcmp(d->vhost, q->vhost) == 0)
             return d;
         oldest = d->time_ms < oldest->time_ms ? d : oldest;
     }
@@ -34,8 +34,12 @@ void host_report_drop(void *data, uint64_t queue_id, enum death_reason reason, u
         return;
     /* The other reasons are the purpose of a setting, or the decision of a consumer. */
     bool is_alarming = reason == DEATH_DELIVERY_LIMIT || reason == 0;
-    if (is_alarming)
-        *slot_for(host, queue_id) = (struct recent_drop){queue_id, now_ms, reason};
+    if (is_alarming) {
+        struct recent_drop *d = slot_for(host, q);
+        *d = (struct recent_drop){now_ms, reason, "", ""};
+        strcpy(d->vhost, q->vhost);
+        strcpy(d->name, q->name);
+    }
     char key[32], vhost[2 * QUEUE_NAME_MAX], name[2 * QUEUE_NAME_MAX];
     snprintf(key, sizeof key, "%" PRIu64 "-%d:0", queue_id, (int)reason);
     LOG_LIMITED(&host->drop_logs[is_alarming], now_ms, key, host->options.logger,
@@ -46,12 +50,12 @@ void host_report_drop(void *data, uint64_t queue_id, enum death_reason reason, u
 }
 
 void queue_host_each_drop(const struct queue_host *host, uint64_t window_ms,
-                          void (*each)(void *data, const struct queue_meta *q, const char *cause), void *data)
+                          void (*each)(void *data, const char *vhost, const char *name, const char *cause),
+                          void *data)
 {
     for (const struct recent_drop *d = host->drops; d < host->drops + RECENT_DROPS; d++) {
-        const struct queue_meta *q = metadata_queue_by_id(host_metadata(host), d->queue_id);
-        if (q != NULL && env_now_ms(host->options.env) - d->time_ms < window_ms)
-            each(data, q,
+        if (d->name[0] != '\0' && env_now_ms(host->options.env) - d->time_ms < window_ms)
+            each(data, d->vhost, d->name,
                  d->reason != 0 ? "have used up their attempts" : "are dead letters without a route");
     }
 }

@@ -223,9 +223,9 @@ add_condition(struct condition_list *list, const char *code, const struct watche
     va_end(arguments);
 }
 
-static void add_drop(void *list, const struct queue_meta *q, const char *cause)
+static void add_drop(void *list, const char *vhost, const char *name, const char *cause)
 {
-    const struct watched names = {.vhost = (char *)(uintptr_t)q->vhost, .name = (char *)(uintptr_t)q->name};
+    const struct watched names = {.vhost = (char *)(uintptr_t)vhost, .name = (char *)(uintptr_t)name};
     add_condition(list, "messages_dropped", &names, "the queue drops messages that %s", cause);
 }
 
