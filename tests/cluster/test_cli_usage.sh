@@ -104,6 +104,11 @@ flotilla queue create shipping --topic t --vhost shop >/dev/null
 expect 1 'queue invoicing reads' typing n 'flotilla topic delete t'
 expect 1 'queue shipping in the virtual host shop reads' typing n 'flotilla topic delete t'
 and_not 'queue q '
+flotilla queue create g@t --topic t >/dev/null
+expect 1 'queue g@t belongs to this group' typing n 'flotilla group delete g'
+and_not invoicing
+flotilla produce t record >/dev/null
+expect 1 'queue invoicing reads this topic, and loses' typing n 'flotilla topic trim t --before end'
 expect 0 'deleted t' typing y 'flotilla topic delete t'
 expect 0 'deleted q' typing n 'flotilla queue delete q --yes'
 and_not Continue

@@ -354,6 +354,12 @@ static int delete_group(const struct cli_command *self, int argc, char **argv)
     };
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 1, &s.rest_count, 1);
     d.effect = topic != NULL ? "'s offsets for one topic" : " and its offsets";
+    if (status < 0 && deletion_asks(d.yes)) {
+        status = deletion_name_queues(
+            self, &s,
+            &(struct affected_queues){topic, s.rest[0],
+                                      "belongs to this group, and is deleted with its messages"});
+    }
     if (status >= 0 || (status = deletion_open(self, &s, &d)) >= 0) {
         return status;
     }

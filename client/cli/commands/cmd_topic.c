@@ -533,7 +533,10 @@ static int delete_topic(const struct cli_command *self, int argc, char **argv)
     struct cli_option options[] = {DELETION_OPTIONS(d), CLI_TARGET_OPTIONS(s.target)};
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 1, &s.rest_count, 1);
     if (status < 0 && deletion_asks(d.yes)) {
-        status = deletion_name_queues_of_topic(self, &s);
+        status = deletion_name_queues(
+            self, &s,
+            &(struct affected_queues){s.rest[0],
+                                      .effect = "reads this topic, and is deleted with its messages"});
     }
     if (status >= 0 || (status = deletion_open(self, &s, &d)) >= 0) {
         return status;

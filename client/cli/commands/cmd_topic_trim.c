@@ -149,7 +149,15 @@ static int trim(const struct cli_command *self, struct trim *t)
     if (rc != 0) {
         return cli_failed(self, &s->target, rc, s->error);
     }
-    if (!t->dry_run && total_of(t) > 0) {
+    if (!t->dry_run && total_of(t) > 0 && deletion_asks(t->yes)) {
+        status = deletion_name_queues(
+            self, s,
+            &(struct affected_queues){
+                s->rest[0],
+                .effect = "reads this topic, and loses those of the records that it has not settled"});
+        if (status >= 0) {
+            return status;
+        }
         status = deletion_confirm(self, &s->target, t->yes, "%" PRId64 " record%s of topic %s", total_of(t),
                                   total_of(t) == 1 ? "" : "s", s->rest[0]);
         if (status >= 0) {

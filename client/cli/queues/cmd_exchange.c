@@ -136,8 +136,9 @@ static int describe(const struct cli_command *self, int argc, char **argv)
 static int delete_exchange(const struct cli_command *self, int argc, char **argv)
 {
     struct cli_session s = CLI_SESSION;
-    struct deletion d = {
-        .kind = "exchange", .effect = " and its bindings", .missing = FLOTILLA_ERR_UNKNOWN_EXCHANGE};
+    struct deletion d = {.kind = "exchange",
+                         .effect = ", its bindings, and each auto-delete exchange that has no other binding",
+                         .missing = FLOTILLA_ERR_UNKNOWN_EXCHANGE};
     bool if_unused = false;
     struct cli_option options[] = {
         {"if-unused", 0, CLI_FLAG, &if_unused, NULL, "fail if the exchange has bindings", 0, 0},

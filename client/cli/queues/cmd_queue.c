@@ -266,7 +266,9 @@ static int delete_queue(const struct cli_command *self, int argc, char **argv)
 {
     struct cli_session s = CLI_SESSION;
     struct deletion d = {
-        .kind = "queue", .effect = " and all its messages", .missing = FLOTILLA_ERR_UNKNOWN_QUEUE};
+        .kind = "queue",
+        .effect = ", all its messages and bindings, and each auto-delete exchange that has no other binding",
+        .missing = FLOTILLA_ERR_UNKNOWN_QUEUE};
     bool if_unused = false, if_empty = false;
     struct cli_option options[] = {
         {"if-unused", 0, CLI_FLAG, &if_unused, NULL, "fail if the queue has consumers", 0, 0},

@@ -45,43 +45,55 @@ int deletion_confirm(const struct cli_command *command, struct cli_target *targe
     return CLI_FAILED;
 }
 
+static bool is_selected(const struct affected_queues *a, const struct flotilla_queue_info *q,
+                        const char *vhost)
+{
+    size_t size = a->group != NULL ? strlen(a->group) : 0;
+    if (q->topic[0] == '\0' || (a->topic != NULL && strcmp(q->topic, a->topic) != 0)) {
+        return false;
+    }
+    return a->group == NULL || (strcmp(vhost, "/") == 0 && strncmp(q->name, a->group, size) == 0 &&
+                                q->name[size] == '@' && strcmp(q->name + size + 1, q->topic) == 0);
+}
+
 /* A client works in one virtual host. Returns 0 or a library error, which is explained in the session. */
-static int name_queues_in_vhost(const struct cli_command *command, struct cli_session *s, const char *vhost)
+static int name_queues_in_vhost(const struct cli_command *command, struct cli_session *s,
+                                const struct affected_queues *a, const char *vhost)
 {
     const struct flotilla_queues *list = NULL;
     bool is_default = strcmp(vhost, "/") == 0;
-    flotilla_client_destroy(s->client);
     s->target.vhost = vhost;
-    s->client = cli_connect(command, &s->target, NULL);
+    struct flotilla_client *client = cli_connect(command, &s->target, NULL);
     s->target.vhost = NULL;
-    int status = s->client != NULL
-                     ? flotilla_queue_list(s->client, 0, (int)s->target.timeout_ms, &list, CLI_ERROR(*s))
+    int status = client != NULL
+                     ? flotilla_queue_list(client, 0, (int)s->target.timeout_ms, &list, CLI_ERROR(*s))
                      : FLOTILLA_ERR_INVALID_ARGUMENT;
     for (size_t i = 0; status == 0 && i < list->count; i++) {
-        if (strcmp(list->queues[i]->topic, s->rest[0]) == 0) {
-            cli_line(stderr, "The queue %s%s%s reads this topic, and is deleted with its messages.",
-                     list->queues[i]->name, is_default ? "" : " in the virtual host ",
-                     is_default ? "" : vhost);
+        if (is_selected(a, list->queues[i], vhost)) {
+            cli_line(stderr, "The queue %s%s%s %s.", list->queues[i]->name,
+                     is_default ? "" : " in the virtual host ", is_default ? "" : vhost, a->effect);
         }
     }
     flotilla_result_free(list);
+    flotilla_client_destroy(client);
     return status == FLOTILLA_ERR_UNKNOWN_VHOST ? 0 : status;
 }
 
-int deletion_name_queues_of_topic(const struct cli_command *command, struct cli_session *s)
+int deletion_name_queues(const struct cli_command *command, struct cli_session *s,
+                         const struct affected_queues *a)
 {
     const struct flotilla_vhosts *vhosts = NULL;
-    if ((s->client = cli_connect(command, &s->target, NULL)) == NULL) {
+    struct flotilla_client *client = cli_connect(command, &s->target, NULL);
+    if (client == NULL) {
         return CLI_USAGE;
     }
-    int status = flotilla_vhost_list(s->client, (int)s->target.timeout_ms, &vhosts, CLI_ERROR(*s));
+    int status = flotilla_vhost_list(client, (int)s->target.timeout_ms, &vhosts, CLI_ERROR(*s));
     for (size_t i = 0; status == 0 && i < vhosts->count; i++) {
-        status = name_queues_in_vhost(command, s, vhosts->names[i]);
+        status = name_queues_in_vhost(command, s, a, vhosts->names[i]);
     }
     flotilla_result_free(vhosts);
-    flotilla_client_destroy(s->client);
-    s->client = NULL;
-    return status != 0 ? cli_end(command, s, status) : -1;
+    flotilla_client_destroy(client);
+    return status != 0 ? cli_failed(command, &s->target, status, s->error) : -1;
 }
 
 int deletion_open(const struct cli_command *command, struct cli_session *s, const struct deletion *d)

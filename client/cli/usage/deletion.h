@@ -26,10 +26,15 @@ bool deletion_asks(bool yes);
 int deletion_confirm(const struct cli_command *command, struct cli_target *target, bool yes,
                      const char *format, ...) __attribute__((format(printf, 4, 5)));
 
-/* Prints the queues that are deleted together with the session's topic, in all virtual hosts that the user
- * may list. The session must not be open. Returns -1 to continue, or an exit status after printing an error.
- */
-int deletion_name_queues_of_topic(const struct cli_command *command, struct cli_session *s);
+/* Selects the queues that are attached to a topic, those of a share group, or those that are both. */
+struct affected_queues {
+    const char *topic, *group; /* One may be NULL. */
+    const char *effect;        /* Completes "The queue NAME". */
+};
+/* Prints a line for each such queue that the user may list, in all virtual hosts. The session need not be
+ * open. Returns -1 to continue, or an exit status after printing an error. */
+int deletion_name_queues(const struct cli_command *command, struct cli_session *s,
+                         const struct affected_queues *a);
 
 /* Works like cli_open, but asks first. */
 int deletion_open(const struct cli_command *command, struct cli_session *s, const struct deletion *d);

@@ -63,7 +63,7 @@ export const Exchange = {
   methods: {
     askToBind,
     publish() { askToPublish(this.name, inVhost(`${this.url}/messages`), { name: 'routing_key', label: 'Routing key' }); },
-    remove() { askToDelete('exchange', inVhost(this.url), 'Its bindings are deleted, and publishing to it fails. The queues remain.'); },
+    remove() { askToDelete('exchange', inVhost(this.url), 'Publishing to it fails. Its bindings are deleted, and so is an auto-delete exchange without others. The queues remain.'); },
   },
   template: `
     <div class="stack">

@@ -1,5 +1,5 @@
 // The list of consumer groups, and one group.
-import { askToDelete } from '../components/deletion.js';
+import { askToDelete, nameQueues } from '../components/deletion.js';
 import { askForPosition } from '../components/positions.js';
 import { path, withQuery } from '../core/api.js';
 import { page, PAGE_SIZE, route } from '../core/route.js';
@@ -45,7 +45,11 @@ export const Group = {
         fields: [{ name: 'topic', label: 'Topic', value: '', options: { '': 'All topics of the group', ...Object.fromEntries(topics) } }],
       });
     },
-    remove() { askToDelete('group', this.url, 'Its committed offsets are deleted. The records remain.'); },
+    async remove() {
+      const isOwn = ({ name, topic }, vhost) => vhost === '/' && name === `${route.name}@${topic}`;
+      const queues = await nameQueues('So are these queues, with their messages', isOwn);
+      askToDelete('group', this.url, `Its committed offsets are deleted.${queues} The topics’ records remain.`);
+    },
   },
   template: `
     <div class="stack">

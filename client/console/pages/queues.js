@@ -136,7 +136,7 @@ export const Queue = {
         submit: () => change('POST', inVhost(`${this.url}/purge`)).then(({ count }) => `Deleted ${plural(count, 'message')}.`),
       });
     },
-    remove() { askToDelete('queue', inVhost(this.url), 'Its messages and bindings are deleted permanently.'); },
+    remove() { askToDelete('queue', inVhost(this.url), 'Its messages and bindings are deleted permanently, and so is an auto-delete exchange without other bindings.'); },
   },
   template: `
     <div class="stack">

@@ -1,6 +1,6 @@
 // The list of topics, and one topic.
 import { ContractNote, topicContract } from '../components/contract.js';
-import { askToDelete } from '../components/deletion.js';
+import { askToDelete, nameQueues } from '../components/deletion.js';
 import { ask } from '../components/dialog.js';
 import { askToPublish, MessageList } from '../components/messages.js';
 import { PartitionTable } from '../components/partitions.js';
@@ -135,10 +135,14 @@ export const Topic = {
         },
       });
     },
-    trim() {
-      askForPosition(`${this.url}/trim`, { title: `Trim ${this.name}`, action: 'Delete records', text: 'The records before the position are deleted permanently.' });
+    async trim() {
+      const queues = await nameQueues('These queues lose the ones that they have not settled', ({ topic }) => topic === this.name);
+      askForPosition(`${this.url}/trim`, { title: `Trim ${this.name}`, action: 'Delete records', text: `The records before the position are deleted permanently.${queues}` });
     },
-    remove() { askToDelete('topic', this.url, 'All its records and the queues that read it are deleted permanently.'); },
+    async remove() {
+      const queues = await nameQueues('So are these queues', ({ topic }) => topic === this.name);
+      askToDelete('topic', this.url, `All its records are deleted permanently.${queues}`);
+    },
   },
   template: `
     <div class="stack">
