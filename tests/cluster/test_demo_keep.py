@@ -1,11 +1,22 @@
 #!/usr/bin/env python3
-"""test_demo_keep.py BUILD_DIR: tests that `flotilla demo --keep` leaves traffic, which ends with the cluster."""
+"""test_demo_keep.py BUILD_DIR: tests that `flotilla demo --keep` leaves traffic, which ends with the cluster,
+and that redriving its dead letters repeats no payment."""
 import os
 import re
 import select
 import subprocess
 
 from test_http_api import Client, eventually
+
+
+def paid_orders():
+    orders = []
+    for partition in range(3):
+        page = {"next_offset": 0}
+        while (page := api("GET", f"/topics/payments/partitions/{partition}/records?limit=1000&offset={page['next_offset']}"))["records"]:
+            orders += [record["key"] for record in page["records"]]
+    return orders
+
 
 output = subprocess.run(["flotilla", "demo", "--keep", "--messages", "100"], stdout=subprocess.PIPE, text=True).stdout
 stop = re.search(r"Stop it: +(.*)", output)[1].split()
@@ -17,6 +28,16 @@ try:
     headers = {h["name"]: h["value"] for h in api("GET", "/queues/shipping.dead/messages")["messages"][0]["headers"]}
     assert api("GET", "/topics/payments/records?key=" + headers["correlation-id"])["records"]
     eventually(lambda: api("GET", "/groups/reporting").get("lag", 0) > 100)
+
+    # The queue that reads the orders seldom fails by itself.
+    api("PATCH", "/queues/fraud.review", {"settings": {"paused": "true", "max-length": "0"}})
+    eventually(lambda: api("GET", "/queues/fraud.review.dead/messages")["messages"])
+    api("PATCH", "/queues/fraud.review", {"settings": {"paused": "false", "max-length": "none"}})
+    assert api("POST", "/queues/fraud.review.dead/redrive", {"to": "fraud.review"})["count"] > 0
+    before = len(paid_orders())
+    eventually(lambda: len(paid_orders()) > before + 50)
+    orders = paid_orders()
+    assert len(orders) == len(set(orders)), "an order was paid twice"
 finally:
     subprocess.run(stop, check=True, stdin=subprocess.DEVNULL)
 assert select.select([traffic], [], [], 30)[0], "the traffic outlives the cluster"

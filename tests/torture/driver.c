@@ -9,12 +9,12 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-static void format_bootstrap(const struct local_cluster *cluster, char *out, size_t size)
+static void format_bootstrap(const struct local_cluster *cluster, bool is_amqp, char *out, size_t size)
 {
     size_t used = 0;
     for (unsigned i = 0; i < cluster->count && used < size; i++) {
         used += (size_t)snprintf(out + used, size - used, "%s%s:%u", i > 0 ? "," : "", cluster->nodes[i].host,
-                                 cluster->nodes[i].kafka_port);
+                                 is_amqp ? cluster->nodes[i].amqp_port : cluster->nodes[i].kafka_port);
     }
 }
 
@@ -46,7 +46,7 @@ int driver_start(struct driver *driver, const char *const *command, const struct
     const char *arguments[DRIVER_COMMAND_MAX + 6] = {NULL};
     char bootstrap[256];
     size_t count = 0;
-    format_bootstrap(cluster, bootstrap, sizeof(bootstrap));
+    format_bootstrap(cluster, driver->is_amqp, bootstrap, sizeof(bootstrap));
     for (; command[count] != NULL; count++) {
         arguments[count] = command[count];
     }

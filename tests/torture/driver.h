@@ -1,4 +1,4 @@
-/* A driver is a process that runs a real Kafka client (drivers/). It inherits this process's network
+/* A driver is a process that runs a real Kafka or AMQP client (drivers/). It inherits this process's network
  * namespace, which is the clients' host. If this process dies, the driver reaches the end of its input and
  * exits. */
 #ifndef TESTS_TORTURE_DRIVER_H
@@ -9,6 +9,8 @@
 enum { DRIVER_COMMAND_MAX = 8 };
 
 struct driver {
+    bool is_amqp; /* Set by the caller. BOOTSTRAP then has the AMQP ports, TOPIC is an exchange, and ID a
+                     queue. */
     pid_t pid;
     int socket; /* The driver's standard input and output. The caller closes it. */
 };

@@ -260,7 +260,7 @@ static void test_cluster_loses_no_record_under_random_faults(void **state)
     static struct bank bank;
     struct deck deck = {.left = 0};
     begin(&t);
-    queues_start(&queues, t.scenario, minutes);
+    queues_start(&queues, t.scenario, minutes, java_class_path);
     bank_start(&bank, t.scenario, minutes);
     while (cli_now_ns() - t.began_ns < (uint64_t)minutes * 60 * 1000000000u) {
         choose_wal_settings(t.scenario);

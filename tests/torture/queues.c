@@ -22,15 +22,17 @@ static void create_user(struct queues *q)
     struct scenario *s = q->scenario;
     bool ok = user_create(&s->cluster, s->client, "rabbitmq-c", NULL, NULL, 0, &q->workload.user);
     for (size_t i = 0; ok && i < COUNT_OF(rights); i++) {
-        ok = user_allow(&s->cluster, s->client, "rabbitmq-c", rights[i], FLOTILLA_ACL_QUEUE, QUEUE_PREFIX);
+        ok = user_allow(&s->cluster, s->client, "rabbitmq-c", rights[i], FLOTILLA_ACL_QUEUE, QUEUE_PREFIX) &&
+             user_allow(&s->cluster, s->client, "rabbitmq-c", rights[i], FLOTILLA_ACL_EXCHANGE, QUEUE_PREFIX);
     }
-    if (!ok) {
+    if (!ok || !user_allow(&s->cluster, s->client, "rabbitmq-c", FLOTILLA_ACL_CREATE, FLOTILLA_ACL_QUEUE,
+                           "amq.gen-")) {
         fail_msg("%s", s->cluster.error);
     }
     assert_true(user_read_password(&q->workload.user, q->workload.password));
 }
 
-void queues_start(struct queues *q, struct scenario *scenario, unsigned minutes)
+void queues_start(struct queues *q, struct scenario *scenario, unsigned minutes, const char *java_class_path)
 {
     *q = (struct queues){.scenario = scenario, .workload.cluster = &scenario->cluster};
     queue_verifier_init(&q->workload.verifier,
@@ -49,6 +51,9 @@ void queues_start(struct queues *q, struct scenario *scenario, unsigned minutes)
     for (unsigned i = 0; i < COUNT_OF(q->clients); i++) {
         amqp_client_start(&q->clients[i]);
     }
+    if (java_class_path != NULL) {
+        java_amqp_start(&q->java, java_class_path, &q->workload);
+    }
     queues_wait_progress(q);
 }
 
@@ -63,6 +68,7 @@ static void check_errors(const struct queues *q)
 
 void queues_wait_progress(struct queues *q)
 {
+    java_amqp_wait_progress(&q->java);
     uint64_t end_ns = deadline_ns();
     for (unsigned i = 0; i < COUNT_OF(q->clients); i++) {
         const struct amqp_client *client = &q->clients[i];
@@ -166,6 +172,7 @@ static void print_verdict(const struct queues *q, const struct queue_verdict *v)
 void queues_verify(struct queues *q)
 {
     queues_wait_progress(q);
+    java_amqp_verify(&q->java);
     for (unsigned i = 0; i < NODES; i++) {
         amqp_client_stop(&q->clients[i]);
     }

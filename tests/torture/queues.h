@@ -3,17 +3,19 @@
 #ifndef TESTS_TORTURE_QUEUES_H
 #define TESTS_TORTURE_QUEUES_H
 
-#include "tests/torture/amqp_client.h"
+#include "tests/torture/java_amqp.h"
 #include "tests/torture/torture.h"
 
 struct queues {
     struct scenario *scenario;
     struct amqp_workload workload;
     struct amqp_client clients[2 * NODES]; /* The publishers, then the consumers. */
+    struct java_amqp java;
 };
 
-/* Declares the queues, starts the clients for a run of `minutes`, and waits until they make progress. */
-void queues_start(struct queues *q, struct scenario *scenario, unsigned minutes);
+/* Declares the queues, starts the clients for a run of `minutes`, and waits until they make progress. The
+ * Java client takes part unless its class path is NULL. */
+void queues_start(struct queues *q, struct scenario *scenario, unsigned minutes, const char *java_class_path);
 /* Waits until every publisher has received another confirmation and every consumer another delivery. */
 void queues_wait_progress(struct queues *q);
 /* Stops the publishers, waits until the queues have drained, prints the results and verifies them. */

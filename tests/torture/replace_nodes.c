@@ -42,7 +42,7 @@ static void test_replacing_every_node_loses_nothing(void **state)
     local_program("torture_librdkafka", driver, sizeof(driver));
     t.kafka[t.kafka_count++] = (struct kafka_client){.name = "librdkafka", .command = {driver}};
     clients_start(&t, &options);
-    queues_start(&queues, t.scenario, MINUTES);
+    queues_start(&queues, t.scenario, MINUTES, NULL);
     for (unsigned node = 1; node <= NODES; node++) {
         ways[node - 1](t.scenario, node);
         scenario_wait_balanced(t.scenario);

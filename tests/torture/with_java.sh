@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the torture test with the Java client included. Maven fetches the client first, because the test's
+# Runs the torture test with the Java clients included. Maven fetches them first, because the test's
 # network namespace has no external route. Exits with 77 if the client cannot be installed.
 #
 #     with_java.sh BUILD_DIRECTORY [--open] MINUTES [SEED]
@@ -20,7 +20,9 @@ if ! cmp -s "$drivers/pom.xml" "$classes/pom.xml"; then
     mvn -q -B -f "$drivers/pom.xml" dependency:copy-dependencies -DoutputDirectory="$classes" >&2 || skip "Maven failed"
     cp "$drivers/pom.xml" "$classes"
 fi
-if [ "$drivers/Driver.java" -nt "$classes/Driver.class" ]; then
-    javac -cp "$classes/*" -d "$classes" "$drivers/Driver.java"
-fi
+for class in Driver AmqpDriver; do
+    if [ "$drivers/$class.java" -nt "$classes/$class.class" ]; then
+        javac -cp "$classes/*" -d "$classes" "$drivers/$class.java"
+    fi
+done
 exec "$build/torture" --java "$classes:$classes/*" "${@:2}"
