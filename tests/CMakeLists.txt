@@ -235,7 +235,7 @@ test(cluster/upgrade_in_place LONG HEAVY NEEDS upgrade_in_place
 pkg_check_modules(RDKAFKA IMPORTED_TARGET rdkafka)
 pkg_check_modules(RABBITMQ IMPORTED_TARGET librabbitmq)
 if(RDKAFKA_FOUND AND RABBITMQ_FOUND)
-  add_library(torture_checkers STATIC torture/commits.c torture/kafka_verifier.c torture/pause.c torture/queue_verifier.c
+  add_library(torture_checkers STATIC torture/commits.c torture/kafka_verifier.c torture/pause.c torture/queues/queue_verifier.c
                                       torture/bank/verifier.c)
   target_link_libraries(torture_checkers PUBLIC cli)
   unit_tests(torture torture_checkers)
@@ -245,7 +245,7 @@ if(RDKAFKA_FOUND AND RABBITMQ_FOUND)
     target_link_libraries(torture_${driver} PRIVATE PkgConfig::RDKAFKA Threads::Threads)
   endforeach()
   add_executable(torture torture/main.c torture/clients.c torture/disks.c torture/guests.c torture/hosts.c torture/kafka_client.c
-                         torture/monitor.c torture/network.c torture/operator.c torture/amqp_client.c torture/java_amqp.c torture/queues.c
+                         torture/monitor.c torture/network.c torture/operator.c torture/queues/amqp_client.c torture/queues/java_amqp.c torture/queues/queues.c
                          torture/driver.c torture/bank/bank.c torture/bank/bookkeeper.c torture/bank/teller.c)
   target_link_libraries(torture PRIVATE cluster_harness torture_checkers PkgConfig::RABBITMQ)
   add_dependencies(torture flotillad flotilla disk_fault torture_librdkafka torture_bank)
@@ -253,7 +253,7 @@ if(RDKAFKA_FOUND AND RABBITMQ_FOUND)
   test(cluster/torture LONG ALONE COMMAND torture --open 1)
   test(cluster/torture_java LONG ALONE NEEDS torture COMMAND torture/with_java.sh ${BUILD} 3)
   add_executable(replace_nodes torture/replace_nodes.c torture/clients.c torture/kafka_client.c torture/monitor.c
-                               torture/driver.c torture/amqp_client.c torture/java_amqp.c torture/queues.c)
+                               torture/driver.c torture/queues/amqp_client.c torture/queues/java_amqp.c torture/queues/queues.c)
   target_link_libraries(replace_nodes PRIVATE cluster_harness torture_checkers PkgConfig::RABBITMQ)
   add_dependencies(replace_nodes flotillad flotilla torture_librdkafka)
   set_target_properties(replace_nodes PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})

@@ -103,12 +103,15 @@ def test_clients_cannot_write_events():
         api("POST", "/topics/__events/records", {"value": "forged"}, 400)
         api("DELETE", "/topics/__events", status=400)
         api("PUT", "/queues/pager", {"settings": {"topic": "__events", "filter": "code = 'dead_letters'"}})
-        api("POST", "/queues/pager/messages", {"value": "forged"}, 400)
+        api("POST", "/queues/pager/messages", {"value": "forged"})
+        assert settle_next(api, "pager") == "forged"
         for queue, settings in ("indirect", {"dead-letter-queue": "pager"}), ("q", {}):
             api("PUT", "/queues/" + queue, {"settings": settings})
             api("POST", f"/queues/{queue}/messages", {"value": "forged"})
             settle_next(api, queue, "dead")
-        assert [json.loads(settle_next(api, "pager"))] == events(api, "dead_letters")
+        received = sorted(settle_next(api, "pager") for _ in range(3))
+        assert received[0] == "forged" and all(json.loads(event) in events(api, "dead_letters") for event in received[1:])
+        assert "forged" not in c.tool("consume", "__events", "--from", "beginning", "--exit-at-end")
 
 
 def test_connections_are_listed_and_closed_through_any_node():

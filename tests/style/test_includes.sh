@@ -17,6 +17,7 @@ frontend_headers=(
     node/cluster/metadata/move_tasks.h
     node/cluster/nodes/departure.h
     node/cluster/recovery/report.h
+    node/cluster/routing_lease.h
     node/cluster/metadata/settings.h
     node/cluster/metadata/topic_config.h
     node/cluster/metadata/topic_subjects.h

@@ -17,7 +17,7 @@
 #include "tests/torture/torture.h"
 
 #include "tests/torture/bank/bank.h"
-#include "tests/torture/queues.h"
+#include "tests/torture/queues/queues.h"
 #include <inttypes.h>
 #include <sched.h>
 #include <stdlib.h>

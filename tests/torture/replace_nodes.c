@@ -2,7 +2,7 @@
  * libflotilla, librdkafka and rabbitmq-c. The clients only know the addresses of the first three nodes when
  * they start. No record or message may be lost, and no Kafka or native client may see an error. */
 #include "tests/cluster/support/membership.h"
-#include "tests/torture/queues.h"
+#include "tests/torture/queues/queues.h"
 
 enum { RATE = 2000, MINUTES = 5 };
 

@@ -141,14 +141,20 @@ static void verify_leader(void *data, struct sim_node *node, struct raft_group *
                              node->id, k->raft_group_id, k->node->id);
 }
 
-/* Verifies that a replica still has its own recorded entries. */
+static bool has_moved_away(const struct kept_log *k)
+{
+    return k->raft_group_id != METADATA_GROUP_ID && cluster_node_is_up(k->node) &&
+           broker_partition(k->node->node->broker, k->raft_group_id) == NULL;
+}
+
+/* Verifies that a replica still has its own recorded entries, or those of one that the balancer has moved. */
 static void verify_log(void *data, struct sim_node *node, struct raft_group *g, struct partition *p)
 {
     struct disaster *d = data;
     (void)p;
     for (struct kept_log *k = d->logs; k < d->logs + d->log_count; k++)
-        if (k->node == node && k->raft_group_id == raft_group_id(g))
-            k->is_verified = has_entries(raft_group_log(g), k);
+        if (k->raft_group_id == raft_group_id(g) && (k->node == node || has_moved_away(k)))
+            k->is_verified |= has_entries(raft_group_log(g), k);
 }
 
 static void for_survivors(struct disaster *d, void (*each)(void *data, struct sim_node *n,
@@ -168,7 +174,9 @@ static bool is_of_deleted_queue(const struct kept_log *k)
 
 static void check_survivors(struct disaster *d)
 {
-    for_survivors(d, verify_log);
+    for (unsigned i = 0; i < d->cluster->count; i++)
+        if (cluster_node_is_up(&d->cluster->nodes[i]))
+            cluster_each_group(&d->cluster->nodes[i], verify_log, d);
     for (const struct kept_log *k = d->logs; k < d->logs + d->log_count; k++)
         if (!k->is_verified && !is_of_deleted_queue(k))
             report_violation(
@@ -313,14 +321,6 @@ static void recover(struct disaster *d)
         report_violation(d, "no progress: %d s after the forced recovery, %s", CONVERGE_MS / 1000, why);
 }
 
-/* Exempts the replicas that the healthy cluster has moved away since their logs were recorded. */
-static void excuse_moved_replicas(struct disaster *d)
-{
-    for (struct kept_log *k = d->logs; k < d->logs + d->log_count; k++)
-        k->is_verified = k->raft_group_id != METADATA_GROUP_ID && cluster_node_is_up(k->node) &&
-                         broker_partition(k->node->node->broker, k->raft_group_id) == NULL;
-}
-
 static void lose_disks(struct disaster *d)
 {
     d->is_rollback = d->nemesis->scenario.backups[0] != NULL && sim_random(d->cluster->sim, 3) != 0;
@@ -328,7 +328,6 @@ static void lose_disks(struct disaster *d)
     if (d->is_rollback)
         find_outdated_backups(d);
     run_for(d, SAVED_MS);
-    excuse_moved_replicas(d);
     lose_majority(d);
     recover(d);
     check_survivors(d);

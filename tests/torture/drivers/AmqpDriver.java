@@ -1,4 +1,4 @@
-// The torture test's driver for RabbitMQ's Java client. tests/torture/java_amqp.h describes what it checks.
+// The torture test's driver for RabbitMQ's Java client. tests/torture/queues/java_amqp.h describes what it checks.
 //
 // It reads the commands "check" and "finish", and answers each with a line that begins with "ok" or "error".
 import com.rabbitmq.client.*;

@@ -1,5 +1,5 @@
 /* Tests that the torture test's queue verifier detects each kind of violation. */
-#include "tests/torture/queue_verifier.h"
+#include "tests/torture/queues/queue_verifier.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -8,7 +8,7 @@
 #define TESTS_TORTURE_AMQP_CLIENT_H
 
 #include "tests/cluster/support/users.h"
-#include "tests/torture/queue_verifier.h"
+#include "tests/torture/queues/queue_verifier.h"
 
 #include <amqp.h>
 #include <pthread.h>

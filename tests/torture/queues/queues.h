@@ -3,7 +3,7 @@
 #ifndef TESTS_TORTURE_QUEUES_H
 #define TESTS_TORTURE_QUEUES_H
 
-#include "tests/torture/java_amqp.h"
+#include "tests/torture/queues/java_amqp.h"
 #include "tests/torture/torture.h"
 
 struct queues {

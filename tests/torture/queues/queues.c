@@ -1,5 +1,5 @@
 /* Runs the AMQP clients, and inspects their queues at the end through libflotilla. */
-#include "tests/torture/queues.h"
+#include "tests/torture/queues/queues.h"
 
 #include "flotilla_queues.h"
 #include <inttypes.h>

@@ -1,5 +1,5 @@
 /* Publishes and consumes with rabbitmq-c, and records each event in the verifier. */
-#include "tests/torture/amqp_client.h"
+#include "tests/torture/queues/amqp_client.h"
 
 #include <amqp_ssl_socket.h>
 #include <amqp_tcp_socket.h>

@@ -9,8 +9,8 @@
 #ifndef TESTS_TORTURE_JAVA_AMQP_H
 #define TESTS_TORTURE_JAVA_AMQP_H
 
-#include "tests/torture/amqp_client.h"
 #include "tests/torture/driver.h"
+#include "tests/torture/queues/amqp_client.h"
 
 struct java_amqp {
     struct driver driver;

@@ -1,4 +1,4 @@
-#include "tests/torture/java_amqp.h"
+#include "tests/torture/queues/java_amqp.h"
 
 #include "tests/torture/torture.h"
 #include <string.h>

@@ -1,5 +1,5 @@
 /* Counts the events of each message, and derives the violations from the counts. */
-#include "tests/torture/queue_verifier.h"
+#include "tests/torture/queues/queue_verifier.h"
 
 #include <stdlib.h>
 #include <string.h>
