@@ -36,13 +36,27 @@ static void log_verdict(const struct cluster *c, struct clock_verdict verdict)
         "offset_ms=%" PRId64, verdict.offset_ms);
 }
 
+static int index_of(const struct node_set *set, uint32_t node_id)
+{
+    for (unsigned i = 0; i < set->count; i++) {
+        if (set->ids[i] == node_id) {
+            return (int)i;
+        }
+    }
+    return -1;
+}
+
 static void follow_voters(struct cluster *c)
 {
     struct node_set others = c->tracking.voters;
     node_set_remove(&others, c->self.id);
     if (!node_set_equal(&others, &c->clock.others)) {
+        int former[NODE_SET_MAX];
+        for (unsigned i = 0; i < others.count; i++) {
+            former[i] = index_of(&c->clock.others, others.ids[i]);
+        }
         c->clock.others = others;
-        clock_check_set_nodes(&c->clock.check, others.count + 1);
+        clock_check_set_nodes(&c->clock.check, others.count + 1, former);
     }
 }
 
@@ -81,11 +95,10 @@ void clock_on_sample(void *data, uint32_t node_id, int64_t wall_ms)
 {
     struct cluster *c = data;
     follow_voters(c);
-    for (unsigned i = 0; i < c->clock.others.count; i++) {
-        if (c->clock.others.ids[i] == node_id) {
-            clock_check_sample(&c->clock.check, i, wall_ms, env_uptime_ms(c->env));
-            update(c);
-        }
+    int index = index_of(&c->clock.others, node_id);
+    if (index >= 0) {
+        clock_check_sample(&c->clock.check, (unsigned)index, wall_ms, env_uptime_ms(c->env));
+        update(c);
     }
 }
 

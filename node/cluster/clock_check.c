@@ -111,11 +111,13 @@ static struct clock_verdict verdict_of(const struct clock_check *c, const struct
     return verdict;
 }
 
-void clock_check_set_nodes(struct clock_check *c, unsigned node_count)
+void clock_check_set_nodes(struct clock_check *c, unsigned node_count, const int *former)
 {
+    const struct clock_check before = *c;
     c->node_count = node_count;
     for (unsigned i = 0; i < CLOCK_NODES_MAX; i++) {
-        c->samples[i].is_set = false;
+        bool is_known = i + 1 < node_count && former[i] >= 0;
+        c->samples[i] = is_known ? before.samples[former[i]] : (struct clock_sample){0};
     }
 }
 

@@ -58,8 +58,10 @@ struct clock_check {
     int64_t stepped_at_ms; /* Local uptime at which the pending step was detected. */
 };
 
-/* Starts to compare another set of nodes. Drops the samples, but keeps the accepted time. */
-void clock_check_set_nodes(struct clock_check *c, unsigned node_count);
+/* Starts to compare another set of nodes. `former` has the previous index of each of the other nodes, or -1
+ * for a new one. Their samples and the accepted time stay, so that a wrong local clock is never left alone.
+ */
+void clock_check_set_nodes(struct clock_check *c, unsigned node_count, const int *former);
 /* Records a sample of a peer's wall clock. `peer` is the peer's index and must be below node_count. A time
  * before 1970 or after the year 9999 is ignored. */
 void clock_check_sample(struct clock_check *c, unsigned peer, int64_t peer_wall_ms, int64_t uptime_ms);

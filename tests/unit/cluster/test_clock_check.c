@@ -185,6 +185,16 @@ static void test_gradual_clock_correction_is_not_treated_as_step(void **state)
     }
 }
 
+static void test_change_of_voters_keeps_what_corrects_a_wrong_clock(void **state)
+{
+    (void)state;
+    struct node n = node_of(5);
+    sample(&n, 3, 0);
+    update(&n, -days_ms);
+    clock_check_set_nodes(&n.check, 3, (const int[]){3, -1});
+    assert_verdict(&n, -days_ms, CLOCK_DISPUTED, 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -199,6 +209,7 @@ int main(void)
         cmocka_unit_test(test_single_node_accepts_clock_jump_after_waiting_as_long_as_the_jump),
         cmocka_unit_test(test_clock_is_trusted_again_after_jump_on_all_nodes_is_reverted),
         cmocka_unit_test(test_gradual_clock_correction_is_not_treated_as_step),
+        cmocka_unit_test(test_change_of_voters_keeps_what_corrects_a_wrong_clock),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
