@@ -1,6 +1,7 @@
 """Checks that a message written by one protocol is readable by the others, with its body, key, properties and headers.
 
-AMQP and Kafka meet in a topic with an attached queue. AMQP and the native protocol meet in an ordinary queue."""
+AMQP reads Kafka's topics through attached queues, and writes to them through a pipe.
+AMQP and the native protocol meet in an ordinary queue."""
 import json
 import os
 import subprocess
@@ -17,8 +18,8 @@ PROPERTIES = dict(content_type="text/plain", correlation_id="c-1", reply_to="rep
 HEADERS = {**{name.replace("_", "-"): value for name, value in PROPERTIES.items()}, "tenant": "ünï", "attempt": "3"}
 
 
-def flotilla(*words):
-    return subprocess.run(["flotilla", *words], check=True, stdout=subprocess.PIPE, text=True).stdout
+def flotilla(*words, input=None):
+    return subprocess.run(["flotilla", *words], input=input, check=True, stdout=subprocess.PIPE, text=True).stdout
 
 
 def declare(arguments=None):
@@ -47,8 +48,10 @@ def unreserved(headers):
 
 
 def test_amqp_to_kafka():
-    topic, queue = topic_with_queue()
+    topic, queue = new_name(), declare()
+    flotilla("topic", "create", topic, "--partitions", "1")
     amqp_send(queue, BINARY)
+    flotilla("pipe", "-f", "/dev/stdin", "--exit-at-end", input=json.dumps({"name": topic, "from": {"queue": queue}, "to": {"topic": topic}}))
     consumer = confluent_kafka.Consumer({**KAFKA, "group.id": topic, "enable.auto.commit": False})
     consumer.assign([confluent_kafka.TopicPartition(topic, 0, confluent_kafka.OFFSET_BEGINNING)])
     record = consumer.poll(TIMEOUT_S)

@@ -1,7 +1,8 @@
-// Sends to and receives from an AMQP destination for adapters.py. The arguments are the URL and the queue.
+// Sends to and receives from an AMQP destination for adapters.py. The arguments are the URL and the queue that it reads.
 //
 // A message is a line of Base64 fields with commas between them: the body, and then each header's name and value. The program
-// sends such a line and answers with an empty one. It answers an empty line with the next message, if there is one.
+// sends such a line to the queue that a further field before it names, and answers with an empty one.
+// It answers an empty line with the next message, if there is one.
 import com.rabbitmq.jms.admin.RMQConnectionFactory;
 import com.rabbitmq.jms.admin.RMQDestination;
 import jakarta.jms.*;
@@ -13,6 +14,8 @@ public class JmsAdapter {
 
     static String decode(String field) { return new String(Base64.getDecoder().decode(field), StandardCharsets.UTF_8); }
     static String encode(String text) { return Base64.getEncoder().encodeToString(text.getBytes(StandardCharsets.UTF_8)); }
+
+    static Destination queue(String name) { return new RMQDestination(name, "", name, name); }
 
     static Message parse(Session session, String[] fields) throws JMSException {
         BytesMessage message = session.createBytesMessage();
@@ -41,14 +44,14 @@ public class JmsAdapter {
         try (Connection connection = factory.createConnection()) {
             connection.start();
             Session session = connection.createSession(true, Session.SESSION_TRANSACTED);
-            Destination queue = new RMQDestination(arguments[1], "", arguments[1], arguments[1]);
-            MessageProducer producer = session.createProducer(queue);
-            MessageConsumer consumer = session.createConsumer(queue);
+            MessageProducer producer = session.createProducer(null);
+            MessageConsumer consumer = session.createConsumer(queue(arguments[1]));
             for (Scanner input = new Scanner(System.in); input.hasNextLine(); ) {
                 String line = input.nextLine();
                 Message received = null;
+                String[] fields = line.split(",", -1);
                 if (line.isEmpty()) received = consumer.receive(1000);
-                else producer.send(parse(session, line.split(",", -1)));
+                else producer.send(queue(decode(fields[0])), parse(session, Arrays.copyOfRange(fields, 1, fields.length)));
                 session.commit();
                 answers.println(received == null ? "" : format(received));
             }

@@ -48,7 +48,9 @@ def from_record(record):
 
 
 class Adapter:
-    send = None
+    send = None  # Takes a message and the name of a queue.
+    sends_to_topic = False  # If true, `send` ignores the queue.
+    queue = None  # The one from which it receives, unless it reads the topic.
     added_headers = ()  # The protocol adds these to each message that it sends.
     lacking_headers = ()  # The client's API can neither set nor read these.
 
@@ -60,6 +62,7 @@ class Adapter:
         return self.cluster.environment[variable].split(",")[0]
 
     def attach(self, queue):
+        self.queue = queue
         self.cluster.flotilla("queue", "create", queue, "--topic", TOPIC, "--start", "earliest")
 
     def close(self):
@@ -68,6 +71,8 @@ class Adapter:
 
 class Nats(Adapter):
     name = "NATS"
+    sends_to_topic = True
+    queue = TOPIC + ":" + name
 
     def open(self):
         self.wait = asyncio.new_event_loop().run_until_complete
@@ -76,7 +81,7 @@ class Nats(Adapter):
         self.wait(self.js.add_stream(name=TOPIC, subjects=["orders.>"]))
         self.consumer = self.wait(self.js.pull_subscribe("", self.name, TOPIC))
 
-    def send(self, message):
+    def send(self, message, queue):
         self.wait(self.js.publish("orders.new", message.body, headers=headers_with_key(message)))
 
     def receive(self):
@@ -97,8 +102,8 @@ class Native(Adapter):
     def open(self):
         self.attach(self.name)
 
-    def send(self, message):
-        subprocess.run(["flotilla", "queue", "send", self.name, "--file", "-", *(["--key", message.key] if message.key else []),
+    def send(self, message, queue):
+        subprocess.run(["flotilla", "queue", "send", queue, "--file", "-", *(["--key", message.key] if message.key else []),
                         *("--header=%s=%s" % header for header in message.headers.items())],
                        input=message.body, env=self.cluster.environment, check=True, capture_output=True)
 
@@ -108,6 +113,7 @@ class Native(Adapter):
 
 class Kafka(Adapter):
     name = "Kafka"
+    sends_to_topic = True
 
     def open(self):
         settings = {"bootstrap.servers": self.address("KAFKA_BOOTSTRAP")}
@@ -115,7 +121,7 @@ class Kafka(Adapter):
         self.consumer = confluent_kafka.Consumer({**settings, "group.id": self.name, "auto.offset.reset": "earliest"})
         self.consumer.subscribe([TOPIC])
 
-    def send(self, message):
+    def send(self, message, queue):
         errors = []
         self.producer.produce(TOPIC, message.body, message.key, headers=message.headers, on_delivery=lambda error, _: errors.append(error))
         self.producer.flush(TIMEOUT_S)
@@ -153,10 +159,10 @@ class Amqp(Adapter):
         self.channel = pika.BlockingConnection(pika.URLParameters(self.address("AMQP_URL"))).channel()
         self.channel.confirm_delivery()
 
-    def send(self, message):
+    def send(self, message, queue):
         headers = headers_with_key(message)
         properties = {field: headers.pop(name, None) for field, name in self.PROPERTIES.items()}
-        self.channel.basic_publish("", self.name, message.body, pika.BasicProperties(headers=headers, **properties), mandatory=True)
+        self.channel.basic_publish("", queue, message.body, pika.BasicProperties(headers=headers, **properties), mandatory=True)
 
     def receive(self):
         method, properties, body = next(self.channel.consume(self.name, auto_ack=True, inactivity_timeout=1))
@@ -184,8 +190,8 @@ class Jms(Adapter):
         print(*map(encode, fields), sep=",", file=self.process.stdin, flush=True)
         return next(self.process.stdout).strip()
 
-    def send(self, message):
-        self.call(message.body, *(text.encode() for header in headers_with_key(message).items() if header[0] not in self.lacking_headers
+    def send(self, message, queue):
+        self.call(queue.encode(), message.body, *(text.encode() for header in headers_with_key(message).items() if header[0] not in self.lacking_headers
                                   for text in header))
 
     def receive(self):
@@ -203,17 +209,17 @@ class Http(Adapter):
     def open(self):
         self.attach(self.name)
 
-    def post(self, operation, **fields):
-        url = "%s/v1/queues/%s/%s" % (self.address("FLOTILLA_HTTP"), self.name, operation)
+    def post(self, queue, operation, **fields):
+        url = "%s/v1/queues/%s/%s" % (self.address("FLOTILLA_HTTP"), queue, operation)
         with urllib.request.urlopen(url, json.dumps(fields).encode(), TIMEOUT_S) as response:
             return json.loads(response.read() or "{}")
 
-    def send(self, message):
-        self.post("messages", value_base64=encode(message.body), headers=message.headers, **({"key": message.key} if message.key else {}))
+    def send(self, message, queue):
+        self.post(queue, "messages", value_base64=encode(message.body), headers=message.headers, **({"key": message.key} if message.key else {}))
 
     def receive(self):
-        for fields in self.post("receive", wait_ms=1000)["messages"]:
-            self.post("settle", receipt=fields["receipt"])
+        for fields in self.post(self.queue, "receive", wait_ms=1000)["messages"]:
+            self.post(self.queue, "settle", receipt=fields["receipt"])
             yield from_json(fields, "value")
 
 
@@ -227,12 +233,13 @@ class Sqs(Adapter):
                                 aws_secret_access_key="any")
         self.url = self.sqs.get_queue_url(QueueName=self.name)["QueueUrl"]
 
-    def send(self, message):
+    def send(self, message, queue):
         try:
             body, headers = message.body.decode(), message.headers
         except UnicodeDecodeError:
             body, headers = encode(message.body), {**message.headers, "flotilla-encoding": "base64"}
-        self.sqs.send_message(QueueUrl=self.url, MessageBody=body, **({"MessageGroupId": message.key} if message.key else {}),
+        url = self.sqs.get_queue_url(QueueName=queue)["QueueUrl"]
+        self.sqs.send_message(QueueUrl=url, MessageBody=body, **({"MessageGroupId": message.key} if message.key else {}),
                               MessageAttributes={name: {"DataType": "String", "StringValue": value} for name, value in headers.items()})
 
     def receive(self):

@@ -60,11 +60,11 @@ def check_topic(cluster, adapters):
     stream.wait(stream.connection.publish("orders.new", INVALID.encode()))
     for name in ERRORS:
         adapter = adapters[name]
-        expect_violation(name, adapter.send, Message(INVALID.encode(), None, {}))
+        expect_violation(name, adapter.send, Message(INVALID.encode(), None, {}), "native")
         if name == "AMQP":
             adapter.channel = adapter.channel.connection.channel()
             adapter.channel.confirm_delivery()
-        adapter.send(Message(VALID.encode(), None, {}))
+        adapter.send(Message(VALID.encode(), None, {}), "native")
         assert [message.body for message in adapters["native"].receive()] == [VALID.encode()]
 
 
