@@ -84,7 +84,7 @@ class Generator:
             route = dict(exchange="", key=queue) if self.chance(0.4) else dict(exchange=exchange, key=choose(KEYS))
             return dict(route, body=f"m{self.published}", mandatory=self.chance(0.5), priority=None if self.has_quorum else choose((None, 1, 2)))
         if method == "consume":  # With two consumers, each broker could choose either.
-            auto_ack = declared.get("x-overflow") == "drop-head" or self.chance(0.15)
+            auto_ack = declared.get("x-overflow") == "drop-head" or "x-delivery-limit" in declared or self.chance(0.15)
             return None if is_consumed else dict(queue=queue, prefetch=1 if is_quorum else choose((0, 1, 3)), auto_ack=auto_ack)
         if method == "cancel":
             return dict(queue=queue) if queue in client.consumers else None
