@@ -328,6 +328,8 @@ static void lose_disks(struct disaster *d)
     if (d->is_rollback)
         find_outdated_backups(d);
     run_for(d, SAVED_MS);
+    for (struct kept_log *k = d->logs; k < d->logs + d->log_count; k++)
+        k->is_verified = has_moved_away(k); /* All its remaining copies may be among the lost ones. */
     lose_majority(d);
     recover(d);
     check_survivors(d);
