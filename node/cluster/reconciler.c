@@ -160,7 +160,7 @@ void cluster_replica_stopped(struct cluster *c, uint64_t raft_group_id)
     const struct partition_meta *partition = partition_of(c, raft_group_id);
     bool has_files = !replica->erase_after_stop && c->phase == CLUSTER_RUNNING;
     if (has_files && partition != NULL && removal_is_allowed(c, partition)) {
-        removal_begin(c, replica);
+        removal_begin(c, replica, partition);
     } else if (has_files && replica->will_reopen) {
         replica->will_reopen = false;
         char name[REPLICA_NAME_SIZE];
@@ -513,7 +513,7 @@ static void check_directory(void *data, uint64_t raft_group_id)
     } else if (removal_metadata_is_behind(c, partition)) {
         list_push(&c->reconciler.waiting, &add(&c->reconciler, raft_group_id)->node);
     } else if (removal_is_allowed(c, partition)) {
-        removal_begin(c, add(&c->reconciler, raft_group_id));
+        removal_begin(c, add(&c->reconciler, raft_group_id), partition);
     }
 }
 

@@ -33,7 +33,15 @@ static void on_marked(struct journal_wait *wait, int status)
     cluster_wake(c);
 }
 
-void removal_begin(struct cluster *c, struct replica *replica)
+/* With these members in the journal, a restarted node opens the replica only under current metadata. */
+static void record_members(struct cluster *c, const struct partition_meta *partition)
+{
+    journal_put_members(
+        c->options.journal, partition->raft_group_id,
+        (struct journal_members){.term = partition->members_term, .index = partition->members_index});
+}
+
+void removal_begin(struct cluster *c, struct replica *replica, const struct partition_meta *partition)
 {
     char name[REPLICA_NAME_SIZE];
     struct journal *journal = c->options.journal;
@@ -41,6 +49,7 @@ void removal_begin(struct cluster *c, struct replica *replica)
         replica_name(c, replica->raft_group_id, name));
     replica->state = REPLICA_MARKING;
     replica->marking.data = c;
+    record_members(c, partition);
     journal_wait(journal, &replica->marking, journal_put_wiped(journal, replica->raft_group_id), on_marked);
 }
 
@@ -57,7 +66,5 @@ void cluster_replica_erased(struct cluster *c, uint64_t raft_group_id)
         return;
     journal_put_hard_state(journal, raft_group_id, state.term, state.vote);
     journal_put_wiped(journal, raft_group_id);
-    journal_put_members(
-        journal, raft_group_id,
-        (struct journal_members){.term = partition->members_term, .index = partition->members_index});
+    record_members(c, partition);
 }

@@ -18,6 +18,6 @@ bool removal_metadata_is_behind(const struct cluster *c, const struct partition_
 /* Returns true if the partition no longer needs this node's replica, so that it may be erased. */
 bool removal_is_allowed(const struct cluster *c, const struct partition_meta *partition);
 /* Marks a stopped replica as wiped, and queues the removal of its files once that is durable. */
-void removal_begin(struct cluster *c, struct replica *replica);
+void removal_begin(struct cluster *c, struct replica *replica, const struct partition_meta *partition);
 
 #endif
