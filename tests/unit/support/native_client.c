@@ -263,7 +263,7 @@ void make_batch(struct bytes *out, const char *prefix, unsigned count, int64_t t
         .codec = BATCH_NONE, .producer_id = -1, .producer_epoch = -1, .base_sequence = -1};
     batch_builder_init(&builder);
     for (unsigned i = 0; i < count; i++) {
-        char value[64];
+        char value[2048];
         int size = snprintf(value, sizeof(value), "%s-%u", prefix, i);
         batch_builder_add(&builder, timestamp_ms + i, NULL, 0, value, (size_t)size, NULL, 0);
     }
