@@ -52,10 +52,11 @@ static void on_leased(struct routing_wait *wait)
     struct nats_connection *c = container_of(wait, struct nats_connection, routing_wait);
     env_timer_stop(c->base.server->env, &c->routing_timeout);
     c->input_may_be_routed = true;
+    c->frontend->is_cut_off = false;
     nats_connection_end_wait(c, NATS_WAIT_ROUTING);
 }
 
-/* Core NATS needs no majority, so the node continues with the streams that it knows. */
+/* Subscribers need no majority, so the node continues. nats_publish then reports each message as failed. */
 static void on_routing_timeout(struct env_timer *timer)
 {
     struct nats_connection *c = container_of(timer, struct nats_connection, routing_timeout);
@@ -133,13 +134,20 @@ void nats_publish(struct nats_connection *c, const struct nats_operation *op)
                                             .size = op->payload_size};
     c->frontend->has_lagging_subscriber = false;
     int rv = route(c, &message);
-    if (rv == 0 || rv == ERR_NO_ROUTE)
+    bool is_routed = rv == 0 || rv == ERR_NO_ROUTE;
+    /* Clients report a permissions violation without closing their connection, unlike other errors. */
+    if (is_routed && c->frontend->is_cut_off && !jetstream_owns_subject(op->subject))
+        nats_reject(c,
+                    "Permissions Violation for Publish to \"%s\": streams may miss this message, because the "
+                    "node cannot reach a majority",
+                    op->subject);
+    else if (is_routed)
         nats_acknowledge(c);
     else if (rv == ERR_SUBJECT_DENIED)
         nats_reject(c, "Permissions Violation for Publish to \"%s\"", op->subject);
     else if (c->options.pedantic)
         nats_reject(c, "Invalid Publish Subject");
-    else /* Clients report this error without closing their connection. */
+    else
         nats_reject(c, "Permissions Violation for Publish to \"%s\": invalid subject", op->subject);
     if (rv == ERR_NO_ROUTE && message.reply != NULL)
         report_no_responders(c, &message);

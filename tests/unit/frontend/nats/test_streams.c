@@ -218,7 +218,7 @@ static void test_publish_at_node_that_missed_a_change_of_subjects_reaches_the_ne
     EXPECT(publish("x", NULL), "'stream':'T'");
 }
 
-static void test_node_without_a_majority_continues_core_nats(void **state)
+static void test_node_without_a_majority_serves_subscribers_and_fails_the_publish(void **state)
 {
     (void)state;
     start(3);
@@ -227,7 +227,13 @@ static void test_node_without_a_majority_continues_core_nats(void **state)
     nats_client_send(&a, "SUB x 9\r\n");
     nats_client_publish(&a, "x", NULL, NULL, "1");
     assert_string_equal(nats_client_message(&a), "1");
+    EXPECT(nats_client_receive(&a), "streams may miss this message");
+
     sim_heal_all(cluster->sim);
+    sim_run_for(cluster->sim, 5 * NS_PER_S);
+    nats_client_publish(&a, "x", NULL, NULL, "2");
+    assert_string_equal(nats_client_message(&a), "2");
+    nats_client_flush(&a);
 }
 
 static void test_creation_does_not_override_the_retention_of_a_topic(void **state)
@@ -439,7 +445,8 @@ int main(void)
         cmocka_unit_test_teardown(test_change_of_subjects_waits_for_slow_node, tear_down),
         cmocka_unit_test_teardown(
             test_publish_at_node_that_missed_a_change_of_subjects_reaches_the_new_stream, tear_down),
-        cmocka_unit_test_teardown(test_node_without_a_majority_continues_core_nats, tear_down),
+        cmocka_unit_test_teardown(test_node_without_a_majority_serves_subscribers_and_fails_the_publish,
+                                  tear_down),
         cmocka_unit_test_teardown(test_creation_does_not_override_the_retention_of_a_topic, tear_down),
         cmocka_unit_test_teardown(test_reply_subject_cannot_make_a_responder_call_jetstream, tear_down),
         cmocka_unit_test_teardown(test_topic_becomes_stream_and_keeps_one_partition, tear_down),
