@@ -14,11 +14,11 @@ enum { PREFETCH_MAX = 65535 };
 
 struct receiver;
 
-/* Lets the consumers of one connection make their last attempts one after the other, because a crash of the
- * client fails them all (proto/queue/attempts.h). The fields are private, and it needs no close. */
+/* Keeps a last attempt apart from all other redeliveries on its connection, because a crash of the client
+ * fails them all (proto/queue/attempts.h). The fields are private, and it needs no close. */
 struct last_attempt_turn {
     struct receiver *running;
-    struct list pending;
+    struct list members, pending;
 };
 void last_attempt_turn_init(struct last_attempt_turn *turn);
 

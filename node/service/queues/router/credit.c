@@ -85,6 +85,7 @@ void credit_open(struct receiver *r)
     r->pool = options->is_consumer && !options->settles_on_delivery ? options->pool : NULL;
     if (r->pool != NULL)
         list_push(&r->pool->members, &r->pool_node);
+    last_attempt_join(r);
 }
 
 void credit_close(struct receiver *r)

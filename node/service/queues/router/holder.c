@@ -367,9 +367,20 @@ static void fail_rest_of_run(struct holder *h, const struct buffered_run *run)
         add_settlement(h, taken, OUTCOME_RETRY, -1, "the record cannot be decoded");
 }
 
+static bool is_waiting(const struct holder *h, const struct buffered_run *run)
+{
+    return lease_set_overlaps(&h->buffered, leases_of_run(run));
+}
+
 static bool is_waiting_last_attempt(const struct holder *h, const struct buffered_run *run)
 {
-    return run->is_alone && lease_set_overlaps(&h->buffered, leases_of_run(run));
+    return run->is_alone && is_waiting(h, run);
+}
+
+static bool is_selected(const struct buffered_run *run, enum holder_selection selection)
+{
+    return selection == SELECT_ALL ||
+           (!run->is_alone && (selection == SELECT_ALL_BUT_LAST_ATTEMPTS || run->delivery == 1));
 }
 
 bool holder_has_last_attempt(const struct holder *h)
@@ -382,20 +393,17 @@ bool holder_has_last_attempt(const struct holder *h)
     return false;
 }
 
-void holder_extend_last_attempts(struct holder *h)
+void holder_extend_buffered(struct holder *h)
 {
-    LIST_FOR_EACH (node, &h->runs) {
-        const struct buffered_run *run = LIST_ITEM(node, struct buffered_run, node);
-        if (is_waiting_last_attempt(h, run) && h->settle_count < SETTLE_REQUESTS_MAX)
-            add_settlement(h, leases_of_run(run), OUTCOME_EXTEND, -1, "");
-    }
+    for (size_t i = 0; i < h->buffered.range_count && h->settle_count < SETTLE_REQUESTS_MAX; i++)
+        add_settlement(h, h->buffered.ranges[i], OUTCOME_EXTEND, -1, "");
 }
 
-bool holder_take(struct holder *h, bool takes_last_attempt, struct delivery *delivery)
+bool holder_take(struct holder *h, enum holder_selection selection, struct delivery *delivery)
 {
     while (!list_empty(&h->runs)) {
         const struct buffered_run *run = first_run(h);
-        if (!takes_last_attempt && is_waiting_last_attempt(h, run))
+        if (!is_selected(run, selection) && is_waiting(h, run))
             return false;
         if (!h->is_reading)
             run_reader_start(&h->reader, &run->run, run->bytes.data, run->bytes.size);
@@ -543,6 +551,21 @@ static void add_all(struct lease_set *to, const struct lease_set *from)
 {
     for (size_t i = 0; i < from->range_count; i++)
         lease_set_add(to, from->ranges[i]);
+}
+
+static size_t count_redeliveries(const struct lease_set *set)
+{
+    size_t count = 0;
+    for (size_t i = set->range_count; i > 0 && set->ranges[i - 1].delivery > 1; i--)
+        count += set->ranges[i - 1].count;
+    return count;
+}
+
+size_t holder_awaited_redeliveries(const struct holder *h)
+{
+    size_t unsettled = count_redeliveries(&h->held) + count_redeliveries(&h->lost);
+    size_t overdue = count_redeliveries(&h->overdue);
+    return unsettled > overdue ? unsettled - overdue : 0;
 }
 
 void holder_mark_overdue(struct holder *h)

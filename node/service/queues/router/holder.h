@@ -82,9 +82,11 @@ void holder_reattach(struct holder *h);
 void holder_add_credit(struct holder *h, uint32_t messages, uint64_t bytes);
 void holder_poll(struct holder *h, uint32_t messages, uint64_t bytes, bool notify);
 
-/* Takes the next buffered message, or returns false. The delivery is valid until the next call of one of
- * these three functions. */
-bool holder_take(struct holder *h, bool takes_last_attempt, struct delivery *delivery);
+enum holder_selection { SELECT_FIRST_DELIVERIES, SELECT_ALL_BUT_LAST_ATTEMPTS, SELECT_ALL };
+
+/* Takes the next buffered message if `selection` includes it, or returns false. The delivery is valid until
+ * the next call of one of these three functions. */
+bool holder_take(struct holder *h, enum holder_selection selection, struct delivery *delivery);
 /* Frees the buffer if all of its messages have been taken. */
 void holder_release_taken(struct holder *h);
 /* Settles the buffered messages with OUTCOME_UNSENT. */
@@ -96,7 +98,9 @@ bool holder_take_run(struct holder *h, uint32_t max, struct delivered_run *out);
 void holder_release_held(struct holder *h);
 /* Returns true if a last attempt is buffered. */
 bool holder_has_last_attempt(const struct holder *h);
-void holder_extend_last_attempts(struct holder *h);
+void holder_extend_buffered(struct holder *h);
+/* Returns the number of unsettled messages that are redeliveries and not overdue. */
+size_t holder_awaited_redeliveries(const struct holder *h);
 /* Adds all delivered and unsettled messages to `overdue`. */
 void holder_mark_overdue(struct holder *h);
 /* Works like receiver_settle. */

@@ -150,11 +150,11 @@ static size_t deliver_runs(struct receiver *r, struct holder *h)
     return bytes;
 }
 
-static size_t deliver_messages(struct receiver *r, struct holder *h, bool takes_last_attempt)
+static size_t deliver_messages(struct receiver *r, struct holder *h, enum holder_selection selection)
 {
     size_t bytes = 0;
     struct delivery delivery;
-    while (wants_delivery(r) && holder_take(h, takes_last_attempt, &delivery)) {
+    while (wants_delivery(r) && holder_take(h, selection, &delivery)) {
         const struct record *record = &delivery.record;
         bytes += batch_record_size_bound(record->key_size, record->value_size, record->headers,
                                          record->header_count);
@@ -172,10 +172,9 @@ static size_t deliver_messages(struct receiver *r, struct holder *h, bool takes_
     return bytes;
 }
 
-static size_t deliver_from(struct receiver *r, struct holder *h, bool takes_last_attempt)
+static size_t deliver_from(struct receiver *r, struct holder *h, enum holder_selection selection)
 {
-    size_t bytes =
-        r->options.deliver_run != NULL ? deliver_runs(r, h) : deliver_messages(r, h, takes_last_attempt);
+    size_t bytes = r->options.deliver_run != NULL ? deliver_runs(r, h) : deliver_messages(r, h, selection);
     r->owner.router->counters.delivered_bytes += bytes;
     holder_release_taken(h);
     return bytes;
@@ -190,11 +189,12 @@ static void deliver(struct receiver *r)
 {
     size_t bytes = 0;
     for (uint32_t i = 0; i < r->logs.count; i++)
-        bytes += deliver_from(r, r->holders[(r->next_delivery + i) % r->logs.count], !isolates(r));
+        bytes += deliver_from(r, r->holders[(r->next_delivery + i) % r->logs.count],
+                              isolates(r) ? last_attempt_allows(r) : SELECT_ALL);
     for (uint32_t i = 0; i < r->logs.count; i++) {
         struct holder *h = r->holders[(r->next_delivery + i) % r->logs.count];
         if (holder_has_last_attempt(h) && last_attempt_may_begin(r))
-            bytes += deliver_from(r, h, true);
+            bytes += deliver_from(r, h, SELECT_ALL);
     }
     if (bytes == 0 || r->is_closed)
         return;

@@ -50,10 +50,11 @@ struct receiver {
     struct {
         struct holder *holder; /* Of the one that is running, or NULL. */
         struct env_timer check;
-        uint64_t progress_ns;  /* The start of the wait, or the last check that followed a settlement. */
-        uint32_t unsettled;    /* At the last check. */
+        uint64_t progress_ns; /* The start of the wait, or the last check that followed a settlement. */
+        size_t awaited;       /* The messages that it waited for at the last check. */
+        struct list member_node;
         struct list turn_node; /* In the turn's `pending`, if `is_listed`. */
-        bool is_listed, was_idle;
+        bool is_listed, was_idle, had_redelivery;
     } last_attempt; /* Belongs to last_attempt.c. */
 };
 
@@ -79,13 +80,16 @@ size_t credit_window_bytes(const struct receiver *r);
 
 /* Returns true while the client must get no message from this receiver. */
 bool last_attempt_stops_deliveries(const struct receiver *r);
+/* Returns the messages that may be delivered without beginning a last attempt. */
+enum holder_selection last_attempt_allows(const struct receiver *r);
 /* Returns true while a last attempt is buffered or running. The receiver then asks for no message. */
 bool last_attempt_is_pending(const struct receiver *r);
 bool last_attempt_may_begin(const struct receiver *r);
 void last_attempt_begin(struct receiver *r, struct holder *h, struct message_ref ref);
 /* Starts or stops the timer. Call it after each change. */
 void last_attempt_advance(struct receiver *r);
-/* Gives up the turn. Call it before the receiver leaves its pool. */
+/* Call these two after the receiver has joined its pool, and before it leaves. */
+void last_attempt_join(struct receiver *r);
 void last_attempt_leave(struct receiver *r);
 
 #endif

@@ -594,6 +594,34 @@ static void test_last_attempts_of_a_connection_take_turns(void **state)
     amqp_client_delivery(c, "b");
 }
 
+static void test_last_attempt_excludes_only_redeliveries_of_other_channels(void **state)
+{
+    (void)state;
+    fail_two_queues();
+    amqp_client_declare(c, "q", "");
+    fill("1");
+    amqp_client_consume(c, "q", "q");
+    amqp_client_send(c, METHOD(BASIC_REJECT, .delivery_tag = amqp_client_delivery(c, "1"), .requeue = true));
+    uint64_t tag = amqp_client_delivery(c, "1");
+    amqp_client_open_channel(c, 2);
+    amqp_client_consume(c, "a", "a");
+    amqp_client_expect_nothing(c, QUIET_MS);
+
+    c->channel = 1;
+    amqp_client_send(c, METHOD(BASIC_ACK, .delivery_tag = tag));
+    c->channel = 2;
+    uint64_t last = amqp_client_delivery(c, "a");
+
+    c->channel = 1;
+    fill("2");
+    amqp_client_send(c, METHOD(BASIC_REJECT, .delivery_tag = amqp_client_delivery(c, "2"), .requeue = true));
+    amqp_client_expect_nothing(c, QUIET_MS);
+    c->channel = 2;
+    amqp_client_send(c, METHOD(BASIC_ACK, .delivery_tag = last));
+    c->channel = 1;
+    amqp_client_delivery(c, "2");
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -631,6 +659,7 @@ int main(void)
         TEST(test_delivery_times_out_after_half_an_hour_by_default),
         TEST(test_last_attempt_is_alone_among_the_consumers_of_a_channel),
         TEST(test_last_attempts_of_a_connection_take_turns),
+        TEST(test_last_attempt_excludes_only_redeliveries_of_other_channels),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
