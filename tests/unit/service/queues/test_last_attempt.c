@@ -214,6 +214,27 @@ static void test_drop_at_the_limit_or_without_a_route_fires_an_alert(void **stat
     assert_int_equal(alerts_after(90000), 0);
 }
 
+static void on_deleted(struct definition_req *req, int status)
+{
+    *(bool *)req->data = status == 0;
+}
+
+static void test_drop_alert_outlives_its_queue(void **state)
+{
+    bool is_deleted = false;
+    struct definition_req req = {.data = &is_deleted};
+    (void)state;
+    router_fixture_declare(&f, "max-attempts=1 dead-letter=drop lease=1h");
+    publish(1);
+    test_consume(r, &f.at[f.follower], f.queue_id, 0);
+    test_receiver_expect(r, 1);
+    test_settle(r, 1, OUTCOME_RETRY);
+    router_fixture_run(&f, SETTLE_MS);
+    queue_delete(&f.at[0].session, &req, VHOST_DEFAULT, "q", on_deleted);
+    assert_int_equal(alerts_after(10000), 1);
+    assert_true(is_deleted);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -233,6 +254,7 @@ int main(void)
                                         router_fixture_tear_down),
         cmocka_unit_test_setup_teardown(test_drop_at_the_limit_or_without_a_route_fires_an_alert, set_up,
                                         router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_drop_alert_outlives_its_queue, set_up, router_fixture_tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
