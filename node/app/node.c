@@ -240,6 +240,7 @@ static int start_consensus(struct start *s)
                                               .max_batch_bytes = BATCH_MAX_SIZE,
                                               .guards = GUARD_ALL & ~c->guards_off,
                                               .leader_changed = node_on_leader_changed,
+                                              .has_moved_away = node_replica_has_moved_away,
                                               .data = n};
     n->consensus = consensus_create(&options);
     n->service.consensus = n->consensus;

@@ -11,6 +11,7 @@ void node_on_journal_durable(void *data, uint64_t sequence);
 void node_on_journal_failed(void *data, int status);
 void node_on_wal_failed(void *data, int status);
 void node_on_leader_changed(void *data, uint64_t group_id, uint32_t node_id, uint64_t term);
+bool node_replica_has_moved_away(void *data, uint64_t raft_group_id, uint32_t node_id);
 void node_on_peer_changed(void *data, uint32_t node_id, bool up);
 void node_on_access_changed(void *data);
 void node_on_queues_changed(void *data);

@@ -77,6 +77,8 @@ struct consensus_options {
     /* Called when the known leader of a Raft group changes, because of a local event or a peer's
      * announcement. `node_id` is 0 if there is no leader. */
     void (*leader_changed)(void *data, uint64_t raft_group_id, uint32_t node_id, uint64_t term);
+    /* Returns true if the node is known to have no replica of the Raft group any more. May be NULL. */
+    bool (*has_moved_away)(void *data, uint64_t raft_group_id, uint32_t node_id);
     void *data;
 };
 

@@ -24,6 +24,14 @@ bool removal_is_allowed(const struct cluster *c, const struct partition_meta *pa
            state.mark != JOURNAL_MARK_CONTRADICTED && !cluster_replica_is_contradicted(c, METADATA_GROUP_ID);
 }
 
+bool cluster_replica_has_moved_away(const struct cluster *c, uint64_t raft_group_id, uint32_t node_id)
+{
+    const struct partition_meta *partition;
+    return cluster_metadata_current(c) &&
+           metadata_topic_by_group(cluster_metadata(c), raft_group_id, &partition) != NULL &&
+           partition->members_index != 0 && !partition_has_replica(partition, node_id);
+}
+
 static void on_marked(struct journal_wait *wait, int status)
 {
     struct cluster *c = wait->data;

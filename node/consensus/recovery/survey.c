@@ -78,12 +78,20 @@ static bool bootstrap_is_forced(const struct raft_group *g)
            env_now_ms(raft_group_env(g)) - g->survey.began_ms >= FORCED_BOOTSTRAP_DELAY_MS;
 }
 
+/* The members in a surviving log can be outdated, and a node does not respond for a replica that it has
+ * erased. */
+static bool has_moved_away(const struct raft_group *g, const struct follower *f)
+{
+    const struct consensus_options *o = &g->consensus->options;
+    return o->has_moved_away != NULL && o->has_moved_away(o->data, g->id, f->node_id);
+}
+
 /* Returns why the peer prevents the election, or NULL. */
 static const char *objection(struct raft_group *g, const struct follower *f)
 {
     bool bootstraps = is_uninitialized(g);
     if (env_now_ms(raft_group_env(g)) >= f->report_expires_ms)
-        return bootstraps && bootstrap_is_forced(g) ? NULL : "does not respond";
+        return (bootstraps ? bootstrap_is_forced(g) : has_moved_away(g, f)) ? NULL : "does not respond";
     if (bootstraps)
         return f->report.holds_data ? "holds data" : NULL;
     return is_ahead(&f->report, g) ? "has a longer log" : NULL;
