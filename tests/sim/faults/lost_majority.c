@@ -157,6 +157,16 @@ static void verify_log(void *data, struct sim_node *node, struct raft_group *g, 
             k->is_verified |= has_entries(raft_group_log(g), k);
 }
 
+static void verify_moved_log(void *data, struct sim_node *node, struct raft_group *g, struct partition *p)
+{
+    struct disaster *d = data;
+    (void)node;
+    (void)p;
+    for (struct kept_log *k = d->logs; k < d->logs + d->log_count; k++)
+        if (k->raft_group_id == raft_group_id(g) && has_moved_away(k))
+            k->is_verified |= has_entries(raft_group_log(g), k);
+}
+
 static void for_survivors(struct disaster *d, void (*each)(void *data, struct sim_node *n,
                                                            struct raft_group *g, struct partition *p))
 {
@@ -331,6 +341,10 @@ static void lose_disks(struct disaster *d)
     for (struct kept_log *k = d->logs; k < d->logs + d->log_count; k++)
         k->is_verified = has_moved_away(k); /* All its remaining copies may be among the lost ones. */
     lose_majority(d);
+    /* A restored majority may have moved a replica to the disks that the recovery wipes next. */
+    for (unsigned i = 0; i < d->cluster->count; i++)
+        if (cluster_node_is_up(&d->cluster->nodes[i]))
+            cluster_each_group(&d->cluster->nodes[i], verify_moved_log, d);
     recover(d);
     check_survivors(d);
 }
