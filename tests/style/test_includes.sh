@@ -5,7 +5,7 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
 # From the bottom up. A layer may include only itself and the layers before it.
-layers=(base selector env net storage config security rpc consensus cluster partition coordinator transaction queue service frontend app)
+layers=(base selector env net storage config security rpc consensus cluster partition coordinator transaction queue service api frontend app)
 # The headers below node/service that a frontend may reach: the metadata, which it gets as const, and value types.
 frontend_headers=(
     node/cluster/cluster_op.h
@@ -77,15 +77,17 @@ for i in "${!layers[@]}"; do
     done
 done
 
-forbid node/frontend 'node/(storage|rpc|consensus|cluster|partition|coordinator|transaction|queue)/' "a frontend must call node/service"
+for layer in api frontend; do
+    forbid node/$layer 'node/(storage|rpc|consensus|cluster|partition|coordinator|transaction|queue)/' "node/$layer must call node/service"
+done
 hidden=$(find node/{storage,rpc,consensus,cluster,partition,coordinator,transaction,queue} -name '*.h' |
     grep -vxFf <(printf '%s\n' "${frontend_headers[@]}") | paste -sd'|')
 while read -r file; do
     fail "$file: reaches a header below node/service that frontend_headers in $0 does not list"
-done < <(matching "$(including "#include \"($hidden)\"")" node/frontend)
+done < <(matching "$(including "#include \"($hidden)\"")" node/api node/frontend)
 while read -r file; do
     fail "$file: reads topics or groups without a session; use the functions of metadata_view.h that take one"
-done < <(matching '\bview_metadata\(|service->(cluster|broker|consensus|coordinators|rpc)\b' node/frontend)
+done < <(matching '\bview_metadata\(|service->(cluster|broker|consensus|coordinators|rpc)\b' node/api node/frontend)
 forbid node/rpc 'node/storage/' "the RPC layer must not depend on storage"
 frontends=$(find node/frontend -mindepth 1 -maxdepth 1 -type d ! -name common -printf '%f\n')
 for frontend in common $frontends; do

@@ -2,8 +2,8 @@
  * Record N must therefore have offset N, in every response and every event. The last partition stays empty,
  * for long polls. */
 #include "tests/sim/api/api_workload.h"
+#include "node/api/gather.h"
 #include "node/base/memory.h"
-#include "node/frontend/http/api/gather.h"
 #include "proto/util/units.h"
 #include "tests/sim/api/lease_clients.h"
 #include <inttypes.h>

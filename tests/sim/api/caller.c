@@ -1,5 +1,5 @@
 #include "tests/sim/api/caller.h"
-#include "node/frontend/http/api/operations.h"
+#include "node/api/operations.h"
 #include "proto/util/units.h"
 #include "tests/sim/queues/sessions.h"
 

@@ -3,7 +3,7 @@
 #ifndef SIM_API_CALLER_H
 #define SIM_API_CALLER_H
 
-#include "node/frontend/http/api/call.h"
+#include "node/api/call.h"
 #include "tests/sim/cluster.h"
 
 struct caller;

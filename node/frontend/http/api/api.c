@@ -1,10 +1,10 @@
 /* Takes an HTTP request through its checks to an operation, and writes the response; see api.h. */
 #include "node/frontend/http/api/api.h"
+#include "node/api/operations.h"
+#include "node/api/problem.h"
 #include "node/base/memory.h"
 #include "node/config/config.h"
-#include "node/frontend/http/api/operations.h"
 #include "node/frontend/http/api/origin.h"
-#include "node/frontend/http/api/problem.h"
 #include "node/frontend/http/api/router.h"
 #include "node/service/metadata_view.h"
 #include <stdlib.h>

@@ -3,8 +3,8 @@
 #ifndef FRONTEND_HTTP_API_DIALECT_H
 #define FRONTEND_HTTP_API_DIALECT_H
 
+#include "node/api/call.h"
 #include "node/frontend/common/http/http.h"
-#include "node/frontend/http/api/call.h"
 
 struct api_dialect {
     /* Enumerates the operations, from index 0 until the result is NULL. */

@@ -1,6 +1,6 @@
 /* Generates the OpenAPI 3.1 document from the table of operations. */
-#include "node/frontend/http/api/operations.h"
-#include "node/frontend/http/api/problem.h"
+#include "node/api/operations.h"
+#include "node/api/problem.h"
 #include <ctype.h>
 #include <stdio.h>
 #include <string.h>

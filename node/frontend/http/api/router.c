@@ -1,6 +1,6 @@
 /* Matches paths, and parses parameters and bodies; see router.h. */
 #include "node/frontend/http/api/router.h"
-#include "node/frontend/http/api/operations.h"
+#include "node/api/operations.h"
 #include <stdio.h>
 #include <string.h>
 

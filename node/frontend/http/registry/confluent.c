@@ -1,6 +1,6 @@
 /* The conventions of Confluent's API, and its unsupported features; see confluent.h. */
 #include "node/frontend/http/registry/confluent.h"
-#include "node/frontend/http/api/values.h"
+#include "node/api/values.h"
 #include <fnmatch.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,6 +1,6 @@
 /* Translates the operations of Confluent's API to requests for the registry, and their results to JSON. */
-#include "node/frontend/http/api/problem.h"
-#include "node/frontend/http/api/values.h"
+#include "node/api/problem.h"
+#include "node/api/values.h"
 #include "node/frontend/http/registry/confluent.h"
 #include "node/service/schemas/registry.h"
 #include <stdlib.h>

@@ -1,0 +1,323 @@
+/* The life cycle of a call, on this node or another; see call.h. */
+#include "node/api/call.h"
+#include "node/api/decoding.h"
+#include "node/api/operations.h"
+#include "node/api/problem.h"
+#include "node/base/memory.h"
+#include "node/config/config.h"
+#include <stdlib.h>
+#include <string.h>
+
+/* The other node's own timeout expires first, because its error is more specific. */
+enum { RELAY_TIMEOUT_MS = API_TIMEOUT_MS + 2000 };
+
+struct allocation {
+    struct allocation *next;
+    max_align_t bytes[];
+};
+
+/* An operation that a call runs through api_run_on. */
+struct part {
+    struct list node;       /* Link in api_call.parts, until the part ends or is canceled. */
+    struct api_call *local; /* NULL if another node executes the part. */
+    struct relay_ticket remote;
+    api_done_cb done;
+    void *data;
+};
+
+/* Returns NULL if the call has ended already. */
+static struct api_call *start(const struct api_call *prototype)
+{
+    struct api_call *call = memory_alloc(sizeof(*call));
+    *call = *prototype;
+    call->service = call->session->service;
+    list_init(&call->parts);
+    call->handle = &call;
+    call->operation->run(call);
+    if (call != NULL)
+        call->handle = NULL;
+    return call;
+}
+
+struct api_call *api_call_start(struct api *api, const struct api_operation *operation,
+                                const struct session *session, json_t *arguments, api_done_cb done,
+                                void *data)
+{
+    return start(&(struct api_call){operation, session, .api = api, .arguments = arguments, .done = done,
+                                    .data = data});
+}
+
+void *api_allocate(struct api_call *call, size_t size)
+{
+    struct allocation *a = memory_zalloc(sizeof(*a) + size);
+    a->next = call->allocations;
+    call->allocations = a;
+    return a->bytes;
+}
+
+json_t *api_keep(struct api_call *call, json_t *value)
+{
+    if (call->kept == NULL)
+        call->kept = json_array();
+    json_array_append_new(call->kept, value);
+    return value;
+}
+
+/* ---- arguments ---- */
+
+const char *api_string(const struct api_call *call, const char *name, const char *fallback)
+{
+    const json_t *value = json_object_get(call->arguments, name);
+    return value != NULL ? json_string_value(value) : fallback;
+}
+
+int64_t api_integer(const struct api_call *call, const char *name, int64_t fallback)
+{
+    const json_t *value = json_object_get(call->arguments, name);
+    return value != NULL ? json_integer_value(value) : fallback;
+}
+
+bool api_boolean(const struct api_call *call, const char *name)
+{
+    return json_is_true(json_object_get(call->arguments, name));
+}
+
+/* ---- ending a call ---- */
+
+static void complete(void *data, unsigned status, json_t *body)
+{
+    struct api_call *call = data;
+    call->done(call->data, status, body);
+    env_task_cancel(call->service->env, &call->cancel_task);
+    if (call->handle != NULL)
+        *call->handle = NULL;
+    for (struct allocation *a = call->allocations, *next; a != NULL; a = next) {
+        next = a->next;
+        free(a);
+    }
+    json_decref(call->arguments);
+    json_decref(call->kept);
+    free(call);
+}
+
+/* Implements api_done_cb for the call in `data`. */
+static void end(void *data, unsigned status, json_t *body)
+{
+    struct api_call *call = data;
+    if (call->operation->messages != NULL && !call->is_relayed && status < 400)
+        api_decode_messages(call, body, complete);
+    else
+        complete(call, status, body);
+}
+
+static void report_error(api_done_cb done, void *data, int error, const char *detail)
+{
+    json_t *problem = problem_create(problem_status(error), error, detail);
+    done(data, problem_status(error), problem);
+    json_decref(problem);
+}
+
+void api_respond(struct api_call *call, json_t *result)
+{
+    end(call, operation_status(call->operation), result);
+    json_decref(result);
+}
+
+void api_fail(struct api_call *call, int error, const char *detail)
+{
+    report_error(end, call, error, detail);
+}
+
+void api_fail_with(struct api_call *call, json_t *problem)
+{
+    end(call, (unsigned)json_integer_value(json_object_get(problem, "status")), problem);
+}
+
+void api_finish(struct api_call *call, int error, const char *detail)
+{
+    if (error != 0)
+        api_fail(call, error, detail);
+    else
+        api_respond(call, NULL);
+}
+
+bool api_check_quota(struct api_call *call, enum quota_kind kind)
+{
+    if (session_charge(call->session, kind, 0) == 0)
+        return true;
+    api_fail(call, ERR_OVERLOADED, "the client has exceeded its quota");
+    return false;
+}
+
+/* ---- cancellation ---- */
+
+static void run_cancel(struct env_task *task)
+{
+    struct api_call *call = container_of(task, struct api_call, cancel_task);
+    void (*cancel)(struct api_call *) = call->cancel;
+    call->cancel = NULL;
+    if (cancel != NULL)
+        cancel(call);
+}
+
+void api_on_cancel(struct api_call *call, void (*cancel)(struct api_call *call))
+{
+    call->cancel = cancel;
+    if (call->is_canceled)
+        env_defer(call->service->env, &call->cancel_task, run_cancel);
+}
+
+bool api_is_canceled(const struct api_call *call)
+{
+    return call->is_canceled;
+}
+
+void api_cancel(struct api_call *call)
+{
+    call->is_canceled = true;
+    env_defer(call->service->env, &call->cancel_task, run_cancel);
+    api_cancel_parts(call);
+}
+
+void api_cancel_parts(struct api_call *call)
+{
+    while (!list_empty(&call->parts)) {
+        struct part *part = LIST_ITEM(list_first(&call->parts), struct part, node);
+        list_remove(&part->node);
+        if (part->local != NULL)
+            api_cancel(part->local);
+        else
+            relay_cancel(call->service, part->remote);
+    }
+}
+
+/* ---- other nodes. A request is [operation id, arguments], and a response is [status, body]. ---- */
+
+/* Takes over `message`. */
+static struct slice encode(json_t *message)
+{
+    char *text = json_dumps(message, JSON_COMPACT);
+    struct slice encoded = text != NULL ? slice_copy(text, strlen(text)) : slice_none();
+    free(text);
+    json_decref(message);
+    return encoded;
+}
+
+static json_t *decode(struct slice encoded)
+{
+    return encoded.size > 0 ? json_loadb((const char *)encoded.data, encoded.size, 0, NULL) : NULL;
+}
+
+/* Implements api_done_cb for the part in `data`. */
+static void end_part(void *data, unsigned status, json_t *body)
+{
+    struct part *part = data;
+    list_remove(&part->node);
+    part->done(part->data, status, body);
+    free(part);
+}
+
+static void on_relay_response(void *data, int error, struct slice response)
+{
+    json_t *message = decode(response), *body = json_array_get(message, 1);
+    json_int_t status = json_integer_value(json_array_get(message, 0));
+    if (error == ERR_CONNECTION_LOST)
+        report_error(end_part, data, ERR_OUTCOME_UNKNOWN,
+                     "the connection to the node that executed the request was lost");
+    else if (error != 0 || status < 200 || status > 599)
+        report_error(end_part, data, error != 0 ? error : ERR_UNKNOWN, NULL);
+    else
+        end_part(data, (unsigned)status, json_is_object(body) ? body : NULL);
+    json_decref(message);
+}
+
+void api_run_on(struct api_call *call, uint32_t node_id, const struct api_operation *operation,
+                json_t *arguments, api_done_cb done, void *data)
+{
+    struct part *part = memory_alloc(sizeof(*part));
+    *part = (struct part){.done = done, .data = data};
+    list_init(&part->node);
+    if (node_id == call->service->config->node_id) {
+        struct api_call *local =
+            start(&(struct api_call){operation, call->session, .api = call->api, .arguments = arguments,
+                                     .is_relayed = true, .done = end_part, .data = part});
+        if (local == NULL)
+            return;
+        part->local = local;
+    } else {
+        unsigned timeout_ms =
+            operation->relay_timeout_ms != 0 ? operation->relay_timeout_ms : RELAY_TIMEOUT_MS;
+        int rv =
+            relay_send(call->session, RELAY_API, node_id, encode(json_pack("[so]", operation->id, arguments)),
+                       timeout_ms, &part->remote, on_relay_response, part);
+        if (rv != 0) {
+            report_error(end_part, part, rv, "the node that must execute the request is not available");
+            return;
+        }
+    }
+    list_push(&call->parts, &part->node);
+    if (call->is_canceled)
+        api_cancel_parts(call);
+}
+
+void api_forward(struct api_call *call, uint32_t node_id)
+{
+    if (call->is_relayed || node_id == 0)
+        api_fail(call, ERR_LEADER_NOT_AVAILABLE, NULL);
+    else
+        api_run_on(call, node_id, call->operation, json_incref(call->arguments), end, call);
+}
+
+static void respond_to_node(void *data, unsigned status, json_t *body)
+{
+    relay_respond(data, 0, encode(json_pack("[iO?]", (int)status, body)));
+}
+
+static void cancel_relayed(void *data)
+{
+    api_cancel(data);
+}
+
+void api_serve_relayed(void *data, struct relayed_request *r, const struct session *session,
+                       struct slice request)
+{
+    json_t *message = decode(request), *arguments = json_array_get(message, 1);
+    const char *id = json_string_value(json_array_get(message, 0));
+    const struct api_operation *operation = id != NULL ? operation_by_id(id) : NULL;
+    struct api_call *call = NULL;
+    /* The other node may run a newer version, with more operations and arguments. */
+    if (operation == NULL || !operation_accepts(operation, arguments))
+        relay_respond(r, ERR_UNSUPPORTED, slice_none());
+    else
+        call = start(&(struct api_call){operation, session, .api = data, .arguments = json_incref(arguments),
+                                        .is_relayed = true, .done = respond_to_node, .data = r});
+    if (call != NULL)
+        relay_on_cancel(r, cancel_relayed, call);
+    json_decref(message);
+}
+
+/* ---- lists ---- */
+
+struct api_page api_page_start(const struct api_call *call)
+{
+    return (struct api_page){.items = json_array(),
+                             .skip = api_integer(call, "skip", 0),
+                             .limit = api_integer(call, "limit", API_PAGE_DEFAULT),
+                             .search = api_string(call, "search", "")};
+}
+
+bool api_page_includes_next(struct api_page *page)
+{
+    int64_t index = page->total++;
+    return index >= page->skip && index < page->skip + page->limit;
+}
+
+bool api_page_includes_name(struct api_page *page, const char *name)
+{
+    return strcasestr(name, page->search) != NULL && api_page_includes_next(page);
+}
+
+void api_respond_page(struct api_call *call, struct api_page *page)
+{
+    api_respond(call, json_pack("{so sI}", "items", page->items, "total", (json_int_t)page->total));
+}

@@ -1,0 +1,124 @@
+/* Passes the messages of a result through the decoder; see decoding.h. */
+#include "node/api/decoding.h"
+#include "node/api/operations.h"
+#include "node/api/operations/queues.h"
+#include "node/api/values.h"
+#include "node/service/schemas/decoder.h"
+#include "proto/contract.h"
+#include "proto/security/base64.h"
+
+enum { PARTS = 2, PREFIX_BASE64_SIZE = BASE64_TEXT_SIZE(SCHEMA_PREFIX_SIZE) - 1 };
+
+/* The names of a message's members. A prefix contains a zero, so it always appears in base64. */
+static const struct message_part {
+    const char *name, *base64, *full_size, *json, *schema;
+} parts[PARTS] = {
+    {"key", "key_base64", "key_bytes", "key_json", "key_schema"},
+    {"value", "value_base64", "value_bytes", "value_json", "value_schema"},
+};
+
+struct destination {
+    json_t *message;
+    const struct message_part *part;
+};
+
+struct decoding {
+    struct api_call *call;
+    json_t *result;
+    api_done_cb done;
+    struct decoder_page *page;
+    struct decoder_item *items;
+    struct destination *destinations; /* One for each item. */
+    size_t count;
+};
+
+static bool has_prefix(const json_t *base64)
+{
+    unsigned char start[PREFIX_BASE64_SIZE];
+    if (json_string_length(base64) < PREFIX_BASE64_SIZE)
+        return false;
+    ssize_t size = base64_decode(json_string_value(base64), PREFIX_BASE64_SIZE, start, sizeof(start));
+    return size > 0 && schema_prefix_id(start, (size_t)size) != 0;
+}
+
+/* A trace names the topic or queue in each message. */
+static const char *preferred_subject(struct api_call *call, json_t *message, const struct message_part *part)
+{
+    const char *name = api_string(call, "queue", NULL);
+    const char *vhost = name != NULL ? api_vhost(call) : json_string_value(json_object_get(message, "vhost"));
+    if (name == NULL)
+        name = api_string(call, "topic", json_string_value(json_object_get(message, "name")));
+    if (name == NULL)
+        return "";
+    char subject[DECODER_SUBJECT_SIZE];
+    decoder_preferred_subject(call->session->service, vhost, name, part->name, subject);
+    return strcpy(api_allocate(call, strlen(subject) + 1), subject);
+}
+
+static void add_item(struct decoding *d, json_t *message, const struct message_part *part)
+{
+    const json_t *base64 = json_object_get(message, part->base64);
+    if (!has_prefix(base64))
+        return;
+    size_t length = json_string_length(base64);
+    unsigned char *data = api_allocate(d->call, length);
+    ssize_t size = base64_decode(json_string_value(base64), length, data, length);
+    if (size < 0)
+        return;
+    d->destinations[d->count] = (struct destination){message, part};
+    d->items[d->count++] = (struct decoder_item){
+        .data = data,
+        .size = (size_t)size,
+        .is_truncated = json_integer_value(json_object_get(message, part->full_size)) > size,
+        .preferred_subject = preferred_subject(d->call, message, part)};
+}
+
+static json_t *describe_schema(const struct decoder_item *item)
+{
+    json_t *schema = json_pack("{si}", "id", item->id);
+    if (item->subject != NULL)
+        json_object_update_new(schema, json_pack("{ss so si}", "format", item->format, "subject",
+                                                 value_of_text(item->subject), "version", item->version));
+    if (item->error != NULL)
+        json_object_set_new(schema, "error", value_of_text(item->error));
+    return schema;
+}
+
+/* The JSON stays text, because the parsers of many clients would round its 64-bit integers. */
+static void respond(void *data)
+{
+    struct decoding *d = data;
+    for (size_t i = 0; i < d->count; i++) {
+        const struct destination *to = &d->destinations[i];
+        if (d->items[i].json != NULL)
+            json_object_set_new(to->message, to->part->json, value_of_text(d->items[i].json));
+        json_object_set_new(to->message, to->part->schema, describe_schema(&d->items[i]));
+    }
+    d->done(d->call, operation_status(d->call->operation), d->result);
+}
+
+static void cancel(struct api_call *call)
+{
+    decoder_cancel(((struct decoding *)call->state)->page);
+}
+
+void api_decode_messages(struct api_call *call, json_t *result, api_done_cb done)
+{
+    bool is_stream = call->operation->is_stream;
+    json_t *member = json_object_get(result, call->operation->messages);
+    size_t count = json_is_object(member) ? 1 : json_array_size(member);
+    struct decoding *d = call->state = api_allocate(call, sizeof(*d));
+    *d = (struct decoding){call, api_keep(call, json_incref(result)), done,
+                           .items = api_allocate(call, count * PARTS * sizeof(*d->items)),
+                           .destinations = api_allocate(call, count * PARTS * sizeof(*d->destinations))};
+    for (size_t i = 0; i < count; i++) {
+        json_t *entry = json_is_object(member) ? member : json_array_get(member, i);
+        for (size_t k = 0; k < PARTS; k++)
+            add_item(d, is_stream ? json_object_get(entry, "data") : entry, &parts[k]);
+    }
+    /* The first call of a stream is canceled so that it does not wait, but its events reach the client. */
+    api_on_cancel(call, is_stream && api_is_canceled(call) ? NULL : cancel);
+    d->page = d->count > 0 ? decoder_start(call->session, d->items, d->count, respond, d) : NULL;
+    if (d->page == NULL)
+        respond(d);
+}

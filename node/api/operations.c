@@ -1,0 +1,78 @@
+/* Lists the operations; see operations.h. */
+#include "node/api/operations.h"
+#include <stdio.h>
+#include <string.h>
+
+static const struct {
+    const char *title;
+    const struct api_operation *operations;
+} sections[] = {
+    {"Cluster", cluster_operations},     {"Topics", topic_operations},
+    {"Records", record_operations},      {"Queues", queue_operations},
+    {"Exchanges", exchange_operations},  {"Messages", message_operations},
+    {"Receiving", lease_operations},     {"Offsets", offset_operations},
+    {"Groups", group_operations},        {"Transactions", transaction_operations},
+    {"Users", user_operations},          {"ACLs", acl_operations},
+    {"Quotas", quota_operations},        {"Maintenance", maintenance_operations},
+    {"Placement", placement_operations}, {"Balance", balance_operations},
+    {"Records", search_operations},      {"Messages", scan_operations},
+    {"Records", follow_operations},      {"Flows", flow_operations},
+    {"Monitoring", monitor_operations},  {"Requests", request_operations},
+    {"Traces", trace_operations},
+};
+
+const struct api_operation *operation_at(size_t index, const char **section)
+{
+    for (size_t i = 0; i < sizeof(sections) / sizeof(sections[0]); i++) {
+        if (section != NULL)
+            *section = sections[i].title;
+        for (const struct api_operation *o = sections[i].operations; o->id != NULL; o++)
+            if (index-- == 0)
+                return o;
+    }
+    return NULL;
+}
+
+const struct api_operation *operation_by_id(const char *id)
+{
+    static const struct api_operation *const internal[] = {leader_operations, search_leader_operations,
+                                                           figure_leader_operations, group_leader_operations};
+    const struct api_operation *o;
+    for (size_t i = 0; i < sizeof(internal) / sizeof(internal[0]); i++)
+        for (o = internal[i]; o->id != NULL; o++)
+            if (strcmp(o->id, id) == 0)
+                return o;
+    for (size_t i = 0; (o = operation_at(i, NULL)) != NULL && strcmp(o->id, id) != 0; i++)
+        ;
+    return o;
+}
+
+unsigned operation_status(const struct api_operation *operation)
+{
+    return operation->status != 0 ? operation->status : operation->result != NULL ? 200 : 204;
+}
+
+bool operation_has_in_path(const struct api_operation *operation, const char *parameter)
+{
+    char segment[64];
+    snprintf(segment, sizeof(segment), "{%s}", parameter);
+    return strstr(operation->path, segment) != NULL;
+}
+
+bool operation_accepts(const struct api_operation *operation, json_t *arguments)
+{
+    char reason[SCHEMA_REASON_SIZE];
+    const char *name;
+    json_t *value, *parameters = json_object(), *body = json_object();
+    json_object_foreach (arguments, name, value) {
+        bool is_key = operation->takes_idempotency_key && strcmp(name, ARGUMENT_IDEMPOTENCY_KEY) == 0;
+        if (!is_key || !json_is_string(value))
+            json_object_set(schema_find(operation->parameters, name) != NULL ? parameters : body, name,
+                            value);
+    }
+    bool is_valid = json_is_object(arguments) && schema_check(operation->parameters, parameters, reason) &&
+                    schema_check(operation->body, body, reason);
+    json_decref(parameters);
+    json_decref(body);
+    return is_valid;
+}

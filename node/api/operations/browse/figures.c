@@ -1,0 +1,241 @@
+/* Collects the figures of topics, groups and queues; see figures.h. */
+#include "node/api/operations/browse/figures.h"
+#include "node/api/operations/queues.h"
+#include "node/base/memory.h"
+#include "node/service/groups/lag.h"
+#include "node/service/topic_figures.h"
+#include <string.h>
+
+enum { MEASURE_TOPICS, MEASURE_LAG }; /* Indexes of figure_leader_operations. */
+
+/* ---- topics. Each node sums the partitions that it leads, so the traffic does not depend on their number.
+ * ---- */
+
+static const struct topic_meta *find_topic(const struct api_call *call, const json_t *name)
+{
+    return view_visible_topic(call->session, json_string_value(name), json_string_length(name));
+}
+
+static void measure_topics(struct api_call *call)
+{
+    json_t *names = json_object_get(call->arguments, "topics"), *shares = json_array();
+    for (size_t i = 0; i < json_array_size(names); i++) {
+        const struct topic_meta *topic = find_topic(call, json_array_get(names, i));
+        struct topic_share s =
+            topic != NULL ? view_topic_share(call->service, topic) : (struct topic_share){0};
+        json_array_append_new(shares, json_pack("[IIII]", (json_int_t)s.partitions, (json_int_t)s.records,
+                                                (json_int_t)s.end_offsets, (json_int_t)s.size_bytes));
+    }
+    api_respond(call, json_pack("{so}", "shares", shares));
+}
+
+static int64_t sum_shares(const json_t *results, size_t topic, size_t column)
+{
+    int64_t sum = 0;
+    for (size_t i = 0; i < json_array_size(results); i++) {
+        const json_t *share = json_array_get(json_object_get(json_array_get(results, i), "shares"), topic);
+        sum += json_integer_value(json_array_get(share, column));
+    }
+    return sum;
+}
+
+static void on_topics_measured(struct api_call *call, json_t *results)
+{
+    static const char *const columns[] = {"partitions", "records", "end_offsets", "size_bytes", NULL};
+    struct api_page *page = call->state;
+    for (size_t i = 0; i < json_array_size(page->items); i++) {
+        json_t *item = json_array_get(page->items, i);
+        bool is_complete = sum_shares(results, i, 0) == row_integer(item, columns[0]);
+        for (size_t k = 1; is_complete && columns[k] != NULL; k++)
+            row_set_integer(item, columns[k], sum_shares(results, i, k));
+    }
+    api_respond_page(call, page);
+}
+
+void figures_respond_topics(struct api_call *call, struct api_page *page)
+{
+    json_t *names = json_array();
+    call->state = memcpy(api_allocate(call, sizeof(*page)), page, sizeof(*page));
+    for (size_t i = 0; i < json_array_size(page->items); i++) {
+        json_t *item = json_array_get(page->items, i), *name = json_object_get(item, "name");
+        struct topic_health health = view_topic_health(call->service, find_topic(call, name));
+        row_set_integer(item, "leaderless", health.leaderless);
+        row_set_integer(item, "under_replicated", health.under_replicated);
+        row_set_integer(item, "moving", health.moving);
+        json_array_append(names, name);
+    }
+    gather_from_live_nodes(call, &figure_leader_operations[MEASURE_TOPICS],
+                           json_pack("{so}", "topics", names), on_topics_measured);
+}
+
+/* ---- lag. A leader measures one partition after the other, so it holds one batch at a time. ---- */
+
+struct lag_measurement {
+    struct lag_call lag;
+    struct api_call *call;
+    json_t *results;
+    uint64_t reads_end_ms;
+};
+
+static json_t *current_row(const struct lag_measurement *m)
+{
+    return json_array_get(json_object_get(m->call->arguments, "rows"), json_array_size(m->results));
+}
+
+static void measure_next(struct lag_measurement *m);
+
+static void on_lag(struct lag_call *lag, int status)
+{
+    struct lag_measurement *m = container_of(lag, struct lag_measurement, lag);
+    json_t *result;
+    if (status != 0) {
+        result = json_copy(current_row(m));
+        row_set_error(result, status, NULL);
+    } else {
+        result =
+            json_pack("{sI sI sI sI so*}", "start_offset", (json_int_t)lag->start_offset, "end_offset",
+                      (json_int_t)lag->end_offset, "size_bytes", (json_int_t)lag->size_bytes, "lag",
+                      (json_int_t)lag->lag, "lag_ms", lag->lag_ms >= 0 ? json_integer(lag->lag_ms) : NULL);
+    }
+    json_array_append_new(m->results, result);
+    measure_next(m);
+}
+
+static void measure_next(struct lag_measurement *m)
+{
+    const json_t *row = current_row(m);
+    if (row == NULL) {
+        api_respond(m->call, json_pack("{so}", "rows", m->results));
+        return;
+    }
+    m->lag = (struct lag_call){.committed_offset = row_integer(row, "committed_offset"),
+                               .may_read = env_now_ms(m->call->service->env) < m->reads_end_ms};
+    partition_call_init(&m->lag.partition, row_partition_id(m->call, row, ACL_DESCRIBE));
+    m->lag.partition.may_wait = false;
+    service_measure_lag(m->call->session, &m->lag, on_lag);
+}
+
+static void measure_lag(struct api_call *call)
+{
+    struct lag_measurement *m = api_allocate(call, sizeof(*m));
+    *m = (struct lag_measurement){.call = call,
+                                  .results = json_array(),
+                                  .reads_end_ms = env_now_ms(call->service->env) + FIGURES_TIMEOUT_MS / 2};
+    measure_next(m);
+}
+
+void figures_gather_lag(struct api_call *call, json_t *rows, rows_cb done)
+{
+    gather_rows(call, &figure_leader_operations[MEASURE_LAG], rows, done);
+}
+
+static const struct field lag_fields[] = {
+    ROW_FIELDS, INTEGER_IN("committed_offset", OPTIONAL, 0, INT64_MAX, ""), {0}};
+
+const struct api_operation figure_leader_operations[] = {
+    [MEASURE_TOPICS] = {"measureLeaderTopics",
+                        .body = (const struct field[]){STRING("topics", REQUIRED | LIST, ""), {0}},
+                        .status = 200, .relay_timeout_ms = FIGURES_TIMEOUT_MS, .run = measure_topics},
+    [MEASURE_LAG] = {"measureLeaderLag",
+                     .body = (const struct field[]){OBJECT("rows", REQUIRED | LIST, lag_fields, ""), {0}},
+                     .status = 200, .relay_timeout_ms = FIGURES_TIMEOUT_MS * 3 / 2, .run = measure_lag},
+    {0},
+};
+
+/* ---- queues ---- */
+
+enum { QUEUE_PARTITIONS_MAX = 20000 }; /* Limit on the partitions that one request describes. */
+
+struct queue_measurement {
+    struct api_call *call;
+    json_t *result;
+    size_t pending, partitions;
+};
+
+struct description {
+    struct inspect_req req;
+    json_t *item;
+    void (*set)(json_t *item, const struct inspect_req *described);
+};
+
+static uint64_t count_unsettled(const struct queue_stats *s)
+{
+    return s->ready + s->in_flight + s->delayed + s->moving;
+}
+
+void figures_set_queue(json_t *item, const struct inspect_req *described)
+{
+    const struct queue_stats *s = &described->stats;
+    uint64_t settled = s->acknowledged + s->dead_lettered + s->dropped + s->purged + s->lost;
+    row_set_integer(item, "leader", described->leader_id);
+    row_set_integer(item, "consumers", s->consumers);
+    row_set_integer(item, "ready", (int64_t)s->ready);
+    row_set_integer(item, "in_flight", (int64_t)s->in_flight);
+    row_set_integer(item, "delayed", (int64_t)s->delayed);
+    row_set_integer(item, "moving", (int64_t)s->moving);
+    row_set_integer(item, "oldest_age_ms", (int64_t)s->oldest_age_ms);
+    row_set_integer(item, "published", (int64_t)(count_unsettled(s) + settled));
+    row_set_integer(item, "acknowledged", (int64_t)s->acknowledged);
+    row_set_integer(item, "retried", (int64_t)s->retried);
+    row_set_integer(item, "dead_lettered", (int64_t)s->dead_lettered);
+}
+
+static void set_dead_letters(json_t *item, const struct inspect_req *described)
+{
+    row_set_integer(item, "dead_letters", (int64_t)count_unsettled(&described->stats));
+}
+
+static void release_queues(struct queue_measurement *m)
+{
+    if (--m->pending == 0)
+        api_respond(m->call, m->result);
+}
+
+static void on_described(struct inspect_req *req, int status)
+{
+    const struct description *d = container_of(req, struct description, req);
+    if (status == 0)
+        d->set(d->item, req);
+    release_queues(req->data);
+}
+
+static void describe(struct queue_measurement *m, const struct queue_meta *q, json_t *item,
+                     void (*set)(json_t *item, const struct inspect_req *described))
+{
+    uint32_t partitions;
+    if (q == NULL || m->partitions >= QUEUE_PARTITIONS_MAX ||
+        !view_queue_has_leaders(m->call->service, q, &partitions))
+        return;
+    struct description *d = api_allocate(m->call, sizeof(*d));
+    *d = (struct description){{.data = m, .timeout_ms = FIGURES_TIMEOUT_MS}, item, set};
+    m->partitions += partitions;
+    m->pending++;
+    queue_describe(m->call->session, &d->req, q->id, false, on_described);
+}
+
+/* Looks up the queue that a member of the item names. Works like view_queue_by_name. */
+static bool find_queue(const struct api_call *call, const json_t *item, const char *member,
+                       const struct queue_meta **q)
+{
+    const char *name = json_string_value(json_object_get(item, member));
+    return name != NULL && view_queue_by_name(call->session, api_vhost(call), name, q);
+}
+
+void figures_respond_queues(struct api_call *call, json_t *items, json_t *result)
+{
+    struct queue_measurement *m = api_allocate(call, sizeof(*m));
+    const struct queue_meta *q;
+    *m = (struct queue_measurement){call, result, .pending = 1};
+    for (size_t i = 0; i < json_array_size(items); i++) {
+        json_t *item = json_array_get(items, i);
+        if (row_integer(item, "ready") < 0 && find_queue(call, item, "name", &q))
+            describe(m, q, item, figures_set_queue);
+        if (!find_queue(call, item, "dead_letter_queue", &q))
+            continue;
+        if (q != NULL)
+            describe(m, q, item, set_dead_letters);
+        else /* The first dead letter creates the queue. */
+            row_set_integer(item, "dead_letters", 0);
+    }
+    release_queues(m);
+}

@@ -1,0 +1,392 @@
+/* The operations that browse, summarize, redrive and discard the messages of a queue. A request performs
+ * steps of a scan until it has enough, and returns a cursor. */
+#include "node/api/gather.h"
+#include "node/api/operations/browse/dead_letters.h"
+#include "node/api/operations/queues.h"
+#include "node/api/values.h"
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/param.h>
+
+enum {
+    STEPS_MAX = 64,
+    RESPONSE_BYTES = 1024 * 1024,
+    SUMMARY_MESSAGES = 20000,
+    SUMMARY_GROUPS = 500,
+    WINDOW_GROWTH = 4,
+};
+
+struct scanning {
+    struct api_call *call;
+    void (*start)(struct scanning *s);
+    void (*after_step)(struct scanning *s);
+    struct scan scan; /* Its cursor is that of the current step. */
+    struct inspect_req req;
+    uint64_t queue_id;
+    unsigned steps;
+
+    uint64_t count, limit;
+    json_t *messages, *summary; /* At most one is set. The call keeps it. */
+    size_t bytes;
+    struct scan_cursor rest; /* The messages that remain. */
+    bool is_complete;
+    bool is_cut; /* True if the last step has returned more messages than fit into the response. */
+
+    /* For the newest messages first. */
+    int64_t window;
+    json_t *window_messages;
+    size_t window_bytes;
+};
+
+/* ---- steps ---- */
+
+static void on_step(struct inspect_req *req, int status)
+{
+    struct scanning *s = req->data;
+    if (status != 0)
+        api_fail(s->call, status, req->message);
+    else
+        s->after_step(s);
+}
+
+static void step(struct scanning *s, struct scan_cursor cursor, uint64_t max_messages,
+                 void (*after)(struct scanning *s))
+{
+    s->scan.cursor = cursor;
+    s->scan.max_messages = (uint32_t)MIN(max_messages, API_PAGE_MAX);
+    s->after_step = after;
+    s->steps++;
+    queue_scan(s->call->session, &s->req, s->queue_id, &s->scan, on_step);
+}
+
+static bool is_finished(const struct scanning *s)
+{
+    return s->is_complete || s->is_cut || s->count >= s->limit || s->steps >= STEPS_MAX ||
+           s->bytes >= RESPONSE_BYTES || api_is_canceled(s->call);
+}
+
+static void respond(struct scanning *s)
+{
+    json_t *result = s->messages != NULL  ? json_pack("{sO}", "messages", s->messages)
+                     : s->summary != NULL ? json_pack("{so}", "groups", dead_letters_list(s->summary))
+                                          : json_pack("{sI}", "count", (json_int_t)s->count);
+    if (!s->is_complete)
+        json_object_set_new(result, "cursor",
+                            json_sprintf("%" PRIu32 "-%" PRId64 "-%" PRId64, s->rest.partition,
+                                         s->rest.offset, s->rest.end_offset));
+    api_respond(s->call, result);
+}
+
+static json_t *describe_message(const struct scanned_message *m)
+{
+    static const char *const states[] = {[MESSAGE_READY] = "ready",
+                                         [MESSAGE_LEASED] = "in_flight",
+                                         [MESSAGE_DELAYED] = "delayed",
+                                         [MESSAGE_MOVING] = "moving"};
+    json_t *message = value_of_record(&m->record);
+    bool is_known = m->state >= MESSAGE_READY && m->state <= MESSAGE_MOVING;
+    json_object_update_new(message,
+                           json_pack("{sI ss sI sI}", "partition", (json_int_t)m->ref.partition, "state",
+                                     is_known ? states[m->state] : "unknown", "deliveries",
+                                     (json_int_t)m->ref.delivery, "failures", (json_int_t)m->failures));
+    return message;
+}
+
+/* ---- oldest first ---- */
+
+static void on_message(struct inspect_req *req, const struct scanned_message *m)
+{
+    struct scanning *s = req->data;
+    if (s->is_cut)
+        return;
+    if (s->bytes >= RESPONSE_BYTES || json_object_size(s->summary) >= SUMMARY_GROUPS) {
+        s->is_cut = true;
+        /* The request's cursor has no end if the step has completed its partition. */
+        s->rest = (struct scan_cursor){m->ref.partition, m->ref.offset,
+                                       MAX(req->cursor.end_offset, s->rest.end_offset)};
+    } else if (s->messages != NULL) {
+        json_array_append_new(s->messages, describe_message(m));
+        s->bytes += value_record_bytes(&m->record);
+    } else if (m->state != MESSAGE_MOVING) { /* A moving letter has been redriven already. */
+        dead_letters_add(s->summary, &m->record);
+    }
+}
+
+static void scan_forward(struct scanning *s);
+
+static void after_forward(struct scanning *s)
+{
+    s->count += s->req.count;
+    if (!s->is_cut) {
+        s->rest = s->req.cursor;
+        s->is_complete = s->req.is_complete;
+    }
+    scan_forward(s);
+}
+
+static void scan_forward(struct scanning *s)
+{
+    s->scan.each = on_message;
+    if (is_finished(s))
+        respond(s);
+    else
+        step(s, s->rest, s->limit - s->count, after_forward);
+}
+
+/* ---- newest first. A leader scans only forward. The first step in a partition therefore finds its range,
+ * and each further step reads a window of offsets at the end of what remains. ---- */
+
+static void scan_backward(struct scanning *s);
+
+static bool step_reached_its_end(const struct scanning *s)
+{
+    return s->req.is_complete || s->req.cursor.partition != s->rest.partition;
+}
+
+static void leave_finished_partition(struct scanning *s)
+{
+    if (s->rest.offset < s->rest.end_offset)
+        return;
+    s->rest = (struct scan_cursor){.partition = s->rest.partition + 1};
+    s->is_complete = s->req.is_complete;
+}
+
+static void on_oldest_message(struct inspect_req *req, const struct scanned_message *m)
+{
+    ((struct scanning *)req->data)->rest =
+        (struct scan_cursor){m->ref.partition, m->ref.offset, m->ref.offset + 1};
+}
+
+static void after_range(struct scanning *s)
+{
+    if (!step_reached_its_end(s)) {
+        s->rest.offset = s->req.count > 0 ? s->rest.offset : s->req.cursor.offset;
+        s->rest.end_offset = s->req.cursor.end_offset;
+    }
+    leave_finished_partition(s);
+    scan_backward(s);
+}
+
+static void on_window_message(struct inspect_req *req, const struct scanned_message *m)
+{
+    struct scanning *s = req->data;
+    if (s->window_bytes < RESPONSE_BYTES) {
+        json_array_append_new(s->window_messages, describe_message(m));
+        s->window_bytes += value_record_bytes(&m->record);
+    }
+}
+
+static void take_window(struct scanning *s)
+{
+    size_t left = json_array_size(s->window_messages);
+    for (; left > 0 && s->count < s->limit; s->count++)
+        json_array_append(s->messages, json_array_get(s->window_messages, --left));
+    s->bytes += s->window_bytes;
+    s->rest.end_offset =
+        left > 0 ? row_integer(json_array_get(s->window_messages, left), "offset") : s->scan.cursor.offset;
+    leave_finished_partition(s);
+}
+
+/* A window that exceeds one step lacks its newest messages, so a smaller one replaces it. */
+static void after_window(struct scanning *s)
+{
+    int64_t size = s->scan.cursor.end_offset - s->scan.cursor.offset;
+    if (step_reached_its_end(s) && json_array_size(s->window_messages) == s->req.count) {
+        take_window(s);
+        s->window = s->req.count == 0 ? size * WINDOW_GROWTH : size + 1;
+    } else {
+        s->window = MAX(size / WINDOW_GROWTH, 1);
+    }
+    json_array_clear(s->window_messages);
+    s->window_bytes = 0;
+    scan_backward(s);
+}
+
+static void scan_backward(struct scanning *s)
+{
+    struct scan_cursor c = s->rest;
+    if (is_finished(s)) {
+        respond(s);
+    } else if (c.offset >= c.end_offset) {
+        s->scan.each = on_oldest_message;
+        s->window = (int64_t)s->limit;
+        step(s, c, 1, after_range);
+    } else {
+        s->scan.each = on_window_message;
+        c.offset = MAX(c.offset, c.end_offset - s->window);
+        step(s, c, API_PAGE_MAX, after_window);
+    }
+}
+
+/* ---- the messages that the client has listed, with one step for each ---- */
+
+static void scan_listed(struct scanning *s)
+{
+    const json_t *message = json_array_get(json_object_get(s->call->arguments, "messages"), s->steps);
+    int64_t offset = row_integer(message, "offset");
+    s->count += s->req.count;
+    s->is_complete = message == NULL;
+    if (s->is_complete)
+        respond(s);
+    else
+        step(s, (struct scan_cursor){row_partition(message), offset, offset + 1}, 1, scan_listed);
+}
+
+/* ---- the operations ---- */
+
+static void on_target_found(struct definition_req *req, int status)
+{
+    struct scanning *s = ((struct api_call *)req->data)->state;
+    if (api_definition_failed(req, status))
+        return;
+    s->scan.target_queue_id = req->queue_id;
+    s->start(s);
+}
+
+static void on_queue_found(struct definition_req *req, int status)
+{
+    struct api_call *call = req->data;
+    struct scanning *s = call->state;
+    if (api_definition_failed(req, status))
+        return;
+    s->queue_id = req->queue_id;
+    if (s->scan.action == SCAN_REDRIVE)
+        queue_find(call->session, api_definition_req(call), api_vhost(call), api_string(call, "to", NULL),
+                   ACL_WRITE, on_target_found);
+    else
+        s->start(s);
+}
+
+static bool parse_cursor(const char *text, struct scan_cursor *c)
+{
+    int size = 0;
+    return sscanf(text, "%9" SCNu32 "-%18" SCNd64 "-%18" SCNd64 "%n", &c->partition, &c->offset,
+                  &c->end_offset, &size) == 3 &&
+           text[size] == '\0' && c->offset >= 0 && c->end_offset >= 0;
+}
+
+static struct scanning *create_scan(struct api_call *call, enum scan_action action)
+{
+    struct scanning *s = call->state = api_allocate(call, sizeof(*s));
+    s->call = call;
+    s->start = json_object_get(call->arguments, "messages") != NULL ? scan_listed : scan_forward;
+    s->scan = (struct scan){.action = action,
+                            .selector = api_string(call, "filter", NULL),
+                            .dead_queue = api_string(call, "dead_from", NULL)};
+    s->req = (struct inspect_req){.data = s, .timeout_ms = API_TIMEOUT_MS};
+    s->limit = (uint64_t)api_integer(call, "limit", API_PAGE_DEFAULT);
+    return s;
+}
+
+static void start_scan(struct scanning *s, enum acl_operation right)
+{
+    struct api_call *call = s->call;
+    size_t listed = json_array_size(json_object_get(call->arguments, "messages"));
+    if (!parse_cursor(api_string(call, "cursor", "0-0-0"), &s->rest))
+        api_fail(call, ERR_INVALID_ARGUMENT, "cursor must come from an earlier response");
+    else if (listed > 0 && (api_string(call, "cursor", NULL) != NULL ||
+                            api_integer(call, "limit", API_PAGE_MAX) < (int64_t)listed))
+        api_fail(call, ERR_INVALID_ARGUMENT, "messages excludes a cursor and a smaller limit");
+    else
+        api_find_queue(call, right, on_queue_found);
+}
+
+static void browse(struct api_call *call)
+{
+    struct scanning *s = create_scan(call, SCAN_LIST);
+    const char *order = api_string(call, "order", "oldest");
+    s->messages = api_keep(call, json_array());
+    if (strcmp(order, "newest") == 0) {
+        s->start = scan_backward;
+        s->window = (int64_t)s->limit;
+        s->window_messages = api_keep(call, json_array());
+    } else if (strcmp(order, "oldest") != 0) {
+        api_fail(call, ERR_INVALID_ARGUMENT, "order must be newest or oldest");
+        return;
+    }
+    start_scan(s, ACL_READ);
+}
+
+static void summarize(struct api_call *call)
+{
+    struct scanning *s = create_scan(call, SCAN_LIST);
+    s->summary = api_keep(call, json_object());
+    s->limit = SUMMARY_MESSAGES;
+    start_scan(s, ACL_READ);
+}
+
+static void discard(struct api_call *call)
+{
+    start_scan(create_scan(call, SCAN_DISCARD), ACL_DELETE);
+}
+
+static void redrive(struct api_call *call)
+{
+    start_scan(create_scan(call, SCAN_REDRIVE), ACL_READ);
+}
+
+#define CURSOR_PARAMETER                                                                                     \
+    STRING_IN("cursor", OPTIONAL, 1, 64, "The cursor of the previous response, to continue.")
+#define CURSOR_FIELD STRING("cursor", OPTIONAL, "Present if the end of the queue has not been reached.")
+#define SELECTION_FIELDS                                                                                     \
+    STRING_IN("filter", OPTIONAL, 0, 1024, "Selects messages, in the SQL syntax of filters."),               \
+        STRING_IN("dead_from", OPTIONAL, 1, QUEUE_NAME_MAX, "Selects only the dead letters of this queue."), \
+        CURSOR_PARAMETER,                                                                                    \
+        INTEGER_IN("limit", OPTIONAL, 1, API_PAGE_MAX, "The most messages to select. The default is 100.")
+#define LISTED_FIELD OBJECT("messages", OPTIONAL | LIST, reference_fields, "Selects only these messages.")
+
+static const struct field reference_fields[] = {
+    INTEGER_IN("partition", REQUIRED, 0, INT32_MAX, "The queue's partition."),
+    INTEGER_IN("offset", REQUIRED, 0, INT64_MAX - 1, "The position in the partition."),
+    {0},
+};
+static const struct field message_fields[] = {
+    INTEGER("partition", REQUIRED, "The queue's partition."),
+    RECORD_FIELDS,
+    STRING("state", REQUIRED, "ready, in_flight, delayed or moving."),
+    INTEGER("deliveries", REQUIRED, "The number of deliveries so far."),
+    INTEGER("failures", REQUIRED, "The number of failed deliveries."),
+    {0},
+};
+static const struct field browse_parameters[] = {
+    QUEUE_PARAMETER,
+    VHOST_PARAMETER,
+    SELECTION_FIELDS,
+    STRING("order", OPTIONAL, "oldest or newest, within each partition. The default is oldest."),
+    {0},
+};
+static const struct field browsed_fields[] = {
+    OBJECT("messages", REQUIRED | LIST, message_fields, "The messages, one partition after the other."),
+    CURSOR_FIELD,
+    {0}};
+static const struct field summary_fields[] = {
+    OBJECT("groups", REQUIRED | LIST, dead_letter_group_fields,
+           "The largest first. Add up the groups of all responses that have the same filter."),
+    CURSOR_FIELD,
+    {0}};
+static const struct field redrive_body[] = {
+    STRING_IN("to", REQUIRED, 1, QUEUE_NAME_MAX, "The queue that receives the messages."),
+    SELECTION_FIELDS,
+    LISTED_FIELD,
+    {0}};
+static const struct field count_fields[] = {
+    INTEGER("count", REQUIRED, "The number of messages that were affected."), CURSOR_FIELD, {0}};
+
+const struct api_operation scan_operations[] = {
+    {"browseQueue", "GET", "/v1/queues/{queue}/messages", "Show messages without consuming them",
+     "read on the queue", .parameters = browse_parameters, .result = browsed_fields, .messages = "messages",
+     .run = browse},
+    {"summarizeDeadLetters", "GET", "/v1/queues/{queue}/dead-letters",
+     "Count the dead letters in a queue by origin, reason and error", "read on the queue",
+     .parameters = (const struct field[]){QUEUE_PARAMETER, VHOST_PARAMETER, CURSOR_PARAMETER, {0}},
+     .result = summary_fields, .run = summarize},
+    {"redriveMessages", "POST", "/v1/queues/{queue}/redrive", "Move dead letters back to a queue",
+     "read on the queue, and write on the other one", .parameters = queue_parameters, .body = redrive_body,
+     .result = count_fields, .run = redrive},
+    {"discardMessages", "POST", "/v1/queues/{queue}/discard", "Delete selected messages",
+     "delete on the queue", .parameters = queue_parameters,
+     .body = (const struct field[]){SELECTION_FIELDS, LISTED_FIELD, {0}}, .result = count_fields,
+     .run = discard},
+    {0},
+};

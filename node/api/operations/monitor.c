@@ -1,0 +1,228 @@
+/* The operations on the nodes' figures, the history, the alerts and the client connections. */
+#include "node/service/monitor/monitor.h"
+#include "node/api/operations.h"
+#include "node/api/values.h"
+#include "node/service/monitor/clients.h"
+#include "proto/schema/client_monitor.pb-c.h"
+
+static void respond_with_items(struct api_call *call, int error, json_t *items)
+{
+    if (error != 0)
+        api_fail(call, error, NULL);
+    else
+        api_respond(call, json_pack("{sO}", "items", items));
+}
+
+/* Omits the member if the value is 0, which stands for unknown. */
+static void set_known(json_t *object, const char *name, uint64_t value)
+{
+    if (value != 0)
+        json_object_set_new(object, name, json_integer((json_int_t)value));
+}
+
+/* ---- nodes ---- */
+
+static const struct field node_fields[] = {
+    INTEGER("id", REQUIRED, "The node's id."),
+    BOOLEAN("reachable", REQUIRED,
+            "True if the responding node can reach it. The figures are up to 5 s old."),
+    INTEGER("uptime_ms", OPTIONAL, "The time since its start."),
+    INTEGER("disk_bytes", OPTIONAL, "The size of the file system of its data directory."),
+    INTEGER("disk_used_bytes", OPTIONAL, "The used part of that file system."),
+    INTEGER("memory_bytes", OPTIONAL, "Its resident memory, without the page cache."),
+    INTEGER("memory_limit_bytes", OPTIONAL, "The memory of its machine or container."),
+    INTEGER("connections", OPTIONAL, "The number of its native, Kafka, AMQP and NATS connections."),
+    {0},
+};
+static const struct field nodes_result[] = {OBJECT("items", REQUIRED | LIST, node_fields, "All nodes."), {0}};
+
+static void add_node(void *items, const struct node_figures *node)
+{
+    json_t *item = json_pack("{sI sb}", "id", (json_int_t)node->id, "reachable", node->is_reachable);
+    set_known(item, "uptime_ms", node->uptime_ms);
+    set_known(item, "disk_bytes", node->disk_bytes);
+    set_known(item, "disk_used_bytes", node->disk_used_bytes);
+    set_known(item, "memory_bytes", node->memory_bytes);
+    set_known(item, "memory_limit_bytes", node->memory_limit_bytes);
+    if (node->has_reported)
+        json_object_set_new(item, "connections", json_integer(node->connections));
+    json_array_append_new(items, item);
+}
+
+static void list_nodes(struct api_call *call)
+{
+    json_t *items = api_keep(call, json_array());
+    respond_with_items(call, monitor_each_node(call->session, add_node, items), items);
+}
+
+/* ---- history ---- */
+
+static const struct field history_parameters[] = {
+    INTEGER("since_ms", OPTIONAL, "Returns only the samples after this time."),
+    {0},
+};
+static const struct field sample_fields[] = {
+    INTEGER("time_ms", REQUIRED, "The end of the interval, in milliseconds since 1970."),
+    NUMBER("records_in_per_s", REQUIRED, "The records and messages stored."),
+    NUMBER("records_out_per_s", REQUIRED, "The records read and messages delivered."),
+    NUMBER("bytes_in_per_s", REQUIRED, "The bytes stored, without replication."),
+    NUMBER("bytes_out_per_s", REQUIRED, "The bytes read and delivered."),
+    INTEGER("produce_p50_us", OPTIONAL, "The median time of an append on its leader, if there was one."),
+    INTEGER("produce_p99_us", OPTIONAL, "The 99th percentile of that time."),
+    INTEGER("lag_records", REQUIRED, "The lag of all consumer groups."),
+    INTEGER("queue_ready", REQUIRED, "The ready messages of all durable queues, without dead letters."),
+    {0},
+};
+static const struct field history_result[] = {
+    INTEGER("interval_ms", REQUIRED, "The time between samples."),
+    OBJECT("samples", REQUIRED | LIST, sample_fields,
+           "Up to an hour of samples, oldest first. They may have gaps."),
+    {0},
+};
+
+static double rate_of(const struct sample *sample, enum sample_value count)
+{
+    return (double)sample->values[count] * 1000 / HISTORY_INTERVAL_MS;
+}
+
+static void add_sample(void *items, const struct sample *s)
+{
+    json_t *item = json_pack(
+        "{sI sf sf sf sf sI sI}", "time_ms", (json_int_t)s->time_ms, "records_in_per_s",
+        rate_of(s, SAMPLE_RECORDS_IN), "records_out_per_s", rate_of(s, SAMPLE_RECORDS_OUT), "bytes_in_per_s",
+        rate_of(s, SAMPLE_BYTES_IN), "bytes_out_per_s", rate_of(s, SAMPLE_BYTES_OUT), "lag_records",
+        (json_int_t)s->values[SAMPLE_LAG_RECORDS], "queue_ready", (json_int_t)s->values[SAMPLE_QUEUE_READY]);
+    set_known(item, "produce_p50_us", s->values[SAMPLE_PRODUCE_P50_US]);
+    set_known(item, "produce_p99_us", s->values[SAMPLE_PRODUCE_P99_US]);
+    json_array_append_new(items, item);
+}
+
+static void get_history(struct api_call *call)
+{
+    json_t *samples = api_keep(call, json_array());
+    int error = monitor_each_sample(call->session, api_integer(call, "since_ms", 0), add_sample, samples);
+    if (error != 0)
+        api_fail(call, error, NULL);
+    else
+        api_respond(call, json_pack("{si sO}", "interval_ms", HISTORY_INTERVAL_MS, "samples", samples));
+}
+
+/* ---- alerts ---- */
+
+static const struct field alert_fields[] = {
+    STRING("code", REQUIRED, "The rule's stable name."),
+    STRING("severity", REQUIRED, "warning or error."),
+    STRING("subject", REQUIRED,
+           "The affected object, such as node 2. With the code, it identifies the alert."),
+    STRING("message", REQUIRED, "A description."),
+    STRING("advice", REQUIRED, "The next step."),
+    STRING("runbook", REQUIRED, "A path in the documentation, with an optional anchor."),
+    INTEGER("since_ms", REQUIRED, "When the responding node learned of it, in milliseconds since 1970."),
+    INTEGER("node", OPTIONAL, "The affected node."),
+    STRING("queue", OPTIONAL, "The affected queue. For dead letters, it is their source."),
+    STRING("vhost", OPTIONAL, "That queue's virtual host."),
+    STRING("group", OPTIONAL, "The affected consumer group."),
+    {0},
+};
+static const struct field alerts_result[] = {
+    OBJECT("items", REQUIRED | LIST, alert_fields, "The errors and then the warnings, each oldest first."),
+    {0},
+};
+
+static void add_alert(void *items, const struct alert *alert)
+{
+    json_array_append_new(items, alert_to_json(alert));
+}
+
+static void list_alerts(struct api_call *call)
+{
+    json_t *items = api_keep(call, json_array());
+    respond_with_items(call, monitor_each_alert(call->session, add_alert, items), items);
+}
+
+/* ---- connections ---- */
+
+static const struct field connections_parameters[] = {
+    INTEGER_IN("skip", OPTIONAL, 0, CLIENTS_SKIP_MAX, "The number of items to skip."),
+    INTEGER_IN("limit", OPTIONAL, 1, CLIENTS_PAGE_MAX, "The most items to return. The default is 100."),
+    STRING_IN("search", OPTIONAL, 0, CLIENTS_TEXT_MAX,
+              "A part of the protocol, listener, peer, user or client id."),
+    {0},
+};
+static const struct field connection_fields[] = {
+    STRING("id", REQUIRED, "An id that is not used again."),
+    INTEGER("node", REQUIRED, "The node to which the client is connected."),
+    STRING("protocol", REQUIRED, "native, kafka, amqp, sqs or nats."),
+    STRING("listener", REQUIRED, "The listener's name."),
+    STRING("peer", REQUIRED, "The client's host and port."),
+    STRING("user", REQUIRED, "The client's user."),
+    STRING("client_id", REQUIRED, "The name that the client has chosen; may be empty."),
+    BOOLEAN("encrypted", REQUIRED, "True if the connection uses TLS."),
+    INTEGER("connected_ms", REQUIRED, "When it was accepted, in milliseconds since 1970."),
+    INTEGER("bytes_in", REQUIRED, "The bytes received from the client."),
+    INTEGER("bytes_out", REQUIRED, "The bytes sent to the client."),
+    {0},
+};
+static const struct field connections_result[] = {
+    PAGE_RESULT(connection_fields),
+    INTEGER("missing_nodes", REQUIRED | LIST, "The nodes that did not respond."),
+    {0},
+};
+static const struct field connection_parameters[] = {
+    STRING_IN("id", REQUIRED, 1, CLIENTS_TEXT_MAX, "The connection's id."),
+    {0},
+};
+
+static json_t *describe_connection(const Flotilla__Monitor__Connection *c)
+{
+    return json_pack("{so sI so so so so so sb sI sI sI}", "id", value_of_text(c->id), "node",
+                     (json_int_t)c->node_id, "protocol", value_of_text(c->protocol), "listener",
+                     value_of_text(c->listener), "peer", value_of_text(c->peer), "user",
+                     value_of_text(c->user), "client_id", value_of_text(c->client_id), "encrypted",
+                     c->encrypted, "connected_ms", (json_int_t)c->connected_ms, "bytes_in",
+                     (json_int_t)c->bytes_in, "bytes_out", (json_int_t)c->bytes_out);
+}
+
+static void on_connections(void *call, int error, const Flotilla__Monitor__ConnectionsResponse *page)
+{
+    if (error != 0) {
+        api_fail(call, error, NULL);
+        return;
+    }
+    json_t *items = json_array();
+    for (size_t i = 0; i < page->n_connections; i++)
+        json_array_append_new(items, describe_connection(page->connections[i]));
+    api_respond(call, json_pack("{so sI so}", "items", items, "total", (json_int_t)page->total,
+                                "missing_nodes", value_of_ids(page->missing_nodes, page->n_missing_nodes)));
+}
+
+static void list_connections(struct api_call *call)
+{
+    clients_list(call->session, api_string(call, "search", ""), (uint32_t)api_integer(call, "skip", 0),
+                 (uint32_t)api_integer(call, "limit", API_PAGE_DEFAULT), on_connections, call);
+}
+
+static void on_closed(void *call, int error, const char *message)
+{
+    api_finish(call, error, message);
+}
+
+static void close_connection(struct api_call *call)
+{
+    clients_disconnect(call->session, api_string(call, "id", ""), on_closed, call);
+}
+
+const struct api_operation monitor_operations[] = {
+    {"listNodes", "GET", "/v1/nodes", "List the disk, memory and connections of each node",
+     "describe on the cluster", .result = nodes_result, .run = list_nodes},
+    {"getHistory", "GET", "/v1/history", "Get the cluster's rates, latency and lag over the last hour",
+     "describe on the cluster", history_parameters, .result = history_result, .run = get_history},
+    {"listAlerts", "GET", "/v1/alerts", "List the alerts that fire", "describe on the cluster",
+     .result = alerts_result, .run = list_alerts},
+    {"listConnections", "GET", "/v1/connections", "List the client connections of all nodes",
+     "describe on the cluster", connections_parameters, .result = connections_result,
+     .run = list_connections},
+    {"closeConnection", "DELETE", "/v1/connections/{id}", "Close a client connection", "alter on the cluster",
+     connection_parameters, .run = close_connection},
+    {0},
+};

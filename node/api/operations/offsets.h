@@ -1,0 +1,40 @@
+/* Looks up the offsets of partitions on their leaders, for the operations on topics and on groups. */
+#ifndef API_OPERATIONS_OFFSETS_H
+#define API_OPERATIONS_OFFSETS_H
+
+#include "node/api/gather.h"
+#include "node/api/operations/topics.h"
+#include "node/api/problem.h"
+
+#define OFFSET_ROW_FIELDS                                                                                    \
+    ROW_FIELDS, INTEGER("start_offset", OPTIONAL, "The offset at which the partition starts."),              \
+        INTEGER("end_offset", OPTIONAL, "The offset after the last replicated record."),                     \
+        INTEGER("size_bytes", OPTIONAL, "The size of the leader's replica."),                                \
+        OBJECT("error", OPTIONAL, problem_fields, "The reason why the leader's values are absent.")
+
+/* Adds the members of OFFSET_ROW_FIELDS to each row. Works like gather_rows. */
+void offsets_gather(struct api_call *call, json_t *rows, rows_cb done);
+
+/* ---- changing a position: a group's offset, or the start of a partition ---- */
+
+#define POSITION_FIELDS                                                                                      \
+    STRING("to", OPTIONAL, "start or end. Give exactly one of to, offset and time_ms."),                     \
+        INTEGER_IN("offset", OPTIONAL, 0, INT64_MAX, "Move to this offset."),                                \
+        INTEGER_IN("time_ms", OPTIONAL, 0, INT64_MAX,                                                        \
+                   "Move to the first record with at least this timestamp, or else to the end."),            \
+        INTEGER_IN("partition", OPTIONAL, 0, INT32_MAX, "Only this partition. The default is all."),         \
+        BOOLEAN("dry_run", OPTIONAL, "Return the result, and change nothing.")
+
+extern const struct field position_result_fields[];
+
+/* Fails the call and returns false if the arguments of POSITION_FIELDS contradict each other. */
+bool position_check(struct api_call *call);
+/* Calls offsets_gather, so that position_target can be used. */
+void position_plan(struct api_call *call, json_t *rows, rows_cb done);
+/* Returns the offset that the arguments select in a row without an error, limited to the partition's range.
+ */
+int64_t position_target(const struct api_call *call, const json_t *row);
+/* Responds with the rows' members "before" and "after". */
+void position_respond(struct api_call *call, json_t *rows);
+
+#endif

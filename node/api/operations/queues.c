@@ -1,0 +1,369 @@
+/* The operations on virtual hosts and queues. */
+#include "node/api/operations/queues.h"
+#include "node/api/operations/browse/figures.h"
+#include "node/api/values.h"
+#include <stdio.h>
+
+const struct field queue_parameters[] = {QUEUE_PARAMETER, VHOST_PARAMETER, {0}};
+
+const char *api_vhost(const struct api_call *call)
+{
+    return api_string(call, "vhost", VHOST_DEFAULT);
+}
+
+struct definition_req *api_definition_req(struct api_call *call)
+{
+    struct definition_req *req = api_allocate(call, sizeof(*req));
+    req->data = call;
+    return req;
+}
+
+struct inspect_req *api_inspect_req(struct api_call *call)
+{
+    struct inspect_req *req = api_allocate(call, sizeof(*req));
+    req->data = call;
+    req->timeout_ms = API_TIMEOUT_MS;
+    return req;
+}
+
+void api_find_queue(struct api_call *call, enum acl_operation operation, definition_cb cb)
+{
+    queue_find(call->session, api_definition_req(call), api_vhost(call), api_string(call, "queue", NULL),
+               operation, cb);
+}
+
+bool api_definition_failed(struct definition_req *req, int status)
+{
+    if (status != 0)
+        api_fail(req->data, status, req->message);
+    return status != 0;
+}
+
+void api_finish_definition(struct definition_req *req, int status)
+{
+    api_finish(req->data, status, req->message);
+}
+
+/* ---- virtual hosts ---- */
+
+static const struct field vhost_fields[] = {STRING("name", REQUIRED, "The virtual host's name."), {0}};
+static const struct field vhost_parameter[] = {
+    STRING_IN("vhost", REQUIRED, 1, QUEUE_NAME_MAX, "The virtual host's name."), {0}};
+
+static void add_vhost(void *data, const char *vhost)
+{
+    struct api_page *page = data;
+    if (api_page_includes_next(page))
+        json_array_append_new(page->items, json_pack("{so}", "name", value_of_text(vhost)));
+}
+
+static void on_vhosts_current(struct definition_req *req, int status)
+{
+    struct api_call *call = req->data;
+    if (api_definition_failed(req, status))
+        return;
+    struct api_page page = api_page_start(call);
+    view_each_vhost(call->session, add_vhost, &page);
+    api_respond_page(call, &page);
+}
+
+static void list_vhosts(struct api_call *call)
+{
+    vhost_find(call->session, api_definition_req(call), VHOST_DEFAULT, on_vhosts_current);
+}
+
+static void put_vhost(struct api_call *call)
+{
+    vhost_create(call->session, api_definition_req(call), api_vhost(call), api_finish_definition);
+}
+
+static void delete_vhost(struct api_call *call)
+{
+    vhost_delete(call->session, api_definition_req(call), api_vhost(call), api_finish_definition);
+}
+
+/* ---- describing queues ---- */
+
+#define SUMMARY_FIELDS                                                                                       \
+    STRING("name", REQUIRED, "The queue's name."),                                                           \
+        BOOLEAN("transient", REQUIRED, "True if the queue is only in one node's memory."),                   \
+        MAP("settings", REQUIRED, "The settings that were set for this queue, and its labels."),             \
+        INTEGER("created_ms", OPTIONAL, "The time of its creation."),                                        \
+        INTEGER("changed_ms", OPTIONAL, "The time of the last change of a setting."),                        \
+        STRING("topic", OPTIONAL, "The topic to which the queue is attached."),                              \
+        STRING("dead_letter_queue", OPTIONAL, "The queue that receives its dead letters."),                  \
+        STRING("dead_letters_of", OPTIONAL | LIST, "The queues whose dead letters it receives.")
+
+static const struct field summary_fields[] = {SUMMARY_FIELDS, QUEUE_FIGURE_FIELDS(OPTIONAL), {0}};
+static const struct field position_fields[] = {
+    INTEGER("ack_floor", REQUIRED, "No message below this offset is unsettled."),
+    INTEGER("next_offset", REQUIRED, "The first offset that the queue has not examined."),
+    INTEGER("end_offset", REQUIRED, "The offset after the last record."),
+    {0},
+};
+static const struct field queue_fields[] = {
+    SUMMARY_FIELDS,
+    QUEUE_FIGURE_FIELDS(REQUIRED),
+    INTEGER("delivered", REQUIRED, "The total of deliveries, with repeated ones."),
+    OBJECT("positions", REQUIRED | LIST, position_fields, "The progress in each partition."),
+    {0},
+};
+
+bool api_dead_letter_queue(const struct queue_meta *q, char name[QUEUE_NAME_MAX + 1])
+{
+    const struct queue_settings *s = &q->settings;
+    bool uses_default_exchange = s->dead_letter == DEAD_LETTER_EXCHANGE &&
+                                 (s->dead_letter_exchange == NULL || s->dead_letter_exchange[0] == '\0');
+    if (s->dead_letter == DEAD_LETTER_QUEUE)
+        queue_dead_letter_name(q->name, s, name);
+    else if (uses_default_exchange && s->dead_letter_routing_key != NULL)
+        snprintf(name, QUEUE_NAME_MAX + 1, "%s", s->dead_letter_routing_key);
+    else
+        return false;
+    return true;
+}
+
+static json_t *summarize(const struct queue_meta *q)
+{
+    char dead[QUEUE_NAME_MAX + 1];
+    json_t *settings = json_object();
+    for (size_t i = 0; i < q->set_count; i++)
+        json_object_set_new(settings, q->set[i].name,
+                            value_of_text(queue_setting_shown(q->set[i].name, q->set[i].value)));
+    json_t *result = json_pack("{so sb so}", "name", value_of_text(q->name), "transient",
+                               q->storage == QUEUE_TRANSIENT, "settings", settings);
+    if (q->created_ms != 0)
+        json_object_set_new(result, "created_ms", json_integer(q->created_ms));
+    if (q->changed_ms != 0)
+        json_object_set_new(result, "changed_ms", json_integer(q->changed_ms));
+    if (q->settings.topic != NULL)
+        json_object_set_new(result, "topic", value_of_text(q->settings.topic));
+    if (api_dead_letter_queue(q, dead))
+        json_object_set_new(result, "dead_letter_queue", value_of_text(dead));
+    return result;
+}
+
+static void add_origin(void *items_by_name, const struct queue_meta *q)
+{
+    char dead[QUEUE_NAME_MAX + 1];
+    json_t *item = api_dead_letter_queue(q, dead) ? json_object_get(items_by_name, dead) : NULL;
+    if (item == NULL)
+        return;
+    if (json_object_get(item, "dead_letters_of") == NULL)
+        json_object_set_new(item, "dead_letters_of", json_array());
+    json_array_append_new(json_object_get(item, "dead_letters_of"), value_of_text(q->name));
+}
+
+/* Adds "dead_letters_of" to the summaries, in one pass over the virtual host. */
+static void add_origins(struct api_call *call, json_t *items)
+{
+    json_t *items_by_name = api_keep(call, json_object());
+    for (size_t i = 0; i < json_array_size(items); i++) {
+        json_t *item = json_array_get(items, i);
+        json_object_set(items_by_name, json_string_value(json_object_get(item, "name")), item);
+    }
+    view_each_queue(call->session, api_vhost(call), add_origin, items_by_name);
+}
+
+static void add_queue(void *data, const struct queue_meta *q)
+{
+    struct api_page *page = data;
+    if (api_page_includes_name(page, q->name))
+        json_array_append_new(page->items, summarize(q));
+}
+
+static void on_queues_current(struct definition_req *req, int status)
+{
+    struct api_call *call = req->data;
+    if (api_definition_failed(req, status))
+        return;
+    struct api_page page = api_page_start(call);
+    view_each_queue(call->session, api_vhost(call), add_queue, &page);
+    add_origins(call, page.items);
+    if (api_boolean(call, "figures"))
+        figures_respond_queues(call, page.items,
+                               json_pack("{so sI}", "items", page.items, "total", (json_int_t)page.total));
+    else
+        api_respond_page(call, &page);
+}
+
+static void list_queues(struct api_call *call)
+{
+    vhost_find(call->session, api_definition_req(call), api_vhost(call), on_queues_current);
+}
+
+static void add_progress(json_t *result, const struct inspect_req *req)
+{
+    json_t *positions = json_array();
+    for (uint32_t i = 0; i < req->partition_count; i++) {
+        const struct queue_position *p = &req->partitions[i].position;
+        json_array_append_new(positions,
+                              json_pack("{sI sI sI}", "ack_floor", (json_int_t)p->ack_floor, "next_offset",
+                                        (json_int_t)p->next_offset, "end_offset", (json_int_t)p->end_offset));
+    }
+    json_object_set_new(result, "positions", positions);
+    json_object_set_new(result, "delivered", json_integer((json_int_t)req->stats.delivered));
+}
+
+static void on_described(struct inspect_req *req, int status)
+{
+    struct api_call *call = req->data;
+    const struct definition_req *found = call->state;
+    const struct queue_meta *q = status == 0 ? view_queue(call->session, found->queue_id) : NULL;
+    if (q == NULL) {
+        api_fail(call, status != 0 ? status : ERR_UNKNOWN_QUEUE, req->message);
+        return;
+    }
+    json_t *result = summarize(q), *items = api_keep(call, json_pack("[O]", result));
+    add_origins(call, items);
+    figures_set_queue(result, req);
+    add_progress(result, req);
+    figures_respond_queues(call, items, result);
+}
+
+static void on_found_for_describe(struct definition_req *req, int status)
+{
+    struct api_call *call = req->data;
+    call->state = req;
+    if (!api_definition_failed(req, status))
+        queue_describe(call->session, api_inspect_req(call), req->queue_id, false, on_described);
+}
+
+static void get_queue(struct api_call *call)
+{
+    api_find_queue(call, ACL_DESCRIBE, on_found_for_describe);
+}
+
+/* ---- changing queues ---- */
+
+static const struct field settings_body[] = {
+    MAP("settings", OPTIONAL, "Queue settings, such as max-attempts. A null value selects the default."),
+    {0}};
+
+static const struct queue_setting *decode_settings(struct api_call *call, size_t *count)
+{
+    json_t *map = json_object_get(call->arguments, "settings"), *value;
+    struct queue_setting *settings = api_allocate(call, json_object_size(map) * sizeof(*settings));
+    const char *name;
+    *count = 0;
+    json_object_foreach (map, name, value)
+        settings[(*count)++] = (struct queue_setting){name, json_string_value(value)};
+    return settings;
+}
+
+/* A declaration has no notation for a default, other than leaving the setting out. */
+static void remove_defaults(json_t *map)
+{
+    const char *name;
+    json_t *value;
+    void *next;
+    json_object_foreach_safe (map, next, name, value)
+        if (json_is_null(value))
+            json_object_del(map, name);
+}
+
+static void put_queue(struct api_call *call)
+{
+    struct queue_declaration *d = api_allocate(call, sizeof(*d));
+    remove_defaults(json_object_get(call->arguments, "settings"));
+    d->vhost = api_vhost(call);
+    d->name = api_string(call, "queue", NULL);
+    d->settings = decode_settings(call, &d->setting_count);
+    d->compared_count = d->setting_count;
+    queue_declare(call->session, api_definition_req(call), d, api_finish_definition);
+}
+
+static void alter_queue(struct api_call *call)
+{
+    size_t count;
+    const struct queue_setting *settings = decode_settings(call, &count);
+    queue_alter(call->session, api_definition_req(call), api_vhost(call), api_string(call, "queue", NULL),
+                settings, count, api_finish_definition);
+}
+
+static const struct field seek_body[] = {
+    INTEGER_IN("partition", REQUIRED, 0, TOPIC_PARTITIONS_MAX - 1, "The partition."),
+    INTEGER_IN("offset", REQUIRED, 0, INT64_MAX, "The offset of the next message."),
+    {0},
+};
+static const struct field seek_result[] = {
+    INTEGER("offset", REQUIRED, "That offset, limited to the partition's range."), {0}};
+
+static void on_sought(struct inspect_req *req, int status)
+{
+    if (status != 0)
+        api_fail(req->data, status, req->message);
+    else
+        api_respond(req->data, json_pack("{sI}", "offset", (json_int_t)req->cursor.offset));
+}
+
+static void on_found_for_seek(struct definition_req *req, int status)
+{
+    struct api_call *call = req->data;
+    if (!api_definition_failed(req, status))
+        queue_seek(call->session, api_inspect_req(call), req->queue_id,
+                   (uint32_t)api_integer(call, "partition", 0), api_integer(call, "offset", 0), on_sought);
+}
+
+static void seek_queue(struct api_call *call)
+{
+    api_find_queue(call, ACL_READ, on_found_for_seek);
+}
+
+static void on_deleted(struct inspect_req *req, int status)
+{
+    api_finish(req->data, status, req->message);
+}
+
+static void on_found_for_delete(struct definition_req *req, int status)
+{
+    struct api_call *call = req->data;
+    if (!api_definition_failed(req, status))
+        queue_delete_if(call->session, api_inspect_req(call), req->queue_id, api_boolean(call, "if_unused"),
+                        api_boolean(call, "if_empty"), on_deleted);
+}
+
+/* Only a condition needs the queue's leaders, so a queue that has none can still be deleted. */
+static void delete_queue(struct api_call *call)
+{
+    if (api_boolean(call, "if_unused") || api_boolean(call, "if_empty"))
+        api_find_queue(call, ACL_DELETE, on_found_for_delete);
+    else
+        queue_delete(call->session, api_definition_req(call), api_vhost(call),
+                     api_string(call, "queue", NULL), api_finish_definition);
+}
+
+static const struct field delete_parameters[] = {
+    QUEUE_PARAMETER,
+    VHOST_PARAMETER,
+    BOOLEAN("if_unused", OPTIONAL, "Fail if the queue has consumers."),
+    BOOLEAN("if_empty", OPTIONAL, "Fail if the queue has messages."),
+    {0},
+};
+
+const struct api_operation queue_operations[] = {
+    {"listVhosts", "GET", "/v1/vhosts", "List the virtual hosts",
+     "describe on the cluster, or on all queues of each listed one",
+     .parameters = (const struct field[]){PAGE_PARAMETERS, {0}},
+     .result = (const struct field[]){PAGE_RESULT(vhost_fields), {0}}, .run = list_vhosts},
+    {"putVhost", "PUT", "/v1/vhosts/{vhost}", "Create a virtual host, unless it exists",
+     "alter on the cluster", .parameters = vhost_parameter, .run = put_vhost},
+    {"deleteVhost", "DELETE", "/v1/vhosts/{vhost}", "Delete an empty virtual host", "alter on the cluster",
+     .parameters = vhost_parameter, .run = delete_vhost},
+    {"listQueues", "GET", "/v1/queues", "List the queues, by name", "describe on each listed queue",
+     .parameters =
+         (const struct field[]){VHOST_PARAMETER, SEARCH_PARAMETER, FIGURES_PARAMETER, PAGE_PARAMETERS, {0}},
+     .result = (const struct field[]){PAGE_RESULT(summary_fields), {0}}, .run = list_queues},
+    {"getQueue", "GET", "/v1/queues/{queue}", "Describe a queue and count its messages",
+     "describe on the queue", .parameters = queue_parameters, .result = queue_fields, .run = get_queue},
+    {"putQueue", "PUT", "/v1/queues/{queue}", "Create a queue, unless it exists with these settings",
+     "create on the queue", .parameters = queue_parameters, .body = settings_body, .run = put_queue},
+    {"alterQueue", "PATCH", "/v1/queues/{queue}", "Change a queue's settings, or pause or resume it",
+     "alter on the queue", .parameters = queue_parameters, .body = settings_body, .run = alter_queue},
+    {"seekQueue", "POST", "/v1/queues/{queue}/seek",
+     "Restart an attached queue at an offset of one partition", "read on the queue and its topic",
+     .parameters = queue_parameters, .body = seek_body, .result = seek_result, .run = seek_queue},
+    {"deleteQueue", "DELETE", "/v1/queues/{queue}", "Delete a queue with its messages", "delete on the queue",
+     .parameters = delete_parameters, .run = delete_queue},
+    {0},
+};

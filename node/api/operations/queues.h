@@ -1,0 +1,29 @@
+/* Declarations that the operations on queues, exchanges and messages share. */
+#ifndef API_OPERATIONS_QUEUES_H
+#define API_OPERATIONS_QUEUES_H
+
+#include "node/api/operations.h"
+#include "node/service/queues/definitions.h"
+#include "node/service/queues/inspect.h"
+
+#define VHOST_PARAMETER    STRING_IN("vhost", OPTIONAL, 1, QUEUE_NAME_MAX, "The virtual host. The default is /.")
+#define QUEUE_PARAMETER    STRING_IN("queue", REQUIRED, 1, QUEUE_NAME_MAX, "The queue's name.")
+#define EXCHANGE_PARAMETER STRING_IN("exchange", REQUIRED, 1, QUEUE_NAME_MAX, "The exchange's name.")
+
+extern const struct field queue_parameters[], exchange_parameters[];
+
+const char *api_vhost(const struct api_call *call);
+/* Writes the name of the queue that receives all dead letters of `q`. Returns false if they are dropped, or
+ * if routing decides. */
+bool api_dead_letter_queue(const struct queue_meta *q, char name[QUEUE_NAME_MAX + 1]);
+/* These return a request whose `data` is the call, and which lives as long as the call. */
+struct definition_req *api_definition_req(struct api_call *call);
+struct inspect_req *api_inspect_req(struct api_call *call);
+/* Looks up the queue that the argument "queue" names. */
+void api_find_queue(struct api_call *call, enum acl_operation operation, definition_cb cb);
+/* Fails the request's call and returns true if `status` is an error. */
+bool api_definition_failed(struct definition_req *req, int status);
+/* Implements definition_cb for an operation without a result. */
+void api_finish_definition(struct definition_req *req, int status);
+
+#endif

@@ -1,0 +1,326 @@
+/* The operations that append to a topic and read from it. They run on the partition's leader. */
+#include "node/api/operations/records.h"
+#include "node/api/operations/topics.h"
+#include "node/config/config.h"
+#include "node/service/data/positions.h"
+#include "node/service/data/produce.h"
+#include "proto/partitioner.h"
+#include <inttypes.h>
+#include <stdio.h>
+
+enum {
+    READ_BYTES = 1024 * 1024, /* A response ends with the record that exceeds this size. */
+    /* Limit on a batch after decompression, which runs on the event loop. */
+    BATCH_BYTES_MAX = 16 * 1024 * 1024,
+};
+
+/* Ends a call that could not run on this node. It has had no effect, so the leader may execute it. */
+static void fail_or_forward(struct api_call *call, int status, const struct route *route, const char *detail)
+{
+    if (status == ERR_NOT_LEADER)
+        api_forward(call, route->leader_id);
+    else
+        api_fail(call, status, detail);
+}
+
+/* ---- appending ---- */
+
+static const struct field produce_fields[] = {
+    NEW_RECORD_FIELDS,
+    INTEGER_IN(
+        "partition", OPTIONAL, 0, INT32_MAX,
+        "The partition. By default the key selects it, as in Kafka's Java client, or else it is random."),
+    {0},
+};
+
+static const struct field produced_fields[] = {
+    INTEGER("partition", REQUIRED, "The partition that has stored the record."),
+    INTEGER("offset", REQUIRED, "The record's position in it."),
+    BOOLEAN("duplicate", OPTIONAL,
+            "With an Idempotency-Key: true if an earlier request has stored the record."),
+    {0},
+};
+
+static void on_produced(struct produce_call *produce, int status)
+{
+    struct api_call *call = produce->data;
+    slice_unref(&produce->batch);
+    if (status != 0) {
+        fail_or_forward(call, status, &produce->partition.route, produce->message);
+        return;
+    }
+    bool has_key = api_string(call, ARGUMENT_IDEMPOTENCY_KEY, NULL) != NULL;
+    api_respond(call, json_pack("{sI sI so*}", "partition", (json_int_t)produce->partition.id.index, "offset",
+                                (json_int_t)produce->base_offset, "duplicate",
+                                has_key ? json_boolean(produce->is_duplicate) : NULL));
+}
+
+static struct slice encode_batch(const struct record *r, int64_t producer_id)
+{
+    const int16_t first = producer_id >= 0 ? 0 : -1;
+    const struct batch_options options = {
+        .producer_id = producer_id, .producer_epoch = first, .base_sequence = first};
+    struct batch_builder builder;
+    struct bytes encoded;
+    batch_builder_init(&builder);
+    bytes_init(&encoded);
+    batch_builder_add(&builder, r->timestamp_ms, r->key, r->key_size, r->value, r->value_size, r->headers,
+                      r->header_count);
+    struct slice batch = batch_builder_finish_into(&builder, &options, &encoded) == 0
+                             ? slice_copy(encoded.data, encoded.size)
+                             : slice_none();
+    batch_builder_close(&builder);
+    bytes_close(&encoded);
+    return batch;
+}
+
+/* The choice becomes an argument, so that the leader does not choose again. A repeated idempotency key must
+ * select the same partition. */
+static uint32_t choose_partition(struct api_call *call, const struct record *record, int64_t producer_id,
+                                 uint32_t count)
+{
+    int64_t index = api_integer(call, "partition", -1);
+    if (index < 0)
+        index = record->key != NULL ? partition_for_key(record->key, record->key_size, count)
+                : producer_id >= 0  ? (uint32_t)(producer_id % count)
+                                    : (uint32_t)(env_random(call->service->env) % count);
+    json_object_set_new(call->arguments, "partition", json_integer(index));
+    return (uint32_t)index;
+}
+
+static void append(struct api_call *call, struct partition_id id, struct slice batch)
+{
+    struct produce_call *produce = api_allocate(call, sizeof(*produce));
+    partition_call_init(&produce->partition, id);
+    produce->data = call;
+    produce->batch = batch;
+    produce->acks = ACKS_ALL;
+    produce->quota_bytes = batch.size;
+    (void)service_produce(call->session, produce, on_produced);
+}
+
+static void produce_record(struct api_call *call)
+{
+    struct record record;
+    const char *reason = value_to_record(call, call->arguments, &record);
+    if (reason != NULL) {
+        api_fail(call, ERR_INVALID_ARGUMENT, reason);
+        return;
+    }
+    const struct topic_meta *topic = api_find_topic(call, ACL_WRITE);
+    if (topic == NULL)
+        return;
+    const char *key = api_string(call, ARGUMENT_IDEMPOTENCY_KEY, NULL);
+    int64_t producer_id = key != NULL ? service_producer_id_of_key(call->session, key) : -1;
+    /* Routing comes first, so that only the leader charges the quota. */
+    uint32_t index = choose_partition(call, &record, producer_id, topic->partition_count);
+    uint32_t leader =
+        index < topic->partition_count ? view_live_leader(call->service, &topic->partitions[index]) : 0;
+    if (leader != 0 && leader != call->service->config->node_id)
+        api_forward(call, leader);
+    else if (api_check_quota(call, QUOTA_PRODUCE))
+        append(call, partition_id_of(topic->id, index), encode_batch(&record, producer_id));
+}
+
+/* ---- fetching ---- */
+
+static bool is_full(const struct record_fetch *r)
+{
+    return r->room == 0 || r->bytes >= READ_BYTES;
+}
+
+static int add_batch(struct record_fetch *r, const unsigned char *data, size_t size, json_t *records,
+                     int64_t *next_offset)
+{
+    struct batch_reader reader;
+    struct record record;
+    int rv = batch_reader_init(&reader, data, size, BATCH_BYTES_MAX);
+    while (rv == 0 && !is_full(r) && (rv = batch_reader_next(&reader, &record)) > 0) {
+        if (record.offset >= *next_offset) {
+            json_array_append_new(records, value_of_record(&record));
+            r->room--;
+            r->bytes += value_record_bytes(&record);
+            *next_offset = record.offset + 1;
+        }
+        rv = 0;
+    }
+    batch_reader_close(&reader);
+    return rv;
+}
+
+/* A chunk consists of complete batches. */
+static int add_chunk(struct record_fetch *r, struct slice chunk, json_t *records, int64_t *next_offset)
+{
+    struct batch_header header;
+    int rv = 0;
+    for (size_t at = 0; rv == 0 && at < chunk.size && !is_full(r); at += header.size) {
+        rv = batch_header_decode(chunk.data + at, chunk.size - at, chunk.size - at, &header);
+        if (rv != 0)
+            return rv;
+        rv = add_batch(r, chunk.data + at, header.size, records, next_offset);
+    }
+    return rv;
+}
+
+/* Converts the partition's chunks, and advances `*chunk` past them. */
+static json_t *convert_partition(struct record_fetch *r, struct fetch_partition *p,
+                                 const struct slice **chunk)
+{
+    json_t *records = json_array();
+    int64_t next_offset = p->offset;
+    int rv = 0;
+    for (size_t size = 0; size < p->size_bytes; size += (*chunk)++->size)
+        rv = rv != 0 ? rv : add_chunk(r, **chunk, records, &next_offset);
+    if (rv != 0 || is_full(r))
+        p->next_offset = next_offset;
+    if (rv != 0 && json_array_size(records) == 0)
+        p->status = rv;
+    return records;
+}
+
+static void on_fetched(struct fetch_call *fetch, int status)
+{
+    struct api_call *call = fetch->data;
+    const struct slice *chunk = fetch->chunks;
+    struct record_fetch *r = call->state;
+    json_t *records = api_keep(call, json_array());
+    (void)status; /* The fetch is never canceled. */
+    api_on_cancel(call, NULL);
+    for (unsigned i = 0; i < fetch->partition_count; i++)
+        json_array_append_new(records, convert_partition(r, &fetch->partitions[i], &chunk));
+    for (unsigned i = 0; i < fetch->chunk_count; i++)
+        slice_unref(&fetch->chunks[i]);
+    r->done(call, records);
+}
+
+static void stop_waiting(struct api_call *call)
+{
+    service_fetch_expire(&((struct record_fetch *)call->state)->fetch);
+}
+
+static const struct isolation committed_records = {.read_committed = true, .is_filtered = true};
+
+void records_fetch(struct api_call *call, struct record_fetch *r)
+{
+    call->state = r;
+    r->fetch.data = call;
+    r->fetch.limits = &fetch_no_limits;
+    r->fetch.min_bytes = 1;
+    r->fetch.isolation = committed_records;
+    service_fetch(call->session, &r->fetch, on_fetched);
+    api_on_cancel(call, stop_waiting);
+}
+
+const char *records_explain(int status)
+{
+    return status == ERR_TOO_LARGE ? "the next batch exceeds 16 MiB; read it with another protocol" : NULL;
+}
+
+/* ---- reading ---- */
+
+static const struct field read_parameters[] = {
+    TOPIC_PARAMETER,
+    INTEGER_IN("partition", REQUIRED, 0, INT32_MAX, "The partition's number."),
+    INTEGER_IN("offset", OPTIONAL, 0, INT64_MAX, "Start at this offset. The default is the oldest record."),
+    INTEGER_IN("time_ms", OPTIONAL, 0, INT64_MAX, "Start at the first record with at least this timestamp."),
+    INTEGER_IN("last", OPTIONAL, 1, INT32_MAX, "Start this many offsets before the end."),
+    INTEGER_IN("limit", OPTIONAL, 1, API_PAGE_MAX, "The most records to return. The default is 100."),
+    INTEGER_IN("wait_ms", OPTIONAL, 0, API_TIMEOUT_MS, "The time to wait if there is no record yet."),
+    {0},
+};
+
+static const struct field read_fields[] = {
+    OBJECT("records", REQUIRED | LIST, ((const struct field[]){RECORD_FIELDS, {0}}),
+           "Committed records, oldest first. There may be fewer than the limit although more follow."),
+    INTEGER("next_offset", REQUIRED, "The offset for the next request."),
+    INTEGER("start_offset", REQUIRED, "The offset at which the partition starts."),
+    INTEGER("end_offset", REQUIRED, "The offset after the last readable record."),
+    {0},
+};
+
+static void start_fetch(struct api_call *call, struct partition_id id, int64_t offset);
+
+static void fail_out_of_range(struct api_call *call, const struct fetch_partition *p)
+{
+    char detail[128];
+    snprintf(detail, sizeof(detail), "the partition starts at offset %" PRId64 " and ends at %" PRId64,
+             p->log_start_offset, p->readable_end);
+    api_fail(call, ERR_OFFSET_OUT_OF_RANGE, detail);
+}
+
+static void on_read(struct api_call *call, json_t *records)
+{
+    const struct fetch_partition *p = ((struct record_fetch *)call->state)->fetch.partitions;
+    if (p->status == 0)
+        api_respond(call,
+                    json_pack("{sO sI sI sI}", "records", json_array_get(records, 0), "next_offset",
+                              (json_int_t)p->next_offset, "start_offset", (json_int_t)p->log_start_offset,
+                              "end_offset", (json_int_t)p->readable_end));
+    else if (p->status == ERR_OFFSET_OUT_OF_RANGE && p->offset < p->log_start_offset &&
+             api_integer(call, "offset", -1) < 0)
+        start_fetch(call, p->id, p->log_start_offset);
+    else if (p->status == ERR_OFFSET_OUT_OF_RANGE)
+        fail_out_of_range(call, p);
+    else
+        fail_or_forward(call, p->status, &p->route, records_explain(p->status));
+}
+
+static void start_fetch(struct api_call *call, struct partition_id id, int64_t offset)
+{
+    struct fetch_partition *p = api_allocate(call, sizeof(*p));
+    struct record_fetch *r = api_allocate(call, sizeof(*r));
+    *p = (struct fetch_partition){
+        .id = id, .expected_epoch = LEADER_EPOCH_ANY, .offset = offset, .max_bytes = READ_BYTES};
+    r->fetch = (struct fetch_call){.partitions = p,
+                                   .partition_count = 1,
+                                   .max_bytes = READ_BYTES,
+                                   .max_wait_ms = (uint64_t)api_integer(call, "wait_ms", 0)};
+    r->room = (size_t)api_integer(call, "limit", API_PAGE_DEFAULT);
+    r->done = on_read;
+    records_fetch(call, r);
+}
+
+static void on_position(struct list_offset_call *position, int status)
+{
+    struct api_call *call = position->data;
+    if (status != 0) {
+        fail_or_forward(call, status, &position->partition.route, NULL);
+        return;
+    }
+    int64_t offset = position->offset >= 0 ? position->offset : position->end_offset;
+    int64_t last = api_integer(call, "last", 0);
+    start_fetch(call, position->partition.id, api_integer(call, "offset", offset > last ? offset - last : 0));
+}
+
+/* Even a read at a given offset first asks for the end. That confirms the leadership, so the read sees every
+ * record that was acknowledged before it. */
+static void read_records(struct api_call *call)
+{
+    int64_t time_ms = api_integer(call, "time_ms", -1);
+    int choices =
+        (api_integer(call, "offset", -1) >= 0) + (time_ms >= 0) + (api_integer(call, "last", 0) > 0);
+    if (choices > 1) {
+        api_fail(call, ERR_INVALID_ARGUMENT, "give only one of offset, time_ms and last");
+        return;
+    }
+    const struct topic_meta *topic = api_find_topic(call, ACL_READ);
+    if (topic == NULL || !api_check_quota(call, QUOTA_FETCH))
+        return;
+    struct list_offset_call *position = api_allocate(call, sizeof(*position));
+    partition_call_init(&position->partition,
+                        partition_id_of(topic->id, (uint32_t)api_integer(call, "partition", 0)));
+    position->data = call;
+    position->target_ms = time_ms >= 0 ? time_ms : choices == 0 ? POSITION_START : POSITION_END;
+    position->isolation = committed_records;
+    service_list_offset(call->session, position, on_position);
+}
+
+const struct api_operation record_operations[] = {
+    {"produceRecord", "POST", "/v1/topics/{topic}/records", "Append a record, and wait until a quorum has it",
+     "write on the topic", .parameters = (const struct field[]){TOPIC_PARAMETER, {0}}, .body = produce_fields,
+     .result = produced_fields, .status = 201, .takes_idempotency_key = true, .run = produce_record},
+    {"readRecords", "GET", "/v1/topics/{topic}/partitions/{partition}/records",
+     "Read records by offset or time", "read on the topic", .parameters = read_parameters,
+     .result = read_fields, .messages = "records", .run = read_records},
+    {0},
+};

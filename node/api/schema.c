@@ -1,0 +1,191 @@
+/* Validates JSON against the tables of schema.h, and translates them to JSON Schema. */
+#include "node/api/schema.h"
+#include <errno.h>
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum { PATH_SIZE = 160 };
+
+#define FIELDS_FOREACH(f, fields) for (const struct field *f = (fields); f != NULL && f->name != NULL; f++)
+
+const struct field *schema_find(const struct field *fields, const char *name)
+{
+    FIELDS_FOREACH (f, fields)
+        if (strcmp(f->name, name) == 0)
+            return f;
+    return NULL;
+}
+
+/* ---- validation. `path` names the value for the client, such as records[2].key ---- */
+
+__attribute__((format(printf, 2, 3))) static bool reject(char *reason, const char *format, ...)
+{
+    va_list values;
+    va_start(values, format);
+    vsnprintf(reason, SCHEMA_REASON_SIZE, format, values);
+    va_end(values);
+    return false;
+}
+
+static bool is_in_range(const struct field *f, int64_t value)
+{
+    return f->max == 0 || (value >= f->min && value <= f->max);
+}
+
+static bool check_map(json_t *map, const char *path, char *reason)
+{
+    const char *name;
+    json_t *value;
+    if (!json_is_object(map) || json_object_size(map) > SCHEMA_ITEMS_MAX)
+        return reject(reason, "%s must be an object with at most %d members", path, SCHEMA_ITEMS_MAX);
+    json_object_foreach (map, name, value)
+        if (!json_is_string(value) && !json_is_null(value))
+            return reject(reason, "%s.%.100s must be a string or null; put numbers in quotes", path, name);
+    return true;
+}
+
+static bool check_object(const struct field *fields, json_t *object, const char *path, char *reason);
+
+static bool check_value(const struct field *f, json_t *value, const char *path, char *reason)
+{
+    if (json_is_null(value) && !(f->flags & REQUIRED))
+        return reject(reason, "%s cannot be null; omit it instead", path);
+    switch (f->type) {
+    case FIELD_STRING:
+        if (!json_is_string(value))
+            return reject(reason, "%s must be a string", path);
+        return is_in_range(f, (int64_t)json_string_length(value)) ||
+               reject(reason, "%s must have %" PRId64 " to %" PRId64 " bytes", path, f->min, f->max);
+    case FIELD_INTEGER:
+        if (!json_is_integer(value))
+            return reject(reason, "%s must be an integer", path);
+        return is_in_range(f, json_integer_value(value)) ||
+               reject(reason, "%s must be %" PRId64 " to %" PRId64, path, f->min, f->max);
+    case FIELD_NUMBER:
+        return json_is_number(value) || reject(reason, "%s must be a number", path);
+    case FIELD_BOOLEAN:
+        return json_is_boolean(value) || reject(reason, "%s must be true or false", path);
+    case FIELD_MAP:
+        return check_map(value, path, reason);
+    default:
+        return check_object(f->members, value, path, reason);
+    }
+}
+
+static bool check_list(const struct field *f, json_t *list, const char *path, char *reason)
+{
+    if (!json_is_array(list) || json_array_size(list) > SCHEMA_ITEMS_MAX)
+        return reject(reason, "%s must be an array of at most %d items", path, SCHEMA_ITEMS_MAX);
+    for (size_t i = 0; i < json_array_size(list); i++) {
+        char item[PATH_SIZE];
+        snprintf(item, sizeof(item), "%.120s[%zu]", path, i);
+        if (!check_value(f, json_array_get(list, i), item, reason))
+            return false;
+    }
+    return true;
+}
+
+static bool reject_unknown(const struct field *fields, const char *name, char *reason)
+{
+    size_t used = (size_t)snprintf(reason, SCHEMA_REASON_SIZE, "\"%.100s\" is not known here", name);
+    FIELDS_FOREACH (f, fields)
+        if (used < SCHEMA_REASON_SIZE)
+            used += (size_t)snprintf(reason + used, SCHEMA_REASON_SIZE - used, "%s%s",
+                                     f == fields ? "; use " : ", ", f->name);
+    return false;
+}
+
+static bool check_object(const struct field *fields, json_t *object, const char *path, char *reason)
+{
+    const char *name;
+    json_t *value;
+    if (!json_is_object(object))
+        return reject(reason, "%s must be a JSON object", path[0] != '\0' ? path : "the body");
+    json_object_foreach (object, name, value)
+        if (schema_find(fields, name) == NULL)
+            return reject_unknown(fields, name, reason);
+    FIELDS_FOREACH (f, fields) {
+        char member[PATH_SIZE];
+        snprintf(member, sizeof(member), "%.100s%s%.40s", path, path[0] != '\0' ? "." : "", f->name);
+        value = json_object_get(object, f->name);
+        if (value == NULL && (f->flags & REQUIRED))
+            return reject(reason, "%s is required", member);
+        if (value != NULL && !((f->flags & LIST) ? check_list : check_value)(f, value, member, reason))
+            return false;
+    }
+    return true;
+}
+
+bool schema_check(const struct field *fields, json_t *object, char reason[SCHEMA_REASON_SIZE])
+{
+    return check_object(fields, object, "", reason);
+}
+
+json_t *schema_parse_parameter(const struct field *field, const char *text)
+{
+    if (field->type == FIELD_BOOLEAN && (strcasecmp(text, "true") == 0 || strcasecmp(text, "false") == 0))
+        return json_boolean(strcasecmp(text, "true") == 0);
+    if (field->type == FIELD_INTEGER) {
+        char *end;
+        errno = 0;
+        long long number = strtoll(text, &end, 10);
+        if (end != text && *end == '\0' && errno == 0)
+            return json_integer(number);
+    }
+    return json_string(text);
+}
+
+/* ---- JSON Schema ---- */
+
+static json_t *schema_of_value(const struct field *f, bool is_closed);
+
+static json_t *describe_field(const struct field *f, bool is_closed)
+{
+    json_t *schema = schema_of_value(f, is_closed);
+    if (f->flags & LIST)
+        schema = json_pack("{ss so}", "type", "array", "items", schema);
+    json_object_set_new(schema, "description", json_string(f->description));
+    return schema;
+}
+
+static json_t *schema_of_value(const struct field *f, bool is_closed)
+{
+    json_int_t min = f->min, max = f->max;
+    switch (f->type) {
+    case FIELD_STRING:
+        return max == 0 ? json_pack("{ss}", "type", "string")
+                        : json_pack("{ss sI sI}", "type", "string", "minLength", min, "maxLength", max);
+    case FIELD_INTEGER:
+        return max == 0 ? json_pack("{ss ss}", "type", "integer", "format", "int64")
+                        : json_pack("{ss ss sI sI}", "type", "integer", "format", "int64", "minimum", min,
+                                    "maximum", max);
+    case FIELD_NUMBER:
+        return json_pack("{ss}", "type", "number");
+    case FIELD_BOOLEAN:
+        return json_pack("{ss}", "type", "boolean");
+    case FIELD_MAP:
+        return json_pack("{ss s{s[ss]}}", "type", "object", "additionalProperties", "type", "string", "null");
+    default:
+        return schema_of_object(f->members, is_closed);
+    }
+}
+
+json_t *schema_of_field(const struct field *field)
+{
+    return describe_field(field, true);
+}
+
+json_t *schema_of_object(const struct field *fields, bool is_closed)
+{
+    json_t *properties = json_object(), *required = json_array();
+    FIELDS_FOREACH (f, fields) {
+        json_object_set_new(properties, f->name, describe_field(f, is_closed));
+        if (f->flags & REQUIRED)
+            json_array_append_new(required, json_string(f->name));
+    }
+    return json_pack("{ss so so sb}", "type", "object", "properties", properties, "required", required,
+                     "additionalProperties", !is_closed);
+}
