@@ -151,7 +151,7 @@ optimise_across_files(flotillad)
 file(GLOB_RECURSE CLIENT_SOURCES CONFIGURE_DEPENDS client/core/*.c client/driver/*.c client/api/*.c)
 add_library(flotilla_client STATIC ${CLIENT_SOURCES})
 target_include_directories(flotilla_client PUBLIC client/include PRIVATE ${CMAKE_SOURCE_DIR})
-target_link_libraries(flotilla_client PUBLIC proto PkgConfig::UV PkgConfig::SSL Threads::Threads)
+target_link_libraries(flotilla_client PUBLIC proto PkgConfig::JANSSON PkgConfig::UV PkgConfig::SSL Threads::Threads)
 include(client/packaging/libflotilla.cmake)
 
 # Small complete programs that use only the public header.

@@ -114,9 +114,7 @@ enum frame_flag { FRAME_RESPONSE = 1 };
     X(PEER_JOIN, 74)                                                                                         \
     X(PEER_SUBJECTS, 75)                                                                                     \
     /* The numbers up to 95 are reserved for peers. */                                                       \
-    X(LIST_ALERTS, 96)                                                                                       \
-    X(LIST_CONNECTIONS, 97)                                                                                  \
-    X(DISCONNECT, 98)                                                                                        \
+    X(CALL, 96)                                                                                              \
     X(SCHEMA_REGISTRY, 99)
 
 enum frame_type {

@@ -1,7 +1,7 @@
 /* Declarations shared by the sub-commands of the flotilla program: exit statuses, option parsing, output and
  * time.
  *
- * Each sub-command is a struct cli_command, defined in a cmd_*.c file and listed in cli_commands.
+ * Each sub-command is a struct cli_command, in the array of a cmd_*.c file that commands.c lists.
  * Sub-commands access a cluster only through the public API in flotilla.h. The `log` commands read a node's
  * files offline, through node/storage/inspect/inspect.h, and `apply` checks a file with the node's rules. */
 #ifndef CLI_CLI_H
@@ -51,12 +51,16 @@ struct cli_option {
     int64_t min, max; /* Range of a number, size or duration. If both are 0, any value is allowed. */
 };
 
+struct cli_operation;
+
+/* An array of commands ends with {0}. */
 struct cli_command {
     const char *name;      /* The words that select the command, such as "topic create". */
     const char *arguments; /* Positional arguments as shown in the help, such as "NAME". */
     const char *summary;
     const char *examples; /* Example command lines, one per line. */
     int (*run)(const struct cli_command *self, int argc, char **argv);
+    const struct cli_operation *operation; /* For cli_run_operation (util/operation.h). */
     const char *program; /* The program name in help and error messages, or NULL for "flotilla". */
 };
 
@@ -76,7 +80,8 @@ int cli_parse(const struct cli_command *command, const struct cli_option *option
 /* Formats the option's default value into `out` and returns `out`, which is empty if there is no default. */
 const char *cli_option_default(const struct cli_option *option, char *out, size_t size);
 
-extern const struct cli_command *const cli_commands[]; /* All sub-commands, terminated by NULL. */
+/* Enumerates the sub-commands, from index 0 until the result is NULL. */
+const struct cli_command *cli_command_at(size_t index);
 void cli_list_free(struct cli_list *list);
 
 /* ---- output ---- */

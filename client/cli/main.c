@@ -13,18 +13,17 @@
 
 static void print_overview(FILE *out)
 {
-    fprintf(out, "Flotilla: a replicated log and message broker.\n\nUsage: flotilla COMMAND [OPTIONS]\n\n");
-    for (size_t i = 0; cli_commands[i] != NULL; i++) {
-        fprintf(out, "  %-20s %s\n", cli_commands[i]->name, cli_commands[i]->summary);
-    }
-    fprintf(
-        out,
-        "\n`flotilla COMMAND --help` shows a command's options with examples. Commands that connect to a "
-        "cluster take\n"
-        "--bootstrap HOST:PORT,... or FLOTILLA_BOOTSTRAP from the environment (default 127.0.0.1:9192).\n"
-        "`flotilla help connection` describes the options for TLS and login.\n\n"
-        "Exit status: 0 success; 1 rejected or failed; 2 invalid command line; 3 no node responded;\n4 lost, "
-        "duplicated, reordered or corrupt data found; 5 cluster unhealthy; 130 interrupted.\n");
+    fputs("Flotilla: a replicated log and message broker.\n"
+          "Usage: flotilla COMMAND [OPTIONS]\n\n",
+          out);
+    for (const struct cli_group *group = cli_groups; group->names != NULL; group++)
+        fprintf(out, "%-8s %-20s %s\n", group->section != NULL ? group->section : "", group->names,
+                group->summary);
+    fputs("\n`flotilla help topic` lists a group's commands, and `flotilla help topic create`\n"
+          "shows options and examples. `flotilla help connecting` covers TLS and logins.\n"
+          "Exit status: 0 success, 1 failure, 2 invalid usage, 3 no node responded,\n"
+          "4 lost or corrupt data found, 5 cluster unhealthy, 130 interrupted.\n",
+          out);
 }
 
 /* Lists the sub-commands that start with `prefix`, such as "topic". Returns false if there are none. */
@@ -32,12 +31,12 @@ static bool print_group(const char *prefix)
 {
     bool any = false;
     size_t length = strlen(prefix);
-    for (size_t i = 0; cli_commands[i] != NULL; i++) {
-        if (strncmp(cli_commands[i]->name, prefix, length) == 0 && cli_commands[i]->name[length] == ' ') {
+    for (size_t i = 0; cli_command_at(i) != NULL; i++) {
+        if (strncmp(cli_command_at(i)->name, prefix, length) == 0 && cli_command_at(i)->name[length] == ' ') {
             if (!any) {
                 printf("Usage: flotilla %s COMMAND\n\n", prefix);
             }
-            printf("  %-20s %s\n", cli_commands[i]->name, cli_commands[i]->summary);
+            printf("  %-22s %s\n", cli_command_at(i)->name, cli_command_at(i)->summary);
             any = true;
         }
     }
@@ -64,12 +63,12 @@ static bool suggest_by_last_word(const char *word)
 {
     char found[400] = "";
     size_t used = 0;
-    for (size_t i = 0; cli_commands[i] != NULL && used < sizeof(found); i++) {
-        const char *last = strrchr(cli_commands[i]->name, ' ');
+    for (size_t i = 0; cli_command_at(i) != NULL && used < sizeof(found); i++) {
+        const char *last = strrchr(cli_command_at(i)->name, ' ');
         if (last != NULL &&
             (strcmp(last + 1, word) == 0 || strcmp(last + 1, spelling_canonical_word(word)) == 0)) {
             used += (size_t)snprintf(found + used, sizeof(found) - used, "%s\"%s\"", used > 0 ? " or " : "",
-                                     cli_commands[i]->name);
+                                     cli_command_at(i)->name);
         }
     }
     if (used > 0) {
@@ -84,8 +83,8 @@ static void join_command_words(char *given, size_t size, int argc, char **argv)
     bool has_second = argc > 1 && argv[1][0] != '-';
     size_t used =
         (size_t)snprintf(given, size, "%s%s%s", argv[0], has_second ? " " : "", has_second ? argv[1] : "");
-    for (size_t i = 0; has_second && argc > 2 && used < size && cli_commands[i] != NULL; i++) {
-        if (strncmp(cli_commands[i]->name, given, used) == 0 && cli_commands[i]->name[used] == ' ') {
+    for (size_t i = 0; has_second && argc > 2 && used < size && cli_command_at(i) != NULL; i++) {
+        if (strncmp(cli_command_at(i)->name, given, used) == 0 && cli_command_at(i)->name[used] == ' ') {
             snprintf(given + used, size - used, " %s", argv[2]);
             return;
         }
@@ -104,8 +103,8 @@ static int unknown_command(int argc, char **argv)
     if (suggest_by_last_word(argv[0])) {
         return CLI_USAGE;
     }
-    for (size_t i = 0; cli_commands[i] != NULL && count + 1 < CLI_COUNT(names); i++) {
-        names[count++] = cli_commands[i]->name;
+    for (size_t i = 0; cli_command_at(i) != NULL && count + 1 < CLI_COUNT(names); i++) {
+        names[count++] = cli_command_at(i)->name;
     }
     join_command_words(given, sizeof(given), argc, argv);
     names[count++] = "help";
@@ -116,7 +115,7 @@ static int unknown_command(int argc, char **argv)
     if (nearest != NULL) {
         cli_error(NULL, "unknown command \"%s\"; did you mean \"%s\"?", given, nearest);
     } else {
-        cli_error(NULL, "unknown command \"%s\"; `flotilla help` lists the commands", given);
+        cli_error(NULL, "unknown command \"%s\"; `flotilla help` lists the groups of commands", given);
     }
     return CLI_USAGE;
 }
@@ -130,7 +129,7 @@ static int run_help(int argc, char **argv)
     if (command != NULL) {
         return command->run(command, 2, arguments);
     }
-    if (argc == 1 && strcmp(argv[0], "connection") == 0) {
+    if (argc == 1 && strcmp(argv[0], "connecting") == 0) {
         fputs(cli_connection_help, stdout);
         return CLI_OK;
     }

@@ -145,7 +145,7 @@ static void call_on_response(struct core *core, struct core_request *request, in
     }
     call_set_error(call, s->error, frame_type_name(call->options.type), s->message);
     call->maybe_applied |= core_error_is_unknown(s->error);
-    if (!call_may_retry(core, call, s->error)) {
+    if (s->is_final || !call_may_retry(core, call, s->error)) {
         call_end(core, call, s->error, call->message, NULL);
         return;
     }
@@ -179,6 +179,8 @@ static void call_send(struct core_call *call, struct core_endpoint *e)
     struct bytes header;
 
     bytes_init(&header);
+    if (call->options.is_retry != NULL)
+        *call->options.is_retry = call->maybe_applied;
     call->options.pack(call->options.data, call->topic != NULL ? call->topic->id : no_id, &header);
     core_endpoint_request_packed(e, &call->request, call->options.type, header.data, header.size);
     bytes_close(&header);

@@ -251,7 +251,11 @@ static const Flotilla__Status *status_unpack_anywhere(struct core *core, const v
 const Flotilla__Status *core_status_unpack(struct core *core, const void *header, size_t size)
 {
     static const Flotilla__Status malformed = {PROTOBUF_C_MESSAGE_INIT(&flotilla__status__descriptor),
-                                               ERR_PROTOCOL, "malformed response", 0, 0};
+                                               ERR_PROTOCOL,
+                                               "malformed response",
+                                               0,
+                                               0,
+                                               false};
     const Flotilla__Status *status = NULL;
     struct reader r;
 

@@ -17,6 +17,20 @@ struct flotilla_client;
  * Each call waits up to timeout_ms, and retries after node failures and leader changes. The caller owns each
  * result and frees it with flotilla_result_free. */
 
+/* Runs an operation of the HTTP API, such as "getGroup", over the native protocol. `arguments` is a JSON
+ * object with the operation's parameters and the members of its body, or NULL for none. `result` (may be
+ * NULL) receives the JSON text that HTTP would return, or "{}" if there is none. `flotilla api` lists the
+ * operations.
+ *
+ * After a lost response, the call repeats the operation if that is safe. A repeated deletion that finds its
+ * object gone succeeds. If a repetition is not safe, the call returns FLOTILLA_ERR_OUTCOME_UNKNOWN. */
+int flotilla_call(struct flotilla_client *client, const char *operation, const char *arguments,
+                  int timeout_ms, const char **result, char *error, size_t error_size);
+/* Works like flotilla_call for an operation with `skip` and `limit`, and returns the `items` of all pages.
+ * The timeout applies to each page. */
+int flotilla_call_all(struct flotilla_client *client, const char *operation, const char *arguments,
+                      int timeout_ms, const char **result, char *error, size_t error_size);
+
 struct flotilla_config_entry {
     const char *name;
     const char *value;
@@ -314,48 +328,6 @@ int flotilla_balance_describe(struct flotilla_client *client, enum flotilla_bala
 /* Pauses the balancer if `paused` is nonzero, or resumes it. Repairs and the moves in progress continue. */
 int flotilla_balance_pause(struct flotilla_client *client, int paused, int timeout_ms, char *error,
                            size_t error_size);
-
-struct flotilla_alert {
-    const char *code;    /* A stable code such as "node_down". See docs/reference/alerts.md. */
-    const char *subject; /* The affected object, such as "node 2". */
-    const char *message;
-    const char *advice;
-    const char *runbook; /* A path in the documentation. */
-    int64_t since_ms;    /* Milliseconds since 1970. */
-    int warning;         /* Zero for an error. */
-};
-struct flotilla_alert_list {
-    const struct flotilla_alert *const *alerts; /* The errors come first. */
-    size_t count;
-};
-/* Lists the firing alerts of the whole cluster, as one node sees it. The call needs no majority. */
-int flotilla_alert_list(struct flotilla_client *client, int timeout_ms,
-                        const struct flotilla_alert_list **list, char *error, size_t error_size);
-
-struct flotilla_connection_info {
-    const char *id;
-    uint32_t node_id;
-    const char *protocol, *listener, *peer, *user, *client_id;
-    int encrypted;
-    int64_t connected_ms;         /* Milliseconds since 1970. */
-    uint64_t bytes_in, bytes_out; /* Received and sent by the node. */
-};
-struct flotilla_connection_list {
-    const struct flotilla_connection_info *const *connections; /* By node, and then oldest first. */
-    size_t count;
-    size_t total;                  /* The matches on all pages. */
-    const uint32_t *missing_nodes; /* The nodes that did not respond. */
-    size_t missing_node_count;
-};
-enum { FLOTILLA_CONNECTIONS_SKIP_MAX = 20000, FLOTILLA_CONNECTIONS_PAGE_MAX = 1000 };
-/* Lists a page of the client connections of all nodes. `search` is NULL, or a part of the protocol, listener,
- * peer, user or client id. */
-int flotilla_connection_list(struct flotilla_client *client, const char *search, uint32_t skip,
-                             uint32_t limit, int timeout_ms, const struct flotilla_connection_list **list,
-                             char *error, size_t error_size);
-/* Closes a connection of that list. Its client may connect again. */
-int flotilla_connection_close(struct flotilla_client *client, const char *id, int timeout_ms, char *error,
-                              size_t error_size);
 
 struct flotilla_surviving_replica {
     uint32_t node_id;

@@ -17,7 +17,7 @@ if(NOT FLOTILLA_SANITIZE) # only programs link the sanitizers' runtime
 endif()
 target_link_libraries(
   flotilla_shared PRIVATE PkgConfig::UV PkgConfig::PROTOBUF_C PkgConfig::LZ4 PkgConfig::ZSTD PkgConfig::ZLIB
-                          PkgConfig::SSL PkgConfig::CRYPTO ${SNAPPY_LIBRARY} ${ISAL_LIBRARY} Threads::Threads)
+                          PkgConfig::JANSSON PkgConfig::SSL PkgConfig::CRYPTO ${SNAPPY_LIBRARY} ${ISAL_LIBRARY} Threads::Threads)
 
 # An archive cannot hide symbols, so the objects are linked into one, in which all private symbols are made local.
 set(joined ${CMAKE_BINARY_DIR}/libflotilla.o)

@@ -9,7 +9,7 @@
 #include <string.h>
 
 /* The other node's own timeout expires first, because its error is more specific. */
-enum { RELAY_TIMEOUT_MS = API_TIMEOUT_MS + 2000 };
+enum { RELAY_MARGIN_MS = 2000 };
 
 struct allocation {
     struct allocation *next;
@@ -31,6 +31,8 @@ static struct api_call *start(const struct api_call *prototype)
     struct api_call *call = memory_alloc(sizeof(*call));
     *call = *prototype;
     call->service = call->session->service;
+    if (call->timeout_ms == 0 || call->timeout_ms > API_TIMEOUT_MAX_MS)
+        call->timeout_ms = call->timeout_ms == 0 ? API_TIMEOUT_MS : API_TIMEOUT_MAX_MS;
     list_init(&call->parts);
     call->handle = &call;
     call->operation->run(call);
@@ -39,12 +41,11 @@ static struct api_call *start(const struct api_call *prototype)
     return call;
 }
 
-struct api_call *api_call_start(struct api *api, const struct api_operation *operation,
-                                const struct session *session, json_t *arguments, api_done_cb done,
-                                void *data)
+struct api_call *api_call_start(const struct api_operation *operation, const struct session *session,
+                                json_t *arguments, uint32_t timeout_ms, api_done_cb done, void *data)
 {
-    return start(&(struct api_call){operation, session, .api = api, .arguments = arguments, .done = done,
-                                    .data = data});
+    return start(&(struct api_call){operation, session, .arguments = arguments, .timeout_ms = timeout_ms,
+                                    .done = done, .data = data});
 }
 
 void *api_allocate(struct api_call *call, size_t size)
@@ -191,7 +192,8 @@ void api_cancel_parts(struct api_call *call)
     }
 }
 
-/* ---- other nodes. A request is [operation id, arguments], and a response is [status, body]. ---- */
+/* ---- other nodes. A request is [operation id, arguments, timeout], and a response is [status, body]. ----
+ */
 
 /* Takes over `message`. */
 static struct slice encode(json_t *message)
@@ -238,18 +240,18 @@ void api_run_on(struct api_call *call, uint32_t node_id, const struct api_operat
     *part = (struct part){.done = done, .data = data};
     list_init(&part->node);
     if (node_id == call->service->config->node_id) {
-        struct api_call *local =
-            start(&(struct api_call){operation, call->session, .api = call->api, .arguments = arguments,
-                                     .is_relayed = true, .done = end_part, .data = part});
+        struct api_call *local = start(&(struct api_call){operation, call->session, .arguments = arguments,
+                                                          .timeout_ms = call->timeout_ms, .is_relayed = true,
+                                                          .done = end_part, .data = part});
         if (local == NULL)
             return;
         part->local = local;
     } else {
-        unsigned timeout_ms =
-            operation->relay_timeout_ms != 0 ? operation->relay_timeout_ms : RELAY_TIMEOUT_MS;
-        int rv =
-            relay_send(call->session, RELAY_API, node_id, encode(json_pack("[so]", operation->id, arguments)),
-                       timeout_ms, &part->remote, on_relay_response, part);
+        unsigned timeout_ms = operation->relay_timeout_ms != 0 ? operation->relay_timeout_ms
+                                                               : call->timeout_ms + RELAY_MARGIN_MS;
+        int rv = relay_send(call->session, RELAY_API, node_id,
+                            encode(json_pack("[soi]", operation->id, arguments, (int)call->timeout_ms)),
+                            timeout_ms, &part->remote, on_relay_response, part);
         if (rv != 0) {
             report_error(end_part, part, rv, "the node that must execute the request is not available");
             return;
@@ -285,12 +287,16 @@ void api_serve_relayed(void *data, struct relayed_request *r, const struct sessi
     const char *id = json_string_value(json_array_get(message, 0));
     const struct api_operation *operation = id != NULL ? operation_by_id(id) : NULL;
     struct api_call *call = NULL;
+    char reason[SCHEMA_REASON_SIZE];
+    (void)data;
     /* The other node may run a newer version, with more operations and arguments. */
-    if (operation == NULL || !operation_accepts(operation, arguments))
+    if (operation == NULL || !operation_accepts(operation, arguments, reason))
         relay_respond(r, ERR_UNSUPPORTED, slice_none());
     else
-        call = start(&(struct api_call){operation, session, .api = data, .arguments = json_incref(arguments),
-                                        .is_relayed = true, .done = respond_to_node, .data = r});
+        call =
+            start(&(struct api_call){operation, session, .arguments = json_incref(arguments),
+                                     .timeout_ms = (uint32_t)json_integer_value(json_array_get(message, 2)),
+                                     .is_relayed = true, .done = respond_to_node, .data = r});
     if (call != NULL)
         relay_on_cancel(r, cancel_relayed, call);
     json_decref(message);

@@ -1,6 +1,6 @@
 /* The interface between the API and its operations. An operation gets validated JSON arguments, calls the
- * service, and ends with a status and a JSON result. It never sees HTTP, so it runs unchanged for a client,
- * for another node, and in the simulator. */
+ * service, and ends with a status and a JSON result. It never sees a transport, so it runs unchanged for
+ * HTTP, for the native protocol, for another node, and in the simulator (decision 82). */
 #ifndef API_CALL_H
 #define API_CALL_H
 
@@ -9,7 +9,8 @@
 #include "proto/error.h"
 
 enum {
-    API_TIMEOUT_MS = 10000, /* Limit on an operation's wait for a leader or for the controller. */
+    API_TIMEOUT_MS = 10000, /* The default of api_call.timeout_ms. */
+    API_TIMEOUT_MAX_MS = 3600 * 1000,
     API_PAGE_DEFAULT = 100,
     API_PAGE_MAX = 1000,
 };
@@ -17,12 +18,11 @@ enum {
 #define ARGUMENT_IDEMPOTENCY_KEY "Idempotency-Key"
 #define ARGUMENT_LAST_EVENT_ID   "Last-Event-ID" /* A parameter with this name is a header. */
 
-struct api;
 struct api_call;
 
 /* An array of operations ends with {0}. */
 struct api_operation {
-    const char *id; /* The operationId, such as "createTopic". Nodes exchange it, so it must not change. */
+    const char *id; /* The operationId, such as "createTopic". Clients and nodes send it. */
     const char *method;
     const char *path; /* Such as "/v1/topics/{topic}". */
     const char *summary;
@@ -32,7 +32,11 @@ struct api_operation {
     const struct field *parameters, *body, *result;
     unsigned status;            /* The status of success. 0 selects 200 with a result, and 204 without. */
     bool takes_idempotency_key; /* The header becomes the argument ARGUMENT_IDEMPOTENCY_KEY. */
-    /* Limit on the wait for another node that runs the operation. 0 selects more than API_TIMEOUT_MS. */
+    /* True if a POST may be repeated after a lost response. All other methods may. */
+    bool is_idempotent;
+    /* The error by which a repeated call shows that its first attempt has succeeded, or 0. */
+    int error_if_done;
+    /* Limit on the wait for another node that runs the operation. 0 selects more than the call's timeout. */
     unsigned relay_timeout_ms;
     /* If true, the response is a stream of server-sent events, and `result` describes the data of one. The
      * operation waits for the events after ARGUMENT_LAST_EVENT_ID, and returns {"events": [{"id", "data"}],
@@ -53,9 +57,9 @@ struct api_call {
     const struct api_operation *operation;
     const struct session *session;
     struct service *service;
-    struct api *api;
-    json_t *arguments; /* The parameters and the members of the body. */
-    bool is_relayed;   /* True if another node has passed the call on. */
+    json_t *arguments;   /* The parameters and the members of the body. */
+    uint32_t timeout_ms; /* Limit on each wait for a leader or for the controller. */
+    bool is_relayed;     /* True if another node has passed the call on. */
 
     void *state; /* For the operation. */
 
@@ -72,10 +76,10 @@ struct api_call {
 };
 
 /* Runs an operation, and takes over `arguments`, which must be valid. `session` must stay valid until `done`,
- * which may run before this function returns. Returns the call, or NULL if it has ended already. */
-struct api_call *api_call_start(struct api *api, const struct api_operation *operation,
-                                const struct session *session, json_t *arguments, api_done_cb done,
-                                void *data);
+ * which may run before this function returns. A `timeout_ms` of 0 selects the default. Returns the call, or
+ * NULL if it has ended already. */
+struct api_call *api_call_start(const struct api_operation *operation, const struct session *session,
+                                json_t *arguments, uint32_t timeout_ms, api_done_cb done, void *data);
 /* Returns zeroed memory that is freed when the call ends. */
 void *api_allocate(struct api_call *call, size_t size);
 /* Takes over `value` and returns it. It is released when the call ends. */
@@ -122,7 +126,7 @@ void api_cancel_parts(struct api_call *call);
  * runs exactly once, possibly before this function returns, and the call must not end before that. */
 void api_run_on(struct api_call *call, uint32_t node_id, const struct api_operation *operation,
                 json_t *arguments, api_done_cb done, void *data);
-/* Implements relay_handler. `data` is the struct api. */
+/* Implements relay_handler for RELAY_API. */
 void api_serve_relayed(void *data, struct relayed_request *r, const struct session *session,
                        struct slice request);
 

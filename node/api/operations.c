@@ -1,5 +1,6 @@
 /* Lists the operations; see operations.h. */
 #include "node/api/operations.h"
+#include "proto/util/nearest.h"
 #include <stdio.h>
 #include <string.h>
 
@@ -18,7 +19,7 @@ static const struct {
     {"Records", search_operations},      {"Messages", scan_operations},
     {"Records", follow_operations},      {"Flows", flow_operations},
     {"Monitoring", monitor_operations},  {"Requests", request_operations},
-    {"Traces", trace_operations},
+    {"Traces", trace_operations},        {"Operations", catalog_operations},
 };
 
 const struct api_operation *operation_at(size_t index, const char **section)
@@ -59,14 +60,41 @@ bool operation_has_in_path(const struct api_operation *operation, const char *pa
     return strstr(operation->path, segment) != NULL;
 }
 
-bool operation_accepts(const struct api_operation *operation, json_t *arguments)
+bool operation_is_read(const struct api_operation *operation)
 {
-    char reason[SCHEMA_REASON_SIZE];
+    return strcmp(operation->method, "GET") == 0;
+}
+
+bool operation_may_repeat(const struct api_operation *operation)
+{
+    return strcmp(operation->method, "POST") != 0 || operation->is_idempotent;
+}
+
+const struct api_operation *operation_for_client(const char *id, char reason[SCHEMA_REASON_SIZE])
+{
+    const struct api_operation *o = operation_by_id(id);
+    if (o != NULL && o->path != NULL)
+        return o;
+    const char *ids[512];
+    size_t count = 0;
+    for (; count < sizeof(ids) / sizeof(ids[0]) && (o = operation_at(count, NULL)) != NULL; count++)
+        ids[count] = o->id;
+    const char *nearest = strlen(id) < 64 ? nearest_name(id, ids, count) : NULL;
+    snprintf(reason, SCHEMA_REASON_SIZE, "this node has no operation \"%.64s\"; %s%s%s", id,
+             nearest != NULL ? "did you mean " : "listOperations lists them", nearest != NULL ? nearest : "",
+             nearest != NULL ? "?" : "");
+    return NULL;
+}
+
+bool operation_accepts(const struct api_operation *operation, json_t *arguments,
+                       char reason[SCHEMA_REASON_SIZE])
+{
+    snprintf(reason, SCHEMA_REASON_SIZE, "the arguments must be a JSON object");
     const char *name;
     json_t *value, *parameters = json_object(), *body = json_object();
     json_object_foreach (arguments, name, value) {
         bool is_key = operation->takes_idempotency_key && strcmp(name, ARGUMENT_IDEMPOTENCY_KEY) == 0;
-        if (!is_key || !json_is_string(value))
+        if (!is_key || json_string_length(value) == 0 || json_string_length(value) > IDEMPOTENCY_KEY_MAX)
             json_object_set(schema_find(operation->parameters, name) != NULL ? parameters : body, name,
                             value);
     }

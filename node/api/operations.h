@@ -8,7 +8,7 @@ enum { IDEMPOTENCY_KEY_MAX = 255 };
 
 extern const struct api_operation cluster_operations[], topic_operations[], record_operations[],
     queue_operations[], exchange_operations[], message_operations[], lease_operations[];
-extern const struct api_operation trace_operations[];
+extern const struct api_operation trace_operations[], catalog_operations[];
 extern const struct api_operation follow_operations[];
 extern const struct api_operation monitor_operations[];
 extern const struct api_operation offset_operations[], group_operations[], transaction_operations[];
@@ -28,8 +28,15 @@ const struct api_operation *operation_by_id(const char *id); /* NULL if it is un
 /* Returns the HTTP status with which the operation succeeds. */
 unsigned operation_status(const struct api_operation *operation);
 bool operation_has_in_path(const struct api_operation *operation, const char *parameter);
-/* Returns true if `arguments`, which may be NULL, are valid for api_call_start. */
-bool operation_accepts(const struct api_operation *operation, json_t *arguments);
+/* Returns true if `arguments`, which may be NULL, are valid for api_call_start. Otherwise writes the reason.
+ */
+bool operation_accepts(const struct api_operation *operation, json_t *arguments,
+                       char reason[SCHEMA_REASON_SIZE]);
+bool operation_is_read(const struct api_operation *operation);
+/* Returns true if a call may be repeated although it may have taken effect. */
+bool operation_may_repeat(const struct api_operation *operation);
+/* Returns the operation that clients may call under this id. Otherwise returns NULL and writes the reason. */
+const struct api_operation *operation_for_client(const char *id, char reason[SCHEMA_REASON_SIZE]);
 
 /* Returns a new OpenAPI 3.1 document for all operations. */
 json_t *openapi_create(void);

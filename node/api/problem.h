@@ -12,5 +12,7 @@ extern const struct field problem_fields[];
 unsigned problem_status(int error);
 /* Returns new problem details. If `detail` is NULL or empty, the error's standard text replaces it. */
 json_t *problem_create(unsigned status, int error, const char *detail);
+/* Returns the error that problem details name, or ERR_UNKNOWN. */
+int problem_error(const json_t *problem);
 
 #endif

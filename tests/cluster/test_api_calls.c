@@ -166,12 +166,11 @@ static void cluster_round(struct worker *w)
     CALL(w, flotilla_balance_describe, w->client, FLOTILLA_BALANCE_PLAN, TIMEOUT_MS, &balance, ERROR_OF(w));
     flotilla_result_free(balance);
     CALL(w, flotilla_balance_pause, w->client, 0, TIMEOUT_MS, ERROR_OF(w));
-    const struct flotilla_alert_list *alerts = NULL;
-    CALL(w, flotilla_alert_list, w->client, TIMEOUT_MS, &alerts, ERROR_OF(w));
-    flotilla_result_free(alerts);
-    const struct flotilla_connection_list *connections = NULL;
-    CALL(w, flotilla_connection_list, w->client, NULL, 0, 10, TIMEOUT_MS, &connections, ERROR_OF(w));
-    flotilla_result_free(connections);
+    const char *result = NULL;
+    CALL(w, flotilla_call, w->client, "listAlerts", NULL, TIMEOUT_MS, &result, ERROR_OF(w));
+    flotilla_result_free(result);
+    CALL(w, flotilla_call_all, w->client, "listConnections", "{}", TIMEOUT_MS, &result, ERROR_OF(w));
+    flotilla_result_free(result);
     CALL(w, flotilla_node_control, w->client, node, "info", NULL, 0, TIMEOUT_MS, ERROR_OF(w));
     const char *const reset[] = {"log.roll.ms"};
     CALL(w, flotilla_cluster_config_alter, w->client, NULL, 0, reset, 1, TIMEOUT_MS, ERROR_OF(w));

@@ -241,6 +241,11 @@ expect 2 'takes no value' flotilla topic list --json=yes
 expect 2 'unknown option --now' flotilla local status --now
 expect 0 'Usage: flotilla topic create' flotilla help topic create
 expect 0 'topic delete' flotilla help topic
+flotilla help >"$directory/help"
+[ "$(wc -l <"$directory/help")" -le 24 ] && [ "$(wc -L <"$directory/help")" -le 80 ] || fail "the help exceeds one screen"
+for word in $(flotilla completion bash | sed -n 's/^    "\([a-z]*\)[a-z0-9 -]*"$/\1/p' | sort -u); do
+    cut -c10-30 "$directory/help" | grep -qw "$word" || fail "the help lacks the group $word"
+done
 expect 2 '' flotilla topic
 expect 2 'unknown token' flotilla consume x --format '%q'
 expect 2 'or a time ago .-5m.' flotilla consume x --from -5

@@ -123,7 +123,7 @@ def test_connections_are_listed_and_closed_through_any_node():
         assert [item["node"] for item in items] == [1, 1, 2, 2, 3, 3]
         assert all(item["bytes_in"] > 0 and item["bytes_out"] > 0 and not item["encrypted"] for item in items)
         assert api("GET", "/connections?search=amqp&skip=3&limit=2") == {"items": items[3:5], "total": 6, "missing_nodes": []}
-        assert json.loads(c.tool("connection", "list", "--search", "amqp", "--json")) == items
+        assert json.loads(c.tool("connection", "list", "--search", "amqp", "--json"))["items"] == items
         for client, item in zip(clients, items):
             assert item["id"] in c.tool("connection", "list")
             c.tool("connection", "close", item["id"])

@@ -225,41 +225,43 @@ static int list(const struct cli_command *self, int argc, char **argv)
     return status;
 }
 
-const struct cli_command cmd_acl_grant = {
-    .name = "acl grant",
-    .arguments = "USER",
-    .summary = "Allow a user, or '*' for all users, to perform operations",
-    .examples = "  flotilla acl grant checkout --producer --topic order.created\n"
-                "  flotilla acl grant billing --consumer --topic order. --group billing --prefix\n"
-                "  flotilla acl grant mailer --consumer --queue email.welcome --exchange email --vhost shop\n"
-                "  flotilla acl grant pricing --consumer --subject quotes. --prefix\n"
-                "  flotilla acl grant monitor --cluster --operation describe --host 10.0.0.7",
-    .run = grant,
-};
-
-const struct cli_command cmd_acl_deny = {
-    .name = "acl deny",
-    .arguments = "USER",
-    .summary = "Forbid operations, whatever the user has been granted",
-    .examples = "  flotilla acl deny billing --topic order.secrets --operation read,describe\n"
-                "  flotilla acl deny '*' --topic '*' --operation delete",
-    .run = deny,
-};
-
-const struct cli_command cmd_acl_revoke = {
-    .name = "acl revoke",
-    .arguments = "[USER]",
-    .summary = "Remove the rules of a user or a resource",
-    .examples = "  flotilla acl revoke checkout --producer --topic order.created\n"
-                "  flotilla acl revoke billing --dry-run\n"
-                "  flotilla acl revoke billing --deny --topic order.secrets",
-    .run = revoke_command,
-};
-
-const struct cli_command cmd_acl_list = {
-    .name = "acl list",
-    .arguments = "[USER]",
-    .summary = "List all rules, a user's, or those that apply to a resource",
-    .examples = "  flotilla acl list\n  flotilla acl list billing\n  flotilla acl list --topic order.created",
-    .run = list,
+const struct cli_command acl_commands[] = {
+    {
+        .name = "acl grant",
+        .arguments = "USER",
+        .summary = "Allow a user, or '*' for all users, to perform operations",
+        .examples =
+            "  flotilla acl grant checkout --producer --topic order.created\n"
+            "  flotilla acl grant billing --consumer --topic order. --group billing --prefix\n"
+            "  flotilla acl grant mailer --consumer --queue email.welcome --exchange email --vhost shop\n"
+            "  flotilla acl grant pricing --consumer --subject quotes. --prefix\n"
+            "  flotilla acl grant monitor --cluster --operation describe --host 10.0.0.7",
+        .run = grant,
+    },
+    {
+        .name = "acl deny",
+        .arguments = "USER",
+        .summary = "Forbid operations, whatever the user has been granted",
+        .examples = "  flotilla acl deny billing --topic order.secrets --operation read,describe\n"
+                    "  flotilla acl deny '*' --topic '*' --operation delete",
+        .run = deny,
+    },
+    {
+        .name = "acl revoke",
+        .arguments = "[USER]",
+        .summary = "Remove the rules of a user or a resource",
+        .examples = "  flotilla acl revoke checkout --producer --topic order.created\n"
+                    "  flotilla acl revoke billing --dry-run\n"
+                    "  flotilla acl revoke billing --deny --topic order.secrets",
+        .run = revoke_command,
+    },
+    {
+        .name = "acl list",
+        .arguments = "[USER]",
+        .summary = "List all rules, a user's, or those that apply to a resource",
+        .examples =
+            "  flotilla acl list\n  flotilla acl list billing\n  flotilla acl list --topic order.created",
+        .run = list,
+    },
+    {0},
 };

@@ -208,12 +208,16 @@ static int explain(const struct cli_command *self, int argc, char **argv)
     return status;
 }
 
-const struct cli_command cmd_acl_explain = {
-    .name = "acl explain",
-    .arguments = "[USER]",
-    .summary = "Show why a request is allowed (exit status 0) or denied (1)",
-    .examples = "  flotilla acl explain billing --consumer --topic order.created --group billing\n"
-                "  flotilla acl explain checkout --operation write --topic order.created --host 10.0.0.7\n"
-                "  flotilla acl explain --operation alter --cluster    # for your own user",
-    .run = explain,
+const struct cli_command acl_explain_commands[] = {
+    {
+        .name = "acl explain",
+        .arguments = "[USER]",
+        .summary = "Show why a request is allowed (exit status 0) or denied (1)",
+        .examples =
+            "  flotilla acl explain billing --consumer --topic order.created --group billing\n"
+            "  flotilla acl explain checkout --operation write --topic order.created --host 10.0.0.7\n"
+            "  flotilla acl explain --operation alter --cluster    # for your own user",
+        .run = explain,
+    },
+    {0},
 };

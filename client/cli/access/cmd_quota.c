@@ -206,28 +206,29 @@ static int delete_quota(const struct cli_command *self, int argc, char **argv)
     return CLI_OK;
 }
 
-const struct cli_command cmd_quota_set = {
-    .name = "quota set",
-    .arguments = "[USER]",
-    .summary = "Limit the throughput of a user, a client id, or both",
-    .examples = "  flotilla quota set checkout --produce 10MiB --fetch 50MiB\n"
-                "  flotilla quota set billing --client-id backfill --fetch 1MiB\n"
-                "  flotilla quota set --default-user --produce 5MiB",
-    .run = set,
-};
-
-const struct cli_command cmd_quota_list = {
-    .name = "quota list",
-    .arguments = "[USER]",
-    .summary = "List all quotas, or those that name a user",
-    .examples = "  flotilla quota list\n  flotilla quota list checkout --json",
-    .run = list_quotas,
-};
-
-const struct cli_command cmd_quota_delete = {
-    .name = "quota delete",
-    .arguments = "[USER]",
-    .summary = "Remove a quota, or one of its limits",
-    .examples = "  flotilla quota delete checkout\n  flotilla quota delete --default-user --produce",
-    .run = delete_quota,
+const struct cli_command quota_commands[] = {
+    {
+        .name = "quota set",
+        .arguments = "[USER]",
+        .summary = "Limit the throughput of a user, a client id, or both",
+        .examples = "  flotilla quota set checkout --produce 10MiB --fetch 50MiB\n"
+                    "  flotilla quota set billing --client-id backfill --fetch 1MiB\n"
+                    "  flotilla quota set --default-user --produce 5MiB",
+        .run = set,
+    },
+    {
+        .name = "quota list",
+        .arguments = "[USER]",
+        .summary = "List all quotas, or those that name a user",
+        .examples = "  flotilla quota list\n  flotilla quota list checkout --json",
+        .run = list_quotas,
+    },
+    {
+        .name = "quota delete",
+        .arguments = "[USER]",
+        .summary = "Remove a quota, or one of its limits",
+        .examples = "  flotilla quota delete checkout\n  flotilla quota delete --default-user --produce",
+        .run = delete_quota,
+    },
+    {0},
 };

@@ -294,34 +294,34 @@ static int whoami(const struct cli_command *self, int argc, char **argv)
     return CLI_OK;
 }
 
-const struct cli_command cmd_user_list = {
-    .name = "user list",
-    .arguments = "",
-    .summary = "List the users that have a password",
-    .examples = "  flotilla user list\n  flotilla user list --json",
-    .run = list_users,
-};
-
-const struct cli_command cmd_user_describe = {
-    .name = "user describe",
-    .arguments = "USER",
-    .summary = "Show a user's login mechanisms, ACLs and quotas",
-    .examples = "  flotilla user describe checkout",
-    .run = describe,
-};
-
-const struct cli_command cmd_user_delete = {
-    .name = "user delete",
-    .arguments = "USER",
-    .summary = "Delete a user and close its connections",
-    .examples = "  flotilla user delete checkout --with-acls",
-    .run = delete_user,
-};
-
-const struct cli_command cmd_user_whoami = {
-    .name = "user whoami",
-    .arguments = "",
-    .summary = "Show the user and the address that a node sees for you",
-    .examples = "  flotilla user whoami",
-    .run = whoami,
+const struct cli_command user_commands[] = {
+    {
+        .name = "user list",
+        .arguments = "",
+        .summary = "List the users that have a password",
+        .examples = "  flotilla user list\n  flotilla user list --json",
+        .run = list_users,
+    },
+    {
+        .name = "user describe",
+        .arguments = "USER",
+        .summary = "Show a user's login mechanisms, ACLs and quotas",
+        .examples = "  flotilla user describe checkout",
+        .run = describe,
+    },
+    {
+        .name = "user delete",
+        .arguments = "USER",
+        .summary = "Delete a user and close its connections",
+        .examples = "  flotilla user delete checkout --with-acls",
+        .run = delete_user,
+    },
+    {
+        .name = "user whoami",
+        .arguments = "",
+        .summary = "Show the user and the address that a node sees for you",
+        .examples = "  flotilla user whoami",
+        .run = whoami,
+    },
+    {0},
 };

@@ -112,27 +112,28 @@ static int delete_key(const struct cli_command *self, int argc, char **argv)
     return deletion_end(self, &s, &d, report_change(&s, rc));
 }
 
-const struct cli_command cmd_user_key_create = {
-    .name = "user key create",
-    .arguments = "USER",
-    .summary = "Create an access key for SQS clients, and show its secret once",
-    .examples =
-        "  flotilla user key create checkout > checkout.env\n  flotilla user key create checkout --json",
-    .run = create_key,
-};
-
-const struct cli_command cmd_user_key_list = {
-    .name = "user key list",
-    .arguments = "[USER]",
-    .summary = "List the access keys of one user or of all users",
-    .examples = "  flotilla user key list\n  flotilla user key list checkout --json",
-    .run = list_keys,
-};
-
-const struct cli_command cmd_user_key_delete = {
-    .name = "user key delete",
-    .arguments = "USER KEY_ID",
-    .summary = "Revoke an access key",
-    .examples = "  flotilla user key delete checkout FLOTQ4ZJ7W2MEXAMPLE5",
-    .run = delete_key,
+const struct cli_command user_key_commands[] = {
+    {
+        .name = "user key create",
+        .arguments = "USER",
+        .summary = "Create an access key for SQS clients, and show its secret once",
+        .examples =
+            "  flotilla user key create checkout > checkout.env\n  flotilla user key create checkout --json",
+        .run = create_key,
+    },
+    {
+        .name = "user key list",
+        .arguments = "[USER]",
+        .summary = "List the access keys of one user or of all users",
+        .examples = "  flotilla user key list\n  flotilla user key list checkout --json",
+        .run = list_keys,
+    },
+    {
+        .name = "user key delete",
+        .arguments = "USER KEY_ID",
+        .summary = "Revoke an access key",
+        .examples = "  flotilla user key delete checkout FLOTQ4ZJ7W2MEXAMPLE5",
+        .run = delete_key,
+    },
+    {0},
 };

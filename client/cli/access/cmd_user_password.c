@@ -78,7 +78,7 @@ static int set_password(const struct cli_command *self, int argc, char **argv)
 {
     struct cli_session s = CLI_SESSION;
     struct new_password p = NEW_PASSWORD;
-    bool is_new = self == &cmd_user_create, if_not_exists = false;
+    bool is_new = strcmp(self->name, "user create") == 0, if_not_exists = false;
     struct cli_option options[] = {IF_NOT_EXISTS_OPTION(if_not_exists), NEW_PASSWORD_OPTIONS(p),
                                    CLI_TARGET_OPTIONS(s.target)};
     size_t skipped = is_new ? 0 : 1; /* Only `user create` has the first option. */
@@ -166,30 +166,31 @@ static int verifier(const struct cli_command *self, int argc, char **argv)
     return status;
 }
 
-const struct cli_command cmd_user_create = {
-    .name = "user create",
-    .arguments = "NAME",
-    .summary = "Create a user with a password",
-    .examples = "  flotilla user create alice\n"
-                "  flotilla user create checkout --generate --new-password-file checkout.password\n"
-                "  flotilla user create billing --new-password-file /run/secrets/billing --scram sha-512",
-    .run = set_password,
-};
-
-const struct cli_command cmd_user_password = {
-    .name = "user password",
-    .arguments = "USER",
-    .summary = "Replace a user's password",
-    .examples = "  flotilla user password alice\n  flotilla user password checkout --generate",
-    .run = set_password,
-};
-
-const struct cli_command cmd_user_verifier = {
-    .name = "user verifier",
-    .arguments = "NAME",
-    .summary = "Print a user's lines for initial-users-file, without a cluster",
-    .examples =
-        "  flotilla user verifier admin >>initial-users\n"
-        "  flotilla user verifier admin --generate --new-password-file admin.password >>initial-users",
-    .run = verifier,
+const struct cli_command user_password_commands[] = {
+    {
+        .name = "user create",
+        .arguments = "NAME",
+        .summary = "Create a user with a password",
+        .examples = "  flotilla user create alice\n"
+                    "  flotilla user create checkout --generate --new-password-file checkout.password\n"
+                    "  flotilla user create billing --new-password-file /run/secrets/billing --scram sha-512",
+        .run = set_password,
+    },
+    {
+        .name = "user password",
+        .arguments = "USER",
+        .summary = "Replace a user's password",
+        .examples = "  flotilla user password alice\n  flotilla user password checkout --generate",
+        .run = set_password,
+    },
+    {
+        .name = "user verifier",
+        .arguments = "NAME",
+        .summary = "Print a user's lines for initial-users-file, without a cluster",
+        .examples =
+            "  flotilla user verifier admin >>initial-users\n"
+            "  flotilla user verifier admin --generate --new-password-file admin.password >>initial-users",
+        .run = verifier,
+    },
+    {0},
 };

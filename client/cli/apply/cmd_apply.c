@@ -225,19 +225,21 @@ static int apply(const struct cli_command *self, int argc, char **argv)
     return status;
 }
 
-const struct cli_command cmd_export = {
-    .name = "export",
-    .arguments = "",
-    .summary = "Print the topics, queues, exchanges and ACLs as YAML",
-    .examples = "  flotilla export > cluster.yaml\n"
-                "  flotilla export --context staging | flotilla apply --context test -f -",
-    .run = export_all,
-};
-
-const struct cli_command cmd_apply = {
-    .name = "apply",
-    .arguments = "",
-    .summary = "Create or change the definitions in a YAML file; delete nothing",
-    .examples = "  flotilla apply -f cluster.yaml --dry-run\n  flotilla apply -f cluster.yaml",
-    .run = apply,
+const struct cli_command apply_commands[] = {
+    {
+        .name = "export",
+        .arguments = "",
+        .summary = "Print the topics, queues, exchanges and ACLs as YAML",
+        .examples = "  flotilla export > cluster.yaml\n"
+                    "  flotilla export --context staging | flotilla apply --context test -f -",
+        .run = export_all,
+    },
+    {
+        .name = "apply",
+        .arguments = "",
+        .summary = "Create or change the definitions in a YAML file; delete nothing",
+        .examples = "  flotilla apply -f cluster.yaml --dry-run\n  flotilla apply -f cluster.yaml",
+        .run = apply,
+    },
+    {0},
 };

@@ -51,35 +51,36 @@ static int run_failover(const struct cli_command *self, int argc, char **argv)
     return bench_run(self, bench_default_options(), "pskflF", step_failover, argc, argv);
 }
 
-const struct cli_command cmd_bench_produce = {
-    .name = "bench produce",
-    .arguments = "",
-    .summary = "Measure sustained throughput, or latency with one record in flight",
-    .examples = "  flotilla bench produce --record-size 100\n  flotilla bench produce --one-in-flight",
-    .run = run_produce,
-};
-
-const struct cli_command cmd_bench_consume = {
-    .name = "bench consume",
-    .arguments = "",
-    .summary = "Measure how fast a topic can be read from the beginning",
-    .examples = "  flotilla bench consume",
-    .run = run_consume,
-};
-
-const struct cli_command cmd_bench_e2e = {
-    .name = "bench e2e",
-    .arguments = "",
-    .summary = "Measure acknowledgement and end-to-end latency at a fixed rate",
-    .examples = "  flotilla bench e2e --rate 10000",
-    .run = run_e2e,
-};
-
-const struct cli_command cmd_bench_failover = {
-    .name = "bench failover",
-    .arguments = "",
-    .summary = "Kill, freeze or stop the leader and time the next acknowledgement",
-    .examples = "  flotilla bench failover --kills 30\n  flotilla bench failover --fault drain --kills 5\n"
-                "  flotilla bench failover --leads 1000 --kills 5",
-    .run = run_failover,
+const struct cli_command bench_commands[] = {
+    {
+        .name = "bench produce",
+        .arguments = "",
+        .summary = "Measure sustained throughput, or latency with one record in flight",
+        .examples = "  flotilla bench produce --record-size 100\n  flotilla bench produce --one-in-flight",
+        .run = run_produce,
+    },
+    {
+        .name = "bench consume",
+        .arguments = "",
+        .summary = "Measure how fast a topic can be read from the beginning",
+        .examples = "  flotilla bench consume",
+        .run = run_consume,
+    },
+    {
+        .name = "bench e2e",
+        .arguments = "",
+        .summary = "Measure acknowledgement and end-to-end latency at a fixed rate",
+        .examples = "  flotilla bench e2e --rate 10000",
+        .run = run_e2e,
+    },
+    {
+        .name = "bench failover",
+        .arguments = "",
+        .summary = "Kill, freeze or stop the leader and time the next acknowledgement",
+        .examples =
+            "  flotilla bench failover --kills 30\n  flotilla bench failover --fault drain --kills 5\n"
+            "  flotilla bench failover --leads 1000 --kills 5",
+        .run = run_failover,
+    },
+    {0},
 };

@@ -64,10 +64,13 @@ static int run(const struct cli_command *self, int argc, char **argv)
     return ok ? CLI_OK : CLI_FAILED;
 }
 
-const struct cli_command cmd_bench_groups = {
-    .name = "bench groups",
-    .arguments = "",
-    .summary = "Measure consumer group rebalances, failover and commits",
-    .examples = "  flotilla bench groups\n  flotilla bench groups --part churn --rounds 5",
-    .run = run,
+const struct cli_command bench_groups_commands[] = {
+    {
+        .name = "bench groups",
+        .arguments = "",
+        .summary = "Measure consumer group rebalances, failover and commits",
+        .examples = "  flotilla bench groups\n  flotilla bench groups --part churn --rounds 5",
+        .run = run,
+    },
+    {0},
 };

@@ -138,19 +138,22 @@ static int moves(const struct cli_command *self, int argc, char **argv)
     return finish(self, &s, waits ? wait_until_idle(&s) : show(&s, FLOTILLA_BALANCE_MOVES));
 }
 
-const struct cli_command cmd_cluster_balance = {
-    .name = "cluster balance",
-    .arguments = "[pause | resume]",
-    .summary = "Show how replicas are spread over the nodes, or pause the balancer",
-    .examples = "  flotilla cluster balance\n  flotilla cluster balance pause\n"
-                "  flotilla cluster balance --dry-run\n  flotilla cluster balance resume",
-    .run = balance,
-};
-
-const struct cli_command cmd_cluster_moves = {
-    .name = "cluster moves",
-    .arguments = "",
-    .summary = "Show the partitions that are moving between nodes, with the time left",
-    .examples = "  flotilla cluster moves\n  flotilla cluster moves --watch\n  flotilla cluster moves --wait",
-    .run = moves,
+const struct cli_command balance_commands[] = {
+    {
+        .name = "cluster balance",
+        .arguments = "[pause | resume]",
+        .summary = "Show how replicas are spread over the nodes, or pause the balancer",
+        .examples = "  flotilla cluster balance\n  flotilla cluster balance pause\n"
+                    "  flotilla cluster balance --dry-run\n  flotilla cluster balance resume",
+        .run = balance,
+    },
+    {
+        .name = "cluster moves",
+        .arguments = "",
+        .summary = "Show the partitions that are moving between nodes, with the time left",
+        .examples =
+            "  flotilla cluster moves\n  flotilla cluster moves --watch\n  flotilla cluster moves --wait",
+        .run = moves,
+    },
+    {0},
 };

@@ -257,11 +257,14 @@ static int recover(const struct cli_command *self, int argc, char **argv)
     return rc >= 0 ? rc : CLI_OK;
 }
 
-const struct cli_command cmd_cluster_recover = {
-    .name = "cluster recover",
-    .arguments = "",
-    .summary = "Continue from the survivors after a majority of the nodes is lost for good",
-    .examples =
-        "  flotilla cluster recover --lost 2,3\n  flotilla cluster recover --lost 2,3 --accept-data-loss",
-    .run = recover,
+const struct cli_command recover_commands[] = {
+    {
+        .name = "cluster recover",
+        .arguments = "",
+        .summary = "Continue from the survivors after a majority of the nodes is lost for good",
+        .examples =
+            "  flotilla cluster recover --lost 2,3\n  flotilla cluster recover --lost 2,3 --accept-data-loss",
+        .run = recover,
+    },
+    {0},
 };

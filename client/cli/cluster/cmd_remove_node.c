@@ -215,19 +215,21 @@ static int remove_dead(const struct cli_command *self, int argc, char **argv)
     return finish(&r, call(&r, FLOTILLA_REMOVAL_DEAD, r.session.target.timeout_ms));
 }
 
-const struct cli_command cmd_cluster_decommission = {
-    .name = "cluster decommission",
-    .arguments = "NODE",
-    .summary = "Move everything off a node, and remove it from the cluster",
-    .examples = "  flotilla cluster decommission 4\n  flotilla cluster decommission 4 --cancel\n"
-                "  flotilla cluster decommission 3 --shrink",
-    .run = decommission,
-};
-
-const struct cli_command cmd_cluster_remove = {
-    .name = "cluster remove",
-    .arguments = "NODE --dead",
-    .summary = "Remove a node that is gone for good, and rebuild its replicas",
-    .examples = "  flotilla cluster remove 4 --dead",
-    .run = remove_dead,
+const struct cli_command remove_node_commands[] = {
+    {
+        .name = "cluster decommission",
+        .arguments = "NODE",
+        .summary = "Move everything off a node, and remove it from the cluster",
+        .examples = "  flotilla cluster decommission 4\n  flotilla cluster decommission 4 --cancel\n"
+                    "  flotilla cluster decommission 3 --shrink",
+        .run = decommission,
+    },
+    {
+        .name = "cluster remove",
+        .arguments = "NODE --dead",
+        .summary = "Remove a node that is gone for good, and rebuild its replicas",
+        .examples = "  flotilla cluster remove 4 --dead",
+        .run = remove_dead,
+    },
+    {0},
 };

@@ -434,44 +434,44 @@ static int throttle(const struct cli_command *self, int argc, char **argv)
     return rc;
 }
 
-const struct cli_command cmd_cluster_throttle = {
-    .name = "cluster throttle",
-    .arguments = "[NODE]",
-    .summary = "Show or set the limits for background I/O on one or all nodes, until a restart",
-    .examples = "  flotilla cluster throttle\n  flotilla cluster throttle --max 200MiB\n  flotilla cluster "
-                "throttle 2 "
-                "--min 64MiB",
-    .run = throttle,
-};
-
-const struct cli_command cmd_cluster_status = {
-    .name = "cluster status",
-    .arguments = "",
-    .summary = "Show nodes, leaders and problems; exit status 5 if unhealthy",
-    .examples = "  flotilla cluster status\n  flotilla cluster status --json",
-    .run = status,
-};
-
-const struct cli_command cmd_cluster_drain = {
-    .name = "cluster drain",
-    .arguments = "NODE",
-    .summary = "Move all leadership away from a node, before maintenance",
-    .examples = "  flotilla cluster drain 2\n  flotilla cluster drain 2 --undo",
-    .run = drain,
-};
-
-const struct cli_command cmd_cluster_upgrade = {
-    .name = "cluster upgrade",
-    .arguments = "",
-    .summary = "Enable the features of a new version once all nodes run it; prevents rolling back",
-    .examples = "  flotilla cluster upgrade --dry-run\n  flotilla cluster upgrade",
-    .run = upgrade,
-};
-
-const struct cli_command cmd_cluster_log_level = {
-    .name = "cluster log-level",
-    .arguments = "NODE LEVEL",
-    .summary = "Set a node's log level until it restarts; run this on the node's host",
-    .examples = "  flotilla cluster log-level 2 debug\n  flotilla cluster log-level 2 info",
-    .run = log_level,
+const struct cli_command cluster_commands[] = {
+    {
+        .name = "cluster status",
+        .arguments = "",
+        .summary = "Show nodes, leaders and problems; exit status 5 if unhealthy",
+        .examples = "  flotilla cluster status\n  flotilla cluster status --json",
+        .run = status,
+    },
+    {
+        .name = "cluster drain",
+        .arguments = "NODE",
+        .summary = "Move all leadership away from a node, before maintenance",
+        .examples = "  flotilla cluster drain 2\n  flotilla cluster drain 2 --undo",
+        .run = drain,
+    },
+    {
+        .name = "cluster upgrade",
+        .arguments = "",
+        .summary = "Enable the features of a new version once all nodes run it; prevents rolling back",
+        .examples = "  flotilla cluster upgrade --dry-run\n  flotilla cluster upgrade",
+        .run = upgrade,
+    },
+    {
+        .name = "cluster log-level",
+        .arguments = "NODE LEVEL",
+        .summary = "Set a node's log level until it restarts; run this on the node's host",
+        .examples = "  flotilla cluster log-level 2 debug\n  flotilla cluster log-level 2 info",
+        .run = log_level,
+    },
+    {
+        .name = "cluster throttle",
+        .arguments = "[NODE]",
+        .summary = "Show or set the limits for background I/O on one or all nodes, until a restart",
+        .examples =
+            "  flotilla cluster throttle\n  flotilla cluster throttle --max 200MiB\n  flotilla cluster "
+            "throttle 2 "
+            "--min 64MiB",
+        .run = throttle,
+    },
+    {0},
 };

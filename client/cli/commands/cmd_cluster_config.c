@@ -138,26 +138,27 @@ static int unset(const struct cli_command *self, int argc, char **argv)
                                                        CLI_ERROR(s)));
 }
 
-const struct cli_command cmd_cluster_config_get = {
-    .name = "cluster config get",
-    .arguments = "[NAME...]",
-    .summary = "Show the cluster-wide defaults for topics",
-    .examples = "  flotilla cluster config get\n  flotilla cluster config get log.retention.ms --json",
-    .run = get,
-};
-
-const struct cli_command cmd_cluster_config_set = {
-    .name = "cluster config set",
-    .arguments = "NAME=VALUE...",
-    .summary = "Change defaults, for all existing and future topics without a value of their own",
-    .examples = "  flotilla cluster config set log.retention.ms=1d num.partitions=12",
-    .run = set,
-};
-
-const struct cli_command cmd_cluster_config_unset = {
-    .name = "cluster config unset",
-    .arguments = "NAME...",
-    .summary = "Restore the built-in values of cluster-wide defaults",
-    .examples = "  flotilla cluster config unset log.retention.ms",
-    .run = unset,
+const struct cli_command cluster_config_commands[] = {
+    {
+        .name = "cluster config get",
+        .arguments = "[NAME...]",
+        .summary = "Show the cluster-wide defaults for topics",
+        .examples = "  flotilla cluster config get\n  flotilla cluster config get log.retention.ms --json",
+        .run = get,
+    },
+    {
+        .name = "cluster config set",
+        .arguments = "NAME=VALUE...",
+        .summary = "Change defaults, for all existing and future topics without a value of their own",
+        .examples = "  flotilla cluster config set log.retention.ms=1d num.partitions=12",
+        .run = set,
+    },
+    {
+        .name = "cluster config unset",
+        .arguments = "NAME...",
+        .summary = "Restore the built-in values of cluster-wide defaults",
+        .examples = "  flotilla cluster config unset log.retention.ms",
+        .run = unset,
+    },
+    {0},
 };

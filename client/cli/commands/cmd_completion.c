@@ -1,5 +1,5 @@
 /* The command `flotilla completion`, which prints a completion script for bash, zsh or fish. The script lists
- * the commands of cli_commands and reads each command's options from its --help at completion time. */
+ * the commands of cli_command_at and reads each command's options from its --help at completion time. */
 #include "client/cli/commands/commands.h"
 
 #include <string.h>
@@ -28,10 +28,10 @@ static void print_lists(const char *open, const char *between, const char *call,
                                            {"CONTEXT", "context list"}};
     for (size_t k = 0; k < CLI_COUNT(kinds); k++) {
         const char *before = open;
-        for (size_t i = 0; cli_commands[i] != NULL; i++) {
-            const char *first = cli_commands[i]->arguments + strspn(cli_commands[i]->arguments, "[");
+        for (size_t i = 0; cli_command_at(i) != NULL; i++) {
+            const char *first = cli_command_at(i)->arguments + strspn(cli_command_at(i)->arguments, "[");
             if (strncmp(first, kinds[k][0], strlen(kinds[k][0])) == 0) {
-                printf("%s'%s'", before, cli_commands[i]->name);
+                printf("%s'%s'", before, cli_command_at(i)->name);
                 before = between;
             }
         }
@@ -48,8 +48,8 @@ static void print_bash(void)
     printf("# bash completion for flotilla: eval \"$(flotilla completion)\"\n"
            "_flotilla() {\n"
            "  local commands=(\n");
-    for (size_t i = 0; cli_commands[i] != NULL; i++) {
-        printf("    \"%s\"\n", cli_commands[i]->name);
+    for (size_t i = 0; cli_command_at(i) != NULL; i++) {
+        printf("    \"%s\"\n", cli_command_at(i)->name);
     }
     fputs("  )\n"
           "  local word=${COMP_WORDS[COMP_CWORD]} typed=\"${COMP_WORDS[*]:1:COMP_CWORD-1}\" command next=\n"
@@ -91,19 +91,28 @@ static void print_line(const char *typed, const char *word, size_t size, const c
     putchar('\n');
 }
 
+static bool is_first_with_prefix(size_t index, size_t size)
+{
+    const char *name = cli_command_at(index)->name;
+    for (size_t i = 0; i < index; i++)
+        if (strncmp(cli_command_at(i)->name, name, size) == 0)
+            return false;
+    return true;
+}
+
 /* Prints a row for each word of each command. The commands of a group are adjacent and share the group's row.
  */
 static void print_table(bool quoted)
 {
-    for (size_t i = 0; cli_commands[i] != NULL; i++) {
-        const char *name = cli_commands[i]->name;
+    for (size_t i = 0; cli_command_at(i) != NULL; i++) {
+        const char *name = cli_command_at(i)->name;
         for (size_t start = 0, end = 0; name[end] != 0; start = end + 1) {
             end = start + strcspn(name + start, " ");
             char typed[32];
             snprintf(typed, sizeof(typed), "%.*s", start > 0 ? (int)start - 1 : 0, name);
             if (name[end] == 0) {
-                print_line(typed, name + start, end - start, cli_commands[i]->summary, quoted);
-            } else if (i == 0 || strncmp(cli_commands[i - 1]->name, name, end + 1) != 0) {
+                print_line(typed, name + start, end - start, cli_command_at(i)->summary, quoted);
+            } else if (is_first_with_prefix(i, end + 1)) {
                 print_line(typed, name + start, end - start, "has sub-commands", quoted);
             }
         }
@@ -112,8 +121,8 @@ static void print_table(bool quoted)
 
 static void print_names(void)
 {
-    for (size_t i = 0; cli_commands[i] != NULL; i++) {
-        printf("%s'%s'", i > 0 ? " " : "", cli_commands[i]->name);
+    for (size_t i = 0; cli_command_at(i) != NULL; i++) {
+        printf("%s'%s'", i > 0 ? " " : "", cli_command_at(i)->name);
     }
 }
 
@@ -218,12 +227,15 @@ static int run(const struct cli_command *self, int argc, char **argv)
     return CLI_USAGE;
 }
 
-const struct cli_command cmd_completion = {
-    .name = "completion",
-    .arguments = "[bash|zsh|fish]",
-    .summary = "Print a completion script for the shell",
-    .examples = "  eval \"$(flotilla completion)\"\n"
-                "  eval \"$(flotilla completion zsh)\"\n"
-                "  flotilla completion fish | source",
-    .run = run,
+const struct cli_command completion_commands[] = {
+    {
+        .name = "completion",
+        .arguments = "[bash|zsh|fish]",
+        .summary = "Print a completion script for the shell",
+        .examples = "  eval \"$(flotilla completion)\"\n"
+                    "  eval \"$(flotilla completion zsh)\"\n"
+                    "  flotilla completion fish | source",
+        .run = run,
+    },
+    {0},
 };

@@ -566,17 +566,21 @@ static int run(const struct cli_command *self, int argc, char **argv)
     return status;
 }
 
-const struct cli_command cmd_consume = {
-    .name = "consume",
-    .arguments = "TOPIC...",
-    .summary = "Read records from topics and print them",
-    .examples =
-        "  flotilla consume order.created --from beginning --exit-at-end\n"
-        "  flotilla consume order.created --last 10\n"
-        "  flotilla consume orders --decode | jq .total      # Avro or Protobuf as JSON\n"
-        "  flotilla consume order.created --group email      # run it in several terminals to share the "
-        "partitions\n"
-        "  flotilla consume 'order.*' --group audit\n"
-        "  flotilla consume order.created --from 2026-03-01T10:00:00 --count 10 --format '%p/%o %T %k=%s\\n'",
-    .run = run,
+const struct cli_command consume_commands[] = {
+    {
+        .name = "consume",
+        .arguments = "TOPIC...",
+        .summary = "Read records from topics and print them",
+        .examples =
+            "  flotilla consume order.created --from beginning --exit-at-end\n"
+            "  flotilla consume order.created --last 10\n"
+            "  flotilla consume orders --decode | jq .total      # Avro or Protobuf as JSON\n"
+            "  flotilla consume order.created --group email      # run it in several terminals to share the "
+            "partitions\n"
+            "  flotilla consume 'order.*' --group audit\n"
+            "  flotilla consume order.created --from 2026-03-01T10:00:00 --count 10 --format '%p/%o %T "
+            "%k=%s\\n'",
+        .run = run,
+    },
+    {0},
 };

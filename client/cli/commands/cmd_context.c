@@ -282,52 +282,50 @@ static int run_delete(const struct cli_command *self, int argc, char **argv)
     return CLI_OK;
 }
 
-const struct cli_command cmd_context_create = {
-    .name = "context create",
-    .arguments = "NAME",
-    .summary = "Save a cluster's address and credentials under a name",
-    .examples = "  flotilla context create prod --bootstrap node1:9192 --ca-file ca.pem \\\n"
-                "      --user alice --password-file alice.password --use\n"
-                "  flotilla context create test --bootstrap 127.0.0.1:19192",
-    .run = run_create,
-};
-
-const struct cli_command cmd_context_import = {
-    .name = "context import",
-    .arguments = "NAME FILE",
-    .summary = "Save a context file, such as the one from `flotilla init`",
-    .examples = "  flotilla context import prod cluster/admin/context.json --use",
-    .run = run_import,
-};
-
-const struct cli_command cmd_context_list = {
-    .name = "context list",
-    .arguments = "",
-    .summary = "List the contexts",
-    .examples = "  flotilla context list\n  flotilla context list --json",
-    .run = run_list,
-};
-
-const struct cli_command cmd_context_show = {
-    .name = "context show",
-    .arguments = "[CONTEXT]",
-    .summary = "Show a context, by default the current one",
-    .examples = "  flotilla context show\n  flotilla context show prod --json",
-    .run = run_show,
-};
-
-const struct cli_command cmd_context_use = {
-    .name = "context use",
-    .arguments = "CONTEXT",
-    .summary = "Select the context that commands use by default",
-    .examples = "  flotilla context use prod\n  flotilla context use none",
-    .run = run_use,
-};
-
-const struct cli_command cmd_context_delete = {
-    .name = "context delete",
-    .arguments = "CONTEXT",
-    .summary = "Delete a context, but not the files that it names",
-    .examples = "  flotilla context delete test",
-    .run = run_delete,
+const struct cli_command context_commands[] = {
+    {
+        .name = "context create",
+        .arguments = "NAME",
+        .summary = "Save a cluster's address and credentials under a name",
+        .examples = "  flotilla context create prod --bootstrap node1:9192 --ca-file ca.pem \\\n"
+                    "      --user alice --password-file alice.password --use\n"
+                    "  flotilla context create test --bootstrap 127.0.0.1:19192",
+        .run = run_create,
+    },
+    {
+        .name = "context import",
+        .arguments = "NAME FILE",
+        .summary = "Save a context file, such as the one from `flotilla init`",
+        .examples = "  flotilla context import prod cluster/admin/context.json --use",
+        .run = run_import,
+    },
+    {
+        .name = "context list",
+        .arguments = "",
+        .summary = "List the contexts",
+        .examples = "  flotilla context list\n  flotilla context list --json",
+        .run = run_list,
+    },
+    {
+        .name = "context show",
+        .arguments = "[CONTEXT]",
+        .summary = "Show a context, by default the current one",
+        .examples = "  flotilla context show\n  flotilla context show prod --json",
+        .run = run_show,
+    },
+    {
+        .name = "context use",
+        .arguments = "CONTEXT",
+        .summary = "Select the context that commands use by default",
+        .examples = "  flotilla context use prod\n  flotilla context use none",
+        .run = run_use,
+    },
+    {
+        .name = "context delete",
+        .arguments = "CONTEXT",
+        .summary = "Delete a context, but not the files that it names",
+        .examples = "  flotilla context delete test",
+        .run = run_delete,
+    },
+    {0},
 };

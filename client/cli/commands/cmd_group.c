@@ -368,43 +368,42 @@ static int delete_group(const struct cli_command *self, int argc, char **argv)
         flotilla_group_delete(s.client, s.rest[0], topic, (int)s.target.timeout_ms, CLI_ERROR(s)));
 }
 
-const struct cli_command cmd_group_list = {
-    .name = "group list",
-    .arguments = "",
-    .summary = "List the consumer groups with their lag",
-    .examples = "  flotilla group list\n  flotilla group list --json",
-    .run = list_groups,
-};
-
-const struct cli_command cmd_group_describe = {
-    .name = "group describe",
-    .arguments = "GROUP",
-    .summary = "Show a group's committed offset, lag and owner for each partition",
-    .examples = "  flotilla group describe billing\n  watch flotilla group describe billing",
-    .run = describe,
-};
-
-const struct cli_command cmd_group_members = {
-    .name = "group members",
-    .arguments = "GROUP",
-    .summary = "List a group's members and their partitions",
-    .examples = "  flotilla group members billing",
-    .run = members,
-};
-
-const struct cli_command cmd_group_remove = {
-    .name = "group remove",
-    .arguments = "GROUP INSTANCE",
-    .summary = "Remove a static member without waiting for its session timeout",
-    .examples = "  flotilla group members billing      # shows the instance ids\n  flotilla group remove "
-                "billing till-7",
-    .run = remove_member,
-};
-
-const struct cli_command cmd_group_delete = {
-    .name = "group delete",
-    .arguments = "GROUP",
-    .summary = "Delete an empty group and its offsets",
-    .examples = "  flotilla group delete billing\n  flotilla group delete billing --topic order.created",
-    .run = delete_group,
+const struct cli_command group_commands[] = {
+    {
+        .name = "group list",
+        .arguments = "",
+        .summary = "List the consumer groups with their lag",
+        .examples = "  flotilla group list\n  flotilla group list --json",
+        .run = list_groups,
+    },
+    {
+        .name = "group describe",
+        .arguments = "GROUP",
+        .summary = "Show a group's committed offset, lag and owner for each partition",
+        .examples = "  flotilla group describe billing\n  watch flotilla group describe billing",
+        .run = describe,
+    },
+    {
+        .name = "group members",
+        .arguments = "GROUP",
+        .summary = "List a group's members and their partitions",
+        .examples = "  flotilla group members billing",
+        .run = members,
+    },
+    {
+        .name = "group remove",
+        .arguments = "GROUP INSTANCE",
+        .summary = "Remove a static member without waiting for its session timeout",
+        .examples = "  flotilla group members billing      # shows the instance ids\n  flotilla group remove "
+                    "billing till-7",
+        .run = remove_member,
+    },
+    {
+        .name = "group delete",
+        .arguments = "GROUP",
+        .summary = "Delete an empty group and its offsets",
+        .examples = "  flotilla group delete billing\n  flotilla group delete billing --topic order.created",
+        .run = delete_group,
+    },
+    {0},
 };

@@ -243,12 +243,15 @@ static int run(const struct cli_command *self, int argc, char **argv)
     return status;
 }
 
-const struct cli_command cmd_group_reset = {
-    .name = "group reset",
-    .arguments = "GROUP",
-    .summary = "Move the committed offsets of a group that has no members",
-    .examples = "  flotilla group reset billing --to beginning --dry-run\n"
-                "  flotilla group reset billing --topic order.created --to 2026-03-01T10:00:00\n"
-                "  flotilla group reset billing --shift-by -100",
-    .run = run,
+const struct cli_command group_reset_commands[] = {
+    {
+        .name = "group reset",
+        .arguments = "GROUP",
+        .summary = "Move the committed offsets of a group that has no members",
+        .examples = "  flotilla group reset billing --to beginning --dry-run\n"
+                    "  flotilla group reset billing --topic order.created --to 2026-03-01T10:00:00\n"
+                    "  flotilla group reset billing --shift-by -100",
+        .run = run,
+    },
+    {0},
 };

@@ -473,20 +473,22 @@ static int verify(const struct cli_command *self, int argc, char **argv)
     return inspect(self, rest[0], &printer, &callbacks);
 }
 
-const struct cli_command cmd_log_dump = {
-    .name = "log dump",
-    .arguments = "PATH",
-    .summary = "Print a node's segments, write-ahead log and journal",
-    .examples = "  flotilla log dump /var/lib/flotilla/groups/0000000000000005\n"
-                "  flotilla log dump --records .flotilla/node-1/data/groups/0000000000000005\n"
-                "  flotilla log dump --json /var/lib/flotilla/wal",
-    .run = dump,
-};
-
-const struct cli_command cmd_log_verify = {
-    .name = "log verify",
-    .arguments = "PATH",
-    .summary = "Check a node's files for corruption; exit status 4 if any is found",
-    .examples = "  flotilla log verify .flotilla/node-1/data",
-    .run = verify,
+const struct cli_command log_commands[] = {
+    {
+        .name = "log dump",
+        .arguments = "PATH",
+        .summary = "Print a node's segments, write-ahead log and journal",
+        .examples = "  flotilla log dump /var/lib/flotilla/groups/0000000000000005\n"
+                    "  flotilla log dump --records .flotilla/node-1/data/groups/0000000000000005\n"
+                    "  flotilla log dump --json /var/lib/flotilla/wal",
+        .run = dump,
+    },
+    {
+        .name = "log verify",
+        .arguments = "PATH",
+        .summary = "Check a node's files for corruption; exit status 4 if any is found",
+        .examples = "  flotilla log verify .flotilla/node-1/data",
+        .run = verify,
+    },
+    {0},
 };

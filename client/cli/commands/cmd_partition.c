@@ -79,22 +79,24 @@ static int move(const struct cli_command *self, int argc, char **argv)
     return cli_placed_end(self, &placed, cli_placed_change(&placed, &change));
 }
 
-const struct cli_command cmd_partition_list = {
-    .name = "partition list",
-    .arguments = "TOPIC",
-    .summary = "Show the nodes, moves and pins of a topic's or a queue's partitions",
-    .examples = "  flotilla partition list order.created\n"
-                "  flotilla partition list --queue emails",
-    .run = list,
-};
-
-const struct cli_command cmd_partition_move = {
-    .name = "partition move",
-    .arguments = "TOPIC PARTITION",
-    .summary = "Move a partition's replicas to other nodes, and wait until they are there",
-    .examples = "  flotilla partition move order.created 0 --to 1,2,4\n"
-                "  flotilla partition move order.created 0 --cancel\n"
-                "  flotilla partition move order.created 0 --unpin\n"
-                "  flotilla partition move --queue emails 0 --to 3,4,5 --no-wait",
-    .run = move,
+const struct cli_command partition_commands[] = {
+    {
+        .name = "partition list",
+        .arguments = "TOPIC",
+        .summary = "Show the nodes, moves and pins of a topic's or a queue's partitions",
+        .examples = "  flotilla partition list order.created\n"
+                    "  flotilla partition list --queue emails",
+        .run = list,
+    },
+    {
+        .name = "partition move",
+        .arguments = "TOPIC PARTITION",
+        .summary = "Move a partition's replicas to other nodes, and wait until they are there",
+        .examples = "  flotilla partition move order.created 0 --to 1,2,4\n"
+                    "  flotilla partition move order.created 0 --cancel\n"
+                    "  flotilla partition move order.created 0 --unpin\n"
+                    "  flotilla partition move --queue emails 0 --to 3,4,5 --no-wait",
+        .run = move,
+    },
+    {0},
 };

@@ -506,20 +506,24 @@ static int run(const struct cli_command *self, int argc, char **argv)
     return status;
 }
 
-const struct cli_command cmd_produce = {
-    .name = "produce",
-    .arguments = "TOPIC [VALUE...]",
-    .summary = "Send values or input lines as records, and wait until all are acknowledged",
-    .examples =
-        "  flotilla produce order.created hello --key customer-7 --print-offsets\n"
-        "  seq 1000 | flotilla produce order.created\n"
-        "  echo 'customer-7:hello' | flotilla produce order.created --key-separator :\n"
-        "  echo 'customer-7:' | flotilla produce customers --key-separator : --null ''      # deletes the "
-        "key\n"
-        "  flotilla produce prices --file prices.txt --transactional-id import      # all lines or none\n"
-        "  flotilla produce orders --schema orders-value --file orders.jsonl\n"
-        "  flotilla produce logs --file app.log --compression zstd --rate 5000\n"
-        "  flotilla consume orders --from beginning --exit-at-end --json | flotilla produce orders-copy "
-        "--from-json",
-    .run = run,
+const struct cli_command produce_commands[] = {
+    {
+        .name = "produce",
+        .arguments = "TOPIC [VALUE...]",
+        .summary = "Send values or input lines as records, and wait until all are acknowledged",
+        .examples =
+            "  flotilla produce order.created hello --key customer-7 --print-offsets\n"
+            "  seq 1000 | flotilla produce order.created\n"
+            "  echo 'customer-7:hello' | flotilla produce order.created --key-separator :\n"
+            "  echo 'customer-7:' | flotilla produce customers --key-separator : --null ''      # deletes "
+            "the "
+            "key\n"
+            "  flotilla produce prices --file prices.txt --transactional-id import      # all lines or none\n"
+            "  flotilla produce orders --schema orders-value --file orders.jsonl\n"
+            "  flotilla produce logs --file app.log --compression zstd --rate 5000\n"
+            "  flotilla consume orders --from beginning --exit-at-end --json | flotilla produce orders-copy "
+            "--from-json",
+        .run = run,
+    },
+    {0},
 };

@@ -545,45 +545,45 @@ static int delete_topic(const struct cli_command *self, int argc, char **argv)
                         flotilla_topic_delete(s.client, s.rest[0], (int)s.target.timeout_ms, CLI_ERROR(s)));
 }
 
-const struct cli_command cmd_topic_create = {
-    .name = "topic create",
-    .arguments = "NAME",
-    .summary = "Create a topic and wait until every partition accepts records",
-    .examples = "  flotilla topic create order.created --partitions 6 --replicas 3\n"
-                "  flotilla topic create clicks --config retention.ms=1h",
-    .run = create,
-};
-
-const struct cli_command cmd_topic_list = {
-    .name = "topic list",
-    .arguments = "",
-    .summary = "List the topics with their sizes and rates",
-    .examples = "  flotilla topic list\n  flotilla topic list --json",
-    .run = list_topics,
-};
-
-const struct cli_command cmd_topic_describe = {
-    .name = "topic describe",
-    .arguments = "TOPIC",
-    .summary = "Show a topic's partitions, leaders, offsets and settings",
-    .examples = "  flotilla topic describe order.created",
-    .run = describe,
-};
-
-const struct cli_command cmd_topic_alter = {
-    .name = "topic alter",
-    .arguments = "TOPIC",
-    .summary = "Add partitions to a topic, or change its settings or its number of replicas",
-    .examples = "  flotilla topic alter order.created --partitions 12\n"
-                "  flotilla topic alter order.created --replicas 5\n"
-                "  flotilla topic alter order.created --config retention.bytes=10GiB --reset retention.ms",
-    .run = alter,
-};
-
-const struct cli_command cmd_topic_delete = {
-    .name = "topic delete",
-    .arguments = "TOPIC",
-    .summary = "Delete a topic and its data",
-    .examples = "  flotilla topic delete order.created",
-    .run = delete_topic,
+const struct cli_command topic_commands[] = {
+    {
+        .name = "topic create",
+        .arguments = "NAME",
+        .summary = "Create a topic and wait until every partition accepts records",
+        .examples = "  flotilla topic create order.created --partitions 6 --replicas 3\n"
+                    "  flotilla topic create clicks --config retention.ms=1h",
+        .run = create,
+    },
+    {
+        .name = "topic list",
+        .arguments = "",
+        .summary = "List the topics with their sizes and rates",
+        .examples = "  flotilla topic list\n  flotilla topic list --json",
+        .run = list_topics,
+    },
+    {
+        .name = "topic describe",
+        .arguments = "TOPIC",
+        .summary = "Show a topic's partitions, leaders, offsets and settings",
+        .examples = "  flotilla topic describe order.created",
+        .run = describe,
+    },
+    {
+        .name = "topic alter",
+        .arguments = "TOPIC",
+        .summary = "Add partitions to a topic, or change its settings or its number of replicas",
+        .examples =
+            "  flotilla topic alter order.created --partitions 12\n"
+            "  flotilla topic alter order.created --replicas 5\n"
+            "  flotilla topic alter order.created --config retention.bytes=10GiB --reset retention.ms",
+        .run = alter,
+    },
+    {
+        .name = "topic delete",
+        .arguments = "TOPIC",
+        .summary = "Delete a topic and its data",
+        .examples = "  flotilla topic delete order.created",
+        .run = delete_topic,
+    },
+    {0},
 };

@@ -198,12 +198,16 @@ static int run(const struct cli_command *self, int argc, char **argv)
     return status;
 }
 
-const struct cli_command cmd_topic_trim = {
-    .name = "topic trim",
-    .arguments = "TOPIC",
-    .summary = "Delete a topic's records before an offset or a time",
-    .examples = "  flotilla topic trim clicks --before -7d --dry-run\n"
-                "  flotilla topic trim clicks --partition 2 --before 15000\n"
-                "  flotilla topic trim clicks --before end      # deletes all records, and keeps the topic",
-    .run = run,
+const struct cli_command topic_trim_commands[] = {
+    {
+        .name = "topic trim",
+        .arguments = "TOPIC",
+        .summary = "Delete a topic's records before an offset or a time",
+        .examples =
+            "  flotilla topic trim clicks --before -7d --dry-run\n"
+            "  flotilla topic trim clicks --partition 2 --before 15000\n"
+            "  flotilla topic trim clicks --before end      # deletes all records, and keeps the topic",
+        .run = run,
+    },
+    {0},
 };

@@ -200,12 +200,15 @@ static int run(const struct cli_command *self, int argc, char **argv)
     return status;
 }
 
-const struct cli_command cmd_trace = {
-    .name = "trace",
-    .arguments = "ID",
-    .summary = "Follow a correlation id or trace id through topics and queues",
-    .examples = "  flotilla trace order-1042\n"
-                "  flotilla trace 4bf92f3577b34da6a3ce929d0e0e4736    # from a traceparent\n"
-                "  flotilla trace order-1042 --json                   # with keys and headers",
-    .run = run,
+const struct cli_command trace_commands[] = {
+    {
+        .name = "trace",
+        .arguments = "ID",
+        .summary = "Follow a correlation id or trace id through topics and queues",
+        .examples = "  flotilla trace order-1042\n"
+                    "  flotilla trace 4bf92f3577b34da6a3ce929d0e0e4736    # from a traceparent\n"
+                    "  flotilla trace order-1042 --json                   # with keys and headers",
+        .run = run,
+    },
+    {0},
 };

@@ -447,30 +447,31 @@ static int abort_transaction(const struct cli_command *self, int argc, char **ar
     return s.rest_count == 1 ? abort_id(self, &s) : force_abort(self, &s, &f);
 }
 
-const struct cli_command cmd_transaction_list = {
-    .name = "transaction list",
-    .arguments = "",
-    .summary = "List the transactional ids and the state of their transactions",
-    .examples = "  flotilla transaction list\n"
-                "  flotilla transaction list --state ongoing --json\n"
-                "  flotilla transaction list --older-than 30s",
-    .run = list_transactions,
-};
-
-const struct cli_command cmd_transaction_describe = {
-    .name = "transaction describe",
-    .arguments = "[TRANSACTIONAL_ID]",
-    .summary = "Show a transaction's partitions and time left, or a topic's open transactions",
-    .examples = "  flotilla transaction describe billing-1\n"
-                "  flotilla transaction describe --topic invoices      # what holds back its consumers",
-    .run = describe,
-};
-
-const struct cli_command cmd_transaction_abort = {
-    .name = "transaction abort",
-    .arguments = "[TRANSACTIONAL_ID]",
-    .summary = "Abort an ongoing transaction without waiting for its timeout",
-    .examples = "  flotilla transaction abort billing-1\n"
-                "  flotilla transaction abort --topic invoices --partition 2 --producer 4017 --force",
-    .run = abort_transaction,
+const struct cli_command transaction_commands[] = {
+    {
+        .name = "transaction list",
+        .arguments = "",
+        .summary = "List the transactional ids and the state of their transactions",
+        .examples = "  flotilla transaction list\n"
+                    "  flotilla transaction list --state ongoing --json\n"
+                    "  flotilla transaction list --older-than 30s",
+        .run = list_transactions,
+    },
+    {
+        .name = "transaction describe",
+        .arguments = "[TRANSACTIONAL_ID]",
+        .summary = "Show a transaction's partitions and time left, or a topic's open transactions",
+        .examples = "  flotilla transaction describe billing-1\n"
+                    "  flotilla transaction describe --topic invoices      # what holds back its consumers",
+        .run = describe,
+    },
+    {
+        .name = "transaction abort",
+        .arguments = "[TRANSACTIONAL_ID]",
+        .summary = "Abort an ongoing transaction without waiting for its timeout",
+        .examples = "  flotilla transaction abort billing-1\n"
+                    "  flotilla transaction abort --topic invoices --partition 2 --producer 4017 --force",
+        .run = abort_transaction,
+    },
+    {0},
 };

@@ -490,12 +490,15 @@ static int run(const struct cli_command *self, int argc, char **argv)
     return status;
 }
 
-const struct cli_command cmd_demo = {
-    .name = "demo",
-    .arguments = "",
-    .summary = "Kill a node during 200,000 orders, then retry and redrive a failing mail",
-    .examples = "  flotilla demo\n  flotilla demo --keep\n  flotilla demo --file /var/log/syslog --rate "
-                "5000\n  flotilla demo --json "
-                "| tail -n 1",
-    .run = run,
+const struct cli_command demo_commands[] = {
+    {
+        .name = "demo",
+        .arguments = "",
+        .summary = "Kill a node during 200,000 orders, then retry and redrive a failing mail",
+        .examples = "  flotilla demo\n  flotilla demo --keep\n  flotilla demo --file /var/log/syslog --rate "
+                    "5000\n  flotilla demo --json "
+                    "| tail -n 1",
+        .run = run,
+    },
+    {0},
 };

@@ -69,11 +69,14 @@ static int run(const struct cli_command *self, int argc, char **argv)
     return status;
 }
 
-const struct cli_command cmd_doctor = {
-    .name = "doctor",
-    .arguments = "[-- NODE OPTIONS]",
-    .summary = "Check this host and a node's settings, and recommend changes",
-    .examples = "  flotilla doctor --config /etc/flotilla/flotilla.yaml\n"
-                "  flotilla doctor -- --data-dir /srv/flotilla --max-connections 50000",
-    .run = run,
+const struct cli_command doctor_commands[] = {
+    {
+        .name = "doctor",
+        .arguments = "[-- NODE OPTIONS]",
+        .summary = "Check this host and a node's settings, and recommend changes",
+        .examples = "  flotilla doctor --config /etc/flotilla/flotilla.yaml\n"
+                    "  flotilla doctor -- --data-dir /srv/flotilla --max-connections 50000",
+        .run = run,
+    },
+    {0},
 };

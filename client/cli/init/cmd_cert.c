@@ -246,43 +246,43 @@ static int show(const struct cli_command *self, int argc, char **argv)
     return count > 0 ? CLI_OK : CLI_FAILED;
 }
 
-const struct cli_command cmd_cert_issue = {
-    .name = "cert issue",
-    .arguments = "NAME",
-    .summary = "Create a key and a client certificate, which logs in as the user CN=NAME",
-    .examples = "  flotilla cert issue billing --valid 90d",
-    .run = issue,
-};
-
-const struct cli_command cmd_cert_renew = {
-    .name = "cert renew",
-    .arguments = "FILE",
-    .summary = "Replace a certificate by a new one with the same key and names",
-    .examples = "  flotilla cert renew flotilla-cluster/node-1/node.crt\n"
-                "  flotilla cert renew flotilla-cluster/node-1/node.crt --ca new-ca --san ten.example.org",
-    .run = renew,
-};
-
-const struct cli_command cmd_cert_revoke = {
-    .name = "cert revoke",
-    .arguments = "FILE",
-    .summary = "Add a certificate, and all others with its key, to the CA's revocation list",
-    .examples = "  flotilla cert revoke billing.crt",
-    .run = revoke_certificate,
-};
-
-const struct cli_command cmd_cert_ca = {
-    .name = "cert ca",
-    .arguments = "DIR",
-    .summary = "Create a new CA, to replace a cluster's current one",
-    .examples = "  flotilla cert ca new-ca",
-    .run = create_authority,
-};
-
-const struct cli_command cmd_cert_show = {
-    .name = "cert show",
-    .arguments = "FILE",
-    .summary = "Show the names and the expiry of the certificates in a file",
-    .examples = "  flotilla cert show flotilla-cluster/node-1/node.crt",
-    .run = show,
+const struct cli_command cert_commands[] = {
+    {
+        .name = "cert issue",
+        .arguments = "NAME",
+        .summary = "Create a key and a client certificate, which logs in as the user CN=NAME",
+        .examples = "  flotilla cert issue billing --valid 90d",
+        .run = issue,
+    },
+    {
+        .name = "cert renew",
+        .arguments = "FILE",
+        .summary = "Replace a certificate by a new one with the same key and names",
+        .examples =
+            "  flotilla cert renew flotilla-cluster/node-1/node.crt\n"
+            "  flotilla cert renew flotilla-cluster/node-1/node.crt --ca new-ca --san ten.example.org",
+        .run = renew,
+    },
+    {
+        .name = "cert revoke",
+        .arguments = "FILE",
+        .summary = "Add a certificate, and all others with its key, to the CA's revocation list",
+        .examples = "  flotilla cert revoke billing.crt",
+        .run = revoke_certificate,
+    },
+    {
+        .name = "cert ca",
+        .arguments = "DIR",
+        .summary = "Create a new CA, to replace a cluster's current one",
+        .examples = "  flotilla cert ca new-ca",
+        .run = create_authority,
+    },
+    {
+        .name = "cert show",
+        .arguments = "FILE",
+        .summary = "Show the names and the expiry of the certificates in a file",
+        .examples = "  flotilla cert show flotilla-cluster/node-1/node.crt",
+        .run = show,
+    },
+    {0},
 };

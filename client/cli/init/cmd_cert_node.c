@@ -138,11 +138,14 @@ static int run(const struct cli_command *self, int argc, char **argv)
     return status;
 }
 
-const struct cli_command cmd_cert_node = {
-    .name = "cert node",
-    .arguments = "ID@HOST:PORT",
-    .summary = "Create the key, certificate and configuration of a node that joins a secure cluster",
-    .examples = "  flotilla cert node 4@thirteen:9292\n"
-                "  flotilla cert node 5@10.0.0.5:9292 --join 10.0.0.4:9292 --data-dir /var/lib/flotilla",
-    .run = run,
+const struct cli_command cert_node_commands[] = {
+    {
+        .name = "cert node",
+        .arguments = "ID@HOST:PORT",
+        .summary = "Create the key, certificate and configuration of a node that joins a secure cluster",
+        .examples = "  flotilla cert node 4@thirteen:9292\n"
+                    "  flotilla cert node 5@10.0.0.5:9292 --join 10.0.0.4:9292 --data-dir /var/lib/flotilla",
+        .run = run,
+    },
+    {0},
 };

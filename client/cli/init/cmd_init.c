@@ -225,12 +225,15 @@ static int run(const struct cli_command *self, int argc, char **argv)
     return status;
 }
 
-const struct cli_command cmd_init = {
-    .name = "init",
-    .arguments = "",
-    .summary = "Create the keys and configuration of a secure cluster",
-    .examples =
-        "  flotilla init --peers 1@ten:9292,2@eleven:9292,3@twelve:9292\n"
-        "  flotilla init --peers 1@10.0.0.1:9292 --san flotilla.example.org --data-dir /var/lib/flotilla",
-    .run = run,
+const struct cli_command init_commands[] = {
+    {
+        .name = "init",
+        .arguments = "",
+        .summary = "Create the keys and configuration of a secure cluster",
+        .examples =
+            "  flotilla init --peers 1@ten:9292,2@eleven:9292,3@twelve:9292\n"
+            "  flotilla init --peers 1@10.0.0.1:9292 --san flotilla.example.org --data-dir /var/lib/flotilla",
+        .run = run,
+    },
+    {0},
 };

@@ -611,100 +611,93 @@ static int traffic(const struct cli_command *self, int argc, char **argv)
     _exit(CLI_OK);
 }
 
-const struct cli_command cmd_local_traffic = {
-    .name = "local traffic",
-    .arguments = "",
-    .summary = "Send a small shop's orders through topics, groups and queues, to watch them",
-    .examples = "  flotilla local traffic --dir /tmp/cluster",
-    .run = traffic,
-};
-
-const struct cli_command cmd_local_start = {
-    .name = "local start",
-    .arguments = "",
-    .summary = "Start a cluster on this machine, or restart the stopped nodes of an existing one",
-    .examples = "  flotilla local start --nodes 3 --dir /tmp/cluster\n  eval \"$(flotilla local env --dir "
-                "/tmp/cluster)\"\n  flotilla local start --secure",
-    .run = start,
-};
-
-const struct cli_command cmd_local_add = {
-    .name = "local add",
-    .arguments = "",
-    .summary = "Start a further node, and wait until it has joined the cluster",
-    .examples = "  flotilla local add --dir /tmp/cluster\n  flotilla local add --count 2\n"
-                "  flotilla local kill 2; flotilla local add --replaces 2",
-    .run = add,
-};
-
-const struct cli_command cmd_local_status = {
-    .name = "local status",
-    .arguments = "",
-    .summary = "Show the state, memory usage and ports of a local cluster's nodes",
-    .examples = "  flotilla local status --dir /tmp/cluster",
-    .run = status,
-};
-
-const struct cli_command cmd_local_env = {
-    .name = "local env",
-    .arguments = "",
-    .summary = "Print the variables that point other commands at the cluster",
-    .examples = "  eval \"$(flotilla local env)\"; flotilla cluster status",
-    .run = environment,
-};
-
-const struct cli_command cmd_local_kill = {
-    .name = "local kill",
-    .arguments = "NODE",
-    .summary = "Kill a node (SIGKILL) to simulate a crash",
-    .examples = "  flotilla local kill 2",
-    .run = kill_node,
-};
-
-const struct cli_command cmd_local_pause = {
-    .name = "local pause",
-    .arguments = "NODE",
-    .summary = "Freeze a node (SIGSTOP) to simulate a stalled machine",
-    .examples = "  flotilla local pause 2",
-    .run = pause_node,
-};
-
-const struct cli_command cmd_local_resume = {
-    .name = "local resume",
-    .arguments = "NODE",
-    .summary = "Resume a frozen node (SIGCONT)",
-    .examples = "  flotilla local resume 2",
-    .run = resume_node,
-};
-
-const struct cli_command cmd_local_restart = {
-    .name = "local restart",
-    .arguments = "NODE",
-    .summary = "Restart a node, or start it if it is down",
-    .examples = "  flotilla local restart 2",
-    .run = restart_node,
-};
-
-const struct cli_command cmd_local_stop = {
-    .name = "local stop",
-    .arguments = "",
-    .summary = "Stop all nodes gracefully (SIGTERM), or with --now immediately (SIGKILL)",
-    .examples = "  flotilla local stop\n  flotilla local stop --now",
-    .run = stop,
-};
-
-const struct cli_command cmd_local_destroy = {
-    .name = "local destroy",
-    .arguments = "",
-    .summary = "Kill all nodes and remove their files",
-    .examples = "  flotilla local destroy --dir /tmp/cluster",
-    .run = destroy,
-};
-
-const struct cli_command cmd_local_logs = {
-    .name = "local logs",
-    .arguments = "NODE",
-    .summary = "Print the last lines of a node's log",
-    .examples = "  flotilla local logs 1 -n 50\n  flotilla local logs 2 --follow",
-    .run = logs,
+const struct cli_command local_commands[] = {
+    {
+        .name = "local start",
+        .arguments = "",
+        .summary = "Start a cluster on this machine, or restart the stopped nodes of an existing one",
+        .examples =
+            "  flotilla local start --nodes 3 --dir /tmp/cluster\n  eval \"$(flotilla local env --dir "
+            "/tmp/cluster)\"\n  flotilla local start --secure",
+        .run = start,
+    },
+    {
+        .name = "local add",
+        .arguments = "",
+        .summary = "Start a further node, and wait until it has joined the cluster",
+        .examples = "  flotilla local add --dir /tmp/cluster\n  flotilla local add --count 2\n"
+                    "  flotilla local kill 2; flotilla local add --replaces 2",
+        .run = add,
+    },
+    {
+        .name = "local status",
+        .arguments = "",
+        .summary = "Show the state, memory usage and ports of a local cluster's nodes",
+        .examples = "  flotilla local status --dir /tmp/cluster",
+        .run = status,
+    },
+    {
+        .name = "local env",
+        .arguments = "",
+        .summary = "Print the variables that point other commands at the cluster",
+        .examples = "  eval \"$(flotilla local env)\"; flotilla cluster status",
+        .run = environment,
+    },
+    {
+        .name = "local kill",
+        .arguments = "NODE",
+        .summary = "Kill a node (SIGKILL) to simulate a crash",
+        .examples = "  flotilla local kill 2",
+        .run = kill_node,
+    },
+    {
+        .name = "local pause",
+        .arguments = "NODE",
+        .summary = "Freeze a node (SIGSTOP) to simulate a stalled machine",
+        .examples = "  flotilla local pause 2",
+        .run = pause_node,
+    },
+    {
+        .name = "local resume",
+        .arguments = "NODE",
+        .summary = "Resume a frozen node (SIGCONT)",
+        .examples = "  flotilla local resume 2",
+        .run = resume_node,
+    },
+    {
+        .name = "local restart",
+        .arguments = "NODE",
+        .summary = "Restart a node, or start it if it is down",
+        .examples = "  flotilla local restart 2",
+        .run = restart_node,
+    },
+    {
+        .name = "local stop",
+        .arguments = "",
+        .summary = "Stop all nodes gracefully (SIGTERM), or with --now immediately (SIGKILL)",
+        .examples = "  flotilla local stop\n  flotilla local stop --now",
+        .run = stop,
+    },
+    {
+        .name = "local destroy",
+        .arguments = "",
+        .summary = "Kill all nodes and remove their files",
+        .examples = "  flotilla local destroy --dir /tmp/cluster",
+        .run = destroy,
+    },
+    {
+        .name = "local logs",
+        .arguments = "NODE",
+        .summary = "Print the last lines of a node's log",
+        .examples = "  flotilla local logs 1 -n 50\n  flotilla local logs 2 --follow",
+        .run = logs,
+    },
+    {
+        .name = "local traffic",
+        .arguments = "",
+        .summary = "Send a small shop's orders through topics, groups and queues, to watch them",
+        .examples = "  flotilla local traffic --dir /tmp/cluster",
+        .run = traffic,
+    },
+    {0},
 };

@@ -176,12 +176,15 @@ static int run(const struct cli_command *self, int argc, char **argv)
     return status;
 }
 
-const struct cli_command cmd_pipe = {
-    .name = "pipe",
-    .arguments = "",
-    .summary = "Filter, transform, translate, split, route and aggregate messages",
-    .examples = "  flotilla pipe -f split-orders.yaml\n"
-                "  flotilla pipe -f split-orders.yaml --dry-run < samples.jsonl\n"
-                "  flotilla pipe -f split-orders.yaml --exit-at-end --json",
-    .run = run,
+const struct cli_command pipe_commands[] = {
+    {
+        .name = "pipe",
+        .arguments = "",
+        .summary = "Filter, transform, translate, split, route and aggregate messages",
+        .examples = "  flotilla pipe -f split-orders.yaml\n"
+                    "  flotilla pipe -f split-orders.yaml --dry-run < samples.jsonl\n"
+                    "  flotilla pipe -f split-orders.yaml --exit-at-end --json",
+        .run = run,
+    },
+    {0},
 };

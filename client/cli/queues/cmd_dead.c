@@ -183,7 +183,7 @@ static int print_dead_letters(const struct cli_command *self, int argc, char **a
     static const char *const headings[] = {"ID", "AGE", "REASON", "ATTEMPTS", "KEY", "BODY", "ERROR"};
     static const bool right[] = {false, true, false, true, false, false, false};
     struct listing listing = {.limit = 100,
-                              .is_full = self == &cmd_queue_dead_show,
+                              .is_full = strcmp(self->name, "queue dead show") == 0,
                               .headings = headings,
                               .right = right,
                               .columns = CLI_COUNT(headings),
@@ -348,39 +348,39 @@ static int purge(const struct cli_command *self, int argc, char **argv)
     return status >= 0 ? status : run_change(self, &c);
 }
 
-const struct cli_command cmd_queue_dead_list = {
-    .name = "queue dead list",
-    .arguments = "QUEUE",
-    .summary = "List a queue's dead letters with their reasons and errors",
-    .examples =
-        "  flotilla queue dead list emails\n  flotilla queue dead list emails --reason expired --json",
-    .run = print_dead_letters,
-};
-
-const struct cli_command cmd_queue_dead_show = {
-    .name = "queue dead show",
-    .arguments = "QUEUE [ID]",
-    .summary = "Show dead letters with body, headers, error and history",
-    .examples =
-        "  flotilla queue dead show emails 0:17\n  flotilla queue dead show emails --filter \"key = 'ada'\"",
-    .run = print_dead_letters,
-};
-
-const struct cli_command cmd_queue_dead_redrive = {
-    .name = "queue dead redrive",
-    .arguments = "QUEUE",
-    .summary = "Move dead letters back to their queue, each exactly once",
-    .examples = "  flotilla queue dead redrive emails --id 0:17\n"
-                "  flotilla queue dead redrive emails --reason delivery_limit --dry-run\n"
-                "  flotilla queue dead redrive emails --all --rate 100",
-    .run = redrive,
-};
-
-const struct cli_command cmd_queue_dead_purge = {
-    .name = "queue dead purge",
-    .arguments = "QUEUE",
-    .summary = "Delete dead letters",
-    .examples = "  flotilla queue dead purge emails --reason expired\n  flotilla queue dead purge emails "
-                "--all --dry-run",
-    .run = purge,
+const struct cli_command dead_commands[] = {
+    {
+        .name = "queue dead list",
+        .arguments = "QUEUE",
+        .summary = "List a queue's dead letters with their reasons and errors",
+        .examples =
+            "  flotilla queue dead list emails\n  flotilla queue dead list emails --reason expired --json",
+        .run = print_dead_letters,
+    },
+    {
+        .name = "queue dead show",
+        .arguments = "QUEUE [ID]",
+        .summary = "Show dead letters with body, headers, error and history",
+        .examples = "  flotilla queue dead show emails 0:17\n  flotilla queue dead show emails --filter "
+                    "\"key = 'ada'\"",
+        .run = print_dead_letters,
+    },
+    {
+        .name = "queue dead redrive",
+        .arguments = "QUEUE",
+        .summary = "Move dead letters back to their queue, each exactly once",
+        .examples = "  flotilla queue dead redrive emails --id 0:17\n"
+                    "  flotilla queue dead redrive emails --reason delivery_limit --dry-run\n"
+                    "  flotilla queue dead redrive emails --all --rate 100",
+        .run = redrive,
+    },
+    {
+        .name = "queue dead purge",
+        .arguments = "QUEUE",
+        .summary = "Delete dead letters",
+        .examples = "  flotilla queue dead purge emails --reason expired\n  flotilla queue dead purge emails "
+                    "--all --dry-run",
+        .run = purge,
+    },
+    {0},
 };

@@ -4,6 +4,7 @@
 #include "client/cli/usage/deletion.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 static int create(const struct cli_command *self, int argc, char **argv)
 {
@@ -156,7 +157,7 @@ static int delete_exchange(const struct cli_command *self, int argc, char **argv
 static int change_binding(const struct cli_command *self, struct cli_session *s,
                           const struct flotilla_binding *binding)
 {
-    bool binds = self == &cmd_exchange_bind;
+    bool binds = strcmp(self->name, "exchange bind") == 0;
     int status = cli_open(self, s);
     if (status < 0)
         status = cli_end(
@@ -203,51 +204,49 @@ static int bind_or_unbind(const struct cli_command *self, int argc, char **argv)
     return status;
 }
 
-const struct cli_command cmd_exchange_create = {
-    .name = "exchange create",
-    .arguments = "NAME",
-    .summary = "Create an exchange, which routes messages to queues",
-    .examples = "  flotilla exchange create events --type topic",
-    .run = create,
-};
-
-const struct cli_command cmd_exchange_list = {
-    .name = "exchange list",
-    .arguments = "",
-    .summary = "List the exchanges",
-    .examples = "  flotilla exchange list",
-    .run = list_exchanges,
-};
-
-const struct cli_command cmd_exchange_describe = {
-    .name = "exchange describe",
-    .arguments = "EXCHANGE",
-    .summary = "Show an exchange and its bindings",
-    .examples = "  flotilla exchange describe events",
-    .run = describe,
-};
-
-const struct cli_command cmd_exchange_delete = {
-    .name = "exchange delete",
-    .arguments = "EXCHANGE",
-    .summary = "Delete an exchange and its bindings",
-    .examples = "  flotilla exchange delete events --if-unused",
-    .run = delete_exchange,
-};
-
-const struct cli_command cmd_exchange_bind = {
-    .name = "exchange bind",
-    .arguments = "EXCHANGE DESTINATION",
-    .summary = "Route an exchange's matching messages to a queue or an exchange",
-    .examples = "  flotilla exchange bind events emails --routing-key 'email.*'\n"
-                "  flotilla exchange bind amq.headers reports --match format=pdf",
-    .run = bind_or_unbind,
-};
-
-const struct cli_command cmd_exchange_unbind = {
-    .name = "exchange unbind",
-    .arguments = "EXCHANGE DESTINATION",
-    .summary = "Remove the binding with the given key and conditions",
-    .examples = "  flotilla exchange unbind events emails --routing-key 'email.*'",
-    .run = bind_or_unbind,
+const struct cli_command exchange_commands[] = {
+    {
+        .name = "exchange create",
+        .arguments = "NAME",
+        .summary = "Create an exchange, which routes messages to queues",
+        .examples = "  flotilla exchange create events --type topic",
+        .run = create,
+    },
+    {
+        .name = "exchange list",
+        .arguments = "",
+        .summary = "List the exchanges",
+        .examples = "  flotilla exchange list",
+        .run = list_exchanges,
+    },
+    {
+        .name = "exchange describe",
+        .arguments = "EXCHANGE",
+        .summary = "Show an exchange and its bindings",
+        .examples = "  flotilla exchange describe events",
+        .run = describe,
+    },
+    {
+        .name = "exchange bind",
+        .arguments = "EXCHANGE DESTINATION",
+        .summary = "Route an exchange's matching messages to a queue or an exchange",
+        .examples = "  flotilla exchange bind events emails --routing-key 'email.*'\n"
+                    "  flotilla exchange bind amq.headers reports --match format=pdf",
+        .run = bind_or_unbind,
+    },
+    {
+        .name = "exchange unbind",
+        .arguments = "EXCHANGE DESTINATION",
+        .summary = "Remove the binding with the given key and conditions",
+        .examples = "  flotilla exchange unbind events emails --routing-key 'email.*'",
+        .run = bind_or_unbind,
+    },
+    {
+        .name = "exchange delete",
+        .arguments = "EXCHANGE",
+        .summary = "Delete an exchange and its bindings",
+        .examples = "  flotilla exchange delete events --if-unused",
+        .run = delete_exchange,
+    },
+    {0},
 };

@@ -200,7 +200,7 @@ static int pause_or_resume(const struct cli_command *self, int argc, char **argv
 {
     struct cli_session s = CLI_SESSION;
     struct cli_option options[] = {QUEUE_TARGET_OPTIONS(s.target)};
-    bool pauses = self == &cmd_queue_pause;
+    bool pauses = strcmp(self->name, "queue pause") == 0;
     const char *pair[] = {"paused", pauses ? "true" : NULL};
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 1, &s.rest_count, 1);
     return status >= 0 ? status : change(self, &s, pair, 1, pauses ? "paused" : "resumed");
@@ -285,60 +285,57 @@ static int delete_queue(const struct cli_command *self, int argc, char **argv)
         flotilla_queue_delete(s.client, s.rest[0], conditions, session_timeout(&s), CLI_ERROR(s)));
 }
 
-const struct cli_command cmd_queue_create = {
-    .name = "queue create",
-    .arguments = "NAME",
-    .summary = "Create a queue, with its own storage or attached to a topic",
-    .examples = "  flotilla queue create emails --max-attempts 5 --backoff-min 10s\n"
-                "  flotilla queue create large-orders --topic order.created --filter 'body.total > 100'",
-    .run = create,
-};
-
-const struct cli_command cmd_queue_alter = {
-    .name = "queue alter",
-    .arguments = "QUEUE",
-    .summary = "Change a queue's settings",
-    .examples = "  flotilla queue alter emails --rate 100\n"
-                "  flotilla queue alter emails --ttl 1h --reset rate",
-    .run = alter,
-};
-
-const struct cli_command cmd_queue_pause = {
-    .name = "queue pause",
-    .arguments = "QUEUE",
-    .summary = "Stop a queue's deliveries; it still accepts messages",
-    .examples = "  flotilla queue pause emails",
-    .run = pause_or_resume,
-};
-
-const struct cli_command cmd_queue_resume = {
-    .name = "queue resume",
-    .arguments = "QUEUE",
-    .summary = "Resume a queue that a user or its breaker has paused",
-    .examples = "  flotilla queue resume emails",
-    .run = pause_or_resume,
-};
-
-const struct cli_command cmd_queue_purge = {
-    .name = "queue purge",
-    .arguments = "QUEUE",
-    .summary = "Remove all messages of a queue that are not in flight",
-    .examples = "  flotilla queue purge emails",
-    .run = purge,
-};
-
-const struct cli_command cmd_queue_seek = {
-    .name = "queue seek",
-    .arguments = "QUEUE",
-    .summary = "Restart an attached queue without consumers at an offset",
-    .examples = "  flotilla queue seek large-orders --partition 0 --offset 1200",
-    .run = seek,
-};
-
-const struct cli_command cmd_queue_delete = {
-    .name = "queue delete",
-    .arguments = "QUEUE",
-    .summary = "Delete a queue and its messages, but not its dead letters",
-    .examples = "  flotilla queue delete emails --if-empty",
-    .run = delete_queue,
+const struct cli_command queue_commands[] = {
+    {
+        .name = "queue create",
+        .arguments = "NAME",
+        .summary = "Create a queue, with its own storage or attached to a topic",
+        .examples = "  flotilla queue create emails --max-attempts 5 --backoff-min 10s\n"
+                    "  flotilla queue create large-orders --topic order.created --filter 'body.total > 100'",
+        .run = create,
+    },
+    {
+        .name = "queue alter",
+        .arguments = "QUEUE",
+        .summary = "Change a queue's settings",
+        .examples = "  flotilla queue alter emails --rate 100\n"
+                    "  flotilla queue alter emails --ttl 1h --reset rate",
+        .run = alter,
+    },
+    {
+        .name = "queue pause",
+        .arguments = "QUEUE",
+        .summary = "Stop a queue's deliveries; it still accepts messages",
+        .examples = "  flotilla queue pause emails",
+        .run = pause_or_resume,
+    },
+    {
+        .name = "queue resume",
+        .arguments = "QUEUE",
+        .summary = "Resume a queue that a user or its breaker has paused",
+        .examples = "  flotilla queue resume emails",
+        .run = pause_or_resume,
+    },
+    {
+        .name = "queue purge",
+        .arguments = "QUEUE",
+        .summary = "Remove all messages of a queue that are not in flight",
+        .examples = "  flotilla queue purge emails",
+        .run = purge,
+    },
+    {
+        .name = "queue seek",
+        .arguments = "QUEUE",
+        .summary = "Restart an attached queue without consumers at an offset",
+        .examples = "  flotilla queue seek large-orders --partition 0 --offset 1200",
+        .run = seek,
+    },
+    {
+        .name = "queue delete",
+        .arguments = "QUEUE",
+        .summary = "Delete a queue and its messages, but not its dead letters",
+        .examples = "  flotilla queue delete emails --if-empty",
+        .run = delete_queue,
+    },
+    {0},
 };

@@ -340,18 +340,20 @@ static int describe(const struct cli_command *self, int argc, char **argv)
     return CLI_OK;
 }
 
-const struct cli_command cmd_queue_list = {
-    .name = "queue list",
-    .arguments = "",
-    .summary = "List the queues with their counts",
-    .examples = "  flotilla queue list\n  flotilla queue list --vhost staging --json",
-    .run = list_queues,
-};
-
-const struct cli_command cmd_queue_describe = {
-    .name = "queue describe",
-    .arguments = "QUEUE",
-    .summary = "Show a queue's state, counts, bindings and settings",
-    .examples = "  flotilla queue describe emails",
-    .run = describe,
+const struct cli_command queue_describe_commands[] = {
+    {
+        .name = "queue list",
+        .arguments = "",
+        .summary = "List the queues with their counts",
+        .examples = "  flotilla queue list\n  flotilla queue list --vhost staging --json",
+        .run = list_queues,
+    },
+    {
+        .name = "queue describe",
+        .arguments = "QUEUE",
+        .summary = "Show a queue's state, counts, bindings and settings",
+        .examples = "  flotilla queue describe emails",
+        .run = describe,
+    },
+    {0},
 };

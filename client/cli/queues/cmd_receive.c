@@ -190,21 +190,23 @@ static int peek(const struct cli_command *self, int argc, char **argv)
     return status >= 0 ? status : CLI_OK;
 }
 
-const struct cli_command cmd_queue_receive = {
-    .name = "queue receive",
-    .arguments = "QUEUE",
-    .summary = "Take messages from a queue, print them and settle them",
-    .examples = "  flotilla queue receive emails\n"
-                "  flotilla queue receive emails --count 0 --timeout 1s --json\n"
-                "  flotilla queue receive emails --outcome reject --error 'no such user'",
-    .run = receive,
-};
-
-const struct cli_command cmd_queue_peek = {
-    .name = "queue peek",
-    .arguments = "QUEUE",
-    .summary = "Show a queue's messages without taking them",
-    .examples = "  flotilla queue peek emails\n"
-                "  flotilla queue peek emails --filter \"template = 'welcome'\" --full",
-    .run = peek,
+const struct cli_command receive_commands[] = {
+    {
+        .name = "queue receive",
+        .arguments = "QUEUE",
+        .summary = "Take messages from a queue, print them and settle them",
+        .examples = "  flotilla queue receive emails\n"
+                    "  flotilla queue receive emails --count 0 --timeout 1s --json\n"
+                    "  flotilla queue receive emails --outcome reject --error 'no such user'",
+        .run = receive,
+    },
+    {
+        .name = "queue peek",
+        .arguments = "QUEUE",
+        .summary = "Show a queue's messages without taking them",
+        .examples = "  flotilla queue peek emails\n"
+                    "  flotilla queue peek emails --filter \"template = 'welcome'\" --full",
+        .run = peek,
+    },
+    {0},
 };

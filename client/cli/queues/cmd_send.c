@@ -386,30 +386,31 @@ static int request(const struct cli_command *self, int argc, char **argv)
     return status >= 0 ? status : CLI_OK;
 }
 
-const struct cli_command cmd_queue_send = {
-    .name = "queue send",
-    .arguments = "QUEUE [BODY...]",
-    .summary = "Send each argument, or each line of input, as a message",
-    .examples = "  flotilla queue send emails ada@example.com --header template=welcome\n"
-                "  flotilla queue send reminders 'trial ends' --delay 7d\n"
-                "  flotilla queue send invoices --schema invoices-value --file invoice.json\n"
-                "  seq 1000 | flotilla queue send jobs",
-    .run = send_to_queue,
-};
-
-const struct cli_command cmd_exchange_publish = {
-    .name = "exchange publish",
-    .arguments = "EXCHANGE [BODY...]",
-    .summary = "Publish each argument, or each line of input, to an exchange",
-    .examples = "  flotilla exchange publish events --routing-key email.welcome ada@example.com",
-    .run = publish,
-};
-
-const struct cli_command cmd_request = {
-    .name = "request",
-    .arguments = "QUEUE [BODY]",
-    .summary = "Send a request to a queue and print the reply",
-    .examples = "  flotilla request uppercase hello --timeout 5s\n"
-                "  flotilla request thumbnails <photo.jpg >small.jpg",
-    .run = request,
+const struct cli_command send_commands[] = {
+    {
+        .name = "queue send",
+        .arguments = "QUEUE [BODY...]",
+        .summary = "Send each argument, or each line of input, as a message",
+        .examples = "  flotilla queue send emails ada@example.com --header template=welcome\n"
+                    "  flotilla queue send reminders 'trial ends' --delay 7d\n"
+                    "  flotilla queue send invoices --schema invoices-value --file invoice.json\n"
+                    "  seq 1000 | flotilla queue send jobs",
+        .run = send_to_queue,
+    },
+    {
+        .name = "exchange publish",
+        .arguments = "EXCHANGE [BODY...]",
+        .summary = "Publish each argument, or each line of input, to an exchange",
+        .examples = "  flotilla exchange publish events --routing-key email.welcome ada@example.com",
+        .run = publish,
+    },
+    {
+        .name = "request",
+        .arguments = "QUEUE [BODY]",
+        .summary = "Send a request to a queue and print the reply",
+        .examples = "  flotilla request uppercase hello --timeout 5s\n"
+                    "  flotilla request thumbnails <photo.jpg >small.jpg",
+        .run = request,
+    },
+    {0},
 };

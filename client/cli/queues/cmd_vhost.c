@@ -62,26 +62,27 @@ static int delete_vhost(const struct cli_command *self, int argc, char **argv)
                         flotilla_vhost_delete(s.client, s.rest[0], session_timeout(&s), CLI_ERROR(s)));
 }
 
-const struct cli_command cmd_vhost_create = {
-    .name = "vhost create",
-    .arguments = "NAME",
-    .summary = "Create a virtual host, a namespace for queues and exchanges",
-    .examples = "  flotilla vhost create staging\n  flotilla queue create emails --vhost staging",
-    .run = create,
-};
-
-const struct cli_command cmd_vhost_list = {
-    .name = "vhost list",
-    .arguments = "",
-    .summary = "List the virtual hosts",
-    .examples = "  flotilla vhost list",
-    .run = list_vhosts,
-};
-
-const struct cli_command cmd_vhost_delete = {
-    .name = "vhost delete",
-    .arguments = "VHOST",
-    .summary = "Delete a virtual host that has no queues or exchanges",
-    .examples = "  flotilla vhost delete staging",
-    .run = delete_vhost,
+const struct cli_command vhost_commands[] = {
+    {
+        .name = "vhost create",
+        .arguments = "NAME",
+        .summary = "Create a virtual host, a namespace for queues and exchanges",
+        .examples = "  flotilla vhost create staging\n  flotilla queue create emails --vhost staging",
+        .run = create,
+    },
+    {
+        .name = "vhost list",
+        .arguments = "",
+        .summary = "List the virtual hosts",
+        .examples = "  flotilla vhost list",
+        .run = list_vhosts,
+    },
+    {
+        .name = "vhost delete",
+        .arguments = "VHOST",
+        .summary = "Delete a virtual host that has no queues or exchanges",
+        .examples = "  flotilla vhost delete staging",
+        .run = delete_vhost,
+    },
+    {0},
 };

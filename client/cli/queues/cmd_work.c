@@ -206,7 +206,7 @@ static int serve(struct work *w)
 {
     struct cli_session *s = &w->session;
     int status = 0;
-    if (w->command == &cmd_reply)
+    if (strcmp(w->command->name, "reply") == 0)
         status = flotilla_sender_create(&w->sender, s->client, NULL, NULL, NULL, CLI_ERROR(*s));
     if (status == 0)
         status = session_create_receiver(s, w->concurrency, w->count, w->lease_ms, &w->receiver);
@@ -259,20 +259,22 @@ static int run(const struct cli_command *self, int argc, char **argv)
     "  # Exit status 0 acknowledges, 65 rejects, and any other retries, with stderr as the error text.\n"    \
     "  # The body is on stdin. FLOTILLA_MESSAGE_* and FLOTILLA_HEADER_* hold the other fields.\n"
 
-const struct cli_command cmd_queue_work = {
-    .name = "queue work",
-    .arguments = "QUEUE -- COMMAND [ARGUMENT...]",
-    .summary = "Run a command for each message, and settle by its exit status",
-    .examples = EXIT_STATUS_HELP
-    "  flotilla queue work emails --concurrency 8 -- ./send-mail.sh\n"
-    "  flotilla queue work jobs --count 1 -- sh -c 'echo \"$FLOTILLA_MESSAGE_KEY: $(cat)\"'",
-    .run = run,
-};
-
-const struct cli_command cmd_reply = {
-    .name = "reply",
-    .arguments = "QUEUE -- COMMAND [ARGUMENT...]",
-    .summary = "Run a command for each request, and reply with its output",
-    .examples = EXIT_STATUS_HELP "  flotilla reply uppercase -- tr a-z A-Z",
-    .run = run,
+const struct cli_command work_commands[] = {
+    {
+        .name = "queue work",
+        .arguments = "QUEUE -- COMMAND [ARGUMENT...]",
+        .summary = "Run a command for each message, and settle by its exit status",
+        .examples = EXIT_STATUS_HELP
+        "  flotilla queue work emails --concurrency 8 -- ./send-mail.sh\n"
+        "  flotilla queue work jobs --count 1 -- sh -c 'echo \"$FLOTILLA_MESSAGE_KEY: $(cat)\"'",
+        .run = run,
+    },
+    {
+        .name = "reply",
+        .arguments = "QUEUE -- COMMAND [ARGUMENT...]",
+        .summary = "Run a command for each request, and reply with its output",
+        .examples = EXIT_STATUS_HELP "  flotilla reply uppercase -- tr a-z A-Z",
+        .run = run,
+    },
+    {0},
 };

@@ -395,57 +395,57 @@ static int delete_schema(const struct cli_command *self, int argc, char **argv)
     return CLI_OK;
 }
 
-const struct cli_command cmd_schema_register = {
-    .name = "schema register",
-    .arguments = "SUBJECT",
-    .summary = "Add an Avro, Protobuf or JSON schema as a subject's next version",
-    .examples = "  flotilla schema register orders-value -f order.avsc\n"
-                "  flotilla schema register invoices-value -f invoice.proto --reference money.proto=money:1",
-    .run = register_schema,
-};
-
-const struct cli_command cmd_schema_check = {
-    .name = "schema check",
-    .arguments = "SUBJECT",
-    .summary = "Test a schema against a subject; exit with 1 if it is incompatible",
-    .examples = "  flotilla schema check orders-value -f order.avsc\n"
-                "  flotilla schema check orders-value -f order.avsc --version 1 --json",
-    .run = check,
-};
-
-const struct cli_command cmd_schema_list = {
-    .name = "schema list",
-    .arguments = "[SUBJECT]",
-    .summary = "List the subjects, or the versions of one",
-    .examples = "  flotilla schema list\n  flotilla schema list orders-value --deleted",
-    .run = list_schemas,
-};
-
-const struct cli_command cmd_schema_show = {
-    .name = "schema show",
-    .arguments = "[SUBJECT]",
-    .summary = "Print a schema",
-    .examples = "  flotilla schema show orders-value\n"
-                "  flotilla schema show orders-value --version 1 >order.avsc\n"
-                "  flotilla schema show --id 7",
-    .run = show,
-};
-
-const struct cli_command cmd_schema_config = {
-    .name = "schema config",
-    .arguments = "[SUBJECT]",
-    .summary = "Show or set compatibility and mode, globally or for a subject",
-    .examples = "  flotilla schema config orders-value\n"
-                "  flotilla schema config orders-value --compatibility full_transitive\n"
-                "  flotilla schema config --mode readonly",
-    .run = config,
-};
-
-const struct cli_command cmd_schema_delete = {
-    .name = "schema delete",
-    .arguments = "SUBJECT",
-    .summary = "Delete a subject or one of its versions",
-    .examples = "  flotilla schema delete orders-value --version 1      # its messages can still be decoded\n"
-                "  flotilla schema delete orders-value --version 1 --permanent",
-    .run = delete_schema,
+const struct cli_command schema_commands[] = {
+    {
+        .name = "schema register",
+        .arguments = "SUBJECT",
+        .summary = "Add an Avro, Protobuf or JSON schema as a subject's next version",
+        .examples =
+            "  flotilla schema register orders-value -f order.avsc\n"
+            "  flotilla schema register invoices-value -f invoice.proto --reference money.proto=money:1",
+        .run = register_schema,
+    },
+    {
+        .name = "schema check",
+        .arguments = "SUBJECT",
+        .summary = "Test a schema against a subject; exit with 1 if it is incompatible",
+        .examples = "  flotilla schema check orders-value -f order.avsc\n"
+                    "  flotilla schema check orders-value -f order.avsc --version 1 --json",
+        .run = check,
+    },
+    {
+        .name = "schema list",
+        .arguments = "[SUBJECT]",
+        .summary = "List the subjects, or the versions of one",
+        .examples = "  flotilla schema list\n  flotilla schema list orders-value --deleted",
+        .run = list_schemas,
+    },
+    {
+        .name = "schema show",
+        .arguments = "[SUBJECT]",
+        .summary = "Print a schema",
+        .examples = "  flotilla schema show orders-value\n"
+                    "  flotilla schema show orders-value --version 1 >order.avsc\n"
+                    "  flotilla schema show --id 7",
+        .run = show,
+    },
+    {
+        .name = "schema config",
+        .arguments = "[SUBJECT]",
+        .summary = "Show or set compatibility and mode, globally or for a subject",
+        .examples = "  flotilla schema config orders-value\n"
+                    "  flotilla schema config orders-value --compatibility full_transitive\n"
+                    "  flotilla schema config --mode readonly",
+        .run = config,
+    },
+    {
+        .name = "schema delete",
+        .arguments = "SUBJECT",
+        .summary = "Delete a subject or one of its versions",
+        .examples =
+            "  flotilla schema delete orders-value --version 1      # its messages can still be decoded\n"
+            "  flotilla schema delete orders-value --version 1 --permanent",
+        .run = delete_schema,
+    },
+    {0},
 };

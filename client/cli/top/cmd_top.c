@@ -128,12 +128,15 @@ static int run(const struct cli_command *self, int argc, char **argv)
     return status < 0 ? CLI_OK : status;
 }
 
-const struct cli_command cmd_top = {
-    .name = "top",
-    .arguments = "",
-    .summary = "Watch nodes, topic rates, consumer lag and queue depths live",
-    .examples = "  flotilla top                # Ctrl-C ends it\n"
-                "  flotilla top --once\n"
-                "  flotilla top --json --interval 10s      # one line for each refresh",
-    .run = run,
+const struct cli_command top_commands[] = {
+    {
+        .name = "top",
+        .arguments = "",
+        .summary = "Watch nodes, topic rates, consumer lag and queue depths live",
+        .examples = "  flotilla top                # Ctrl-C ends it\n"
+                    "  flotilla top --once\n"
+                    "  flotilla top --json --interval 10s      # one line for each refresh",
+        .run = run,
+    },
+    {0},
 };

@@ -90,10 +90,10 @@ static int words_matched(const char *name, int argc, char **argv)
 static const struct cli_command *command_named(const char *name)
 {
     size_t i = 0;
-    while (cli_commands[i] != NULL && strcmp(cli_commands[i]->name, name) != 0) {
+    while (cli_command_at(i) != NULL && strcmp(cli_command_at(i)->name, name) != 0) {
         i++;
     }
-    return cli_commands[i];
+    return cli_command_at(i);
 }
 
 /* Returns the command that needs the fewest replaced words: "groups remove" is "group remove", and not "group
@@ -101,11 +101,11 @@ static const struct cli_command *command_named(const char *name)
 static const struct cli_command *closest_command(int argc, char **argv, int *words)
 {
     const struct cli_command *found = NULL;
-    for (size_t i = 0; cli_commands[i] != NULL; i++) {
-        const char *name = cli_commands[i]->name, *last = strrchr(name, ' ');
+    for (size_t i = 0; cli_command_at(i) != NULL; i++) {
+        const char *name = cli_command_at(i)->name, *last = strrchr(name, ' ');
         int count = words_matched(name, argc, argv);
         if (count > 0 && (found == NULL || (last != NULL && strcmp(last + 1, argv[count - 1]) == 0))) {
-            found = cli_commands[i];
+            found = cli_command_at(i);
             *words = count;
         }
     }

@@ -201,7 +201,7 @@ void cli_error_with_advice(const struct cli_command *command, const struct cli_t
             command, "%s. %s", text,
             lacks_context(target, status)
                 ? "The current context is for other addresses and was not used; --context NAME applies it"
-                : "See `flotilla help connection` for options such as --ca-file and --user");
+                : "See `flotilla help connecting` for options such as --ca-file and --user");
         break;
     case FLOTILLA_ERR_TOPIC_DENIED:
     case FLOTILLA_ERR_GROUP_DENIED:

@@ -67,7 +67,7 @@ bool cli_resolve(const struct cli_command *command, struct cli_target *target);
 bool cli_target_is_explicit(const struct cli_target *target);
 /* Returns the addresses of a resolved target. */
 const char *cli_bootstrap(const struct cli_target *target);
-/* The text of `flotilla help connection`. */
+/* The text of `flotilla help connecting`. */
 extern const char cli_connection_help[];
 
 /* The state of a command that makes its calls through one client. Typical use:

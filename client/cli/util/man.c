@@ -165,8 +165,8 @@ void man_print(void)
     fputs(head, stdout);
     put(cli_connection_help);
     fputs(".fi\n.SH COMMANDS\n", stdout);
-    for (size_t i = 0; cli_commands[i] != NULL; i++) {
-        cli_commands[i]->run(cli_commands[i], 2, arguments);
+    for (size_t i = 0; cli_command_at(i) != NULL; i++) {
+        cli_command_at(i)->run(cli_command_at(i), 2, arguments);
     }
     fputs(tail, stdout);
 }

@@ -160,7 +160,7 @@ static void print_description_column(const struct cli_option *o)
     putchar('\n');
 }
 
-/* Lists the connection options by name. `flotilla help connection` describes them once for all commands. */
+/* Lists the connection options by name. `flotilla help connecting` describes them once for all commands. */
 static void print_connection_options(const struct cli_option *options, size_t count)
 {
     size_t column = 0;
@@ -169,7 +169,7 @@ static void print_connection_options(const struct cli_option *options, size_t co
             continue;
         }
         if (column == 0) {
-            printf("\nConnection options (see `flotilla help connection`):");
+            printf("\nConnection options (see `flotilla help connecting`):");
         }
         if (column == 0 || column + strlen(options[i].name) + 3 > HELP_WIDTH) {
             printf("\n ");

@@ -192,15 +192,15 @@ const struct api_operation acl_operations[] = {
      .run = list_acls},
     {"createAcls", "POST", "/v1/acls", "Add rules that allow or deny, atomically", "alter on the cluster",
      .body = (const struct field[]){OBJECT("rules", REQUIRED | LIST, rule_fields, "The new rules."), {0}},
-     .run = create_acls},
+     .is_idempotent = true, .run = create_acls},
     {"revokeAcl", "POST", "/v1/acls/revoke",
      "Delete a rule; the permission, operation, resource and pattern may be any", "alter on the cluster",
      .body = rule_fields,
      .result =
          (const struct field[]){OBJECT("rules", REQUIRED | LIST, rule_fields, "The deleted rules."), {0}},
-     .run = revoke_acl},
+     .is_idempotent = true, .run = revoke_acl},
     {"explainAccess", "POST", "/v1/acls/explain", "Explain why a request would be allowed or denied",
      "describe on the cluster, unless the user is the client's own", .body = question_fields,
-     .result = explanation_fields, .run = explain_access},
+     .result = explanation_fields, .is_idempotent = true, .run = explain_access},
     {0},
 };

@@ -6,7 +6,7 @@ struct admin_req *api_admin_req(struct api_call *call)
 {
     struct admin_req *req = api_allocate(call, sizeof(*req));
     req->data = call;
-    req->timeout_ms = API_TIMEOUT_MS;
+    req->timeout_ms = call->timeout_ms;
     return req;
 }
 

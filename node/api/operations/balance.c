@@ -189,8 +189,8 @@ const struct api_operation balance_operations[] = {
     {"getMoves", "GET", "/v1/balance/moves", "Describe the moves, without measuring the nodes",
      "describe on the cluster", .result = (const struct field[]){PROGRESS_FIELDS, {0}}, .run = get_moves},
     {"pauseBalancer", "POST", "/v1/balance/pause", "Pause optional balancing; repairs and moves continue",
-     "alter on the cluster", .run = pause_balancer},
+     "alter on the cluster", .is_idempotent = true, .run = pause_balancer},
     {"resumeBalancer", "POST", "/v1/balance/resume", "Resume optional balancing", "alter on the cluster",
-     .run = resume_balancer},
+     .is_idempotent = true, .run = resume_balancer},
     {0},
 };

@@ -128,7 +128,7 @@ static void on_removal_done(struct admin_req *req, int status)
 static void submit_removal(struct api_call *call, enum removal_action action)
 {
     struct node_removal *removal = api_allocate(call, sizeof(*removal));
-    removal->req = (struct admin_req){.data = call, .timeout_ms = API_TIMEOUT_MS};
+    removal->req = (struct admin_req){.data = call, .timeout_ms = call->timeout_ms};
     admin_remove_node(call->session, removal, node_of(call), action, on_removal_done);
 }
 
@@ -163,7 +163,7 @@ const struct api_operation maintenance_operations[] = {
     {"upgradeCluster", "POST", "/v1/cluster/upgrade", "Raise the feature level, which cannot be undone",
      "alter on the cluster",
      .body = (const struct field[]){BOOLEAN("dry_run", OPTIONAL, "Changes nothing."), {0}},
-     .result = upgrade_fields, .run = upgrade_cluster},
+     .result = upgrade_fields, .is_idempotent = true, .run = upgrade_cluster},
     {"drainNode", "PUT", "/v1/nodes/{node}/drain", "Move the leaderships away from a node, and wait for that",
      "alter on the cluster", .parameters = node_parameter,
      .result =
@@ -183,6 +183,7 @@ const struct api_operation maintenance_operations[] = {
      .run = cancel_decommission},
     {"removeDeadNode", "POST", "/v1/nodes/{node}/remove-dead",
      "Retire a node whose data will never return, which cannot be undone", "alter on the cluster",
-     .parameters = node_parameter, .result = departure_fields, .run = remove_dead_node},
+     .parameters = node_parameter, .result = departure_fields, .is_idempotent = true,
+     .run = remove_dead_node},
     {0},
 };

@@ -66,7 +66,7 @@ static void publish(struct api_call *call, const char *exchange, const char *rou
     } else if (api_check_quota(call, QUOTA_PRODUCE)) {
         call->state =
             publisher_create(call->session, &(struct publisher_options){.vhost = api_vhost(call),
-                                                                        .timeout_ms = API_TIMEOUT_MS,
+                                                                        .timeout_ms = call->timeout_ms,
                                                                         .data = call,
                                                                         .completed = on_published,
                                                                         .writable = on_writable});

@@ -223,6 +223,6 @@ const struct api_operation monitor_operations[] = {
      "describe on the cluster", connections_parameters, .result = connections_result,
      .run = list_connections},
     {"closeConnection", "DELETE", "/v1/connections/{id}", "Close a client connection", "alter on the cluster",
-     connection_parameters, .run = close_connection},
+     connection_parameters, .error_if_done = ERR_NOT_FOUND, .run = close_connection},
     {0},
 };

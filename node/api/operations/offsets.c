@@ -206,7 +206,7 @@ static void trim_partitions(struct api_call *call)
                                                 .offset = row_integer(json_array_get(rows, i), "after")};
     struct admin_req *req = api_allocate(call, sizeof(*req));
     req->data = call;
-    req->timeout_ms = API_TIMEOUT_MS;
+    req->timeout_ms = call->timeout_ms;
     admin_delete_records(call->session, req, row_topic(json_array_get(rows, 0)), deletions, count,
                          on_deleted);
 }
@@ -276,6 +276,6 @@ const struct api_operation offset_operations[] = {
     {"trimTopic", "POST", "/v1/topics/{topic}/trim", "Delete the records before an offset or a time",
      "delete on the topic", .parameters = (const struct field[]){TOPIC_PARAMETER, {0}},
      .body = (const struct field[]){POSITION_FIELDS, {0}}, .result = position_result_fields,
-     .run = trim_topic},
+     .is_idempotent = true, .run = trim_topic},
     {0},
 };

@@ -22,7 +22,7 @@ struct inspect_req *api_inspect_req(struct api_call *call)
 {
     struct inspect_req *req = api_allocate(call, sizeof(*req));
     req->data = call;
-    req->timeout_ms = API_TIMEOUT_MS;
+    req->timeout_ms = call->timeout_ms;
     return req;
 }
 
@@ -349,7 +349,7 @@ const struct api_operation queue_operations[] = {
     {"putVhost", "PUT", "/v1/vhosts/{vhost}", "Create a virtual host, unless it exists",
      "alter on the cluster", .parameters = vhost_parameter, .run = put_vhost},
     {"deleteVhost", "DELETE", "/v1/vhosts/{vhost}", "Delete an empty virtual host", "alter on the cluster",
-     .parameters = vhost_parameter, .run = delete_vhost},
+     .parameters = vhost_parameter, .error_if_done = ERR_UNKNOWN_VHOST, .run = delete_vhost},
     {"listQueues", "GET", "/v1/queues", "List the queues, by name", "describe on each listed queue",
      .parameters =
          (const struct field[]){VHOST_PARAMETER, SEARCH_PARAMETER, FIGURES_PARAMETER, PAGE_PARAMETERS, {0}},
@@ -362,8 +362,9 @@ const struct api_operation queue_operations[] = {
      "alter on the queue", .parameters = queue_parameters, .body = settings_body, .run = alter_queue},
     {"seekQueue", "POST", "/v1/queues/{queue}/seek",
      "Restart an attached queue at an offset of one partition", "read on the queue and its topic",
-     .parameters = queue_parameters, .body = seek_body, .result = seek_result, .run = seek_queue},
+     .parameters = queue_parameters, .body = seek_body, .result = seek_result, .is_idempotent = true,
+     .run = seek_queue},
     {"deleteQueue", "DELETE", "/v1/queues/{queue}", "Delete a queue with its messages", "delete on the queue",
-     .parameters = delete_parameters, .run = delete_queue},
+     .parameters = delete_parameters, .error_if_done = ERR_UNKNOWN_QUEUE, .run = delete_queue},
     {0},
 };

@@ -3,7 +3,6 @@
 #include "node/base/memory.h"
 #include "proto/error.h"
 #include "proto/schema/client_balance.pb-c.h"
-#include "proto/schema/client_monitor.pb-c.h"
 #include "proto/schema/client_nodes.pb-c.h"
 #include "proto/schema/client_queues.pb-c.h"
 #include "proto/schema/client_reassign.pb-c.h"
@@ -22,6 +21,7 @@ struct handler {
 static const struct handler handlers[NATIVE_REQUEST_TYPES] = {
     [FRAME_HELLO] = {&flotilla__hello_request__descriptor, native_hello},
     [FRAME_AUTHENTICATE] = {&flotilla__authenticate_request__descriptor, native_authenticate},
+    [FRAME_CALL] = {&flotilla__call_request__descriptor, native_call},
     [FRAME_METADATA] = {&flotilla__metadata_request__descriptor, native_metadata},
     [FRAME_PRODUCE] = {&flotilla__produce_request__descriptor, native_produce},
     [FRAME_FETCH] = {&flotilla__fetch_request__descriptor, native_fetch},
@@ -54,9 +54,6 @@ static const struct handler handlers[NATIVE_REQUEST_TYPES] = {
     [FRAME_UPGRADE_CLUSTER] = {&flotilla__upgrade_cluster_request__descriptor, native_upgrade_cluster},
     [FRAME_DESCRIBE_BALANCE] = {&flotilla__balance__describe_request__descriptor, native_describe_balance},
     [FRAME_PAUSE_BALANCER] = {&flotilla__balance__pause_request__descriptor, native_pause_balancer},
-    [FRAME_LIST_ALERTS] = {&flotilla__monitor__alerts_request__descriptor, native_list_alerts},
-    [FRAME_LIST_CONNECTIONS] = {&flotilla__monitor__connections_request__descriptor, native_list_connections},
-    [FRAME_DISCONNECT] = {&flotilla__monitor__disconnect_request__descriptor, native_disconnect},
     [FRAME_RECOVER] = {&flotilla__recovery__request__descriptor, native_recover},
     [FRAME_TRACE] = {&flotilla__trace__request__descriptor, native_trace},
     [FRAME_SCHEMA_REGISTRY] = {&flotilla__schemas__request__descriptor, native_schema_registry},

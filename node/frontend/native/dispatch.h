@@ -17,6 +17,7 @@ void native_send_login_result(struct connection *c, struct request *r, const str
 void native_hello(struct request *r, const ProtobufCMessage *message);
 void native_authenticate(struct request *r, const ProtobufCMessage *message);
 void native_ping(struct request *r, const ProtobufCMessage *message);
+void native_call(struct request *r, const ProtobufCMessage *message);
 void native_metadata(struct request *r, const ProtobufCMessage *message);
 void native_produce(struct request *r, const ProtobufCMessage *message);
 void native_fetch(struct request *r, const ProtobufCMessage *message);
@@ -40,9 +41,6 @@ void native_schema_registry(struct request *r, const ProtobufCMessage *message);
 void native_upgrade_cluster(struct request *r, const ProtobufCMessage *message);
 void native_describe_balance(struct request *r, const ProtobufCMessage *message);
 void native_pause_balancer(struct request *r, const ProtobufCMessage *message);
-void native_list_alerts(struct request *r, const ProtobufCMessage *message);
-void native_list_connections(struct request *r, const ProtobufCMessage *message);
-void native_disconnect(struct request *r, const ProtobufCMessage *message);
 void native_drain_node(struct request *r, const ProtobufCMessage *message);
 void native_remove_node(struct request *r, const ProtobufCMessage *message);
 void native_cluster_settings(struct request *r, const ProtobufCMessage *message);

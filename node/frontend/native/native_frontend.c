@@ -12,7 +12,7 @@ struct native_metrics {
 
 static bool is_request(unsigned type)
 {
-    if (type >= FRAME_PEER_HELLO && type < FRAME_LIST_ALERTS)
+    if (type >= FRAME_PEER_HELLO && type < FRAME_CALL)
         return false;
     return type >= FRAME_HELLO && type != FRAME_ERROR && type != FRAME_PUSH &&
            type != FRAME_GROUP_ASSIGNMENT && type != FRAME_QUEUE_REPLY && type != FRAME_QUEUE_DELIVER;

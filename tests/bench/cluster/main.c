@@ -362,11 +362,21 @@ static const struct cli_command cmd_bench_trace = {
     .run = run_trace,
 };
 
-static const struct cli_command *const commands[] = {&cmd_all,           &cmd_keyed,      &cmd_bench_produce,
-                                                     &cmd_bench_consume, &cmd_bench_e2e,  &cmd_bench_failover,
-                                                     &cmd_bench_groups,  &cmd_background, &cmd_growth,
-                                                     &cmd_sale,          &cmd_start,      &cmd_scale,
-                                                     &cmd_instructions,  &cmd_security,   &cmd_bench_trace};
+static const struct cli_command *const commands[] = {&cmd_all,
+                                                     &cmd_keyed,
+                                                     &bench_commands[0],
+                                                     &bench_commands[1],
+                                                     &bench_commands[2],
+                                                     &bench_commands[3],
+                                                     bench_groups_commands,
+                                                     &cmd_background,
+                                                     &cmd_growth,
+                                                     &cmd_sale,
+                                                     &cmd_start,
+                                                     &cmd_scale,
+                                                     &cmd_instructions,
+                                                     &cmd_security,
+                                                     &cmd_bench_trace};
 
 static const char *short_name(const struct cli_command *command)
 {

@@ -32,8 +32,7 @@ void caller_start(struct caller *c, const char *operation, json_t *arguments, ca
     c->check = check;
     c->started_ms = now_ms(c);
     c->due_ms = c->started_ms + sim_random(c->cluster->sim, PATIENCE_MAX_MS);
-    c->call = api_call_start(&c->node->node->endpoints.api, operation_by_id(operation), &c->session,
-                             arguments, on_done, c);
+    c->call = api_call_start(operation_by_id(operation), &c->session, arguments, 0, on_done, c);
 }
 
 bool caller_has_call(struct caller *c)

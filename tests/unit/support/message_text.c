@@ -1,6 +1,7 @@
 /* Sets message fields by name, using the field tables of protobuf-c and of the Kafka codec. */
 #include "tests/unit/support/message_text.h"
 #include "proto/kafka/tables.h"
+#include "proto/schema/client.pb-c.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdlib.h>
@@ -106,6 +107,26 @@ ProtobufCMessage *native_message_from_text(struct arena *arena, const ProtobufCM
     for (char *path; (path = next_item(&rest, variables, &value)) != NULL;)
         set_native(arena, message, path, &value);
     return message;
+}
+
+ProtobufCMessage *call_from_text(struct arena *arena, const char *text, const struct text_variable *variables)
+{
+    Flotilla__CallRequest *m = (void *)create_message(arena, &flotilla__call_request__descriptor);
+    struct bytes json = {0};
+    m->operation = arena_strndup(arena, text, strcspn(text, " "));
+    for (const char *at = text + strlen(m->operation); *at != '\0'; at++) {
+        size_t size = *at == '$' ? strspn(at + 1, "ABCDEFGHIJKLMNOPQRSTUVWXYZ") : 0;
+        const struct text_variable *v =
+            size > 0 ? text_variable_find(variables, arena_strndup(arena, at, size + 1)) : NULL;
+        if (v != NULL)
+            bytes_append(&json, v->data, v->size);
+        else
+            bytes_append(&json, *at == '\'' ? "\"" : at, 1);
+        at += size;
+    }
+    m->arguments = arena_strndup(arena, (const char *)json.data, json.size);
+    bytes_close(&json);
+    return &m->base;
 }
 
 /* ---- Kafka ---- */

@@ -23,6 +23,9 @@ const struct text_variable *text_variable_find(const struct text_variable *varia
 
 ProtobufCMessage *native_message_from_text(struct arena *arena, const ProtobufCMessageDescriptor *descriptor,
                                            const char *text, const struct text_variable *variables);
+/* Builds a CALL from a text such as "getTopic {'topic': '$TOPIC'}". Single quotes stand for double ones. */
+ProtobufCMessage *call_from_text(struct arena *arena, const char *text,
+                                 const struct text_variable *variables);
 /* Returns a struct kafka_<api>_request. Skips the fields that `version` does not have. */
 void *kafka_request_from_text(struct arena *arena, int16_t key, int16_t version, const char *text,
                               const struct text_variable *variables);

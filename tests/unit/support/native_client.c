@@ -178,6 +178,45 @@ int client_call_status(struct client *c, uint16_t type, const ProtobufCMessage *
     return take_status(c, call(c, type, request, NULL, 0));
 }
 
+__attribute__((format(printf, 3, 0))) static uint64_t send_operation(struct client *c, const char *operation,
+                                                                     const char *format, va_list values)
+{
+    Flotilla__CallRequest m = FLOTILLA__CALL_REQUEST__INIT;
+    m.operation = (char *)operation;
+    assert_true(vasprintf(&m.arguments, format, values) >= 0);
+    for (char *quote = m.arguments; (quote = strchr(quote, '\'')) != NULL;)
+        *quote = '"';
+    uint64_t correlation = client_send(c, FRAME_CALL, &m.base, NULL, 0);
+    free(m.arguments);
+    return correlation;
+}
+
+uint64_t client_send_operation(struct client *c, const char *operation, const char *format, ...)
+{
+    va_list values;
+    va_start(values, format);
+    uint64_t correlation = send_operation(c, operation, format, values);
+    va_end(values);
+    return correlation;
+}
+
+int client_wait_operation(struct client *c, uint64_t correlation, json_t **result)
+{
+    struct received *r = client_wait(c, correlation);
+    if (result != NULL)
+        *result = json_loadb((const char *)r->payload.data, r->payload.size, 0, NULL);
+    return take_status(c, r);
+}
+
+int client_run(struct client *c, json_t **result, const char *operation, const char *format, ...)
+{
+    va_list values;
+    va_start(values, format);
+    uint64_t correlation = send_operation(c, operation, format, values);
+    va_end(values);
+    return client_wait_operation(c, correlation, result);
+}
+
 void client_wait_rejection(struct client *c, int error)
 {
     assert_int_equal(take_status(c, client_wait_type(c, FRAME_ERROR)), error);

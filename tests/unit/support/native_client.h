@@ -8,6 +8,7 @@
 #include "proto/bytes.h"
 #include "proto/schema/client.pb-c.h"
 #include "tests/unit/support/wire.h"
+#include <jansson.h>
 
 struct received {
     struct list node;
@@ -46,6 +47,15 @@ void *client_call(struct client *c, uint16_t type, const ProtobufCMessage *reque
 void *received_unpack(const struct received *r, const ProtobufCMessageDescriptor *descriptor);
 /* Sends a request without a payload and returns the error code of the response. */
 int client_call_status(struct client *c, uint16_t type, const ProtobufCMessage *request);
+/* Runs an operation with CALL, and returns the error code. The arguments are formatted like printf, with
+ * single quotes in place of double ones. `result`, which may be NULL, receives a new object, or NULL if there
+ * is none. */
+int client_run(struct client *c, json_t **result, const char *operation, const char *format, ...)
+    __attribute__((format(printf, 4, 5)));
+/* These two are its halves. The first returns the correlation id. */
+uint64_t client_send_operation(struct client *c, const char *operation, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+int client_wait_operation(struct client *c, uint64_t correlation, json_t **result);
 /* Sends a PING and waits for the response. By then the node has read all earlier requests. */
 void client_ping(struct client *c);
 /* Waits for an ERROR frame and checks that it has this error code. */

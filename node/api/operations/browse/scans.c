@@ -274,7 +274,7 @@ static struct scanning *create_scan(struct api_call *call, enum scan_action acti
     s->scan = (struct scan){.action = action,
                             .selector = api_string(call, "filter", NULL),
                             .dead_queue = api_string(call, "dead_from", NULL)};
-    s->req = (struct inspect_req){.data = s, .timeout_ms = API_TIMEOUT_MS};
+    s->req = (struct inspect_req){.data = s, .timeout_ms = call->timeout_ms};
     s->limit = (uint64_t)api_integer(call, "limit", API_PAGE_DEFAULT);
     return s;
 }

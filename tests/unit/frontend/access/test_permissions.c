@@ -49,6 +49,7 @@ struct right {
 #define EXCHANGE(operation) {ACL_##operation, ACL_EXCHANGE}
 #define SCHEMA(operation)  {ACL_##operation, ACL_SCHEMA}
 #define TRANSACTION(operation) {ACL_##operation, ACL_TRANSACTIONAL_ID}
+#define CALL(id, arguments) FRAME_CALL, id " " arguments
 #define LOGIN_ONLY         {{0}}
 /* clang-format on */
 
@@ -124,9 +125,11 @@ static const struct rule_row native_rows[] = {
     {FRAME_REASSIGN, "topic=$TOPIC change.replicas=1", {CLUSTER(ALTER)}},
     {FRAME_DESCRIBE_BALANCE, "view=2", {CLUSTER(DESCRIBE)}},
     {FRAME_PAUSE_BALANCER, "paused=0", {CLUSTER(ALTER)}},
-    {FRAME_LIST_ALERTS, "", {CLUSTER(DESCRIBE)}},
-    {FRAME_LIST_CONNECTIONS, "limit=10", {CLUSTER(DESCRIBE)}},
-    {FRAME_DISCONNECT, "id=1-0-0", {CLUSTER(ALTER)}, .result = ERR_NOT_FOUND},
+    {CALL("listOperations", "{}"), LOGIN_ONLY},
+    {CALL("getOperation", "{'id': 'whoami'}"), LOGIN_ONLY},
+    {CALL("listAlerts", "{}"), {CLUSTER(DESCRIBE)}},
+    {CALL("listConnections", "{}"), {CLUSTER(DESCRIBE)}},
+    {CALL("closeConnection", "{'id': '1-0-0'}"), {CLUSTER(ALTER)}, .result = ERR_NOT_FOUND},
     /* $TOPIC is also a subject here. All subjects have the same schema, which the first row creates. */
     {FRAME_SCHEMA_REGISTRY, REGISTRATION, {SCHEMA(WRITE)}},
     {FRAME_SCHEMA_REGISTRY, "operation=2 subject=$TOPIC schema.format=JSON schema.text={}", {SCHEMA(READ)}},
@@ -419,8 +422,11 @@ static uint64_t send_request(struct trial *t)
             kafka_request_from_text(&t->arena, (int16_t)row->type, t->version, row->fields, t->variables);
         return (uint64_t)kafka_client_send(&t->kafka, (int16_t)row->type, t->version, m);
     }
-    const ProtobufCMessage *m = native_message_from_text(
-        &t->arena, dispatch_request_descriptor((uint16_t)row->type), row->fields, t->variables);
+    const ProtobufCMessage *m =
+        row->type == FRAME_CALL
+            ? call_from_text(&t->arena, row->fields, t->variables)
+            : native_message_from_text(&t->arena, dispatch_request_descriptor((uint16_t)row->type),
+                                       row->fields, t->variables);
     return client_send(&t->native, (uint16_t)row->type, m, t->batch.data,
                        row->type == FRAME_PRODUCE || row->type == FRAME_QUEUE_SEND ? t->batch.size : 0);
 }
@@ -459,6 +465,8 @@ static int wait_native(struct trial *t, uint64_t correlation)
     }
     struct received *r = client_wait(&t->native, correlation);
     bytes_append(&t->response, r->header, r->head.header_length);
+    if (t->row->type == FRAME_CALL)
+        bytes_append(&t->response, r->payload.data, r->payload.size);
     /* Every response starts with a status, and METADATA has another one for each topic. */
     bool is_metadata = t->row->type == FRAME_METADATA;
     void *m = received_unpack(r, is_metadata ? &flotilla__metadata_response__descriptor

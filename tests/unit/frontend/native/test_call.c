@@ -1,0 +1,112 @@
+/* Tests CALL as a transport: validation, retries and disconnections. */
+#include "proto/error.h"
+#include "proto/util/units.h"
+#include "tests/unit/seed.h"
+#include "tests/unit/support/local_nodes.h"
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+static struct local_nodes cluster;
+static struct client c;
+
+static int set_up(void **state)
+{
+    (void)state;
+    local_nodes_open_simulated(&cluster, unit_seed(), 1, NULL);
+    local_nodes_connect(&cluster, 0, &c);
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    (void)state;
+    client_close(&c);
+    local_nodes_close(&cluster);
+    return 0;
+}
+
+static int retry(const char *operation, const char *arguments)
+{
+    Flotilla__CallRequest m = FLOTILLA__CALL_REQUEST__INIT;
+    m.operation = (char *)operation;
+    m.arguments = (char *)arguments;
+    m.is_retry = true;
+    return client_call_status(&c, FRAME_CALL, &m.base);
+}
+
+static json_int_t ready_messages(void)
+{
+    json_t *queue;
+    assert_int_equal(client_run(&c, &queue, "getQueue", "{'queue': 'q'}"), 0);
+    json_int_t ready = json_integer_value(json_object_get(queue, "ready"));
+    json_decref(queue);
+    return ready;
+}
+
+static void test_invalid_call_is_rejected_with_the_reason(void **state)
+{
+    (void)state;
+    assert_int_equal(client_run(&c, NULL, "listTopic", "{}"), ERR_UNSUPPORTED);
+    assert_non_null(strstr(c.message, "did you mean listTopics?"));
+    assert_int_equal(client_run(&c, NULL, "measureGroup", "{'group': 'g'}"), ERR_UNSUPPORTED);
+    assert_int_equal(client_run(&c, NULL, "listTopics", "[]"), ERR_INVALID_ARGUMENT);
+    assert_int_equal(client_run(&c, NULL, "listTopics", "{'limit'"), ERR_INVALID_ARGUMENT);
+    assert_int_equal(client_run(&c, NULL, "listTopics", "{'limit': 0}"), ERR_INVALID_ARGUMENT);
+    assert_non_null(strstr(c.message, "limit"));
+    assert_int_equal(client_run(&c, NULL, "getTopic", "{'topic': 't'}"), ERR_UNKNOWN_TOPIC);
+
+    char *values = memset(calloc(100001, 1), ',', 100000);
+    assert_int_equal(client_run(&c, NULL, "listTopics", "[%s]", values), ERR_INVALID_ARGUMENT);
+    assert_non_null(strstr(c.message, "at most"));
+    free(values);
+}
+
+static void test_retry_that_finds_its_change_done_succeeds(void **state)
+{
+    (void)state;
+    assert_int_equal(client_run(&c, NULL, "createTopic", "{'name': 't'}"), 0);
+    assert_int_equal(client_run(&c, NULL, "createTopic", "{'name': 't'}"), ERR_TOPIC_EXISTS);
+    assert_int_equal(retry("createTopic", "{\"name\": \"t\"}"), 0);
+    assert_int_equal(client_run(&c, NULL, "deleteTopic", "{'topic': 't'}"), 0);
+    assert_int_equal(retry("deleteTopic", "{\"topic\": \"t\"}"), 0);
+    assert_int_equal(retry("getTopic", "{\"topic\": \"t\"}"), ERR_UNKNOWN_TOPIC);
+}
+
+static void test_retry_of_a_publish_stores_nothing(void **state)
+{
+    (void)state;
+    assert_int_equal(client_run(&c, NULL, "putQueue", "{'queue': 'q'}"), 0);
+    assert_int_equal(client_run(&c, NULL, "publishToQueue", "{'queue': 'q', 'value': 'a'}"), 0);
+    assert_int_equal(retry("publishToQueue", "{\"queue\": \"q\", \"value\": \"a\"}"), ERR_OUTCOME_UNKNOWN);
+    assert_int_equal(ready_messages(), 1);
+}
+
+static void test_waiting_call_ends_with_its_connection(void **state)
+{
+    struct client other;
+    (void)state;
+    assert_int_equal(client_run(&c, NULL, "putQueue", "{'queue': 'q'}"), 0);
+    local_nodes_connect(&cluster, 0, &other);
+    client_send_operation(&other, "receiveMessages", "{'queue': 'q', 'wait_ms': 10000}");
+    sim_run_for(cluster.sim, NS_PER_S);
+    client_close(&other);
+    sim_run_for(cluster.sim, NS_PER_S);
+    assert_int_equal(client_run(&c, NULL, "publishToQueue", "{'queue': 'q', 'value': 'a'}"), 0);
+    sim_run_for(cluster.sim, NS_PER_S);
+    assert_int_equal(ready_messages(), 1);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_invalid_call_is_rejected_with_the_reason, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_retry_that_finds_its_change_done_succeeds, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_retry_of_a_publish_stores_nothing, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_waiting_call_ends_with_its_connection, set_up, tear_down),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
