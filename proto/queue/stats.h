@@ -34,6 +34,7 @@ struct queue_stats {
     uint64_t lost;                    /* Deleted from an attached topic before they were settled. */
     /* Deliveries, with repeated ones. OUTCOME_UNSENT takes a delivery back. */
     uint64_t delivered;
+    uint64_t redriven; /* Messages that redrives have taken, including those that are still moving. */
 
     struct queue_position position; /* Zero in a sum over partitions. */
 

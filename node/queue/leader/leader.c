@@ -443,7 +443,10 @@ void leader_finish_move(struct leader *l, uint64_t queue_id, int64_t offset, enu
         op.type = OPERATION_PUT;
         op.range = returned_range(l, r, offset);
     }
+    bool is_undeliverable = r->reason == 0 && result != MOVE_COMPLETED;
     plan_add(&l->plan, &op);
+    if (is_undeliverable)
+        plan_add(&l->plan, &(struct operation){OPERATION_COUNT, queue_id, .count = {TOTAL_UNDELIVERABLE, 1}});
 }
 
 void leader_record_move(struct leader *l, const void *operations, size_t size)

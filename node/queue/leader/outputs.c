@@ -126,6 +126,7 @@ static void encode_stats(struct queue_stats *stats, Flotilla__QueueStats *out)
     out->returned = stats->returned;
     out->attempted = stats->attempted;
     out->redelivered = stats->redelivered;
+    out->redriven = stats->redriven;
     out->delivered = stats->delivered;
     out->ack_floor = stats->position.ack_floor;
     out->next_offset = stats->position.next_offset;

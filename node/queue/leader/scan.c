@@ -153,6 +153,8 @@ struct output *scan_step(struct served_queue *q, const struct scan *scan, const 
         }
         offset = next_candidate(q, result == READ_HOLE ? record.hole_end : offset + 1);
     }
+    if (scan->action == FLOTILLA__SCAN_ACTION__SCAN_REDRIVE && o->result.count > 0)
+        PLAN(q, OPERATION_COUNT, .count = {TOTAL_REDRIVEN, (int64_t)o->result.count});
     if (offset == first && offset < end) {
         if (status != ERR_QUEUE_STATE_FULL) {
             output_destroy(o);

@@ -98,6 +98,7 @@ void stats_collect(struct served_queue *q, struct queue_stats *stats)
     uint64_t age_ms =
         since_ms > 0 && since_ms < q->leader->now_ms ? (uint64_t)(q->leader->now_ms - since_ms) : 0;
     int64_t next = queue_state_lowest_cursor(s);
+    uint64_t redriven = s->totals[TOTAL_REDRIVEN], undeliverable = s->totals[TOTAL_UNDELIVERABLE];
     *stats = (struct queue_stats){
         .ready = count_ready(q, delayed_backlog),
         .in_flight = s->open.messages_in[MESSAGE_LEASED],
@@ -115,6 +116,7 @@ void stats_collect(struct served_queue *q, struct queue_stats *stats)
         .purged = s->totals[TOTAL_PURGED],
         .lost = s->totals[TOTAL_LOST],
         .delivered = stats_delivered(q),
+        .redriven = redriven > undeliverable ? redriven - undeliverable : 0,
         .position = {queue_state_next_unsettled(s, 0), next, max_i64(next, q->leader->end)},
         .is_state_full = served_queue_capacity(q) == 0,
     };

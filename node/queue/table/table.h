@@ -29,8 +29,10 @@ enum queue_total {
     TOTAL_DROPPED,
     TOTAL_PURGED,
     TOTAL_LOST,
-    TOTAL_LEASED, /* A snapshot omits this total and the next while they are 0. */
+    TOTAL_LEASED, /* A snapshot omits this total and the later ones while they are 0. */
     TOTAL_UNSENT,
+    TOTAL_REDRIVEN,
+    TOTAL_UNDELIVERABLE, /* Redriven messages that have not reached their target. */
     QUEUE_TOTALS,
 };
 

@@ -37,8 +37,7 @@ void move_task_cancel(const struct session *session, struct move_task_req *req, 
 /* Sets `queue_id`, and `moved` if a task is active. It needs the right to describe the queue. */
 void move_task_describe(const struct session *session, struct move_task_req *req, move_task_cb cb);
 
-/* Returns the number of messages that an active task has taken from a queue with these counts. It includes
- * those that consumers have acknowledged meanwhile. */
+/* Returns the number of messages that an active task has taken from a queue with these counts. */
 uint64_t move_task_progress(const Flotilla__MoveTaskRecord *task, const struct queue_stats *stats);
 
 #endif

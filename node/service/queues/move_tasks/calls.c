@@ -74,7 +74,8 @@ static void store_new_task(struct call *c)
     task.rate = c->rate;
     task.started_ms = cluster_time_ms(s->cluster);
     task.total = queue->stats.ready + queue->stats.delayed;
-    task.acknowledged = queue->stats.acknowledged + queue->stats.moving;
+    task.redriven = queue->stats.redriven;
+    task.has_redriven = true;
     task.n_end_offsets = queue->partition_count + (queue->end_offset > 0);
     task.end_offsets = memory_alloc((queue->partition_count + 1) * sizeof(*task.end_offsets));
     task.end_offsets[queue->partition_count] = queue->end_offset;

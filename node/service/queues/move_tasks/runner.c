@@ -61,6 +61,9 @@ static void on_step(struct env_timer *timer);
 
 uint64_t move_task_progress(const Flotilla__MoveTaskRecord *task, const struct queue_stats *stats)
 {
+    if (task->has_redriven)
+        return stats->redriven > task->redriven ? stats->redriven - task->redriven : 0;
+    /* An earlier version started the task. The result includes what consumers have acknowledged since. */
     uint64_t taken = stats->acknowledged + stats->moving;
     uint64_t moved = taken > task->acknowledged ? taken - task->acknowledged : 0;
     return moved < task->total ? moved : task->total;

@@ -195,6 +195,7 @@ static void add_stats(struct queue_stats *sum, const Flotilla__QueueStats *part)
     sum->attempted += part->attempted;
     sum->redelivered += part->redelivered;
     sum->delivered += part->delivered;
+    sum->redriven += part->redriven;
     sum->is_state_full |= part->is_state_full != 0;
     if (sum->hot_key[0] == '\0')
         snprintf(sum->hot_key, sizeof sum->hot_key, "%s", part->hot_key);
