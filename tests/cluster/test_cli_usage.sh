@@ -68,20 +68,49 @@ expect 2 'give the topic as an argument' flotilla consume --topic t
 expect 2 'give the topic as an argument' flotilla topic create --topic t
 expect 0 'deleted u' flotilla topic rm u
 
-# A letter has one meaning among the commands of a family, such as `topic`. These letters have one everywhere.
-flotilla man | sed 's/\\f[BIRP]//g; s/\\-/-/g' | awk '
-    /^\.SS "flotilla / { family = $3; sub(/"/, "", family) }
-    /^-[A-Za-z0-9], --/ {
+expect 0 '^first$' timeout 60 flotilla consume t -G kcat -c 1
+expect 0 '^first$' timeout 60 flotilla consume t -g short -n 1
+expect 0 'level=' flotilla local logs 1 --lines 1000
+expect 2 'unknown option -n' flotilla group reset short --to beginning -n
+
+# A long option has at most one letter. The reserved letters have one meaning in all commands, and the others among
+# the commands of a family, such as `topic`.
+flotilla man | sed -n 's/\\-/-/g; s/^\.SS "flotilla \([a-z0-9 -]*[a-z]\).*/\1/p' | while read -r command; do
+    echo "command $command"
+    flotilla $command --help
+done | awk '
+    BEGIN {
+        n = split("b bootstrap c config g group n count r replicas t topic y yes", words)
+        for (i = 1; i < n; i += 2) {
+            reserved["-" words[i] ","] = "--" words[i + 1]
+        }
+    }
+    function wrong(why) { print command ": " $1 " " $2 ": " why; bad = 1 }
+    /^command / { family = $2; command = $0 }
+    /^  -[A-Za-z0-9], --/ && $1 != "-h," {
         letters++
-        scope = $1 ~ /^-[bry],/ ? "all commands" : family
+        if ($2 in letter && letter[$2] != $1) wrong("elsewhere " letter[$2])
+        letter[$2] = $1
+        if ($1 in reserved && reserved[$1] != $2) wrong("reserved for " reserved[$1])
+        if ($2 == "--force") wrong("must be spelled out")
         name = $2
-        if (name ~ /^--(count|lines|nodes|messages|rounds)$/) name = "a number of things"
         sub(/^--partitions$/, "--partition", name)
         sub(/^--follow$/, "--file", name) # Both are customary, and only one of them takes a value.
-        if ((scope, $1) in meaning && meaning[scope, $1] != name) { print scope, $1, meaning[scope, $1], name; bad = 1 }
-        meaning[scope, $1] = name
+        if ((family, $1) in meaning && meaning[family, $1] != name) wrong("also " meaning[family, $1])
+        meaning[family, $1] = name
     }
-    END { exit bad || letters < 100 }' || fail "a letter has two meanings"
+    END { exit bad || letters < 100 }' || fail "the letters of the options are inconsistent"
+
+# ---- --filter ----
+flotilla topic create f -p 1 >/dev/null
+for n in $(seq 40); do echo "k$n:{\"n\":$n}"; done | flotilla produce f --key-separator : -H region=eu
+keys() { timeout 60 flotilla consume f --format '%k ' "$@"; }
+expect 0 '^k7 k39 k40 $' keys -e --filter "region = 'eu' AND (key = 'k7' OR body.n > 38)"
+expect 0 '^k2 k3 $' keys --last 2 --filter 'body.n < 4'
+expect 0 '^k11 k12 $' keys -g filtering -n 2 --filter 'body.n > 10'
+expect 0 '^k13 $' keys -g filtering -e --filter 'body.n < 14'
+expect 0 '^$' keys -g filtering -e
+expect 2 'filter: at position' keys --filter 'key ='
 
 # ---- an ignored --from ----
 expect 0 '^first$' flotilla consume t --group g --from beginning --exit-at-end

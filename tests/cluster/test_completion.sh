@@ -37,7 +37,7 @@ expect 'describe delete' flotilla topic de
 expect '--partitions --replicas --config --bootstrap --json --help --ca-file --mechanism' flotilla topic create --
 expect '--partitions' flotilla topic create orders --part
 expect '--exit-at-end' flotilla consume orders --ex
-expect '--dir --lines --follow' flotilla local logs 1 --
+expect '--dir --count --follow' flotilla local logs 1 --
 expect 'create list' flotilla help topic ''
 expect 'topic demo' flotilla help ''
 expect 'payments' flotilla consume pay
@@ -89,7 +89,7 @@ for shell in zsh fish; do
     offers $shell 'topic produce consume cluster local bench log demo completion' 'create' 'flotilla '
     offers $shell 'create list describe alter delete' 'topic produce' 'flotilla topic '
     offers $shell '--partitions --replicas --config --bootstrap --json --help --ca-file --mechanism' 'create --exit-at-end' 'flotilla topic create --'
-    offers $shell '--dir --lines --follow' '--partitions' 'flotilla local logs 1 --'
+    offers $shell '--dir --count --follow' '--partitions' 'flotilla local logs 1 --'
     offers $shell 'payments' 'audit' 'flotilla consume '
     offers $shell 'audit.*2026' 'payments' 'flotilla group describe '
     offers $shell 'dead describe' 'redrive' 'flotilla queue '

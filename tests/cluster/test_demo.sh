@@ -22,7 +22,7 @@ grep -q '"queue":{"confirmed":1000,"delivered":1000,"delivered_twice":0,"failed_
 grep -q '"dead_reason":"delivery_limit","dead_error":"421 mail server is down","redriven":1,"left":0,"correct":true}' <<<"$out"
 
 # Without a terminal, the output must contain no escape sequences.
-out=$(flotilla demo --messages 20000 --rate 8000)
+out=$(flotilla demo --count 20000 --rate 8000)
 ! grep -q $'\033' <<<"$out" || fail "escape sequences without a terminal"
 for line in 'kill -9 of node' 'ms after the kill' 'restarted' 'Nothing acknowledged was lost' \
     'attempt 3 fails; retry in 1200 ms' 'reason delivery_limit, error "421' 'redriven' 'Every mail was delivered once'; do
@@ -31,7 +31,7 @@ done
 
 # On an 80-column terminal, every line must fit and the cursor must be restored.
 if command -v script >/dev/null; then
-    LC_ALL=C TERM=xterm script -qec 'stty cols 80 rows 24; flotilla demo --messages 20000 --rate 8000' /dev/null | tr -d '\r' >"$input"
+    LC_ALL=C TERM=xterm script -qec 'stty cols 80 rows 24; flotilla demo --count 20000 --rate 8000' /dev/null | tr -d '\r' >"$input"
     grep -q 'Nothing acknowledged was lost' "$input" && grep -q 'Every mail was delivered once' "$input" ||
         fail "on a terminal: $(cat "$input")"
     wide=$(sed 's/\x1b\[[0-9;?]*[a-zA-Z]//g' "$input" | LC_ALL=C awk 'length > 80')

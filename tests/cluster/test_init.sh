@@ -133,7 +133,7 @@ curl --silent --fail --noproxy '*' --cacert "$FLOTILLA_CA_FILE" "$FLOTILLA_HTTP/
 flotilla bench e2e --rate 100 --duration 100ms --partitions 1 >out 2>&1 || fail "bench on a secure cluster: $(cat out)"
 
 # Temporary clusters are open, so their clients must ignore the variables and contexts.
-FLOTILLA_CONTEXT="$PWD/secure one/security/admin/context.json" flotilla demo --messages 2000 >out 2>&1 ||
+FLOTILLA_CONTEXT="$PWD/secure one/security/admin/context.json" flotilla demo --count 2000 >out 2>&1 ||
     fail "demo with credentials in the environment: $(cat out)"
 env -u FLOTILLA_BOOTSTRAP FLOTILLA_CONTEXT="$PWD/secure one/security/admin/context.json" \
     flotilla bench failover --kills 1 >out 2>&1 || fail "bench with credentials in the environment: $(cat out)"

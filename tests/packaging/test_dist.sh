@@ -59,4 +59,4 @@ quietly inside /tool local destroy --dir /tmp/cluster
 quietly inside /tool local start --secure --dir /tmp/cluster
 quietly inside /tool local destroy --dir /tmp/cluster
 
-quietly inside /tool demo --messages 10000 --rate 5000
+quietly inside /tool demo --count 10000 --rate 5000

@@ -40,7 +40,7 @@ static int run(const struct cli_command *self, int argc, char **argv)
     int64_t rounds = 1;
     const char *part = NULL;
     struct cli_option options[] = {
-        {"rounds", 'n', CLI_NUMBER, &rounds, "N", "number of times to grow and shrink the group", 1, 1000},
+        {"rounds", 0, CLI_NUMBER, &rounds, "N", "number of times to grow and shrink the group", 1, 1000},
         {"part", 0, CLI_TEXT, &part, "NAME", "run only one part: churn, commits, crowd, idle or client", 0,
          0},
         CLI_TARGET_OPTIONS(target),

@@ -95,7 +95,7 @@ static int balance(const struct cli_command *self, int argc, char **argv)
     struct cli_session s = CLI_SESSION;
     bool dry_run = false;
     struct cli_option options[] = {
-        {"dry-run", 'n', CLI_FLAG, &dry_run, NULL,
+        {"dry-run", 0, CLI_FLAG, &dry_run, NULL,
          "show every move that the balancer would make if it were not paused", 0, 0},
         CLI_TARGET_OPTIONS(s.target),
     };

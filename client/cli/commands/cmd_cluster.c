@@ -313,8 +313,8 @@ static int upgrade(const struct cli_command *self, int argc, char **argv)
     struct cli_session s = CLI_SESSION;
     bool dry_run = false;
     struct cli_option options[] = {
-        {"dry-run", 'n', CLI_FLAG, &dry_run, NULL,
-         "check the nodes and show the new level, but change nothing", 0, 0},
+        {"dry-run", 0, CLI_FLAG, &dry_run, NULL, "check the nodes and show the new level, but change nothing",
+         0, 0},
         CLI_TARGET_OPTIONS(s.target),
     };
     uint32_t previous = 0, level = 0;

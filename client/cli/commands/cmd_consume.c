@@ -8,6 +8,7 @@
 #include "client/cli/util/interrupt.h"
 #include "client/cli/util/position.h"
 #include "client/cli/util/record_json.h"
+#include "node/selector/selector.h"
 
 #include <errno.h>
 #include <fnmatch.h>
@@ -35,8 +36,9 @@ struct consume {
     const char *pattern; /* Topic pattern to subscribe to, or NULL. */
     const char *format;
     const char *isolation;
-    const char *null_text; /* Printed in place of a null value, or NULL. */
-    const char *group;     /* Consumer group, or NULL. */
+    const char *null_text;     /* Printed in place of a null value, or NULL. */
+    const char *group;         /* Consumer group, or NULL. */
+    struct selector *selector; /* The compiled --filter, or NULL. */
     int64_t partition;
     int64_t count; /* Number of records to print, or 0 for no limit. */
     int64_t last;  /* The value of --last, or 0. */
@@ -101,6 +103,30 @@ static bool reached_count(const struct consume *c)
     return c->count > 0 && c->printed >= c->count;
 }
 
+/* Evaluates --filter. The decoding that a terminal gets by default must not change the selection, so only
+ * --decode makes the filter see the decoded record. */
+static bool is_selected(void *data, const struct flotilla_record *stored)
+{
+    struct consume *c = data;
+    if (c->selector == NULL) {
+        return true;
+    }
+    struct flotilla_record r = c->decoding_options.decodes ? decoding_record(&c->decoding, stored) : *stored;
+    struct record_header *headers = calloc(r.header_count + 1, sizeof(*headers));
+    if (headers == NULL) {
+        abort();
+    }
+    for (size_t i = 0; i < r.header_count; i++) {
+        const struct flotilla_header *h = &r.headers[i];
+        headers[i] = (struct record_header){h->key, h->key_size, h->value, h->value_size};
+    }
+    struct record record = {r.offset, r.timestamp_ms, r.key,   r.key_size,
+                            r.value,  r.value_size,   headers, r.header_count};
+    bool matches = selector_matches(c->selector, &record);
+    free(headers);
+    return matches;
+}
+
 static void print_record(void *data, FILE *out, const struct flotilla_record *record)
 {
     struct consume *c = data;
@@ -121,8 +147,10 @@ static void print_batch(struct consume *c, struct flotilla_batch *batch)
     const struct flotilla_record *record;
     errno = 0;
     while (!reached_count(c) && (record = flotilla_batch_next(batch)) != NULL) {
-        print_record(c, stdout, record);
-        c->printed++;
+        if (is_selected(c, record)) {
+            print_record(c, stdout, record);
+            c->printed++;
+        }
     }
     if (fflush(stdout) != 0 || ferror(stdout)) {
         c->output_errno = errno != 0 ? errno : EIO;
@@ -400,6 +428,7 @@ static int print_last(struct consume *c, const struct flotilla_options *options)
                                              .partition = c->partition,
                                              .count = (size_t)c->last,
                                              .timeout_ms = (int)c->target->timeout_ms,
+                                             .is_selected = is_selected,
                                              .print = print_record,
                                              .data = c};
     int rc = last_records_print(&query, error, sizeof(error));
@@ -509,17 +538,18 @@ static int run(const struct cli_command *self, int argc, char **argv)
                         .format = "%s\\n",
                         .isolation = "read-committed",
                         .partition = FLOTILLA_PARTITION_ALL};
-    const char *from = NULL;
+    const char *from = NULL, *filter = NULL;
     struct cli_list settings = {NULL, 0};
     struct cli_option options[] = {
         {"from", 'o', CLI_TEXT, &from, "WHERE",
          "beginning, end, OFFSET, UTC TIME, or -5m; default: end, or beginning with --exit-at-end; a group "
          "resumes from its committed offsets, and without them starts at the beginning (default) or end",
          0, 0},
-        {"group", 'G', CLI_TEXT, &c.group, "NAME", "join this consumer group and commit offsets", 0, 0},
+        {"group", 'g', CLI_TEXT, &c.group, "NAME", "join this consumer group and commit offsets", 0, 0},
         {"partition", 'p', CLI_NUMBER, &c.partition, "N", "read only this partition", 0, INT32_MAX},
-        {"count", 'c', CLI_NUMBER, &c.count, "N", "exit after N records", 1, INT64_MAX},
-        {"last", 'n', CLI_NUMBER, &c.last, "N",
+        {"filter", 0, CLI_TEXT, &filter, "SELECTOR", "select by key, header or JSON field", 0, 0},
+        {"count", 'n', CLI_NUMBER, &c.count, "N", "exit after printing N records", 1, INT64_MAX},
+        {"last", 0, CLI_NUMBER, &c.last, "N",
          "print the newest N records of all partitions together, and exit", 1, LAST_MAX},
         {"exit-at-end", 'e', CLI_FLAG, &c.exit_at_end, NULL,
          "exit at the end of all partitions; fail if a leader is unreachable after --timeout without records",
@@ -535,7 +565,7 @@ static int run(const struct cli_command *self, int argc, char **argv)
          "set a client library option, such as group.instance.id=till-7; repeatable", 0, 0},
         CLI_TARGET_OPTIONS(target),
     };
-    char **rest = NULL, reason[128];
+    char **rest = NULL, reason[256];
     int count = 0;
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &rest, 1, &count, INT32_MAX);
     if (status >= 0) {
@@ -558,10 +588,16 @@ static int run(const struct cli_command *self, int argc, char **argv)
         cli_list_free(&settings);
         return CLI_USAGE;
     }
+    if (filter != NULL && selector_compile(filter, &c.selector, reason, sizeof(reason)) != 0) {
+        cli_error(self, "--filter: %s", reason);
+        cli_list_free(&settings);
+        return CLI_USAGE;
+    }
     struct flotilla_options *library = flotilla_options_create();
     status =
         set_options(&c, library) && set_settings(self, library, &settings) ? consume(&c, library) : CLI_USAGE;
     flotilla_options_destroy(library);
+    selector_destroy(c.selector);
     cli_list_free(&settings);
     return status;
 }
@@ -574,6 +610,7 @@ const struct cli_command consume_commands[] = {
         .examples =
             "  flotilla consume order.created --from beginning --exit-at-end\n"
             "  flotilla consume order.created --last 10\n"
+            "  flotilla consume order.created -e --filter \"region = 'eu' AND body.total > 100\"\n"
             "  flotilla consume orders --decode | jq .total      # Avro or Protobuf as JSON\n"
             "  flotilla consume order.created --group email      # run it in several terminals to share the "
             "partitions\n"

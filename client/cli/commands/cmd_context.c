@@ -41,7 +41,7 @@ struct saving {
 /* clang-format off */
 #define SAVING_OPTIONS(saving)                                                                               \
     {"use", 'u', CLI_FLAG, &(saving).use, NULL, "make it the current context", 0, 0},                        \
-    {"force", 'f', CLI_FLAG, &(saving).force, NULL, "replace a context with the same name", 0, 0},           \
+    {"force", 0, CLI_FLAG, &(saving).force, NULL, "replace a context with the same name", 0, 0},           \
     {"json", 0, CLI_FLAG, &(saving).json, NULL, "print JSON instead of text", 0, 0}
 /* clang-format on */
 

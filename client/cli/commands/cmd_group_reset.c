@@ -231,7 +231,7 @@ static int run(const struct cli_command *self, int argc, char **argv)
         {"topic", 't', CLI_LIST, &r.topics, "NAME",
          "reset only this topic; repeatable (default: all topics with committed offsets)", 0, 0},
         {"partition", 'p', CLI_NUMBER, &r.partition, "N", "reset only this partition", 0, INT32_MAX},
-        {"dry-run", 'n', CLI_FLAG, &r.dry_run, NULL, "show the changes without applying them", 0, 0},
+        {"dry-run", 0, CLI_FLAG, &r.dry_run, NULL, "show the changes without applying them", 0, 0},
         CLI_TARGET_OPTIONS(r.session.target),
     };
     int status = cli_begin(self, &r.session, options, CLI_COUNT(options), argc, argv, 1, 1);

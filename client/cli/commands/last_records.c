@@ -119,7 +119,9 @@ static int take_batch(struct search *s, struct flotilla_consumer *consumer, stru
         struct range *range = &s->ranges[partition];
         const struct flotilla_record *record;
         while ((record = flotilla_batch_next(batch)) != NULL && record->offset < range->end) {
-            add_candidate(s, range, record);
+            if (s->query->is_selected(s->query->data, record)) {
+                add_candidate(s, range, record);
+            }
         }
         if (record != NULL || flotilla_batch_kind(batch) == FLOTILLA_BATCH_END) {
             range->is_reading = false;

@@ -1,8 +1,8 @@
 /* Finds and prints the newest records of several partitions, for `flotilla consume --last`.
  *
  * The newest N records of all partitions are among the last N of each. The search reads the last N offsets of
- * each partition. If compaction or transactions have left fewer records there, it reads a longer range. It
- * keeps the printed form of at most 2 N records. */
+ * each partition. If compaction, transactions or a filter have left fewer records there, it reads a longer
+ * range. It keeps the printed form of at most 2 N records. */
 #ifndef CLI_COMMANDS_LAST_RECORDS_H
 #define CLI_COMMANDS_LAST_RECORDS_H
 
@@ -17,6 +17,7 @@ struct last_records_query {
     int64_t partition; /* The only partition to read, or FLOTILLA_PARTITION_ALL. */
     size_t count;      /* At least 1. */
     int timeout_ms;    /* The longest wait for a response or for the next batch. */
+    bool (*is_selected)(void *data, const struct flotilla_record *record);
     void (*print)(void *data, FILE *out, const struct flotilla_record *record);
     void *data;
 };

@@ -472,7 +472,7 @@ static int run(const struct cli_command *self, int argc, char **argv)
     }
     struct cli_option options[] = {
         {"file", 'f', CLI_TEXT, &path, "PATH", "send this file line by line instead of orders", 0, 0},
-        {"messages", 'n', CLI_NUMBER, &messages, "N", "number of orders", 100, 100000000},
+        {"count", 'n', CLI_NUMBER, &messages, "N", "number of orders", 100, 100000000},
         {"rate", 0, CLI_NUMBER, &rate, "N", "maximum messages per second", 1, 10000000},
         {"keep", 'k', CLI_FLAG, &d->keep, NULL, "leave the cluster running, with traffic to watch", 0, 0},
         {"json", 0, CLI_FLAG, &d->json, NULL, "print only the result, as one line of JSON", 0, 0},

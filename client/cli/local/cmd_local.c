@@ -44,7 +44,7 @@ static struct cli_option json_option(bool *json)
 
 static struct cli_option timeout_option(int64_t *timeout_ms, const char *help)
 {
-    return (struct cli_option){"timeout", 't', CLI_DURATION, timeout_ms, "TIME", help, 1, 3600000};
+    return (struct cli_option){"timeout", 0, CLI_DURATION, timeout_ms, "TIME", help, 1, 3600000};
 }
 
 /* Flags for the arguments that a `local` command accepts in addition to --dir. `local start` and `local add`
@@ -80,7 +80,7 @@ static int parse_options(const struct cli_command *self, int argc, char **argv, 
     }
     if (takes & TAKES_LINES) {
         options[n++] = (struct cli_option){
-            "lines", 'n', CLI_NUMBER, &t->lines, "N", "number of lines to print", 1, 1000000};
+            "count", 'n', CLI_NUMBER, &t->lines, "N", "number of lines to print", 1, 1000000};
         options[n++] =
             (struct cli_option){"follow", 'f', CLI_FLAG, &t->follow, NULL, "keep printing new lines", 0, 0};
     }
@@ -238,7 +238,7 @@ static int start(const struct cli_command *self, int argc, char **argv)
     bool json = false, secure = false;
     struct cli_list node_options = {NULL, 0};
     struct cli_option options[] = {
-        {"nodes", 'n', CLI_NUMBER, &nodes, "N", "number of nodes (default: 3)", 1, LOCAL_FOUNDERS_MAX},
+        {"nodes", 0, CLI_NUMBER, &nodes, "N", "number of nodes (default: 3)", 1, LOCAL_FOUNDERS_MAX},
         directory_option(&directory),
         {"port-base", 'p', CLI_NUMBER, &port_base, "PORT",
          "first port; each node reserves ten (default: a free range)", 1024, 65000},

@@ -12,8 +12,7 @@ static int create(const struct cli_command *self, int argc, char **argv)
     struct flotilla_exchange exchange = {.type = "direct"};
     bool is_internal = false, auto_delete = false, if_not_exists = false;
     struct cli_option options[] = {
-        {"type", 't', CLI_TEXT, &exchange.type, "TYPE", "direct, topic, fanout, headers or x-jms-topic", 0,
-         0},
+        {"type", 0, CLI_TEXT, &exchange.type, "TYPE", "direct, topic, fanout, headers or x-jms-topic", 0, 0},
         {"alternate", 0, CLI_TEXT, &exchange.alternate, "EXCHANGE",
          "the exchange for messages that match no binding", 0, 0},
         {"internal", 0, CLI_FLAG, &is_internal, NULL, "accept messages only from other exchanges", 0, 0},

@@ -103,7 +103,7 @@ static int run(const struct cli_command *self, int argc, char **argv)
     bool once = false;
     struct cli_option options[] = {
         {"interval", 'i', CLI_DURATION, &t.interval_ms, "TIME", "time between refreshes", 100, 3600000},
-        {"count", 'c', CLI_NUMBER, &t.count, "N", "exit after N refreshes", 1, INT64_MAX},
+        {"count", 'n', CLI_NUMBER, &t.count, "N", "exit after N refreshes", 1, INT64_MAX},
         {"once", 0, CLI_FLAG, &once, NULL, "print all rows once and exit, like --count 1", 0, 0},
         QUEUE_TARGET_OPTIONS(t.session.target),
     };

@@ -10,11 +10,15 @@ const struct option_spelling option_spellings[] = {
     {"force", "yes", NULL},
     {"from-beginning", "from", "beginning"},
     {"group-id", "group", NULL},
+    {"lines", "count", NULL},
     {"max-messages", "count", NULL},
+    {"messages", "count", NULL},
     {"num-partitions", "partitions", NULL},
     {"replication-factor", "replicas", NULL},
-
     {"username", "user", NULL},
+    /* The letters of kcat. */
+    {"c", "count", NULL},
+    {"G", "group", NULL},
 };
 
 struct synonym {

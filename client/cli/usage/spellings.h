@@ -6,12 +6,12 @@
 #include "client/cli/cli.h"
 
 struct option_spelling {
-    const char *spelling;
-    const char *name;  /* The option that it stands for. */
-    const char *value; /* If not NULL, the spelling takes no value and gives the option this one. */
+    const char *spelling; /* A long option, or one letter. */
+    const char *name;     /* The option that it stands for. */
+    const char *value;    /* If not NULL, the spelling takes no value and gives the option this one. */
 };
 
-enum { OPTION_SPELLINGS = 11 };
+enum { OPTION_SPELLINGS = 15 };
 extern const struct option_spelling option_spellings[OPTION_SPELLINGS];
 
 /* Returns the canonical form of one word of a command, such as "delete" for "rm", or else `word`. */

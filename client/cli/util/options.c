@@ -258,13 +258,33 @@ static const struct cli_option *option_named(const struct cli_option *options, s
     return NULL;
 }
 
-/* Adds the other spellings of the options to `table`, which has `used` entries, and terminates it. */
-static void add_spellings(const struct cli_option *options, size_t count, struct option *table, size_t used)
+static const struct cli_option *option_with_letter(const struct cli_option *options, size_t count, int letter)
+{
+    for (size_t i = 0; i < count; i++) {
+        if (options[i].letter == letter) {
+            return &options[i];
+        }
+    }
+    return NULL;
+}
+
+static void add_letter(char *letters, char letter, int argument)
+{
+    sprintf(letters + strlen(letters), "%c%s", letter, argument == required_argument ? ":" : "");
+}
+
+/* Adds the other spellings of the options to `letters` and to `table`, which has `used` entries. */
+static void add_spellings(const struct cli_option *options, size_t count, struct option *table, size_t used,
+                          char *letters)
 {
     for (int i = 0; i < OPTION_SPELLINGS; i++) {
         const struct option_spelling *s = &option_spellings[i];
         const struct cli_option *option = option_named(options, count, s->name);
         if (option == NULL || option_named(options, count, s->spelling) != NULL) {
+            continue;
+        }
+        if (s->spelling[1] == 0) { /* getopt uses the first occurrence, which is the command's own letter. */
+            add_letter(letters, s->spelling[0], table[option - options].has_arg);
             continue;
         }
         table[used] = s->value != NULL ? (struct option){NULL, no_argument, NULL, FIXED_BASE + i}
@@ -274,27 +294,20 @@ static void add_spellings(const struct cli_option *options, size_t count, struct
     table[used] = (struct option){NULL, 0, NULL, 0};
 }
 
-static size_t fill_getopt(const struct cli_option *options, size_t count, struct option *table, char *letters)
+static void fill_getopt(const struct cli_option *options, size_t count, struct option *table, char *letters)
 {
-    size_t used = 0;
-    letters[used++] = ':';
-    letters[used++] = 'h';
+    strcpy(letters, ":h");
     for (size_t i = 0; i < count; i++) {
         int argument = options[i].kind == CLI_FLAG      ? no_argument
                        : options[i].kind == CLI_BOOLEAN ? optional_argument
                                                         : required_argument;
         table[i] = (struct option){options[i].name, argument, NULL, LONG_BASE + (int)i};
         if (options[i].letter != 0) {
-            letters[used++] = options[i].letter;
-            if (argument == required_argument) {
-                letters[used++] = ':';
-            }
+            add_letter(letters, options[i].letter, argument);
         }
     }
     table[count] = (struct option){"help", no_argument, NULL, 'h'};
-    add_spellings(options, count, table, count + 1);
-    letters[used] = 0;
-    return used;
+    add_spellings(options, count, table, count + 1, letters);
 }
 
 static const struct cli_option *find_option(const struct cli_option *options, size_t count, int code)
@@ -305,12 +318,13 @@ static const struct cli_option *find_option(const struct cli_option *options, si
     if (code >= LONG_BASE) {
         return &options[code - LONG_BASE];
     }
-    for (size_t i = 0; i < count; i++) {
-        if (options[i].letter != 0 && options[i].letter == code) {
-            return &options[i];
+    const struct cli_option *option = option_with_letter(options, count, code);
+    for (size_t i = 0; option == NULL && i < OPTION_SPELLINGS; i++) {
+        if (option_spellings[i].spelling[0] == code && option_spellings[i].spelling[1] == 0) {
+            option = option_named(options, count, option_spellings[i].name);
         }
     }
-    return NULL;
+    return option;
 }
 
 /* Returns false after printing an error if a connection option was abbreviated. getopt would otherwise read
@@ -357,7 +371,7 @@ int cli_parse(const struct cli_command *command, const struct cli_option *option
               char **argv, char ***rest, int min_rest, int *rest_count, int max_rest)
 {
     struct option table[OPTIONS_MAX + OPTION_SPELLINGS + 2];
-    char letters[2 * OPTIONS_MAX + 4];
+    char letters[2 * (OPTIONS_MAX + OPTION_SPELLINGS) + 4];
     if (count > OPTIONS_MAX) {
         abort();
     }
