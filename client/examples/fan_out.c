@@ -1,4 +1,4 @@
-/* Fan-out: one record of a topic reaches the queues of three services (docs/queues/fan-out.md).
+/* Fan-out: one record of a topic reaches the queues of three services (docs/queues/routing.md).
  * The topic user.registered must exist.
  *
  *     example_fan_out 127.0.0.1:9192 */

@@ -1,5 +1,5 @@
 /* Retries and dead letters: a call fails three times, and its dead letter keeps the error
- * (docs/queues/retry-and-dead-letters.md).
+ * (docs/queues/work-queue.md).
  *
  *     example_retry 127.0.0.1:9192 */
 #include <flotilla_queues.h>

@@ -1,4 +1,5 @@
-/* Decides whether a reader accepts the values of a writer, with the rules of docs/reference/schema-json.md.
+/* Decides whether a reader accepts the values of a writer, with the rules of
+ * docs/reference/schema-formats.md.
  *
  * A reader's node is a conjunction of parts, and each part is a goal of its own. A goal holds if the writer's
  * own keywords imply it, if one schema of its "allOf" does, or if every branch of one of its unions does.

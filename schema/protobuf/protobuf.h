@@ -1,4 +1,4 @@
-/* The private interface of the Protobuf format (docs/reference/schema-protobuf.md). libprotobuf parses and
+/* The private interface of the Protobuf format (docs/reference/schema-formats.md). libprotobuf parses and
  * links schemas, and the code here reads and writes payloads by their descriptors.
  *
  * The functions throw Failure, which format.cc turns into the error codes of schema/format.h. */

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Moves nodes to other peer ports as docs/how-to/change-an-address.md describes it, and starts processes that the
+# Moves nodes to other peer ports as docs/how-to/nodes.md describes it, and starts processes that the
 # cluster must reject: a node of another cluster, a copy of a running node, and a retired node.
 set -euo pipefail
 source "$(dirname "$0")/support/nodes.sh"

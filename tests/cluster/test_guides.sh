@@ -14,7 +14,7 @@ export FLOTILLA_ELECTION_TIMEOUT=3s # A busy machine must cause no election.
 eval "$(flotilla local env --dir queues)"
 
 declare -A pids
-for guide in "$root"/docs/queues/*.md "$root"/docs/how-to/{share-groups,schemas}.md; do
+for guide in "$root"/docs/queues/*.md "$root"/docs/how-to/{groups,schemas}.md; do
     name=$(basename "$guide")
     [ "$name" != README.md ] || continue
     timeout 600 "$run_markdown" <"$guide" >"$name.out" 2>&1 &

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Makes the mistakes that a new operator makes on a cluster from `flotilla init`, and checks that none goes unnoticed.
-# It ends with the recovery from a lost password, as docs/how-to/initial-users.md describes it.
+# It ends with the recovery from a lost password, as docs/how-to/secure-a-cluster.md describes it.
 set -euo pipefail
 source "$(dirname "$0")/support/nodes.sh"
 export PATH=$1:$PATH

@@ -1,4 +1,4 @@
-/* Follows docs/how-to/secure-peers.md under load: secures an open cluster by rolling restarts, and then
+/* Follows docs/how-to/certificates.md under load: secures an open cluster by rolling restarts, and then
  * rotates its credentials. No record may fail or be lost, and a rotation must cause no election. */
 #include "tests/cluster/support/harness.h"
 #include "tests/cluster/support/scrape.h"

@@ -2,7 +2,8 @@
 """Checks that the references to documents and source files resolve.
 
 In Markdown files, every relative link must name an existing file and heading, and every source path in backticks must exist.
-A path may omit leading directories. In all other files, every path of a document under docs/ must exist."""
+A path may omit leading directories. In all files, every path under docs/ must exist, and so must its anchor. The same applies to
+the quoted pages of the manual that alerts and the console link to, and to the number in "decision N"."""
 import os
 import pathlib
 import re
@@ -14,7 +15,8 @@ SOURCE_DIRECTORIES = ("client", "docker", "docs", "node", "packaging", "proto", 
 LINK = re.compile(r"\]\(([^)\s]+)\)|^\[[^\]]+\]: (\S+)$", re.M)
 SOURCE_PATH = re.compile(r"`((?:%s)/[a-z0-9_./-]*|[a-z0-9_][a-z0-9_./-]*\.(?:c|h|def|proto|py|sh|cmake))`"
                          % "|".join(SOURCE_DIRECTORIES))
-DOCUMENT_PATH = re.compile(r"(?<![\w/])docs/[\w/-]+\.md")
+DOCUMENT_PATH = re.compile(r"(?:(?<![\w-])docs/|[\"'](?=(?:how-to|queues|reference)/))([\w/-]+\.md)(?:#([\w-]+))?")
+DECISIONS = re.compile(r"\b[Dd]ecisions?[\s*#/]+(\d+(?:(?:,|,? and)[\s*#/]+\d+)*)\b")
 
 
 def project_files():
@@ -34,11 +36,6 @@ def anchors(path):
     """Returns the anchors that GitHub generates for the headings of a Markdown file."""
     headings = re.findall(r"^#+ (.*)$", prose(path), re.M)
     return {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in headings}
-
-
-def is_historical(path):
-    """Returns true for the changelog and for superseded decisions, which may name files that no longer exist."""
-    return path.name == "CHANGELOG.md" or (path.parent.name == "decisions" and "**Superseded by" in path.read_text())
 
 
 def broken_links(path):
@@ -62,28 +59,30 @@ def missing_sources(path, suffixes):
 
 
 def missing_documents(path):
-    for name in DOCUMENT_PATH.findall(path.read_text(errors="replace")):
-        if not (ROOT / name).exists():
-            yield f"the document {name} does not exist"
+    for name, anchor in DOCUMENT_PATH.findall(path.read_text(errors="replace")):
+        if not (ROOT / "docs" / name).exists():
+            yield f"the document docs/{name} does not exist"
+        elif anchor and anchor not in anchors(ROOT / "docs" / name):
+            yield f"the document docs/{name} has no heading {anchor}"
 
 
-def broken_runbooks():
-    runbooks = re.findall(r'"([\w/-]+\.md)#?([^"]*)"', (ROOT / "node/service/monitor/alert.c").read_text())
-    assert runbooks, "the alerts have no runbooks; update this test"
-    for name, anchor in runbooks:
-        if not (ROOT / "docs" / name).exists() or (anchor and anchor not in anchors(ROOT / "docs" / name)):
-            yield f"the alert runbook {name}#{anchor} does not exist"
+def missing_decisions(path):
+    for numbers in DECISIONS.findall(path.read_text(errors="replace")):
+        for number in re.findall(r"\d+", numbers):
+            if not any((ROOT / "docs/decisions").glob(f"{int(number):04}-*.md")):
+                yield f"decision {number} does not exist; docs/decisions/README.md names its successor"
 
 
 def main():
     files = project_files()
     suffixes = {"/".join(file.parts[i:]) for file in files for i in range(len(file.parts))}
-    problems = list(broken_runbooks())
+    problems = []
     for file in files:
         path = ROOT / file
         found = list(broken_links(path)) if file.suffix == ".md" else []
-        if not is_historical(path):
+        if path.name != "CHANGELOG.md":  # It may name files that no longer exist.
             found += missing_documents(path)
+            found += missing_decisions(path)
             if file.suffix == ".md":
                 found += missing_sources(path, suffixes)
         problems += [f"{file}: {problem}" for problem in found]

@@ -1,4 +1,4 @@
-"""Delayed delivery with a RabbitMQ client (docs/queues/delay.md)."""
+"""Delayed delivery with a RabbitMQ client (docs/queues/work-queue.md)."""
 import os
 
 import pika

@@ -1,4 +1,4 @@
-"""A RabbitMQ client reads a topic through an attached queue (docs/queues/fan-out.md).
+"""A RabbitMQ client reads a topic through an attached queue (docs/queues/routing.md).
 
 The topic user.registered must exist.
 """

@@ -10,7 +10,7 @@ enum { WARNING, ERROR };
 #define UPGRADE_RUNBOOK "how-to/upgrade.md#upgrade-the-cluster"
 
 static const struct alert_rule rules[] = {
-    {"node_down", ALERT_ON_NODE, ERROR, 400, 400, "how-to/replace-a-disk.md#restart-a-failed-node",
+    {"node_down", ALERT_ON_NODE, ERROR, 400, 400, "how-to/repair-corruption.md#restart-a-failed-node",
      "Start the node, or repair the network to its peer port. Stop no other node meanwhile."},
     {"leaderless", ALERT_ON_CLUSTER, ERROR, 3000, 400,
      "reference/alerts.md#partitions-lack-a-leader-or-replicas",
@@ -18,7 +18,7 @@ static const struct alert_rule rules[] = {
     {"under_replicated", ALERT_ON_CLUSTER, WARNING, 5000, 1400,
      "reference/alerts.md#partitions-lack-a-leader-or-replicas",
      "Start the missing nodes, or wait until they have caught up. Stop no other node meanwhile."},
-    {"replica_missing", ALERT_ON_CLUSTER, WARNING, 30000, 5000, "how-to/remove-a-node.md#remove-a-dead-node",
+    {"replica_missing", ALERT_ON_CLUSTER, WARNING, 30000, 5000, "how-to/nodes.md#remove-a-dead-node",
      "Add a node, or lower the replication factor."},
     {"majority_lost", ALERT_ON_CLUSTER, ERROR, 3000, 5000, "how-to/lost-majority.md",
      "Run flotilla cluster recover."},
@@ -39,15 +39,15 @@ static const struct alert_rule rules[] = {
     /* The problems of cluster/health.h, which has their advice. The first four are normal for a short time.
      */
     {"starting", ALERT_ON_NODE, WARNING, 30000, 1400, "reference/problems.md", NULL},
-    {"joining", ALERT_ON_NODE, WARNING, 30000, 1400, "how-to/add-a-node.md", NULL},
-    {"catching_up", ALERT_ON_NODE, WARNING, 30000, 1400, "how-to/replace-a-disk.md#restart-a-failed-node",
+    {"joining", ALERT_ON_NODE, WARNING, 30000, 1400, "how-to/nodes.md#add-a-node", NULL},
+    {"catching_up", ALERT_ON_NODE, WARNING, 30000, 1400, "how-to/repair-corruption.md#restart-a-failed-node",
      NULL},
     {"out_of_sync", ALERT_ON_NODE, WARNING, 30000, 10000, "how-to/troubleshoot.md#a-slow-disk", NULL},
     {"awaiting_bootstrap", ALERT_ON_NODE, ERROR, 10000, 400, "how-to/deploy.md#bootstrap-a-new-cluster",
      NULL},
     {"no_majority", ALERT_ON_NODE, ERROR, 2000, 400, "how-to/lost-majority.md", NULL},
     {"no_controller", ALERT_ON_NODE, ERROR, 5000, 400, "reference/problems.md", NULL},
-    {"disk_failed", ALERT_ON_NODE, ERROR, 0, 10000, "how-to/replace-a-disk.md#a-failing-disk", NULL},
+    {"disk_failed", ALERT_ON_NODE, ERROR, 0, 10000, "how-to/repair-corruption.md#a-failing-disk", NULL},
     {"replica_stopped", ALERT_ON_NODE, ERROR, 3000, 10000, "how-to/repair-corruption.md", NULL},
     {"replica_contradicted", ALERT_ON_NODE, ERROR, 0, 10000,
      "how-to/lost-majority.md#disks-that-are-lost-or-rolled-back", NULL},
@@ -56,7 +56,8 @@ static const struct alert_rule rules[] = {
     {"disk_full", ALERT_ON_NODE, ERROR, 0, 10000, DISK_RUNBOOK, NULL},
     {"disk_low", ALERT_ON_NODE, WARNING, 0, 30000, DISK_RUNBOOK, NULL},
     {"clock_skewed", ALERT_ON_NODE, ERROR, 3000, 10000, "how-to/troubleshoot.md#a-wrong-clock", NULL},
-    {"address_conflict", ALERT_ON_NODE, ERROR, 3000, 5000, "how-to/listeners.md", NULL},
+    {"address_conflict", ALERT_ON_NODE, ERROR, 3000, 5000,
+     "how-to/deploy.md#serve-clients-on-several-networks", NULL},
     {"upgrade_incomplete", ALERT_ON_NODE, WARNING, 30000, 5000, UPGRADE_RUNBOOK, NULL},
 };
 

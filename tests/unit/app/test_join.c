@@ -535,7 +535,7 @@ static void test_single_nodes_get_different_cluster_ids_and_cannot_merge(void **
 #define TEST(name)       cmocka_unit_test_setup_teardown(name, set_up_three, tear_down)
 #define TEST_EMPTY(name) cmocka_unit_test_setup_teardown(name, set_up_empty, tear_down)
 
-/* Follows "Move all nodes at once" in docs/how-to/change-an-address.md. Node 4 lists only itself and node 1.
+/* Follows "Move all nodes at once" in docs/how-to/nodes.md. Node 4 lists only itself and node 1.
  */
 static void test_joined_node_is_found_after_all_nodes_have_moved(void **state)
 {
