@@ -1,4 +1,4 @@
-# Defines the target `libraft`: the static library of libraft 0.15 (docs/decisions/0040-libraft-is-pinned.md).
+# Defines the target `libraft`: the static library of libraft 0.15 (docs/decisions/0035-libraft.md).
 set(FLOTILLA_LIBRAFT_PREFIX "" CACHE PATH "Installation prefix of libraft 0.15; empty: use the system's libraft")
 
 function(find_libraft)
