@@ -256,7 +256,8 @@ int flotilla_reply(struct flotilla_sender *sender, const struct flotilla_message
 /* ---- administration of queues ----
  *
  * These calls behave like the administration calls of flotilla.h. Free each result with flotilla_result_free.
- * Settings are pairs of text: name, value, name, value, ... (docs/reference/queue-settings.md). */
+ * Settings are pairs of text: name, value, name, value, ... (docs/reference/queue-settings.md). All text must
+ * be UTF-8. For lists and the other operations, use flotilla_call. */
 
 enum flotilla_queue_storage {
     FLOTILLA_STORAGE_OWN = 1,  /* The queue has its own replicated log. */
@@ -267,14 +268,6 @@ struct flotilla_queue_position {
     int64_t ack_floor;   /* No message below this offset is unsettled. */
     int64_t next_offset; /* The first offset that the queue has not examined. */
     int64_t end_offset;
-};
-/* A redrive that the cluster runs for an SQS client. */
-struct flotilla_move_task {
-    const char *state;     /* "running", "canceling", "completed", "canceled" or "failed". */
-    const char *target;    /* "" if each message returns to the queue in which it died. */
-    int64_t started_ms;    /* Since the epoch. */
-    uint64_t moved, total; /* Approximate numbers of messages. */
-    const char *error;     /* "" unless the task has failed. */
 };
 struct flotilla_queue_stats {
     /* The unsettled messages. Each is in exactly one of these four counts. */
@@ -296,20 +289,8 @@ struct flotilla_queue_stats {
     int is_state_full;   /* Nonzero while too many scattered messages are unsettled to lease new ones. */
     const char *hot_key; /* With is_state_full and order=key: the key that blocks the most; otherwise "". */
     uint64_t delivered;  /* The total of deliveries, with repeated ones. */
-    /* One per partition from flotilla_queue_describe. A list of queues may have none. */
-    const struct flotilla_queue_position *positions;
+    const struct flotilla_queue_position *positions; /* One per partition. */
     size_t position_count;
-    /* The queue's newest move task from flotilla_queue_describe, or NULL. */
-    const struct flotilla_move_task *move_task;
-};
-struct flotilla_binding {
-    const char *exchange; /* The source. */
-    const char *destination;
-    int to_exchange;         /* Nonzero if the destination is an exchange instead of a queue. */
-    const char *routing_key; /* A pattern for a topic exchange. NULL is the same as "". */
-    /* The conditions of a headers exchange, including x-match. A NULL value requires only the header. */
-    const struct flotilla_header *arguments;
-    size_t argument_count;
 };
 struct flotilla_queue_info {
     const char *name;
@@ -317,23 +298,16 @@ struct flotilla_queue_info {
     const char *topic; /* The topic of an attached queue; otherwise "". */
     uint32_t partition_count;
     uint32_t leader_id;                       /* The leader of the first partition; 0 without `stats`. */
-    const struct flotilla_queue_stats *stats; /* NULL if not requested, or if a leader did not respond. */
+    const struct flotilla_queue_stats *stats; /* NULL if a leader did not respond within 2 s. */
     const char *paused;                       /* The `paused` setting: "false", "true" or "breaker". */
-    const char *dead_letter_queue;            /* "" unless the dead-letter setting is "queue". */
+    const char *dead_letter_queue;            /* "" unless one queue receives all dead letters. */
     /* The unsettled messages of that queue, which other queues may share: 0 if it does not exist yet, and -1
      * if the number is unknown. */
     int64_t dead_letters;
-    /* Only flotilla_queue_describe fills the remaining fields. */
     const struct flotilla_config_entry *const *settings; /* All settings and the labels. */
     size_t setting_count;
-    const struct flotilla_binding *const *bindings; /* The bindings that lead to the queue. */
-    size_t binding_count;
     /* The times of the creation and of the last change of a setting, in ms since the epoch; 0 if unknown. */
     int64_t created_ms, changed_ms;
-};
-struct flotilla_queues {
-    const struct flotilla_queue_info *const *queues; /* Sorted by name. */
-    size_t count;
 };
 
 /* Creates a queue, and returns once its leaders are ready: a queue that is attached to a topic gets every
@@ -344,18 +318,11 @@ int flotilla_queue_create(struct flotilla_client *client, const char *queue, con
 /* Changes settings. A NULL value restores the default. The setting `paused` pauses and resumes deliveries. */
 int flotilla_queue_alter(struct flotilla_client *client, const char *queue, const char *const *settings,
                          size_t setting_count, int timeout_ms, char *error, size_t error_size);
-/* Lists the queues. If `with_stats` is nonzero, it also asks their leaders for the counts. */
-int flotilla_queue_list(struct flotilla_client *client, int with_stats, int timeout_ms,
-                        const struct flotilla_queues **list, char *error, size_t error_size);
 int flotilla_queue_describe(struct flotilla_client *client, const char *queue, int timeout_ms,
                             const struct flotilla_queue_info **info, char *error, size_t error_size);
 /* Removes all messages that are not leased. `count` (may be NULL) receives their number. */
 int flotilla_queue_purge(struct flotilla_client *client, const char *queue, int timeout_ms, uint64_t *count,
                          char *error, size_t error_size);
-/* Restarts an attached queue in one partition at `*offset`, which is limited to the partition's range and
- * receives the result. Fails with FLOTILLA_ERR_IN_USE while the queue has consumers. */
-int flotilla_queue_seek(struct flotilla_client *client, const char *queue, uint32_t partition,
-                        int64_t *offset, int timeout_ms, char *error, size_t error_size);
 
 enum {
     FLOTILLA_IF_UNUSED = 1, /* Fail with FLOTILLA_ERR_IN_USE if there are consumers or bindings. */
@@ -411,27 +378,20 @@ struct flotilla_exchange {
     int internal;          /* Nonzero if only other exchanges may publish to it. */
     int auto_delete;       /* Nonzero if it is deleted with its last binding. */
 };
-struct flotilla_exchange_info {
-    const struct flotilla_exchange *exchange;
-    size_t binding_count; /* The number of bindings of which the exchange is the source. */
-    const struct flotilla_binding *const *bindings; /* Only flotilla_exchange_describe fills this. */
-};
-struct flotilla_exchanges {
-    const struct flotilla_exchange_info *const *exchanges; /* Sorted by name. */
-    size_t count;
-};
-struct flotilla_vhosts {
-    const char *const *names; /* Sorted. */
-    size_t count;
+struct flotilla_binding {
+    const char *exchange; /* The source. */
+    const char *destination;
+    int to_exchange;         /* Nonzero if the destination is an exchange instead of a queue. */
+    const char *routing_key; /* A pattern for a topic exchange. NULL is the same as "". */
+    /* The conditions of a headers exchange, including x-match. A NULL value requires only the header. Each
+     * name may appear once. */
+    const struct flotilla_header *arguments;
+    size_t argument_count;
 };
 
 /* Creates an exchange. An existing one is treated as in flotilla_queue_create. */
 int flotilla_exchange_create(struct flotilla_client *client, const struct flotilla_exchange *exchange,
                              int timeout_ms, int *created, char *error, size_t error_size);
-int flotilla_exchange_list(struct flotilla_client *client, int timeout_ms,
-                           const struct flotilla_exchanges **list, char *error, size_t error_size);
-int flotilla_exchange_describe(struct flotilla_client *client, const char *exchange, int timeout_ms,
-                               const struct flotilla_exchange_info **info, char *error, size_t error_size);
 /* Deletes an exchange with its bindings. `conditions` is 0 or FLOTILLA_IF_UNUSED. */
 int flotilla_exchange_delete(struct flotilla_client *client, const char *exchange, unsigned conditions,
                              int timeout_ms, char *error, size_t error_size);
@@ -444,8 +404,6 @@ int flotilla_unbind(struct flotilla_client *client, const struct flotilla_bindin
 /* Creates a virtual host, which is a separate namespace. If it exists, `created` (may be NULL) receives 0. */
 int flotilla_vhost_create(struct flotilla_client *client, const char *vhost, int timeout_ms, int *created,
                           char *error, size_t error_size);
-int flotilla_vhost_list(struct flotilla_client *client, int timeout_ms, const struct flotilla_vhosts **list,
-                        char *error, size_t error_size);
 /* Fails with FLOTILLA_ERR_IN_USE while the virtual host has queues or exchanges of its own. */
 int flotilla_vhost_delete(struct flotilla_client *client, const char *vhost, int timeout_ms, char *error,
                           size_t error_size);

@@ -49,8 +49,8 @@ for kind in topic group queue exchange vhost; do
     expect 1 nosuch flotilla $kind delete nosuch
     expect 0 '^nosuch does not exist' flotilla $kind delete nosuch --if-exists
 done
-expect 0 '"deleted":false' flotilla topic delete nosuch --if-exists --json
-expect 0 '"deleted":true' flotilla vhost delete v --if-exists --json
+expect 0 '^\{\}' flotilla topic delete nosuch --if-exists --json
+expect 0 '^\{\}' flotilla vhost delete v --if-exists --json
 
 # ---- spellings ----
 expect 0 'created u' flotilla topics add u --replication-factor 1 --num-partitions=1 --brokers "$FLOTILLA_BOOTSTRAP"

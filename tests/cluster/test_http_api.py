@@ -224,8 +224,8 @@ def check_queues_and_exchanges(c, nodes):
     api, queue, vhost = nodes[1], "/queues/a%2Fb%20c", "?vhost=eu%2Fshop"
     api("PUT", "/vhosts/eu%2Fshop")
     assert {"name": "eu/shop"} in api("GET", "/vhosts")["items"]
-    for _ in range(2):
-        api("PUT", queue + vhost, {"settings": {"max-length": "9", "lease": None}})
+    for created in (True, False):
+        assert api("PUT", queue + vhost, {"settings": {"max-length": "9", "lease": None}}) == {"created": created}
     assert api("PUT", queue + vhost, {"settings": {"max-length": "8"}}, 409)["code"] == "definition_differs"
     assert [q["name"] for q in api("GET", "/queues" + vhost)["items"]][0] == "a/b c"
     assert api("POST", queue + "/messages", {}, 404)["code"] == "unknown_queue"
@@ -241,6 +241,8 @@ def check_queues_and_exchanges(c, nodes):
     api("POST", "/exchanges/x/bind" + vhost, binding)
     assert "x" in [e["name"] for e in api("GET", "/exchanges" + vhost)["items"]]
     assert api("GET", "/bindings" + vhost)["items"][0]["routing_key"] == "eu.#"
+    assert api("GET", "/exchanges/x" + vhost)["bindings"] == api("GET", queue + vhost)["bindings"] != []
+    assert api("GET", "/bindings" + vhost + "&queue=other")["total"] == 0
     api("POST", "/exchanges/x/messages" + vhost, {"value": "two", "routing_key": "eu.de", "delay_ms": 3600000})
     assert api("POST", "/exchanges/x/messages" + vhost, {"routing_key": "us"}, 409)["code"] == "no_route"
     api("POST", "/exchanges/x/messages" + vhost, {"routing_key": "us", "allow_unrouted": True})

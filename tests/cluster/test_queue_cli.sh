@@ -211,10 +211,20 @@ prints 'label.long 0{4096} .*label.max.ms high' topic describe events
 # shellcheck disable=SC2046  # Each label is an argument.
 exits 1 'too many labels' topic alter events $(seq -f '--config=label.%g=x' 63)
 seq 0 4 | flotilla produce events >/dev/null
-prints 'created' queue create replay --topic events --start-time 1 --label a=1 --label b=x=y
+prints 'created' queue create replay --topic events --from 2001-01-01 --label a=1 --label b=x=y
 exits 1 "label.a.*its value is '1'" queue create replay --label a=2
 prints 'altered' queue alter replay --label c= --reset label.a
-has replay '"","label.b":"x=y","label.c":""},"created_ms":[0-9]{13},"changed_ms":[0-9]{13}'
+has replay '"start-time":"978307200000".*"created_ms":[0-9]{13},"changed_ms":[0-9]{13}.*"","label.b":"x=y","label.c":""}'
+prints 'created' queue create early --topic events --start earliest
+prints 'already exists' queue create early --topic events --from beginning
+exits 1 "'start'" queue create early --topic events --from end
+exits 2 'start-offsets 0:3' queue create late --topic events --from 3
+exits 2 'fixed when a queue is created' queue alter early --from end
+prints 'offset 5 ' queue seek early --partition 0 --to end
+prints 'offset 0 ' queue seek early --partition 0 --to -1h
+prints 'offset 5 ' queue seek early --partition 0 --to 2999-01-01
+prints 'offset 0 ' queue seek early --partition 0 --to beginning
+exits 1 'different names' exchange bind amq.headers early --match a=1 --match a=2
 prints 'created' queue create tagged --label sqs.tag.a=1 --label plain=2
 printf 'queues:\n  tagged: {}\n' >tagged.yaml
 prints 'label.plain' apply -f tagged.yaml
@@ -223,11 +233,11 @@ prints '^0 1 2 $' queue receive replay --count 3
 eventually prints 'continues at offset 1 ' queue seek replay --partition 0 --offset 1
 prints 'Deliveries 3 .* ACK FLOOR NEXT END 0 1 1 5 ' queue describe replay
 prints '^1 $' queue receive replay
-exits 1 'partitions 0 to 0' queue seek replay --partition 1 --offset 0
+exits 1 'partitions 0 to 0' queue seek replay --partition 1 --to 0
 
 prints 'created' queue create slow --delay 1h --max-message-bytes 5
 prints 'created' queue create prompt
-exits 1 'not attached' queue seek slow --partition 0 --offset 0
+exits 1 'not attached' queue seek slow --partition 0 --to -5m
 exits 1 'max-message-bytes=5' queue send slow 123456
 prints 'sent' queue send slow later --header flotilla-cc=prompt
 prints 'sent' queue send slow now --delay 0
@@ -240,9 +250,18 @@ prints '^later $' queue receive prompt
 prints 'created staging' vhost create staging
 prints '^VHOST / staging $' vhost list
 prints 'created jobs' queue create jobs --vhost staging
-prints '^\[\{"queue":"jobs"[^]]*\] $' queue list --vhost staging --json
+prints '^\{"items":\[\{"name":"jobs"[^]]*\],"total":1\} $' queue list --vhost staging --json
 exits 1 'staging' vhost delete staging
 prints 'deleted jobs' queue delete jobs --vhost staging
 prints 'deleted staging' vhost delete staging
 exits 1 'flotilla vhost' queue create jobs --vhost staging
+
+# ---- without a majority ----
+
+flotilla local kill 2 --dir c >/dev/null
+flotilla local kill 3 --dir c >/dev/null
+eventually prints 'Counts unknown.* delay 1h set' queue describe slow --timeout 3s
+has slow '"name":"slow"'
+! grep -q '"ready"' out || fail "a queue without a leader has counts"
+prints ' slow - - - ' queue list
 echo "all passed"

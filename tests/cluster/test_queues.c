@@ -175,10 +175,18 @@ static uint64_t run_scan(const char *queue, struct flotilla_scan scan)
 
 /* ---- administration ---- */
 
+static void assert_result_has(const char *operation, const char *arguments, const char *text)
+{
+    const char *result;
+    expect(0, flotilla_call(client, operation, arguments, TIMEOUT_MS, &result, ERROR));
+    if (strstr(result, text) == NULL)
+        fail_msg("%s is not in %s", text, result);
+    flotilla_result_free(result);
+}
+
 static void test_queue_administration_round_trip(void **state)
 {
     const struct flotilla_queue_info *info;
-    const struct flotilla_queues *list;
     uint64_t purged;
     int created;
     (void)state;
@@ -204,10 +212,7 @@ static void test_queue_administration_round_trip(void **state)
         changed += !info->settings[i]->is_default && strcmp(info->settings[i]->name, "lease") == 0;
     assert_true(info->setting_count > 0 && changed == 0);
     flotilla_result_free(info);
-    expect(0, flotilla_queue_list(client, 1, TIMEOUT_MS, &list, ERROR));
-    assert_string_equal(list->queues[0]->name, "a");
-    assert_int_equal(list->queues[0]->stats->ready, 3);
-    flotilla_result_free(list);
+    assert_result_has("listQueues", "{\"figures\": true}", "\"ready\":3,");
 
     expect(FLOTILLA_ERR_QUEUE_NOT_EMPTY,
            flotilla_queue_delete(client, "a", FLOTILLA_IF_EMPTY, TIMEOUT_MS, ERROR));
@@ -222,16 +227,12 @@ static void test_queue_administration_round_trip(void **state)
 static void test_virtual_host_is_a_separate_namespace(void **state)
 {
     struct flotilla_client *other = connect_to(2, LIST("vhost", "test"));
-    const struct flotilla_vhosts *vhosts;
-    const struct flotilla_queues *list;
     (void)state;
-    expect(FLOTILLA_ERR_UNKNOWN_VHOST, flotilla_queue_list(other, 0, TIMEOUT_MS, &list, ERROR));
+    expect(FLOTILLA_ERR_UNKNOWN_VHOST,
+           flotilla_queue_create(other, "hidden", NULL, 0, TIMEOUT_MS, NULL, ERROR));
     expect(0, flotilla_vhost_create(client, "test", TIMEOUT_MS, NULL, ERROR));
     expect(0, flotilla_vhost_create(client, "test", TIMEOUT_MS, NULL, ERROR));
-    expect(0, flotilla_vhost_list(client, TIMEOUT_MS, &vhosts, ERROR));
-    assert_int_equal(vhosts->count, 2);
-    assert_string_equal(vhosts->names[1], "test");
-    flotilla_result_free(vhosts);
+    assert_result_has("listVhosts", NULL, "{\"name\":\"test\"}],\"total\":2");
     expect(0, flotilla_queue_create(other, "hidden", NULL, 0, TIMEOUT_MS, NULL, ERROR));
     expect(FLOTILLA_ERR_UNKNOWN_QUEUE, flotilla_send(sender, "hidden", TEXT("x"), ERROR));
     expect(FLOTILLA_ERR_IN_USE, flotilla_vhost_delete(client, "test", TIMEOUT_MS, ERROR));
@@ -245,8 +246,6 @@ static void test_exchange_routes_by_its_bindings(void **state)
     const struct flotilla_exchange exchange = {.name = "events", .type = "topic"};
     const struct flotilla_binding binding = {
         .exchange = "events", .destination = "mail", .routing_key = "user.*"};
-    const struct flotilla_exchange_info *info;
-    const struct flotilla_exchanges *list;
     (void)state;
     create_queue("mail", NULL);
     expect(FLOTILLA_ERR_UNKNOWN_EXCHANGE, flotilla_publish(sender, "events", "user.new", TEXT("x"), ERROR));
@@ -260,15 +259,11 @@ static void test_exchange_routes_by_its_bindings(void **state)
     assert_header(receive(receiver, "routed"), "flotilla-routing-key", "user.new");
     flotilla_receiver_destroy(receiver);
 
-    expect(0, flotilla_exchange_describe(client, "events", TIMEOUT_MS, &info, ERROR));
-    assert_int_equal(info->binding_count, 1);
-    assert_string_equal(info->bindings[0]->routing_key, "user.*");
-    flotilla_result_free(info);
-    expect(0, flotilla_exchange_list(client, TIMEOUT_MS, &list, ERROR));
-    for (size_t i = 0; i < list->count; i++)
-        assert_int_equal(list->exchanges[i]->binding_count,
-                         strcmp(list->exchanges[i]->exchange->name, "events") == 0);
-    flotilla_result_free(list);
+    assert_result_has("getExchange", "{\"exchange\": \"events\"}", "\"routing_key\":\"user.*\"");
+    assert_result_has("getQueue", "{\"queue\": \"mail\"}",
+                      "\"binding_count\":1,\"bindings\":[{\"source\":\"events\"");
+    assert_result_has("listExchanges", "{\"search\": \"events\"}", "\"binding_count\":1}");
+    assert_result_has("listExchanges", "{\"search\": \"amq.topic\"}", "\"binding_count\":0}");
     expect(FLOTILLA_ERR_IN_USE,
            flotilla_exchange_delete(client, "events", FLOTILLA_IF_UNUSED, TIMEOUT_MS, ERROR));
     expect(0, flotilla_unbind(client, &binding, TIMEOUT_MS, ERROR));

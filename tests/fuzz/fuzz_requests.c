@@ -159,12 +159,7 @@ static void fill_topic(struct client *c, const char *name, uint32_t partitions, 
 
 static void create_queue(struct client *c)
 {
-    Flotilla__Queues__ChangeRequest m = FLOTILLA__QUEUES__CHANGE_REQUEST__INIT;
-    char vhost[] = "/", name[] = FUZZED_TOPIC;
-    m.action = FLOTILLA__QUEUES__ACTION__CREATE_QUEUE;
-    m.vhost = vhost;
-    m.name = name;
-    ASSERT(client_call_status(c, FRAME_QUEUE_CHANGE, &m.base) == 0);
+    ASSERT(client_run(c, NULL, "putQueue", "{'queue': '%s'}", FUZZED_TOPIC) == 0);
 }
 
 static void set_up(struct scenario *s)

@@ -1,11 +1,18 @@
 /* Implements scans of a queue's messages. */
+#include "client/api/admin/access.h"
 #include "client/api/queues/admin.h"
 #include "client/core/queues/message.h"
 #include "proto/queue/wire_limits.h"
+#include "proto/schema/client_queues.pb-c.h"
 
 enum { DEFAULT_MAX_MESSAGES = 1000 };
 
 /* The messages point into the payload, which is in the page's arena. Only their header arrays are copied. */
+static char *wire_text(const char *text)
+{
+    return (char *)(uintptr_t)(text != NULL ? text : "");
+}
+
 static struct flotilla_message *keep_message(void *page, const struct flotilla_message *message,
                                              const char *queue)
 {
@@ -113,6 +120,8 @@ int flotilla_queue_scan(struct flotilla_client *client, const char *queue, struc
     if (page == NULL)
         return client_error(error, error_size, ERR_OUT_OF_MEMORY, "out of memory");
     rc = run_step(client, queue, scan, timeout_ms, page, error, error_size);
-    *out = queue_admin_result(page, rc);
+    *out = rc == 0 ? page : NULL;
+    if (rc != 0)
+        flotilla_result_free(page);
     return rc;
 }

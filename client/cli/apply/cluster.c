@@ -102,17 +102,11 @@ static int read_topics(struct survey *v)
 
 /* ---- queues ---- */
 
-static bool is_temporary(const struct flotilla_queue_info *queue)
+static bool is_default(const char *name, const char *value)
 {
-    return queue->storage == FLOTILLA_STORAGE_TRANSIENT || definition_name_is_reserved(queue->name);
-}
-
-static bool is_default(const struct flotilla_config_entry *setting)
-{
-    const struct queue_setting_key *key = queue_setting_find(setting->name);
+    const struct queue_setting_key *key = queue_setting_find(name);
     /* An empty value is never a default: as dead-letter-exchange, it selects the default exchange. */
-    return setting->is_default ||
-           (key != NULL && setting->value[0] != 0 && strcmp(setting->value, key->default_value) == 0);
+    return key != NULL && value[0] != 0 && strcmp(value, key->default_value) == 0;
 }
 
 /* Adds the present number of replicas. The setting holds only the initial one. */
@@ -127,120 +121,111 @@ static int read_queue_replicas(struct survey *v, struct definition *d)
     return rc;
 }
 
-static int add_queue(struct survey *v, const char *vhost, const struct flotilla_queue_info *queue)
+static void add_queue_settings(struct survey *v, struct definition *d, const json_t *queue)
 {
-    struct definition *d = definitions_add(v->set, KIND_QUEUE, vhost, queue->name, 0);
-    for (size_t i = 0; i < queue->setting_count; i++) {
-        const struct flotilla_config_entry *setting = queue->settings[i];
-        if (strcmp(setting->name, "replicas") == 0)
-            d->has_default_replicas = is_default(setting);
-        else if (strcmp(setting->name, "paused") != 0 && !is_default(setting) &&
-                 !queue_setting_is_secret(setting->name))
-            add_text(v, d, setting->name, setting->value);
+    const char *name;
+    json_t *value;
+    d->has_default_replicas = true;
+    json_object_foreach (cli_member(queue, "settings"), name, value) {
+        if (is_default(name, cli_member_text(value, "")))
+            continue;
+        if (strcmp(name, "replicas") == 0)
+            d->has_default_replicas = false;
+        else if (strcmp(name, "paused") != 0 && !queue_setting_is_secret(name))
+            add_text(v, d, name, cli_member_text(value, ""));
     }
-    bool needs_replicas = v->wanted != NULL || !d->has_default_replicas;
-    return queue->storage == FLOTILLA_STORAGE_OWN && needs_replicas ? read_queue_replicas(v, d) : 0;
 }
 
-static int read_queue(struct survey *v, const char *vhost, const struct flotilla_queue_info *listed)
+static int read_queue(struct survey *v, const char *vhost, const json_t *queue)
 {
-    const struct definition key = {.kind = KIND_QUEUE, .vhost = vhost, .name = listed->name};
-    if (is_temporary(listed) || !is_wanted(v, &key)) {
-        definitions_add(v->set, KIND_QUEUE, vhost, key.name, 0)->is_temporary = is_temporary(listed);
+    struct definition *d = definitions_add(v->set, KIND_QUEUE, vhost, cli_member_text(queue, "name"), 0);
+    d->is_temporary = cli_member_is_true(queue, "transient") || definition_name_is_reserved(d->name);
+    if (d->is_temporary || !is_wanted(v, d))
         return 0;
-    }
-    const struct flotilla_queue_info *queue;
-    int rc = flotilla_queue_describe(v->s->client, key.name, session_timeout(v->s), &queue, CLI_ERROR(*v->s));
-    if (rc != 0)
-        return rc == FLOTILLA_ERR_UNKNOWN_QUEUE ? 0 : rc; /* It was deleted after the listing. */
-    rc = add_queue(v, vhost, queue);
-    flotilla_result_free(queue);
-    return rc;
+    add_queue_settings(v, d, queue);
+    bool needs_replicas = v->wanted != NULL || !d->has_default_replicas;
+    int rc = cli_member(queue, "topic") == NULL && needs_replicas ? read_queue_replicas(v, d) : 0;
+    return rc == FLOTILLA_ERR_UNKNOWN_QUEUE ? 0 : rc; /* It was deleted after the listing. */
 }
 
 /* ---- exchanges ---- */
 
-static const char *argument_text(struct survey *v, const struct definition *d, const void *data, size_t size)
+static const char *copy_member(struct survey *v, const json_t *object, const char *name)
 {
-    char title[DEFINITION_TEXT_SIZE];
-    if (data == NULL)
-        return NULL;
-    if (v->wanted == NULL && memchr(data, 0, size) != NULL)
-        cli_line(stderr, "warning: a condition of %s is cut off at a zero byte", definition_title(d, title));
-    return definitions_copy(v->set, data, size);
+    return definitions_copy(v->set, cli_member_text(object, name), strlen(cli_member_text(object, name)));
 }
 
-static void add_binding(struct survey *v, const char *vhost, const struct flotilla_binding *binding)
+static int read_binding(struct survey *v, const char *vhost, const json_t *binding)
 {
-    struct definition *d = definitions_add(v->set, KIND_BINDING, vhost, binding->exchange, 0);
-    const char *routing_key = binding->routing_key != NULL ? binding->routing_key : "";
-    d->destination.kind = binding->to_exchange ? KIND_EXCHANGE : KIND_QUEUE;
-    d->destination.name = definitions_copy(v->set, binding->destination, strlen(binding->destination));
-    d->destination.routing_key = definitions_copy(v->set, routing_key, strlen(routing_key));
-    for (size_t i = 0; i < binding->argument_count; i++) {
-        const struct flotilla_header *a = &binding->arguments[i];
-        const char *name = argument_text(v, d, a->key != NULL ? a->key : "", a->key_size);
-        add_text(v, d, name, argument_text(v, d, a->value, a->value_size));
-    }
-}
-
-static int read_exchange(struct survey *v, const char *vhost, const struct flotilla_exchange_info *listed)
-{
-    const struct flotilla_exchange *e = listed->exchange;
-    if (e->name[0] == 0)
+    const struct definition source = {
+        .kind = KIND_EXCHANGE, .vhost = vhost, .name = cli_member_text(binding, "source")};
+    bool is_complete = cli_member(binding, "omitted_arguments") == NULL;
+    if (!is_complete && v->wanted == NULL)
+        cli_line(stderr,
+                 "warning: a binding from %s to %s is left out, because a condition is binary or repeated",
+                 source.name, cli_member_text(binding, "destination"));
+    if (!is_complete || !is_wanted(v, &source))
         return 0;
-    struct definition *d = definitions_add(v->set, KIND_EXCHANGE, vhost, e->name, 0);
-    if (!definition_is_predefined(d) && strcmp(e->type, "direct") != 0)
-        add_text(v, d, "type", e->type);
-    if (e->alternate != NULL)
-        add_text(v, d, "alternate", e->alternate);
-    if (e->internal)
+    struct definition *d = definitions_add(v->set, KIND_BINDING, vhost, source.name, 0);
+    d->destination.kind = cli_member_is_true(binding, "to_exchange") ? KIND_EXCHANGE : KIND_QUEUE;
+    d->destination.name = copy_member(v, binding, "destination");
+    d->destination.routing_key = copy_member(v, binding, "routing_key");
+    const char *name;
+    json_t *value;
+    json_object_foreach (cli_member(binding, "arguments"), name, value)
+        add_text(v, d, name, json_string_value(value));
+    return 0;
+}
+
+static int read_exchange(struct survey *v, const char *vhost, const json_t *e)
+{
+    if (cli_member_text(e, "name")[0] == 0)
+        return 0;
+    struct definition *d = definitions_add(v->set, KIND_EXCHANGE, vhost, cli_member_text(e, "name"), 0);
+    if (!definition_is_predefined(d) && strcmp(cli_member_text(e, "type"), "direct") != 0)
+        add_text(v, d, "type", cli_member_text(e, "type"));
+    if (cli_member(e, "alternate") != NULL)
+        add_text(v, d, "alternate", cli_member_text(e, "alternate"));
+    if (cli_member_is_true(e, "internal"))
         add_text(v, d, "internal", "true");
-    if (e->auto_delete)
+    if (cli_member_is_true(e, "auto_delete"))
         add_text(v, d, "auto-delete", "true");
-    if (listed->binding_count == 0 || !is_wanted(v, d))
-        return 0;
-    const struct flotilla_exchange_info *info = NULL;
-    int rc =
-        flotilla_exchange_describe(v->s->client, e->name, session_timeout(v->s), &info, CLI_ERROR(*v->s));
-    for (size_t i = 0; rc == 0 && i < info->binding_count; i++)
-        add_binding(v, vhost, info->bindings[i]);
-    flotilla_result_free(info);
-    return rc;
+    return 0;
 }
 
 /* ---- virtual hosts and ACLs ---- */
+
+/* Calls `add` for each item of a list. `vhost` is NULL for the list of virtual hosts. */
+static int read_list(struct survey *v, const char *operation, const char *vhost,
+                     int (*add)(struct survey *v, const char *vhost, const json_t *item))
+{
+    json_t *list, *item;
+    int rc = cli_call_all(v->s, operation, json_pack("{ss*}", "vhost", vhost), &list);
+    for (size_t i = 0; rc == 0 && (item = json_array_get(cli_member(list, "items"), i)) != NULL; i++)
+        rc = add(v, vhost, item);
+    json_decref(list);
+    return rc;
+}
 
 static int read_vhost(struct survey *v, const char *vhost)
 {
     if (!is_kind_wanted(v, KIND_QUEUE, vhost) && !is_kind_wanted(v, KIND_EXCHANGE, vhost))
         return 0;
-    const struct flotilla_queues *queues = NULL;
-    const struct flotilla_exchanges *exchanges = NULL;
-    struct cli_session *s = v->s;
-    int rc = cluster_select_vhost(v->command, s, vhost);
+    int rc = cluster_select_vhost(v->command, v->s, vhost);
     if (rc == 0)
-        rc = flotilla_queue_list(s->client, 0, session_timeout(s), &queues, CLI_ERROR(*s));
-    for (size_t i = 0; rc == 0 && i < queues->count; i++)
-        rc = read_queue(v, vhost, queues->queues[i]);
+        rc = read_list(v, "listQueues", vhost, read_queue);
     if (rc == 0)
-        rc = flotilla_exchange_list(s->client, session_timeout(s), &exchanges, CLI_ERROR(*s));
-    for (size_t i = 0; rc == 0 && i < exchanges->count; i++)
-        rc = read_exchange(v, vhost, exchanges->exchanges[i]);
-    flotilla_result_free(queues);
-    flotilla_result_free(exchanges);
-    return rc;
+        rc = read_list(v, "listExchanges", vhost, read_exchange);
+    return rc == 0 ? read_list(v, "listBindings", vhost, read_binding) : rc;
 }
 
-static int read_other_vhosts(struct survey *v)
+static int read_other_vhost(struct survey *v, const char *unused, const json_t *vhost)
 {
-    const struct flotilla_vhosts *list = NULL;
-    int rc = flotilla_vhost_list(v->s->client, session_timeout(v->s), &list, CLI_ERROR(*v->s));
-    for (size_t i = 0; rc == 0 && i < list->count; i++)
-        if (strcmp(list->names[i], DEFAULT_VHOST) != 0)
-            rc = read_vhost(v, definitions_add(v->set, KIND_VHOST, list->names[i], list->names[i], 0)->name);
-    flotilla_result_free(list);
-    return rc;
+    const char *name = cli_member_text(vhost, "name");
+    (void)unused;
+    return strcmp(name, DEFAULT_VHOST) != 0
+               ? read_vhost(v, definitions_add(v->set, KIND_VHOST, name, name, 0)->name)
+               : 0;
 }
 
 static int read_rules(struct survey *v)
@@ -290,7 +275,7 @@ int cluster_read(const struct cli_command *command, struct cli_session *s, const
     if (rc == 0)
         rc = read_vhost(&v, DEFAULT_VHOST);
     if (rc == 0 && is_kind_wanted(&v, KIND_VHOST, NULL))
-        rc = read_other_vhosts(&v);
+        rc = read_list(&v, "listVhosts", NULL, read_other_vhost);
     definitions_sort(set);
     mark_temporary_bindings(set);
     return rc;

@@ -53,21 +53,24 @@ static int ask_for_from(struct dead_letters *d, const char *problem)
 static int follow_exchange(struct dead_letters *d, const char *exchange, const char *routing_key)
 {
     struct cli_session *s = &d->session;
-    const struct flotilla_exchange_info *info = NULL;
-    int status = flotilla_exchange_describe(s->client, exchange, session_timeout(s), &info, CLI_ERROR(*s));
+    json_t *info, *b;
+    int status = cli_call(s, "getExchange",
+                          session_arguments(s, NULL, json_pack("{ss}", "exchange", exchange)), &info);
     if (status != 0)
         return status;
-    bool compares_keys = routing_key != NULL && strcmp(info->exchange->type, "direct") == 0;
-    bool is_unique = true;
-    for (size_t i = 0; i < info->binding_count; i++) {
-        const struct flotilla_binding *b = info->bindings[i];
-        if (compares_keys && strcmp(b->routing_key != NULL ? b->routing_key : "", routing_key) != 0)
+    bool compares_keys = routing_key != NULL && strcmp(cli_member_text(info, "type"), "direct") == 0;
+    bool is_unique =
+        cli_member_integer(info, "binding_count") == (int64_t)json_array_size(cli_member(info, "bindings"));
+    for (size_t i = 0; (b = json_array_get(cli_member(info, "bindings"), i)) != NULL; i++) {
+        const char *destination = cli_member_text(b, "destination");
+        if (compares_keys && strcmp(cli_member_text(b, "routing_key"), routing_key) != 0)
             continue;
-        if (b->to_exchange || (d->holder[0] != 0 && strcmp(d->holder, b->destination) != 0))
+        if (cli_member_is_true(b, "to_exchange") ||
+            (d->holder[0] != 0 && strcmp(d->holder, destination) != 0))
             is_unique = false;
-        snprintf(d->holder, sizeof(d->holder), "%s", b->destination);
+        snprintf(d->holder, sizeof(d->holder), "%s", destination);
     }
-    flotilla_result_free(info);
+    json_decref(info);
     if (is_unique && d->holder[0] != 0)
         return 0;
     snprintf(

@@ -9,12 +9,12 @@
 static int create(const struct cli_command *self, int argc, char **argv)
 {
     struct cli_session s = CLI_SESSION;
-    struct flotilla_exchange exchange = {.type = "direct"};
+    const char *type = "direct", *alternate = NULL;
     bool is_internal = false, auto_delete = false, if_not_exists = false;
     struct cli_option options[] = {
-        {"type", 0, CLI_TEXT, &exchange.type, "TYPE", "direct, topic, fanout, headers or x-jms-topic", 0, 0},
-        {"alternate", 0, CLI_TEXT, &exchange.alternate, "EXCHANGE",
-         "the exchange for messages that match no binding", 0, 0},
+        {"type", 0, CLI_TEXT, &type, "TYPE", "direct, topic, fanout, headers or x-jms-topic", 0, 0},
+        {"alternate", 0, CLI_TEXT, &alternate, "EXCHANGE", "the exchange for messages that match no binding",
+         0, 0},
         {"internal", 0, CLI_FLAG, &is_internal, NULL, "accept messages only from other exchanges", 0, 0},
         {"auto-delete", 0, CLI_FLAG, &auto_delete, NULL, "delete the exchange with its last binding", 0, 0},
         IF_NOT_EXISTS_OPTION(if_not_exists),
@@ -23,115 +23,50 @@ static int create(const struct cli_command *self, int argc, char **argv)
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 1, 1);
     if (status >= 0)
         return status;
-    exchange.name = s.rest[0];
-    exchange.internal = is_internal;
-    exchange.auto_delete = auto_delete;
-    int created = 0;
-    int rc = flotilla_exchange_create(s.client, &exchange, session_timeout(&s), &created, CLI_ERROR(s));
-    status = cli_end(self, &s, if_not_exists && rc == FLOTILLA_ERR_DEFINITION_DIFFERS ? 0 : rc);
-    if (status >= 0)
-        return status;
-    session_report(&s, "exchange", "created", created);
-    return CLI_OK;
+    json_t *definition = json_pack("{ss ss* sb sb}", "type", type, "alternate", alternate, "internal",
+                                   is_internal, "auto_delete", auto_delete);
+    return session_create(self, &s, "putExchange", session_arguments(&s, "exchange", definition),
+                          if_not_exists);
 }
 
-static const char *flags_of(const struct flotilla_exchange *e)
+static const char *flags_of(const json_t *exchange)
 {
-    if (e->internal)
-        return e->auto_delete ? "internal, auto-delete" : "internal";
-    return e->auto_delete ? "auto-delete" : "";
+    bool auto_delete = cli_member_is_true(exchange, "auto_delete");
+    if (cli_member_is_true(exchange, "internal"))
+        return auto_delete ? "internal, auto-delete" : "internal";
+    return auto_delete ? "auto-delete" : "";
 }
 
-static json_t *exchange_json(const struct flotilla_exchange_info *info)
+static void flags_cell(struct cli_table *table, const json_t *exchange)
 {
-    const struct flotilla_exchange *e = info->exchange;
-    return json_pack("{s:o, s:s, s:o, s:b, s:b, s:I}", "exchange", cli_json_text(e->name), "type", e->type,
-                     "alternate", e->alternate != NULL ? cli_json_text(e->alternate) : json_null(),
-                     "internal", e->internal, "auto_delete", e->auto_delete, "binding_count",
-                     (json_int_t)info->binding_count);
+    cli_table_cell(table, "%s", flags_of(exchange));
 }
 
-static void print_list(const struct flotilla_exchanges *list)
-{
-    static const char *const headings[] = {"EXCHANGE", "TYPE", "BINDINGS", "ALTERNATE", "FLAGS"};
-    static const bool right[] = {false, false, true, false, false};
-    struct cli_table *table = cli_table_create(headings, right, CLI_COUNT(headings));
-    for (size_t i = 0; i < list->count; i++) {
-        const struct flotilla_exchange *e = list->exchanges[i]->exchange;
-        cli_table_cell(table, "%s", e->name);
-        cli_table_cell(table, "%s", e->type);
-        cli_table_cell(table, "%zu", list->exchanges[i]->binding_count);
-        cli_table_cell(table, "%s", e->alternate != NULL ? e->alternate : "");
-        cli_table_cell(table, "%s", flags_of(e));
-    }
-    cli_table_print(table, stdout);
-    cli_table_destroy(table);
-}
+static const struct cli_column columns[] = {
+    {"EXCHANGE", .path = "name"},
+    {"TYPE", .path = "type"},
+    {"BINDINGS", .path = "binding_count", .format = COLUMN_NUMBER},
+    {"ALTERNATE", .path = "alternate", .format = COLUMN_OPTIONAL},
+    {"FLAGS", .cell = flags_cell},
+    {0},
+};
+static const struct cli_operation list_exchanges = {"listExchanges", .is_paged = true, .columns = columns};
 
-static void print_list_json(const struct flotilla_exchanges *list)
+static void print_description(const json_t *e)
 {
-    json_t *root = json_array();
-    for (size_t i = 0; i < list->count; i++)
-        json_array_append_new(root, exchange_json(list->exchanges[i]));
-    cli_print_json(root);
-}
-
-static int list_exchanges(const struct cli_command *self, int argc, char **argv)
-{
-    struct cli_session s = CLI_SESSION;
-    struct cli_option options[] = {QUEUE_TARGET_OPTIONS(s.target)};
-    const struct flotilla_exchanges *list = NULL;
-    int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 0, 0);
-    if (status < 0)
-        status =
-            cli_end(self, &s, flotilla_exchange_list(s.client, session_timeout(&s), &list, CLI_ERROR(s)));
-    if (status >= 0)
-        return status;
-    s.target.json ? print_list_json(list) : print_list(list);
-    flotilla_result_free(list);
-    return CLI_OK;
-}
-
-static void print_description(const struct flotilla_exchange_info *info)
-{
-    const struct flotilla_exchange *e = info->exchange;
-    display_field("Exchange", "%s", e->name);
-    display_field("Type", "%s", e->type);
-    if (e->alternate != NULL)
-        display_field("Alternate", "%s", e->alternate);
+    display_field("Exchange", "%s", cli_member_text(e, "name"));
+    display_field("Type", "%s", cli_member_text(e, "type"));
+    if (cli_member(e, "alternate") != NULL)
+        display_field("Alternate", "%s", cli_member_text(e, "alternate"));
     if (flags_of(e)[0] != 0)
         display_field("Flags", "%s", flags_of(e));
-    if (info->binding_count == 0) {
-        display_field("Bindings", "none; add one with `flotilla exchange bind %s QUEUE`", e->name);
-        return;
-    }
-    putchar('\n');
-    display_bindings(info->bindings, info->binding_count);
+    if (cli_member_integer(e, "binding_count") == 0)
+        display_field("Bindings", "none; add one with `flotilla exchange bind %s QUEUE`",
+                      cli_member_text(e, "name"));
+    display_bindings(e);
 }
 
-static void print_description_json(const struct flotilla_exchange_info *info)
-{
-    json_t *root = exchange_json(info);
-    json_object_set_new(root, "bindings", display_bindings_json(info->bindings, info->binding_count));
-    cli_print_json(root);
-}
-
-static int describe(const struct cli_command *self, int argc, char **argv)
-{
-    struct cli_session s = CLI_SESSION;
-    struct cli_option options[] = {QUEUE_TARGET_OPTIONS(s.target)};
-    const struct flotilla_exchange_info *info = NULL;
-    int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 1, 1);
-    if (status < 0)
-        status = cli_end(
-            self, &s,
-            flotilla_exchange_describe(s.client, s.rest[0], session_timeout(&s), &info, CLI_ERROR(s)));
-    if (status >= 0)
-        return status;
-    s.target.json ? print_description_json(info) : print_description(info);
-    flotilla_result_free(info);
-    return CLI_OK;
-}
+static const struct cli_operation get_exchange = {"getExchange", {"exchange"}, .print = print_description};
 
 static int delete_exchange(const struct cli_command *self, int argc, char **argv)
 {
@@ -158,20 +93,13 @@ static int change_binding(const struct cli_command *self, struct cli_session *s,
 {
     bool binds = strcmp(self->name, "exchange bind") == 0;
     int status = cli_open(self, s);
-    if (status < 0)
-        status = cli_end(
-            self, s,
-            (binds ? flotilla_bind : flotilla_unbind)(s->client, binding, session_timeout(s), CLI_ERROR(*s)));
     if (status >= 0)
         return status;
-    if (s->target.json) {
-        json_t *root = display_binding_json(binding);
-        json_object_set_new(root, "bound", json_boolean(binds));
-        cli_print_json(root);
-    } else {
-        cli_line(stdout, binds ? "bound %s to %s" : "unbound %s from %s", binding->destination,
-                 binding->exchange);
-    }
+    int rc = (binds ? flotilla_bind : flotilla_unbind)(s->client, binding, session_timeout(s), CLI_ERROR(*s));
+    if ((status = session_end(self, s, rc, NULL)) >= 0)
+        return status;
+    cli_line(stdout, binds ? "bound %s to %s" : "unbound %s from %s", binding->destination,
+             binding->exchange);
     return CLI_OK;
 }
 
@@ -216,14 +144,16 @@ const struct cli_command exchange_commands[] = {
         .arguments = "",
         .summary = "List the exchanges",
         .examples = "  flotilla exchange list",
-        .run = list_exchanges,
+        .run = session_run_operation,
+        .operation = &list_exchanges,
     },
     {
         .name = "exchange describe",
         .arguments = "EXCHANGE",
         .summary = "Show an exchange and its bindings",
         .examples = "  flotilla exchange describe events",
-        .run = describe,
+        .run = session_run_operation,
+        .operation = &get_exchange,
     },
     {
         .name = "exchange bind",

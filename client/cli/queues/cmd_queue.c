@@ -3,6 +3,7 @@
 #include "client/cli/queues/session.h"
 #include "client/cli/usage/deletion.h"
 #include "client/cli/util/placement.h"
+#include "client/cli/util/position.h"
 
 #include "proto/queue/settings.h"
 #include <ctype.h>
@@ -18,7 +19,6 @@ struct setting_options {
     char defaults[QUEUE_SETTINGS_MAX][DEFAULT_SIZE];
     char help[QUEUE_SETTINGS_MAX][HELP_SIZE];
     struct cli_list labels; /* Each is KEY=VALUE. */
-    char label_names[LABELS_MAX][sizeof(LABEL_PREFIX) + LABEL_KEY_MAX];
 };
 
 static void add_options(struct setting_options *o, bool includes_fixed, const struct cli_option *others,
@@ -28,7 +28,8 @@ static void add_options(struct setting_options *o, bool includes_fixed, const st
     for (size_t i = 0; (key = queue_setting_key(i)) != NULL; i++) {
         snprintf(o->defaults[i], DEFAULT_SIZE, "%s", key->default_value != NULL ? key->default_value : "");
         o->values[i] = o->defaults[i];
-        if (key->is_fixed && !includes_fixed)
+        bool is_set_by_from = strcmp(key->name, "start") == 0 || strcmp(key->name, "start-time") == 0;
+        if (is_set_by_from || (key->is_fixed && !includes_fixed))
             continue;
         char allowed[128];
         queue_setting_allowed(key, allowed, sizeof(allowed));
@@ -63,64 +64,96 @@ static int parse_options(const struct cli_command *self, struct cli_session *s, 
                       LABEL_KEY_MAX, LABELS_MAX);
             return CLI_USAGE;
         }
-        snprintf(o->label_names[i], sizeof(o->label_names[i]), LABEL_PREFIX "%.*s", (int)key_size, label);
     }
     return status;
 }
 
-/* Writes the settings that were given as pairs of name and value, and returns their number. */
-static size_t given_settings(const struct setting_options *o, const char **pairs)
+/* Sets a member, and takes over `value`. Returns `map`, or NULL after releasing it if text is not UTF-8. */
+static json_t *with_setting(json_t *map, const char *name, json_t *value)
 {
-    size_t count = 0;
-    const struct queue_setting_key *key;
-    for (size_t i = 0; (key = queue_setting_key(i)) != NULL; i++) {
-        if (o->values[i] == o->defaults[i])
-            continue;
-        pairs[2 * count] = key->name;
-        pairs[2 * count++ + 1] = o->values[i];
-    }
-    for (size_t i = 0; i < o->labels.count; i++) {
-        pairs[2 * count] = o->label_names[i];
-        pairs[2 * count++ + 1] = strchr(o->labels.items[i], '=') + 1;
-    }
+    if (json_object_set_new(map, name, value) == 0)
+        return map;
+    json_decref(map);
+    return NULL;
+}
+
+static size_t count_given(const struct setting_options *o)
+{
+    size_t count = o->labels.count;
+    for (size_t i = 0; queue_setting_key(i) != NULL; i++)
+        count += o->values[i] != o->defaults[i];
     return count;
+}
+
+static json_t *given_settings(const struct setting_options *o)
+{
+    json_t *map = json_object();
+    for (size_t i = 0; queue_setting_key(i) != NULL; i++)
+        if (o->values[i] != o->defaults[i])
+            map = with_setting(map, queue_setting_key(i)->name, json_string(o->values[i]));
+    for (size_t i = 0; i < o->labels.count; i++) {
+        char name[sizeof(LABEL_PREFIX) + LABEL_KEY_MAX];
+        const char *label = o->labels.items[i], *equals = strchr(label, '=');
+        snprintf(name, sizeof(name), LABEL_PREFIX "%.*s", (int)(equals - label), label);
+        map = with_setting(map, name, json_string(equals + 1));
+    }
+    return map;
+}
+
+static json_t *settings_arguments(const struct cli_session *s, json_t *settings)
+{
+    return session_arguments(s, "queue", json_pack("{so}", "settings", settings));
+}
+
+/* Adds the setting that --from stands for. Returns false after printing an error. */
+static bool add_start(const struct cli_command *self, json_t **settings, const char *from)
+{
+    enum flotilla_start start;
+    int64_t time_ms;
+    if (!position_parse(self, "--from", from, &start, &time_ms))
+        return false;
+    if (start == FLOTILLA_START_OFFSET)
+        cli_error(self, "an offset belongs to one partition; use --start-offsets 0:%s", from);
+    else if (start == FLOTILLA_START_TIME)
+        *settings = with_setting(*settings, "start-time", json_sprintf("%" PRId64, time_ms));
+    else
+        *settings = with_setting(*settings, "start",
+                                 json_string(start == FLOTILLA_START_END ? "latest" : "earliest"));
+    return start != FLOTILLA_START_OFFSET;
 }
 
 static int create(const struct cli_command *self, int argc, char **argv)
 {
     struct cli_session s = CLI_SESSION;
     bool if_not_exists = false;
-    struct cli_option others[] = {IF_NOT_EXISTS_OPTION(if_not_exists), QUEUE_TARGET_OPTIONS(s.target)};
+    const char *from = NULL;
+    struct cli_option others[] = {
+        {"from", 0, CLI_TEXT, &from, "WHERE",
+         "where an attached queue starts: beginning, end (default), UTC TIME, or -5m", 0, 0},
+        IF_NOT_EXISTS_OPTION(if_not_exists),
+        QUEUE_TARGET_OPTIONS(s.target)};
     struct setting_options o = {0};
     add_options(&o, true, others, CLI_COUNT(others));
     int status = parse_options(self, &s, &o, argc, argv);
-    const char *pairs[2 * QUEUE_SETTINGS_MAX];
-    size_t count = status < 0 ? given_settings(&o, pairs) : 0;
+    json_t *settings = status < 0 ? given_settings(&o) : NULL;
     cli_list_free(&o.labels);
-    if (status >= 0 || (status = cli_open(self, &s)) >= 0)
-        return status;
-    int created = 0;
-    int rc =
-        flotilla_queue_create(s.client, s.rest[0], pairs, count, session_timeout(&s), &created, CLI_ERROR(s));
-    status = cli_end(self, &s, if_not_exists && rc == FLOTILLA_ERR_DEFINITION_DIFFERS ? 0 : rc);
-    if (status >= 0)
-        return status;
-    session_report(&s, "queue", "created", created);
-    return CLI_OK;
+    if (status < 0)
+        status = from == NULL || add_start(self, &settings, from) ? cli_open(self, &s) : CLI_USAGE;
+    if (status < 0)
+        return session_create(self, &s, "putQueue", settings_arguments(&s, settings), if_not_exists);
+    json_decref(settings);
+    return status;
 }
 
-static int change(const struct cli_command *self, struct cli_session *s, const char *const *pairs,
-                  size_t count, const char *verb)
+/* Takes over `settings`. */
+static int change(const struct cli_command *self, struct cli_session *s, json_t *settings, const char *text)
 {
+    const struct cli_operation operation = {"alterQueue", .text = text};
     int status = cli_open(self, s);
     if (status < 0)
-        status = cli_end(
-            self, s,
-            flotilla_queue_alter(s->client, s->rest[0], pairs, count, session_timeout(s), CLI_ERROR(*s)));
-    if (status >= 0)
-        return status;
-    session_report(s, "queue", verb, true);
-    return CLI_OK;
+        return cli_finish_operation(self, s, &operation, settings_arguments(s, settings));
+    json_decref(settings);
+    return status;
 }
 
 /* Returns true after printing an error if an argument is the option of a fixed setting. --replicas moves
@@ -128,10 +161,10 @@ static int change(const struct cli_command *self, struct cli_session *s, const c
 static bool has_fixed_option(const struct cli_command *self, int argc, char **argv)
 {
     for (int i = 1; i < argc && strcmp(argv[i], "--") != 0; i++) {
-        char name[64];
+        char name[64] = "";
         const struct queue_setting_key *key =
             sscanf(argv[i], "--%63[^=]", name) == 1 ? queue_setting_find(name) : NULL;
-        if (key != NULL && key->is_fixed && strcmp(name, "replicas") != 0) {
+        if (strcmp(name, "from") == 0 || (key != NULL && key->is_fixed && strcmp(name, "replicas") != 0)) {
             cli_error(self, "--%s is fixed when a queue is created; create another queue to change it", name);
             return true;
         }
@@ -142,27 +175,20 @@ static bool has_fixed_option(const struct cli_command *self, int argc, char **ar
 static int alter_settings(const struct cli_command *self, struct cli_session *s,
                           const struct setting_options *o, const struct cli_list *reset)
 {
-    const char *pairs[2 * QUEUE_SETTINGS_MAX];
-    size_t count = given_settings(o, pairs);
-    if (count + reset->count == 0 || count + reset->count > QUEUE_SETTINGS_MAX) {
-        cli_error(self, "%s",
-                  count + reset->count == 0
-                      ? "nothing to change: give a setting, such as --rate 100, or --reset NAME"
-                      : "too many --reset options");
+    if (count_given(o) + reset->count == 0) {
+        cli_error(self, "nothing to change: give a setting, such as --rate 100, or --reset NAME");
         return CLI_USAGE;
     }
-    for (size_t i = 0; i < reset->count; i++) {
-        pairs[2 * count] = reset->items[i];
-        pairs[2 * count++ + 1] = NULL;
-    }
-    return change(self, s, pairs, count, "altered");
+    json_t *settings = given_settings(o);
+    for (size_t i = 0; i < reset->count; i++)
+        settings = with_setting(settings, reset->items[i], json_null());
+    return change(self, s, settings, "altered %s");
 }
 
 static int alter_replicas(const struct cli_command *self, struct cli_placed *placed, int64_t replicas,
                           const struct setting_options *o, const struct cli_list *reset)
 {
-    const char *pairs[2 * QUEUE_SETTINGS_MAX];
-    if (given_settings(o, pairs) + reset->count > 0) {
+    if (count_given(o) + reset->count > 0) {
         cli_error(self, "change --replicas and the settings with separate commands");
         return CLI_USAGE;
     }
@@ -201,9 +227,11 @@ static int pause_or_resume(const struct cli_command *self, int argc, char **argv
     struct cli_session s = CLI_SESSION;
     struct cli_option options[] = {QUEUE_TARGET_OPTIONS(s.target)};
     bool pauses = strcmp(self->name, "queue pause") == 0;
-    const char *pair[] = {"paused", pauses ? "true" : NULL};
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 1, &s.rest_count, 1);
-    return status >= 0 ? status : change(self, &s, pair, 1, pauses ? "paused" : "resumed");
+    if (status >= 0)
+        return status;
+    return change(self, &s, json_pack("{ss?}", "paused", pauses ? "true" : NULL),
+                  pauses ? "paused %s" : "resumed %s");
 }
 
 static int purge(const struct cli_command *self, int argc, char **argv)
@@ -211,54 +239,70 @@ static int purge(const struct cli_command *self, int argc, char **argv)
     struct cli_session s = CLI_SESSION;
     bool yes = false;
     struct cli_option options[] = {YES_OPTION(yes), QUEUE_TARGET_OPTIONS(s.target)};
-    uint64_t count = 0;
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 1, &s.rest_count, 1);
     if (status < 0)
         status = deletion_confirm(self, &s.target, yes, "the messages of queue %s", s.rest[0]);
-    if (status < 0)
-        status = cli_open(self, &s);
-    if (status < 0)
-        status = cli_end(
-            self, &s, flotilla_queue_purge(s.client, s.rest[0], session_timeout(&s), &count, CLI_ERROR(s)));
-    if (status >= 0)
+    if (status >= 0 || (status = cli_open(self, &s)) >= 0)
+        return status;
+    json_t *result;
+    status = cli_call(&s, "purgeQueue", session_arguments(&s, "queue", json_object()), &result);
+    if ((status = session_end(self, &s, status, result)) >= 0)
         return status;
     char text[32];
-    if (s.target.json)
-        cli_print_json(
-            json_pack("{s:o, s:I}", "queue", cli_json_text(s.rest[0]), "purged", (json_int_t)count));
-    else
-        cli_line(stdout, "purged %s message%s from %s", cli_count(text, sizeof(text), count), plural(count),
-                 s.rest[0]);
+    uint64_t count = (uint64_t)cli_member_integer(result, "count");
+    cli_line(stdout, "purged %s message%s from %s", cli_count(text, sizeof(text), count), plural(count),
+             s.rest[0]);
+    json_decref(result);
     return CLI_OK;
+}
+
+/* Converts a parsed position to an offset, which the node limits to the partition's range. */
+static int resolve(struct cli_session *s, int64_t partition, enum flotilla_start start, int64_t *value)
+{
+    if (start != FLOTILLA_START_TIME) {
+        *value = start == FLOTILLA_START_END ? INT64_MAX : *value;
+        return 0;
+    }
+    json_t *queue;
+    int status = cli_call(s, "getQueue", session_arguments(s, "queue", json_object()), &queue);
+    if (cli_member(queue, "topic") != NULL) /* Otherwise the seek fails, and gives the reason. */
+        status = position_resolve(s->client, cli_member_text(queue, "topic"), (int32_t)partition, start,
+                                  *value, session_timeout(s), value, CLI_ERROR(*s));
+    json_decref(queue);
+    return status;
 }
 
 static int seek(const struct cli_command *self, int argc, char **argv)
 {
     struct cli_session s = CLI_SESSION;
-    int64_t partition = -1, offset = -1;
+    int64_t partition = -1, offset;
+    const char *to = NULL;
+    enum flotilla_start start;
     struct cli_option options[] = {
         {"partition", 'p', CLI_NUMBER, &partition, "N", "the partition", 0, INT32_MAX},
-        {"offset", 0, CLI_NUMBER, &offset, "N", "the next message, limited to the partition's range", 0,
-         INT64_MAX},
+        {"to", 0, CLI_TEXT, &to, "WHERE", "beginning, end, OFFSET, UTC TIME, or -5m", 0, 0},
         QUEUE_TARGET_OPTIONS(s.target),
     };
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 1, &s.rest_count, 1);
-    if (status < 0 && (partition < 0 || offset < 0)) {
-        cli_error(self, "give --partition and --offset; `flotilla queue describe` shows the positions");
+    if (status < 0 && (partition < 0 || to == NULL)) {
+        cli_error(self, "give --partition and --to; `flotilla queue describe` shows the positions");
         return CLI_USAGE;
     }
-    if (status >= 0 || (status = cli_open(self, &s)) >= 0)
+    if (status < 0)
+        status = position_parse(self, "--to", to, &start, &offset) ? cli_open(self, &s) : CLI_USAGE;
+    if (status >= 0)
         return status;
-    int rc = flotilla_queue_seek(s.client, s.rest[0], (uint32_t)partition, &offset, session_timeout(&s),
-                                 CLI_ERROR(s));
-    if ((status = cli_end(self, &s, rc)) >= 0)
+    json_t *result = NULL;
+    if ((status = resolve(&s, partition, start, &offset)) == 0) {
+        json_t *target =
+            json_pack("{sI sI}", "partition", (json_int_t)partition, "offset", (json_int_t)offset);
+        status = cli_call(&s, "seekQueue", session_arguments(&s, "queue", target), &result);
+    }
+    if ((status = session_end(self, &s, status, result)) >= 0)
         return status;
-    if (s.target.json)
-        cli_print_json(json_pack("{s:o, s:I, s:I}", "queue", cli_json_text(s.rest[0]), "partition",
-                                 (json_int_t)partition, "offset", (json_int_t)offset));
-    else
-        cli_line(stdout, "%s continues at offset %" PRId64 " of partition %" PRId64, s.rest[0], offset,
-                 partition);
+    cli_line(stdout, "%s continues at offset %" PRId64 " of partition %" PRId64, s.rest[0],
+             cli_member_integer(result, "offset"), partition);
+    json_decref(result);
     return CLI_OK;
 }
 
@@ -326,8 +370,9 @@ const struct cli_command queue_commands[] = {
     {
         .name = "queue seek",
         .arguments = "QUEUE",
-        .summary = "Restart an attached queue without consumers at an offset",
-        .examples = "  flotilla queue seek large-orders --partition 0 --offset 1200",
+        .summary = "Restart an attached queue without consumers at an offset or a time",
+        .examples = "  flotilla queue seek large-orders --partition 0 --to 1200\n"
+                    "  flotilla queue seek large-orders --partition 0 --to -1h",
         .run = seek,
     },
     {

@@ -5,340 +5,224 @@
 #include <inttypes.h>
 #include <string.h>
 
-static const char *storage_name(enum flotilla_queue_storage storage)
+static bool is_paused_by(const json_t *q, const char *value)
 {
-    return storage == FLOTILLA_STORAGE_OWN        ? "own"
-           : storage == FLOTILLA_STORAGE_ATTACHED ? "attached"
-                                                  : "transient";
+    return strcmp(cli_member_text(q, "settings.paused"), value) == 0;
 }
 
-static bool is_paused_by(const struct flotilla_queue_info *q, const char *value)
+static const char *count_of(char text[DISPLAY_TEXT_SIZE], const json_t *q, const char *name)
 {
-    return strcmp(q->paused, value) == 0;
+    int64_t count = cli_member_integer(q, name);
+    return count >= 0 ? cli_count(text, DISPLAY_TEXT_SIZE, (uint64_t)count) : "-";
 }
 
-/* ---- JSON ---- */
-
-static json_t *stats_json(const struct flotilla_queue_stats *s)
+static bool is_ready_estimated(const json_t *q)
 {
-    const struct {
-        const char *name;
-        uint64_t value;
-    } numbers[] = {
-        {"ready", s->ready},
-        {"in_flight", s->in_flight},
-        {"delayed", s->delayed},
-        {"moving", s->moving},
-        {"oldest_age_ms", s->oldest_age_ms},
-        {"consumers", s->consumers},
-        {"delivered", s->delivered},
-        {"acknowledged", s->acknowledged},
-        {"retried", s->retried},
-        {"dead_lettered", s->dead_lettered},
-        {"expired", s->expired},
-        {"dropped", s->dropped},
-        {"purged", s->purged},
-        {"lost", s->lost},
-    };
-    json_t *root = json_object();
-    for (size_t i = 0; i < CLI_COUNT(numbers); i++)
-        json_object_set_new(root, numbers[i].name, json_integer((json_int_t)numbers[i].value));
-    json_object_update_new(root, json_pack("{s:b, s:b, s:o}", "is_estimate", s->is_estimate, "is_state_full",
-                                           s->is_state_full, "hot_key", cli_json_text(s->hot_key)));
-    return root;
+    return cli_member_is_true(q, "estimated") && cli_member_integer(q, "ready") > 0;
 }
 
-static json_t *queue_json(const struct flotilla_queue_info *q)
+static const char *oldest_of(char text[DISPLAY_TEXT_SIZE], const json_t *q)
 {
-    return json_pack("{s:o, s:s, s:o, s:I, s:I, s:s, s:o, s:o, s:o}", "queue", cli_json_text(q->name),
-                     "storage", storage_name(q->storage), "topic", cli_json_text(q->topic), "partitions",
-                     (json_int_t)q->partition_count, "leader", (json_int_t)q->leader_id, "paused", q->paused,
-                     "dead_letter_queue", cli_json_text(q->dead_letter_queue), "dead_letters",
-                     q->dead_letters >= 0 ? json_integer(q->dead_letters) : json_null(), "stats",
-                     q->stats != NULL ? stats_json(q->stats) : json_null());
-}
-
-static json_t *positions_json(const struct flotilla_queue_stats *s)
-{
-    json_t *root = json_array();
-    for (size_t i = 0; i < s->position_count; i++) {
-        const struct flotilla_queue_position *p = &s->positions[i];
-        json_array_append_new(root, json_pack("{s:I, s:I, s:I}", "ack_floor", (json_int_t)p->ack_floor,
-                                              "next_offset", (json_int_t)p->next_offset, "end_offset",
-                                              (json_int_t)p->end_offset));
-    }
-    return root;
-}
-
-static json_t *move_task_json(const struct flotilla_move_task *t)
-{
-    if (t == NULL)
-        return json_null();
-    return json_pack("{s:o, s:o, s:I, s:I, s:I, s:o}", "state", cli_json_text(t->state), "target",
-                     cli_json_text(t->target), "started_ms", (json_int_t)t->started_ms, "moved",
-                     (json_int_t)t->moved, "total", (json_int_t)t->total, "error", cli_json_text(t->error));
-}
-
-static json_t *description_json(const struct flotilla_queue_info *q)
-{
-    json_t *root = queue_json(q), *settings = json_object();
-    for (size_t i = 0; i < q->setting_count; i++)
-        json_object_set_new(settings, q->settings[i]->name, cli_json_text(q->settings[i]->value));
-    json_object_set_new(root, "settings", settings);
-    json_object_set_new(root, "created_ms", q->created_ms != 0 ? json_integer(q->created_ms) : json_null());
-    json_object_set_new(root, "changed_ms", q->changed_ms != 0 ? json_integer(q->changed_ms) : json_null());
-    json_object_set_new(root, "positions", q->stats != NULL ? positions_json(q->stats) : json_null());
-    json_object_set_new(root, "move_task", move_task_json(q->stats != NULL ? q->stats->move_task : NULL));
-    json_object_set_new(root, "bindings", display_bindings_json(q->bindings, q->binding_count));
-    return root;
+    bool has_messages = cli_member_integer(q, "ready") + cli_member_integer(q, "in_flight") > 0;
+    return has_messages ? display_age(text, cli_member_integer(q, "oldest_age_ms")) : "-";
 }
 
 /* ---- list ---- */
 
-static void count_cell(struct cli_table *table, bool is_known, const char *prefix, uint64_t count)
+static void ready_cell(struct cli_table *table, const json_t *q)
 {
-    char text[32];
-    cli_table_cell(table, "%s%s", prefix, is_known ? cli_count(text, sizeof(text), count) : "-");
+    char text[DISPLAY_TEXT_SIZE];
+    cli_table_cell(table, "%s%s", is_ready_estimated(q) ? "<=" : "", count_of(text, q, "ready"));
 }
 
-static const char *note_of(const struct flotilla_queue_info *q)
+static void oldest_cell(struct cli_table *table, const json_t *q)
 {
-    if (!is_paused_by(q, "false"))
-        return is_paused_by(q, "breaker") ? "paused by its breaker" : "paused";
-    return q->stats != NULL && q->stats->is_state_full ? "too many unsettled messages" : "";
+    char text[DISPLAY_TEXT_SIZE];
+    cli_table_cell(table, "%s", oldest_of(text, q));
 }
 
-static void add_row(struct cli_table *table, const struct flotilla_queue_info *q)
+static void note_cell(struct cli_table *table, const json_t *q)
 {
-    static const struct flotilla_queue_stats none;
-    bool is_known = q->stats != NULL;
-    const struct flotilla_queue_stats *s = is_known ? q->stats : &none;
-    char age[DISPLAY_TEXT_SIZE];
-    cli_table_cell(table, "%s", q->name);
-    count_cell(table, is_known, s->is_estimate && s->ready > 0 ? "<=" : "", s->ready);
-    count_cell(table, is_known, "", s->in_flight);
-    count_cell(table, is_known, "", s->delayed);
-    count_cell(table, is_known && q->dead_letters >= 0 && q->dead_letter_queue[0] != 0, "",
-               (uint64_t)q->dead_letters);
     cli_table_cell(table, "%s",
-                   s->ready + s->in_flight > 0 ? display_age(age, (int64_t)s->oldest_age_ms) : "-");
-    count_cell(table, is_known, "", s->consumers);
-    cli_table_cell(table, "%s", q->topic);
-    cli_table_cell(table, "%s", note_of(q));
+                   is_paused_by(q, "breaker")            ? "paused by its breaker"
+                   : is_paused_by(q, "true")             ? "paused"
+                   : cli_member_is_true(q, "state_full") ? "too many unsettled messages"
+                                                         : "");
 }
 
-static void print_list(const struct flotilla_queues *list)
+static const struct cli_column queue_columns[] = {
+    {"QUEUE", .path = "name"},
+    {"READY", .format = COLUMN_COUNT, .cell = ready_cell},
+    {"IN FLIGHT", .path = "in_flight", .format = COLUMN_COUNT},
+    {"DELAYED", .path = "delayed", .format = COLUMN_COUNT},
+    {"DEAD", .path = "dead_letters", .format = COLUMN_COUNT},
+    {"OLDEST", .format = COLUMN_DURATION, .cell = oldest_cell},
+    {"CONSUMERS", .path = "consumers", .format = COLUMN_COUNT},
+    {"TOPIC", .path = "topic", .format = COLUMN_OPTIONAL},
+    {"NOTE", .cell = note_cell},
+    {0},
+};
+
+static void print_hint(const json_t *list)
 {
-    static const char *const headings[] = {"QUEUE",  "READY",     "IN FLIGHT", "DELAYED", "DEAD",
-                                           "OLDEST", "CONSUMERS", "TOPIC",     "NOTE"};
-    static const bool right[] = {false, true, true, true, true, true, true, false, false};
-    struct cli_table *table = cli_table_create(headings, right, CLI_COUNT(headings));
-    for (size_t i = 0; i < list->count; i++)
-        add_row(table, list->queues[i]);
-    cli_table_print(table, stdout);
-    cli_table_destroy(table);
-    if (list->count == 0)
+    if (cli_member_integer(list, "total") == 0)
         cli_hint("there are no queues; create one with `flotilla queue create NAME`");
-}
-
-static void print_list_json(const struct flotilla_queues *list)
-{
-    json_t *root = json_array();
-    for (size_t i = 0; i < list->count; i++)
-        json_array_append_new(root, queue_json(list->queues[i]));
-    cli_print_json(root);
 }
 
 static int list_queues(const struct cli_command *self, int argc, char **argv)
 {
+    static const struct cli_operation list = {"listQueues", .is_paged = true, .columns = queue_columns,
+                                              .print = print_hint};
     struct cli_session s = CLI_SESSION;
     bool no_counts = false;
     struct cli_option options[] = {
         {"no-counts", 0, CLI_FLAG, &no_counts, NULL, "do not ask the queues' leaders for counts", 0, 0},
         QUEUE_TARGET_OPTIONS(s.target),
     };
-    const struct flotilla_queues *list = NULL;
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 0, 0);
-    if (status < 0)
-        status = cli_end(self, &s,
-                         flotilla_queue_list(s.client, !no_counts, session_timeout(&s), &list, CLI_ERROR(s)));
     if (status >= 0)
         return status;
-    s.target.json ? print_list_json(list) : print_list(list);
-    flotilla_result_free(list);
-    return CLI_OK;
+    return cli_finish_operation(self, &s, &list,
+                                session_arguments(&s, NULL, json_pack("{sb}", "figures", !no_counts)));
 }
 
 /* ---- describe ---- */
 
-static void print_count(const char *label, uint64_t count)
+static void print_storage(const json_t *q)
 {
-    char text[32];
-    display_field(label, "%s", cli_count(text, sizeof(text), count));
+    char text[DISPLAY_TEXT_SIZE];
+    const char *topic = cli_member_text(q, "topic");
+    int64_t partitions = cli_member_integer(q, "partitions");
+    if (cli_member_is_true(q, "transient")) {
+        display_field("Storage", "the memory of node %s", count_of(text, q, "leader"));
+        return;
+    }
+    display_field("Storage", "%s%s, %s partition%s", topic[0] == 0 ? "its own" : "topic ", topic,
+                  count_of(text, q, "partitions"), plural((uint64_t)partitions));
+    if (partitions == 1 && cli_member(q, "leader") != NULL)
+        display_field("Leader", "node %" PRId64, cli_member_integer(q, "leader"));
 }
 
-static void print_storage(const struct flotilla_queue_info *q)
+static void print_state(const json_t *q)
 {
-    if (q->storage == FLOTILLA_STORAGE_TRANSIENT)
-        display_field("Storage", "the memory of node %" PRIu32, q->leader_id);
-    else
-        display_field("Storage", "%s%s, %" PRIu32 " partition%s",
-                      q->storage == FLOTILLA_STORAGE_OWN ? "its own" : "topic ", q->topic, q->partition_count,
-                      plural(q->partition_count));
-    if (q->storage != FLOTILLA_STORAGE_TRANSIENT && q->partition_count == 1 && q->leader_id != 0)
-        display_field("Leader", "node %" PRIu32, q->leader_id);
-}
-
-static void print_state(const struct flotilla_queue_info *q)
-{
+    const char *name = cli_member_text(q, "name");
     if (is_paused_by(q, "breaker")) {
         display_field("State", "paused by its breaker: too many recent messages became dead letters");
-        display_field("", "see `flotilla queue dead list %s`, then run `flotilla queue resume %s`", q->name,
-                      q->name);
+        display_field("", "see `flotilla queue dead list %s`, then run `flotilla queue resume %s`", name,
+                      name);
     } else if (is_paused_by(q, "true")) {
-        display_field("State", "paused by a user; `flotilla queue resume %s` resumes it", q->name);
-    } else if (q->stats != NULL && q->stats->is_state_full) {
+        display_field("State", "paused by a user; `flotilla queue resume %s` resumes it", name);
+    } else if (cli_member_is_true(q, "state_full")) {
         display_field("State",
                       "no new deliveries until consumers settle some of the many unsettled messages");
     } else {
         display_field("State", "running");
     }
-    if (q->stats != NULL && q->stats->hot_key[0] != 0)
+    if (cli_member(q, "hot_key") != NULL)
         display_field("Hot key", "%s (its messages wait for each other, and block other keys)",
-                      q->stats->hot_key);
+                      cli_member_text(q, "hot_key"));
 }
 
-static void print_totals(const struct flotilla_queue_stats *s)
+static void print_totals(const json_t *q)
 {
-    const struct {
-        const char *name;
-        uint64_t value;
+    static const struct {
+        const char *member, *text;
     } totals[] = {
-        {"acknowledged", s->acknowledged}, {"retried", s->retried}, {"dead-lettered", s->dead_lettered},
-        {"expired", s->expired},           {"dropped", s->dropped}, {"purged", s->purged},
-        {"lost to retention", s->lost}};
-    char line[512], count[32];
+        {"acknowledged", "acknowledged"}, {"retried", "retried"}, {"dead_lettered", "dead-lettered"},
+        {"expired", "expired"},           {"dropped", "dropped"}, {"purged", "purged"},
+        {"lost", "lost to retention"}};
+    char line[512], count[DISPLAY_TEXT_SIZE];
     size_t used = 0;
     for (size_t i = 0; i < CLI_COUNT(totals); i++)
-        if (i == 0 || totals[i].value > 0)
+        if (i == 0 || cli_member_integer(q, totals[i].member) > 0)
             used += (size_t)snprintf(line + used, sizeof(line) - used, "%s%s %s", i > 0 ? ", " : "",
-                                     cli_count(count, sizeof(count), totals[i].value), totals[i].name);
+                                     count_of(count, q, totals[i].member), totals[i].text);
     display_field("Totals", "%s", line);
 }
 
-static void print_move_task(const struct flotilla_move_task *t)
+static void print_move_task(const json_t *t)
 {
-    char moved[32], total[32], started[DISPLAY_TEXT_SIZE];
-    display_field("Move task", "%s, %s of %s moved to %s, started %s", t->state,
-                  cli_count(moved, sizeof(moved), t->moved), cli_count(total, sizeof(total), t->total),
-                  t->target[0] != 0 ? t->target : "their original queues",
-                  display_time(started, t->started_ms));
-    if (t->error[0] != 0)
-        display_field("", "%s", t->error);
+    char moved[DISPLAY_TEXT_SIZE], total[DISPLAY_TEXT_SIZE], started[DISPLAY_TEXT_SIZE];
+    display_field("Move task", "%s, %s of %s moved to %s, started %s", cli_member_text(t, "state"),
+                  count_of(moved, t, "moved"), count_of(total, t, "total"),
+                  cli_member(t, "target") != NULL ? cli_member_text(t, "target") : "their original queues",
+                  display_time(started, cli_member_integer(t, "started_ms")));
+    if (cli_member(t, "error") != NULL)
+        display_field("", "%s", cli_member_text(t, "error"));
 }
 
-static void print_counts(const struct flotilla_queue_info *q)
+static void print_counts(const json_t *q)
 {
-    const struct flotilla_queue_stats *s = q->stats;
     char text[DISPLAY_TEXT_SIZE];
-    display_field("Ready", s->is_estimate && s->ready > 0 ? "at most %s, before the filter" : "%s",
-                  cli_count(text, sizeof(text), s->ready));
-    print_count("In flight", s->in_flight);
-    print_count("Delayed", s->delayed);
-    if (s->moving > 0)
-        display_field("Moving", "%s, until their target queues accept them",
-                      cli_count(text, sizeof(text), s->moving));
-    if (q->dead_letter_queue[0] != 0)
+    display_field("Ready", is_ready_estimated(q) ? "at most %s, before the filter" : "%s",
+                  count_of(text, q, "ready"));
+    display_field("In flight", "%s", count_of(text, q, "in_flight"));
+    display_field("Delayed", "%s", count_of(text, q, "delayed"));
+    if (cli_member_integer(q, "moving") > 0)
+        display_field("Moving", "%s, until their target queues accept them", count_of(text, q, "moving"));
+    if (cli_member(q, "dead_letter_queue") != NULL)
         display_field("Dead", "%s (in %s)",
-                      q->dead_letters >= 0 ? cli_count(text, sizeof(text), (uint64_t)q->dead_letters)
-                                           : "unknown",
-                      q->dead_letter_queue);
-    display_field("Oldest", "%s",
-                  s->ready + s->in_flight > 0 ? display_age(text, (int64_t)s->oldest_age_ms) : "-");
-    print_count("Consumers", s->consumers);
-    print_count("Deliveries", s->delivered);
-    print_totals(s);
-    if (s->move_task != NULL)
-        print_move_task(s->move_task);
+                      cli_member(q, "dead_letters") != NULL ? count_of(text, q, "dead_letters") : "unknown",
+                      cli_member_text(q, "dead_letter_queue"));
+    display_field("Oldest", "%s", oldest_of(text, q));
+    display_field("Consumers", "%s", count_of(text, q, "consumers"));
+    display_field("Deliveries", "%s", count_of(text, q, "delivered"));
+    print_totals(q);
 }
 
-static void print_settings(const struct flotilla_queue_info *q)
+static void print_settings(const json_t *q)
 {
     static const char *const headings[] = {"SETTING", "VALUE", ""};
     struct cli_table *table = cli_table_create(headings, NULL, CLI_COUNT(headings));
-    for (size_t i = 0; i < q->setting_count; i++) {
-        const struct flotilla_config_entry *setting = q->settings[i];
-        cli_table_cell(table, "%s", setting->name);
+    const char *name;
+    json_t *value;
+    json_object_foreach (cli_member(q, "effective_settings"), name, value) {
+        bool is_set = json_object_get(cli_member(q, "settings"), name) != NULL;
+        cli_table_cell(table, "%s", name);
         cli_table_cell(table, "%s",
-                       setting->value[0] != 0 ? setting->value
-                       : setting->is_default  ? "-"
-                                              : "\"\"");
-        cli_table_cell(table, "%s", setting->is_default ? "default" : "set");
+                       json_string_length(value) > 0 ? json_string_value(value)
+                       : is_set                      ? "\"\""
+                                                     : "-");
+        cli_table_cell(table, "%s", is_set ? "set" : "default");
     }
     cli_table_print(table, stdout);
     cli_table_destroy(table);
 }
 
-static void print_positions(const struct flotilla_queue_stats *s)
-{
-    static const char *const headings[] = {"PARTITION", "ACK FLOOR", "NEXT", "END"};
-    struct cli_table *table = cli_table_create(headings, NULL, CLI_COUNT(headings));
-    for (size_t i = 0; i < s->position_count; i++) {
-        cli_table_cell(table, "%zu", i);
-        cli_table_cell(table, "%" PRId64, s->positions[i].ack_floor);
-        cli_table_cell(table, "%" PRId64, s->positions[i].next_offset);
-        cli_table_cell(table, "%" PRId64, s->positions[i].end_offset);
-    }
-    cli_table_print(table, stdout);
-    cli_table_destroy(table);
-}
+static const struct cli_column position_columns[] = {{"PARTITION", .path = "partition"},
+                                                     {"ACK FLOOR", .path = "ack_floor"},
+                                                     {"NEXT", .path = "next_offset"},
+                                                     {"END", .path = "end_offset"},
+                                                     {0}};
 
-static void print_times(const struct flotilla_queue_info *q)
+static void print_description(const json_t *q)
 {
     char text[DISPLAY_TEXT_SIZE];
-    if (q->created_ms != 0)
-        display_field("Created", "%s", display_time(text, q->created_ms));
-    if (q->changed_ms != q->created_ms)
-        display_field("Changed", "%s", display_time(text, q->changed_ms));
-}
-
-static void print_description(const struct flotilla_queue_info *q)
-{
-    display_field("Queue", "%s", q->name);
+    int64_t created_ms = cli_member_integer(q, "created_ms"),
+            changed_ms = cli_member_integer(q, "changed_ms");
+    display_field("Queue", "%s", cli_member_text(q, "name"));
     print_storage(q);
     print_state(q);
-    if (q->stats != NULL)
+    if (cli_member(q, "ready") != NULL)
         print_counts(q);
     else
         display_field("Counts", "unknown, because a leader did not respond; see `flotilla cluster status`");
-    print_times(q);
-    if (q->storage == FLOTILLA_STORAGE_ATTACHED && q->stats != NULL && q->stats->position_count > 0) {
+    if (cli_member(q, "move_task") != NULL)
+        print_move_task(cli_member(q, "move_task"));
+    if (created_ms >= 0)
+        display_field("Created", "%s", display_time(text, created_ms));
+    if (changed_ms != created_ms)
+        display_field("Changed", "%s", display_time(text, changed_ms));
+    if (cli_member(q, "topic") != NULL && cli_member(q, "positions") != NULL) {
         putchar('\n');
-        print_positions(q->stats);
+        cli_print_table(cli_member(q, "positions"), position_columns);
     }
-    if (q->binding_count > 0) {
-        putchar('\n');
-        display_bindings(q->bindings, q->binding_count);
-    }
+    display_bindings(q);
     putchar('\n');
     print_settings(q);
 }
 
-static int describe(const struct cli_command *self, int argc, char **argv)
-{
-    struct cli_session s = CLI_SESSION;
-    struct cli_option options[] = {QUEUE_TARGET_OPTIONS(s.target)};
-    const struct flotilla_queue_info *q = NULL;
-    int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 1, 1);
-    if (status < 0)
-        status = cli_end(self, &s,
-                         flotilla_queue_describe(s.client, s.rest[0], session_timeout(&s), &q, CLI_ERROR(s)));
-    if (status >= 0)
-        return status;
-    s.target.json ? cli_print_json(description_json(q)) : print_description(q);
-    flotilla_result_free(q);
-    return CLI_OK;
-}
+static const struct cli_operation get_queue = {"getQueue", {"queue"}, .print = print_description};
 
 const struct cli_command queue_describe_commands[] = {
     {
@@ -353,7 +237,8 @@ const struct cli_command queue_describe_commands[] = {
         .arguments = "QUEUE",
         .summary = "Show a queue's state, counts, bindings and settings",
         .examples = "  flotilla queue describe emails",
-        .run = describe,
+        .run = session_run_operation,
+        .operation = &get_queue,
     },
     {0},
 };

@@ -8,47 +8,14 @@ static int create(const struct cli_command *self, int argc, char **argv)
     struct cli_session s = CLI_SESSION;
     bool if_not_exists = false; /* A virtual host has no settings, so an existing one is never an error. */
     struct cli_option options[] = {IF_NOT_EXISTS_OPTION(if_not_exists), CLI_TARGET_OPTIONS(s.target)};
-    int created = 0;
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 1, 1);
-    if (status < 0)
-        status =
-            cli_end(self, &s,
-                    flotilla_vhost_create(s.client, s.rest[0], session_timeout(&s), &created, CLI_ERROR(s)));
-    if (status >= 0)
-        return status;
-    session_report(&s, "vhost", "created", created);
-    return CLI_OK;
+    return status >= 0
+               ? status
+               : session_create(self, &s, "putVhost", json_pack("{ss}", "vhost", s.rest[0]), if_not_exists);
 }
 
-static void print_list(const struct flotilla_vhosts *list)
-{
-    puts("VHOST");
-    for (size_t i = 0; i < list->count; i++)
-        cli_line(stdout, "%s", list->names[i]);
-}
-
-static void print_list_json(const struct flotilla_vhosts *list)
-{
-    json_t *root = json_array();
-    for (size_t i = 0; i < list->count; i++)
-        json_array_append_new(root, json_pack("{s:o}", "vhost", cli_json_text(list->names[i])));
-    cli_print_json(root);
-}
-
-static int list_vhosts(const struct cli_command *self, int argc, char **argv)
-{
-    struct cli_session s = CLI_SESSION;
-    struct cli_option options[] = {CLI_TARGET_OPTIONS(s.target)};
-    const struct flotilla_vhosts *list = NULL;
-    int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 0, 0);
-    if (status < 0)
-        status = cli_end(self, &s, flotilla_vhost_list(s.client, session_timeout(&s), &list, CLI_ERROR(s)));
-    if (status >= 0)
-        return status;
-    s.target.json ? print_list_json(list) : print_list(list);
-    flotilla_result_free(list);
-    return CLI_OK;
-}
+static const struct cli_column columns[] = {{"VHOST", .path = "name"}, {0}};
+static const struct cli_operation list_vhosts = {"listVhosts", .is_paged = true, .columns = columns};
 
 static int delete_vhost(const struct cli_command *self, int argc, char **argv)
 {
@@ -75,7 +42,8 @@ const struct cli_command vhost_commands[] = {
         .arguments = "",
         .summary = "List the virtual hosts",
         .examples = "  flotilla vhost list",
-        .run = list_vhosts,
+        .run = cli_run_operation,
+        .operation = &list_vhosts,
     },
     {
         .name = "vhost delete",

@@ -259,51 +259,43 @@ json_t *display_message_json(const struct flotilla_message *message)
 
 /* ---- bindings ---- */
 
-static void arguments_cell(struct cli_table *table, const struct flotilla_binding *binding)
+static void arguments_cell(struct cli_table *table, const json_t *binding)
 {
     char *text = NULL;
     size_t size = 0;
     FILE *out = open_memstream(&text, &size);
     if (out == NULL)
         abort();
-    for (size_t i = 0; i < binding->argument_count; i++) {
-        const struct flotilla_header *argument = &binding->arguments[i];
-        fprintf(out, "%s%.*s", i > 0 ? " " : "", (int)argument->key_size, argument->key);
-        if (argument->value != NULL)
-            fprintf(out, "=%.*s", (int)argument->value_size, (const char *)argument->value);
-    }
+    const char *name;
+    json_t *value;
+    json_object_foreach (cli_member(binding, "arguments"), name, value)
+        fprintf(out, json_is_null(value) ? " %s" : " %s=%s", name, json_string_value(value));
+    if (cli_member(binding, "omitted_arguments") != NULL)
+        fprintf(out, " (%d not shown)", (int)cli_member_integer(binding, "omitted_arguments"));
     fclose(out);
-    cli_table_cell(table, "%s", text);
+    cli_table_cell(table, "%s", text + (size > 0));
     free(text);
 }
 
-void display_bindings(const struct flotilla_binding *const *bindings, size_t count)
+static void destination_cell(struct cli_table *table, const json_t *binding)
 {
-    static const char *const headings[] = {"EXCHANGE", "ROUTING KEY", "MATCH", "DESTINATION"};
-    struct cli_table *table = cli_table_create(headings, NULL, CLI_COUNT(headings));
-    for (size_t i = 0; i < count; i++) {
-        const struct flotilla_binding *b = bindings[i];
-        cli_table_cell(table, "%s", b->exchange);
-        cli_table_cell(table, "%s", b->routing_key != NULL ? b->routing_key : "");
-        arguments_cell(table, b);
-        cli_table_cell(table, "%s %s", b->to_exchange ? "exchange" : "queue", b->destination);
-    }
-    cli_table_print(table, stdout);
-    cli_table_destroy(table);
+    cli_table_cell(table, "%s %s", cli_member_is_true(binding, "to_exchange") ? "exchange" : "queue",
+                   cli_member_text(binding, "destination"));
 }
 
-json_t *display_binding_json(const struct flotilla_binding *b)
+void display_bindings(const json_t *description)
 {
-    return json_pack("{s:o, s:o, s:b, s:o, s:o}", "exchange", cli_json_text(b->exchange), "destination",
-                     cli_json_text(b->destination), "to_exchange", b->to_exchange, "routing_key",
-                     cli_json_text(b->routing_key != NULL ? b->routing_key : ""), "arguments",
-                     record_json_headers(b->arguments, b->argument_count));
-}
-
-json_t *display_bindings_json(const struct flotilla_binding *const *bindings, size_t count)
-{
-    json_t *array = json_array();
-    for (size_t i = 0; i < count; i++)
-        json_array_append_new(array, display_binding_json(bindings[i]));
-    return array;
+    static const struct cli_column columns[] = {{"EXCHANGE", .path = "source"},
+                                                {"ROUTING KEY", .path = "routing_key"},
+                                                {"MATCH", .cell = arguments_cell},
+                                                {"DESTINATION", .cell = destination_cell},
+                                                {0}};
+    const json_t *bindings = cli_member(description, "bindings");
+    int omitted = (int)cli_member_integer(description, "binding_count") - (int)json_array_size(bindings);
+    if (json_array_size(bindings) == 0)
+        return;
+    putchar('\n');
+    cli_print_table(bindings, columns);
+    if (omitted > 0)
+        cli_line(stdout, "and %d more; see `flotilla api listBindings`", omitted);
 }

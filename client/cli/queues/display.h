@@ -27,8 +27,7 @@ void display_message(const struct flotilla_message *message);
 /* Returns the same as JSON. Bytes that are not valid UTF-8 are in members whose names end in _base64. */
 json_t *display_message_json(const struct flotilla_message *message);
 
-void display_bindings(const struct flotilla_binding *const *bindings, size_t count);
-json_t *display_binding_json(const struct flotilla_binding *binding);
-json_t *display_bindings_json(const struct flotilla_binding *const *bindings, size_t count);
+/* Prints the bindings in the description of a queue or an exchange. */
+void display_bindings(const json_t *description);
 
 #endif

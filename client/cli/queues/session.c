@@ -47,14 +47,50 @@ int session_close_receiver(struct cli_session *s, struct flotilla_receiver *rece
     return status;
 }
 
-void session_report(const struct cli_session *s, const char *kind, const char *verb, bool is_done)
+json_t *session_arguments(const struct cli_session *s, const char *kind, json_t *others)
 {
-    if (s->target.json)
-        cli_print_json(json_pack("{s:o, s:b}", kind, cli_json_text(s->rest[0]), verb, is_done));
-    else if (is_done)
-        cli_line(stdout, "%s %s", verb, s->rest[0]);
-    else
-        cli_line(stdout, "%s already exists", s->rest[0]);
+    json_t *arguments = kind != NULL ? json_pack("{ss* ss}", "vhost", s->target.vhost, kind, s->rest[0])
+                                     : json_pack("{ss*}", "vhost", s->target.vhost);
+    if (json_object_update_new(arguments, others) == 0)
+        return arguments;
+    json_decref(arguments);
+    return NULL;
+}
+
+int session_run_operation(const struct cli_command *self, int argc, char **argv)
+{
+    struct cli_session s = CLI_SESSION;
+    const struct cli_option options[] = {QUEUE_TARGET_OPTIONS(s.target)};
+    int count = self->operation->arguments[0] != NULL;
+    int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, count, count);
+    return status >= 0
+               ? status
+               : cli_finish_operation(self, &s, self->operation, session_arguments(&s, NULL, json_object()));
+}
+
+int session_end(const struct cli_command *command, struct cli_session *s, int status, json_t *result)
+{
+    int failure = cli_end(command, s, status);
+    if (failure >= 0 || !s->target.json)
+        return failure;
+    cli_print_json(result != NULL ? result : json_object());
+    return CLI_OK;
+}
+
+int session_create(const struct cli_command *command, struct cli_session *s, const char *operation,
+                   json_t *arguments, bool if_not_exists)
+{
+    json_t *result;
+    int status = cli_call(s, operation, arguments, &result);
+    if (if_not_exists && status == FLOTILLA_ERR_DEFINITION_DIFFERS) {
+        status = 0;
+        result = json_pack("{sb}", "created", false);
+    }
+    if ((status = session_end(command, s, status, result)) >= 0)
+        return status;
+    cli_line(stdout, cli_member_is_true(result, "created") ? "created %s" : "%s already exists", s->rest[0]);
+    json_decref(result);
+    return CLI_OK;
 }
 
 struct flotilla_header *headers_parse(const struct cli_command *command, const char *option,

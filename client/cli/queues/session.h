@@ -2,7 +2,7 @@
 #ifndef CLI_QUEUES_SESSION_H
 #define CLI_QUEUES_SESSION_H
 
-#include "client/cli/util/connect.h"
+#include "client/cli/util/operation.h"
 #include "flotilla_queues.h"
 
 /* clang-format off */
@@ -28,9 +28,18 @@ int session_create_receiver(struct cli_session *s, int64_t prefetch, int64_t max
  * and otherwise the result of the wait. */
 int session_close_receiver(struct cli_session *s, struct flotilla_receiver *receiver, int status);
 
-/* Prints the result of a change to the definition s->rest[0]: "created orders", or with --json
- * {"queue":"orders","created":true}. If `is_done` is false, the definition already existed. */
-void session_report(const struct cli_session *s, const char *kind, const char *verb, bool is_done);
+/* Returns the arguments of an operation: the virtual host and, unless `kind` is NULL, s->rest[0] under that
+ * name. Takes over `others`, and adds its members. Returns NULL if that is NULL or a name is not UTF-8. */
+json_t *session_arguments(const struct cli_session *s, const char *kind, json_t *others);
+/* Works like cli_run_operation for an operation with at most one argument, and adds the option --vhost. */
+int session_run_operation(const struct cli_command *self, int argc, char **argv);
+/* Creates s->rest[0] with an operation that returns "created", and prints the result. With `if_not_exists`, a
+ * different definition is no error. Takes over `arguments`, ends the session, and returns the exit status. */
+int session_create(const struct cli_command *command, struct cli_session *s, const char *operation,
+                   json_t *arguments, bool if_not_exists);
+/* Works like cli_end with an operation's status and result, which it takes over. With --json, it prints the
+ * result. Returns -1 if the caller must print and release the result, or else the exit status. */
+int session_end(const struct cli_command *command, struct cli_session *s, int status, json_t *result);
 
 /* Splits NAME=VALUE items into an array that points into them, and that the caller frees. An item without '='
  * has a NULL value if `allows_null` is true. Returns NULL after printing an error that names `option`. */

@@ -86,7 +86,7 @@ static int watch(struct top *t)
     for (int64_t i = 0; is_shown && (t->count == 0 || i < t->count); i++) {
         sleep_until(due_ns);
         due_ns = cli_now_ns() + (uint64_t)t->interval_ms * 1000000;
-        top_snapshot_init(&now, s->client, last.topic_list, timeout_ms);
+        top_snapshot_init(&now, s->client, s->target.vhost, last.topic_list, timeout_ms);
         top_snapshot_close(&last);
         last = now;
         is_shown = show(t, &last, i == 0);

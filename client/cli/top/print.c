@@ -71,32 +71,22 @@ static json_t *group_json(const struct top_snapshot *s, size_t index)
                      "members", (json_int_t)g->info->members, "lag", cli_json_number(g->lag));
 }
 
-/* Evaluates to a count of the queue, or to -1 if its leader did not respond. */
-#define QUEUE_COUNT(q, field) ((q)->stats != NULL ? (int64_t)(q)->stats->field : -1)
-
 static void queue_row(struct cli_table *table, const struct top_snapshot *s, size_t index)
 {
-    const struct flotilla_queue_info *q = s->queues[index];
-    int64_t age_ms = QUEUE_COUNT(q, oldest_age_ms);
+    static const char *const counts[] = {"ready", "in_flight", "delayed", "dead_letters", "consumers"};
+    const json_t *q = s->queues[index];
+    int64_t age_ms = cli_member_integer(q, "oldest_age_ms");
     char text[32];
-    cli_table_cell(table, "%s", q->name);
-    cli_table_count(table, QUEUE_COUNT(q, ready));
-    cli_table_count(table, QUEUE_COUNT(q, in_flight));
-    cli_table_count(table, QUEUE_COUNT(q, delayed));
-    cli_table_count(table, q->dead_letters);
-    cli_table_count(table, QUEUE_COUNT(q, consumers));
+    cli_table_cell(table, "%s", cli_member_text(q, "name"));
+    for (size_t i = 0; i < CLI_COUNT(counts); i++) {
+        cli_table_count(table, cli_member_integer(q, counts[i]));
+    }
     cli_table_cell(table, "%s", cli_duration(text, sizeof(text), age_ms > 0 ? age_ms : -1));
 }
 
 static json_t *queue_json(const struct top_snapshot *s, size_t index)
 {
-    const struct flotilla_queue_info *q = s->queues[index];
-    return json_pack(
-        "{s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "queue", cli_json_text(q->name), "ready",
-        cli_json_number(QUEUE_COUNT(q, ready)), "in_flight", cli_json_number(QUEUE_COUNT(q, in_flight)),
-        "delayed", cli_json_number(QUEUE_COUNT(q, delayed)), "dead_letters", cli_json_number(q->dead_letters),
-        "consumers", cli_json_number(QUEUE_COUNT(q, consumers)), "oldest_age_ms",
-        cli_json_number(QUEUE_COUNT(q, oldest_age_ms)));
+    return json_incref(s->queues[index]);
 }
 
 static const struct section {

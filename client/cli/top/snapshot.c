@@ -33,16 +33,17 @@ static int compare_groups(const void *a, const void *b)
     return compare_rows((double)x->lag, x->info->group, (double)y->lag, y->info->group);
 }
 
-static double depth_of(const struct flotilla_queue_stats *stats)
+/* Returns a negative number if the counts are unknown. */
+static double depth_of(const json_t *q)
 {
-    return stats != NULL ? (double)(stats->ready + stats->in_flight + stats->delayed + stats->moving) : -1;
+    return (double)(cli_member_integer(q, "ready") + cli_member_integer(q, "in_flight") +
+                    cli_member_integer(q, "delayed") + cli_member_integer(q, "moving"));
 }
 
 static int compare_queues(const void *a, const void *b)
 {
-    const struct flotilla_queue_info *x = *(const struct flotilla_queue_info *const *)a;
-    const struct flotilla_queue_info *y = *(const struct flotilla_queue_info *const *)b;
-    return compare_rows(depth_of(x->stats), x->name, depth_of(y->stats), y->name);
+    const json_t *x = *(json_t *const *)a, *y = *(json_t *const *)b;
+    return compare_rows(depth_of(x), cli_member_text(x, "name"), depth_of(y), cli_member_text(y, "name"));
 }
 
 static void fetch_topics(struct top_snapshot *s, struct flotilla_client *client,
@@ -80,16 +81,16 @@ static void fetch_groups(struct top_snapshot *s, struct flotilla_client *client,
     free(lags);
 }
 
-static void fetch_queues(struct top_snapshot *s, struct flotilla_client *client, int timeout_ms)
+static void fetch_queues(struct top_snapshot *s, struct flotilla_client *client, const char *vhost,
+                         int timeout_ms)
 {
     struct top_failure *f = &s->failures[TOP_QUEUES];
-    f->status = flotilla_queue_list(client, 1, timeout_ms, &s->queue_list, ERROR_OF(f));
-    if (f->status != 0) {
-        return;
-    }
-    s->queues = rows_create(s->queue_list->count, sizeof(*s->queues));
-    for (size_t i = 0; i < s->queue_list->count; i++) {
-        s->queues[s->counts[TOP_QUEUES]++] = s->queue_list->queues[i];
+    f->status = cli_client_call(client, "listQueues", json_pack("{ss* sb}", "vhost", vhost, "figures", true),
+                                true, timeout_ms, &s->queue_list, ERROR_OF(f));
+    const json_t *items = cli_member(s->queue_list, "items");
+    s->queues = rows_create(json_array_size(items), sizeof(*s->queues));
+    for (size_t i = 0; i < json_array_size(items); i++) {
+        s->queues[s->counts[TOP_QUEUES]++] = json_array_get(items, i);
     }
     qsort(s->queues, s->counts[TOP_QUEUES], sizeof(*s->queues), compare_queues);
 }
@@ -101,14 +102,14 @@ static void fetch_nodes(struct top_snapshot *s, struct flotilla_client *client, 
     s->counts[TOP_NODES] = f->status == 0 ? s->cluster->node_count : 0;
 }
 
-void top_snapshot_init(struct top_snapshot *s, struct flotilla_client *client,
+void top_snapshot_init(struct top_snapshot *s, struct flotilla_client *client, const char *vhost,
                        const struct flotilla_topics *before, int timeout_ms)
 {
     *s = (struct top_snapshot){.time_ms = cli_wall_ms()};
     fetch_topics(s, client, before, timeout_ms);
     if (s->topic_list != NULL) {
         fetch_groups(s, client, timeout_ms);
-        fetch_queues(s, client, timeout_ms);
+        fetch_queues(s, client, vhost, timeout_ms);
     } else { /* Both need the metadata too, so each would only wait for its timeout. */
         s->failures[TOP_GROUPS] = s->failures[TOP_QUEUES] = s->failures[TOP_TOPICS];
     }
@@ -123,5 +124,5 @@ void top_snapshot_close(struct top_snapshot *s)
     flotilla_result_free(s->cluster);
     flotilla_result_free(s->topic_list);
     flotilla_result_free(s->group_list);
-    flotilla_result_free(s->queue_list);
+    json_decref(s->queue_list);
 }

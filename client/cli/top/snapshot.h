@@ -3,8 +3,8 @@
 #ifndef CLI_TOP_SNAPSHOT_H
 #define CLI_TOP_SNAPSHOT_H
 
+#include "client/cli/util/operation.h"
 #include "client/cli/util/topic_usage.h"
-#include "flotilla_queues.h"
 
 enum top_section { TOP_NODES, TOP_TOPICS, TOP_GROUPS, TOP_QUEUES, TOP_SECTIONS };
 
@@ -24,16 +24,16 @@ struct top_snapshot {
     const struct flotilla_cluster_info *cluster; /* NULL after a failure. */
     struct topic_usage *topics;                  /* The highest rate first, without internal topics. */
     struct top_group *groups;                    /* The highest lag first. */
-    const struct flotilla_queue_info **queues;   /* The deepest first. */
+    json_t **queues;                             /* The deepest first. */
 
     /* The results that the rows point into. Each may be NULL. */
     const struct flotilla_topics *topic_list;
     const struct flotilla_groups *group_list;
-    const struct flotilla_queues *queue_list;
+    json_t *queue_list;
 };
 
 /* Fills `s`. Rates apply to the time since `before`, which may be NULL. `timeout_ms` limits each call. */
-void top_snapshot_init(struct top_snapshot *s, struct flotilla_client *client,
+void top_snapshot_init(struct top_snapshot *s, struct flotilla_client *client, const char *vhost,
                        const struct flotilla_topics *before, int timeout_ms);
 void top_snapshot_close(struct top_snapshot *s);
 

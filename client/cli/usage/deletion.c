@@ -1,6 +1,6 @@
 #include "client/cli/usage/deletion.h"
 
-#include "flotilla_queues.h"
+#include "client/cli/util/operation.h"
 #include <stdarg.h>
 #include <string.h>
 #include <strings.h>
@@ -45,55 +45,48 @@ int deletion_confirm(const struct cli_command *command, struct cli_target *targe
     return CLI_FAILED;
 }
 
-static bool is_selected(const struct affected_queues *a, const struct flotilla_queue_info *q,
-                        const char *vhost)
+static bool is_selected(const struct affected_queues *a, const json_t *queue, const char *vhost)
 {
+    const char *name = cli_member_text(queue, "name"), *topic = cli_member_text(queue, "topic");
     size_t size = a->group != NULL ? strlen(a->group) : 0;
-    if (q->topic[0] == '\0' || (a->topic != NULL && strcmp(q->topic, a->topic) != 0)) {
+    if (topic[0] == '\0' || (a->topic != NULL && strcmp(topic, a->topic) != 0)) {
         return false;
     }
-    return a->group == NULL || (strcmp(vhost, "/") == 0 && strncmp(q->name, a->group, size) == 0 &&
-                                q->name[size] == '@' && strcmp(q->name + size + 1, q->topic) == 0);
+    return a->group == NULL || (strcmp(vhost, "/") == 0 && strncmp(name, a->group, size) == 0 &&
+                                name[size] == '@' && strcmp(name + size + 1, topic) == 0);
 }
 
-/* A client works in one virtual host. Returns 0 or a library error, which is explained in the session. */
-static int name_queues_in_vhost(const struct cli_command *command, struct cli_session *s,
-                                const struct affected_queues *a, const char *vhost)
+/* Returns 0 or a library error, which is explained in the session. */
+static int name_queues_in_vhost(struct cli_session *s, const struct affected_queues *a, const char *vhost)
 {
-    const struct flotilla_queues *list = NULL;
+    json_t *list, *queue;
     bool is_default = strcmp(vhost, "/") == 0;
-    s->target.vhost = vhost;
-    struct flotilla_client *client = cli_connect(command, &s->target, NULL);
-    s->target.vhost = NULL;
-    int status = client != NULL
-                     ? flotilla_queue_list(client, 0, (int)s->target.timeout_ms, &list, CLI_ERROR(*s))
-                     : FLOTILLA_ERR_INVALID_ARGUMENT;
-    for (size_t i = 0; status == 0 && i < list->count; i++) {
-        if (is_selected(a, list->queues[i], vhost)) {
-            cli_line(stderr, "The queue %s%s%s %s.", list->queues[i]->name,
+    int status = cli_call_all(s, "listQueues", json_pack("{ss}", "vhost", vhost), &list);
+    for (size_t i = 0; (queue = json_array_get(cli_member(list, "items"), i)) != NULL; i++) {
+        if (is_selected(a, queue, vhost)) {
+            cli_line(stderr, "The queue %s%s%s %s.", cli_member_text(queue, "name"),
                      is_default ? "" : " in the virtual host ", is_default ? "" : vhost, a->effect);
         }
     }
-    flotilla_result_free(list);
-    flotilla_client_destroy(client);
+    json_decref(list);
     return status == FLOTILLA_ERR_UNKNOWN_VHOST ? 0 : status;
 }
 
-int deletion_name_queues(const struct cli_command *command, struct cli_session *s,
+int deletion_name_queues(const struct cli_command *command, struct cli_session *session,
                          const struct affected_queues *a)
 {
-    const struct flotilla_vhosts *vhosts = NULL;
-    struct flotilla_client *client = cli_connect(command, &s->target, NULL);
+    struct flotilla_client *client = cli_connect(command, &session->target, NULL);
     if (client == NULL) {
         return CLI_USAGE;
     }
-    int status = flotilla_vhost_list(client, (int)s->target.timeout_ms, &vhosts, CLI_ERROR(*s));
-    for (size_t i = 0; status == 0 && i < vhosts->count; i++) {
-        status = name_queues_in_vhost(command, s, a, vhosts->names[i]);
+    struct cli_session s = {.target = session->target, .client = client};
+    json_t *list, *vhost;
+    int status = cli_call_all(&s, "listVhosts", json_object(), &list);
+    for (size_t i = 0; status == 0 && (vhost = json_array_get(cli_member(list, "items"), i)) != NULL; i++) {
+        status = name_queues_in_vhost(&s, a, cli_member_text(vhost, "name"));
     }
-    flotilla_result_free(vhosts);
-    flotilla_client_destroy(client);
-    return status != 0 ? cli_failed(command, &s->target, status, s->error) : -1;
+    json_decref(list);
+    return cli_end(command, &s, status);
 }
 
 int deletion_open(const struct cli_command *command, struct cli_session *s, const struct deletion *d)
@@ -111,7 +104,7 @@ int deletion_end(const struct cli_command *command, struct cli_session *s, const
         return failure;
     }
     if (s->target.json) {
-        cli_print_json(json_pack("{s:o, s:b}", d->kind, cli_json_text(s->rest[0]), "deleted", status == 0));
+        cli_print_json(json_object());
     } else {
         cli_line(stdout, status == 0 ? "deleted %s" : "%s does not exist", s->rest[0]);
     }

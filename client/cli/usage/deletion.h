@@ -6,7 +6,7 @@
 
 /* The deletion of the object that a session's first argument names. */
 struct deletion {
-    const char *kind;   /* Such as "topic". It is also the key in the JSON output. */
+    const char *kind;   /* Such as "topic". */
     const char *effect; /* Follows the name in the question, such as " and all its records". May be NULL. */
     int missing;        /* The library's error if the object does not exist. */
     bool yes, if_exists;

@@ -14,7 +14,9 @@ const struct option_spelling option_spellings[] = {
     {"max-messages", "count", NULL},
     {"messages", "count", NULL},
     {"num-partitions", "partitions", NULL},
+    {"offset", "to", NULL},
     {"replication-factor", "replicas", NULL},
+    {"start", "from", NULL},
     {"username", "user", NULL},
     /* The letters of kcat. */
     {"c", "count", NULL},

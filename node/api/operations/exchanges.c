@@ -14,18 +14,30 @@ const struct field exchange_parameters[] = {EXCHANGE_PARAMETER, VHOST_PARAMETER,
         STRING_IN("alternate", OPTIONAL, 1, QUEUE_NAME_MAX,                                                  \
                   "The exchange for messages that match no binding.")
 
+static const struct field summary_fields[] = {STRING("name", REQUIRED, "The exchange's name."), DEFINITION_FIELDS,
+    INTEGER("binding_count", REQUIRED, "The number of bindings of which it is the source."), {0}};
 static const struct field exchange_fields[] = {
-    STRING("name", REQUIRED, "The exchange's name."), DEFINITION_FIELDS, {0}};
+    STRING("name", REQUIRED, "The exchange's name."), DEFINITION_FIELDS, BINDING_LIST_FIELDS, {0}};
+
+static json_t *summarize(const struct exchange_meta *e)
+{
+    return json_pack("{so ss sb sb so* si}", "name", value_of_text(e->name), "type", exchange_type_name(e->type),
+                     "internal", e->is_internal, "auto_delete", e->auto_delete, "alternate",
+                     e->alternate ? value_of_text(e->alternate) : NULL, "binding_count", 0);
+}
 
 static void add_exchange(void *data, const struct exchange_meta *e)
 {
     struct api_page *page = data;
     if (api_page_includes_name(page, e->name))
-        json_array_append_new(page->items,
-                              json_pack("{so ss sb sb so*}", "name", value_of_text(e->name), "type",
-                                        exchange_type_name(e->type), "internal", e->is_internal,
-                                        "auto_delete", e->auto_delete, "alternate",
-                                        e->alternate ? value_of_text(e->alternate) : NULL));
+        json_array_append_new(page->items, summarize(e));
+}
+
+static void count_binding(void *counts_by_name, const struct binding_meta *b)
+{
+    json_t *count = json_object_get(counts_by_name, b->source);
+    if (count != NULL)
+        json_integer_set(count, json_integer_value(count) + 1);
 }
 
 static void on_exchanges_current(struct definition_req *req, int status)
@@ -34,13 +46,35 @@ static void on_exchanges_current(struct definition_req *req, int status)
     if (api_definition_failed(req, status))
         return;
     struct api_page page = api_page_start(call);
+    json_t *counts_by_name = api_keep(call, json_object()), *item;
     view_each_exchange(call->session, api_vhost(call), add_exchange, &page);
+    for (size_t i = 0; (item = json_array_get(page.items, i)) != NULL; i++)
+        json_object_set(counts_by_name, json_string_value(json_object_get(item, "name")), json_object_get(item, "binding_count"));
+    view_each_binding(call->session, api_vhost(call), count_binding, counts_by_name);
     api_respond_page(call, &page);
 }
 
 static void list_exchanges(struct api_call *call)
 {
     vhost_find(call->session, api_definition_req(call), api_vhost(call), on_exchanges_current);
+}
+
+static void on_exchange_found(struct definition_req *req, int status)
+{
+    struct api_call *call = req->data;
+    const struct exchange_meta *e = status == 0 ? view_exchange(call->session, api_vhost(call), api_string(call, "exchange", NULL)) : NULL;
+    if (e == NULL) {
+        api_fail(call, status != 0 ? status : ERR_UNKNOWN_EXCHANGE, req->message);
+        return;
+    }
+    json_t *result = summarize(e);
+    api_set_bindings(call, result);
+    api_respond(call, result);
+}
+
+static void get_exchange(struct api_call *call)
+{
+    exchange_find(call->session, api_definition_req(call), api_vhost(call), api_string(call, "exchange", NULL), on_exchange_found);
 }
 
 static void put_exchange(struct api_call *call)
@@ -55,7 +89,7 @@ static void put_exchange(struct api_call *call)
     if (e->type == 0)
         api_fail(call, ERR_INVALID_ARGUMENT, "type must be " EXCHANGE_TYPE_NAMES);
     else
-        exchange_declare(call->session, api_definition_req(call), e, api_finish_definition);
+        exchange_declare(call->session, api_definition_req(call), e, api_finish_creation);
 }
 
 static void delete_exchange(struct api_call *call)
@@ -77,30 +111,58 @@ static void delete_exchange(struct api_call *call)
             "x-jms-topic: " BINDING_SELECTOR ".")
 
 static const struct field binding_body[] = {BINDING_FIELDS, {0}};
-static const struct field binding_fields[] = {
-    STRING("source", REQUIRED, "The exchange that routes."), BINDING_FIELDS, {0}};
+const struct field binding_fields[] = {
+    STRING("source", REQUIRED, "The exchange that routes."), BINDING_FIELDS,
+    INTEGER("omitted_arguments", OPTIONAL, "The number of arguments that are binary, or repeat a name."), {0}};
 
-/* AMQP allows binary arguments. They are omitted, because a map holds only text. */
-static json_t *describe_arguments(const struct binding_meta *b)
+static bool has_zero(const void *data, size_t size)
+{
+    return size > 0 && memchr(data, 0, size) != NULL;
+}
+
+/* AMQP allows arguments that a map of text cannot hold. */
+static json_t *describe_binding(const struct binding_meta *b)
 {
     json_t *map = json_object();
     for (const struct record_header *a = b->arguments; a != NULL && a < b->arguments + b->argument_count; a++)
-        json_object_setn_new(map, a->key, a->key_size,
+        if (!has_zero(a->key, a->key_size) && !has_zero(a->value, a->value_size))
+            json_object_setn_new(map, a->key, a->key_size,
                              a->value != NULL ? json_stringn((const char *)a->value, a->value_size)
                                               : json_null());
-    return map;
+    json_int_t omitted = (json_int_t)(b->argument_count - json_object_size(map));
+    return json_pack("{so so sb so so so*}", "source", value_of_text(b->source), "destination",
+                     value_of_text(b->destination), "to_exchange", b->to_exchange, "routing_key", value_of_text(b->routing_key),
+                     "arguments", map, "omitted_arguments", omitted > 0 ? json_integer(omitted) : NULL);
 }
+
+struct binding_selection {
+    struct api_page *page;
+    const char *source, *queue; /* NULL selects all. */
+};
 
 static void add_binding(void *data, const struct binding_meta *b)
 {
-    struct api_call *call = data;
-    struct api_page *page = call->state;
-    if (strcmp(api_string(call, "source", b->source), b->source) == 0 && api_page_includes_next(page))
-        json_array_append_new(page->items,
-                              json_pack("{so so sb so so}", "source", value_of_text(b->source), "destination",
-                                        value_of_text(b->destination), "to_exchange", b->to_exchange,
-                                        "routing_key", value_of_text(b->routing_key), "arguments",
-                                        describe_arguments(b)));
+    const struct binding_selection *s = data;
+    if (s->source != NULL && strcmp(s->source, b->source) != 0)
+        return;
+    if (s->queue != NULL && (b->to_exchange || strcmp(s->queue, b->destination) != 0))
+        return;
+    if (api_page_includes_next(s->page))
+        json_array_append_new(s->page->items, describe_binding(b));
+}
+
+static void select_bindings(struct api_call *call, struct api_page *page, const char *source)
+{
+    struct binding_selection selection = {page, source, api_string(call, "queue", NULL)};
+    view_each_binding(call->session, api_vhost(call), add_binding, &selection);
+}
+
+void api_set_bindings(struct api_call *call, json_t *result)
+{
+    struct api_page page = {.items = json_array(), .limit = API_PAGE_MAX};
+    select_bindings(call, &page, api_string(call, "exchange", NULL));
+    json_object_set_new(result, "binding_count", json_integer(page.total));
+    json_object_set_new(result, "bindings", page.items);
 }
 
 static void on_bindings_current(struct definition_req *req, int status)
@@ -109,8 +171,7 @@ static void on_bindings_current(struct definition_req *req, int status)
     if (api_definition_failed(req, status))
         return;
     struct api_page page = api_page_start(call);
-    call->state = &page;
-    view_each_binding(call->session, api_vhost(call), add_binding, call);
+    select_bindings(call, &page, api_string(call, "source", NULL));
     api_respond_page(call, &page);
 }
 
@@ -143,7 +204,7 @@ static void unbind_exchange(struct api_call *call)
 }
 
 static const struct field list_parameters[] = {
-    VHOST_PARAMETER, STRING("source", OPTIONAL, "Only the bindings of this exchange."), PAGE_PARAMETERS, {0}};
+    VHOST_PARAMETER, STRING("source", OPTIONAL, "Only the bindings of this exchange."), STRING("queue", OPTIONAL, "Only the bindings to this queue."), PAGE_PARAMETERS, {0}};
 static const struct field delete_parameters[] = {
     EXCHANGE_PARAMETER,
     VHOST_PARAMETER,
@@ -154,10 +215,12 @@ const struct api_operation exchange_operations[] = {
     {"listExchanges", "GET", "/v1/exchanges", "List the exchanges, by name",
      "describe on each listed exchange",
      .parameters = (const struct field[]){VHOST_PARAMETER, SEARCH_PARAMETER, PAGE_PARAMETERS, {0}},
-     .result = (const struct field[]){PAGE_RESULT(exchange_fields), {0}}, .run = list_exchanges},
+     .result = (const struct field[]){PAGE_RESULT(summary_fields), {0}}, .run = list_exchanges},
+    {"getExchange", "GET", "/v1/exchanges/{exchange}", "Describe an exchange and its bindings", "describe on the exchange",
+     .parameters = exchange_parameters, .result = exchange_fields, .run = get_exchange},
     {"putExchange", "PUT", "/v1/exchanges/{exchange}", "Create an exchange, unless an equal one exists",
      "create on the exchange", .parameters = exchange_parameters,
-     .body = (const struct field[]){DEFINITION_FIELDS, {0}}, .run = put_exchange},
+     .body = (const struct field[]){DEFINITION_FIELDS, {0}}, .result = created_fields, .run = put_exchange},
     {"deleteExchange", "DELETE", "/v1/exchanges/{exchange}", "Delete an exchange with its bindings",
      "delete on the exchange", .parameters = delete_parameters, .error_if_done = ERR_UNKNOWN_EXCHANGE,
      .run = delete_exchange},

@@ -109,7 +109,7 @@ static void on_found_for_purge(struct definition_req *req, int status)
 {
     struct api_call *call = req->data;
     if (!api_definition_failed(req, status))
-        queue_purge(call->session, api_inspect_req(call), req->queue_id, on_purged);
+        queue_purge(call->session, api_cancelable_inspect_req(call), req->queue_id, on_purged);
 }
 
 static void purge(struct api_call *call)

@@ -2,9 +2,13 @@
 #include "node/api/operations/queues.h"
 #include "node/api/operations/browse/figures.h"
 #include "node/api/values.h"
+#include "node/base/memory.h"
+#include "node/service/metadata_view.h"
+#include "node/service/queues/move_tasks.h"
 #include <stdio.h>
 
 const struct field queue_parameters[] = {QUEUE_PARAMETER, VHOST_PARAMETER, {0}};
+const struct field created_fields[] = {BOOLEAN("created", REQUIRED, "False if it existed already."), {0}};
 
 const char *api_vhost(const struct api_call *call)
 {
@@ -26,6 +30,18 @@ struct inspect_req *api_inspect_req(struct api_call *call)
     return req;
 }
 
+static void cancel_inspect_req(struct api_call *call)
+{
+    inspect_req_cancel(call->state);
+}
+
+struct inspect_req *api_cancelable_inspect_req(struct api_call *call)
+{
+    call->state = api_inspect_req(call);
+    api_on_cancel(call, cancel_inspect_req);
+    return call->state;
+}
+
 void api_find_queue(struct api_call *call, enum acl_operation operation, definition_cb cb)
 {
     queue_find(call->session, api_definition_req(call), api_vhost(call), api_string(call, "queue", NULL),
@@ -42,6 +58,12 @@ bool api_definition_failed(struct definition_req *req, int status)
 void api_finish_definition(struct definition_req *req, int status)
 {
     api_finish(req->data, status, req->message);
+}
+
+void api_finish_creation(struct definition_req *req, int status)
+{
+    if (!api_definition_failed(req, status))
+        api_respond(req->data, json_pack("{sb}", "created", req->created));
 }
 
 /* ---- virtual hosts ---- */
@@ -74,7 +96,7 @@ static void list_vhosts(struct api_call *call)
 
 static void put_vhost(struct api_call *call)
 {
-    vhost_create(call->session, api_definition_req(call), api_vhost(call), api_finish_definition);
+    vhost_create(call->session, api_definition_req(call), api_vhost(call), api_finish_creation);
 }
 
 static void delete_vhost(struct api_call *call)
@@ -88,24 +110,37 @@ static void delete_vhost(struct api_call *call)
     STRING("name", REQUIRED, "The queue's name."),                                                           \
         BOOLEAN("transient", REQUIRED, "True if the queue is only in one node's memory."),                   \
         MAP("settings", REQUIRED, "The settings that were set for this queue, and its labels."),             \
+        INTEGER("partitions", OPTIONAL, "Absent if the user may not describe the queue's topic."),           \
         INTEGER("created_ms", OPTIONAL, "The time of its creation."),                                        \
         INTEGER("changed_ms", OPTIONAL, "The time of the last change of a setting."),                        \
         STRING("topic", OPTIONAL, "The topic to which the queue is attached."),                              \
         STRING("dead_letter_queue", OPTIONAL, "The queue that receives its dead letters."),                  \
         STRING("dead_letters_of", OPTIONAL | LIST, "The queues whose dead letters it receives.")
 
-static const struct field summary_fields[] = {SUMMARY_FIELDS, QUEUE_FIGURE_FIELDS(OPTIONAL), {0}};
+static const struct field summary_fields[] = {SUMMARY_FIELDS, QUEUE_FIGURE_FIELDS, {0}};
 static const struct field position_fields[] = {
+    INTEGER("partition", REQUIRED, "The partition."),
     INTEGER("ack_floor", REQUIRED, "No message below this offset is unsettled."),
     INTEGER("next_offset", REQUIRED, "The first offset that the queue has not examined."),
     INTEGER("end_offset", REQUIRED, "The offset after the last record."),
     {0},
 };
+static const struct field move_task_fields[] = {
+    STRING("state", REQUIRED, "running, canceling, completed, canceled or failed."),
+    STRING("target", OPTIONAL, "Absent if each message returns to the queue in which it died."),
+    INTEGER("started_ms", REQUIRED, "The time of its start."),
+    INTEGER("moved", REQUIRED, "The messages that it has moved."),
+    INTEGER("total", REQUIRED, "The messages at its start."),
+    STRING("error", OPTIONAL, "The reason why it has failed."),
+    {0},
+};
 static const struct field queue_fields[] = {
     SUMMARY_FIELDS,
-    QUEUE_FIGURE_FIELDS(REQUIRED),
-    INTEGER("delivered", REQUIRED, "The total of deliveries, with repeated ones."),
-    OBJECT("positions", REQUIRED | LIST, position_fields, "The progress in each partition."),
+    MAP("effective_settings", REQUIRED, "All settings, with the defaults of those that are not set."),
+    BINDING_LIST_FIELDS,
+    QUEUE_FIGURE_FIELDS,
+    OBJECT("positions", OPTIONAL | LIST, position_fields, "The progress in each partition."),
+    OBJECT("move_task", OPTIONAL, move_task_fields, "The newest move task."),
     {0},
 };
 
@@ -123,7 +158,16 @@ bool api_dead_letter_queue(const struct queue_meta *q, char name[QUEUE_NAME_MAX 
     return true;
 }
 
-static json_t *summarize(const struct queue_meta *q)
+static void set_partitions(const struct session *session, json_t *item, const struct queue_meta *q)
+{
+    const struct topic_meta *topic;
+    if (q->storage != QUEUE_ATTACHED)
+        row_set_integer(item, "partitions", q->settings.partitions);
+    else if ((topic = view_visible_topic_by_id(session, q->topic_id)) != NULL)
+        row_set_integer(item, "partitions", topic->partition_count);
+}
+
+static json_t *summarize(const struct session *session, const struct queue_meta *q)
 {
     char dead[QUEUE_NAME_MAX + 1];
     json_t *settings = json_object();
@@ -132,6 +176,7 @@ static json_t *summarize(const struct queue_meta *q)
                             value_of_text(queue_setting_shown(q->set[i].name, q->set[i].value)));
     json_t *result = json_pack("{so sb so}", "name", value_of_text(q->name), "transient",
                                q->storage == QUEUE_TRANSIENT, "settings", settings);
+    set_partitions(session, result, q);
     if (q->created_ms != 0)
         json_object_set_new(result, "created_ms", json_integer(q->created_ms));
     if (q->changed_ms != 0)
@@ -167,9 +212,10 @@ static void add_origins(struct api_call *call, json_t *items)
 
 static void add_queue(void *data, const struct queue_meta *q)
 {
-    struct api_page *page = data;
+    struct api_call *call = data;
+    struct api_page *page = call->state;
     if (api_page_includes_name(page, q->name))
-        json_array_append_new(page->items, summarize(q));
+        json_array_append_new(page->items, summarize(call->session, q));
 }
 
 static void on_queues_current(struct definition_req *req, int status)
@@ -178,11 +224,13 @@ static void on_queues_current(struct definition_req *req, int status)
     if (api_definition_failed(req, status))
         return;
     struct api_page page = api_page_start(call);
-    view_each_queue(call->session, api_vhost(call), add_queue, &page);
+    call->state = &page;
+    view_each_queue(call->session, api_vhost(call), add_queue, call);
     add_origins(call, page.items);
     if (api_boolean(call, "figures"))
         figures_respond_queues(call, page.items,
-                               json_pack("{so sI}", "items", page.items, "total", (json_int_t)page.total));
+                               json_pack("{so sI}", "items", page.items, "total", (json_int_t)page.total),
+                               NULL);
     else
         api_respond_page(call, &page);
 }
@@ -192,41 +240,63 @@ static void list_queues(struct api_call *call)
     vhost_find(call->session, api_definition_req(call), api_vhost(call), on_queues_current);
 }
 
-static void add_progress(json_t *result, const struct inspect_req *req)
+static json_t *describe_move_task(const struct queue_meta *q, const struct queue_stats *stats)
 {
+    static const char *const states[] = {[MOVE_TASK_RUNNING] = "running",
+                                         [MOVE_TASK_CANCELING] = "canceling",
+                                         [MOVE_TASK_COMPLETED] = "completed",
+                                         [MOVE_TASK_CANCELED] = "canceled",
+                                         [MOVE_TASK_FAILED] = "failed"};
+    const Flotilla__MoveTaskRecord *t = q->move_tasks[0];
+    return json_pack(
+        "{ss so* sI sI sI so*}", "state", states[t->state <= MOVE_TASK_FAILED ? t->state : MOVE_TASK_FAILED],
+        "target", t->target[0] != 0 ? value_of_text(t->target) : NULL, "started_ms",
+        (json_int_t)t->started_ms, "moved",
+        (json_int_t)(t == queue_active_move_task(q) ? move_task_progress(t, stats) : t->moved), "total",
+        (json_int_t)t->total, "error", t->error_message[0] != 0 ? value_of_text(t->error_message) : NULL);
+}
+
+static void add_progress(struct api_call *call, uint64_t queue_id, json_t *result,
+                         const struct inspect_req *req)
+{
+    const struct queue_meta *q = view_queue(call->session, queue_id);
     json_t *positions = json_array();
     for (uint32_t i = 0; i < req->partition_count; i++) {
         const struct queue_position *p = &req->partitions[i].position;
         json_array_append_new(positions,
-                              json_pack("{sI sI sI}", "ack_floor", (json_int_t)p->ack_floor, "next_offset",
-                                        (json_int_t)p->next_offset, "end_offset", (json_int_t)p->end_offset));
+                              json_pack("{si sI sI sI}", "partition", (int)i, "ack_floor",
+                                        (json_int_t)p->ack_floor, "next_offset", (json_int_t)p->next_offset,
+                                        "end_offset", (json_int_t)p->end_offset));
     }
     json_object_set_new(result, "positions", positions);
-    json_object_set_new(result, "delivered", json_integer((json_int_t)req->stats.delivered));
+    if (q != NULL && q->move_task_count > 0)
+        json_object_set_new(result, "move_task", describe_move_task(q, &req->stats));
 }
 
-static void on_described(struct inspect_req *req, int status)
+/* The result has the documentation's order, with the labels at the end. */
+static json_t *with_defaults(json_t *settings)
 {
-    struct api_call *call = req->data;
-    const struct definition_req *found = call->state;
-    const struct queue_meta *q = status == 0 ? view_queue(call->session, found->queue_id) : NULL;
-    if (q == NULL) {
-        api_fail(call, status != 0 ? status : ERR_UNKNOWN_QUEUE, req->message);
-        return;
-    }
-    json_t *result = summarize(q), *items = api_keep(call, json_pack("[O]", result));
-    add_origins(call, items);
-    figures_set_queue(result, req);
-    add_progress(result, req);
-    figures_respond_queues(call, items, result);
+    json_t *all = json_object();
+    const struct queue_setting_key *key;
+    for (size_t i = 0; (key = queue_setting_key(i)) != NULL; i++)
+        json_object_set_new(all, key->name, json_string(key->default_value));
+    json_object_update(all, settings);
+    return all;
 }
 
 static void on_found_for_describe(struct definition_req *req, int status)
 {
     struct api_call *call = req->data;
-    call->state = req;
-    if (!api_definition_failed(req, status))
-        queue_describe(call->session, api_inspect_req(call), req->queue_id, false, on_described);
+    const struct queue_meta *q = status == 0 ? view_queue(call->session, req->queue_id) : NULL;
+    if (q == NULL) {
+        api_fail(call, status != 0 ? status : ERR_UNKNOWN_QUEUE, req->message);
+        return;
+    }
+    json_t *result = summarize(call->session, q), *items = api_keep(call, json_pack("[O]", result));
+    add_origins(call, items);
+    json_object_set_new(result, "effective_settings", with_defaults(json_object_get(result, "settings")));
+    api_set_bindings(call, result);
+    figures_respond_queues(call, items, result, add_progress);
 }
 
 static void get_queue(struct api_call *call)
@@ -262,6 +332,31 @@ static void remove_defaults(json_t *map)
             json_object_del(map, name);
 }
 
+struct creation {
+    struct definition_req declared;
+    struct inspect_req ready;
+};
+
+/* A user who may create the queue but not describe it cannot wait for its leaders. */
+static void on_ready(struct inspect_req *req, int status)
+{
+    struct api_call *call = req->data;
+    if (status != 0 && status != ERR_QUEUE_DENIED)
+        api_fail(call, status, req->message);
+    else
+        api_respond(
+            call, json_pack("{sb}", "created", container_of(req, struct creation, ready)->declared.created));
+}
+
+static void on_declared(struct definition_req *req, int status)
+{
+    struct api_call *call = req->data;
+    if (api_definition_failed(req, status))
+        return;
+    api_on_cancel(call, cancel_inspect_req);
+    queue_describe(call->session, call->state, req->queue_id, false, on_ready);
+}
+
 static void put_queue(struct api_call *call)
 {
     struct queue_declaration *d = api_allocate(call, sizeof(*d));
@@ -270,7 +365,10 @@ static void put_queue(struct api_call *call)
     d->name = api_string(call, "queue", NULL);
     d->settings = decode_settings(call, &d->setting_count);
     d->compared_count = d->setting_count;
-    queue_declare(call->session, api_definition_req(call), d, api_finish_definition);
+    struct creation *c = api_allocate(call, sizeof(*c));
+    *c = (struct creation){{.data = call}, {.data = call, .timeout_ms = call->timeout_ms}};
+    call->state = &c->ready;
+    queue_declare(call->session, &c->declared, d, on_declared);
 }
 
 static void alter_queue(struct api_call *call)
@@ -301,7 +399,7 @@ static void on_found_for_seek(struct definition_req *req, int status)
 {
     struct api_call *call = req->data;
     if (!api_definition_failed(req, status))
-        queue_seek(call->session, api_inspect_req(call), req->queue_id,
+        queue_seek(call->session, api_cancelable_inspect_req(call), req->queue_id,
                    (uint32_t)api_integer(call, "partition", 0), api_integer(call, "offset", 0), on_sought);
 }
 
@@ -319,8 +417,8 @@ static void on_found_for_delete(struct definition_req *req, int status)
 {
     struct api_call *call = req->data;
     if (!api_definition_failed(req, status))
-        queue_delete_if(call->session, api_inspect_req(call), req->queue_id, api_boolean(call, "if_unused"),
-                        api_boolean(call, "if_empty"), on_deleted);
+        queue_delete_if(call->session, api_cancelable_inspect_req(call), req->queue_id,
+                        api_boolean(call, "if_unused"), api_boolean(call, "if_empty"), on_deleted);
 }
 
 /* Only a condition needs the queue's leaders, so a queue that has none can still be deleted. */
@@ -347,17 +445,19 @@ const struct api_operation queue_operations[] = {
      .parameters = (const struct field[]){PAGE_PARAMETERS, {0}},
      .result = (const struct field[]){PAGE_RESULT(vhost_fields), {0}}, .run = list_vhosts},
     {"putVhost", "PUT", "/v1/vhosts/{vhost}", "Create a virtual host, unless it exists",
-     "alter on the cluster", .parameters = vhost_parameter, .run = put_vhost},
+     "alter on the cluster", .parameters = vhost_parameter, .result = created_fields, .run = put_vhost},
     {"deleteVhost", "DELETE", "/v1/vhosts/{vhost}", "Delete an empty virtual host", "alter on the cluster",
      .parameters = vhost_parameter, .error_if_done = ERR_UNKNOWN_VHOST, .run = delete_vhost},
     {"listQueues", "GET", "/v1/queues", "List the queues, by name", "describe on each listed queue",
      .parameters =
          (const struct field[]){VHOST_PARAMETER, SEARCH_PARAMETER, FIGURES_PARAMETER, PAGE_PARAMETERS, {0}},
      .result = (const struct field[]){PAGE_RESULT(summary_fields), {0}}, .run = list_queues},
-    {"getQueue", "GET", "/v1/queues/{queue}", "Describe a queue and count its messages",
-     "describe on the queue", .parameters = queue_parameters, .result = queue_fields, .run = get_queue},
-    {"putQueue", "PUT", "/v1/queues/{queue}", "Create a queue, unless it exists with these settings",
-     "create on the queue", .parameters = queue_parameters, .body = settings_body, .run = put_queue},
+    {"getQueue", "GET", "/v1/queues/{queue}",
+     "Describe a queue, with the counts of its messages if its leaders respond", "describe on the queue",
+     .parameters = queue_parameters, .result = queue_fields, .run = get_queue},
+    {"putQueue", "PUT", "/v1/queues/{queue}",
+     "Create a queue, unless it exists with these settings, and wait for its leaders", "create on the queue",
+     .parameters = queue_parameters, .body = settings_body, .result = created_fields, .run = put_queue},
     {"alterQueue", "PATCH", "/v1/queues/{queue}", "Change a queue's settings, or pause or resume it",
      "alter on the queue", .parameters = queue_parameters, .body = settings_body, .run = alter_queue},
     {"seekQueue", "POST", "/v1/queues/{queue}/seek",

@@ -10,7 +10,7 @@
 #define QUEUE_PARAMETER    STRING_IN("queue", REQUIRED, 1, QUEUE_NAME_MAX, "The queue's name.")
 #define EXCHANGE_PARAMETER STRING_IN("exchange", REQUIRED, 1, QUEUE_NAME_MAX, "The exchange's name.")
 
-extern const struct field queue_parameters[], exchange_parameters[];
+extern const struct field queue_parameters[], exchange_parameters[], created_fields[], binding_fields[];
 
 const char *api_vhost(const struct api_call *call);
 /* Writes the name of the queue that receives all dead letters of `q`. Returns false if they are dropped, or
@@ -19,11 +19,21 @@ bool api_dead_letter_queue(const struct queue_meta *q, char name[QUEUE_NAME_MAX 
 /* These return a request whose `data` is the call, and which lives as long as the call. */
 struct definition_req *api_definition_req(struct api_call *call);
 struct inspect_req *api_inspect_req(struct api_call *call);
+/* Works like api_inspect_req for a call's last request, which ends if the call is canceled. It uses `state`. */
+struct inspect_req *api_cancelable_inspect_req(struct api_call *call);
 /* Looks up the queue that the argument "queue" names. */
 void api_find_queue(struct api_call *call, enum acl_operation operation, definition_cb cb);
 /* Fails the request's call and returns true if `status` is an error. */
 bool api_definition_failed(struct definition_req *req, int status);
 /* Implements definition_cb for an operation without a result. */
 void api_finish_definition(struct definition_req *req, int status);
+/* Implements definition_cb for an operation whose result is `created_fields`. */
+void api_finish_creation(struct definition_req *req, int status);
+
+#define BINDING_LIST_FIELDS \
+    OBJECT("bindings", REQUIRED | LIST, binding_fields, "The first 1,000 bindings; listBindings has all."), \
+    INTEGER("binding_count", REQUIRED, "The number of bindings.")
+/* Sets BINDING_LIST_FIELDS to the bindings from the argument "exchange", or to the argument "queue". */
+void api_set_bindings(struct api_call *call, json_t *result);
 
 #endif

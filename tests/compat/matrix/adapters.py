@@ -63,7 +63,7 @@ class Adapter:
 
     def attach(self, queue):
         self.queue = queue
-        self.cluster.flotilla("queue", "create", queue, "--topic", TOPIC, "--start", "earliest")
+        self.cluster.flotilla("queue", "create", queue, "--topic", TOPIC, "--from", "beginning")
 
     def close(self):
         pass

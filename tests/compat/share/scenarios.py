@@ -33,7 +33,7 @@ class Case:
 
     def create_queue(self, *options, partitions=1):
         self.create_topic(partitions)
-        self.cluster.flotilla("queue", "create", self.queue, "--topic", self.topic, "--start", "earliest", *options)
+        self.cluster.flotilla("queue", "create", self.queue, "--topic", self.topic, "--from", "beginning", *options)
 
     def produce(self, count, key="k", codec="none", ending="plain"):
         values = ["%d-%s-%d" % (i % self.partitions, key, next(numbers)) for i in range(count)]

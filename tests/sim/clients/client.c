@@ -4,6 +4,7 @@
 #include "node/base/assert.h"
 #include "node/base/memory.h"
 #include "proto/error.h"
+#include "proto/util/units.h"
 #include "tests/sim/cluster.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -329,4 +330,22 @@ void client_call(struct sim_client *c, const struct client_call *call)
     client_advance(c);
     core_call(c->core, &options);
     client_wake(c);
+}
+
+void client_call_operation(
+    struct sim_client *c, const char *operation, json_t *arguments, uint32_t timeout_ms,
+    void (*cb)(void *data, int status, const uint8_t *header, size_t size, bool maybe_applied), void *data)
+{
+    Flotilla__CallRequest m = FLOTILLA__CALL_REQUEST__INIT;
+    m.operation = (char *)(uintptr_t)operation;
+    m.arguments = json_dumps(arguments, JSON_COMPACT);
+    m.timeout_ms = timeout_ms;
+    client_call(c, &(struct client_call){.target = CORE_ANY,
+                                         .type = FRAME_CALL,
+                                         .timeout_ns = timeout_ms * NS_PER_MS,
+                                         .message = &m.base,
+                                         .cb = cb,
+                                         .data = data});
+    free(m.arguments);
+    json_decref(arguments);
 }

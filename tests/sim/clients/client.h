@@ -12,6 +12,7 @@
 #include "tests/sim/checkers/history.h"
 #include "tests/sim/env/env_sim.h"
 #include "tests/sim/security/accounts.h"
+#include <jansson.h>
 
 enum { CLIENT_USERS_MAX = 4 };
 
@@ -68,5 +69,9 @@ struct client_call {
     void *data;
 };
 void client_call(struct sim_client *c, const struct client_call *call);
+/* Runs an operation on any node with CALL, and takes over `arguments`. `cb` is that of a client_call. */
+void client_call_operation(
+    struct sim_client *c, const char *operation, json_t *arguments, uint32_t timeout_ms,
+    void (*cb)(void *data, int status, const uint8_t *header, size_t size, bool maybe_applied), void *data);
 
 #endif

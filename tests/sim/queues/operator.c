@@ -68,53 +68,30 @@ static void send_request(struct queue_operator *o, uint16_t type, const Protobuf
     client_call(o->workload->admin, &call);
 }
 
-static Flotilla__Queues__ChangeRequest change_request(Flotilla__Queues__Action action, const char *name)
+static void run(struct queue_operator *o, const char *operation, json_t *arguments)
 {
-    Flotilla__Queues__ChangeRequest m = FLOTILLA__QUEUES__CHANGE_REQUEST__INIT;
-    m.action = action;
-    m.vhost = TEXT(VHOST_DEFAULT);
-    m.name = TEXT(name);
-    m.timeout_ms = CALL_MS;
-    return m;
+    client_call_operation(o->workload->admin, operation, arguments, CALL_MS, on_response, o);
 }
 
-static void change_queue(struct queue_operator *o, Flotilla__Queues__Action action, const char *name,
+static void change_queue(struct queue_operator *o, const char *operation, const char *name,
                          const struct queue_setting *settings, size_t count)
 {
-    Flotilla__Queues__ChangeRequest m = change_request(action, name);
-    Flotilla__Queues__Setting all[SLOT_SETTINGS_MAX], *list[SLOT_SETTINGS_MAX];
+    json_t *map = count > 0 ? json_object() : NULL;
     for (size_t i = 0; i < count; i++) {
-        flotilla__queues__setting__init(list[i] = &all[i]);
-        all[i].name = TEXT(settings[i].name);
-        all[i].value = TEXT(settings[i].value);
+        json_object_set_new(map, settings[i].name, json_string(settings[i].value));
         if (o->workload->verbose)
             fprintf(stderr, "    %s=%s\n", settings[i].name, settings[i].value);
     }
-    m.settings = list;
-    m.n_settings = count;
-    send_request(o, FRAME_QUEUE_CHANGE, &m.base);
+    run(o, operation, json_pack("{ss so*}", "queue", name, "settings", map));
 }
 
-static void change_binding(struct queue_operator *o, Flotilla__Queues__Action action,
-                           const struct destination *to)
+static void change_binding(struct queue_operator *o, const char *operation, const struct destination *to)
 {
-    Flotilla__Queues__ChangeRequest m = change_request(action, "");
-    Flotilla__Queues__Binding binding = FLOTILLA__QUEUES__BINDING__INIT;
     char key[SIM_QUEUE_NAME_SIZE];
     destination_routing_key(to, true, key);
-    binding.source = TEXT(sim_exchange_name(to->exchange));
-    binding.destination = TEXT(to->queue);
-    binding.routing_key = key;
-    Flotilla__Queues__BindingArgument selector = FLOTILLA__QUEUES__BINDING_ARGUMENT__INIT, *list = &selector;
-    const char *term = destination_selector(to);
-    if (term != NULL) {
-        selector.name = (ProtobufCBinaryData){strlen(BINDING_SELECTOR), (uint8_t *)BINDING_SELECTOR};
-        selector.value = (ProtobufCBinaryData){strlen(term), (uint8_t *)term};
-        binding.arguments = &list;
-        binding.n_arguments = 1;
-    }
-    m.binding = &binding;
-    send_request(o, FRAME_QUEUE_CHANGE, &m.base);
+    run(o, operation,
+        json_pack("{ss ss ss s{ss*}}", "exchange", sim_exchange_name(to->exchange), "destination", to->queue,
+                  "routing_key", key, "arguments", BINDING_SELECTOR, destination_selector(to)));
 }
 
 /* ---- creating the plan ---- */
@@ -168,13 +145,8 @@ static const char *type_of(enum sim_exchange exchange)
 
 static void create_exchange(struct queue_operator *o, enum sim_exchange which)
 {
-    Flotilla__Queues__ChangeRequest m = change_request(FLOTILLA__QUEUES__ACTION__CREATE_EXCHANGE, "");
-    Flotilla__Queues__Exchange exchange = FLOTILLA__QUEUES__EXCHANGE__INIT;
-    exchange.name = TEXT(sim_exchange_name(which));
-    exchange.type = TEXT(type_of(which));
-    m.exchange = &exchange;
-    begin(o, "queue_exchanges_created", exchange.name, on_setup_step);
-    send_request(o, FRAME_QUEUE_CHANGE, &m.base);
+    begin(o, "queue_exchanges_created", sim_exchange_name(which), on_setup_step);
+    run(o, "putExchange", json_pack("{ss ss}", "exchange", sim_exchange_name(which), "type", type_of(which)));
 }
 
 static void on_queue_created(struct queue_operator *o)
@@ -237,7 +209,7 @@ static void create_queue(struct queue_operator *o, struct slot *s)
     if (s->kind == SLOT_TRANSIENT)
         declare_transient(o);
     else
-        change_queue(o, FLOTILLA__QUEUES__ACTION__CREATE_QUEUE, s->name, settings, s->setting_count);
+        change_queue(o, "putQueue", s->name, settings, s->setting_count);
 }
 
 /* Without faults every node is reachable, and must have the binding when it is confirmed. */
@@ -260,7 +232,7 @@ static void add_binding(struct queue_operator *o)
     if ((o->route = catalog_add_route(&o->verifier->catalog, &to)) == NULL)
         return;
     begin(o, "queue_bindings_added", s->name, on_bound);
-    change_binding(o, FLOTILLA__QUEUES__ACTION__BIND, &to);
+    change_binding(o, "bind", &to);
 }
 
 static bool is_ready(struct queue_operator *o)
@@ -314,7 +286,7 @@ static void remove_binding(struct queue_operator *o)
     if (to->exchange == BY_NAME)
         return;
     begin(o, "queue_bindings_removed", to->queue, NULL);
-    change_binding(o, FLOTILLA__QUEUES__ACTION__UNBIND, to);
+    change_binding(o, "unbind", to);
 }
 
 static void alter(struct queue_operator *o, const struct definition *d)
@@ -328,7 +300,7 @@ static void alter(struct queue_operator *o, const struct definition *d)
     else if (d->settings.rate != QUEUE_NO_LIMIT && draw(o, 2) == 0)
         change = (struct queue_setting){"rate", number};
     begin(o, strcmp(change.value, "true") == 0 ? "queues_paused" : "queues_altered", d->name, NULL);
-    change_queue(o, FLOTILLA__QUEUES__ACTION__ALTER_QUEUE, d->name, &change, 1);
+    change_queue(o, "alterQueue", d->name, &change, 1);
 }
 
 static void scan(struct queue_operator *o, const struct definition *d, enum scan_action action)
@@ -358,14 +330,8 @@ static void scan(struct queue_operator *o, const struct definition *d, enum scan
 
 static void describe(struct queue_operator *o, const struct definition *d)
 {
-    Flotilla__Queues__StatsRequest m = FLOTILLA__QUEUES__STATS_REQUEST__INIT;
-    char *name = TEXT(d->name);
-    m.vhost = TEXT(VHOST_DEFAULT);
-    m.queues = &name;
-    m.n_queues = 1;
-    m.timeout_ms = CALL_MS;
     begin(o, "queues_described", d->name, NULL);
-    send_request(o, FRAME_QUEUE_STATS, &m.base);
+    run(o, "getQueue", json_pack("{ss}", "queue", d->name));
 }
 
 /* Retention could race with a seek in the producers' topics, so only the shared topic has seeks. */
@@ -379,12 +345,10 @@ static bool may_seek(const struct queue_operator *o, const struct definition *d)
 
 static void seek(struct queue_operator *o, struct definition *d)
 {
-    Flotilla__Queues__ChangeRequest m = change_request(FLOTILLA__QUEUES__ACTION__SEEK_QUEUE, d->name);
-    m.partition = draw(o, d->partitions);
-    m.offset = draw(o, 40);
-    d->seek_limit = m.offset >= d->seek_limit ? m.offset + 1 : d->seek_limit;
+    int partition = (int)draw(o, d->partitions), offset = (int)draw(o, 40);
+    d->seek_limit = offset >= d->seek_limit ? offset + 1 : d->seek_limit;
     begin(o, "queue_seeks", d->name, NULL);
-    send_request(o, FRAME_QUEUE_CHANGE, &m.base);
+    run(o, "seekQueue", json_pack("{ss si si}", "queue", d->name, "partition", partition, "offset", offset));
 }
 
 static void change_at_random(struct queue_operator *o, const struct definition *d)
@@ -405,10 +369,10 @@ static void change_at_random(struct queue_operator *o, const struct definition *
     } else if (choice == 22) {
         fates_allow_purge(o->verifier, d->name);
         begin(o, "queues_purged", d->name, NULL);
-        change_queue(o, FLOTILLA__QUEUES__ACTION__PURGE_QUEUE, d->name, NULL, 0);
+        change_queue(o, "purgeQueue", d->name, NULL, 0);
     } else {
         begin(o, "queues_deleted", d->name, NULL);
-        change_queue(o, FLOTILLA__QUEUES__ACTION__DELETE_QUEUE, d->name, NULL, 0);
+        change_queue(o, "deleteQueue", d->name, NULL, 0);
     }
 }
 
@@ -429,6 +393,5 @@ void operator_release(struct queue_operator *o, const char *queue)
     if (!is_ready(o))
         return;
     begin(o, "queues_altered", queue, NULL);
-    change_queue(o, FLOTILLA__QUEUES__ACTION__ALTER_QUEUE, queue, changes,
-                 sizeof(changes) / sizeof(changes[0]));
+    change_queue(o, "alterQueue", queue, changes, sizeof(changes) / sizeof(changes[0]));
 }

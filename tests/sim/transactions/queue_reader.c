@@ -2,11 +2,9 @@
 #include "client/core/queues/lease_buffer.h"
 #include "node/base/memory.h"
 #include "proto/error.h"
-#include "proto/schema/client_queues.pb-c.h"
 #include "proto/util/units.h"
 
-#define QUEUE      "qtxn"
-#define TEXT(text) ((char *)(uintptr_t)(text))
+#define QUEUE "qtxn"
 
 enum { DELAY_MAX_MS = 2000, RETRY_MS = 100, CALL_MS = 8000, OPEN_MS = 600000 };
 
@@ -52,31 +50,12 @@ static void on_created(void *data, int status, const uint8_t *header, size_t siz
 static void on_timer(struct env_timer *timer)
 {
     struct queue_reader *r = container_of(timer, struct queue_reader, timer);
-    const char *const settings[][2] = {{"topic", txn_topic_names[TXN_INPUT_TOPIC]},
-                                       {"start", "earliest"},
-                                       {"max-attempts", "none"},
-                                       {"priorities", r->has_priorities ? "3" : "1"},
-                                       {"default-priority", r->has_priorities ? "1" : "0"}};
-    enum { SETTINGS = sizeof(settings) / sizeof(settings[0]) };
-    Flotilla__Queues__Setting all[SETTINGS], *list[SETTINGS];
-    for (size_t i = 0; i < SETTINGS; i++) {
-        flotilla__queues__setting__init(list[i] = &all[i]);
-        all[i].name = TEXT(settings[i][0]);
-        all[i].value = TEXT(settings[i][1]);
-    }
-    Flotilla__Queues__ChangeRequest m = FLOTILLA__QUEUES__CHANGE_REQUEST__INIT;
-    m.action = FLOTILLA__QUEUES__ACTION__CREATE_QUEUE;
-    m.vhost = TEXT(VHOST_DEFAULT);
-    m.name = TEXT(QUEUE);
-    m.timeout_ms = CALL_MS;
-    m.settings = list;
-    m.n_settings = SETTINGS;
-    client_call(r->workload->admin, &(struct client_call){.target = CORE_ANY,
-                                                          .type = FRAME_QUEUE_CHANGE,
-                                                          .timeout_ns = CALL_MS * NS_PER_MS,
-                                                          .message = &m.base,
-                                                          .cb = on_created,
-                                                          .data = r});
+    json_t *settings =
+        json_pack("{ss ss ss ss ss}", "topic", txn_topic_names[TXN_INPUT_TOPIC], "start", "earliest",
+                  "max-attempts", "none", "priorities", r->has_priorities ? "3" : "1", "default-priority",
+                  r->has_priorities ? "1" : "0");
+    client_call_operation(r->workload->admin, "putQueue",
+                          json_pack("{ss so}", "queue", QUEUE, "settings", settings), CALL_MS, on_created, r);
 }
 
 static void on_iteration_end(void *data)

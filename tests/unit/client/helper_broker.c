@@ -617,7 +617,7 @@ static void on_frame(struct broker_session *s, const struct frame_head *head, co
         send_response(s, head, &ping.base);
         break;
     default:
-        if (head->type >= FRAME_QUEUE_CHANGE && s->broker->on_queue_frame != NULL)
+        if (head->type >= FRAME_QUEUE_SEND && s->broker->on_queue_frame != NULL)
             s->broker->on_queue_frame(s, head, data);
         else
             s->cut = !broker_group_frame(s, head, data);

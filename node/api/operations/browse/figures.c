@@ -1,6 +1,7 @@
 /* Collects the figures of topics, groups and queues; see figures.h. */
 #include "node/api/operations/browse/figures.h"
 #include "node/api/operations/queues.h"
+#include "node/api/values.h"
 #include "node/base/memory.h"
 #include "node/service/groups/lag.h"
 #include "node/service/topic_figures.h"
@@ -144,18 +145,23 @@ const struct api_operation figure_leader_operations[] = {
 
 /* ---- queues ---- */
 
-enum { QUEUE_PARTITIONS_MAX = 20000 }; /* Limit on the partitions that one request describes. */
+enum {
+    QUEUE_PARTITIONS_MAX = 20000, /* Limit on the partitions that one request describes. */
+    QUEUE_DETAILS_TIMEOUT_MS = 2000,
+};
 
 struct queue_measurement {
     struct api_call *call;
     json_t *result;
+    queue_figures_cb add_details;
     size_t pending, partitions;
 };
 
 struct description {
     struct inspect_req req;
     json_t *item;
-    void (*set)(json_t *item, const struct inspect_req *described);
+    uint64_t queue_id;
+    bool is_of_dead_letters; /* True if the queue is the item's dead-letter queue. */
 };
 
 static uint64_t count_unsettled(const struct queue_stats *s)
@@ -163,7 +169,7 @@ static uint64_t count_unsettled(const struct queue_stats *s)
     return s->ready + s->in_flight + s->delayed + s->moving;
 }
 
-void figures_set_queue(json_t *item, const struct inspect_req *described)
+static void set_queue_figures(json_t *item, const struct inspect_req *described)
 {
     const struct queue_stats *s = &described->stats;
     uint64_t settled = s->acknowledged + s->dead_lettered + s->dropped + s->purged + s->lost;
@@ -178,11 +184,15 @@ void figures_set_queue(json_t *item, const struct inspect_req *described)
     row_set_integer(item, "acknowledged", (int64_t)s->acknowledged);
     row_set_integer(item, "retried", (int64_t)s->retried);
     row_set_integer(item, "dead_lettered", (int64_t)s->dead_lettered);
-}
-
-static void set_dead_letters(json_t *item, const struct inspect_req *described)
-{
-    row_set_integer(item, "dead_letters", (int64_t)count_unsettled(&described->stats));
+    row_set_integer(item, "delivered", (int64_t)s->delivered);
+    row_set_integer(item, "expired", (int64_t)s->expired);
+    row_set_integer(item, "dropped", (int64_t)s->dropped);
+    row_set_integer(item, "purged", (int64_t)s->purged);
+    row_set_integer(item, "lost", (int64_t)s->lost);
+    json_object_set_new(item, "estimated", json_boolean(s->is_estimate));
+    json_object_set_new(item, "state_full", json_boolean(s->is_state_full));
+    if (s->hot_key[0] != '\0')
+        json_object_set_new(item, "hot_key", value_of_text(s->hot_key));
 }
 
 static void release_queues(struct queue_measurement *m)
@@ -194,20 +204,28 @@ static void release_queues(struct queue_measurement *m)
 static void on_described(struct inspect_req *req, int status)
 {
     const struct description *d = container_of(req, struct description, req);
-    if (status == 0)
-        d->set(d->item, req);
-    release_queues(req->data);
+    struct queue_measurement *m = req->data;
+    if (status == 0 && d->is_of_dead_letters) {
+        row_set_integer(d->item, "dead_letters", (int64_t)count_unsettled(&req->stats));
+    } else if (status == 0) {
+        set_queue_figures(d->item, req);
+        if (m->add_details != NULL)
+            m->add_details(m->call, d->queue_id, d->item, req);
+    }
+    release_queues(m);
 }
 
-static void describe(struct queue_measurement *m, const struct queue_meta *q, json_t *item,
-                     void (*set)(json_t *item, const struct inspect_req *described))
+static void describe(struct queue_measurement *m, const struct queue_meta *q, json_t *item, bool is_of_dead_letters)
 {
     uint32_t partitions;
-    if (q == NULL || m->partitions >= QUEUE_PARTITIONS_MAX ||
-        !view_queue_has_leaders(m->call->service, q, &partitions))
+    bool has_leaders = view_queue_has_leaders(m->call->service, q, &partitions);
+    if (m->partitions >= QUEUE_PARTITIONS_MAX || (!has_leaders && m->add_details == NULL))
         return;
+    uint32_t timeout_ms = m->add_details != NULL ? QUEUE_DETAILS_TIMEOUT_MS : FIGURES_TIMEOUT_MS;
+    if (timeout_ms > m->call->timeout_ms)
+        timeout_ms = m->call->timeout_ms;
     struct description *d = api_allocate(m->call, sizeof(*d));
-    *d = (struct description){{.data = m, .timeout_ms = FIGURES_TIMEOUT_MS}, item, set};
+    *d = (struct description){{.data = m, .timeout_ms = timeout_ms}, item, q->id, is_of_dead_letters};
     m->partitions += partitions;
     m->pending++;
     queue_describe(m->call->session, &d->req, q->id, false, on_described);
@@ -221,19 +239,19 @@ static bool find_queue(const struct api_call *call, const json_t *item, const ch
     return name != NULL && view_queue_by_name(call->session, api_vhost(call), name, q);
 }
 
-void figures_respond_queues(struct api_call *call, json_t *items, json_t *result)
+void figures_respond_queues(struct api_call *call, json_t *items, json_t *result, queue_figures_cb add_details)
 {
     struct queue_measurement *m = api_allocate(call, sizeof(*m));
     const struct queue_meta *q;
-    *m = (struct queue_measurement){call, result, .pending = 1};
+    *m = (struct queue_measurement){call, result, add_details, .pending = 1};
     for (size_t i = 0; i < json_array_size(items); i++) {
         json_t *item = json_array_get(items, i);
-        if (row_integer(item, "ready") < 0 && find_queue(call, item, "name", &q))
-            describe(m, q, item, figures_set_queue);
+        if (find_queue(call, item, "name", &q) && q != NULL)
+            describe(m, q, item, false);
         if (!find_queue(call, item, "dead_letter_queue", &q))
             continue;
         if (q != NULL)
-            describe(m, q, item, set_dead_letters);
+            describe(m, q, item, true);
         else /* The first dead letter creates the queue. */
             row_set_integer(item, "dead_letters", 0);
     }

@@ -27,24 +27,32 @@ void figures_respond_topics(struct api_call *call, struct api_page *page);
  * gather_rows. */
 void figures_gather_lag(struct api_call *call, json_t *rows, rows_cb done);
 
-#define QUEUE_FIGURE_FIELDS(flags)                                                                           \
-    INTEGER("leader", flags, "The node that leads the first partition."),                                    \
-        INTEGER("consumers", flags, "The number of consumers."),                                             \
-        INTEGER("ready", flags,                                                                              \
-                "Messages that wait for a consumer. With a filter, this is an upper limit."),                \
-        INTEGER("in_flight", flags, "Messages that a consumer holds."),                                      \
-        INTEGER("delayed", flags, "Messages that are not due yet, or wait for a retry."),                    \
-        INTEGER("moving", flags, "Messages on the way to another queue."),                                   \
-        INTEGER("oldest_age_ms", flags, "The age of the oldest message that is ready or in flight."),        \
-        INTEGER("published", flags, "Messages since the queue's creation. With a filter, an upper limit."),  \
-        INTEGER("acknowledged", flags, "Acknowledged messages since the queue's creation."),                 \
-        INTEGER("retried", flags, "Retries since the queue's creation."),                                    \
-        INTEGER("dead_lettered", flags, "Dead letters since the queue's creation."),                         \
-        INTEGER("dead_letters", OPTIONAL, "The number of messages in its dead-letter queue.")
-/* Sets QUEUE_FIGURE_FIELDS, except "dead_letters", from the result of queue_describe. */
-void figures_set_queue(json_t *item, const struct inspect_req *described);
-/* Adds those of QUEUE_FIGURE_FIELDS that the summaries in `items` lack. Then responds with `result`, which
- * contains them, and which it takes over. */
-void figures_respond_queues(struct api_call *call, json_t *items, json_t *result);
+#define QUEUE_FIGURE_FIELDS \
+    INTEGER("leader", OPTIONAL, "The node that leads the first partition."), \
+    INTEGER("consumers", OPTIONAL, "The number of consumers."), \
+    INTEGER("ready", OPTIONAL, "Messages that wait for a consumer."), \
+    BOOLEAN("estimated", OPTIONAL, "True if ready and published are upper limits, as with a filter."), \
+    INTEGER("in_flight", OPTIONAL, "Messages that a consumer holds."), \
+    INTEGER("delayed", OPTIONAL, "Messages that are not due yet, or wait for a retry."), \
+    INTEGER("moving", OPTIONAL, "Messages on the way to another queue."), \
+    INTEGER("oldest_age_ms", OPTIONAL, "The age of the oldest message that is ready or in flight."), \
+    INTEGER("published", OPTIONAL, "Messages since the queue's creation."), \
+    INTEGER("delivered", OPTIONAL, "Deliveries since then, with repeated ones."), \
+    INTEGER("acknowledged", OPTIONAL, "Acknowledged messages since then."), \
+    INTEGER("retried", OPTIONAL, "Retries since then."), \
+    INTEGER("dead_lettered", OPTIONAL, "Dead letters since then."), \
+    INTEGER("expired", OPTIONAL, "Expired messages since then."), \
+    INTEGER("dropped", OPTIONAL, "Dead letters that no queue has received since then."), \
+    INTEGER("purged", OPTIONAL, "Purged messages since then."), \
+    INTEGER("lost", OPTIONAL, "Messages that the topic has deleted before they were settled."), \
+    BOOLEAN("state_full", OPTIONAL, "True while too many unsettled messages stop new deliveries."), \
+    STRING("hot_key", OPTIONAL, "With state_full and order by key: the key that blocks the most."), \
+    INTEGER("dead_letters", OPTIONAL, "The number of messages in its dead-letter queue.")
+/* Adds members to a queue's item from the result of queue_describe. */
+typedef void (*queue_figures_cb)(struct api_call *call, uint64_t queue_id, json_t *item,
+                                 const struct inspect_req *described);
+/* Adds QUEUE_FIGURE_FIELDS to the summaries in `items`. Then responds with `result`, which contains them, and
+ * which it takes over. With `add_details`, which is NULL for a list, it also waits for an election. */
+void figures_respond_queues(struct api_call *call, json_t *items, json_t *result, queue_figures_cb add_details);
 
 #endif

@@ -74,7 +74,9 @@ struct rule_row {
 #define AS_IN_KAFKA "hold=false backoff-on=none dead-letter=drop"
 #define DELIVERY_LIMIT "resources.resource_type=32 resources.resource_name=$GROUP " \
                        "resources.configs.name=share.delivery.count.limit resources.configs.value=1"
-#define BINDING "vhost=/ binding.source=$TOPIC binding.destination=$TOPIC"
+#define THE_QUEUE "'queue': '$TOPIC'"
+#define THE_EXCHANGE "'exchange': '$TOPIC'"
+#define BINDING "{" THE_EXCHANGE ", 'destination': '$TOPIC'}"
 #define REGISTRATION "operation=1 subject=$TOPIC schema.format=JSON schema.text={}"
 #define SCAN "vhost=/ queue=$TOPIC max_messages=1 timeout_ms=9000 "
 
@@ -185,25 +187,24 @@ static const struct rule_row native_rows[] = {
     {FRAME_TRANSACTION_DESCRIBE, "topic_id=$ID", {TOPIC(READ)}},
     {FRAME_TRANSACTION_ABORT, "transactional_id=$TOPIC", {TRANSACTION(WRITE)}, .result = ERR_UNKNOWN_TRANSACTION},
     {FRAME_TRANSACTION_ABORT, "topic_id=$ID producer.id=1", {CLUSTER(ALTER)}, .result = ERR_INVALID_TRANSACTION_STATE},
-    {FRAME_QUEUE_CHANGE, "action=1 vhost=/ name=$TOPIC", {QUEUE(CREATE)}, .topic_is_new = true},
-    {FRAME_QUEUE_CHANGE, "action=2 vhost=/ name=$TOPIC settings.name=paused settings.value=true", {QUEUE(ALTER)}},
-    {FRAME_QUEUE_CHANGE, "action=3 vhost=/ name=$TOPIC", {QUEUE(DELETE)}},
-    {FRAME_QUEUE_CHANGE, "action=4 vhost=/ name=$TOPIC", {QUEUE(DELETE)}},
-    {FRAME_QUEUE_CHANGE, "action=4 vhost=/ name=$TOPIC if_empty=1", {QUEUE(DELETE)}},
-    {FRAME_QUEUE_CHANGE, "action=5 vhost=/ exchange.name=$TOPIC exchange.type=topic", {EXCHANGE(CREATE)},
-     .topic_is_new = true},
-    {FRAME_QUEUE_CHANGE, "action=6 vhost=/ name=$TOPIC", {EXCHANGE(DELETE)}},
-    {FRAME_QUEUE_CHANGE, "action=7 " BINDING, {EXCHANGE(READ), QUEUE(WRITE)}},
-    {FRAME_QUEUE_CHANGE, "action=8 " BINDING, {EXCHANGE(READ), QUEUE(WRITE)}},
-    {FRAME_QUEUE_CHANGE, "action=9 vhost=$TOPIC", {CLUSTER(ALTER)}},
-    {FRAME_QUEUE_CHANGE, "action=10 vhost=$TOPIC", {CLUSTER(ALTER)}, .result = ERR_UNKNOWN_VHOST},
-    {FRAME_QUEUE_LIST, "kind=0", LOGIN_ONLY},
-    {FRAME_QUEUE_LIST, "kind=1 vhost=/", {QUEUE(DESCRIBE)}, .reveals = "$TOPIC"},
-    {FRAME_QUEUE_LIST, "kind=1 vhost=/ name=$TOPIC", {QUEUE(DESCRIBE)}},
-    {FRAME_QUEUE_LIST, "kind=2 vhost=/", {EXCHANGE(DESCRIBE)}, .reveals = "$TOPIC"},
-    {FRAME_QUEUE_LIST, "kind=2 vhost=/ name=$TOPIC", {EXCHANGE(DESCRIBE)}},
-    {FRAME_QUEUE_LIST, "kind=3 vhost=/", {EXCHANGE(DESCRIBE), QUEUE(DESCRIBE)}, .reveals = "$TOPIC"},
-    {FRAME_QUEUE_STATS, "vhost=/ queues=$TOPIC", {QUEUE(DESCRIBE)}},
+    {CALL("putQueue", "{" THE_QUEUE "}"), {QUEUE(CREATE)}, .topic_is_new = true},
+    {CALL("alterQueue", "{" THE_QUEUE ", 'settings': {'paused': 'true'}}"), {QUEUE(ALTER)}},
+    {CALL("purgeQueue", "{" THE_QUEUE "}"), {QUEUE(DELETE)}},
+    {CALL("seekQueue", "{" THE_QUEUE ", 'partition': 0, 'offset': 0}"), {QUEUE(READ)}, .result = ERR_INVALID_ARGUMENT},
+    {CALL("deleteQueue", "{" THE_QUEUE "}"), {QUEUE(DELETE)}},
+    {CALL("deleteQueue", "{" THE_QUEUE ", 'if_empty': true}"), {QUEUE(DELETE)}},
+    {CALL("putExchange", "{" THE_EXCHANGE ", 'type': 'topic'}"), {EXCHANGE(CREATE)}, .topic_is_new = true},
+    {CALL("deleteExchange", "{" THE_EXCHANGE "}"), {EXCHANGE(DELETE)}},
+    {CALL("bind", BINDING), {EXCHANGE(READ), QUEUE(WRITE)}},
+    {CALL("unbind", BINDING), {EXCHANGE(READ), QUEUE(WRITE)}},
+    {CALL("putVhost", "{'vhost': '$TOPIC'}"), {CLUSTER(ALTER)}},
+    {CALL("deleteVhost", "{'vhost': '$TOPIC'}"), {CLUSTER(ALTER)}, .result = ERR_UNKNOWN_VHOST},
+    {CALL("listVhosts", "{}"), LOGIN_ONLY},
+    {CALL("listQueues", "{}"), {QUEUE(DESCRIBE)}, .reveals = "$TOPIC"},
+    {CALL("getQueue", "{" THE_QUEUE "}"), {QUEUE(DESCRIBE)}},
+    {CALL("listExchanges", "{}"), {EXCHANGE(DESCRIBE)}, .reveals = "$TOPIC"},
+    {CALL("getExchange", "{" THE_EXCHANGE "}"), {EXCHANGE(DESCRIBE)}},
+    {CALL("listBindings", "{}"), {EXCHANGE(DESCRIBE), QUEUE(DESCRIBE)}, .reveals = "$TOPIC"},
     {FRAME_QUEUE_SCAN, SCAN "action=0", {QUEUE(READ)}},
     {FRAME_QUEUE_SCAN, SCAN "action=1", {QUEUE(READ)}},
     {FRAME_QUEUE_SCAN, SCAN "action=2", {QUEUE(DELETE)}},
@@ -440,18 +441,13 @@ static int wait_kafka(struct trial *t, uint64_t correlation)
     return kafka_response_first_error(key, response);
 }
 
-/* Returns the error of the only message or queue, for the two types that have a result for each. */
+/* Returns the error of the only message of QUEUE_SEND, which has a result for each. */
 static int item_error(const struct received *r)
 {
     int error = 0;
     if (r->head.type == FRAME_QUEUE_SEND) {
         Flotilla__Queues__SendResponse *m = received_unpack(r, &flotilla__queues__send_response__descriptor);
         error = m->n_results > 0 ? m->results[0]->error : 0;
-        protobuf_c_message_free_unpacked(&m->base, NULL);
-    } else if (r->head.type == FRAME_QUEUE_STATS) {
-        Flotilla__Queues__StatsResponse *m =
-            received_unpack(r, &flotilla__queues__stats_response__descriptor);
-        error = m->stats[0]->error;
         protobuf_c_message_free_unpacked(&m->base, NULL);
     }
     return error;
@@ -579,15 +575,15 @@ static void check_denied(struct trial *t, struct right missing, const char *clie
 
 static bool is_about_queues(const struct trial *t)
 {
-    return !t->is_kafka && t->row->type >= FRAME_QUEUE_CHANGE && t->row->type <= FRAME_QUEUE_SETTLE;
+    enum acl_resource resource = t->row->rights[0].resource;
+    if (!t->is_kafka && t->row->type == FRAME_CALL)
+        return resource == ACL_QUEUE || resource == ACL_EXCHANGE;
+    return !t->is_kafka && t->row->type >= FRAME_QUEUE_SCAN && t->row->type <= FRAME_QUEUE_SETTLE;
 }
 
 static int change_as_admin(struct trial *t, const char *fields)
 {
-    return client_call_status(&node.admin, FRAME_QUEUE_CHANGE,
-                              native_message_from_text(&t->arena,
-                                                       &flotilla__queues__change_request__descriptor, fields,
-                                                       t->variables));
+    return client_call_status(&node.admin, FRAME_CALL, call_from_text(&t->arena, fields, t->variables));
 }
 
 static void create_transactional_id(struct trial *t)
@@ -620,9 +616,9 @@ static void create_resources(struct trial *t)
         return;
     }
     if (is_about_queues(t)) {
-        assert_int_equal(change_as_admin(t, "action=1 vhost=/ name=$TOPIC"), 0);
-        assert_int_equal(change_as_admin(t, "action=5 vhost=/ exchange.name=$TOPIC exchange.type=topic"), 0);
-        assert_int_equal(change_as_admin(t, "action=7 " BINDING), 0);
+        assert_int_equal(change_as_admin(t, "putQueue {" THE_QUEUE "}"), 0);
+        assert_int_equal(change_as_admin(t, "putExchange {" THE_EXCHANGE ", 'type': 'topic'}"), 0);
+        assert_int_equal(change_as_admin(t, "bind " BINDING), 0);
         return;
     }
     create_topic(&node.admin, t->topic, 1, 1, t->id);
@@ -646,9 +642,9 @@ static void check_existence_is_hidden(struct trial *t)
     strcpy(text_before, t->error_text);
     create_resources(t);
     check_denied(t, t->row->rights[0], client);
-    /* These two responses contain the version of the metadata, so only their error is compared. */
+    /* This response contains the version of the metadata, so only its error is compared. */
     bool is_same =
-        !t->is_kafka && (t->row->type == FRAME_METADATA || t->row->type == FRAME_QUEUE_LIST)
+        !t->is_kafka && t->row->type == FRAME_METADATA
             ? strcmp(text_before, t->error_text) == 0
             : before.size == t->response.size && memcmp(before.data, t->response.data, before.size) == 0;
     expect(t, is_same, client, "the response shows whether the resource exists", 0);
@@ -709,8 +705,8 @@ static void trial_close(struct trial *t)
     request.name = t->topic;
     (void)client_call_status(&node.admin, FRAME_DELETE_TOPIC, &request.base);
     if (is_about_queues(t)) {
-        (void)change_as_admin(t, "action=4 vhost=/ name=$TOPIC");
-        (void)change_as_admin(t, "action=6 vhost=/ name=$TOPIC");
+        (void)change_as_admin(t, "deleteQueue {" THE_QUEUE "}");
+        (void)change_as_admin(t, "deleteExchange {" THE_EXCHANGE "}");
     }
     access_node_delete_rules(&node, NULL);
     bytes_close(&t->batch);

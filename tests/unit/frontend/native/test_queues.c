@@ -83,14 +83,16 @@ static const Flotilla__Queues__Deliver *next_delivery(struct client *c)
     return unpack(client_wait_type(c, FRAME_QUEUE_DELIVER), &flotilla__queues__deliver__descriptor);
 }
 
-static const Flotilla__Queues__Stats *stats(void)
+/* Returns a count of the queue `jobs`. */
+static int64_t count_of(const char *name)
 {
+    json_t *queue;
     run_loop_for(cluster.env, 100);
-    const Flotilla__Queues__StatsResponse *m =
-        unpack(client_wait(&client, post(&client, FRAME_QUEUE_STATS, "vhost=/ queues=jobs", NULL)),
-               &flotilla__queues__stats_response__descriptor);
-    assert_int_equal(m->stats[0]->error, 0);
-    return m->stats[0];
+    assert_int_equal(client_run(&client, &queue, "getQueue", "{'queue': 'jobs'}"), 0);
+    assert_non_null(json_object_get(queue, name));
+    int64_t count = json_integer_value(json_object_get(queue, name));
+    json_decref(queue);
+    return count;
 }
 
 static void open_node(void (*adjust)(struct node_config *config))
@@ -99,8 +101,7 @@ static void open_node(void (*adjust)(struct node_config *config))
     local_nodes_open_simulated(&cluster, 42, 1, adjust);
     local_nodes_connect(&cluster, 0, &client);
     assert_int_equal(
-        call(FRAME_QUEUE_CHANGE, "action=1 vhost=/ name=jobs settings.name=backoff-on settings.value=none"),
-        0);
+        client_run(&client, NULL, "putQueue", "{'queue': 'jobs', 'settings': {'backoff-on': 'none'}}"), 0);
 }
 
 static int set_up(void **state)
@@ -136,14 +137,10 @@ static int tear_down(void **state)
 static void test_invalid_requests_fail_and_keep_the_connection(void **state)
 {
     (void)state;
-    assert_int_equal(call(FRAME_QUEUE_CHANGE, "action=0"), ERR_UNSUPPORTED);
-    assert_int_equal(call(FRAME_QUEUE_CHANGE, "action=-1"), ERR_UNSUPPORTED);
-    assert_int_equal(call(FRAME_QUEUE_CHANGE, "action=1 vhost=/"), ERR_INVALID_ARGUMENT);
-    assert_int_equal(call(FRAME_QUEUE_CHANGE, "action=5 vhost=/ exchange.name=e exchange.type=x"),
+    assert_int_equal(client_run(&client, NULL, "putQueue", "{'queue': ''}"), ERR_INVALID_ARGUMENT);
+    assert_int_equal(client_run(&client, NULL, "putExchange", "{'exchange': 'e', 'type': 'x'}"),
                      ERR_INVALID_ARGUMENT);
-    assert_int_equal(call(FRAME_QUEUE_CHANGE, "action=7 vhost=/"), ERR_INVALID_ARGUMENT);
-    assert_int_equal(call(FRAME_QUEUE_LIST, "kind=4"), ERR_UNSUPPORTED);
-    assert_int_equal(call(FRAME_QUEUE_STATS, "vhost=/"), ERR_INVALID_ARGUMENT);
+    assert_int_equal(client_run(&client, NULL, "bind", "{'exchange': 'e'}"), ERR_INVALID_ARGUMENT);
     assert_int_equal(call(FRAME_QUEUE_SCAN, FROM_JOBS "max_messages=1 action=4"), ERR_INVALID_ARGUMENT);
     assert_int_equal(call(FRAME_QUEUE_SCAN, FROM_JOBS "max_messages=1 selector=("), ERR_INVALID_SELECTOR);
     assert_int_equal(call(FRAME_QUEUE_RECEIVE, FROM_JOBS "prefetch=0"), ERR_INVALID_ARGUMENT);
@@ -161,7 +158,7 @@ static void test_send_with_an_invalid_batch_stores_nothing(void **state)
     assert_int_equal(status_of(post_messages(&client, TO_JOBS "routes.count=1", 2)), ERR_INVALID_ARGUMENT);
     assert_int_equal(status_of(post_messages(&client, TO_JOBS "routes.count=4097", 4097)), ERR_TOO_LARGE);
     assert_int_equal(status_of(post_large(1, QUEUE_SEND_MAX_HEADERS + 1)), ERR_TOO_LARGE);
-    assert_int_equal(stats()->ready, 0);
+    assert_int_equal(count_of("ready"), 0);
 }
 
 static void test_send_to_a_missing_queue_has_one_result_for_all_messages(void **state)
@@ -199,9 +196,9 @@ static void test_full_publisher_delays_sends_but_not_other_requests(void **state
     (void)state;
     for (int i = 0; i < 10; i++)
         last = post_large(100 * 1024, 0);
-    assert_in_range(stats()->ready, 1, 5);
+    assert_in_range(count_of("ready"), 1, 5);
     assert_int_equal(status_of(last), 0);
-    assert_int_equal(stats()->ready, 10);
+    assert_int_equal(count_of("ready"), 10);
 }
 
 static void test_settlement_of_a_message_that_is_not_held_is_reported_as_lost(void **state)
@@ -222,15 +219,15 @@ static void test_unsent_message_does_not_count_against_max_messages(void **state
     assert_int_equal(call(FRAME_QUEUE_SETTLE, FIRST_MESSAGE "settlements.outcome=6"), 0);
     assert_int_equal(next_delivery(&client)->messages->refs->deliveries[0], 1);
     assert_int_equal(call(FRAME_QUEUE_SETTLE, FIRST_MESSAGE "settlements.outcome=1"), 0);
-    assert_int_equal(stats()->ready, 2);
+    assert_int_equal(count_of("ready"), 2);
 }
 
 static void test_silent_active_consumer_is_replaced_by_one_that_sends_heartbeats(void **state)
 {
     struct client silent;
     (void)state;
-    assert_int_equal(call(FRAME_QUEUE_CHANGE, "action=1 vhost=/ name=solo "
-                                              "settings.name=single-active-consumer settings.value=true"),
+    assert_int_equal(client_run(&client, NULL, "putQueue",
+                                "{'queue': 'solo', 'settings': {'single-active-consumer': 'true'}}"),
                      0);
     local_nodes_connect(&cluster, 0, &silent);
     received_free(
@@ -284,8 +281,8 @@ static void test_closed_connection_returns_its_messages_and_completes_its_reques
     post_messages(&other, TO_JOBS "routes.count=5 routes.wants_reply=1", 5);
     run_loop_for(cluster.env, 1);
     client_close(&other);
-    const Flotilla__Queues__Stats *s = stats();
-    assert_true(s->acknowledged == 1 && s->ready == 6 && s->in_flight == 0 && s->consumers == 0);
+    assert_true(count_of("acknowledged") == 1 && count_of("ready") == 6 && count_of("in_flight") == 0 &&
+                count_of("consumers") == 0);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
