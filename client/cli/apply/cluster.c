@@ -159,12 +159,7 @@ static int read_binding(struct survey *v, const char *vhost, const json_t *bindi
 {
     const struct definition source = {
         .kind = KIND_EXCHANGE, .vhost = vhost, .name = cli_member_text(binding, "source")};
-    bool is_complete = cli_member(binding, "omitted_arguments") == NULL;
-    if (!is_complete && v->wanted == NULL)
-        cli_line(stderr,
-                 "warning: a binding from %s to %s is left out, because a condition is binary or repeated",
-                 source.name, cli_member_text(binding, "destination"));
-    if (!is_complete || !is_wanted(v, &source))
+    if (!is_wanted(v, &source))
         return 0;
     struct definition *d = definitions_add(v->set, KIND_BINDING, vhost, source.name, 0);
     d->destination.kind = cli_member_is_true(binding, "to_exchange") ? KIND_EXCHANGE : KIND_QUEUE;
@@ -201,8 +196,14 @@ static int read_list(struct survey *v, const char *operation, const char *vhost,
 {
     json_t *list, *item;
     int rc = cli_call_all(v->s, operation, json_pack("{ss*}", "vhost", vhost), &list);
-    for (size_t i = 0; rc == 0 && (item = json_array_get(cli_member(list, "items"), i)) != NULL; i++)
-        rc = add(v, vhost, item);
+    for (size_t i = 0; rc == 0 && (item = json_array_get(cli_member(list, "items"), i)) != NULL; i++) {
+        if (!cli_member_is_true(item, "inexact"))
+            rc = add(v, vhost, item);
+        else if (v->wanted == NULL)
+            cli_line(stderr, "warning: %s%s%s is omitted, because it has binary text or a repeated condition",
+                     cli_member(item, "name") == NULL ? "a binding of " : "", cli_member_text(item, "source"),
+                     cli_member_text(item, "name"));
+    }
     json_decref(list);
     return rc;
 }

@@ -270,8 +270,8 @@ static void arguments_cell(struct cli_table *table, const json_t *binding)
     json_t *value;
     json_object_foreach (cli_member(binding, "arguments"), name, value)
         fprintf(out, json_is_null(value) ? " %s" : " %s=%s", name, json_string_value(value));
-    if (cli_member(binding, "omitted_arguments") != NULL)
-        fprintf(out, " (%d not shown)", (int)cli_member_integer(binding, "omitted_arguments"));
+    if (cli_member_is_true(binding, "inexact"))
+        fputs(" (inexact)", out);
     fclose(out);
     cli_table_cell(table, "%s", text + (size > 0));
     free(text);

@@ -14,16 +14,27 @@ const struct field exchange_parameters[] = {EXCHANGE_PARAMETER, VHOST_PARAMETER,
         STRING_IN("alternate", OPTIONAL, 1, QUEUE_NAME_MAX,                                                  \
                   "The exchange for messages that match no binding.")
 
-static const struct field summary_fields[] = {STRING("name", REQUIRED, "The exchange's name."), DEFINITION_FIELDS,
-    INTEGER("binding_count", REQUIRED, "The number of bindings of which it is the source."), {0}};
-static const struct field exchange_fields[] = {
-    STRING("name", REQUIRED, "The exchange's name."), DEFINITION_FIELDS, BINDING_LIST_FIELDS, {0}};
+static const struct field summary_fields[] = {
+    STRING("name", REQUIRED, "The exchange's name."),
+    DEFINITION_FIELDS,
+    INTEGER("binding_count", REQUIRED, "The number of bindings of which it is the source."),
+    INEXACT_FIELD,
+    {0}};
+static const struct field exchange_fields[] = {STRING("name", REQUIRED, "The exchange's name."),
+                                               DEFINITION_FIELDS,
+                                               BINDING_LIST_FIELDS,
+                                               INEXACT_FIELD,
+                                               {0}};
 
 static json_t *summarize(const struct exchange_meta *e)
 {
-    return json_pack("{so ss sb sb so* si}", "name", value_of_text(e->name), "type", exchange_type_name(e->type),
-                     "internal", e->is_internal, "auto_delete", e->auto_delete, "alternate",
-                     e->alternate ? value_of_text(e->alternate) : NULL, "binding_count", 0);
+    json_t *item =
+        json_pack("{so ss sb sb so* si}", "name", value_of_text(e->name), "type", exchange_type_name(e->type),
+                  "internal", e->is_internal, "auto_delete", e->auto_delete, "alternate",
+                  e->alternate ? value_of_text(e->alternate) : NULL, "binding_count", 0);
+    api_note_inexact(item, e->name);
+    api_note_inexact(item, e->alternate);
+    return item;
 }
 
 static void add_exchange(void *data, const struct exchange_meta *e)
@@ -49,7 +60,8 @@ static void on_exchanges_current(struct definition_req *req, int status)
     json_t *counts_by_name = api_keep(call, json_object()), *item;
     view_each_exchange(call->session, api_vhost(call), add_exchange, &page);
     for (size_t i = 0; (item = json_array_get(page.items, i)) != NULL; i++)
-        json_object_set(counts_by_name, json_string_value(json_object_get(item, "name")), json_object_get(item, "binding_count"));
+        json_object_set(counts_by_name, json_string_value(json_object_get(item, "name")),
+                        json_object_get(item, "binding_count"));
     view_each_binding(call->session, api_vhost(call), count_binding, counts_by_name);
     api_respond_page(call, &page);
 }
@@ -62,7 +74,9 @@ static void list_exchanges(struct api_call *call)
 static void on_exchange_found(struct definition_req *req, int status)
 {
     struct api_call *call = req->data;
-    const struct exchange_meta *e = status == 0 ? view_exchange(call->session, api_vhost(call), api_string(call, "exchange", NULL)) : NULL;
+    const struct exchange_meta *e =
+        status == 0 ? view_exchange(call->session, api_vhost(call), api_string(call, "exchange", NULL))
+                    : NULL;
     if (e == NULL) {
         api_fail(call, status != 0 ? status : ERR_UNKNOWN_EXCHANGE, req->message);
         return;
@@ -74,7 +88,8 @@ static void on_exchange_found(struct definition_req *req, int status)
 
 static void get_exchange(struct api_call *call)
 {
-    exchange_find(call->session, api_definition_req(call), api_vhost(call), api_string(call, "exchange", NULL), on_exchange_found);
+    exchange_find(call->session, api_definition_req(call), api_vhost(call),
+                  api_string(call, "exchange", NULL), on_exchange_found);
 }
 
 static void put_exchange(struct api_call *call)
@@ -112,27 +127,31 @@ static void delete_exchange(struct api_call *call)
 
 static const struct field binding_body[] = {BINDING_FIELDS, {0}};
 const struct field binding_fields[] = {
-    STRING("source", REQUIRED, "The exchange that routes."), BINDING_FIELDS,
-    INTEGER("omitted_arguments", OPTIONAL, "The number of arguments that are binary, or repeat a name."), {0}};
+    STRING("source", REQUIRED, "The exchange that routes."), BINDING_FIELDS, INEXACT_FIELD, {0}};
 
 static bool has_zero(const void *data, size_t size)
 {
     return size > 0 && memchr(data, 0, size) != NULL;
 }
 
-/* AMQP allows arguments that a map of text cannot hold. */
+/* AMQP allows binary and repeated arguments, which a map of text cannot hold. */
 static json_t *describe_binding(const struct binding_meta *b)
 {
     json_t *map = json_object();
     for (const struct record_header *a = b->arguments; a != NULL && a < b->arguments + b->argument_count; a++)
         if (!has_zero(a->key, a->key_size) && !has_zero(a->value, a->value_size))
             json_object_setn_new(map, a->key, a->key_size,
-                             a->value != NULL ? json_stringn((const char *)a->value, a->value_size)
-                                              : json_null());
-    json_int_t omitted = (json_int_t)(b->argument_count - json_object_size(map));
-    return json_pack("{so so sb so so so*}", "source", value_of_text(b->source), "destination",
-                     value_of_text(b->destination), "to_exchange", b->to_exchange, "routing_key", value_of_text(b->routing_key),
-                     "arguments", map, "omitted_arguments", omitted > 0 ? json_integer(omitted) : NULL);
+                                 a->value != NULL ? json_stringn((const char *)a->value, a->value_size)
+                                                  : json_null());
+    json_t *item = json_pack("{so so sb so so}", "source", value_of_text(b->source), "destination",
+                             value_of_text(b->destination), "to_exchange", b->to_exchange, "routing_key",
+                             value_of_text(b->routing_key), "arguments", map);
+    if (json_object_size(map) != b->argument_count)
+        json_object_set_new(item, "inexact", json_true());
+    api_note_inexact(item, b->source);
+    api_note_inexact(item, b->destination);
+    api_note_inexact(item, b->routing_key);
+    return item;
 }
 
 struct binding_selection {
@@ -204,7 +223,11 @@ static void unbind_exchange(struct api_call *call)
 }
 
 static const struct field list_parameters[] = {
-    VHOST_PARAMETER, STRING("source", OPTIONAL, "Only the bindings of this exchange."), STRING("queue", OPTIONAL, "Only the bindings to this queue."), PAGE_PARAMETERS, {0}};
+    VHOST_PARAMETER,
+    STRING("source", OPTIONAL, "Only the bindings of this exchange."),
+    STRING("queue", OPTIONAL, "Only the bindings to this queue."),
+    PAGE_PARAMETERS,
+    {0}};
 static const struct field delete_parameters[] = {
     EXCHANGE_PARAMETER,
     VHOST_PARAMETER,
@@ -216,8 +239,9 @@ const struct api_operation exchange_operations[] = {
      "describe on each listed exchange",
      .parameters = (const struct field[]){VHOST_PARAMETER, SEARCH_PARAMETER, PAGE_PARAMETERS, {0}},
      .result = (const struct field[]){PAGE_RESULT(summary_fields), {0}}, .run = list_exchanges},
-    {"getExchange", "GET", "/v1/exchanges/{exchange}", "Describe an exchange and its bindings", "describe on the exchange",
-     .parameters = exchange_parameters, .result = exchange_fields, .run = get_exchange},
+    {"getExchange", "GET", "/v1/exchanges/{exchange}", "Describe an exchange and its bindings",
+     "describe on the exchange", .parameters = exchange_parameters, .result = exchange_fields,
+     .run = get_exchange},
     {"putExchange", "PUT", "/v1/exchanges/{exchange}", "Create an exchange, unless an equal one exists",
      "create on the exchange", .parameters = exchange_parameters,
      .body = (const struct field[]){DEFINITION_FIELDS, {0}}, .result = created_fields, .run = put_exchange},

@@ -66,6 +66,14 @@ void api_finish_creation(struct definition_req *req, int status)
         api_respond(req->data, json_pack("{sb}", "created", req->created));
 }
 
+void api_note_inexact(json_t *item, const char *text)
+{
+    json_t *value = json_string(text);
+    if (text != NULL && value == NULL)
+        json_object_set_new(item, "inexact", json_true());
+    json_decref(value);
+}
+
 /* ---- virtual hosts ---- */
 
 static const struct field vhost_fields[] = {STRING("name", REQUIRED, "The virtual host's name."), {0}};
@@ -115,7 +123,8 @@ static void delete_vhost(struct api_call *call)
         INTEGER("changed_ms", OPTIONAL, "The time of the last change of a setting."),                        \
         STRING("topic", OPTIONAL, "The topic to which the queue is attached."),                              \
         STRING("dead_letter_queue", OPTIONAL, "The queue that receives its dead letters."),                  \
-        STRING("dead_letters_of", OPTIONAL | LIST, "The queues whose dead letters it receives.")
+        STRING("dead_letters_of", OPTIONAL | LIST, "The queues whose dead letters it receives."),            \
+        INEXACT_FIELD
 
 static const struct field summary_fields[] = {SUMMARY_FIELDS, QUEUE_FIGURE_FIELDS, {0}};
 static const struct field position_fields[] = {
@@ -176,6 +185,9 @@ static json_t *summarize(const struct session *session, const struct queue_meta 
                             value_of_text(queue_setting_shown(q->set[i].name, q->set[i].value)));
     json_t *result = json_pack("{so sb so}", "name", value_of_text(q->name), "transient",
                                q->storage == QUEUE_TRANSIENT, "settings", settings);
+    api_note_inexact(result, q->name);
+    for (size_t i = 0; i < q->set_count; i++)
+        api_note_inexact(result, q->set[i].value);
     set_partitions(session, result, q);
     if (q->created_ms != 0)
         json_object_set_new(result, "created_ms", json_integer(q->created_ms));

@@ -19,7 +19,8 @@ bool api_dead_letter_queue(const struct queue_meta *q, char name[QUEUE_NAME_MAX 
 /* These return a request whose `data` is the call, and which lives as long as the call. */
 struct definition_req *api_definition_req(struct api_call *call);
 struct inspect_req *api_inspect_req(struct api_call *call);
-/* Works like api_inspect_req for a call's last request, which ends if the call is canceled. It uses `state`. */
+/* Works like api_inspect_req for a call's last request, which ends if the call is canceled. It uses `state`.
+ */
 struct inspect_req *api_cancelable_inspect_req(struct api_call *call);
 /* Looks up the queue that the argument "queue" names. */
 void api_find_queue(struct api_call *call, enum acl_operation operation, definition_cb cb);
@@ -30,9 +31,14 @@ void api_finish_definition(struct definition_req *req, int status);
 /* Implements definition_cb for an operation whose result is `created_fields`. */
 void api_finish_creation(struct definition_req *req, int status);
 
-#define BINDING_LIST_FIELDS \
-    OBJECT("bindings", REQUIRED | LIST, binding_fields, "The first 1,000 bindings; listBindings has all."), \
-    INTEGER("binding_count", REQUIRED, "The number of bindings.")
+#define INEXACT_FIELD                                                                                        \
+    BOOLEAN("inexact", OPTIONAL, "True if JSON cannot hold a part of the definition, such as binary text.")
+/* Sets INEXACT_FIELD if `text`, which may be NULL, is not UTF-8. AMQP allows such names. */
+void api_note_inexact(json_t *item, const char *text);
+
+#define BINDING_LIST_FIELDS                                                                                  \
+    OBJECT("bindings", REQUIRED | LIST, binding_fields, "The first 1,000 bindings; listBindings has all."),  \
+        INTEGER("binding_count", REQUIRED, "The number of bindings.")
 /* Sets BINDING_LIST_FIELDS to the bindings from the argument "exchange", or to the argument "queue". */
 void api_set_bindings(struct api_call *call, json_t *result);
 

@@ -8,6 +8,7 @@
 #include "proto/schema/client_queues.pb-c.h"
 #include "tests/unit/support/local_nodes.h"
 #include "tests/unit/support/message_text.h"
+#include "tests/unit/support/router_clients.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -285,6 +286,26 @@ static void test_closed_connection_returns_its_messages_and_completes_its_reques
                 count_of("consumers") == 0);
 }
 
+static void test_definitions_that_are_not_utf8_are_listed_as_inexact(void **state)
+{
+    static const char *const lists[] = {"listQueues", "listBindings"};
+    struct visitor amqp;
+    (void)state;
+    visitor_init(&amqp, &cluster, 0, NULL);
+    (void)visitor_declare(&amqp, "z\xff", "");
+    visitor_bind(&amqp, "amq.direct", "jobs", "key");
+    visitor_bind(&amqp, "amq.topic", "jobs", "\xff");
+    for (size_t i = 0; i < 2; i++) {
+        json_t *list;
+        int first = 0, second = 0;
+        assert_int_equal(client_run(&client, &list, lists[i], "{}"), 0);
+        assert_int_equal(
+            json_unpack(list, "{s[{s?b}{s?b}!]}", "items", "inexact", &first, "inexact", &second), 0);
+        assert_true(!first && second);
+        json_decref(list);
+    }
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -301,6 +322,7 @@ int main(void)
         TEST(test_silent_active_consumer_is_replaced_by_one_that_sends_heartbeats),
         TEST(test_receiver_of_a_client_that_does_not_read_pauses),
         TEST(test_closed_connection_returns_its_messages_and_completes_its_requests),
+        TEST(test_definitions_that_are_not_utf8_are_listed_as_inexact),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
