@@ -658,7 +658,9 @@ def check_every_operation_needs_a_right(anonymous, nobody):
                 assert nobody("GET", path)["user"] == "nobody"
             elif operation["operationId"] == "explainAccess":
                 nobody("POST", path, {**body, "user": "writer"}, 403)
-            elif operation["operationId"] == "getResult":
+            elif operation["operationId"] == "listOperations":
+                assert nobody("GET", path)["total"] > 0
+            elif operation["operationId"] in ("getResult", "getOperation"):
                 nobody("GET", path, status=404)
             elif "each listed" in operation["description"]:
                 assert "secret" not in json.dumps(nobody(method.upper(), path))

@@ -2,7 +2,6 @@
 #include "node/service/queues/leases.h"
 #include "node/api/operations/queues.h"
 #include "node/api/values.h"
-#include "node/frontend/http/api/api.h"
 #include <string.h>
 
 enum { RESPONSE_BYTES = 1024 * 1024 }; /* A response ends with the message that exceeds this size. */
