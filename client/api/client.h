@@ -88,7 +88,4 @@ void client_requests_run(struct flotilla_client *client, const struct client_req
                          struct arena *arena, const ProtobufCMessageDescriptor *type,
                          ProtobufCMessage **responses, int *statuses);
 
-/* Copies the offsets and the size from a node's description of a partition. */
-void client_partition_set_offsets(struct flotilla_partition_info *p, const Flotilla__PartitionStatus *m);
-
 #endif

@@ -37,16 +37,6 @@ struct flotilla_config_entry {
     int is_default;
     int is_cluster_default; /* With `is_default`: a topic's value is a cluster-wide default, not built in. */
 };
-/* How far a partition of a topic with cleanup.policy=compact has been compacted. */
-struct flotilla_compaction_info {
-    int64_t target_offset;  /* Compaction is due below this offset. */
-    int64_t cleaned_offset; /* There is at most one record per key below this offset. */
-    int64_t horizon_offset; /* The tombstones below this offset have been removed. */
-    uint64_t dirty_bytes;   /* Estimated size of the records from cleaned_offset on. */
-    int cleaning;           /* Nonzero while a pass is running. */
-    int error;              /* The error of the last pass, or 0. */
-    uint32_t held_by;       /* A node whose replica is down or behind and so delays the horizon, or 0. */
-};
 struct flotilla_partition_info {
     uint32_t index;
     uint32_t leader_id; /* 0 while the partition has no leader. */
@@ -55,14 +45,14 @@ struct flotilla_partition_info {
     size_t replica_count;
     const uint32_t *in_sync;
     size_t in_sync_count;
-    /* flotilla_topic_describe and flotilla_topic_measure fill these four fields, from the leader. They are -1
-     * if unknown. */
+    /* flotilla_topic_describe fills these six fields, from the leader. They are -1 if unknown. */
     int64_t log_start_offset;
     int64_t high_watermark;
     int64_t end_offset;
     int64_t size_bytes;
-    /* Only flotilla_topic_describe fills this. It is NULL if unknown, or if the topic is not compacted. */
-    const struct flotilla_compaction_info *compaction;
+    /* There is at most one record per key below this offset; -1 if unknown, or if the topic is not compacted.
+     */
+    int64_t cleaned_offset;
     /* The first offset of the oldest open transaction, or else the high watermark; -1 if that is unknown. */
     int64_t last_stable_offset;
     /* The first `replication_factor` of `replicas` are the wanted ones. A move is removing the others. */
@@ -84,7 +74,6 @@ struct flotilla_topic_info {
 struct flotilla_topics {
     const struct flotilla_topic_info *const *topics; /* Sorted by name. */
     size_t count;
-    uint64_t measured_ns; /* When flotilla_topic_measure queried the leaders, on CLOCK_MONOTONIC; else 0. */
 };
 /* A port on which a node accepts clients, with the address that the node advertises for it. */
 struct flotilla_listener_info {
@@ -175,17 +164,12 @@ struct flotilla_offsets {
 int flotilla_topic_create(struct flotilla_client *client, const char *topic, uint32_t partitions,
                           uint32_t replicas, const char *const *config, size_t config_count, int timeout_ms,
                           char *error, size_t error_size);
-/* Works like flotilla_topic_create, but pins each partition to chosen nodes. `assignment` has `replicas` node
- * ids for each of the partitions, with the preferred leader first. It may be NULL. */
-int flotilla_topic_create_assigned(struct flotilla_client *client, const char *topic, uint32_t partitions,
-                                   uint32_t replicas, const uint32_t *assignment, const char *const *config,
-                                   size_t config_count, int timeout_ms, char *error, size_t error_size);
 int flotilla_topic_list(struct flotilla_client *client, int timeout_ms, const struct flotilla_topics **list,
                         char *error, size_t error_size);
-/* Works like flotilla_topic_list, and also queries the leaders for the offsets and the size of each
- * partition. A leader that does not respond delays the call by a second, and its values remain -1. */
+/* Works like flotilla_topic_list, and adds the offsets that flotilla_group_lags needs. */
 int flotilla_topic_measure(struct flotilla_client *client, int timeout_ms,
                            const struct flotilla_topics **list, char *error, size_t error_size);
+/* A leader that does not respond delays the call by a second, and the values of its partitions are -1. */
 int flotilla_topic_describe(struct flotilla_client *client, const char *topic, int timeout_ms,
                             const struct flotilla_topic_info **info, char *error, size_t error_size);
 /* Changes a topic. The partition count can only grow; 0 leaves it unchanged. `config` holds name and value
@@ -197,7 +181,7 @@ int flotilla_topic_delete(struct flotilla_client *client, const char *topic, int
                           size_t error_size);
 /* Deletes a partition's records below `offset`, which may be FLOTILLA_OFFSET_END. `log_start_offset`
  * (may be NULL) receives the first offset that remains. Fails with FLOTILLA_ERR_OFFSET_OUT_OF_RANGE beyond
- * the high watermark, and with FLOTILLA_ERR_UNSUPPORTED if cleanup.policy is compact alone. */
+ * the high watermark, and with FLOTILLA_ERR_INVALID_ARGUMENT if cleanup.policy is compact alone. */
 int flotilla_topic_trim(struct flotilla_client *client, const char *topic, int32_t partition, int64_t offset,
                         int timeout_ms, int64_t *log_start_offset, char *error, size_t error_size);
 

@@ -22,13 +22,19 @@ struct topic_health view_topic_health(const struct service *s, const struct topi
     return health;
 }
 
+bool view_led_replica(const struct service *s, const struct partition_meta *partition,
+                      struct replica_view *view)
+{
+    return router_route(s, partition->raft_group_id).kind == ROUTE_LOCAL &&
+           view_local_replica(s, partition, view);
+}
+
 struct topic_share view_topic_share(const struct service *s, const struct topic_meta *topic)
 {
     struct topic_share share = {0};
     for (uint32_t i = 0; i < topic->partition_count; i++) {
-        const struct partition_meta *p = &topic->partitions[i];
         struct replica_view replica;
-        if (router_route(s, p->raft_group_id).kind != ROUTE_LOCAL || !view_local_replica(s, p, &replica))
+        if (!view_led_replica(s, &topic->partitions[i], &replica))
             continue;
         share.partitions++;
         share.records += replica.high_watermark - replica.start_offset;

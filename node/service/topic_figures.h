@@ -12,6 +12,10 @@ struct topic_health {
 };
 struct topic_health view_topic_health(const struct service *s, const struct topic_meta *topic);
 
+/* Works like view_local_replica, but returns false unless this node leads the partition. */
+bool view_led_replica(const struct service *s, const struct partition_meta *partition,
+                      struct replica_view *view);
+
 /* The sums over the partitions that this node leads. */
 struct topic_share {
     uint32_t partitions;

@@ -5,6 +5,7 @@ It shows that these documents are sufficient, and fails when the node deviates f
 
     protocol_client.py CLIENT_PROTO HOST:PORT"""
 
+import json
 import re
 import socket
 import struct
@@ -12,7 +13,7 @@ import sys
 import time
 
 HELLO, ERROR, METADATA, PRODUCE, FETCH, LIST_OFFSET = 1, 2, 3, 4, 5, 6
-SUBSCRIBE, CREDIT, UNSUBSCRIBE, PUSH, INIT_PRODUCER, CREATE_TOPIC = 7, 8, 9, 10, 11, 12
+SUBSCRIBE, CREDIT, UNSUBSCRIBE, PUSH, INIT_PRODUCER, CALL = 7, 8, 9, 10, 11, 96
 COMMIT_OFFSETS, FETCH_OFFSETS, PING = 16, 17, 20
 NOT_LEADER, UNKNOWN_TOPIC, OUT_OF_ORDER_SEQUENCE, OFFSET_OUT_OF_RANGE = -25, -29, -37, -36
 RESPONSE = 1
@@ -289,12 +290,14 @@ class Client:
 
 
 def check_produce_and_read(client):
-    topic = client.first.call(CREATE_TOPIC, "CreateTopic", {"name": "documented.topic", "partitions": 3, "replicas": 3})
+    arguments = json.dumps({"name": "documented.topic", "partitions": 3, "replicas": 3})
+    sent = client.first.send(CALL, "CallRequest", {"operation": "createTopic", "arguments": arguments}, b"", b"")
+    topic = json.loads(client.first.response(sent, CALL, "Ping")["payload"])
     orders = [(f"customer-{i % 17}".encode(), f"order {i}".encode()) for i in range(300)]
     for partition in range(3):
         mine = [o for o in orders if (murmur2(o[0]) & 0x7FFFFFFF) % 3 == partition]
         node, topic_id = client.leader("documented.topic", partition)
-        assert topic_id == topic["id"]
+        assert topic_id.hex() == topic["id"]
         where = {"topic_id": topic_id, "partition": partition}
         # Send all requests before reading a response. Each has unknown fields, which the node must ignore.
         sent = [

@@ -79,7 +79,7 @@ expect 1 'standard output' bash -c "flotilla consume orders --from beginning --e
 expect 1 'cannot write to standard output' bash -c "flotilla topic list >/dev/full"
 expect 0 '^PARTITION' bash -c "set -o pipefail; flotilla topic describe orders | head -n 1"
 expect 2 'options must follow the command' flotilla --bootstrap 127.0.0.1 topic list
-expect 0 '"leader":[123],"leader_epoch":[0-9]+,"replicas":[^]]*]}' flotilla topic list --json # The list contains only fields from the metadata.
+expect 0 '"name":"orders",[^}]*"leaderless":0,[^}]*"records":[1-9]' flotilla topic list --json
 # On a terminal, the tool explains what it is waiting for.
 script -qec 'flotilla consume binary --count 1' /dev/null >"$directory/a" & reader=$!
 while kill -0 $reader 2>/dev/null; do flotilla produce binary <<<more; done

@@ -37,7 +37,7 @@ expect 2 'log.roll.ms takes' flotilla cluster config set log.roll.ms=soon
 
 # ---- --if-not-exists and --if-exists ----
 expect 1 'already exists' flotilla topic create t
-expect 0 '"created":false' flotilla topic create t -p 4 --if-not-exists --json
+expect 0 '^\{\}$' flotilla topic create t -p 4 --if-not-exists --json
 expect 1 'invalid topic name' flotilla topic create 'a b' --if-not-exists
 expect 0 'created q' flotilla queue create q --max-attempts 3 -r 1 --if-not-exists
 expect 1 'max-attempts' flotilla queue create q --max-attempts 4 -r 1

@@ -64,14 +64,13 @@ expect 0 '^d e $' consume ledger --last 2
 
 expect 0 'RECORDS SIZE RECORDS/S .* orders 3 3 0 30 [0-9.]+ (B|KiB) 0 $' topic list
 expect 0 'LEADERLESS ledger 1 3 0 notes 1 3 0 orders 3 3 0 $' topic list --no-counts
-expect 0 '"records":30,"size_bytes":[1-9][0-9]*,"records_per_second":0' topic list --json
+expect 0 '"records":30,"end_offsets":30,"size_bytes":[1-9]' topic list --json
 flotilla consume orders --group billing --exit-at-end >/dev/null
 flotilla consume orders --group audit --exit-at-end >/dev/null
 flotilla group reset audit --topic orders --to 4 >/dev/null
 expect 0 'LAG audit empty 0 [^ ]+ [^ ]+ [0-9]+ 18 billing empty 0 [^ ]+ [^ ]+ [0-9]+ 0 $' group list
 expect 0 '"group":"audit"[^}]*"lag":18' group list --json
 expect 0 'EPOCH audit' group list --no-counts
-# More topics than the library queries concurrently.
 for i in $(seq 70); do flotilla produce "many$i" x --create & ((i % 10)) || wait; done
 [ "$(flotilla topic list | awk '/^many/ && $5 == 1' | wc -l)" = 70 ] || fail "$(flotilla topic list)"
 
@@ -87,10 +86,14 @@ expect 0 'would delete 30 records' topic trim orders --before end --dry-run
 expect 0 ' 1 0 2 2 deleted 2 records' topic trim orders --partition 1 --before 2
 expect 0 'deleted 0 records' topic trim orders --partition 1 --before 1
 expect 0 '^7 $' consume orders --partition 1 --from beginning --count 1
-expect 0 '"deleted":19,' topic trim orders --json --before "$(date -u -d @$((now_ms / 1000 - 3600 + 21 * 60 + 30)) +%FT%T)"
+expect 0 '"dry_run":false,.*"partition":1,"before":2,"after":7' topic trim orders --json --before "$(date -u -d @$((now_ms / 1000 - 3600 + 21 * 60 + 30)) +%FT%T)"
 expect 0 "^$(seq -s ' ' 22 30) \$" consume orders --last 100
 expect 0 '"group":"audit"[^}]*"lag":9' group list --json
-expect 0 'deleted 3 records' topic trim notes --before end
+# A record that arrives during the question is not deleted.
+rm out
+{ eventually grep -qs Continue out && flotilla produce notes late && echo y; } |
+    script -qec 'flotilla topic trim notes --before end' /dev/null >out && grep -q 'deleted 3 records' out || fail "$(cat out)"
+expect 0 'deleted 1 record ' topic trim notes --before end
 flotilla topic create keys --partitions 1 --config cleanup.policy=compact >/dev/null
 flotilla produce keys x --key k
 expect 1 'set it to compact,delete' topic trim keys --before end
@@ -113,16 +116,25 @@ grep -q 'more topics' screen && grep -q jobs screen && [ "$(wc -l <screen)" = 46
 
 # One process of `top` outlasts the loss and the return of all nodes.
 flotilla topic create single --assignment 1/2/3 >/dev/null
+
+# A frozen leader delays a description by a second at most, and only its own offsets are unknown.
+read -r frozen _ <c/node-3/pid
+kill -STOP "$frozen"
+description=$(timeout 5 flotilla topic describe single --json --timeout 2s) || true
+kill -CONT "$frozen"
+[ "$(grep -o '"end_offset":0' <<<"$description" | wc -l)" = 2 ] && grep -q '"error":' <<<"$description" ||
+    fail "with a frozen leader: $description"
+
 flotilla top --json --interval 200ms >frames &
 shows() { tail -n 1 frames | grep -E -- "$1" >/dev/null; }
 eventually shows '"healthy":true'
 flotilla local kill 3 --dir c >/dev/null
-eventually shows '"node":3,[^}]*"state":"down".*"topic":"orders","partitions":3,"leaderless":0,"records":9,.*"lag":9'
-eventually expect 0 ' orders 3 3 0 9 .* single 3 1 1 - - 0 $' topic list
+eventually shows '"node":3,[^}]*"state":"down".*"name":"orders",[^}]*"leaderless":0,[^}]*"records":9,.*"lag":9'
+eventually expect 0 ' orders 3 3 0 9 .* single 3 1 1 - - - $' topic list
 expect 0 '^29 30 $' consume orders --last 2
 flotilla local kill 1 --dir c >/dev/null
 flotilla local kill 2 --dir c >/dev/null
 eventually shows '"healthy":null,"nodes":null,"topics":null'
 for node in 1 2 3; do flotilla local restart $node --dir c >/dev/null 2>&1 & done
-eventually shows '"healthy":true.*"topic":"orders","partitions":3,"leaderless":0,"records":9,'
+eventually shows '"healthy":true.*"name":"orders",[^}]*"leaderless":0,[^}]*"records":9,'
 echo "the inspection commands work"

@@ -130,7 +130,7 @@ class Cluster(contextlib.AbstractContextManager):
         return self.tool("consume", "payments", "--exit-at-end").split()
 
     def topics(self):
-        return {topic["topic"] for topic in self.json("topic", "list")}
+        return {topic["name"] for topic in self.json("topic", "list")["items"]}
 
     def log(self, node):
         with open(f"{self.path}-{node}.log") as log:

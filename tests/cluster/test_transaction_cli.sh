@@ -54,7 +54,7 @@ open a one
 echo two | flotilla produce t
 holds ''
 prints 'SIZE LAST STABLE 0 .* 0 2 [0-9.]+ [A-Za-z]+ 0 SETTING' topic describe t
-prints '"high_watermark":2,.*"last_stable_offset":0' topic describe t --json
+prints '"end_offset":2,.*"last_stable_offset":0' topic describe t --json
 prints 'TIME LEFT a Ongoing [0-9]+ [0-9]+ 1 [0-9.]+ s [0-9]+ s' transaction list --state ongoing
 prints '^\[\]' transaction list --older-than 1h --json
 prints 'transaction a: Ongoing.* left TOPIC PARTITION t 0' transaction describe a
@@ -64,7 +64,7 @@ finish 0 ''
 eventually holds 'one two '
 eventually prints '"state":"CompleteCommit".*"age_ms":null' transaction list --json
 prints 'no open transactions' transaction describe --topic t --partition 0
-prints '"high_watermark":3,.*"last_stable_offset":3' topic describe t --json
+prints '"end_offset":3,.*"last_stable_offset":3' topic describe t --json
 exits 1 'transaction a: ' transaction abort a
 
 # An operator, a timeout, a second producer and bad input each abort a transaction.

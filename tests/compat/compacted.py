@@ -22,7 +22,7 @@ BATCHES = ["ab", "acb", "ax", "def", "b", "gaf", "hb", "fx", "X"]
 
 def record_counts(cluster, topic):
     """Returns the number of records in each batch of the topic, from a Fetch request of version 4 to its leader."""
-    leader = json.loads(cluster.flotilla("topic", "describe", topic, "--json"))["partitions"][0]["leader"]
+    leader = json.loads(cluster.flotilla("topic", "describe", topic, "--json"))["partition_details"][0]["leader"]
     host, port = cluster.environment["KAFKA_BOOTSTRAP"].split(",")[(leader or 1) - 1].rsplit(":", 1)
     request = (struct.pack(">hhih", FETCH, 4, 1, -1) + struct.pack(">iiiibih", -1, 0, 0, 1 << 20, 0, 1, len(topic)) +
                topic.encode() + struct.pack(">iiqi", 1, 0, 0, 1 << 20))

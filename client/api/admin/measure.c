@@ -17,110 +17,24 @@ static uint64_t request_timeout_ns(uint64_t deadline_ns)
 
 /* ---- topics ---- */
 
-/* One topic that one node leads in part. */
-struct query {
-    const struct flotilla_topic_info *topic;
-    uint32_t leader_id;
-};
-
-struct measurement {
-    struct flotilla_client *client;
-    uint64_t deadline_ns;
-    struct query queries[CLIENT_REQUESTS_MAX]; /* The queries that have not been sent. */
-    size_t query_count;
-    struct bytes silent; /* The ids of the nodes that have timed out, which get no further query. */
-};
-
-static bool ids_contain(const struct bytes *ids, uint32_t id)
-{
-    for (size_t at = 0; at < ids->size; at += sizeof(id))
-        if (memcmp(ids->data + at, &id, sizeof(id)) == 0)
-            return true;
-    return false;
-}
-
-static void ids_add(struct bytes *ids, uint32_t id)
-{
-    memcpy(bytes_extend(ids, sizeof(id)), &id, sizeof(id));
-}
-
-static void take_offsets(const struct query *q, const Flotilla__DescribeTopicResponse *m)
-{
-    /* The topic may have been deleted and created again since it was listed. */
-    if (m->id.len != sizeof(q->topic->id) || memcmp(m->id.data, q->topic->id, m->id.len) != 0)
-        return;
-    for (size_t i = 0; i < m->n_partitions && i < q->topic->partition_count; i++) {
-        struct flotilla_partition_info *p = (void *)(uintptr_t)q->topic->partitions[i];
-        if (p->leader_id == q->leader_id && m->partitions[i]->index == p->index)
-            client_partition_set_offsets(p, m->partitions[i]);
-    }
-}
-
-static void send_queries(struct measurement *s)
-{
-    Flotilla__DescribeTopicRequest messages[CLIENT_REQUESTS_MAX];
-    struct client_request requests[CLIENT_REQUESTS_MAX];
-    ProtobufCMessage *responses[CLIENT_REQUESTS_MAX];
-    int statuses[CLIENT_REQUESTS_MAX];
-    uint64_t timeout_ns = request_timeout_ns(s->deadline_ns);
-    size_t count = s->query_count;
-    struct arena arena;
-
-    s->query_count = 0;
-    if (count == 0 || timeout_ns == 0)
-        return;
-    for (size_t i = 0; i < count; i++) {
-        flotilla__describe_topic_request__init(&messages[i]);
-        messages[i].name = (char *)(uintptr_t)s->queries[i].topic->name;
-        requests[i] = (struct client_request){.call = {.target = CORE_NODE,
-                                                       .node_id = s->queries[i].leader_id,
-                                                       .type = FRAME_DESCRIBE_TOPIC,
-                                                       .timeout_ns = timeout_ns},
-                                              .message = &messages[i].base};
-    }
-    arena_init(&arena, RESPONSES_LIMIT_BYTES);
-    client_requests_run(s->client, requests, count, &arena, &flotilla__describe_topic_response__descriptor,
-                        responses, statuses);
-    for (size_t i = 0; i < count; i++) {
-        if (statuses[i] == 0)
-            take_offsets(&s->queries[i], (const Flotilla__DescribeTopicResponse *)responses[i]);
-        else if (statuses[i] == ERR_TIMED_OUT && !ids_contain(&s->silent, s->queries[i].leader_id))
-            ids_add(&s->silent, s->queries[i].leader_id);
-    }
-    arena_close(&arena);
-}
-
-static void query_leaders(struct measurement *s, const struct flotilla_topic_info *topic)
-{
-    struct bytes queried = {0};
-
-    for (size_t i = 0; i < topic->partition_count; i++) {
-        uint32_t leader_id = topic->partitions[i]->leader_id;
-        if (leader_id == 0 || ids_contain(&queried, leader_id) || ids_contain(&s->silent, leader_id))
-            continue;
-        ids_add(&queried, leader_id);
-        s->queries[s->query_count++] = (struct query){topic, leader_id};
-        if (s->query_count == CLIENT_REQUESTS_MAX)
-            send_queries(s);
-    }
-    bytes_close(&queried);
-}
-
 int flotilla_topic_measure(struct flotilla_client *client, int timeout_ms, const struct flotilla_topics **out,
                            char *error, size_t error_size)
 {
-    struct measurement s = {.client = client, .deadline_ns = client_now_ns() + client_timeout_ns(timeout_ms)};
+    uint64_t deadline_ns = client_now_ns() + client_timeout_ns(timeout_ms);
     int rc = flotilla_topic_list(client, timeout_ms, out, error, error_size);
 
-    if (rc != 0)
-        return rc;
-    struct flotilla_topics *list = (void *)(uintptr_t)*out;
-    list->measured_ns = client_now_ns();
-    for (size_t i = 0; i < list->count; i++)
-        query_leaders(&s, list->topics[i]);
-    send_queries(&s);
-    bytes_close(&s.silent);
-    return 0;
+    for (size_t i = 0; rc == 0 && i < (*out)->count && client_now_ns() < deadline_ns; i++) {
+        const struct flotilla_topic_info *listed = (*out)->topics[i], *described = NULL;
+        if (flotilla_topic_describe(client, listed->name, NODE_TIMEOUT_MS, &described, NULL, 0) != 0)
+            continue;
+        for (size_t k = 0; k < listed->partition_count && k < described->partition_count; k++) {
+            struct flotilla_partition_info *p = (void *)(uintptr_t)listed->partitions[k];
+            p->log_start_offset = described->partitions[k]->log_start_offset;
+            p->high_watermark = described->partitions[k]->high_watermark;
+        }
+        flotilla_result_free(described);
+    }
+    return rc;
 }
 
 /* ---- groups ---- */

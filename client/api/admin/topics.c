@@ -1,10 +1,9 @@
 /* Implements the administration calls for topics: create, alter, delete, list, describe and reassign. It also
  * has those for the cluster-wide defaults of their settings. */
+#include "client/api/admin/call.h"
 #include "client/api/queues/admin.h"
 #include "proto/schema/client_reassign.pb-c.h"
-
-/* If a leader does not respond within this time, flotilla_topic_describe reports its offsets as unknown. */
-enum { NODE_TIMEOUT_MS = 1000 };
+#include <openssl/crypto.h>
 
 /* Converts `count` name and value pairs to ConfigEntry messages. Returns one block that the caller frees. */
 static Flotilla__ConfigEntry **config_pack(const char *const *config, size_t count)
@@ -37,107 +36,96 @@ static const struct flotilla_config_entry *const *config_unpack(void *result, Fl
     return pointers;
 }
 
-/* Converts `partitions` lists of `replicas` ids to messages. Returns one block that the caller frees. */
-static Flotilla__PartitionAssignment **assignment_pack(const uint32_t *ids, size_t partitions,
-                                                       size_t replicas)
-{
-    Flotilla__PartitionAssignment **pointers =
-        core_alloc((partitions + 1) * (sizeof(*pointers) + sizeof(**pointers)));
-    Flotilla__PartitionAssignment *lists =
-        (Flotilla__PartitionAssignment *)(void *)(pointers + partitions + 1);
+/* ---- changing topics ---- */
 
-    for (size_t i = 0; i < partitions; i++) {
-        flotilla__partition_assignment__init(&lists[i]);
-        lists[i].replicas = (uint32_t *)(uintptr_t)(ids + i * replicas);
-        lists[i].n_replicas = replicas;
-        pointers[i] = &lists[i];
-    }
-    return pointers;
+/* Returns the argument "settings", or NULL if a name or a value is not UTF-8. */
+static json_t *pack_settings(const char *const *config, size_t count, const char *const *reset,
+                             size_t reset_count)
+{
+    json_t *settings = json_object();
+    int rc = 0;
+
+    for (size_t i = 0; i < count; i++)
+        rc |= json_object_set_new(settings, config[2 * i], json_string(config[2 * i + 1]));
+    for (size_t i = 0; i < reset_count; i++)
+        rc |= json_object_set_new(settings, reset[i], json_null());
+    if (rc == 0)
+        return settings;
+    json_decref(settings);
+    return NULL;
+}
+
+/* Returns NULL for 0, so that the argument is omitted. */
+static json_t *pack_count(uint32_t count)
+{
+    return count != 0 ? json_integer(count) : NULL;
+}
+
+/* Checks the topic's name, and then works like client_operation. */
+static int run_on_topic(struct flotilla_client *client, const char *topic, const char *operation,
+                        json_t *arguments, int timeout_ms, json_t **result, char *error, size_t error_size)
+{
+    int rc = client_check_topic(topic, error, error_size);
+
+    if (rc == 0)
+        return client_operation(client, operation, arguments, timeout_ms, result, error, error_size);
+    json_decref(arguments);
+    return rc;
 }
 
 int flotilla_topic_create(struct flotilla_client *client, const char *topic, uint32_t partitions,
                           uint32_t replicas, const char *const *config, size_t config_count, int timeout_ms,
                           char *error, size_t error_size)
 {
-    return flotilla_topic_create_assigned(client, topic, partitions, replicas, NULL, config, config_count,
-                                          timeout_ms, error, error_size);
-}
+    json_t *arguments =
+        json_pack("{ss so* so* so}", "name", topic, "partitions", pack_count(partitions), "replicas",
+                  pack_count(replicas), "settings", pack_settings(config, config_count, NULL, 0));
 
-int flotilla_topic_create_assigned(struct flotilla_client *client, const char *topic, uint32_t partitions,
-                                   uint32_t replicas, const uint32_t *assignment, const char *const *config,
-                                   size_t config_count, int timeout_ms, char *error, size_t error_size)
-{
-    Flotilla__CreateTopicRequest m = FLOTILLA__CREATE_TOPIC_REQUEST__INIT;
-    struct client_request request = {
-        .call = {.type = FRAME_CREATE_TOPIC, .timeout_ns = client_timeout_ns(timeout_ms)},
-        .message = &m.base,
-    };
-    bool maybe_applied = false;
-    int rc = client_check_topic(topic, error, error_size);
-
-    if (rc != 0)
-        return rc;
-    m.name = (char *)topic;
-    m.partitions = partitions;
-    /* A node that is too old to know assignments must not ignore one. It rejects this replica count. */
-    m.replicas = assignment != NULL ? UINT32_MAX : replicas;
-    m.n_assignment = assignment != NULL ? partitions : 0;
-    m.assignment = assignment_pack(assignment, m.n_assignment, replicas);
-    m.timeout_ms = client_node_timeout_ms(timeout_ms);
-    m.config = config_pack(config, config_count);
-    m.n_config = config_count;
-    rc = client_request_run(client, &request, NULL, NULL, NULL, &maybe_applied, error, error_size);
-    free(m.assignment);
-    free(m.config);
-    /* If the response to an earlier attempt was lost, that attempt may have created the topic. */
-    return rc == ERR_TOPIC_EXISTS && maybe_applied ? client_error(error, error_size, 0, "%s", "") : rc;
+    return run_on_topic(client, topic, "createTopic", arguments, timeout_ms, NULL, error, error_size);
 }
 
 int flotilla_topic_alter(struct flotilla_client *client, const char *topic, uint32_t partitions,
                          const char *const *config, size_t config_count, const char *const *reset,
                          size_t reset_count, int timeout_ms, char *error, size_t error_size)
 {
-    Flotilla__AlterTopicRequest m = FLOTILLA__ALTER_TOPIC_REQUEST__INIT;
-    struct client_request request = {
-        .call = {.type = FRAME_ALTER_TOPIC, .timeout_ns = client_timeout_ns(timeout_ms)},
-        .message = &m.base,
-    };
-    int rc = client_check_topic(topic, error, error_size);
+    json_t *arguments = json_pack("{ss so* so}", "topic", topic, "partitions", pack_count(partitions),
+                                  "settings", pack_settings(config, config_count, reset, reset_count));
 
-    if (rc != 0)
-        return rc;
-    m.name = (char *)topic;
-    m.partitions = partitions;
-    m.timeout_ms = client_node_timeout_ms(timeout_ms);
-    m.config = config_pack(config, config_count);
-    m.n_config = config_count;
-    m.reset = (char **)(uintptr_t)reset;
-    m.n_reset = reset_count;
-    rc = client_request_run(client, &request, NULL, NULL, NULL, NULL, error, error_size);
-    free(m.config);
-    return rc;
+    return run_on_topic(client, topic, "alterTopic", arguments, timeout_ms, NULL, error, error_size);
 }
 
 int flotilla_topic_delete(struct flotilla_client *client, const char *topic, int timeout_ms, char *error,
                           size_t error_size)
 {
-    Flotilla__DeleteTopicRequest m = FLOTILLA__DELETE_TOPIC_REQUEST__INIT;
-    struct client_request request = {
-        .call = {.type = FRAME_DELETE_TOPIC, .timeout_ns = client_timeout_ns(timeout_ms)},
-        .message = &m.base,
-    };
-    bool maybe_applied = false;
-    int rc = client_check_topic(topic, error, error_size);
-
-    if (rc != 0)
-        return rc;
-    m.name = (char *)topic;
-    m.timeout_ms = client_node_timeout_ms(timeout_ms);
-    rc = client_request_run(client, &request, NULL, NULL, NULL, &maybe_applied, error, error_size);
-    return rc == ERR_UNKNOWN_TOPIC && maybe_applied ? client_error(error, error_size, 0, "%s", "") : rc;
+    return run_on_topic(client, topic, "deleteTopic", json_pack("{ss}", "topic", topic), timeout_ms, NULL,
+                        error, error_size);
 }
 
-/* ---- listing topics ---- */
+/* Returns -1 if the member is absent. */
+static int64_t integer_of(const json_t *object, const char *name)
+{
+    const json_t *value = json_object_get(object, name);
+
+    return json_is_integer(value) ? json_integer_value(value) : -1;
+}
+
+int flotilla_topic_trim(struct flotilla_client *client, const char *topic, int32_t partition, int64_t offset,
+                        int timeout_ms, int64_t *log_start_offset, char *error, size_t error_size)
+{
+    json_t *result = NULL,
+           *arguments = offset == FLOTILLA_OFFSET_END
+                            ? json_pack("{ss si ss}", "topic", topic, "partition", partition, "to", "end")
+                            : json_pack("{ss si sI}", "topic", topic, "partition", partition, "offset",
+                                        (json_int_t)offset);
+    int rc = run_on_topic(client, topic, "trimTopic", arguments, timeout_ms, &result, error, error_size);
+
+    if (rc == 0 && log_start_offset != NULL)
+        *log_start_offset = integer_of(json_array_get(json_object_get(result, "partitions"), 0), "after");
+    json_decref(result);
+    return rc;
+}
+
+/* ---- listing topics. METADATA has the leaders of all topics, which no operation returns at once. ---- */
 
 static void copy_id(uint8_t id[16], const ProtobufCBinaryData *from)
 {
@@ -161,6 +149,7 @@ static const struct flotilla_partition_info *partition_from_metadata(void *resul
     p->replicas = m->replicas;
     p->replica_count = m->n_replicas;
     p->replication_factor = wanted_count(m->n_replicas, m->removing_count);
+    p->cleaned_offset = -1;
     p->log_start_offset = p->last_stable_offset = p->high_watermark = p->end_offset = p->size_bytes = -1;
     return p;
 }
@@ -227,53 +216,110 @@ int flotilla_topic_list(struct flotilla_client *client, int timeout_ms, const st
 
 /* ---- describing a topic ---- */
 
-static int describe_request(struct flotilla_client *client, const char *topic, enum core_target target,
-                            uint32_t node_id, uint64_t deadline_ns, void *result,
-                            Flotilla__DescribeTopicResponse **response, char *error, size_t error_size)
+static const char *copy_text(void *result, const char *text)
 {
-    Flotilla__DescribeTopicRequest m = FLOTILLA__DESCRIBE_TOPIC_REQUEST__INIT;
-    uint64_t now = client_now_ns();
-    struct client_request request = {
-        .call = {.target = target,
-                 .node_id = node_id,
-                 .type = FRAME_DESCRIBE_TOPIC,
-                 .timeout_ns = deadline_ns > now ? deadline_ns - now : 0},
-        .message = &m.base,
-    };
-
-    m.name = (char *)topic;
-    return client_request_run(client, &request, client_result_arena(result),
-                              &flotilla__describe_topic_response__descriptor, response, NULL, error,
-                              error_size);
+    return text != NULL ? strcpy(client_result_alloc(result, strlen(text) + 1), text) : "";
 }
 
-static const struct flotilla_compaction_info *compaction_from_status(void *result,
-                                                                     const Flotilla__CompactionStatus *m)
+static const uint32_t *copy_ids(void *result, const json_t *row, const char *name, size_t *count)
 {
-    struct flotilla_compaction_info *info = client_result_alloc(result, sizeof(*info));
+    const json_t *list = json_object_get(row, name);
+    uint32_t *ids = client_result_alloc(result, (json_array_size(list) + 1) * sizeof(*ids));
 
-    *info = (struct flotilla_compaction_info){.target_offset = m->target_offset,
-                                              .cleaned_offset = m->cleaned_offset,
-                                              .horizon_offset = m->horizon_offset,
-                                              .dirty_bytes = m->dirty_bytes,
-                                              .cleaning = m->cleaning,
-                                              .error = m->error,
-                                              .held_by = m->held_by};
-    return info;
+    for (*count = 0; *count < json_array_size(list); ++*count)
+        ids[*count] = (uint32_t)json_integer_value(json_array_get(list, *count));
+    return ids;
 }
 
-void client_partition_set_offsets(struct flotilla_partition_info *p, const Flotilla__PartitionStatus *m)
+static const struct flotilla_partition_info *unpack_partition(void *result, const json_t *row)
 {
-    p->log_start_offset = m->log_start_offset;
-    p->high_watermark = m->high_watermark;
-    bool is_unstable = m->unstable_offsets > 0 && m->unstable_offsets <= m->high_watermark;
-    p->last_stable_offset = m->high_watermark - (is_unstable ? m->unstable_offsets : 0);
-    p->end_offset = m->end_offset;
-    p->size_bytes = m->log_start_offset >= 0 ? (int64_t)m->size_bytes : -1;
+    struct flotilla_partition_info *p = client_result_alloc(result, sizeof(*p));
+
+    p->index = (uint32_t)integer_of(row, "partition");
+    p->leader_id = (uint32_t)integer_of(row, "leader");
+    p->leader_epoch = (int32_t)integer_of(row, "leader_epoch");
+    p->replicas = copy_ids(result, row, "replicas", &p->replica_count);
+    p->in_sync = copy_ids(result, row, "in_sync", &p->in_sync_count);
+    p->adding = copy_ids(result, row, "adding", &p->adding_count);
+    p->replication_factor =
+        wanted_count(p->replica_count, (uint32_t)json_array_size(json_object_get(row, "removing")));
+    p->pinned = json_is_true(json_object_get(row, "pinned"));
+    p->log_start_offset = integer_of(row, "start_offset");
+    p->last_stable_offset = integer_of(row, "last_stable_offset");
+    p->high_watermark = integer_of(row, "end_offset");
+    p->end_offset = integer_of(row, "log_end_offset");
+    p->size_bytes = integer_of(row, "size_bytes");
+    p->cleaned_offset = integer_of(json_object_get(row, "compaction"), "cleaned_offset");
+    return p;
 }
 
-static void partition_from_status(void *result, struct flotilla_partition_info *p,
-                                  const Flotilla__PartitionStatus *m)
+static bool lists_name(const json_t *description, const char *list, const char *name)
+{
+    const json_t *item;
+
+    for (size_t i = 0; (item = json_array_get(json_object_get(description, list), i)) != NULL; i++)
+        if (json_is_string(item) && strcmp(json_string_value(item), name) == 0)
+            return true;
+    return false;
+}
+
+static void unpack_settings(struct flotilla_topic_info *topic, const json_t *description)
+{
+    json_t *settings = json_object_get(description, "settings"), *value;
+    const struct flotilla_config_entry **list =
+        client_result_alloc(topic, (json_object_size(settings) + 1) * sizeof(*list));
+    const char *name;
+
+    json_object_foreach (settings, name, value) {
+        if (lists_name(description, "unused", name))
+            continue;
+        struct flotilla_config_entry *entry = client_result_alloc(topic, sizeof(*entry));
+        *entry = (struct flotilla_config_entry){
+            copy_text(topic, name), copy_text(topic, json_string_value(value)),
+            !lists_name(description, "overridden", name), lists_name(description, "inherited", name)};
+        list[topic->config_count++] = entry;
+    }
+    topic->config = list;
+}
+
+static void unpack_topic(struct flotilla_topic_info *topic, const json_t *description)
+{
+    const json_t *rows = json_object_get(description, "partition_details");
+    const struct flotilla_partition_info **partitions =
+        client_result_alloc(topic, (json_array_size(rows) + 1) * sizeof(*partitions));
+    const char *id = json_string_value(json_object_get(description, "id"));
+
+    topic->name = copy_text(topic, json_string_value(json_object_get(description, "name")));
+    if (id != NULL)
+        OPENSSL_hexstr2buf_ex(topic->id, sizeof(topic->id), NULL, id, '\0');
+    topic->internal = json_is_true(json_object_get(description, "internal"));
+    topic->partitions = partitions;
+    topic->partition_count = json_array_size(rows);
+    for (size_t i = 0; i < topic->partition_count; i++)
+        partitions[i] = unpack_partition(topic, json_array_get(rows, i));
+    unpack_settings(topic, description);
+}
+
+int flotilla_topic_describe(struct flotilla_client *client, const char *topic, int timeout_ms,
+                            const struct flotilla_topic_info **out, char *error, size_t error_size)
+{
+    json_t *description = NULL;
+    int rc = run_on_topic(client, topic, "getTopic", json_pack("{ss sb}", "topic", topic, "figures", true),
+                          timeout_ms, &description, error, error_size);
+    struct flotilla_topic_info *info = rc == 0 ? client_result_create(sizeof(*info)) : NULL;
+
+    if (info != NULL)
+        unpack_topic(info, description);
+    else if (rc == 0)
+        rc = client_error(error, error_size, ERR_OUT_OF_MEMORY, "out of memory");
+    json_decref(description);
+    *out = info;
+    return rc;
+}
+
+/* ---- placing replicas ---- */
+
+static void partition_from_status(struct flotilla_partition_info *p, const Flotilla__PartitionStatus *m)
 {
     p->index = m->index;
     p->leader_id = m->leader_id;
@@ -286,8 +332,7 @@ static void partition_from_status(void *result, struct flotilla_partition_info *
     p->pinned = m->pinned;
     p->in_sync = m->in_sync;
     p->in_sync_count = m->n_in_sync;
-    client_partition_set_offsets(p, m);
-    p->compaction = m->compaction != NULL ? compaction_from_status(result, m->compaction) : NULL;
+    p->log_start_offset = p->last_stable_offset = p->high_watermark = p->end_offset = p->size_bytes = -1;
 }
 
 static struct flotilla_partition_info **
@@ -298,80 +343,10 @@ partitions_from_statuses(void *result, Flotilla__PartitionStatus **list, size_t 
 
     for (size_t i = 0; i < count; i++) {
         partitions[i] = client_result_alloc(result, sizeof(**partitions));
-        partition_from_status(result, partitions[i], list[i]);
+        partition_from_status(partitions[i], list[i]);
     }
     return partitions;
 }
-
-static struct flotilla_partition_info **describe_fill(struct flotilla_topic_info *topic,
-                                                      const Flotilla__DescribeTopicResponse *m)
-{
-    struct flotilla_partition_info **partitions =
-        partitions_from_statuses(topic, m->partitions, m->n_partitions);
-
-    topic->name = m->name;
-    copy_id(topic->id, &m->id);
-    topic->partitions = (const struct flotilla_partition_info *const *)partitions;
-    topic->partition_count = m->n_partitions;
-    topic->config = config_unpack(topic, m->config, m->n_config);
-    topic->config_count = m->n_config;
-    return partitions;
-}
-
-static bool leader_seen_earlier(struct flotilla_partition_info *const *partitions, size_t at)
-{
-    for (size_t i = 0; i < at; i++)
-        if (partitions[i]->leader_id == partitions[at]->leader_id)
-            return true;
-    return false;
-}
-
-/* Queries each leader for the offsets of its partitions, which only the leader knows. The offsets stay -1 if
- * a leader does not respond. */
-static void describe_query_leaders(struct flotilla_client *client, struct flotilla_topic_info *topic,
-                                   struct flotilla_partition_info **partitions, uint64_t deadline_ns)
-{
-    for (size_t i = 0; i < topic->partition_count; i++) {
-        Flotilla__DescribeTopicResponse *m = NULL;
-        uint32_t leader = partitions[i]->leader_id;
-        uint64_t limit_ns = client_now_ns() + client_timeout_ns(NODE_TIMEOUT_MS);
-        if (deadline_ns < limit_ns)
-            limit_ns = deadline_ns;
-        if (leader == 0 || leader_seen_earlier(partitions, i) ||
-            describe_request(client, topic->name, CORE_NODE, leader, limit_ns, topic, &m, NULL, 0) != 0)
-            continue;
-        for (size_t j = 0; j < m->n_partitions && j < topic->partition_count; j++)
-            if (m->partitions[j]->leader_id == leader && m->partitions[j]->log_start_offset >= 0 &&
-                m->partitions[j]->index == partitions[j]->index)
-                partition_from_status(topic, partitions[j], m->partitions[j]);
-    }
-}
-
-int flotilla_topic_describe(struct flotilla_client *client, const char *topic, int timeout_ms,
-                            const struct flotilla_topic_info **out, char *error, size_t error_size)
-{
-    uint64_t deadline_ns = client_now_ns() + client_timeout_ns(timeout_ms);
-    Flotilla__DescribeTopicResponse *response = NULL;
-    int rc = client_check_topic(topic, error, error_size);
-
-    *out = NULL;
-    if (rc != 0)
-        return rc;
-    struct flotilla_topic_info *info = client_result_create(sizeof(*info));
-    if (info == NULL)
-        return client_error(error, error_size, ERR_OUT_OF_MEMORY, "out of memory");
-    rc = describe_request(client, topic, CORE_ANY, 0, deadline_ns, info, &response, error, error_size);
-    if (rc != 0) {
-        flotilla_result_free(info);
-        return rc;
-    }
-    struct flotilla_partition_info **partitions = describe_fill(info, response);
-    describe_query_leaders(client, info, partitions, deadline_ns);
-    *out = info;
-    return 0;
-}
-
-/* ---- placing replicas ---- */
 
 /* Completes and runs `m`, which names a topic or a queue. */
 static int reassign(struct flotilla_client *client, Flotilla__Reassign__Request m,

@@ -2,52 +2,52 @@
 #include "client/cli/commands/commands.h"
 #include "client/cli/usage/deletion.h"
 #include "client/cli/usage/setting_units.h"
+#include "client/cli/util/operation.h"
 #include "client/cli/util/placement.h"
 #include "client/cli/util/topic_usage.h"
 
 #include <inttypes.h>
-#include <jansson.h>
 #include <stdlib.h>
 #include <string.h>
 
-static void free_pairs(char **pairs, size_t count)
+/* Converts NAME=VALUE items, and the names to reset, to the argument "settings". Returns NULL after printing
+ * an error. */
+static json_t *parse_settings(const struct cli_command *self, const struct cli_list *config,
+                              const struct cli_list *reset)
 {
-    if (pairs == NULL) {
-        return;
-    }
-    for (size_t i = 0; i < 2 * count; i++) {
-        free(pairs[i]);
-    }
-    free(pairs);
-}
-
-/* Splits NAME=VALUE items into the array of names and plain values that the library expects. The caller frees
- * it with free_pairs. Returns NULL after printing an error. */
-static char **config_pairs(const struct cli_command *self, const struct cli_list *list)
-{
-    char **pairs = calloc(2 * list->count + 1, sizeof(*pairs));
-    if (pairs == NULL) {
-        abort();
-    }
-    for (size_t i = 0; i < list->count; i++) {
+    json_t *settings = json_object();
+    bool is_valid = true, is_text = true;
+    for (size_t i = 0; is_valid && i < config->count; i++) {
         char number[SETTING_NUMBER_SIZE];
-        const char *equals = strchr(list->items[i], '='), *value = NULL;
+        const char *item = config->items[i], *equals = strchr(item, '='), *value = NULL;
+        char *name = strndup(item, strcspn(item, "="));
         if (equals == NULL) {
-            cli_error(self, "--config takes NAME=VALUE, not \"%s\"", list->items[i]);
+            cli_error(self, "--config takes NAME=VALUE, not \"%s\"", item);
         } else {
-            pairs[2 * i] = strndup(list->items[i], (size_t)(equals - list->items[i]));
-            value = setting_plain_value(self, pairs[2 * i], equals + 1, number);
+            value = setting_plain_value(self, name, equals + 1, number);
         }
-        if (value == NULL) {
-            free_pairs(pairs, list->count);
-            return NULL;
-        }
-        pairs[2 * i + 1] = strdup(value);
+        is_valid = value != NULL;
+        is_text &= !is_valid || json_object_set_new(settings, name, json_string(value)) == 0;
+        free(name);
     }
-    return pairs;
+    for (size_t i = 0; reset != NULL && i < reset->count; i++) {
+        is_text &= json_object_set_new(settings, reset->items[i], json_null()) == 0;
+    }
+    if (!is_text) {
+        cli_error(self, "the names and values of settings must be UTF-8");
+    }
+    if (is_valid && is_text) {
+        return settings;
+    }
+    json_decref(settings);
+    return NULL;
 }
 
-enum { CHECK_TIMEOUT_MS = 1000 };
+/* Returns NULL for 0, so that the argument is omitted. */
+static json_t *optional_count(int64_t count)
+{
+    return count != 0 ? json_integer(count) : NULL;
+}
 
 /* Warns that a topic has two replicas. A majority then requires both, so the topic is less available than one
  * with a single replica. */
@@ -60,57 +60,48 @@ static void warn_about_two_replicas(const char *topic)
         topic);
 }
 
-static bool has_two_replicas(const struct flotilla_topic_info *topic)
+/* Converts "1,2,3/2,3,4" to the argument "assignment". Returns NULL after printing an error. */
+static json_t *parse_assignment(const struct cli_command *self, const char *text)
 {
-    return topic->partition_count > 0 && topic->partitions[0]->replication_factor == 2;
-}
-
-/* Parses "1,2,3/2,3,4" into an array that the caller frees, and sets the two counts. Returns NULL after
- * printing an error. */
-static uint32_t *parse_assignment(const struct cli_command *self, const char *text, int64_t *partitions,
-                                  int64_t *replicas)
-{
-    if (*partitions != 0 || *replicas != 0) {
-        cli_error(self, "--assignment determines --partitions and --replicas; leave those out");
-        return NULL;
-    }
-    uint32_t *ids = calloc(strlen(text) + CLI_REPLICAS_MAX, sizeof(*ids));
-    if (ids == NULL) {
-        abort();
-    }
-    size_t count;
-    while ((text = cli_parse_replicas(self, "assignment", text, ids + *partitions * *replicas, &count)) !=
-           NULL) {
-        if ((*partitions)++ > 0 && (int64_t)count != *replicas) {
+    json_t *assignment = json_array();
+    uint32_t ids[CLI_REPLICAS_MAX];
+    size_t count, replicas = 0;
+    while ((text = cli_parse_replicas(self, "assignment", text, ids, &count)) != NULL) {
+        if (replicas != 0 && count != replicas) {
             cli_error(self, "--assignment needs the same number of nodes for every partition");
             break;
         }
-        *replicas = (int64_t)count;
+        replicas = count;
+        json_array_append_new(assignment, json_pack("{so}", "replicas", cli_ids_json(ids, count)));
         if (*text++ == '\0') {
-            return ids;
+            return assignment;
         }
     }
-    free(ids);
+    json_decref(assignment);
     return NULL;
 }
 
-/* Creates the topic and warns if it has two replicas. `replicas` 0 selects the cluster's default, which is
- * two on a two-node cluster. `assignment` may be NULL. Returns 0 or a library error. */
-static int create_and_check(struct cli_session *s, uint32_t partitions, uint32_t replicas,
-                            const uint32_t *assignment, char **pairs, size_t pair_count)
+/* Takes over `arguments`, and returns the exit status. */
+static int finish_creation(const struct cli_command *self, struct cli_session *s, json_t *arguments,
+                           bool if_not_exists)
 {
-    const struct flotilla_topic_info *topic = NULL;
-    int rc = flotilla_topic_create_assigned(s->client, s->rest[0], partitions, replicas, assignment,
-                                            (const char *const *)pairs, pair_count, (int)s->target.timeout_ms,
-                                            CLI_ERROR(*s));
-    if (rc == 0 && replicas == 0) {
-        flotilla_topic_describe(s->client, s->rest[0], CHECK_TIMEOUT_MS, &topic, NULL, 0);
+    json_t *topic;
+    int rc = cli_call(s, "createTopic", arguments, &topic);
+    bool exists = if_not_exists && rc == FLOTILLA_ERR_TOPIC_EXISTS;
+    int status = cli_end(self, s, exists ? 0 : rc);
+    if (status >= 0) {
+        return status;
     }
-    if (rc == 0 && (topic != NULL ? has_two_replicas(topic) : replicas == 2)) {
+    if (cli_member_integer(topic, "replicas") == 2) {
         warn_about_two_replicas(s->rest[0]);
     }
-    flotilla_result_free(topic);
-    return rc;
+    if (s->target.json) {
+        cli_print_json(exists ? json_object() : json_incref(topic));
+    } else {
+        printf(exists ? "%s already exists\n" : "created %s\n", s->rest[0]);
+    }
+    json_decref(topic);
+    return CLI_OK;
 }
 
 static int create(const struct cli_command *self, int argc, char **argv)
@@ -118,7 +109,7 @@ static int create(const struct cli_command *self, int argc, char **argv)
     struct cli_session s = CLI_SESSION;
     int64_t partitions = 0, replicas = 0;
     const char *assignment = NULL;
-    bool if_not_exists = false, exists = false;
+    bool if_not_exists = false;
     struct cli_list config = {NULL, 0};
     struct cli_option options[] = {
         {"partitions", 'p', CLI_NUMBER, &partitions, "N",
@@ -133,325 +124,230 @@ static int create(const struct cli_command *self, int argc, char **argv)
         CLI_TARGET_OPTIONS(s.target),
     };
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 1, 1);
-    char **pairs = status < 0 ? config_pairs(self, &config) : NULL;
-    uint32_t *ids = pairs != NULL && assignment != NULL
-                        ? parse_assignment(self, assignment, &partitions, &replicas)
-                        : NULL;
-    if (status < 0 && (pairs == NULL || (assignment != NULL && ids == NULL))) {
-        cli_end(self, &s, 0);
-        status = CLI_USAGE;
-    } else if (status < 0) {
-        int rc = create_and_check(&s, (uint32_t)partitions, (uint32_t)replicas, ids, pairs, config.count);
-        exists = if_not_exists && rc == FLOTILLA_ERR_TOPIC_EXISTS;
-        status = cli_end(self, &s, exists ? 0 : rc);
-    }
-    free(ids);
-    free_pairs(pairs, config.count);
+    json_t *settings = status < 0 ? parse_settings(self, &config, NULL) : NULL, *nodes = NULL;
     cli_list_free(&config);
     if (status >= 0) {
         return status;
     }
-    if (s.target.json) {
-        cli_print_json(json_pack("{s:s, s:b}", "topic", s.rest[0], "created", !exists));
-    } else {
-        printf(exists ? "%s already exists\n" : "created %s\n", s.rest[0]);
+    if (assignment != NULL && (partitions != 0 || replicas != 0)) {
+        cli_error(self, "--assignment determines --partitions and --replicas; leave those out");
+    } else if (settings != NULL &&
+               (assignment == NULL || (nodes = parse_assignment(self, assignment)) != NULL)) {
+        json_t *arguments =
+            json_pack("{ss so* so* so* so}", "name", s.rest[0], "partitions", optional_count(partitions),
+                      "replicas", optional_count(replicas), "assignment", nodes, "settings", settings);
+        return finish_creation(self, &s, arguments, if_not_exists);
     }
-    return CLI_OK;
+    json_decref(settings);
+    cli_end(self, &s, 0);
+    return CLI_USAGE;
 }
 
-static json_t *partition_json(const struct flotilla_partition_info *p)
-{
-    return json_pack("{s:I, s:I, s:I, s:o}", "partition", (json_int_t)p->index, "leader",
-                     (json_int_t)p->leader_id, "leader_epoch", (json_int_t)p->leader_epoch, "replicas",
-                     cli_ids_json(p->replicas, p->replica_count));
-}
+/* ---- listing ---- */
 
-/* Returns the JSON object that `topic list` prints for one topic. */
-static json_t *topic_json(const struct flotilla_topic_info *topic)
-{
-    json_t *partitions = json_array();
-    for (size_t i = 0; i < topic->partition_count; i++) {
-        json_array_append_new(partitions, partition_json(topic->partitions[i]));
+#define SUMMARY_COLUMNS                                                                                      \
+    {"TOPIC", .path = "name"}, {"PARTITIONS", "partitions", .format = COLUMN_NUMBER},                        \
+        {"REPLICAS", "replicas", .format = COLUMN_NUMBER},                                                   \
+    {                                                                                                        \
+        "LEADERLESS", "leaderless", .format = COLUMN_NUMBER                                                  \
     }
-    return json_pack("{s:s, s:b, s:o}", "topic", topic->name, "internal", topic->internal, "partitions",
-                     partitions);
-}
 
-static const char *compaction_state(const struct flotilla_compaction_info *c)
+/* Fetches the list twice, for the rates. Returns 0 or a library error. */
+static int sample(struct cli_session *s, bool all, int64_t sample_ms, struct topic_usage *usage)
 {
-    if (c->cleaning) {
-        return "cleaning";
+    struct topic_usage before;
+    int rc = topic_usage_fetch(&before, s->client, all, NULL, (int)s->target.timeout_ms, CLI_ERROR(*s));
+    int64_t elapsed_ms = (int64_t)((cli_now_ns() - before.measured_ns) / 1000000);
+    if (rc == 0) {
+        cli_sleep_ms(elapsed_ms < sample_ms ? sample_ms - elapsed_ms : 0);
+        rc = topic_usage_fetch(usage, s->client, all, &before, (int)s->target.timeout_ms, CLI_ERROR(*s));
     }
-    if (c->error != 0) {
-        return "failed";
-    }
-    if (c->cleaned_offset < c->target_offset) {
-        return "due";
-    }
-    return c->held_by != 0 ? "held" : "idle";
-}
-
-static json_t *compaction_json(const struct flotilla_compaction_info *c)
-{
-    return json_pack("{s:s, s:I, s:I, s:I, s:I, s:s?, s:o}", "state", compaction_state(c), "target_offset",
-                     (json_int_t)c->target_offset, "cleaned_offset", (json_int_t)c->cleaned_offset,
-                     "horizon_offset", (json_int_t)c->horizon_offset, "dirty_bytes",
-                     (json_int_t)c->dirty_bytes, "error",
-                     c->error != 0 ? flotilla_error_name(c->error) : NULL, "held_by",
-                     c->held_by != 0 ? json_integer(c->held_by) : json_null());
-}
-
-static json_t *description_json(const struct flotilla_topic_info *topic)
-{
-    json_t *root = topic_json(topic), *config = json_object();
-    for (size_t i = 0; i < topic->partition_count; i++) {
-        const struct flotilla_partition_info *p = topic->partitions[i];
-        json_object_update_new(
-            json_array_get(json_object_get(root, "partitions"), i),
-            json_pack("{s:o, s:I, s:I, s:I, s:I, s:I}", "in_sync", cli_ids_json(p->in_sync, p->in_sync_count),
-                      "log_start_offset", (json_int_t)p->log_start_offset, "high_watermark",
-                      (json_int_t)p->high_watermark, "end_offset", (json_int_t)p->end_offset, "size_bytes",
-                      (json_int_t)p->size_bytes, "last_stable_offset", (json_int_t)p->last_stable_offset));
-        json_object_update_new(json_array_get(json_object_get(root, "partitions"), i), cli_move_json(p));
-        if (p->compaction != NULL) {
-            json_object_set_new(json_array_get(json_object_get(root, "partitions"), i), "compaction",
-                                compaction_json(p->compaction));
-        }
-    }
-    for (size_t i = 0; i < topic->config_count; i++) {
-        json_object_set_new(config, topic->config[i]->name, json_string(topic->config[i]->value));
-    }
-    json_object_set_new(root, "config", config);
-    return root;
-}
-
-struct listing {
-    bool all;
-    bool no_counts;
-    const struct flotilla_topics *before; /* The first measurement, or NULL with `no_counts`. */
-    const struct flotilla_topics *now;
-};
-
-static void print_topics(const struct listing *l)
-{
-    static const char *const headings[] = {"TOPIC",   "PARTITIONS", "REPLICAS", "LEADERLESS",
-                                           "RECORDS", "SIZE",       "RECORDS/S"};
-    static const bool right[] = {false, true, true, true, true, true, true};
-    struct cli_table *table = cli_table_create(headings, right, l->no_counts ? 4 : 7);
-    for (size_t i = 0; i < l->now->count; i++) {
-        const struct flotilla_topic_info *topic = l->now->topics[i];
-        if (!l->all && topic->internal) {
-            continue;
-        }
-        struct topic_usage usage = topic_usage_of(l->before, l->now, i);
-        cli_table_cell(table, "%s", topic->name);
-        cli_table_cell(table, "%zu", topic->partition_count);
-        cli_table_cell(table, "%zu",
-                       topic->partition_count > 0 ? topic->partitions[0]->replication_factor : 0);
-        cli_table_cell(table, "%zu", usage.leaderless);
-        if (!l->no_counts) {
-            topic_usage_cells(table, &usage);
-        }
-    }
-    cli_table_print(table, stdout);
-    cli_table_destroy(table);
-}
-
-static void print_topics_json(const struct listing *l)
-{
-    json_t *root = json_array();
-    for (size_t i = 0; i < l->now->count; i++) {
-        if (!l->all && l->now->topics[i]->internal) {
-            continue;
-        }
-        json_t *topic = topic_json(l->now->topics[i]);
-        if (!l->no_counts) {
-            struct topic_usage usage = topic_usage_of(l->before, l->now, i);
-            json_object_update_new(topic, topic_usage_json(&usage));
-        }
-        json_array_append_new(root, topic);
-    }
-    cli_print_json(root);
-}
-
-/* Returns 0 or a library error. */
-static int fetch_listing(struct cli_session *s, struct listing *l, int64_t sample_ms)
-{
-    int timeout_ms = (int)s->target.timeout_ms;
-    if (l->no_counts) {
-        return flotilla_topic_list(s->client, timeout_ms, &l->now, CLI_ERROR(*s));
-    }
-    int rc = flotilla_topic_measure(s->client, timeout_ms, &l->before, CLI_ERROR(*s));
-    if (rc != 0) {
-        return rc;
-    }
-    int64_t elapsed_ms = (int64_t)((cli_now_ns() - l->before->measured_ns) / 1000000);
-    if (elapsed_ms < sample_ms) {
-        cli_sleep_ms(sample_ms - elapsed_ms);
-    }
-    return flotilla_topic_measure(s->client, timeout_ms, &l->now, CLI_ERROR(*s));
+    json_decref(before.list);
+    return rc;
 }
 
 static int list_topics(const struct cli_command *self, int argc, char **argv)
 {
+    static const struct cli_column columns[] = {SUMMARY_COLUMNS, TOPIC_USAGE_COLUMNS, {0}},
+                                   short_columns[] = {SUMMARY_COLUMNS, {0}};
     struct cli_session s = CLI_SESSION;
-    struct listing l = {0};
+    struct topic_usage usage = {0};
+    bool all = false, no_counts = false;
     int64_t sample_ms = TOPIC_USAGE_SAMPLE_MS;
     struct cli_option options[] = {
-        {"all", 'a', CLI_FLAG, &l.all, NULL, "include internal topics", 0, 0},
-        {"sample", 0, CLI_DURATION, &sample_ms, "TIME", "measure the rates over this time", 100, 3600000},
-        {"no-counts", 0, CLI_FLAG, &l.no_counts, NULL, "omit records, sizes and rates, which is faster", 0,
-         0},
+        {"all", 'a', CLI_FLAG, &all, NULL, "include internal topics", 0, 0},
+        {"sample", 0, CLI_DURATION, &sample_ms, "TIME", "measure the table's rates over this time", 100,
+         3600000},
+        {"no-counts", 0, CLI_FLAG, &no_counts, NULL, "omit records, sizes and rates, which is faster", 0, 0},
         CLI_TARGET_OPTIONS(s.target),
     };
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 0, 0);
-    if (status < 0) {
-        status = cli_end(self, &s, fetch_listing(&s, &l, sample_ms));
+    if (status >= 0) {
+        return status;
     }
-    if (status < 0) {
-        s.target.json ? print_topics_json(&l) : print_topics(&l);
-        status = CLI_OK;
+    int rc =
+        no_counts || s.target.json
+            ? cli_call_all(&s, "listTopics",
+                           json_pack("{sb sb}", "hide_internal", !all, "figures", !no_counts), &usage.list)
+            : sample(&s, all, sample_ms, &usage);
+    if ((status = cli_end(self, &s, rc)) >= 0) {
+        return status;
     }
-    flotilla_result_free(l.before);
-    flotilla_result_free(l.now);
-    return status;
-}
-
-static void offset_cell(struct cli_table *table, int64_t offset)
-{
-    cli_table_cell(table, offset >= 0 ? "%" PRId64 : "-", offset);
-}
-
-static void print_compaction_row(struct cli_table *table, uint32_t index,
-                                 const struct flotilla_compaction_info *c)
-{
-    const char *state = compaction_state(c);
-    char bytes[32];
-    cli_table_cell(table, "%" PRIu32, index);
-    offset_cell(table, c->horizon_offset);
-    offset_cell(table, c->cleaned_offset);
-    offset_cell(table, c->target_offset);
-    cli_table_cell(table, "%s", cli_bytes(bytes, sizeof(bytes), c->dirty_bytes));
-    if (strcmp(state, "failed") == 0) {
-        cli_table_cell(table, "failed: %s", flotilla_error_name(c->error));
-    } else if (strcmp(state, "held") == 0) {
-        cli_table_cell(table, "held by node %" PRIu32, c->held_by);
+    if (s.target.json) {
+        cli_print_json(json_incref(usage.list));
     } else {
-        cli_table_cell(table, "%s", state);
+        cli_print_table(cli_member(usage.list, "items"), no_counts ? short_columns : columns);
+    }
+    json_decref(usage.list);
+    return CLI_OK;
+}
+
+/* ---- describing ---- */
+
+static void leader_cell(struct cli_table *table, const json_t *row)
+{
+    int64_t leader = cli_member_integer(row, "leader");
+    cli_table_cell(table, leader > 0 ? "%" PRId64 : "none", leader);
+}
+
+static void in_sync_cell(struct cli_table *table, const json_t *row)
+{
+    char text[CLI_IDS_TEXT_SIZE];
+    cli_value_text(cli_member(row, "in_sync"), text, sizeof(text));
+    cli_table_cell(table, "%s", text[0] != '\0' ? text : "-");
+}
+
+static void placement_cell(struct cli_table *table, const json_t *row)
+{
+    char adding[64], removing[64], text[CLI_IDS_TEXT_SIZE];
+    cli_value_text(cli_member(row, "adding"), adding, sizeof(adding));
+    cli_value_text(cli_member(row, "removing"), removing, sizeof(removing));
+    snprintf(text, sizeof(text), "%s%s%s%s%s", adding[0] != '\0' ? "; adding " : "", adding,
+             removing[0] != '\0' ? "; removing " : "", removing,
+             cli_member_is_true(row, "pinned") ? "; pinned" : "");
+    cli_table_cell(table, "%s", text + strspn(text, "; "));
+}
+
+static void empty_cell(struct cli_table *table, const json_t *row)
+{
+    (void)row;
+    cli_table_cell(table, "%s", "");
+}
+
+static void print_partitions(const json_t *rows)
+{
+    bool has_open_transaction = false;
+    const json_t *row;
+    for (size_t i = 0; (row = json_array_get(rows, i)) != NULL; i++) {
+        has_open_transaction |=
+            cli_member_integer(row, "last_stable_offset") < cli_member_integer(row, "end_offset");
+    }
+    const struct cli_column columns[] = {
+        {"PARTITION", "partition", .format = COLUMN_NUMBER},
+        {"LEADER", .format = COLUMN_NUMBER, .cell = leader_cell},
+        {"EPOCH", "leader_epoch", .format = COLUMN_NUMBER},
+        {"REPLICAS", .path = "replicas"},
+        {"IN SYNC", .cell = in_sync_cell},
+        {"START", "start_offset", .format = COLUMN_NUMBER},
+        {"HIGH WATERMARK", "end_offset", .format = COLUMN_NUMBER},
+        {"SIZE", "size_bytes", .format = COLUMN_BYTES},
+        {"LAST STABLE", "last_stable_offset", COLUMN_NUMBER, has_open_transaction ? NULL : empty_cell},
+        {"PLACEMENT", .cell = placement_cell},
+        {0},
+    };
+    cli_print_table(rows, columns);
+    putchar('\n');
+}
+
+static void compaction_cell(struct cli_table *table, const json_t *row)
+{
+    const char *state = cli_member_text(row, "compaction.state");
+    if (strcmp(state, "failed") == 0) {
+        cli_table_cell(table, "failed: %s", cli_member_text(row, "compaction.error"));
+    } else if (strcmp(state, "held") == 0) {
+        cli_table_cell(table, "held by node %" PRId64, cli_member_integer(row, "compaction.held_by"));
+    } else {
+        cli_table_cell(table, "%s", state[0] != '\0' ? state : "-");
     }
 }
 
 /* Prints nothing unless the topic is compacted. */
-static void print_compaction(const struct flotilla_topic_info *topic)
+static void print_compaction(const json_t *rows)
 {
-    static const char *const headings[] = {"PARTITION", "HORIZON", "CLEANED",
-                                           "TARGET",    "DIRTY",   "COMPACTION"};
-    static const bool right[] = {true, true, true, true, true, false};
-    struct cli_table *table = cli_table_create(headings, right, 6);
-    bool has_rows = false;
-    for (size_t i = 0; i < topic->partition_count; i++) {
-        const struct flotilla_partition_info *p = topic->partitions[i];
-        if (p->compaction != NULL) {
-            print_compaction_row(table, p->index, p->compaction);
-            has_rows = true;
+    static const struct cli_column columns[] = {
+        {"PARTITION", "partition", .format = COLUMN_NUMBER},
+        {"HORIZON", "compaction.horizon_offset", .format = COLUMN_NUMBER},
+        {"CLEANED", "compaction.cleaned_offset", .format = COLUMN_NUMBER},
+        {"TARGET", "compaction.target_offset", .format = COLUMN_NUMBER},
+        {"DIRTY", "compaction.dirty_bytes", .format = COLUMN_BYTES},
+        {"COMPACTION", .cell = compaction_cell},
+        {0},
+    };
+    for (size_t i = 0; i < json_array_size(rows); i++) {
+        if (cli_member(json_array_get(rows, i), "compaction") != NULL) {
+            cli_print_table(rows, columns);
+            putchar('\n');
+            return;
         }
     }
-    if (has_rows) {
-        cli_table_print(table, stdout);
-        putchar('\n');
-    }
-    cli_table_destroy(table);
 }
 
-static bool has_open_transaction(const struct flotilla_topic_info *topic)
+static bool lists_name(const json_t *topic, const char *list, const char *name)
 {
-    for (size_t i = 0; i < topic->partition_count; i++) {
-        if (topic->partitions[i]->last_stable_offset < topic->partitions[i]->high_watermark) {
+    const json_t *item;
+    for (size_t i = 0; (item = json_array_get(cli_member(topic, list), i)) != NULL; i++) {
+        if (strcmp(cli_member_text(item, ""), name) == 0) {
             return true;
         }
     }
     return false;
 }
 
-static void print_partitions(const struct flotilla_topic_info *topic)
+static void print_settings(const json_t *topic)
 {
-    static const char *const headings[] = {"PARTITION",   "LEADER",   "EPOCH",          "REPLICAS",
-                                           "IN SYNC",     "START",    "HIGH WATERMARK", "SIZE",
-                                           "LAST STABLE", "PLACEMENT"};
-    static const bool right[] = {true, true, true, false, false, true, true, true, true, false};
-    bool shows_stable = has_open_transaction(topic);
-    struct cli_table *table = cli_table_create(headings, right, CLI_COUNT(headings));
-    for (size_t i = 0; i < topic->partition_count; i++) {
-        const struct flotilla_partition_info *p = topic->partitions[i];
-        char text[CLI_IDS_TEXT_SIZE], bytes[32];
-        cli_table_cell(table, "%" PRIu32, p->index);
-        cli_table_cell(table, p->leader_id != 0 ? "%" PRIu32 : "none", p->leader_id);
-        cli_table_cell(table, "%" PRId32, p->leader_epoch);
-        cli_table_cell(table, "%s", cli_ids_text(text, p->replicas, p->replica_count));
-        cli_table_cell(table, "%s",
-                       p->in_sync_count > 0 ? cli_ids_text(text, p->in_sync, p->in_sync_count) : "-");
-        offset_cell(table, p->log_start_offset);
-        offset_cell(table, p->high_watermark);
-        cli_table_cell(table, "%s",
-                       p->size_bytes >= 0 ? cli_bytes(bytes, sizeof(bytes), (uint64_t)p->size_bytes) : "-");
-        if (shows_stable) {
-            offset_cell(table, p->last_stable_offset);
-        } else {
-            cli_table_cell(table, "%s", "");
-        }
-        cli_table_cell(table, "%s", cli_move_text(text, p));
-    }
-    cli_table_print(table, stdout);
-    cli_table_destroy(table);
-}
-
-static const char *source_of(const struct flotilla_config_entry *setting)
-{
-    return setting->is_cluster_default ? "cluster" : setting->is_default ? "default" : "set";
-}
-
-static void print_description(const struct flotilla_topic_info *topic)
-{
-    print_partitions(topic);
-    putchar('\n');
-    print_compaction(topic);
-    if (topic->config_count == 0) { /* Every topic has settings, so the node has withheld them. */
+    static const char *const headings[] = {"SETTING", "VALUE", ""};
+    json_t *settings = cli_member(topic, "settings"), *value;
+    const char *name;
+    if (settings == NULL) {
         puts("Showing the settings needs the right describe-configs on this topic.");
         return;
     }
-    static const char *const config_headings[] = {"SETTING", "VALUE", ""};
-    struct cli_table *table = cli_table_create(config_headings, NULL, 3);
-    for (size_t i = 0; i < topic->config_count; i++) {
-        cli_table_cell(table, "%s", topic->config[i]->name);
-        cli_table_cell(table, "%s", topic->config[i]->value);
-        cli_table_cell(table, "%s", source_of(topic->config[i]));
+    struct cli_table *table = cli_table_create(headings, NULL, CLI_COUNT(headings));
+    json_object_foreach (settings, name, value) {
+        if (!lists_name(topic, "unused", name)) {
+            cli_table_cell(table, "%s", name);
+            cli_table_cell(table, "%s", cli_member_text(value, ""));
+            cli_table_cell(table, "%s",
+                           lists_name(topic, "overridden", name)  ? "set"
+                           : lists_name(topic, "inherited", name) ? "cluster"
+                                                                  : "default");
+        }
     }
     cli_table_print(table, stdout);
     cli_table_destroy(table);
+}
+
+static void print_description(const json_t *topic)
+{
+    print_partitions(cli_member(topic, "partition_details"));
+    print_compaction(cli_member(topic, "partition_details"));
+    print_settings(topic);
+    if (cli_member_integer(topic, "replicas") == 2) {
+        fflush(stdout);
+        warn_about_two_replicas(cli_member_text(topic, "name"));
+    }
 }
 
 static int describe(const struct cli_command *self, int argc, char **argv)
 {
+    static const struct cli_operation get = {"getTopic", {"topic"}, .print = print_description};
     struct cli_session s = CLI_SESSION;
     struct cli_option options[] = {CLI_TARGET_OPTIONS(s.target)};
-    const struct flotilla_topic_info *topic = NULL;
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 1, 1);
-    if (status < 0) {
-        status = cli_end(
-            self, &s,
-            flotilla_topic_describe(s.client, s.rest[0], (int)s.target.timeout_ms, &topic, CLI_ERROR(s)));
-    }
-    if (status >= 0) {
-        return status;
-    }
-    s.target.json ? cli_print_json(description_json(topic)) : print_description(topic);
-    if (has_two_replicas(topic)) {
-        fflush(stdout);
-        warn_about_two_replicas(topic->name);
-    }
-    flotilla_result_free(topic);
-    return CLI_OK;
+    return status >= 0 ? status : cli_finish_operation(self, &s, &get, json_pack("{sb}", "figures", true));
 }
+
+/* ---- altering and deleting ---- */
 
 struct alteration {
     int64_t partitions;
@@ -460,33 +356,28 @@ struct alteration {
     struct cli_list reset;
 };
 
-/* Makes the changes other than that of the replication factor. Returns 0 or a library error. */
-static int apply(struct cli_session *s, const struct alteration *a, char **pairs)
-{
-    if (a->partitions == 0 && a->config.count == 0 && a->reset.count == 0) {
-        return 0;
-    }
-    return flotilla_topic_alter(s->client, s->rest[0], (uint32_t)a->partitions, (const char *const *)pairs,
-                                a->config.count, a->reset.items, a->reset.count, (int)s->target.timeout_ms,
-                                CLI_ERROR(*s));
-}
-
 /* Returns -1 if the caller should report success, or else an exit status. The settings change first, because
  * a lower min.insync.replicas may allow the replication factor. */
 static int apply_all(const struct cli_command *self, struct cli_placed *placed, const struct alteration *a)
 {
-    char **pairs = NULL;
+    json_t *settings = NULL;
     if (a->partitions == 0 && a->replicas == 0 && a->config.count == 0 && a->reset.count == 0) {
         cli_error(self, "nothing to change: give --partitions, --replicas, --config or --reset");
     } else {
-        pairs = config_pairs(self, &a->config);
+        settings = parse_settings(self, &a->config, &a->reset);
     }
-    if (pairs == NULL) {
+    if (settings == NULL) {
         cli_end(self, placed->session, 0);
         return CLI_USAGE;
     }
-    int rc = apply(placed->session, a, pairs);
-    free_pairs(pairs, a->config.count);
+    int rc = 0;
+    if (a->partitions != 0 || json_object_size(settings) > 0) {
+        rc = cli_call(placed->session, "alterTopic",
+                      json_pack("{ss so* sO}", "topic", placed->session->rest[0], "partitions",
+                                optional_count(a->partitions), "settings", settings),
+                      NULL);
+    }
+    json_decref(settings);
     if (rc != 0 || a->replicas == 0) {
         return cli_end(self, placed->session, rc);
     }
@@ -521,7 +412,7 @@ static int alter(const struct cli_command *self, int argc, char **argv)
     if (status >= 0) {
         return status;
     }
-    printf(s.target.json ? "{\"topic\":\"%s\",\"altered\":true}\n" : "altered %s\n", s.rest[0]);
+    printf(s.target.json ? "{}\n" : "altered %s\n", s.rest[0]);
     return CLI_OK;
 }
 

@@ -1,17 +1,10 @@
 /* The command `flotilla topic trim`, which deletes the oldest records of a topic. */
 #include "client/cli/commands/commands.h"
 #include "client/cli/usage/deletion.h"
-#include "client/cli/util/connect.h"
+#include "client/cli/util/operation.h"
 #include "client/cli/util/position.h"
 
 #include <inttypes.h>
-#include <stdlib.h>
-
-struct trim_row {
-    int32_t partition;
-    int64_t from; /* The log start offset before the command. */
-    int64_t to;
-};
 
 struct trim {
     struct cli_session session;
@@ -20,115 +13,80 @@ struct trim {
     int64_t before_value;
     bool dry_run;
     bool yes;
-    struct trim_row *rows;
-    size_t count;
 };
 
-/* Adds the row of one partition. Returns 0 or a library error. */
-static int plan_partition(struct trim *t, const struct flotilla_partition_info *p)
+/* Returns 0 or a library error. */
+static int call(struct trim *t, bool dry_run, json_t **result)
 {
-    struct cli_session *s = &t->session;
-    struct trim_row *row = &t->rows[t->count++];
-    int timeout_ms = (int)s->target.timeout_ms, rc = 0;
-    *row = (struct trim_row){(int32_t)p->index, p->log_start_offset, p->log_start_offset};
-    if (t->before == FLOTILLA_START_OFFSET && p->high_watermark >= 0 && t->before_value > p->high_watermark) {
-        snprintf(CLI_ERROR(*s), "%s/%" PRIu32 " ends at offset %" PRId64 "; --before end deletes all records",
-                 s->rest[0], p->index, p->high_watermark);
-        return FLOTILLA_ERR_OFFSET_OUT_OF_RANGE;
+    json_t *arguments = json_pack("{ss so* sb}", "topic", t->session.rest[0], "partition",
+                                  t->partition >= 0 ? json_integer(t->partition) : NULL, "dry_run", dry_run);
+    if (t->before == FLOTILLA_START_OFFSET || t->before == FLOTILLA_START_TIME) {
+        json_object_set_new(arguments, t->before == FLOTILLA_START_TIME ? "time_ms" : "offset",
+                            json_integer(t->before_value > 0 ? t->before_value : 0));
+    } else {
+        json_object_set_new(arguments, "to", json_string(t->before == FLOTILLA_START_END ? "end" : "start"));
     }
-    if (row->from < 0) { /* The leader has not responded, so this call waits for one. */
-        rc = flotilla_offset_list(s->client, s->rest[0], row->partition, FLOTILLA_OFFSET_BEGINNING,
-                                  timeout_ms, &row->from, CLI_ERROR(*s));
-    } else if (row->from == p->high_watermark) {
-        return 0;
-    }
-    if (rc == 0) {
-        rc = position_resolve(s->client, s->rest[0], row->partition, t->before, t->before_value, timeout_ms,
-                              &row->to, CLI_ERROR(*s));
-    }
-    row->to = row->to > row->from ? row->to : row->from;
-    return rc;
+    return cli_call(&t->session, "trimTopic", arguments, result);
 }
 
-/* Determines all offsets before any record is deleted. Returns 0 or a library error. */
-static int plan(struct trim *t)
+static int64_t records_of(const json_t *row)
 {
-    struct cli_session *s = &t->session;
-    const struct flotilla_topic_info *topic = NULL;
-    int rc = flotilla_topic_describe(s->client, s->rest[0], (int)s->target.timeout_ms, &topic, CLI_ERROR(*s));
-    if (rc != 0) {
-        return rc;
-    }
-    t->rows = calloc(topic->partition_count + 1, sizeof(*t->rows));
-    if (t->rows == NULL) {
-        abort();
-    }
-    for (size_t i = 0; rc == 0 && i < topic->partition_count; i++) {
-        if (t->partition < 0 || t->partition == (int64_t)i) {
-            rc = plan_partition(t, topic->partitions[i]);
-        }
-    }
-    flotilla_result_free(topic);
-    return rc;
+    return cli_member_integer(row, "after") - cli_member_integer(row, "before");
 }
 
-/* Returns 0 or a library error. After an error, `count` covers the partitions that were trimmed. */
-static int apply(struct trim *t)
+static int64_t total_of(const json_t *result)
 {
-    struct cli_session *s = &t->session;
-    for (size_t i = 0; i < t->count; i++) {
-        struct trim_row *row = &t->rows[i];
-        int rc = row->to == row->from
-                     ? 0
-                     : flotilla_topic_trim(s->client, s->rest[0], row->partition, row->to,
-                                           (int)s->target.timeout_ms, &row->to, CLI_ERROR(*s));
-        if (rc != 0) {
-            t->count = i;
-            return rc;
-        }
-    }
-    return 0;
-}
-
-static int64_t total_of(const struct trim *t)
-{
+    const json_t *row;
     int64_t total = 0;
-    for (size_t i = 0; i < t->count; i++) {
-        total += t->rows[i].to - t->rows[i].from;
+    for (size_t i = 0; (row = json_array_get(cli_member(result, "partitions"), i)) != NULL; i++) {
+        total += records_of(row);
     }
     return total;
 }
 
-static void print_json(const struct trim *t)
+static void records_cell(struct cli_table *table, const json_t *row)
 {
-    json_t *partitions = json_array();
-    for (size_t i = 0; i < t->count; i++) {
-        const struct trim_row *row = &t->rows[i];
-        json_array_append_new(partitions,
-                              json_pack("{s:i, s:I, s:I}", "partition", row->partition, "log_start_offset",
-                                        (json_int_t)row->to, "deleted", (json_int_t)(row->to - row->from)));
-    }
-    cli_print_json(json_pack("{s:s, s:b, s:I, s:o}", "topic", t->session.rest[0], "dry_run", t->dry_run,
-                             "deleted", (json_int_t)total_of(t), "partitions", partitions));
+    cli_table_count(table, records_of(row));
 }
 
-static void print_table(const struct trim *t)
+static void print_table(const struct trim *t, const json_t *result)
 {
-    static const char *const headings[] = {"PARTITION", "OLD START", "NEW START", "RECORDS"};
-    static const bool right[] = {true, true, true, true};
-    struct cli_table *table = cli_table_create(headings, right, CLI_COUNT(headings));
+    static const struct cli_column columns[] = {
+        {"PARTITION", "partition", .format = COLUMN_NUMBER},
+        {"OLD START", "before", .format = COLUMN_NUMBER},
+        {"NEW START", "after", .format = COLUMN_NUMBER},
+        {"RECORDS", .format = COLUMN_NUMBER, .cell = records_cell},
+        {0},
+    };
     char total[32];
-    for (size_t i = 0; i < t->count; i++) {
-        cli_table_cell(table, "%" PRId32, t->rows[i].partition);
-        cli_table_cell(table, "%" PRId64, t->rows[i].from);
-        cli_table_cell(table, "%" PRId64, t->rows[i].to);
-        cli_table_count(table, t->rows[i].to - t->rows[i].from);
-    }
-    cli_table_print(table, stdout);
-    cli_table_destroy(table);
+    cli_print_table(cli_member(result, "partitions"), columns);
     printf("%s %s record%s of %s\n", t->dry_run ? "would delete" : "deleted",
-           cli_count(total, sizeof(total), (uint64_t)total_of(t)), total_of(t) == 1 ? "" : "s",
+           cli_count(total, sizeof(total), (uint64_t)total_of(result)), total_of(result) == 1 ? "" : "s",
            t->session.rest[0]);
+}
+
+/* Asks, and then trims to the offsets of the dry run `plan`, which spares the records that have arrived
+ * meanwhile. Returns -1 after success, or an exit status. */
+static int confirm_and_apply(const struct cli_command *self, struct trim *t, json_t *plan)
+{
+    struct cli_session *s = &t->session;
+    const struct affected_queues queues = {
+        s->rest[0], .effect = "reads this topic, and loses those of the records that it has not settled"};
+    const json_t *row;
+    int64_t total = total_of(plan);
+    int status = total > 0 ? deletion_name_queues(self, s, &queues) : -1;
+    if (status < 0 && total > 0) {
+        status = deletion_confirm(self, &s->target, t->yes, "%" PRId64 " record%s of topic %s", total,
+                                  total == 1 ? "" : "s", s->rest[0]);
+    }
+    for (size_t i = 0; status < 0 && (row = json_array_get(cli_member(plan, "partitions"), i)) != NULL; i++) {
+        int rc = flotilla_topic_trim(s->client, s->rest[0], (int32_t)cli_member_integer(row, "partition"),
+                                     cli_member_integer(row, "after"), (int)s->target.timeout_ms, NULL,
+                                     CLI_ERROR(*s));
+        status = rc != 0 ? cli_failed(self, &s->target, rc, s->error) : -1;
+    }
+    json_object_set_new(plan, "dry_run", json_false());
+    return status;
 }
 
 /* Returns an exit status. */
@@ -145,30 +103,18 @@ static int trim(const struct cli_command *self, struct trim *t)
                   partitions);
         return CLI_USAGE;
     }
-    int rc = plan(t);
+    json_t *result;
+    bool asks = !t->dry_run && deletion_asks(t->yes);
+    int rc = call(t, t->dry_run || asks, &result);
     if (rc != 0) {
         return cli_failed(self, &s->target, rc, s->error);
     }
-    if (!t->dry_run && total_of(t) > 0 && deletion_asks(t->yes)) {
-        status = deletion_name_queues(
-            self, s,
-            &(struct affected_queues){
-                s->rest[0],
-                .effect = "reads this topic, and loses those of the records that it has not settled"});
-        if (status >= 0) {
-            return status;
-        }
-        status = deletion_confirm(self, &s->target, t->yes, "%" PRId64 " record%s of topic %s", total_of(t),
-                                  total_of(t) == 1 ? "" : "s", s->rest[0]);
-        if (status >= 0) {
-            return status;
-        }
+    status = asks ? confirm_and_apply(self, t, result) : -1;
+    if (status < 0) {
+        s->target.json ? cli_print_json(json_incref(result)) : print_table(t, result);
     }
-    rc = t->dry_run ? 0 : apply(t);
-    if (rc == 0 || total_of(t) > 0) {
-        s->target.json ? print_json(t) : print_table(t);
-    }
-    return rc == 0 ? CLI_OK : cli_failed(self, &s->target, rc, s->error);
+    json_decref(result);
+    return status < 0 ? CLI_OK : status;
 }
 
 static int run(const struct cli_command *self, int argc, char **argv)
@@ -194,7 +140,6 @@ static int run(const struct cli_command *self, int argc, char **argv)
         status = trim(self, &t);
     }
     cli_end(self, &t.session, 0);
-    free(t.rows);
     return status;
 }
 

@@ -74,19 +74,19 @@ static int watch(struct top *t)
     struct cli_session *s = &t->session;
     struct top_snapshot last = {0}, now;
     int timeout_ms = session_timeout(s);
-    int rc = flotilla_topic_measure(s->client, timeout_ms, &last.topic_list, CLI_ERROR(*s));
+    int rc = topic_usage_fetch(&last.usage, s->client, false, NULL, timeout_ms, CLI_ERROR(*s));
     if (rc != 0) {
         return rc;
     }
     if (t->count != 1 && timeout_ms > REFRESH_TIMEOUT_MS) {
         timeout_ms = REFRESH_TIMEOUT_MS;
     }
-    uint64_t due_ns = last.topic_list->measured_ns + TOPIC_USAGE_SAMPLE_MS * 1000000ull;
+    uint64_t due_ns = last.usage.measured_ns + TOPIC_USAGE_SAMPLE_MS * 1000000ull;
     bool is_shown = true;
     for (int64_t i = 0; is_shown && (t->count == 0 || i < t->count); i++) {
         sleep_until(due_ns);
         due_ns = cli_now_ns() + (uint64_t)t->interval_ms * 1000000;
-        top_snapshot_init(&now, s->client, s->target.vhost, last.topic_list, timeout_ms);
+        top_snapshot_init(&now, s->client, s->target.vhost, &last.usage, timeout_ms);
         top_snapshot_close(&last);
         last = now;
         is_shown = show(t, &last, i == 0);

@@ -39,20 +39,21 @@ static json_t *node_json(const struct top_snapshot *s, size_t index)
 
 static void topic_row(struct cli_table *table, const struct top_snapshot *s, size_t index)
 {
-    const struct topic_usage *u = &s->topics[index];
-    cli_table_cell(table, "%s", u->topic->name);
-    cli_table_count(table, (int64_t)u->topic->partition_count);
-    topic_usage_cells(table, u);
-    cli_table_cell(table, u->leaderless > 0 ? "%zu" : "", u->leaderless);
+    const json_t *topic = s->topics[index];
+    int64_t size = cli_member_integer(topic, "size_bytes"),
+            leaderless = cli_member_integer(topic, "leaderless");
+    char text[32];
+    cli_table_cell(table, "%s", cli_member_text(topic, "name"));
+    cli_table_count(table, cli_member_integer(topic, "partitions"));
+    cli_table_count(table, cli_member_integer(topic, "records"));
+    cli_table_cell(table, "%s", size >= 0 ? cli_bytes(text, sizeof(text), (uint64_t)size) : "-");
+    topic_usage_rate_cell(table, topic);
+    cli_table_cell(table, leaderless > 0 ? "%" PRId64 : "", leaderless);
 }
 
 static json_t *topic_json(const struct top_snapshot *s, size_t index)
 {
-    const struct topic_usage *u = &s->topics[index];
-    json_t *row = json_pack("{s:s, s:I, s:I}", "topic", u->topic->name, "partitions",
-                            (json_int_t)u->topic->partition_count, "leaderless", (json_int_t)u->leaderless);
-    json_object_update_new(row, topic_usage_json(u));
-    return row;
+    return json_incref(s->topics[index]);
 }
 
 static void group_row(struct cli_table *table, const struct top_snapshot *s, size_t index)

@@ -23,8 +23,9 @@ static int compare_rows(double x, const char *x_name, double y, const char *y_na
 
 static int compare_topics(const void *a, const void *b)
 {
-    const struct topic_usage *x = a, *y = b;
-    return compare_rows(x->rate, x->topic->name, y->rate, y->topic->name);
+    const json_t *x = *(json_t *const *)a, *y = *(json_t *const *)b;
+    return compare_rows(json_number_value(cli_member(x, "records_per_s")), cli_member_text(x, "name"),
+                        json_number_value(cli_member(y, "records_per_s")), cli_member_text(y, "name"));
 }
 
 static int compare_groups(const void *a, const void *b)
@@ -47,18 +48,15 @@ static int compare_queues(const void *a, const void *b)
 }
 
 static void fetch_topics(struct top_snapshot *s, struct flotilla_client *client,
-                         const struct flotilla_topics *before, int timeout_ms)
+                         const struct topic_usage *before, int timeout_ms)
 {
     struct top_failure *f = &s->failures[TOP_TOPICS];
-    f->status = flotilla_topic_measure(client, timeout_ms, &s->topic_list, ERROR_OF(f));
-    if (f->status != 0) {
-        return;
-    }
-    s->topics = rows_create(s->topic_list->count, sizeof(*s->topics));
-    for (size_t i = 0; i < s->topic_list->count; i++) {
-        if (!s->topic_list->topics[i]->internal) {
-            s->topics[s->counts[TOP_TOPICS]++] = topic_usage_of(before, s->topic_list, i);
-        }
+    f->status = topic_usage_fetch(&s->usage, client, false, before, timeout_ms, ERROR_OF(f));
+    const json_t *items = cli_member(s->usage.list, "items");
+    s->counts[TOP_TOPICS] = json_array_size(items);
+    s->topics = rows_create(s->counts[TOP_TOPICS], sizeof(*s->topics));
+    for (size_t i = 0; i < s->counts[TOP_TOPICS]; i++) {
+        s->topics[i] = json_array_get(items, i);
     }
     qsort(s->topics, s->counts[TOP_TOPICS], sizeof(*s->topics), compare_topics);
 }
@@ -67,6 +65,9 @@ static void fetch_groups(struct top_snapshot *s, struct flotilla_client *client,
 {
     struct top_failure *f = &s->failures[TOP_GROUPS];
     f->status = flotilla_group_list(client, timeout_ms, &s->group_list, ERROR_OF(f));
+    if (f->status == 0) {
+        f->status = flotilla_topic_measure(client, timeout_ms, &s->topic_list, ERROR_OF(f));
+    }
     if (f->status != 0) {
         return;
     }
@@ -103,11 +104,11 @@ static void fetch_nodes(struct top_snapshot *s, struct flotilla_client *client, 
 }
 
 void top_snapshot_init(struct top_snapshot *s, struct flotilla_client *client, const char *vhost,
-                       const struct flotilla_topics *before, int timeout_ms)
+                       const struct topic_usage *before, int timeout_ms)
 {
     *s = (struct top_snapshot){.time_ms = cli_wall_ms()};
     fetch_topics(s, client, before, timeout_ms);
-    if (s->topic_list != NULL) {
+    if (s->usage.list != NULL) {
         fetch_groups(s, client, timeout_ms);
         fetch_queues(s, client, vhost, timeout_ms);
     } else { /* Both need the metadata too, so each would only wait for its timeout. */
@@ -119,6 +120,7 @@ void top_snapshot_init(struct top_snapshot *s, struct flotilla_client *client, c
 void top_snapshot_close(struct top_snapshot *s)
 {
     free(s->topics);
+    json_decref(s->usage.list);
     free(s->groups);
     free(s->queues);
     flotilla_result_free(s->cluster);

@@ -22,11 +22,12 @@ struct top_snapshot {
     struct top_failure failures[TOP_SECTIONS];
     size_t counts[TOP_SECTIONS];                 /* The number of rows in each section. */
     const struct flotilla_cluster_info *cluster; /* NULL after a failure. */
-    struct topic_usage *topics;                  /* The highest rate first, without internal topics. */
+    json_t **topics;                             /* The highest rate first, without internal topics. */
     struct top_group *groups;                    /* The highest lag first. */
     json_t **queues;                             /* The deepest first. */
 
     /* The results that the rows point into. Each may be NULL. */
+    struct topic_usage usage;
     const struct flotilla_topics *topic_list;
     const struct flotilla_groups *group_list;
     json_t *queue_list;
@@ -34,7 +35,7 @@ struct top_snapshot {
 
 /* Fills `s`. Rates apply to the time since `before`, which may be NULL. `timeout_ms` limits each call. */
 void top_snapshot_init(struct top_snapshot *s, struct flotilla_client *client, const char *vhost,
-                       const struct flotilla_topics *before, int timeout_ms);
+                       const struct topic_usage *before, int timeout_ms);
 void top_snapshot_close(struct top_snapshot *s);
 
 /* Prints the tables. If `lines` is not 0, omits the last rows of long tables to fit that many lines. */

@@ -1,29 +1,27 @@
-/* Computes the size and the rate of topics from results of flotilla_topic_measure. */
+/* Lists topics with their sizes, and computes their rates from two such lists. */
 #ifndef CLI_UTIL_TOPIC_USAGE_H
 #define CLI_UTIL_TOPIC_USAGE_H
 
-#include "client/cli/util/connect.h"
+#include "client/cli/util/operation.h"
 
 /* The default time between the two measurements of a command that prints rates once. */
 enum { TOPIC_USAGE_SAMPLE_MS = 500 };
 
 struct topic_usage {
-    const struct flotilla_topic_info *topic;
-    size_t leaderless;
-    /* Both are -1 if they are unknown for any partition. Records are counted as offsets, which includes
-     * transaction markers and the gaps of compaction. The size is that of one replica. */
-    int64_t records;
-    int64_t size_bytes;
-    /* Records per second in the partitions that both measurements have, or -1 if there are none. */
-    double rate;
+    json_t *list; /* The result of listTopics with figures, which the caller releases. NULL after an error. */
+    uint64_t measured_ns;
 };
 
-/* Returns the usage of now->topics[index]. The rate applies to the time since `before`, which may be NULL. */
-struct topic_usage topic_usage_of(const struct flotilla_topics *before, const struct flotilla_topics *now,
-                                  size_t index);
-/* Adds three cells: the records, the size and the rate. */
-void topic_usage_cells(struct cli_table *table, const struct topic_usage *usage);
-/* Returns an object with the members "records", "size_bytes" and "records_per_second". */
-json_t *topic_usage_json(const struct topic_usage *usage);
+/* Fills `usage`, with internal topics if `all` is true. A topic whose end offsets are also known in `before`,
+ * which may be NULL, gains the member "records_per_s". Returns 0 or a library error. */
+int topic_usage_fetch(struct topic_usage *usage, struct flotilla_client *client, bool all,
+                      const struct topic_usage *before, int timeout_ms, char *error, size_t error_size);
+
+void topic_usage_rate_cell(struct cli_table *table, const json_t *topic);
+#define TOPIC_USAGE_COLUMNS                                                                                  \
+    {"RECORDS", "records", .format = COLUMN_COUNT}, {"SIZE", "size_bytes", .format = COLUMN_BYTES},          \
+    {                                                                                                        \
+        "RECORDS/S", .format = COLUMN_NUMBER, .cell = topic_usage_rate_cell                                  \
+    }
 
 #endif

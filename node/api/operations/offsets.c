@@ -2,6 +2,7 @@
 #include "node/api/operations/offsets.h"
 #include "node/service/admin/admin.h"
 #include "node/service/data/positions.h"
+#include <stdio.h>
 #include <string.h>
 
 enum { READ_OFFSETS, TRIM_PARTITIONS }; /* Indexes of leader_operations. */
@@ -170,7 +171,7 @@ void position_respond(struct api_call *call, json_t *rows)
 
 /* ---- trimming ---- */
 
-#define COMPACTED_TOPIC "a topic can be trimmed only if its cleanup.policy includes delete"
+#define COMPACTED_TOPIC "the topic's cleanup.policy is compact; set it to compact,delete first"
 
 static void on_deleted(struct admin_req *req, int status)
 {
@@ -181,6 +182,8 @@ static void on_deleted(struct admin_req *req, int status)
         json_t *row = json_array_get(rows, i);
         if (deletions[i].status == ERR_UNSUPPORTED)
             row_set_error(row, ERR_INVALID_ARGUMENT, COMPACTED_TOPIC);
+        else if (deletions[i].status == ERR_INVALID_TOPIC)
+            row_set_error(row, ERR_INVALID_TOPIC, "the records of an internal topic cannot be deleted");
         else if (deletions[i].status != 0)
             row_set_error(row, deletions[i].status, NULL);
         else if (status != 0)
@@ -225,7 +228,11 @@ static void on_trim_planned(struct api_call *call, json_t *rows)
     for (size_t i = 0; i < json_array_size(rows); i++) {
         json_t *row = json_array_get(rows, i);
         if (api_integer(call, "offset", 0) > row_integer(row, "end_offset")) {
-            api_fail(call, ERR_OFFSET_OUT_OF_RANGE, "the offset is after the end of the partition");
+            char reason[TOPIC_NAME_MAX + 100];
+            snprintf(reason, sizeof(reason),
+                     "%s/%u ends at offset %lld; trim to the end to delete all records", row_topic(row),
+                     (unsigned)row_partition(row), (long long)row_integer(row, "end_offset"));
+            api_fail(call, ERR_OFFSET_OUT_OF_RANGE, reason);
             return;
         }
         row_set_integer(row, "before", row_integer(row, "start_offset"));

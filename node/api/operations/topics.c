@@ -2,9 +2,13 @@
 #include "node/api/operations/topics.h"
 #include "node/api/operations/admin.h"
 #include "node/api/operations/browse/figures.h"
+#include "node/api/operations/offsets.h"
 #include "node/api/values.h"
 #include "node/service/access/authorize.h"
+#include "node/service/topic_figures.h"
 #include "proto/label.h"
+#include <sodium.h>
+#include <stdio.h>
 #include <string.h>
 
 static void on_events_topic_created(struct admin_req *req, int status)
@@ -21,10 +25,14 @@ const struct topic_meta *api_find_topic(struct api_call *call, enum acl_operatio
     const char *name = api_string(call, "topic", NULL);
     const struct topic_meta *topic;
     int rv = view_topic_by_name(call->session, operation, name, strlen(name), &topic);
-    if (rv == 0 && admin_must_create_events_topic(call->service, name))
+    char reason[TOPIC_NAME_MAX + 32];
+    snprintf(reason, sizeof(reason), "there is no topic %s", name);
+    if (rv == 0 && topic == NULL)
+        rv = view_missing_error(call->service, ERR_UNKNOWN_TOPIC);
+    if (rv != ERR_TOPIC_DENIED && admin_must_create_events_topic(call->service, name))
         admin_create_events_topic(call->session, api_admin_req(call), on_events_topic_created);
     else if (topic == NULL)
-        api_fail(call, rv != 0 ? rv : view_missing_error(call->service, ERR_UNKNOWN_TOPIC), NULL);
+        api_fail(call, rv, rv == ERR_UNKNOWN_TOPIC ? reason : NULL);
     return topic;
 }
 
@@ -32,45 +40,75 @@ const struct topic_meta *api_find_topic(struct api_call *call, enum acl_operatio
 
 #define SUMMARY_FIELDS                                                                                       \
     STRING("name", REQUIRED, "The topic's name."),                                                           \
+        STRING("id", REQUIRED, "32 hexadecimal digits. A later topic with the same name has another id."),   \
         BOOLEAN("internal", REQUIRED, "True if the cluster itself uses the topic."),                         \
         INTEGER("partitions", REQUIRED, "The number of partitions."),                                        \
         INTEGER("replicas", REQUIRED, "The replication factor of the first partition.")
 
 static const struct field summary_fields[] = {SUMMARY_FIELDS, {0}};
-static const struct field listed_fields[] = {SUMMARY_FIELDS, TOPIC_FIGURE_FIELDS, {0}};
+static const struct field listed_fields[] = {
+    SUMMARY_FIELDS,
+    INTEGER("leaderless", REQUIRED, "Partitions without a leader."),
+    INTEGER("under_replicated", REQUIRED, "Partitions with a leader, and a replica that is not in sync."),
+    INTEGER("moving", REQUIRED, "Partitions whose replicas are moving."),
+    TOPIC_FIGURE_FIELDS,
+    {0},
+};
+
+#define REPLICA_FIELDS                                                                                       \
+    INTEGER("leader", REQUIRED, "The node that leads it, or 0."),                                            \
+        INTEGER("leader_epoch", REQUIRED, "Grows with each new leader."),                                    \
+        INTEGER("replicas", REQUIRED | LIST,                                                                 \
+                "The nodes that have a replica, with the preferred leader first."),                          \
+        INTEGER("in_sync", REQUIRED | LIST, "The replicas that are in sync."),                               \
+        INTEGER("adding", REQUIRED | LIST, "The replicas that a move is adding."),                           \
+        INTEGER("removing", REQUIRED | LIST, "The replicas that a move is removing."),                       \
+        BOOLEAN("pinned", REQUIRED, "True if an operator has placed it, so that balancing leaves it alone.")
+
+static const struct field partition_fields[] = {
+    INTEGER("partition", REQUIRED, "The partition's number."), REPLICA_FIELDS, {0}};
+static const struct field detail_fields[] = {OFFSET_ROW_FIELDS, REPLICA_FIELDS, PARTITION_FIGURE_FIELDS, {0}};
 
 static const struct field topic_fields[] = {
     SUMMARY_FIELDS,
     MAP("settings", OPTIONAL, "The values of all settings. They need the right describe-configs."),
     STRING("overridden", OPTIONAL | LIST, "The names of the settings that were set for this topic."),
-    {0},
-};
-
-static const struct field partition_fields[] = {
-    INTEGER("partition", REQUIRED, "The partition's number."),
-    INTEGER("leader", REQUIRED, "The node that leads it, or 0."),
-    INTEGER("replicas", REQUIRED | LIST, "The nodes that have a replica, with the preferred leader first."),
-    INTEGER("in_sync", REQUIRED | LIST, "The replicas that are in sync."),
-    INTEGER("adding", REQUIRED | LIST, "The replicas that a move is adding."),
-    INTEGER("removing", REQUIRED | LIST, "The replicas that a move is removing."),
-    BOOLEAN("pinned", REQUIRED, "True if an operator has placed it, so that balancing leaves it alone."),
+    STRING("inherited", OPTIONAL | LIST, "The names of those whose value is a cluster-wide default."),
+    STRING("unused", OPTIONAL | LIST,
+           "The names of those that are not set, and exist only for Kafka's tools."),
+    OBJECT("partition_details", OPTIONAL | LIST, detail_fields, "All partitions, if figures is true."),
     {0},
 };
 
 const struct field partition_page_fields[] = {PAGE_RESULT(partition_fields), {0}};
 
+static json_t *create_summary(const char *name, const uint8_t id[TOPIC_ID_SIZE], bool is_internal,
+                              uint32_t partitions, uint32_t replicas)
+{
+    char digits[2 * TOPIC_ID_SIZE + 1];
+    return json_pack("{ss ss sb sI sI}", "name", name, "id",
+                     sodium_bin2hex(digits, sizeof(digits), id, TOPIC_ID_SIZE), "internal", is_internal,
+                     "partitions", (json_int_t)partitions, "replicas", (json_int_t)replicas);
+}
+
 static json_t *summarize(const struct topic_meta *topic)
 {
-    return json_pack("{ss sb sI sI}", "name", topic->name, "internal", topic->internal, "partitions",
-                     (json_int_t)topic->partition_count, "replicas",
-                     (json_int_t)partition_target(&topic->partitions[0]).count);
+    return create_summary(topic->name, topic->id, topic->internal, topic->partition_count,
+                          partition_target(&topic->partitions[0]).count);
 }
 
 static void add_topic(void *data, const struct topic_meta *topic)
 {
-    struct api_page *page = data;
-    if (api_page_includes_name(page, topic->name))
-        json_array_append_new(page->items, summarize(topic));
+    struct api_call *call = data;
+    struct api_page *page = call->state;
+    if ((topic->internal && api_boolean(call, "hide_internal")) || !api_page_includes_name(page, topic->name))
+        return;
+    json_t *item = summarize(topic);
+    struct topic_health health = view_topic_health(call->service, topic);
+    row_set_integer(item, "leaderless", health.leaderless);
+    row_set_integer(item, "under_replicated", health.under_replicated);
+    row_set_integer(item, "moving", health.moving);
+    json_array_append_new(page->items, item);
 }
 
 static void list_topics(struct api_call *call)
@@ -80,7 +118,8 @@ static void list_topics(struct api_call *call)
         return;
     }
     struct api_page page = api_page_start(call);
-    view_each_topic(call->session, add_topic, &page);
+    call->state = &page;
+    view_each_topic(call->session, add_topic, call);
     if (api_boolean(call, "figures"))
         figures_respond_topics(call, &page);
     else
@@ -89,7 +128,8 @@ static void list_topics(struct api_call *call)
 
 static void add_settings(json_t *result, const struct service *s, const struct topic_meta *topic)
 {
-    json_t *settings = json_object(), *overridden = json_array();
+    json_t *settings = json_object(), *overridden = json_array(), *inherited = json_array(),
+           *unused = json_array();
     size_t count;
     const struct topic_config_key *keys = topic_config_keys(&count);
     for (size_t i = 0; i < count; i++) {
@@ -97,6 +137,10 @@ static void add_settings(json_t *result, const struct service *s, const struct t
         json_object_set_new(settings, keys[i].name, value_of_text(setting_view_value(&view)));
         if (view.own != NULL)
             json_array_append_new(overridden, json_string(keys[i].name));
+        else if (view.cluster != NULL)
+            json_array_append_new(inherited, json_string(keys[i].name));
+        else if (keys[i].support != TOPIC_CONFIG_SUPPORTED)
+            json_array_append_new(unused, json_string(keys[i].name));
     }
     for (size_t i = 0; i < topic->settings.count; i++) {
         const char *name = topic->settings.names[i];
@@ -107,17 +151,8 @@ static void add_settings(json_t *result, const struct service *s, const struct t
     }
     json_object_set_new(result, "settings", settings);
     json_object_set_new(result, "overridden", overridden);
-}
-
-static void get_topic(struct api_call *call)
-{
-    const struct topic_meta *topic = api_find_topic(call, ACL_DESCRIBE);
-    if (topic == NULL)
-        return;
-    json_t *result = summarize(topic);
-    if (authorize_permits(call->session, ACL_DESCRIBE_CONFIGS, ACL_TOPIC, topic->name))
-        add_settings(result, call->service, topic);
-    api_respond(call, result);
+    json_object_set_new(result, "inherited", inherited);
+    json_object_set_new(result, "unused", unused);
 }
 
 static json_t *describe_partition(const struct service *s, const struct partition_meta *p)
@@ -125,12 +160,41 @@ static json_t *describe_partition(const struct service *s, const struct partitio
     struct partition_view view;
     struct node_set adding = view_adding(s, p), removing = partition_removing(p);
     view_partition(s, p, &view);
-    return json_pack("{sI sI so so so so sb}", "partition", (json_int_t)p->index, "leader",
-                     (json_int_t)(view.leader_is_alive ? view.leader_id : 0), "replicas",
-                     value_of_ids(p->replicas, p->replica_count), "in_sync",
-                     value_of_ids(view.in_sync, view.in_sync_count), "adding",
+    return json_pack("{sI sI si so so so so sb}", "partition", (json_int_t)p->index, "leader",
+                     (json_int_t)(view.leader_is_alive ? view.leader_id : 0), "leader_epoch",
+                     (int)view.leader_epoch, "replicas", value_of_ids(p->replicas, p->replica_count),
+                     "in_sync", value_of_ids(view.in_sync, view.in_sync_count), "adding",
                      value_of_ids(adding.ids, adding.count), "removing",
                      value_of_ids(removing.ids, removing.count), "pinned", p->is_pinned);
+}
+
+static void on_measured(struct api_call *call, json_t *rows)
+{
+    (void)rows;
+    api_respond(call, call->state);
+}
+
+/* The partitions are not paged, because a frozen leader would delay each page. */
+static void get_topic(struct api_call *call)
+{
+    const struct topic_meta *topic = api_find_topic(call, ACL_DESCRIBE);
+    if (topic == NULL)
+        return;
+    json_t *result = call->state = summarize(topic);
+    if (authorize_permits(call->session, ACL_DESCRIBE_CONFIGS, ACL_TOPIC, topic->name))
+        add_settings(result, call->service, topic);
+    if (!api_boolean(call, "figures")) {
+        api_respond(call, result);
+        return;
+    }
+    json_t *rows = json_array();
+    for (uint32_t i = 0; i < topic->partition_count; i++) {
+        json_t *row = describe_partition(call->service, &topic->partitions[i]);
+        json_object_set(row, "topic", json_object_get(result, "name"));
+        json_array_append_new(rows, row);
+    }
+    json_object_set_new(result, "partition_details", rows);
+    figures_gather_partitions(call, rows, on_measured);
 }
 
 void api_respond_partitions(struct api_call *call, const struct topic_meta *topic)
@@ -151,10 +215,16 @@ static void list_partitions(struct api_call *call)
 
 /* ---- changing ---- */
 
+static const struct field assignment_fields[] = {
+    INTEGER_IN("replicas", REQUIRED | LIST, 0, UINT32_MAX, "The nodes, with the preferred leader first."),
+    {0}};
+
 static const struct field create_fields[] = {
     STRING_IN("name", REQUIRED, 1, TOPIC_NAME_MAX, "Letters, digits, dots, underscores and hyphens."),
     INTEGER_IN("partitions", OPTIONAL, 1, INT32_MAX, "The number of partitions, if it is not the default."),
     INTEGER_IN("replicas", OPTIONAL, 1, INT16_MAX, "The replication factor, if it is not the default."),
+    OBJECT("assignment", OPTIONAL | LIST, assignment_fields,
+           "Pins each partition to nodes. It replaces partitions and replicas."),
     MAP("settings", OPTIONAL, "Settings with Kafka's names, such as retention.ms."),
     {0},
 };
@@ -174,21 +244,40 @@ static struct topic_spec decode_spec(struct api_call *call, const char *topic)
     return spec;
 }
 
+static void decode_assignment(struct api_call *call, struct topic_spec *spec)
+{
+    const json_t *assignment = json_object_get(call->arguments, "assignment");
+    struct replica_list *lists = api_allocate(call, json_array_size(assignment) * sizeof(*lists));
+    for (size_t i = 0; i < json_array_size(assignment); i++) {
+        const json_t *replicas = json_object_get(json_array_get(assignment, i), "replicas");
+        uint32_t *ids = api_allocate(call, json_array_size(replicas) * sizeof(*ids));
+        for (size_t k = 0; k < json_array_size(replicas); k++)
+            ids[k] = (uint32_t)json_integer_value(json_array_get(replicas, k));
+        lists[i] = (struct replica_list){ids, json_array_size(replicas)};
+    }
+    spec->assignment = lists;
+    spec->assignment_count = json_array_size(assignment);
+}
+
 static void on_created(struct admin_req *req, int status)
 {
     struct api_call *call = req->data;
     if (status != 0)
         api_fail(call, status, req->message);
     else
-        api_respond(call, json_pack("{ss sb sI sI}", "name", api_string(call, "name", NULL), "internal",
-                                    false, "partitions", (json_int_t)req->partitions, "replicas",
-                                    (json_int_t)req->replicas));
+        api_respond(call, create_summary(api_string(call, "name", NULL), req->topic_id, false,
+                                         req->partitions, req->replicas));
 }
 
 static void create_topic(struct api_call *call)
 {
-    const struct topic_spec spec = decode_spec(call, api_string(call, "name", NULL));
-    admin_create_topic(call->session, api_admin_req(call), &spec, on_created);
+    struct topic_spec spec = decode_spec(call, api_string(call, "name", NULL));
+    decode_assignment(call, &spec);
+    if (spec.assignment_count > 0 && (spec.partitions != 0 || spec.replicas != 0))
+        api_fail(call, ERR_INVALID_ARGUMENT,
+                 "assignment determines partitions and replicas; leave those out");
+    else
+        admin_create_topic(call->session, api_admin_req(call), &spec, on_created);
 }
 
 static void alter_topic(struct api_call *call)
@@ -203,16 +292,23 @@ static void delete_topic(struct api_call *call)
 }
 
 static const struct field topic_parameter[] = {TOPIC_PARAMETER, {0}};
+static const struct field list_parameters[] = {
+    SEARCH_PARAMETER,
+    BOOLEAN("hide_internal", OPTIONAL, "Omit the topics that the cluster itself uses."),
+    FIGURES_PARAMETER,
+    PAGE_PARAMETERS,
+    {0}};
 
 const struct api_operation topic_operations[] = {
     {"listTopics", "GET", "/v1/topics", "List the topics, by name", "describe on each listed topic",
-     .parameters = (const struct field[]){SEARCH_PARAMETER, FIGURES_PARAMETER, PAGE_PARAMETERS, {0}},
-     .result = (const struct field[]){PAGE_RESULT(listed_fields), {0}}, .run = list_topics},
+     .parameters = list_parameters, .result = (const struct field[]){PAGE_RESULT(listed_fields), {0}},
+     .run = list_topics},
     {"createTopic", "POST", "/v1/topics", "Create a topic, and wait for its leaders", "create on the topic",
      .body = create_fields, .result = summary_fields, .status = 201, .is_idempotent = true,
      .error_if_done = ERR_TOPIC_EXISTS, .run = create_topic},
     {"getTopic", "GET", "/v1/topics/{topic}", "Describe a topic and its settings", "describe on the topic",
-     .parameters = topic_parameter, .result = topic_fields, .run = get_topic},
+     .parameters = (const struct field[]){TOPIC_PARAMETER, FIGURES_PARAMETER, {0}}, .result = topic_fields,
+     .run = get_topic},
     {"alterTopic", "PATCH", "/v1/topics/{topic}", "Change settings and add partitions",
      "alter-configs on the topic for settings, and alter for partitions", .parameters = topic_parameter,
      .body = alter_fields, .run = alter_topic},

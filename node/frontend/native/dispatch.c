@@ -6,7 +6,6 @@
 #include "proto/schema/client_nodes.pb-c.h"
 #include "proto/schema/client_queues.pb-c.h"
 #include "proto/schema/client_reassign.pb-c.h"
-#include "proto/schema/client_records.pb-c.h"
 #include "proto/schema/client_recovery.pb-c.h"
 #include "proto/schema/client_schemas.pb-c.h"
 #include "proto/schema/client_trace.pb-c.h"
@@ -30,12 +29,7 @@ static const struct handler handlers[NATIVE_REQUEST_TYPES] = {
     [FRAME_CREDIT] = {&flotilla__credit__descriptor, native_credit},
     [FRAME_UNSUBSCRIBE] = {&flotilla__unsubscribe_request__descriptor, native_unsubscribe},
     [FRAME_INIT_PRODUCER] = {&flotilla__init_producer_request__descriptor, native_init_producer},
-    [FRAME_CREATE_TOPIC] = {&flotilla__create_topic_request__descriptor, native_create_topic},
-    [FRAME_DELETE_TOPIC] = {&flotilla__delete_topic_request__descriptor, native_delete_topic},
-    [FRAME_DELETE_RECORDS] = {&flotilla__records__delete_request__descriptor, native_delete_records},
-    [FRAME_ALTER_TOPIC] = {&flotilla__alter_topic_request__descriptor, native_alter_topic},
     [FRAME_REASSIGN] = {&flotilla__reassign__request__descriptor, native_reassign},
-    [FRAME_DESCRIBE_TOPIC] = {&flotilla__describe_topic_request__descriptor, native_describe_topic},
     [FRAME_COMMIT_OFFSETS] = {&flotilla__commit_offsets_request__descriptor, native_commit_offsets},
     [FRAME_FETCH_OFFSETS] = {&flotilla__fetch_offsets_request__descriptor, native_fetch_offsets},
     [FRAME_CLUSTER_STATUS] = {&flotilla__cluster_status_request__descriptor, native_cluster_status},

@@ -34,7 +34,7 @@ def _fill(cluster, records, keys):
 
 
 def _describe(cluster):
-    return json.loads(cluster.tool("topic", "describe", TOPIC, "--json"))["partitions"][0]
+    return json.loads(cluster.tool("topic", "describe", TOPIC, "--json"))["partition_details"][0]
 
 
 def _memory_mib(pid, field):

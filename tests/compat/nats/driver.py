@@ -73,7 +73,7 @@ class FlotillaCluster(Cluster):
         self.local("kill", str(number))
 
     def leader(self, stream):
-        return json.loads(self.flotilla("topic", "describe", stream, "--json"))["partitions"][0]["leader"]
+        return json.loads(self.flotilla("topic", "describe", stream, "--json"))["partition_details"][0]["leader"]
 
 
 class Connection(contextlib.AbstractContextManager):

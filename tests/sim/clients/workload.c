@@ -61,37 +61,18 @@ static void on_topic_created(void *data, int status, const uint8_t *header, size
 
 static void create_topic(struct workload *w)
 {
-    Flotilla__CreateTopicRequest m = FLOTILLA__CREATE_TOPIC_REQUEST__INIT;
-    Flotilla__ConfigEntry segment = FLOTILLA__CONFIG_ENTRY__INIT;
-    Flotilla__ConfigEntry retention = FLOTILLA__CONFIG_ENTRY__INIT;
-    Flotilla__ConfigEntry compression = FLOTILLA__CONFIG_ENTRY__INIT;
-    Flotilla__ConfigEntry *config[] = {&segment, &compression, &retention};
-    char retention_bytes[16];
     char name[16];
     w->creating_topic = true;
     history_topic_name(w->topics_created, name);
-    segment.name = (char *)(uintptr_t) "segment.bytes";
     bool small = w->topics_created == HISTORY_RETAINED || sim_random(w->sim, 2) == 0;
-    segment.value = (char *)(uintptr_t)(small ? "65536" : "1048576");
-    compression.name = (char *)(uintptr_t) "compression.type";
-    compression.value =
-        (char *)(uintptr_t)(w->recompresses && sim_random(w->sim, 4) == 0 ? "snappy" : "producer");
-    snprintf(retention_bytes, sizeof(retention_bytes), "%d", HISTORY_RETENTION_BYTES);
-    retention.name = (char *)(uintptr_t) "retention.bytes";
-    retention.value = retention_bytes;
-    m.name = name;
-    m.partitions = w->partitions[w->topics_created];
-    m.replicas = w->replicas;
-    m.config = config;
-    m.n_config = w->topics_created == HISTORY_RETAINED ? 3 : 2;
-    m.timeout_ms = CALL_MS;
-    const struct client_call call = {.target = CORE_ANY,
-                                     .type = FRAME_CREATE_TOPIC,
-                                     .timeout_ns = CALL_MS * (uint64_t)MS,
-                                     .message = &m.base,
-                                     .cb = on_topic_created,
-                                     .data = admin_call(w)};
-    client_call(w->admin, &call);
+    json_t *settings = json_pack("{ss ss}", "segment.bytes", small ? "65536" : "1048576", "compression.type",
+                                 w->recompresses && sim_random(w->sim, 4) == 0 ? "snappy" : "producer");
+    if (w->topics_created == HISTORY_RETAINED)
+        json_object_set_new(settings, "retention.bytes", json_sprintf("%d", HISTORY_RETENTION_BYTES));
+    json_t *arguments =
+        json_pack("{ss si si so}", "name", name, "partitions", w->partitions[w->topics_created], "replicas",
+                  w->replicas, "settings", settings);
+    client_call_operation(w->admin, "createTopic", arguments, CALL_MS, on_topic_created, admin_call(w));
 }
 
 static void on_end_offset(void *data, int status, const uint8_t *header, size_t size, bool maybe_applied)
@@ -187,7 +168,6 @@ static void on_grown(void *data, int status, const uint8_t *header, size_t size,
 
 void workload_grow_topic(struct workload *w)
 {
-    Flotilla__AlterTopicRequest m = FLOTILLA__ALTER_TOPIC_REQUEST__INIT;
     unsigned topic = (unsigned)sim_random(w->sim, w->topics);
     char name[16];
     if (w->growing[topic] || w->partitions[topic] + 1 >= HISTORY_PARTITIONS)
@@ -198,16 +178,9 @@ void workload_grow_topic(struct workload *w)
     w->partitions_max[topic] = a->partitions;
     w->growing[topic] = true;
     history_topic_name(topic, name);
-    m.name = name;
-    m.partitions = a->partitions;
-    m.timeout_ms = CALL_MS;
-    const struct client_call call = {.target = CORE_ANY,
-                                     .type = FRAME_ALTER_TOPIC,
-                                     .timeout_ns = CALL_MS * (uint64_t)MS,
-                                     .message = &m.base,
-                                     .cb = on_grown,
-                                     .data = a};
-    client_call(w->admin, &call);
+    client_call_operation(w->admin, "alterTopic",
+                          json_pack("{ss si}", "topic", name, "partitions", a->partitions), CALL_MS, on_grown,
+                          a);
 }
 
 static void on_churned(void *data, int status, const uint8_t *header, size_t size, bool maybe_applied)
@@ -228,34 +201,20 @@ static void on_churned(void *data, int status, const uint8_t *header, size_t siz
 
 static void churn_create(struct workload *w, unsigned slot, struct admin_call *a)
 {
-    Flotilla__CreateTopicRequest m = FLOTILLA__CREATE_TOPIC_REQUEST__INIT;
     snprintf(w->churn[slot], sizeof(w->churn[slot]), "churn%u", w->next_churn++);
-    m.name = w->churn[slot];
-    m.partitions = a->partitions = 1 + (uint32_t)sim_random(w->sim, 3);
-    m.replicas = 1 + (uint32_t)sim_random(w->sim, w->replicas);
-    if (w->avoids_small_topics || (w->avoids_two_replicas && m.replicas == 2))
-        m.replicas = w->replicas;
-    m.timeout_ms = CALL_MS;
-    const struct client_call call = {.target = CORE_ANY,
-                                     .type = FRAME_CREATE_TOPIC,
-                                     .timeout_ns = CALL_MS * (uint64_t)MS,
-                                     .message = &m.base,
-                                     .cb = on_churned,
-                                     .data = a};
-    client_call(w->admin, &call);
+    a->partitions = 1 + (uint32_t)sim_random(w->sim, 3);
+    unsigned replicas = 1 + (unsigned)sim_random(w->sim, w->replicas);
+    if (w->avoids_small_topics || (w->avoids_two_replicas && replicas == 2))
+        replicas = w->replicas;
+    json_t *arguments =
+        json_pack("{ss si si}", "name", w->churn[slot], "partitions", a->partitions, "replicas", replicas);
+    client_call_operation(w->admin, "createTopic", arguments, CALL_MS, on_churned, a);
 }
 
 static void churn_delete(struct workload *w, unsigned slot, struct admin_call *a)
 {
-    Flotilla__DeleteTopicRequest m = FLOTILLA__DELETE_TOPIC_REQUEST__INIT;
-    m.name = w->churn[slot];
-    const struct client_call call = {.target = CORE_ANY,
-                                     .type = FRAME_DELETE_TOPIC,
-                                     .timeout_ns = CALL_MS * (uint64_t)MS,
-                                     .message = &m.base,
-                                     .cb = on_churned,
-                                     .data = a};
-    client_call(w->admin, &call);
+    client_call_operation(w->admin, "deleteTopic", json_pack("{ss}", "topic", w->churn[slot]), CALL_MS,
+                          on_churned, a);
 }
 
 void workload_churn_topic(struct workload *w)

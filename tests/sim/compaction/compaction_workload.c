@@ -57,29 +57,18 @@ struct compaction_workload *compaction_workload_create(struct sim_cluster *clust
 
 /* ---- the topic ---- */
 
-struct topic_entries {
-    size_t count;
-    Flotilla__ConfigEntry entries[8], *pointers[8];
-    char numbers[8][24];
-};
-
-static void set_text(struct topic_entries *s, const char *name, const char *value)
+static void set_text(json_t *s, const char *name, const char *value)
 {
-    Flotilla__ConfigEntry *entry = s->pointers[s->count] = &s->entries[s->count];
-    flotilla__config_entry__init(entry);
-    entry->name = (char *)(uintptr_t)name;
-    entry->value = (char *)(uintptr_t)value;
-    s->count++;
+    json_object_set_new(s, name, json_string(value));
 }
 
-static void set_number(struct topic_entries *s, const char *name, int64_t value)
+static void set_number(json_t *s, const char *name, int64_t value)
 {
-    snprintf(s->numbers[s->count], sizeof(s->numbers[0]), "%" PRId64, value);
-    set_text(s, name, s->numbers[s->count]);
+    json_object_set_new(s, name, json_sprintf("%" PRId64, value));
 }
 
 /* A segment cannot be limited to less than 64 KiB, so most segments are rolled by their age. */
-static void draw_settings(const struct compaction_workload *w, struct topic_entries *s)
+static void draw_settings(const struct compaction_workload *w, json_t *s)
 {
     int64_t roll_ms = 30 + (int64_t)draw(w, 300);
     set_text(s, "cleanup.policy", w->deletes_records ? "compact,delete" : "compact");
@@ -105,23 +94,12 @@ static void on_topic_created(void *data, int status, const uint8_t *header, size
 
 static void create_topic(struct compaction_workload *w)
 {
-    Flotilla__CreateTopicRequest m = FLOTILLA__CREATE_TOPIC_REQUEST__INIT;
-    struct topic_entries settings = {0};
-    draw_settings(w, &settings);
-    m.name = (char *)(uintptr_t)COMPACTED_TOPIC;
-    m.partitions = 1;
-    m.replicas = w->workload->replicas;
-    m.config = settings.pointers;
-    m.n_config = settings.count;
-    m.timeout_ms = CALL_MS;
-    const struct client_call call = {.target = CORE_ANY,
-                                     .type = FRAME_CREATE_TOPIC,
-                                     .timeout_ns = CALL_MS * NS_PER_MS,
-                                     .message = &m.base,
-                                     .cb = on_topic_created,
-                                     .data = w};
+    json_t *settings = json_object();
+    draw_settings(w, settings);
+    json_t *arguments = json_pack("{ss si si so}", "name", COMPACTED_TOPIC, "partitions", 1, "replicas",
+                                  w->workload->replicas, "settings", settings);
     w->is_creating = true;
-    client_call(w->workload->admin, &call);
+    client_call_operation(w->workload->admin, "createTopic", arguments, CALL_MS, on_topic_created, w);
 }
 
 /* ---- phases ---- */

@@ -103,13 +103,10 @@ static void on_setup_step(struct queue_operator *o)
 
 static void create_shared_topic(struct queue_operator *o)
 {
-    Flotilla__CreateTopicRequest m = FLOTILLA__CREATE_TOPIC_REQUEST__INIT;
-    m.name = TEXT(SHARED_TOPIC);
-    m.partitions = 1 + draw(o, 2);
-    m.replicas = o->workload->replicas;
-    m.timeout_ms = CALL_MS;
-    begin(o, "queue_topics_created", m.name, on_setup_step);
-    send_request(o, FRAME_CREATE_TOPIC, &m.base);
+    json_t *arguments = json_pack("{ss si si}", "name", SHARED_TOPIC, "partitions", 1 + (int)draw(o, 2),
+                                  "replicas", o->workload->replicas);
+    begin(o, "queue_topics_created", SHARED_TOPIC, on_setup_step);
+    client_call_operation(o->workload->admin, "createTopic", arguments, CALL_MS, on_response, o);
 }
 
 static void on_dedup_topic_created(struct queue_operator *o)
@@ -119,21 +116,11 @@ static void on_dedup_topic_created(struct queue_operator *o)
 
 static void create_dedup_topic(struct queue_operator *o)
 {
-    Flotilla__CreateTopicRequest m = FLOTILLA__CREATE_TOPIC_REQUEST__INIT;
-    Flotilla__ConfigEntry window = FLOTILLA__CONFIG_ENTRY__INIT, retention = window;
-    Flotilla__ConfigEntry *config[] = {&window, &retention};
-    window.name = TEXT(TOPIC_CONFIG_DEDUP_WINDOW);
-    window.value = TEXT("9000000000000");
-    retention.name = TEXT("retention.ms");
-    retention.value = TEXT("-1");
-    m.name = TEXT(DEDUP_TOPIC);
-    m.partitions = 1;
-    m.replicas = o->workload->replicas;
-    m.config = config;
-    m.n_config = 2;
-    m.timeout_ms = CALL_MS;
-    begin(o, "queue_topics_created", m.name, on_dedup_topic_created);
-    send_request(o, FRAME_CREATE_TOPIC, &m.base);
+    json_t *arguments = json_pack("{ss si si s{ss ss}}", "name", DEDUP_TOPIC, "partitions", 1, "replicas",
+                                  o->workload->replicas, "settings", TOPIC_CONFIG_DEDUP_WINDOW,
+                                  "9000000000000", "retention.ms", "-1");
+    begin(o, "queue_topics_created", DEDUP_TOPIC, on_dedup_topic_created);
+    client_call_operation(o->workload->admin, "createTopic", arguments, CALL_MS, on_response, o);
 }
 
 static const char *type_of(enum sim_exchange exchange)

@@ -41,7 +41,7 @@ static void on_response(void *data, int status, const uint8_t *header, size_t si
 {
     struct administrator *a = data;
     uint64_t version =
-        status == 0 && a->request_type != FRAME_CREATE_TOPIC ? version_of(a, header, size) : UINT64_MAX;
+        status == 0 && a->request_type != FRAME_CALL ? version_of(a, header, size) : UINT64_MAX;
     a->is_busy = false;
     a->setup_steps += status == 0 || status == ERR_TOPIC_EXISTS || status == ERR_EXISTS;
     if (version != UINT64_MAX && version > a->history->acknowledged)
@@ -174,12 +174,11 @@ static void send_quota(struct administrator *a, struct target *t, unsigned steps
 
 static void create_topic(struct administrator *a)
 {
-    Flotilla__CreateTopicRequest m = FLOTILLA__CREATE_TOPIC_REQUEST__INIT;
-    m.name = (char *)(uintptr_t)TARGET_TOPIC;
-    m.partitions = 1;
-    m.replicas = a->replicas;
-    m.timeout_ms = CALL_MS;
-    send_request(a, FRAME_CREATE_TOPIC, &m.base);
+    json_t *arguments =
+        json_pack("{ss si si}", "name", TARGET_TOPIC, "partitions", 1, "replicas", a->replicas);
+    a->is_busy = true;
+    a->request_type = FRAME_CALL;
+    client_call_operation(a->client, "createTopic", arguments, CALL_MS, on_response, a);
 }
 
 static void change(struct administrator *a, struct target *t, enum attribute attribute, unsigned value)

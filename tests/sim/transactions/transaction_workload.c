@@ -89,25 +89,14 @@ static void on_topic_created(void *data, int status, const uint8_t *header, size
 
 static void create_topic(struct txn_workload *w, unsigned topic)
 {
-    Flotilla__CreateTopicRequest m = FLOTILLA__CREATE_TOPIC_REQUEST__INIT;
-    Flotilla__ConfigEntry segment = FLOTILLA__CONFIG_ENTRY__INIT, *config = &segment;
-    segment.name = (char *)(uintptr_t) "segment.bytes";
-    segment.value = (char *)(uintptr_t) "65536";
-    m.name = (char *)(uintptr_t)txn_topic_names[topic];
+    int partitions = 0;
     for (unsigned p = 0; p < TXN_PARTITIONS; p++)
-        m.partitions += txn_partitions[p].topic == topic;
-    m.replicas = w->workload->replicas;
-    m.config = &config;
-    m.n_config = 1;
-    m.timeout_ms = CALL_MS;
-    const struct client_call call = {.target = CORE_ANY,
-                                     .type = FRAME_CREATE_TOPIC,
-                                     .timeout_ns = CALL_MS * NS_PER_MS,
-                                     .message = &m.base,
-                                     .cb = on_topic_created,
-                                     .data = w};
+        partitions += txn_partitions[p].topic == topic;
+    json_t *arguments =
+        json_pack("{ss si si s{ss}}", "name", txn_topic_names[topic], "partitions", partitions, "replicas",
+                  w->workload->replicas, "settings", "segment.bytes", "65536");
     w->is_creating = true;
-    client_call(w->workload->admin, &call);
+    client_call_operation(w->workload->admin, "createTopic", arguments, CALL_MS, on_topic_created, w);
 }
 
 bool txn_workload_set_up(struct txn_workload *w)

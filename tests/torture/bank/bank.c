@@ -146,8 +146,7 @@ static bool is_stable(struct bank *bank, const char *topic, const struct flotill
 
 static bool is_compacted(struct bank *bank, const char *topic, const struct flotilla_partition_info *p)
 {
-    return is_stable(bank, topic, p) && p->compaction != NULL &&
-           p->compaction->cleaned_offset >= p->end_offset;
+    return is_stable(bank, topic, p) && p->cleaned_offset >= p->end_offset;
 }
 
 static void wait_for_partitions(struct bank *bank, const char *topic, partition_test test, const char *what)

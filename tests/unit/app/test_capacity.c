@@ -72,23 +72,13 @@ static int tear_down(void **state)
 
 static uint64_t send_create(const char *name, uint32_t partitions, uint32_t replicas)
 {
-    Flotilla__CreateTopicRequest request = FLOTILLA__CREATE_TOPIC_REQUEST__INIT;
-    request.name = (char *)(uintptr_t)name;
-    request.partitions = partitions;
-    request.replicas = replicas;
-    return client_send(&client, FRAME_CREATE_TOPIC, &request.base, NULL, 0);
+    return client_send_operation(&client, "createTopic", "{'name': '%s', 'partitions': %u, 'replicas': %u}",
+                                 name, partitions, replicas);
 }
 
 static int wait_created(uint64_t correlation)
 {
-    struct received *r = client_wait(&client, correlation);
-    Flotilla__CreateTopicResponse *response =
-        received_unpack(r, &flotilla__create_topic_response__descriptor);
-    int error = response->status->error;
-    snprintf(client.message, sizeof client.message, "%s", response->status->message);
-    flotilla__create_topic_response__free_unpacked(response, NULL);
-    received_free(r);
-    return error;
+    return client_wait_operation(&client, correlation, NULL);
 }
 
 static int create(const char *name, uint32_t partitions, uint32_t replicas)
@@ -98,17 +88,12 @@ static int create(const char *name, uint32_t partitions, uint32_t replicas)
 
 static int grow(const char *name, uint32_t partitions)
 {
-    Flotilla__AlterTopicRequest request = FLOTILLA__ALTER_TOPIC_REQUEST__INIT;
-    request.name = (char *)(uintptr_t)name;
-    request.partitions = partitions;
-    return client_call_status(&client, FRAME_ALTER_TOPIC, &request.base);
+    return client_run(&client, NULL, "alterTopic", "{'topic': '%s', 'partitions': %u}", name, partitions);
 }
 
 static int delete_topic(const char *name)
 {
-    Flotilla__DeleteTopicRequest request = FLOTILLA__DELETE_TOPIC_REQUEST__INIT;
-    request.name = (char *)(uintptr_t)name;
-    return client_call_status(&client, FRAME_DELETE_TOPIC, &request.base);
+    return client_run(&client, NULL, "deleteTopic", "{'topic': '%s'}", name);
 }
 
 /* ---- the budget ---- */

@@ -46,14 +46,8 @@ static int64_t true_time_ms(void)
 
 static void set_config(const char *name, const char *value)
 {
-    Flotilla__ConfigEntry entry = FLOTILLA__CONFIG_ENTRY__INIT, *list = &entry;
-    Flotilla__AlterTopicRequest request = FLOTILLA__ALTER_TOPIC_REQUEST__INIT;
-    entry.name = (char *)(uintptr_t)name;
-    entry.value = (char *)(uintptr_t)value;
-    request.name = (char *)(uintptr_t) "t";
-    request.config = &list;
-    request.n_config = 1;
-    assert_int_equal(client_call_status(&client, FRAME_ALTER_TOPIC, &request.base), 0);
+    assert_int_equal(
+        client_run(&client, NULL, "alterTopic", "{'topic': 't', 'settings': {'%s': '%s'}}", name, value), 0);
 }
 
 /* Produces a record with this timestamp and returns the error code. */

@@ -319,8 +319,6 @@ static void stop_with_pending_requests(bool planned, const char *topic)
     Flotilla__ProduceRequest produce_request = FLOTILLA__PRODUCE_REQUEST__INIT;
     produce_request.topic_id = topic_id_field(id);
     produce_request.acks = -1;
-    Flotilla__CreateTopicRequest create = FLOTILLA__CREATE_TOPIC_REQUEST__INIT;
-    create.name = (char *)(uintptr_t) "never";
     Flotilla__InitProducerRequest init = FLOTILLA__INIT_PRODUCER_REQUEST__INIT;
     Flotilla__FetchOffsetsRequest offsets = FLOTILLA__FETCH_OFFSETS_REQUEST__INIT;
     offsets.group = (char *)(uintptr_t) "email";
@@ -336,7 +334,7 @@ static void stop_with_pending_requests(bool planned, const char *topic)
     drain.node_id = last;
     drain.drain = true;
     client_send(&leader, FRAME_PRODUCE, &produce_request.base, batch.data, batch.size);
-    client_send(&leader, FRAME_CREATE_TOPIC, &create.base, NULL, 0);
+    client_send_operation(&leader, "createTopic", "{'name': 'never'}");
     client_send(&leader, FRAME_INIT_PRODUCER, &init.base, NULL, 0);
     client_send(&leader, FRAME_FETCH_OFFSETS, &offsets.base, NULL, 0);
     client_send(&leader, FRAME_LIST_OFFSET, &list.base, NULL, 0);

@@ -90,18 +90,19 @@ static struct view kafka_view(uint32_t node)
 
 static unsigned native_in_sync(uint32_t node)
 {
-    Flotilla__DescribeTopicRequest request = FLOTILLA__DESCRIBE_TOPIC_REQUEST__INIT;
     struct client c;
-    request.name = (char *)(uintptr_t)topic_name;
+    json_t *page;
+    int32_t ids[8];
+    size_t count = 0;
     local_nodes_connect(&cluster, node - 1, &c);
-    Flotilla__DescribeTopicResponse *response = client_call(&c, FRAME_DESCRIBE_TOPIC, &request.base, NULL, 0,
-                                                            &flotilla__describe_topic_response__descriptor);
-    assert_int_equal(response->n_partitions, 1);
-    unsigned set =
-        set_of((const int32_t *)response->partitions[0]->in_sync, response->partitions[0]->n_in_sync);
-    flotilla__describe_topic_response__free_unpacked(response, NULL);
+    assert_int_equal(client_run(&c, &page, "listPartitions", "{'topic': '%s'}", topic_name), 0);
+    const json_t *in_sync = json_object_get(json_array_get(json_object_get(page, "items"), 0), "in_sync");
+    assert_non_null(in_sync);
+    for (; count < json_array_size(in_sync); count++)
+        ids[count] = (int32_t)json_integer_value(json_array_get(in_sync, count));
+    json_decref(page);
     client_close(&c);
-    return set;
+    return set_of(ids, count);
 }
 
 static void assert_all_report(unsigned in_sync)

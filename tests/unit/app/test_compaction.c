@@ -95,25 +95,13 @@ static void adjust(struct node_config *config)
     config->entry_memory_bytes = config->cache_bytes = 64 * 1024; /* Followers soon need the files. */
 }
 
-static int call(uint16_t type, const ProtobufCMessage *request)
+static int alter(const char *name, const char *value)
 {
     struct client c;
     local_nodes_connect(&cluster, leader(), &c);
-    int status = client_call_status(&c, type, request);
+    int status = client_run(&c, NULL, "alterTopic", "{'topic': 't', 'settings': {'%s': '%s'}}", name, value);
     client_close(&c);
     return status;
-}
-
-static int alter(const char *name, const char *value)
-{
-    Flotilla__AlterTopicRequest request = FLOTILLA__ALTER_TOPIC_REQUEST__INIT;
-    Flotilla__ConfigEntry entry = FLOTILLA__CONFIG_ENTRY__INIT, *entries = &entry;
-    entry.name = (char *)(uintptr_t)name;
-    entry.value = (char *)(uintptr_t)value;
-    request.name = (char *)(uintptr_t) "t";
-    request.config = &entries;
-    request.n_config = 1;
-    return call(FRAME_ALTER_TOPIC, &request.base);
 }
 
 static void open_cluster(uint64_t seed, void (*adjust_node)(struct node_config *config))
@@ -525,9 +513,10 @@ static void test_pass_ends_when_policy_changes_or_topic_is_deleted_or_node_stops
         local_nodes_close(&cluster);
 
         node = enter_pass(steps + 1, steps);
-        Flotilla__DeleteTopicRequest request = FLOTILLA__DELETE_TOPIC_REQUEST__INIT;
-        request.name = (char *)(uintptr_t) "t";
-        assert_int_equal(call(FRAME_DELETE_TOPIC, &request.base), 0);
+        struct client c;
+        local_nodes_connect(&cluster, leader(), &c);
+        assert_int_equal(client_run(&c, NULL, "deleteTopic", "{'topic': 't'}"), 0);
+        client_close(&c);
         run(5000);
         assert_int_equal(local_nodes_metric(&cluster, node, "flotilla_cleaner_key_map_bytes"), 0);
         assert_int_equal(local_nodes_metric(&cluster, node, "flotilla_cleaner_failures_total"), 0);

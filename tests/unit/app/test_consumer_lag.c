@@ -147,7 +147,6 @@ static void test_group_name_with_quotes_and_invalid_utf8_is_encoded(void **state
 
 static void test_lag_series_are_limited_in_number_and_removed_with_their_topic(void **state)
 {
-    Flotilla__DeleteTopicRequest request = FLOTILLA__DELETE_TOPIC_REQUEST__INIT;
     struct client c;
     (void)state;
     create_orders(100, 1);
@@ -160,9 +159,8 @@ static void test_lag_series_are_limited_in_number_and_removed_with_their_topic(v
     }
     assert_int_equal(exported("flotilla_consumer_lag_records{"), CONSUMER_LAG_SERIES_MAX);
     assert_int_equal(exported("\nflotilla_consumer_lag_omitted_groups 5\n"), 1);
-    request.name = (char[]){"orders"};
     local_nodes_connect(&cluster, 0, &c);
-    assert_int_equal(client_call_status(&c, FRAME_DELETE_TOPIC, &request.base), 0);
+    assert_int_equal(client_run(&c, NULL, "deleteTopic", "{'topic': 'orders'}"), 0);
     client_close(&c);
     assert_int_equal(exported("flotilla_consumer_lag_records{"), 0);
 }

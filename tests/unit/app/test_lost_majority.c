@@ -264,7 +264,6 @@ static void test_repair_commands_reject_wrong_data_directory(void **state)
  * The survivor must not erase its own partitions because of that. */
 static void test_node_keeps_its_files_after_its_peers_force_bootstrap(void **state)
 {
-    Flotilla__DeleteTopicRequest request = FLOTILLA__DELETE_TOPIC_REQUEST__INIT;
     struct client c;
     uint8_t other[16];
     (void)state;
@@ -275,9 +274,8 @@ static void test_node_keeps_its_files_after_its_peers_force_bootstrap(void **sta
     start_majority();
     await_reason(0, NULL);
     create(0, "other", 4, 2, other);
-    request.name = (char *)(uintptr_t) "other";
     local_nodes_connect(&cluster, 0, &c);
-    received_free(client_wait(&c, client_send(&c, FRAME_DELETE_TOPIC, &request.base, NULL, 0)));
+    (void)client_run(&c, NULL, "deleteTopic", "{'topic': 'other'}");
     client_close(&c);
     for (int starts = 0; starts < 2; starts++) {
         start(SURVIVOR);

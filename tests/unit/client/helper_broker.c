@@ -558,7 +558,6 @@ static void on_frame(struct broker_session *s, const struct frame_head *head, co
     Flotilla__HelloResponse hello = FLOTILLA__HELLO_RESPONSE__INIT;
     Flotilla__InitProducerResponse init = FLOTILLA__INIT_PRODUCER_RESPONSE__INIT;
     Flotilla__PingResponse ping = FLOTILLA__PING_RESPONSE__INIT;
-    Flotilla__CreateTopicResponse create = FLOTILLA__CREATE_TOPIC_RESPONSE__INIT;
     Flotilla__ClusterStatusResponse cluster = FLOTILLA__CLUSTER_STATUS_RESPONSE__INIT;
 
     if (broker_access_frame(s, head, data))
@@ -603,9 +602,11 @@ static void on_frame(struct broker_session *s, const struct frame_head *head, co
     case FRAME_FETCH_OFFSETS:
         on_fetch_offsets(s, head, data);
         break;
-    case FRAME_CREATE_TOPIC:
-        s->broker->topic_exists = true;
-        send_response(s, head, &create.base);
+    case FRAME_CALL: /* The model knows only createTopic, and closes the connection on other operations. */
+        s->cut = memmem(data, head->header_length, "createTopic", strlen("createTopic")) == NULL;
+        s->broker->topic_exists |= !s->cut;
+        if (!s->cut)
+            send_response(s, head, &ping.base);
         break;
     case FRAME_CLUSTER_STATUS:
         cluster.controller_id = s->broker->status_requests++ == 0 ? 0 : 2;

@@ -172,7 +172,7 @@ static void test_failed_admin_call_reports_its_cause(void **state)
                      0);
     assert_int_equal(flotilla_group_commit(client, "g2", "orders", 1, 77, TIMEOUT_MS, error, sizeof(error)),
                      0);
-    /* The model broker closes the connection on DESCRIBE_TOPIC, so the call fails at its deadline. */
+    /* The model broker closes the connection on getTopic, so the call fails at its deadline. */
     assert_int_not_equal(flotilla_topic_describe(client, "orders", 200, &info, error, sizeof(error)), 0);
     assert_non_null(strstr(error, "gave up"));
     flotilla_client_destroy(client);

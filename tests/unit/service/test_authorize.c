@@ -227,12 +227,12 @@ static void test_audit_has_the_outcome_of_changes(void **state)
 {
     (void)state;
     access_node_commit(&node, "g", orders);
-    call_as_admin(FRAME_ALTER_TOPIC, &flotilla__alter_topic_request__descriptor,
-                  "name=orders partitions=2 config.name=retention.ms config.value=60000");
+    (void)client_run(&node.admin, NULL, "alterTopic",
+                     "{'topic': 'orders', 'partitions': 2, 'settings': {'retention.ms': '60000'}}");
     call_as_admin(FRAME_CLUSTER_SETTINGS, &flotilla__cluster_settings_request__descriptor,
                   "config.name=log.roll.ms config.value=60000");
     call_as_admin(FRAME_DELETE_GROUP, &flotilla__delete_group_request__descriptor, "group=g");
-    call_as_admin(FRAME_DELETE_TOPIC, &flotilla__delete_topic_request__descriptor, "name=missing");
+    (void)client_run(&node.admin, NULL, "deleteTopic", "{'topic': 'missing'}");
     call_as_admin(FRAME_THROTTLE, &flotilla__throttle_request__descriptor, "max=1000000000");
     call_as_admin(FRAME_DRAIN_NODE, &flotilla__drain_node_request__descriptor, "node_id=1");
     call_as_admin(FRAME_UPGRADE_CLUSTER, &flotilla__upgrade_cluster_request__descriptor, "dry_run=1");

@@ -8,6 +8,7 @@
 #include "tests/unit/support/sasl_client.h"
 #include <arpa/inet.h>
 #include <setjmp.h>
+#include <sodium.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -276,18 +277,21 @@ int local_nodes_tear_down(void **state)
 
 void create_topic(struct client *c, const char *name, uint32_t partitions, uint32_t replicas, uint8_t id[16])
 {
-    Flotilla__CreateTopicRequest request = FLOTILLA__CREATE_TOPIC_REQUEST__INIT;
-    request.name = (char *)(uintptr_t)name;
-    request.partitions = partitions;
-    request.replicas = replicas;
-    request.timeout_ms = 15000;
-    Flotilla__CreateTopicResponse *response = client_call(c, FRAME_CREATE_TOPIC, &request.base, NULL, 0,
-                                                          &flotilla__create_topic_response__descriptor);
-    if (response->status->error != 0)
-        fail_msg("create topic: %s: %s", error_name(response->status->error), response->status->message);
-    assert_int_equal(response->id.len, 16);
-    memcpy(id, response->id.data, 16);
-    flotilla__create_topic_response__free_unpacked(response, NULL);
+    create_configured_topic(c, name, partitions, replicas, "", id);
+}
+
+void create_configured_topic(struct client *c, const char *name, uint32_t partitions, uint32_t replicas,
+                             const char *settings, uint8_t id[16])
+{
+    json_t *topic;
+    int error = client_run(c, &topic, "createTopic",
+                           "{'name': '%s', 'partitions': %u, 'replicas': %u, 'settings': {%s}}", name,
+                           partitions, replicas, settings);
+    if (error != 0)
+        fail_msg("create topic: %s: %s", error_name(error), c->message);
+    assert_int_equal(
+        sodium_hex2bin(id, 16, json_string_value(json_object_get(topic, "id")), 32, NULL, NULL, NULL), 0);
+    json_decref(topic);
 }
 
 struct leader_wait {

@@ -66,6 +66,9 @@ double local_nodes_metric(const struct local_nodes *cluster, unsigned index, con
 
 /* Creates a topic and waits until every partition has a leader. Stores the topic id in `id`. */
 void create_topic(struct client *c, const char *name, uint32_t partitions, uint32_t replicas, uint8_t id[16]);
+/* `settings` has the form "'retention.ms': '1000'". */
+void create_configured_topic(struct client *c, const char *name, uint32_t partitions, uint32_t replicas,
+                             const char *settings, uint8_t id[16]);
 /* Waits until the client's node reports a leader other than `not_node` for the partition, and returns the
  * leader's node id. */
 uint32_t find_leader(struct client *c, const char *topic, uint32_t partition, uint32_t not_node);

@@ -7,7 +7,7 @@
 #include "node/service/topic_figures.h"
 #include <string.h>
 
-enum { MEASURE_TOPICS, MEASURE_LAG }; /* Indexes of figure_leader_operations. */
+enum { MEASURE_TOPICS, MEASURE_PARTITIONS, MEASURE_LAG }; /* Indexes of figure_leader_operations. */
 
 /* ---- topics. Each node sums the partitions that it leads, so the traffic does not depend on their number.
  * ---- */
@@ -57,16 +57,80 @@ void figures_respond_topics(struct api_call *call, struct api_page *page)
 {
     json_t *names = json_array();
     call->state = memcpy(api_allocate(call, sizeof(*page)), page, sizeof(*page));
-    for (size_t i = 0; i < json_array_size(page->items); i++) {
-        json_t *item = json_array_get(page->items, i), *name = json_object_get(item, "name");
-        struct topic_health health = view_topic_health(call->service, find_topic(call, name));
-        row_set_integer(item, "leaderless", health.leaderless);
-        row_set_integer(item, "under_replicated", health.under_replicated);
-        row_set_integer(item, "moving", health.moving);
-        json_array_append(names, name);
-    }
+    for (size_t i = 0; i < json_array_size(page->items); i++)
+        json_array_append(names, json_object_get(json_array_get(page->items, i), "name"));
     gather_from_live_nodes(call, &figure_leader_operations[MEASURE_TOPICS],
                            json_pack("{so}", "topics", names), on_topics_measured);
+}
+
+/* ---- partitions ---- */
+
+const struct field compaction_fields[] = {
+    STRING("state", REQUIRED, "idle, due, cleaning, held or failed."),
+    INTEGER("target_offset", REQUIRED, "Compaction is due below this offset."),
+    INTEGER("cleaned_offset", REQUIRED, "There is at most one record per key below this offset."),
+    INTEGER("horizon_offset", REQUIRED, "The tombstones below this offset have been removed."),
+    INTEGER("dirty_bytes", REQUIRED, "The estimated size of the records from cleaned_offset on."),
+    STRING("error", OPTIONAL, "The code of the error with which the last pass failed."),
+    INTEGER("held_by", OPTIONAL, "A node whose replica is down or behind, and so delays the horizon."),
+    {0},
+};
+
+static const char *compaction_state(const struct cleaner_view *c)
+{
+    if (c->is_cleaning)
+        return "cleaning";
+    if (c->status != 0)
+        return "failed";
+    if (c->cleaned_offset < c->target_offset)
+        return "due";
+    return c->held_by != 0 ? "held" : "idle";
+}
+
+static json_t *describe_compaction(const struct cleaner_view *c)
+{
+    return json_pack("{ss sI sI sI sI ss* so*}", "state", compaction_state(c), "target_offset",
+                     (json_int_t)c->target_offset, "cleaned_offset", (json_int_t)c->cleaned_offset,
+                     "horizon_offset", (json_int_t)c->horizon_offset, "dirty_bytes",
+                     (json_int_t)c->dirty_bytes, "error", c->status != 0 ? error_name(c->status) : NULL,
+                     "held_by", c->held_by != 0 ? json_integer(c->held_by) : NULL);
+}
+
+static json_t *measure_partition(const struct api_call *call, json_t *row)
+{
+    const struct topic_meta *topic = find_topic(call, json_object_get(row, "topic"));
+    struct partition_view view;
+    struct replica_view r;
+    if (topic == NULL || row_partition(row) >= topic->partition_count ||
+        !view_led_replica(call->service, &topic->partitions[row_partition(row)], &r)) {
+        row = json_copy(row);
+        row_set_error(row, ERR_NOT_LEADER, NULL);
+        return row;
+    }
+    view_partition(call->service, &topic->partitions[row_partition(row)], &view);
+    return json_pack("{so sI sI sI sI sI so*}", "in_sync", value_of_ids(view.in_sync, view.in_sync_count),
+                     "start_offset", (json_int_t)r.start_offset, "end_offset", (json_int_t)r.high_watermark,
+                     "size_bytes", (json_int_t)r.size_bytes, "last_stable_offset",
+                     (json_int_t)r.last_stable_offset, "log_end_offset", (json_int_t)r.end_offset,
+                     "compaction", r.is_compacted ? describe_compaction(&r.cleaner) : NULL);
+}
+
+static void measure_partitions(struct api_call *call)
+{
+    json_t *rows = json_object_get(call->arguments, "rows"), *results = json_array();
+    for (size_t i = 0; i < json_array_size(rows); i++)
+        json_array_append_new(results, measure_partition(call, json_array_get(rows, i)));
+    api_respond(call, json_pack("{so}", "rows", results));
+}
+
+void figures_gather_partitions(struct api_call *call, json_t *rows, rows_cb done)
+{
+    /* A client with a short timeout must also get the values of the leaders that do respond. */
+    struct api_operation *operation = api_allocate(call, sizeof(*operation));
+    *operation = figure_leader_operations[MEASURE_PARTITIONS];
+    operation->relay_timeout_ms =
+        call->timeout_ms < FIGURES_TIMEOUT_MS ? call->timeout_ms : FIGURES_TIMEOUT_MS;
+    gather_rows(call, operation, rows, done);
 }
 
 /* ---- lag. A leader measures one partition after the other, so it holds one batch at a time. ---- */
@@ -133,7 +197,13 @@ void figures_gather_lag(struct api_call *call, json_t *rows, rows_cb done)
 static const struct field lag_fields[] = {
     ROW_FIELDS, INTEGER_IN("committed_offset", OPTIONAL, 0, INT64_MAX, ""), {0}};
 
+static const struct field row_fields[] = {ROW_FIELDS, {0}};
+
 const struct api_operation figure_leader_operations[] = {
+    [MEASURE_PARTITIONS] = {"measureLeaderPartitions",
+                            .body =
+                                (const struct field[]){OBJECT("rows", REQUIRED | LIST, row_fields, ""), {0}},
+                            .status = 200, .run = measure_partitions},
     [MEASURE_TOPICS] = {"measureLeaderTopics",
                         .body = (const struct field[]){STRING("topics", REQUIRED | LIST, ""), {0}},
                         .status = 200, .relay_timeout_ms = FIGURES_TIMEOUT_MS, .run = measure_topics},
@@ -215,7 +285,8 @@ static void on_described(struct inspect_req *req, int status)
     release_queues(m);
 }
 
-static void describe(struct queue_measurement *m, const struct queue_meta *q, json_t *item, bool is_of_dead_letters)
+static void describe(struct queue_measurement *m, const struct queue_meta *q, json_t *item,
+                     bool is_of_dead_letters)
 {
     uint32_t partitions;
     bool has_leaders = view_queue_has_leaders(m->call->service, q, &partitions);
@@ -239,7 +310,8 @@ static bool find_queue(const struct api_call *call, const json_t *item, const ch
     return name != NULL && view_queue_by_name(call->session, api_vhost(call), name, q);
 }
 
-void figures_respond_queues(struct api_call *call, json_t *items, json_t *result, queue_figures_cb add_details)
+void figures_respond_queues(struct api_call *call, json_t *items, json_t *result,
+                            queue_figures_cb add_details)
 {
     struct queue_measurement *m = api_allocate(call, sizeof(*m));
     const struct queue_meta *q;

@@ -15,44 +15,53 @@ enum { FIGURES_TIMEOUT_MS = 1000 };
     INTEGER("records", OPTIONAL, "The number of retained offsets."),                                         \
         INTEGER("end_offsets", OPTIONAL,                                                                     \
                 "The sum of the end offsets, whose growth is the rate of appends."),                         \
-        INTEGER("size_bytes", OPTIONAL, "The size of the leaders' replicas."),                               \
-        INTEGER("leaderless", OPTIONAL, "Partitions without a leader."),                                     \
-        INTEGER("under_replicated", OPTIONAL,                                                                \
-                "Partitions with a leader, and a replica that is not in sync."),                             \
-        INTEGER("moving", OPTIONAL, "Partitions whose replicas are moving.")
-/* Adds TOPIC_FIGURE_FIELDS to the page's items, which must be from this loop iteration, and responds. */
+        INTEGER("size_bytes", OPTIONAL, "The size of the leaders' replicas.")
+/* Adds TOPIC_FIGURE_FIELDS to the page's items, and responds. */
 void figures_respond_topics(struct api_call *call, struct api_page *page);
+
+extern const struct field compaction_fields[];
+#define PARTITION_FIGURE_FIELDS                                                                              \
+    INTEGER("last_stable_offset", OPTIONAL,                                                                  \
+            "The start of the oldest open transaction, or else end_offset."),                                \
+        INTEGER("log_end_offset", OPTIONAL,                                                                  \
+                "The end of the leader's log, with records that are not replicated yet."),                   \
+        OBJECT("compaction", OPTIONAL, compaction_fields,                                                    \
+               "The leader's progress, if the topic is compacted.")
+/* Adds OFFSET_ROW_FIELDS, PARTITION_FIGURE_FIELDS and the leader's "in_sync" to the rows, without waking idle
+ * partitions. Works like gather_rows. */
+void figures_gather_partitions(struct api_call *call, json_t *rows, rows_cb done);
 
 /* Adds OFFSET_ROW_FIELDS, "lag" and "lag_ms" to rows that may have a "committed_offset". Works like
  * gather_rows. */
 void figures_gather_lag(struct api_call *call, json_t *rows, rows_cb done);
 
-#define QUEUE_FIGURE_FIELDS \
-    INTEGER("leader", OPTIONAL, "The node that leads the first partition."), \
-    INTEGER("consumers", OPTIONAL, "The number of consumers."), \
-    INTEGER("ready", OPTIONAL, "Messages that wait for a consumer."), \
-    BOOLEAN("estimated", OPTIONAL, "True if ready and published are upper limits, as with a filter."), \
-    INTEGER("in_flight", OPTIONAL, "Messages that a consumer holds."), \
-    INTEGER("delayed", OPTIONAL, "Messages that are not due yet, or wait for a retry."), \
-    INTEGER("moving", OPTIONAL, "Messages on the way to another queue."), \
-    INTEGER("oldest_age_ms", OPTIONAL, "The age of the oldest message that is ready or in flight."), \
-    INTEGER("published", OPTIONAL, "Messages since the queue's creation."), \
-    INTEGER("delivered", OPTIONAL, "Deliveries since then, with repeated ones."), \
-    INTEGER("acknowledged", OPTIONAL, "Acknowledged messages since then."), \
-    INTEGER("retried", OPTIONAL, "Retries since then."), \
-    INTEGER("dead_lettered", OPTIONAL, "Dead letters since then."), \
-    INTEGER("expired", OPTIONAL, "Expired messages since then."), \
-    INTEGER("dropped", OPTIONAL, "Dead letters that no queue has received since then."), \
-    INTEGER("purged", OPTIONAL, "Purged messages since then."), \
-    INTEGER("lost", OPTIONAL, "Messages that the topic has deleted before they were settled."), \
-    BOOLEAN("state_full", OPTIONAL, "True while too many unsettled messages stop new deliveries."), \
-    STRING("hot_key", OPTIONAL, "With state_full and order by key: the key that blocks the most."), \
-    INTEGER("dead_letters", OPTIONAL, "The number of messages in its dead-letter queue.")
+#define QUEUE_FIGURE_FIELDS                                                                                  \
+    INTEGER("leader", OPTIONAL, "The node that leads the first partition."),                                 \
+        INTEGER("consumers", OPTIONAL, "The number of consumers."),                                          \
+        INTEGER("ready", OPTIONAL, "Messages that wait for a consumer."),                                    \
+        BOOLEAN("estimated", OPTIONAL, "True if ready and published are upper limits, as with a filter."),   \
+        INTEGER("in_flight", OPTIONAL, "Messages that a consumer holds."),                                   \
+        INTEGER("delayed", OPTIONAL, "Messages that are not due yet, or wait for a retry."),                 \
+        INTEGER("moving", OPTIONAL, "Messages on the way to another queue."),                                \
+        INTEGER("oldest_age_ms", OPTIONAL, "The age of the oldest message that is ready or in flight."),     \
+        INTEGER("published", OPTIONAL, "Messages since the queue's creation."),                              \
+        INTEGER("delivered", OPTIONAL, "Deliveries since then, with repeated ones."),                        \
+        INTEGER("acknowledged", OPTIONAL, "Acknowledged messages since then."),                              \
+        INTEGER("retried", OPTIONAL, "Retries since then."),                                                 \
+        INTEGER("dead_lettered", OPTIONAL, "Dead letters since then."),                                      \
+        INTEGER("expired", OPTIONAL, "Expired messages since then."),                                        \
+        INTEGER("dropped", OPTIONAL, "Dead letters that no queue has received since then."),                 \
+        INTEGER("purged", OPTIONAL, "Purged messages since then."),                                          \
+        INTEGER("lost", OPTIONAL, "Messages that the topic has deleted before they were settled."),          \
+        BOOLEAN("state_full", OPTIONAL, "True while too many unsettled messages stop new deliveries."),      \
+        STRING("hot_key", OPTIONAL, "With state_full and order by key: the key that blocks the most."),      \
+        INTEGER("dead_letters", OPTIONAL, "The number of messages in its dead-letter queue.")
 /* Adds members to a queue's item from the result of queue_describe. */
 typedef void (*queue_figures_cb)(struct api_call *call, uint64_t queue_id, json_t *item,
                                  const struct inspect_req *described);
 /* Adds QUEUE_FIGURE_FIELDS to the summaries in `items`. Then responds with `result`, which contains them, and
  * which it takes over. With `add_details`, which is NULL for a list, it also waits for an election. */
-void figures_respond_queues(struct api_call *call, json_t *items, json_t *result, queue_figures_cb add_details);
+void figures_respond_queues(struct api_call *call, json_t *items, json_t *result,
+                            queue_figures_cb add_details);
 
 #endif

@@ -1,4 +1,4 @@
-/* Handles CLUSTER_STATUS and DESCRIBE_TOPIC. Both report the state as this node knows it. */
+/* Handles CLUSTER_STATUS, which reports the state as this node knows it. */
 #include "node/frontend/native/admin/partition_status.h"
 #include "node/frontend/native/dispatch.h"
 #include "node/frontend/native/node_info.h"
@@ -142,27 +142,6 @@ static bool add_setting(struct request *r, const struct topic_meta *topic, const
     return true;
 }
 
-static bool fill_config(struct request *r, const struct topic_meta *topic,
-                        Flotilla__DescribeTopicResponse *response)
-{
-    size_t count;
-    const struct topic_config_key *keys = topic_config_keys(&count);
-    response->config = request_array(r, count + topic->settings.count, sizeof(*response->config));
-    Flotilla__ConfigEntry *labels = request_array(r, topic->settings.count, sizeof(*labels));
-    bool fits = response->config != NULL && labels != NULL;
-    for (size_t i = 0; i < count && fits; i++)
-        fits = add_setting(r, topic, &keys[i], response->config, &response->n_config);
-    for (size_t i = 0; i < topic->settings.count && fits; i++) {
-        if (label_key(topic->settings.names[i]) == NULL)
-            continue;
-        flotilla__config_entry__init(&labels[i]);
-        labels[i].name = topic->settings.names[i];
-        labels[i].value = topic->settings.values[i];
-        response->config[response->n_config++] = &labels[i];
-    }
-    return fits;
-}
-
 void native_describe_defaults(struct request *r)
 {
     const struct node_config *config;
@@ -184,56 +163,4 @@ void native_describe_defaults(struct request *r)
         request_respond(r, &response.base);
     else
         request_fail(r, ERR_TOO_LARGE, NULL);
-}
-
-static bool fill_partitions(struct request *r, const struct topic_meta *topic,
-                            Flotilla__DescribeTopicResponse *response)
-{
-    /* Every client may see the leaders of an internal topic, but not its offsets and sizes. */
-    bool with_replicas = authorize_permits(request_session(r), ACL_DESCRIBE, ACL_TOPIC, topic->name);
-    response->partitions = partition_statuses(r, topic, with_replicas);
-    response->n_partitions = topic->partition_count;
-    return response->partitions != NULL;
-}
-
-static void on_events_topic_created(struct admin_req *req, int status)
-{
-    struct request *r = req->data;
-    if (status != 0)
-        request_fail(r, status, req->message);
-    else if ((status = request_check_output(r)) != 0)
-        request_fail(r, status, NULL);
-    else
-        native_describe_topic(r, r->message);
-}
-
-void native_describe_topic(struct request *r, const ProtobufCMessage *message)
-{
-    const Flotilla__DescribeTopicRequest *m = (const Flotilla__DescribeTopicRequest *)message;
-    if (admin_must_create_events_topic(r->server->service, m->name)) {
-        struct admin_req *req = request_state(r, sizeof(*req));
-        req->data = r;
-        admin_create_events_topic(request_session(r), req, on_events_topic_created);
-        return;
-    }
-    const struct topic_meta *topic;
-    int error = view_find_routable_topic(request_session(r), m->name, &topic);
-    if (error != 0) {
-        char text[300];
-        snprintf(text, sizeof(text), "there is no topic %.249s", m->name);
-        request_fail(r, error, error == ERR_UNKNOWN_TOPIC ? text : NULL);
-        return;
-    }
-    Flotilla__Status status = status_make(0, NULL);
-    Flotilla__DescribeTopicResponse response = FLOTILLA__DESCRIBE_TOPIC_RESPONSE__INIT;
-    bool with_config = authorize_permits(request_session(r), ACL_DESCRIBE_CONFIGS, ACL_TOPIC, topic->name);
-    if ((with_config && !fill_config(r, topic, &response)) || !fill_partitions(r, topic, &response)) {
-        request_fail(r, ERR_TOO_LARGE, NULL);
-        return;
-    }
-    response.status = &status;
-    response.name = (char *)(uintptr_t)topic->name;
-    response.id.data = (uint8_t *)(uintptr_t)topic->id;
-    response.id.len = TOPIC_ID_SIZE;
-    request_respond(r, &response.base);
 }

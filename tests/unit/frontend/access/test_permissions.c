@@ -92,19 +92,20 @@ static const struct rule_row native_rows[] = {
     {FRAME_METADATA, "all_topics=1", {TOPIC(DESCRIBE)}, .reveals = "$TOPIC"},
     {FRAME_METADATA, "topics=$TOPIC create_missing=1", {TOPIC(DESCRIBE), TOPIC(CREATE)}, CLUSTER(CREATE),
      .topic_is_new = true},
-    {FRAME_DESCRIBE_TOPIC, "name=$TOPIC", {TOPIC(DESCRIBE)}},
-    {FRAME_DESCRIBE_TOPIC, "name=$TOPIC", {TOPIC(DESCRIBE), TOPIC(DESCRIBE_CONFIGS)}, .reveals = "$SETTING"},
+    {CALL("getTopic", "{'topic': '$TOPIC', 'figures': true}"), {TOPIC(DESCRIBE)}},
+    {CALL("getTopic", "{'topic': '$TOPIC', 'figures': true}"), {TOPIC(DESCRIBE), TOPIC(DESCRIBE_CONFIGS)}, .reveals = "$SETTING"},
     {FRAME_PRODUCE, "topic_id=$ID acks=-1", {TOPIC(WRITE)}},
     {FRAME_INIT_PRODUCER, "", {CLUSTER(IDEMPOTENT_WRITE)}, TOPIC(WRITE)},
     {FRAME_FETCH, "topic_id=$ID max_bytes=1000", {TOPIC(READ)}},
     {FRAME_SUBSCRIBE, "subscription=1 topic_id=$ID", {TOPIC(READ)}},
     {FRAME_LIST_OFFSET, "topic_id=$ID timestamp_ms=-1", {TOPIC(DESCRIBE)}},
-    {FRAME_CREATE_TOPIC, "name=$TOPIC", {TOPIC(CREATE)}, CLUSTER(CREATE), .topic_is_new = true},
-    {FRAME_DELETE_TOPIC, "name=$TOPIC", {TOPIC(DELETE)}},
-    {FRAME_DELETE_RECORDS, "topic=$TOPIC offset=-1", {TOPIC(DELETE)}},
-    {FRAME_ALTER_TOPIC, "name=$TOPIC partitions=2", {TOPIC(ALTER)}},
-    {FRAME_ALTER_TOPIC, "name=$TOPIC reset=$SETTING", {TOPIC(ALTER_CONFIGS)}},
-    {FRAME_ALTER_TOPIC, "name=$TOPIC partitions=2 config.name=$SETTING config.value=60000",
+    {CALL("listTopics", "{'figures': true, 'search': '$TOPIC'}"), {TOPIC(DESCRIBE)}, .reveals = "$TOPIC"},
+{CALL("createTopic", "{'name': '$TOPIC'}"), {TOPIC(CREATE)}, CLUSTER(CREATE), .topic_is_new = true},
+    {CALL("deleteTopic", "{'topic': '$TOPIC'}"), {TOPIC(DELETE)}},
+    {CALL("trimTopic", "{'topic': '$TOPIC', 'to': 'end'}"), {TOPIC(DELETE)}},
+    {CALL("alterTopic", "{'topic': '$TOPIC', 'partitions': 2}"), {TOPIC(ALTER)}},
+    {CALL("alterTopic", "{'topic': '$TOPIC', 'settings': {'$SETTING': null}}"), {TOPIC(ALTER_CONFIGS)}},
+    {CALL("alterTopic", "{'topic': '$TOPIC', 'partitions': 2, 'settings': {'$SETTING': '60000'}}"),
      {TOPIC(ALTER), TOPIC(ALTER_CONFIGS)}},
     {FRAME_COMMIT_OFFSETS, "group=$GROUP offsets.topic_id=$ID", {GROUP(READ), TOPIC(READ)}},
     {FRAME_FETCH_OFFSETS, "group=$GROUP topic_id=$ID", {GROUP(DESCRIBE), TOPIC(DESCRIBE)}},
@@ -701,9 +702,7 @@ static void trial_init(struct trial *t)
 
 static void trial_close(struct trial *t)
 {
-    Flotilla__DeleteTopicRequest request = FLOTILLA__DELETE_TOPIC_REQUEST__INIT;
-    request.name = t->topic;
-    (void)client_call_status(&node.admin, FRAME_DELETE_TOPIC, &request.base);
+    (void)client_run(&node.admin, NULL, "deleteTopic", "{'topic': '%s'}", t->topic);
     if (is_about_queues(t)) {
         (void)change_as_admin(t, "deleteQueue {" THE_QUEUE "}");
         (void)change_as_admin(t, "deleteExchange {" THE_EXCHANGE "}");

@@ -15,40 +15,33 @@ static void test_topic_is_created_altered_described_and_deleted(void **state)
     uint8_t id[16];
     local_nodes_connect(cluster, 0, &c);
     create_topic(&c, "life", 1, 1, id);
-    Flotilla__CreateTopicRequest create = FLOTILLA__CREATE_TOPIC_REQUEST__INIT;
-    create.name = (char *)(uintptr_t) "life";
-    assert_int_equal(client_call_status(&c, FRAME_CREATE_TOPIC, &create.base), ERR_TOPIC_EXISTS);
-    create.name = (char *)(uintptr_t) "bad name";
-    assert_int_equal(client_call_status(&c, FRAME_CREATE_TOPIC, &create.base), ERR_INVALID_TOPIC);
-    Flotilla__ConfigEntry entry = FLOTILLA__CONFIG_ENTRY__INIT, *entries = &entry;
-    entry.name = (char *)(uintptr_t) "retention.mss";
-    entry.value = (char *)(uintptr_t) "1000";
-    Flotilla__AlterTopicRequest alter = FLOTILLA__ALTER_TOPIC_REQUEST__INIT;
-    alter.name = (char *)(uintptr_t) "life";
-    alter.n_config = 1;
-    alter.config = &entries;
-    assert_int_equal(client_call_status(&c, FRAME_ALTER_TOPIC, &alter.base), ERR_INVALID_CONFIG);
+    assert_int_equal(client_run(&c, NULL, "createTopic", "{'name': 'life'}"), ERR_TOPIC_EXISTS);
+    assert_int_equal(client_run(&c, NULL, "createTopic", "{'name': 'bad name'}"), ERR_INVALID_TOPIC);
+    assert_int_equal(client_run(&c, NULL, "createTopic",
+                                "{'name': 'both', 'partitions': 2, 'assignment': [{'replicas': [1]}]}"),
+                     ERR_INVALID_ARGUMENT);
+    assert_int_equal(
+        client_run(&c, NULL, "alterTopic", "{'topic': 'life', 'settings': {'retention.mss': '1000'}}"),
+        ERR_INVALID_CONFIG);
     assert_non_null(strstr(c.message, "retention.ms"));
-    entry.name = (char *)(uintptr_t) "retention.ms";
-    alter.partitions = 2;
-    assert_int_equal(client_call_status(&c, FRAME_ALTER_TOPIC, &alter.base), 0);
-    Flotilla__DescribeTopicRequest describe = FLOTILLA__DESCRIBE_TOPIC_REQUEST__INIT;
-    describe.name = (char *)(uintptr_t) "life";
-    Flotilla__DescribeTopicResponse *d = client_call(&c, FRAME_DESCRIBE_TOPIC, &describe.base, NULL, 0,
-                                                     &flotilla__describe_topic_response__descriptor);
-    assert_int_equal(d->status->error, 0);
-    assert_int_equal(d->n_partitions, 2);
-    assert_int_equal(d->partitions[1]->n_in_sync, 1);
-    bool found = false;
-    for (size_t i = 0; i < d->n_config; i++)
-        if (strcmp(d->config[i]->name, "retention.ms") == 0)
-            found = strcmp(d->config[i]->value, "1000") == 0 && !d->config[i]->is_default;
-    assert_true(found);
-    flotilla__describe_topic_response__free_unpacked(d, NULL);
-    Flotilla__DeleteTopicRequest delete = FLOTILLA__DELETE_TOPIC_REQUEST__INIT;
-    delete.name = (char *)(uintptr_t) "life";
-    assert_int_equal(client_call_status(&c, FRAME_DELETE_TOPIC, &delete.base), 0);
-    assert_int_equal(client_call_status(&c, FRAME_DESCRIBE_TOPIC, &describe.base), ERR_UNKNOWN_TOPIC);
+    assert_int_equal(client_run(&c, NULL, "alterTopic",
+                                "{'topic': 'life', 'partitions': 2, 'settings': {'retention.ms': '1000'}}"),
+                     0);
+    json_t *topic;
+    const char *retention, *overridden;
+    int in_sync, end_offset;
+    assert_int_equal(client_run(&c, &topic, "getTopic", "{'topic': 'life', 'figures': true}"), 0);
+    assert_int_equal(json_unpack(topic, "{s{ss} s[s!] s[{si}{s[i!]}!]}", "settings", "retention.ms",
+                                 &retention, "overridden", &overridden, "partition_details", "end_offset",
+                                 &end_offset, "in_sync", &in_sync),
+                     0);
+    assert_string_equal(retention, "1000");
+    assert_string_equal(overridden, "retention.ms");
+    assert_int_equal(end_offset, 0);
+    assert_int_equal(in_sync, 1);
+    json_decref(topic);
+    assert_int_equal(client_run(&c, NULL, "deleteTopic", "{'topic': 'life'}"), 0);
+    assert_int_equal(client_run(&c, NULL, "getTopic", "{'topic': 'life'}"), ERR_UNKNOWN_TOPIC);
     client_close(&c);
 }
 

@@ -31,25 +31,10 @@ static int set_up(void **state)
 /* Creates the topic and returns the index of its leader. */
 static unsigned create_large_topic(void)
 {
-    char name[] = "large", key[] = "max.message.bytes", value[] = "67108864";
-    Flotilla__ConfigEntry entry = FLOTILLA__CONFIG_ENTRY__INIT, *entries = &entry;
-    Flotilla__CreateTopicRequest request = FLOTILLA__CREATE_TOPIC_REQUEST__INIT;
     struct client c;
-    entry.name = key;
-    entry.value = value;
-    request.name = name;
-    request.partitions = 1;
-    request.replicas = NODES;
-    request.n_config = 1;
-    request.config = &entries;
-    request.timeout_ms = 15000;
     local_nodes_connect(&cluster, 0, &c);
-    Flotilla__CreateTopicResponse *response = client_call(&c, FRAME_CREATE_TOPIC, &request.base, NULL, 0,
-                                                          &flotilla__create_topic_response__descriptor);
-    assert_int_equal(response->status->error, 0);
-    memcpy(topic_id, response->id.data, sizeof topic_id);
-    flotilla__create_topic_response__free_unpacked(response, NULL);
-    unsigned leader = find_leader(&c, name, 0, 0) - 1;
+    create_configured_topic(&c, "large", 1, NODES, "'max.message.bytes': '67108864'", topic_id);
+    unsigned leader = find_leader(&c, "large", 0, 0) - 1;
     client_close(&c);
     return leader;
 }

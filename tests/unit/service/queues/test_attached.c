@@ -135,16 +135,10 @@ static void test_backlog_after_a_restart_has_only_committed_records(void **state
 
 static void alter_topic(const char *name, const char *value)
 {
-    Flotilla__AlterTopicRequest request = FLOTILLA__ALTER_TOPIC_REQUEST__INIT;
-    Flotilla__ConfigEntry entry = FLOTILLA__CONFIG_ENTRY__INIT, *entries = &entry;
-    entry.name = (char *)(uintptr_t)name;
-    entry.value = (char *)(uintptr_t)value;
-    request.name = (char *)(uintptr_t) "t";
-    request.config = &entries;
-    request.n_config = 1;
     struct client c;
     local_nodes_connect(cluster, 0, &c);
-    assert_int_equal(client_call_status(&c, FRAME_ALTER_TOPIC, &request.base), 0);
+    assert_int_equal(
+        client_run(&c, NULL, "alterTopic", "{'topic': 't', 'settings': {'%s': '%s'}}", name, value), 0);
     client_close(&c);
 }
 
