@@ -80,7 +80,7 @@ enum flotilla_message_state {
     FLOTILLA_MESSAGE_MOVING   /* On the way to another queue. */
 };
 
-/* A message from a receiver, a scan or a reply. */
+/* A message from a receiver, or a reply. */
 struct flotilla_message {
     const void *body; /* Never NULL, and not NUL-terminated. */
     size_t body_size;
@@ -99,7 +99,7 @@ struct flotilla_message {
     uint32_t deliveries; /* The deliveries so far, including this one. */
     uint32_t failures;
     enum flotilla_message_state state;
-    int64_t due_ms;   /* In a scan: when a delayed message becomes ready, in ms since the epoch. */
+    int64_t due_ms;   /* When a delayed message becomes ready, in ms since the epoch; otherwise 0. */
     int64_t lease_ms; /* From a receiver: the duration of the lease, or 0 if it has no deadline. */
 };
 
@@ -331,43 +331,6 @@ enum {
 /* Deletes a queue with its messages, but not its dead-letter queue. `conditions` combines FLOTILLA_IF_*. */
 int flotilla_queue_delete(struct flotilla_client *client, const char *queue, unsigned conditions,
                           int timeout_ms, char *error, size_t error_size);
-
-/* ---- scans ----
- *
- * A scan visits a queue's unsettled messages without leasing them, by partition and offset. It does not
- * follow messages that arrive in a partition after it has started there. Dead letters are the messages of the
- * dead-letter queue, so the same calls list, redrive and discard them. */
-
-enum flotilla_scan_action {
-    FLOTILLA_SCAN_LIST,
-    FLOTILLA_SCAN_COUNT,
-    FLOTILLA_SCAN_DISCARD, /* This action and the next skip messages that are leased or moving. */
-    FLOTILLA_SCAN_REDRIVE  /* Moves each message to `target`, exactly once. */
-};
-struct flotilla_scan {
-    enum flotilla_scan_action action;
-    const char *selector;   /* Selects messages by key, header or JSON field. NULL selects all. */
-    const char *dead_queue; /* If not NULL, selects only the dead letters that came from this queue. */
-    const char *target;     /* The destination of a redrive. A count checks it too, unless it is NULL. */
-    uint32_t max_messages;  /* Limit on the messages of one step. The default is 1000. */
-    int single;             /* If nonzero, selects only the message at `partition` and `offset`. */
-
-    /* The position, which each step advances. Zero is the start of the queue. */
-    uint32_t partition;
-    int64_t offset;
-    int64_t end_offset;
-    int is_complete; /* Becomes nonzero at the end. */
-};
-struct flotilla_scan_page {
-    uint64_t count;                                 /* The number of messages that this step selected. */
-    const struct flotilla_message *const *messages; /* For FLOTILLA_SCAN_LIST: `count` messages. */
-};
-/* Performs one step of a scan. Repeat the call until scan->is_complete; a step may select nothing before
- * then. If a step is retried after a lost response, `count` lacks the messages that the first attempt
- * removed. */
-int flotilla_queue_scan(struct flotilla_client *client, const char *queue, struct flotilla_scan *scan,
-                        int timeout_ms, const struct flotilla_scan_page **page, char *error,
-                        size_t error_size);
 
 /* ---- administration of exchanges and virtual hosts ---- */
 

@@ -20,6 +20,7 @@ static const struct {
     {"Records", follow_operations},      {"Flows", flow_operations},
     {"Monitoring", monitor_operations},  {"Requests", request_operations},
     {"Traces", trace_operations},        {"Operations", catalog_operations},
+    {"Messages", redrive_operations},
 };
 
 const struct api_operation *operation_at(size_t index, const char **section)

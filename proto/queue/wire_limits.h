@@ -12,7 +12,6 @@ enum {
     /* Over all records of a request. A header takes two bytes on the wire and 32 in memory. */
     QUEUE_SEND_MAX_HEADERS = 128 * 1024,
     QUEUE_SETTLE_MAX_MESSAGES = 8192,
-    QUEUE_SCAN_MAX_MESSAGES = 10000,
 };
 
 /* A client sends a QUEUE_SETTLE for each open receiver at least at this interval, if necessary an empty one.

@@ -193,6 +193,18 @@ def check_redrive_of_one_and_some(c, tab, api):
     tab.click("Redrive this message")
     tab.submit("Redrive")
     eventually(lambda: (waiting(api, "q"), waiting(api, "q.dead")) == (list("abcef"), ["d"]))
+    api("PUT", "/queues/full", {"settings": {"max-length": "1", "overflow": "reject-publish"}})
+    api("POST", "/queues/full/messages", {})
+    for _ in range(2):
+        api("POST", "/queues/q.dead/messages", {})
+    api("PUT", "/queues/q.dead/redrives/1", {"to": "full", "filter": '"flotilla-dead-queue" IS NULL'})
+    tab.shows("Moved 2 of 2.")
+    tab.click("Cancel the redrive")
+    tab.submit("Stop it")
+    eventually(lambda: api("GET", "/queues/q.dead/redrives/1")["state"] == "canceled")
+    api("DELETE", "/queues/full")
+    eventually(lambda: api("GET", "/queues/q.dead")["moving"] == 0)
+    assert api("POST", "/queues/q.dead/discard", {"filter": '"flotilla-dead-queue" IS NULL'}) == {"count": 2}
     tab.click("Discard all")
     tab.submit("Discard")
     eventually(lambda: waiting(api, "q.dead") == [])
@@ -211,7 +223,7 @@ def check_hostile_text_stays_text(c, tab, api):
     tab.click("Publish")
     tab.submit("Publish", {"Value": json.dumps({HOSTILE: HOSTILE}), "Key": HOSTILE, "Routing key": HOSTILE, "Headers": "correlation-id=" + HOSTILE})
     fail_next(api, HOSTILE, HOSTILE)
-    eventually(lambda: waiting(api, name + ".dead"))
+    eventually(lambda: api("GET", f"/queues/{name}").get("dead_letters"))
     for address in ["queues", "exchanges", f"exchanges/{name}", "flows", f"topics?search={name}", f"queues/{name}?tab=dead", f"trace/{name}"]:
         tab.open(address)
         tab.page.reload()

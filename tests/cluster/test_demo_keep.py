@@ -33,7 +33,7 @@ try:
     api("PATCH", "/queues/fraud.review", {"settings": {"paused": "true", "max-length": "0"}})
     eventually(lambda: api("GET", "/queues/fraud.review.dead/messages")["messages"])
     api("PATCH", "/queues/fraud.review", {"settings": {"paused": "false", "max-length": "none"}})
-    assert api("POST", "/queues/fraud.review.dead/redrive", {"to": "fraud.review"})["count"] > 0
+    assert api.redrive("/queues/fraud.review.dead", {"to": "fraud.review"})["moved"] > 0
     before = len(paid_orders())
     eventually(lambda: len(paid_orders()) > before + 50)
     orders = paid_orders()

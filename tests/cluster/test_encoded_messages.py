@@ -59,8 +59,12 @@ def decoded(c, topic):
     return [record["value"] for record in read(c, topic, "--decode")]
 
 
+def peek(c, queue):
+    return json.loads(c.tool("queue", "peek", queue, "--json"))["messages"]
+
+
 def dead_letters(c, name):
-    return list(map(json.loads, c.tool("queue", "peek", name + ".dead", "--json").splitlines()))
+    return [{**letter, "error": next(h["value"] for h in letter["headers"] if h["name"] == "flotilla-dead-error")} for letter in peek(c, name + ".dead")]
 
 
 def pipe(c, name, source, steps, to=""):
@@ -116,8 +120,8 @@ def check_queues(c):
     send = "queue", "send", "jobs", "--schema", "avro", "--key-schema", "json", "--key", "{ }"
     assert "line 2 is invalid: $.sku" in run(c, *send, input=f"{line(64)}\n{line(1, 5)}\n", status=1)
     assert "message 1 is invalid" in run(c, *send, "--file", "-", status=1)
-    message = json.loads(c.tool("queue", "peek", "jobs", "--json"))
-    assert (bytes_of(message, "key"), bytes_of(message, "body")) == (b"\0\0\0\0\3{}", GOOD)
+    message, = peek(c, "jobs")
+    assert (bytes_of(message, "key"), bytes_of(message, "value")) == (b"\0\0\0\0\3{}", GOOD)
     assert line(64) in c.tool("queue", "peek", "jobs", "--decode")
     assert c.tool("queue", "receive", "jobs", "--decode", "--outcome", "reject") == line(64) + "\n"
     eventually(lambda: line(64) in c.tool("queue", "dead", "show", "jobs", "--decode"))
@@ -151,7 +155,7 @@ def check_routes_and_dead_letters(c):
     run(c, *pipe(c, "routed", "mixed", "route: [{when: .id > 9, topic: large}]", "translate: {schema: protobuf}"))
     assert list(map(bytes_of, read(c, "large"))) == [GOOD] and decoded(c, "routed") == [line("2"), None]
     dead = dead_letters(c, "routed")
-    assert [bytes_of(letter, "body") for letter in dead] == [TRUNCATED, UNKNOWN, line(3, 5).encode()]
+    assert [bytes_of(letter, "value") for letter in dead] == [TRUNCATED, UNKNOWN, line(3, 5).encode()]
     assert all(text in letter["error"] for text, letter in zip(("$.sku", "256", "line 4: $.sku"), dead)), dead
     run(c, *pipe(c, "plain", "large", "route: [{when: .id, topic: plain, translate: json}]"))
     assert c.tool("consume", "plain", "-e") == line(64) + "\n"
@@ -190,9 +194,9 @@ def check_violated_contracts_make_dead_letters(c):
     c.tool("produce", "loose", line(1), line(2, 5), line(3), line(11), line(12, 5), line(13))
     run(c, *pipe(c, "strict", "loose", "route: [{when: .id > 9, queue: strict}]"))
     assert decoded(c, "strict") == [line(1), line(3)]
-    assert {json.loads(text)["body"] for text in c.tool("queue", "peek", "strict", "--json").splitlines()} == {line(11), line(13)}
+    assert {message["value"] for message in peek(c, "strict")} == {line(11), line(13)}
     dead = dead_letters(c, "strict")
-    assert [(letter["body"], "$.sku" in letter["error"]) for letter in dead] == [(line(2, 5), True), (line(12, 5), True)], dead
+    assert [(letter["value"], "$.sku" in letter["error"]) for letter in dead] == [(line(2, 5), True), (line(12, 5), True)], dead
 
 
 def test_encoded_messages():

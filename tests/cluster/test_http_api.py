@@ -77,6 +77,13 @@ class Client:
             check_schema(described["content"][self.response_headers["Content-Type"]]["schema"], json.loads(text), path)
             return json.loads(text)
 
+    def redrive(self, queue_path, body=None):
+        """Returns the task after its end."""
+        path = f"{queue_path}/redrives/{os.urandom(8).hex()}"
+        self("PUT", path, body or {})
+        eventually(lambda: self("GET", path)["state"] != "running")
+        return self("GET", path)
+
 
 class Stream(contextlib.closing):
     """Follows a topic. `id` is the last event id."""
@@ -286,7 +293,9 @@ def check_dead_letters(c, nodes):
     eventually(lambda: api("GET", "/queues/mail")["dead_lettered"] == 3)
     api("PATCH", "/queues/mail", {"settings": {"ttl": None}})
     assert api("POST", dead + "/discard", {"filter": "n = '0'"}) == {"count": 1}
-    assert api("POST", dead + "/redrive", {"to": "mail", "filter": "n = '2'"}) == {"count": 1}
+    assert api("POST", dead + "/count", {"reason": "expired"}) == {"count": 2}
+    task = api.redrive(dead, {"to": "mail", "filter": "n = '2'"})
+    assert task["moved"] == 1 and api("GET", dead + "/redrives")["items"] == [task] == [api("POST", f"{dead}/redrives/{task['id']}/cancel")]
     eventually(lambda: values(api("GET", "/queues/mail/messages")["messages"]) == ["2"])
     eventually(lambda: values(api("GET", dead + "/messages")["messages"]) == ["1"])
 

@@ -110,7 +110,7 @@ def check_dead_letters(c, api):
     letters = {m["value"]: {"partition": m["partition"], "offset": m["offset"]} for m in pages(api, "/queues/work.dead/messages", "messages")}
     assert api("POST", "/queues/work.dead/discard", {"messages": []}) == {"count": 0}
     assert api("POST", "/queues/work.dead/discard", {"messages": [letters["0"], letters["0"], {"partition": 0, "offset": 99}]}) == {"count": 1}
-    assert api("POST", "/queues/work.dead/redrive", {"to": "work", "messages": [letters["4"], letters["2"]]}) == {"count": 2}
+    assert api.redrive("/queues/work.dead", {"to": "work", "messages": [letters["4"], letters["2"]]})["moved"] == 2
     eventually(lambda: sorted(values(pages(api, "/queues/work/messages", "messages"))) == ["2", "4"])
     assert sum(g["count"] for g in pages(api, "/queues/work.dead/dead-letters", "groups")) == 4
 

@@ -245,7 +245,7 @@ def test_each_order_is_confirmed_once_despite_faults():
         check_once_each((json.loads(record["value"])["sku"] for record in read(c, "copies")),
                         (sku for number in range(count) for sku in skus_of(number)))
         for queue in ("overdue", "split-orders.dead", "confirm-orders.dead", "copy.dead"):
-            assert not (messages := c.tool("queue", "peek", queue, "--json")), messages
+            assert not (messages := json.loads(c.tool("queue", "peek", queue, "--json"))["messages"]), messages
         aborted = {topic: len(read(c, topic, "--isolation", "read-uncommitted")) - len(read(c, topic))
                    for topic in ("confirmations", "copies")}
         print(f"{count} orders; aborted records: {aborted}")

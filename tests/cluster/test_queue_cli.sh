@@ -80,7 +80,7 @@ prints 'purged 2 messages' queue purge jobs
 
 printf 'a\0\377\nb' >binary
 prints 'sent 1 message' queue send jobs --file binary
-prints '"body_base64":"YQD/CmI="' queue peek jobs --json
+prints '"value_base64":"YQD/CmI="' queue peek jobs --json
 ! flotilla queue receive jobs >/dev/full 2>out || fail "receive ignored a full disk"
 if command -v script >/dev/null; then
     prints 'created' queue create escapes
@@ -119,8 +119,8 @@ exits 1 'absent' queue dead redrive jobs --all --dry-run --to absent
 prints 'purged 1 dead letter ' queue dead purge jobs --id s1
 prints 'moved 1 dead letter ' queue dead redrive jobs --filter "key = 'k'" --reason rejected
 prints '^poison $' queue receive jobs --outcome reject --error again
-eventually prints '"error":"again","history":.."queue":"jobs","reason":"rejected","count":2' queue dead list jobs --json
-prints '"redriven":2' queue dead redrive jobs --all --rate 20 --json
+eventually prints 'Error again History rejected in jobs, 2 times' queue dead show jobs
+prints '"state":"completed".*"moved":2' queue dead redrive jobs --all --rate 20 --json
 prints '^flaky poison $' queue receive jobs --count 2
 has jobs '"dead_letters":0'
 
@@ -184,8 +184,8 @@ prints 'bound' exchange bind amq.fanout graveyard
 prints '^hello report $' queue receive mail --count 2 --outcome reject
 eventually prints 'hello .* report' queue dead list mail
 prints 'bound' exchange bind amq.fanout jobs
-exits 1 'several destinations.*--from' queue dead list mail
-prints 'moved 2 dead letters from graveyard to mail' queue dead redrive mail --from graveyard --all
+exits 1 'several destinations.*--source' queue dead list mail
+prints 'moved 2 dead letters from graveyard to mail' queue dead redrive mail --source graveyard --all
 
 exits 1 'events' exchange delete events --if-unused
 prints 'unbound' exchange unbind events mail --routing-key 'email.*'

@@ -161,16 +161,14 @@ static struct summary describe(const char *queue)
         cli_sleep_ms(10);                                                                                    \
     }
 
-static uint64_t run_scan(const char *queue, struct flotilla_scan scan)
+/* Returns true if the operation's result contains `text`. */
+static bool result_has(const char *operation, const char *arguments, const char *text)
 {
-    uint64_t count = 0;
-    while (!scan.is_complete) {
-        const struct flotilla_scan_page *page;
-        expect(0, flotilla_queue_scan(client, queue, &scan, TIMEOUT_MS, &page, ERROR));
-        count += page->count;
-        flotilla_result_free(page);
-    }
-    return count;
+    const char *result;
+    expect(0, flotilla_call(client, operation, arguments, TIMEOUT_MS, &result, ERROR));
+    bool is_found = strstr(result, text) != NULL;
+    flotilla_result_free(result);
+    return is_found;
 }
 
 /* ---- administration ---- */
@@ -327,7 +325,7 @@ static void test_largest_message_arrives_intact(void **state)
                          ERROR));
     expect(0, flotilla_send(sender, "large", &(struct flotilla_outgoing){.body = body, .body_size = SIZE},
                             ERROR));
-    assert_int_equal(run_scan("large", (struct flotilla_scan){0}), 1);
+    assert_true(result_has("browseQueue", "{\"queue\": \"large\"}", "\"ready\""));
     struct flotilla_receiver *receiver = open_receiver(client, "large", NULL);
     const struct flotilla_message *m = receive(receiver, NULL);
     assert_true(m->body_size == SIZE && memcmp(m->body, body, SIZE) == 0);
@@ -338,8 +336,6 @@ static void test_largest_message_arrives_intact(void **state)
 
 static void test_failed_message_is_retried_dead_lettered_and_redriven(void **state)
 {
-    struct flotilla_scan scan = {.dead_queue = "jobs", .single = 1};
-    const struct flotilla_scan_page *page;
     (void)state;
     create_queue("jobs", LIST("max-attempts", "2", "backoff-min", "10ms"));
     struct flotilla_receiver *receiver = open_receiver(client, "jobs", NULL);
@@ -354,19 +350,13 @@ static void test_failed_message_is_retried_dead_lettered_and_redriven(void **sta
     expect(0, flotilla_reject(receive(receiver, "invalid"), "no address"));
     await(describe("jobs").dead_letters == 2);
 
-    expect(0, flotilla_queue_scan(client, "jobs.dead", &scan, TIMEOUT_MS, &page, ERROR));
-    assert_true(scan.is_complete && page->count == 1);
-    assert_header(page->messages[0], "flotilla-dead-error", "second");
-    assert_int_equal(page->messages[0]->state, FLOTILLA_MESSAGE_READY);
-    flotilla_result_free(page);
-    assert_int_equal(run_scan("jobs.dead", (struct flotilla_scan){.single = 1, .offset = 99}), 0);
-    assert_int_equal(run_scan("jobs.dead", (struct flotilla_scan){.max_messages = 1}), 2);
-    assert_int_equal(run_scan("jobs.dead", (struct flotilla_scan){FLOTILLA_SCAN_COUNT, .dead_queue = "x"}),
-                     0);
-    assert_int_equal(
-        run_scan("jobs.dead", (struct flotilla_scan){FLOTILLA_SCAN_DISCARD, .selector = "key = 'bad'"}), 1);
-    assert_int_equal(run_scan("jobs.dead", (struct flotilla_scan){FLOTILLA_SCAN_REDRIVE, .target = "jobs"}),
-                     1);
+#define DEAD_JOBS(members) "{\"queue\": \"jobs.dead\", " members "}"
+    assert_true(result_has("browseQueue", DEAD_JOBS("\"partition\": 0, \"offset\": 0"), "\"second\""));
+    assert_true(result_has("browseQueue", DEAD_JOBS("\"partition\": 0, \"offset\": 99"), "\"messages\":[]"));
+    assert_true(result_has("countMessages", DEAD_JOBS("\"dead_from\": \"jobs\""), "\"count\":2"));
+    assert_true(result_has("countMessages", DEAD_JOBS("\"dead_from\": \"x\""), "\"count\":0"));
+    assert_true(result_has("discardMessages", DEAD_JOBS("\"filter\": \"key = 'bad'\""), "\"count\":1"));
+    await(result_has("startRedrive", DEAD_JOBS("\"id\": \"1\""), "\"moved\":1"));
     expect(0, flotilla_ack(receive(receiver, "poison")));
     expect(0, flotilla_receiver_flush(receiver, TIMEOUT_MS, ERROR));
     await(describe("jobs").dead_letters == 0);

@@ -47,7 +47,7 @@ def check_dead_letter_is_followed_to_its_end(c, nodes):
         api("POST", "/queues/mail/settle", {"receipt": receipt, "outcome": "retry", "delay_ms": 0, "error": "no \x1b[2J"})
     died = ("published", "mail", "dead_lettered")
     eventually(lambda: story(api, "m1") == [died, ("dead_lettered", "mail.dead", "ready")])
-    api("POST", "/queues/mail.dead/redrive", {"to": "mail"})
+    api.redrive("/queues/mail.dead")
     api("POST", "/queues/mail/settle", {"receipt": receive(api, "mail")})
     eventually(lambda: story(api, "m1") == [died, ("dead_lettered", "mail.dead", "redriven"), ("redriven", "mail", "settled")])
 

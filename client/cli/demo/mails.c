@@ -2,7 +2,7 @@
 #include "client/cli/demo/mails.h"
 
 #include "client/cli/cli.h"
-#include "client/include/flotilla_queues.h"
+#include "client/cli/queues/redrive.h"
 #include "proto/queue/death.h"
 #include "proto/queue/message.h"
 #include "proto/util/units.h"
@@ -157,9 +157,11 @@ static void copy_header(const struct flotilla_message *message, const char *name
         snprintf(out, size, "%.*s", (int)header->value_size, (const char *)header->value);
 }
 
-static void show_dead_letter(struct mails *m, const struct flotilla_message *letter)
+static void show_dead_letter(void *data, const struct flotilla_message *letter)
 {
+    struct mails *m = data;
     struct mail_result *r = m->result;
+    r->dead_letters++;
     copy_header(letter, HEADER_DEAD_REASON, r->dead_reason, sizeof(r->dead_reason));
     copy_header(letter, HEADER_DEAD_ERROR, r->dead_error, sizeof(r->dead_error));
     demo_view_event(m->view, "dead letter in " DEAD_QUEUE ": %.*s", (int)letter->body_size,
@@ -167,28 +169,26 @@ static void show_dead_letter(struct mails *m, const struct flotilla_message *let
     demo_view_event(m->view, "  reason %s, error \"%s\"", r->dead_reason, r->dead_error);
 }
 
-/* Lists or redrives all dead letters, and adds their number to `count`. */
-static int scan_dead_letters(struct mails *m, struct flotilla_scan scan, uint64_t *count)
-{
-    while (!scan.is_complete) {
-        const struct flotilla_scan_page *page = NULL;
-        int status = flotilla_queue_scan(m->client, DEAD_QUEUE, &scan, TIMEOUT_MS, &page, ERROR_OF(m));
-        if (status != 0)
-            return status;
-        for (uint64_t i = 0; scan.action == FLOTILLA_SCAN_LIST && i < page->count; i++)
-            show_dead_letter(m, page->messages[i]);
-        *count += page->count;
-        flotilla_result_free(page);
-    }
-    return 0;
-}
-
+/* Shows the dead letters, and redrives them. */
 static int redrive(struct mails *m)
 {
-    m->is_server_down = false;
-    demo_view_event(m->view, "the mail server is back; the dead letter is redriven");
-    return scan_dead_letters(m, (struct flotilla_scan){.action = FLOTILLA_SCAN_REDRIVE, .target = QUEUE},
-                             &m->result->redriven);
+    struct cli_session s = {.target.timeout_ms = TIMEOUT_MS, .client = m->client};
+    const struct selection all = {.queue = DEAD_QUEUE};
+    json_t *letters, *task = NULL;
+    int status = scan_browse(&s, &all, 0, &letters);
+    if (status == 0) {
+        scan_each(letters, DEAD_QUEUE, show_dead_letter, m);
+        m->is_server_down = false;
+        demo_view_event(m->view, "the mail server is back; the dead letter is redriven");
+        status = redrive_start(&s, &all, 0, &task);
+    }
+    if (status == 0)
+        status = redrive_follow(&s, DEAD_QUEUE, &task);
+    m->result->redriven = (uint64_t)json_integer_value(cli_member(task, "moved"));
+    snprintf(ERROR_OF(m), "%s", s.error);
+    json_decref(letters);
+    json_decref(task);
+    return status;
 }
 
 void demo_mails_run(struct flotilla_client *client, struct demo_view *view, struct mail_result *result)
@@ -197,10 +197,8 @@ void demo_mails_run(struct flotilla_client *client, struct demo_view *view, stru
     *result = (struct mail_result){0};
     bool ok = create_queue(&m) == 0 && send_mails(&m) == 0 &&
               flotilla_receiver_create(&m.receiver, client, QUEUE, NULL, TIMEOUT_MS, ERROR_OF(&m)) == 0 &&
-              work(&m, DEMO_MAILS - 1) == 0 && await_dead_letters(&m, 1) == 0 &&
-              scan_dead_letters(&m, (struct flotilla_scan){.action = FLOTILLA_SCAN_LIST},
-                                &result->dead_letters) == 0 &&
-              redrive(&m) == 0 && work(&m, DEMO_MAILS) == 0 && await_dead_letters(&m, 0) == 0;
+              work(&m, DEMO_MAILS - 1) == 0 && await_dead_letters(&m, 1) == 0 && redrive(&m) == 0 &&
+              work(&m, DEMO_MAILS) == 0 && await_dead_letters(&m, 0) == 0;
     if (ok)
         result->error[0] = 0;
     flotilla_receiver_destroy(m.receiver);

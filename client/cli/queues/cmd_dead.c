@@ -1,8 +1,8 @@
-/* The `flotilla queue dead` commands: list, show, redrive and purge. They take the name of the queue from
+/* The `flotilla queue dead` commands. They take the name of the queue from
  * which the dead letters came, and scan the queue that holds them. */
 #include "client/cli/commands/commands.h"
 #include "client/cli/queues/display.h"
-#include "client/cli/queues/scan.h"
+#include "client/cli/queues/redrive.h"
 #include "client/cli/usage/deletion.h"
 #include "client/cli/util/interrupt.h"
 #include "client/cli/util/progress.h"
@@ -11,23 +11,25 @@
 #include "proto/util/units.h"
 #include <inttypes.h>
 
-enum { ARRIVAL_POLL_MS = 20, DEPARTURE_WAIT_MS = 2000 };
+enum { ARRIVAL_POLL_MS = 20, DEPARTURE_WAIT_MS = 2000, STEPS_PER_S = 10 };
 
 struct dead_letters {
     struct cli_session session;
     struct selection selection;
-    char holder[QUEUE_NAME_MAX + 1]; /* The queue that holds the dead letters, unless --from names it. */
+    char holder[QUEUE_NAME_MAX + 1]; /* The queue that holds the dead letters, unless --source names it. */
     bool is_absent;                  /* True if that queue has not been created yet. */
 };
 
 /* clang-format off */
+#define HOLDER_OPTIONS(d)                                                                                    \
+    {"source", 0, CLI_TEXT, &(d).selection.queue, "QUEUE", "the queue that holds the dead letters, if the "  \
+     "settings and bindings do not determine it", 0, 0},                                                     \
+    QUEUE_TARGET_OPTIONS((d).session.target)
 #define DEAD_OPTIONS(d)                                                                                      \
     SELECTION_OPTIONS((d).selection),                                                                        \
     {"reason", 0, CLI_TEXT, &(d).selection.reason, "REASON", "select by reason: rejected, delivery_limit, "  \
      "expired or maxlen", 0, 0},                                                                             \
-    {"from", 0, CLI_TEXT, &(d).selection.queue, "QUEUE", "the queue that holds the dead letters, if the "    \
-     "settings and bindings do not determine it", 0, 0},                                                     \
-    QUEUE_TARGET_OPTIONS((d).session.target)
+    HOLDER_OPTIONS(d)
 /* clang-format on */
 
 /* ---- finding the queue that holds the dead letters ---- */
@@ -42,9 +44,9 @@ static const char *setting_of(const struct flotilla_queue_info *q, const char *n
     return NULL;
 }
 
-static int ask_for_from(struct dead_letters *d, const char *problem)
+static int ask_for_source(struct dead_letters *d, const char *problem)
 {
-    snprintf(CLI_ERROR(d->session), "the dead letters of %s %s, name the queue that holds them with --from",
+    snprintf(CLI_ERROR(d->session), "the dead letters of %s %s, name the queue that holds them with --source",
              d->session.rest[0], problem);
     return FLOTILLA_ERR_INVALID_ARGUMENT;
 }
@@ -76,7 +78,7 @@ static int follow_exchange(struct dead_letters *d, const char *exchange, const c
     snprintf(
         CLI_ERROR(*s),
         "the dead letters of %s go to an exchange with %s; see `flotilla exchange describe %s`, and name "
-        "the queue that holds them with --from",
+        "the queue that holds them with --source",
         s->rest[0], is_unique ? "no binding for them" : "several destinations", exchange);
     return FLOTILLA_ERR_INVALID_ARGUMENT;
 }
@@ -100,12 +102,12 @@ static int follow_settings(struct dead_letters *d, const struct flotilla_queue_i
     if (source->dead_letter_queue[0] != 0)
         return use_dead_letter_queue(d, source->dead_letter_queue);
     if (exchange == NULL || (mode != NULL && strcmp(mode, "drop") == 0))
-        return ask_for_from(d, "are dropped, because its setting dead-letter is drop. To see earlier ones");
+        return ask_for_source(d, "are dropped, because its setting dead-letter is drop. To see earlier ones");
     if (exchange[0] != 0)
         return follow_exchange(d, exchange, routing_key);
     return routing_key != NULL
                ? use_dead_letter_queue(d, routing_key)
-               : ask_for_from(d, "go to the queues that their routing keys name. To see them");
+               : ask_for_source(d, "go to the queues that their routing keys name. To see them");
 }
 
 /* Describes the source queue. It first waits briefly for dead letters that are on their way, so that a script
@@ -210,6 +212,8 @@ static int print_dead_letters(const struct cli_command *self, int argc, char **a
     status = locate(&d);
     if (status == 0 && !d.is_absent)
         status = scan_print(s, &d.selection, &listing, &count);
+    else if (status == 0 && s->target.json)
+        cli_print_json(json_pack("{s[]}", "messages"));
     status = cli_end(self, s, status);
     if (status >= 0)
         return status;
@@ -221,134 +225,242 @@ static int print_dead_letters(const struct cli_command *self, int argc, char **a
     return CLI_OK;
 }
 
+/* ---- redrives ---- */
+
+static void print_count(const struct dead_letters *d, const char *verb, int64_t number, const char *target)
+{
+    char count[32];
+    cli_line(stdout, "%s %s dead letter%s from %s%s%s", verb,
+             cli_count(count, sizeof(count), (uint64_t)number), plural((uint64_t)number), d->selection.queue,
+             target != NULL ? " to " : "", target != NULL ? target : "");
+}
+
+static void print_continuation(const struct dead_letters *d, FILE *out, const char *id)
+{
+    const char *queue = d->session.rest[0], *vhost = d->session.target.vhost;
+    bool has_source = d->selection.queue != d->holder;
+    char arguments[4 * QUEUE_NAME_MAX];
+    snprintf(arguments, sizeof(arguments), "%s %s%s%s%s%s", queue, id, has_source ? " --source " : "",
+             has_source ? d->selection.queue : "", vhost != NULL ? " --vhost " : "",
+             vhost != NULL ? vhost : "");
+    cli_line(out, "the redrive continues in the cluster");
+    cli_line(out, "  follow it: flotilla queue dead wait %s", arguments);
+    cli_line(out, "  cancel it: flotilla queue dead cancel %s", arguments);
+}
+
+static void print_result(const struct dead_letters *d, const json_t *task)
+{
+    char count[32];
+    int64_t moved = cli_member_integer(task, "moved"), left = cli_member_integer(task, "total") - moved;
+    print_count(d, "moved", moved,
+                cli_member(task, "to") != NULL ? cli_member_text(task, "to") : "their queues");
+    if (left > 0 && strcmp(cli_member_text(task, "state"), "completed") == 0)
+        cli_line(stdout, "passed over %s that a consumer held, or that left the queue meanwhile",
+                 cli_count(count, sizeof(count), (uint64_t)left));
+}
+
+enum goal { GOAL_STARTED, GOAL_COMPLETED, GOAL_ENDED };
+
+/* Follows the task to the goal, prints it, and ends the session. Takes over `task`, which is NULL if `status`
+ * is an error. Returns the exit status. */
+static int finish_redrive(const struct cli_command *self, struct dead_letters *d, int status, json_t *task,
+                          enum goal goal)
+{
+    struct cli_session *s = &d->session;
+    if (status != 0)
+        return cli_end(self, s, status);
+    interrupt_catch("the cluster's response", INTERRUPT_RESTARTS_IO);
+    status = cli_end(self, s, goal != GOAL_STARTED ? redrive_follow(s, d->selection.queue, &task) : 0);
+    const char *state = cli_member_text(task, "state");
+    bool is_completed = strcmp(state, "completed") == 0;
+    if (s->target.json && status < 0)
+        cli_print_json(json_incref(task));
+    if (redrive_is_active(task)) {
+        print_continuation(d, goal == GOAL_STARTED && !s->target.json ? stdout : stderr,
+                           cli_member_text(task, "id"));
+        status = status >= 0 ? status : goal == GOAL_STARTED ? CLI_OK : CLI_INTERRUPTED;
+    } else if (is_completed && d->selection.id != NULL && cli_member_integer(task, "total") == 0) {
+        status = report_unknown_id(self, d);
+    } else {
+        if (!s->target.json)
+            print_result(d, task);
+        status = is_completed || goal == GOAL_ENDED ? CLI_OK : CLI_FAILED;
+        if (status != CLI_OK)
+            cli_error(self, "%s",
+                      cli_member(task, "error") != NULL ? cli_member_text(task, "error")
+                                                        : "the redrive was canceled");
+    }
+    json_decref(task);
+    return status;
+}
+
+/* Returns -1 to continue, or an exit status. */
+static int open_holder(const struct cli_command *self, struct dead_letters *d, int argc, char **argv,
+                       int count)
+{
+    struct cli_option options[] = {HOLDER_OPTIONS(*d)};
+    int status = cli_begin(self, &d->session, options, CLI_COUNT(options), argc, argv, count, count);
+    if (status >= 0)
+        return status;
+    status = locate(d);
+    return status != 0 ? cli_end(self, &d->session, status) : -1;
+}
+
+static int wait_or_cancel(const struct cli_command *self, int argc, char **argv)
+{
+    struct dead_letters d = {.session = CLI_SESSION};
+    bool cancels = strcmp(self->name, "queue dead cancel") == 0;
+    json_t *task;
+    int status = open_holder(self, &d, argc, argv, 2);
+    if (status >= 0)
+        return status;
+    status = redrive_call(&d.session, cancels ? "cancelRedrive" : "getRedrive", d.selection.queue,
+                          d.session.rest[1], &task);
+    return finish_redrive(self, &d, status, task, cancels ? GOAL_ENDED : GOAL_COMPLETED);
+}
+
+static int list_redrives(const struct cli_command *self, int argc, char **argv)
+{
+    static const struct cli_column columns[] = {
+        {"ID", "id", .format = COLUMN_TEXT},           {"STATE", "state", .format = COLUMN_TEXT},
+        {"AGE", "started_ms", .format = COLUMN_AGE},   {"MOVED", "moved", .format = COLUMN_COUNT},
+        {"TOTAL", "total", .format = COLUMN_COUNT},    {"FROM", "dead_from", .format = COLUMN_OPTIONAL},
+        {"TO", "to", .format = COLUMN_OPTIONAL},       {"FILTER", "filter", .format = COLUMN_OPTIONAL},
+        {"ERROR", "error", .format = COLUMN_OPTIONAL}, {0},
+    };
+    static const struct cli_operation list = {"listRedrives", .columns = columns, .text = "no redrives"};
+    struct dead_letters d = {.session = CLI_SESSION};
+    struct cli_session *s = &d.session;
+    int status = open_holder(self, &d, argc, argv, 1);
+    if (status >= 0)
+        return status;
+    if (!d.is_absent)
+        return cli_finish_operation(
+            self, s, &list, json_pack("{ss ss*}", "queue", d.selection.queue, "vhost", s->target.vhost));
+    cli_line(stdout, "%s", s->target.json ? "{\"items\":[],\"total\":0}" : list.text);
+    cli_end(self, s, 0);
+    return CLI_OK;
+}
+
 /* ---- redrive and purge ---- */
 
 struct change {
     struct dead_letters d;
-    struct scan_run run;
     bool selects_all, is_dry_run;
-    uint64_t still_moving;
+    int64_t rate;  /* Messages per second; 0 for no limit. */
+    int64_t count; /* The messages that have been counted or discarded, also after an error. */
 };
 
 /* clang-format off */
 #define CHANGE_OPTIONS(c)                                                                                    \
     {"all", 0, CLI_FLAG, &(c).selects_all, NULL, "select all dead letters of the queue", 0, 0},              \
     {"dry-run", 0, CLI_FLAG, &(c).is_dry_run, NULL, "only count the selected dead letters", 0, 0},           \
-    {"rate", 0, CLI_NUMBER, &(c).run.rate, "N", "at most N messages per second", 1, 1000000000},             \
+    {"rate", 0, CLI_NUMBER, &(c).rate, "N", "at most N messages per second", 1, 1000000000},                 \
     DEAD_OPTIONS((c).d)
 /* clang-format on */
 
-/* Waits until the redriven messages have arrived, or until none has for the timeout. They continue to move
- * after the command has ended, so an error only ends the wait. */
-static void await_arrival(struct change *c)
+/* Opens the session and finds the dead letters. Returns -1 to continue, or an exit status. */
+static int begin_change(const struct cli_command *self, struct change *c)
 {
-    struct cli_session *s = &c->d.session;
-    struct cli_progress progress = {0};
-    for (uint64_t deadline_ns = UINT64_MAX; interrupt_count() == 0 && cli_now_ns() < deadline_ns;) {
-        const struct flotilla_queue_info *q = NULL;
-        flotilla_queue_describe(s->client, c->d.selection.queue, session_timeout(s), &q, NULL, 0);
-        uint64_t moving = q != NULL && q->stats != NULL ? q->stats->moving : 0;
-        flotilla_result_free(q);
-        if (moving != c->still_moving)
-            deadline_ns = cli_now_ns() + (uint64_t)s->target.timeout_ms * NS_PER_MS;
-        c->still_moving = moving;
-        if (moving == 0)
-            break;
-        char count[32];
-        if (cli_progress_is_due(&progress))
-            cli_progress_print(&progress, "%s messages are still moving",
-                               cli_count(count, sizeof(count), moving));
-        cli_sleep_ms(ARRIVAL_POLL_MS);
-    }
-    cli_progress_end(&progress);
-}
-
-static void report(const struct change *c)
-{
-    const char *queue = c->d.session.rest[0], *target = c->run.target;
-    if (c->d.session.target.json) {
-        json_t *root = json_pack("{s:o, s:o, s:I, s:b}", "queue", cli_json_text(queue), "from",
-                                 cli_json_text(c->d.selection.queue), target != NULL ? "redriven" : "purged",
-                                 (json_int_t)c->run.count, "dry_run", c->is_dry_run);
-        if (target != NULL)
-            json_object_update_new(root, json_pack("{s:o, s:I}", "to", cli_json_text(target), "moving",
-                                                   (json_int_t)c->still_moving));
-        cli_print_json(root);
-        return;
-    }
-    char count[32];
-    cli_count(count, sizeof(count), c->run.count);
-    if (target != NULL)
-        cli_line(stdout, "%s %s dead letter%s from %s to %s", c->is_dry_run ? "would move" : "moved", count,
-                 plural(c->run.count), c->d.selection.queue, target);
-    else
-        cli_line(stdout, "%s %s dead letter%s from %s", c->is_dry_run ? "would purge" : "purged", count,
-                 plural(c->run.count), c->d.selection.queue);
-    if (c->still_moving > 0)
-        cli_line(stdout, "still moving: %s; they arrive when %s has a leader and free capacity",
-                 cli_count(count, sizeof(count), c->still_moving), target);
-}
-
-static int execute(struct change *c)
-{
-    int status = locate(&c->d);
-    if (status != 0 || c->d.is_absent)
-        return status;
-    if (c->is_dry_run) {
-        c->run.action = FLOTILLA_SCAN_COUNT;
-        c->run.rate = 0;
-    }
-    interrupt_catch("the current step of the scan", INTERRUPT_RESTARTS_IO);
-    status = scan_messages(&c->d.session, &c->d.selection, &c->run);
-    if (status == 0 && c->run.action == FLOTILLA_SCAN_REDRIVE && c->run.count > 0)
-        await_arrival(c);
-    return status;
-}
-
-static int run_change(const struct cli_command *self, struct change *c)
-{
-    struct cli_session *s = &c->d.session;
     if (c->selects_all == has_condition(&c->d.selection)) {
         cli_error(self, "select the dead letters either with --all, or with --id, --filter and --reason");
         return CLI_USAGE;
     }
-    int status = session_open_for_messages(self, s);
+    int status = session_open_for_messages(self, &c->d.session);
     if (status >= 0)
         return status;
-    int result = execute(c);
-    if (result == 0 && c->run.count == 0 && c->d.selection.id != NULL) {
+    status = locate(&c->d);
+    return status != 0 ? cli_end(self, &c->d.session, status) : -1;
+}
+
+/* Counts or discards the selection, up to its end or a signal. */
+static int count_or_discard(struct change *c)
+{
+    json_t *arguments = selection_arguments(&c->d.session, &c->d.selection), *page = NULL;
+    int64_t rate = c->is_dry_run ? 0 : c->rate,
+            limit = rate > 0 ? (rate - 1) / STEPS_PER_S + 1 : SCAN_PAGE_MAX;
+    if (!c->is_dry_run)
+        json_object_set_new(arguments, "limit", json_integer(limit < SCAN_PAGE_MAX ? limit : SCAN_PAGE_MAX));
+    struct cli_progress progress = {0};
+    uint64_t started_ns = cli_now_ns();
+    int status;
+    do {
+        char count[32];
+        while (rate > 0 && (double)c->count / (double)rate > (double)(cli_now_ns() - started_ns) / NS_PER_S)
+            cli_sleep_ms(ARRIVAL_POLL_MS);
+        json_decref(page);
+        status = cli_call(&c->d.session, c->is_dry_run ? "countMessages" : "discardMessages",
+                          json_copy(arguments), &page);
+        c->count += json_integer_value(json_object_get(page, "count"));
+        if (cli_progress_is_due(&progress))
+            cli_progress_print(&progress, "%s messages so far",
+                               cli_count(count, sizeof(count), (uint64_t)c->count));
+    } while (interrupt_count() == 0 &&
+             json_object_set(arguments, "cursor", json_object_get(page, "cursor")) == 0);
+    cli_progress_end(&progress);
+    json_decref(page);
+    json_decref(arguments);
+    return status;
+}
+
+/* Runs a purge or a dry run, and ends the session. Returns the exit status. */
+static int finish_scan(const struct cli_command *self, struct change *c, const char *verb)
+{
+    struct cli_session *s = &c->d.session;
+    interrupt_catch("the current step of the scan", INTERRUPT_RESTARTS_IO);
+    int status = c->d.is_absent ? 0 : count_or_discard(c);
+    if (status == 0 && c->count == 0 && c->d.selection.id != NULL) {
         cli_end(self, s, 0);
         return report_unknown_id(self, &c->d);
     }
-    if (result == 0 || c->run.count > 0)
-        report(c);
-    status = cli_end(self, s, result);
-    return status >= 0 ? status : c->run.has_more ? CLI_INTERRUPTED : CLI_OK;
+    if ((status == 0 || c->count > 0) && s->target.json)
+        cli_print_json(json_pack("{sI}", "count", (json_int_t)c->count));
+    else if (status == 0 || c->count > 0)
+        print_count(&c->d, verb, c->count, c->d.selection.target);
+    status = cli_end(self, s, status);
+    return status >= 0 ? status : interrupt_count() > 0 ? CLI_INTERRUPTED : CLI_OK;
 }
 
 static int redrive(const struct cli_command *self, int argc, char **argv)
 {
-    struct change c = {.d.session = CLI_SESSION, .run.action = FLOTILLA_SCAN_REDRIVE};
+    struct change c = {.d.session = CLI_SESSION};
+    struct cli_session *s = &c.d.session;
+    bool no_wait = false;
     struct cli_option options[] = {
-        {"to", 0, CLI_TEXT, &c.run.target, "QUEUE", "move them to this queue instead of their own", 0, 0},
+        {"to", 0, CLI_TEXT, &c.d.selection.target, "QUEUE", "move them to this queue instead of their own", 0,
+         0},
+        {"no-wait", 0, CLI_FLAG, &no_wait, NULL, "return when the redrive has started", 0, 0},
         CHANGE_OPTIONS(c),
     };
     int status = parse(self, &c.d, options, CLI_COUNT(options), argc, argv, 1);
-    if (status < 0 && c.run.target == NULL)
-        c.run.target = c.d.session.rest[0];
-    return status >= 0 ? status : run_change(self, &c);
+    if (status >= 0 || (status = begin_change(self, &c)) >= 0)
+        return status;
+    if (c.d.selection.target == NULL)
+        c.d.selection.target = s->rest[0];
+    if (c.is_dry_run || c.d.is_absent)
+        return finish_scan(self, &c, c.is_dry_run ? "would move" : "moved");
+    json_t *task;
+    status = redrive_start(s, &c.d.selection, c.rate, &task);
+    bool may_be_active = status == FLOTILLA_ERR_IN_USE || status == FLOTILLA_ERR_TIMED_OUT ||
+                         status == FLOTILLA_ERR_OUTCOME_UNKNOWN;
+    status = finish_redrive(self, &c.d, status, task, no_wait ? GOAL_STARTED : GOAL_COMPLETED);
+    if (may_be_active)
+        cli_line(stderr, "`flotilla queue dead status %s` shows whether a redrive is running", s->rest[0]);
+    return status;
 }
 
 static int purge(const struct cli_command *self, int argc, char **argv)
 {
-    struct change c = {.d.session = CLI_SESSION, .run.action = FLOTILLA_SCAN_DISCARD};
+    struct change c = {.d.session = CLI_SESSION};
     bool yes = false;
     struct cli_option options[] = {YES_OPTION(yes), CHANGE_OPTIONS(c)};
     int status = parse(self, &c.d, options, CLI_COUNT(options), argc, argv, 1);
     if (status < 0 && !c.is_dry_run)
         status = deletion_confirm(self, &c.d.session.target, yes, "%s dead letters of queue %s",
                                   c.selects_all ? "all" : "the selected", c.d.session.rest[0]);
-    return status >= 0 ? status : run_change(self, &c);
+    if (status < 0)
+        status = begin_change(self, &c);
+    return status >= 0 ? status : finish_scan(self, &c, c.is_dry_run ? "would purge" : "purged");
 }
 
 const struct cli_command dead_commands[] = {
@@ -376,6 +488,27 @@ const struct cli_command dead_commands[] = {
                     "  flotilla queue dead redrive emails --reason delivery_limit --dry-run\n"
                     "  flotilla queue dead redrive emails --all --rate 100",
         .run = redrive,
+    },
+    {
+        .name = "queue dead status",
+        .arguments = "QUEUE",
+        .summary = "List the recent redrives with their progress",
+        .examples = "  flotilla queue dead status emails",
+        .run = list_redrives,
+    },
+    {
+        .name = "queue dead wait",
+        .arguments = "QUEUE ID",
+        .summary = "Follow a redrive until it ends",
+        .examples = "  flotilla queue dead wait emails 9f3c51e07a42d6b8",
+        .run = wait_or_cancel,
+    },
+    {
+        .name = "queue dead cancel",
+        .arguments = "QUEUE ID",
+        .summary = "Stop a redrive; the remaining dead letters stay",
+        .examples = "  flotilla queue dead cancel emails 9f3c51e07a42d6b8",
+        .run = wait_or_cancel,
     },
     {
         .name = "queue dead purge",

@@ -1,125 +1,119 @@
 #include "client/cli/queues/scan.h"
 
 #include "client/cli/queues/display.h"
-#include "client/cli/util/interrupt.h"
-#include "client/cli/util/progress.h"
-#include "proto/queue/death.h"
-#include "proto/util/units.h"
-#include <inttypes.h>
+#include "client/cli/util/record_json.h"
 #include <stdlib.h>
-
-enum { LIST_STEP = 1000, CHANGE_STEP = 10000, STEPS_PER_SECOND = 10, SLEEP_STEP_MS = 50 };
+#include <string.h>
 
 /* ---- the selection ---- */
 
-/* Returns true if the id has the form PARTITION:OFFSET, and then stores it in `scan`. */
-static bool select_position(const char *id, struct flotilla_scan *scan)
+/* Returns NULL unless the id has the form PARTITION:OFFSET. */
+static json_t *position_of(const char *id)
 {
     char partition[10], offset[19], rest;
-    if (sscanf(id, "%9[0-9]:%18[0-9]%c", partition, offset, &rest) != 2)
-        return false;
-    scan->single = 1;
-    scan->partition = (uint32_t)strtoul(partition, NULL, 10);
-    scan->offset = strtoll(offset, NULL, 10);
-    return true;
+    if (id == NULL || sscanf(id, "%9[0-9]:%18[0-9]%c", partition, offset, &rest) != 2)
+        return NULL;
+    return json_pack("{sI sI}", "partition", strtoll(partition, NULL, 10), "offset",
+                     strtoll(offset, NULL, 10));
 }
 
-static void add_equality(FILE *out, const char *header, const char *value)
+/* Unlike the format "s*" of json_pack, this fails for text that is not UTF-8, so that no condition is lost.
+ */
+static bool add_text(json_t *arguments, const char *name, const char *text)
 {
-    fprintf(out, "%s\"%s\" = '", ftell(out) > 0 ? " AND " : "", header);
-    for (; *value != 0; value++)
-        *value == '\'' ? fputs("''", out) : fputc(*value, out);
-    fputc('\'', out);
+    return text == NULL || json_object_set_new(arguments, name, json_string(text)) == 0;
 }
 
-/* Fills the scan's selection. Returns the text of its selector, which the caller frees. */
-static char *apply_selection(const struct selection *selection, struct flotilla_scan *scan)
+json_t *selection_arguments(const struct cli_session *s, const struct selection *selection)
 {
-    bool by_message_id = selection->id != NULL && !select_position(selection->id, scan);
-    char *selector = NULL;
-    size_t size = 0;
-    FILE *out = open_memstream(&selector, &size);
-    if (out == NULL)
-        abort();
-    if (selection->filter != NULL)
-        fprintf(out, by_message_id || selection->reason != NULL ? "(%s)" : "%s", selection->filter);
-    if (selection->reason != NULL)
-        add_equality(out, HEADER_DEAD_REASON, selection->reason);
-    if (by_message_id)
-        add_equality(out, HEADER_MESSAGE_ID, selection->id);
-    fclose(out);
-    scan->selector = size > 0 ? selector : NULL;
-    scan->dead_queue = selection->dead_queue;
-    return selector;
+    json_t *position = position_of(selection->id);
+    json_t *arguments = position != NULL ? json_pack("{s[o]}", "messages", position) : json_object();
+    if (add_text(arguments, "queue", selection->queue) && add_text(arguments, "vhost", s->target.vhost) &&
+        add_text(arguments, "filter", selection->filter) &&
+        add_text(arguments, "reason", selection->reason) &&
+        add_text(arguments, "dead_from", selection->dead_queue) &&
+        add_text(arguments, "to", selection->target) &&
+        add_text(arguments, "message_id", position == NULL ? selection->id : NULL))
+        return arguments;
+    json_decref(arguments);
+    return NULL;
 }
 
-/* ---- the steps ---- */
+/* ---- browsing ---- */
 
-static uint32_t step_size(const struct scan_run *run)
+int scan_browse(struct cli_session *s, const struct selection *selection, int64_t limit, json_t **result)
 {
-    int64_t size = run->action == FLOTILLA_SCAN_LIST ? LIST_STEP : CHANGE_STEP;
-    if (run->rate > 0 && run->rate / STEPS_PER_SECOND < size)
-        size = run->rate > STEPS_PER_SECOND ? run->rate / STEPS_PER_SECOND : 1;
-    /* One message beyond the limit shows whether there are more. */
-    if (run->limit > 0 && run->limit - (int64_t)run->count < size)
-        size = run->limit - (int64_t)run->count + 1;
-    return (uint32_t)size;
-}
-
-static int step(struct cli_session *s, const char *queue, struct flotilla_scan *scan, struct scan_run *run)
-{
-    const struct flotilla_scan_page *page = NULL;
-    scan->max_messages = step_size(run);
-    int status = flotilla_queue_scan(s->client, queue, scan, session_timeout(s), &page, CLI_ERROR(*s));
-    if (status != 0)
-        return status;
-    uint64_t count = page->count;
-    if (run->limit > 0 && run->count + count > (uint64_t)run->limit) {
-        count = (uint64_t)run->limit - run->count;
-        run->has_more = true;
-    }
-    for (uint64_t i = 0; run->each != NULL && i < count; i++)
-        run->each(run->data, page->messages[i]);
-    run->count += count;
-    flotilla_result_free(page);
-    return 0;
-}
-
-static bool is_ahead_of_rate(const struct scan_run *run, uint64_t started_ns)
-{
-    return run->rate > 0 &&
-           (double)run->count / (double)run->rate > (double)(cli_now_ns() - started_ns) / NS_PER_S;
-}
-
-int scan_messages(struct cli_session *s, const struct selection *selection, struct scan_run *run)
-{
-    struct flotilla_scan scan = {.action = run->action, .target = run->target};
-    char *selector = apply_selection(selection, &scan);
-    struct cli_progress progress = {0};
-    uint64_t started_ns = cli_now_ns();
-    int status = 0;
-    while (status == 0 && !scan.is_complete && !run->has_more) {
-        char count[32];
-        if (run->each == NULL && cli_progress_is_due(&progress))
-            cli_progress_print(&progress, "%s messages so far", cli_count(count, sizeof(count), run->count));
-        if (interrupt_count() > 0 || ferror(stdout))
-            run->has_more = true;
-        else if (is_ahead_of_rate(run, started_ns))
-            cli_sleep_ms(SLEEP_STEP_MS);
-        else
-            status = step(s, selection->queue, &scan, run);
-    }
-    cli_progress_end(&progress);
-    free(selector);
+    json_t *arguments = selection_arguments(s, selection), *messages = json_array(), *page = NULL;
+    json_object_update(arguments, json_array_get(json_object_get(arguments, "messages"), 0));
+    json_object_del(arguments, "messages");
+    int64_t left = limit > 0 ? limit : INT64_MAX;
+    int status;
+    do {
+        json_object_set_new(arguments, "limit", json_integer(left < SCAN_PAGE_MAX ? left : SCAN_PAGE_MAX));
+        json_decref(page);
+        status = cli_call(s, "browseQueue", json_copy(arguments), &page);
+        json_array_extend(messages, json_object_get(page, "messages"));
+        left -= (int64_t)json_array_size(json_object_get(page, "messages"));
+    } while (left > 0 && json_object_set(arguments, "cursor", json_object_get(page, "cursor")) == 0);
+    json_decref(arguments);
+    json_object_set_new(page, "messages", messages);
+    *result = page;
     return status;
+}
+
+static enum flotilla_message_state state_of(const char *name)
+{
+    return strcmp(name, "in_flight") == 0 ? FLOTILLA_MESSAGE_LEASED
+           : strcmp(name, "delayed") == 0 ? FLOTILLA_MESSAGE_DELAYED
+           : strcmp(name, "moving") == 0  ? FLOTILLA_MESSAGE_MOVING
+                                          : FLOTILLA_MESSAGE_READY;
+}
+
+/* Returns an array that points into `list`, and that the caller frees. */
+static struct flotilla_header *read_headers(json_t *list)
+{
+    struct flotilla_header *headers = calloc(json_array_size(list) + 1, sizeof(*headers));
+    if (headers == NULL)
+        abort();
+    for (size_t i = 0; i < json_array_size(list); i++) {
+        const void *name;
+        record_json_get_bytes(json_array_get(list, i), "name", &name, &headers[i].key_size);
+        record_json_get_bytes(json_array_get(list, i), "value", &headers[i].value, &headers[i].value_size);
+        headers[i].key = name != NULL ? name : "";
+    }
+    return headers;
+}
+
+void scan_each(json_t *result, const char *queue,
+               void (*each)(void *data, const struct flotilla_message *message), void *data)
+{
+    json_t *messages = json_object_get(result, "messages");
+    for (size_t i = 0; i < json_array_size(messages); i++) {
+        json_t *item = json_array_get(messages, i);
+        struct flotilla_header *headers = read_headers(json_object_get(item, "headers"));
+        struct flotilla_message m = {.headers = headers,
+                                     .header_count = json_array_size(json_object_get(item, "headers")),
+                                     .timestamp_ms = cli_member_integer(item, "timestamp_ms"),
+                                     .queue = queue,
+                                     .partition = (uint32_t)cli_member_integer(item, "partition"),
+                                     .offset = cli_member_integer(item, "offset"),
+                                     .deliveries = (uint32_t)cli_member_integer(item, "deliveries"),
+                                     .failures = (uint32_t)cli_member_integer(item, "failures"),
+                                     .state = state_of(cli_member_text(item, "state")),
+                                     .due_ms = json_integer_value(json_object_get(item, "due_ms"))};
+        record_json_get_bytes(item, "key", &m.key, &m.key_size);
+        if (!record_json_get_bytes(item, "value", &m.body, &m.body_size))
+            m.body = "";
+        each(data, &m);
+        free(headers);
+    }
 }
 
 /* ---- listings ---- */
 
 struct printer {
     const struct listing *listing;
-    bool json;
-    struct cli_table *table;
+    struct cli_table *table; /* NULL if the messages are shown in full. */
     bool has_printed;
     struct decoding decoding;
 };
@@ -128,35 +122,48 @@ static void print_message(void *data, const struct flotilla_message *message)
 {
     struct printer *p = data;
     struct flotilla_message shown = decoding_message(&p->decoding, message);
-    if (p->json) {
-        cli_print_json(display_message_json(&shown));
-    } else if (p->listing->is_full) {
+    if (p->table != NULL) {
+        p->listing->add_row(p->table, &shown);
+    } else {
         fputs(p->has_printed ? "\n" : "", stdout);
         display_message(&shown);
-        p->has_printed = true;
-    } else {
-        p->listing->add_row(p->table, &shown);
     }
+    p->has_printed = true;
+}
+
+static void print_messages(struct cli_session *s, const char *queue, const struct listing *listing,
+                           json_t *result)
+{
+    struct printer printer = {.listing = listing};
+    if (!listing->is_full)
+        printer.table = cli_table_create(listing->headings, listing->right, listing->columns);
+    decoding_init(&printer.decoding, listing->decoding, &s->target, s->client);
+    scan_each(result, queue, print_message, &printer);
+    decoding_close(&printer.decoding);
+    if (printer.table != NULL && printer.has_printed)
+        cli_table_print(printer.table, stdout);
+    if (printer.table != NULL)
+        cli_table_destroy(printer.table);
 }
 
 int scan_print(struct cli_session *s, const struct selection *selection, const struct listing *listing,
                uint64_t *count)
 {
-    struct printer printer = {.listing = listing, .json = s->target.json};
-    if (!printer.json && !listing->is_full)
-        printer.table = cli_table_create(listing->headings, listing->right, listing->columns);
-    struct scan_run run = {
-        .action = FLOTILLA_SCAN_LIST, .limit = listing->limit, .each = print_message, .data = &printer};
-    decoding_init(&printer.decoding, listing->decoding, &s->target, s->client);
-    int status = scan_messages(s, selection, &run);
-    decoding_close(&printer.decoding);
-    if (printer.table != NULL) {
-        if (run.count > 0)
-            cli_table_print(printer.table, stdout);
-        cli_table_destroy(printer.table);
-    }
-    if (run.has_more && fflush(stdout) == 0 && !ferror(stdout))
+    /* One message beyond the limit shows whether there are more. */
+    bool probes = !s->target.json && listing->limit > 0 && listing->limit < INT64_MAX;
+    json_t *result;
+    int status = scan_browse(s, selection, listing->limit + probes, &result);
+    if (status != 0)
+        return status;
+    json_t *messages = json_object_get(result, "messages");
+    bool has_more = probes && json_array_remove(messages, (size_t)listing->limit) == 0;
+    *count = json_array_size(messages);
+    if (s->target.json)
+        cli_print_json(json_incref(result));
+    else
+        print_messages(s, selection->queue, listing, result);
+    json_decref(result);
+    if (has_more && fflush(stdout) == 0 && !ferror(stdout))
         cli_line(stderr, "there are more messages; --count 0 shows all");
-    *count = run.count;
-    return status;
+    return 0;
 }

@@ -1,9 +1,10 @@
-/* Runs scans for the commands that list, redrive or discard messages without receiving them. */
+/* Selects and lists the messages of a queue without receiving them. */
 #ifndef CLI_QUEUES_SCAN_H
 #define CLI_QUEUES_SCAN_H
 
 #include "client/cli/queues/session.h"
 #include "client/cli/schemas/decoding.h"
+#include "client/cli/util/operation.h"
 
 /* The messages that a command selects. All conditions must hold, and NULL matches all. */
 struct selection {
@@ -12,6 +13,7 @@ struct selection {
     const char *filter;     /* A selector. */
     const char *reason;     /* The reason of a dead letter. */
     const char *dead_queue; /* The origin of a dead letter. */
+    const char *target;     /* No condition: the queue to which a redrive moves the messages. */
 };
 
 /* clang-format off */
@@ -21,21 +23,17 @@ struct selection {
     {"filter", 0, CLI_TEXT, &(selection).filter, "SELECTOR", "select by key, header or JSON field", 0, 0}
 /* clang-format on */
 
-struct scan_run {
-    enum flotilla_scan_action action;
-    const char *target; /* For FLOTILLA_SCAN_REDRIVE. */
-    int64_t limit;      /* Stop after this many messages; 0 for no limit. */
-    int64_t rate;       /* Messages per second; 0 for no limit. */
-    /* For FLOTILLA_SCAN_LIST: called for each message. */
-    void (*each)(void *data, const struct flotilla_message *message);
-    void *data;
+enum { SCAN_PAGE_MAX = 1000 }; /* The largest `limit` of an operation. */
 
-    uint64_t count; /* Result: the messages selected, also after an error. */
-    bool has_more;  /* Result: true if the scan stopped early, at the limit or at a signal. */
-};
+/* Returns the arguments for an operation that has the selection in its body, or NULL as json_pack does. */
+json_t *selection_arguments(const struct cli_session *s, const struct selection *selection);
 
-/* Returns 0, or a library error that is explained in s->error. */
-int scan_messages(struct cli_session *s, const struct selection *selection, struct scan_run *run);
+/* Calls browseQueue until it has `limit` messages, or with 0 all. `result` receives a new object like that of
+ * one call. Returns 0, or a library error that is explained in s->error; `result` is then NULL. */
+int scan_browse(struct cli_session *s, const struct selection *selection, int64_t limit, json_t **result);
+/* Passes each message of such a result to `each`, and changes the result. */
+void scan_each(json_t *result, const char *queue,
+               void (*each)(void *data, const struct flotilla_message *message), void *data);
 
 /* How to show the messages of a scan. */
 struct listing {
@@ -48,8 +46,8 @@ struct listing {
     void (*add_row)(struct cli_table *table, const struct flotilla_message *message);
 };
 
-/* Prints the selected messages, with --json as one line each, and stores their number in `count`. Returns the
- * results of scan_messages. */
+/* Prints the selected messages, and stores their number in `count`. Returns the
+ * results of scan_browse. */
 int scan_print(struct cli_session *s, const struct selection *selection, const struct listing *listing,
                uint64_t *count);
 

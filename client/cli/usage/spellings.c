@@ -8,6 +8,7 @@ const struct option_spelling option_spellings[] = {
     {"broker-list", "bootstrap", NULL},
     {"brokers", "bootstrap", NULL},
     {"force", "yes", NULL},
+    {"from", "source", NULL},
     {"from-beginning", "from", "beginning"},
     {"group-id", "group", NULL},
     {"lines", "count", NULL},

@@ -92,7 +92,7 @@ static bool has_bytes(const json_t *object, const char *name)
     return json_object_get(object, name) != NULL || json_object_get(object, encoded) != NULL;
 }
 
-static bool get_bytes(json_t *object, const char *name, const void **data, size_t *size)
+bool record_json_get_bytes(json_t *object, const char *name, const void **data, size_t *size)
 {
     json_t *value = json_object_get(object, name);
     if (value == NULL) {
@@ -120,8 +120,8 @@ static bool get_headers(struct record_json *r)
     {
         struct flotilla_header *h = &r->headers[i];
         const void *name;
-        if (!get_bytes(header, "name", &name, &h->key_size) || name == NULL ||
-            !get_bytes(header, "value", &h->value, &h->value_size)) {
+        if (!record_json_get_bytes(header, "name", &name, &h->key_size) || name == NULL ||
+            !record_json_get_bytes(header, "value", &h->value, &h->value_size)) {
             return false;
         }
         h->key = name;
@@ -146,8 +146,9 @@ bool record_json_read(struct record_json *r, const char *line, size_t size)
                 get_integer(r->root, "timestamp", FLOTILLA_TIMESTAMP_NOW, &r->record.timestamp_ms);
     r->record.partition = (int32_t)partition;
     return good && partition == r->record.partition &&
-           (!has_bytes(r->root, "key") || get_bytes(r->root, "key", &r->record.key, &r->record.key_size)) &&
-           get_bytes(r->root, "value", &r->record.value, &r->record.value_size) && get_headers(r);
+           (!has_bytes(r->root, "key") ||
+            record_json_get_bytes(r->root, "key", &r->record.key, &r->record.key_size)) &&
+           record_json_get_bytes(r->root, "value", &r->record.value, &r->record.value_size) && get_headers(r);
 }
 
 void record_json_close(struct record_json *r)

@@ -2,21 +2,27 @@
 import { ask } from '../components/dialog.js';
 import { MessageList } from '../components/messages.js';
 import { compact, path, request, session } from '../core/api.js';
-import { plural } from '../core/format.js';
+import { count, plural } from '../core/format.js';
 import { inVhost, route } from '../core/route.js';
 
 const SUMMARY_REQUESTS_MAX = 100;
 const GROUPS_SHOWN = 20;
 const REASONS = { rejected: 'Rejected', delivery_limit: 'Too many attempts', expired: 'Expired', maxlen: 'Queue was full' };
+const FOLLOW_MS = 200;
 
-const originOf = message => message.headers.find(header => header.name === 'flotilla-dead-queue')?.value;
+const isActive = task => ['running', 'canceling'].includes(task.state);
+const randomId = () => crypto.getRandomValues(new BigUint64Array(1))[0].toString(16);
+const progressOf = ({ moved, total }) => (total === undefined ? 'Counting the messages.' : `Moved ${count(moved)} of ${count(total)}.`);
 
 /** `holder` is the queue that stores the dead letters. With `origin`, only the dead letters of that queue are shown. */
 export const DeadLetters = {
   components: { MessageList },
   props: ['holder', 'origin'],
   data: () => ({ summary: { data: null, error: null }, controller: null, shown: GROUPS_SHOWN }),
+  resources: { redrives: { everyMs: 1000, url() { return inVhost(`${this.url}/redrives`, { limit: 1 }); } } },
   computed: {
+    task() { return this.redrives.data?.items[0]; },
+    isRedriving() { return Boolean(this.task && isActive(this.task)); },
     url() { return path`queues/${this.holder}`; },
     step() {
       const search = { dead_from: this.origin, filter: route.query.filter, order: 'newest' };
@@ -24,8 +30,10 @@ export const DeadLetters = {
     },
   },
   created() { this.$watch(() => [this.holder, session.changes], this.summarize, { immediate: true }); },
+  watch: { isRedriving(is) { if (!is) this.summarize(); } },
   beforeDestroy() { this.controller.abort(); },
   methods: {
+    progressOf,
     reason: group => REASONS[group.reason] ?? group.reason,
     refresh() { session.changes++; },
     async summarize() {
@@ -54,45 +62,65 @@ export const DeadLetters = {
       this.summary = { data: Object.freeze({ groups: sorted, total, isPartial: Boolean(cursor) }), error: null };
     },
 
-    // A selection is {label, parts}. Each part selects dead letters of one origin, to which a redrive returns them.
-    all() {
-      const origins = this.origin ? [this.origin] : new Set(this.summary.data.groups.map(group => group.queue));
-      return { label: 'all dead letters', parts: Array.from(origins, dead_from => ({ dead_from })) };
-    },
-    ofGroup: group => ({ label: 'all dead letters with this error', parts: [{ dead_from: group.queue, filter: group.filter }] }),
+    // A selection is {label, conditions}. The holder may also have messages that are no dead letters.
+    all() { return { label: 'all dead letters', conditions: { dead_from: this.origin, filter: '"flotilla-dead-queue" IS NOT NULL' } }; },
+    ofGroup: group => ({ label: 'all dead letters with this error', conditions: { dead_from: group.queue, filter: group.filter } }),
     ofMessages: messages => ({
       label: plural(messages.length, 'dead letter'),
-      parts: Array.from(Map.groupBy(messages, originOf), ([dead_from, list]) =>
-        ({ dead_from, messages: list.map(({ partition, offset }) => ({ partition, offset })) })),
+      conditions: { messages: messages.map(({ partition, offset }) => ({ partition, offset })) },
     }),
 
-    async apply(operation, bodies, verb, { signal, progress }) {
-      const url = inVhost(`${this.url}/${operation}`);
+    async runDiscard(conditions, { signal, progress }) {
       let total = 0;
-      const report = () => `${verb} ${plural(total, 'dead letter')}.`;
+      const report = () => `Discarded ${plural(total, 'dead letter')}.`;
       try {
-        for (const body of bodies) {
-          for (let result; !signal.aborted && (!result || result.cursor); progress(report())) {
-            result = await request('POST', url, { body: compact({ ...body, cursor: result?.cursor }) });
-            total += result.count;
-          }
+        for (let result; !signal.aborted && (!result || result.cursor); progress(report())) {
+          result = await request('POST', inVhost(`${this.url}/discard`), { body: compact({ ...conditions, cursor: result?.cursor }) });
+          total += result.count;
         }
       } finally {
         this.refresh();
       }
       return report();
     },
-    redrive({ label, parts }) {
+    // The id stays until the task has been seen to end, so that submitting again after a lost response starts no second one.
+    async runRedrive(start, to, { signal, progress }) {
+      const url = inVhost(`${this.url}/redrives/${start.id}`);
+      let task = await request('PUT', url, { body: compact({ ...start.conditions, to }) });
+      while (isActive(task)) {
+        if (signal.aborted) return 'The redrive continues.';
+        progress(`${progressOf(task)} The redrive continues if you close this form.`);
+        await new Promise(resolve => setTimeout(resolve, FOLLOW_MS));
+        task = await request('GET', url);
+      }
+      start.id = randomId();
+      this.refresh();
+      const report = `Redrove ${plural(task.moved, 'dead letter')}.`;
+      if (task.error) throw new Error(`${report} Then it failed: ${task.error}`);
+      return report;
+    },
+    cancel({ id }) {
+      ask({
+        title: 'Cancel the redrive?', action: 'Stop it', text: 'The messages that have not moved yet stay here.',
+        submit: async () => {
+          await request('POST', inVhost(`${this.url}/redrives/${id}/cancel`));
+          this.refresh();
+          return 'The redrive stops.';
+        },
+      });
+    },
+    redrive({ label, conditions }) {
+      const start = { id: randomId(), conditions };
       ask({
         title: `Redrive ${label}?`, action: 'Redrive', text: 'Consumers receive each message again, with a new count of attempts.',
         fields: [{ name: 'to', label: 'To another queue', hint: 'Leave it empty to return each message to the queue in which it failed.' }],
-        submit: ({ to }, work) => this.apply('redrive', parts.map(part => ({ ...part, to: to ?? part.dead_from })), 'Redrove', work),
+        submit: ({ to }, work) => this.runRedrive(start, to, work),
       });
     },
-    discard({ label, parts }) {
+    discard({ label, conditions }) {
       ask({
         title: `Discard ${label}?`, action: 'Discard', danger: true, text: 'The messages are deleted permanently.',
-        submit: (_, work) => this.apply('discard', parts, 'Discarded', work),
+        submit: (_, work) => this.runDiscard(conditions, work),
       });
     },
   },
@@ -108,6 +136,11 @@ export const DeadLetters = {
           </template>
         </div>
       </div>
+      <p v-if="isRedriving" class="note info" role="status">
+        A redrive is {{ task.state }}. {{ progressOf(task) }}
+        <button :disabled="task.state !== 'running'" @click="cancel(task)">Cancel the redrive</button>
+      </p>
+      <p v-else-if="task && task.error" class="note info">The last redrive failed: {{ task.error }}</p>
       <template v-if="data.total || data.isPartial">
         <data-table columns="Reason, Error, From, #Count, #Latest, Actions" :rows="data.groups.slice(0, shown)" v-slot="{ row }">
           <td><span class="badge bad">{{ reason(row) }}</span></td>

@@ -22,8 +22,7 @@ bool message_refs_are_valid(const Flotilla__Queues__Refs *refs)
 static bool list_is_valid(const Flotilla__Queues__Messages *list, size_t count)
 {
     return list->refs != NULL && message_refs_are_valid(list->refs) && list->refs->n_offsets == count &&
-           list->n_failures == count && list->n_due_ms == list->n_states &&
-           (list->n_states == 0 || list->n_states == count);
+           list->n_failures == count;
 }
 
 int message_reader_init(struct message_reader *r, const Flotilla__Queues__Messages *list, const void *payload,
@@ -63,8 +62,7 @@ static void describe(const Flotilla__Queues__Messages *list, size_t i, struct fl
     message->offset = list->refs->offsets[i];
     message->deliveries = list->refs->deliveries[i];
     message->failures = list->failures[i];
-    message->state = list->n_states > 0 ? list->states[i] : FLOTILLA_MESSAGE_LEASED;
-    message->due_ms = list->n_states > 0 ? list->due_ms[i] : 0;
+    message->state = FLOTILLA_MESSAGE_LEASED;
 }
 
 int message_reader_next(struct message_reader *r, struct flotilla_message *message)

@@ -1,8 +1,15 @@
 /* The operations that start, describe and cancel redrives. */
 #include "node/api/operations/redrives.h"
-#include "node/api/operations/queues.h"
+#include "node/api/gather.h"
+#include "node/api/operations/browse/selection.h"
 #include "node/api/values.h"
+#include "node/service/metadata_view.h"
 #include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+enum { ID_DIGITS_MAX = 16, PROGRESS_TIMEOUT_MS = 2000 };
 
 const struct field redrive_fields[] = {
     STRING("id", REQUIRED, "Identifies the redrive within its queue."),
@@ -50,3 +57,163 @@ json_t *redrive_describe(const Flotilla__MoveTaskRecord *task, const struct queu
                                          "moving", (json_int_t)stats->moving));
     return result;
 }
+
+/* ---- responses ---- */
+
+static struct move_task_req *create_request(struct api_call *call, uint64_t timeout_ms)
+{
+    struct move_task_req *req = api_allocate(call, sizeof(*req));
+    *req = (struct move_task_req){call, api_vhost(call), api_string(call, "queue", NULL),
+                                  .timeout_ms = timeout_ms};
+    return req;
+}
+
+/* Fails the call and returns NULL if `status` is an error or the queue is gone. */
+static const struct queue_meta *queue_or_fail(struct move_task_req *req, int status)
+{
+    struct api_call *call = req->data;
+    const struct queue_meta *q = status == 0 ? view_queue(call->session, req->queue_id) : NULL;
+    if (q == NULL)
+        api_fail(call, status != 0 ? status : ERR_UNKNOWN_QUEUE, req->message);
+    return q;
+}
+
+static void respond_with_task(struct move_task_req *req, int status)
+{
+    const struct queue_meta *q = queue_or_fail(req, status);
+    if (q == NULL)
+        return;
+    const Flotilla__MoveTaskRecord *task = queue_move_task(q, req->task_id);
+    if (task != NULL)
+        api_respond(req->data, redrive_describe(task, req->has_stats ? &req->stats : NULL));
+    else
+        api_fail(req->data, ERR_NOT_FOUND,
+                 "the queue has no redrive with this id; it keeps only its last ten");
+}
+
+/* Returns the argument "id". If that is invalid, it fails the call and returns 0. */
+static uint64_t id_or_fail(struct api_call *call)
+{
+    const char *text = api_string(call, "id", NULL);
+    uint64_t id = text[strspn(text, "0123456789abcdef")] == '\0' ? strtoull(text, NULL, 16) : 0;
+    if (id == 0)
+        api_fail(call, ERR_INVALID_ARGUMENT,
+                 "the id of a redrive has 1 to 16 of the digits 0-9 and a-f, and is not 0");
+    return id;
+}
+
+/* ---- starting and canceling ---- */
+
+static int compare_positions(const void *a, const void *b)
+{
+    const struct message_ref *x = a, *y = b;
+    return x->partition != y->partition ? (x->partition > y->partition) - (x->partition < y->partition)
+                                        : (x->offset > y->offset) - (x->offset < y->offset);
+}
+
+/* Sorting keeps the queue's order, and shows the repetitions, which must not be counted. */
+static void set_messages(struct api_call *call, const json_t *list, struct move_task_spec *spec)
+{
+    size_t count = json_array_size(list);
+    struct message_ref *messages = api_allocate(call, (count + 1) * sizeof(*messages));
+    for (size_t i = 0; i < count; i++) {
+        messages[i].partition = row_partition(json_array_get(list, i));
+        messages[i].offset = row_integer(json_array_get(list, i), "offset");
+    }
+    qsort(messages, count, sizeof(*messages), compare_positions);
+    for (size_t i = 0; i < count; i++)
+        if (i == 0 || compare_positions(&messages[i], &messages[spec->message_count - 1]) != 0)
+            messages[spec->message_count++] = messages[i];
+    spec->messages = messages;
+}
+
+static void start(struct api_call *call)
+{
+    const json_t *list = json_object_get(call->arguments, "messages");
+    struct move_task_spec spec = {.target = api_string(call, "to", NULL),
+                                  .rate = (uint32_t)api_integer(call, "rate", 0),
+                                  .source = api_string(call, "dead_from", NULL)};
+    if ((spec.id = id_or_fail(call)) == 0 || (spec.selector = selection_selector(call)) == NULL)
+        return;
+    set_messages(call, list, &spec);
+    if (list != NULL && spec.message_count == 0)
+        api_fail(call, ERR_INVALID_ARGUMENT, "messages must not be empty");
+    else
+        move_task_start(call->session, create_request(call, call->timeout_ms), &spec, respond_with_task);
+}
+
+/* The task may have ended by itself, or by an earlier attempt. The result shows its state. */
+static void on_canceled(struct move_task_req *req, int status)
+{
+    respond_with_task(req, status == ERR_NOT_FOUND ? 0 : status);
+}
+
+static void cancel(struct api_call *call)
+{
+    uint64_t id = id_or_fail(call);
+    if (id != 0)
+        move_task_cancel(call->session, create_request(call, call->timeout_ms), id, on_canceled);
+}
+
+/* ---- describing ---- */
+
+static void on_described(struct move_task_req *req, int status)
+{
+    struct api_call *call = req->data;
+    /* Without a leader, only the progress is unknown. */
+    if (status == ERR_TIMED_OUT && req->queue_id != 0)
+        status = 0;
+    if (req->task_id != 0) {
+        respond_with_task(req, status);
+        return;
+    }
+    const struct queue_meta *q = queue_or_fail(req, status);
+    if (q == NULL)
+        return;
+    struct api_page page = api_page_start(call);
+    for (size_t i = 0; i < q->move_task_count; i++)
+        if (api_page_includes_next(&page))
+            json_array_append_new(page.items,
+                                  redrive_describe(q->move_tasks[i], req->has_stats ? &req->stats : NULL));
+    api_respond_page(call, &page);
+}
+
+static void describe(struct api_call *call)
+{
+    struct move_task_req *req = create_request(call, MIN(call->timeout_ms / 2 + 1, PROGRESS_TIMEOUT_MS));
+    if (api_string(call, "id", NULL) == NULL || (req->task_id = id_or_fail(call)) != 0)
+        move_task_describe(call->session, req, on_described);
+}
+
+static const struct field task_parameters[] = {
+    QUEUE_PARAMETER,
+    STRING_IN("id", REQUIRED, 1, ID_DIGITS_MAX,
+              "A hexadecimal number. Choose a random one for a new redrive."),
+    VHOST_PARAMETER,
+    {0},
+};
+static const struct field start_body[] = {
+    STRING_IN("to", OPTIONAL, 1, QUEUE_NAME_MAX,
+              "The target. By default, each message returns to the queue in which it died."),
+    INTEGER_IN("rate", OPTIONAL, 1, INT32_MAX, "The most messages per second."),
+    SELECTION_FIELDS,
+    LISTED_FIELD,
+    {0},
+};
+
+const struct api_operation redrive_operations[] = {
+    {"listRedrives", "GET", "/v1/queues/{queue}/redrives", "List the last ten redrives, the newest first",
+     "describe on the queue",
+     .parameters = (const struct field[]){QUEUE_PARAMETER, VHOST_PARAMETER, PAGE_PARAMETERS, {0}},
+     .result = (const struct field[]){PAGE_RESULT(redrive_fields), {0}}, .run = describe},
+    {"startRedrive", "PUT", "/v1/queues/{queue}/redrives/{id}",
+     "Start moving messages to another queue, unless the redrive exists",
+     "read on the queue, and write on each target", .parameters = task_parameters, .body = start_body,
+     .result = redrive_fields, .run = start},
+    {"getRedrive", "GET", "/v1/queues/{queue}/redrives/{id}", "Show a redrive's progress",
+     "describe on the queue", .parameters = task_parameters, .result = redrive_fields, .run = describe},
+    {"cancelRedrive", "POST", "/v1/queues/{queue}/redrives/{id}/cancel",
+     "Stop a redrive, unless it has ended", "read on the queue", .parameters = task_parameters,
+     .result = redrive_fields, .is_idempotent = true, .run = cancel},
+    {0},
+};

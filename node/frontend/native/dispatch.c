@@ -61,7 +61,6 @@ static const struct handler handlers[NATIVE_REQUEST_TYPES] = {
     [FRAME_ALTER_QUOTA] = {&flotilla__alter_quota_request__descriptor, native_alter_quota},
     [FRAME_DESCRIBE_QUOTAS] = {&flotilla__describe_quotas_request__descriptor, native_describe_quotas},
     [FRAME_DESCRIBE_SESSION] = {&flotilla__describe_session_request__descriptor, native_describe_session},
-    [FRAME_QUEUE_SCAN] = {&flotilla__queues__scan_request__descriptor, native_queue_scan},
     [FRAME_QUEUE_SEND] = {&flotilla__queues__send_request__descriptor, native_queue_send},
     [FRAME_QUEUE_RECEIVE] = {&flotilla__queues__receive_request__descriptor, native_queue_receive},
     [FRAME_QUEUE_SETTLE] = {&flotilla__queues__settle_request__descriptor, native_queue_settle},

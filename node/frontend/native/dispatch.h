@@ -59,7 +59,6 @@ void native_explain_access(struct request *r, const ProtobufCMessage *message);
 void native_alter_quota(struct request *r, const ProtobufCMessage *message);
 void native_describe_quotas(struct request *r, const ProtobufCMessage *message);
 void native_describe_session(struct request *r, const ProtobufCMessage *message);
-void native_queue_scan(struct request *r, const ProtobufCMessage *message);
 void native_queue_send(struct request *r, const ProtobufCMessage *message);
 void native_queue_receive(struct request *r, const ProtobufCMessage *message);
 void native_queue_settle(struct request *r, const ProtobufCMessage *message);

@@ -122,8 +122,10 @@ static int visit(struct served_queue *q, const struct scan *scan, const struct c
     }
     if (scan->action == FLOTILLA__SCAN_ACTION__SCAN_LIST) {
         output_add_record(result, record, &message);
+    } else if (message.state == MESSAGE_MOVING) {
+        return 0;
     } else if (scan->action != FLOTILLA__SCAN_ACTION__SCAN_COUNT) {
-        if (message.state == MESSAGE_LEASED || message.state == MESSAGE_MOVING)
+        if (message.state == MESSAGE_LEASED)
             return 0;
         int status = remove_message(q, scan, &message, &record->facts, open != NULL);
         if (status != 0)

@@ -169,19 +169,38 @@ static void set_up(struct http_client *c)
              on_set_up);
 }
 
-static void on_redriven(struct http_client *c, unsigned status, json_t *body)
+/* Nothing else takes messages from these queues, so a task moves exactly those that it has counted. */
+static void on_redrives_listed(struct http_client *c, unsigned status, json_t *body)
 {
-    if (is_success(status) && row_integer(body, "count") > 0)
-        message_history_count(c->all->history, "protocol_redrives");
+    json_t *tasks = is_success(status) ? json_object_get(body, "items") : NULL, *task;
+    size_t i;
+    json_array_foreach(tasks, i, task)
+    {
+        int64_t moved = row_integer(task, "moved"), total = row_integer(task, "total");
+        if (strcmp(json_string_value(json_object_get(task, "state")), "completed") != 0)
+            continue;
+        if (moved != total)
+            message_history_fail(c->all->history, "a redrive has moved %" PRId64 " of %" PRId64 " messages",
+                                 moved, total);
+        if (moved > 0)
+            message_history_count(c->all->history, "protocol_redrives");
+    }
 }
 
+/* Starts a task for each of the two queues, and then lists the tasks of each. */
 static void redrive(struct http_client *c)
 {
-    bool is_billing = c->position++ % 2 == 0;
-    if (!message_history_is_done(c->all->history, is_billing ? TO_BILLING : TO_PULL_CONSUMER))
-        call(c, "POST",
-             is_billing ? "/v1/queues/billing.dead/redrive" : "/v1/queues/" PULL_CONSUMER ".dead/redrive",
-             json_pack("{ss}", "to", is_billing ? "billing" : PULL_CONSUMER), on_redriven);
+    unsigned step = (unsigned)c->position++;
+    bool is_billing = step % 2 == 0;
+    const char *queue = is_billing ? "billing" : PULL_CONSUMER;
+    char path[128];
+    int size = snprintf(path, sizeof(path), "/v1/queues/%s.dead/redrives", queue);
+    if (step % 4 >= 2) {
+        call(c, "GET", path, NULL, on_redrives_listed);
+    } else if (!message_history_is_done(c->all->history, is_billing ? TO_BILLING : TO_PULL_CONSUMER)) {
+        snprintf(path + size, sizeof(path) - (size_t)size, "/%x", step + 1);
+        call(c, "PUT", path, json_pack("{ss}", "dead_from", queue), NULL);
+    }
 }
 
 static unsigned receive(struct http_client *c, enum destination d, json_t *message, const char *member,

@@ -3,16 +3,14 @@
 #include "node/base/memory.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queues/definitions.h"
-#include "node/service/queues/inspect.h"
 #include "proto/error.h"
-#include "proto/schema/client_queues.pb-c.h"
 #include "proto/util/units.h"
 #include "tests/sim/queues/replay.h"
 #include "tests/sim/queues/sessions.h"
 #include <stdio.h>
 #include <string.h>
 
-enum { CALL_MS = 1500, GAP_MAX_MS = 300, RETRY_MS = 50, BINDINGS_PER_QUEUE = 2 };
+enum { CALL_MS = 1500, GAP_MAX_MS = 300, RETRY_MS = 50, BINDINGS_PER_QUEUE = 2, LISTED_MESSAGES = 20 };
 
 #define TEXT(text) ((char *)(uintptr_t)(text))
 
@@ -290,29 +288,46 @@ static void alter(struct queue_operator *o, const struct definition *d)
     change_queue(o, "alterQueue", d->name, &change, 1);
 }
 
-static void scan(struct queue_operator *o, const struct definition *d, enum scan_action action)
+static json_t *select_messages(struct queue_operator *o, const struct definition *d)
 {
-    Flotilla__Queues__ScanRequest m = FLOTILLA__QUEUES__SCAN_REQUEST__INIT;
-    Flotilla__Queues__Cursor cursor = FLOTILLA__QUEUES__CURSOR__INIT;
-    cursor.partition = draw(o, d->partitions);
-    m.vhost = TEXT(VHOST_DEFAULT);
-    m.queue = TEXT(d->name);
-    m.action = action;
-    m.cursor = &cursor;
-    m.selector = TEXT(draw(o, 2) == 0 ? HEADER_COLOR " <> '1'" : "");
-    m.target = action == SCAN_REDRIVE ? plan_any_target(o->plan)->name : TEXT("");
-    m.max_messages = 1 + draw(o, 40);
-    m.timeout_ms = CALL_MS;
-    if (strcmp(m.target, d->name) == 0)
-        return;
-    if (action == SCAN_DISCARD)
+    return json_pack("{ss ss}", "queue", d->name, "filter", draw(o, 2) == 0 ? HEADER_COLOR " <> '1'" : "");
+}
+
+static void scan(struct queue_operator *o, const struct definition *d, bool discards)
+{
+    json_t *arguments = select_messages(o, d);
+    json_object_set_new(arguments, "cursor", json_sprintf("%u-0-0", draw(o, d->partitions)));
+    json_object_set_new(arguments, "limit", json_integer(1 + draw(o, 40)));
+    if (discards)
         fates_allow_purge(o->verifier, d->name);
-    begin(o,
-          action == SCAN_REDRIVE   ? "queue_scans_redrive"
-          : action == SCAN_DISCARD ? "queue_scans_discard"
-                                   : "queue_scans_list",
-          d->name, NULL);
-    send_request(o, FRAME_QUEUE_SCAN, &m.base);
+    begin(o, discards ? "queue_scans_discard" : "queue_scans_list", d->name, NULL);
+    run(o, discards ? "discardMessages" : "browseQueue", arguments);
+}
+
+static void redrive(struct queue_operator *o, const struct definition *d)
+{
+    const char *target = plan_any_target(o->plan)->name;
+    if (strcmp(target, d->name) == 0)
+        return;
+    json_t *arguments = select_messages(o, d), *messages = draw(o, 4) == 0 ? json_array() : NULL;
+    for (int i = 0; messages != NULL && i < LISTED_MESSAGES; i++) {
+        int partition = (int)draw(o, d->partitions), offset = (int)draw(o, 5 * LISTED_MESSAGES);
+        json_array_append_new(messages, json_pack("{si si}", "partition", partition, "offset", offset));
+    }
+    json_object_update_new(arguments, json_pack("{so ss so*}", "id", json_sprintf("%x", ++o->redrives), "to",
+                                                target, "messages", messages));
+    if (draw(o, 2) == 0)
+        json_object_set_new(arguments, "rate", json_integer(20 + draw(o, 400)));
+    snprintf(o->redriven, sizeof(o->redriven), "%s", d->name);
+    begin(o, "queue_redrives_started", d->name, NULL);
+    run(o, "startRedrive", arguments);
+}
+
+static void cancel_last_redrive(struct queue_operator *o)
+{
+    begin(o, "queue_redrives_canceled", o->redriven, NULL);
+    run(o, "cancelRedrive",
+        json_pack("{ss so}", "queue", o->redriven, "id", json_sprintf("%x", o->redrives)));
 }
 
 static void describe(struct queue_operator *o, const struct definition *d)
@@ -349,8 +364,12 @@ static void change_at_random(struct queue_operator *o, const struct definition *
         remove_binding(o);
     } else if (choice < 10) {
         alter(o, d);
+    } else if (choice == 10 && o->redrives > 0) {
+        cancel_last_redrive(o);
+    } else if (choice < 17) {
+        redrive(o, d);
     } else if (choice < 20) {
-        scan(o, d, choice < 17 ? SCAN_REDRIVE : choice < 19 ? SCAN_DISCARD : SCAN_LIST);
+        scan(o, d, choice < 19);
     } else if (choice < 22) {
         describe(o, d);
     } else if (choice == 22) {

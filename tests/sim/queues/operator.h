@@ -16,6 +16,8 @@ struct queue_operator {
     bool has_dedup_topic;
     bool has_faults; /* False until the first fault may have been injected. */
     uint64_t next_ns;
+    unsigned redrives; /* The id of the last redrive, which reads `redriven`. */
+    char redriven[QUEUE_NAME_MAX + 1];
 
     /* The request in flight. */
     bool is_busy;

@@ -1,6 +1,7 @@
 /* Runs the AMQP clients, and inspects their queues at the end through libflotilla. */
 #include "tests/torture/queues/queues.h"
 
+#include "client/cli/queues/scan.h"
 #include "flotilla_queues.h"
 #include <inttypes.h>
 
@@ -113,24 +114,23 @@ static uint64_t drain(const struct queues *q)
     return left;
 }
 
+static void record_dead_letter(void *verifier, const struct flotilla_message *message)
+{
+    uint64_t number;
+    if (queue_verifier_identify(verifier, message->body, message->body_size, &number)) {
+        queue_verifier_record(verifier, number, QUEUE_DEAD_LETTER);
+    }
+}
+
 static void record_dead_letters(struct queues *q)
 {
-    struct queue_verifier *verifier = &q->workload.verifier;
-    for (struct flotilla_scan scan = {.action = FLOTILLA_SCAN_LIST}; !scan.is_complete;) {
-        const struct flotilla_scan_page *page = NULL;
-        char error[512];
-        if (flotilla_queue_scan(q->scenario->client, DEAD_LETTER_QUEUE, &scan, TIMEOUT_MS, &page, error,
-                                sizeof(error)) != 0) {
-            fail_msg("cannot list the dead letters: %s", error);
-        }
-        for (uint64_t i = 0, number; i < page->count; i++) {
-            const struct flotilla_message *message = page->messages[i];
-            if (queue_verifier_identify(verifier, message->body, message->body_size, &number)) {
-                queue_verifier_record(verifier, number, QUEUE_DEAD_LETTER);
-            }
-        }
-        flotilla_result_free(page);
+    struct cli_session s = {.target.timeout_ms = TIMEOUT_MS, .client = q->scenario->client};
+    json_t *letters;
+    if (scan_browse(&s, &(struct selection){.queue = DEAD_LETTER_QUEUE}, 0, &letters) != 0) {
+        fail_msg("cannot list the dead letters: %s", s.error);
     }
+    scan_each(letters, DEAD_LETTER_QUEUE, record_dead_letter, &q->workload.verifier);
+    json_decref(letters);
 }
 
 static void print_verdict(const struct queues *q, const struct queue_verdict *v)

@@ -1,8 +1,8 @@
-/* The operations that browse, summarize, redrive and discard the messages of a queue. A request performs
+/* The operations that browse, summarize, count and discard the messages of a queue. A request performs
  * steps of a scan until it has enough, and returns a cursor. */
 #include "node/api/gather.h"
 #include "node/api/operations/browse/dead_letters.h"
-#include "node/api/operations/queues.h"
+#include "node/api/operations/browse/selection.h"
 #include "node/api/values.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -90,6 +90,8 @@ static json_t *describe_message(const struct scanned_message *m)
                            json_pack("{sI ss sI sI}", "partition", (json_int_t)m->ref.partition, "state",
                                      is_known ? states[m->state] : "unknown", "deliveries",
                                      (json_int_t)m->ref.delivery, "failures", (json_int_t)m->failures));
+    if (m->state == MESSAGE_DELAYED)
+        row_set_integer(message, "due_ms", m->due_ms);
     return message;
 }
 
@@ -127,7 +129,6 @@ static void after_forward(struct scanning *s)
 
 static void scan_forward(struct scanning *s)
 {
-    s->scan.each = on_message;
     if (is_finished(s))
         respond(s);
     else
@@ -251,7 +252,7 @@ static void on_queue_found(struct definition_req *req, int status)
     if (api_definition_failed(req, status))
         return;
     s->queue_id = req->queue_id;
-    if (s->scan.action == SCAN_REDRIVE)
+    if (api_string(call, "to", NULL) != NULL)
         queue_find(call->session, api_definition_req(call), api_vhost(call), api_string(call, "to", NULL),
                    ACL_WRITE, on_target_found);
     else
@@ -271,9 +272,8 @@ static struct scanning *create_scan(struct api_call *call, enum scan_action acti
     struct scanning *s = call->state = api_allocate(call, sizeof(*s));
     s->call = call;
     s->start = json_object_get(call->arguments, "messages") != NULL ? scan_listed : scan_forward;
-    s->scan = (struct scan){.action = action,
-                            .selector = api_string(call, "filter", NULL),
-                            .dead_queue = api_string(call, "dead_from", NULL)};
+    s->scan = (struct scan){
+        .action = action, .each = on_message, .dead_queue = api_string(call, "dead_from", NULL)};
     s->req = (struct inspect_req){.data = s, .timeout_ms = call->timeout_ms};
     s->limit = (uint64_t)api_integer(call, "limit", API_PAGE_DEFAULT);
     return s;
@@ -283,6 +283,9 @@ static void start_scan(struct scanning *s, enum acl_operation right)
 {
     struct api_call *call = s->call;
     size_t listed = json_array_size(json_object_get(call->arguments, "messages"));
+    s->scan.selector = selection_selector(call);
+    if (s->scan.selector == NULL)
+        return;
     if (!parse_cursor(api_string(call, "cursor", "0-0-0"), &s->rest))
         api_fail(call, ERR_INVALID_ARGUMENT, "cursor must come from an earlier response");
     else if (listed > 0 && (api_string(call, "cursor", NULL) != NULL ||
@@ -294,11 +297,20 @@ static void start_scan(struct scanning *s, enum acl_operation right)
 
 static void browse(struct api_call *call)
 {
+    json_t *partition = json_object_get(call->arguments, "partition"),
+           *offset = json_object_get(call->arguments, "offset");
+    if ((partition == NULL) != (offset == NULL)) {
+        api_fail(call, ERR_INVALID_ARGUMENT, "partition and offset select a message only together");
+        return;
+    }
+    if (offset != NULL)
+        json_object_set_new(call->arguments, "messages",
+                            json_pack("[{sO sO}]", "partition", partition, "offset", offset));
     struct scanning *s = create_scan(call, SCAN_LIST);
     const char *order = api_string(call, "order", "oldest");
     s->messages = api_keep(call, json_array());
     if (strcmp(order, "newest") == 0) {
-        s->start = scan_backward;
+        s->start = offset != NULL ? scan_listed : scan_backward;
         s->window = (int64_t)s->limit;
         s->window_messages = api_keep(call, json_array());
     } else if (strcmp(order, "oldest") != 0) {
@@ -321,30 +333,24 @@ static void discard(struct api_call *call)
     start_scan(create_scan(call, SCAN_DISCARD), ACL_DELETE);
 }
 
-static void redrive(struct api_call *call)
+static void count(struct api_call *call)
 {
-    start_scan(create_scan(call, SCAN_REDRIVE), ACL_READ);
+    struct scanning *s = create_scan(call, SCAN_COUNT);
+    s->limit = UINT64_MAX;
+    start_scan(s, ACL_READ);
 }
 
 #define CURSOR_PARAMETER                                                                                     \
     STRING_IN("cursor", OPTIONAL, 1, 64, "The cursor of the previous response, to continue.")
 #define CURSOR_FIELD STRING("cursor", OPTIONAL, "Present if the end of the queue has not been reached.")
-#define SELECTION_FIELDS                                                                                     \
-    STRING_IN("filter", OPTIONAL, 0, 1024, "Selects messages, in the SQL syntax of filters."),               \
-        STRING_IN("dead_from", OPTIONAL, 1, QUEUE_NAME_MAX, "Selects only the dead letters of this queue."), \
-        CURSOR_PARAMETER,                                                                                    \
-        INTEGER_IN("limit", OPTIONAL, 1, API_PAGE_MAX, "The most messages to select. The default is 100.")
-#define LISTED_FIELD OBJECT("messages", OPTIONAL | LIST, reference_fields, "Selects only these messages.")
+#define LIMIT_PARAMETER                                                                                      \
+    INTEGER_IN("limit", OPTIONAL, 1, API_PAGE_MAX, "The most messages to select. The default is 100.")
 
-static const struct field reference_fields[] = {
-    INTEGER_IN("partition", REQUIRED, 0, INT32_MAX, "The queue's partition."),
-    INTEGER_IN("offset", REQUIRED, 0, INT64_MAX - 1, "The position in the partition."),
-    {0},
-};
 static const struct field message_fields[] = {
     INTEGER("partition", REQUIRED, "The queue's partition."),
     RECORD_FIELDS,
     STRING("state", REQUIRED, "ready, in_flight, delayed or moving."),
+    INTEGER("due_ms", OPTIONAL, "The time at which a delayed message becomes ready."),
     INTEGER("deliveries", REQUIRED, "The number of deliveries so far."),
     INTEGER("failures", REQUIRED, "The number of failed deliveries."),
     {0},
@@ -353,6 +359,10 @@ static const struct field browse_parameters[] = {
     QUEUE_PARAMETER,
     VHOST_PARAMETER,
     SELECTION_FIELDS,
+    CURSOR_PARAMETER,
+    LIMIT_PARAMETER,
+    INTEGER_IN("partition", OPTIONAL, 0, INT32_MAX, "With offset, selects one message."),
+    INTEGER_IN("offset", OPTIONAL, 0, INT64_MAX - 1, "That message's position in the partition."),
     STRING("order", OPTIONAL, "oldest or newest, within each partition. The default is oldest."),
     {0},
 };
@@ -365,13 +375,14 @@ static const struct field summary_fields[] = {
            "The largest first. Add up the groups of all responses that have the same filter."),
     CURSOR_FIELD,
     {0}};
-static const struct field redrive_body[] = {
-    STRING_IN("to", REQUIRED, 1, QUEUE_NAME_MAX, "The queue that receives the messages."),
+static const struct field count_body[] = {
+    STRING_IN("to", OPTIONAL, 1, QUEUE_NAME_MAX, "Also checks that a redrive to this queue is possible."),
     SELECTION_FIELDS,
+    CURSOR_PARAMETER,
     LISTED_FIELD,
     {0}};
 static const struct field count_fields[] = {
-    INTEGER("count", REQUIRED, "The number of messages that were affected."), CURSOR_FIELD, {0}};
+    INTEGER("count", REQUIRED, "The number of messages that this request has selected."), CURSOR_FIELD, {0}};
 
 const struct api_operation scan_operations[] = {
     {"browseQueue", "GET", "/v1/queues/{queue}/messages", "Show messages without consuming them",
@@ -381,12 +392,12 @@ const struct api_operation scan_operations[] = {
      "Count the dead letters in a queue by origin, reason and error", "read on the queue",
      .parameters = (const struct field[]){QUEUE_PARAMETER, VHOST_PARAMETER, CURSOR_PARAMETER, {0}},
      .result = summary_fields, .run = summarize},
-    {"redriveMessages", "POST", "/v1/queues/{queue}/redrive", "Move dead letters back to a queue",
-     "read on the queue, and write on the other one", .parameters = queue_parameters, .body = redrive_body,
-     .result = count_fields, .run = redrive},
+    {"countMessages", "POST", "/v1/queues/{queue}/count", "Count selected messages", "read on the queue",
+     .parameters = queue_parameters, .body = count_body, .result = count_fields, .is_idempotent = true,
+     .run = count},
     {"discardMessages", "POST", "/v1/queues/{queue}/discard", "Delete selected messages",
      "delete on the queue", .parameters = queue_parameters,
-     .body = (const struct field[]){SELECTION_FIELDS, LISTED_FIELD, {0}}, .result = count_fields,
-     .run = discard},
+     .body = (const struct field[]){SELECTION_FIELDS, CURSOR_PARAMETER, LIMIT_PARAMETER, LISTED_FIELD, {0}},
+     .result = count_fields, .run = discard},
     {0},
 };

@@ -151,15 +151,23 @@ static int put_move_task(struct metadata *m, Flotilla__MoveTaskRecord *task)
     if (q == NULL)
         return ERR_UNKNOWN_QUEUE;
     const Flotilla__MoveTaskRecord *active = queue_active_move_task(&q->meta);
-    bool is_new = task->state == MOVE_TASK_RUNNING;
+    const Flotilla__MoveTaskRecord *same = queue_move_task(&q->meta, task->id);
+    bool ends_counting =
+        same != NULL && same->state == MOVE_TASK_RUNNING && same->is_counting && !task->is_counting;
+    bool is_new = task->state == MOVE_TASK_RUNNING && !ends_counting;
     if (task->state < MOVE_TASK_RUNNING || task->state > MOVE_TASK_FAILED)
         return ERR_INVALID_ARGUMENT;
+    if (is_new && same != NULL)
+        return ERR_EXISTS;
     if (is_new && active != NULL)
         return ERR_IN_USE;
     if (!is_new && (active == NULL || active->id != task->id))
         return ERR_NOT_FOUND;
 
-    Flotilla__MoveTaskRecord *tasks[MOVE_TASKS_KEPT] = {task};
+    /* The node that cancels a task may not have its counts yet. */
+    Flotilla__MoveTaskRecord changed = task->state == MOVE_TASK_CANCELING ? *active : *task;
+    changed.state = task->state;
+    Flotilla__MoveTaskRecord *tasks[MOVE_TASKS_KEPT] = {&changed};
     Flotilla__QueueRecord record = *q->record;
     record.move_tasks = tasks;
     record.n_move_tasks = 1;

@@ -56,13 +56,6 @@ void message_list_add(struct message_list *list, struct message_ref ref, uint32_
     add_record(&list->records, record);
 }
 
-void message_list_add_state(struct message_list *list, enum message_state state, int64_t due_ms)
-{
-    uint32_t value = state;
-    bytes_append(&list->states, &value, sizeof(value));
-    bytes_append(&list->due_ms, &due_ms, sizeof(due_ms));
-}
-
 Flotilla__Queues__Messages *message_list_encode(struct message_list *list, struct slice *payload)
 {
     Flotilla__Queues__Messages *wire = &list->wire;
@@ -73,9 +66,6 @@ Flotilla__Queues__Messages *message_list_encode(struct message_list *list, struc
     wire->refs = ref_list_encode(&list->refs);
     wire->n_failures = list->refs.count;
     wire->failures = (void *)list->failures.data;
-    wire->n_states = wire->n_due_ms = list->states.size / sizeof(uint32_t);
-    wire->states = (void *)list->states.data;
-    wire->due_ms = (void *)list->due_ms.data;
     *payload = finish_batch(&list->records);
     return wire;
 }
@@ -85,8 +75,6 @@ void message_list_close(struct message_list *list)
     ref_list_close(&list->refs);
     batch_builder_close(&list->records);
     bytes_close(&list->failures);
-    bytes_close(&list->states);
-    bytes_close(&list->due_ms);
     *list = (struct message_list){0};
 }
 

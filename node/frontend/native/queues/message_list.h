@@ -19,17 +19,15 @@ Flotilla__Queues__Refs *ref_list_encode(struct ref_list *list);
 void ref_list_close(struct ref_list *list); /* Leaves the list empty. */
 
 struct message_list {
-    struct ref_list refs;                  /* Read-only. */
-    struct batch_builder records;          /* Read-only. */
-    struct bytes failures, states, due_ms; /* Private. */
-    Flotilla__Queues__Messages wire;       /* Private. */
+    struct ref_list refs;            /* Read-only. */
+    struct batch_builder records;    /* Read-only. */
+    struct bytes failures;           /* Private. */
+    Flotilla__Queues__Messages wire; /* Private. */
 };
 
 /* Copies the record. */
 void message_list_add(struct message_list *list, struct message_ref ref, uint32_t failures,
                       const struct record *record);
-/* Adds the fields of a scan to the last message. Call it for all messages or for none. */
-void message_list_add_state(struct message_list *list, enum message_state state, int64_t due_ms);
 /* Works like ref_list_encode, and stores the records in `payload`, which the caller owns. Only
  * message_list_close may follow. */
 Flotilla__Queues__Messages *message_list_encode(struct message_list *list, struct slice *payload);

@@ -73,16 +73,20 @@ static void start_task(struct sqs_call *call)
     else if (target != NULL && sqs_name_is_fifo(source) != sqs_name_is_fifo(target))
         fail(call, ERR_INVALID_ARGUMENT, "The source and the destination must be the same type of queue.");
     else
-        move_task_start(call->session, request_for(call, source), target, (uint32_t)rate, on_started);
+        move_task_start(call->session, request_for(call, source),
+                        &(struct move_task_spec){.target = target, .rate = (uint32_t)rate}, on_started);
 }
 
 static void on_canceled(struct move_task_req *req, int status)
 {
-    if (status == 0)
-        sqs_respond(req->data,
-                    json_pack("{s:I}", "ApproximateNumberOfMessagesMoved", (json_int_t)req->moved));
+    struct sqs_call *call = req->data;
+    const struct queue_meta *q = status == 0 ? view_queue(call->session, req->queue_id) : NULL;
+    const Flotilla__MoveTaskRecord *task = q != NULL ? queue_move_task(q, req->task_id) : NULL;
+    if (task != NULL)
+        sqs_respond(call, json_pack("{s:I}", "ApproximateNumberOfMessagesMoved",
+                                    (json_int_t)move_task_progress(task, &req->stats)));
     else
-        fail(req->data, status, req->message);
+        fail(call, status != 0 ? status : ERR_UNKNOWN_QUEUE, req->message);
 }
 
 static void cancel_task(struct sqs_call *call)
@@ -146,8 +150,7 @@ static void on_described(struct move_task_req *req, int status)
     size_t limit = max_results != NULL ? (size_t)json_integer_value(max_results) : 1;
     for (size_t i = 0; i < q->move_task_count && i < limit; i++) {
         const Flotilla__MoveTaskRecord *task = q->move_tasks[i];
-        uint64_t moved = task == queue_active_move_task(q) ? req->moved : task->moved;
-        json_array_append_new(results, describe(call, q->name, task, moved));
+        json_array_append_new(results, describe(call, q->name, task, move_task_progress(task, &req->stats)));
     }
     sqs_respond(call, json_pack("{s:o}", "Results", results));
 }

@@ -1,6 +1,7 @@
 /* The calls of move_tasks.h. Each finds the queues, reads the counts, and may then change the metadata. */
 #include "node/base/memory.h"
 #include "node/cluster/queue_changes.h"
+#include "node/selector/selector.h"
 #include "node/service/access/access.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queues/definitions.h"
@@ -8,8 +9,13 @@
 #include "node/service/queues/move_tasks/runner.h"
 #include "node/service/queues/queue_access.h"
 #include "proto/error.h"
+#include "proto/util/units.h"
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
+
+enum { BRIEF_TASK_MS = 2000, POLL_MS = 20 };
 
 enum call_kind { CALL_START, CALL_CANCEL, CALL_DESCRIBE };
 
@@ -18,8 +24,9 @@ struct call {
     struct move_task_req *req;
     move_task_cb cb;
     enum call_kind kind;
-    const char *target;
-    uint32_t rate;
+    struct move_task_spec spec;
+    uint64_t started_ns;
+    struct env_timer timer;
     struct definition_req lookup;
     struct inspect_req inspection;
     struct cluster_op change;
@@ -35,18 +42,39 @@ static void finish(struct call *c, int status, const char *message)
     free(c);
 }
 
+/* Returns NULL if the queue has been deleted. */
+static const struct queue_meta *queue_of(const struct call *c)
+{
+    return metadata_queue_by_id(view_metadata(c->session->service), c->req->queue_id);
+}
+
 static const Flotilla__MoveTaskRecord *active_task(const struct call *c)
 {
-    const struct queue_meta *q = metadata_queue_by_id(view_metadata(c->session->service), c->req->queue_id);
+    const struct queue_meta *q = queue_of(c);
     return q != NULL ? queue_active_move_task(q) : NULL;
 }
+
+static char *text_of(const char *text)
+{
+    return (char *)(text != NULL ? text : "");
+}
+
+static void find_queue(struct env_timer *timer);
+
+static void find_queue_later(struct call *c)
+{
+    env_timer_start(c->session->service->env, &c->timer, POLL_MS * NS_PER_MS, find_queue);
+}
+
+/* ---- changing the metadata ---- */
 
 static void on_stored(struct cluster_op *change)
 {
     struct call *c = container_of(change, struct call, change);
     access_change_end(c->audit, change->status);
-    if (change->status == ERR_IN_USE)
-        finish(c, ERR_IN_USE, "the queue already has an active move task; wait for it, or cancel it");
+    /* Another start has come first. This node has applied it, so the next attempt finds that task. */
+    if (change->status == ERR_IN_USE || change->status == ERR_EXISTS)
+        find_queue_later(c);
     else
         finish(c, change->status, change->status == ERR_NOT_FOUND ? not_active : change->message);
 }
@@ -62,27 +90,36 @@ static void store(struct call *c, const Flotilla__MoveTaskRecord *task, const ch
 static void store_new_task(struct call *c)
 {
     const struct inspect_req *queue = &c->inspection;
-    struct service *s = c->session->service;
+    const struct move_task_spec *spec = &c->spec;
     Flotilla__MoveTaskRecord task = FLOTILLA__MOVE_TASK_RECORD__INIT;
-    env_random_bytes(s->env, &c->req->task_id, sizeof(c->req->task_id));
     task.id = c->req->task_id;
     task.queue_id = c->req->queue_id;
     task.state = MOVE_TASK_RUNNING;
     task.user = (char *)(c->session->is_authenticated ? c->session->user : "");
     task.peer = (char *)c->session->peer;
-    task.target = (char *)(c->target != NULL ? c->target : "");
-    task.rate = c->rate;
-    task.started_ms = cluster_time_ms(s->cluster);
-    task.total = queue->stats.ready + queue->stats.delayed;
-    task.redriven = queue->stats.redriven;
-    task.has_redriven = true;
+    task.target = text_of(spec->target);
+    task.selector = text_of(spec->selector);
+    task.source = text_of(spec->source);
+    task.rate = spec->rate;
+    task.started_ms = cluster_time_ms(c->session->service->cluster);
+    task.is_counting = true;
+    task.total = queue->stats.ready + queue->stats.delayed + queue->stats.in_flight;
     task.n_end_offsets = queue->partition_count + (queue->end_offset > 0);
     task.end_offsets = memory_alloc((queue->partition_count + 1) * sizeof(*task.end_offsets));
     task.end_offsets[queue->partition_count] = queue->end_offset;
     for (uint32_t i = 0; i < queue->partition_count; i++)
         task.end_offsets[i] = queue->partitions[i].position.end_offset;
+    task.n_partitions = task.n_offsets = spec->message_count;
+    task.partitions = memory_alloc((spec->message_count + 1) * sizeof(*task.partitions));
+    task.offsets = memory_alloc((spec->message_count + 1) * sizeof(*task.offsets));
+    for (size_t i = 0; i < spec->message_count; i++) {
+        task.partitions[i] = spec->messages[i].partition;
+        task.offsets[i] = spec->messages[i].offset;
+    }
     store(c, &task, "start-move-task");
     free(task.end_offsets);
+    free(task.partitions);
+    free(task.offsets);
 }
 
 static void store_cancellation(struct call *c, const Flotilla__MoveTaskRecord *active)
@@ -99,66 +136,147 @@ static void store_cancellation(struct call *c, const Flotilla__MoveTaskRecord *a
 static void on_described(struct inspect_req *inspection, int status)
 {
     struct call *c = container_of(inspection, struct call, inspection);
-    if (status != 0) {
+    c->req->has_stats = status == 0;
+    c->req->stats = inspection->stats;
+    if (status != 0 || c->kind == CALL_DESCRIBE)
         finish(c, status, inspection->message);
+    else if (c->kind == CALL_START)
+        store_new_task(c);
+    else
+        store_cancellation(c, active_task(c));
+}
+
+static void describe(struct call *c)
+{
+    queue_describe(c->session, &c->inspection, c->req->queue_id, false, on_described);
+}
+
+/* ---- the checks before a start ---- */
+
+static bool is_equal(const Flotilla__MoveTaskRecord *task, const struct move_task_spec *spec)
+{
+    if (task->n_offsets != spec->message_count || task->n_partitions != spec->message_count)
+        return false;
+    for (size_t i = 0; i < spec->message_count; i++)
+        if (task->partitions[i] != spec->messages[i].partition ||
+            task->offsets[i] != spec->messages[i].offset)
+            return false;
+    return task->rate == spec->rate && strcmp(task->target, text_of(spec->target)) == 0 &&
+           strcmp(task->selector, text_of(spec->selector)) == 0 &&
+           strcmp(task->source, text_of(spec->source)) == 0;
+}
+
+static void wait_or_reject(struct call *c, const Flotilla__MoveTaskRecord *active)
+{
+    struct service *s = c->session->service;
+    char message[sizeof(c->req->message)];
+    bool may_end_soon =
+        active->state == MOVE_TASK_CANCELING ||
+        (active->rate == 0 && cluster_time_ms(s->cluster) - active->started_ms < BRIEF_TASK_MS);
+    if (may_end_soon && env_now_ns(s->env) - c->started_ns < BRIEF_TASK_MS * NS_PER_MS) {
+        find_queue_later(c);
         return;
     }
-    const Flotilla__MoveTaskRecord *active = active_task(c);
-    if (active != NULL)
-        c->req->moved = move_task_progress(active, &inspection->stats);
-    if (c->kind == CALL_START)
-        store_new_task(c);
-    else if (c->kind == CALL_CANCEL)
-        store_cancellation(c, active);
-    else
-        finish(c, 0, "");
+    snprintf(message, sizeof(message),
+             "queue '%s' already has the active redrive %" PRIx64 "; wait for it, or cancel it",
+             c->req->queue, active->id);
+    finish(c, ERR_IN_USE, message);
 }
 
 static void on_target_found(struct definition_req *lookup, int status)
 {
     struct call *c = container_of(lookup, struct call, lookup);
+    const Flotilla__MoveTaskRecord *active = active_task(c);
     if (status != 0)
         finish(c, status, lookup->message);
-    else if (lookup->queue_id == c->req->queue_id)
-        finish(c, ERR_INVALID_ARGUMENT, "the target of a move task must be another queue");
+    else if (c->spec.target != NULL && lookup->queue_id == c->req->queue_id)
+        finish(c, ERR_INVALID_ARGUMENT, "the target of a redrive must be another queue");
+    else if (active != NULL && active->id == c->req->task_id)
+        find_queue_later(c);
+    else if (active != NULL)
+        wait_or_reject(c, active);
     else
-        queue_describe(c->session, &c->inspection, c->req->queue_id, false, on_described);
+        describe(c);
 }
+
+static int check_selector(const char *text, char *message, size_t size)
+{
+    struct selector *selector = NULL;
+    int status = text[0] != '\0' ? selector_compile(text, &selector, message, size) : 0;
+    selector_destroy(selector);
+    return status;
+}
+
+static void check_start(struct call *c, const struct queue_meta *q)
+{
+    const Flotilla__MoveTaskRecord *same = queue_move_task(q, c->req->task_id);
+    int status = check_selector(text_of(c->spec.selector), c->lookup.message, sizeof(c->lookup.message));
+    if (same != NULL && is_equal(same, &c->spec))
+        finish(c, 0, "");
+    else if (same != NULL)
+        finish(c, ERR_DEFINITION_DIFFERS, "a different redrive has this id; choose a new one");
+    else if (q->owner.session_id != 0)
+        finish(c, ERR_INVALID_ARGUMENT,
+               "a redrive outlives its client, so it cannot read an exclusive queue");
+    else if (status == 0 && c->spec.target != NULL)
+        queue_find(c->session, &c->lookup, c->req->vhost, c->spec.target, ACL_WRITE, on_target_found);
+    else
+        on_target_found(&c->lookup, status);
+}
+
+/* ---- the interface ---- */
 
 static void on_queue_found(struct definition_req *lookup, int status)
 {
     struct call *c = container_of(lookup, struct call, lookup);
     c->req->queue_id = lookup->queue_id;
-    if (status != 0 || (c->kind == CALL_DESCRIBE && active_task(c) == NULL))
+    const struct queue_meta *q = queue_of(c);
+    if (status == 0 && q == NULL)
+        finish(c, ERR_UNKNOWN_QUEUE, "the queue has been deleted");
+    else if (status != 0 || (c->kind == CALL_DESCRIBE && active_task(c) == NULL))
         finish(c, status, lookup->message);
-    else if (c->target != NULL)
-        queue_find(c->session, lookup, c->req->vhost, c->target, ACL_WRITE, on_target_found);
+    else if (c->kind == CALL_START)
+        check_start(c, q);
     else
-        queue_describe(c->session, &c->inspection, c->req->queue_id, false, on_described);
+        describe(c);
 }
 
-static void begin(const struct call *arguments, enum acl_operation right)
+static void find_queue(struct env_timer *timer)
+{
+    struct call *c = container_of(timer, struct call, timer);
+    c->req->has_stats = false;
+    queue_find(c->session, &c->lookup, c->req->vhost, c->req->queue,
+               c->kind == CALL_DESCRIBE ? ACL_DESCRIBE : ACL_READ, on_queue_found);
+}
+
+static void begin(const struct call *arguments)
 {
     struct call *c = memory_dup(arguments, sizeof(*arguments));
-    c->req->moved = 0;
+    c->started_ns = env_now_ns(c->session->service->env);
     c->inspection.timeout_ms = c->req->timeout_ms;
-    queue_find(c->session, &c->lookup, c->req->vhost, c->req->queue, right, on_queue_found);
+    find_queue(&c->timer);
 }
 
-void move_task_start(const struct session *session, struct move_task_req *req, const char *target,
-                     uint32_t rate, move_task_cb cb)
+void move_task_start(const struct session *session, struct move_task_req *req,
+                     const struct move_task_spec *spec, move_task_cb cb)
 {
-    begin(&(struct call){session, req, cb, .kind = CALL_START, .target = target, .rate = rate}, ACL_READ);
+    struct call c = {session, req, cb, .kind = CALL_START, .spec = *spec};
+    if (spec->target == NULL)
+        c.spec.target = spec->source;
+    req->task_id = spec->id;
+    if (spec->id == 0)
+        env_random_bytes(session->service->env, &req->task_id, sizeof(req->task_id));
+    begin(&c);
 }
 
 void move_task_cancel(const struct session *session, struct move_task_req *req, uint64_t task_id,
                       move_task_cb cb)
 {
     req->task_id = task_id;
-    begin(&(struct call){session, req, cb, .kind = CALL_CANCEL}, ACL_READ);
+    begin(&(struct call){session, req, cb, .kind = CALL_CANCEL});
 }
 
 void move_task_describe(const struct session *session, struct move_task_req *req, move_task_cb cb)
 {
-    begin(&(struct call){session, req, cb, .kind = CALL_DESCRIBE}, ACL_DESCRIBE);
+    begin(&(struct call){session, req, cb, .kind = CALL_DESCRIBE});
 }

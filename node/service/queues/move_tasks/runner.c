@@ -1,12 +1,14 @@
-/* A task drains one partition after the other, in *passes*. A pass redrives to one target. A task without a
- * target of its own first searches for the oldest waiting message, and the pass then takes the next messages
- * that died in the same queue. */
+/* A task consists of ranges of offsets: one for each partition, or one for each listed message. It first
+ * counts the selected messages in them. It then drains one range after the other, in *passes*. A pass
+ * redrives to one target. A task without a target of its own first searches for the oldest waiting message,
+ * and the pass then takes the next messages that died in the same queue. */
 #include "node/service/queues/move_tasks/runner.h"
 #include "node/base/hash.h"
 #include "node/base/memory.h"
 #include "node/cluster/queue_changes.h"
 #include "node/env/sabotage.h"
 #include "node/queue/host.h"
+#include "node/selector/selector.h"
 #include "node/service/access/access.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queues/inspect.h"
@@ -14,10 +16,12 @@
 #include "proto/util/units.h"
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 enum {
     REVIEW_DELAY_MS = 50, /* A review visits every queue, so a burst of elections shares one. */
     RETRY_DELAY_MS = 100,
+    ARRIVAL_POLL_MS = 10, /* The first wait for moving messages. It doubles up to RETRY_DELAY_MS. */
     STEP_MESSAGES = 1024,
     STEPS_PER_S = 10, /* With a rate limit. */
     SEARCH_MESSAGES = 64,
@@ -48,7 +52,10 @@ struct run {
     struct cluster_op change;
     UT_hash_handle hh;
 
-    uint32_t partition; /* An index into the task's end offsets, of which the last can be that of an inbox. */
+    char selector[SELECTOR_TEXT_MAX + 1], source[QUEUE_NAME_MAX + 1]; /* Copies that outlive a scan. */
+    bool is_counting;
+    uint64_t total, arrival_poll_ms;
+    size_t range; /* An index into the task's messages if it lists any, and otherwise into its end offsets. */
     int64_t search_offset, pass_offset;
     char origin[QUEUE_NAME_MAX + 1]; /* The result of the search. Empty between passes. */
     uint64_t target_id;              /* Of the last pass. */
@@ -61,6 +68,8 @@ static void on_step(struct env_timer *timer);
 
 uint64_t move_task_progress(const Flotilla__MoveTaskRecord *task, const struct queue_stats *stats)
 {
+    if (task->state > MOVE_TASK_CANCELING || task->is_counting)
+        return task->moved;
     if (task->has_redriven)
         return stats->redriven > task->redriven ? stats->redriven - task->redriven : 0;
     /* An earlier version started the task. The result includes what consumers have acknowledged since. */
@@ -100,15 +109,60 @@ static void set_error(struct run *r, int error, const char *message)
     snprintf(r->error_message, sizeof(r->error_message), "%s", message);
 }
 
-/* ---- ending a task ---- */
+/* The messages on their way to a deleted target return to the queue, where the task has passed them. */
+static bool check_last_target(struct run *r)
+{
+    if (r->error == 0 && r->target_id != 0 &&
+        metadata_queue_was_deleted(view_metadata(r->runner->service), r->target_id))
+        set_error(r, ERR_UNKNOWN_QUEUE, "the target has been deleted");
+    return r->error == 0;
+}
 
-/* The next step either finds that the task has ended, or tries again. */
+/* ---- storing the counts and the result ---- */
+
+/* The next step either finds the change, or tries again. */
 static void on_stored(struct cluster_op *change)
 {
     struct run *r = container_of(change, struct run, change);
     if (r->runner != NULL && change->status == 0 && r->error != 0)
         r->runner->failures++;
-    continue_in(r, RETRY_DELAY_MS * NS_PER_MS);
+    continue_in(r, change->status == 0 ? 0 : RETRY_DELAY_MS * NS_PER_MS);
+}
+
+static bool is_selective(const Flotilla__MoveTaskRecord *task)
+{
+    return task->selector[0] != '\0' || task->source[0] != '\0' || task->n_offsets > 0;
+}
+
+/* The queue has no other task now and this one has moved nothing, so all growth of the total will be its own.
+ */
+static void store_counts(struct run *r, Flotilla__MoveTaskRecord *task)
+{
+    task->is_counting = false;
+    task->total = is_selective(task) ? r->total : task->total;
+    task->redriven = r->inspection.stats.redriven;
+    task->has_redriven = true;
+    cluster_put_move_task(r->runner->service->cluster, &r->change, task, on_stored);
+}
+
+static void store_result(struct run *r, Flotilla__MoveTaskRecord *task)
+{
+    check_last_target(r);
+    /* The count is final when the moving messages have arrived, or have returned from a deleted target. */
+    if (r->inspection.stats.moving > 0 && task->state == MOVE_TASK_RUNNING &&
+        (r->error == 0 || r->error == ERR_UNKNOWN_QUEUE)) {
+        r->arrival_poll_ms = MIN(MAX(2 * r->arrival_poll_ms, ARRIVAL_POLL_MS), RETRY_DELAY_MS);
+        continue_in(r, r->arrival_poll_ms * NS_PER_MS);
+        return;
+    }
+    task->moved = move_task_progress(task, &r->inspection.stats);
+    task->state = r->error != 0                        ? MOVE_TASK_FAILED
+                  : task->state == MOVE_TASK_CANCELING ? MOVE_TASK_CANCELED
+                                                       : MOVE_TASK_COMPLETED;
+    task->n_end_offsets = 0;
+    task->error = r->error;
+    task->error_message = r->error_message;
+    cluster_put_move_task(r->runner->service->cluster, &r->change, task, on_stored);
 }
 
 static void on_described(struct inspect_req *inspection, int status)
@@ -119,22 +173,13 @@ static void on_described(struct inspect_req *inspection, int status)
         continue_in(r, RETRY_DELAY_MS * NS_PER_MS);
         return;
     }
-    struct service *s = r->runner->service;
     Flotilla__MoveTaskRecord task = *queue_active_move_task(q);
-    /* The messages on their way to a deleted target return to the queue. */
-    if (r->error == 0 && r->target_id != 0 && metadata_queue_was_deleted(view_metadata(s), r->target_id))
-        set_error(r, ERR_UNKNOWN_QUEUE, "the target has been deleted");
-    task.state = r->error != 0                       ? MOVE_TASK_FAILED
-                 : task.state == MOVE_TASK_CANCELING ? MOVE_TASK_CANCELED
-                                                     : MOVE_TASK_COMPLETED;
-    task.moved = move_task_progress(&task, &inspection->stats);
-    task.n_end_offsets = 0;
-    task.error = r->error;
-    task.error_message = r->error_message;
-    if (task.state == MOVE_TASK_COMPLETED && inspection->stats.moving > 0)
-        continue_in(r, RETRY_DELAY_MS * NS_PER_MS);
-    else
-        cluster_put_move_task(s->cluster, &r->change, &task, on_stored);
+    if (r->error != 0 || task.state == MOVE_TASK_CANCELING || !r->is_counting)
+        store_result(r, &task);
+    else if (task.is_counting)
+        store_counts(r, &task);
+    else /* An earlier runner's counts have been stored meanwhile. */
+        continue_in(r, 0);
 }
 
 /* ---- scans ---- */
@@ -147,17 +192,70 @@ static void on_scan_failed(struct run *r, int status)
     continue_in(r, RETRY_DELAY_MS * NS_PER_MS);
 }
 
-static void next_partition(struct run *r)
+static void next_range(struct run *r)
 {
-    r->partition++;
+    r->range++;
     r->search_offset = r->pass_offset = 0;
 }
 
-static struct scan_cursor cursor_at(const struct run *r, int64_t offset, int64_t end_offset)
+/* The last end offset can be that of an inbox. */
+static struct scan_cursor range_of_log(const Flotilla__MoveTaskRecord *task, size_t index)
 {
-    if (end_offset <= INBOX_FIRST_OFFSET)
-        return (struct scan_cursor){r->partition, offset, end_offset};
-    return (struct scan_cursor){0, offset > INBOX_FIRST_OFFSET ? offset : INBOX_FIRST_OFFSET, end_offset};
+    int64_t end_offset = index < task->n_end_offsets ? task->end_offsets[index] : 0;
+    return end_offset > INBOX_FIRST_OFFSET ? (struct scan_cursor){0, INBOX_FIRST_OFFSET, end_offset}
+                                           : (struct scan_cursor){(uint32_t)index, 0, end_offset};
+}
+
+/* The range is empty if the queue had no such offset when the task started. */
+static struct scan_cursor range_of_message(const Flotilla__MoveTaskRecord *task, size_t index)
+{
+    uint32_t partition = task->partitions[index];
+    int64_t offset = task->offsets[index];
+    struct scan_cursor log =
+        range_of_log(task, offset >= INBOX_FIRST_OFFSET ? task->n_end_offsets - 1 : partition);
+    bool exists = log.partition == partition && offset >= log.offset && offset < log.end_offset;
+    return (struct scan_cursor){partition, offset, exists ? offset + 1 : 0};
+}
+
+/* Skips empty ranges, because a scan takes the end offset 0 for the present end. Returns false after the last
+ * range. */
+static bool find_range(struct run *r, const Flotilla__MoveTaskRecord *task, struct scan_cursor *range)
+{
+    size_t listed = MIN(task->n_partitions, task->n_offsets);
+    for (; r->range < (listed > 0 ? listed : task->n_end_offsets); next_range(r)) {
+        *range = listed > 0 ? range_of_message(task, r->range) : range_of_log(task, r->range);
+        if (range->end_offset > 0)
+            return true;
+    }
+    return false;
+}
+
+static struct scan scan_of(const struct run *r, enum scan_action action, struct scan_cursor range,
+                           int64_t from)
+{
+    range.offset = MAX(range.offset, from);
+    return (struct scan){action, range, r->selector,
+                         .dead_queue = r->origin[0] != '\0' ? r->origin : r->source};
+}
+
+static void on_counted(struct inspect_req *inspection, int status)
+{
+    struct run *r = container_of(inspection, struct run, inspection);
+    if (status != 0) {
+        on_scan_failed(r, status);
+        return;
+    }
+    r->total += inspection->count;
+    r->pass_offset = inspection->cursor.offset;
+    if (inspection->cursor.end_offset == 0)
+        next_range(r);
+    continue_in(r, 0);
+}
+
+static void count(struct run *r, struct scan_cursor range)
+{
+    const struct scan scan = scan_of(r, SCAN_COUNT, range, r->pass_offset);
+    queue_scan(&r->session, &r->inspection, r->queue_id, &scan, on_counted);
 }
 
 static void on_message(struct inspect_req *inspection, const struct scanned_message *m)
@@ -182,16 +280,17 @@ static void on_searched(struct inspect_req *inspection, int status)
         return;
     }
     if (r->origin[0] == '\0' && inspection->cursor.end_offset == 0)
-        next_partition(r);
+        next_range(r);
     else if (r->origin[0] == '\0')
         r->search_offset = inspection->cursor.offset;
     continue_in(r, 0);
 }
 
-static void search(struct run *r, int64_t end_offset)
+static void search(struct run *r, struct scan_cursor range)
 {
-    const struct scan scan = {SCAN_LIST, cursor_at(r, r->search_offset, end_offset),
-                              .max_messages = SEARCH_MESSAGES, .each = on_message};
+    struct scan scan = scan_of(r, SCAN_LIST, range, r->search_offset);
+    scan.max_messages = SEARCH_MESSAGES;
+    scan.each = on_message;
     queue_scan(&r->session, &r->inspection, r->queue_id, &scan, on_searched);
 }
 
@@ -209,28 +308,30 @@ static void on_redriven(struct inspect_req *inspection, int status)
         env_sabotaged(r->session.service->env, SABOTAGE_MOVE_TASK_ENDS_EARLY)) {
         r->origin[0] = '\0';
         if (!r->returns_to_origins)
-            next_partition(r);
+            next_range(r);
     }
     uint64_t share_ns = r->rate > 0 ? inspection->count * 1000 * NS_PER_MS / r->rate : 0;
     uint64_t spent_ns = env_now_ns(r->session.service->env) - r->step_started_ns;
     continue_in(r, share_ns > spent_ns ? share_ns - spent_ns : 0);
 }
 
-static void redrive(struct run *r, const char *vhost, const char *name, int64_t end_offset)
+static void redrive(struct run *r, const char *vhost, const char *name, struct scan_cursor range)
 {
     struct service *s = r->runner->service;
     const struct queue_meta *target = metadata_queue(view_metadata(s), vhost, name);
-    if (target == NULL) {
-        set_error(r, ERR_UNKNOWN_QUEUE, "the target does not exist");
+    if (check_last_target(r) && target == NULL) {
+        r->error = ERR_UNKNOWN_QUEUE;
+        snprintf(r->error_message, sizeof(r->error_message), "the target '%s' does not exist", name);
+    }
+    if (r->error != 0) {
         continue_in(r, 0);
         return;
     }
-    if (r->returns_to_origins && end_offset - r->search_offset > PASS_OFFSETS)
-        end_offset = r->search_offset + PASS_OFFSETS;
-    const struct scan scan = {SCAN_REDRIVE, cursor_at(r, r->pass_offset, end_offset),
-                              .dead_queue = r->returns_to_origins ? r->origin : NULL,
-                              .max_messages = r->rate > 0 ? (r->rate - 1) / STEPS_PER_S + 1 : STEP_MESSAGES,
-                              .target_queue_id = target->id};
+    if (r->returns_to_origins && range.end_offset - r->search_offset > PASS_OFFSETS)
+        range.end_offset = r->search_offset + PASS_OFFSETS;
+    struct scan scan = scan_of(r, SCAN_REDRIVE, range, r->pass_offset);
+    scan.max_messages = r->rate > 0 ? (r->rate - 1) / STEPS_PER_S + 1 : STEP_MESSAGES;
+    scan.target_queue_id = target->id;
     r->target_id = target->id;
     r->step_started_ns = env_now_ns(s->env);
     queue_scan(&r->session, &r->inspection, r->queue_id, &scan, on_redriven);
@@ -248,19 +349,24 @@ static void on_step(struct env_timer *timer)
         return;
     }
     const Flotilla__MoveTaskRecord *task = queue_active_move_task(q);
-    /* A scan would take the end offset 0 for the present end. */
-    while (r->partition < task->n_end_offsets && task->end_offsets[r->partition] == 0)
-        next_partition(r);
+    if (r->is_counting && !task->is_counting) {
+        r->is_counting = false;
+        r->range = 0;
+        r->pass_offset = 0;
+    }
+    struct scan_cursor range = {0};
+    bool has_range = (!r->is_counting || is_selective(task)) && find_range(r, task, &range);
     /* A node with stale metadata could miss a cancellation, or a right. */
     if (!view_is_current(runner->service) || !access_is_ready(runner->service))
         continue_in(r, RETRY_DELAY_MS * NS_PER_MS);
-    else if (r->error != 0 || task->state == MOVE_TASK_CANCELING || r->partition >= task->n_end_offsets)
+    else if (r->error != 0 || task->state == MOVE_TASK_CANCELING || !has_range)
         queue_describe(&runner->session, &r->inspection, r->queue_id, false, on_described);
+    else if (r->is_counting)
+        count(r, range);
     else if (r->returns_to_origins && r->origin[0] == '\0')
-        search(r, task->end_offsets[r->partition]);
+        search(r, range);
     else
-        redrive(r, q->vhost, r->returns_to_origins ? r->origin : task->target,
-                task->end_offsets[r->partition]);
+        redrive(r, q->vhost, r->returns_to_origins ? r->origin : task->target, range);
 }
 
 /* ---- the runner ---- */
@@ -276,7 +382,14 @@ static void start_if_missing(void *data, const struct queue_meta *q)
         return;
     const Flotilla__MoveTaskRecord *task = queue_active_move_task(q);
     r = memory_alloc(sizeof(*r));
-    *r = (struct run){runner, q->id, task->id, task->rate, .returns_to_origins = task->target[0] == '\0'};
+    *r = (struct run){runner,
+                      q->id,
+                      task->id,
+                      task->rate,
+                      .returns_to_origins = task->target[0] == '\0',
+                      .is_counting = task->is_counting};
+    snprintf(r->selector, sizeof(r->selector), "%s", task->selector);
+    snprintf(r->source, sizeof(r->source), "%s", task->source);
     session_init_delegated(&r->session, runner->service, task->user, task->peer);
     HASH_ADD(hh, runner->runs, queue_id, sizeof(r->queue_id), r);
     continue_in(r, 0);

@@ -78,7 +78,6 @@ struct rule_row {
 #define THE_EXCHANGE "'exchange': '$TOPIC'"
 #define BINDING "{" THE_EXCHANGE ", 'destination': '$TOPIC'}"
 #define REGISTRATION "operation=1 subject=$TOPIC schema.format=JSON schema.text={}"
-#define SCAN "vhost=/ queue=$TOPIC max_messages=1 timeout_ms=9000 "
 
 /* In the rows for queues, $TOPIC is also the name of a queue and of an exchange. */
 static const struct rule_row native_rows[] = {
@@ -206,10 +205,13 @@ static const struct rule_row native_rows[] = {
     {CALL("listExchanges", "{}"), {EXCHANGE(DESCRIBE)}, .reveals = "$TOPIC"},
     {CALL("getExchange", "{" THE_EXCHANGE "}"), {EXCHANGE(DESCRIBE)}},
     {CALL("listBindings", "{}"), {EXCHANGE(DESCRIBE), QUEUE(DESCRIBE)}, .reveals = "$TOPIC"},
-    {FRAME_QUEUE_SCAN, SCAN "action=0", {QUEUE(READ)}},
-    {FRAME_QUEUE_SCAN, SCAN "action=1", {QUEUE(READ)}},
-    {FRAME_QUEUE_SCAN, SCAN "action=2", {QUEUE(DELETE)}},
-    {FRAME_QUEUE_SCAN, SCAN "action=3 target=$TOPIC", {QUEUE(READ), QUEUE(WRITE)}},
+    {CALL("browseQueue", "{'queue': '$TOPIC'}"), {QUEUE(READ)}},
+    {CALL("countMessages", "{'queue': '$TOPIC'}"), {QUEUE(READ)}},
+    {CALL("discardMessages", "{'queue': '$TOPIC'}"), {QUEUE(DELETE)}},
+    {CALL("startRedrive", "{'queue': '$TOPIC', 'id': '1', 'to': '$TOPIC'}"), {QUEUE(READ), QUEUE(WRITE)}, .result = ERR_INVALID_ARGUMENT},
+    {CALL("listRedrives", "{'queue': '$TOPIC'}"), {QUEUE(DESCRIBE)}},
+    {CALL("getRedrive", "{'queue': '$TOPIC', 'id': '1'}"), {QUEUE(DESCRIBE)}, .result = ERR_NOT_FOUND},
+    {CALL("cancelRedrive", "{'queue': '$TOPIC', 'id': '1'}"), {QUEUE(READ)}, .result = ERR_NOT_FOUND},
     {FRAME_QUEUE_SEND, "vhost=/ routes.count=1 routes.routing_key=$TOPIC routes.is_mandatory=1", {QUEUE(WRITE)}},
     {FRAME_QUEUE_SEND, "vhost=/ routes.count=1 routes.exchange=$TOPIC routes.is_mandatory=1", {EXCHANGE(WRITE)}},
     {FRAME_QUEUE_RECEIVE, "vhost=/ queue=$TOPIC prefetch=1", {QUEUE(READ)}},
@@ -579,7 +581,7 @@ static bool is_about_queues(const struct trial *t)
     enum acl_resource resource = t->row->rights[0].resource;
     if (!t->is_kafka && t->row->type == FRAME_CALL)
         return resource == ACL_QUEUE || resource == ACL_EXCHANGE;
-    return !t->is_kafka && t->row->type >= FRAME_QUEUE_SCAN && t->row->type <= FRAME_QUEUE_SETTLE;
+    return !t->is_kafka && t->row->type >= FRAME_QUEUE_SEND && t->row->type <= FRAME_QUEUE_SETTLE;
 }
 
 static int change_as_admin(struct trial *t, const char *fields)

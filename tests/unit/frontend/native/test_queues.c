@@ -142,8 +142,8 @@ static void test_invalid_requests_fail_and_keep_the_connection(void **state)
     assert_int_equal(client_run(&client, NULL, "putExchange", "{'exchange': 'e', 'type': 'x'}"),
                      ERR_INVALID_ARGUMENT);
     assert_int_equal(client_run(&client, NULL, "bind", "{'exchange': 'e'}"), ERR_INVALID_ARGUMENT);
-    assert_int_equal(call(FRAME_QUEUE_SCAN, FROM_JOBS "max_messages=1 action=4"), ERR_INVALID_ARGUMENT);
-    assert_int_equal(call(FRAME_QUEUE_SCAN, FROM_JOBS "max_messages=1 selector=("), ERR_INVALID_SELECTOR);
+    assert_int_equal(client_run(&client, NULL, "browseQueue", "{'queue': 'jobs', 'filter': '('}"),
+                     ERR_INVALID_SELECTOR);
     assert_int_equal(call(FRAME_QUEUE_RECEIVE, FROM_JOBS "prefetch=0"), ERR_INVALID_ARGUMENT);
     assert_int_equal(call(FRAME_QUEUE_RECEIVE, FROM_JOBS "prefetch=1"), 0);
     assert_int_equal(call(FRAME_QUEUE_RECEIVE, FROM_JOBS "prefetch=1"), ERR_EXISTS);
@@ -278,7 +278,7 @@ static void test_closed_connection_returns_its_messages_and_completes_its_reques
     post(&other, FRAME_QUEUE_RECEIVE, FROM_JOBS "prefetch=1 receiver=1", NULL);
     post(&other, FRAME_QUEUE_RECEIVE, "vhost=/ queue=none prefetch=1 receiver=2", NULL);
     post(&other, FRAME_QUEUE_SETTLE, "receiver=2 mode=3", NULL);
-    post(&other, FRAME_QUEUE_SCAN, FROM_JOBS "max_messages=1", NULL);
+    post(&other, FRAME_CALL, "operation=browseQueue arguments={\"queue\":\"jobs\"}", NULL);
     post_messages(&other, TO_JOBS "routes.count=5 routes.wants_reply=1", 5);
     run_loop_for(cluster.env, 1);
     client_close(&other);
