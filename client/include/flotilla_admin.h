@@ -133,16 +133,6 @@ struct flotilla_cluster_info {
     uint32_t feature_level; /* See flotilla_cluster_upgrade. */
     uint32_t moving;        /* Partitions whose replicas are being moved. */
 };
-/* The progress of a node's removal. A node that is neither leaving nor retired stays in the cluster. */
-struct flotilla_departure {
-    int leaving;
-    int retired;       /* Nonzero once the node has left for good. */
-    int voter;         /* Nonzero while the node votes on the metadata. */
-    uint32_t replicas; /* Partitions that still list the node. */
-    uint32_t leads;
-    uint32_t without_majority; /* Those of its partitions that have lost their majority for good. */
-    const char *obstacle;      /* The reason why a leaving node cannot finish now, or an empty string. */
-};
 struct flotilla_group_offset {
     const char *topic; /* Empty if the topic no longer exists. */
     uint32_t partition;
@@ -185,133 +175,8 @@ int flotilla_topic_delete(struct flotilla_client *client, const char *topic, int
 int flotilla_topic_trim(struct flotilla_client *client, const char *topic, int32_t partition, int64_t offset,
                         int timeout_ms, int64_t *log_start_offset, char *error, size_t error_size);
 
-enum flotilla_reassign_action {
-    FLOTILLA_REASSIGN_MOVE, /* Moves `partition` to `replicas`, and pins it so that the balancer leaves it. */
-    FLOTILLA_REASSIGN_MOVE_UNPINNED,
-    FLOTILLA_REASSIGN_CANCEL, /* Returns `partition` to the nodes and the pin from before its move. */
-    FLOTILLA_REASSIGN_UNPIN,
-    /* Gives every partition `replica_count` replicas, on nodes that the cluster chooses. */
-    FLOTILLA_REASSIGN_REPLICATION_FACTOR,
-};
-struct flotilla_reassignment {
-    enum flotilla_reassign_action action;
-    uint32_t partition;
-    const uint32_t *replicas; /* Node ids, with the preferred leader first. */
-    size_t replica_count;
-};
-struct flotilla_placement {
-    /* A node may be behind the others. Of two results, the one with the higher version is the newer. */
-    uint64_t metadata_version;
-    const struct flotilla_partition_info *const *partitions; /* Without offsets and sizes. */
-    size_t partition_count;
-};
-/* Changes where a topic's replicas are, and returns once the moves have started. With a NULL `change`, only
- * returns the placement, which shows their progress. A change fails with
- * FLOTILLA_ERR_UNSAFE if a partition would have fewer replicas than min.insync.replicas or no majority that
- * is up, and with FLOTILLA_ERR_NO_MOVE if there is nothing to cancel. */
-int flotilla_topic_reassign(struct flotilla_client *client, const char *topic,
-                            const struct flotilla_reassignment *change, int timeout_ms,
-                            const struct flotilla_placement **placement, char *error, size_t error_size);
-/* Works like flotilla_topic_reassign for a queue that has its own storage, in the client's virtual host. */
-int flotilla_queue_reassign(struct flotilla_client *client, const char *queue,
-                            const struct flotilla_reassignment *change, int timeout_ms,
-                            const struct flotilla_placement **placement, char *error, size_t error_size);
-
 int flotilla_cluster_status(struct flotilla_client *client, int timeout_ms,
                             const struct flotilla_cluster_info **info, char *error, size_t error_size);
-enum flotilla_removal {
-    FLOTILLA_REMOVAL_DESCRIBE,     /* Changes nothing. */
-    FLOTILLA_REMOVAL_DECOMMISSION, /* The cluster moves everything off the node, and then retires it. */
-    FLOTILLA_REMOVAL_SHRINK,       /* Likewise, and lowers replication factors to the remaining nodes. */
-    FLOTILLA_REMOVAL_CANCEL,       /* Keeps a node that is still leaving. */
-    FLOTILLA_REMOVAL_DEAD,         /* Retires a node that is down. This cannot be undone. */
-};
-/* Starts, cancels or describes the removal of a node, and returns without waiting for replicas to move. Every
- * action may be repeated. Fails with FLOTILLA_ERR_UNSAFE if the remaining nodes could not keep a replication
- * factor or a majority, or if a node that is called dead is up. */
-int flotilla_cluster_remove_node(struct flotilla_client *client, uint32_t node_id,
-                                 enum flotilla_removal action, int timeout_ms,
-                                 const struct flotilla_departure **departure, char *error, size_t error_size);
-/* Transfers leadership away from a node if `drain` is nonzero, or allows the node to lead again.
- * `still_leads` (may be NULL) receives the number of partitions that the node still leads. */
-int flotilla_cluster_drain(struct flotilla_client *client, uint32_t node_id, int drain, int timeout_ms,
-                           uint32_t *still_leads, char *error, size_t error_size);
-/* Raises the cluster's feature level to the highest level that all nodes support, which enables that level's
- * features. Afterwards no node can be downgraded to a version that lacks this level. The call is safe to
- * repeat.
- *
- * If `dry_run` is nonzero, it only reports the outcome. `previous_level` and `level` (each may be NULL)
- * receive the levels before and after; they are equal if there was nothing to do. If some nodes are down or
- * too old, it returns FLOTILLA_ERR_UPGRADE_BLOCKED and names them in `error`. After
- * FLOTILLA_ERR_TIMED_OUT, some nodes may already reject the old version: repeat the call. */
-int flotilla_cluster_upgrade(struct flotilla_client *client, int dry_run, int timeout_ms,
-                             uint32_t *previous_level, uint32_t *level, char *error, size_t error_size);
-
-enum flotilla_balance_view {
-    FLOTILLA_BALANCE_MOVES, /* The state and the moves. This view is cheap enough to poll. */
-    FLOTILLA_BALANCE_NODES, /* Also the nodes. */
-    FLOTILLA_BALANCE_PLAN,  /* Also all moves that the balancer would make if it were not paused. */
-};
-struct flotilla_move {
-    const char *name;  /* The name of the topic or queue. */
-    const char *vhost; /* Empty for a topic. */
-    uint32_t partition;
-    const uint32_t *from; /* Node ids. */
-    size_t from_count;
-    const uint32_t *to;
-    size_t to_count;
-    const char *reason;   /* Such as "node-leaving". See docs/how-to/balance.md. */
-    uint64_t total_bytes; /* For all new replicas together. */
-    uint64_t copied_bytes;
-    uint64_t bytes_per_second;
-    int64_t left_ms;     /* -1 if unknown. */
-    const char *problem; /* The reason why the move cannot finish, or an empty string. */
-};
-struct flotilla_move_totals {
-    uint32_t count;
-    uint64_t bytes; /* Bytes that remain to be copied. */
-};
-struct flotilla_node_load {
-    uint32_t replicas;
-    uint32_t leaders; /* Partitions whose preferred leader is the node. */
-    uint64_t bytes;
-};
-struct flotilla_balance_node {
-    uint32_t id;
-    const char *rack;
-    const char *state;                 /* "up", "down", "joining", "leaving", "draining" or "retired". */
-    struct flotilla_node_load load;    /* Counts the moves in progress as finished. */
-    struct flotilla_node_load planned; /* The load after the plan. */
-    uint64_t disk_bytes;               /* 0 if unknown. */
-    uint64_t disk_used_bytes;
-};
-/* Each list of moves has at most 1,000 entries. The totals cover all moves. */
-struct flotilla_balance {
-    int idle; /* Nonzero if no partition is moving, and the balancer has nothing that it could start. */
-    int paused;
-    const char *waits_for; /* The reason why the balancer only repairs, apart from a pause; or empty. */
-    uint32_t unrepairable; /* Partitions that must keep a replica on a lost or leaving node for now. */
-    const struct flotilla_move *const *moves;
-    size_t move_count;
-    struct flotilla_move_totals moving;
-    uint32_t stuck; /* Moves that have a problem. They are listed first. */
-    struct flotilla_move_totals queued;
-    uint32_t queued_without_leader;
-    uint64_t bytes_per_second;
-    int64_t left_ms; /* For the moves in progress and the queued ones; -1 if unknown. */
-    const struct flotilla_balance_node *const *nodes; /* Sorted by id. */
-    size_t node_count;
-    const struct flotilla_move *const *plan;
-    size_t plan_count;
-    struct flotilla_move_totals planned;
-    uint32_t planned_leader_changes; /* Changes of the preferred leader alone, which `plan` omits. */
-};
-/* Describes the balancer and all moves, including requested ones. */
-int flotilla_balance_describe(struct flotilla_client *client, enum flotilla_balance_view view, int timeout_ms,
-                              const struct flotilla_balance **balance, char *error, size_t error_size);
-/* Pauses the balancer if `paused` is nonzero, or resumes it. Repairs and the moves in progress continue. */
-int flotilla_balance_pause(struct flotilla_client *client, int paused, int timeout_ms, char *error,
-                           size_t error_size);
 
 struct flotilla_surviving_replica {
     uint32_t node_id;
@@ -342,25 +207,6 @@ struct flotilla_recovery {
 int flotilla_cluster_recover(struct flotilla_client *client, const uint32_t *lost, size_t lost_count,
                              int accept_data_loss, int timeout_ms, const struct flotilla_recovery **out,
                              char *error, size_t error_size);
-/* The cluster-wide defaults apply to all topics without a value of their own. They have the names of Kafka's
- * broker settings, such as log.retention.ms. `is_default` marks those that have not been set. */
-struct flotilla_cluster_config {
-    const struct flotilla_config_entry *const *entries;
-    size_t count;
-};
-int flotilla_cluster_config_describe(struct flotilla_client *client, int timeout_ms,
-                                     const struct flotilla_cluster_config **out, char *error,
-                                     size_t error_size);
-/* Sets the `config_count` name and value pairs in `config`, and restores the built-in values of the names in
- * `reset`. Either all changes take effect, or none. */
-int flotilla_cluster_config_alter(struct flotilla_client *client, const char *const *config,
-                                  size_t config_count, const char *const *reset, size_t reset_count,
-                                  int timeout_ms, char *error, size_t error_size);
-/* Reads or changes a node's limits for background I/O, in bytes per second. Nonzero values in `*min` and
- * `*max` replace the limits until the node restarts. On success, both receive the limits in effect. `rate`
- * (may be NULL) receives the rate that the node currently allows, which lies between the two. */
-int flotilla_node_throttle(struct flotilla_client *client, uint32_t node_id, uint64_t *min, uint64_t *max,
-                           uint64_t *rate, int timeout_ms, char *error, size_t error_size);
 /* Changes a node's log level or injects a network partition. The node accepts this call only over loopback.
  * If `log_level` or `blocked` is NULL, that setting is unchanged. The node drops all traffic from and to the
  * nodes in `blocked`; this requires allow-fault-injection. */
@@ -627,56 +473,6 @@ int flotilla_quota_set(struct flotilla_client *client, const struct flotilla_quo
                        char *error, size_t error_size);
 int flotilla_quota_list(struct flotilla_client *client, int timeout_ms, const struct flotilla_quotas **quotas,
                         char *error, size_t error_size);
-
-/* ---- traces. docs/how-to/trace.md lists the values of `event`, `transaction` and `state`. ---- */
-
-struct flotilla_trace_group {
-    const char *name;
-    int passed; /* Nonzero if the group has committed an offset beyond the message. */
-};
-struct flotilla_trace_queue {
-    const char *vhost;
-    const char *name;
-    const char *state;
-    int64_t deliveries; /* -1 if it is no longer known, like `failures`. */
-    int64_t failures;
-    int64_t due_ms; /* 0 unless the message is delayed. */
-};
-/* The message was dead-lettered `count` times by this queue for this reason, first at `time_ms`. */
-struct flotilla_trace_death {
-    const char *queue;
-    const char *reason;
-    int64_t count;
-    int64_t time_ms;
-};
-struct flotilla_trace_message {
-    /* The key, the value and each header are cut after 2 KiB. `is_append_time` is not set. */
-    const struct flotilla_record *record;
-    const char *vhost;    /* If it is not empty, the record's `topic` is the name of a queue. */
-    uint64_t value_bytes; /* The full size of the value. */
-    uint32_t omitted_headers;
-    const char *event;
-    const char *transaction; /* Empty if the message is not part of one. */
-    const char *dead_error;  /* For a dead letter, the consumer's error text; otherwise empty. */
-    int64_t dead_deliveries; /* For a dead letter, its deliveries in the queue that it has left. */
-    const struct flotilla_trace_death *const *deaths; /* Newest first. */
-    size_t death_count;
-    const struct flotilla_trace_group *const *groups;
-    size_t group_count;
-    const struct flotilla_trace_queue *const *queues;
-    size_t queue_count;
-    uint64_t key_bytes; /* The full size of the key. */
-};
-struct flotilla_trace_result {
-    const struct flotilla_trace_message *const *messages; /* Sorted by time. */
-    size_t count;
-    const char *const *problems; /* The result is complete if there are none. */
-    size_t problem_count;
-};
-/* Finds the stored messages with a correlation id or W3C trace id of 1 to 255 bytes, in all topics and queues
- * that the user may read. If a node is down or a limit is reached, the call succeeds and lists problems. */
-int flotilla_trace(struct flotilla_client *client, const void *id, size_t id_size, int timeout_ms,
-                   const struct flotilla_trace_result **out, char *error, size_t error_size);
 
 #ifdef __cplusplus
 }

@@ -154,29 +154,19 @@ static void cluster_round(struct worker *w)
     const struct flotilla_cluster_info *info = NULL;
     CALL(w, flotilla_cluster_status, w->client, TIMEOUT_MS, &info, ERROR_OF(w));
     flotilla_result_free(info);
-    uint32_t node = 1 + w->rounds % NODES, left = 0;
-    CALL(w, flotilla_cluster_drain, w->client, node, 0, TIMEOUT_MS, &left, ERROR_OF(w));
-    const struct flotilla_departure *departure = NULL;
-    CALL(w, flotilla_cluster_remove_node, w->client, node, FLOTILLA_REMOVAL_DESCRIBE, TIMEOUT_MS, &departure,
-         ERROR_OF(w));
-    flotilla_result_free(departure);
-    uint64_t min = 0, max = 0;
-    CALL(w, flotilla_node_throttle, w->client, node, &min, &max, NULL, TIMEOUT_MS, ERROR_OF(w));
-    const struct flotilla_balance *balance = NULL;
-    CALL(w, flotilla_balance_describe, w->client, FLOTILLA_BALANCE_PLAN, TIMEOUT_MS, &balance, ERROR_OF(w));
-    flotilla_result_free(balance);
-    CALL(w, flotilla_balance_pause, w->client, 0, TIMEOUT_MS, ERROR_OF(w));
+    uint32_t node = 1 + w->rounds % NODES;
+    static const char *const on_node[] = {"undrainNode", "getDecommission", "getThrottle"};
+    char arguments[32];
+    snprintf(arguments, sizeof(arguments), "{\"node\":%u}", node);
+    for (size_t i = 0; i < sizeof(on_node) / sizeof(on_node[0]); i++)
+        CALL(w, flotilla_call, w->client, on_node[i], arguments, TIMEOUT_MS, NULL, ERROR_OF(w));
+    CALL(w, flotilla_call, w->client, "getBalance", "{\"plan\":true}", TIMEOUT_MS, NULL, ERROR_OF(w));
     const char *result = NULL;
     CALL(w, flotilla_call, w->client, "listAlerts", NULL, TIMEOUT_MS, &result, ERROR_OF(w));
     flotilla_result_free(result);
     CALL(w, flotilla_call_all, w->client, "listConnections", "{}", TIMEOUT_MS, &result, ERROR_OF(w));
     flotilla_result_free(result);
     CALL(w, flotilla_node_control, w->client, node, "info", NULL, 0, TIMEOUT_MS, ERROR_OF(w));
-    const char *const reset[] = {"log.roll.ms"};
-    CALL(w, flotilla_cluster_config_alter, w->client, NULL, 0, reset, 1, TIMEOUT_MS, ERROR_OF(w));
-    const struct flotilla_cluster_config *config = NULL;
-    CALL(w, flotilla_cluster_config_describe, w->client, TIMEOUT_MS, &config, ERROR_OF(w));
-    flotilla_result_free(config);
     const struct flotilla_session_info *session = NULL;
     CALL(w, flotilla_session_describe, w->client, TIMEOUT_MS, &session, ERROR_OF(w));
     flotilla_result_free(session);

@@ -36,6 +36,10 @@ def column(nodes, name):
     return [node[name] for node in nodes]
 
 
+def loads():
+    return [{**node, **node["load"]} for node in report("balance")["nodes"]]
+
+
 def check_even(nodes):
     for name in ("replicas", "leaders"):
         check(max(column(nodes, name)) - min(column(nodes, name)) <= 1, f"uneven {name}: {nodes}")
@@ -81,12 +85,12 @@ def test_paused_balancer_only_previews():
     local("add")
     check(report("moves --wait")["paused"], "the report omits the pause")
     preview = report("balance --dry-run")
-    check(column(preview["nodes"], "replicas")[3:] == [0, 0], f"replicas moved during the pause: {preview}")
+    check(column(column(preview["nodes"], "load"), "replicas")[3:] == [0, 0], f"replicas moved during the pause: {preview}")
     planned = column(preview["nodes"], "planned")
     check_even(planned)
     copies = sum(len(set(move["to"]) - set(move["from"])) for move in preview["plan"])
     check(copies == sum(column(planned, "replicas")[3:]), f"the plan copies more than it must: {preview}")
-    check(any(move.get("queue") == "jobs" for move in preview["plan"]), f"the plan names no queue: {preview}")
+    check(any(move["vhost"] and move["name"] == "jobs" for move in preview["plan"]), f"the plan names no queue: {preview}")
     check("queue jobs/" in flotilla("cluster balance --dry-run"), "the table names no queue")
     return planned
 
@@ -94,12 +98,12 @@ def test_paused_balancer_only_previews():
 def test_resumed_balancer_follows_preview_within_limit(planned):
     flotilla("cluster balance resume")
     seen = 0
-    while not (state := report("moves"))["idle"]:
+    while (state := report("moves"))["state"] != "idle":
         receivers = [node for move in state["moves"] for node in set(move["to"]) - set(move["from"])]
         check(all(receivers.count(node) <= 2 for node in receivers), f"too many moves: {state}")
         seen += len(receivers)
     check(seen > 0, "no move was ever listed")
-    nodes = report("balance")["nodes"]
+    nodes = loads()
     check(column(nodes, "replicas") == column(planned, "replicas"), f"{nodes} differs from {planned}")
     check_even(nodes)
     check(all(column(nodes, "bytes")) and all(column(nodes, "disk_used_bytes")), f"sizes are missing: {nodes}")
@@ -108,20 +112,20 @@ def test_resumed_balancer_follows_preview_within_limit(planned):
 def test_node_that_stays_down_is_refilled_despite_pause():
     flotilla("cluster balance pause")
     local("kill 1")
-    wait_until(lambda: report("balance")["nodes"][0]["replicas"] == 0, "the refill of node 1")
+    wait_until(lambda: loads()[0]["replicas"] == 0, "the refill of node 1")
     state = report("moves --wait")
     check(state["waits_for"] == "node 1 is down" and state["unrepairable"] == 0, f"unexpected state: {state}")
     flotilla("cluster balance resume")
     local("restart 1")
-    wait_until(lambda: report("moves")["waits_for"] is None, "the return of node 1")
+    wait_until(lambda: report("moves")["waits_for"] == "", "the return of node 1")
     flotilla("cluster moves --wait")
-    check_even(report("balance")["nodes"])
+    check_even(loads())
 
 
 def test_lowered_factor_of_internal_topic_stays():
     flotilla("topic alter __consumer_offsets --replicas 1")
     flotilla("cluster moves --wait")
-    total = sum(column(report("balance")["nodes"], "replicas"))
+    total = sum(column(loads(), "replicas"))
     check(total == 3 * (40 + 3) + 2, f"the cluster has {total} replicas")
 
 
@@ -132,7 +136,7 @@ def test_pinned_partitions_regain_their_sizes_after_shrink():
     local("add")
 
     def replicas():
-        return column(json.loads(flotilla("partition list pinned --json"))["partitions"], "replicas")
+        return column(json.loads(flotilla("partition list pinned --json"))["items"], "replicas")
 
     wait_until(lambda: replicas()[0] == [4, 3, 2, 1, 6], "the growth of the pinned partition")
     flotilla("cluster moves --wait")

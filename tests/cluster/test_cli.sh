@@ -154,10 +154,10 @@ expect 0 'deleted solo' flotilla group delete solo
 expect 1 'unknown group.*group list' flotilla group describe solo
 
 expect 0 'already at feature level 10' flotilla cluster upgrade
-expect 0 '"previous_feature_level":10,"feature_level":10,"dry_run":true' flotilla cluster upgrade --dry-run --json
+expect 0 '"previous_feature_level":10,"feature_level":10' flotilla cluster upgrade --dry-run --json
 expect 0 '"max_feature_level":10.*"feature_level":10' flotilla cluster status --json
 expect 0 'changed 2 cluster-wide defaults' flotilla cluster config set log.roll.ms=86400000 num.partitions=4
-expect 0 '"log.roll.ms":\{"value":"86400000","set":true' flotilla cluster config get log.roll.ms --json
+expect 0 '"settings":\{"log.roll.ms":"86400000"\},"overridden":\[[^]]*"log.roll.ms"' flotilla cluster config get log.roll.ms --json
 expect 0 'segment.ms +86400000 +cluster' flotilla topic describe orders
 expect 0 'segment.bytes +268435456 +default' flotilla topic describe orders
 expect 0 '^ *1 +up .* zone-a$' flotilla cluster status
@@ -179,14 +179,15 @@ expect 0 'log_level=debug' flotilla local logs 2 --count 1000 --dir "$directory/
 expect 1 'trace, debug, info, warn or error' flotilla cluster log-level 2 chatty
 expect 1 'no node 9' timeout 30 flotilla cluster log-level 9 info --timeout 5m
 flotilla cluster log-level 2 info >/dev/null
-expect 0 '"node":3,"min":33554432,"max":1073741824' flotilla cluster throttle --json
+expect 0 '"node":3,"min_bytes_per_s":33554432,"max_bytes_per_s":1073741824' flotilla cluster throttle --json
 expect 0 'node 2: min 8.* MiB/s, max 8.* MiB/s' flotilla cluster throttle 2 --max 8MiB
-expect 0 '"max":1073741824' flotilla cluster throttle 1 --json
+expect 0 '"max_bytes_per_s":1073741824' flotilla cluster throttle 1 --json
 expect 1 'node 2: .*minimum exceeds the maximum' flotilla cluster throttle --min 64MiB
 expect 2 'at least 1(\.0+)? ?MiB' flotilla cluster throttle 2 --max 0
+expect 1 'no node 9' flotilla cluster throttle 9
 expect 1 'between 1MiB and 64GiB' flotilla cluster throttle 2 --max 65GiB
-expect 0 '"min":33554432,"max":1073741824,"rate":1073741824' flotilla cluster throttle 2 --max 1GiB --json
-expect 0 '"node":2,"min":33554432,"max":1073741824' flotilla cluster throttle --min 32MiB --max 1GiB --json
+expect 0 '"min_bytes_per_s":33554432,"max_bytes_per_s":1073741824,"bytes_per_s":1073741824' flotilla cluster throttle 2 --max 1GiB --json
+expect 0 '"node":2,"min_bytes_per_s":33554432,"max_bytes_per_s":1073741824' flotilla cluster throttle --min 32MiB --max 1GiB --json
 
 # An unhealthy cluster must still report its status promptly.
 expect 0 'contains a cluster of 3 nodes' flotilla local start --nodes 5 --dir "$directory/c"

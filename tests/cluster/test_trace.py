@@ -54,7 +54,9 @@ def check_dead_letter_is_followed_to_its_end(c, nodes):
     text = c.tool("trace", "m1")
     assert "queue mail: dead-lettered, 3 deliveries" in text and "died in mail: delivery_limit" in text, text
     assert "error: no" in text and "\x1b" not in text, text
-    assert json.loads(c.tool("trace", "m1", "--json"))["messages"] == [{**m, "key": None} for m in trace(api, "m1")]
+    assert json.loads(c.tool("trace", "m1", "--json"))["messages"] == trace(api, "m1")
+    assert api("GET", "/traces/6d31?hex=true")["messages"] == trace(api, "m1")
+    api("GET", "/traces/m1?hex=true", None, 400)
 
 
 def check_topic_shows_groups_and_attached_queues(c, nodes):

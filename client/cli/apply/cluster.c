@@ -1,5 +1,6 @@
 #include "client/cli/apply/cluster.h"
 
+#include "client/cli/util/placement.h"
 #include "proto/queue/settings.h"
 #include <string.h>
 
@@ -112,12 +113,14 @@ static bool is_default(const char *name, const char *value)
 /* Adds the present number of replicas. The setting holds only the initial one. */
 static int read_queue_replicas(struct survey *v, struct definition *d)
 {
-    const struct flotilla_placement *placement = NULL;
-    int rc = flotilla_queue_reassign(v->s->client, d->name, NULL, session_timeout(v->s), &placement,
-                                     CLI_ERROR(*v->s));
-    if (rc == 0 && placement->partition_count > 0)
-        add_number(v, d, "replicas", placement->partitions[0]->replication_factor);
-    flotilla_result_free(placement);
+    json_t *placement;
+    int rc = cli_call(v->s, "getPlacement", cli_placed_arguments(v->s, d->name, true), &placement);
+    const json_t *first = json_array_get(cli_member(placement, "items"), 0);
+    if (first != NULL)
+        add_number(v, d, "replicas",
+                   (uint32_t)(json_array_size(cli_member(first, "replicas")) -
+                              json_array_size(cli_member(first, "removing"))));
+    json_decref(placement);
     return rc;
 }
 

@@ -2,6 +2,7 @@
 #include "client/cli/access/report.h"
 #include "client/cli/apply/cluster.h"
 #include "client/cli/apply/plan.h"
+#include "client/cli/util/placement.h"
 
 #include <string.h>
 
@@ -40,13 +41,9 @@ static void split_changes(const struct step *step, struct arguments *a)
 /* Starts the moves, which the cluster completes in the background. */
 static int set_replicas(struct cli_session *s, const struct definition *d, uint32_t replicas)
 {
-    const struct flotilla_reassignment change = {.action = FLOTILLA_REASSIGN_REPLICATION_FACTOR,
-                                                 .replica_count = replicas};
-    const struct flotilla_placement *placement = NULL;
-    int rc = (d->kind == KIND_QUEUE ? flotilla_queue_reassign : flotilla_topic_reassign)(
-        s->client, d->name, &change, session_timeout(s), &placement, CLI_ERROR(*s));
-    flotilla_result_free(placement);
-    return rc;
+    json_t *arguments = cli_placed_arguments(s, d->name, d->kind == KIND_QUEUE);
+    json_object_set_new(arguments, "replicas", json_integer(replicas));
+    return cli_call(s, "setReplicationFactor", arguments, NULL);
 }
 
 static int create_topic_or_queue(struct cli_session *s, const struct step *step)

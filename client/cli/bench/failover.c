@@ -1,5 +1,6 @@
 /* Measures how long a producer waits when the partition's leader is killed, frozen, stopped or drained. */
 #include "client/cli/bench/bench.h"
+#include "client/cli/util/operation.h"
 
 #include <pthread.h>
 #include <signal.h>
@@ -107,8 +108,8 @@ static unsigned settled_leader(struct bench_cluster *b, const char *topic)
 
 static bool drain(struct bench_cluster *b, unsigned node, bool on)
 {
-    return flotilla_cluster_drain(b->client, node, on, RECOVER_TIMEOUT_MS, NULL, b->local.error,
-                                  sizeof(b->local.error)) == 0;
+    return cli_client_call(b->client, on ? "drainNode" : "undrainNode", json_pack("{si}", "node", (int)node),
+                           false, RECOVER_TIMEOUT_MS, NULL, b->local.error, sizeof(b->local.error)) == 0;
 }
 
 static bool inject_fault(struct bench_cluster *b, struct probe *p, enum bench_fault fault, unsigned leader)

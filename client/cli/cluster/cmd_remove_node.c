@@ -1,6 +1,5 @@
 /* The commands `flotilla cluster decommission` and `flotilla cluster remove`. */
 #include "client/cli/commands/commands.h"
-#include "client/cli/util/connect.h"
 #include "client/cli/util/interrupt.h"
 #include "client/cli/util/placement.h"
 
@@ -18,57 +17,52 @@ struct removal {
     const struct cli_command *command;
     struct cli_session session;
     uint32_t node_id;
-    const struct flotilla_departure *state; /* The last response, or NULL. */
+    json_t *state; /* The last response, or NULL. */
+    bool is_leaving, is_retired;
     struct cli_progress progress;
     struct cli_obstacle obstacle;
 };
 
-static int call(struct removal *r, enum flotilla_removal action, int64_t timeout_ms)
+static int call(struct removal *r, const char *operation, bool shrink, int64_t timeout_ms)
 {
-    const struct flotilla_departure *state;
-    int rc = flotilla_cluster_remove_node(r->session.client, r->node_id, action, (int)timeout_ms, &state,
-                                          CLI_ERROR(r->session));
+    json_t *state, *arguments = json_pack("{sI so*}", "node", (json_int_t)r->node_id, "shrink",
+                                          shrink ? json_true() : NULL);
+    int rc = cli_client_call(r->session.client, operation, arguments, false, (int)timeout_ms, &state,
+                             CLI_ERROR(r->session));
     if (rc == 0) {
-        flotilla_result_free(r->state);
+        json_decref(r->state);
         r->state = state;
+        r->is_leaving = cli_member_is_true(state, "leaving");
+        r->is_retired = cli_member_is_true(state, "retired");
     }
     return rc;
 }
 
-static void print_json(const struct removal *r)
-{
-    const struct flotilla_departure *d = r->state;
-    cli_print_json(json_pack("{s:I, s:b, s:b, s:b, s:I, s:I, s:I, s:o}", "node", (json_int_t)r->node_id,
-                             "leaving", d->leaving, "retired", d->retired, "voter", d->voter, "replicas",
-                             (json_int_t)d->replicas, "leads", (json_int_t)d->leads, "without_majority",
-                             (json_int_t)d->without_majority, "obstacle",
-                             d->obstacle[0] != '\0' ? cli_json_text(d->obstacle) : json_null()));
-}
-
-static const char *plural(uint32_t count)
+static const char *plural(int64_t count)
 {
     return count == 1 ? "" : "s";
 }
 
 static void print_text(const struct removal *r)
 {
-    const struct flotilla_departure *d = r->state;
+    int64_t replicas = cli_member_integer(r->state, "replicas");
+    int64_t without_majority = cli_member_integer(r->state, "without_majority");
     printf("node %" PRIu32 " ", r->node_id);
-    if (d->leaving) {
-        printf("is leaving and still holds %" PRIu32 " replica%s\n", d->replicas, plural(d->replicas));
-    } else if (!d->retired) {
+    if (r->is_leaving) {
+        printf("is leaving and still holds %" PRId64 " replica%s\n", replicas, plural(replicas));
+    } else if (!r->is_retired) {
         printf("stays in the cluster\n");
-    } else if (d->replicas == 0) {
+    } else if (replicas == 0) {
         printf("has left the cluster\n");
     } else {
-        printf("is removed; its replicas of %" PRIu32
+        printf("is removed; its replicas of %" PRId64
                " partition%s are rebuilt as other nodes can take them\n",
-               d->replicas, plural(d->replicas));
+               replicas, plural(replicas));
     }
-    if (d->retired && d->without_majority > 0) {
-        printf("%spartitions that have lost their majority for good: %" PRIu32 "%s\n"
+    if (r->is_retired && without_majority > 0) {
+        printf("%spartitions that have lost their majority for good: %" PRId64 "%s\n"
                "see which records survive with: flotilla cluster recover --lost %" PRIu32 "\n",
-               cli_colour(stdout, CLI_RED), d->without_majority, cli_colour(stdout, CLI_PLAIN), r->node_id);
+               cli_colour(stdout, CLI_RED), without_majority, cli_colour(stdout, CLI_PLAIN), r->node_id);
     }
 }
 
@@ -77,9 +71,9 @@ static int finish(struct removal *r, int rc)
 {
     int status = cli_end(r->command, &r->session, rc);
     if (status < 0) {
-        r->session.target.json ? print_json(r) : print_text(r);
+        r->session.target.json ? cli_print_json(json_incref(r->state)) : print_text(r);
     }
-    flotilla_result_free(r->state);
+    json_decref(r->state);
     return status < 0 ? CLI_OK : status;
 }
 
@@ -97,11 +91,12 @@ static int begin(struct removal *r, const struct cli_option *options, size_t cou
 
 /* ---- waiting ---- */
 
-static bool involves_node(const void *data, const struct flotilla_move *m)
+static bool involves_node(const void *data, const json_t *move)
 {
     const struct removal *r = data;
-    for (size_t i = 0; i < m->from_count; i++) {
-        if (m->from[i] == r->node_id) {
+    const json_t *from = cli_member(move, "from");
+    for (size_t i = 0; i < json_array_size(from); i++) {
+        if (json_integer_value(json_array_get(from, i)) == r->node_id) {
             return true;
         }
     }
@@ -111,23 +106,24 @@ static bool involves_node(const void *data, const struct flotilla_move *m)
 /* Any node can name most obstacles, but only the controller measures the progress of moves. */
 static const char *find_obstacle(char out[CLI_OBSTACLE_SIZE], const struct removal *r)
 {
-    if (r->state->obstacle[0] == '\0') {
+    const char *obstacle = cli_member_text(r->state, "obstacle");
+    if (obstacle[0] == '\0') {
         return cli_find_stuck(out, r->session.client, involves_node, r);
     }
-    snprintf(out, CLI_OBSTACLE_SIZE, "node %" PRIu32 " cannot leave yet: %s", r->node_id, r->state->obstacle);
+    snprintf(out, CLI_OBSTACLE_SIZE, "node %" PRIu32 " cannot leave yet: %s", r->node_id, obstacle);
     return out;
 }
 
 static void show_progress(struct removal *r)
 {
-    const struct flotilla_departure *d = r->state;
+    int64_t replicas = cli_member_integer(r->state, "replicas");
     char reason[CLI_OBSTACLE_SIZE];
     cli_obstacle_note(&r->obstacle, &r->progress, find_obstacle(reason, r));
     if (cli_progress_is_due(&r->progress)) {
         cli_progress_print(&r->progress,
-                           "node %" PRIu32 " is leaving: holds %" PRIu32 " replica%s, leads %" PRIu32 "%s",
-                           r->node_id, d->replicas, plural(d->replicas), d->leads,
-                           d->voter ? ", votes on the metadata" : "");
+                           "node %" PRIu32 " is leaving: holds %" PRId64 " replica%s, leads %" PRId64 "%s",
+                           r->node_id, replicas, plural(replicas), cli_member_integer(r->state, "leaders"),
+                           cli_member_is_true(r->state, "voter") ? ", votes on the metadata" : "");
     }
 }
 
@@ -139,15 +135,15 @@ static int await_departure(struct removal *r)
     uint64_t responded_ns = cli_now_ns();
     int rc = 0;
     interrupt_catch("the cluster's response", INTERRUPT_BREAKS_IO);
-    while (r->state->leaving && interrupt_count() == 0 &&
+    while (r->is_leaving && interrupt_count() == 0 &&
            (int64_t)(cli_now_ns() - responded_ns) / NS_PER_MILLISECOND < outage_ms) {
         show_progress(r);
         cli_sleep_ms(POLL_MS);
-        rc = call(r, FLOTILLA_REMOVAL_DESCRIBE, POLL_TIMEOUT_MS);
+        rc = call(r, "getDecommission", false, POLL_TIMEOUT_MS);
         responded_ns = rc == 0 ? cli_now_ns() : responded_ns;
     }
     cli_progress_end(&r->progress);
-    if (r->state->leaving) {
+    if (r->is_leaving) {
         cli_line(stderr, "the decommission continues: repeat the command to wait for it, or add --cancel");
     }
     return interrupt_count() == 0 ? rc : 0;
@@ -156,15 +152,14 @@ static int await_departure(struct removal *r)
 static int decommission_and_wait(struct removal *r)
 {
     int rc = await_departure(r);
-    bool is_retired = r->state->retired, is_leaving = r->state->leaving;
-    if (!is_retired && !is_leaving) {
+    if (!r->is_retired && !r->is_leaving) {
         cli_error(r->command, "the decommission was cancelled");
     }
     int status = finish(r, rc);
-    if (status != CLI_OK || is_retired) {
+    if (status != CLI_OK || r->is_retired) {
         return status;
     }
-    return is_leaving ? CLI_INTERRUPTED : CLI_FAILED;
+    return r->is_leaving ? CLI_INTERRUPTED : CLI_FAILED;
 }
 
 /* ---- commands ---- */
@@ -188,8 +183,8 @@ static int decommission(const struct cli_command *self, int argc, char **argv)
     if (status >= 0 || (status = cli_open(self, &r.session)) >= 0) {
         return status;
     }
-    enum flotilla_removal action = shrink ? FLOTILLA_REMOVAL_SHRINK : FLOTILLA_REMOVAL_DECOMMISSION;
-    int rc = call(&r, cancel ? FLOTILLA_REMOVAL_CANCEL : action, r.session.target.timeout_ms);
+    int rc =
+        call(&r, cancel ? "cancelDecommission" : "decommissionNode", shrink, r.session.target.timeout_ms);
     return rc != 0 || cancel || no_wait ? finish(&r, rc) : decommission_and_wait(&r);
 }
 
@@ -212,7 +207,7 @@ static int remove_dead(const struct cli_command *self, int argc, char **argv)
     if (status >= 0 || (status = cli_open(self, &r.session)) >= 0) {
         return status;
     }
-    return finish(&r, call(&r, FLOTILLA_REMOVAL_DEAD, r.session.target.timeout_ms));
+    return finish(&r, call(&r, "removeDeadNode", false, r.session.target.timeout_ms));
 }
 
 const struct cli_command remove_node_commands[] = {

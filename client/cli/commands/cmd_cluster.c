@@ -1,6 +1,6 @@
 /* The `flotilla cluster` commands: status, drain, upgrade, log-level and throttle. */
 #include "client/cli/commands/commands.h"
-#include "client/cli/util/connect.h"
+#include "client/cli/util/operation.h"
 
 #include <inttypes.h>
 #include <jansson.h>
@@ -269,7 +269,7 @@ uint32_t cli_parse_node(const struct cli_command *self, const char *text)
 {
     char *end;
     unsigned long id = strtoul(text, &end, 10);
-    if (end == text || *end != 0 || id == 0 || id > UINT32_MAX) {
+    if (end == text || *end != 0 || id == 0 || id > INT32_MAX) {
         cli_error(self, "\"%s\" is not a node id; `flotilla cluster status` lists the nodes", text);
         return 0;
     }
@@ -284,28 +284,44 @@ static int drain(const struct cli_command *self, int argc, char **argv)
         {"undo", 'u', CLI_FLAG, &undo, NULL, "allow the node to lead partitions again", 0, 0},
         CLI_TARGET_OPTIONS(s.target),
     };
-    uint32_t left = 0;
-    int rc = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 1, 1);
-    if (rc >= 0) {
+    json_t *result;
+    int rc = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 1, &s.rest_count, 1);
+    if (rc >= 0)
         return rc;
-    }
-    uint32_t id = cli_parse_node(self, s.rest[0]);
-    if (id != 0) {
-        rc = flotilla_cluster_drain(s.client, id, !undo, (int)s.target.timeout_ms, &left, CLI_ERROR(s));
-    }
-    rc = cli_end(self, &s, id != 0 ? rc : 0);
-    if (rc >= 0 || id == 0) {
-        return id != 0 ? rc : CLI_USAGE;
-    }
-    if (s.target.json) {
-        printf("{\"node\":%" PRIu32 ",\"draining\":%s,\"still_leads\":%" PRIu32 "}\n", id,
-               undo ? "false" : "true", left);
-    } else if (undo) {
-        printf("node %" PRIu32 " may lead again\n", id);
-    } else {
-        printf("node %" PRIu32 " is draining and leads %" PRIu32 " partitions\n", id, left);
-    }
+    json_int_t id = cli_parse_node(self, s.rest[0]);
+    if ((rc = id != 0 ? cli_open(self, &s) : CLI_USAGE) >= 0)
+        return rc;
+    rc = cli_call(&s, undo ? "undrainNode" : "drainNode", json_pack("{sI}", "node", id), &result);
+    if ((rc = cli_end(self, &s, rc)) >= 0)
+        return rc;
+    if (s.target.json)
+        cli_print_json(json_incref(result));
+    else if (undo)
+        printf("node %lld may lead again\n", id);
+    else
+        printf("node %lld is draining and leads %" PRId64 " partitions\n", id,
+               cli_member_integer(result, "leaders"));
+    json_decref(result);
     return CLI_OK;
+}
+
+/* A dry run comes first, so that an unreachable cluster is not mistaken for an interrupted upgrade. */
+static int raise_level(struct cli_session *s, bool dry_run, json_t **result)
+{
+    char cause[sizeof(s->error) / 2];
+    int rc = cli_call(s, "upgradeCluster", json_pack("{sb}", "dry_run", true), dry_run ? result : NULL);
+    if (rc != 0 || dry_run)
+        return rc;
+    rc = cli_call(s, "upgradeCluster", json_object(), result);
+    /* After a lost response, a node reports this rejection as an unknown outcome. */
+    if (rc == 0 || rc == FLOTILLA_ERR_UPGRADE_BLOCKED || strstr(s->error, "rollback") != NULL)
+        return rc;
+    snprintf(cause, sizeof(cause), "%.*s", (int)sizeof(cause) - 1, s->error);
+    snprintf(s->error, sizeof(s->error),
+             "the upgrade may have begun, so assume that rollback is no longer possible; run the upgrade "
+             "again (%s)",
+             cause);
+    return FLOTILLA_ERR_TIMED_OUT;
 }
 
 static int upgrade(const struct cli_command *self, int argc, char **argv)
@@ -317,28 +333,23 @@ static int upgrade(const struct cli_command *self, int argc, char **argv)
          0, 0},
         CLI_TARGET_OPTIONS(s.target),
     };
-    uint32_t previous = 0, level = 0;
+    json_t *result = NULL;
     int rc = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 0, 0);
-    if (rc < 0) {
-        rc = cli_end(self, &s,
-                     flotilla_cluster_upgrade(s.client, dry_run, (int)s.target.timeout_ms, &previous, &level,
-                                              CLI_ERROR(s)));
-    }
-    if (rc >= 0) {
+    if (rc >= 0 || (rc = cli_end(self, &s, raise_level(&s, dry_run, &result))) >= 0)
         return rc;
-    }
-    if (s.target.json) {
-        cli_print_json(json_pack("{s:I, s:I, s:b}", "previous_feature_level", (json_int_t)previous,
-                                 "feature_level", (json_int_t)level, "dry_run", dry_run));
-    } else if (level == previous) {
-        printf("the cluster is already at feature level %" PRIu32 ", the highest that its nodes support\n",
+    int64_t previous = cli_member_integer(result, "previous_feature_level");
+    int64_t level = cli_member_integer(result, "feature_level");
+    if (s.target.json)
+        cli_print_json(json_incref(result));
+    else if (level == previous)
+        printf("the cluster is already at feature level %" PRId64 ", the highest that its nodes support\n",
                level);
-    } else if (dry_run) {
-        printf("the feature level would rise from %" PRIu32 " to %" PRIu32 "; nothing was changed\n",
+    else if (dry_run)
+        printf("the feature level would rise from %" PRId64 " to %" PRId64 "; nothing was changed\n",
                previous, level);
-    } else {
-        printf("raised the feature level from %" PRIu32 " to %" PRIu32 "\n", previous, level);
-    }
+    else
+        printf("raised the feature level from %" PRId64 " to %" PRId64 "\n", previous, level);
+    json_decref(result);
     return CLI_OK;
 }
 
@@ -364,48 +375,48 @@ static int log_level(const struct cli_command *self, int argc, char **argv)
 }
 
 /* Applies the limits to one node and prints its state. Returns the exit status. */
-static int throttle_node(const struct cli_command *self, struct cli_session *s, uint32_t id, uint64_t min,
-                         uint64_t max)
+static int throttle_node(const struct cli_command *self, struct cli_session *s, int64_t id, int64_t min,
+                         int64_t max)
 {
-    uint64_t rate;
-    char texts[3][32];
-    int rc =
-        flotilla_node_throttle(s->client, id, &min, &max, &rate, (int)s->target.timeout_ms, CLI_ERROR(*s));
+    char texts[3][32], message[sizeof(s->error) + 64];
+    json_t *state, *arguments = json_pack("{sI so* so*}", "node", (json_int_t)id, "min_bytes_per_s",
+                                          min > 0 ? json_integer(min) : NULL, "max_bytes_per_s",
+                                          max > 0 ? json_integer(max) : NULL);
+    int rc = cli_call(s, min > 0 || max > 0 ? "alterThrottle" : "getThrottle", arguments, &state);
     if (rc != 0) {
-        char message[sizeof(s->error) + 64];
-        snprintf(message, sizeof(message), "node %" PRIu32 ": %s", id, s->error);
+        snprintf(message, sizeof(message), "node %" PRId64 ": %s", id, s->error);
         return cli_failed(self, &s->target, rc, message);
     }
-    if (s->target.json) {
-        printf("{\"node\":%" PRIu32 ",\"min\":%" PRIu64 ",\"max\":%" PRIu64 ",\"rate\":%" PRIu64 "}\n", id,
-               min, max, rate);
-    } else {
-        printf("node %" PRIu32 ": min %s/s, max %s/s, now %s/s\n", id,
-               cli_bytes(texts[0], sizeof(texts[0]), min), cli_bytes(texts[1], sizeof(texts[1]), max),
-               cli_bytes(texts[2], sizeof(texts[2]), rate));
-    }
+    if (s->target.json)
+        cli_print_json(json_incref(state));
+    else
+        printf("node %" PRId64 ": min %s/s, max %s/s, now %s/s\n", id,
+               cli_bytes(texts[0], sizeof(texts[0]), (uint64_t)cli_member_integer(state, "min_bytes_per_s")),
+               cli_bytes(texts[1], sizeof(texts[1]), (uint64_t)cli_member_integer(state, "max_bytes_per_s")),
+               cli_bytes(texts[2], sizeof(texts[2]), (uint64_t)cli_member_integer(state, "bytes_per_s")));
+    json_decref(state);
     return CLI_OK;
 }
 
 /* Applies the limits to every node and returns the exit status. It continues after a node fails, because the
  * limits matter most while a node is down. */
-static int throttle_all(const struct cli_command *self, struct cli_session *s, uint64_t min, uint64_t max)
+static int throttle_all(const struct cli_command *self, struct cli_session *s, int64_t min, int64_t max)
 {
-    const struct flotilla_cluster_info *info = NULL;
-    int status = CLI_OK;
-    int rc = flotilla_cluster_status(s->client, (int)s->target.timeout_ms, &info, CLI_ERROR(*s));
-    if (rc != 0) {
+    json_t *list, *node;
+    size_t i;
+    int status = CLI_OK, rc = cli_call(s, "listNodes", json_object(), &list);
+    if (rc != 0)
         return cli_failed(self, &s->target, rc, s->error);
-    }
-    if (info->node_count == 0) {
+    if (json_array_size(cli_member(list, "items")) == 0) {
         cli_error(self, "the list of nodes is not known yet; try again, or name a node");
         status = CLI_FAILED;
     }
-    for (size_t i = 0; i < info->node_count; i++) {
-        rc = throttle_node(self, s, info->nodes[i]->id, min, max);
+    json_array_foreach(cli_member(list, "items"), i, node)
+    {
+        rc = throttle_node(self, s, cli_member_integer(node, "id"), min, max);
         status = rc != CLI_OK ? rc : status;
     }
-    flotilla_result_free(info);
+    json_decref(list);
     return status;
 }
 
@@ -425,10 +436,10 @@ static int throttle(const struct cli_command *self, int argc, char **argv)
         return rc;
     }
     if (s.rest_count == 0) {
-        rc = throttle_all(self, &s, (uint64_t)min, (uint64_t)max);
+        rc = throttle_all(self, &s, min, max);
     } else {
         uint32_t id = cli_parse_node(self, s.rest[0]);
-        rc = id != 0 ? throttle_node(self, &s, id, (uint64_t)min, (uint64_t)max) : CLI_USAGE;
+        rc = id != 0 ? throttle_node(self, &s, id, min, max) : CLI_USAGE;
     }
     cli_end(self, &s, 0);
     return rc;

@@ -1,141 +1,121 @@
 /* The `flotilla cluster config` commands: get, set and unset. */
 #include "client/cli/commands/commands.h"
 #include "client/cli/usage/setting_units.h"
-#include "client/cli/util/connect.h"
+#include "client/cli/util/operation.h"
 
-#include <jansson.h>
-#include <stdlib.h>
 #include <string.h>
 
 enum { NAMES_MAX = 64 };
 
-static const struct flotilla_config_entry *find(const struct flotilla_cluster_config *config,
-                                                const char *name)
+static bool lists(const json_t *names, const char *name)
 {
-    for (size_t i = 0; i < config->count; i++) {
-        if (strcmp(config->entries[i]->name, name) == 0) {
-            return config->entries[i];
-        }
-    }
-    return NULL;
+    for (size_t i = 0; i < json_array_size(names); i++)
+        if (strcmp(cli_member_text(json_array_get(names, i), ""), name) == 0)
+            return true;
+    return false;
 }
 
-static void print_json(const struct flotilla_config_entry *const *entries, size_t count)
-{
-    json_t *root = json_object();
-    for (size_t i = 0; i < count; i++) {
-        json_object_set_new(
-            root, entries[i]->name,
-            json_pack("{s:s, s:b}", "value", entries[i]->value, "set", !entries[i]->is_default));
-    }
-    cli_print_json(root);
-}
-
-static void print_table(const struct flotilla_config_entry *const *entries, size_t count)
+static void print_table(const json_t *defaults)
 {
     static const char *const headings[] = {"SETTING", "VALUE", ""};
     struct cli_table *table = cli_table_create(headings, NULL, CLI_COUNT(headings));
-    for (size_t i = 0; i < count; i++) {
-        cli_table_cell(table, "%s", entries[i]->name);
-        cli_table_cell(table, "%s", entries[i]->value);
-        cli_table_cell(table, "%s", entries[i]->is_default ? "default" : "set");
+    const char *name;
+    json_t *value;
+    json_object_foreach (cli_member(defaults, "settings"), name, value) {
+        if (lists(cli_member(defaults, "unused"), name))
+            continue;
+        cli_table_cell(table, "%s", name);
+        cli_table_cell(table, "%s", cli_member_text(value, ""));
+        cli_table_cell(table, "%s", lists(cli_member(defaults, "overridden"), name) ? "set" : "default");
     }
     cli_table_print(table, stdout);
     cli_table_destroy(table);
 }
 
-/* Prints the named settings, or all of them. Returns the exit status. */
-static int print_config(const struct cli_command *self, const struct cli_session *s,
-                        const struct flotilla_cluster_config *config)
+/* Keeps only the settings that the command names. Returns false after printing an error. */
+static bool select_settings(const struct cli_command *self, const struct cli_session *s, json_t *defaults)
 {
-    const struct flotilla_config_entry *named[NAMES_MAX];
+    json_t *named = json_object();
     for (int i = 0; i < s->rest_count; i++) {
-        named[i] = find(config, s->rest[i]);
-        if (named[i] == NULL) {
+        json_t *value = json_object_get(cli_member(defaults, "settings"), s->rest[i]);
+        if (lists(cli_member(defaults, "unused"), s->rest[i]) ||
+            json_object_set(named, s->rest[i], value) != 0) {
             cli_error(self, "no cluster-wide default %s is set or in use; omit the name to list them",
                       s->rest[i]);
-            return CLI_FAILED;
+            json_decref(named);
+            return false;
         }
     }
-    const struct flotilla_config_entry *const *entries = s->rest_count > 0 ? named : config->entries;
-    size_t count = s->rest_count > 0 ? (size_t)s->rest_count : config->count;
-    if (s->target.json) {
-        print_json(entries, count);
-    } else {
-        print_table(entries, count);
-    }
-    return CLI_OK;
+    return json_object_set_new(defaults, "settings", named) == 0;
 }
 
 static int get(const struct cli_command *self, int argc, char **argv)
 {
     struct cli_session s = CLI_SESSION;
     struct cli_option options[] = {CLI_TARGET_OPTIONS(s.target)};
-    const struct flotilla_cluster_config *config = NULL;
+    json_t *defaults;
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 0, NAMES_MAX);
-    if (status >= 0) {
+    if (status >= 0 ||
+        (status = cli_end(self, &s, cli_call(&s, "getDefaults", json_object(), &defaults))) >= 0)
         return status;
-    }
-    int rc = flotilla_cluster_config_describe(s.client, (int)s.target.timeout_ms, &config, CLI_ERROR(s));
-    status = rc == 0 ? print_config(self, &s, config) : CLI_OK;
-    flotilla_result_free(config);
-    int ended = cli_end(self, &s, rc);
-    return rc != 0 ? ended : status;
+    bool is_known = s.rest_count == 0 || select_settings(self, &s, defaults);
+    if (is_known)
+        s.target.json ? cli_print_json(json_incref(defaults)) : print_table(defaults);
+    json_decref(defaults);
+    return is_known ? CLI_OK : CLI_FAILED;
 }
 
-static int finish_change(const struct cli_command *self, struct cli_session *s, int rc)
+/* Adds NAME=VALUE or, if `is_unset`, NAME. Returns false after printing an error. */
+static bool add_change(const struct cli_command *self, json_t *settings, char *name, bool is_unset)
 {
-    if (rc == 0 && s->target.json) {
-        printf("{\"changed\":%d}\n", s->rest_count);
-    } else if (rc == 0) {
-        printf("changed %d cluster-wide default%s\n", s->rest_count, s->rest_count == 1 ? "" : "s");
+    char number[SETTING_NUMBER_SIZE], *equals = strchr(name, '=');
+    const char *value = NULL;
+    if (!is_unset && equals == NULL) {
+        cli_error(self, "%s: expected NAME=VALUE, such as log.retention.ms=1d", name);
+        return false;
     }
-    int status = cli_end(self, s, rc);
-    return status >= 0 ? status : CLI_OK;
+    if (!is_unset) {
+        *equals = '\0';
+        if ((value = setting_plain_value(self, name, equals + 1, number)) == NULL)
+            return false;
+    }
+    if (json_object_get(settings, name) == NULL &&
+        json_object_set_new(settings, name, json_pack("s?", value)) == 0)
+        return true;
+    cli_error(self, "%s is given twice, or is not UTF-8", name);
+    return false;
+}
+
+static int change(const struct cli_command *self, int argc, char **argv, bool is_unset)
+{
+    struct cli_session s = CLI_SESSION;
+    struct cli_option options[] = {CLI_TARGET_OPTIONS(s.target)};
+    char text[64];
+    int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 1, NAMES_MAX);
+    if (status >= 0)
+        return status;
+    json_t *settings = json_object();
+    for (int i = 0; i < s.rest_count; i++) {
+        if (!add_change(self, settings, s.rest[i], is_unset)) {
+            json_decref(settings);
+            cli_end(self, &s, 0);
+            return CLI_USAGE;
+        }
+    }
+    snprintf(text, sizeof(text), "changed %d cluster-wide default%s", s.rest_count,
+             s.rest_count == 1 ? "" : "s");
+    return cli_finish_operation(self, &s, &(struct cli_operation){"alterDefaults", .text = text},
+                                json_pack("{so}", "settings", settings));
 }
 
 static int set(const struct cli_command *self, int argc, char **argv)
 {
-    struct cli_session s = CLI_SESSION;
-    struct cli_option options[] = {CLI_TARGET_OPTIONS(s.target)};
-    const char *pairs[2 * NAMES_MAX];
-    char numbers[NAMES_MAX][SETTING_NUMBER_SIZE];
-    int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 1, NAMES_MAX);
-    if (status >= 0) {
-        return status;
-    }
-    for (int i = 0; i < s.rest_count; i++) {
-        char *equals = strchr(s.rest[i], '=');
-        if (equals == NULL) {
-            cli_error(self, "%s: expected NAME=VALUE, such as log.retention.ms=1d", s.rest[i]);
-            cli_end(self, &s, 0);
-            return CLI_USAGE;
-        }
-        *equals = '\0';
-        pairs[2 * i] = s.rest[i];
-        pairs[2 * i + 1] = setting_plain_value(self, s.rest[i], equals + 1, numbers[i]);
-        if (pairs[2 * i + 1] == NULL) {
-            cli_end(self, &s, 0);
-            return CLI_USAGE;
-        }
-    }
-    return finish_change(self, &s,
-                         flotilla_cluster_config_alter(s.client, pairs, (size_t)s.rest_count, NULL, 0,
-                                                       (int)s.target.timeout_ms, CLI_ERROR(s)));
+    return change(self, argc, argv, false);
 }
 
 static int unset(const struct cli_command *self, int argc, char **argv)
 {
-    struct cli_session s = CLI_SESSION;
-    struct cli_option options[] = {CLI_TARGET_OPTIONS(s.target)};
-    int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 1, NAMES_MAX);
-    if (status >= 0) {
-        return status;
-    }
-    return finish_change(self, &s,
-                         flotilla_cluster_config_alter(s.client, NULL, 0, (const char *const *)s.rest,
-                                                       (size_t)s.rest_count, (int)s.target.timeout_ms,
-                                                       CLI_ERROR(s)));
+    return change(self, argc, argv, true);
 }
 
 const struct cli_command cluster_config_commands[] = {

@@ -17,18 +17,19 @@ static int list(const struct cli_command *self, int argc, char **argv)
     struct cli_placed placed = {.session = &s, .no_wait = true, .partition = CLI_ALL_PARTITIONS};
     struct cli_option options[] = {QUEUE_OPTION(placed), QUEUE_TARGET_OPTIONS(s.target)};
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 1, 1);
-    return status >= 0 ? status : cli_placed_end(self, &placed, cli_placed_change(&placed, NULL));
+    return status >= 0 ? status : cli_placed_end(self, &placed, cli_placed_change(&placed, NULL, NULL));
 }
 
 struct move_options {
     const char *to;
     bool no_pin, cancel, unpin;
     uint32_t replicas[CLI_REPLICAS_MAX];
+    size_t replica_count;
 };
 
 /* Returns false after printing an error. */
 static bool parse_change(const struct cli_command *self, struct move_options *o, const char *partition,
-                         struct flotilla_reassignment *change)
+                         struct cli_placed *placed)
 {
     char *end;
     unsigned long long index = strtoull(partition, &end, 10);
@@ -40,13 +41,9 @@ static bool parse_change(const struct cli_command *self, struct move_options *o,
         cli_error(self, "give one of --to (optionally with --no-pin), --cancel and --unpin");
         return false;
     }
-    *change = (struct flotilla_reassignment){.partition = (uint32_t)index, .replicas = o->replicas};
-    change->action = o->cancel   ? FLOTILLA_REASSIGN_CANCEL
-                     : o->unpin  ? FLOTILLA_REASSIGN_UNPIN
-                     : o->no_pin ? FLOTILLA_REASSIGN_MOVE_UNPINNED
-                                 : FLOTILLA_REASSIGN_MOVE;
+    placed->partition = (int64_t)index;
     const char *rest =
-        o->to != NULL ? cli_parse_replicas(self, "to", o->to, o->replicas, &change->replica_count) : "";
+        o->to != NULL ? cli_parse_replicas(self, "to", o->to, o->replicas, &o->replica_count) : "";
     if (rest != NULL && *rest != '\0')
         cli_error(self, "--to takes the nodes of one partition, such as 1,2,4, not \"%s\"", o->to);
     return rest != NULL && *rest == '\0';
@@ -57,7 +54,6 @@ static int move(const struct cli_command *self, int argc, char **argv)
     struct cli_session s = CLI_SESSION;
     struct cli_placed placed = {.session = &s};
     struct move_options o = {0};
-    struct flotilla_reassignment change;
     struct cli_option options[] = {
         {"to", 0, CLI_TEXT, &o.to, "ID,...", "the nodes for the replicas, with the preferred leader first", 0,
          0},
@@ -71,12 +67,15 @@ static int move(const struct cli_command *self, int argc, char **argv)
     };
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 2, &s.rest_count, 2);
     if (status < 0)
-        status = parse_change(self, &o, s.rest[1], &change) ? cli_open(self, &s) : CLI_USAGE;
+        status = parse_change(self, &o, s.rest[1], &placed) ? cli_open(self, &s) : CLI_USAGE;
     if (status >= 0)
         return status;
-    placed.partition = change.partition;
+    const char *operation = o.cancel ? "cancelMove" : o.unpin ? "unpinPartition" : "movePartition";
+    json_t *arguments = json_pack("{sI so* so*}", "partition", (json_int_t)placed.partition, "replicas",
+                                  o.to != NULL ? cli_ids_json(o.replicas, o.replica_count) : NULL, "unpinned",
+                                  o.no_pin ? json_true() : NULL);
     placed.no_wait |= o.unpin;
-    return cli_placed_end(self, &placed, cli_placed_change(&placed, &change));
+    return cli_placed_end(self, &placed, cli_placed_change(&placed, operation, arguments));
 }
 
 const struct cli_command partition_commands[] = {

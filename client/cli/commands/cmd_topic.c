@@ -217,17 +217,6 @@ static void in_sync_cell(struct cli_table *table, const json_t *row)
     cli_table_cell(table, "%s", text[0] != '\0' ? text : "-");
 }
 
-static void placement_cell(struct cli_table *table, const json_t *row)
-{
-    char adding[64], removing[64], text[CLI_IDS_TEXT_SIZE];
-    cli_value_text(cli_member(row, "adding"), adding, sizeof(adding));
-    cli_value_text(cli_member(row, "removing"), removing, sizeof(removing));
-    snprintf(text, sizeof(text), "%s%s%s%s%s", adding[0] != '\0' ? "; adding " : "", adding,
-             removing[0] != '\0' ? "; removing " : "", removing,
-             cli_member_is_true(row, "pinned") ? "; pinned" : "");
-    cli_table_cell(table, "%s", text + strspn(text, "; "));
-}
-
 static void empty_cell(struct cli_table *table, const json_t *row)
 {
     (void)row;
@@ -252,7 +241,7 @@ static void print_partitions(const json_t *rows)
         {"HIGH WATERMARK", "end_offset", .format = COLUMN_NUMBER},
         {"SIZE", "size_bytes", .format = COLUMN_BYTES},
         {"LAST STABLE", "last_stable_offset", COLUMN_NUMBER, has_open_transaction ? NULL : empty_cell},
-        {"PLACEMENT", .cell = placement_cell},
+        {"PLACEMENT", .cell = cli_placement_cell},
         {0},
     };
     cli_print_table(rows, columns);

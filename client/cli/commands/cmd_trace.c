@@ -1,84 +1,14 @@
 /* The command `flotilla trace`, which shows the messages with one id as a time line. */
 #include "client/cli/commands/commands.h"
 #include "client/cli/queues/display.h"
-#include "client/cli/util/record_json.h"
+#include "client/cli/util/operation.h"
+#include "proto/security/base64.h"
+#include "proto/trace_id.h"
 
 #include <inttypes.h>
 #include <string.h>
 
-enum { COLUMNS = 5, TEXT_SIZE = 640 };
-
-static const char *kind_of(const struct flotilla_trace_message *m)
-{
-    return m->vhost[0] != '\0' ? "queue" : "topic";
-}
-
-/* ---- JSON, with the members of the HTTP API ---- */
-
-static json_t *text_unless_empty(const char *text)
-{
-    return text[0] != '\0' ? cli_json_text(text) : NULL;
-}
-
-static json_t *integer_from(int64_t value, int64_t least)
-{
-    return value >= least ? json_integer(value) : NULL;
-}
-
-static json_t *queue_json(const struct flotilla_trace_queue *q)
-{
-    return json_pack("{so so so so* so* so*}", "name", cli_json_text(q->name), "vhost",
-                     cli_json_text(q->vhost), "state", cli_json_text(q->state), "deliveries",
-                     integer_from(q->deliveries, 0), "failures", integer_from(q->failures, 0), "due_ms",
-                     integer_from(q->due_ms, 1));
-}
-
-static json_t *death_json(const struct flotilla_trace_death *d)
-{
-    return json_pack("{so so sI sI}", "queue", cli_json_text(d->queue), "reason", cli_json_text(d->reason),
-                     "count", (json_int_t)d->count, "time_ms", (json_int_t)d->time_ms);
-}
-
-static json_t *message_json(const struct flotilla_trace_message *m)
-{
-    const struct flotilla_record *r = m->record;
-    json_t *deaths = json_array(), *groups = json_array(), *queues = json_array();
-    for (size_t i = 0; i < m->death_count; i++)
-        json_array_append_new(deaths, death_json(m->deaths[i]));
-    for (size_t i = 0; i < m->group_count; i++)
-        json_array_append_new(groups, json_pack("{so sb}", "name", cli_json_text(m->groups[i]->name),
-                                                "passed", m->groups[i]->passed));
-    for (size_t i = 0; i < m->queue_count; i++)
-        json_array_append_new(queues, queue_json(m->queues[i]));
-    json_t *object =
-        json_pack("{ss so so* si sI sI so so*}", "kind", kind_of(m), "name", cli_json_text(r->topic), "vhost",
-                  text_unless_empty(m->vhost), "partition", r->partition, "offset", (json_int_t)r->offset,
-                  "timestamp_ms", (json_int_t)r->timestamp_ms, "event", cli_json_text(m->event),
-                  "transaction", text_unless_empty(m->transaction));
-    record_json_set_bytes(object, "key", r->key, r->key_size);
-    record_json_set_bytes(object, "value", r->value, r->value_size);
-    json_object_set_new(object, "headers", record_json_headers(r->headers, r->header_count));
-    json_object_update_new(
-        object,
-        json_pack("{sI sI so* so* so* so so so}", "key_bytes", (json_int_t)m->key_bytes, "value_bytes",
-                  (json_int_t)m->value_bytes, "omitted_headers", integer_from(m->omitted_headers, 1),
-                  "dead_error", text_unless_empty(m->dead_error), "dead_deliveries",
-                  integer_from(m->dead_deliveries, 1), "deaths", deaths, "groups", groups, "queues", queues));
-    return object;
-}
-
-static void print_json(const struct flotilla_trace_result *trace)
-{
-    json_t *problems = json_array(), *messages = json_array();
-    for (size_t i = 0; i < trace->problem_count; i++)
-        json_array_append_new(problems, cli_json_text(trace->problems[i]));
-    for (size_t i = 0; i < trace->count; i++)
-        json_array_append_new(messages, message_json(trace->messages[i]));
-    cli_print_json(json_pack("{sb so so}", "complete", trace->problem_count == 0, "problems", problems,
-                             "messages", messages));
-}
-
-/* ---- the time line ---- */
+enum { COLUMNS = 5, TEXT_SIZE = 640, VALUE_MAX = 4096 };
 
 static const char *readable(const char *word)
 {
@@ -92,8 +22,9 @@ static const char *readable(const char *word)
     return word;
 }
 
-static const char *scoped_name(char out[TEXT_SIZE], const char *vhost, const char *name)
+static const char *scoped_name(char out[TEXT_SIZE], const json_t *object)
 {
+    const char *vhost = cli_member_text(object, "vhost"), *name = cli_member_text(object, "name");
     if (vhost[0] == '\0' || strcmp(vhost, "/") == 0)
         return name;
     snprintf(out, TEXT_SIZE, "%s (vhost %s)", name, vhost);
@@ -114,89 +45,118 @@ static const char *deliveries_text(char out[TEXT_SIZE], int64_t count)
     return count > 0 ? out : "";
 }
 
-static void add_queue(struct cli_table *table, const struct flotilla_trace_queue *q)
+static void add_queue(struct cli_table *table, const json_t *queue)
 {
     char name[TEXT_SIZE], deliveries[TEXT_SIZE], failures[TEXT_SIZE] = "", due[DISPLAY_TEXT_SIZE] = "";
-    if (q->failures > 0)
-        snprintf(failures, sizeof(failures), ", %" PRId64 " failed", q->failures);
-    if (q->due_ms > 0)
-        display_time(due, q->due_ms);
-    cli_table_cell(detail_row(table), "  queue %s: %s%s%s%s%s", scoped_name(name, q->vhost, q->name),
-                   readable(q->state), q->due_ms > 0 ? " until " : "", due,
-                   deliveries_text(deliveries, q->deliveries), failures);
+    int64_t due_ms = cli_member_integer(queue, "due_ms");
+    if (cli_member_integer(queue, "failures") > 0)
+        snprintf(failures, sizeof(failures), ", %" PRId64 " failed", cli_member_integer(queue, "failures"));
+    if (due_ms > 0)
+        display_time(due, due_ms);
+    cli_table_cell(detail_row(table), "  queue %s: %s%s%s%s%s", scoped_name(name, queue),
+                   readable(cli_member_text(queue, "state")), due_ms > 0 ? " until " : "", due,
+                   deliveries_text(deliveries, cli_member_integer(queue, "deliveries")), failures);
 }
 
-static void add_history(struct cli_table *table, const struct flotilla_trace_message *m)
+static void add_history(struct cli_table *table, const json_t *m)
 {
     char deliveries[TEXT_SIZE], times[TEXT_SIZE];
-    for (size_t i = 0; i < m->death_count; i++) {
-        const struct flotilla_trace_death *d = m->deaths[i];
-        snprintf(times, sizeof(times), " %" PRId64 " times", d->count);
-        cli_table_cell(detail_row(table), "  died in %s%s: %s%s", d->queue, d->count > 1 ? times : "",
-                       d->reason, deliveries_text(deliveries, i == 0 ? m->dead_deliveries : 0));
+    const json_t *death;
+    size_t i;
+    json_array_foreach(cli_member(m, "deaths"), i, death)
+    {
+        int64_t count = cli_member_integer(death, "count");
+        snprintf(times, sizeof(times), " %" PRId64 " times", count);
+        cli_table_cell(detail_row(table), "  died in %s%s: %s%s", cli_member_text(death, "queue"),
+                       count > 1 ? times : "", cli_member_text(death, "reason"),
+                       deliveries_text(deliveries, i == 0 ? cli_member_integer(m, "dead_deliveries") : 0));
     }
-    if (m->dead_error[0] != '\0')
-        cli_table_cell(detail_row(table), "  error: %s", m->dead_error);
+    if (cli_member(m, "dead_error") != NULL)
+        cli_table_cell(detail_row(table), "  error: %s", cli_member_text(m, "dead_error"));
 }
 
-static void add_message(struct cli_table *table, const struct flotilla_trace_message *m, int64_t first_ms)
+static void add_preview(struct cli_table *table, const json_t *m)
 {
-    const struct flotilla_record *r = m->record;
-    char name[TEXT_SIZE], age[DISPLAY_TEXT_SIZE];
-    /* Producers choose the timestamps, so a signed difference could overflow. */
-    cli_table_cell(table, "+%s", display_age(age, (int64_t)((uint64_t)r->timestamp_ms - (uint64_t)first_ms)));
-    cli_table_cell(table, "%s", readable(m->event));
-    cli_table_cell(table, "%s %s", kind_of(m), scoped_name(name, m->vhost, r->topic));
-    cli_table_cell(table, "%" PRId32 ":%" PRId64, r->partition, r->offset);
-    display_preview_cell(table, r->value, r->value_size);
-    if (m->transaction[0] != '\0')
-        cli_table_cell(detail_row(table), "  transaction: %s", m->transaction);
-    add_history(table, m);
-    for (size_t i = 0; i < m->group_count; i++)
-        cli_table_cell(detail_row(table), "  group %s: %s", m->groups[i]->name,
-                       m->groups[i]->passed ? "passed" : "not passed yet");
-    for (size_t i = 0; i < m->queue_count; i++)
-        add_queue(table, m->queues[i]);
+    const json_t *text = cli_member(m, "value"), *binary = cli_member(m, "value_base64");
+    char bytes[VALUE_MAX];
+    ssize_t size =
+        base64_decode(cli_member_text(binary, ""), json_string_length(binary), bytes, sizeof(bytes));
+    if (size > 0)
+        display_preview_cell(table, bytes, (size_t)size);
+    else
+        display_preview_cell(table, json_string_value(text), json_string_length(text));
 }
 
-static void print_time_line(const struct flotilla_trace_result *trace)
+static void add_message(struct cli_table *table, const json_t *m, int64_t first_ms)
+{
+    char name[TEXT_SIZE], age[DISPLAY_TEXT_SIZE];
+    const json_t *item;
+    size_t i;
+    /* Producers choose the timestamps, so a signed difference could overflow. */
+    uint64_t elapsed_ms = (uint64_t)cli_member_integer(m, "timestamp_ms") - (uint64_t)first_ms;
+    cli_table_cell(table, "+%s", display_age(age, (int64_t)elapsed_ms));
+    cli_table_cell(table, "%s", readable(cli_member_text(m, "event")));
+    cli_table_cell(table, "%s %s", cli_member_text(m, "kind"), scoped_name(name, m));
+    cli_table_cell(table, "%" PRId64 ":%" PRId64, cli_member_integer(m, "partition"),
+                   cli_member_integer(m, "offset"));
+    add_preview(table, m);
+    if (cli_member(m, "transaction") != NULL)
+        cli_table_cell(detail_row(table), "  transaction: %s", cli_member_text(m, "transaction"));
+    add_history(table, m);
+    json_array_foreach(cli_member(m, "groups"), i, item)
+        cli_table_cell(detail_row(table), "  group %s: %s", cli_member_text(item, "name"),
+                       cli_member_is_true(item, "passed") ? "passed" : "not passed yet");
+    json_array_foreach(cli_member(m, "queues"), i, item) add_queue(table, item);
+}
+
+static void print_time_line(const json_t *messages)
 {
     static const char *const headings[COLUMNS] = {"TIME", "EVENT", "TO", "ID", "MESSAGE"};
     static const bool right[COLUMNS] = {true};
     char start[DISPLAY_TEXT_SIZE];
-    if (trace->count == 0) {
+    size_t count = json_array_size(messages);
+    if (count == 0) {
         puts("found no message with this id in a header such as correlation-id or traceparent.\n"
              "A trace shows only what you may read, and a queue deletes its acknowledged messages.");
         return;
     }
-    int64_t first_ms = trace->messages[0]->record->timestamp_ms;
+    int64_t first_ms = cli_member_integer(json_array_get(messages, 0), "timestamp_ms");
     struct cli_table *table = cli_table_create(headings, right, COLUMNS);
-    printf("%zu message%s since %s\n\n", trace->count, plural(trace->count), display_time(start, first_ms));
-    for (size_t i = 0; i < trace->count; i++)
-        add_message(table, trace->messages[i], first_ms);
+    printf("%zu message%s since %s\n\n", count, plural(count), display_time(start, first_ms));
+    for (size_t i = 0; i < count; i++)
+        add_message(table, json_array_get(messages, i), first_ms);
     cli_table_print(table, stdout);
     cli_table_destroy(table);
+}
+
+/* An id that is not UTF-8 is sent in hexadecimal. */
+static json_t *arguments_for(const char *id)
+{
+    char hex[2 * TRACE_ID_MAX + 1];
+    json_t *arguments = json_pack("{ss}", "id", id);
+    if (arguments != NULL || strlen(id) > TRACE_ID_MAX)
+        return arguments;
+    for (size_t i = 0; id[i] != '\0'; i++)
+        snprintf(hex + 2 * i, 3, "%02x", (unsigned char)id[i]);
+    return json_pack("{ss sb}", "id", hex, "hex", true);
 }
 
 static int run(const struct cli_command *self, int argc, char **argv)
 {
     struct cli_session s = CLI_SESSION;
     struct cli_option options[] = {CLI_TARGET_OPTIONS(s.target)};
-    const struct flotilla_trace_result *trace;
+    json_t *trace;
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 1, 1);
-    if (status >= 0)
+    if (status >= 0 ||
+        (status = cli_end(self, &s, cli_call(&s, "getTrace", arguments_for(s.rest[0]), &trace))) >= 0)
         return status;
-    int rc =
-        flotilla_trace(s.client, s.rest[0], strlen(s.rest[0]), session_timeout(&s), &trace, CLI_ERROR(s));
-    if (rc != 0)
-        return cli_end(self, &s, rc);
-    s.target.json ? print_json(trace) : print_time_line(trace);
+    const json_t *problems = cli_member(trace, "problems");
+    s.target.json ? cli_print_json(json_incref(trace)) : print_time_line(cli_member(trace, "messages"));
     fflush(stdout);
-    for (size_t i = 0; !s.target.json && i < trace->problem_count; i++)
-        cli_error(self, "incomplete: %s", trace->problems[i]);
-    status = trace->problem_count > 0 ? CLI_FAILED : CLI_OK;
-    flotilla_result_free(trace);
-    cli_end(self, &s, 0);
+    for (size_t i = 0; !s.target.json && i < json_array_size(problems); i++)
+        cli_error(self, "incomplete: %s", cli_member_text(json_array_get(problems, i), ""));
+    status = json_array_size(problems) > 0 ? CLI_FAILED : CLI_OK;
+    json_decref(trace);
     return status;
 }
 

@@ -28,15 +28,6 @@ const char *cli_parse_replicas(const struct cli_command *command, const char *op
     return NULL;
 }
 
-const char *cli_ids_text(char out[CLI_IDS_TEXT_SIZE], const uint32_t *ids, size_t count)
-{
-    out[0] = '\0';
-    for (size_t i = 0, used = 0; i < count && used < CLI_IDS_TEXT_SIZE; i++)
-        used +=
-            (size_t)snprintf(out + used, CLI_IDS_TEXT_SIZE - used, "%s%" PRIu32, i > 0 ? "," : "", ids[i]);
-    return out;
-}
-
 json_t *cli_ids_json(const uint32_t *ids, size_t count)
 {
     json_t *array = json_array();
@@ -45,183 +36,163 @@ json_t *cli_ids_json(const uint32_t *ids, size_t count)
     return array;
 }
 
-static size_t removing_count(const struct flotilla_partition_info *p)
+static const char *placement_text(char out[CLI_IDS_TEXT_SIZE], const json_t *partition)
 {
-    return p->replica_count - p->replication_factor;
-}
-
-static void append_part(char out[CLI_IDS_TEXT_SIZE], const char *word, const uint32_t *ids, size_t count)
-{
-    char text[CLI_IDS_TEXT_SIZE];
-    size_t used = strlen(out);
-    snprintf(out + used, CLI_IDS_TEXT_SIZE - used, "%s%s%s", used > 0 ? "; " : "", word,
-             cli_ids_text(text, ids, count));
-}
-
-const char *cli_move_text(char out[CLI_IDS_TEXT_SIZE], const struct flotilla_partition_info *p)
-{
+    static const char *const parts[] = {"adding", "removing", "pinned"};
+    char ids[CLI_IDS_TEXT_SIZE / 3];
     out[0] = '\0';
-    if (p->adding_count > 0)
-        append_part(out, "adding ", p->adding, p->adding_count);
-    if (removing_count(p) > 0)
-        append_part(out, "removing ", p->replicas + p->replication_factor, removing_count(p));
-    if (p->pinned)
-        append_part(out, "pinned", NULL, 0);
+    for (size_t i = 0, used = 0; i < CLI_COUNT(parts); i++, used = strlen(out)) {
+        const json_t *value = cli_member(partition, parts[i]);
+        if (cli_value_text(value, ids, sizeof(ids))[0] != '\0')
+            snprintf(out + used, CLI_IDS_TEXT_SIZE - used, json_is_true(value) ? "%s%s" : "%s%s %s",
+                     used > 0 ? "; " : "", parts[i], ids);
+    }
     return out;
 }
 
-json_t *cli_move_json(const struct flotilla_partition_info *p)
+void cli_placement_cell(struct cli_table *table, const json_t *partition)
 {
-    return json_pack("{s:o, s:o, s:b}", "adding", cli_ids_json(p->adding, p->adding_count), "removing",
-                     cli_ids_json(p->replicas + p->replication_factor, removing_count(p)), "pinned",
-                     p->pinned);
+    char text[CLI_IDS_TEXT_SIZE];
+    cli_table_cell(table, "%s", placement_text(text, partition));
 }
 
 /* ---- stuck moves ---- */
 
-const char *cli_move_name(char out[CLI_MOVE_NAME_SIZE], const struct flotilla_move *m)
+const char *cli_move_name(char out[CLI_MOVE_NAME_SIZE], const json_t *move)
 {
-    bool is_queue = m->vhost[0] != '\0', names_vhost = is_queue && strcmp(m->vhost, "/") != 0;
-    snprintf(out, CLI_MOVE_NAME_SIZE, "%s%s/%" PRIu32 "%s%s", is_queue ? "queue " : "", m->name, m->partition,
-             names_vhost ? " in " : "", names_vhost ? m->vhost : "");
+    const char *vhost = cli_member_text(move, "vhost");
+    bool is_queue = vhost[0] != '\0', names_vhost = is_queue && strcmp(vhost, "/") != 0;
+    snprintf(out, CLI_MOVE_NAME_SIZE, "%s%s/%" PRId64 "%s%s", is_queue ? "queue " : "",
+             cli_member_text(move, "name"), cli_member_integer(move, "partition"), names_vhost ? " in " : "",
+             names_vhost ? vhost : "");
     return out;
 }
 
-const char *cli_stuck_text(char out[CLI_OBSTACLE_SIZE], const struct flotilla_move *m)
+const char *cli_stuck_text(char out[CLI_OBSTACLE_SIZE], const json_t *move)
 {
     char name[CLI_MOVE_NAME_SIZE];
-    snprintf(out, CLI_OBSTACLE_SIZE, "the move of %s cannot finish: %s", cli_move_name(name, m), m->problem);
+    snprintf(out, CLI_OBSTACLE_SIZE, "the move of %s cannot finish: %s", cli_move_name(name, move),
+             cli_member_text(move, "problem"));
     return out;
 }
 
 const char *cli_find_stuck(char out[CLI_OBSTACLE_SIZE], struct flotilla_client *client,
-                           bool (*matches)(const void *data, const struct flotilla_move *m), const void *data)
+                           bool (*matches)(const void *data, const json_t *move), const void *data)
 {
-    const struct flotilla_balance *b;
+    json_t *report, *move;
+    size_t i;
     out[0] = '\0';
-    if (flotilla_balance_describe(client, FLOTILLA_BALANCE_MOVES, STUCK_TIMEOUT_MS, &b, NULL, 0) != 0)
-        return out;
-    for (size_t i = 0; i < b->move_count && i < b->stuck && out[0] == '\0'; i++)
-        if (matches(data, b->moves[i]))
-            cli_stuck_text(out, b->moves[i]);
-    flotilla_result_free(b);
+    cli_client_call(client, "getMoves", json_object(), false, STUCK_TIMEOUT_MS, &report, NULL, 0);
+    json_array_foreach(cli_member(report, "moves"), i,
+                       move) if (out[0] == '\0' && cli_member_text(move, "problem")[0] != '\0' &&
+                                 matches(data, move)) cli_stuck_text(out, move);
+    json_decref(report);
     return out;
 }
 
 /* ---- waiting ---- */
 
-static bool is_of_interest(const struct cli_placed *placed, const struct flotilla_partition_info *p)
+json_t *cli_placed_arguments(const struct cli_session *s, const char *name, bool is_queue)
 {
-    return placed->partition == CLI_ALL_PARTITIONS || placed->partition == p->index;
+    return json_pack("{ss ss*}", is_queue ? "queue" : "topic", name, "vhost",
+                     is_queue ? s->target.vhost : NULL);
 }
 
-static bool is_awaited(const void *data, const struct flotilla_move *m)
+static bool is_awaited(const void *data, const json_t *move)
 {
     const struct cli_placed *placed = data;
-    return strcmp(m->name, placed->session->rest[0]) == 0 && (m->vhost[0] != '\0') == placed->is_queue &&
-           (placed->partition == CLI_ALL_PARTITIONS || placed->partition == m->partition);
+    return strcmp(cli_member_text(move, "name"), placed->session->rest[0]) == 0 &&
+           (cli_member_text(move, "vhost")[0] != '\0') == placed->is_queue &&
+           (placed->partition == CLI_ALL_PARTITIONS ||
+            placed->partition == cli_member_integer(move, "partition"));
 }
 
-/* Returns the number of partitions of interest that are moving, and stores the first in `first`. */
-static size_t count_moving(const struct cli_placed *placed, const struct flotilla_partition_info **first)
+/* Returns the number of partitions that are moving, and stores the first in `first`. */
+static size_t count_moving(const json_t *placement, const json_t **first)
 {
-    size_t count = 0;
-    for (size_t i = 0; i < placed->placement->partition_count; i++) {
-        const struct flotilla_partition_info *p = placed->placement->partitions[i];
-        if (is_of_interest(placed, p) && p->adding_count + removing_count(p) > 0 && count++ == 0)
-            *first = p;
-    }
+    size_t count = 0, i;
+    const json_t *p;
+    json_array_foreach(
+        cli_member(placement, "items"), i,
+        p) if (json_array_size(cli_member(p, "adding")) + json_array_size(cli_member(p, "removing")) > 0 &&
+               count++ == 0) *first = p;
     return count;
 }
 
-/* Replaces the placement, unless the result comes from a node whose metadata is behind. */
-static int request(struct cli_placed *placed, const struct flotilla_reassignment *change)
+/* Runs an operation on the topic or queue, and takes over the other `arguments`. */
+static int call(struct cli_placed *placed, const char *operation, json_t *arguments, bool is_paged,
+                json_t **result)
 {
     struct cli_session *s = placed->session;
-    const struct flotilla_placement *result;
-    int rc = (placed->is_queue ? flotilla_queue_reassign : flotilla_topic_reassign)(
-        s->client, s->rest[0], change, (int)s->target.timeout_ms, &result, CLI_ERROR(*s));
-    if (rc != 0)
-        return rc;
-    bool is_stale =
-        placed->placement != NULL && result->metadata_version < placed->placement->metadata_version;
-    flotilla_result_free(is_stale ? result : placed->placement);
-    if (!is_stale)
-        placed->placement = result;
-    return 0;
+    json_t *all = cli_placed_arguments(s, s->rest[0], placed->is_queue);
+    json_object_update_new(all, arguments);
+    return (is_paged ? cli_call_all : cli_call)(s, operation, all, result);
 }
 
-int cli_placed_change(struct cli_placed *placed, const struct flotilla_reassignment *change)
+/* `change` is the result of the change, or NULL. With its version, a node whose metadata is behind cannot
+ * report that nothing is moving. */
+static int read_placement(struct cli_placed *placed, const json_t *change)
+{
+    bool is_paged = placed->partition == CLI_ALL_PARTITIONS;
+    json_t *arguments = json_pack("{sO*}", "version", cli_member(change, "version"));
+    if (!is_paged)
+        json_object_update_new(arguments,
+                               json_pack("{sI si}", "skip", (json_int_t)placed->partition, "limit", 1));
+    json_decref(placed->placement);
+    return call(placed, "getPlacement", arguments, is_paged, &placed->placement);
+}
+
+int cli_placed_change(struct cli_placed *placed, const char *operation, json_t *arguments)
 {
     struct cli_progress progress = {0};
     struct cli_obstacle obstacle = {0};
-    const struct flotilla_partition_info *first = NULL;
+    const json_t *first = NULL;
+    json_t *change = NULL;
     size_t moving;
-    int rc = request(placed, change);
-    while (rc == 0 && !placed->no_wait && (moving = count_moving(placed, &first)) > 0) {
+    int rc = operation != NULL ? call(placed, operation, arguments, false, &change) : 0;
+    while (rc == 0 && (rc = read_placement(placed, change)) == 0 && !placed->no_wait &&
+           (moving = count_moving(placed->placement, &first)) > 0) {
         char text[CLI_IDS_TEXT_SIZE], stuck[CLI_OBSTACLE_SIZE];
         cli_obstacle_note(&obstacle, &progress,
                           cli_find_stuck(stuck, placed->session->client, is_awaited, placed));
         if (cli_progress_is_due(&progress))
-            cli_progress_print(&progress, "%zu moving; partition %" PRIu32 ": %s", moving, first->index,
-                               cli_move_text(text, first));
+            cli_progress_print(&progress, "%zu moving; partition %" PRId64 ": %s", moving,
+                               cli_member_integer(first, "partition"), placement_text(text, first));
         cli_sleep_ms(POLL_INTERVAL_MS);
-        rc = request(placed, NULL);
     }
     cli_progress_end(&progress);
+    json_decref(change);
     return rc;
 }
 
 int cli_placed_set_factor(struct cli_placed *placed, int64_t replicas)
 {
-    const struct flotilla_reassignment change = {.action = FLOTILLA_REASSIGN_REPLICATION_FACTOR,
-                                                 .replica_count = (size_t)replicas};
-    return cli_placed_change(placed, &change);
+    return cli_placed_change(placed, "setReplicationFactor",
+                             json_pack("{sI}", "replicas", (json_int_t)replicas));
 }
 
 /* ---- printing ---- */
 
-static void print_table(const struct cli_placed *placed)
+static void leader_cell(struct cli_table *table, const json_t *partition)
 {
-    static const char *const headings[] = {"PARTITION", "LEADER", "REPLICAS", "PLACEMENT"};
-    static const bool right[] = {true, true, false, false};
-    struct cli_table *table = cli_table_create(headings, right, CLI_COUNT(headings));
-    for (size_t i = 0; i < placed->placement->partition_count; i++) {
-        const struct flotilla_partition_info *p = placed->placement->partitions[i];
-        char text[CLI_IDS_TEXT_SIZE];
-        if (!is_of_interest(placed, p))
-            continue;
-        cli_table_cell(table, "%" PRIu32, p->index);
-        cli_table_cell(table, p->leader_id != 0 ? "%" PRIu32 : "none", p->leader_id);
-        cli_table_cell(table, "%s", cli_ids_text(text, p->replicas, p->replica_count));
-        cli_table_cell(table, "%s", cli_move_text(text, p));
-    }
-    cli_table_print(table, stdout);
-    cli_table_destroy(table);
-}
-
-static void print_json(const struct cli_placed *placed)
-{
-    json_t *partitions = json_array();
-    for (size_t i = 0; i < placed->placement->partition_count; i++) {
-        const struct flotilla_partition_info *p = placed->placement->partitions[i];
-        if (!is_of_interest(placed, p))
-            continue;
-        json_t *item =
-            json_pack("{s:I, s:I, s:o}", "partition", (json_int_t)p->index, "leader",
-                      (json_int_t)p->leader_id, "replicas", cli_ids_json(p->replicas, p->replica_count));
-        json_object_update_new(item, cli_move_json(p));
-        json_array_append_new(partitions, item);
-    }
-    cli_print_json(json_pack("{s:o, s:o}", placed->is_queue ? "queue" : "topic",
-                             cli_json_text(placed->session->rest[0]), "partitions", partitions));
+    int64_t leader = cli_member_integer(partition, "leader");
+    cli_table_cell(table, leader > 0 ? "%" PRId64 : "none", leader);
 }
 
 int cli_placed_end(const struct cli_command *command, struct cli_placed *placed, int status)
 {
-    if (status == 0)
-        placed->session->target.json ? print_json(placed) : print_table(placed);
-    flotilla_result_free(placed->placement);
+    static const struct cli_column columns[] = {
+        {"PARTITION", .path = "partition", .format = COLUMN_NUMBER},
+        {"LEADER", .format = COLUMN_NUMBER, .cell = leader_cell},
+        {"REPLICAS", .path = "replicas"},
+        {"PLACEMENT", .cell = cli_placement_cell},
+        {0},
+    };
+    if (status == 0 && placed->session->target.json)
+        cli_print_json(json_incref(placed->placement));
+    else if (status == 0)
+        cli_print_table(cli_member(placed->placement, "items"), columns);
+    json_decref(placed->placement);
     status = cli_end(command, placed->session, status);
     return status < 0 ? CLI_OK : status;
 }

@@ -16,8 +16,8 @@ static const struct field node_fields[] = {
     STRING("state", REQUIRED, "up, down, joining, leaving, draining or retired."),
     OBJECT("load", OPTIONAL, load_fields, "Its load once the moves in progress have finished."),
     OBJECT("planned", OPTIONAL, load_fields, "In a plan, its load after all moves."),
-    INTEGER("disk_bytes", REQUIRED, "The size of its disk, or 0 if that is unknown."),
-    INTEGER("disk_used_bytes", REQUIRED, "The used part of its disk."),
+    INTEGER("disk_bytes", OPTIONAL, "The size of its disk, if that is known."),
+    INTEGER("disk_used_bytes", OPTIONAL, "The used part of its disk."),
     {0},
 };
 
@@ -31,7 +31,7 @@ static const struct field move_fields[] = {
     INTEGER("total_bytes", REQUIRED, "The partition's size times the number of added replicas."),
     INTEGER("copied_bytes", REQUIRED, "The part that has been copied."),
     INTEGER("bytes_per_s", REQUIRED, "The current rate."),
-    INTEGER("left_ms", REQUIRED, "The estimated remaining time, or -1."),
+    INTEGER("left_ms", OPTIONAL, "The remaining time, if there is an estimate."),
     STRING("problem", REQUIRED, "The reason why the move cannot finish; may be empty."),
     {0},
 };
@@ -50,8 +50,9 @@ static const struct field totals_fields[] = {
         INTEGER("stuck", REQUIRED, "The number of moves in progress that have a problem."),                  \
         OBJECT("moving", REQUIRED, totals_fields, "The moves in progress."),                                 \
         OBJECT("queued", REQUIRED, totals_fields, "The moves that have not started."),                       \
+        INTEGER("queued_without_leader", REQUIRED, "The queued moves whose partition has no leader."),       \
         INTEGER("bytes_per_s", REQUIRED, "The current rate of all moves."),                                  \
-        INTEGER("left_ms", REQUIRED, "The estimated time for all moves, or -1."),                            \
+        INTEGER("left_ms", OPTIONAL, "The time for all moves, if there is an estimate."),                    \
         OBJECT("moves", REQUIRED | LIST, move_fields, "At most 1,000 moves in progress, stuck ones first.")
 
 static const struct field balance_fields[] = {
@@ -62,6 +63,11 @@ static const struct field balance_fields[] = {
     INTEGER("planned_leader_changes", OPTIONAL, "The partitions that only get another preferred leader."),
     {0},
 };
+
+static json_t *integer_if(bool is_known, int64_t value)
+{
+    return is_known ? json_integer(value) : NULL;
+}
 
 static json_t *describe_load(const Flotilla__Balance__Load *load)
 {
@@ -76,22 +82,23 @@ static json_t *describe_nodes(Flotilla__Balance__Node *const *nodes, size_t coun
     for (size_t i = 0; i < count; i++) {
         const Flotilla__Balance__Node *n = nodes[i];
         json_array_append_new(
-            list, json_pack("{sI so so so* so* sI sI}", "id", (json_int_t)n->id, "rack",
+            list, json_pack("{sI so so so* so* so* so*}", "id", (json_int_t)n->id, "rack",
                             value_of_text(n->rack), "state", value_of_text(n->state), "load",
                             describe_load(n->load), "planned", describe_load(n->planned), "disk_bytes",
-                            (json_int_t)n->disk_bytes, "disk_used_bytes", (json_int_t)n->disk_used_bytes));
+                            integer_if(n->disk_bytes > 0, (int64_t)n->disk_bytes), "disk_used_bytes",
+                            integer_if(n->disk_bytes > 0, (int64_t)n->disk_used_bytes)));
     }
     return list;
 }
 
 static json_t *describe_move(const Flotilla__Balance__Move *m)
 {
-    return json_pack("{so so sI so so so sI sI sI sI so}", "name", value_of_text(m->name), "vhost",
+    return json_pack("{so so sI so so so sI sI sI so* so}", "name", value_of_text(m->name), "vhost",
                      value_of_text(m->vhost), "partition", (json_int_t)m->partition, "from",
                      value_of_ids(m->from, m->n_from), "to", value_of_ids(m->to, m->n_to), "reason",
                      value_of_text(m->reason), "total_bytes", (json_int_t)m->total_bytes, "copied_bytes",
                      (json_int_t)m->copied_bytes, "bytes_per_s", (json_int_t)m->bytes_per_second, "left_ms",
-                     (json_int_t)m->left_ms, "problem", value_of_text(m->problem));
+                     integer_if(m->left_ms >= 0, m->left_ms), "problem", value_of_text(m->problem));
 }
 
 static json_t *describe_moves(Flotilla__Balance__Move *const *moves, size_t count)
@@ -114,11 +121,12 @@ static json_t *describe_report(const Flotilla__Balance__Report *r, Flotilla__Bal
                         : r->state == FLOTILLA__BALANCE__STATE__STATE_PLANNING ? "planning"
                                                                                : "moving";
     json_t *result =
-        json_pack("{ss sb so sI sI so so sI sI so}", "state", state, "paused", r->paused, "waits_for",
+        json_pack("{ss sb so sI sI so so sI sI so* so}", "state", state, "paused", r->paused, "waits_for",
                   value_of_text(r->waits_for), "unrepairable", (json_int_t)r->unrepairable, "stuck",
                   (json_int_t)r->stuck, "moving", describe_totals(r->moving), "queued",
-                  describe_totals(r->queued), "bytes_per_s", (json_int_t)r->bytes_per_second, "left_ms",
-                  (json_int_t)r->left_ms, "moves", describe_moves(r->moves, r->n_moves));
+                  describe_totals(r->queued), "queued_without_leader", (json_int_t)r->queued_without_leader,
+                  "bytes_per_s", (json_int_t)r->bytes_per_second, "left_ms",
+                  integer_if(r->left_ms >= 0, r->left_ms), "moves", describe_moves(r->moves, r->n_moves));
     if (view != FLOTILLA__BALANCE__VIEW__VIEW_MOVES)
         json_object_set_new(result, "nodes", describe_nodes(r->nodes, r->n_nodes));
     if (view == FLOTILLA__BALANCE__VIEW__VIEW_PLAN) {

@@ -1,14 +1,21 @@
-/* The operations that change the cluster's defaults and feature level, and take nodes out of service. */
+/* The operations that change the cluster's defaults and feature level, throttle nodes, and take nodes out of
+ * service. */
 #include "node/api/operations/admin.h"
 #include "node/api/values.h"
 #include "node/base/memory.h"
+#include "node/config/config.h"
+#include "node/service/access/authorize.h"
+#include "node/service/admin/background_io.h"
 #include "node/service/metadata_view.h"
+#include <stdio.h>
 
 /* ---- defaults ---- */
 
 static const struct field defaults_fields[] = {
     MAP("settings", REQUIRED, "The values of all defaults."),
     STRING("overridden", REQUIRED | LIST, "The names of the defaults that were set for this cluster."),
+    STRING("unused", REQUIRED | LIST,
+           "The names of the defaults that exist only for Kafka's tools, and are not set."),
     {0},
 };
 
@@ -26,14 +33,17 @@ static void get_defaults(struct api_call *call)
         api_fail(call, rv != 0 ? rv : ERR_LEADER_NOT_AVAILABLE, NULL);
         return;
     }
-    json_t *settings = json_object(), *overridden = json_array();
+    json_t *settings = json_object(), *overridden = json_array(), *unused = json_array();
     for (const struct topic_config_key *key = NULL; (key = defaults_next_key(key)) != NULL;) {
         struct setting_view view = view_setting(call->service, NULL, key);
         json_object_set_new(settings, key->broker_name, value_of_text(setting_view_value(&view)));
         if (view.cluster != NULL)
             json_array_append_new(overridden, json_string(key->broker_name));
+        else if (key->support != TOPIC_CONFIG_SUPPORTED)
+            json_array_append_new(unused, json_string(key->broker_name));
     }
-    api_respond(call, json_pack("{so so}", "settings", settings, "overridden", overridden));
+    api_respond(call,
+                json_pack("{so so so}", "settings", settings, "overridden", overridden, "unused", unused));
 }
 
 static void alter_defaults(struct api_call *call)
@@ -92,6 +102,56 @@ static void drain_node(struct api_call *call)
 static void undrain_node(struct api_call *call)
 {
     admin_drain_node(call->session, api_admin_req(call), node_of(call), false, api_finish_admin);
+}
+
+/* ---- the throttle ---- */
+
+static const struct field limit_fields[] = {
+    INTEGER_IN("min_bytes_per_s", OPTIONAL, 1, INT64_MAX, "The rate that background I/O always gets."),
+    INTEGER_IN("max_bytes_per_s", OPTIONAL, 1, INT64_MAX, "The highest rate. Both are 1 MiB to 64 GiB."),
+    {0},
+};
+
+static const struct field throttle_fields[] = {
+    INTEGER("node", REQUIRED, "The node's id."),
+    INTEGER("min_bytes_per_s", REQUIRED, "The rate that background I/O always gets."),
+    INTEGER("max_bytes_per_s", REQUIRED, "The highest rate, at which urgent repairs run."),
+    INTEGER("bytes_per_s", REQUIRED, "The rate that the node allows now."),
+    {0},
+};
+
+static void forward_to_node(struct api_call *call)
+{
+    char text[64];
+    int denial = authorize(call->session, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME);
+    if (denial != 0) {
+        api_fail(call, denial, NULL);
+    } else if (view_node_is_alive(call->service, node_of(call))) {
+        api_forward(call, node_of(call));
+    } else if (view_node(call->service, node_of(call)) != NULL) {
+        api_fail(call, ERR_TIMED_OUT, "the node is down or unreachable");
+    } else {
+        snprintf(text, sizeof(text), "there is no node %u", node_of(call));
+        api_fail(call, view_missing_error(call->service, ERR_NOT_FOUND), text);
+    }
+}
+
+static void throttle_node(struct api_call *call)
+{
+    struct background_io_state state;
+    const char *reason;
+    if (node_of(call) != call->service->config->node_id) {
+        forward_to_node(call);
+        return;
+    }
+    int rv = admin_throttle(call->session, (uint64_t)api_integer(call, "min_bytes_per_s", 0),
+                            (uint64_t)api_integer(call, "max_bytes_per_s", 0), &state, &reason);
+    if (rv != 0)
+        api_fail(call, rv, reason);
+    else
+        api_respond(call, json_pack("{sI sI sI sI}", "node", (json_int_t)node_of(call), "min_bytes_per_s",
+                                    (json_int_t)state.min, "max_bytes_per_s", (json_int_t)state.max,
+                                    "bytes_per_s", (json_int_t)state.rate));
 }
 
 /* ---- removing ---- */
@@ -171,6 +231,12 @@ const struct api_operation maintenance_operations[] = {
      .run = drain_node},
     {"undrainNode", "DELETE", "/v1/nodes/{node}/drain", "Allow the leaderships to return",
      "alter on the cluster", .parameters = node_parameter, .run = undrain_node},
+    {"getThrottle", "GET", "/v1/nodes/{node}/throttle", "Read a node's limits for background I/O",
+     "describe on the cluster", .parameters = node_parameter, .result = throttle_fields,
+     .run = throttle_node},
+    {"alterThrottle", "PATCH", "/v1/nodes/{node}/throttle", "Change those limits until the node restarts",
+     "alter on the cluster", .parameters = node_parameter, .body = limit_fields, .result = throttle_fields,
+     .run = throttle_node},
     {"getDecommission", "GET", "/v1/nodes/{node}/decommission", "Describe the progress of a node's removal",
      "describe on the cluster", .parameters = node_parameter, .result = departure_fields,
      .run = get_decommission},

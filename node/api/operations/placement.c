@@ -26,6 +26,18 @@ static const struct field factor_fields[] = {
     {0},
 };
 
+static const struct field placement_parameters[] = {
+    STORAGE_FIELDS,
+    INTEGER("version", OPTIONAL, "The result of a change. A node that has not applied it yet returns 503."),
+    PAGE_PARAMETERS,
+    {0},
+};
+
+static const struct field version_fields[] = {
+    INTEGER("version", REQUIRED, "A version of the cluster metadata that includes the change."),
+    {0},
+};
+
 /* Returns the topic that STORAGE_FIELDS select. Otherwise fails the call and returns NULL. */
 static const struct topic_meta *find_storage(struct api_call *call, enum acl_operation operation)
 {
@@ -45,16 +57,10 @@ static const struct topic_meta *find_storage(struct api_call *call, enum acl_ope
 static void get_placement(struct api_call *call)
 {
     const struct topic_meta *topic = find_storage(call, ACL_DESCRIBE);
-    if (topic != NULL)
+    if (topic != NULL && (int64_t)view_metadata_version(call->service) < api_integer(call, "version", 0))
+        api_fail(call, ERR_LEADER_NOT_AVAILABLE, "the node has not applied the change yet");
+    else if (topic != NULL)
         api_respond_partitions(call, topic);
-}
-
-static void set_replication_factor(struct api_call *call)
-{
-    const struct topic_meta *topic = find_storage(call, ACL_ALTER);
-    if (topic != NULL)
-        admin_set_replication_factor(call->session, api_admin_req(call), topic,
-                                     (uint32_t)api_integer(call, "replicas", 0), api_finish_admin);
 }
 
 static void on_changed(struct admin_req *req, int status)
@@ -63,8 +69,18 @@ static void on_changed(struct admin_req *req, int status)
     const struct partition_change *change = call->state;
     if (status != 0)
         api_fail(call, status, req->message);
-    else
+    else if (change != NULL && (change->status != 0 || change->action == PARTITION_UNPIN))
         api_finish(call, change->status, change->message);
+    else
+        api_respond(call, json_pack("{sI}", "version", (json_int_t)view_metadata_version(call->service)));
+}
+
+static void set_replication_factor(struct api_call *call)
+{
+    const struct topic_meta *topic = find_storage(call, ACL_ALTER);
+    if (topic != NULL)
+        admin_set_replication_factor(call->session, api_admin_req(call), topic,
+                                     (uint32_t)api_integer(call, "replicas", 0), on_changed);
 }
 
 static void change_partition(struct api_call *call, enum partition_action action)
@@ -102,17 +118,17 @@ static void unpin_partition(struct api_call *call)
 
 const struct api_operation placement_operations[] = {
     {"getPlacement", "GET", "/v1/placement", "List the replicas and moves of a topic or a queue",
-     "describe on the cluster", .parameters = (const struct field[]){STORAGE_FIELDS, PAGE_PARAMETERS, {0}},
-     .result = partition_page_fields, .run = get_placement},
+     "describe on the cluster", .parameters = placement_parameters, .result = partition_page_fields,
+     .run = get_placement},
     {"setReplicationFactor", "POST", "/v1/placement/replication-factor",
-     "Start to change the replication factor", "alter on the cluster", .body = factor_fields, .status = 202,
-     .is_idempotent = true, .run = set_replication_factor},
+     "Start to change the replication factor", "alter on the cluster", .body = factor_fields,
+     .result = version_fields, .status = 202, .is_idempotent = true, .run = set_replication_factor},
     {"movePartition", "POST", "/v1/placement/move", "Start to move a partition, and pin it to its new nodes",
-     "alter on the cluster", .body = move_fields, .status = 202, .is_idempotent = true,
-     .run = move_partition},
+     "alter on the cluster", .body = move_fields, .result = version_fields, .status = 202,
+     .is_idempotent = true, .run = move_partition},
     {"cancelMove", "POST", "/v1/placement/cancel", "Start to undo a move that is in progress",
-     "alter on the cluster", .body = one_partition_fields, .status = 202, .is_idempotent = true,
-     .run = cancel_move},
+     "alter on the cluster", .body = one_partition_fields, .result = version_fields, .status = 202,
+     .is_idempotent = true, .run = cancel_move},
     {"unpinPartition", "POST", "/v1/placement/unpin", "Allow the balancer to move a partition",
      "alter on the cluster", .body = one_partition_fields, .is_idempotent = true, .run = unpin_partition},
     {0},

@@ -3,6 +3,7 @@
 #include "node/api/values.h"
 #include "node/service/trace/trace.h"
 #include "proto/trace_id.h"
+#include <sodium.h>
 
 static const struct field group_fields[] = {
     STRING("name", REQUIRED, "The group's name."),
@@ -48,7 +49,9 @@ static const struct field message_fields[] = {
 };
 
 static const struct field trace_parameters[] = {
-    STRING_IN("id", REQUIRED, 1, TRACE_ID_MAX, "A correlation id, a W3C trace id or a whole traceparent."),
+    STRING_IN("id", REQUIRED, 1, 2 * TRACE_ID_MAX,
+              "A correlation id, a W3C trace id or a whole traceparent."),
+    BOOLEAN("hex", OPTIONAL, "True if the id is binary, and is given as hexadecimal digits."),
     INTEGER_IN("timeout_ms", OPTIONAL, 100, TRACE_TIMEOUT_MAX_MS, "The time limit. The default is 10,000."),
     {0},
 };
@@ -154,7 +157,14 @@ static void get_trace(struct api_call *call)
     const char *id = api_string(call, "id", "");
     struct trace *trace;
     request.id = (ProtobufCBinaryData){strlen(id), (uint8_t *)(uintptr_t)id};
-    request.timeout_ms = (uint32_t)api_integer(call, "timeout_ms", 0);
+    request.timeout_ms = (uint32_t)api_integer(call, "timeout_ms", call->timeout_ms);
+    if (api_boolean(call, "hex")) {
+        request.id.data = api_allocate(call, TRACE_ID_MAX);
+        if (sodium_hex2bin(request.id.data, TRACE_ID_MAX, id, strlen(id), NULL, &request.id.len, NULL) != 0) {
+            api_fail(call, ERR_INVALID_ARGUMENT, "with hex, the id must be pairs of hexadecimal digits");
+            return;
+        }
+    }
     int error = trace_start(call->session, &request, &trace, on_traced, call);
     if (error != 0) {
         api_fail(call, error, trace_start_error(error));

@@ -2,13 +2,9 @@
 #include "node/frontend/native/dispatch.h"
 #include "node/base/memory.h"
 #include "proto/error.h"
-#include "proto/schema/client_balance.pb-c.h"
-#include "proto/schema/client_nodes.pb-c.h"
 #include "proto/schema/client_queues.pb-c.h"
-#include "proto/schema/client_reassign.pb-c.h"
 #include "proto/schema/client_recovery.pb-c.h"
 #include "proto/schema/client_schemas.pb-c.h"
-#include "proto/schema/client_trace.pb-c.h"
 #include "proto/schema/client_transactions.pb-c.h"
 #include <stdio.h>
 
@@ -29,27 +25,18 @@ static const struct handler handlers[NATIVE_REQUEST_TYPES] = {
     [FRAME_CREDIT] = {&flotilla__credit__descriptor, native_credit},
     [FRAME_UNSUBSCRIBE] = {&flotilla__unsubscribe_request__descriptor, native_unsubscribe},
     [FRAME_INIT_PRODUCER] = {&flotilla__init_producer_request__descriptor, native_init_producer},
-    [FRAME_REASSIGN] = {&flotilla__reassign__request__descriptor, native_reassign},
     [FRAME_COMMIT_OFFSETS] = {&flotilla__commit_offsets_request__descriptor, native_commit_offsets},
     [FRAME_FETCH_OFFSETS] = {&flotilla__fetch_offsets_request__descriptor, native_fetch_offsets},
     [FRAME_CLUSTER_STATUS] = {&flotilla__cluster_status_request__descriptor, native_cluster_status},
-    [FRAME_DRAIN_NODE] = {&flotilla__drain_node_request__descriptor, native_drain_node},
-    [FRAME_REMOVE_NODE] = {&flotilla__nodes__remove_request__descriptor, native_remove_node},
     [FRAME_PING] = {&flotilla__ping_request__descriptor, native_ping},
     [FRAME_NODE_CONTROL] = {&flotilla__node_control_request__descriptor, native_node_control},
-    [FRAME_CLUSTER_SETTINGS] = {&flotilla__cluster_settings_request__descriptor, native_cluster_settings},
-    [FRAME_THROTTLE] = {&flotilla__throttle_request__descriptor, native_throttle},
     [FRAME_JOIN_GROUP] = {&flotilla__join_group_request__descriptor, native_join_group},
     [FRAME_GROUP_HEARTBEAT] = {&flotilla__group_heartbeat_request__descriptor, native_group_heartbeat},
     [FRAME_LEAVE_GROUP] = {&flotilla__leave_group_request__descriptor, native_leave_group},
     [FRAME_LIST_GROUPS] = {&flotilla__list_groups_request__descriptor, native_list_groups},
     [FRAME_DESCRIBE_GROUP] = {&flotilla__describe_group_request__descriptor, native_describe_group},
     [FRAME_DELETE_GROUP] = {&flotilla__delete_group_request__descriptor, native_delete_group},
-    [FRAME_UPGRADE_CLUSTER] = {&flotilla__upgrade_cluster_request__descriptor, native_upgrade_cluster},
-    [FRAME_DESCRIBE_BALANCE] = {&flotilla__balance__describe_request__descriptor, native_describe_balance},
-    [FRAME_PAUSE_BALANCER] = {&flotilla__balance__pause_request__descriptor, native_pause_balancer},
     [FRAME_RECOVER] = {&flotilla__recovery__request__descriptor, native_recover},
-    [FRAME_TRACE] = {&flotilla__trace__request__descriptor, native_trace},
     [FRAME_SCHEMA_REGISTRY] = {&flotilla__schemas__request__descriptor, native_schema_registry},
     [FRAME_ALTER_USER] = {&flotilla__alter_user_request__descriptor, native_alter_user},
     [FRAME_DELETE_USER] = {&flotilla__delete_user_request__descriptor, native_delete_user},

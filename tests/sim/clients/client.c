@@ -284,6 +284,7 @@ struct pending_call {
     struct client_call call;
     uint8_t *packed; /* The serialized request, without the topic id if that is added later. */
     size_t size;
+    struct bytes result; /* Of a CALL. */
 };
 
 /* Appends the request to `out`. The topic id is field 1 of every request that has one, and it can come last
@@ -299,13 +300,23 @@ static void pack(void *data, const uint8_t *topic_id, struct bytes *out)
     bytes_append(out, topic_id, CORE_TOPIC_ID_SIZE);
 }
 
+static void on_result(void *data, const uint8_t *payload, size_t size)
+{
+    bytes_append(&((struct pending_call *)data)->result, payload, size);
+}
+
 static void on_call_end(void *data, int status, const char *message, const uint8_t *header, size_t size,
                         bool maybe_applied)
 {
     struct pending_call *p = data;
     (void)message;
     client_check_access(p->client, status);
+    if (p->call.type == FRAME_CALL) {
+        header = p->result.data;
+        size = p->result.size;
+    }
     p->call.cb(p->call.data, status, header, size, maybe_applied);
+    bytes_close(&p->result);
     free(p->packed);
     free(p);
 }
@@ -315,6 +326,7 @@ void client_call(struct sim_client *c, const struct client_call *call)
     struct pending_call *p = memory_zalloc(sizeof(*p));
     p->client = c;
     p->call = *call;
+    bytes_init(&p->result);
     p->size = protobuf_c_message_get_packed_size(call->message);
     p->packed = memory_alloc(p->size + 1);
     protobuf_c_message_pack(call->message, p->packed);
@@ -325,6 +337,7 @@ void client_call(struct sim_client *c, const struct client_call *call)
                                               .type = call->type,
                                               .timeout_ns = call->timeout_ns,
                                               .pack = pack,
+                                              .payload = call->type == FRAME_CALL ? on_result : NULL,
                                               .cb = on_call_end,
                                               .data = p};
     client_advance(c);

@@ -55,7 +55,7 @@ void client_wake(struct sim_client *c);
 uint64_t client_random(struct sim_client *c, uint64_t limit);
 
 /* A request that the client core retries until it times out. client_call serializes `message` before it
- * returns, and `cb` is called exactly once. */
+ * returns, and `cb` is called exactly once. For a CALL, its `header` is the result. */
 struct client_call {
     enum core_target target;
     uint16_t type;

@@ -243,24 +243,11 @@ static void on_defaults_changed(void *data, int status, const uint8_t *header, s
 void workload_churn_defaults(struct workload *w)
 {
     static const char *const names[] = {"log.roll.ms", "message.max.bytes"};
-    Flotilla__ClusterSettingsRequest m = FLOTILLA__CLUSTER_SETTINGS_REQUEST__INIT;
-    Flotilla__ConfigEntry entry = FLOTILLA__CONFIG_ENTRY__INIT, *entries = &entry;
     char value[16];
     snprintf(value, sizeof(value), "%u", 2000000 + (unsigned)sim_random(w->sim, 1000000));
-    entry.name = (char *)(uintptr_t)names[sim_random(w->sim, 2)];
-    entry.value = value;
-    m.config = &entries;
-    m.reset = &entry.name;
-    m.n_reset = sim_random(w->sim, 4) == 0;
-    m.n_config = 1 - m.n_reset;
-    m.timeout_ms = CALL_MS;
-    const struct client_call call = {.target = CORE_ANY,
-                                     .type = FRAME_CLUSTER_SETTINGS,
-                                     .timeout_ns = CALL_MS * (uint64_t)MS,
-                                     .message = &m.base,
-                                     .cb = on_defaults_changed,
-                                     .data = admin_call(w)};
-    client_call(w->admin, &call);
+    const char *name = names[sim_random(w->sim, 2)];
+    json_t *arguments = json_pack("{s{ss?}}", "settings", name, sim_random(w->sim, 4) == 0 ? NULL : value);
+    client_call_operation(w->admin, "alterDefaults", arguments, CALL_MS, on_defaults_changed, admin_call(w));
 }
 
 static void on_drained(void *data, int status, const uint8_t *header, size_t size, bool maybe_applied)
@@ -273,17 +260,8 @@ static void on_drained(void *data, int status, const uint8_t *header, size_t siz
 
 void workload_drain(struct workload *w, uint32_t node, bool drain)
 {
-    Flotilla__DrainNodeRequest m = FLOTILLA__DRAIN_NODE_REQUEST__INIT;
-    m.node_id = node;
-    m.drain = drain;
-    m.timeout_ms = 2000;
-    const struct client_call call = {.target = CORE_ANY,
-                                     .type = FRAME_DRAIN_NODE,
-                                     .timeout_ns = CALL_MS * (uint64_t)MS,
-                                     .message = &m.base,
-                                     .cb = on_drained,
-                                     .data = admin_call(w)};
-    client_call(w->admin, &call);
+    client_call_operation(w->admin, drain ? "drainNode" : "undrainNode", json_pack("{si}", "node", (int)node),
+                          CALL_MS, on_drained, admin_call(w));
 }
 
 /* ---- client machines ---- */

@@ -1,8 +1,8 @@
-/* Sends TRACE requests and checks their results; see tracer.h. */
+/* Requests traces and checks their results; see tracer.h. */
 #include "tests/sim/compaction/tracer.h"
-#include "proto/schema/client_trace.pb-c.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
+#include <stdio.h>
 
 enum { PAUSE_MAX_MS = 200, TRACE_MS = 300, CALL_MS = 600, DRAWS = 8 };
 
@@ -31,35 +31,42 @@ static bool is_everywhere(const struct compacted_replicas *replicas, const struc
     return true;
 }
 
-static void check(struct key_tracer *t, const Flotilla__Trace__Response *response)
+static void check(struct key_tracer *t, json_t *result)
 {
+    json_t *messages = json_object_get(result, "messages");
+    bool is_complete = json_is_true(json_object_get(result, "complete"));
     const struct keyed_record *r = t->record;
     struct history *h = t->history->history;
-    counters_add(h->counters, "traces_incomplete", response->n_problems > 0);
-    if (response->n_messages == 0) {
-        if (response->n_problems == 0 && t->was_everywhere && must_be_stored(t->history, r))
+    counters_add(h->counters, "traces_incomplete", !is_complete);
+    if (json_array_size(messages) == 0) {
+        if (is_complete && t->was_everywhere && must_be_stored(t->history, r))
             history_fail(h, "a complete trace lacks offset %" PRId64 " of " COMPACTED_TOPIC, r->offset);
         return;
     }
-    const Flotilla__Trace__Message *m = response->messages[0];
-    bool is_aborted = strcmp(m->transaction, "aborted") == 0;
+    const char *name = "", *transaction = "";
+    json_int_t offset = -1;
+    json_unpack(json_array_get(messages, 0), "{ss sI s?s}", "name", &name, "offset", &offset, "transaction",
+                &transaction);
+    bool is_aborted = strcmp(transaction, "aborted") == 0;
     counters_add(h->counters, is_aborted ? "traces_of_aborted_records" : "traces_of_records", 1);
-    if (response->n_messages > 1 || strcmp(m->name, COMPACTED_TOPIC) != 0 || m->offset != r->offset)
+    if (json_array_size(messages) > 1 || strcmp(name, COMPACTED_TOPIC) != 0 || offset != r->offset)
         history_fail(h, "the trace of offset %" PRId64 " of " COMPACTED_TOPIC " has another record",
                      r->offset);
-    else if (strcmp(m->transaction, "pending") != 0 && (r->is_undecided || is_aborted != r->is_aborted))
-        history_fail(h, "a trace wrongly reports offset %" PRId64 " as \"%s\"", r->offset, m->transaction);
+    else if (strcmp(transaction, "pending") != 0 && (r->is_undecided || is_aborted != r->is_aborted))
+        history_fail(h, "a trace wrongly reports offset %" PRId64 " as \"%s\"", r->offset, transaction);
 }
 
 static void on_traced(void *data, int status, const uint8_t *header, size_t size, bool maybe_applied)
 {
     struct key_tracer *t = data;
-    Flotilla__Trace__Response *response =
-        status == 0 ? flotilla__trace__response__unpack(NULL, size, header) : NULL;
     (void)maybe_applied;
-    if (response != NULL)
-        check(t, response);
-    flotilla__trace__response__free_unpacked(response, NULL);
+    if (status == 0) {
+        json_t *result = json_loadb((const char *)header, size, 0, NULL);
+        if (result == NULL)
+            history_fail(t->history->history, "the result of a trace is not JSON");
+        check(t, result);
+        json_decref(result);
+    }
     t->record = NULL;
 }
 
@@ -77,21 +84,13 @@ static const struct keyed_record *draw_record(struct sim *sim, const struct key_
 void key_tracer_step(struct key_tracer *t)
 {
     struct sim *sim = t->replicas->cluster->sim;
-    Flotilla__Trace__Request m = FLOTILLA__TRACE__REQUEST__INIT;
-    unsigned char id[4];
+    char id[9];
     if (t->is_stopped || t->record != NULL || t->history->acknowledged == 0 || sim_now_ns(sim) < t->due_ns)
         return;
     t->due_ns = sim_now_ns(sim) + sim_random(sim, PAUSE_MAX_MS) * NS_PER_MS;
     t->record = draw_record(sim, t->history);
     t->was_everywhere = is_everywhere(t->replicas, t->record);
-    store_be32(id, t->record->number);
-    m.id = (ProtobufCBinaryData){sizeof(id), id};
-    m.timeout_ms = TRACE_MS;
-    const struct client_call call = {.target = CORE_ANY,
-                                     .type = FRAME_TRACE,
-                                     .timeout_ns = CALL_MS * NS_PER_MS,
-                                     .message = &m.base,
-                                     .cb = on_traced,
-                                     .data = t};
-    client_call(t->workload->admin, &call);
+    snprintf(id, sizeof(id), "%08" PRIx32, t->record->number);
+    json_t *arguments = json_pack("{ss sb si}", "id", id, "hex", true, "timeout_ms", TRACE_MS);
+    client_call_operation(t->workload->admin, "getTrace", arguments, CALL_MS, on_traced, t);
 }

@@ -200,11 +200,7 @@ static void test_partition_survives_abrupt_leader_stop(void **state)
 
 static void set_drain(struct client *c, uint32_t node, bool drain)
 {
-    Flotilla__DrainNodeRequest request = FLOTILLA__DRAIN_NODE_REQUEST__INIT;
-    request.node_id = node;
-    request.drain = drain;
-    request.timeout_ms = 15000;
-    assert_int_equal(client_call_status(c, FRAME_DRAIN_NODE, &request.base), 0);
+    assert_int_equal(client_run(c, NULL, drain ? "drainNode" : "undrainNode", "{'node': %u}", node), 0);
 }
 
 /* Waits for one produce response and returns true if the batch was stored. The batch must either follow the
@@ -330,16 +326,13 @@ static void stop_with_pending_requests(bool planned, const char *topic)
     fetch.offset = 1;
     fetch.min_bytes = 1;
     fetch.max_wait_ms = 60000;
-    Flotilla__DrainNodeRequest drain = FLOTILLA__DRAIN_NODE_REQUEST__INIT;
-    drain.node_id = last;
-    drain.drain = true;
     client_send(&leader, FRAME_PRODUCE, &produce_request.base, batch.data, batch.size);
     client_send_operation(&leader, "createTopic", "{'name': 'never'}");
     client_send(&leader, FRAME_INIT_PRODUCER, &init.base, NULL, 0);
     client_send(&leader, FRAME_FETCH_OFFSETS, &offsets.base, NULL, 0);
     client_send(&leader, FRAME_LIST_OFFSET, &list.base, NULL, 0);
     client_send(&leader, FRAME_FETCH, &fetch.base, NULL, 0);
-    client_send(&leader, FRAME_DRAIN_NODE, &drain.base, NULL, 0);
+    client_send_operation(&leader, "drainNode", "{'node': %u}", last);
     client_ping(&leader);
     local_nodes_stop_node(&cluster, last - 1, planned);
     client_wait_end(&leader);

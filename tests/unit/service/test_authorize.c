@@ -229,13 +229,12 @@ static void test_audit_has_the_outcome_of_changes(void **state)
     access_node_commit(&node, "g", orders);
     (void)client_run(&node.admin, NULL, "alterTopic",
                      "{'topic': 'orders', 'partitions': 2, 'settings': {'retention.ms': '60000'}}");
-    call_as_admin(FRAME_CLUSTER_SETTINGS, &flotilla__cluster_settings_request__descriptor,
-                  "config.name=log.roll.ms config.value=60000");
+    client_run(&node.admin, NULL, "alterDefaults", "{'settings': {'log.roll.ms': '60000'}}");
     call_as_admin(FRAME_DELETE_GROUP, &flotilla__delete_group_request__descriptor, "group=g");
     (void)client_run(&node.admin, NULL, "deleteTopic", "{'topic': 'missing'}");
-    call_as_admin(FRAME_THROTTLE, &flotilla__throttle_request__descriptor, "max=1000000000");
-    call_as_admin(FRAME_DRAIN_NODE, &flotilla__drain_node_request__descriptor, "node_id=1");
-    call_as_admin(FRAME_UPGRADE_CLUSTER, &flotilla__upgrade_cluster_request__descriptor, "dry_run=1");
+    client_run(&node.admin, NULL, "alterThrottle", "{'node': 1, 'max_bytes_per_s': 1000000000}");
+    client_run(&node.admin, NULL, "undrainNode", "{'node': 1}");
+    client_run(&node.admin, NULL, "upgradeCluster", "{'dry_run': true}");
     assert_int_equal(count_audited("\"ok\"", "\"create-topic\",\"resource\":\"topic\",\"name\":\"orders\""),
                      1);
     assert_int_equal(count_audited("\"alter-topic\"", "\"partitions=2 retention.ms=60000\""), 1);

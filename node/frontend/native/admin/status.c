@@ -1,5 +1,4 @@
 /* Handles CLUSTER_STATUS, which reports the state as this node knows it. */
-#include "node/frontend/native/admin/partition_status.h"
 #include "node/frontend/native/dispatch.h"
 #include "node/frontend/native/node_info.h"
 #include "node/service/access/authorize.h"
@@ -118,49 +117,4 @@ void native_cluster_status(struct request *r, const ProtobufCMessage *message)
     response.feature_level = view_feature_level(s);
     response.answered_by = s->config->node_id;
     request_respond(r, &response.base);
-}
-
-/* ---- one topic ---- */
-
-/* Appends a setting of the topic, or a default if `topic` is NULL, unless it has no effect and was not set.
- * Returns false if the arena is full. */
-static bool add_setting(struct request *r, const struct topic_meta *topic, const struct topic_config_key *key,
-                        Flotilla__ConfigEntry **list, size_t *count)
-{
-    struct setting_view *view = request_array(r, 1, sizeof(*view));
-    Flotilla__ConfigEntry *entry = request_array(r, 1, sizeof(*entry));
-    if (view == NULL || entry == NULL)
-        return false;
-    *view = view_setting(r->server->service, topic, key);
-    flotilla__config_entry__init(entry);
-    entry->name = (char *)(uintptr_t)(topic != NULL ? key->name : key->broker_name);
-    entry->value = (char *)(uintptr_t)setting_view_value(view);
-    entry->is_default = (topic != NULL ? view->own : view->cluster) == NULL;
-    entry->is_cluster_default = entry->is_default && view->cluster != NULL;
-    if (!entry->is_default || entry->is_cluster_default || key->support == TOPIC_CONFIG_SUPPORTED)
-        list[(*count)++] = entry;
-    return true;
-}
-
-void native_describe_defaults(struct request *r)
-{
-    const struct node_config *config;
-    Flotilla__ClusterSettingsResponse response = FLOTILLA__CLUSTER_SETTINGS_RESPONSE__INIT;
-    int error = view_node_config(request_session(r), &config);
-    if (error == 0 && !view_is_loaded(r->server->service))
-        error = ERR_LEADER_NOT_AVAILABLE;
-    if (error != 0) {
-        request_fail(r, error, NULL);
-        return;
-    }
-    Flotilla__Status status = status_make(0, NULL);
-    response.status = &status;
-    response.config = request_array(r, DEFAULTS_MAX, sizeof(*response.config));
-    bool fits = response.config != NULL;
-    for (const struct topic_config_key *key = NULL; fits && (key = defaults_next_key(key)) != NULL;)
-        fits = add_setting(r, NULL, key, response.config, &response.n_config);
-    if (fits)
-        request_respond(r, &response.base);
-    else
-        request_fail(r, ERR_TOO_LARGE, NULL);
 }

@@ -462,10 +462,7 @@ static int set_up_three_nodes(void **state)
     arena_init(&arena, ARENA_BYTES);
     local_nodes_open_with_users(&node.cluster, unit_seed(), 3, users, adjust);
     local_nodes_connect(&node.cluster, 0, &node.admin);
-    assert_int_equal(
-        wait_status(&node.admin, send_native(&node.admin, FRAME_DRAIN_NODE,
-                                             &flotilla__drain_node_request__descriptor, "node_id=1 drain=1")),
-        0);
+    assert_int_equal(client_run(&node.admin, NULL, "drainNode", "{'node': 1}"), 0);
     create_topic(&node.admin, "orders", 1, 3, orders);
     local_nodes_connect_as(&node.cluster, find_leader(&node.admin, "orders", 0, 1) - 1, &alice, "alice");
     access_node_connect_kafka(&node, &kafka, "alice");

@@ -112,20 +112,16 @@ static void test_blocking_peers_is_rejected_by_default(void **state)
     client_close(&c);
 }
 
-/* Sends a THROTTLE request, checks the limits in the response, and returns the error code. */
-static int set_throttle(struct client *c, uint64_t min, uint64_t max, uint64_t expected_min,
-                        uint64_t expected_max)
+/* Changes the limits, checks those in the result, and returns the error code. */
+static int set_throttle(struct client *c, const char *limits, json_int_t expected_min,
+                        json_int_t expected_max)
 {
-    Flotilla__ThrottleRequest request = FLOTILLA__THROTTLE_REQUEST__INIT;
-    request.min = min;
-    request.max = max;
-    Flotilla__ThrottleResponse *r =
-        client_call(c, FRAME_THROTTLE, &request.base, NULL, 0, &flotilla__throttle_response__descriptor);
-    int error = r->status->error;
-    assert_int_equal(r->min, expected_min);
-    assert_int_equal(r->max, expected_max);
-    assert_int_equal(r->rate, expected_max);
-    flotilla__throttle_response__free_unpacked(r, NULL);
+    json_t *r;
+    int error = client_run(c, &r, "alterThrottle", "{%s%s'node': 1}", limits, limits[0] != '\0' ? ", " : "");
+    assert_int_equal(json_integer_value(json_object_get(r, "min_bytes_per_s")), expected_min);
+    assert_int_equal(json_integer_value(json_object_get(r, "max_bytes_per_s")), expected_max);
+    assert_int_equal(json_integer_value(json_object_get(r, "bytes_per_s")), expected_max);
+    json_decref(r);
     return error;
 }
 
@@ -134,13 +130,13 @@ static void test_throttle_request_applies_limits_only_if_they_are_valid(void **s
     enum { MIB = 1 << 20 };
     struct client c;
     local_nodes_connect(*state, 0, &c);
-    assert_int_equal(set_throttle(&c, 0, 0, 32 * MIB, 1024 * MIB), 0);
-    assert_int_equal(set_throttle(&c, 0, 8 * MIB, 8 * MIB, 8 * MIB), 0);
-    assert_int_equal(set_throttle(&c, 2 * MIB, 0, 2 * MIB, 8 * MIB), 0);
-    assert_int_equal(set_throttle(&c, 9 * MIB, 0, 0, 0), ERR_INVALID_ARGUMENT);
-    assert_int_equal(set_throttle(&c, 0, MIB - 1, 0, 0), ERR_INVALID_ARGUMENT);
-    assert_int_equal(set_throttle(&c, 0, UINT64_MAX, 0, 0), ERR_INVALID_ARGUMENT);
-    assert_int_equal(set_throttle(&c, 0, 0, 2 * MIB, 8 * MIB), 0);
+    assert_int_equal(set_throttle(&c, "", 32 * MIB, 1024 * MIB), 0);
+    assert_int_equal(set_throttle(&c, "'max_bytes_per_s': 8388608", 8 * MIB, 8 * MIB), 0);
+    assert_int_equal(set_throttle(&c, "'min_bytes_per_s': 2097152", 2 * MIB, 8 * MIB), 0);
+    assert_int_equal(set_throttle(&c, "'min_bytes_per_s': 9437184", 0, 0), ERR_INVALID_ARGUMENT);
+    assert_int_equal(set_throttle(&c, "'max_bytes_per_s': 1048575", 0, 0), ERR_INVALID_ARGUMENT);
+    assert_int_equal(set_throttle(&c, "'max_bytes_per_s': 9223372036854775807", 0, 0), ERR_INVALID_ARGUMENT);
+    assert_int_equal(set_throttle(&c, "", 2 * MIB, 8 * MIB), 0);
     client_close(&c);
 }
 

@@ -164,7 +164,7 @@ static void test_random_headers_do_not_crash_the_node(void **state)
         for (uint16_t type = FRAME_METADATA; type <= FRAME_NODE_CONTROL; type++) {
             unsigned char bytes[FRAME_HEAD_SIZE + 64];
             size_t header_size = prng_below(&prng, 40), payload_size = prng_below(&prng, 24);
-            if (type == FRAME_NODE_CONTROL || type == FRAME_DRAIN_NODE)
+            if (type == FRAME_NODE_CONTROL)
                 continue; /* A random request of these types could be valid and change the node. */
             for (size_t i = 0; i < sizeof(bytes); i++)
                 bytes[i] = (unsigned char)(prng_below(&prng, 3) == 0 ? prng_next(&prng) : 0x0a);
