@@ -177,6 +177,10 @@ def check_topics(c, nodes):
     assert api("GET", "/topics/t")["overridden"] == ["retention.ms"]
     api("PATCH", "/topics/t", {"partitions": 3, "settings": {"retention.ms": None}})
     assert api("GET", "/topics/t")["overridden"] == []
+    api("POST", "/topics", {"name": "pinned", "assignment": [{"replicas": [2]}], "settings": {"cleanup.policy": "compact"}})
+    (detail,) = api("GET", "/topics/pinned?figures=true")["partition_details"]
+    assert (detail["leader"], detail["pinned"], detail["end_offset"], detail["compaction"]["state"]) == (2, True, 0, "idle")
+    api("DELETE", "/topics/pinned")
     page = api("GET", "/topics/t/partitions?skip=1&limit=1")
     assert page["total"] == 3 and [p["partition"] for p in page["items"]] == [1]
     assert "t" in [topic["name"] for topic in api("GET", "/topics")["items"]]

@@ -43,21 +43,30 @@ static int check_leaders(const struct flotilla_topic_info *topic, char *error, s
 static int query_leaders(struct flotilla_client *client, struct coordinator_query *query, void *result,
                          int timeout_ms, char *error, size_t error_size)
 {
+    const struct flotilla_topics *list = NULL;
     const struct flotilla_topic_info *topic = NULL;
-    int rc = flotilla_topic_describe(client, query->topic, timeout_ms, &topic, error, error_size);
+    /* The list shows the leaders of the internal topics to every client, and a description needs a right. */
+    int rc = flotilla_topic_list(client, timeout_ms, &list, error, error_size);
 
     query->count = 0;
-    if (rc == ERR_UNKNOWN_TOPIC && query->is_optional)
-        return client_error(error, error_size, 0, "%s", "");
     if (rc != 0)
         return rc;
+    for (size_t i = 0; i < list->count; i++)
+        if (strcmp(list->topics[i]->name, query->topic) == 0)
+            topic = list->topics[i];
+    if (topic == NULL) {
+        flotilla_result_free(list);
+        return query->is_optional
+                   ? 0
+                   : client_error(error, error_size, ERR_UNKNOWN_TOPIC, "there is no topic %s", query->topic);
+    }
     query->responses = client_result_alloc(result, (topic->partition_count + 1) * sizeof(*query->responses));
     rc = check_leaders(topic, error, error_size);
     for (size_t i = 0; i < topic->partition_count && rc == 0; i++)
         if (!leader_seen_earlier(topic, i))
             rc = query_node(client, query, topic->partitions[i]->leader_id, result, timeout_ms, error,
                             error_size);
-    flotilla_result_free(topic);
+    flotilla_result_free(list);
     return rc;
 }
 
