@@ -1,5 +1,7 @@
 /* Entry point of the flotilla program: finds the sub-command and runs it. */
 #include "client/cli/commands/commands.h"
+#include "client/cli/pipe/child.h"
+#include "client/cli/pipe/steps.h"
 #include "client/cli/usage/spellings.h"
 #include "client/cli/util/connect.h"
 #include "client/cli/util/interrupt.h"
@@ -177,6 +179,9 @@ static int flush_output(int status)
 
 int main(int argc, char **argv)
 {
+    if (argc == 2 && strcmp(argv[1], CHILD_ARGUMENT) == 0) {
+        return pipe_steps_serve();
+    }
     standard_fds_reserve();
     signal(SIGPIPE, SIG_IGN);
     interrupt_init();

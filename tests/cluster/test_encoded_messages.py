@@ -137,7 +137,7 @@ def check_long_integers_are_never_rounded(c):
         output = dry_run(f"translate: {{schema: {first}}}, filter: .sku, translate: {{schema: {second}}}")
         assert f"value (schema id {number})" in output and str(LONG) in output, output
     output = dry_run("translate: {schema: avro}, transform: '.sku = \"b\"'")
-    assert line(LONG, "b") in output or "this libjq rounds" in output, output
+    assert line(LONG, "b") in output, output
     assert line(LONG, "b") in dry_run("translate: {schema: protobuf}, transform: '.sku = \"b\"', translate: {schema: avro}")
 
 

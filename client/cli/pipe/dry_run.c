@@ -14,7 +14,7 @@ struct dry_run {
     size_t line;                   /* The current line of the input, or 0 after its end. */
     struct aggregator *aggregator; /* NULL if the pipe has none. */
     struct bytes aggregator_input;
-    bool has_failed; /* A schema could not be read. */
+    bool has_failed; /* A failure was not caused by a message. */
 };
 
 /* ---- printing ---- */
@@ -93,8 +93,8 @@ static void run_steps(struct dry_run *d, struct pipe_steps *steps, const struct 
     snprintf(origin, sizeof(origin), "0/%zu", d->line);
     struct pipe_result result;
     bool is_good = pipe_steps_run(steps, m, origin, &result);
-    d->has_failed |= result.registry_status != 0;
-    if (result.registry_status != 0)
+    d->has_failed |= result.status != 0;
+    if (result.status != 0)
         cli_error(&command, "%s", result.error);
     else if (!is_good)
         print_dead_letter(d, m, result.error);

@@ -1,92 +1,20 @@
 #include "client/cli/pipe/expression.h"
 
 #include "client/cli/cli.h"
-#include "client/cli/pipe/value.h"
+#include "client/cli/pipe/number.h"
 #include <ctype.h>
 #include <jq.h>
-#include <pthread.h>
-#include <setjmp.h>
-#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
-#include <unistd.h>
 
 #define UNAVAILABLE "unavailable_in_pipe_"
 
 struct expression {
     jq_state *jq;
-    jv program; /* The text with its prelude. */
+    jv text;
     bool uses[EXPRESSION_VARIABLES];
-    bool uses_variables;          /* If so, the program's input is an array of the value and the variables. */
-    volatile sig_atomic_t cpu_ms; /* The CPU time of the current evaluation, as sampled by on_cpu_tick. */
+    bool uses_variables; /* If so, the program's input is an array of the value and the variables. */
 };
-
-/* ---- the limit on CPU time ---- */
-
-enum { CPU_TICK_MS = 100, CPU_LIMIT_MS = 2000 };
-
-static _Thread_local struct expression *volatile running; /* Set while this thread is in jq_next. */
-
-/* jq_halt only sets fields, which the interpreter checks before each instruction. */
-static void on_cpu_tick(int number)
-{
-    (void)number;
-    struct expression *e = running;
-    if (e != NULL && (e->cpu_ms += CPU_TICK_MS) == CPU_LIMIT_MS)
-        jq_halt(e->jq, jv_null(), jv_null());
-}
-
-/* Starts a periodic timer on the calling thread's CPU time, so that an evaluation needs no system call. */
-static void start_cpu_ticks(void)
-{
-    static _Thread_local bool is_started;
-    if (is_started)
-        return;
-    struct sigevent event = {.sigev_notify = SIGEV_THREAD_ID, .sigev_signo = SIGVTALRM};
-    event._sigev_un._tid = gettid(); /* Older versions of glibc lack the name sigev_notify_thread_id. */
-    const struct timespec tick = {.tv_nsec = CPU_TICK_MS * 1000 * 1000};
-    timer_t timer;
-    sigaction(SIGVTALRM, &(struct sigaction){.sa_handler = on_cpu_tick, .sa_flags = SA_RESTART}, NULL);
-    is_started = timer_create(CLOCK_THREAD_CPUTIME_ID, &event, &timer) == 0;
-    if (is_started)
-        timer_settime(timer, 0, &(struct itimerspec){tick, tick}, NULL);
-}
-
-/* ---- faults in libjq ---- */
-
-static _Thread_local sigjmp_buf *volatile recovery; /* Set while this thread is in jq_next. */
-static struct sigaction previous_abort, previous_arithmetic;
-
-static void on_fault(int number)
-{
-    if (recovery != NULL)
-        siglongjmp(*recovery, 1);
-    sigaction(number, number == SIGABRT ? &previous_abort : &previous_arithmetic, NULL);
-    raise(number);
-}
-
-static void handle_faults(void)
-{
-    /* SA_NODEFER leaves the signal mask alone, so that sigsetjmp needs no system call to save it. */
-    struct sigaction action = {.sa_handler = on_fault, .sa_flags = SA_NODEFER};
-    sigaction(SIGABRT, &action, &previous_abort);
-    sigaction(SIGFPE, &action, &previous_arithmetic);
-}
-
-/* Returns false if libjq has raised a signal. */
-static bool try_next(jq_state *jq, jv *result)
-{
-    sigjmp_buf here;
-    if (sigsetjmp(here, 0) != 0) {
-        recovery = NULL;
-        return false;
-    }
-    recovery = &here;
-    *result = jq_next(jq);
-    recovery = NULL;
-    return true;
-}
 
 /* ---- compiling ---- */
 
@@ -112,18 +40,10 @@ static bool mentions(const char *text, const char *variable)
 #define GUARD_SEARCH(name)                                                                                   \
     GUARD(name, "$x == \"\" and type == \"string\"", "cannot search for an empty string")
 
-/* Covers the faults that on_fault cannot: libjq without assertions takes any format for a pointer, and
- * libjq 1.6 searches for an empty string until memory runs out. */
+/* libjq without assertions takes any format for a pointer, and libjq 1.6 searches for an empty string until
+ * memory runs out. */
 static const char *const guards[] = {GUARD_FORMAT("strftime"), GUARD_FORMAT("strflocaltime"),
                                      GUARD_SEARCH("index"), GUARD_SEARCH("rindex"), GUARD_SEARCH("indices")};
-
-/* Redefines a function that parses a string, so that libjq 1.6 cannot make one number of two different ids.
- */
-#define GUARD_DIGITS(name)                                                                                   \
-    "def unguarded_" name ": " name "; def " name ": type as $type | unguarded_" name " | "                  \
-    "if $type == \"string\" and ([.. | numbers | fabs] | max) >= 9007199254740992 "                          \
-    "then error(\"" name                                                                                     \
-    " would round a number from 2^53; keep it as a string, or use libjq 1.7\") else . end; "
 
 /* Returns the text that precedes the expression. It has no newline, so that line numbers stay the same, and
  * it ends in a pipe, after which jq's grammar allows no import. */
@@ -132,7 +52,7 @@ static jv prelude(const struct expression *e, const char *const *variables)
     static const char *const unavailable[] = {
         "halt",  "halt_error", "halt_error(f)", "input", "inputs",     "input_filename", "input_line_number",
         "debug", "debug(f)",   "stderr",        "env",   "modulemeta", "get_search_list"};
-    jv text = jv_string(value_keeps_digits() ? "" : GUARD_DIGITS("tonumber") GUARD_DIGITS("fromjson"));
+    jv text = jv_string("");
     for (size_t i = 0; i < CLI_COUNT(guards); i++)
         text = jv_string_append_str(text, guards[i]);
     /* jq discards unused definitions, so each of these is a compile error only if the expression calls it. */
@@ -181,24 +101,26 @@ static void on_compile_error(void *data, jv message)
     jv_free(message);
 }
 
-static bool compile(struct expression *e, struct expression_error *error)
+static bool compile(struct expression *e, const char *program, struct expression_error *error)
 {
     e->jq = jq_init();
     if (e->jq == NULL)
         abort();
+    jq_set_nomem_handler(e->jq, NULL, NULL); /* libjq 1.6 leaves it uninitialized. */
     jq_set_attr(e->jq, jv_string("JQ_LIBRARY_PATH"), jv_array());
     jq_set_error_cb(e->jq, on_compile_error, error);
-    bool is_valid = jq_compile(e->jq, jv_string_value(e->program));
+    number_reset();
+    bool is_valid = jq_compile(e->jq, program);
     jq_set_error_cb(e->jq, NULL, NULL);
-    return is_valid;
+    if (!is_valid || number_keep_constants())
+        return is_valid;
+    snprintf(error->text, sizeof(error->text), "jq would round a constant integer of 2^53 or more");
+    return false;
 }
 
 struct expression *expression_compile(const char *text, struct expression_error *error)
 {
     static const char *const variables[EXPRESSION_VARIABLES] = {"$key", "$headers", "$timestamp"};
-    static pthread_once_t once = PTHREAD_ONCE_INIT;
-    pthread_once(&once, handle_faults);
-
     *error = (struct expression_error){.line = 1};
     bool imports = begins_with_word(text, "import") || begins_with_word(text, "include");
     if (imports || mentions(text, "$ENV")) {
@@ -213,8 +135,11 @@ struct expression *expression_compile(const char *text, struct expression_error 
         e->uses[i] = mentions(text, variables[i]);
         e->uses_variables |= e->uses[i];
     }
-    e->program = jv_string_append_str(prelude(e, variables), text);
-    if (compile(e, error))
+    e->text = jv_string(text);
+    jv program = jv_string_append_str(prelude(e, variables), text);
+    bool is_valid = compile(e, jv_string_value(program), error);
+    jv_free(program);
+    if (is_valid)
         return e;
     expression_destroy(e);
     return NULL;
@@ -225,8 +150,13 @@ void expression_destroy(struct expression *e)
     if (e == NULL)
         return;
     jq_teardown(&e->jq);
-    jv_free(e->program);
+    jv_free(e->text);
     free(e);
+}
+
+const char *expression_text(const struct expression *e)
+{
+    return jv_string_value(e->text);
 }
 
 /* ---- evaluating ---- */
@@ -245,27 +175,10 @@ void expression_start(struct expression *e, jv value, const jv variables[EXPRESS
         else
             jv_free(variables[i]);
     }
-    start_cpu_ticks();
-    e->cpu_ms = 0;
     jq_start(e->jq, input, 0);
 }
 
 jv expression_next(struct expression *e)
 {
-    jv result;
-    running = e;
-    bool has_returned = try_next(e->jq, &result);
-    running = NULL;
-    if (has_returned) {
-        if (e->cpu_ms < CPU_LIMIT_MS)
-            return result;
-        jv_free(result);
-        return jv_invalid_with_msg(jv_string_fmt(
-            "the expression exceeded %d ms of CPU time; check it for an endless loop", CPU_LIMIT_MS));
-    }
-    /* The interpreter stopped within an instruction, so it can be neither used nor freed. */
-    if (!compile(e, &(struct expression_error){0}))
-        abort();
-    return jv_invalid_with_msg(
-        jv_string("libjq failed internally; check the types of the arguments of functions"));
+    return jq_next(e->jq);
 }

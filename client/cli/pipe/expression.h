@@ -1,10 +1,7 @@
 /* A compiled jq expression, which sees one message and has no access to files, standard streams or the
  * environment. Only one thread at a time may use an expression.
  *
- * Some arguments make libjq fail an assertion or overflow a division, as in `.[nan:]`. One such message would
- * stop a pipe again after every restart. The module therefore handles SIGABRT and SIGFPE for the process, and
- * turns those that an evaluation raises into errors. It also uses SIGVTALRM to end an evaluation after two
- * seconds of CPU time. */
+ * An evaluation can loop, use any amount of memory or crash, so it belongs in a child process (child.h). */
 #ifndef CLI_PIPE_EXPRESSION_H
 #define CLI_PIPE_EXPRESSION_H
 
@@ -22,6 +19,7 @@ struct expression_error {
 /* Returns NULL, with the first error, if the text is not a valid expression. */
 struct expression *expression_compile(const char *text, struct expression_error *error);
 void expression_destroy(struct expression *e); /* Accepts NULL. */
+const char *expression_text(const struct expression *e);
 
 /* Returns false if the expression cannot read the variable, so that the caller can pass null for it. */
 bool expression_uses(const struct expression *e, enum expression_variable variable);

@@ -1,58 +1,32 @@
-/* A run keeps a list of items, which are the messages that the input has become so far. Each step handles all
- * items before the next step begins. An item's position in the list is therefore its part number, however
- * many splits and filters came before. The input is decoded and parsed when the first step needs it, and
- * values are printed after the last step. A translation works on text, so that libjq rounds no integer. */
-#include "client/cli/pipe/steps_build.h"
+/* A list with an expression runs in a child process, which keeps no state between messages and so can be
+ * replaced at any time. A message takes one exchange however many steps there are, and one more for each
+ * conversion, because only the parent can reach the schema registry.
+ *
+ *    parent                         child
+ *                              <-   an empty frame
+ *    STEP, for each step       ->   an empty frame
+ *    RUN                       ->   CONVERT or RESULT
+ *    the converted value       ->   CONVERT or RESULT */
+#include "client/cli/pipe/interpreter.h"
 
-#include "client/cli/pipe/value.h"
+#include "client/cli/cli.h"
 #include "proto/arena.h"
-#include "proto/queue/message.h"
-#include <stdarg.h>
 #include <stdlib.h>
+#include <unistd.h>
 
-enum {
-    OUTPUTS_MAX = 10000,
-    OUTPUT_BYTES_MAX = 64 << 20, /* Limit on all outputs of one input. */
-    NAME_BYTES_MAX = 64 << 10,   /* Limit on a computed key, a group and a part id. */
-};
+enum frame_kind { FRAME_STEP, FRAME_RUN, FRAME_CONVERT, FRAME_RESULT };
 
-#define ROUNDED_NUMBER                                                                                       \
-    "a number from 2^53 or with over 17 digits, which this libjq rounds; send it as a string, or use libjq " \
-    "1.7"
-
-const char *const step_names[STEP_KINDS] = {"filter",    "transform", "key",  "split",
-                                            "translate", "aggregate", "route"};
-
-struct item {
-    jv value;                  /* Owned. Invalid until the bytes in `output` have been parsed. */
-    bool is_changed;           /* If false, the output keeps these bytes. */
-    bool is_rounded;           /* See value_parse. */
-    bool is_part;              /* The item comes from a split. */
-    struct pipe_output output; /* Its headers are those of the input until the run ends. */
-};
-
-struct items {
-    struct item *at;
-    size_t count, capacity;
-};
+#define NO_STEP UINT32_MAX
 
 struct pipe_steps {
-    struct step *steps;
-    size_t count;
-    struct codec *codec; /* NULL before pipe_steps_bind. */
-
-    /* The state of the current run. */
-    const struct step *step;
-    const char *origin;
-    char *error;
-    struct items items, next; /* The input and the output of `step`. */
-    size_t produced_bytes;    /* By `step`. */
-    int registry_status;
+    struct step_list list;
+    bool has_expressions;
+    struct codec *codec; /* NULL before pipe_steps_bind, and in the child. */
     struct bytes decoded;
-    struct arena arena;
+    struct interpreter *interpreter;
+    struct child child;
+    struct arena arena; /* The arrays of the last message or result that was received. */
 };
-
-/* ---- memory and errors ---- */
 
 static void *allocated(void *memory)
 {
@@ -61,566 +35,318 @@ static void *allocated(void *memory)
     return memory;
 }
 
-/* Returns a terminated copy that is valid until the next run. */
-static const char *keep_bytes(struct pipe_steps *s, const void *data, size_t size)
+/* ---- the fields of frames ---- */
+
+static void put_data(struct bytes *out, const void *data, size_t size)
 {
-    char *copy = allocated(arena_alloc(&s->arena, size + 1));
-    memcpy(copy, data, size);
-    copy[size] = 0;
-    return copy;
+    bytes_put_u32(out, data != NULL ? (uint32_t)size + 1 : 0);
+    if (data == NULL)
+        return;
+    bytes_append(out, data, size);
+    bytes_put_u8(out, 0);
 }
 
-/* Works like keep_bytes, and consumes the string. */
-static const char *keep(struct pipe_steps *s, jv string, size_t *size)
+/* Returns NULL or terminated data within the frame. */
+static const char *get_data(struct reader *in, size_t *size)
 {
-    *size = (size_t)jv_string_length_bytes(jv_copy(string));
-    const char *copy = keep_bytes(s, jv_string_value(string), *size);
-    jv_free(string);
-    return copy;
+    uint32_t stored = reader_u32(in);
+    const char *data = stored > 0 ? (const char *)reader_bytes(in, stored) : NULL;
+    *size = data != NULL ? stored - 1 : 0;
+    in->failed |= data != NULL && data[*size] != 0;
+    return in->failed ? NULL : data;
 }
 
-static struct item *items_append_copy(struct items *list, const struct item *item)
+static void put_text(struct bytes *out, const char *text)
 {
-    if (list->count == list->capacity) {
-        list->capacity = 2 * list->capacity + 1;
-        list->at = allocated(reallocarray(list->at, list->capacity, sizeof(*list->at)));
+    put_data(out, text, text != NULL ? strlen(text) : 0);
+}
+
+static const char *get_text(struct reader *in)
+{
+    return get_data(in, &(size_t){0});
+}
+
+static void get_error(struct reader *in, char *error, size_t error_size)
+{
+    const char *text = get_text(in);
+    snprintf(error, error_size, "%s", text != NULL ? text : "");
+}
+
+/* Reads the length of an array and allocates it. An element takes at least 8 bytes of the frame. */
+static void *get_array(struct pipe_steps *s, struct reader *in, size_t element_size, size_t *count)
+{
+    *count = reader_u32(in);
+    in->failed |= *count > reader_left(in) / 8;
+    if (in->failed)
+        *count = 0;
+    return allocated(arena_alloc(&s->arena, *count * element_size));
+}
+
+static void put_message(struct bytes *out, const struct pipe_message *m)
+{
+    put_data(out, m->key, m->key_size);
+    put_data(out, m->value, m->value_size);
+    bytes_put_u64(out, (uint64_t)m->timestamp_ms);
+    bytes_put_u32(out, (uint32_t)m->header_count);
+    for (size_t i = 0; i < m->header_count; i++) {
+        put_data(out, m->headers[i].key, m->headers[i].key_size);
+        put_data(out, m->headers[i].value, m->headers[i].value_size);
     }
-    struct item *copy = &list->at[list->count++];
-    *copy = *item;
-    copy->value = jv_copy(item->value);
-    return copy;
 }
 
-static void items_clear(struct items *list)
+static void get_message(struct pipe_steps *s, struct reader *in, struct pipe_message *m)
 {
-    while (list->count > 0)
-        jv_free(list->at[--list->count].value);
-}
-
-/* Sets the error of the run and returns false. */
-__attribute__((format(printf, 2, 3))) static bool fail(struct pipe_steps *s, const char *format, ...)
-{
-    bool is_to = s->step->kind == STEP_ROUTE && s->step->expression == NULL;
-    size_t size =
-        (size_t)snprintf(s->error, PIPE_ERROR_SIZE,
-                         "%s on line %zu: ", is_to ? "to" : step_names[s->step->kind], s->step->line);
-    va_list arguments;
-    va_start(arguments, format);
-    vsnprintf(s->error + size, PIPE_ERROR_SIZE - size, format, arguments);
-    va_end(arguments);
-    /* Truncation may have divided a character. */
-    for (size = strlen(s->error); !value_is_utf8(s->error, size);)
-        s->error[--size] = 0;
-    return false;
-}
-
-static jv to_string(jv value)
-{
-    return jv_get_kind(value) == JV_KIND_STRING ? value : jv_dump_string(value, 0);
-}
-
-/* Consumes an invalid value. Fails if it has a message. */
-static bool check_end(struct pipe_steps *s, jv invalid)
-{
-    if (!jv_invalid_has_msg(jv_copy(invalid))) {
-        jv_free(invalid);
-        return true;
+    m->key = get_data(in, &m->key_size);
+    m->value = get_data(in, &m->value_size);
+    m->timestamp_ms = (int64_t)reader_u64(in);
+    struct flotilla_header *headers = get_array(s, in, sizeof(*headers), &m->header_count);
+    for (size_t i = 0; i < m->header_count; i++) {
+        headers[i].key = get_data(in, &headers[i].key_size);
+        headers[i].value = get_data(in, &headers[i].value_size);
     }
-    jv message = to_string(jv_invalid_get_msg(invalid));
-    fail(s, "%s", jv_string_value(message));
-    jv_free(message);
-    return false;
+    m->headers = headers;
 }
 
-static bool count_bytes(struct pipe_steps *s, size_t size)
+static void put_expression(struct bytes *out, const struct expression *e)
 {
-    s->produced_bytes += size;
-    if (s->produced_bytes > OUTPUT_BYTES_MAX || s->arena.allocated_bytes > 2 * OUTPUT_BYTES_MAX)
-        return fail(s, "the outputs of one message are larger than %d MiB", OUTPUT_BYTES_MAX >> 20);
-    return true;
+    put_text(out, e != NULL ? expression_text(e) : NULL);
 }
 
-/* ---- headers ---- */
-
-static bool header_has_prefix(const struct flotilla_header *h, const char *prefix)
+/* The parent has compiled the same text. */
+static struct expression *get_expression(struct reader *in)
 {
-    return h->key_size >= strlen(prefix) && memcmp(h->key, prefix, strlen(prefix)) == 0;
+    const char *text = get_text(in);
+    return text != NULL ? allocated(expression_compile(text, &(struct expression_error){0})) : NULL;
 }
 
-static bool header_is(const struct flotilla_header *h, const char *name)
+static void put_step(struct bytes *out, const struct step *step)
 {
-    return h->key_size == strlen(name) && header_has_prefix(h, name);
+    bytes_put_u8(out, (uint8_t)step->kind);
+    bytes_put_u64(out, step->line);
+    put_expression(out, step->expression);
+    bytes_put_u64(out, step->translation.line);
+    bytes_put_u8(out, step->translation.schema != NULL);
+    bytes_put_u8(out, step->aggregate.by_correlation_id);
+    bytes_put_u32(out, step->aggregate.fixed_count);
+    put_expression(out, step->aggregate.count);
+    put_expression(out, step->aggregate.part);
 }
 
-/* Returns the last header with this name that is not empty, or NULL. */
-static const struct flotilla_header *find_header(const struct pipe_message *m, const char *name)
+/* The child needs neither the destination nor the name of the schema. */
+static void get_step(struct reader *in, struct step *step)
 {
-    for (size_t i = m->header_count; i-- > 0;)
-        if (header_is(&m->headers[i], name) && m->headers[i].value_size > 0)
-            return &m->headers[i];
-    return NULL;
+    *step = (struct step){.kind = reader_u8(in)};
+    step->line = reader_u64(in);
+    step->expression = get_expression(in);
+    step->translation.line = reader_u64(in);
+    step->translation.schema = reader_u8(in) ? "" : NULL;
+    step->aggregate.by_correlation_id = reader_u8(in);
+    step->aggregate.fixed_count = reader_u32(in);
+    step->aggregate.count = get_expression(in);
+    step->aggregate.part = get_expression(in);
 }
 
-/* Appends a separator and a decimal number to the value of a header. */
-static struct flotilla_header with_number(struct pipe_steps *s, struct flotilla_header h,
-                                          const char *separator, size_t number)
+static void put_step_index(const struct pipe_steps *s, struct bytes *out, const struct step *step)
 {
-    enum { SUFFIX_SIZE = 24 };
-    char *value = allocated(arena_alloc(&s->arena, h.value_size + SUFFIX_SIZE));
-    memcpy(value, h.value, h.value_size);
-    h.value_size += (size_t)snprintf(value + h.value_size, SUFFIX_SIZE, "%s%zu", separator, number);
-    h.value = value;
-    return h;
+    bytes_put_u32(out, step != NULL ? (uint32_t)(step - s->list.steps) : NO_STEP);
 }
 
-/* Returns the message of one of s->items with the headers that it has at this point. */
-static struct pipe_message with_headers(struct pipe_steps *s, const struct item *item, bool keeps_reserved)
+static const struct step *get_step_index(const struct pipe_steps *s, struct reader *in)
 {
-    static const struct flotilla_header part = {PIPE_HEADER_PART, sizeof(PIPE_HEADER_PART) - 1, "", 0};
-    static const struct flotilla_header parts = {PIPE_HEADER_PARTS, sizeof(PIPE_HEADER_PARTS) - 1, "", 0};
-    struct pipe_message m = item->output.message;
-    struct flotilla_header *headers =
-        allocated(arena_alloc(&s->arena, (m.header_count + 2) * sizeof(*headers)));
-    size_t count = 0, position = (size_t)(item - s->items.at);
-    for (size_t i = 0; i < m.header_count; i++) {
-        const struct flotilla_header *h = &m.headers[i];
-        if (!keeps_reserved && header_has_prefix(h, HEADER_RESERVED_PREFIX))
-            continue;
-        if (item->is_part && (header_is(h, part.key) || header_is(h, parts.key)))
-            continue;
-        /* A destination that detects duplicates would keep only one of several parts with the same id. */
-        bool needs_own_id = item->is_part && header_is(h, HEADER_MESSAGE_ID) && h->value_size > 0;
-        headers[count++] = needs_own_id ? with_number(s, *h, "/", position) : *h;
+    uint32_t index = reader_u32(in);
+    in->failed |= index != NO_STEP && index >= s->list.count;
+    return index < s->list.count ? &s->list.steps[index] : NULL;
+}
+
+static void put_result(const struct pipe_steps *s, struct bytes *out, const struct pipe_result *result)
+{
+    bytes_put_u32(out, (uint32_t)result->status);
+    put_text(out, result->error);
+    bytes_put_u32(out, (uint32_t)result->count);
+    for (size_t i = 0; i < result->count; i++) {
+        const struct pipe_output *o = &result->outputs[i];
+        put_message(out, &o->message);
+        put_step_index(s, out, o->route);
+        put_text(out, o->part.group);
+        put_text(out, o->part.id);
+        bytes_put_u32(out, o->part.count);
     }
-    if (item->is_part) {
-        headers[count++] = with_number(s, part, "", position);
-        headers[count++] = with_number(s, parts, "", s->items.count);
+}
+
+static void get_result(struct pipe_steps *s, struct reader *in, struct pipe_result *result)
+{
+    result->status = (int)reader_u32(in);
+    get_error(in, result->error, sizeof(result->error));
+    struct pipe_output *outputs = get_array(s, in, sizeof(*outputs), &result->count);
+    for (struct pipe_output *o = outputs; o < outputs + result->count; o++) {
+        get_message(s, in, &o->message);
+        o->route = get_step_index(s, in);
+        o->to = o->route != NULL ? o->route->to : NULL;
+        o->part.group = get_text(in);
+        o->part.id = get_text(in);
+        o->part.count = reader_u32(in);
+        in->failed |= o->to == NULL && (o->part.group == NULL || o->part.id == NULL);
     }
-    m.headers = headers;
-    m.header_count = count;
-    return m;
+    result->outputs = outputs;
 }
 
-/* ---- evaluating expressions ---- */
-
-static jv string_or_null(const void *text, size_t size)
+static struct bytes *begin_frame(struct pipe_steps *s, enum frame_kind kind)
 {
-    return text != NULL ? jv_string_sized(text, (int)size) : jv_null();
+    struct bytes *out = child_begin_frame(&s->child);
+    bytes_put_u8(out, (uint8_t)kind);
+    return out;
 }
 
-static jv headers_object(struct pipe_steps *s, const struct item *item)
+/* ---- the child ---- */
+
+static int convert_in_parent(void *data, const struct step *step, const void **value, size_t *size,
+                             char error[CODEC_ERROR_SIZE])
 {
-    struct pipe_message m = with_headers(s, item, true);
-    jv object = jv_object();
-    for (size_t i = 0; i < m.header_count; i++) {
-        const struct flotilla_header *h = &m.headers[i];
-        if (h->key != NULL && value_is_utf8(h->key, h->key_size) && value_is_utf8(h->value, h->value_size))
-            object = jv_object_set(object, jv_string_sized(h->key, (int)h->key_size),
-                                   string_or_null(h->value, h->value_size));
+    struct pipe_steps *s = data;
+    struct bytes *out = begin_frame(s, FRAME_CONVERT);
+    put_step_index(s, out, step);
+    put_data(out, *value, *size);
+    struct reader in;
+    if (!child_exchange(&s->child, &in))
+        _exit(CLI_FAILED);
+    int status = (int)reader_u32(&in);
+    get_error(&in, error, CODEC_ERROR_SIZE);
+    *value = get_data(&in, size);
+    return status;
+}
+
+static void serve_run(struct pipe_steps *s, struct reader *request)
+{
+    /* A conversion reuses the buffer that has the request. */
+    arena_reset(&s->arena);
+    size_t size = reader_left(request);
+    struct reader in;
+    reader_init(&in, memcpy(allocated(arena_alloc(&s->arena, size)), request->at, size), size);
+
+    s->list.decodes = reader_u8(&in);
+    const char *origin = get_text(&in);
+    struct pipe_message input;
+    get_message(s, &in, &input);
+    struct pipe_result result;
+    interpreter_run(s->interpreter, &input, origin, &result);
+    put_result(s, begin_frame(s, FRAME_RESULT), &result);
+}
+
+int pipe_steps_serve(void)
+{
+    struct pipe_steps *s = pipe_steps_create();
+    if (!child_enter(&s->child)) {
+        fputs("flotilla: only `flotilla pipe` can use " CHILD_ARGUMENT "\n", stderr);
+        pipe_steps_destroy(s);
+        return CLI_USAGE;
     }
-    return object;
-}
-
-static bool is_tombstone(const struct item *item)
-{
-    return item->output.message.value == NULL;
-}
-
-static bool is_encoded(const struct pipe_steps *s, const struct pipe_message *m)
-{
-    return s->codec != NULL && schema_prefix_id(m->value, m->value_size) != 0;
-}
-
-/* Stores the JSON of an encoded value in s->decoded. */
-static bool decode(struct pipe_steps *s, const struct pipe_message *m)
-{
-    char error[CODEC_ERROR_SIZE];
-    int status = codec_decode(s->codec, m->value, m->value_size, &s->decoded, error, sizeof(error));
-    if (status != CODEC_ERR_CONTENT)
-        s->registry_status = status;
-    return status == 0 || fail(s, "cannot decode the value: %s", error);
-}
-
-static bool parse(struct pipe_steps *s, struct item *item)
-{
-    const struct pipe_message *m = &item->output.message;
-    if (jv_is_valid(item->value))
-        return true;
-    if (is_tombstone(item))
-        item->value = jv_null();
-    else if (!is_encoded(s, m))
-        item->value = value_parse(m->value, m->value_size, &item->is_rounded);
-    else if (decode(s, m))
-        item->value = value_parse(s->decoded.data, s->decoded.size, &item->is_rounded);
-    else
-        return false;
-    return jv_is_valid(item->value) || check_end(s, jv_copy(item->value));
-}
-
-static bool start(struct pipe_steps *s, struct expression *e, struct item *item)
-{
-    const struct pipe_message *m = &item->output.message;
-    bool uses_key = expression_uses(e, EXPRESSION_KEY);
-    if (!parse(s, item))
-        return false;
-    if (uses_key && !value_is_utf8(m->key, m->key_size))
-        return fail(s, "the expression uses $key, but the key is not UTF-8");
-    const jv variables[EXPRESSION_VARIABLES] = {
-        [EXPRESSION_KEY] = uses_key ? string_or_null(m->key, m->key_size) : jv_null(),
-        [EXPRESSION_HEADERS] = expression_uses(e, EXPRESSION_HEADERS) ? headers_object(s, item) : jv_null(),
-        [EXPRESSION_TIMESTAMP] = jv_number((double)m->timestamp_ms),
-    };
-    expression_start(e, jv_copy(item->value), variables);
-    return true;
-}
-
-/* Evaluates an expression that has at most one result. After success the caller frees `result`, which is
- * invalid if there was none. */
-static bool evaluate(struct pipe_steps *s, struct expression *e, struct item *item, jv *result)
-{
-    *result = jv_invalid();
-    if (!start(s, e, item))
-        return false;
-    jv next = expression_next(e);
-    if (jv_is_valid(next)) {
-        *result = next;
-        next = expression_next(e);
+    s->list.convert = convert_in_parent;
+    s->list.progress = s->child.progress;
+    child_begin_frame(&s->child);
+    for (struct reader in; child_exchange(&s->child, &in);) {
+        s->child.progress->cpu_ms = 0;
+        if (reader_u8(&in) == FRAME_RUN) {
+            serve_run(s, &in);
+        } else {
+            struct step step;
+            get_step(&in, &step);
+            pipe_steps_add(s, &step);
+            child_begin_frame(&s->child);
+        }
     }
-    if (jv_is_valid(next)) {
-        jv_free(next);
-        fail(s, "the expression has more than one result; use [...], any(...) or a split step");
-    } else if (check_end(s, next)) {
-        return true;
-    }
-    jv_free(*result);
-    return false;
+    _exit(CLI_OK);
 }
 
-static bool evaluate_truth(struct pipe_steps *s, struct item *item, bool *holds)
+/* ---- the parent ---- */
+
+static int convert(void *data, const struct step *step, const void **value, size_t *size,
+                   char error[CODEC_ERROR_SIZE])
 {
-    jv result;
-    if (!evaluate(s, s->step->expression, item, &result))
-        return false;
-    jv_kind kind = jv_get_kind(result);
-    *holds = kind != JV_KIND_INVALID && kind != JV_KIND_NULL && kind != JV_KIND_FALSE;
-    jv_free(result);
-    return true;
+    struct pipe_steps *s = data;
+    if (step != NULL)
+        return encoder_encode(step->translation.encoder, value, size, error, CODEC_ERROR_SIZE);
+    int status = codec_decode(s->codec, *value, *size, &s->decoded, error, CODEC_ERROR_SIZE);
+    *value = s->decoded.data;
+    *size = s->decoded.size;
+    return status;
 }
 
-/* Most conditions do not read a message's long numbers, and libjq does not report which do. The condition is
- * therefore repeated with a substitute on each side of such a number; a string sorts after all numbers, has
- * the exact digits, and makes arithmetic fail. The item is unchanged, since check_result rejects it. */
-static bool check_unaffected_by_rounding(struct pipe_steps *s, struct item *item, bool holds)
+static bool serve_convert(struct pipe_steps *s, struct reader *in)
 {
-    const struct pipe_message *m = &item->output.message;
-    bool is_plain = !is_encoded(s, m), agrees = true;
-    if (!is_plain && !decode(s, m))
-        return false;
-    jv rounded = item->value;
-    for (enum value_substitute substitute = 0; agrees && substitute < VALUE_SUBSTITUTES; substitute++) {
-        bool still_holds;
-        item->value = is_plain ? value_parse_substituted(m->value, m->value_size, substitute)
-                               : value_parse_substituted(s->decoded.data, s->decoded.size, substitute);
-        agrees = evaluate_truth(s, item, &still_holds) && still_holds == holds;
-        jv_free(item->value);
-    }
-    item->value = rounded;
-    return agrees || fail(s, "the condition depends on " ROUNDED_NUMBER);
-}
-
-static bool evaluate_condition(struct pipe_steps *s, struct item *item, bool *holds)
-{
-    return evaluate_truth(s, item, holds) &&
-           (!item->is_rounded || check_unaffected_by_rounding(s, item, *holds));
-}
-
-/* Checks a result that becomes part of an output, and frees it after a failure. */
-static bool check_result(struct pipe_steps *s, const struct item *item, jv result)
-{
-    size_t size = 0;
-    const char *problem;
-    if (!jv_is_valid(result))
-        problem = "the expression has no result; use a filter step to drop messages";
-    else if (item->is_rounded) /* The result cannot show this, since the integer may have become text. */
-        problem = "the value has " ROUNDED_NUMBER;
-    else
-        problem = value_check(result, &size);
-    bool is_good = problem != NULL ? fail(s, "%s", problem) : count_bytes(s, size);
-    if (!is_good)
-        jv_free(result);
-    return is_good;
-}
-
-/* Returns a string result as it is, any other as JSON, and NULL after a failure. */
-static const char *evaluate_text(struct pipe_steps *s, struct expression *e, struct item *item,
-                                 const char *subject, size_t *size)
-{
-    jv result;
-    if (!evaluate(s, e, item, &result) || !check_result(s, item, result))
-        return NULL;
-    if (jv_get_kind(result) == JV_KIND_NULL) {
-        fail(s, "%s is null; check that the message has the field", subject);
-        return NULL;
-    }
-    const char *text = keep(s, to_string(result), size);
-    if (*size <= NAME_BYTES_MAX)
-        return text;
-    fail(s, "%s is larger than %d KiB", subject, NAME_BYTES_MAX >> 10);
-    return NULL;
-}
-
-/* ---- steps ---- */
-
-static bool pass_on(struct pipe_steps *s, const struct item *item)
-{
-    items_append_copy(&s->next, item);
-    return true;
-}
-
-/* Passes an item on with another value, which is consumed. */
-static bool pass_on_value(struct pipe_steps *s, const struct item *item, jv value)
-{
-    if (!check_result(s, item, value))
-        return false;
-    struct item *copy = items_append_copy(&s->next, item);
-    copy->is_changed |= !jv_identical(copy->value, jv_copy(value));
-    copy->is_part |= s->step->kind == STEP_SPLIT;
-    copy->value = value;
-    return s->next.count <= OUTPUTS_MAX || fail(s, "one message has more than %d outputs", OUTPUTS_MAX);
-}
-
-static bool run_filter(struct pipe_steps *s, struct item *item)
-{
-    bool holds;
-    return evaluate_condition(s, item, &holds) && (!holds || pass_on(s, item));
-}
-
-static bool run_transform(struct pipe_steps *s, struct item *item)
-{
-    jv value;
-    if (is_tombstone(item)) /* With a value, it would no longer delete its key. */
-        return pass_on(s, item);
-    return evaluate(s, s->step->expression, item, &value) && pass_on_value(s, item, value);
-}
-
-static bool run_key(struct pipe_steps *s, struct item *item)
-{
-    size_t size = 0;
-    item->output.message.key = evaluate_text(s, s->step->expression, item, "the key", &size);
-    item->output.message.key_size = size;
-    return item->output.message.key != NULL && pass_on(s, item);
-}
-
-static bool reject_tombstone(struct pipe_steps *s)
-{
-    return fail(s, "the message is a tombstone; drop those with \"filter: . != null\"");
-}
-
-static bool run_split(struct pipe_steps *s, struct item *item)
-{
-    if (is_tombstone(item))
-        return reject_tombstone(s);
-    if (!start(s, s->step->expression, item))
-        return false;
-    jv value;
-    while (jv_is_valid(value = expression_next(s->step->expression)))
-        if (!pass_on_value(s, item, value))
-            return false;
-    return check_end(s, value);
-}
-
-static bool check_size(struct pipe_steps *s, const struct pipe_message *m)
-{
-    return m->value_size <= VALUE_BYTES_MAX ||
-           fail(s, "the result is larger than %d MiB", VALUE_BYTES_MAX >> 20);
-}
-
-/* Makes the bytes of an item the JSON text of its value. */
-static bool make_text(struct pipe_steps *s, struct item *item)
-{
-    struct pipe_message *m = &item->output.message;
-    if (item->is_changed) {
-        m->value = keep(s, jv_dump_string(jv_copy(item->value), 0), &m->value_size);
-        item->is_changed = false;
-    } else if (!is_encoded(s, m)) {
-        return parse(s, item);
-    } else if (decode(s, m)) {
-        m->value = keep_bytes(s, s->decoded.data, s->decoded.size);
-        m->value_size = s->decoded.size;
-    } else {
-        return false;
-    }
-    return check_size(s, m);
-}
-
-static bool encode(struct pipe_steps *s, struct encoder *encoder, struct item *item)
-{
-    struct pipe_message *m = &item->output.message;
-    char error[CODEC_ERROR_SIZE];
-    if (encoder_encode(encoder, &m->value, &m->value_size, error, sizeof(error)) != 0)
-        return fail(s, "%s", error);
-    m->value = keep_bytes(s, m->value, m->value_size);
-    /* Later steps see what a consumer would, such as the schema's defaults. */
-    jv_free(item->value);
-    item->value = jv_invalid();
-    return check_size(s, m);
-}
-
-static bool run_translate(struct pipe_steps *s, struct item *item)
-{
-    const struct translation *t = &s->step->translation;
-    if (t->line == 0 || is_tombstone(item))
-        return pass_on(s, item);
-    return make_text(s, item) && (t->schema == NULL || encode(s, t->encoder, item)) && pass_on(s, item);
-}
-
-/* Stores a terminated copy of text that describes a part. */
-static bool set_text(struct pipe_steps *s, const char **out, const char *subject, const void *text,
-                     size_t size)
-{
-    if (size == 0)
-        return fail(s, "%s is missing or empty", subject);
-    if (size > NAME_BYTES_MAX || !value_is_utf8(text, size) || memchr(text, 0, size) != NULL)
-        return fail(s, "%s must be UTF-8 text of at most %d KiB without a zero byte", subject,
-                    NAME_BYTES_MAX >> 10);
-    *out = allocated(arena_strndup(&s->arena, text, size));
-    return true;
-}
-
-/* Stores the result of `e`, or else the value of `header`. Does nothing if both are NULL. */
-static bool choose_text(struct pipe_steps *s, struct item *item, const char **out, const char *subject,
-                        struct expression *e, const struct flotilla_header *header)
-{
-    if (e == NULL)
-        return header == NULL || set_text(s, out, subject, header->value, header->value_size);
+    const struct step *step = get_step_index(s, in);
     size_t size;
-    const char *text = evaluate_text(s, e, item, subject, &size);
-    return text != NULL && set_text(s, out, subject, text, size);
-}
-
-uint32_t step_parse_count(const char *text)
-{
-    char *end;
-    unsigned long long count = strtoull(text, &end, 10);
-    if (*end == '.') /* libjq 1.7 prints 2.0 where 1.6 prints 2. */
-        end += 1 + strspn(end + 1, "0");
-    return text[0] >= '0' && *end == 0 && count <= UINT32_MAX ? (uint32_t)count : 0;
-}
-
-static bool set_group(struct pipe_steps *s, struct item *item, const struct pipe_message *m)
-{
-    if (!s->step->aggregate.by_correlation_id)
-        return set_text(s, &item->output.part.group, "the key", m->key, m->key_size);
-    const struct flotilla_header *h = find_header(m, HEADER_CORRELATION_ID);
-    if (h == NULL)
-        return fail(s, "the header " HEADER_CORRELATION_ID " is missing or empty");
-    return set_text(s, &item->output.part.group, "the correlation id", h->value, h->value_size);
-}
-
-static bool set_part_id(struct pipe_steps *s, struct item *item, const struct pipe_message *m)
-{
-    const struct flotilla_header *h = find_header(m, PIPE_HEADER_PART);
-    const struct flotilla_header origin = {.value = s->origin, .value_size = strlen(s->origin)};
-    if (h == NULL)
-        h = find_header(m, HEADER_MESSAGE_ID);
-    return choose_text(s, item, &item->output.part.id, "the part id", s->step->aggregate.part,
-                       h != NULL ? h : &origin);
-}
-
-static bool set_count(struct pipe_steps *s, struct item *item, const struct pipe_message *m)
-{
-    uint32_t *count = &item->output.part.count;
-    const char *text = NULL;
-    *count = s->step->aggregate.fixed_count;
-    if (*count == 0 && !choose_text(s, item, &text, "the count", s->step->aggregate.count,
-                                    find_header(m, PIPE_HEADER_PARTS)))
+    const void *value = get_data(in, &size);
+    if (value == NULL || (step == NULL && (s->codec == NULL || schema_prefix_id(value, size) == 0)))
         return false;
-    if (text != NULL && (*count = step_parse_count(text)) == 0)
-        return fail(s, "the count must be a positive 32-bit integer, but is %s", text);
+    char error[CODEC_ERROR_SIZE] = "";
+    int status = convert(s, step, &value, &size, error);
+    struct bytes *out = child_begin_frame(&s->child);
+    bytes_put_u32(out, (uint32_t)status);
+    put_text(out, error);
+    put_data(out, status == 0 ? value : NULL, size);
     return true;
 }
 
-static bool run_aggregate(struct pipe_steps *s, struct item *item)
+static bool start_child(struct pipe_steps *s, struct pipe_result *result)
 {
-    if (is_tombstone(item))
-        return reject_tombstone(s);
-    struct pipe_message m = with_headers(s, item, false);
-    return make_text(s, item) && set_group(s, item, &m) && set_part_id(s, item, &m) &&
-           set_count(s, item, &m) && pass_on(s, item);
-}
-
-static bool run_route(struct pipe_steps *s, struct item *item)
-{
-    bool matches = true;
-    if (item->output.to != NULL)
-        return pass_on(s, item);
-    if (s->step->expression != NULL && !evaluate_condition(s, item, &matches))
-        return false;
-    if (matches) {
-        item->output.to = s->step->to;
-        return run_translate(s, item);
+    int error = child_start(&s->child);
+    struct reader in;
+    bool is_ready = error == 0 && child_receive(&s->child, &in);
+    for (size_t i = 0; is_ready && i < s->list.count; i++) {
+        put_step(begin_frame(s, FRAME_STEP), &s->list.steps[i]);
+        is_ready = child_exchange(&s->child, &in);
     }
-    if (s->step == &s->steps[s->count - 1])
-        return fail(s, "no rule matches; add one, or give the pipe a default destination with `to`");
-    return pass_on(s, item);
+    if (is_ready)
+        return true;
+    *result = (struct pipe_result){.status = FLOTILLA_ERR_IO};
+    snprintf(result->error, sizeof(result->error), "cannot start a process for the expressions: %s",
+             error != 0 ? strerror(error) : child_stop(&s->child, &(bool){false}));
+    return false;
 }
 
-/* ---- runs ---- */
-
-static bool run_step(struct pipe_steps *s, const struct step *step)
+/* Returns false if the child has ended, or has sent a malformed frame. */
+static bool run_in_child(struct pipe_steps *s, const struct pipe_message *input, const char *origin,
+                         struct pipe_result *result)
 {
-    static bool (*const run[STEP_KINDS])(struct pipe_steps *, struct item *) = {
-        [STEP_FILTER] = run_filter, [STEP_TRANSFORM] = run_transform, [STEP_KEY] = run_key,
-        [STEP_SPLIT] = run_split,   [STEP_TRANSLATE] = run_translate, [STEP_AGGREGATE] = run_aggregate,
-        [STEP_ROUTE] = run_route,
-    };
-    s->step = step;
-    s->produced_bytes = 0;
-    bool is_good = true;
-    for (size_t i = 0; is_good && i < s->items.count; i++)
-        is_good = run[step->kind](s, &s->items.at[i]) && count_bytes(s, 0);
-    struct items done = s->items;
-    items_clear(&done);
-    s->items = s->next;
-    s->next = done;
-    return is_good;
-}
-
-static bool make_output(struct pipe_steps *s, struct item *item, struct pipe_output *output)
-{
-    struct pipe_message *m = &output->message;
-    if (item->is_changed && !make_text(s, item))
-        return false;
-    *output = item->output;
-    *m = with_headers(s, item, false);
-    size_t size = m->key_size + m->value_size;
-    for (size_t i = 0; i < m->header_count; i++)
-        size += m->headers[i].key_size + m->headers[i].value_size;
-    return count_bytes(s, size);
+    arena_reset(&s->arena);
+    s->child.progress->step = 0;
+    struct bytes *out = begin_frame(s, FRAME_RUN);
+    bytes_put_u8(out, s->list.decodes);
+    put_text(out, origin);
+    put_message(out, input);
+    for (struct reader in; child_exchange(&s->child, &in);) {
+        if (reader_u8(&in) == FRAME_RESULT) {
+            get_result(s, &in, result);
+            return !in.failed;
+        }
+        if (!serve_convert(s, &in))
+            break;
+    }
+    return false;
 }
 
 bool pipe_steps_run(struct pipe_steps *s, const struct pipe_message *input, const char *origin,
                     struct pipe_result *result)
 {
-    arena_reset(&s->arena);
-    s->origin = origin;
-    s->error = result->error;
-    s->error[0] = 0;
-    s->registry_status = 0;
-    items_append_copy(&s->items, &(struct item){.value = jv_invalid(), .output.message = *input});
-    bool is_good = true;
-    for (size_t i = 0; is_good && i < s->count; i++)
-        is_good = run_step(s, &s->steps[i]);
-
-    struct pipe_output *outputs = allocated(arena_alloc(&s->arena, s->items.count * sizeof(*outputs)));
-    s->produced_bytes = 0;
-    for (size_t i = 0; is_good && i < s->items.count; i++)
-        is_good = make_output(s, &s->items.at[i], &outputs[i]);
-    result->outputs = outputs;
-    result->registry_status = s->registry_status;
-    result->count = is_good ? s->items.count : 0;
-    items_clear(&s->items);
-    return is_good;
+    if (!s->has_expressions)
+        return interpreter_run(s->interpreter, input, origin, result);
+    for (;;) {
+        bool is_new = s->child.pid == 0, is_slow;
+        if (is_new && !start_child(s, result))
+            return false;
+        if (run_in_child(s, input, origin, result))
+            return result->error[0] == 0;
+        const struct step *step = &s->list.steps[(size_t)s->child.progress->step % s->list.count];
+        const char *reason = child_stop(&s->child, &is_slow);
+        /* A used child may have been killed while it was idle, or an earlier message may have corrupted its
+         * heap. The message then gets a second attempt. */
+        if (is_new || is_slow) {
+            *result = (struct pipe_result){0};
+            size_t size = step_begin_error(step, result->error);
+            snprintf(result->error + size, sizeof(result->error) - size, "%s", reason);
+            return false;
+        }
+    }
 }
 
 /* ---- building ---- */
@@ -628,22 +354,26 @@ bool pipe_steps_run(struct pipe_steps *s, const struct pipe_message *input, cons
 struct pipe_steps *pipe_steps_create(void)
 {
     struct pipe_steps *s = allocated(calloc(1, sizeof(*s)));
-    arena_init(&s->arena, SIZE_MAX / 2); /* count_bytes enforces the limit. */
+    s->list = (struct step_list){.convert = convert, .data = s};
+    s->interpreter = interpreter_create(&s->list);
+    arena_init(&s->arena, SIZE_MAX / 2); /* The size of a frame limits it. */
     return s;
 }
 
 void pipe_steps_add(struct pipe_steps *s, const struct step *step)
 {
-    s->steps = allocated(reallocarray(s->steps, s->count + 1, sizeof(*step)));
-    s->steps[s->count++] = *step;
+    s->list.steps = allocated(reallocarray(s->list.steps, s->list.count + 1, sizeof(*step)));
+    s->list.steps[s->list.count++] = *step;
+    s->has_expressions |= step_has_expression(step);
 }
 
 int pipe_steps_bind(struct pipe_steps *s, struct codec *codec, size_t *line, char *error, size_t error_size)
 {
     int status = 0;
     s->codec = codec;
-    for (size_t i = 0; status == 0 && i < s->count; i++) {
-        struct translation *t = &s->steps[i].translation;
+    s->list.decodes = true;
+    for (size_t i = 0; status == 0 && i < s->list.count; i++) {
+        struct translation *t = &s->list.steps[i].translation;
         *line = t->line;
         if (t->schema != NULL && t->encoder == NULL)
             status = encoder_create(&t->encoder, codec, t->schema, t->type, error, error_size);
@@ -655,16 +385,17 @@ void pipe_steps_destroy(struct pipe_steps *s)
 {
     if (s == NULL)
         return;
-    for (size_t i = 0; i < s->count; i++) {
-        expression_destroy(s->steps[i].expression);
-        expression_destroy(s->steps[i].aggregate.count);
-        expression_destroy(s->steps[i].aggregate.part);
-        encoder_destroy(s->steps[i].translation.encoder);
+    child_stop(&s->child, &(bool){false});
+    for (size_t i = 0; i < s->list.count; i++) {
+        const struct step *step = &s->list.steps[i];
+        expression_destroy(step->expression);
+        expression_destroy(step->aggregate.count);
+        expression_destroy(step->aggregate.part);
+        encoder_destroy(step->translation.encoder);
     }
+    interpreter_destroy(s->interpreter);
     bytes_close(&s->decoded);
     arena_close(&s->arena);
-    free(s->items.at);
-    free(s->next.at);
-    free(s->steps);
+    free(s->list.steps);
     free(s);
 }

@@ -1,5 +1,6 @@
-/* A compiled list of stateless steps: filter, transform, key, split, translate and route. Its only I/O is
- * to read the schemas of encoded values. Only one thread at a time may use a list. */
+/* A compiled list of stateless steps: filter, transform, key, split, translate and route. It reads the
+ * schemas of encoded values, and evaluates its expressions in a child process. One thread must use all lists.
+ */
 #ifndef CLI_PIPE_STEPS_H
 #define CLI_PIPE_STEPS_H
 
@@ -7,19 +8,22 @@
 #include <stdbool.h>
 
 struct pipe_steps;
+struct step;
 
 struct pipe_output {
     struct pipe_message message;
     const struct pipe_endpoint *to; /* One of the plan's destinations, or NULL for a part of an aggregate. */
     struct pipe_part part;          /* Set if `to` is NULL. The message's value is then valid JSON. */
+    const struct step *route;       /* Private: the step that has chosen `to`. */
 };
 
 struct pipe_result {
     const struct pipe_output *outputs;
     size_t count;                /* 0 if the message was filtered out, or after a failure. */
     char error[PIPE_ERROR_SIZE]; /* Names the step, its line in the file, and the cause. */
-    /* The library error if a schema could not be read. The message is then not at fault. Otherwise 0. */
-    int registry_status;
+    /* The library error if a schema could not be read or the child process could not be started. The message
+     * is then not at fault. Otherwise 0. */
+    int status;
 };
 
 /* Passes one message through the steps. `origin` identifies the message in its source, such as "3/812" for a
@@ -29,5 +33,9 @@ struct pipe_result {
  * into `input`, and are valid until the next call. */
 bool pipe_steps_run(struct pipe_steps *steps, const struct pipe_message *input, const char *origin,
                     struct pipe_result *result);
+
+/* Runs the child process. A program that uses steps must call this if its only argument is CHILD_ARGUMENT
+ * (child.h). Returns an exit status. */
+int pipe_steps_serve(void);
 
 #endif

@@ -1,13 +1,16 @@
 /* Tests the file of a pipe, its steps and its dry run. */
 #include "client/cli/cli.h"
+#include "client/cli/pipe/child.h"
 #include "client/cli/pipe/dry_run.h"
-#include "client/cli/pipe/value.h"
 
+#include <dlfcn.h>
+#include <fcntl.h>
+#include <glob.h>
 #include <setjmp.h>
 #include <signal.h>
 #include <stdarg.h>
 #include <stdlib.h>
-#include <sys/resource.h>
+#include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -112,31 +115,104 @@ static const char *run(const char *value)
     return run_with(NULL, value, NULL, 0);
 }
 
-/* This test must be the first to compile an expression, since cmocka replaces the handler of SIGFPE for every
- * test. It forks because a fault leaks memory. The faults are those of libjq 1.6. */
-static void test_pipe_survives_faults_in_libjq_but_no_other_abort(void **state)
+static pid_t child_pid(void)
+{
+    char path[64];
+    int pid = 0;
+    glob_t found;
+    assert_int_equal(glob("/proc/[0-9]*/stat", 0, NULL, &found), 0);
+    for (size_t i = 0; i < found.gl_pathc; i++) {
+        int candidate, parent;
+        FILE *file = fopen(found.gl_pathv[i], "r");
+        if (file == NULL)
+            continue;
+        if (fscanf(file, "%d (%63[^)]) %*c %d", &candidate, path, &parent) == 3 && parent == getpid() &&
+            strcmp(path, "flotilla-jq") == 0)
+            pid = candidate;
+        fclose(file);
+    }
+    globfree(&found);
+    return pid;
+}
+
+static void test_crash_of_jq_fails_only_its_message(void **state)
 {
     (void)state;
+    /* Every version of libjq overflows its stack when it compares such values. */
+    load(STEPS
+         "- filter: true\n- transform: '[(0, 1) as $v | reduce range(.) as $i ($v; [.])] | .[0] < .[1]'");
+    assert_string_equal(run("2"), "out true;");
+    assert_contains(run("1000000"), "transform on line 6: ");
+    assert_true(strstr(result.error, "jq crashed") || strstr(result.error, "exited") /* A sanitizer. */);
+    assert_int_equal(result.status, 0);
+    assert_string_equal(run("2"), "out true;");
+}
+
+static void test_exhausted_memory_fails_only_its_message(void **state)
+{
+    (void)state;
+#if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
+    skip();
+#endif
+    load(STEPS "- transform: '(\"x\" * 1000000) as $s | [range(.) | $s + \"y\"] | length'");
+    assert_contains(run("2000"), "transform on line 5: the expression exceeded 1024 MiB of memory");
+    assert_string_equal(run("3"), "out 3;");
+}
+
+static void test_killed_child_costs_no_message(void **state)
+{
+    (void)state;
+    load(STEPS "- transform: . + 1");
+    assert_string_equal(run("1"), "out 2;");
+    pid_t first = child_pid();
+    assert_true(first > 0);
+    kill(first, SIGTERM);
+    assert_string_equal(run("2"), "out 3;");
+    assert_int_equal(child_pid(), first);
+    kill(first, SIGKILL);
+    assert_string_equal(run("3"), "out 4;");
+    assert_int_not_equal(child_pid(), first);
+    load(STEPS);
+    assert_int_equal(child_pid(), 0);
+}
+
+static void test_child_inherits_no_descriptor_or_password(void **state)
+{
+    (void)state;
+    char path[64], environment[4096];
+    int inheritable = fcntl(STDERR_FILENO, F_DUPFD, 50);
+    setenv("FLOTILLA_PASSWORD", "secret", 1);
+    load(STEPS "- filter: .");
+    run("1");
+    unsetenv("FLOTILLA_PASSWORD");
+    close(inheritable);
+    snprintf(path, sizeof(path), "/proc/%d/fd/%d", child_pid(), inheritable);
+    assert_int_equal(access(path, F_OK), -1);
+    snprintf(path, sizeof(path), "/proc/%d/environ", child_pid());
+    FILE *file = fopen(path, "r");
+    assert_non_null(file);
+    assert_null(memmem(environment, fread(environment, 1, sizeof(environment), file), "secret", 6));
+    fclose(file);
+}
+
+static void test_busy_child_ends_with_its_parent(void **state)
+{
+    (void)state;
+    load(STEPS "- filter: 'last(range(.))'");
+    assert_int_equal(prctl(PR_SET_CHILD_SUBREAPER, 1), 0);
     fflush(stdout);
-    pid_t child = fork();
-    if (child == 0) {
-        load(STEPS "- transform: 'if . == [] then .[nan:] else first % last end'");
-        run("[]");
-        run("[]");
-        run("[-9223372036854775808,-1]");
-        if (strcmp(run("[7,4]"), "out 3;") != 0)
-            _exit(1);
-        setrlimit(RLIMIT_CORE, &(struct rlimit){0});
-        raise(SIGSTOP); /* Tells the parent that the next abort is the intended one. */
-        raise(SIGABRT);
+    pid_t parent = fork();
+    if (parent == 0) {
+        run("1");
+        ualarm(100000, 0);
+        run("1e15");
         _exit(1);
     }
     int status;
-    assert_int_equal(waitpid(child, &status, WUNTRACED), child);
-    assert_true(WIFSTOPPED(status));
-    kill(child, SIGCONT);
-    assert_int_equal(waitpid(child, &status, 0), child);
-    assert_true(WIFSIGNALED(status) && WTERMSIG(status) == SIGABRT);
+    assert_int_equal(waitpid(parent, &status, 0), parent);
+    assert_true(WIFSIGNALED(status) && WTERMSIG(status) == SIGALRM);
+    assert_true(wait(&status) > 0);
+    assert_true(WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL);
 }
 
 static void test_mistakes_are_reported_with_their_lines(void **state)
@@ -253,51 +329,64 @@ static void test_endless_expression_fails_only_its_message(void **state)
     assert_string_equal(run("3"), "out 3;");
 }
 
-static void test_long_integer_is_never_rounded(void **state)
+#define A "9007199254740993"
+#define B "9007199254740992" /* The same double as A. */
+
+static void expect_transform(const char *expression, const char *input, const char *expected)
+{
+    char file[1024];
+    snprintf(file, sizeof(file), STEPS "- transform: '%s'", expression);
+    load(file);
+    assert_contains(run(input), expected);
+}
+
+static void test_number_that_is_not_computed_with_keeps_its_digits(void **state)
 {
     (void)state;
-    load(STEPS "- key: tostring");
-    assert_contains(run("9007199254740993"), value_keeps_digits() ? "key=9007199254740993 " : "2^53");
-    assert_contains(run("9007199254740991"), "key=9007199254740991 ");
-    assert_contains(run("\"9007199254740993\""), "key=9007199254740993 ");
-    load(STEPS "- transform: tonumber * 10");
-    assert_contains(run("\"9007199254740993\""), "2^53");
+    expect_transform("{user}", "{\"user\":\"a\",\"time\":1700000000123456789}", "out {\"user\":\"a\"};");
+    expect_transform("{b: .a, n: (.n + 1)}",
+                     "{\"s\":\"\\\"1\",\"n\":1,\"t\":null,\"a\":[-" A ",1.10,1.000000000000000001]}",
+                     "out {\"b\":[-" A ",1.10,1.000000000000000001],\"n\":2};");
+    expect_transform("[tostring, \"\\(.)\", ([., 1] | tojson, join(\"-\"), @csv, length), type]", A,
+                     "[\"" A "\",\"" A "\",\"[" A ",1]\",\"" A "-1\",\"" A ",1\",2,\"number\"]");
+    expect_transform("[(.[0] | tonumber), (.[1] | fromjson), " A "]",
+                     "[\"100000000000000000001\",\"[" A "]\"]", "[100000000000000000001,[" A "]," A "]");
+    load(STEPS "- key: .");
+    assert_contains(run("18446744073709551615"), "key=18446744073709551615 ");
+}
+
+static void test_different_long_numbers_are_never_equal(void **state)
+{
+    (void)state;
+    const char *ids = "[" A "," B "," A "]";
+    expect_transform("[.[0] == .[1], .[0] == .[2], .[0] > .[1], .[1] == " A ", .[0] == " A ", "
+                     "[.[0]] == [.[1]], {a: .[0]} <= {a: .[1]}, ([.[0]] | contains([" B "]))]",
+                     ids, "[false,true,true,false,true,false,false,false]");
+    expect_transform("[unique, min, . - [" A "], index(" B "), (map({id: .}) | group_by(.id) | map(length))]",
+                     ids, "[[" B "," A "]," B ",[" B "],1,[1,2]]");
+    expect_transform("sort", "[1.000000000000000001,1,-" B ",-" A ",0.999999999999999999]",
+                     "[-" A ",-" B ",0.999999999999999999,1,1.000000000000000001]");
+    expect_transform("[.[0] == .[1], .[2] == 1, .[3] == 0.1 + 0.2]",
+                     "[" A ",900719925474099.30e1,1.0,0.30000000000000004]", "[true,true,true]");
+}
+
+static void test_computing_with_long_integer_fails(void **state)
+{
+    (void)state;
+    expect_transform(". + 1", A, "2^53");
+    expect_transform("tonumber * 10", "\"" A "\"", "2^53");
     assert_contains(run("1e308"), "infinite");
-}
-
-static void test_different_ids_never_get_one_key(void **state)
-{
-    (void)state;
-    load(STEPS "- key: tonumber | tostring");
-    assert_contains(run("\"9007199254740993\""), value_keeps_digits() ? "key=9007199254740993 " : "2^53");
-    assert_contains(run("\"100000000000000000001\""),
-                    value_keeps_digits() ? "key=100000000000000000001 " : "2^53");
-    assert_contains(run("1.000000000000000001"),
-                    value_keeps_digits() ? "key=1.000000000000000001 " : "17 digits");
-    assert_contains(run("0.00125000000000000000000"), "key=0.00125");
-    load(STEPS "- key: fromjson | tojson");
-    assert_contains(run("\"[9007199254740993]\""), value_keeps_digits() ? "key=[9007199254740993] " : "2^53");
-    assert_contains(run("\"[7]\""), "key=[7] ");
-}
-
-static void test_condition_that_depends_on_rounding_fails(void **state)
-{
-    (void)state;
-    const char *ids = "[9007199254740993,9007199254740992,7]";
-    static const char *const files[] = {STEPS "- filter: .[0] == 9007199254740992",
-                                        STEPS "- filter: .[0] == .[1]",
-                                        STEPS "- filter: .[0] > 9007199254740992",
-                                        STEPS "- filter: .[1] >= 9007199254740993",
-                                        STEPS "- filter: .[0] % 2 == 0",
-                                        STEPS "- filter: .[0] | tostring | endswith(\"3\")"};
-    for (size_t i = 0; !value_keeps_digits() && i < CLI_COUNT(files); i++) {
-        load(files[i]);
-        assert_contains(run(ids), "the condition depends on");
-    }
-    load(STEPS "- filter: .[2] == 7 and .[0] > 9");
-    assert_contains(run(ids), ids);
-    load(STEPS "- filter: .[0] == 5");
-    assert_string_equal(run(ids), "");
+    assert_string_equal(run("1.5"), "out 15;");
+    expect_transform(". / 1000000000000000000", "5e17", "out 0.5;");
+    if (dlsym(RTLD_DEFAULT, "jv_number_has_literal") != NULL) /* libjq 1.7 */
+        return;
+    expect_transform("try (. % 2) catch 0", A, "computes with an integer of 2^53");
+    expect_transform("[.] | add + 0 | tostring", A, "computes with an integer of 2^53");
+    expect_transform(". + 2 | tostring", "9007199254740991", "computes an integer of 2^53");
+    expect_transform(". == -" B, "-" A, "computes an integer of 2^53");
+    expect_transform("tonumber | tostring", "\"0100000000000000000001\"", "2^53");
+    try_load(STEPS "- filter: " A " == " B);
+    assert_contains(printed, "would round a constant");
 }
 
 static void test_expression_sees_the_current_variables(void **state)
@@ -396,10 +485,16 @@ static void test_dry_run_prints_aggregates_and_dead_letters(void **state)
         "{\"line\":1,\"topic\":\"out\",\"timestamp\":5,\"key\":\"k\",\"value\":null,\"headers\":[]}\n");
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
+    if (argc == 2 && strcmp(argv[1], CHILD_ARGUMENT) == 0)
+        return pipe_steps_serve();
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_pipe_survives_faults_in_libjq_but_no_other_abort),
+        cmocka_unit_test(test_crash_of_jq_fails_only_its_message),
+        cmocka_unit_test(test_exhausted_memory_fails_only_its_message),
+        cmocka_unit_test(test_killed_child_costs_no_message),
+        cmocka_unit_test(test_child_inherits_no_descriptor_or_password),
+        cmocka_unit_test(test_busy_child_ends_with_its_parent),
         cmocka_unit_test(test_mistakes_are_reported_with_their_lines),
         cmocka_unit_test(test_plan_has_the_settings_of_its_file),
         cmocka_unit_test(test_unchanged_value_keeps_its_bytes),
@@ -407,9 +502,9 @@ int main(void)
         cmocka_unit_test(test_transform_needs_exactly_one_result),
         cmocka_unit_test(test_arguments_that_libjq_mishandles_are_rejected),
         cmocka_unit_test(test_endless_expression_fails_only_its_message),
-        cmocka_unit_test(test_long_integer_is_never_rounded),
-        cmocka_unit_test(test_different_ids_never_get_one_key),
-        cmocka_unit_test(test_condition_that_depends_on_rounding_fails),
+        cmocka_unit_test(test_number_that_is_not_computed_with_keeps_its_digits),
+        cmocka_unit_test(test_different_long_numbers_are_never_equal),
+        cmocka_unit_test(test_computing_with_long_integer_fails),
         cmocka_unit_test(test_expression_sees_the_current_variables),
         cmocka_unit_test(test_parts_are_numbered_across_splits_and_filters),
         cmocka_unit_test(test_outputs_are_limited),

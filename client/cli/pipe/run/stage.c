@@ -169,8 +169,8 @@ void pipe_stage_process(struct pipe_stage *s, const struct pipe_message *m, cons
         pipe_stage_dead_letter(s, m, origin, rejection);
         json_array_append_new(s->handled, json_string(id));
     } else if (!pipe_steps_run(s->steps, m, origin, &result) || !check_limits(s->pipe, &result)) {
-        if (result.registry_status != 0)
-            pipe_fail(s->pipe, result.registry_status, "message %s: %s", origin, result.error);
+        if (result.status != 0)
+            pipe_fail(s->pipe, result.status, "message %s: %s", origin, result.error);
         else
             pipe_stage_dead_letter(s, m, origin, result.error);
     } else if (result.count == 0) {
