@@ -8,6 +8,7 @@
 #include "node/cluster/peer_wait.h"
 #include "node/cluster/queue_changes.h"
 #include "proto/error.h"
+#include "proto/schema/version_wait.pb-c.h"
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -21,6 +22,7 @@ struct waiter {
     struct cluster *cluster;
     struct cluster_op *op; /* Either a local operation or a peer's call. */
     struct rpc_call *call;
+    bool keeps_routing; /* From the peer's request. */
     uint64_t version;
     uint64_t deadline_ns;
 };
@@ -41,14 +43,16 @@ static struct waiter *first_waiter(const struct list *list)
 }
 
 /* The peer need not wait any longer, because this node stops routing until it has applied the version. */
-static void respond(struct cluster *c, struct rpc_call *call, uint64_t version)
+static void respond(struct cluster *c, struct rpc_call *call, uint64_t version, bool keeps_routing)
 {
     struct id_set holders = {0};
-    routing_lease_announce(c, version);
+    if (!keeps_routing)
+        routing_lease_announce(c, version);
     routing_lease_add_holders(c, &holders);
-    Flotilla__AwaitVersionResponse response = FLOTILLA__AWAIT_VERSION_RESPONSE__INIT;
+    Flotilla__Wait__AwaitVersionResponse response = FLOTILLA__WAIT__AWAIT_VERSION_RESPONSE__INIT;
     response.lease_holders = holders.ids;
     response.n_lease_holders = holders.count;
+    response.is_behind = metadata_version(c->metadata_log.metadata) < version;
     rpc_respond(call, 0, &(struct rpc_body){.header = &response.base});
     id_set_close(&holders);
 }
@@ -57,7 +61,7 @@ static void complete(struct waiter *w, int status)
 {
     struct cluster_op *op = w->op;
     if (op == NULL)
-        respond(w->cluster, w->call, w->version);
+        respond(w->cluster, w->call, w->version, w->keeps_routing);
     list_remove(&w->node);
     free(w);
     if (op == NULL)
@@ -88,18 +92,20 @@ void cluster_catch_up(struct cluster *c, struct cluster_op *op, void (*cb)(struc
 void catch_up_handle_await(void *data, struct rpc_call *call, const struct rpc_received *request)
 {
     struct cluster *c = data;
-    Flotilla__AwaitVersionRequest *body =
-        flotilla__await_version_request__unpack(NULL, request->header_size, request->header);
+    Flotilla__Wait__AwaitVersionRequest *body =
+        flotilla__wait__await_version_request__unpack(NULL, request->header_size, request->header);
     if (body == NULL || c->phase != CLUSTER_RUNNING) {
         rpc_respond(call, body == NULL ? ERR_PROTOCOL : ERR_NOT_READY, NULL);
     } else if (c->metadata_log.has_failed || c->catch_up.is_slow) {
-        respond(c, call, body->version);
+        respond(c, call, body->version, body->keeps_routing);
     } else {
-        struct waiter *w = add_waiter(c, &c->catch_up.applying, APPLY_WAIT_MS);
+        struct waiter *w =
+            add_waiter(c, &c->catch_up.applying, APPLY_WAIT_MS * (body->keeps_routing ? 2 : 1));
+        w->keeps_routing = body->keeps_routing;
         w->call = call;
         w->version = body->version;
     }
-    flotilla__await_version_request__free_unpacked(body, NULL);
+    flotilla__wait__await_version_request__free_unpacked(body, NULL);
 }
 
 static void on_version(void *data, int status, const Flotilla__ControllerResponse *response, bool uncertain)
@@ -179,7 +185,7 @@ void catch_up_step(struct cluster *c)
     for (struct list *node = list_first(&u->applying), *next; node != &u->applying; node = next) {
         struct waiter *w = LIST_ITEM(node, struct waiter, node);
         next = node->next;
-        u->is_slow |= w->call != NULL && w->version > version && w->deadline_ns <= now;
+        u->is_slow |= w->call != NULL && !w->keeps_routing && w->version > version && w->deadline_ns <= now;
         if (w->version <= version || w->deadline_ns <= now)
             complete(w, w->version <= version ? 0 : ERR_TIMED_OUT);
         else if (w->deadline_ns < deadline_ns)

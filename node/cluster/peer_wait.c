@@ -1,6 +1,9 @@
 #include "node/cluster/peer_wait.h"
 
 #include "node/cluster/internal.h"
+#include "proto/schema/version_wait.pb-c.h"
+#include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 enum { RETRY_INTERVAL_MS = 100 };
@@ -9,12 +12,13 @@ enum { RETRY_INTERVAL_MS = 100 };
 struct announcement {
     struct rpc_request request;
     uint32_t node_id;
-    bool is_pending, is_retry;
+    bool is_pending, is_retry, has_applied;
 };
 
 struct peer_wait {
     struct cluster *cluster; /* NULL once the wait is released. The last response then frees it. */
     uint64_t version;
+    bool keeps_routing; /* True for peer_wait_start_applied. */
     struct env_timer timer;
     struct id_set informed; /* The nodes that require the version. */
     struct id_set holders;  /* The nodes to which those had granted a lease. */
@@ -44,16 +48,17 @@ static void note_informed(struct peer_wait *w, uint32_t node_id)
         w->leases_end_ms = env_uptime_ms(w->cluster->env) + ROUTING_LEASE_GRANTED_MS;
 }
 
-static void read_response(struct peer_wait *w, uint32_t node_id, const struct rpc_received *received)
+static void read_response(struct peer_wait *w, struct announcement *a, const struct rpc_received *received)
 {
-    Flotilla__AwaitVersionResponse *response =
-        flotilla__await_version_response__unpack(NULL, received->header_size, received->header);
+    Flotilla__Wait__AwaitVersionResponse *response =
+        flotilla__wait__await_version_response__unpack(NULL, received->header_size, received->header);
     if (response != NULL && response->n_lease_holders <= CLUSTER_NODES_MAX) {
         for (size_t i = 0; i < response->n_lease_holders; i++)
             id_set_add(&w->holders, response->lease_holders[i]);
-        note_informed(w, node_id);
+        note_informed(w, a->node_id);
+        a->has_applied = !response->is_behind;
     }
-    flotilla__await_version_response__free_unpacked(response, NULL);
+    flotilla__wait__await_version_response__free_unpacked(response, NULL);
 }
 
 static void on_response(struct rpc_request *request, int status, const struct rpc_received *received)
@@ -65,7 +70,7 @@ static void on_response(struct rpc_request *request, int status, const struct rp
     w->first_attempts -= !a->is_retry;
     if (w->cluster != NULL) {
         if (status == 0)
-            read_response(w, a->node_id, received);
+            read_response(w, a, received);
         cluster_wake(w->cluster);
     } else if (w->pending == 0) {
         destroy(w);
@@ -77,20 +82,23 @@ static void on_timer(struct env_timer *timer);
 static void announce(struct peer_wait *w, bool is_retry)
 {
     struct cluster *c = w->cluster;
-    Flotilla__AwaitVersionRequest request = FLOTILLA__AWAIT_VERSION_REQUEST__INIT;
+    Flotilla__Wait__AwaitVersionRequest request = FLOTILLA__WAIT__AWAIT_VERSION_REQUEST__INIT;
     request.version = w->version;
+    request.keeps_routing = w->keeps_routing;
+    uint64_t timeout_ms = is_retry ? OPERATION_TIMEOUT_MS : PEER_WAIT_MS * (w->keeps_routing ? 2 : 1);
     for (struct announcement *a = w->announcements; a < w->announcements + w->count; a++) {
         if (a->is_pending || id_set_has(&w->informed, a->node_id))
             continue;
         a->request.data = w;
         a->is_retry = is_retry;
-        a->is_pending = rpc_request_send(c->options.rpc, &a->request, a->node_id, RPC_REQUEST_AWAIT_VERSION,
-                                         &(struct rpc_body){.header = &request.base},
-                                         is_retry ? OPERATION_TIMEOUT_MS : PEER_WAIT_MS, on_response) == 0;
+        a->is_pending =
+            rpc_request_send(c->options.rpc, &a->request, a->node_id, RPC_REQUEST_AWAIT_VERSION,
+                             &(struct rpc_body){.header = &request.base}, timeout_ms, on_response) == 0;
         w->pending += a->is_pending;
         w->first_attempts += a->is_pending && !is_retry;
     }
-    env_timer_start(c->env, &w->timer, RETRY_INTERVAL_MS * NS_PER_MS, on_timer);
+    if (!w->keeps_routing)
+        env_timer_start(c->env, &w->timer, RETRY_INTERVAL_MS * NS_PER_MS, on_timer);
 }
 
 static void on_timer(struct env_timer *timer)
@@ -100,7 +108,7 @@ static void on_timer(struct env_timer *timer)
     cluster_wake(w->cluster);
 }
 
-struct peer_wait *peer_wait_start(struct cluster *c, uint64_t version)
+static struct peer_wait *create(struct cluster *c, uint64_t version)
 {
     struct peer_wait *w = memory_zalloc(sizeof *w + c->peer_count * sizeof *w->announcements);
     w->cluster = c;
@@ -108,6 +116,20 @@ struct peer_wait *peer_wait_start(struct cluster *c, uint64_t version)
     for (unsigned i = 0; i < c->peer_count; i++)
         if (c->peers[i].id != c->self.id)
             w->announcements[w->count++].node_id = c->peers[i].id;
+    return w;
+}
+
+struct peer_wait *peer_wait_start_applied(struct cluster *c, uint64_t version)
+{
+    struct peer_wait *w = create(c, version);
+    w->keeps_routing = true;
+    announce(w, false);
+    return w;
+}
+
+struct peer_wait *peer_wait_start(struct cluster *c, uint64_t version)
+{
+    struct peer_wait *w = create(c, version);
     routing_lease_announce(c, version);
     routing_lease_add_holders(c, &w->holders);
     note_informed(w, c->self.id);
@@ -126,12 +148,24 @@ static bool all_holders_are_informed(const struct peer_wait *w)
 bool peer_wait_is_done(struct peer_wait *w)
 {
     struct cluster *c = w->cluster;
+    if (w->keeps_routing)
+        return w->pending == 0;
     if (w->first_attempts > 0 || w->leases_end_ms == 0 ||
         (!all_holders_are_informed(w) && env_uptime_ms(c->env) < w->leases_end_ms))
         return false;
     if (w->version > c->queues.completed_version)
         c->queues.completed_version = w->version;
     return true;
+}
+
+void peer_wait_name_late(const struct peer_wait *w, char *text, size_t size)
+{
+    size_t used = 0;
+    text[0] = '\0';
+    for (const struct announcement *a = w->announcements; a < w->announcements + w->count && used < size; a++)
+        if (!a->has_applied && cluster_node_alive(w->cluster, a->node_id))
+            used += (size_t)snprintf(text + used, size - used, "%snode %" PRIu32, used > 0 ? ", " : "",
+                                     a->node_id);
 }
 
 void peer_wait_release(struct peer_wait *w)

@@ -167,11 +167,10 @@ static void cluster_round(struct worker *w)
     CALL(w, flotilla_call_all, w->client, "listConnections", "{}", TIMEOUT_MS, &result, ERROR_OF(w));
     flotilla_result_free(result);
     CALL(w, flotilla_node_control, w->client, node, "info", NULL, 0, TIMEOUT_MS, ERROR_OF(w));
-    const struct flotilla_session_info *session = NULL;
-    CALL(w, flotilla_session_describe, w->client, TIMEOUT_MS, &session, ERROR_OF(w));
+    const char *session = NULL, *quotas = NULL;
+    CALL(w, flotilla_call, w->client, "whoami", NULL, TIMEOUT_MS, &session, ERROR_OF(w));
     flotilla_result_free(session);
-    const struct flotilla_quotas *quotas = NULL;
-    CALL(w, flotilla_quota_list, w->client, TIMEOUT_MS, &quotas, ERROR_OF(w));
+    CALL(w, flotilla_call_all, w->client, "listQuotas", NULL, TIMEOUT_MS, &quotas, ERROR_OF(w));
     flotilla_result_free(quotas);
 }
 

@@ -664,7 +664,8 @@ def check_every_operation_needs_a_right(anonymous, nobody):
             path = pattern[len("/v1"):].format(**examples)
             body = example_of(operation["requestBody"]["content"]["application/json"]["schema"]) if "requestBody" in operation else None
             if body is not None:  # A schema cannot express that these operations need more.
-                body |= {"resetGroup": {"to": "end"}, "revokeAcl": {"name": "secret"}}.get(operation["operationId"], {})
+                body |= {"resetGroup": {"to": "end"}, "revokeAcl": {"name": "secret"},
+                         "createUser": {"password": "p"}, "setPassword": {"password": "p"}}.get(operation["operationId"], {})
             anonymous(method.upper(), path, body, 401)
             assert "Basic" in anonymous.response_headers["WWW-Authenticate"]
             if operation["operationId"] == "whoami":
@@ -723,6 +724,14 @@ def check_users_and_acls(c, tls, admin):
         assert not ann("POST", "/acls/explain", {**question, "resource": other})["allowed"]
         admin("POST", "/acls/revoke", allow)
         assert not ann("POST", "/acls/explain", question)["allowed"]
+    admin("POST", "/acls", {"rules": [allow, deny]})
+    assert admin("GET", "/users/ann")["rule_count"] == 2
+    everything = dict.fromkeys(["permission", "operation", "resource", "pattern"], "any")
+    assert admin("POST", "/acls/delete", {**everything, "principal": "User:ann"})["total"] == 2
+    key = "FLOT" + "A" * 16
+    admin("PUT", "/users/ann/access-keys/" + key, {"secret_access_key": "a" * 40})
+    assert [k["access_key_id"] for k in admin("GET", "/access-keys?user=ann")["items"]] == [key]
+    admin("DELETE", "/users/ann/access-keys/" + key)
     admin("DELETE", "/users/ann")
     ann("GET", "/whoami", status=401)
     assert subprocess.run(["grep", "-rqE", "(first|second|other)-horse", c.directory]).returncode == 1

@@ -75,7 +75,7 @@ expect 0 'created user alice' flotilla user create alice --generate --new-passwo
 lacks "$(cat alice.password)|warning"
 [ "$(stat -c %a alice.password)" = 600 ] || fail "others can read the generated password"
 for node in "${nodes[@]}"; do
-    expect 0 '"user":"alice","logged_in":true,"super_user":false' as alice user whoami --json --bootstrap "$node"
+    expect 0 '"user":"alice","authenticated":true,"super_user":false' as alice user whoami --json --bootstrap "$node"
 done
 expect 0 '^alice' as alice user whoami --mechanism SCRAM-SHA-512
 expect 1 'never overwrites' flotilla user create other --generate --new-password-file alice.password
@@ -103,7 +103,7 @@ expect 1 'authentication failed' as bob user whoami --mechanism SCRAM-SHA-256
 expect 1 'authentication failed' as bob user whoami --mechanism SCRAM-SHA-512
 echo "$generated" >bob.password
 expect 0 '^bob' as bob user whoami --mechanism SCRAM-SHA-512
-expect 0 '"changed":true}' flotilla user password bob --new-password-file bob.password --json
+expect 0 '^\{"metadata_version":[0-9]+\}$' flotilla user password bob --new-password-file bob.password --json
 expect 1 'no user "nobody"' flotilla user password nobody --generate
 
 expect 0 '^carol SCRAM-SHA-256\$4096:' flotilla user verifier carol --new-password-file bob.password
@@ -114,6 +114,15 @@ for line, digest in zip(sys.argv[1].splitlines(), ["sha256", "sha512"], strict=T
     salted = hashlib.pbkdf2_hmac(digest, sys.argv[2].encode(), base64.b64decode(salt), int(iterations))
     assert hmac.digest(salted, b"Server Key", digest) == base64.b64decode(server_key)
 PYTHON
+
+# ---- access keys ----
+
+expect 0 '^export AWS_SECRET_ACCESS_KEY=[a-z2-7]{40}$' flotilla user key create bob
+key=$(sed -n 's/^export AWS_ACCESS_KEY_ID=//p' <<<"$out")
+expect 0 "^bob +$key " flotilla user key list
+expect 1 'no user "nobody"' flotilla user key list nobody
+expect 0 "^deleted $key" flotilla user key delete bob "$key"
+expect 0 '"total":0' flotilla user key list bob --json
 
 # ---- ACLs ----
 
@@ -148,7 +157,7 @@ lacks 'acl grant'
 expect 0 'orders +prefixed' flotilla acl list --topic orders.secret
 lacks alice
 expect 1 'no allow rule matches' flotilla acl revoke bob --topic orders.secret
-expect 0 '"removed":1,' flotilla acl revoke bob --topic orders.secret --deny --json
+expect 0 '"total":1,' flotilla acl revoke bob --topic orders.secret --deny --json
 expect 0 '' as bob consume orders.secret --exit-at-end
 
 expect 0 '10.0.0.7$' flotilla acl grant bob --cluster --operation describe --host 10.0.0.7
@@ -209,7 +218,7 @@ expect 0 '^\(default\) +- +1 GiB/s +-' flotilla quota set --default-user --produ
 expect 0 '^bob +\(default\) +- +2 MiB/s' flotilla quota set bob --default-client-id --fetch 2MiB
 expect 0 '^bob +\(default\) +10 MiB/s +2 MiB/s' flotilla quota set bob --default-client-id --produce 10MiB
 expect 0 'deleted quota' flotilla quota delete bob --default-client-id --fetch
-expect 0 '"produce_bytes_per_second":10485760,"fetch_bytes_per_second":null' flotilla quota list bob --json
+expect 0 '"produce_bytes_per_s":10485760,"fetch_bytes_per_s":0' flotilla quota list bob --json
 expect 0 '10 MiB/s' flotilla user describe bob
 expect 1 'no such quota' flotilla quota delete bob
 expect 2 'use --default-user' flotilla quota set '*' --produce 1MiB
@@ -254,7 +263,7 @@ for node in "${nodes[@]}"; do
 done
 expect 1 'no user "alice"' flotilla user describe alice
 expect 0 'removed 5 ACL rules' flotilla user delete bob --with-acls
-expect 0 '^\[\]$' flotilla acl list bob --json
+expect 0 '^\{"items":\[\],"total":0\}$' flotilla acl list bob --json
 
 # An administrator's own password changes while the command still uses the old one.
 expect 0 'changed the password' flotilla user password admin --generate --new-password-file admin.password

@@ -13,6 +13,7 @@
 #include "node/frontend/kafka/kafka_frontend.h"
 #include "node/frontend/native/dispatch.h"
 #include "node/frontend/native/native_frontend.h"
+#include "node/security/access_json.h"
 #include "node/service/access/login_internal.h"
 #include "tests/fuzz/support/request_generator.h"
 #include "tests/unit/support/kafka_client.h"
@@ -347,39 +348,33 @@ static void close_caller(struct caller *c)
 /* Creates the user, or replaces its credentials. The password stays the same. */
 static void set_user(struct client *admin, bool create, unsigned salt_number)
 {
-    uint8_t salt[SCRAM_SALT_SIZE] = {(uint8_t)salt_number}, salted[SCRAM_MECHANISMS][SCRAM_KEY_MAX];
-    Flotilla__CredentialChange changes[SCRAM_MECHANISMS], *list[SCRAM_MECHANISMS];
-    Flotilla__AlterUserRequest request = FLOTILLA__ALTER_USER_REQUEST__INIT;
-    for (unsigned i = 0; i < SCRAM_MECHANISMS; i++) {
-        struct scram_verifier v = {
-            .mechanism = SCRAM_SHA_256 + i, .iterations = SCRAM_ITERATIONS_MIN, .salt_size = sizeof(salt)};
-        memcpy(v.salt, salt, sizeof(salt));
-        test_salt_password(&v, test_password(USER), salted[i]);
-        flotilla__credential_change__init(list[i] = &changes[i]);
-        changes[i].mechanism = v.mechanism;
-        changes[i].iterations = v.iterations;
-        changes[i].salt = (ProtobufCBinaryData){sizeof(salt), salt};
-        changes[i].salted_password = (ProtobufCBinaryData){scram_key_size(v.mechanism), salted[i]};
+    json_t *list = json_array();
+    for (enum scram_mechanism m = SCRAM_SHA_256; m <= SCRAM_SHA_512; m++) {
+        struct scram_verifier v = {.mechanism = m,
+                                   .iterations = SCRAM_ITERATIONS_MIN,
+                                   .salt = {(uint8_t)salt_number},
+                                   .salt_size = SCRAM_SALT_SIZE};
+        uint8_t salted[SCRAM_KEY_MAX];
+        test_salt_password(&v, test_password(USER), salted);
+        json_array_append_new(list, credential_to_json(&v, salted));
     }
-    request.name = (char *)(uintptr_t)USER;
-    request.create = create;
-    request.changes = list;
-    request.n_changes = SCRAM_MECHANISMS;
-    ASSERT(client_call_status(admin, FRAME_ALTER_USER, &request.base) == 0);
+    char *text = json_dumps(list, 0);
+    ASSERT(client_run(admin, NULL, create ? "createUser" : "setPassword", "{'%s': '%s', 'credentials': %s}",
+                      create ? "name" : "user", USER, text) == 0);
+    free(text);
+    json_decref(list);
 }
 
 static void change_user(struct scenario *s, bool should_exist, unsigned salt_number)
 {
     struct client admin;
-    Flotilla__DeleteUserRequest request = FLOTILLA__DELETE_USER_REQUEST__INIT;
-    request.name = (char *)(uintptr_t)USER;
     if (!should_exist && !s->has_user)
         return;
     local_nodes_connect(&s->cluster, 0, &admin);
     if (should_exist)
         set_user(&admin, !s->has_user, salt_number);
     else
-        ASSERT(client_call_status(&admin, FRAME_DELETE_USER, &request.base) == 0);
+        ASSERT(client_run(&admin, NULL, "deleteUser", "{'user': '%s'}", USER) == 0);
     client_close(&admin);
     run_loop_for(s->cluster.env, ROUND_TRIP_MS);
     s->trusted_events += 2; /* The login and the request. */

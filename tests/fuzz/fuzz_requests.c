@@ -193,17 +193,18 @@ static bool has_loaded_quotas(void *data)
 /* A generated quota could delay the final read beyond its timeout. */
 static void delete_quotas(struct client *c)
 {
-    Flotilla__DescribeQuotasRequest describe = FLOTILLA__DESCRIBE_QUOTAS_REQUEST__INIT;
-    Flotilla__DescribeQuotasResponse *list = client_call(c, FRAME_DESCRIBE_QUOTAS, &describe.base, NULL, 0,
-                                                         &flotilla__describe_quotas_response__descriptor);
-    ASSERT(list->status->error == 0);
-    for (size_t i = 0; i < list->n_quotas; i++) {
-        Flotilla__AlterQuotaRequest alter = FLOTILLA__ALTER_QUOTA_REQUEST__INIT;
-        alter.quota = list->quotas[i];
-        alter.quota->produce_bytes_per_s = alter.quota->fetch_bytes_per_s = 0;
-        ASSERT(client_call_status(c, FRAME_ALTER_QUOTA, &alter.base) == 0);
+    json_t *list, *quota;
+    ASSERT(client_run(c, &list, "listQuotas", "{'limit': 1000}") == 0);
+    for (size_t i = 0; (quota = json_array_get(json_object_get(list, "items"), i)) != NULL; i++) {
+        Flotilla__CallRequest m =
+            FLOTILLA__CALL_REQUEST__INIT; /* client_run would change quotes in a name. */
+        json_object_update_new(quota, json_pack("{si si}", "produce_bytes_per_s", 0, "fetch_bytes_per_s", 0));
+        m.operation = (char *)(uintptr_t) "alterQuota";
+        m.arguments = json_dumps(quota, 0);
+        ASSERT(client_call_status(c, FRAME_CALL, &m.base) == 0);
+        free(m.arguments);
     }
-    flotilla__describe_quotas_response__free_unpacked(list, NULL);
+    json_decref(list);
 }
 
 static void check_final_state(struct scenario *s)

@@ -31,7 +31,15 @@ static int send_call(struct flotilla_client *client, const char *operation, cons
     m.arguments = (char *)arguments;
     m.timeout_ms = client_node_timeout_ms(timeout_ms);
     arena_init(&arena, 2 * FRAME_MAX_SIZE);
-    int rc = client_request_run(client, &request, &arena, NULL, NULL, NULL, error, error_size);
+    bool maybe_applied = false;
+    int rc = client_request_run(client, &request, &arena, NULL, NULL, &maybe_applied, error, error_size);
+    /* These errors of a retry that did not reach the operation must not suggest that nothing has changed. */
+    if (maybe_applied && rc == ERR_AUTHENTICATION_FAILED)
+        rc = client_error(
+            error, error_size, ERR_OUTCOME_UNKNOWN,
+            "a response was lost and the login now fails: the call may have changed this client's own user");
+    else if (maybe_applied && rc != 0 && error_class_of(rc) == ERROR_RETRIABLE)
+        rc = ERR_TIMED_OUT;
     if (rc == 0 && result != NULL) {
         *result = body.len > 0 ? json_loadb((const char *)body.data, body.len, 0, NULL) : json_object();
         if (*result == NULL)

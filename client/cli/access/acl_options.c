@@ -13,7 +13,7 @@ struct expansion {
     const struct cli_command *command;
     struct acl_options *options;
     enum acl_purpose purpose;
-    enum flotilla_acl_permission permission;
+    enum acl_permission permission;
     unsigned operations; /* From --operation. */
 };
 
@@ -154,7 +154,7 @@ static bool check_name(const struct expansion *e, enum acl_resource resource, co
 }
 
 /* Adds a copy of `rule` for each host. */
-static void add_rules(const struct expansion *e, struct flotilla_acl rule)
+static void add_rules(const struct expansion *e, struct acl rule)
 {
     struct acl_options *o = e->options;
     size_t copies = o->hosts.count > 0 ? o->hosts.count : 1;
@@ -174,13 +174,12 @@ static void add_operations(const struct expansion *e, unsigned operations, enum 
 {
     for (enum acl_operation op = ACL_OPERATION_ANY; op <= ACL_IDEMPOTENT_WRITE; op++) {
         if (operations & (1u << op)) {
-            add_rules(
-                e, (struct flotilla_acl){.resource = (enum flotilla_acl_resource)resource,
-                                         .pattern = (enum flotilla_acl_pattern)pattern,
-                                         .name = name,
-                                         .principal = e->options->user != NULL ? e->options->principal : NULL,
-                                         .operation = (enum flotilla_acl_operation)op,
-                                         .permission = e->permission});
+            add_rules(e, (struct acl){.resource = resource,
+                                      .pattern = pattern,
+                                      .name = name,
+                                      .principal = e->options->user != NULL ? e->options->principal : NULL,
+                                      .operation = op,
+                                      .permission = e->permission});
         }
     }
 }
@@ -315,7 +314,7 @@ bool acl_principal(const struct cli_command *command, const char *user, char pri
 }
 
 bool acl_options_expand(const struct cli_command *command, struct acl_options *o, const struct cli_session *s,
-                        enum acl_purpose purpose, enum flotilla_acl_permission permission)
+                        enum acl_purpose purpose, enum acl_permission permission)
 {
     struct expansion e = {command, o, purpose, permission, 0};
     const char *problem = check_combination(o, purpose);

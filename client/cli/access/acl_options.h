@@ -11,14 +11,15 @@ enum { ACL_PRINCIPAL_SIZE = sizeof(ACL_USER_PREFIX) + USER_NAME_MAX };
 /* Starts zeroed. */
 struct acl_options {
     /* Set by cli_parse. */
-    struct cli_list topics, groups, transactional_ids, queues, exchanges, subjects, schemas, operations, hosts;
+    struct cli_list topics, groups, transactional_ids, queues, exchanges, subjects, schemas, operations,
+        hosts;
     const char *vhost;
     bool cluster, prefix, producer, consumer;
 
     /* Set by acl_options_expand. */
     const char *user; /* NULL if the command line has none. */
     char principal[ACL_PRINCIPAL_SIZE];
-    struct flotilla_acl *rules;
+    struct acl *rules;
     size_t count;
     char (*scoped_names)[ACL_SCOPED_NAME_SIZE]; /* Private: storage for derived names. */
     size_t scoped_count;
@@ -52,7 +53,7 @@ enum acl_purpose {
 /* Fills `rules` from the parsed options and the session's positional argument, the user. Returns false after
  * printing an error. */
 bool acl_options_expand(const struct cli_command *command, struct acl_options *o, const struct cli_session *s,
-                        enum acl_purpose purpose, enum flotilla_acl_permission permission);
+                        enum acl_purpose purpose, enum acl_permission permission);
 bool acl_options_have_resource(const struct acl_options *o);
 void acl_options_close(struct acl_options *o);
 

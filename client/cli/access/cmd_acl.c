@@ -3,56 +3,51 @@
 #include "client/cli/access/report.h"
 #include "client/cli/commands/commands.h"
 
-#include <stdlib.h>
+#include "node/security/access_json.h"
+#include <inttypes.h>
 
 #define HOST_HELP "only for clients with this IP address; repeatable"
 
-static const char *plural(size_t count)
+/* Prints a result whose member `list` has rules, below a line such as "added 3 rules". */
+static void print_change(const struct cli_session *s, const char *verb, json_t *result, const char *list)
 {
-    return count == 1 ? "" : "s";
-}
-
-/* Prints the rules that a command has changed, below a line such as "granted 3 rules". */
-static void print_change(const struct cli_session *s, const char *verb, const char *json_key,
-                         const struct rule_set *set)
-{
-    size_t total = set->count + set->omitted;
+    int64_t total = cli_member_integer(result, "total");
     if (s->target.json) {
-        cli_print_json(json_pack("{s:I, s:o}", json_key, (json_int_t)total, "rules", report_rules_json(set)));
+        cli_print_json(json_incref(result));
         return;
     }
-    printf("%s %zu rule%s\n", verb, total, plural(total));
-    report_rules(set);
-    if (set->omitted > 0) {
-        printf("and %zu more\n", set->omitted);
-    }
+    printf("%s %" PRId64 " rule%s\n", verb, total, total == 1 ? "" : "s");
+    report_rules(cli_member(result, list), total);
 }
 
 /* ---- grant and deny ---- */
 
 static int create_rules(const struct cli_command *self, struct cli_session *s, struct acl_options *o,
-                        enum flotilla_acl_permission permission)
+                        enum acl_permission permission)
 {
     int status = acl_options_expand(self, o, s, ACL_TO_CREATE, permission) ? cli_open(self, s) : CLI_USAGE;
     if (status >= 0) {
         return status;
     }
-    struct rule_set set = {0};
+    json_t *rules = json_array(), *result;
+    bool is_text = true;
     for (size_t i = 0; i < o->count; i++) {
-        rule_set_add(&set, &(const struct flotilla_acl *){&o->rules[i]}, 1);
+        is_text &= json_array_append_new(rules, acl_to_json(&o->rules[i])) == 0;
     }
-    int rc = flotilla_acl_create(s->client, set.rules, set.count, (int)s->target.timeout_ms, CLI_ERROR(*s));
-    if (report_change(s, rc) == 0) {
+    rules_deduplicate(rules);
+    int rc = access_change(s, "createAcls", is_text ? json_pack("{sO}", "rules", rules) : NULL, &result);
+    if (rc == 0) {
         report_unknown_user(s, o->user);
     }
     status = cli_end(self, s, rc);
     if (status < 0) {
-        print_change(s, "added", "added", &set);
+        print_change(s, "added", result, "rules");
     }
     if (status < 0 && o->consumer && o->topics.count > 0 && o->queues.count == 0 && o->groups.count == 0) {
         cli_hint("To consume in a group, the user also needs a grant with --group.");
     }
-    rule_set_close(&set);
+    json_decref(rules);
+    json_decref(result);
     return status < 0 ? CLI_OK : status;
 }
 
@@ -76,7 +71,7 @@ static int grant(const struct cli_command *self, int argc, char **argv)
     };
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 1, &s.rest_count, 1);
     if (status < 0) {
-        status = create_rules(self, &s, &o, FLOTILLA_ACL_ALLOW);
+        status = create_rules(self, &s, &o, ACL_ALLOW);
     }
     acl_options_close(&o);
     return status;
@@ -94,7 +89,7 @@ static int deny(const struct cli_command *self, int argc, char **argv)
     };
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 1, &s.rest_count, 1);
     if (status < 0) {
-        status = create_rules(self, &s, &o, FLOTILLA_ACL_DENY);
+        status = create_rules(self, &s, &o, ACL_DENY);
     }
     acl_options_close(&o);
     return status;
@@ -102,33 +97,41 @@ static int deny(const struct cli_command *self, int argc, char **argv)
 
 /* ---- revoke and list ---- */
 
-/* Adds the rules that the filters select to `set`. Returns 0 or a library error. */
-static int find_rules(struct cli_session *s, const struct acl_options *o, struct rule_set *set)
+/* Stores the rules that the filters select in `found`, like a result of listAcls. Returns 0 or a library
+ * error. The caller releases `found` in either case. */
+static int find_rules(struct cli_session *s, const struct acl_options *o, json_t **found)
 {
+    json_t *rules = json_array(), *part;
     int rc = 0;
     for (size_t i = 0; i < o->count && rc == 0; i++) {
-        const struct flotilla_acls *found;
-        rc = flotilla_acl_list(s->client, &o->rules[i], (int)s->target.timeout_ms, &found, CLI_ERROR(*s));
-        rule_set_take(set, found);
+        rc = cli_call_all(s, "listAcls", acl_to_json(&o->rules[i]), &part);
+        json_array_extend(rules, cli_member(part, "items"));
+        json_decref(part);
     }
+    rules_deduplicate(rules);
+    *found = json_pack("{so sI}", "items", rules, "total", (json_int_t)json_array_size(rules));
     return rc;
 }
 
-/* Deletes the rules that the filters select, and adds them to `set`. Returns 0 or a library error. */
-static int delete_rules(struct cli_session *s, const struct acl_options *o, struct rule_set *set)
+/* Works like find_rules, but deletes the rules, and combines the results of deleteAcls. */
+static int delete_rules(struct cli_session *s, const struct acl_options *o, json_t **deleted)
 {
+    json_t *rules = json_array(), *part;
+    json_int_t total = 0;
     int rc = 0;
+    *deleted = json_object();
     for (size_t i = 0; i < o->count && rc == 0; i++) {
-        const struct flotilla_acls *deleted;
-        rc = report_change(s, flotilla_acl_delete(s->client, &o->rules[i], (int)s->target.timeout_ms,
-                                                  &deleted, CLI_ERROR(*s)));
-        rule_set_take(set, deleted);
+        rc = access_change(s, "deleteAcls", acl_to_json(&o->rules[i]), &part);
+        json_array_extend(rules, cli_member(part, "rules"));
+        total += json_integer_value(cli_member(part, "total"));
+        json_object_update_new(*deleted, part);
     }
+    json_object_update_new(*deleted, json_pack("{so sI}", "rules", rules, "total", total));
     return rc;
 }
 
 static int revoke_rules(const struct cli_command *self, struct cli_session *s, struct acl_options *o,
-                        enum flotilla_acl_permission permission, bool dry_run)
+                        enum acl_permission permission, bool dry_run)
 {
     if (s->rest_count == 0 && !acl_options_have_resource(o)) {
         cli_error(self, "name a user or a resource whose rules are to be removed");
@@ -139,26 +142,27 @@ static int revoke_rules(const struct cli_command *self, struct cli_session *s, s
         return status;
     }
     /* The search comes first because a deletion that is retried after a lost response also finds nothing. */
-    struct rule_set found = {0}, deleted = {0};
+    json_t *found, *deleted = NULL;
     int rc = find_rules(s, o, &found);
-    if (rc == 0 && found.count > 0 && !dry_run) {
+    bool is_found = cli_member_integer(found, "total") > 0;
+    if (rc == 0 && is_found && !dry_run) {
         rc = delete_rules(s, o, &deleted);
     }
     status = cli_end(self, s, rc);
-    if (status < 0 && found.count == 0) {
+    if (status < 0 && !is_found) {
         cli_error(
             self,
             "no %s rule matches. Names must be given as `flotilla acl list` shows them: with --prefix for a "
             "prefixed rule, and with --deny for a deny rule",
-            permission == FLOTILLA_ACL_DENY ? "deny" : "allow");
+            permission == ACL_DENY ? "deny" : "allow");
         status = CLI_FAILED;
     } else if (status < 0 && dry_run) {
-        print_change(s, "would remove", "would_remove", &found);
-    } else if (status < 0 || deleted.count > 0) {
-        print_change(s, "removed", "removed", &deleted);
+        print_change(s, "would remove", found, "items");
+    } else if (status < 0 || cli_member_integer(deleted, "total") > 0) {
+        print_change(s, "removed", deleted, "rules");
     }
-    rule_set_close(&found);
-    rule_set_close(&deleted);
+    json_decref(found);
+    json_decref(deleted);
     return status < 0 ? CLI_OK : status;
 }
 
@@ -179,7 +183,7 @@ static int revoke_command(const struct cli_command *self, int argc, char **argv)
     };
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 0, &s.rest_count, 1);
     if (status < 0) {
-        status = revoke_rules(self, &s, &o, denials ? FLOTILLA_ACL_DENY : FLOTILLA_ACL_ALLOW, dry_run);
+        status = revoke_rules(self, &s, &o, denials ? ACL_DENY : ACL_ALLOW, dry_run);
     }
     acl_options_close(&o);
     return status;
@@ -187,23 +191,23 @@ static int revoke_command(const struct cli_command *self, int argc, char **argv)
 
 static int list_rules(const struct cli_command *self, struct cli_session *s, struct acl_options *o)
 {
-    bool is_valid = acl_options_expand(self, o, s, ACL_TO_SELECT, FLOTILLA_ACL_PERMISSION_ANY);
+    bool is_valid = acl_options_expand(self, o, s, ACL_TO_SELECT, ACL_PERMISSION_ANY);
     int status = is_valid ? cli_open(self, s) : CLI_USAGE;
     if (status >= 0) {
         return status;
     }
     /* The rules that apply to a resource include those for its prefixes and for all names. */
     for (size_t i = 0; i < o->count; i++) {
-        if (o->rules[i].pattern == FLOTILLA_ACL_LITERAL) {
-            o->rules[i].pattern = FLOTILLA_ACL_PATTERN_MATCH;
+        if (o->rules[i].pattern == ACL_LITERAL) {
+            o->rules[i].pattern = ACL_PATTERN_MATCH;
         }
     }
-    struct rule_set set = {0};
-    status = cli_end(self, s, find_rules(s, o, &set));
+    json_t *found;
+    status = cli_end(self, s, find_rules(s, o, &found));
     if (status < 0) {
-        s->target.json ? cli_print_json(report_rules_json(&set)) : report_rules(&set);
+        s->target.json ? cli_print_json(json_incref(found)) : report_rules(cli_member(found, "items"), 0);
     }
-    rule_set_close(&set);
+    json_decref(found);
     return status < 0 ? CLI_OK : status;
 }
 

@@ -7,19 +7,19 @@
 #include <string.h>
 
 struct check {
-    const struct flotilla_acl *request;
-    const struct flotilla_acl_explanation *result;
+    const struct acl *request;
+    json_t *result;
     char *fix; /* The command that grants the missing right, or NULL. */
 };
 
 static const char *operation_of(const struct check *c)
 {
-    return acl_operation_name((enum acl_operation)c->request->operation);
+    return acl_operation_name(c->request->operation);
 }
 
 static const char *resource_of(const struct check *c)
 {
-    return acl_resource_name((enum acl_resource)c->request->resource);
+    return acl_resource_name(c->request->resource);
 }
 
 /* ---- the command that grants a missing right ---- */
@@ -49,15 +49,15 @@ static char *grant_command(const struct check *c)
         abort();
     }
     fputs("flotilla acl grant", out);
-    put_word(out, c->result->user);
+    put_word(out, cli_member_text(c->result, "user"));
     fprintf(out, " --%s", resource_of(c));
-    if (c->request->resource != FLOTILLA_ACL_CLUSTER) {
+    if (c->request->resource != ACL_CLUSTER) {
         put_word(out, c->request->name);
     }
     fprintf(out, " --operation %s", operation_of(c));
     if (c->request->host != NULL) {
         fputs(" --host", out);
-        put_word(out, c->result->host);
+        put_word(out, cli_member_text(c->result, "host"));
     }
     fclose(out);
     return text;
@@ -66,10 +66,10 @@ static char *grant_command(const struct check *c)
 /* Returns true if the check is for `describe`, and the fix of an earlier check also grants that. */
 static bool is_fixed_earlier(const struct check *checks, size_t at)
 {
-    const struct flotilla_acl *request = checks[at].request;
-    for (size_t i = 0; i < at && request->operation == FLOTILLA_ACL_DESCRIBE; i++) {
-        const struct flotilla_acl *earlier = checks[i].request;
-        if (checks[i].fix != NULL && earlier->operation != FLOTILLA_ACL_CREATE &&
+    const struct acl *request = checks[at].request;
+    for (size_t i = 0; i < at && request->operation == ACL_DESCRIBE; i++) {
+        const struct acl *earlier = checks[i].request;
+        if (checks[i].fix != NULL && earlier->operation != ACL_CREATE &&
             earlier->resource == request->resource && strcmp(earlier->name, request->name) == 0) {
             return true;
         }
@@ -83,15 +83,13 @@ static void print_json(const struct check *checks, size_t count, bool allowed)
 {
     json_t *array = json_array();
     for (const struct check *c = checks; c < checks + count; c++) {
-        json_array_append_new(array,
-                              json_pack("{s:s, s:s, s:o, s:b, s:b, s:o, s:o}", "operation", operation_of(c),
-                                        "resource", resource_of(c), "name", cli_json_text(c->request->name),
-                                        "allowed", c->result->allowed, "denied_by_rule",
-                                        c->result->denied_by_rule, "reason", cli_json_text(c->result->reason),
-                                        "fix", c->fix != NULL ? cli_json_text(c->fix) : json_null()));
+        json_object_update_new(c->result,
+                               json_pack("{ss ss ss ss?}", "operation", operation_of(c), "resource",
+                                         resource_of(c), "name", c->request->name, "fix", c->fix));
+        json_array_append(array, c->result);
     }
-    cli_print_json(json_pack("{s:o, s:o, s:b, s:o}", "user", cli_json_text(checks[0].result->user), "host",
-                             cli_json_text(checks[0].result->host), "allowed", allowed, "checks", array));
+    cli_print_json(json_pack("{ss ss sb so}", "user", cli_member_text(checks[0].result, "user"), "host",
+                             cli_member_text(checks[0].result, "host"), "allowed", allowed, "checks", array));
 }
 
 static void print_advice(const struct check *checks, size_t count)
@@ -103,7 +101,7 @@ static void print_advice(const struct check *checks, size_t count)
             cli_line(stdout, "  %s", c->fix);
             has_fix = true;
         }
-        has_deny_rule |= c->result->denied_by_rule != 0;
+        has_deny_rule |= cli_member_is_true(c->result, "denied_by_rule");
     }
     if (has_deny_rule) {
         puts("\nA deny rule overrides every grant. `flotilla acl revoke --deny` removes it.");
@@ -112,14 +110,14 @@ static void print_advice(const struct check *checks, size_t count)
 
 static void print_text(const struct check *checks, size_t count, bool allowed)
 {
-    cli_line(stdout, "%s for user %s from %s", allowed ? "allowed" : "denied", checks[0].result->user,
-             checks[0].result->host);
+    cli_line(stdout, "%s for user %s from %s", allowed ? "allowed" : "denied",
+             cli_member_text(checks[0].result, "user"), cli_member_text(checks[0].result, "host"));
     for (const struct check *c = checks; c < checks + count; c++) {
-        bool is_cluster = c->request->resource == FLOTILLA_ACL_CLUSTER;
+        bool is_cluster = c->request->resource == ACL_CLUSTER;
         putchar('\n');
-        cli_line(stdout, "  %-7s  %s %s%s%s", c->result->allowed ? "allowed" : "denied", operation_of(c),
-                 resource_of(c), is_cluster ? "" : " ", is_cluster ? "" : c->request->name);
-        cli_line(stdout, "           %s", c->result->reason);
+        cli_line(stdout, "  %-7s  %s %s%s%s", cli_member_is_true(c->result, "allowed") ? "allowed" : "denied",
+                 operation_of(c), resource_of(c), is_cluster ? "" : " ", is_cluster ? "" : c->request->name);
+        cli_line(stdout, "           %s", cli_member_text(c->result, "reason"));
     }
     print_advice(checks, count);
 }
@@ -130,13 +128,16 @@ static void print_text(const struct check *checks, size_t count, bool allowed)
 static int run_checks(struct cli_session *s, const struct acl_options *o, struct check *checks)
 {
     for (size_t i = 0; i < o->count; i++) {
-        const struct flotilla_acl *r = checks[i].request = &o->rules[i];
-        int rc = flotilla_acl_explain(s->client, o->user, r->host, r->operation, r->resource, r->name,
-                                      (int)s->target.timeout_ms, &checks[i].result, CLI_ERROR(*s));
+        const struct acl *r = checks[i].request = &o->rules[i];
+        json_t *question =
+            json_pack("{ss* ss* ss ss ss}", "user", o->user, "host", r->host, "operation",
+                      operation_of(&checks[i]), "resource", resource_of(&checks[i]), "name", r->name);
+        int rc = cli_call(s, "explainAccess", question, &checks[i].result);
         if (rc != 0) {
             return rc;
         }
-        if (!checks[i].result->allowed && !checks[i].result->denied_by_rule && !is_fixed_earlier(checks, i)) {
+        if (!cli_member_is_true(checks[i].result, "allowed") &&
+            !cli_member_is_true(checks[i].result, "denied_by_rule") && !is_fixed_earlier(checks, i)) {
             checks[i].fix = grant_command(&checks[i]);
         }
     }
@@ -149,7 +150,7 @@ static int run_checks(struct cli_session *s, const struct acl_options *o, struct
 static bool check_options(const struct cli_command *self, const struct acl_options *o)
 {
     for (size_t i = 0; i < o->count; i++) {
-        if (o->rules[i].operation == FLOTILLA_ACL_ALL) {
+        if (o->rules[i].operation == ACL_ALL) {
             cli_error(self, "no request needs the operation \"all\"; name the operations to check");
             return false;
         }
@@ -162,8 +163,7 @@ static bool check_options(const struct cli_command *self, const struct acl_optio
 
 static int explain_requests(const struct cli_command *self, struct cli_session *s, struct acl_options *o)
 {
-    bool is_valid =
-        acl_options_expand(self, o, s, ACL_TO_EXPLAIN, FLOTILLA_ACL_ALLOW) && check_options(self, o);
+    bool is_valid = acl_options_expand(self, o, s, ACL_TO_EXPLAIN, ACL_ALLOW) && check_options(self, o);
     int status = is_valid ? cli_open(self, s) : CLI_USAGE;
     if (status >= 0) {
         return status;
@@ -176,13 +176,13 @@ static int explain_requests(const struct cli_command *self, struct cli_session *
     if (status < 0) {
         bool allowed = true;
         for (size_t i = 0; i < o->count; i++) {
-            allowed &= checks[i].result->allowed != 0;
+            allowed &= cli_member_is_true(checks[i].result, "allowed");
         }
         s->target.json ? print_json(checks, o->count, allowed) : print_text(checks, o->count, allowed);
         status = allowed ? CLI_OK : CLI_FAILED;
     }
     for (size_t i = 0; i < o->count; i++) {
-        flotilla_result_free(checks[i].result);
+        json_decref(checks[i].result);
         free(checks[i].fix);
     }
     free(checks);

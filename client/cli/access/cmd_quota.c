@@ -4,6 +4,8 @@
 
 #include <string.h>
 
+enum { KEEP = -1 }; /* Leaves a limit as it is. */
+
 struct entity_options {
     const char *client_id;
     bool default_user, default_client_id;
@@ -17,26 +19,16 @@ struct entity_options {
      "each client id without a quota of its own", 0, 0}
 /* clang-format on */
 
-static enum flotilla_quota_scope scope_of(const char *name, bool is_default)
-{
-    return name != NULL ? FLOTILLA_QUOTA_NAMED : is_default ? FLOTILLA_QUOTA_DEFAULT : FLOTILLA_QUOTA_UNUSED;
-}
-
-/* Fills the scopes and names of `quota`. Returns false after printing an error. */
-static bool select_entity(const struct cli_command *self, const struct cli_session *s,
-                          const struct entity_options *o, struct flotilla_quota *quota)
+/* Returns false after printing an error if the options do not name one set of clients. */
+static bool check_entity(const struct cli_command *self, const struct cli_session *s,
+                         const struct entity_options *o)
 {
     const char *problem = NULL;
-    quota->user = s->rest_count > 0 ? s->rest[0] : NULL;
-    quota->user_scope = scope_of(quota->user, o->default_user);
-    quota->client_id = o->client_id;
-    quota->client_id_scope = scope_of(o->client_id, o->default_client_id);
-    if (quota->user != NULL && o->default_user) {
+    if (s->rest_count > 0 && o->default_user) {
         problem = "give either a user or --default-user";
     } else if (o->client_id != NULL && o->default_client_id) {
         problem = "give either --client-id or --default-client-id";
-    } else if (quota->user_scope == FLOTILLA_QUOTA_UNUSED &&
-               quota->client_id_scope == FLOTILLA_QUOTA_UNUSED) {
+    } else if (s->rest_count == 0 && !o->default_user && o->client_id == NULL && !o->default_client_id) {
         problem = "name the clients with a user, --client-id, --default-user or --default-client-id";
     }
     if (problem != NULL) {
@@ -45,71 +37,48 @@ static bool select_entity(const struct cli_command *self, const struct cli_sessi
     return problem == NULL;
 }
 
-static bool same_name(const char *a, const char *b)
+static const char *user_of(const struct cli_session *s)
 {
-    return a == NULL || b == NULL ? a == b : strcmp(a, b) == 0;
+    return s->rest_count > 0 ? s->rest[0] : NULL;
 }
 
-/* Returns the stored quota for the same clients as `wanted`, or NULL. */
-static const struct flotilla_quota *find_quota(const struct flotilla_quotas *list,
-                                               const struct flotilla_quota *wanted)
+/* Returns a quota as the operations write it. It lacks the limits that are KEEP. */
+static json_t *quota_of(const struct cli_session *s, const struct entity_options *o, int64_t produce,
+                        int64_t fetch)
 {
-    for (size_t i = 0; i < list->count; i++) {
-        const struct flotilla_quota *q = list->quotas[i];
-        if (q->user_scope == wanted->user_scope && q->client_id_scope == wanted->client_id_scope &&
-            same_name(q->user, wanted->user) && same_name(q->client_id, wanted->client_id)) {
-            return q;
-        }
-    }
-    return NULL;
+    return json_pack("{ss* so* ss* so* so* so*}", "user", user_of(s), "default_user",
+                     o->default_user ? json_true() : NULL, "client_id", o->client_id, "default_client_id",
+                     o->default_client_id ? json_true() : NULL, "produce_bytes_per_s",
+                     produce != KEEP ? json_integer(produce) : NULL, "fetch_bytes_per_s",
+                     fetch != KEEP ? json_integer(fetch) : NULL);
 }
 
-/* Prints the limits that a command has set or deleted. */
-static void print_change(const struct cli_session *s, const char *verb, const struct flotilla_quota *quota)
+/* Ends a change that has returned `rc` and `result`. The text shows `quota`. Returns the exit status. */
+static int end_change(const struct cli_command *self, struct cli_session *s, int rc, json_t *result,
+                      const char *verb, json_t *quota)
 {
-    const struct flotilla_quotas one = {&quota, 1};
-    if (s->target.json) {
-        cli_print_json(json_pack("{s:b, s:o}", verb, true, "quotas", report_quotas_json(&one, NULL)));
-    } else {
-        printf("%s quota\n", verb);
-        report_quotas(&one, NULL);
-    }
-}
-
-/* Returns the exit status. */
-static int set_and_print(const struct cli_command *self, struct cli_session *s,
-                         const struct flotilla_quota *quota)
-{
-    const struct flotilla_quotas *list = NULL;
-    int rc = report_change(s, flotilla_quota_set(s->client, quota, (int)s->target.timeout_ms, CLI_ERROR(*s)));
-    if (rc == 0 && quota->user != NULL) {
-        report_unknown_user(s, quota->user);
-    }
-    if (rc == 0) {
-        /* The stored quota also shows the limit that the command has kept. */
-        flotilla_quota_list(s->client, (int)s->target.timeout_ms, &list, NULL, 0);
-    }
     int status = cli_end(self, s, rc);
-    if (status >= 0) {
-        return status;
+    json_t *items = json_pack("[O*]", quota);
+    if (status < 0 && s->target.json) {
+        cli_print_json(json_incref(result));
+    } else if (status < 0) {
+        printf("%s quota\n", verb);
+        cli_print_table(items, quota_columns);
     }
-    const struct flotilla_quota *stored = list != NULL ? find_quota(list, quota) : NULL;
-    print_change(s, "set", stored != NULL ? stored : quota);
-    flotilla_result_free(list);
-    return CLI_OK;
+    json_decref(items);
+    json_decref(result);
+    return status < 0 ? CLI_OK : status;
 }
 
 static int set(const struct cli_command *self, int argc, char **argv)
 {
     struct cli_session s = CLI_SESSION;
     struct entity_options entity = {0};
-    struct flotilla_quota quota = {.produce_bytes_per_s = FLOTILLA_QUOTA_KEEP,
-                                   .fetch_bytes_per_s = FLOTILLA_QUOTA_KEEP};
+    int64_t produce = KEEP, fetch = KEEP;
     struct cli_option options[] = {
-        {"produce", 0, CLI_SIZE, &quota.produce_bytes_per_s, "SIZE",
-         "bytes per second that each node accepts, such as 10MiB", 1, INT64_MAX},
-        {"fetch", 0, CLI_SIZE, &quota.fetch_bytes_per_s, "SIZE", "bytes per second that each node delivers",
+        {"produce", 0, CLI_SIZE, &produce, "SIZE", "bytes per second that each node accepts, such as 10MiB",
          1, INT64_MAX},
+        {"fetch", 0, CLI_SIZE, &fetch, "SIZE", "bytes per second that each node delivers", 1, INT64_MAX},
         ENTITY_OPTIONS(entity),
         CLI_TARGET_OPTIONS(s.target),
     };
@@ -117,7 +86,7 @@ static int set(const struct cli_command *self, int argc, char **argv)
     if (status >= 0) {
         return status;
     }
-    if (quota.produce_bytes_per_s == FLOTILLA_QUOTA_KEEP && quota.fetch_bytes_per_s == FLOTILLA_QUOTA_KEEP) {
+    if (produce == KEEP && fetch == KEEP) {
         cli_error(self, "nothing to set: give --produce or --fetch");
         return CLI_USAGE;
     }
@@ -125,57 +94,55 @@ static int set(const struct cli_command *self, int argc, char **argv)
         cli_error(self, "quotas have no wildcard; use --default-user to limit every user");
         return CLI_USAGE;
     }
-    status = select_entity(self, &s, &entity, &quota) ? cli_open(self, &s) : CLI_USAGE;
-    return status >= 0 ? status : set_and_print(self, &s, &quota);
+    status = check_entity(self, &s, &entity) ? cli_open(self, &s) : CLI_USAGE;
+    if (status >= 0) {
+        return status;
+    }
+    json_t *result;
+    int rc = access_change(&s, "alterQuota", quota_of(&s, &entity, produce, fetch), &result);
+    if (rc == 0 && s.rest_count > 0) {
+        report_unknown_user(&s, s.rest[0]);
+    }
+    return end_change(self, &s, rc, result, "set", cli_member(result, "quota"));
 }
 
 static int list_quotas(const struct cli_command *self, int argc, char **argv)
 {
+    static const struct cli_operation list = {
+        "listQuotas", {"user"}, .is_paged = true, .columns = quota_columns, .text = "no quotas"};
     struct cli_session s = CLI_SESSION;
     struct cli_option options[] = {CLI_TARGET_OPTIONS(s.target)};
-    const struct flotilla_quotas *list = NULL;
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 0, 1);
-    if (status < 0) {
-        status =
-            cli_end(self, &s, flotilla_quota_list(s.client, (int)s.target.timeout_ms, &list, CLI_ERROR(s)));
-    }
-    if (status >= 0) {
-        return status;
-    }
-    const char *user = s.rest_count > 0 ? s.rest[0] : NULL;
-    if (s.target.json) {
-        cli_print_json(report_quotas_json(list, user));
-    } else if (!report_quotas(list, user)) {
-        puts("no quotas");
-    }
-    flotilla_result_free(list);
-    return CLI_OK;
+    return status >= 0 ? status : cli_finish_operation(self, &s, &list, json_object());
 }
 
-/* Removes the limits that are 0 in `change`, and stores their previous values in `removed`. Returns 0 or a
- * library error. */
-static int remove_limits(struct cli_session *s, const struct flotilla_quota *change,
-                         struct flotilla_quota *removed)
+/* Removes one or both limits. The search comes first, because a removal also succeeds if there is nothing to
+ * remove. Returns the exit status. */
+static int remove_limits(const struct cli_command *self, struct cli_session *s,
+                         const struct entity_options *o, bool produce, bool fetch)
 {
-    const struct flotilla_quotas *list;
-    int rc = flotilla_quota_list(s->client, (int)s->target.timeout_ms, &list, CLI_ERROR(*s));
-    if (rc != 0) {
-        return rc;
+    json_t *list, *stored, *removed = NULL, *result = NULL;
+    int rc = cli_call_all(s, "listQuotas", json_pack("{ss*}", "user", user_of(s)), &list);
+    for (size_t i = 0; (stored = json_array_get(cli_member(list, "items"), i)) != NULL; i++) {
+        int64_t produce_limit = cli_member_integer(stored, "produce_bytes_per_s");
+        int64_t fetch_limit = cli_member_integer(stored, "fetch_bytes_per_s");
+        json_t *wanted = quota_of(s, o, produce_limit, fetch_limit);
+        if (removed == NULL && json_equal(stored, wanted) &&
+            ((produce && produce_limit > 0) || (fetch && fetch_limit > 0))) {
+            removed = quota_of(s, o, produce ? produce_limit : KEEP, fetch ? fetch_limit : KEEP);
+        }
+        json_decref(wanted);
     }
-    const struct flotilla_quota *stored = find_quota(list, change);
-    *removed = *change;
-    if (stored != NULL && change->produce_bytes_per_s == 0) {
-        removed->produce_bytes_per_s = stored->produce_bytes_per_s;
-    }
-    if (stored != NULL && change->fetch_bytes_per_s == 0) {
-        removed->fetch_bytes_per_s = stored->fetch_bytes_per_s;
-    }
-    flotilla_result_free(list);
-    if (removed->produce_bytes_per_s <= 0 && removed->fetch_bytes_per_s <= 0) {
+    if (removed != NULL) {
+        rc = access_change(s, "alterQuota", quota_of(s, o, produce ? 0 : KEEP, fetch ? 0 : KEEP), &result);
+    } else if (rc == 0) {
         snprintf(CLI_ERROR(*s), "there is no such quota. List quotas with `flotilla quota list`");
-        return FLOTILLA_ERR_NOT_FOUND;
+        rc = FLOTILLA_ERR_NOT_FOUND;
     }
-    return report_change(s, flotilla_quota_set(s->client, change, (int)s->target.timeout_ms, CLI_ERROR(*s)));
+    int status = end_change(self, s, rc, result, "deleted", removed);
+    json_decref(removed);
+    json_decref(list);
+    return status;
 }
 
 static int delete_quota(const struct cli_command *self, int argc, char **argv)
@@ -190,20 +157,10 @@ static int delete_quota(const struct cli_command *self, int argc, char **argv)
         CLI_TARGET_OPTIONS(s.target),
     };
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 0, &s.rest_count, 1);
-    struct flotilla_quota change = {.produce_bytes_per_s = fetch && !produce ? FLOTILLA_QUOTA_KEEP : 0,
-                                    .fetch_bytes_per_s = produce && !fetch ? FLOTILLA_QUOTA_KEEP : 0};
-    struct flotilla_quota removed;
     if (status < 0) {
-        status = select_entity(self, &s, &entity, &change) ? cli_open(self, &s) : CLI_USAGE;
+        status = check_entity(self, &s, &entity) ? cli_open(self, &s) : CLI_USAGE;
     }
-    if (status < 0) {
-        status = cli_end(self, &s, remove_limits(&s, &change, &removed));
-    }
-    if (status >= 0) {
-        return status;
-    }
-    print_change(&s, "deleted", &removed);
-    return CLI_OK;
+    return status >= 0 ? status : remove_limits(self, &s, &entity, produce || !fetch, fetch || !produce);
 }
 
 const struct cli_command quota_commands[] = {

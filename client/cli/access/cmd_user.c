@@ -4,168 +4,85 @@
 #include "client/cli/commands/commands.h"
 #include "client/cli/usage/deletion.h"
 
+#include "node/security/access_json.h"
 #include <inttypes.h>
 #include <string.h>
 
-static const char *yes_or_no(int value)
+/* ---- list, describe and whoami ---- */
+
+static void super_user_cell(struct cli_table *table, const json_t *user)
 {
-    return value ? "yes" : "no";
+    cli_table_cell(table, "%s", cli_member_is_true(user, "super_user") ? "yes" : "no");
 }
 
-/* Returns a filter for all rules of one principal. */
-static struct flotilla_acl rules_of(const char *principal)
+static void logged_in_cell(struct cli_table *table, const json_t *session)
 {
-    return (struct flotilla_acl){.resource = FLOTILLA_ACL_RESOURCE_ANY,
-                                 .pattern = FLOTILLA_ACL_PATTERN_ANY,
-                                 .principal = principal,
-                                 .operation = FLOTILLA_ACL_OPERATION_ANY,
-                                 .permission = FLOTILLA_ACL_PERMISSION_ANY};
+    cli_table_cell(table, "%s", cli_member_is_true(session, "authenticated") ? "yes" : "no");
 }
 
-/* Adds the principal's rules to `set`. Returns 0 or a library error. */
-static int find_rules(struct cli_session *s, const char *principal, struct rule_set *set)
+static void add_mechanism_cell(struct cli_table *table, int64_t iterations)
 {
-    const struct flotilla_acl filter = rules_of(principal);
-    const struct flotilla_acls *found;
-    int rc = flotilla_acl_list(s->client, &filter, (int)s->target.timeout_ms, &found, CLI_ERROR(*s));
-    rule_set_take(set, found);
-    return rc;
+    cli_table_cell(table, iterations > 0 ? "%" PRId64 " iterations" : "-", iterations);
 }
 
-/* ---- list ---- */
-
-static json_t *user_json(const struct flotilla_user_info *user)
+static void sha256_cell(struct cli_table *table, const json_t *user)
 {
-    json_t *iterations = json_object();
-    if (user->sha256_iterations != 0) {
-        json_object_set_new(iterations, "SCRAM-SHA-256", json_integer(user->sha256_iterations));
-    }
-    if (user->sha512_iterations != 0) {
-        json_object_set_new(iterations, "SCRAM-SHA-512", json_integer(user->sha512_iterations));
-    }
-    return json_pack("{s:o, s:b, s:o}", "user", cli_json_text(user->name), "super_user", user->super_user,
-                     "iterations", iterations);
+    add_mechanism_cell(table, cli_member_integer(user, "sha256_iterations"));
 }
 
-static void add_mechanism_cell(struct cli_table *table, uint32_t iterations)
+static void sha512_cell(struct cli_table *table, const json_t *user)
 {
-    cli_table_cell(table, iterations != 0 ? "%" PRIu32 " iterations" : "-", iterations);
+    add_mechanism_cell(table, cli_member_integer(user, "sha512_iterations"));
 }
 
-static void print_users(const struct flotilla_users *list)
-{
-    static const char *const headings[] = {"USER", "SUPER USER", "SCRAM-SHA-256", "SCRAM-SHA-512"};
-    struct cli_table *table = cli_table_create(headings, NULL, CLI_COUNT(headings));
-    for (size_t i = 0; i < list->count; i++) {
-        cli_table_cell(table, "%s", list->users[i]->name);
-        cli_table_cell(table, "%s", yes_or_no(list->users[i]->super_user));
-        add_mechanism_cell(table, list->users[i]->sha256_iterations);
-        add_mechanism_cell(table, list->users[i]->sha512_iterations);
-    }
-    cli_table_print(table, stdout);
-    cli_table_destroy(table);
-}
-
-static void print_users_json(const struct flotilla_users *list)
-{
-    json_t *root = json_array();
-    for (size_t i = 0; i < list->count; i++) {
-        json_array_append_new(root, user_json(list->users[i]));
-    }
-    cli_print_json(root);
-}
-
-static int list_users(const struct cli_command *self, int argc, char **argv)
-{
-    struct cli_session s = CLI_SESSION;
-    struct cli_option options[] = {CLI_TARGET_OPTIONS(s.target)};
-    const struct flotilla_users *list = NULL;
-    int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 0, 0);
-    if (status < 0) {
-        status = cli_end(self, &s,
-                         flotilla_user_list(s.client, NULL, (int)s.target.timeout_ms, &list, CLI_ERROR(s)));
-    }
-    if (status >= 0) {
-        return status;
-    }
-    s.target.json ? print_users_json(list) : print_users(list);
-    flotilla_result_free(list);
-    return CLI_OK;
-}
-
-/* ---- describe ---- */
-
-struct description {
-    const struct flotilla_users *users;   /* Has one entry. */
-    struct rule_set rules;                /* Includes the rules for all users. */
-    const struct flotilla_quotas *quotas; /* NULL if the caller may not read them. */
+static const struct cli_column user_columns[] = {
+    {"USER", .path = "name"},
+    {"SUPER USER", .cell = super_user_cell},
+    {"SCRAM-SHA-256", .cell = sha256_cell},
+    {"SCRAM-SHA-512", .cell = sha512_cell},
+    {0},
 };
 
-static int fetch_description(struct cli_session *s, const char *principal, struct description *d)
+static const struct cli_column session_columns[] = {
+    {"USER", .path = "user"}, {"LOGGED IN", .cell = logged_in_cell}, {"SUPER USER", .cell = super_user_cell},
+    {"HOST", .path = "host"}, {"LISTENER", .path = "listener"},      {0},
+};
+
+static void print_row(const json_t *item, const struct cli_column *columns)
 {
-    int rc = flotilla_user_list(s->client, s->rest[0], (int)s->target.timeout_ms, &d->users, CLI_ERROR(*s));
-    if (rc == 0) {
-        rc = find_rules(s, principal, &d->rules);
-    }
-    if (rc == 0) {
-        rc = find_rules(s, ACL_USER_PREFIX ACL_WILDCARD, &d->rules);
-    }
-    if (rc != 0) {
-        return rc;
-    }
-    /* Reading quotas requires a different right. */
-    rc = flotilla_quota_list(s->client, (int)s->target.timeout_ms, &d->quotas, CLI_ERROR(*s));
-    return rc == FLOTILLA_ERR_CLUSTER_DENIED ? 0 : rc;
+    json_t *items = json_pack("[O]", item);
+    cli_print_table(items, columns);
+    json_decref(items);
 }
 
-static void print_description(const struct description *d)
+static void print_description(const json_t *user)
 {
-    print_users(d->users);
+    const json_t *quotas = cli_member(user, "quotas");
+    print_row(user, user_columns);
     putchar('\n');
-    if (d->rules.count > 0) {
-        report_rules(&d->rules);
+    if (cli_member_integer(user, "rule_count") > 0) {
+        report_rules(cli_member(user, "rules"), cli_member_integer(user, "rule_count"));
     } else {
         puts("no ACLs");
     }
     putchar('\n');
-    if (d->quotas == NULL) {
-        puts("quotas are not shown: that requires describe-configs on the cluster");
-    } else if (!report_quotas(d->quotas, d->users->users[0]->name)) {
-        puts("no quotas name this user");
+    if (json_array_size(quotas) > 0) {
+        cli_print_table(quotas, quota_columns);
+    } else {
+        puts(quotas != NULL ? "no quotas name this user"
+                            : "quotas are not shown: that requires describe-configs on the cluster");
     }
 }
 
-static void print_description_json(const struct description *d)
+static void print_session(const json_t *session)
 {
-    const struct flotilla_user_info *user = d->users->users[0];
-    json_t *root = user_json(user);
-    json_object_set_new(root, "rules", report_rules_json(&d->rules));
-    json_object_set_new(root, "quotas",
-                        d->quotas != NULL ? report_quotas_json(d->quotas, user->name) : json_null());
-    cli_print_json(root);
+    print_row(session, session_columns);
 }
 
-static int describe(const struct cli_command *self, int argc, char **argv)
-{
-    struct cli_session s = CLI_SESSION;
-    struct cli_option options[] = {CLI_TARGET_OPTIONS(s.target)};
-    struct description d = {0};
-    char principal[ACL_PRINCIPAL_SIZE];
-    int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 1, &s.rest_count, 1);
-    if (status < 0) {
-        status = acl_principal(self, s.rest[0], principal) ? cli_open(self, &s) : CLI_USAGE;
-    }
-    if (status < 0) {
-        status = cli_end(self, &s, fetch_description(&s, principal, &d));
-    }
-    if (status < 0) {
-        s.target.json ? print_description_json(&d) : print_description(&d);
-    }
-    flotilla_result_free(d.users);
-    flotilla_result_free(d.quotas);
-    rule_set_close(&d.rules);
-    return status < 0 ? CLI_OK : status;
-}
+static const struct cli_operation list_users = {"listUsers", .is_paged = true, .columns = user_columns,
+                                                .text = "no users"};
+static const struct cli_operation get_user = {"getUser", {"user"}, .print = print_description};
+static const struct cli_operation whoami = {"whoami", .print = print_session};
 
 /* ---- delete ---- */
 
@@ -173,57 +90,59 @@ static int describe(const struct cli_command *self, int argc, char **argv)
  * connection before it responds, and no administrator might remain. */
 static int check_not_self(struct cli_session *s)
 {
-    const struct flotilla_session_info *session;
-    int rc = flotilla_session_describe(s->client, (int)s->target.timeout_ms, &session, CLI_ERROR(*s));
-    if (rc == 0 && strcmp(session->user, s->rest[0]) == 0) {
+    json_t *session;
+    int rc = cli_call(s, "whoami", json_object(), &session);
+    if (rc == 0 && strcmp(cli_member_text(session, "user"), s->rest[0]) == 0) {
         snprintf(CLI_ERROR(*s),
                  "you are logged in as %s; log in as another administrator to delete this user", s->rest[0]);
         rc = FLOTILLA_ERR_INVALID_ARGUMENT;
     }
-    flotilla_result_free(session);
+    json_decref(session);
     return rc;
 }
 
-/* Deletes the user, and adds the user's rules to `rules`. Returns 0 or a library error.
+/* Deletes the user, and adds the numbers of its removed and remaining rules to `result`. Returns 0 or a
+ * library error.
  *
  * The user is deleted first: that may be rejected, and removing a deny rule could widen its rights. */
-static int delete_with_rules(struct cli_session *s, const char *principal, bool with_acls,
-                             struct rule_set *rules)
+static int delete_with_rules(struct cli_session *s, const char *principal, bool with_acls, json_t **result)
 {
-    int timeout_ms = (int)s->target.timeout_ms;
+    const struct acl filter = {ACL_RESOURCE_ANY,  ACL_PATTERN_ANY,   NULL, principal, NULL,
+                               ACL_OPERATION_ANY, ACL_PERMISSION_ANY};
+    json_t *rules = NULL;
     int rc = check_not_self(s);
     if (rc == 0) {
-        rc = find_rules(s, principal, rules);
+        rc = cli_call(s, "listAcls", acl_to_json(&filter), &rules);
     }
     if (rc == 0) {
-        rc = report_change(s, flotilla_user_delete(s->client, s->rest[0], timeout_ms, CLI_ERROR(*s)));
+        rc = access_change(s, "deleteUser", json_pack("{ss}", "user", s->rest[0]), result);
     }
-    if (rc != 0 || !with_acls || rules->count == 0) {
+    json_int_t count = cli_member_integer(rules, "total");
+    json_decref(rules);
+    json_object_update_new(*result, json_pack("{sI sI}", "removed_rules", with_acls ? count : 0,
+                                              "remaining_rules", with_acls ? 0 : count));
+    if (rc != 0 || !with_acls || count == 0) {
         return rc;
     }
-    const struct flotilla_acl filter = rules_of(principal);
-    rc = report_change(s, flotilla_acl_delete(s->client, &filter, timeout_ms, NULL, CLI_ERROR(*s)));
+    rc = access_change(s, "deleteAcls", acl_to_json(&filter), NULL);
     if (rc != 0) {
         cli_line(stderr, "warning: the user is deleted, but its ACLs may remain; see `flotilla acl revoke`");
     }
     return rc;
 }
 
-static void print_deletion(const struct cli_session *s, size_t rule_count, bool with_acls)
+static void print_deletion(const struct cli_session *s, const json_t *result)
 {
-    if (s->target.json) {
-        cli_print_json(json_pack("{s:o, s:b, s:I, s:I}", "user", cli_json_text(s->rest[0]), "deleted", true,
-                                 "removed_rules", (json_int_t)(with_acls ? rule_count : 0), "remaining_rules",
-                                 (json_int_t)(with_acls ? 0 : rule_count)));
-        return;
-    }
+    int64_t removed = cli_member_integer(result, "removed_rules"),
+            remaining = cli_member_integer(result, "remaining_rules");
     cli_line(stdout, "deleted user %s", s->rest[0]);
-    if (rule_count > 0 && with_acls) {
-        printf("removed %zu ACL rule%s\n", rule_count, rule_count == 1 ? "" : "s");
-    } else if (rule_count > 0) {
-        printf("%zu ACL rule%s for this name, and would apply to a new user, a certificate or a token.\n"
+    if (removed > 0) {
+        printf("removed %" PRId64 " ACL rule%s\n", removed, removed == 1 ? "" : "s");
+    } else if (remaining > 0) {
+        printf("%" PRId64
+               " ACL rule%s for this name, and would apply to a new user, a certificate or a token.\n"
                "Remove them with `flotilla acl revoke`.\n",
-               rule_count, rule_count == 1 ? " remains" : "s remain");
+               remaining, remaining == 1 ? " remains" : "s remain");
     }
 }
 
@@ -237,61 +156,21 @@ static int delete_user(const struct cli_command *self, int argc, char **argv)
         DELETION_OPTIONS(d),
         CLI_TARGET_OPTIONS(s.target),
     };
-    struct rule_set rules = {0};
+    json_t *result = NULL;
     char principal[ACL_PRINCIPAL_SIZE];
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 1, &s.rest_count, 1);
     if (status < 0) {
         status = acl_principal(self, s.rest[0], principal) ? deletion_open(self, &s, &d) : CLI_USAGE;
     }
     if (status < 0) {
-        int rc = delete_with_rules(&s, principal, with_acls, &rules);
+        int rc = delete_with_rules(&s, principal, with_acls, &result);
         status = rc != 0 ? deletion_end(self, &s, &d, rc) : cli_end(self, &s, 0);
     }
     if (status < 0) {
-        print_deletion(&s, rules.count, with_acls);
+        s.target.json ? cli_print_json(json_incref(result)) : print_deletion(&s, result);
     }
-    rule_set_close(&rules);
+    json_decref(result);
     return status < 0 ? CLI_OK : status;
-}
-
-/* ---- whoami ---- */
-
-static void print_session(const struct flotilla_session_info *session)
-{
-    static const char *const headings[] = {"USER", "LOGGED IN", "SUPER USER", "HOST", "LISTENER"};
-    struct cli_table *table = cli_table_create(headings, NULL, CLI_COUNT(headings));
-    cli_table_cell(table, "%s", session->user);
-    cli_table_cell(table, "%s", yes_or_no(session->authenticated));
-    cli_table_cell(table, "%s", yes_or_no(session->super_user));
-    cli_table_cell(table, "%s", session->host);
-    cli_table_cell(table, "%s", session->listener);
-    cli_table_print(table, stdout);
-    cli_table_destroy(table);
-}
-
-static int whoami(const struct cli_command *self, int argc, char **argv)
-{
-    struct cli_session s = CLI_SESSION;
-    struct cli_option options[] = {CLI_TARGET_OPTIONS(s.target)};
-    const struct flotilla_session_info *session = NULL;
-    int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 0, 0);
-    if (status < 0) {
-        status = cli_end(
-            self, &s, flotilla_session_describe(s.client, (int)s.target.timeout_ms, &session, CLI_ERROR(s)));
-    }
-    if (status >= 0) {
-        return status;
-    }
-    if (s.target.json) {
-        cli_print_json(json_pack("{s:o, s:b, s:b, s:o, s:o}", "user", cli_json_text(session->user),
-                                 "logged_in", session->authenticated, "super_user", session->super_user,
-                                 "host", cli_json_text(session->host), "listener",
-                                 cli_json_text(session->listener)));
-    } else {
-        print_session(session);
-    }
-    flotilla_result_free(session);
-    return CLI_OK;
 }
 
 const struct cli_command user_commands[] = {
@@ -300,14 +179,16 @@ const struct cli_command user_commands[] = {
         .arguments = "",
         .summary = "List the users that have a password",
         .examples = "  flotilla user list\n  flotilla user list --json",
-        .run = list_users,
+        .run = cli_run_operation,
+        .operation = &list_users,
     },
     {
         .name = "user describe",
         .arguments = "USER",
         .summary = "Show a user's login mechanisms, ACLs and quotas",
         .examples = "  flotilla user describe checkout",
-        .run = describe,
+        .run = cli_run_operation,
+        .operation = &get_user,
     },
     {
         .name = "user delete",
@@ -321,7 +202,8 @@ const struct cli_command user_commands[] = {
         .arguments = "",
         .summary = "Show the user and the address that a node sees for you",
         .examples = "  flotilla user whoami",
-        .run = whoami,
+        .run = cli_run_operation,
+        .operation = &whoami,
     },
     {0},
 };

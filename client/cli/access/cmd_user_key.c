@@ -4,89 +4,72 @@
 #include "client/cli/queues/display.h"
 #include "client/cli/usage/deletion.h"
 
+#include "proto/security/access_key.h"
+#include <openssl/rand.h>
+
 /* ---- create ---- */
 
-static void print_new_key(const struct cli_session *s, const struct flotilla_access_key *key)
+/* Fills `text` with random characters. The alphabet's size must divide 256. Returns false on failure. */
+static bool randomize(char *text, size_t length, const char *alphabet)
 {
-    if (s->target.json) {
-        cli_print_json(json_pack("{s:o, s:s, s:s}", "user", cli_json_text(s->rest[0]), "access_key_id",
-                                 key->id, "secret_access_key", key->secret));
-        return;
+    if (RAND_bytes((unsigned char *)text, (int)length) != 1) {
+        return false;
     }
-    cli_line(stderr, "created an access key for %s; the secret is shown only once", s->rest[0]);
-    printf("export AWS_ACCESS_KEY_ID=%s\nexport AWS_SECRET_ACCESS_KEY=%s\n", key->id, key->secret);
+    for (size_t i = 0; i < length; i++) {
+        text[i] = alphabet[(unsigned char)text[i] % strlen(alphabet)];
+    }
+    return true;
 }
 
 static int create_key(const struct cli_command *self, int argc, char **argv)
 {
     struct cli_session s = CLI_SESSION;
     struct cli_option options[] = {CLI_TARGET_OPTIONS(s.target)};
-    const struct flotilla_access_key *key = NULL;
-    int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 1, 1);
-    if (status < 0) {
-        int rc =
-            flotilla_access_key_create(s.client, s.rest[0], (int)s.target.timeout_ms, &key, CLI_ERROR(s));
-        status = cli_end(self, &s, report_change(&s, rc));
+    char id[ACCESS_KEY_ID_LENGTH + 1] = ACCESS_KEY_ID_PREFIX, secret[ACCESS_KEY_SECRET_LENGTH + 1] = "";
+    if (!randomize(id + strlen(id), ACCESS_KEY_ID_LENGTH - strlen(id), ACCESS_KEY_ID_ALPHABET) ||
+        !randomize(secret, ACCESS_KEY_SECRET_LENGTH, ACCESS_KEY_SECRET_ALPHABET)) {
+        cli_error(self, "cannot generate a random key");
+        return CLI_FAILED;
     }
+    int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 1, 1);
     if (status >= 0) {
         return status;
     }
-    print_new_key(&s, key);
-    flotilla_result_free(key);
-    return CLI_OK;
+    json_t *result,
+        *key = json_pack("{ss ss ss}", "user", s.rest[0], "access_key_id", id, "secret_access_key", secret);
+    status = cli_end(self, &s, access_change(&s, "createAccessKey", json_incref(key), &result));
+    if (status < 0 && s.target.json) {
+        json_object_update(key, result); /* No node returns a secret. */
+        cli_print_json(json_incref(key));
+    } else if (status < 0) {
+        cli_line(stderr, "created an access key for %s; the secret is shown only once", s.rest[0]);
+        printf("export AWS_ACCESS_KEY_ID=%s\nexport AWS_SECRET_ACCESS_KEY=%s\n", id, secret);
+    }
+    json_decref(key);
+    json_decref(result);
+    return status < 0 ? CLI_OK : status;
 }
 
 /* ---- list ---- */
 
-static void print_keys(const struct flotilla_users *list)
+static void created_cell(struct cli_table *table, const json_t *key)
 {
-    static const char *const headings[] = {"USER", "ACCESS KEY ID", "CREATED"};
-    struct cli_table *table = cli_table_create(headings, NULL, CLI_COUNT(headings));
-    for (size_t i = 0; i < list->count; i++) {
-        const struct flotilla_user_info *user = list->users[i];
-        for (size_t k = 0; k < user->access_key_count; k++) {
-            char created[DISPLAY_TEXT_SIZE];
-            cli_table_cell(table, "%s", user->name);
-            cli_table_cell(table, "%s", user->access_keys[k]->id);
-            cli_table_cell(table, "%s", display_time(created, user->access_keys[k]->created_ms));
-        }
-    }
-    cli_table_print(table, stdout);
-    cli_table_destroy(table);
-}
-
-static void print_keys_json(const struct flotilla_users *list)
-{
-    json_t *root = json_array();
-    for (size_t i = 0; i < list->count; i++) {
-        const struct flotilla_user_info *user = list->users[i];
-        for (size_t k = 0; k < user->access_key_count; k++) {
-            const struct flotilla_access_key_info *key = user->access_keys[k];
-            json_array_append_new(root, json_pack("{s:o, s:o, s:I}", "user", cli_json_text(user->name),
-                                                  "access_key_id", cli_json_text(key->id), "created_ms",
-                                                  (json_int_t)key->created_ms));
-        }
-    }
-    cli_print_json(root);
+    char text[DISPLAY_TEXT_SIZE];
+    cli_table_cell(table, "%s", display_time(text, cli_member_integer(key, "created_ms")));
 }
 
 static int list_keys(const struct cli_command *self, int argc, char **argv)
 {
+    static const struct cli_column columns[] = {{"USER", .path = "user"},
+                                                {"ACCESS KEY ID", .path = "access_key_id"},
+                                                {"CREATED", .cell = created_cell},
+                                                {0}};
+    static const struct cli_operation list = {
+        "listAccessKeys", {"user"}, .is_paged = true, .columns = columns, .text = "no access keys"};
     struct cli_session s = CLI_SESSION;
     struct cli_option options[] = {CLI_TARGET_OPTIONS(s.target)};
-    const struct flotilla_users *list = NULL;
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 0, 1);
-    if (status < 0) {
-        const char *user = s.rest_count > 0 ? s.rest[0] : NULL;
-        status = cli_end(self, &s,
-                         flotilla_user_list(s.client, user, (int)s.target.timeout_ms, &list, CLI_ERROR(s)));
-    }
-    if (status >= 0) {
-        return status;
-    }
-    s.target.json ? print_keys_json(list) : print_keys(list);
-    flotilla_result_free(list);
-    return CLI_OK;
+    return status >= 0 ? status : cli_finish_operation(self, &s, &list, json_object());
 }
 
 /* ---- delete ---- */
@@ -106,10 +89,17 @@ static int delete_key(const struct cli_command *self, int argc, char **argv)
     if (status >= 0) {
         return status;
     }
-    int rc =
-        flotilla_access_key_delete(s.client, s.rest[0], s.rest[1], (int)s.target.timeout_ms, CLI_ERROR(s));
+    json_t *result;
+    int rc = access_change(&s, "deleteAccessKey",
+                           json_pack("{ss ss}", "user", s.rest[0], "access_key_id", s.rest[1]), &result);
+    if (rc == 0 && s.target.json) {
+        cli_end(self, &s, 0);
+        cli_print_json(result);
+        return CLI_OK;
+    }
+    json_decref(result);
     s.rest[0] = s.rest[1]; /* deletion_end prints the first argument. */
-    return deletion_end(self, &s, &d, report_change(&s, rc));
+    return deletion_end(self, &s, &d, rc);
 }
 
 const struct cli_command user_key_commands[] = {

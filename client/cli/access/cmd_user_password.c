@@ -3,44 +3,61 @@
 #include "client/cli/access/report.h"
 #include "client/cli/commands/commands.h"
 
-#include "proto/security/acl.h"
+#include "node/security/access_json.h"
 #include <openssl/crypto.h>
-#include <openssl/rand.h>
 #include <string.h>
 
 /* ---- create and password ---- */
 
-static void print_existing(const struct cli_session *s)
+/* Stores the salted password for each mechanism in `credentials`. Returns false without random bytes. */
+static bool add_credentials(const struct new_password *p, json_t *credentials)
 {
-    if (s->target.json) {
-        cli_print_json(json_pack("{s:o, s:b}", "user", cli_json_text(s->rest[0]), "created", false));
-    } else {
-        cli_line(stdout, "user %s already exists", s->rest[0]);
+    for (enum scram_mechanism m = SCRAM_SHA_256; m <= SCRAM_SHA_512; m++) {
+        struct scram_verifier verifier;
+        uint8_t salted[SCRAM_KEY_MAX];
+        if ((p->mechanisms & 1u << m) == 0) {
+            continue;
+        }
+        if (!new_password_salt(p, m, &verifier, salted)) {
+            return false;
+        }
+        json_array_append_new(credentials, credential_to_json(&verifier, salted));
+        OPENSSL_cleanse(salted, sizeof(salted));
     }
+    return true;
 }
 
-/* Sends the password to the cluster. Returns -1 if it was stored, or an exit status. */
+/* Sends the salted password, so that no node receives the password itself. Returns -1 if it was stored, or an
+ * exit status. */
 static int store_password(const struct cli_command *self, struct cli_session *s, const struct new_password *p,
-                          bool is_new, bool if_not_exists)
+                          bool is_new, bool if_not_exists, json_t **result)
 {
-    int status = cli_open(self, s);
+    json_t *credentials = json_array();
+    int status = CLI_FAILED;
+    if (add_credentials(p, credentials)) {
+        status = cli_open(self, s);
+    } else {
+        cli_error(self, "cannot generate a random salt");
+    }
     if (status >= 0) {
+        json_decref(credentials);
         new_password_discard_file(p);
         return status;
     }
-    int rc = (is_new ? flotilla_user_create : flotilla_user_set_password)(
-        s->client, s->rest[0], p->text, p->mechanisms, (uint32_t)p->iterations, (int)s->target.timeout_ms,
-        CLI_ERROR(*s));
+    int rc = access_change(
+        s, is_new ? "createUser" : "setPassword",
+        json_pack("{ss so}", is_new ? "name" : "user", s->rest[0], "credentials", credentials), result);
     if (rc == FLOTILLA_ERR_EXISTS && if_not_exists) {
         new_password_discard_file(p);
         cli_end(self, s, 0);
-        print_existing(s);
+        s->target.json ? cli_print_json(json_object())
+                       : cli_line(stdout, "user %s already exists", s->rest[0]);
         return CLI_OK;
     }
     if (rc == FLOTILLA_ERR_NOT_FOUND) {
         snprintf(CLI_ERROR(*s), "there is no user \"%s\"; create it with `flotilla user create`", s->rest[0]);
     }
-    status = cli_end(self, s, report_change(s, rc));
+    status = cli_end(self, s, rc);
 
     /* After a lost connection or a timeout, the generated password may be the only valid one. */
     if (rc != 0 && flotilla_error_class_of(rc) != FLOTILLA_CLASS_OUTCOME_UNKNOWN) {
@@ -52,12 +69,13 @@ static int store_password(const struct cli_command *self, struct cli_session *s,
     return status;
 }
 
-static void print_stored(const struct cli_session *s, const struct new_password *p, bool is_new)
+static void print_stored(const struct cli_session *s, const struct new_password *p, bool is_new,
+                         json_t *result)
 {
     if (s->target.json) {
-        cli_print_json(json_pack("{s:o, s:b, s:s*}", "user", cli_json_text(s->rest[0]),
-                                 is_new ? "created" : "changed", true, "password",
-                                 new_password_needs_printing(p) ? p->text : NULL));
+        json_object_update_new(
+            result, json_pack("{ss*}", "password", new_password_needs_printing(p) ? p->text : NULL));
+        cli_print_json(json_incref(result));
         return;
     }
     cli_line(stdout, is_new ? "created user %s" : "changed the password of %s", s->rest[0]);
@@ -81,6 +99,7 @@ static int set_password(const struct cli_command *self, int argc, char **argv)
     bool is_new = strcmp(self->name, "user create") == 0, if_not_exists = false;
     struct cli_option options[] = {IF_NOT_EXISTS_OPTION(if_not_exists), NEW_PASSWORD_OPTIONS(p),
                                    CLI_TARGET_OPTIONS(s.target)};
+    json_t *result = NULL;
     size_t skipped = is_new ? 0 : 1; /* Only `user create` has the first option. */
     int status = cli_parse(self, options + skipped, CLI_COUNT(options) - skipped, argc, argv, &s.rest, 1,
                            &s.rest_count, 1);
@@ -88,11 +107,12 @@ static int set_password(const struct cli_command *self, int argc, char **argv)
         status = new_password_obtain(self, &p);
     }
     if (status < 0) {
-        status = store_password(self, &s, &p, is_new, if_not_exists);
+        status = store_password(self, &s, &p, is_new, if_not_exists, &result);
     }
     if (status < 0) {
-        print_stored(&s, &p, is_new);
+        print_stored(&s, &p, is_new, result);
     }
+    json_decref(result);
     new_password_close(&p);
     return status < 0 ? CLI_OK : status;
 }
@@ -113,16 +133,12 @@ static bool fits_in_file(const char *name)
 
 static bool print_verifier(const char *name, const struct new_password *p, enum scram_mechanism mechanism)
 {
-    struct scram_verifier verifier = {
-        .mechanism = mechanism, .iterations = (uint32_t)p->iterations, .salt_size = SCRAM_SALT_SIZE};
+    struct scram_verifier verifier;
     uint8_t salted[SCRAM_KEY_MAX];
     char text[SCRAM_VERIFIER_TEXT_SIZE];
-    if (RAND_bytes(verifier.salt, SCRAM_SALT_SIZE) != 1) {
+    if (!new_password_salt(p, mechanism, &verifier, salted)) {
         return false;
     }
-    scram_salt_password(mechanism, p->text, strlen(p->text), verifier.salt, verifier.salt_size,
-                        verifier.iterations, salted);
-    scram_verifier_set_keys(&verifier, salted);
     OPENSSL_cleanse(salted, sizeof(salted));
     scram_verifier_format(&verifier, text);
     printf("%s %s\n", name, text);
@@ -131,8 +147,8 @@ static bool print_verifier(const char *name, const struct new_password *p, enum 
 
 static int print_verifiers(const struct cli_command *self, const char *name, const struct new_password *p)
 {
-    if (((p->mechanisms & FLOTILLA_SCRAM_SHA_256) && !print_verifier(name, p, SCRAM_SHA_256)) ||
-        ((p->mechanisms & FLOTILLA_SCRAM_SHA_512) && !print_verifier(name, p, SCRAM_SHA_512))) {
+    if (((p->mechanisms & 1u << SCRAM_SHA_256) && !print_verifier(name, p, SCRAM_SHA_256)) ||
+        ((p->mechanisms & 1u << SCRAM_SHA_512) && !print_verifier(name, p, SCRAM_SHA_512))) {
         cli_error(self, "cannot generate a random salt");
         return CLI_FAILED;
     }

@@ -18,9 +18,9 @@ static unsigned parse_mechanisms(const char *text)
     if (strncasecmp(text, "scram-", strlen("scram-")) == 0) {
         text += strlen("scram-");
     }
-    return strcasecmp(text, "both") == 0      ? FLOTILLA_SCRAM_BOTH
-           : strcasecmp(text, "sha-256") == 0 ? FLOTILLA_SCRAM_SHA_256
-           : strcasecmp(text, "sha-512") == 0 ? FLOTILLA_SCRAM_SHA_512
+    return strcasecmp(text, "both") == 0      ? 1u << SCRAM_SHA_256 | 1u << SCRAM_SHA_512
+           : strcasecmp(text, "sha-256") == 0 ? 1u << SCRAM_SHA_256
+           : strcasecmp(text, "sha-512") == 0 ? 1u << SCRAM_SHA_512
                                               : 0;
 }
 
@@ -116,6 +116,20 @@ int new_password_obtain(const struct cli_command *command, struct new_password *
         return CLI_FAILED;
     }
     return -1;
+}
+
+bool new_password_salt(const struct new_password *p, enum scram_mechanism mechanism,
+                       struct scram_verifier *verifier, uint8_t salted[SCRAM_KEY_MAX])
+{
+    *verifier = (struct scram_verifier){
+        .mechanism = mechanism, .iterations = (uint32_t)p->iterations, .salt_size = SCRAM_SALT_SIZE};
+    if (RAND_bytes(verifier->salt, SCRAM_SALT_SIZE) != 1) {
+        return false;
+    }
+    scram_salt_password(mechanism, p->text, strlen(p->text), verifier->salt, verifier->salt_size,
+                        verifier->iterations, salted);
+    scram_verifier_set_keys(verifier, salted);
+    return true;
 }
 
 bool new_password_needs_printing(const struct new_password *p)

@@ -14,7 +14,7 @@ struct new_password {
     int64_t iterations;
 
     /* Set by new_password_obtain. */
-    unsigned mechanisms;               /* A mask of FLOTILLA_SCRAM_*. */
+    unsigned mechanisms;               /* A mask of 1 << enum scram_mechanism. */
     char text[SCRAM_PASSWORD_MAX + 4]; /* Has space for a line end, and for a byte that exceeds the limit. */
 };
 
@@ -34,6 +34,10 @@ struct new_password {
  * so that it cannot take effect and then be lost. Returns -1 to continue, or an exit status after printing an
  * error. The caller calls new_password_close in either case. */
 int new_password_obtain(const struct cli_command *command, struct new_password *p);
+/* Salts the password with a random salt, and stores that and the keys in `verifier`. Returns false if no
+ * random bytes are available. The caller erases `salted`. */
+bool new_password_salt(const struct new_password *p, enum scram_mechanism mechanism,
+                       struct scram_verifier *verifier, uint8_t salted[SCRAM_KEY_MAX]);
 /* Returns true if the command must print the password, because it was generated and not written to a file. */
 bool new_password_needs_printing(const struct new_password *p);
 /* Removes the file that new_password_obtain has created, if any. */

@@ -1,6 +1,8 @@
 #include "client/cli/apply/cluster.h"
 
+#include "client/cli/util/operation.h"
 #include "client/cli/util/placement.h"
+#include "node/security/access_json.h"
 #include "proto/queue/settings.h"
 #include <string.h>
 
@@ -234,20 +236,13 @@ static int read_other_vhost(struct survey *v, const char *unused, const json_t *
 
 static int read_rules(struct survey *v)
 {
-    const struct flotilla_acls *list = NULL;
-    int rc = flotilla_acl_list(v->s->client, NULL, session_timeout(v->s), &list, CLI_ERROR(*v->s));
-    for (size_t i = 0; rc == 0 && i < list->count; i++) {
-        const struct flotilla_acl *r = list->rules[i];
-        const struct acl rule = {(enum acl_resource)r->resource,
-                                 (enum acl_pattern)r->pattern,
-                                 r->name,
-                                 r->principal,
-                                 r->host,
-                                 (enum acl_operation)r->operation,
-                                 (enum acl_permission)r->permission};
+    json_t *list, *item;
+    int rc = cli_call_all(v->s, "listAcls", json_object(), &list);
+    for (size_t i = 0; (item = json_array_get(cli_member(list, "items"), i)) != NULL; i++) {
+        const struct acl rule = acl_from_json(item, &acl_blank);
         definitions_add_rule(v->set, &rule, 0);
     }
-    flotilla_result_free(list);
+    json_decref(list);
     if (rc == FLOTILLA_ERR_CLUSTER_DENIED && v->wanted == NULL) {
         cli_line(stderr,
                  "warning: the ACLs are omitted, because they need the right to describe the cluster");

@@ -4,6 +4,7 @@
 #include "client/cli/apply/plan.h"
 #include "client/cli/util/placement.h"
 
+#include "node/security/access_json.h"
 #include <string.h>
 
 enum { RULES_PER_CALL = 1000 };
@@ -127,26 +128,15 @@ static int execute_step(const struct cli_command *command, struct cli_session *s
  * atomic, so with up to RULES_PER_CALL new rules, none takes effect without the others. */
 static int create_rules(struct plan *plan, struct cli_session *s, size_t *next)
 {
-    struct flotilla_acl rules[RULES_PER_CALL];
-    const struct flotilla_acl *pointers[RULES_PER_CALL];
+    json_t *rules = json_array();
     size_t count = 0;
     for (; *next < plan->count && count < RULES_PER_CALL; ++*next) {
-        const struct acl *r = &plan->steps[*next].definition->rule;
         if (plan->steps[*next].action != STEP_CREATE)
             continue;
-        rules[count] = (struct flotilla_acl){.resource = (enum flotilla_acl_resource)r->resource,
-                                             .pattern = (enum flotilla_acl_pattern)r->pattern,
-                                             .name = r->name,
-                                             .principal = r->principal,
-                                             .host = r->host,
-                                             .operation = (enum flotilla_acl_operation)r->operation,
-                                             .permission = (enum flotilla_acl_permission)r->permission};
-        pointers[count] = &rules[count];
+        json_array_append_new(rules, acl_to_json(&plan->steps[*next].definition->rule));
         count++;
     }
-    s->error[0] = 0;
-    int rc =
-        report_change(s, flotilla_acl_create(s->client, pointers, count, session_timeout(s), CLI_ERROR(*s)));
+    int rc = access_change(s, "createAcls", json_pack("{so}", "rules", rules), NULL);
     plan->done += rc == 0 ? count : 0;
     return rc;
 }

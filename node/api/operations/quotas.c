@@ -1,9 +1,9 @@
 /* The operations that list and change quotas. */
-#include "node/api/operations/admin.h"
+#include "node/api/operations/access.h"
 #include "node/api/values.h"
-#include "node/service/access/access_admin.h"
+#include <string.h>
 
-static const struct field quota_fields[] = {
+const struct field quota_fields[] = {
     STRING("user", OPTIONAL, "Selects the clients of this user."),
     BOOLEAN("default_user", OPTIONAL, "Selects each user that has no quota of its own."),
     STRING("client_id", OPTIONAL, "Selects the clients with this client id."),
@@ -16,25 +16,65 @@ static const struct field quota_fields[] = {
 static const char *const limit_names[QUOTA_KINDS] = {
     [QUOTA_PRODUCE] = "produce_bytes_per_s", [QUOTA_FETCH] = "fetch_bytes_per_s"};
 
-static void add_quota(void *data, const struct quota_meta *quota)
+static json_t *describe_entity(const struct quota_entity *e)
 {
-    struct api_page *page = data;
-    const struct quota_entity *e = &quota->entity;
-    if (!api_page_includes_next(page))
-        return;
-    json_t *item = json_pack("{so* so* so* so*}", "user", e->user != NULL ? value_of_text(e->user) : NULL,
-                             "default_user", e->user_scope == QUOTA_DEFAULT ? json_true() : NULL, "client_id",
-                             e->client_id != NULL ? value_of_text(e->client_id) : NULL, "default_client_id",
-                             e->client_id_scope == QUOTA_DEFAULT ? json_true() : NULL);
+    return json_pack("{so* so* so* so*}", "user", e->user != NULL ? value_of_text(e->user) : NULL,
+                     "default_user", e->user_scope == QUOTA_DEFAULT ? json_true() : NULL, "client_id",
+                     e->client_id != NULL ? value_of_text(e->client_id) : NULL, "default_client_id",
+                     e->client_id_scope == QUOTA_DEFAULT ? json_true() : NULL);
+}
+
+static json_t *describe_quota(const struct quota_meta *quota)
+{
+    json_t *item = describe_entity(&quota->entity);
     for (unsigned kind = 0; kind < QUOTA_KINDS; kind++)
         json_object_set_new(item, limit_names[kind], json_integer((json_int_t)quota->bytes_per_s[kind]));
-    json_array_append_new(page->items, item);
+    return item;
+}
+
+static bool is_same_name(const char *a, const char *b)
+{
+    return a == NULL || b == NULL ? a == b : strcmp(a, b) == 0;
+}
+
+struct listing {
+    struct api_page *page;
+    const char *user;
+};
+
+static void add_quota(void *data, const struct quota_meta *quota)
+{
+    const struct listing *l = data;
+    if ((l->user == NULL || is_same_name(l->user, quota->entity.user)) && api_page_includes_next(l->page))
+        json_array_append_new(l->page->items, describe_quota(quota));
+}
+
+int api_add_quotas(struct api_call *call, const char *user, struct api_page *page)
+{
+    return admin_describe_quotas(call->session, add_quota, &(struct listing){page, user});
 }
 
 static void list_quotas(struct api_call *call)
 {
     struct api_page page = api_page_start(call);
-    api_finish_page(call, &page, admin_describe_quotas(call->session, add_quota, &page), NULL);
+    api_finish_page(call, &page, api_add_quotas(call, api_string(call, "user", NULL), &page), NULL);
+}
+
+static void copy_limits(void *data, const struct quota_meta *quota)
+{
+    struct quota_meta *wanted = data;
+    const struct quota_entity *a = &wanted->entity, *b = &quota->entity;
+    if (a->user_scope == b->user_scope && a->client_id_scope == b->client_id_scope &&
+        is_same_name(a->user, b->user) && is_same_name(a->client_id, b->client_id))
+        memcpy(wanted->bytes_per_s, quota->bytes_per_s, sizeof(quota->bytes_per_s));
+}
+
+static void on_altered(struct admin_req *req, int status)
+{
+    struct api_call *call = req->data;
+    bool is_known = status == 0 && admin_describe_quotas(call->session, copy_limits, call->state) == 0;
+    api_finish_access(req, status,
+                      json_pack("{so*}", "quota", is_known ? describe_quota(call->state) : NULL));
 }
 
 /* Returns false if the client has selected both a name and the default. */
@@ -59,14 +99,22 @@ static void alter_quota(struct api_call *call)
         change.changes[kind] = json_object_get(call->arguments, limit_names[kind]) != NULL;
         change.bytes_per_s[kind] = (uint64_t)api_integer(call, limit_names[kind], 0);
     }
-    admin_alter_quota(call->session, api_admin_req(call), &e, &change, api_finish_admin);
+    struct quota_meta *stored = call->state = api_allocate(call, sizeof(*stored));
+    stored->entity = e;
+    admin_alter_quota(call->session, api_admin_req(call), &e, &change, on_altered);
 }
 
 const struct api_operation quota_operations[] = {
     {"listQuotas", "GET", "/v1/quotas", "List the quotas", "describe-configs on the cluster",
-     .parameters = (const struct field[]){PAGE_PARAMETERS, {0}},
+     .parameters = (const struct field[]){STRING("user", OPTIONAL, "Selects the quotas that name this user."),
+                                          PAGE_PARAMETERS,
+                                          {0}},
      .result = (const struct field[]){PAGE_RESULT(quota_fields), {0}}, .run = list_quotas},
     {"alterQuota", "PATCH", "/v1/quotas", "Set or remove limits; an omitted limit stays as it is",
-     "alter-configs on the cluster", .body = quota_fields, .run = alter_quota},
+     "alter-configs on the cluster", .body = quota_fields,
+     .result = (const struct field[]){OBJECT("quota", OPTIONAL, quota_fields, "The limits after the change."),
+                                      ACCESS_CHANGE_FIELDS,
+                                      {0}},
+     .run = alter_quota},
     {0},
 };

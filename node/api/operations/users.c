@@ -1,19 +1,35 @@
-/* The operations on users and their passwords. */
-#include "node/api/operations/admin.h"
+/* The operations on users, their passwords and their access keys. */
+#include "node/api/operations/access.h"
 #include "node/api/values.h"
-#include "node/base/memory.h"
-#include "node/env/env.h"
-#include "node/service/access/access_admin.h"
 #include "node/service/access/authorize.h"
+#include "node/service/metadata_view.h"
+#include "proto/security/base64.h"
+#include <stdio.h>
 #include <string.h>
 
 /* ---- reading ---- */
 
-static const struct field user_fields[] = {
-    STRING("name", REQUIRED, "The user's name."),
-    BOOLEAN("super_user", REQUIRED, "True if the setting super-users names the user."),
-    INTEGER("sha256_iterations", REQUIRED, "The iterations of its SCRAM-SHA-256 credential, or 0."),
-    INTEGER("sha512_iterations", REQUIRED, "The iterations of its SCRAM-SHA-512 credential, or 0."),
+#define USER_FIELDS                                                                                          \
+    STRING("name", REQUIRED, "The user's name."),                                                            \
+        BOOLEAN("super_user", REQUIRED, "True if the setting super-users names the user."),                  \
+        INTEGER("sha256_iterations", REQUIRED, "The iterations of its SCRAM-SHA-256 credential, or 0."),     \
+        INTEGER("sha512_iterations", REQUIRED, "The iterations of its SCRAM-SHA-512 credential, or 0.")
+
+static const struct field user_fields[] = {USER_FIELDS, {0}};
+
+static const struct field description_fields[] = {
+    USER_FIELDS,
+    OBJECT("rules", REQUIRED | LIST, acl_fields, "The first 1,000 rules for this user and for all users."),
+    INTEGER("rule_count", REQUIRED, "The number of those rules."),
+    OBJECT("quotas", OPTIONAL | LIST, quota_fields,
+           "The first 1,000 quotas that name the user, if the client may read them."),
+    {0},
+};
+
+static const struct field key_fields[] = {
+    STRING("user", REQUIRED, "The user as which the key's clients act."),
+    STRING("access_key_id", REQUIRED, "The key's id."),
+    INTEGER("created_ms", REQUIRED, "The time of its creation, in milliseconds since 1970."),
     {0},
 };
 
@@ -43,6 +59,61 @@ static void list_users(struct api_call *call)
     api_finish_page(call, &page, admin_describe_users(call->session, NULL, add_user, &page), NULL);
 }
 
+static void finish_for_user(struct api_call *call, struct api_page *page, int status)
+{
+    char detail[USER_NAME_MAX + 32];
+    snprintf(detail, sizeof(detail), "there is no user \"%s\"", api_string(call, "user", ""));
+    api_finish_page(call, page, status, status == ERR_NOT_FOUND ? detail : NULL);
+}
+
+static void add_rules(struct api_call *call, const char *user, struct api_page *page)
+{
+    char principal[sizeof(ACL_USER_PREFIX) + USER_NAME_MAX];
+    snprintf(principal, sizeof(principal), ACL_USER_PREFIX "%s", user);
+    const struct acl filter = {ACL_RESOURCE_ANY,  ACL_PATTERN_ANY,   NULL, principal, NULL,
+                               ACL_OPERATION_ANY, ACL_PERMISSION_ANY};
+    admin_describe_acls(call->session, &filter, api_add_acl, page); /* It needs the same right as the user. */
+}
+
+static void get_user(struct api_call *call)
+{
+    const char *name = api_string(call, "user", NULL);
+    struct api_page users = api_page_start(call);
+    int rv = admin_describe_users(call->session, name, add_user, &users);
+    if (rv != 0) {
+        finish_for_user(call, &users, rv);
+        return;
+    }
+    json_t *user = json_array_get(api_keep(call, users.items), 0);
+    struct api_page rules = {.items = json_array(), .limit = API_PAGE_MAX};
+    struct api_page quotas = {.items = api_keep(call, json_array()), .limit = API_PAGE_MAX};
+    add_rules(call, name, &rules);
+    add_rules(call, ACL_WILDCARD, &rules);
+    json_object_set_new(user, "rules", rules.items);
+    json_object_set_new(user, "rule_count", json_integer(rules.total));
+    if (authorize_permits(call->session, ACL_DESCRIBE_CONFIGS, ACL_CLUSTER, ACL_CLUSTER_NAME) &&
+        api_add_quotas(call, name, &quotas) == 0)
+        json_object_set(user, "quotas", quotas.items);
+    api_respond(call, json_incref(user));
+}
+
+static void add_keys(void *data, const struct user_view *user)
+{
+    struct api_page *page = data;
+    for (unsigned i = 0; i < user->key_count; i++)
+        if (api_page_includes_next(page))
+            json_array_append_new(page->items, json_pack("{so ss sI}", "user", value_of_text(user->name),
+                                                         "access_key_id", user->keys[i].id, "created_ms",
+                                                         (json_int_t)user->keys[i].created_ms));
+}
+
+static void list_keys(struct api_call *call)
+{
+    struct api_page page = api_page_start(call);
+    finish_for_user(call, &page,
+                    admin_describe_users(call->session, api_string(call, "user", NULL), add_keys, &page));
+}
+
 static void get_session(struct api_call *call)
 {
     const struct session *session = call->session;
@@ -57,16 +128,85 @@ static void get_session(struct api_call *call)
 /* ---- changing ---- */
 
 #define USER_FIELD(name) STRING_IN(name, REQUIRED, 1, USER_NAME_MAX, "The user's name.")
+#define ITERATIONS_FIELD(flags, text)                                                                        \
+    INTEGER_IN("iterations", flags, SCRAM_ITERATIONS_MIN, SCRAM_ITERATIONS_MAX, text)
 #define PASSWORD_FIELDS                                                                                      \
-    STRING_IN("password", REQUIRED, 1, SCRAM_PASSWORD_MAX, "The new password, for both SCRAM mechanisms."),  \
-        INTEGER_IN("iterations", OPTIONAL, SCRAM_ITERATIONS_MIN, SCRAM_ITERATIONS_MAX,                       \
-                   "The SCRAM iterations. More make each login slower. The default is the minimum.")
+    STRING_IN("password", OPTIONAL, 1, SCRAM_PASSWORD_MAX, "The new password, for both SCRAM mechanisms."),  \
+        ITERATIONS_FIELD(OPTIONAL,                                                                           \
+                         "The SCRAM iterations. More make each login slower. The default is the minimum."),  \
+        OBJECT("credentials", OPTIONAL | LIST, credential_fields,                                            \
+               "Replaces those two, so that no node receives the password. The user can log in only with "   \
+               "the listed mechanisms.")
+
+static const struct field credential_fields[] = {
+    STRING("mechanism", REQUIRED, "SCRAM-SHA-256 or SCRAM-SHA-512."),
+    ITERATIONS_FIELD(REQUIRED, "The iterations with which the password was salted."),
+    STRING("salt_base64", REQUIRED, "1 to 64 random bytes."),
+    STRING("salted_password_base64", REQUIRED, "The SaltedPassword of RFC 5802, which suffices to log in."),
+    {0},
+};
+
+static const struct field change_fields[] = {ACCESS_CHANGE_FIELDS, {0}};
+
+void api_finish_access(struct admin_req *req, int status, json_t *result)
+{
+    struct api_call *call = req->data;
+    if (status != 0) {
+        json_decref(result);
+        api_fail(call, status, req->message);
+        return;
+    }
+    json_object_set_new(result, "metadata_version",
+                        json_integer((json_int_t)view_metadata_version(call->service)));
+    if (req->message[0] != '\0')
+        json_object_set_new(result, "warning", json_string(req->message));
+    api_respond(call, result);
+}
+
+static void on_changed(struct admin_req *req, int status)
+{
+    api_finish_access(req, status, json_object());
+}
+
+/* Returns the size of the bytes. It is 0, which the service rejects, if they are malformed or too long. */
+static size_t decode_bytes(struct api_call *call, const json_t *text, size_t size_max, const uint8_t **bytes)
+{
+    uint8_t *buffer = api_allocate(call, size_max);
+    ssize_t size = base64_decode(json_string_value(text), json_string_length(text), buffer, size_max);
+    *bytes = buffer;
+    return size > 0 ? (size_t)size : 0;
+}
+
+static struct credential_change decode_credential(struct api_call *call, const json_t *object)
+{
+    struct credential_change c = {.iterations =
+                                      (uint32_t)json_integer_value(json_object_get(object, "iterations"))};
+    for (enum scram_mechanism m = SCRAM_SHA_256; m <= SCRAM_SHA_512; m++)
+        if (strcmp(json_string_value(json_object_get(object, "mechanism")), scram_mechanism_name(m)) == 0)
+            c.mechanism = m;
+    c.salt_size = decode_bytes(call, json_object_get(object, "salt_base64"), SCRAM_SALT_MAX, &c.salt);
+    c.salted_password_size = decode_bytes(call, json_object_get(object, "salted_password_base64"),
+                                          SCRAM_KEY_MAX, &c.salted_password);
+    return c;
+}
 
 static void store_password(struct api_call *call, const char *user, enum user_condition condition)
 {
-    const struct password_change change = {user, api_string(call, "password", NULL), condition,
-                                           (uint32_t)api_integer(call, "iterations", SCRAM_ITERATIONS_MIN)};
-    admin_set_password(call->session, api_admin_req(call), &change, api_finish_admin);
+    const char *password = api_string(call, "password", NULL);
+    const json_t *list = json_object_get(call->arguments, "credentials");
+    if (list != NULL ? password != NULL || api_integer(call, "iterations", 0) != 0 : password == NULL) {
+        api_fail(call, ERR_INVALID_ARGUMENT,
+                 "give either password, with optional iterations, or credentials");
+        return;
+    }
+    size_t count = json_array_size(list);
+    struct credential_change *credentials = api_allocate(call, count * sizeof(*credentials));
+    for (size_t i = 0; i < count; i++)
+        credentials[i] = decode_credential(call, json_array_get(list, i));
+    const struct password_change change = {
+        user,        password, condition, (uint32_t)api_integer(call, "iterations", SCRAM_ITERATIONS_MIN),
+        credentials, count};
+    admin_set_password(call->session, api_admin_req(call), &change, on_changed);
 }
 
 static void create_user(struct api_call *call)
@@ -81,10 +221,24 @@ static void set_password(struct api_call *call)
 
 static void delete_user(struct api_call *call)
 {
-    admin_delete_user(call->session, api_admin_req(call), api_string(call, "user", NULL), api_finish_admin);
+    admin_delete_user(call->session, api_admin_req(call), api_string(call, "user", NULL), on_changed);
+}
+
+/* The client generates the key, so a retry cannot create a second one, and no node ever returns a secret. A
+ * deletion has no secret. */
+static void alter_key(struct api_call *call)
+{
+    admin_alter_access_key(call->session, api_admin_req(call), api_string(call, "user", NULL),
+                           api_string(call, "access_key_id", NULL),
+                           api_string(call, "secret_access_key", NULL), on_changed);
 }
 
 static const struct field user_parameter[] = {USER_FIELD("user"), {0}};
+static const struct field key_parameters[] = {
+    USER_FIELD("user"),
+    STRING("access_key_id", REQUIRED, ACCESS_KEY_ID_PREFIX " and 16 random characters of A-Z and 2-7."),
+    {0},
+};
 
 const struct api_operation user_operations[] = {
     {"whoami", "GET", "/v1/whoami", "Describe the client's own login", "none", .result = session_fields,
@@ -92,13 +246,33 @@ const struct api_operation user_operations[] = {
     {"listUsers", "GET", "/v1/users", "List the users that have a password", "describe on the cluster",
      .parameters = (const struct field[]){PAGE_PARAMETERS, {0}},
      .result = (const struct field[]){PAGE_RESULT(user_fields), {0}}, .run = list_users},
+    {"getUser", "GET", "/v1/users/{user}", "Describe a user with its ACLs and quotas",
+     "describe on the cluster", .parameters = user_parameter, .result = description_fields, .run = get_user},
     {"createUser", "POST", "/v1/users", "Create a user with a password", "alter on the cluster",
-     .body = (const struct field[]){USER_FIELD("name"), PASSWORD_FIELDS, {0}}, .is_idempotent = true,
-     .run = create_user},
+     .body = (const struct field[]){USER_FIELD("name"), PASSWORD_FIELDS, {0}}, .result = change_fields,
+     .is_idempotent = true, .run = create_user},
     {"setPassword", "PUT", "/v1/users/{user}/password", "Replace a user's password", "alter on the cluster",
-     .parameters = user_parameter, .body = (const struct field[]){PASSWORD_FIELDS, {0}}, .run = set_password},
+     .parameters = user_parameter, .body = (const struct field[]){PASSWORD_FIELDS, {0}},
+     .result = change_fields, .run = set_password},
     {"deleteUser", "DELETE", "/v1/users/{user}", "Delete a user, but not its ACLs and quotas",
-     "alter on the cluster", .parameters = user_parameter, .error_if_done = ERR_NOT_FOUND,
-     .run = delete_user},
+     "alter on the cluster", .parameters = user_parameter, .result = change_fields,
+     .error_if_done = ERR_NOT_FOUND, .run = delete_user},
+    {"listAccessKeys", "GET", "/v1/access-keys", "List the access keys, without their secrets",
+     "describe on the cluster",
+     .parameters =
+         (const struct field[]){STRING_IN("user", OPTIONAL, 1, USER_NAME_MAX, "Selects this user's keys."),
+                                PAGE_PARAMETERS,
+                                {0}},
+     .result = (const struct field[]){PAGE_RESULT(key_fields), {0}}, .run = list_keys},
+    {"createAccessKey", "PUT", "/v1/users/{user}/access-keys/{access_key_id}",
+     "Give a user a key for SQS clients, which the client has generated", "alter on the cluster",
+     .parameters = key_parameters,
+     .body =
+         (const struct field[]){STRING("secret_access_key", REQUIRED, "40 random characters of a-z and 2-7."),
+                                {0}},
+     .result = change_fields, .run = alter_key},
+    {"deleteAccessKey", "DELETE", "/v1/users/{user}/access-keys/{access_key_id}", "Revoke an access key",
+     "alter on the cluster", .parameters = key_parameters, .result = change_fields,
+     .error_if_done = ERR_NOT_FOUND, .run = alter_key},
     {0},
 };

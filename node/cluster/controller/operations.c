@@ -181,6 +181,20 @@ static bool awaits_peers(struct operation *o)
     return o->peers != NULL && !peer_wait_is_done(o->peers);
 }
 
+/* A late node cannot fail the change, which is committed. The caller gets a remark instead. */
+static void check_access_applied(struct operation *o, bool is_late)
+{
+    char late[160];
+    if (o->peers == NULL) {
+        o->peers = peer_wait_start_applied(o->cluster, o->version);
+    }
+    if (is_late || peer_wait_is_done(o->peers)) {
+        peer_wait_name_late(o->peers, late, sizeof late);
+        finish(o, 0, "%s%s", late[0] != '\0' ? "the change is stored, but may not be in effect yet on " : "",
+               late);
+    }
+}
+
 /* Finishes the operation if the change has taken effect, or if the deadline has passed (`is_late`). */
 static void check(struct operation *o, bool is_late)
 {
@@ -196,7 +210,7 @@ static void check(struct operation *o, bool is_late)
         finish(o, ERR_CONFLICT, "%s", error_text(ERR_CONFLICT));
         return;
     }
-    if (awaits_peers(o)) {
+    if (o->kind != OPERATION_CHANGE_ACCESS && awaits_peers(o)) {
         if (is_late) {
             finish(o, ERR_TIMED_OUT,
                    "the change is committed, but a majority of the nodes has not confirmed it");
@@ -211,11 +225,13 @@ static void check(struct operation *o, bool is_late)
     case OPERATION_DELETE:
     case OPERATION_DELETE_RECORDS:
     case OPERATION_RAISE_LEVEL:
-    case OPERATION_CHANGE_ACCESS:
     case OPERATION_ALTER_DEFAULTS:
     case OPERATION_MEMBERSHIP:
     case OPERATION_CHANGE_SCHEMAS:
         finish(o, 0, "%s", "");
+        break;
+    case OPERATION_CHANGE_ACCESS:
+        check_access_applied(o, is_late);
         break;
     case OPERATION_DRAIN:
         check_drained(o, is_late);
@@ -297,8 +313,12 @@ static void on_response(void *data, int status, const Flotilla__ControllerRespon
 void operations_close(struct cluster *c)
 {
     while (!list_empty(&c->operations)) {
-        finish(LIST_ITEM(list_first(&c->operations), struct operation, node), ERR_SHUTTING_DOWN, "%s",
-               error_text(ERR_SHUTTING_DOWN));
+        struct operation *o = LIST_ITEM(list_first(&c->operations), struct operation, node);
+        if (o->kind == OPERATION_CHANGE_ACCESS && o->peers != NULL) {
+            check_access_applied(o, true);
+        } else {
+            finish(o, ERR_SHUTTING_DOWN, "%s", error_text(ERR_SHUTTING_DOWN));
+        }
         requests_close(c); /* The callback may have started another operation. */
     }
 }

@@ -277,8 +277,14 @@ void admin_alter_access_key(const struct session *session, struct admin_req *req
         return;
     append(c->name, "%s", user);
     /* A malformed id may be a secret that was pasted in its place. */
-    if (access_key_id_is_valid(id))
+    if (access_key_id_is_valid(id)) {
         append(c->detail, "%s", id);
+    } else if (secret == NULL) {
+        reject(c, ERR_INVALID_ARGUMENT,
+               "the id of an access key has %d characters and starts with " ACCESS_KEY_ID_PREFIX,
+               ACCESS_KEY_ID_LENGTH);
+        return;
+    }
     Flotilla__AccessKeyRecord key = FLOTILLA__ACCESS_KEY_RECORD__INIT;
     key.id = (char *)id;
     if (secret != NULL) {

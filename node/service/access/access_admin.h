@@ -5,9 +5,10 @@
  * With access-control off, the calls for users and ACLs fail with ERR_SECURITY_DISABLED. Quotas always work.
  * A denial takes precedence over that error. Every call fails with ERR_NOT_READY until access_is_ready.
  *
- * A change takes effect at most once, even if it is forwarded again after a lost response. It fails with
- * ERR_TOO_LARGE at a limit of
- * metadata_access.h. The arguments and the session are not used after the submitting call returns. */
+ * A successful change is in effect on every live node, unless the request's `message` names some that are
+ * late. A change takes effect at most once, even if it is forwarded again after a lost response. It fails
+ * with ERR_TOO_LARGE at a limit of metadata_access.h. The arguments and the session are not used after the
+ * submitting call returns. */
 #ifndef SERVICE_ACCESS_ACCESS_ADMIN_H
 #define SERVICE_ACCESS_ACCESS_ADMIN_H
 
@@ -41,17 +42,21 @@ void admin_alter_user(const struct session *session, struct admin_req *req, cons
 struct password_change {
     const char *user, *password;
     enum user_condition condition;
-    uint32_t iterations; /* At most SCRAM_ITERATIONS_MAX. */
+    uint32_t iterations;                         /* At most SCRAM_ITERATIONS_MAX. */
+    const struct credential_change *credentials; /* Salted by the client. Used if `password` is NULL. */
+    size_t credential_count;
 };
-/* Calls admin_alter_user with credentials for all mechanisms. Unlike in the other calls, the session and the
- * strings must stay valid until the callback. */
+/* Calls admin_alter_user with credentials for all mechanisms, or with the given ones. A mechanism that gets
+ * none is removed, because it would still accept the old password. Unlike in the other calls, the session and
+ * the strings must stay valid until the callback. */
 void admin_set_password(const struct session *session, struct admin_req *req,
                         const struct password_change *change, admin_cb cb);
 /* Deletes a user with all credentials and access keys. The user's ACLs and quotas remain. */
 void admin_delete_user(const struct session *session, struct admin_req *req, const char *name, admin_cb cb);
 
 /* Gives an existing user an access key, or deletes the key if `secret` is NULL. Adding the same key again
- * succeeds. Fails with ERR_INVALID_CREDENTIAL (format), ERR_NOT_FOUND (user or key), or ERR_EXISTS. */
+ * succeeds. Fails with ERR_INVALID_CREDENTIAL (format of a new key), ERR_INVALID_ARGUMENT (of an id to
+ * delete), ERR_NOT_FOUND (user or key), or ERR_EXISTS. */
 void admin_alter_access_key(const struct session *session, struct admin_req *req, const char *user,
                             const char *id, const char *secret, admin_cb cb);
 

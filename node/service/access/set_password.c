@@ -2,6 +2,7 @@
 #include "node/base/memory.h"
 #include "node/service/access/access_admin.h"
 #include "node/service/access/authorize.h"
+#include "node/service/metadata_view.h"
 #include <stdlib.h>
 #include <string.h>
 
@@ -35,9 +36,30 @@ static void on_password_salted(struct env_work *work)
     free(job);
 }
 
+static void store_credentials(const struct session *session, struct admin_req *req,
+                              const struct password_change *change, admin_cb cb)
+{
+    const struct user_meta *user = metadata_user(view_metadata(session->service), change->user);
+    const struct credential_change *changes = change->credentials;
+    struct credential_change pair[SCRAM_MECHANISMS];
+    size_t count = change->credential_count;
+    if (count == 1 && user != NULL) {
+        pair[0] = changes[0];
+        pair[1] = (struct credential_change){
+            pair[0].mechanism == SCRAM_SHA_256 ? SCRAM_SHA_512 : SCRAM_SHA_256, .remove = true};
+        changes = pair;
+        count += user->verifiers[pair[1].mechanism - 1].mechanism != 0;
+    }
+    admin_alter_user(session, req, change->user, change->condition, changes, count, cb);
+}
+
 void admin_set_password(const struct session *session, struct admin_req *req,
                         const struct password_change *change, admin_cb cb)
 {
+    if (change->password == NULL) {
+        store_credentials(session, req, change, cb);
+        return;
+    }
     /* A client without the right must not occupy a worker. The empty change records and reports the denial.
      */
     if (!authorize_permits(session, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME)) {

@@ -1,27 +1,34 @@
 /* Creates users and their ACLs through libflotilla. */
 #include "tests/cluster/support/users.h"
 
+#include "client/cli/util/operation.h"
+#include "node/security/access_json.h"
 #include "proto/security/base64.h"
 #include <string.h>
 #include <sys/random.h>
 
 enum { TIMEOUT_MS = 60000, RANDOM_BYTES = 18 };
 
+static bool call(struct local_cluster *cluster, struct flotilla_client *admin, const char *operation,
+                 json_t *arguments)
+{
+    return cli_client_call(admin, operation, arguments, false, TIMEOUT_MS, NULL, cluster->error,
+                           sizeof(cluster->error)) == 0;
+}
+
 bool user_allow(struct local_cluster *cluster, struct flotilla_client *admin, const char *user,
-                enum flotilla_acl_operation operation, enum flotilla_acl_resource resource, const char *name)
+                enum acl_operation operation, enum acl_resource resource, const char *name)
 {
     char principal[128];
     snprintf(principal, sizeof(principal), "User:%s", user);
-    const struct flotilla_acl rule = {.resource = resource,
-                                      .pattern = resource == FLOTILLA_ACL_GROUP ? FLOTILLA_ACL_LITERAL
-                                                                                : FLOTILLA_ACL_PREFIXED,
-                                      .name = name,
-                                      .principal = principal,
-                                      .host = "*",
-                                      .operation = operation,
-                                      .permission = FLOTILLA_ACL_ALLOW};
-    const struct flotilla_acl *const rules[] = {&rule};
-    return flotilla_acl_create(admin, rules, 1, TIMEOUT_MS, cluster->error, sizeof(cluster->error)) == 0;
+    const struct acl rule = {.resource = resource,
+                             .pattern = resource == ACL_GROUP ? ACL_LITERAL : ACL_PREFIXED,
+                             .name = name,
+                             .principal = principal,
+                             .host = "*",
+                             .operation = operation,
+                             .permission = ACL_ALLOW};
+    return call(cluster, admin, "createAcls", json_pack("{s[o]}", "rules", acl_to_json(&rule)));
 }
 
 bool user_create(struct local_cluster *cluster, struct flotilla_client *admin, const char *name,
@@ -41,14 +48,13 @@ bool user_create(struct local_cluster *cluster, struct flotilla_client *admin, c
     local_security_path(cluster, file, profile->password_file, sizeof(profile->password_file));
     ok = ok &&
          cli_write_private_file(profile->password_file, password, cluster->error, sizeof(cluster->error)) &&
-         flotilla_user_create(admin, name, password, FLOTILLA_SCRAM_BOTH, 0, TIMEOUT_MS, cluster->error,
-                              sizeof(cluster->error)) == 0;
+         call(cluster, admin, "createUser", json_pack("{ss ss}", "name", name, "password", password));
     if (ok && topic_prefix != NULL) {
-        ok = user_allow(cluster, admin, name, FLOTILLA_ACL_READ, FLOTILLA_ACL_TOPIC, topic_prefix) &&
-             user_allow(cluster, admin, name, FLOTILLA_ACL_WRITE, FLOTILLA_ACL_TOPIC, topic_prefix);
+        ok = user_allow(cluster, admin, name, ACL_READ, ACL_TOPIC, topic_prefix) &&
+             user_allow(cluster, admin, name, ACL_WRITE, ACL_TOPIC, topic_prefix);
     }
     for (size_t i = 0; ok && i < group_count; i++) {
-        ok = user_allow(cluster, admin, name, FLOTILLA_ACL_READ, FLOTILLA_ACL_GROUP, groups[i]);
+        ok = user_allow(cluster, admin, name, ACL_READ, ACL_GROUP, groups[i]);
     }
     return ok;
 }

@@ -4,6 +4,7 @@
 #define CLUSTER_SUPPORT_USERS_H
 
 #include "client/cli/local/local.h"
+#include "proto/security/acl.h"
 
 enum { USER_PASSWORD_SIZE = 128 };
 
@@ -16,7 +17,7 @@ bool user_create(struct local_cluster *cluster, struct flotilla_client *admin, c
 /* Grants one more right. `name` is a prefix, unless it names a consumer group. Returns false after setting
  * cluster->error. */
 bool user_allow(struct local_cluster *cluster, struct flotilla_client *admin, const char *user,
-                enum flotilla_acl_operation operation, enum flotilla_acl_resource resource, const char *name);
+                enum acl_operation operation, enum acl_resource resource, const char *name);
 /* Reads the first line of the profile's password file. Returns false on an error. */
 bool user_read_password(const struct cli_profile *profile, char password[USER_PASSWORD_SIZE]);
 

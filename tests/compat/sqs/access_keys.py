@@ -82,7 +82,7 @@ def keys_rotate_and_end_with_their_user(cluster, admin):
     script = 'eval "$(flotilla user key create rotating)"; printenv AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY'
     new = subprocess.check_output(["sh", "-c", script], env=cluster.environment, text=True).split()
     listed = json.loads(cluster.flotilla("user", "key", "list", "rotating", "--json"))
-    assert [key["access_key_id"] for key in listed] == [old[0], new[0]]
+    assert [key["access_key_id"] for key in listed["items"]] == [old[0], new[0]]
     assert errors_on_all_nodes(cluster, old) == {None}
     cluster.flotilla("user", "key", "delete", "rotating", old[0], "--yes")
     cluster.flotilla("user", "key", "delete", "rotating", old[0], "--yes", "--if-exists")

@@ -15,11 +15,25 @@ struct pending {
     struct cluster_op op;
     struct access_changes *owner;
     const struct cluster *cluster;
+    uint64_t version_min; /* A lower bound of the change's metadata version. */
+    unsigned incarnations[CLUSTER_MAX_NODES];
 };
 
 void access_changes_init(struct access_changes *a, struct sim_cluster *cluster, struct history *history)
 {
     *a = (struct access_changes){.cluster = cluster, .history = history};
+}
+
+static void check_applied(const struct pending *p)
+{
+    for (unsigned i = 0; i < p->owner->cluster->count; i++) {
+        const struct sim_node *n = &p->owner->cluster->nodes[i];
+        if (n->incarnation == p->incarnations[i] && cluster_node_is_up(n) &&
+            cluster_node_alive(p->cluster, n->id) &&
+            metadata_version(cluster_metadata(n->node->cluster)) < p->version_min)
+            history_fail(p->owner->history, "a change succeeded without a remark, but node %u lacks it",
+                         n->id);
+    }
 }
 
 static void on_done(struct cluster_op *op)
@@ -28,6 +42,8 @@ static void on_done(struct cluster_op *op)
     struct access_changes *a = p->owner;
     if (op->status == ERR_EXISTS)
         history_fail(a->history, "creating a user with a new name reported that it exists");
+    if (op->status == 0 && op->message[0] == '\0')
+        check_applied(p);
     if (op->status == 0) {
         uint64_t version = metadata_version(cluster_metadata(p->cluster));
         a->acknowledged = version > a->acknowledged ? version : a->acknowledged;
@@ -41,6 +57,10 @@ static void submit(struct access_changes *a, struct cluster *c, const Flotilla__
     struct pending *p = memory_zalloc(sizeof(*p));
     p->owner = a;
     p->cluster = c;
+    p->version_min = metadata_version(cluster_metadata(c)) +
+                     (change->change_case == FLOTILLA__CHANGE_ACCESS__CHANGE_ALTER_USER);
+    for (unsigned i = 0; i < a->cluster->count; i++)
+        p->incarnations[i] = a->cluster->nodes[i].incarnation;
     cluster_change_access(c, &p->op, change, TIMEOUT_MS, on_done);
 }
 

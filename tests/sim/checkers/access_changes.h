@@ -1,7 +1,8 @@
-/* Changes users, ACLs and quotas on random nodes while faults are injected, and checks two guarantees:
+/* Changes users, ACLs and quotas on random nodes while faults are injected, and checks three guarantees:
  *
  * - A change takes effect at most once: creating a user with a new name never reports that it exists.
  * - A node that trusts its users and ACLs has every change that was acknowledged before the node started.
+ * - A change that succeeds without a remark has reached every node to which its own node is connected.
  *
  * metadata_checks.h compares the resulting tables of all nodes. */
 #ifndef SIM_CHECKERS_ACCESS_CHANGES_H

@@ -1,11 +1,13 @@
 /* Sends the administrator's requests and records their outcomes; see administrator.h. */
 #include "tests/sim/security/administrator.h"
 #include "node/base/assert.h"
+#include "node/security/access_json.h"
 #include "proto/error.h"
 #include "proto/util/units.h"
 #include <stdio.h>
 
-enum { CALL_MS = 2000, GAP_MAX_MS = 120, CHANGES_PER_TARGET = 16, RULES_MAX = 24, QUOTA_STEPS = 4 };
+/* A call must outlast the wait for a late node. */
+enum { CALL_MS = 3000, GAP_MAX_MS = 120, CHANGES_PER_TARGET = 16, QUOTA_STEPS = 4 };
 
 void administrator_init(struct administrator *a, struct access_history *history, struct sim_client *client,
                         unsigned replicas)
@@ -18,30 +20,23 @@ void administrator_init(struct administrator *a, struct access_history *history,
 
 /* ---- requests ---- */
 
-/* Returns the metadata version in the response to a change. */
-static uint64_t version_of(const struct administrator *a, const uint8_t *header, size_t size)
+/* Returns the metadata version in the result of a change, or UINT64_MAX. */
+static uint64_t version_of(const uint8_t *text, size_t size)
 {
-    uint64_t version;
-    if (a->request_type == FRAME_DELETE_ACLS) {
-        Flotilla__DeleteAclsResponse *m = flotilla__delete_acls_response__unpack(NULL, size, header);
-        version = m->page->metadata_version;
-        /* A node deletes the rules that it knows, so one that lags may miss the rule. */
-        if (m->page->total == 0)
-            version = UINT64_MAX;
-        flotilla__delete_acls_response__free_unpacked(m, NULL);
-    } else {
-        Flotilla__AccessChangeResponse *m = flotilla__access_change_response__unpack(NULL, size, header);
-        version = m->metadata_version;
-        flotilla__access_change_response__free_unpacked(m, NULL);
-    }
+    json_t *result = json_loadb((const char *)text, size, 0, NULL);
+    const json_t *stored = json_object_get(result, "metadata_version"),
+                 *rule_count = json_object_get(result, "total");
+    /* A node deletes the rules that it knows, so one that lags may miss the rule. */
+    bool is_known = stored != NULL && (rule_count == NULL || json_integer_value(rule_count) > 0);
+    uint64_t version = is_known ? (uint64_t)json_integer_value(stored) : UINT64_MAX;
+    json_decref(result);
     return version;
 }
 
-static void on_response(void *data, int status, const uint8_t *header, size_t size, bool maybe_applied)
+static void on_response(void *data, int status, const uint8_t *result, size_t size, bool maybe_applied)
 {
     struct administrator *a = data;
-    uint64_t version =
-        status == 0 && a->request_type != FRAME_CALL ? version_of(a, header, size) : UINT64_MAX;
+    uint64_t version = status == 0 ? version_of(result, size) : UINT64_MAX;
     a->is_busy = false;
     a->setup_steps += status == 0 || status == ERR_TOPIC_EXISTS || status == ERR_EXISTS;
     if (version != UINT64_MAX && version > a->history->acknowledged)
@@ -58,45 +53,19 @@ static void on_response(void *data, int status, const uint8_t *header, size_t si
                  1);
 }
 
-static void send_request(struct administrator *a, uint16_t type, const ProtobufCMessage *message)
+/* Takes over `arguments`. */
+static void send_operation(struct administrator *a, const char *operation, json_t *arguments)
 {
-    const struct client_call call = {.target = CORE_ANY,
-                                     .type = type,
-                                     .timeout_ns = CALL_MS * NS_PER_MS,
-                                     .message = message,
-                                     .cb = on_response,
-                                     .data = a};
     a->is_busy = true;
-    a->request_type = type;
-    client_call(a->client, &call);
-}
-
-static Flotilla__AclInfo acl_info(const struct acl *rule)
-{
-    Flotilla__AclInfo info = FLOTILLA__ACL_INFO__INIT;
-    info.resource = rule->resource;
-    info.pattern = rule->pattern;
-    info.name = (char *)(uintptr_t)rule->name;
-    info.principal = (char *)(uintptr_t)rule->principal;
-    info.host = (char *)(uintptr_t)rule->host;
-    info.operation = rule->operation;
-    info.permission = rule->permission;
-    return info;
+    client_call_operation(a->client, operation, arguments, CALL_MS, on_response, a);
 }
 
 static void create_rules(struct administrator *a, const struct acl *rules, size_t count)
 {
-    Flotilla__CreateAclsRequest m = FLOTILLA__CREATE_ACLS_REQUEST__INIT;
-    Flotilla__AclInfo infos[RULES_MAX], *list[RULES_MAX];
-    ASSERT(count <= RULES_MAX);
-    for (size_t i = 0; i < count; i++) {
-        infos[i] = acl_info(&rules[i]);
-        list[i] = &infos[i];
-    }
-    m.rules = list;
-    m.n_rules = count;
-    m.timeout_ms = CALL_MS;
-    send_request(a, FRAME_CREATE_ACLS, &m.base);
+    json_t *list = json_array();
+    for (size_t i = 0; i < count; i++)
+        json_array_append_new(list, acl_to_json(&rules[i]));
+    send_operation(a, "createAcls", json_pack("{so}", "rules", list));
 }
 
 static void send_right(struct administrator *a, struct target *t, enum acl_operation operation, bool grants)
@@ -105,80 +74,42 @@ static void send_right(struct administrator *a, struct target *t, enum acl_opera
     snprintf(principal, sizeof(principal), ACL_USER_PREFIX "%s", t->name);
     const struct acl rule = {ACL_TOPIC,    ACL_LITERAL, TARGET_TOPIC, principal,
                              ACL_WILDCARD, operation,   ACL_ALLOW};
-    if (grants) {
+    if (grants)
         create_rules(a, &rule, 1);
-        return;
-    }
-    Flotilla__DeleteAclsRequest m = FLOTILLA__DELETE_ACLS_REQUEST__INIT;
-    Flotilla__AclInfo filter = acl_info(&rule);
-    m.filter = &filter;
-    m.timeout_ms = CALL_MS;
-    send_request(a, FRAME_DELETE_ACLS, &m.base);
+    else
+        send_operation(a, "deleteAcls", acl_to_json(&rule));
 }
 
 static void send_password(struct administrator *a, struct target *t, unsigned password, bool creates)
 {
-    Flotilla__AlterUserRequest m = FLOTILLA__ALTER_USER_REQUEST__INIT;
-    Flotilla__CredentialChange changes[SCRAM_MECHANISMS], *list[SCRAM_MECHANISMS];
+    json_t *list = json_array();
     for (unsigned i = 0; i < SCRAM_MECHANISMS; i++) {
         const struct sasl_key_cache *key = password_key(password, i + 1);
-        Flotilla__CredentialChange *c = list[i] = &changes[i];
-        flotilla__credential_change__init(c);
-        c->mechanism = key->verifier.mechanism;
-        c->iterations = key->verifier.iterations;
-        c->salt = (ProtobufCBinaryData){key->verifier.salt_size, (uint8_t *)(uintptr_t)key->verifier.salt};
-        c->salted_password =
-            (ProtobufCBinaryData){scram_key_size(i + 1), (uint8_t *)(uintptr_t)key->salted_password};
+        json_array_append_new(list, credential_to_json(&key->verifier, key->salted_password));
     }
-    m.name = t->name;
-    m.create = creates;
-    m.changes = list;
-    m.n_changes = SCRAM_MECHANISMS;
-    m.timeout_ms = CALL_MS;
-    send_request(a, FRAME_ALTER_USER, &m.base);
+    send_operation(a, creates ? "createUser" : "setPassword",
+                   json_pack("{ss so}", creates ? "name" : "user", t->name, "credentials", list));
 }
 
 static void send_key(struct administrator *a, struct target *t, bool creates)
 {
-    Flotilla__AlterUserRequest m = FLOTILLA__ALTER_USER_REQUEST__INIT;
-    Flotilla__AccessKeyChange key = FLOTILLA__ACCESS_KEY_CHANGE__INIT;
-    key.id = (char *)(uintptr_t)TARGET_KEY_ID;
-    key.secret = (char *)(uintptr_t)TARGET_KEY_SECRET;
-    key.remove = !creates;
-    m.name = t->name;
-    m.access_key = &key;
-    m.timeout_ms = CALL_MS;
-    send_request(a, FRAME_ALTER_USER, &m.base);
-}
-
-static void send_deletion(struct administrator *a, struct target *t)
-{
-    Flotilla__DeleteUserRequest m = FLOTILLA__DELETE_USER_REQUEST__INIT;
-    m.name = t->name;
-    m.timeout_ms = CALL_MS;
-    send_request(a, FRAME_DELETE_USER, &m.base);
+    send_operation(a, creates ? "createAccessKey" : "deleteAccessKey",
+                   json_pack("{ss ss ss*}", "user", t->name, "access_key_id", TARGET_KEY_ID,
+                             "secret_access_key", creates ? TARGET_KEY_SECRET : NULL));
 }
 
 static void send_quota(struct administrator *a, struct target *t, unsigned steps)
 {
-    Flotilla__AlterQuotaRequest m = FLOTILLA__ALTER_QUOTA_REQUEST__INIT;
-    Flotilla__QuotaInfo quota = FLOTILLA__QUOTA_INFO__INIT;
-    quota.user_scope = QUOTA_NAMED;
-    quota.user = t->name;
-    quota.produce_bytes_per_s = steps * QUOTA_STEP_BYTES_PER_S;
-    quota.fetch_bytes_per_s = -1;
-    m.quota = &quota;
-    m.timeout_ms = CALL_MS;
-    send_request(a, FRAME_ALTER_QUOTA, &m.base);
+    send_operation(a, "alterQuota",
+                   json_pack("{ss sI}", "user", t->name, "produce_bytes_per_s",
+                             (json_int_t)steps * QUOTA_STEP_BYTES_PER_S));
 }
 
 static void create_topic(struct administrator *a)
 {
-    json_t *arguments =
-        json_pack("{ss si si}", "name", TARGET_TOPIC, "partitions", 1, "replicas", a->replicas);
-    a->is_busy = true;
-    a->request_type = FRAME_CALL;
-    client_call_operation(a->client, "createTopic", arguments, CALL_MS, on_response, a);
+    send_operation(
+        a, "createTopic",
+        json_pack("{ss si si}", "name", TARGET_TOPIC, "partitions", 1, "replicas", (int)a->replicas));
 }
 
 static void change(struct administrator *a, struct target *t, enum attribute attribute, unsigned value)
@@ -196,7 +127,7 @@ static void change(struct administrator *a, struct target *t, enum attribute att
     else if (value != 0) /* The stranger is only ever created, also when the set-up repeats that step. */
         send_password(a, t, value, previous == 0 || t == a->targets[ROLE_STRANGER]);
     else
-        send_deletion(a, t);
+        send_operation(a, "deleteUser", json_pack("{ss}", "user", t->name));
 }
 
 /* ---- choosing the changes ---- */

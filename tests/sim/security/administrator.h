@@ -24,7 +24,6 @@ struct administrator {
     unsigned change_counts[ROLES];
     unsigned setup_steps; /* Number of completed steps. */
     bool is_busy;
-    uint16_t request_type;        /* The frame type of the request in flight. */
     struct access_change *change; /* The change in flight, if it concerns a target. */
     uint64_t next_ns;
 };

@@ -41,8 +41,7 @@ static void create_topics_and_user(struct bank *bank)
     create_topic(bank, BANK_BALANCES, balances, COUNT_OF(balances) / 2);
     if (s->cluster.secure &&
         !(user_create(&s->cluster, s->client, BANK_NAME, BANK_NAME, &group, 1, &bank->workload.user) &&
-          user_allow(&s->cluster, s->client, BANK_NAME, FLOTILLA_ACL_WRITE, FLOTILLA_ACL_TRANSACTIONAL_ID,
-                     BANK_NAME))) {
+          user_allow(&s->cluster, s->client, BANK_NAME, ACL_WRITE, ACL_TRANSACTIONAL_ID, BANK_NAME))) {
         fail_msg("%s", s->cluster.error);
     }
 }

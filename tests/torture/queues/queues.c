@@ -18,16 +18,14 @@ static uint64_t deadline_ns(void)
 
 static void create_user(struct queues *q)
 {
-    static const enum flotilla_acl_operation rights[] = {FLOTILLA_ACL_CREATE, FLOTILLA_ACL_READ,
-                                                         FLOTILLA_ACL_WRITE};
+    static const enum acl_operation rights[] = {ACL_CREATE, ACL_READ, ACL_WRITE};
     struct scenario *s = q->scenario;
     bool ok = user_create(&s->cluster, s->client, "rabbitmq-c", NULL, NULL, 0, &q->workload.user);
     for (size_t i = 0; ok && i < COUNT_OF(rights); i++) {
-        ok = user_allow(&s->cluster, s->client, "rabbitmq-c", rights[i], FLOTILLA_ACL_QUEUE, QUEUE_PREFIX) &&
-             user_allow(&s->cluster, s->client, "rabbitmq-c", rights[i], FLOTILLA_ACL_EXCHANGE, QUEUE_PREFIX);
+        ok = user_allow(&s->cluster, s->client, "rabbitmq-c", rights[i], ACL_QUEUE, QUEUE_PREFIX) &&
+             user_allow(&s->cluster, s->client, "rabbitmq-c", rights[i], ACL_EXCHANGE, QUEUE_PREFIX);
     }
-    if (!ok || !user_allow(&s->cluster, s->client, "rabbitmq-c", FLOTILLA_ACL_CREATE, FLOTILLA_ACL_QUEUE,
-                           "amq.gen-")) {
+    if (!ok || !user_allow(&s->cluster, s->client, "rabbitmq-c", ACL_CREATE, ACL_QUEUE, "amq.gen-")) {
         fail_msg("%s", s->cluster.error);
     }
     assert_true(user_read_password(&q->workload.user, q->workload.password));

@@ -368,7 +368,7 @@ static void test_changes_are_audited_without_secrets_after_session_has_ended(voi
     const char *log = (const char *)content.data;
     static const char *const in_order[] = {
         "create-user", "alice",      "\"set SCRAM-SHA-256\"",
-        "delete-user", "carol",      "there is no such user",
+        "delete-user", "carol",      "there is no user",
         "alter-user",  "alice",      "\"set SCRAM-SHA-512, keep SCRAM-SHA-256\"",
         "\"root\"",    "create-acl", "\"allow read pattern=literal host=* principal=User:alice\""};
     assert_null(strstr(log, "secret"));

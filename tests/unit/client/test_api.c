@@ -5,7 +5,6 @@
 #include <stddef.h>
 #include <cmocka.h>
 // clang-format on
-#include "client/api/admin/access.h"
 #include "client/include/flotilla.h"
 #include "tests/unit/client/helper_server.h"
 #include <poll.h>
@@ -177,20 +176,6 @@ static void test_failed_admin_call_reports_its_cause(void **state)
     assert_non_null(strstr(error, "gave up"));
     flotilla_client_destroy(client);
     server_stop(s);
-}
-
-/* The lost attempt may have removed the right that the retry lacks. */
-static void test_denied_change_has_unknown_outcome_after_lost_response(void **state)
-{
-    char error[300] = "";
-    struct access_call call = {.error = error, .error_size = sizeof(error)};
-    (void)state;
-
-    assert_int_equal(access_call_conclude(&call, ERR_CLUSTER_DENIED), ERR_CLUSTER_DENIED);
-    call.maybe_applied = true;
-    assert_int_equal(access_call_conclude(&call, 0), 0);
-    assert_int_equal(access_call_conclude(&call, ERR_CLUSTER_DENIED), ERR_OUTCOME_UNKNOWN);
-    assert_non_null(strstr(error, "may have taken effect"));
 }
 
 static void test_cluster_status_retries_when_node_has_no_metadata_yet(void **state)
@@ -551,7 +536,6 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_client_delivers_all_records_despite_broken_connections),
         cmocka_unit_test(test_failed_admin_call_reports_its_cause),
-        cmocka_unit_test(test_denied_change_has_unknown_outcome_after_lost_response),
         cmocka_unit_test(test_cluster_status_retries_when_node_has_no_metadata_yet),
         cmocka_unit_test(test_produce_fails_after_block_timeout_when_cluster_is_down),
         cmocka_unit_test(test_produce_to_unknown_topic_fails_on_all_threads),

@@ -90,9 +90,9 @@ static int check_alter_user(const struct check *c, const Flotilla__AlterUser *ch
         return rc;
     const struct user_meta *former = metadata_user(c->m, change->name);
     if (former != NULL && change->must_be_new)
-        return reject(c, ERR_EXISTS, "the user already exists");
+        return reject(c, ERR_EXISTS, "user \"%s\" already exists", change->name);
     if (former == NULL && (change->must_exist || change->remove_all || change->n_remove > 0))
-        return reject(c, ERR_NOT_FOUND, "there is no such user");
+        return reject(c, ERR_NOT_FOUND, "there is no user \"%s\"", change->name);
     if (former == NULL && metadata_user_count(c->m) >= USERS_MAX)
         return reject(c, ERR_TOO_LARGE, "the cluster has reached its limit of %d users; delete unused ones",
                       USERS_MAX);
@@ -142,7 +142,7 @@ static int check_alter_key(const struct check *c, const Flotilla__AlterKey *chan
         return reject(c, ERR_INVALID_CREDENTIAL, "the id or the secret of the access key is malformed");
     const struct user_meta *user = metadata_user(c->m, change->user);
     if (user == NULL)
-        return reject(c, ERR_NOT_FOUND, "there is no such user");
+        return reject(c, ERR_NOT_FOUND, "there is no user \"%s\"", change->user);
     const struct user_key *former = metadata_access_key(c->m, change->key->id);
     bool is_own = former != NULL && former->user == user;
     if (change->remove)

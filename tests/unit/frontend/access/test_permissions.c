@@ -67,8 +67,9 @@ struct rule_row {
 };
 
 /* clang-format off */
-#define NATIVE_ACL(p) p "resource=2 " p "pattern=3 " p "name=other " p "principal=User:bob " p "host=* " \
-                      p "operation=3 " p "permission=3"
+#define RULE "{'principal': 'User:bob', 'permission': 'allow', 'operation': 'read', 'resource': 'topic', " \
+             "'pattern': 'literal', 'name': 'other'}"
+#define KEY_OF_NOBODY "'user': 'nobody', 'access_key_id': 'FLOTAAAAAAAAAAAAAAAA'"
 
 #define INIT_FIELDS "transactional_id=$TOPIC transaction_timeout_ms=9000"
 #define AS_IN_KAFKA "hold=false backoff-on=none dead-letter=drop"
@@ -166,22 +167,24 @@ static const struct rule_row native_rows[] = {
     {CALL("getTrace", "{'id': 'none'}"), LOGIN_ONLY}, /* cluster/trace checks what the result omits. */
     {CALL("upgradeCluster", "{'dry_run': true}"), {CLUSTER(ALTER)}},
     {FRAME_NODE_CONTROL, "log_level=error", {CLUSTER(ALTER)}},
-    {FRAME_ALTER_USER, "name=$GROUP create=1 changes.mechanism=1 changes.iterations=4096 changes.salt=$KEY "
-     "changes.salted_password=$KEY", {CLUSTER(ALTER)}},
-    {FRAME_ALTER_USER, "name=nobody access_key.id=FLOTAAAAAAAAAAAAAAAA "
-     "access_key.secret=aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa", {CLUSTER(ALTER)}, .result = ERR_NOT_FOUND},
-    {FRAME_ALTER_USER, "name=nobody access_key.remove=1", {CLUSTER(ALTER)}, .result = ERR_NOT_FOUND},
-    {FRAME_DELETE_USER, "name=nobody", {CLUSTER(ALTER)}, .result = ERR_NOT_FOUND},
-    {FRAME_DESCRIBE_USERS, "", {CLUSTER(DESCRIBE)}},
-    {FRAME_CREATE_ACLS, NATIVE_ACL("rules."), {CLUSTER(ALTER)}},
-    {FRAME_DELETE_ACLS, NATIVE_ACL("filter."), {CLUSTER(ALTER)}},
-    {FRAME_DESCRIBE_ACLS, "", {CLUSTER(DESCRIBE)}},
-    {FRAME_EXPLAIN_ACCESS, "operation=3 resource=2 name=$TOPIC", LOGIN_ONLY},
-    {FRAME_EXPLAIN_ACCESS, "user=bob operation=3 resource=2 name=$TOPIC", {CLUSTER(DESCRIBE)}},
-    {FRAME_ALTER_QUOTA, "quota.user_scope=2 quota.user=bob quota.fetch_bytes_per_s=1000000",
-     {CLUSTER(ALTER_CONFIGS)}},
-    {FRAME_DESCRIBE_QUOTAS, "", {CLUSTER(DESCRIBE_CONFIGS)}},
-    {FRAME_DESCRIBE_SESSION, "", LOGIN_ONLY},
+    {CALL("createUser", "{'name': '$GROUP', 'password': 'horse'}"), {CLUSTER(ALTER)}},
+    {CALL("setPassword", "{'user': 'nobody', 'credentials': []}"), {CLUSTER(ALTER)}, .result = ERR_INVALID_CREDENTIAL},
+    {CALL("deleteUser", "{'user': 'nobody'}"), {CLUSTER(ALTER)}, .result = ERR_NOT_FOUND},
+    {CALL("listUsers", "{}"), {CLUSTER(DESCRIBE)}},
+    {CALL("getUser", "{'user': 'alice'}"), {CLUSTER(DESCRIBE)}},
+    {CALL("createAccessKey", "{" KEY_OF_NOBODY ", 'secret_access_key': 'aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa'}"),
+     {CLUSTER(ALTER)}, .result = ERR_NOT_FOUND},
+    {CALL("deleteAccessKey", "{" KEY_OF_NOBODY "}"), {CLUSTER(ALTER)}, .result = ERR_NOT_FOUND},
+    {CALL("listAccessKeys", "{}"), {CLUSTER(DESCRIBE)}},
+    {CALL("createAcls", "{'rules': [" RULE "]}"), {CLUSTER(ALTER)}},
+    {CALL("revokeAcl", RULE), {CLUSTER(ALTER)}},
+    {CALL("deleteAcls", RULE), {CLUSTER(ALTER)}},
+    {CALL("listAcls", "{}"), {CLUSTER(DESCRIBE)}},
+    {CALL("explainAccess", "{'operation': 'read', 'resource': 'topic', 'name': '$TOPIC'}"), LOGIN_ONLY},
+    {CALL("explainAccess", "{'user': 'bob', 'operation': 'read', 'resource': 'topic', 'name': '$TOPIC'}"), {CLUSTER(DESCRIBE)}},
+    {CALL("alterQuota", "{'user': 'bob', 'fetch_bytes_per_s': 1000000}"), {CLUSTER(ALTER_CONFIGS)}},
+    {CALL("listQuotas", "{}"), {CLUSTER(DESCRIBE_CONFIGS)}},
+    {CALL("whoami", "{}"), LOGIN_ONLY},
     /* In the rows for transactions, $TOPIC is also the transactional id. */
     {FRAME_TRANSACTION_INIT, INIT_FIELDS, {TRANSACTION(WRITE)}},
     {FRAME_METADATA, "topics=__transaction_state", LOGIN_ONLY},

@@ -114,12 +114,10 @@ static void test_session_is_renewed_and_then_expires_with_retriable_error(void *
 
 static void test_idle_connection_closes_when_user_is_deleted(void **state)
 {
-    Flotilla__DeleteUserRequest request = FLOTILLA__DELETE_USER_REQUEST__INIT;
     struct client alice, admin;
     local_nodes_connect_as(*state, 0, &alice, "alice");
     local_nodes_connect(*state, 0, &admin);
-    request.name = (char *)(uintptr_t) "alice";
-    assert_int_equal(client_call_status(&admin, FRAME_DELETE_USER, &request.base), 0);
+    assert_int_equal(client_run(&admin, NULL, "deleteUser", "{'user': 'alice'}"), 0);
     client_wait_rejection(&alice, ERR_CLOSED);
     wait_end_and_close(&alice);
     client_ping(&admin);
