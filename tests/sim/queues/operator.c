@@ -55,17 +55,6 @@ static void begin(struct queue_operator *o, const char *counter, const char *nam
                 (unsigned long long)(verifier_now_ns(o->verifier) / NS_PER_MS), counter, name);
 }
 
-static void send_request(struct queue_operator *o, uint16_t type, const ProtobufCMessage *message)
-{
-    const struct client_call call = {.target = CORE_ANY,
-                                     .type = type,
-                                     .timeout_ns = CALL_MS * NS_PER_MS,
-                                     .message = message,
-                                     .cb = on_response,
-                                     .data = o};
-    client_call(o->workload->admin, &call);
-}
-
 static void run(struct queue_operator *o, const char *operation, json_t *arguments)
 {
     client_call_operation(o->workload->admin, operation, arguments, CALL_MS, on_response, o);
