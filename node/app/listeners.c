@@ -93,6 +93,7 @@ static struct http_options api_options(struct node *n)
     return (struct http_options){.handler = endpoints_handle,
                                  .data = &n->endpoints,
                                  .is_writable = endpoints_is_writable,
+                                 .normalize_path = endpoints_normalize_path,
                                  .streams_max = 3 * http_connections_max(n) / 16,
                                  .connections_max = http_connections_max(n)};
 }

@@ -737,6 +737,27 @@ def check_users_and_acls(c, tls, admin):
     assert subprocess.run(["grep", "-rqE", "(first|second|other)-horse", c.directory]).returncode == 1
 
 
+def test_doubled_slash_is_served_but_never_widens_a_change():
+    with cluster("--nodes", "1") as c:
+        api = Client(c.addresses[0])
+        api("POST", "/topics", {"name": "t"})
+        for method, path, body, expected in [
+            ("POST", "//subjects/versions//versions", r'{"schema": "\"int\""}', 200),
+            ("GET", "///subjects//", None, 200),
+            ("GET", "//v1//topics//t", None, 200),
+            ("GET", "//livez", None, 200),
+            ("DELETE", "/subjects//versions", None, 404),
+            ("DELETE", "/subjects/versions//", None, 404),
+            ("DELETE", "//config//", None, 404),
+            ("PUT", "/config//", '{"compatibility": "NONE"}', 404),
+            ("DELETE", "/v1/topics//t", None, 404),
+            ("DELETE", "//v1//topics/t", None, 204),
+            ("DELETE", "//subjects/versions", None, 200),
+        ]:
+            status, _, text = api.send(method, path, body)
+            assert status == expected, (method, path, status, text)
+
+
 def test_secure_cluster():
     with cluster(STABLE_LEADERS, "--secure") as c:
         tls = ssl.create_default_context(cafile=c.environment["FLOTILLA_CA_FILE"])

@@ -205,6 +205,19 @@ static bool route_matches(const struct http_route *route, const char *path)
     return strncmp(route->path, path, size) == 0 && (is_prefix || path[size] == '\0');
 }
 
+void endpoints_normalize_path(const char *method, char *path)
+{
+    bool merges_all = strcmp(method, "DELETE") != 0 && strcmp(method, "PUT") != 0;
+    size_t size = 0;
+    for (const char *at = path; *at != '\0'; at++) {
+        bool is_repeated = *at == '/' && size > 0 && path[size - 1] == '/';
+        bool ends_base = size == 1 || (size == strlen(API_PREFIX) && memcmp(path, API_PREFIX, size) == 0);
+        if (!is_repeated || !(merges_all || ends_base))
+            path[size++] = *at;
+    }
+    path[size] = '\0';
+}
+
 bool endpoints_is_writable(const char *path)
 {
     return strncmp(path, API_PREFIX, strlen(API_PREFIX)) == 0 || confluent_has_path(path);

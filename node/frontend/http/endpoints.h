@@ -21,6 +21,10 @@ struct endpoints {
 
 /* Enumerates the paths apart from the registry's, from index 0 until the result is NULL. */
 const char *endpoints_path(size_t index);
+/* Implements http_options.normalize_path: merges repeated slashes, which a base URL with a final slash
+ * causes. They can also be an empty variable in a script, so a DELETE or PUT keeps those that could surround
+ * a name. It then matches no operation, instead of one that selects more. */
+void endpoints_normalize_path(const char *method, char *path);
 /* Implements http_options.is_writable. */
 bool endpoints_is_writable(const char *path);
 /* Implements http_options.handler. `data` is the struct endpoints. */

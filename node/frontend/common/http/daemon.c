@@ -289,7 +289,6 @@ static struct http_call *call_create(struct http *h, struct MHD_Connection *conn
     struct http_call *call = memory_zalloc(sizeof(*call) + header_count * sizeof(call->headers[0]));
     call->request.headers = call->headers;
     MHD_get_connection_values(connection, MHD_HEADER_KIND, add_header, &call->request);
-    call->is_writable = h->options.is_writable != NULL && h->options.is_writable(path);
     call->response.resume = http_call_resume;
     call->request.connection = &client_of(connection)->connection;
     call->request.method = method;
@@ -301,6 +300,9 @@ static struct http_call *call_create(struct http *h, struct MHD_Connection *conn
     call->response.content_type = "text/plain; charset=utf-8";
     bytes_init(&call->response.body);
     snprintf(call->request.path, sizeof(call->request.path), "%s", path);
+    if (h->options.normalize_path != NULL)
+        h->options.normalize_path(method, call->request.path);
+    call->is_writable = h->options.is_writable != NULL && h->options.is_writable(call->request.path);
     memcpy(call->request.peer, client_of(connection)->peer, HTTP_PEER_SIZE);
     call->request.listener = h->options.listener;
     call->request.is_loopback = client_of(connection)->is_loopback;

@@ -90,6 +90,8 @@ struct http_options {
     /* Returns true if a path accepts every method and a body. Others accept only GET and HEAD. Runs on the
      * HTTP thread. May be NULL. */
     bool (*is_writable)(const char *path);
+    /* Rewrites a path in place before any other use of it. Runs on the HTTP thread. May be NULL. */
+    void (*normalize_path)(const char *method, char *path);
     size_t body_max_bytes; /* Limit on the body of a request. 0 selects 2 MiB. */
     /* Limit on all request bodies in memory, which is raised to at least 16 MiB. A body of up to 16 KiB is
      * always accepted, so clients that send large ones slowly cannot block the others. */
