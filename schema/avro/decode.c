@@ -136,7 +136,7 @@ static bool decode_string(struct avro_walk *w, struct reader *in, struct avro_se
     const unsigned char *data = read_bytes(w, in, (size_t)size);
     if (data == NULL)
         return false;
-    if (avro_utf8_span(data, (size_t)size) != (size_t)size)
+    if (utf8_span(data, (size_t)size) != (size_t)size)
         return avro_reject(w, "the string is not valid UTF-8");
     *text = (struct avro_segment){(const char *)data, (size_t)size};
     return write_string(w, data, (size_t)size);

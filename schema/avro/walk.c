@@ -21,31 +21,10 @@ int avro_walk_finish(struct avro_walk *w)
     return w->status;
 }
 
-size_t avro_utf8_span(const unsigned char *text, size_t size)
-{
-    static const uint32_t smallest[] = {[2] = 0x80, [3] = 0x800, [4] = 0x10000};
-    for (size_t at = 0, length; at < size; at += length) {
-        length = text[at] < 0x80 ? 1 : text[at] < 0xe0 ? 2 : text[at] < 0xf0 ? 3 : 4;
-        if (length == 1)
-            continue;
-        if (text[at] < 0xc0 || length > size - at)
-            return at;
-        uint32_t point = text[at] & (0xffu >> length);
-        for (size_t i = 1; i < length; i++) {
-            if ((text[at + i] & 0xc0) != 0x80)
-                return at;
-            point = point << 6 | (text[at + i] & 0x3fu);
-        }
-        if (point < smallest[length] || point > 0x10ffff || (point >= 0xd800 && point <= 0xdfff))
-            return at;
-    }
-    return size;
-}
-
 /* Makes truncated, untrusted text safe for logs and JSON responses. */
 static void sanitize(char *text)
 {
-    text[avro_utf8_span((const unsigned char *)text, strlen(text))] = '\0';
+    text[utf8_span(text, strlen(text))] = '\0';
     for (; *text != '\0'; text++)
         if ((unsigned char)*text < ' ')
             *text = '?';

@@ -7,6 +7,7 @@
 
 #include "proto/bytes.h"
 #include "proto/error.h"
+#include "proto/util/utf8.h"
 #include "schema/format.h"
 #include <jansson.h>
 
@@ -49,8 +50,5 @@ bool avro_write(struct avro_walk *w, const void *data, size_t size);
 bool avro_write_text(struct avro_walk *w, const char *text);
 /* Parses JSON with additional flags of json_loadb. The caller owns the result. */
 json_t *avro_load_json(struct avro_walk *w, const char *text, size_t size, size_t flags);
-
-/* Returns the size of the longest prefix that is valid UTF-8 (RFC 3629). */
-size_t avro_utf8_span(const unsigned char *text, size_t size);
 
 #endif

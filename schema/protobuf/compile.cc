@@ -1,8 +1,8 @@
 /* Builds the descriptors of a schema from .proto text or from a FileDescriptorProto in base64. */
 #include "schema/protobuf/screen.h"
+#include "schema/protobuf/wire.h"
 #include <google/protobuf/compiler/parser.h>
 #include <google/protobuf/io/zero_copy_stream_impl_lite.h>
-#include <google/protobuf/stubs/strutil.h>
 #include <optional>
 
 namespace flotilla::protobuf
@@ -96,9 +96,9 @@ class Compiler
 
     static pb::FileDescriptorProto decode(std::string_view base64)
     {
-        std::string binary;
+        std::optional<std::string> binary = from_base64(base64);
         pb::FileDescriptorProto file;
-        if (!pb::Base64Unescape({base64.data(), base64.size()}, &binary) || !file.ParseFromString(binary))
+        if (!binary || !file.ParseFromString(*binary))
             Path().fail("the schema is neither .proto text nor a FileDescriptorProto in base64");
         /* protoc leaves none, and their text would bypass Screen::before_parsing. */
         for_each_source_option(file, [](pb::UninterpretedOption &) {
@@ -127,7 +127,7 @@ class Compiler
     void qualify_confluent_option(pb::UninterpretedOption &option) const
     {
         std::string &name = *option.mutable_name(0)->mutable_name_part();
-        if (pb::HasPrefixString(name, "confluent.") && pool.FindExtensionByName(name) != nullptr)
+        if (name.rfind("confluent.", 0) == 0 && pool.FindExtensionByName(name) != nullptr)
             name.insert(0, ".");
     }
 
@@ -177,7 +177,7 @@ std::unique_ptr<Schema> compile(const schema_source *sources, size_t count, sche
         schema = build(sources, count - 1, schema->text, work);
     pb::FileDescriptorProto file;
     schema->file->CopyTo(&file);
-    pb::Base64Escape(file.SerializeAsString(), &schema->serialized);
+    schema->serialized = to_base64(file.SerializeAsString());
     return schema;
 }
 

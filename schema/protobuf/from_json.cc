@@ -3,10 +3,8 @@
 #include "schema/protobuf/wire.h"
 #include <charconv>
 #include <cmath>
-#include <google/protobuf/stubs/strutil.h>
 #include <google/protobuf/util/field_mask_util.h>
 #include <google/protobuf/util/time_util.h>
-#include <google/protobuf/wire_format_lite.h>
 #include <jansson.h>
 
 namespace flotilla::protobuf
@@ -14,7 +12,6 @@ namespace flotilla::protobuf
 namespace
 {
 
-using Bits = pb::internal::WireFormatLite;
 using Json = std::unique_ptr<json_t, void (*)(json_t *)>;
 
 std::string_view string_of(const json_t *json, const Path &path)
@@ -26,10 +23,10 @@ std::string_view string_of(const json_t *json, const Path &path)
 
 std::string bytes_of(const json_t *json, const Path &path)
 {
-    std::string text(string_of(json, path)), data;
-    if (!pb::Base64Unescape(text, &data) && !pb::WebSafeBase64Unescape(text, &data))
+    std::optional<std::string> data = from_base64(string_of(json, path));
+    if (!data)
         path.fail("expected base64");
-    return data;
+    return std::move(*data);
 }
 
 std::map<std::string_view, json_t *> members_of(json_t *json, const Path &path)
@@ -100,13 +97,13 @@ uint64_t bits_of(const Field &field, const json_t *json, const Path &path)
     case Field::TYPE_ENUM:
         return static_cast<uint64_t>(enum_of(field, json, path));
     case Field::TYPE_DOUBLE:
-        return Bits::EncodeDouble(real_of<double>(json, path));
+        return bit_cast<uint64_t>(real_of<double>(json, path));
     case Field::TYPE_FLOAT:
-        return Bits::EncodeFloat(real_of<float>(json, path));
+        return bit_cast<uint32_t>(real_of<float>(json, path));
     case Field::TYPE_SINT32:
-        return Bits::ZigZagEncode32(integer_of<int32_t>(json, path));
+        return zigzag_encode(integer_of<int32_t>(json, path));
     case Field::TYPE_SINT64:
-        return Bits::ZigZagEncode64(integer_of<int64_t>(json, path));
+        return zigzag_encode(integer_of<int64_t>(json, path));
     case Field::TYPE_UINT32:
     case Field::TYPE_FIXED32:
         return integer_of<uint32_t>(json, path);

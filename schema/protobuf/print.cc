@@ -3,8 +3,8 @@
 #include "schema/protobuf/protobuf.h"
 #include <google/protobuf/descriptor.pb.h>
 #include <google/protobuf/dynamic_message.h>
-#include <google/protobuf/stubs/strutil.h>
 #include <google/protobuf/text_format.h>
+#include <google/protobuf/wrappers.pb.h>
 
 namespace flotilla::protobuf
 {
@@ -15,12 +15,19 @@ using Settings = std::vector<std::string>; /* Each is "name = value". */
 
 std::string quote(const std::string &text)
 {
-    return '"' + pb::CEscape(text) + '"';
+    std::string quoted;
+    pb::StringValue value;
+    value.set_value(text);
+    pb::TextFormat::PrintFieldValueToString(value, value.GetDescriptor()->field(0), -1, &quoted);
+    return quoted;
 }
 
 std::string bracketed(const Settings &settings)
 {
-    return settings.empty() ? "" : " [" + pb::Join(settings, ", ") + "]";
+    std::string text;
+    for (const std::string &setting : settings)
+        text += (text.empty() ? " [" : ", ") + setting;
+    return settings.empty() ? "" : text + "]";
 }
 
 std::string range(int64_t first, int64_t last)
@@ -48,7 +55,7 @@ std::string default_json_name(const std::string &name)
     std::string result;
     for (size_t i = 0; i < name.size(); i++)
         if (name[i] != '_')
-            result += i > 0 && name[i - 1] == '_' ? pb::ascii_toupper(name[i]) : name[i];
+            result += i > 0 && name[i - 1] == '_' ? static_cast<char>(std::toupper(name[i])) : name[i];
     return result;
 }
 

@@ -2,17 +2,14 @@
 #include "schema/protobuf/wire.h"
 #include <charconv>
 #include <cmath>
-#include <google/protobuf/stubs/strutil.h>
 #include <google/protobuf/util/field_mask_util.h>
 #include <google/protobuf/util/time_util.h>
-#include <google/protobuf/wire_format_lite.h>
 
 namespace flotilla::protobuf
 {
 namespace
 {
 
-using Bits = pb::internal::WireFormatLite;
 /* All occurrences of one field. Of a singular scalar the last counts, and those of a message are merged. */
 using Values = std::vector<Value>;
 using Fields = std::vector<Values>; /* In the order of declaration. */
@@ -28,9 +25,9 @@ std::string integer_text(const Field &field, uint64_t bits)
     case Field::TYPE_BOOL:
         return bits != 0 ? "true" : "false";
     case Field::TYPE_SINT32:
-        return std::to_string(Bits::ZigZagDecode32(static_cast<uint32_t>(bits)));
+        return std::to_string(zigzag_decode(static_cast<uint32_t>(bits)));
     case Field::TYPE_SINT64:
-        return std::to_string(Bits::ZigZagDecode64(bits));
+        return std::to_string(zigzag_decode(bits));
     case Field::TYPE_UINT32:
     case Field::TYPE_FIXED32:
         return std::to_string(static_cast<uint32_t>(bits));
@@ -178,9 +175,7 @@ class Writer
     void write_base64(std::string_view data, const Path &path)
     {
         check_output_size(data.size(), path);
-        std::string text;
-        pb::Base64Escape({data.data(), data.size()}, &text);
-        write_string(text, path);
+        write_string(to_base64(data), path);
     }
 
     void write_members(const Type &type, const Fields &fields, const Path &path)
@@ -243,10 +238,10 @@ class Writer
         case Field::CPPTYPE_UINT64:
             return write_string(integer_text(field, value.bits), path);
         case Field::CPPTYPE_DOUBLE:
-            out += real_text(Bits::DecodeDouble(value.bits));
+            out += real_text(bit_cast<double>(value.bits));
             return;
         case Field::CPPTYPE_FLOAT:
-            out += real_text(Bits::DecodeFloat(static_cast<uint32_t>(value.bits)));
+            out += real_text(bit_cast<float>(static_cast<uint32_t>(value.bits)));
             return;
         case Field::CPPTYPE_ENUM:
             if (is_null_value(field))

@@ -1,5 +1,9 @@
 #include "schema/protobuf/wire.h"
-#include "proto/bytes.h"
+#include <openssl/evp.h>
+
+extern "C" {
+#include "proto/util/utf8.h"
+}
 
 namespace flotilla::protobuf
 {
@@ -146,7 +150,34 @@ std::string encode_indexes(const Type &type)
 
 size_t utf8_prefix(std::string_view text)
 {
-    return static_cast<size_t>(pb::internal::UTF8SpnStructurallyValid({text.data(), text.size()}));
+    return utf8_span(text.data(), text.size());
+}
+
+std::string to_base64(std::string_view data)
+{
+    std::string text((data.size() + 2) / 3 * 4, '\0'); /* OpenSSL also writes the string's terminator. */
+    EVP_EncodeBlock(reinterpret_cast<unsigned char *>(text.data()),
+                    reinterpret_cast<const unsigned char *>(data.data()), static_cast<int>(data.size()));
+    return text;
+}
+
+std::optional<std::string> from_base64(std::string_view text)
+{
+    std::string digits;
+    for (char c : text)
+        if (!std::isspace(static_cast<unsigned char>(c)))
+            digits += c == '-' ? '+' : c == '_' ? '/' : c;
+    size_t count = std::min(digits.find('='), digits.size()), padding = -count % 4;
+    if (padding == 3 || (count < digits.size() && digits.substr(count) != std::string(padding, '=')))
+        return std::nullopt;
+    digits.resize(count + padding, '=');
+    std::string data(digits.size() / 4 * 3, '\0');
+    if (EVP_DecodeBlock(reinterpret_cast<unsigned char *>(data.data()),
+                        reinterpret_cast<const unsigned char *>(digits.data()),
+                        static_cast<int>(digits.size())) != static_cast<int>(data.size()))
+        return std::nullopt;
+    data.resize(data.size() - padding);
+    return data;
 }
 
 } // namespace flotilla::protobuf

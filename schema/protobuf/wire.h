@@ -3,7 +3,10 @@
 #ifndef SCHEMA_PROTOBUF_WIRE_H
 #define SCHEMA_PROTOBUF_WIRE_H
 
+#include "proto/bytes.h"
 #include "schema/protobuf/protobuf.h"
+#include <cstring>
+#include <optional>
 
 namespace flotilla::protobuf
 {
@@ -51,6 +54,19 @@ const Type &first_type(const pb::FileDescriptor &file);
 
 /* Returns the length of the longest prefix that is valid UTF-8. */
 size_t utf8_prefix(std::string_view text);
+
+std::string to_base64(std::string_view data);
+/* Accepts the standard and the URL-safe alphabet, with or without padding, and ignores white space. */
+std::optional<std::string> from_base64(std::string_view text);
+
+/* Stands in for std::bit_cast of C++20. */
+template <typename To, typename From> To bit_cast(From from)
+{
+    static_assert(sizeof(To) == sizeof(From));
+    To to;
+    std::memcpy(&to, &from, sizeof to);
+    return to;
+}
 
 } // namespace flotilla::protobuf
 

@@ -1,31 +1,12 @@
 #include "client/cli/pipe/value.h"
 
 #include "client/cli/pipe/number.h"
-#include <stdint.h>
+#include "proto/util/utf8.h"
 #include <string.h>
 
-/* Follows RFC 3629, section 3. */
 bool value_is_utf8(const void *text, size_t size)
 {
-    static const uint32_t smallest[] = {0, 0x80, 0x800, 0x10000};
-    const unsigned char *bytes = text;
-    for (size_t i = 0; i < size;) {
-        uint32_t code = bytes[i++];
-        if (code < 0x80)
-            continue;
-        size_t more = code >= 0xf0 ? 3 : code >= 0xe0 ? 2 : 1;
-        if (code < 0xc0 || code > 0xf4 || more > size - i)
-            return false;
-        code &= 0x3fu >> more;
-        for (size_t end = i + more; i < end; i++) {
-            if ((bytes[i] & 0xc0) != 0x80)
-                return false;
-            code = code << 6 | (bytes[i] & 0x3fu);
-        }
-        if (code < smallest[more] || code > 0x10ffff || (code >= 0xd800 && code <= 0xdfff))
-            return false;
-    }
-    return true;
+    return utf8_span(text, size) == size;
 }
 
 /* ---- parsing ---- */

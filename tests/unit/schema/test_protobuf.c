@@ -129,6 +129,25 @@ static void test_message_indexes_count_map_entries(void **state)
     format->destroy(schema);
 }
 
+static void test_bytes_accept_both_alphabets_with_or_without_padding(void **state)
+{
+    (void)state;
+    static const char *const valid[] = {"{'b':'+/8='}", "{'b':'-_8'}", "{'b':'+/ 8\\n='}"};
+    static const char *const invalid[] = {"{'b':'A'}", "{'b':'AQ='}", "{'b':'AQ==AQ=='}", "{'b':'A*=='}"};
+    void *schema = compile(NULL, M3("bytes b = 1;"));
+    for (size_t i = 0; i < sizeof valid / sizeof *valid; i++) {
+        const char *text = json(valid[i]);
+        assert_int_equal(format->from_json(schema, NULL, text, strlen(text), &out, fresh()), 0);
+        assert_string_equal(text_of(&out) + 1, "\x0a\2\xfb\xff");
+    }
+    for (size_t i = 0; i < sizeof invalid / sizeof *invalid; i++) {
+        const char *text = json(invalid[i]);
+        assert_int_equal(format->from_json(schema, NULL, text, strlen(text), &out, fresh()),
+                         ERR_INVALID_ARGUMENT);
+    }
+    format->destroy(schema);
+}
+
 static void test_bad_schemas_are_rejected_with_reason(void **state)
 {
     (void)state;
@@ -374,6 +393,7 @@ int main(void)
         cmocka_unit_test(test_text_and_descriptor_print_the_same),
         cmocka_unit_test(test_printing_keeps_every_declaration),
         cmocka_unit_test(test_message_indexes_count_map_entries),
+        cmocka_unit_test(test_bytes_accept_both_alphabets_with_or_without_padding),
         cmocka_unit_test(test_bad_schemas_are_rejected_with_reason),
         cmocka_unit_test(test_hostile_schemas_end_at_a_limit),
         cmocka_unit_test(test_comparison_names_rule_and_field),

@@ -1,0 +1,25 @@
+#include "proto/util/utf8.h"
+
+#include <stdint.h>
+
+size_t utf8_span(const void *data, size_t size)
+{
+    const unsigned char *text = data;
+    static const uint32_t smallest[] = {[2] = 0x80, [3] = 0x800, [4] = 0x10000};
+    for (size_t at = 0, length; at < size; at += length) {
+        length = text[at] < 0x80 ? 1 : text[at] < 0xe0 ? 2 : text[at] < 0xf0 ? 3 : 4;
+        if (length == 1)
+            continue;
+        if (text[at] < 0xc0 || length > size - at)
+            return at;
+        uint32_t point = text[at] & (0xffu >> length);
+        for (size_t i = 1; i < length; i++) {
+            if ((text[at + i] & 0xc0) != 0x80)
+                return at;
+            point = point << 6 | (text[at + i] & 0x3fu);
+        }
+        if (point < smallest[length] || point > 0x10ffff || (point >= 0xd800 && point <= 0xdfff))
+            return at;
+    }
+    return size;
+}
