@@ -5,7 +5,6 @@
 #include <search.h>
 #include <stdlib.h>
 
-/* These costs include the translation for valijson. */
 enum { STEPS_PER_NODE = 30, STEPS_PER_ENTRY = 10 };
 
 const struct jschema_bound_kind jschema_bounds[BOUND_COUNT] = {
@@ -553,6 +552,8 @@ void jschema_graph_close(struct jschema *schema)
         for (size_t i = 0; i < sizeof lists / sizeof *lists; i++)
             free(lists[i].entries);
         jschema_pattern_destroy(n->pattern);
+        jschema_tags_close(&n->any_of_tags);
+        jschema_tags_close(&n->one_of_tags);
         json_decref(n->values);
         free(n);
     }

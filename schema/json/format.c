@@ -7,7 +7,6 @@ static void destroy(void *compiled)
     struct jschema *schema = compiled;
     if (schema == NULL)
         return;
-    jschema_validator_destroy(schema->validator);
     jschema_graph_close(schema);
     bytes_close(&schema->text);
     free(schema);
@@ -22,8 +21,10 @@ static int compile(const struct schema_source *sources, size_t count, void **com
     if (count == 0)
         jschema_fail(&task, ERR_INVALID_ARGUMENT, NULL, "the schema is missing");
     jschema_graph_compile(&task, schema, sources, count);
-    if (task.status == 0)
-        schema->validator = jschema_validator_create(&task, schema);
+    for (struct jschema_node *n = schema->nodes; n != NULL && task.status == 0; n = n->next) {
+        jschema_tags_find(&task, &n->any_of, &n->any_of_tags);
+        jschema_tags_find(&task, &n->one_of, &n->one_of_tags);
+    }
     if (task.status != 0) {
         destroy(schema);
         return task.status;

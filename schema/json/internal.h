@@ -13,10 +13,6 @@
 #include "schema/format.h"
 #include <jansson.h>
 
-#ifdef __cplusplus
-extern "C" {
-#endif
-
 /* Disjoint types. The type "number" is the union of two of them. */
 enum {
     TYPE_NULL = 1,
@@ -63,12 +59,21 @@ struct jschema_list {
     size_t count;
 };
 
+/* Finds the branches of a union that can match, so that a value is not tried against hundreds of them. A tag
+ * is the value itself or one of its properties, which most branches restrict to different constants. */
+struct jschema_tags {
+    const char *property; /* NULL if the value is its own tag. */
+    json_t *tagged;   /* Maps a jschema_value_key to positions of branches. NULL if the union has no tag. */
+    json_t *untagged; /* The positions of the other branches. */
+};
+
 struct jschema_node {
     struct jschema_node *next; /* The list of all nodes of the schema. */
     size_t index;
     bool has_default;
     bool constrains; /* The node has a constraint other than all_of, any_of and one_of. */
     struct jschema_list all_of, any_of, one_of; /* all_of includes the target of "$ref". */
+    struct jschema_tags any_of_tags, one_of_tags;
     struct jschema_node *negated, *condition, *then, *otherwise;
 
     unsigned types; /* 0 for the schema `false`. */
@@ -93,7 +98,6 @@ struct jschema {
     json_t *documents; /* Owns the names and values that the nodes point to. */
     struct jschema_node *root, *nodes;
     size_t node_count;
-    struct jschema_validator *validator;
 };
 
 /* task.c */
@@ -168,10 +172,12 @@ const struct jschema_node *jschema_target(const struct jschema_node *node);
  */
 const struct jschema_node *jschema_only_branch(const struct jschema_list *branches, unsigned types);
 
-/* validate.cc */
+/* validate.c */
 
-struct jschema_validator *jschema_validator_create(struct jschema_task *task, const struct jschema *schema);
-void jschema_validator_destroy(struct jschema_validator *validator);
+/* Fills zeroed tags. The graph must be complete. */
+void jschema_tags_find(struct jschema_task *task, const struct jschema_list *branches,
+                       struct jschema_tags *tags);
+void jschema_tags_close(struct jschema_tags *tags);
 void jschema_validate(struct jschema_task *task, const struct jschema *schema, json_t *value);
 
 /* compare.c */
@@ -179,9 +185,5 @@ void jschema_validate(struct jschema_task *task, const struct jschema *schema, j
 int jschema_compare(const void *reader, const void *writer,
                     void (*report)(void *data, const struct schema_problem *problem), void *data,
                     struct schema_work *work);
-
-#ifdef __cplusplus
-}
-#endif
 
 #endif
