@@ -228,75 +228,8 @@ int flotilla_group_offsets(struct flotilla_client *client, const char *group, co
  * they commit their own offsets. */
 int flotilla_group_commit(struct flotilla_client *client, const char *group, const char *topic,
                           int32_t partition, int64_t offset, int timeout_ms, char *error, size_t error_size);
-/* Sets several committed offsets atomically. Like flotilla_group_commit, it fails while the group has
- * members. */
-int flotilla_group_commit_all(struct flotilla_client *client, const char *group,
-                              const struct flotilla_group_offset *const *offsets, size_t count,
-                              int timeout_ms, char *error, size_t error_size);
-
-struct flotilla_group_info {
-    const char *group;
-    /* "empty", "reconciling" or "stable". Classic Kafka groups may also be "preparing-rebalance" or
-     * "completing-rebalance". */
-    const char *state;
-    const char *protocol; /* "flotilla", "classic", or "" if the group only has committed offsets. */
-    const char *assignor;
-    int64_t epoch;
-    uint32_t members;
-};
-struct flotilla_groups {
-    const struct flotilla_group_info *const *groups; /* Sorted by name. */
-    size_t count;
-};
-struct flotilla_group_member {
-    const char *member_id;
-    const char *instance_id; /* Empty for a dynamic member. */
-    const char *client_id;
-    const char *host;
-    const char *rack;
-    int64_t epoch;
-    const char *const *topics;
-    size_t topic_count;
-    const char *pattern;
-    const struct flotilla_partition *const *assigned; /* Partitions that the member may read now. */
-    size_t assigned_count;
-    /* Partitions that the member will own after the rebalance. */
-    const struct flotilla_partition *const *target;
-    size_t target_count;
-    uint64_t heartbeat_age_ms;
-};
-struct flotilla_group_description {
-    const struct flotilla_group_info *info;
-    const struct flotilla_group_member *const *members;
-    size_t member_count;
-    const struct flotilla_group_offset *const *offsets; /* Sorted by topic and partition. */
-    size_t offset_count;
-};
 /* Returns the partition of __consumer_offsets whose leader coordinates the group. */
 int32_t flotilla_group_partition(const char *group, int32_t partition_count);
-/* Lists the groups of all coordinators. If a coordinator is unavailable, the call waits for it and fails
- * instead of returning an incomplete list. */
-int flotilla_group_list(struct flotilla_client *client, int timeout_ms, const struct flotilla_groups **groups,
-                        char *error, size_t error_size);
-/* Stores the lag of each of `groups` in `lags`, which has groups->count entries. The lag is the number of
- * offsets after the committed ones, in all partitions that the group has committed or owns. `topics` is a
- * result of flotilla_topic_measure. A lag is -1 if the coordinator did not respond, or if a partition's end
- * is unknown. */
-int flotilla_group_lags(struct flotilla_client *client, const struct flotilla_groups *groups,
-                        const struct flotilla_topics *topics, int timeout_ms, int64_t *lags, char *error,
-                        size_t error_size);
-int flotilla_group_describe(struct flotilla_client *client, const char *group, int timeout_ms,
-                            const struct flotilla_group_description **description, char *error,
-                            size_t error_size);
-/* Removes a static member, so that its partitions are reassigned without waiting for its session timeout. If
- * the member is running, it gets FLOTILLA_ERR_FENCED_MEMBER. Returns FLOTILLA_ERR_UNKNOWN_MEMBER if no member
- * has that instance id. */
-int flotilla_group_remove(struct flotilla_client *client, const char *group, const char *instance_id,
-                          int timeout_ms, char *error, size_t error_size);
-/* Deletes an empty group and its offsets. If `topic` is not NULL, deletes only the group's offsets for that
- * topic. */
-int flotilla_group_delete(struct flotilla_client *client, const char *group, const char *topic,
-                          int timeout_ms, char *error, size_t error_size);
 
 #ifdef __cplusplus
 }

@@ -198,7 +198,7 @@ void host_metrics_wake(struct queue_host *host)
         env_timer_start(host->options.env, &host->metrics.refresh, REFRESH_MS * NS_PER_MS, on_refresh);
 }
 
-void queue_host_each_backlog(const struct queue_host *host, uint64_t window_ms,
+size_t queue_host_each_backlog(const struct queue_host *host, uint64_t window_ms,
                              void (*each)(void *data, const struct queue_meta *q, uint64_t ready,
                                           bool has_dead_letters),
                              void *data)
@@ -213,6 +213,7 @@ void queue_host_each_backlog(const struct queue_host *host, uint64_t window_ms,
         if (q != NULL)
             each(data, q, ready, has_dead_letters);
     }
+    return HASH_COUNT(host->metrics.series);
 }
 
 /* ---- the node's totals ---- */

@@ -116,37 +116,19 @@ static void topics_round(struct worker *w)
     CALL(w, flotilla_topic_delete, w->client, name, TIMEOUT_MS, ERROR_OF(w));
 }
 
-static void measure_lags(struct worker *w, const struct flotilla_groups *groups)
-{
-    const struct flotilla_topics *topics = NULL;
-    int64_t *lags = calloc(groups->count + 1, sizeof(*lags));
-    if (CALL(w, flotilla_topic_measure, w->client, TIMEOUT_MS, &topics, ERROR_OF(w)))
-        CALL(w, flotilla_group_lags, w->client, groups, topics, TIMEOUT_MS, lags, ERROR_OF(w));
-    flotilla_result_free(topics);
-    free(lags);
-}
-
 static void groups_round(struct worker *w)
 {
-    const struct flotilla_group_offset one = {.topic = TOPIC, .partition = 1, .offset = w->rounds};
-    const struct flotilla_group_offset *const all[] = {&one};
     const struct flotilla_offsets *offsets = NULL;
-    const struct flotilla_groups *groups = NULL;
-    const struct flotilla_group_description *description = NULL;
     int64_t end = 0;
     bool committed =
         CALL(w, flotilla_group_commit, w->client, "admin", TOPIC, 0, w->rounds, TIMEOUT_MS, ERROR_OF(w));
-    committed &= CALL(w, flotilla_group_commit_all, w->client, "admin", all, 1, TIMEOUT_MS, ERROR_OF(w));
     CALL(w, flotilla_group_offsets, w->client, "admin", NULL, TIMEOUT_MS, &offsets, ERROR_OF(w));
     flotilla_result_free(offsets);
-    if (CALL(w, flotilla_group_list, w->client, TIMEOUT_MS, &groups, ERROR_OF(w)))
-        measure_lags(w, groups);
-    flotilla_result_free(groups);
-    CALL(w, flotilla_group_describe, w->client, "admin", TIMEOUT_MS, &description, ERROR_OF(w));
-    flotilla_result_free(description);
+    CALL(w, flotilla_call_all, w->client, "listGroups", "{\"figures\": true}", TIMEOUT_MS, NULL, ERROR_OF(w));
     CALL(w, flotilla_offset_list, w->client, TOPIC, 0, FLOTILLA_OFFSET_END, TIMEOUT_MS, &end, ERROR_OF(w));
     if (committed)
-        CALL(w, flotilla_group_delete, w->client, "admin", NULL, TIMEOUT_MS, ERROR_OF(w));
+        CALL(w, flotilla_call, w->client, "deleteGroup", "{\"group\": \"admin\"}", TIMEOUT_MS, NULL,
+             ERROR_OF(w));
 }
 
 static void cluster_round(struct worker *w)

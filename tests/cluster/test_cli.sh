@@ -149,7 +149,7 @@ expect 0 '"before":[0-9]+,"after":0' flotilla group reset solo --to 0 --partitio
 expect 0 'after":[1-9]' flotilla group reset solo --to 2100-01-01 --json
 expect 2 'either --to WHERE or --shift-by' flotilla group reset solo
 expect 0 'group solo has no members' flotilla group members solo
-expect 0 '^\[\]$' flotilla group members solo --json
+expect 0 '"members":\[\]' flotilla group members solo --json
 expect 0 'deleted solo' flotilla group delete solo
 expect 1 'unknown group.*group list' flotilla group describe solo
 
@@ -350,8 +350,8 @@ until_shows ' 503 ' get /readyz # Without a majority the node is live but not re
 expect 0 ' 200 ' get /livez
 # Commands must not return incomplete results silently, and must name the unavailable node or partition. On a busy
 # machine, the short timeout may expire before the node has responded.
-eventually 1 '[0-9]+ of 16 partitions of __consumer_offsets have no leader' flotilla group list --timeout 1s
-eventually 1 'group pair: .* __consumer_offsets/[0-9]+: the partition has no leader' flotilla group describe pair --timeout 1s
+eventually 1 'a coordinator is missing' flotilla group list --timeout 1s
+eventually 1 'group pair: its coordinator is missing' flotilla group describe pair --timeout 1s
 eventually 3 'node 3 .* does not respond: connection refused' flotilla cluster log-level 3 info --timeout 1s
 eventually 3 'binary/[0-9]+ .*was not read to its end' timeout 20 flotilla consume binary --exit-at-end --timeout 1s
 eventually 3 'could not join group pair' timeout 20 flotilla consume binary --group pair --exit-at-end --timeout 1s

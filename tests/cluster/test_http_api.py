@@ -355,6 +355,13 @@ def check_groups(c, nodes):
         assert moves(node("POST", "/groups/g0/reset", {"to": "start", "dry_run": True})) == [(1, 0), (2, 0), (2, 0)]
         group = node("GET", "/groups/g0")
         assert (group["lag"], [p["lag"] for p in group["partitions"]]) == (1, [0, 0, 1])
+    for by, offsets in (-1, [(1, 0), (2, 1), (2, 1)]), (2**63 - 1, [(0, 1), (1, 2), (1, 3)]):
+        assert moves(api("POST", "/groups/g2/shift", {"by": by, "topics": ["read", "read"]})) == offsets
+    api("POST", "/groups/new/shift", {"by": 1, "topics": ["read"]}, 404)
+    fill_topic(api, "read-too")
+    api("POST", "/groups/g2/reset", {"topic": "read-too", "to": "end"})
+    api("DELETE", "/groups/g2?topic=read")
+    assert api("GET", "/groups/g2")["topics"] == ["read-too"]
     with running_tool(c, "consume", "read", "--group", "g1", "-X", "group.instance.id=till"):
         eventually(lambda: all("member" in p for p in api("GET", "/groups/g1")["partitions"]))
         assert [m["instance"] for m in api("GET", "/groups/g1")["members"]] == ["till"]

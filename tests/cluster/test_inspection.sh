@@ -69,7 +69,7 @@ flotilla consume orders --group billing --exit-at-end >/dev/null
 flotilla consume orders --group audit --exit-at-end >/dev/null
 flotilla group reset audit --topic orders --to 4 >/dev/null
 expect 0 'LAG audit empty 0 [^ ]+ [^ ]+ [0-9]+ 18 billing empty 0 [^ ]+ [^ ]+ [0-9]+ 0 $' group list
-expect 0 '"group":"audit"[^}]*"lag":18' group list --json
+expect 0 '"name":"audit"[^}]*"lag":18' group list --json
 expect 0 'EPOCH audit' group list --no-counts
 for i in $(seq 70); do flotilla produce "many$i" x --create & ((i % 10)) || wait; done
 [ "$(flotilla topic list | awk '/^many/ && $5 == 1' | wc -l)" = 70 ] || fail "$(flotilla topic list)"
@@ -88,7 +88,7 @@ expect 0 'deleted 0 records' topic trim orders --partition 1 --before 1
 expect 0 '^7 $' consume orders --partition 1 --from beginning --count 1
 expect 0 '"dry_run":false,.*"partition":1,"before":2,"after":7' topic trim orders --json --before "$(date -u -d @$((now_ms / 1000 - 3600 + 21 * 60 + 30)) +%FT%T)"
 expect 0 "^$(seq -s ' ' 22 30) \$" consume orders --last 100
-expect 0 '"group":"audit"[^}]*"lag":9' group list --json
+expect 0 '"name":"audit"[^}]*"lag":9' group list --json
 # A record that arrives during the question is not deleted.
 rm out
 { eventually grep -qs Continue out && flotilla produce notes late && echo y; } |
@@ -108,7 +108,7 @@ producer=$!
 eventually expect 0 ' healthy, 3 of 3 nodes up .*RECORDS/S notes 1 [0-9,]+ [0-9.]+ (B|KiB) [1-9].* LAG audit empty 0 9 billing .* OLDEST jobs 4 0 0 .* idle 0 ' top --once
 kill $producer
 wait $producer || true
-expect 0 '"groups":\[\{"group":"audit","state":"empty","members":0,"lag":9\}.*"name":"jobs",.*"ready":4.*"errors":\{\}' top --once --json
+expect 0 '"groups":\[\{"name":"audit","state":"empty"[^}]*"member_count":0,"lag":9,.*"name":"jobs",.*"ready":4.*"errors":\{\}' top --once --json
 expect 2 'not both' top --once --count 2
 expect 3 '127.0.0.1:1' top --bootstrap 127.0.0.1:1 --timeout 300ms
 TERM=xterm script -qec 'stty rows 24; flotilla top --count 2 --interval 100ms' /dev/null >screen || fail "top: $(cat screen)"

@@ -16,7 +16,7 @@ def alerts(api):
 
 def total(api, rate):
     history = api("GET", "/history")
-    return round(sum(sample[rate] for sample in history["samples"]) * history["interval_ms"] / 1000)
+    return round(sum(sample.get(rate, 0) for sample in history["samples"]) * history["interval_ms"] / 1000)
 
 
 def settle_next(api, queue, outcome="done"):
@@ -47,9 +47,9 @@ def test_history_counts_topics_and_queues_and_survives_a_restart():
             eventually(lambda: (total(api, "records_in_per_s"), total(api, "records_out_per_s")) == (34, 31))
             eventually(lambda: ("dead_letters", "queue q") in alerts(api))
         assert 40000 < total(api, "bytes_in_per_s") < 50000 and 10000 < total(api, "bytes_out_per_s") < 20000
-        eventually(lambda: [api("GET", "/history")["samples"][-1][name] for name in ("lag_records", "queue_ready")] == [30, 2])
+        eventually(lambda: [api("GET", "/history")["samples"][-1].get(name) for name in ("lag_records", "queue_ready")] == [30, 2])
         samples = api("GET", "/history")["samples"]
-        assert all(("produce_p99_us" in sample) == (sample["records_in_per_s"] > 0) for sample in samples), samples
+        assert all(("produce_p99_us" in sample) == (sample.get("records_in_per_s", 0) > 0) for sample in samples), samples
         assert samples[-1] not in api("GET", f"/history?since_ms={samples[-1]['time_ms']}")["samples"]
         eventually(lambda: [(event["state"], event["queue"]) for event in events(api, "dead_letters")] == [("firing", "q")])
         c.local("kill", "3")

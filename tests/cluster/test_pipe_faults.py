@@ -173,7 +173,7 @@ class Deployment:
         self.wait_for_confirmations(len(read(self.c, "orders")) + 8)
 
     def wait_for_members(self, count):
-        self.wait_until(lambda: {group["members"] for group in json.loads(self.c.tool("group", "list", "--json"))} == {count})
+        self.wait_until(lambda: {group["member_count"] for group in json.loads(self.c.tool("group", "list", "--json"))["items"]} == {count})
 
     def kill_node(self, node):
         self.c.local("kill", str(node))

@@ -201,8 +201,8 @@ expect 2 'unknown operation "raed"' flotilla acl grant bob --topic t --operation
 expect 1 'IPv4 address' flotilla acl grant bob --topic t --operation read --host example.com
 
 # Lesson: a name that somebody else chose must not be interpreted by the operator's display.
-flotilla consume orders --group $'a\e[2Jb\n\xc2\x9b\xff' --from beginning --exit-at-end >/dev/null
-expect 0 '^a\\x1b\[2Jb\\x0a\\xc2\\x9b\\xff ' flotilla group list
+flotilla consume orders --group $'a\e[2Jb\n\xc2\x9b' --from beginning --exit-at-end >/dev/null
+expect 0 '^a\\x1b\[2Jb\\x0a\\xc2\\x9b ' flotilla group list
 expect 0 '^bob +allow +read +group +a\\xe2\\x80\\xaebüro ' flotilla acl grant bob --group $'a\xe2\x80\xaebüro' --operation read
 expect 0 '^removed 1 rule' flotilla acl revoke --group $'a\xe2\x80\xaebüro'
 

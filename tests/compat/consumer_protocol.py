@@ -110,7 +110,7 @@ class Group(contextlib.AbstractContextManager):
         self.wait_for(lambda: len(self.model.values) >= len(self.produced), "records are missing")
         if sorted(self.model.values) != sorted(self.produced):
             raise Failure("the received values differ from the sent ones")
-        listed = json.loads(self.flotilla("group", "members", self.name, "--json"))
+        listed = json.loads(self.flotilla("group", "members", self.name, "--json"))["members"]
         if json.loads(self.flotilla("group", "describe", self.name, "--json"))["protocol"] != "flotilla":
             raise Failure("the client has fallen back to the classic protocol")
         if len(listed) != len(self.members):

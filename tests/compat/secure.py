@@ -290,7 +290,7 @@ class Client:
             consumer.receive(VALUES)
             consumer.finish()
         group = json.loads(self.cluster.flotilla("group", "describe", name, "--json"))
-        check([p["committed"] for p in group["partitions"]] == [10], "the group is %s" % group)
+        check([p["committed_offset"] for p in group["partitions"]] == [10], "the group is %s" % group)
 
     def wrong_host_name(self):
         """Presents a node's certificate at an address that it does not name."""

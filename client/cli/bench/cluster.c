@@ -1,5 +1,6 @@
 /* Starts, restarts and cleans up the cluster under test, and measures its latency baselines. */
 #include "client/cli/bench/bench.h"
+#include "client/cli/util/group_list.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -53,12 +54,12 @@ bool bench_measure_path_baseline(struct bench_cluster *b)
 /* ---- the cluster under test ---- */
 
 /* Deletes the benchmark's consumer groups. Their names start with the name of the topic that they read. */
-static void delete_groups(struct bench_cluster *b, const struct flotilla_groups *groups, const char *topic)
+static void delete_groups(struct bench_cluster *b, const json_t *groups, const char *topic)
 {
-    for (size_t i = 0; i < groups->count; i++) {
-        const char *name = groups->groups[i]->group;
+    for (size_t i = 0; i < json_array_size(groups); i++) {
+        const char *name = cli_member_text(json_array_get(groups, i), "name");
         if (strncmp(name, topic, strlen(topic)) == 0) {
-            flotilla_group_delete(b->client, name, NULL, (int)b->target.timeout_ms, NULL, 0);
+            cli_client_call(b->client, "deleteGroup", json_pack("{ss}", "group", name), false, (int)b->target.timeout_ms, NULL, NULL, 0);
         }
     }
 }
@@ -66,20 +67,18 @@ static void delete_groups(struct bench_cluster *b, const struct flotilla_groups 
 static void delete_topics(struct bench_cluster *b)
 {
     char error[512] = "";
-    const struct flotilla_groups *groups = NULL;
+    json_t *groups = NULL;
     int timeout_ms = (int)b->target.timeout_ms;
-    if (b->topic_count > 0 && flotilla_group_list(b->client, timeout_ms, &groups, NULL, 0) != 0) {
-        groups = NULL;
+    if (b->topic_count > 0) {
+        group_list_fetch(b->client, false, timeout_ms, &groups, NULL, 0);
     }
     for (size_t i = 0; i < b->topic_count; i++) {
-        if (groups != NULL) {
-            delete_groups(b, groups, b->topics[i]);
-        }
+        delete_groups(b, cli_member(groups, "items"), b->topics[i]);
         if (flotilla_topic_delete(b->client, b->topics[i], timeout_ms, error, sizeof(error)) != 0) {
             cli_error(b->command, "cannot delete the benchmark topic %s: %s", b->topics[i], error);
         }
     }
-    flotilla_result_free(groups);
+    json_decref(groups);
 }
 
 static void destroy_cluster(struct bench_cluster *b)

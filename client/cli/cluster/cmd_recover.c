@@ -1,5 +1,6 @@
 /* `flotilla cluster recover`: continues from the survivors after a majority of the nodes is lost for good. */
 #include "client/cli/commands/commands.h"
+#include "client/cli/util/group_list.h"
 #include "client/cli/util/connect.h"
 #include "flotilla_admin.h"
 #include <ctype.h>
@@ -75,14 +76,14 @@ static int check_group(struct cli_session *s, const struct flotilla_recovery *re
 static json_t *find_offsets_beyond_end(const struct cli_command *self, struct cli_session *s,
                                        const struct flotilla_recovery *recovery)
 {
-    const struct flotilla_groups *groups = NULL;
+    json_t *groups = NULL, *group;
     json_t *found = json_array();
     if (recovery->count == 0)
         return found;
-    int rc = flotilla_group_list(s->client, (int)s->target.timeout_ms, &groups, CLI_ERROR(*s));
-    for (size_t i = 0; rc == 0 && i < groups->count; i++)
-        rc = check_group(s, recovery, groups->groups[i]->group, found);
-    flotilla_result_free(groups);
+    int rc = group_list_fetch(s->client, false, (int)s->target.timeout_ms, &groups, CLI_ERROR(*s));
+    for (size_t i = 0; rc == 0 && (group = json_array_get(cli_member(groups, "items"), i)) != NULL; i++)
+        rc = check_group(s, recovery, cli_member_text(group, "name"), found);
+    json_decref(groups);
     if (rc == 0)
         return found;
     cli_error(self,

@@ -1,78 +1,43 @@
-/* The commands `flotilla group list`, `describe`, `members`, `remove` and `delete`. */
+/* The commands `flotilla group list`, `describe`, `members`, `reset`, `remove` and `delete`. */
 #include "client/cli/commands/commands.h"
 #include "client/cli/usage/deletion.h"
-#include "client/cli/util/connect.h"
-#include "client/cli/util/group_lag.h"
+#include "client/cli/util/group_list.h"
+#include "client/cli/util/position.h"
 
 #include <ctype.h>
 #include <inttypes.h>
-#include <stdlib.h>
 #include <string.h>
-#include <time.h>
-
-/* ---- list ---- */
-
-static json_t *info_json(const struct flotilla_group_info *g)
-{
-    return json_pack("{s:o, s:s, s:o, s:o, s:I, s:I}", "group", cli_json_text(g->group), "state", g->state,
-                     "protocol", cli_json_text(g->protocol), "assignor", cli_json_text(g->assignor), "epoch",
-                     (json_int_t)g->epoch, "members", (json_int_t)g->members);
-}
-
-static void print_groups_json(const struct flotilla_groups *list, const int64_t *lags)
-{
-    json_t *root = json_array();
-    for (size_t i = 0; i < list->count; i++) {
-        json_t *group = info_json(list->groups[i]);
-        if (lags != NULL) {
-            json_object_set_new(group, "lag", cli_json_number(lags[i]));
-        }
-        json_array_append_new(root, group);
-    }
-    cli_print_json(root);
-}
 
 static const char *or_dash(const char *text)
 {
     return text[0] != 0 ? text : "-";
 }
 
-static void print_groups(const struct flotilla_groups *list, const int64_t *lags)
+/* ---- list ---- */
+
+static void protocol_cell(struct cli_table *table, const json_t *group)
 {
-    static const char *const headings[] = {"GROUP",    "STATE", "MEMBERS", "PROTOCOL",
-                                           "ASSIGNOR", "EPOCH", "LAG"};
-    static const bool right[] = {false, false, true, false, false, true, true};
-    struct cli_table *table = cli_table_create(headings, right, lags != NULL ? 7 : 6);
-    for (size_t i = 0; i < list->count; i++) {
-        const struct flotilla_group_info *g = list->groups[i];
-        cli_table_cell(table, "%s", g->group);
-        cli_table_cell(table, "%s", or_dash(g->state));
-        cli_table_cell(table, "%" PRIu32, g->members);
-        cli_table_cell(table, "%s", or_dash(g->protocol));
-        cli_table_cell(table, "%s", or_dash(g->assignor));
-        cli_table_cell(table, "%" PRId64, g->epoch);
-        if (lags != NULL) {
-            cli_table_count(table, lags[i]);
-        }
-    }
-    cli_table_print(table, stdout);
-    cli_table_destroy(table);
+    cli_table_cell(table, "%s", or_dash(cli_member_text(group, "protocol")));
 }
 
-/* Stores an array in `lags` that the caller frees. Returns 0 or a library error. */
-static int fetch_lags(struct cli_session *s, const struct flotilla_groups *list, int64_t **lags)
+static void assignor_cell(struct cli_table *table, const json_t *group)
 {
-    const struct flotilla_topics *topics = NULL;
-    *lags = calloc(list->count + 1, sizeof(**lags));
-    if (*lags == NULL) {
-        abort();
-    }
-    int rc = flotilla_topic_measure(s->client, (int)s->target.timeout_ms, &topics, CLI_ERROR(*s));
-    if (rc == 0) {
-        rc = flotilla_group_lags(s->client, list, topics, (int)s->target.timeout_ms, *lags, CLI_ERROR(*s));
-    }
-    flotilla_result_free(topics);
-    return rc;
+    cli_table_cell(table, "%s", or_dash(cli_member_text(group, "assignor")));
+}
+
+static void print_groups(const json_t *list, bool has_lag)
+{
+    const struct cli_column columns[] = {
+        {"GROUP", .path = "name"},
+        {"STATE", .path = "state"},
+        {"MEMBERS", .path = "member_count", .format = COLUMN_NUMBER},
+        {"PROTOCOL", .cell = protocol_cell},
+        {"ASSIGNOR", .cell = assignor_cell},
+        {"EPOCH", .path = "epoch", .format = COLUMN_NUMBER},
+        {has_lag ? "LAG" : NULL, .path = "lag", .format = COLUMN_COUNT},
+        {0},
+    };
+    cli_print_table(cli_member(list, "items"), columns);
 }
 
 static int list_groups(const struct cli_command *self, int argc, char **argv)
@@ -83,47 +48,21 @@ static int list_groups(const struct cli_command *self, int argc, char **argv)
         {"no-counts", 0, CLI_FLAG, &no_counts, NULL, "omit the lag, which is faster", 0, 0},
         CLI_TARGET_OPTIONS(s.target),
     };
-    const struct flotilla_groups *list = NULL;
-    int64_t *lags = NULL;
+    json_t *list = NULL;
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 0, 0);
+    if (status < 0) {
+        status = cli_end(
+            self, &s, group_list_fetch(s.client, !no_counts, (int)s.target.timeout_ms, &list, CLI_ERROR(s)));
+    }
     if (status >= 0) {
         return status;
     }
-    int rc = flotilla_group_list(s.client, (int)s.target.timeout_ms, &list, CLI_ERROR(s));
-    status = cli_end(self, &s, rc == 0 && !no_counts ? fetch_lags(&s, list, &lags) : rc);
-    if (status < 0) {
-        s.target.json ? print_groups_json(list, lags) : print_groups(list, lags);
-        status = CLI_OK;
-    }
-    free(lags);
-    flotilla_result_free(list);
-    return status;
+    s.target.json ? cli_print_json(json_incref(list)) : print_groups(list, !no_counts);
+    json_decref(list);
+    return CLI_OK;
 }
 
 /* ---- describe ---- */
-
-static void print_lag_json(const struct flotilla_group_description *d, const struct group_lag *lag)
-{
-    json_t *root = info_json(d->info), *partitions = json_array();
-    for (size_t i = 0; i < lag->count; i++) {
-        const struct group_lag_row *r = &lag->rows[i];
-        json_array_append_new(
-            partitions, json_pack("{s:s, s:I, s:o, s:o, s:o, s:o, s:o, s:s, s:I, s:o}", "topic", r->topic,
-                                  "partition", (json_int_t)r->partition, "committed",
-                                  cli_json_number(r->committed), "end", cli_json_number(r->end), "lag",
-                                  cli_json_number(group_lag_records(r)), "lag_ms", cli_json_number(r->lag_ms),
-                                  "member", cli_json_text(r->owner != NULL ? r->owner->member_id : ""),
-                                  "host", r->owner != NULL ? r->owner->host : "", "commit_time_ms",
-                                  (json_int_t)r->commit_time_ms, "metadata", cli_json_text(r->metadata)));
-    }
-    json_object_set_new(root, "partitions", partitions);
-    cli_print_json(root);
-}
-
-static void number_cell(struct cli_table *table, int64_t number)
-{
-    cli_table_cell(table, number >= 0 ? "%" PRId64 : "-", number);
-}
 
 static bool ends_with_uuid(const char *text, size_t size)
 {
@@ -140,205 +79,242 @@ static bool ends_with_uuid(const char *text, size_t size)
 
 /* Adds a cell with the owner's id. A trailing UUID is shortened to eight digits; `group members` shows the
  * full id. */
-static void owner_cell(struct cli_table *table, const struct flotilla_group_member *owner)
+static void owner_cell(struct cli_table *table, const json_t *row)
 {
-    const char *name = owner == NULL                ? "-"
-                       : owner->instance_id[0] != 0 ? owner->instance_id
-                                                    : owner->member_id;
+    const char *instance = cli_member_text(row, "owner.instance");
+    const char *name = instance[0] != 0 ? instance : or_dash(cli_member_text(row, "member"));
     size_t size = strlen(name);
     cli_table_cell(table, "%.*s", (int)(ends_with_uuid(name, size) ? size - 28 : size), name);
 }
 
-static void lag_row(struct cli_table *table, const struct group_lag_row *r, int64_t now_ms)
+static const struct cli_column lag_columns[] = {
+    {"TOPIC", .path = "topic"},
+    {"PARTITION", .path = "partition", .format = COLUMN_NUMBER},
+    {"COMMITTED", .path = "committed_offset", .format = COLUMN_NUMBER},
+    {"COMMIT AGE", .path = "commit_time_ms", .format = COLUMN_AGE},
+    {"END", .path = "end_offset", .format = COLUMN_NUMBER},
+    {"LAG", .path = "lag", .format = COLUMN_NUMBER},
+    {"LAG TIME", .path = "lag_ms", .format = COLUMN_DURATION},
+    {"OWNER", .cell = owner_cell},
+    {"HOST", .path = "owner.host"},
+    {"METADATA", .path = "metadata", .format = COLUMN_OPTIONAL},
+    {0},
+};
+
+/* Gives each partition the member "owner", which describes the member that owns it. */
+static void add_owners(json_t *rows, const json_t *members)
 {
-    char text[32];
-    cli_table_cell(table, "%s", r->topic);
-    cli_table_cell(table, "%" PRIu32, r->partition);
-    number_cell(table, r->committed);
-    cli_table_cell(table, "%s",
-                   r->commit_time_ms > 0 ? cli_duration(text, sizeof(text), now_ms - r->commit_time_ms)
-                                         : "-");
-    number_cell(table, r->end);
-    number_cell(table, group_lag_records(r));
-    cli_table_cell(table, "%s", cli_duration(text, sizeof(text), r->lag_ms));
-    owner_cell(table, r->owner);
-    cli_table_cell(table, "%s", r->owner != NULL ? or_dash(r->owner->host) : "-");
-    cli_table_cell(table, "%s", r->metadata);
+    json_t *by_id = json_object(), *item;
+    for (size_t i = 0; (item = json_array_get(members, i)) != NULL; i++) {
+        json_object_set(by_id, cli_member_text(item, "id"), item);
+    }
+    for (size_t i = 0; (item = json_array_get(rows, i)) != NULL; i++) {
+        json_object_set(item, "owner", json_object_get(by_id, cli_member_text(item, "member")));
+    }
+    json_decref(by_id);
 }
 
-static void print_lag(const struct flotilla_group_description *d, const struct group_lag *lag)
+static void print_lag(const json_t *group)
 {
-    static const char *const headings[] = {"TOPIC", "PARTITION", "COMMITTED", "COMMIT AGE", "END",
-                                           "LAG",   "LAG TIME",  "OWNER",     "HOST",       "METADATA"};
-    static const bool right[] = {false, true, true, true, true, true, true, false, false, false};
+    json_t *rows = cli_member(group, "partitions");
+    int64_t members = cli_member_integer(group, "member_count"), lag = cli_member_integer(group, "lag");
+    const char *assignor = cli_member_text(group, "assignor");
     char total[32];
-    printf("group %s: %s, %" PRIu32 " member%s", d->info->group, or_dash(d->info->state), d->info->members,
-           d->info->members == 1 ? "" : "s");
-    printf(d->info->assignor[0] != 0 ? ", %s" : "%s", d->info->assignor);
-    printf(", epoch %" PRId64 ", lag %s records\n\n", d->info->epoch,
-           cli_count(total, sizeof(total), (uint64_t)group_lag_total(lag)));
-    if (lag->count == 0) {
+    cli_line(
+        stdout, "group %s: %s, %" PRId64 " member%s%s%s, epoch %" PRId64 ", lag %s%s",
+        cli_member_text(group, "name"), cli_member_text(group, "state"), members, members == 1 ? "" : "s",
+        assignor[0] != 0 ? ", " : "", assignor, cli_member_integer(group, "epoch"),
+        lag >= 0 ? cli_count(total, sizeof(total), (uint64_t)lag) : "unknown", lag >= 0 ? " records" : "");
+    putchar('\n');
+    if (json_array_size(rows) == 0) {
         printf("The group has no committed offsets and no assigned partitions.\n");
         return;
     }
-    struct cli_table *table = cli_table_create(headings, right, 10);
-    int64_t now_ms = cli_wall_ms();
-    for (size_t i = 0; i < lag->count; i++) {
-        lag_row(table, &lag->rows[i], now_ms);
-    }
-    cli_table_print(table, stdout);
-    cli_table_destroy(table);
+    add_owners(rows, cli_member(group, "members"));
+    cli_print_table(rows, lag_columns);
 }
 
-static int describe(const struct cli_command *self, int argc, char **argv)
-{
-    struct cli_session s = CLI_SESSION;
-    struct cli_option options[] = {CLI_TARGET_OPTIONS(s.target)};
-    const struct flotilla_group_description *d = NULL;
-    struct group_lag lag = {0};
-    int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 1, 1);
-    if (status >= 0) {
-        return status;
-    }
-    int rc = flotilla_group_describe(s.client, s.rest[0], (int)s.target.timeout_ms, &d, CLI_ERROR(s));
-    if (rc == 0) {
-        group_lag_measure(&lag, s.client, d, (int)s.target.timeout_ms);
-    }
-    status = cli_end(self, &s, rc);
-    if (status < 0) {
-        s.target.json ? print_lag_json(d, &lag) : print_lag(d, &lag);
-        status = CLI_OK;
-    }
-    group_lag_close(&lag);
-    flotilla_result_free(d);
-    return status;
-}
+static const struct cli_operation describe = {"getGroup", {"group"}, .print = print_lag};
 
 /* ---- members ---- */
 
-/* Formats a sorted partition list with ranges, such as "orders 0-2,5 clicks 1". */
-static void partitions_text(char *out, size_t size, const struct flotilla_partition *const *p, size_t count)
+/* Adds a cell with ranges of partitions, such as "orders 0-2,5 clicks 1". */
+static void partitions_cell(struct cli_table *table, const json_t *topics, const char *if_empty)
 {
+    char text[512] = "";
     size_t used = 0;
-    out[0] = 0;
-    for (size_t i = 0; i < count && used < size; i++) {
-        bool same = i > 0 && strcmp(p[i]->topic, p[i - 1]->topic) == 0;
-        size_t last = i;
-        while (last + 1 < count && strcmp(p[last + 1]->topic, p[i]->topic) == 0 &&
-               p[last + 1]->partition == p[last]->partition + 1) {
-            last++;
+    const json_t *topic;
+    for (size_t t = 0; (topic = json_array_get(topics, t)) != NULL && used < sizeof(text); t++) {
+        const json_t *numbers = cli_member(topic, "partitions");
+        used += (size_t)snprintf(text + used, sizeof(text) - used, "%s%s", t > 0 ? " " : "",
+                                 cli_member_text(topic, "topic"));
+        for (size_t i = 0; i < json_array_size(numbers) && used < sizeof(text); i++) {
+            int64_t number = cli_member_integer(json_array_get(numbers, i), "");
+            bool continues = i > 0 && cli_member_integer(json_array_get(numbers, i - 1), "") == number - 1;
+            if (!continues || cli_member_integer(json_array_get(numbers, i + 1), "") != number + 1) {
+                used += (size_t)snprintf(text + used, sizeof(text) - used, "%c%" PRId64,
+                                         continues ? '-'
+                                         : i > 0   ? ','
+                                                   : ' ',
+                                         number);
+            }
         }
-        used += (size_t)snprintf(out + used, size - used, "%s%s%s%" PRId32, same || i == 0 ? "" : " ",
-                                 same ? "," : p[i]->topic, same ? "" : " ", p[i]->partition);
-        if (last > i && used < size) {
-            used += (size_t)snprintf(out + used, size - used, "-%" PRId32, p[last]->partition);
-        }
-        i = last;
     }
+    cli_table_cell(table, "%s", used > 0 ? text : if_empty);
 }
 
-static void print_members(const struct flotilla_group_description *d)
+static void assigned_cell(struct cli_table *table, const json_t *member)
 {
-    static const char *const headings[] = {"MEMBER", "INSTANCE",       "CLIENT",   "HOST",  "RACK",
-                                           "EPOCH",  "LAST HEARTBEAT", "ASSIGNED", "TARGET"};
-    static const bool right[] = {false, false, false, false, false, true, true, false, false};
-    if (d->member_count == 0) {
-        printf("group %s has no members\n", d->info->group);
-        return;
-    }
-    struct cli_table *table = cli_table_create(headings, right, 9);
-    for (size_t i = 0; i < d->member_count; i++) {
-        const struct flotilla_group_member *m = d->members[i];
-        char assigned[512], target[512];
-        partitions_text(assigned, sizeof(assigned), m->assigned, m->assigned_count);
-        partitions_text(target, sizeof(target), m->target, m->target_count);
-        cli_table_cell(table, "%s", m->member_id);
-        cli_table_cell(table, "%s", m->instance_id);
-        cli_table_cell(table, "%s", or_dash(m->client_id));
-        cli_table_cell(table, "%s", or_dash(m->host));
-        cli_table_cell(table, "%s", m->rack);
-        cli_table_cell(table, "%" PRId64, m->epoch);
-        cli_table_cell(table, "%" PRIu64 " ms", m->heartbeat_age_ms);
-        cli_table_cell(table, "%s", or_dash(assigned));
-        cli_table_cell(table, "%s", strcmp(assigned, target) == 0 ? "" : target);
-    }
-    cli_table_print(table, stdout);
-    cli_table_destroy(table);
+    partitions_cell(table, cli_member(member, "assigned"), "-");
 }
 
-static json_t *partitions_json(const struct flotilla_partition *const *p, size_t count)
+static void target_cell(struct cli_table *table, const json_t *member)
 {
-    json_t *array = json_array();
-    for (size_t i = 0; i < count; i++) {
-        json_array_append_new(
-            array, json_pack("{s:s, s:I}", "topic", p[i]->topic, "partition", (json_int_t)p[i]->partition));
-    }
-    return array;
+    const json_t *target = cli_member(member, "target");
+    partitions_cell(table, json_equal(target, cli_member(member, "assigned")) ? NULL : target, "");
 }
 
-static void print_members_json(const struct flotilla_group_description *d)
+static const struct cli_column member_columns[] = {
+    {"MEMBER", .path = "id"},
+    {"INSTANCE", .path = "instance", .format = COLUMN_OPTIONAL},
+    {"CLIENT", .path = "client_id"},
+    {"HOST", .path = "host"},
+    {"RACK", .path = "rack", .format = COLUMN_OPTIONAL},
+    {"EPOCH", .path = "epoch", .format = COLUMN_NUMBER},
+    {"LAST HEARTBEAT", .path = "heartbeat_age_ms", .format = COLUMN_DURATION},
+    {"ASSIGNED", .cell = assigned_cell},
+    {"TARGET", .cell = target_cell},
+    {0},
+};
+
+static void print_members(const json_t *group)
 {
-    json_t *root = json_array();
-    for (size_t i = 0; i < d->member_count; i++) {
-        const struct flotilla_group_member *m = d->members[i];
-        json_t *topics = json_array();
-        for (size_t k = 0; k < m->topic_count; k++) {
-            json_array_append_new(topics, json_string(m->topics[k]));
-        }
-        json_array_append_new(
-            root, json_pack("{s:o, s:o, s:o, s:s, s:s, s:I, s:o, s:s, s:o, s:o, s:I}", "member",
-                            cli_json_text(m->member_id), "instance", cli_json_text(m->instance_id), "client",
-                            cli_json_text(m->client_id), "host", m->host, "rack", m->rack, "epoch",
-                            (json_int_t)m->epoch, "topics", topics, "pattern", m->pattern, "assigned",
-                            partitions_json(m->assigned, m->assigned_count), "target",
-                            partitions_json(m->target, m->target_count), "heartbeat_age_ms",
-                            (json_int_t)m->heartbeat_age_ms));
+    if (cli_member_integer(group, "member_count") > 0) {
+        cli_print_table(cli_member(group, "members"), member_columns);
+    } else {
+        cli_line(stdout, "group %s has no members", cli_member_text(group, "name"));
     }
-    cli_print_json(root);
 }
 
 static int members(const struct cli_command *self, int argc, char **argv)
 {
+    static const struct cli_operation get = {"getGroup", {"group"}, .print = print_members};
     struct cli_session s = CLI_SESSION;
     struct cli_option options[] = {CLI_TARGET_OPTIONS(s.target)};
-    const struct flotilla_group_description *d = NULL;
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 1, 1);
-    if (status < 0) {
-        status =
-            cli_end(self, &s,
-                    flotilla_group_describe(s.client, s.rest[0], (int)s.target.timeout_ms, &d, CLI_ERROR(s)));
+    return status >= 0 ? status : cli_finish_operation(self, &s, &get, json_pack("{sb}", "skip_lag", true));
+}
+
+/* ---- reset ---- */
+
+struct reset {
+    const char *to;
+    int64_t shift_by;
+    struct cli_list topics;
+    int64_t partition; /* -1 selects all. */
+    bool dry_run;
+    enum flotilla_start start;
+    int64_t value;
+};
+
+static void change_cell(struct cli_table *table, const json_t *row)
+{
+    int64_t before = cli_member_integer(row, "before");
+    cli_table_cell(table, before >= 0 ? "%+" PRId64 : "-", cli_member_integer(row, "after") - before);
+}
+
+static const struct cli_column reset_columns[] = {
+    {"TOPIC", .path = "topic"},
+    {"PARTITION", .path = "partition", .format = COLUMN_NUMBER},
+    {"BEFORE", .path = "before", .format = COLUMN_NUMBER},
+    {"AFTER", .path = "after", .format = COLUMN_NUMBER},
+    {"CHANGE", .cell = change_cell, .format = COLUMN_NUMBER},
+    {0},
+};
+
+static json_t *reset_arguments(const struct reset *r, const char *group)
+{
+    json_t *topics = json_array();
+    for (size_t i = 0; i < r->topics.count; i++) {
+        json_array_append_new(topics, cli_json_text(r->topics.items[i]));
     }
+    json_t *arguments =
+        json_pack("{ss so so* sb}", "group", group, "topics", topics, "partition",
+                  r->partition >= 0 ? json_integer(r->partition) : NULL, "dry_run", r->dry_run);
+    if (r->to == NULL) {
+        json_object_set_new(arguments, "by", json_integer(r->shift_by));
+    } else if (r->start == FLOTILLA_START_BEGINNING || r->start == FLOTILLA_START_END) {
+        json_object_set_new(arguments, "to", json_string(r->start == FLOTILLA_START_END ? "end" : "start"));
+    } else {
+        json_object_set_new(arguments, r->start == FLOTILLA_START_TIME ? "time_ms" : "offset",
+                            json_integer(r->value));
+    }
+    return arguments;
+}
+
+static int move_offsets(const struct cli_command *self, struct cli_session *s, const struct reset *r)
+{
+    const char *group = s->rest[0];
+    json_t *result;
+    int rc = cli_call(s, r->to != NULL ? "resetGroup" : "shiftGroup", reset_arguments(r, group), &result);
+    if (rc == FLOTILLA_ERR_GROUP_NOT_EMPTY) {
+        snprintf(CLI_ERROR(*s),
+                 "group %s has members, which would overwrite the new offsets; stop them first "
+                 "(`flotilla group members %s`)",
+                 group, group);
+    }
+    int status = cli_end(self, s, rc);
     if (status >= 0) {
         return status;
     }
-    s.target.json ? print_members_json(d) : print_members(d);
-    flotilla_result_free(d);
+    if (s->target.json) {
+        cli_print_json(json_incref(result));
+    } else {
+        cli_print_table(cli_member(result, "partitions"), reset_columns);
+        printf(r->dry_run ? "\nnothing was changed (--dry-run)\n" : "\ngroup %s was reset\n", group);
+    }
+    json_decref(result);
     return CLI_OK;
+}
+
+static bool check_reset(const struct cli_command *self, struct reset *r)
+{
+    if ((r->to == NULL) == (r->shift_by == 0)) {
+        cli_error(self, "give either --to WHERE or --shift-by N");
+        return false;
+    }
+    return r->to == NULL || position_parse(self, "--to", r->to, &r->start, &r->value);
+}
+
+static int reset(const struct cli_command *self, int argc, char **argv)
+{
+    struct cli_session s = CLI_SESSION;
+    struct reset r = {.partition = -1};
+    struct cli_option options[] = {
+        {"to", 0, CLI_TEXT, &r.to, "WHERE", "beginning, end, OFFSET, UTC TIME, or -5m", 0, 0},
+        {"shift-by", 0, CLI_NUMBER, &r.shift_by, "N",
+         "move the offsets by N records; a negative N moves them back", 0, 0},
+        {"topic", 't', CLI_LIST, &r.topics, "NAME",
+         "reset only this topic; repeatable (default: all topics with committed offsets)", 0, 0},
+        {"partition", 'p', CLI_NUMBER, &r.partition, "N", "reset only this partition", 0, INT32_MAX},
+        {"dry-run", 0, CLI_FLAG, &r.dry_run, NULL, "show the changes without applying them", 0, 0},
+        CLI_TARGET_OPTIONS(s.target),
+    };
+    int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 1, &s.rest_count, 1);
+    if (status < 0) {
+        status = check_reset(self, &r) ? cli_open(self, &s) : CLI_USAGE;
+    }
+    if (status < 0) {
+        status = move_offsets(self, &s, &r);
+    }
+    cli_list_free(&r.topics);
+    return status;
 }
 
 /* ---- remove ---- */
 
-static int remove_member(const struct cli_command *self, int argc, char **argv)
-{
-    struct cli_session s = CLI_SESSION;
-    struct cli_option options[] = {CLI_TARGET_OPTIONS(s.target)};
-    int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 2, 2);
-    if (status < 0) {
-        status = cli_end(
-            self, &s,
-            flotilla_group_remove(s.client, s.rest[0], s.rest[1], (int)s.target.timeout_ms, CLI_ERROR(s)));
-    }
-    if (status >= 0) {
-        return status;
-    }
-    if (s.target.json) {
-        cli_print_json(
-            json_pack("{s:s, s:s, s:b}", "group", s.rest[0], "instance", s.rest[1], "removed", true));
-    } else {
-        printf("removed %s from %s\n", s.rest[1], s.rest[0]);
-    }
-    return CLI_OK;
-}
+static const struct cli_operation remove_member = {
+    "removeGroupMember", {"group", "instance"}, .text = "removed %2$s from %1$s"};
 
 /* ---- delete ---- */
 
@@ -365,7 +341,7 @@ static int delete_group(const struct cli_command *self, int argc, char **argv)
     }
     return deletion_end(
         self, &s, &d,
-        flotilla_group_delete(s.client, s.rest[0], topic, (int)s.target.timeout_ms, CLI_ERROR(s)));
+        cli_call(&s, "deleteGroup", json_pack("{ss ss*}", "group", s.rest[0], "topic", topic), NULL));
 }
 
 const struct cli_command group_commands[] = {
@@ -381,7 +357,8 @@ const struct cli_command group_commands[] = {
         .arguments = "GROUP",
         .summary = "Show a group's committed offset, lag and owner for each partition",
         .examples = "  flotilla group describe billing\n  watch flotilla group describe billing",
-        .run = describe,
+        .run = cli_run_operation,
+        .operation = &describe,
     },
     {
         .name = "group members",
@@ -391,12 +368,22 @@ const struct cli_command group_commands[] = {
         .run = members,
     },
     {
+        .name = "group reset",
+        .arguments = "GROUP",
+        .summary = "Move the committed offsets of a group that has no members",
+        .examples = "  flotilla group reset billing --to beginning --dry-run\n"
+                    "  flotilla group reset billing --topic order.created --to 2026-03-01T10:00:00\n"
+                    "  flotilla group reset billing --shift-by -100",
+        .run = reset,
+    },
+    {
         .name = "group remove",
         .arguments = "GROUP INSTANCE",
         .summary = "Remove a static member without waiting for its session timeout",
         .examples = "  flotilla group members billing      # shows the instance ids\n  flotilla group remove "
                     "billing till-7",
-        .run = remove_member,
+        .run = cli_run_operation,
+        .operation = &remove_member,
     },
     {
         .name = "group delete",

@@ -58,18 +58,16 @@ static json_t *topic_json(const struct top_snapshot *s, size_t index)
 
 static void group_row(struct cli_table *table, const struct top_snapshot *s, size_t index)
 {
-    const struct top_group *g = &s->groups[index];
-    cli_table_cell(table, "%s", g->info->group);
-    cli_table_cell(table, "%s", g->info->state);
-    cli_table_count(table, g->info->members);
-    cli_table_count(table, g->lag);
+    const json_t *group = s->groups[index];
+    cli_table_cell(table, "%s", cli_member_text(group, "name"));
+    cli_table_cell(table, "%s", cli_member_text(group, "state"));
+    cli_table_count(table, cli_member_integer(group, "member_count"));
+    cli_table_count(table, cli_member_integer(group, "lag"));
 }
 
 static json_t *group_json(const struct top_snapshot *s, size_t index)
 {
-    const struct top_group *g = &s->groups[index];
-    return json_pack("{s:o, s:s, s:I, s:o}", "group", cli_json_text(g->info->group), "state", g->info->state,
-                     "members", (json_int_t)g->info->members, "lag", cli_json_number(g->lag));
+    return json_deep_copy(s->groups[index]);
 }
 
 static void queue_row(struct cli_table *table, const struct top_snapshot *s, size_t index)

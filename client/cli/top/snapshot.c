@@ -30,8 +30,9 @@ static int compare_topics(const void *a, const void *b)
 
 static int compare_groups(const void *a, const void *b)
 {
-    const struct top_group *x = a, *y = b;
-    return compare_rows((double)x->lag, x->info->group, (double)y->lag, y->info->group);
+    const json_t *x = *(json_t *const *)a, *y = *(json_t *const *)b;
+    return compare_rows((double)cli_member_integer(x, "lag"), cli_member_text(x, "name"),
+                        (double)cli_member_integer(y, "lag"), cli_member_text(y, "name"));
 }
 
 /* Returns a negative number if the counts are unknown. */
@@ -64,22 +65,14 @@ static void fetch_topics(struct top_snapshot *s, struct flotilla_client *client,
 static void fetch_groups(struct top_snapshot *s, struct flotilla_client *client, int timeout_ms)
 {
     struct top_failure *f = &s->failures[TOP_GROUPS];
-    f->status = flotilla_group_list(client, timeout_ms, &s->group_list, ERROR_OF(f));
-    if (f->status == 0) {
-        f->status = flotilla_topic_measure(client, timeout_ms, &s->topic_list, ERROR_OF(f));
-    }
-    if (f->status != 0) {
-        return;
-    }
-    size_t count = s->group_list->count;
-    int64_t *lags = rows_create(count, sizeof(*lags));
-    f->status = flotilla_group_lags(client, s->group_list, s->topic_list, timeout_ms, lags, ERROR_OF(f));
-    s->groups = rows_create(count, sizeof(*s->groups));
-    for (size_t i = 0; f->status == 0 && i < count; i++) {
-        s->groups[s->counts[TOP_GROUPS]++] = (struct top_group){s->group_list->groups[i], lags[i]};
+    f->status = group_list_fetch(client, true, timeout_ms, &s->group_list, ERROR_OF(f));
+    const json_t *items = cli_member(s->group_list, "items");
+    s->counts[TOP_GROUPS] = json_array_size(items);
+    s->groups = rows_create(json_array_size(items), sizeof(*s->groups));
+    for (size_t i = 0; i < json_array_size(items); i++) {
+        s->groups[i] = json_array_get(items, i);
     }
     qsort(s->groups, s->counts[TOP_GROUPS], sizeof(*s->groups), compare_groups);
-    free(lags);
 }
 
 static void fetch_queues(struct top_snapshot *s, struct flotilla_client *client, const char *vhost,
@@ -124,7 +117,6 @@ void top_snapshot_close(struct top_snapshot *s)
     free(s->groups);
     free(s->queues);
     flotilla_result_free(s->cluster);
-    flotilla_result_free(s->topic_list);
-    flotilla_result_free(s->group_list);
+    json_decref(s->group_list);
     json_decref(s->queue_list);
 }

@@ -3,7 +3,7 @@
 #ifndef CLI_TOP_SNAPSHOT_H
 #define CLI_TOP_SNAPSHOT_H
 
-#include "client/cli/util/operation.h"
+#include "client/cli/util/group_list.h"
 #include "client/cli/util/topic_usage.h"
 
 enum top_section { TOP_NODES, TOP_TOPICS, TOP_GROUPS, TOP_QUEUES, TOP_SECTIONS };
@@ -12,10 +12,6 @@ struct top_failure {
     int status; /* 0, or the library error for which the section is empty. */
     char message[512];
 };
-struct top_group {
-    const struct flotilla_group_info *info;
-    int64_t lag; /* -1 if unknown. */
-};
 
 struct top_snapshot {
     int64_t time_ms;
@@ -23,13 +19,12 @@ struct top_snapshot {
     size_t counts[TOP_SECTIONS];                 /* The number of rows in each section. */
     const struct flotilla_cluster_info *cluster; /* NULL after a failure. */
     json_t **topics;                             /* The highest rate first, without internal topics. */
-    struct top_group *groups;                    /* The highest lag first. */
+    json_t **groups;                    /* The highest lag first. */
     json_t **queues;                             /* The deepest first. */
 
     /* The results that the rows point into. Each may be NULL. */
     struct topic_usage usage;
-    const struct flotilla_topics *topic_list;
-    const struct flotilla_groups *group_list;
+    json_t *group_list;
     json_t *queue_list;
 };
 

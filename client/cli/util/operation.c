@@ -131,13 +131,14 @@ int cli_call_all(struct cli_session *s, const char *operation, json_t *arguments
 /* ---- commands that make one call ---- */
 
 static void print_result(const struct cli_operation *operation, const json_t *result,
-                         const char *first_argument)
+                         const struct cli_session *s)
 {
     const json_t *items = json_object_get(result, "items");
     if (operation->columns != NULL && json_array_size(items) > 0)
         cli_print_table(items, operation->columns);
     else if (operation->text != NULL)
-        cli_line(stdout, operation->text, first_argument);
+        cli_line(stdout, operation->text, s->rest_count > 0 ? s->rest[0] : "",
+                 s->rest_count > 1 ? s->rest[1] : "");
     if (operation->print != NULL)
         operation->print(result);
 }
@@ -160,7 +161,7 @@ int cli_finish_operation(const struct cli_command *self, struct cli_session *s,
     if (s->target.json)
         cli_print_json(json_incref(result));
     else
-        print_result(operation, result, s->rest_count > 0 ? s->rest[0] : "");
+        print_result(operation, result, s);
     json_decref(result);
     return CLI_OK;
 }

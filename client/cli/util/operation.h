@@ -60,7 +60,7 @@ struct cli_operation {
     const char *arguments[CLI_OPERATION_ARGUMENTS_MAX];
     bool is_paged;
     const struct cli_column *columns; /* For the result's "items". May be NULL. */
-    /* The line to print if there are no items or no columns, or NULL. "%s" stands for the first argument. */
+    /* The line to print if there are no items or no columns, or NULL. It formats the first two arguments. */
     const char *text;
     void (*print)(const json_t *result); /* Prints whatever follows the table. May be NULL. */
 };

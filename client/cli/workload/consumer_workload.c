@@ -1,5 +1,6 @@
 /* The consumer workload's producer, membership changes and bookkeeping. */
 #include "client/cli/workload/consumer_workload.h"
+#include "client/cli/util/operation.h"
 
 #include "client/cli/cli.h"
 #include <inttypes.h>
@@ -213,17 +214,19 @@ unsigned consumer_workload_rebalances(const struct consumer_workload *c)
 
 static bool is_stable(struct consumer_workload *c, unsigned members)
 {
-    const struct flotilla_group_description *d = NULL;
+    json_t *group, *row;
     size_t assigned = 0;
-    if (flotilla_group_describe(c->client, c->group, DESCRIBE_TIMEOUT_MS, &d, NULL, 0) != 0) {
+    if (cli_client_call(c->client, "getGroup", json_pack("{ss sb}", "group", c->group, "skip_lag", true), false,
+                        DESCRIBE_TIMEOUT_MS, &group, NULL, 0) != 0) {
         return false;
     }
-    for (size_t i = 0; i < d->member_count; i++) {
-        assigned += d->members[i]->assigned_count;
+    for (size_t i = 0; (row = json_array_get(cli_member(group, "partitions"), i)) != NULL; i++) {
+        assigned += cli_member(row, "member") != NULL;
     }
-    bool stable = d->member_count == members && strcmp(d->info->state, "stable") == 0 &&
+    bool stable = cli_member_integer(group, "member_count") == members &&
+                  strcmp(cli_member_text(group, "state"), "stable") == 0 &&
                   assigned == (members > 0 ? c->partitions : 0);
-    flotilla_result_free(d);
+    json_decref(group);
     return stable;
 }
 

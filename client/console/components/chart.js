@@ -5,9 +5,12 @@ import { color, theme } from '../core/theme.js';
 const GAP_MS = 20000; // Samples that are further apart are not connected.
 const LINE_COLORS = ['accent', 'second'];
 
-/** `series` is {member of a sample: label}, `format` formats a value, and `spanMs` is the width of the time axis. */
+/**
+ * `series` is {member of a sample: label}, `format` formats a value, and `spanMs` is the width of the time axis.
+ * An absent value is unknown, and interrupts the line. With `sparse`, it only means that nothing was measured.
+ */
 export const TimeChart = {
-  props: ['title', 'samples', 'series', 'format', 'spanMs'],
+  props: { title: String, samples: Array, series: Object, format: Function, spanMs: Number, sparse: Boolean },
   computed: { latest() { return this.samples.at(-1) ?? {}; } },
   mounted() {
     this.chart = new Chart(this.$refs.canvas, { type: 'line' });
@@ -30,11 +33,17 @@ export const TimeChart = {
         },
       };
     },
+    points(member) {
+      return this.samples.flatMap((sample, i) => {
+        const point = { x: sample.time_ms, y: sample[member] ?? null };
+        return point.x - this.samples[i - 1]?.time_ms > GAP_MS ? [{ x: point.x - GAP_MS, y: null }, point] : [point];
+      });
+    },
     draw() {
       this.chart.data.datasets = Object.entries(this.series).map(([member, label], i) => ({
-        label, data: this.samples.map(sample => ({ x: sample.time_ms, y: sample[member] ?? null })),
+        label, data: this.points(member),
         borderColor: color(LINE_COLORS[i]), backgroundColor: `${color(LINE_COLORS[i])}14`,
-        borderWidth: 1.5, pointRadius: 0, fill: true, spanGaps: GAP_MS,
+        borderWidth: 1.5, pointRadius: 0, fill: true, spanGaps: this.sparse && GAP_MS,
       }));
       const callbacks = {
         title: ([point]) => point && time(point.parsed.x).slice(0, 19),

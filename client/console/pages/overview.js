@@ -94,7 +94,7 @@ const Charts = {
       <div class="charts">
         <time-chart title="Messages" v-bind="shared" :format="fmt.rate" :series="{ records_in_per_s: 'In', records_out_per_s: 'Out' }"/>
         <time-chart title="Throughput" v-bind="shared" :format="fmt.byteRate" :series="{ bytes_in_per_s: 'In', bytes_out_per_s: 'Out' }"/>
-        <time-chart title="Publish latency" v-bind="shared" :format="microseconds" :series="{ produce_p50_us: 'Median', produce_p99_us: 'p99' }"/>
+        <time-chart title="Publish latency" sparse v-bind="shared" :format="microseconds" :series="{ produce_p50_us: 'Median', produce_p99_us: 'p99' }"/>
         <time-chart title="Backlog" v-bind="shared" :format="fmt.count" :series="{ lag_records: 'Group lag', queue_ready: 'In queues' }"/>
       </div>
     </section>`,

@@ -7,6 +7,7 @@
 #include "node/service/groups/reset.h"
 #include "proto/kafka/consumer_protocol.h"
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
@@ -21,10 +22,20 @@ static void *create_request(struct api_call *call, size_t size)
 
 static void finish_or_forward(struct group_req *req, int status)
 {
-    if (status == ERR_NOT_LEADER)
-        api_forward(req->data, req->call.route.leader_id);
+    struct api_call *call = req->data;
+    const char *reason = req->message != NULL && req->message[0] != '\0' ? req->message : error_text(status);
+    const char *instance = api_string(call, "instance", NULL);
+    char detail[1024];
+    if (status == ERR_NOT_LEADER) {
+        api_forward(call, req->call.route.leader_id);
+        return;
+    }
+    if (status == ERR_UNKNOWN_MEMBER && instance != NULL)
+        snprintf(detail, sizeof(detail), "group %s has no member with the instance id %s", req->group, instance);
     else
-        api_finish(req->data, status, req->message);
+        snprintf(detail, sizeof(detail), "group %s: %s", req->group,
+                 status == ERR_LEADER_NOT_AVAILABLE ? "its coordinator is missing or changing" : reason);
+    api_finish(call, status, detail);
 }
 
 /* ---- listing ---- */
@@ -142,12 +153,24 @@ static void list_groups(struct api_call *call)
 
 /* ---- describing ---- */
 
+static const struct field assignment_fields[] = {
+    STRING("topic", REQUIRED, "The topic's name."),
+    INTEGER("partitions", REQUIRED | LIST, "The partitions' numbers, in ascending order."),
+    {0},
+};
+
 static const struct field member_fields[] = {
     STRING("id", REQUIRED, "The member's id."),
     STRING("instance", OPTIONAL, "The instance id of a static member."),
     STRING("client_id", REQUIRED, "The name that the client has given itself."),
     STRING("host", REQUIRED, "The client's address."),
     INTEGER("heartbeat_age_ms", REQUIRED, "The time since its last heartbeat."),
+    INTEGER("epoch", REQUIRED, "The member's epoch or generation."),
+    STRING("rack", OPTIONAL, "The client's rack."),
+    STRING("topics", REQUIRED | LIST, "The topics to which it subscribes by name."),
+    STRING("pattern", OPTIONAL, "The pattern to which it subscribes."),
+    OBJECT("assigned", REQUIRED | LIST, assignment_fields, "The partitions that it may read now."),
+    OBJECT("target", REQUIRED | LIST, assignment_fields, "The partitions that it owns after the rebalance."),
     {0},
 };
 
@@ -156,6 +179,7 @@ static const struct field progress_fields[] = {
     STRING("member", OPTIONAL, "The id of the member that owns the partition."),
     INTEGER("committed_offset", OPTIONAL, "The next offset that the group reads."),
     INTEGER("commit_time_ms", OPTIONAL, "The time of the commit."),
+    STRING("metadata", OPTIONAL, "The text that the client has committed with the offset."),
     INTEGER("lag", OPTIONAL, "The number of offsets that remain to be read."),
     INTEGER("lag_ms", OPTIONAL, "The age of the oldest unread record, or 0."),
     {0},
@@ -174,14 +198,16 @@ static const struct field group_fields[] = {
 struct collector {
     const struct session *session;
     json_t *rows, *rows_by_name;
-    json_t *member_id; /* The member whose assignment is being read. */
-    size_t budget;     /* The number of topics and partitions that may still be decoded. */
+    json_t *topics; /* Those of the member whose subscription is being read. */
+    /* The number of topics and partitions that may still be decoded, for all classic members together. */
+    size_t subscribed_budget, assigned_budget;
 };
 
 static struct collector collector_create(struct api_call *call)
 {
+    size_t budget = 2 * view_max_partitions_per_response(call->service);
     return (struct collector){call->session, api_keep(call, json_array()), api_keep(call, json_object()),
-                              .budget = 2 * view_max_partitions_per_response(call->service)};
+                              .subscribed_budget = budget, .assigned_budget = budget};
 }
 
 /* Returns NULL if `topic` is NULL or lacks the partition. */
@@ -200,6 +226,11 @@ static json_t *find_or_add_row(struct collector *c, const struct topic_meta *top
     return row;
 }
 
+static json_t *text_unless_empty(const char *text)
+{
+    return text != NULL && text[0] != '\0' ? value_of_text(text) : NULL;
+}
+
 static void add_offset(void *data, const struct offset_commit *commit)
 {
     struct collector *c = data;
@@ -211,43 +242,70 @@ static void add_offset(void *data, const struct offset_commit *commit)
         return;
     row_set_integer(row, "committed_offset", commit->offset);
     row_set_integer(row, "commit_time_ms", commit->commit_time_ms);
+    if (commit->metadata_size > 0) {
+        char *text = memcpy(memory_zalloc(commit->metadata_size + 1), commit->metadata, commit->metadata_size);
+        json_object_set_new(row, "metadata", value_of_text(text));
+        free(text);
+    }
 }
 
-static void add_owned(struct collector *c, const struct topic_meta *topic, uint32_t partition)
+/* Lists a sorted set by topic. If `owner` is not NULL, also sets it as the member of the partitions' rows. */
+static json_t *list_partitions(struct collector *c, const struct partition_set *set, json_t *owner)
 {
-    json_t *row = find_or_add_row(c, topic, partition);
-    if (row != NULL)
-        json_object_set(row, "member", c->member_id);
+    json_t *list = json_array(), *numbers = NULL;
+    const struct topic_meta *previous = NULL;
+    for (size_t i = 0; i < set->count; i++) {
+        const struct topic_meta *topic = view_visible_topic_by_id(c->session, set->items[i].topic_id);
+        if (topic == NULL)
+            continue;
+        if (topic != previous) {
+            numbers = json_array();
+            json_array_append_new(list, json_pack("{ss so}", "topic", topic->name, "partitions", numbers));
+        }
+        previous = topic;
+        json_array_append_new(numbers, json_integer(set->items[i].partition));
+        if (owner != NULL)
+            json_object_set(find_or_add_row(c, topic, set->items[i].partition), "member", owner);
+    }
+    return list;
 }
 
-static bool add_classic_assignment(void *data, const struct consumer_topic *assigned)
+static bool add_subscribed(void *data, const struct consumer_topic *subscribed)
 {
     struct collector *c = data;
-    if (assigned->partition_count >= c->budget)
+    if (c->subscribed_budget == 0)
         return false;
-    c->budget -= 1 + (size_t)assigned->partition_count;
+    c->subscribed_budget--;
     const struct topic_meta *topic =
-        view_visible_topic(c->session, assigned->name.data, (size_t)assigned->name.size);
-    for (uint32_t i = 0; i < assigned->partition_count; i++)
-        add_owned(c, topic, consumer_topic_partition(assigned, i));
+        view_visible_topic(c->session, subscribed->name.data, (size_t)subscribed->name.size);
+    if (topic != NULL)
+        json_array_append_new(c->topics, json_string(topic->name));
     return true;
 }
 
 static json_t *describe_member(struct collector *c, const struct group_summary *group,
                                const struct group_member_view *m)
 {
-    c->member_id = value_of_text(m->id);
-    if (group->kind != GROUP_KIND_CLASSIC) {
-        for (size_t i = 0; i < m->assigned->count; i++)
-            add_owned(c, view_visible_topic_by_id(c->session, m->assigned->items[i].topic_id),
-                      m->assigned->items[i].partition);
-    } else if (strcmp(group->protocol_type, CONSUMER_PROTOCOL_TYPE) == 0) {
-        (void)consumer_assignment_read(m->assignment.data, m->assignment.size, add_classic_assignment, c);
-    }
-    return json_pack("{so so* so so sI}", "id", c->member_id, "instance",
-                     m->instance_id != NULL ? value_of_text(m->instance_id) : NULL, "client_id",
-                     value_of_text(m->client_id), "host", value_of_text(m->host + (m->host[0] == '/')),
-                     "heartbeat_age_ms", (json_int_t)m->heartbeat_age_ms);
+    bool is_classic = group->kind == GROUP_KIND_CLASSIC;
+    struct partition_set decoded = {0};
+    json_t *id = value_of_text(m->id);
+    c->topics = json_array();
+    for (size_t i = 0; i < m->topic_count; i++)
+        json_array_append_new(c->topics, value_of_text(m->topics[i]));
+    if (is_classic && strcmp(group->protocol_type, CONSUMER_PROTOCOL_TYPE) == 0)
+        (void)consumer_subscription_read(m->subscription.data, m->subscription.size, add_subscribed, c);
+    if (is_classic)
+        group_read_assignment(c->session->service, group->protocol_type, m->assignment, &c->assigned_budget,
+                              &decoded);
+    json_t *assigned = list_partitions(c, is_classic ? &decoded : m->assigned, id);
+    json_t *target = is_classic ? json_incref(assigned) : list_partitions(c, m->target, NULL);
+    partition_set_close(&decoded);
+    return json_pack("{so so* so so sI sI so* so so* so so}", "id", id, "instance",
+                     text_unless_empty(m->instance_id), "client_id", value_of_text(m->client_id), "host",
+                     value_of_text(m->host + (m->host[0] == '/')), "heartbeat_age_ms",
+                     (json_int_t)m->heartbeat_age_ms, "epoch", (json_int_t)m->epoch, "rack",
+                     text_unless_empty(m->rack), "topics", c->topics, "pattern", text_unless_empty(m->pattern),
+                     "assigned", assigned, "target", target);
 }
 
 static void respond_with_lag(struct api_call *call, json_t *rows)
@@ -289,7 +347,10 @@ static void on_described(struct group_req *base, int status)
         json_object_set(result, "members", members);
         json_object_set(result, "partitions", c.rows);
     }
-    figures_gather_lag(call, c.rows, respond_with_lag);
+    if (api_boolean(call, "skip_lag"))
+        api_respond(call, result);
+    else
+        figures_gather_lag(call, c.rows, respond_with_lag);
 }
 
 static void get_group(struct api_call *call)
@@ -315,6 +376,14 @@ static void on_committed(struct group_req *req, int status)
         finish_or_forward(req, status);
 }
 
+/* Returns the shifted offset, limited to the partition's range. The comparisons cannot overflow. */
+static int64_t shift_target(const struct api_call *call, const json_t *row)
+{
+    int64_t start = row_integer(row, "start_offset"), end = row_integer(row, "end_offset");
+    int64_t before = row_integer(row, "before"), by = api_integer(call, "by", 0);
+    return by < start - before ? start : by > end - before ? end : before + by;
+}
+
 static void on_ranges_found(struct api_call *call, json_t *rows)
 {
     struct resetting *r = call->state;
@@ -325,7 +394,7 @@ static void on_ranges_found(struct api_call *call, json_t *rows)
             commits = false;
             break;
         }
-        r->req.resets[i].after = position_target(call, row);
+        r->req.resets[i].after = r->req.needs_offset ? shift_target(call, row) : position_target(call, row);
         row_set_integer(row, "after", r->req.resets[i].after);
     }
     if (commits) {
@@ -354,21 +423,57 @@ static void on_reset_planned(struct group_req *base, int status)
     position_plan(call, r->rows, on_ranges_found);
 }
 
+static void select_topics(struct api_call *call, struct group_reset_req *req)
+{
+    json_t *list = json_object_get(call->arguments, "topics"), *names = api_keep(call, json_object()), *value;
+    const char *name = api_string(call, "topic", NULL);
+    if (name != NULL)
+        json_object_set_new(names, name, json_null());
+    for (size_t i = 0; i < json_array_size(list); i++)
+        json_object_set_new(names, json_string_value(json_array_get(list, i)), json_null());
+    const char **distinct = api_allocate(call, json_object_size(names) * sizeof(*distinct));
+    json_object_foreach (names, name, value)
+        distinct[req->topic_count++] = name;
+    req->topics = distinct;
+}
+
+/* A shift is an operation of its own, because it must not be repeated after a lost response. */
+static void plan_reset(struct api_call *call)
+{
+    struct resetting *r = call->state = create_request(call, sizeof(*r));
+    select_topics(call, &r->req);
+    r->req.partition = api_integer(call, "partition", -1);
+    r->req.needs_offset = json_object_get(call->arguments, "by") != NULL;
+    group_reset_plan(call->session, &r->req, on_reset_planned);
+}
+
 static void reset_group(struct api_call *call)
 {
-    if (!position_check(call))
-        return;
-    struct resetting *r = call->state = create_request(call, sizeof(*r));
-    r->req.topic = api_string(call, "topic", NULL);
-    r->req.partition = api_integer(call, "partition", -1);
-    group_reset_plan(call->session, &r->req, on_reset_planned);
+    if (position_check(call))
+        plan_reset(call);
 }
 
 /* ---- deleting ---- */
 
+static void on_offsets_deleted(struct group_req *base, int status)
+{
+    partition_set_close(&container_of(base, struct group_delete_req, base)->partitions);
+    finish_or_forward(base, status);
+}
+
 static void delete_group(struct api_call *call)
 {
-    group_delete(call->session, create_request(call, sizeof(struct group_delete_req)), finish_or_forward);
+    struct group_delete_req *req = create_request(call, sizeof(*req));
+    if (api_string(call, "topic", NULL) == NULL) {
+        group_delete(call->session, req, finish_or_forward);
+        return;
+    }
+    const struct topic_meta *topic = api_find_topic(call, ACL_READ);
+    if (topic == NULL)
+        return;
+    for (uint32_t i = 0; i < topic->partition_count; i++)
+        partition_set_append(&req->partitions, topic->id, i);
+    group_delete_offsets(call->session, req, on_offsets_deleted);
 }
 
 static void remove_member(struct api_call *call)
@@ -379,12 +484,22 @@ static void remove_member(struct api_call *call)
 }
 
 #define GROUP_PARAMETER STRING("group", REQUIRED, "The group's name.")
+#define TOPICS_FIELD STRING_IN("topics", OPTIONAL | LIST, 1, TOPIC_NAME_MAX, "Only these topics. The default is all with an offset.")
 
 static const struct field group_parameter[] = {GROUP_PARAMETER, {0}};
 
 static const struct field reset_fields[] = {
-    STRING_IN("topic", OPTIONAL, 1, TOPIC_NAME_MAX, "Only this topic. The default is all with an offset."),
+    STRING_IN("topic", OPTIONAL, 1, TOPIC_NAME_MAX, "Short for a list of one in topics."),
+    TOPICS_FIELD,
     POSITION_FIELDS,
+    {0},
+};
+
+static const struct field shift_fields[] = {
+    INTEGER("by", REQUIRED, "The number of offsets. A negative number moves back."),
+    TOPICS_FIELD,
+    INTEGER_IN("partition", OPTIONAL, 0, INT32_MAX, "Only this partition. The default is all."),
+    BOOLEAN("dry_run", OPTIONAL, "Return the result, and change nothing."),
     {0},
 };
 
@@ -400,13 +515,16 @@ const struct api_operation group_operations[] = {
      .parameters = (const struct field[]){SEARCH_PARAMETER, FIGURES_PARAMETER, PAGE_PARAMETERS, {0}},
      .result = list_fields, .relay_timeout_ms = 2 * FIGURES_TIMEOUT_MS, .run = list_groups},
     {"getGroup", "GET", "/v1/groups/{group}", "Describe a group's members, offsets and lag",
-     "describe on the group", .parameters = group_parameter, .result = group_fields, .run = get_group},
+     "describe on the group", .parameters = (const struct field[]){GROUP_PARAMETER, BOOLEAN("skip_lag", OPTIONAL, "Omit all that the partitions' leaders report."), {0}}, .result = group_fields, .run = get_group},
     {"deleteGroup", "DELETE", "/v1/groups/{group}", "Delete a group without members, and its offsets",
-     "delete on the group", .parameters = group_parameter, .error_if_done = ERR_UNKNOWN_GROUP,
+     "delete on the group, and read on the topic if one is given", .parameters = (const struct field[]){GROUP_PARAMETER, STRING_IN("topic", OPTIONAL, 1, TOPIC_NAME_MAX, "Delete only the offsets in this topic, to which no member may subscribe."), {0}}, .error_if_done = ERR_UNKNOWN_GROUP,
      .run = delete_group},
     {"resetGroup", "POST", "/v1/groups/{group}/reset", "Move the offsets of a group without members",
      "read on the group and on its topics", .parameters = group_parameter, .body = reset_fields,
      .result = position_result_fields, .is_idempotent = true, .run = reset_group},
+    {"shiftGroup", "POST", "/v1/groups/{group}/shift", "Move the offsets of a group without members by a distance",
+     "read on the group and on its topics", .parameters = group_parameter, .body = shift_fields,
+     .result = position_result_fields, .run = plan_reset},
     {"removeGroupMember", "DELETE", "/v1/groups/{group}/members/{instance}",
      "Remove a static member without waiting for its session timeout", "read on the group",
      .parameters = (const struct field[]){GROUP_PARAMETER,

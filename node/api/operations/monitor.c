@@ -63,37 +63,42 @@ static const struct field history_parameters[] = {
 };
 static const struct field sample_fields[] = {
     INTEGER("time_ms", REQUIRED, "The end of the interval, in milliseconds since 1970."),
-    NUMBER("records_in_per_s", REQUIRED, "The records and messages stored."),
-    NUMBER("records_out_per_s", REQUIRED, "The records read and messages delivered."),
-    NUMBER("bytes_in_per_s", REQUIRED, "The bytes stored, without replication."),
-    NUMBER("bytes_out_per_s", REQUIRED, "The bytes read and delivered."),
+    NUMBER("records_in_per_s", OPTIONAL, "The records and messages stored."),
+    NUMBER("records_out_per_s", OPTIONAL, "The records read and messages delivered."),
+    NUMBER("bytes_in_per_s", OPTIONAL, "The bytes stored, without replication."),
+    NUMBER("bytes_out_per_s", OPTIONAL, "The bytes read and delivered."),
     INTEGER("produce_p50_us", OPTIONAL, "The median time of an append on its leader, if there was one."),
     INTEGER("produce_p99_us", OPTIONAL, "The 99th percentile of that time."),
-    INTEGER("lag_records", REQUIRED, "The lag of all consumer groups."),
-    INTEGER("queue_ready", REQUIRED, "The ready messages of all durable queues, without dead letters."),
+    INTEGER("lag_records", OPTIONAL, "The lag of all consumer groups."),
+    INTEGER("queue_ready", OPTIONAL, "The ready messages of all durable queues, without dead letters."),
     {0},
 };
 static const struct field history_result[] = {
     INTEGER("interval_ms", REQUIRED, "The time between samples."),
     OBJECT("samples", REQUIRED | LIST, sample_fields,
-           "Up to an hour of samples, oldest first. They may have gaps."),
+           "Up to an hour of samples, oldest first. They may have gaps. A value is absent if a node's report or a leader is missing."),
     {0},
 };
 
-static double rate_of(const struct sample *sample, enum sample_value count)
-{
-    return (double)sample->values[count] * 1000 / HISTORY_INTERVAL_MS;
-}
-
 static void add_sample(void *items, const struct sample *s)
 {
-    json_t *item = json_pack(
-        "{sI sf sf sf sf sI sI}", "time_ms", (json_int_t)s->time_ms, "records_in_per_s",
-        rate_of(s, SAMPLE_RECORDS_IN), "records_out_per_s", rate_of(s, SAMPLE_RECORDS_OUT), "bytes_in_per_s",
-        rate_of(s, SAMPLE_BYTES_IN), "bytes_out_per_s", rate_of(s, SAMPLE_BYTES_OUT), "lag_records",
-        (json_int_t)s->values[SAMPLE_LAG_RECORDS], "queue_ready", (json_int_t)s->values[SAMPLE_QUEUE_READY]);
-    set_known(item, "produce_p50_us", s->values[SAMPLE_PRODUCE_P50_US]);
-    set_known(item, "produce_p99_us", s->values[SAMPLE_PRODUCE_P99_US]);
+    static const char *const names[] = {
+        [SAMPLE_RECORDS_IN] = "records_in_per_s",   [SAMPLE_RECORDS_OUT] = "records_out_per_s",
+        [SAMPLE_BYTES_IN] = "bytes_in_per_s",       [SAMPLE_BYTES_OUT] = "bytes_out_per_s",
+        [SAMPLE_LAG_RECORDS] = "lag_records",       [SAMPLE_QUEUE_READY] = "queue_ready",
+        [SAMPLE_PRODUCE_P50_US] = "produce_p50_us", [SAMPLE_PRODUCE_P99_US] = "produce_p99_us",
+    };
+    json_t *item = json_pack("{sI}", "time_ms", (json_int_t)s->time_ms);
+    for (enum sample_value v = 0; v <= SAMPLE_PRODUCE_P99_US; v++) {
+        if (!sample_is_complete(s, v))
+            continue;
+        if (v < SAMPLE_COUNTS)
+            json_object_set_new(item, names[v], json_real((double)s->values[v] * 1000 / HISTORY_INTERVAL_MS));
+        else if (v < SAMPLE_PRODUCE_P50_US)
+            json_object_set_new(item, names[v], json_integer((json_int_t)s->values[v]));
+        else
+            set_known(item, names[v], s->values[v]);
+    }
     json_array_append_new(items, item);
 }
 

@@ -1,4 +1,4 @@
-/* Helpers that the handlers of consumer group requests share (group_members.c, groups.c and offsets.c). */
+/* Helpers that the handlers of consumer group requests share (group_members.c and offsets.c). */
 #ifndef FRONTEND_NATIVE_GROUPS_H
 #define FRONTEND_NATIVE_GROUPS_H
 
@@ -14,14 +14,5 @@ void native_group_respond(struct group_req *req, int error);
 
 /* Sends an assignment to a member. Implements `push` of a connection's member_channel. */
 bool native_push_assignment(struct member_channel *channel, const struct engine_push *push);
-
-/* Committed offsets for a response, in the request's arena. */
-struct offset_list {
-    struct request *request;
-    Flotilla__CommitOffset **items;
-    size_t count, capacity;
-};
-/* Encodes the offsets that `req` selects. Returns 0, or the error for the response. */
-int offset_list_build(struct offset_list *list, const struct group_read_req *req);
 
 #endif

@@ -60,6 +60,13 @@ void native_commit_offsets(struct request *r, const ProtobufCMessage *message)
 
 /* ---- offset lists for responses ---- */
 
+/* Committed offsets for a response, in the request's arena. */
+struct offset_list {
+    struct request *request;
+    Flotilla__CommitOffset **items;
+    size_t count, capacity;
+};
+
 static bool grow(struct offset_list *list)
 {
     size_t capacity = list->capacity == 0 ? 64 : list->capacity * 2;
@@ -95,7 +102,8 @@ static void add_offset(void *data, const struct offset_commit *commit)
     list->items[list->count++] = o;
 }
 
-int offset_list_build(struct offset_list *list, const struct group_read_req *req)
+/* Encodes the offsets that `req` selects. Returns 0, or the error for the response. */
+static int offset_list_build(struct offset_list *list, const struct group_read_req *req)
 {
     *list = (struct offset_list){.request = req->base.data};
     int error = request_check_output(list->request);

@@ -8,8 +8,10 @@
 #include "node/service/share/share_members.h"
 #include "node/service/share/share_offsets.h"
 #include "proto/error.h"
+#include "proto/kafka/consumer_protocol.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
+#include <string.h>
 
 const char *group_phase_name(enum group_phase phase)
 {
@@ -66,6 +68,39 @@ static struct group_summary summarize_share(const char *name, const struct share
 static const struct classic *classic_groups(struct coordinator *coordinator)
 {
     return classic_coordinator_groups(coordinator_classic(coordinator));
+}
+
+/* ---- the assignments of classic members ---- */
+
+struct assignment_reader {
+    const struct metadata *metadata;
+    size_t *budget;
+    struct partition_set *owned;
+};
+
+static bool add_assigned(void *data, const struct consumer_topic *assigned)
+{
+    const struct assignment_reader *r = data;
+    char name[TOPIC_NAME_MAX + 1] = "";
+    if (assigned->partition_count >= *r->budget)
+        return false;
+    *r->budget -= 1 + (size_t)assigned->partition_count;
+    if (assigned->name.size <= TOPIC_NAME_MAX)
+        memcpy(name, assigned->name.data, (size_t)assigned->name.size);
+    const struct topic_meta *topic = metadata_topic(r->metadata, name);
+    for (uint32_t i = 0; topic != NULL && i < assigned->partition_count; i++)
+        if (consumer_topic_partition(assigned, i) < topic->partition_count)
+            partition_set_append(r->owned, topic->id, consumer_topic_partition(assigned, i));
+    return true;
+}
+
+void group_read_assignment(const struct service *s, const char *protocol_type, struct classic_bytes assignment,
+                           size_t *budget, struct partition_set *owned)
+{
+    if (strcmp(protocol_type, CONSUMER_PROTOCOL_TYPE) == 0)
+        (void)consumer_assignment_read(assignment.data, assignment.size, add_assigned,
+                                       &(struct assignment_reader){view_metadata(s), budget, owned});
+    partition_set_sort(owned);
 }
 
 /* ---- list ---- */

@@ -63,6 +63,12 @@ struct group_description {
     const struct group_member_view *members; /* Array of summary.member_count entries. */
 };
 
+/* Appends the existing partitions in the assignment of a classic member to `owned`, and sorts it. Only the
+ * assignments of consumers can be decoded. `budget` is the number of topics and partitions that may still be
+ * decoded, which limits the time on the event loop. */
+void group_read_assignment(const struct service *s, const char *protocol_type, struct classic_bytes assignment,
+                           size_t *budget, struct partition_set *owned);
+
 /* Visits the groups that this node coordinates; a client queries every node and merges the results. A session
  * that may not describe the cluster sees only the groups that it may describe. The strings of a summary are
  * valid until control returns to the event loop. Returns 0, or ERR_LEADER_NOT_AVAILABLE without visiting any

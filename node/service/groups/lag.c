@@ -5,7 +5,6 @@
 #include "node/service/router.h"
 #include "node/service/service.h"
 #include "proto/batch.h"
-#include "proto/util/lag.h"
 #include <stdlib.h>
 
 enum {
@@ -18,6 +17,12 @@ struct age_lookup {
     struct lag_call *call;
     unsigned reads;
 };
+
+int64_t lag_offsets(int64_t committed, int64_t start, int64_t end)
+{
+    int64_t next = committed > start ? committed : start;
+    return end < 0 ? -1 : end > next ? end - next : 0;
+}
 
 static int64_t batch_age_ms(struct slice batch, int64_t now_ms)
 {

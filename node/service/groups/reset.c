@@ -4,6 +4,7 @@
 #include "node/service/groups/group_op.h"
 #include "node/service/metadata_view.h"
 #include "proto/error.h"
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -11,8 +12,19 @@ static int add_topic(struct group_reset_req *req, const char *name)
 {
     const struct topic_meta *topic;
     int denial = view_topic_by_name(req->read.base.session, ACL_READ, name, strlen(name), &topic);
-    if (topic == NULL)
-        return denial != 0 ? denial : view_missing_error(req->read.base.service, ERR_UNKNOWN_TOPIC);
+    if (denial != 0)
+        return denial;
+    if (topic == NULL) {
+        snprintf(req->message, sizeof(req->message), "there is no topic %s", name);
+        return view_missing_error(req->read.base.service, ERR_UNKNOWN_TOPIC);
+    }
+    if (req->partition >= topic->partition_count) {
+        if (req->topic_count == 0)
+            return 0;
+        snprintf(req->message, sizeof(req->message), "topic %s has no partition %lld: it has %u", name,
+                 (long long)req->partition, (unsigned)topic->partition_count);
+        return view_missing_error(req->read.base.service, ERR_UNKNOWN_PARTITION);
+    }
     uint32_t first = req->partition >= 0 ? (uint32_t)req->partition : 0;
     uint32_t count = req->partition >= 0 ? 1 : topic->partition_count;
     if (req->count + count > OFFSETS_COMMIT_MAX) {
@@ -23,7 +35,9 @@ static int add_topic(struct group_reset_req *req, const char *name)
     for (uint32_t i = first; i < first + count; i++) {
         struct offset_commit old;
         bool exists = group_find_offset(&req->read, topic->id, i, &old);
-        req->resets[req->count++] = (struct offset_reset){topic, i, exists ? old.offset : -1, -1};
+        int64_t before = exists ? old.offset : -1;
+        if (before >= 0 || !req->needs_offset)
+            req->resets[req->count++] = (struct offset_reset){topic, i, before, -1};
     }
     return 0;
 }
@@ -46,9 +60,17 @@ static int add_committed_topics(struct group_reset_req *req)
         status = topic != NULL ? add_topic(req, topic->name) : 0;
     }
     partition_set_close(&topics);
-    if (status != 0 || req->count > 0)
-        return status;
-    req->read.base.message = "the group has no offsets; give a topic to set initial offsets";
+    return status;
+}
+
+/* Members that have not committed yet would also reject the initial offsets that the message advises. */
+static int reject_empty_plan(struct group_req *base, struct coordinator *coordinator)
+{
+    struct group_info native;
+    if ((coordinator_find_group(coordinator, base->group, &native) && native.members > 0) ||
+        classic_has_members(classic_coordinator_groups(coordinator_classic(coordinator)), base->group))
+        return ERR_GROUP_NOT_EMPTY;
+    base->message = "it has no matching offsets to move; give a topic and a position to set initial offsets";
     return ERR_UNKNOWN_GROUP;
 }
 
@@ -73,7 +95,12 @@ static void prepare_offsets(struct group_reset_req *req)
 static void plan(struct group_read_req *read)
 {
     struct group_reset_req *req = container_of(read, struct group_reset_req, read);
-    int status = req->topic != NULL ? add_topic(req, req->topic) : add_committed_topics(req);
+    read->base.message = req->message;
+    int status = req->topic_count == 0 ? add_committed_topics(req) : 0;
+    for (size_t i = 0; status == 0 && i < req->topic_count; i++)
+        status = add_topic(req, req->topics[i]);
+    if (status == 0 && req->count == 0)
+        status = reject_empty_plan(&read->base, coordinator_of(read->partition));
     if (status == 0)
         prepare_offsets(req);
     else

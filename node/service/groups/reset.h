@@ -19,8 +19,10 @@ struct offset_reset {
 struct group_reset_req {
     /* Set by the caller. */
     struct group_read_req read; /* Only `base.data` and `base.group`. */
-    const char *topic;          /* NULL selects each topic in which the group has an offset. */
+    const char *const *topics;  /* Distinct names. None selects each topic in which the group has an offset. */
+    size_t topic_count;
     int64_t partition;          /* -1 selects all. */
+    bool needs_offset; /* Omits the partitions in which the group has no offset. */
 
     /* The plan, sorted by topic name and partition. */
     struct offset_reset *resets;
@@ -29,10 +31,11 @@ struct group_reset_req {
     /* Private. */
     struct offset_commit *offsets;
     struct group_commit_req commit;
+    char message[TOPIC_NAME_MAX + 64];
 };
 
-/* Selects the partitions. Can fail with ERR_TOPIC_DENIED, ERR_UNKNOWN_TOPIC, ERR_UNKNOWN_GROUP if it selects
- * nothing, or ERR_TOO_LARGE. After success, the caller must eventually call group_reset_close. */
+/* Selects the partitions. Can fail with ERR_TOPIC_DENIED, ERR_UNKNOWN_TOPIC, ERR_UNKNOWN_PARTITION or
+ * ERR_TOO_LARGE, and with ERR_UNKNOWN_GROUP or ERR_GROUP_NOT_EMPTY if it selects nothing. After success, the caller must eventually call group_reset_close. */
 void group_reset_plan(const struct session *session, struct group_reset_req *req, group_cb cb);
 /* Works like group_commit_offsets for a client outside the group. `cb` gets a request with the same `data`.
  */

@@ -2,6 +2,11 @@
 #include "node/service/monitor/consumer_lag.h"
 #include "node/base/memory.h"
 #include "node/coordinator/coordinator.h"
+#include "node/coordinator/native/group_table.h"
+#include "node/service/groups/inspect.h"
+#include "node/service/groups/lag.h"
+#include "node/service/metadata_view.h"
+#include "node/service/router.h"
 #include "proto/error.h"
 #include "proto/schema/peer.pb-c.h"
 #include "proto/util/units.h"
@@ -18,11 +23,11 @@ enum {
     LABELS_SIZE = GROUP_LABEL_SIZE + TOPIC_NAME_MAX + 64,
 };
 
-/* The high watermark of a partition for which a series exists. */
+/* The range of a partition for which a series exists. */
 struct lag_watermark {
     uint64_t raft_group_id;
-    int64_t offset;      /* Last known high watermark, or -1. */
-    uint32_t source;     /* Node to query in this refresh, or 0. */
+    int64_t start, end;  /* The log start offset and the high watermark, which is -1 if it is unknown. */
+    uint32_t source;     /* The partition's live leader, or 0. */
     uint64_t generation; /* Last refresh that needed this watermark. */
     UT_hash_handle hh;
 };
@@ -30,9 +35,9 @@ struct lag_watermark {
 struct lag_series {
     struct metric metric;
     const struct lag_watermark *watermark;
-    int64_t committed;
+    int64_t committed; /* -1 if the partition only has an owner. */
     char *group;
-    uint64_t generation; /* Last refresh that found the committed offset. */
+    uint64_t generation; /* Last refresh that found the offset or the owner. */
     UT_hash_handle hh;
     char labels[];
 };
@@ -46,41 +51,61 @@ static struct lag_watermark *find_watermark(const struct consumer_lag *lag, uint
     return w;
 }
 
-static const struct lag_watermark *need_watermark(struct consumer_lag *lag, uint64_t raft_group_id)
+/* Returns the partition's replica if this node would serve a request for it, and otherwise NULL. */
+static struct partition *find_led_replica(const struct service *s, uint64_t raft_group_id)
+{
+    return router_route(s, raft_group_id).kind == ROUTE_LOCAL ? broker_partition(s->broker, raft_group_id) : NULL;
+}
+
+/* A follower's values are not used, because they stay unchanged without a leader, and because each replica
+ * applies the retention by itself. */
+static const struct lag_watermark *need_watermark(struct consumer_lag *lag, const struct partition_meta *partition)
 {
     const struct service *s = lag->service;
-    struct lag_watermark *w = find_watermark(lag, raft_group_id);
+    struct lag_watermark *w = find_watermark(lag, partition->raft_group_id);
     if (w == NULL) {
         w = memory_zalloc(sizeof(*w));
-        w->raft_group_id = raft_group_id;
-        w->offset = -1;
+        w->raft_group_id = partition->raft_group_id;
+        w->end = -1;
         HASH_ADD(hh, lag->watermarks, raft_group_id, sizeof(w->raft_group_id), w);
     }
     if (w->generation == lag->generation)
         return w;
-    const struct partition *p = broker_partition(s->broker, raft_group_id);
-    bool is_local = p != NULL && consensus_in_sync(s->consensus, raft_group_id, cluster_self(s->cluster));
-    if (is_local)
-        w->offset = partition_high_watermark(p);
-    w->source = is_local ? 0 : cluster_leader(s->cluster, raft_group_id, NULL);
     w->generation = lag->generation;
+    w->source = view_live_leader(s, partition);
+    if (w->source == 0 || w->source == cluster_self(s->cluster)) {
+        const struct partition *p = find_led_replica(s, w->raft_group_id);
+        w->start = p != NULL ? partition_start_offset(p) : -1;
+        w->end = p != NULL ? partition_high_watermark(p) : -1;
+    }
     return w;
+}
+
+static void invalidate(struct consumer_lag *lag, uint32_t source)
+{
+    for (struct lag_watermark *w = lag->watermarks; w != NULL; w = w->hh.next)
+        if (w->source == source)
+            w->end = -1;
 }
 
 static void on_response(struct rpc_request *req, int status, const struct rpc_received *response)
 {
     struct consumer_lag *lag = req->data;
-    container_of(req, struct lag_query, request)->is_pending = false;
+    struct lag_query *q = container_of(req, struct lag_query, request);
+    q->is_pending = false;
+    invalidate(lag, q->node_id);
     Flotilla__WatermarksResponse *m =
-        status == 0 && response->header_size <= 2 * REQUEST_BYTES_MAX
+        status == 0 && response->header_size <= 3 * REQUEST_BYTES_MAX
             ? flotilla__watermarks_response__unpack(NULL, response->header_size, response->header)
             : NULL;
     if (m == NULL)
         return;
-    for (size_t i = 0; i < m->n_group_ids && i < m->n_high_watermarks; i++) {
+    for (size_t i = 0; i < m->n_group_ids && i < m->n_high_watermarks && i < m->n_start_offsets; i++) {
         struct lag_watermark *w = find_watermark(lag, m->group_ids[i]);
-        if (w != NULL)
-            w->offset = m->high_watermarks[i];
+        if (w == NULL || w->source != q->node_id)
+            continue;
+        w->start = m->start_offsets[i];
+        w->end = m->high_watermarks[i];
     }
     flotilla__watermarks_response__free_unpacked(m, NULL);
 }
@@ -88,7 +113,7 @@ static void on_response(struct rpc_request *req, int status, const struct rpc_re
 static void query(struct consumer_lag *lag, struct lag_query *q, uint32_t node_id)
 {
     Flotilla__WatermarksRequest m = FLOTILLA__WATERMARKS_REQUEST__INIT;
-    if (q->is_pending || lag->watermarks == NULL)
+    if (q->is_pending || lag->watermarks == NULL || node_id == cluster_self(lag->service->cluster))
         return;
     m.group_ids = memory_alloc(HASH_COUNT(lag->watermarks) * sizeof(*m.group_ids));
     for (const struct lag_watermark *w = lag->watermarks; w != NULL; w = w->hh.next)
@@ -96,9 +121,12 @@ static void query(struct consumer_lag *lag, struct lag_query *q, uint32_t node_i
             m.group_ids[m.n_group_ids++] = w->raft_group_id;
     if (m.n_group_ids > 0) {
         q->request.data = lag;
+        q->node_id = node_id;
         q->is_pending =
             rpc_request_send(lag->rpc, &q->request, node_id, RPC_REQUEST_WATERMARKS,
                              &(struct rpc_body){.header = &m.base}, QUERY_TIMEOUT_MS, on_response) == 0;
+        if (!q->is_pending)
+            invalidate(lag, node_id);
     }
     free(m.group_ids);
 }
@@ -117,27 +145,31 @@ static void on_request(void *data, struct rpc_call *call, const struct rpc_recei
     }
     response.group_ids = m->group_ids; /* The request's array is filtered in place. */
     response.high_watermarks = memory_alloc((m->n_group_ids + 1) * sizeof(*response.high_watermarks));
+    response.start_offsets = memory_alloc((m->n_group_ids + 1) * sizeof(*response.start_offsets));
     for (size_t i = 0; i < m->n_group_ids; i++) {
-        const struct partition *p = broker_partition(lag->service->broker, m->group_ids[i]);
-        if (p == NULL || !raft_group_is_ready_leader(partition_group(p)))
+        const struct partition *p = find_led_replica(lag->service, m->group_ids[i]);
+        if (p == NULL)
             continue;
         response.group_ids[response.n_group_ids++] = m->group_ids[i];
         response.high_watermarks[response.n_high_watermarks++] = partition_high_watermark(p);
+        response.start_offsets[response.n_start_offsets++] = partition_start_offset(p);
     }
     rpc_respond(call, 0, &(struct rpc_body){.header = &response.base});
     free(response.high_watermarks);
+    free(response.start_offsets);
     flotilla__watermarks_request__free_unpacked(m, NULL);
 }
 
 /* ---- series ---- */
 
-static double read_lag(void *data)
+static int64_t lag_of(const struct lag_series *series)
 {
-    const struct lag_series *series = data;
-    int64_t end = series->watermark->offset;
-    if (end < 0)
-        return NAN;
-    return end > series->committed ? (double)(end - series->committed) : 0;
+    return lag_offsets(series->committed, series->watermark->start, series->watermark->end);
+}
+
+static double read_lag(void *series)
+{
+    return lag_of(series) >= 0 ? (double)lag_of(series) : NAN;
 }
 
 static double read_omitted(void *data)
@@ -149,31 +181,34 @@ static double read_omitted(void *data)
 struct walk {
     struct consumer_lag *lag;
     struct partition *coordinator;
-    unsigned budget;   /* Number of offsets that may still be visited. */
+    unsigned budget;   /* Number of series that may still be visited. */
+    size_t decoding_budget; /* For group_read_assignment. */
     bool is_truncated; /* True if offsets of the current group were omitted. */
     const char *name;
     char group[GROUP_LABEL_SIZE];
 };
 
-static void visit_offset(void *data, const struct offset_commit *commit)
+/* The first visit of a partition counts, so the committed offsets must precede the owners. */
+static void visit_partition(struct walk *walk, const uint8_t *topic_id, uint32_t partition, int64_t committed)
 {
-    struct walk *walk = data;
     struct consumer_lag *lag = walk->lag;
     if (walk->budget == 0) {
         walk->is_truncated = true;
         return;
     }
     const struct topic_meta *topic =
-        metadata_topic_by_id(cluster_metadata(lag->service->cluster), commit->topic_id);
-    if (topic == NULL || commit->partition >= topic->partition_count || commit->offset < 0)
+        metadata_topic_by_id(cluster_metadata(lag->service->cluster), topic_id);
+    if (topic == NULL || partition >= topic->partition_count)
         return;
-    walk->budget--;
     char labels[LABELS_SIZE];
     size_t length =
         (size_t)snprintf(labels, sizeof(labels), "group=\"%s\",topic=\"%s\",partition=\"%" PRIu32 "\"",
-                         walk->group, topic->name, commit->partition);
+                         walk->group, topic->name, partition);
     struct lag_series *series;
     HASH_FIND(hh, lag->series, labels, length, series);
+    if (series != NULL && series->generation == lag->generation)
+        return;
+    walk->budget--;
     if (series == NULL) {
         series = memory_zalloc(sizeof(*series) + length + 1);
         memcpy(series->labels, labels, length);
@@ -181,12 +216,46 @@ static void visit_offset(void *data, const struct offset_commit *commit)
         HASH_ADD(hh, lag->series, labels, length, series);
         metrics_add_gauge(
             lag->service->metrics, &series->metric, "flotilla_consumer_lag_records",
-            "High watermark minus the committed offset, for the consumer groups that this node coordinates.",
+            "Unread offsets of the consumer groups that this node coordinates; NaN if the partition has no leader.",
             labels, read_lag, series);
     }
-    series->watermark = need_watermark(lag, topic->partitions[commit->partition].raft_group_id);
-    series->committed = commit->offset;
+    series->watermark = need_watermark(lag, &topic->partitions[partition]);
+    series->committed = committed;
     series->generation = lag->generation;
+}
+
+static void visit_offset(void *walk, const struct offset_commit *commit)
+{
+    if (commit->offset >= 0)
+        visit_partition(walk, commit->topic_id, commit->partition, commit->offset);
+}
+
+static void visit_owned(struct walk *walk, const struct partition_set *owned)
+{
+    for (size_t i = 0; i < owned->count && !walk->is_truncated; i++)
+        visit_partition(walk, owned->items[i].topic_id, owned->items[i].partition, -1);
+}
+
+static const struct classic *classic_groups(const struct walk *walk)
+{
+    return classic_coordinator_groups(coordinator_classic(coordinator_of(walk->coordinator)));
+}
+
+static void visit_owners(struct walk *walk, const struct consumer_group *native)
+{
+    struct classic_view classic;
+    for (const struct consumer_member *m = native != NULL ? native->members : NULL; m != NULL; m = m->hh.next)
+        visit_owned(walk, &m->share.assigned);
+    if (!classic_get_view(classic_groups(walk), walk->name, &classic))
+        return;
+    for (size_t i = 0; i < classic.member_count; i++) {
+        struct partition_set owned = {0};
+        group_read_assignment(walk->lag->service, classic.protocol_type, classic.members[i].assignment,
+                              &walk->decoding_budget, &owned);
+        visit_owned(walk, &owned);
+        partition_set_close(&owned);
+    }
+    classic_view_close(&classic);
 }
 
 static void visit_group(void *data, const struct group_info *info)
@@ -195,9 +264,19 @@ static void visit_group(void *data, const struct group_info *info)
     walk->name = info->name;
     walk->is_truncated =
         walk->budget == 0 || !metrics_encode_label(info->name, walk->group, sizeof walk->group);
-    if (!walk->is_truncated)
+    if (!walk->is_truncated) {
         offsets_each(walk->coordinator, info->name, NULL, visit_offset, walk);
+        visit_owners(walk, info->group);
+    }
     walk->lag->omitted_groups += walk->is_truncated;
+}
+
+static void visit_group_without_offsets(void *data, const struct classic_view *classic)
+{
+    const struct walk *walk = data;
+    struct group_info visited;
+    if (!coordinator_find_group(coordinator_of(walk->coordinator), classic->group, &visited))
+        visit_group(data, &(struct group_info){.name = classic->group});
 }
 
 /* Deletes the series and watermarks that the current refresh has not visited. */
@@ -226,14 +305,18 @@ static void on_refresh(struct env_timer *timer)
     struct consumer_lag *lag = container_of(timer, struct consumer_lag, timer);
     const struct service *s = lag->service;
     const struct topic_meta *offsets = metadata_topic(cluster_metadata(s->cluster), OFFSETS_TOPIC);
-    struct walk walk = {.lag = lag, .budget = CONSUMER_LAG_SERIES_MAX};
+    struct walk walk = {.lag = lag, .budget = CONSUMER_LAG_SERIES_MAX, .decoding_budget = 4 * CONSUMER_LAG_SERIES_MAX};
     lag->generation++;
     lag->omitted_groups = 0;
+    lag->coordinators = 0;
     for (uint32_t i = 0; offsets != NULL && i < offsets->partition_count; i++) {
-        walk.coordinator = broker_partition(s->broker, offsets->partitions[i].raft_group_id);
+        walk.coordinator = find_led_replica(s, offsets->partitions[i].raft_group_id);
         const struct coordinator *c = walk.coordinator != NULL ? coordinator_of(walk.coordinator) : NULL;
-        if (c != NULL)
-            coordinator_each_group(c, visit_group, &walk);
+        if (c == NULL)
+            continue;
+        lag->coordinators++;
+        coordinator_each_group(c, visit_group, &walk);
+        classic_each(classic_groups(&walk), visit_group_without_offsets, &walk);
     }
     sweep(lag);
     for (unsigned i = 0; i < cluster_peer_count(s->cluster); i++)
@@ -264,10 +347,15 @@ void consumer_lag_stop(struct consumer_lag *lag)
     lag->service = NULL;
 }
 
-void consumer_lag_each(const struct consumer_lag *lag,
-                       void (*each)(void *data, const char *group, uint64_t records), void *data)
+uint32_t consumer_lag_each(const struct consumer_lag *lag,
+                           void (*each)(void *data, const char *group, int64_t records), void *data)
 {
-    for (const struct lag_series *series = lag->series; series != NULL; series = series->hh.next)
-        if (series->watermark->offset > series->committed)
-            each(data, series->group, (uint64_t)(series->watermark->offset - series->committed));
+    bool is_complete = lag->omitted_groups == 0;
+    for (const struct lag_series *series = lag->series; series != NULL; series = series->hh.next) {
+        int64_t records = lag_of(series);
+        is_complete &= records >= 0;
+        if (records != 0)
+            each(data, series->group, records);
+    }
+    return is_complete ? lag->coordinators : 0;
 }

@@ -1,7 +1,6 @@
-/* Exports the metric flotilla_consumer_lag_records: the high watermark minus the committed offset, for each
- * consumer group and partition. The group's coordinator exports it, because only that node knows the
- * committed offsets. It takes the high watermark from its own replica if that is in sync, and otherwise
- * queries the partition's leader.
+/* Exports the metric flotilla_consumer_lag_records, which is lag_offsets (groups/lag.h) for each consumer group
+ * and partition. The group's coordinator exports it, because only that node knows the committed offsets and
+ * the owners. It queries the partition's leader, and the value is NaN while there is no response.
  *
  * Clients choose group names, so the number of series is limited. All functions run on the event loop. */
 #ifndef SERVICE_MONITOR_CONSUMER_LAG_H
@@ -20,6 +19,7 @@ enum {
 /* A request for high watermarks; at most one is in flight to each peer. */
 struct lag_query {
     struct rpc_request request;
+    uint32_t node_id;
     bool is_pending;
 };
 
@@ -30,6 +30,7 @@ struct consumer_lag {
     uint64_t generation;              /* Incremented at every refresh. */
     struct lag_series *series;        /* Hash table, keyed by labels. */
     struct lag_watermark *watermarks; /* Hash table, keyed by Raft group id. */
+    uint32_t coordinators; /* The partitions of __consumer_offsets that the last refresh has visited. */
     uint64_t omitted_groups;
     struct metric omitted_metric;
     struct lag_query queries[CLUSTER_NODES_MAX]; /* In the order of cluster_peer_at. */
@@ -40,8 +41,9 @@ struct consumer_lag {
 void consumer_lag_start(struct consumer_lag *lag, struct service *s, struct rpc *rpc);
 /* Removes the metrics. Has no effect if it was not started. */
 void consumer_lag_stop(struct consumer_lag *lag);
-/* Visits each partition in which a group lags, as of the last refresh. */
-void consumer_lag_each(const struct consumer_lag *lag,
-                       void (*each)(void *data, const char *group, uint64_t records), void *data);
+/* Visits each partition whose lag is positive or unknown (-1), as of the last refresh. Returns the number of
+ * partitions of __consumer_offsets whose groups it has covered, or 0 if a lag is unknown or omitted. */
+uint32_t consumer_lag_each(const struct consumer_lag *lag,
+                           void (*each)(void *data, const char *group, int64_t records), void *data);
 
 #endif

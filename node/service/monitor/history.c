@@ -14,6 +14,13 @@ static bool is_open(int64_t time_ms, int64_t now_ms)
            time_ms == current_ms + HISTORY_INTERVAL_MS;
 }
 
+bool sample_is_complete(const struct sample *sample, enum sample_value value)
+{
+    return sample->values[value == SAMPLE_LAG_RECORDS   ? SAMPLE_COVERED_COORDINATORS
+                          : value == SAMPLE_QUEUE_READY ? SAMPLE_COVERED_QUEUE_PARTITIONS
+                                                        : SAMPLE_COVERED_NODES] == 0;
+}
+
 void history_ring_add(struct history_ring *h, int64_t now_ms, const struct sample *share,
                       const uint64_t *buckets, size_t bucket_count)
 {

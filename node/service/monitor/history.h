@@ -22,6 +22,12 @@ enum sample_value {
     SAMPLE_QUEUE_READY,
     SAMPLE_PRODUCE_P50_US, /* These two are 0 if nothing was produced. */
     SAMPLE_PRODUCE_P99_US,
+    /* These three show whether the sums are complete. A share counts the nodes, the partitions of
+     * __consumer_offsets and the queue partitions that it covers. The node that keeps the history subtracts the
+     * cluster's totals from its own share, so each sum is 0 if no part is missing or counted twice. */
+    SAMPLE_COVERED_NODES,
+    SAMPLE_COVERED_COORDINATORS,
+    SAMPLE_COVERED_QUEUE_PARTITIONS,
     SAMPLE_VALUES,
     SAMPLE_COUNTS = SAMPLE_LAG_RECORDS,
 };
@@ -44,6 +50,9 @@ static inline int64_t sample_time_at(int64_t time_ms)
 {
     return time_ms - time_ms % HISTORY_INTERVAL_MS;
 }
+
+/* Returns false if the value of a sample in the ring lacks a part, so that it must be shown as unknown. */
+bool sample_is_complete(const struct sample *sample, enum sample_value value);
 
 /* Adds a node's share, with the first `bucket_count` buckets of its latencies. Ignores it unless the sample
  * is open. */

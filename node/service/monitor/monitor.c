@@ -2,6 +2,8 @@
 #include "node/service/monitor/monitor.h"
 #include "node/base/memory.h"
 #include "node/cluster/cluster.h"
+#include "node/cluster/metadata/metadata_queues.h"
+#include "node/coordinator/offsets/offsets.h"
 #include "node/service/access/authorize.h"
 #include "node/service/monitor/events.h"
 #include "node/service/monitor/observer.h"
@@ -171,6 +173,35 @@ static void request_history(struct monitor *m)
 
 /* ---- reports ---- */
 
+struct queue_census {
+    const struct metadata *metadata;
+    uint64_t partitions;
+};
+
+static void count_queue_partitions(void *data, const struct queue_meta *q)
+{
+    struct queue_census *census = data;
+    if (q->storage != QUEUE_TRANSIENT)
+        census->partitions +=
+            queue_partition_count(census->metadata, q) + (q->inbox != NULL ? q->inbox->partition_count : 0);
+}
+
+/* Subtracts all that the shares must cover from this node's share; see SAMPLE_COVERED_NODES. */
+static void subtract_totals(const struct service *s, struct sample *share)
+{
+    struct queue_census census = {view_metadata(s), 0};
+    const struct topic_meta *offsets = metadata_topic(census.metadata, OFFSETS_TOPIC);
+    /* A node that was down during the whole interval had no traffic. */
+    for (unsigned i = 0; i < cluster_peer_count(s->cluster); i++)
+        share->values[SAMPLE_COVERED_NODES] -=
+            !view_node_is_down(s, cluster_peer_at(s->cluster, i).id, HISTORY_INTERVAL_MS * NS_PER_MS);
+    metadata_each_queue(census.metadata, count_queue_partitions, &census);
+    uint64_t coordinators = offsets != NULL ? offsets->partition_count : 0;
+    /* Without the metadata, the totals are unknown, and no sum may match them. */
+    share->values[SAMPLE_COVERED_COORDINATORS] -= view_is_loaded(s) ? coordinators : UINT32_MAX;
+    share->values[SAMPLE_COVERED_QUEUE_PARTITIONS] -= view_is_loaded(s) ? census.partitions : UINT32_MAX;
+}
+
 static int accept_report(struct monitor *m, uint32_t node_id, const void *packed, size_t size)
 {
     Flotilla__Monitor__Report *report =
@@ -184,9 +215,12 @@ static int accept_report(struct monitor *m, uint32_t node_id, const void *packed
     flotilla__monitor__report__free_unpacked(member->report, NULL);
     member->report = report;
     member->received_ms = env_now_ms(m->service->env);
-    if (share.time_ms != member->sample_time_ms && !precedes_start(m, share.time_ms))
+    if (share.time_ms != member->sample_time_ms && !precedes_start(m, share.time_ms)) {
+        if (node_id == m->service->config->node_id)
+            subtract_totals(m->service, &share);
         history_ring_add(&m->history, cluster_time_ms(m->service->cluster), &share, report->latency_counts,
                          report->n_latency_counts);
+    }
     member->sample_time_ms = share.time_ms;
     return 0;
 }

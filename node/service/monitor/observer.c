@@ -28,6 +28,7 @@ struct watched {
     char *key, *vhost, *name; /* The key is that of its backlog alert. */
     bool is_group;
     uint64_t backlog;
+    bool is_unknown; /* True if `backlog` lacks a partition. */
     bool has_dead_letters;
     struct backlog_trend trend;
     UT_hash_handle hh;
@@ -73,11 +74,16 @@ static void count_queue(void *data, const struct queue_meta *q, uint64_t ready, 
     o->sample.values[SAMPLE_QUEUE_READY] += ready;
 }
 
-static void count_group(void *data, const char *group, uint64_t lag)
+static void count_group(void *data, const char *group, int64_t lag)
 {
     struct observer *o = data;
-    watch(o, true, "", group)->backlog += lag;
-    o->sample.values[SAMPLE_LAG_RECORDS] += lag;
+    struct watched *w = watch(o, true, "", group);
+    if (lag < 0) {
+        w->is_unknown = true;
+        return;
+    }
+    w->backlog += (uint64_t)lag;
+    o->sample.values[SAMPLE_LAG_RECORDS] += (uint64_t)lag;
 }
 
 static void sample_backlogs(struct observer *o)
@@ -85,11 +91,14 @@ static void sample_backlogs(struct observer *o)
     struct watched *w, *next;
     for (w = o->watched; w != NULL; w = w->hh.next) {
         w->backlog = 0;
+        w->is_unknown = false;
         w->has_dead_letters = false;
     }
-    queue_host_each_backlog(o->service->queue_host, DEAD_LETTER_WINDOW_MS, count_queue, o);
-    consumer_lag_each(&o->lag, count_group, o);
+    o->sample.values[SAMPLE_COVERED_QUEUE_PARTITIONS] = queue_host_each_backlog(o->service->queue_host, DEAD_LETTER_WINDOW_MS, count_queue, o);
+    o->sample.values[SAMPLE_COVERED_COORDINATORS] = consumer_lag_each(&o->lag, count_group, o);
     HASH_ITER (hh, o->watched, w, next) {
+        if (w->is_unknown) /* An unknown lag neither fires nor resolves an alert. */
+            continue;
         backlog_trend_add(&w->trend, w->backlog);
         if (w->backlog == 0 && !w->has_dead_letters)
             unwatch(o, w);
@@ -130,7 +139,7 @@ static bool sample_if_due(struct observer *o, uint64_t now_ms)
     /* The estimate of the cluster's time can step back across the end of an interval. */
     if (time_ms == o->sample.time_ms || time_ms == o->sample.time_ms - HISTORY_INTERVAL_MS)
         return false;
-    o->sample = (struct sample){.time_ms = time_ms};
+    o->sample = (struct sample){.time_ms = time_ms, .values[SAMPLE_COVERED_NODES] = 1};
     sample_traffic(o, now_ms - o->sampled_ms);
     sample_backlogs(o);
     if (env_disk_usage(s->env, s->config->data_dir, &disk) == 0)
@@ -250,7 +259,7 @@ static void list_conditions(const struct observer *o, struct condition_list *lis
         if (w->has_dead_letters)
             add_condition(list, "dead_letters", w, "messages are becoming dead letters");
         if (w->trend.has_grown && w->is_group)
-            add_condition(list, "group_backlog", w, "the lag has grown to %" PRIu64 " records", w->backlog);
+            add_condition(list, "group_backlog", w, "the lag has grown to %" PRIu64 " records", w->is_unknown ? w->trend.peak : w->backlog);
         else if (w->trend.has_grown)
             add_condition(list, "queue_backlog", w, "the backlog has grown to at least %" PRIu64 " messages",
                           w->backlog);

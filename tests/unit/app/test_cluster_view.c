@@ -148,7 +148,6 @@ static void test_node_closes_kafka_connections_after_restarting_without_majority
 
 static void test_native_requests_get_retriable_errors_after_restart_without_majority(void **state)
 {
-    Flotilla__ListGroupsRequest list = FLOTILLA__LIST_GROUPS_REQUEST__INIT;
     struct client c;
     (void)state;
     open_cluster(NODES, NULL);
@@ -159,7 +158,7 @@ static void test_native_requests_get_retriable_errors_after_restart_without_majo
     assert_int_equal(response->n_nodes, NODES);
     assert_int_equal(response->topics[0]->status->error, ERR_LEADER_NOT_AVAILABLE);
     flotilla__metadata_response__free_unpacked(response, NULL);
-    assert_int_equal(client_call_status(&c, FRAME_LIST_GROUPS, &list.base), ERR_LEADER_NOT_AVAILABLE);
+    assert_int_equal(client_run(&c, NULL, "listGroups", "{}"), ERR_LEADER_NOT_AVAILABLE);
     client_close(&c);
 }
 

@@ -137,6 +137,28 @@ static void test_new_coordinator_exports_lag_after_failover(void **state)
     assert_lag("billing", 0, 7);
 }
 
+static void test_owned_partition_without_commit_lags_from_its_start(void **state)
+{
+    Flotilla__JoinGroupRequest join = FLOTILLA__JOIN_GROUP_REQUEST__INIT;
+    struct client c;
+    json_t *group;
+    (void)state;
+    create_orders(1, NODES);
+    produce_records(0, 10);
+    join.group = join.member_id = (char[]){"billing"};
+    join.topics = (char *[]){(char[]){"orders"}};
+    join.n_topics = 1;
+    join.session_timeout_ms = 60000;
+    connect_to_leader(&c, OFFSETS_TOPIC, offsets_partition_for("billing", cluster.configs[0].offsets_partitions));
+    assert_int_equal(client_call_status(&c, FRAME_JOIN_GROUP, &join.base), 0);
+    sim_run_for(cluster.sim, 5 * NS_PER_S);
+    assert_lag("billing", 0, 10);
+    assert_int_equal(client_run(&c, &group, "getGroup", "{'group': 'billing'}"), 0);
+    assert_int_equal(json_integer_value(json_object_get(group, "lag")), 10);
+    json_decref(group);
+    client_close(&c);
+}
+
 static void test_group_name_with_quotes_and_invalid_utf8_is_encoded(void **state)
 {
     (void)state;
@@ -205,6 +227,7 @@ int main(void)
         TEST(test_lag_tracks_produces_and_commits_of_partitions_on_other_nodes),
         TEST(test_new_coordinator_exports_lag_after_failover),
         TEST(test_growing_lag_stays_one_alert_across_a_failover),
+        TEST(test_owned_partition_without_commit_lags_from_its_start),
         TEST(test_group_name_with_quotes_and_invalid_utf8_is_encoded),
         TEST(test_lag_series_are_limited_in_number_and_removed_with_their_topic),
     };

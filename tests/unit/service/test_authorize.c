@@ -230,7 +230,7 @@ static void test_audit_has_the_outcome_of_changes(void **state)
     (void)client_run(&node.admin, NULL, "alterTopic",
                      "{'topic': 'orders', 'partitions': 2, 'settings': {'retention.ms': '60000'}}");
     client_run(&node.admin, NULL, "alterDefaults", "{'settings': {'log.roll.ms': '60000'}}");
-    call_as_admin(FRAME_DELETE_GROUP, &flotilla__delete_group_request__descriptor, "group=g");
+    client_run(&node.admin, NULL, "deleteGroup", "{'group': 'g'}");
     (void)client_run(&node.admin, NULL, "deleteTopic", "{'topic': 'missing'}");
     client_run(&node.admin, NULL, "alterThrottle", "{'node': 1, 'max_bytes_per_s': 1000000000}");
     client_run(&node.admin, NULL, "undrainNode", "{'node': 1}");

@@ -278,11 +278,19 @@ static void expect_assignment(struct client *c, const uint8_t *id)
     expect_only_topic(m->assigned, m->n_assigned, id);
 }
 
-static const Flotilla__DescribeGroupResponse *describe(struct client *c)
+/* Returns the members of the group, which are valid until the next call. */
+static const json_t *members_seen_by(struct client *c)
 {
-    uint64_t correlation =
-        send_native(c, FRAME_DESCRIBE_GROUP, &flotilla__describe_group_request__descriptor, "group=g");
-    return take(client_wait(c, correlation), &flotilla__describe_group_response__descriptor, NULL);
+    static json_t *group;
+    json_decref(group);
+    assert_int_equal(client_run(c, &group, "getGroup", "{'group': 'g'}"), 0);
+    return json_object_get(group, "members");
+}
+
+static size_t count_of(const json_t *member, const char *list)
+{
+    assert_true(json_is_array(json_object_get(member, list)));
+    return json_array_size(json_object_get(member, list));
 }
 
 static void allow_consuming(void)
@@ -302,7 +310,7 @@ static void test_member_is_removed_when_it_loses_the_group(void **state)
     assert_true(sim_now_ns(node.cluster.sim) < deadline_ns);
     assert_int_equal(m->status->error, ERR_GROUP_DENIED);
     assert_int_equal(m->n_assigned, 0);
-    assert_int_equal(describe(&node.admin)->n_members, 0);
+    assert_int_equal(json_array_size(members_seen_by(&node.admin)), 0);
 }
 
 static void test_pattern_follows_the_topics_that_the_member_may_describe(void **state)
@@ -324,10 +332,11 @@ static void test_members_with_one_pattern_and_different_rights_get_different_top
     join(&node.admin, "group=g member_id=first pattern=sec*");
     join(&alice, "group=g member_id=second pattern=sec*");
     settle();
-    const Flotilla__DescribeGroupResponse *m = describe(&node.admin);
-    assert_int_equal(m->n_members, 2);
-    for (size_t i = 0; i < m->n_members; i++)
-        assert_int_equal(m->members[i]->n_target, strcmp(m->members[i]->member_id, "first") == 0);
+    const json_t *members = members_seen_by(&node.admin), *m;
+    assert_int_equal(json_array_size(members), 2);
+    for (size_t i = 0; (m = json_array_get(members, i)) != NULL; i++)
+        assert_int_equal(count_of(m, "target"),
+                         strcmp(json_string_value(json_object_get(m, "id")), "first") == 0);
 }
 
 static void test_member_id_of_another_user_grants_none_of_its_topics(void **state)
@@ -336,8 +345,8 @@ static void test_member_id_of_another_user_grants_none_of_its_topics(void **stat
     allow_consuming();
     join(&node.admin, "group=g member_id=m topics=secret");
     expect_assignment(&node.admin, secret);
-    const Flotilla__GroupMember *member = describe(&alice)->members[0];
-    assert_int_equal(member->n_topics + member->n_assigned + member->n_target, 0);
+    const json_t *m = json_array_get(members_seen_by(&alice), 0);
+    assert_int_equal(count_of(m, "topics") + count_of(m, "assigned") + count_of(m, "target"), 0);
 
     join(&alice, "group=g member_id=m pattern=*");
     expect_assignment(&alice, orders);
@@ -350,9 +359,11 @@ static void test_new_coordinator_limits_a_member_that_has_not_reconnected(void *
     join(&alice, "group=g member_id=a instance_id=static pattern=* session_timeout_ms=600000");
     expect_assignment(&alice, orders);
     restart_node();
-    const Flotilla__DescribeGroupResponse *m = describe(&node.admin);
-    assert_int_equal(m->n_members, 1);
-    expect_only_topic(m->members[0]->target, m->members[0]->n_target, orders);
+    const json_t *members = members_seen_by(&node.admin);
+    const char *topic;
+    assert_int_equal(json_unpack((json_t *)(uintptr_t)members, "[{s[{ss}!]}!]", "target", "topic", &topic),
+                     0);
+    assert_string_equal(topic, "orders");
 }
 
 /* ---- classic groups ---- */

@@ -175,9 +175,10 @@ static void test_pipelined_fetch_offsets_stay_within_memory_limit(void **state)
 
 static void test_pipelined_describe_group_stays_within_memory_limit(void **state)
 {
-    Flotilla__DescribeGroupRequest request = FLOTILLA__DESCRIBE_GROUP_REQUEST__INIT;
-    request.group = (char *)(uintptr_t) "much";
-    assert_unsent_responses_are_limited(*state, FRAME_DESCRIBE_GROUP, &request.base);
+    Flotilla__CallRequest request = FLOTILLA__CALL_REQUEST__INIT;
+    request.operation = (char[]){"getGroup"};
+    request.arguments = (char[]){"{\"group\": \"much\"}"};
+    assert_unsent_responses_are_limited(*state, FRAME_CALL, &request.base);
 }
 
 /* A fetch returns a complete batch even if the batch exceeds max_bytes. */

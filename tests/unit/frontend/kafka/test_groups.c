@@ -1,5 +1,6 @@
 /* Tests consumer groups over the Kafka protocol: cases that real clients do not trigger reliably, and how the
  * native protocol describes these groups. */
+#include "node/app/node_internal.h"
 #include "node/base/memory.h"
 #include "proto/kafka/errors.h"
 #include "tests/unit/support/kafka_node.h"
@@ -311,19 +312,40 @@ static void test_leave_group_pipelined_behind_sync_group_succeeds(void **state)
     assert_int_equal(left.members.items[0].error_code, KAFKA_ERR_NONE);
 }
 
-static Flotilla__DescribeGroupResponse *describe_natively(const struct kafka_node *n, const char *group)
+/* Checks the description of the group's only member. `assigned` is compact JSON. */
+static void assert_described(const struct kafka_node *n, const char *group, const char *id,
+                             const char *assigned)
 {
     struct client native;
-    Flotilla__DescribeGroupRequest request = FLOTILLA__DESCRIBE_GROUP_REQUEST__INIT;
-    request.group = (char *)(uintptr_t)group;
+    json_t *result, *partitions;
+    const char *member_id, *host;
+    int age_ms;
     local_nodes_connect(&n->cluster, 0, &native);
-    Flotilla__DescribeGroupResponse *response =
-        client_call(&native, FRAME_DESCRIBE_GROUP, &request.base, NULL, 0,
-                    &flotilla__describe_group_response__descriptor);
+    assert_int_equal(client_run(&native, &result, "getGroup", "{'group': '%s'}", group), 0);
     client_close(&native);
-    assert_int_equal(response->status->error, 0);
-    assert_int_equal(response->n_members, 1);
-    return response;
+    assert_int_equal(json_unpack(result, "{s[{ss ss si so}!]}", "members", "id", &member_id, "host", &host,
+                                 "heartbeat_age_ms", &age_ms, "assigned", &partitions),
+                     0);
+    assert_string_equal(member_id, id);
+    assert_string_equal(host, "127.0.0.1");
+    assert_in_range(age_ms, 0, 60000);
+    char *text = json_dumps(partitions, JSON_COMPACT);
+    assert_string_equal(text, assigned);
+    free(text);
+    json_decref(result);
+}
+
+static bool exports_lag_of_readers(void *node)
+{
+    static const char line[] = "lag_records{group=\"readers\",topic=\"given\",partition=\"2\"} 0\n";
+    struct metrics_printer printer;
+    struct bytes page = {0};
+    metrics_print_start(&((struct node *)node)->metrics, &printer);
+    while (metrics_print_some(&printer, &page))
+        ;
+    bool is_found = memmem(page.data, page.size, line, strlen(line)) != NULL;
+    bytes_close(&page);
+    return is_found;
 }
 
 /* `flotilla group describe` shows the assigned partitions of Kafka consumers too. */
@@ -343,21 +365,11 @@ static void test_native_describe_group_shows_kafka_assignments(void **state)
     struct member m;
     kafka_client_create_topic(c, "given", 3, 1);
     join_and_assign(c, &m, "readers", assigned, sizeof(assigned) - 1);
-    Flotilla__DescribeGroupResponse *described = describe_natively(n, "readers");
-    const Flotilla__GroupMember *member = described->members[0];
-    assert_string_equal(member->member_id, m.id);
-    assert_string_equal(member->host, "127.0.0.1");
-    assert_in_range(member->heartbeat_age_ms, 0, 60000);
-    assert_int_equal(member->n_assigned, 1);
-    assert_int_equal(member->assigned[0]->n_partitions, 2);
-    assert_int_equal(member->assigned[0]->partitions[0], 0);
-    assert_int_equal(member->assigned[0]->partitions[1], 2);
-    flotilla__describe_group_response__free_unpacked(described, NULL);
+    assert_described(n, "readers", m.id, "[{\"topic\":\"given\",\"partitions\":[0,2]}]");
+    run_until(n->cluster.env, exports_lag_of_readers, n->cluster.nodes[0], 10000);
 
     join_and_assign(c, &m, "cut", assigned, 20); /* A truncated assignment is reported as empty. */
-    described = describe_natively(n, "cut");
-    assert_int_equal(described->members[0]->n_assigned, 0);
-    flotilla__describe_group_response__free_unpacked(described, NULL);
+    assert_described(n, "cut", m.id, "[]");
 
     /* Parsing an assignment this long would block the event loop, so the node stops early. */
     enum { EMPTY_TOPIC_BYTES = 6, EMPTY_TOPICS = 500000 };
@@ -366,9 +378,7 @@ static void test_native_describe_group_shows_kafka_assignments(void **state)
     memcpy(oversized + 6 + EMPTY_TOPIC_BYTES * EMPTY_TOPICS, assigned + 6, sizeof(assigned) - 7);
     join_and_assign(c, &m, "endless", oversized,
                     (int32_t)sizeof(assigned) - 1 + EMPTY_TOPIC_BYTES * EMPTY_TOPICS);
-    described = describe_natively(n, "endless");
-    assert_int_equal(described->members[0]->n_assigned, 0);
-    flotilla__describe_group_response__free_unpacked(described, NULL);
+    assert_described(n, "endless", m.id, "[]");
     free(oversized);
 }
 

@@ -334,12 +334,12 @@ static void test_native_group_is_shown_as_consumer_group_after_replacing_classic
 
 static void assert_native_list_has_one_group(bool classic)
 {
-    Flotilla__ListGroupsRequest request = FLOTILLA__LIST_GROUPS_REQUEST__INIT;
-    Flotilla__ListGroupsResponse *response = client_call(&native, FRAME_LIST_GROUPS, &request.base, NULL, 0,
-                                                         &flotilla__list_groups_response__descriptor);
-    assert_int_equal(response->n_groups, 1);
-    assert_int_equal(strcmp(response->groups[0]->protocol, "classic") == 0, classic);
-    flotilla__list_groups_response__free_unpacked(response, NULL);
+    json_t *list;
+    const char *protocol;
+    assert_int_equal(client_run(&native, &list, "listGroups", "{}"), 0);
+    assert_int_equal(json_unpack(list, "{s[{ss}!]}", "items", "protocol", &protocol), 0);
+    assert_int_equal(strcmp(protocol, "classic") == 0, classic);
+    json_decref(list);
 }
 
 static void test_group_is_listed_once_when_both_protocols_have_used_its_name(void **state)
@@ -354,18 +354,15 @@ static void test_group_is_listed_once_when_both_protocols_have_used_its_name(voi
 
 static void test_native_describe_group_shows_topics_of_kafka_consumer(void **state)
 {
-    Flotilla__DescribeGroupRequest request = FLOTILLA__DESCRIBE_GROUP_REQUEST__INIT;
-    char group[] = "g";
+    json_t *group;
+    const char *topics[2];
     (void)state;
     start_consumer(BYTES("\0\0\0\0\0\3\0\1x\0\4gone\0\1y" NO_USER_DATA));
-    request.group = group;
-    Flotilla__DescribeGroupResponse *response =
-        client_call(&native, FRAME_DESCRIBE_GROUP, &request.base, NULL, 0,
-                    &flotilla__describe_group_response__descriptor);
-    assert_int_equal(response->members[0]->n_topics, 2);
-    assert_string_equal(response->members[0]->topics[0], "x");
-    assert_string_equal(response->members[0]->topics[1], "y");
-    flotilla__describe_group_response__free_unpacked(response, NULL);
+    assert_int_equal(client_run(&native, &group, "getGroup", "{'group': 'g'}"), 0);
+    assert_int_equal(json_unpack(group, "{s[{s[ss!]}]}", "members", "topics", &topics[0], &topics[1]), 0);
+    assert_string_equal(topics[0], "x");
+    assert_string_equal(topics[1], "y");
+    json_decref(group);
 }
 
 int main(void)

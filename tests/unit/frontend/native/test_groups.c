@@ -274,12 +274,19 @@ static int commit(struct member *m, uint32_t partition, int64_t offset)
     return commit_at(&m->client, m->group, m->id, m->epoch, partition, offset);
 }
 
-static Flotilla__DescribeGroupResponse *describe(struct client *c, const char *group)
+static int describe(struct client *c, const char *group, json_t **result)
 {
-    Flotilla__DescribeGroupRequest request = FLOTILLA__DESCRIBE_GROUP_REQUEST__INIT;
-    request.group = (char *)(uintptr_t)group;
-    return client_call(c, FRAME_DESCRIBE_GROUP, &request.base, NULL, 0,
-                       &flotilla__describe_group_response__descriptor);
+    return client_run(c, result, "getGroup", "{'group': '%s'}", group);
+}
+
+static void assert_json_contains(const json_t *value, const char *part)
+{
+    char *text = json_dumps(value, JSON_COMPACT);
+    for (char *quote = text; (quote = strchr(quote, '"')) != NULL;)
+        *quote = '\'';
+    if (strstr(text, part) == NULL)
+        fail_msg("%s lacks %s", text, part);
+    free(text);
 }
 
 static int leave(struct client *c, const char *group, const char *member_id, const char *instance_id)
@@ -293,9 +300,7 @@ static int leave(struct client *c, const char *group, const char *member_id, con
 
 static int delete_group(struct client *c, const char *group)
 {
-    Flotilla__DeleteGroupRequest request = FLOTILLA__DELETE_GROUP_REQUEST__INIT;
-    request.group = (char *)(uintptr_t)group;
-    return client_call_status(c, FRAME_DELETE_GROUP, &request.base);
+    return client_run(c, NULL, "deleteGroup", "{'group': '%s'}", group);
 }
 
 /* ---- tests ---- */
@@ -350,31 +355,22 @@ static void test_group_is_described_listed_and_deleted_once_empty(void **state)
     start(&m, "admin", "first", 0);
     settle(&m, 1);
     assert_int_equal(commit(&m, 2, 77), 0);
-    Flotilla__DescribeGroupResponse *d = describe(&m.client, "admin");
-    assert_int_equal(d->status->error, 0);
-    assert_string_equal(d->info->state, "stable");
-    assert_string_equal(d->info->protocol, "flotilla");
-    assert_string_equal(d->info->assignor, "sticky");
-    assert_int_equal(d->n_members, 1);
-    assert_string_equal(d->members[0]->member_id, "first");
-    assert_string_equal(d->members[0]->instance_id, "worker-1");
-    assert_string_equal(d->members[0]->host, "n2"); /* A simulated client runs on its node's host. */
-    assert_int_equal(d->members[0]->assigned[0]->n_partitions, PARTITIONS);
-    assert_int_equal(d->members[0]->target[0]->n_partitions, PARTITIONS);
-    assert_string_equal(d->members[0]->topics[0], "orders");
-    assert_int_equal(d->n_offsets, 1);
-    assert_int_equal(d->offsets[0]->offset, 77);
-    assert_true(d->offsets[0]->commit_time_ms > 1600000000000);
-    flotilla__describe_group_response__free_unpacked(d, NULL);
+    json_t *d, *list;
+    json_int_t commit_time_ms;
+    assert_int_equal(describe(&m.client, "admin", &d), 0);
+    assert_json_contains(d, "'state':'stable','protocol':'flotilla','assignor':'sticky'");
+    assert_json_contains(d, "'member_count':1,'members':[{'id':'first','instance':'worker-1'");
+    assert_json_contains(d, "'host':'n2'"); /* A simulated client runs on its node's host. */
+    assert_json_contains(d, "'topics':['orders'],'assigned':[{'topic':'orders','partitions':[0,1,2,3,4,5]}],"
+                            "'target':[{'topic':'orders','partitions':[0,1,2,3,4,5]}]");
+    assert_json_contains(d, "'partition':2,'member':'first','committed_offset':77");
+    assert_int_equal(json_unpack(d, "{s[{}{}{sI}]}", "partitions", "commit_time_ms", &commit_time_ms), 0);
+    assert_true(commit_time_ms > 1600000000000);
+    json_decref(d);
 
-    Flotilla__ListGroupsRequest request = FLOTILLA__LIST_GROUPS_REQUEST__INIT;
-    Flotilla__ListGroupsResponse *list = client_call(&m.client, FRAME_LIST_GROUPS, &request.base, NULL, 0,
-                                                     &flotilla__list_groups_response__descriptor);
-    bool found = false;
-    for (size_t i = 0; i < list->n_groups; i++)
-        found |= strcmp(list->groups[i]->group, "admin") == 0 && list->groups[i]->members == 1;
-    assert_true(found);
-    flotilla__list_groups_response__free_unpacked(list, NULL);
+    assert_int_equal(client_run(&m.client, &list, "listGroups", "{'search': 'admin'}"), 0);
+    assert_json_contains(list, "'member_count':1}],'total':1");
+    json_decref(list);
 
     assert_int_equal(delete_group(&m.client, "admin"), ERR_GROUP_NOT_EMPTY);
     assert_int_equal(leave(&m.client, "admin", "", "worker-1"),
@@ -386,9 +382,7 @@ static void test_group_is_described_listed_and_deleted_once_empty(void **state)
     assert_int_equal(commit_at(&m.client, "admin", "", 0, 2, 70), 0);
     assert_int_equal(delete_group(&m.client, "admin"), 0);
     assert_int_equal(delete_group(&m.client, "admin"), ERR_UNKNOWN_GROUP);
-    d = describe(&m.client, "admin");
-    assert_int_equal(d->status->error, ERR_UNKNOWN_GROUP);
-    flotilla__describe_group_response__free_unpacked(d, NULL);
+    assert_int_equal(describe(&m.client, "admin", NULL), ERR_UNKNOWN_GROUP);
     stop(&m);
 }
 
@@ -449,9 +443,7 @@ static void test_offsets_expire_after_last_member_leaves(void **state)
     assert_int_equal(leave(&m.client, "expire", "first", ""), 0);
     assert_int_equal(count_offsets(&m.client, "expire"), 1);
     run_until(cluster.env, offsets_have_expired, &m.client, WAIT_MS);
-    Flotilla__DescribeGroupResponse *d = describe(&m.client, "expire");
-    assert_int_equal(d->status->error, ERR_UNKNOWN_GROUP);
-    flotilla__describe_group_response__free_unpacked(d, NULL);
+    assert_int_equal(describe(&m.client, "expire", NULL), ERR_UNKNOWN_GROUP);
     stop(&m);
 }
 

@@ -1,5 +1,7 @@
 /* Tests consumer groups with very many offsets or very large members, on one node with a simulated clock. */
+#include "node/app/node_internal.h"
 #include "node/coordinator/native/group_table.h"
+#include "node/service/groups/committed.h"
 #include "proto/error.h"
 #include "tests/unit/support/local_nodes.h"
 #include <setjmp.h>
@@ -28,9 +30,7 @@ static void one_coordinator(struct node_config *config)
 
 static int describe_status(void)
 {
-    Flotilla__DescribeGroupRequest request = FLOTILLA__DESCRIBE_GROUP_REQUEST__INIT;
-    request.group = group;
-    return client_call_status(&client, FRAME_DESCRIBE_GROUP, &request.base);
+    return client_run(&client, NULL, "getGroup", "{'group': '%s'}", group);
 }
 
 static bool group_is_unknown(void *data)
@@ -80,29 +80,44 @@ static void commit_all(void)
         commit_from(first);
 }
 
-/* Deletes the offsets of the first `count` partitions, or the group if `count` is 0. Returns the error
- * code. */
-static int delete_offsets(uint32_t count)
+static uint64_t begin_deletion(void)
 {
-    static uint32_t numbers[OFFSETS];
-    Flotilla__GroupPartitions partitions = FLOTILLA__GROUP_PARTITIONS__INIT, *list = &partitions;
+    return client_send_operation(&client, "deleteGroup", "{'group': '%s'}", group);
+}
+
+static int delete_group(void)
+{
+    return client_wait_operation(&client, begin_deletion(), NULL);
+}
+
+static void on_offsets_deleted(struct group_req *req, int status)
+{
+    assert_int_equal(status, 0);
+    req->data = req;
+}
+
+static bool has_finished(void *req)
+{
+    return ((struct group_req *)req)->data != NULL;
+}
+
+/* Calls the service, because the operation deletes only the offsets of partitions that exist. */
+static void delete_first_offsets(uint32_t count)
+{
+    const struct session session = {.service = &cluster.nodes[0]->service};
+    struct group_delete_req req = {.base.group = group};
     for (uint32_t i = 0; i < count; i++)
-        numbers[i] = i;
-    partitions.topic_id = topic_id_field(topic_id);
-    partitions.partitions = numbers;
-    partitions.n_partitions = count;
-    Flotilla__DeleteGroupRequest request = FLOTILLA__DELETE_GROUP_REQUEST__INIT;
-    request.group = group;
-    request.offsets = &list;
-    request.n_offsets = count > 0 ? 1 : 0;
-    return client_call_status(&client, FRAME_DELETE_GROUP, &request.base);
+        partition_set_append(&req.partitions, topic_id, i);
+    group_delete_offsets(&session, &req, on_offsets_deleted);
+    run_until(cluster.env, has_finished, &req.base, WAIT_MS);
+    partition_set_close(&req.partitions);
 }
 
 static void test_large_group_can_be_deleted(void **state)
 {
     (void)state;
     commit_all();
-    assert_int_equal(delete_offsets(0), 0);
+    assert_int_equal(delete_group(), 0);
     assert_int_equal(describe_status(), ERR_UNKNOWN_GROUP);
 }
 
@@ -110,7 +125,7 @@ static void test_deleting_most_offsets_of_large_group_keeps_the_rest(void **stat
 {
     (void)state;
     commit_all();
-    assert_int_equal(delete_offsets(OFFSETS - 1), 0);
+    delete_first_offsets(OFFSETS - 1);
     Flotilla__FetchOffsetsRequest request = FLOTILLA__FETCH_OFFSETS_REQUEST__INIT;
     request.group = group;
     Flotilla__FetchOffsetsResponse *left = client_call(&client, FRAME_FETCH_OFFSETS, &request.base, NULL, 0,
@@ -118,13 +133,6 @@ static void test_deleting_most_offsets_of_large_group_keeps_the_rest(void **stat
     assert_int_equal(left->n_offsets, 1);
     assert_int_equal(left->offsets[0]->partition, OFFSETS - 1);
     flotilla__fetch_offsets_response__free_unpacked(left, NULL);
-}
-
-static uint64_t begin_deletion(void)
-{
-    Flotilla__DeleteGroupRequest request = FLOTILLA__DELETE_GROUP_REQUEST__INIT;
-    request.group = group;
-    return client_send(&client, FRAME_DELETE_GROUP, &request.base, NULL, 0);
 }
 
 static void test_join_during_group_deletion_aborts_the_deletion(void **state)
@@ -139,17 +147,13 @@ static void test_join_during_group_deletion_aborts_the_deletion(void **state)
     commit_all();
     uint64_t deletion = begin_deletion();
     assert_int_equal(client_call_status(&client, FRAME_JOIN_GROUP, &join.base), 0);
-    struct received *r = client_wait(&client, deletion);
-    Flotilla__PingResponse *response = received_unpack(r, &flotilla__ping_response__descriptor);
-    assert_int_equal(response->status->error, ERR_GROUP_NOT_EMPTY);
-    flotilla__ping_response__free_unpacked(response, NULL);
-    received_free(r);
+    assert_int_equal(client_wait_operation(&client, deletion, NULL), ERR_GROUP_NOT_EMPTY);
 }
 
 static bool is_deleted(void *data)
 {
     (void)data;
-    return delete_offsets(0) == 0;
+    return delete_group() == 0;
 }
 
 static void test_interrupted_group_deletion_can_be_retried(void **state)
@@ -169,11 +173,10 @@ static void test_interrupted_group_deletion_can_be_retried(void **state)
 static bool no_group_is_left(void *data)
 {
     (void)data;
-    Flotilla__ListGroupsRequest request = FLOTILLA__LIST_GROUPS_REQUEST__INIT;
-    Flotilla__ListGroupsResponse *list = client_call(&client, FRAME_LIST_GROUPS, &request.base, NULL, 0,
-                                                     &flotilla__list_groups_response__descriptor);
-    bool none = list->status->error == 0 && list->n_groups == 0;
-    flotilla__list_groups_response__free_unpacked(list, NULL);
+    json_t *list;
+    bool none = client_run(&client, &list, "listGroups", "{}") == 0 &&
+                json_array_size(json_object_get(list, "items")) == 0;
+    json_decref(list);
     return none;
 }
 

@@ -1,0 +1,186 @@
+#!/usr/bin/env python3
+"""test_one_answer.py BUILD_DIR: asks the tool, HTTP, the metrics and the history the same questions, on a healthy
+cluster, after a trim, with a leaderless partition and with a majority down. They must agree, and must show what is
+unknown as unknown. In this file, None stands for unknown."""
+import json
+import math
+import re
+import subprocess
+import sys
+import time
+
+sys.dont_write_bytecode = True
+from test_http_api import STABLE_LEADERS, Client, cluster, run_cases
+
+RATES = {"records_in_per_s", "records_out_per_s", "bytes_in_per_s", "bytes_out_per_s"}
+
+
+def soon(check, *arguments):
+    """Repeats a check until it passes, because the metrics and the history are sampled."""
+    deadline = time.monotonic() + 60
+    while True:
+        try:
+            return check(*arguments)
+        except AssertionError:
+            if time.monotonic() > deadline:
+                raise
+            time.sleep(0.5)
+
+
+def same(*answers):
+    assert all(answer == answers[0] for answer in answers), answers
+
+
+def total(parts):
+    parts = list(parts)
+    return None if None in parts else sum(parts)
+
+
+def without_ages(value):
+    """Replaces the durations, which differ between two calls, but keeps whether they are present."""
+    if isinstance(value, dict):
+        return {name: name.endswith(("age_ms", "lag_ms", "uptime_ms")) or without_ages(v) for name, v in value.items()}
+    return [without_ages(item) for item in value] if isinstance(value, list) else value
+
+
+def column(text, heading):
+    """Returns a right-aligned column of numbers from the tool's table."""
+    lines = text.splitlines()
+    start = next(i for i, line in enumerate(lines) if re.search(f"  {heading}(  |$)", line))
+    end = re.search(f"  {heading}(?=  |$)", lines[start]).end()
+    rows = lines[start + 1:(lines + [""]).index("", start)]
+    return [None if (cell := row[:end].split()[-1]) == "-" else int(cell.replace(",", "")) for row in rows]
+
+
+class Interfaces:
+    def __init__(self, c):
+        self.c, self.nodes = c, {i + 1: Client(address) for i, address in enumerate(c.addresses)}
+
+    def kill(self, node):
+        self.c.local("kill", str(node))
+        del self.nodes[node]
+
+    def text(self, *arguments):
+        """Returns the tool's output, which is empty if it has failed."""
+        return subprocess.run(["flotilla", *arguments, "--timeout", "3s"], env=self.c.environment, text=True,
+                              capture_output=True).stdout
+
+    def http(self, method, path, body=None):
+        """Returns the result, on which all nodes must agree."""
+        responses = [node.send(method, "/v1" + path, body and json.dumps(body)) for node in self.nodes.values()]
+        assert {status for status, _, _ in responses} <= {200, 503, 504}, responses
+        results = [without_ages(json.loads(text)) if status == 200 else None for status, _, text in responses]
+        same(*results)
+        return results[0]
+
+    def ask(self, command, method, path, body=None):
+        """Returns the result, which the tool must print unchanged."""
+        result = self.http(method, path, body)
+        same(result, without_ages(json.loads(self.text(*command.split(), "--json") or "null")))
+        return result
+
+    def metric(self, name, labels):
+        """Returns the known values by partition."""
+        pages = "".join(node.send("GET", "/metrics")[2].decode() for node in self.nodes.values())
+        found = re.findall(f'^{name}{{{labels},partition="(\\w+)"}} (.*)', pages, re.M)
+        assert len(found) == len(dict(found)), found
+        return {partition: float(value) for partition, value in found if not math.isnan(float(value))}
+
+    def top(self, section):
+        return {row["name"]: row for row in json.loads(self.text("top", "--once", "--json") or "{}").get(section) or []}
+
+
+def check_lag(i, group, topic, lags):
+    described = i.ask(f"group describe {group}", "GET", f"/groups/{group}")
+    assert described, "the group is unavailable"
+    text, metric = i.text("group", "describe", group), i.metric("flotilla_consumer_lag_records", f'group="{group}",topic="{topic}"')
+    same(lags, [p.get("lag") for p in described["partitions"]], [metric.get(str(p)) for p in range(len(lags))])
+    same(lags, column(text, "LAG"))
+    assert ("lag unknown" if None in lags else f"lag {sum(lags)} records") in text, text
+    same(total(lags), described.get("lag"))
+
+
+def check_totals(i, lags):
+    listed = i.ask("group list", "GET", "/groups?figures=true")
+    same(lags, {g["name"]: g.get("lag") for g in listed["items"]}, {name: g.get("lag") for name, g in i.top("groups").items()})
+    same([lags[name] for name in sorted(lags)], column(i.text("group", "list"), "LAG"))
+
+
+def check_offsets(i, starts, ends):
+    offsets = i.http("GET", "/topics/t/offsets")["items"]
+    for rows in offsets, i.http("GET", "/groups/g")["partitions"]:
+        same((starts, ends), ([p.get("start_offset") for p in rows], [p.get("end_offset") for p in rows]))
+    same(ends, column(i.text("group", "describe", "g"), "END"))
+
+
+def check_reset(i, offset, after):
+    plan = i.ask(f"group reset g --to {offset} --dry-run", "POST", "/groups/g/reset", {"offset": offset, "dry_run": True})
+    same(after, plan and [p["after"] for p in plan["partitions"]])
+
+
+def check_depth(i, queue, ready):
+    """`ready` has the depth of each partition."""
+    metric = i.metric("flotilla_queue_ready_messages", f'vhost="/",queue="{queue}"')
+    same(ready, [metric.get(str(p)) for p in range(len(ready))])
+    listed = {q["name"]: q for q in (i.http("GET", "/queues?figures=true") or {"items": []})["items"]}
+    same(total(ready), listed.get(queue, {}).get("ready"))
+
+
+def check_history(i, lag, ready, has_rates):
+    for node in i.nodes.values():
+        last = ([{}] + node("GET", "/history")["samples"])[-1]
+        same((lag, ready, RATES if has_rates else set()), (last.get("lag_records"), last.get("queue_ready"), RATES & set(last)))
+
+
+def check_all(i, starts, ends):
+    """The group g has committed offset 4 in t, to which the queue `attached` also belongs. The other group and
+    the queue q have three replicas."""
+    lags = [None if end is None else end - max(start, 4) for start, end in zip(starts, ends)]
+    ready = [None if end is None else end - start for start, end in zip(starts, ends)]
+    soon(check_lag, i, "g", "t", lags)
+    soon(check_lag, i, "other", "safe", [3])
+    soon(check_totals, i, {"g": total(lags), "other": 3})
+    soon(check_offsets, i, starts, ends)
+    soon(check_reset, i, 5, None if None in ends else [max(start, 5) for start in starts])
+    soon(check_depth, i, "q", [2])
+    soon(check_depth, i, "attached", ready)
+    soon(check_history, i, total(lags + [3]), total(ready + [2]), True)
+
+
+def check_nothing_is_known(i):
+    same({}, i.metric("flotilla_consumer_lag_records", "[^}]*"), i.metric("flotilla_queue_ready_messages", "[^}]*"))
+    check_history(i, None, None, False)
+    same([], [g for g in (i.http("GET", "/groups?figures=true") or {"items": []})["items"] if "lag" in g])
+    same("", i.text("group", "list"))
+    same(None, i.ask("group describe g", "GET", "/groups/g"))
+    check_reset(i, 5, None)
+    check_depth(i, "q", [None])
+
+
+def test_all_interfaces_agree():
+    with cluster(STABLE_LEADERS) as c:
+        i = Interfaces(c)
+        c.tool("topic", "create", "t", "--partitions", "3", "--replicas", "1")
+        c.tool("topic", "create", "safe", "--partitions", "1")
+        c.tool("queue", "create", "q", "--partitions", "1")
+        c.tool("queue", "create", "attached", "--topic", "t")
+        c.tool("queue", "send", "q", input="job\n" * 2)
+        c.tool("produce", "safe", input="record\n" * 3)
+        for partition in "012":
+            c.tool("produce", "t", "--partition", partition, input="record\n" * 10)
+        c.tool("group", "reset", "g", "--topic", "t", "--to", "4")
+        c.tool("group", "reset", "other", "--topic", "safe", "--to", "0")
+        check_all(i, [0, 0, 0], [10, 10, 10])
+
+        i.nodes[1]("POST", "/topics/t/trim", {"partition": 0, "offset": 7})
+        check_all(i, [7, 0, 0], [10, 10, 10])
+
+        i.kill(i.http("GET", "/topics/t/partitions")["items"][1]["leader"])
+        check_all(i, [7, None, 0], [10, None, 10])
+
+        i.kill(max(i.nodes))
+        soon(check_nothing_is_known, i)
+
+
+if __name__ == "__main__":
+    run_cases(globals())
