@@ -82,69 +82,6 @@ int flotilla_transaction_abort(struct flotilla_producer *producer, int timeout_m
  * callback. */
 int flotilla_transaction_permanent_error(struct flotilla_producer *producer);
 
-/* ---- administration ----
- *
- * These calls also cover the transactions of Kafka clients. Free each result with flotilla_result_free. */
-
-struct flotilla_transaction_info {
-    const char *transactional_id;
-    /* "Empty" before the first transaction, "Ongoing", then "PrepareCommit" or "PrepareAbort" while the
-     * outcome is written to the partitions, and finally "CompleteCommit" or "CompleteAbort". */
-    const char *state;
-    int64_t producer_id;
-    int32_t producer_epoch;
-    int32_t timeout_ms;
-    int64_t start_time_ms; /* Start of the current or last transaction, or -1. */
-    int64_t age_ms;        /* Time since the start of an unfinished transaction; otherwise -1. */
-    size_t total_partitions;
-    /* Only flotilla_transaction_describe fills these, sorted by topic and partition. It omits deleted topics
-     * and those that the user may not describe. */
-    const struct flotilla_partition *const *partitions;
-    size_t partition_count;
-};
-struct flotilla_transactions {
-    const struct flotilla_transaction_info *const *transactions; /* Sorted by id. */
-    size_t count;
-};
-
-/* Lists the transactional ids that are in one of `states`, or in any state if `state_count` is 0. If
- * `min_age_ms` is positive, it lists only unfinished transactions with at least that age. If a coordinator is
- * unavailable, the call waits for it and fails instead of returning an incomplete list. */
-int flotilla_transaction_list(struct flotilla_client *client, const char *const *states, size_t state_count,
-                              int64_t min_age_ms, int timeout_ms, const struct flotilla_transactions **list,
-                              char *error, size_t error_size);
-/* Describes one id, or returns FLOTILLA_ERR_UNKNOWN_TRANSACTION. */
-int flotilla_transaction_describe(struct flotilla_client *client, const char *transactional_id,
-                                  int timeout_ms, const struct flotilla_transaction_info **info, char *error,
-                                  size_t error_size);
-/* Aborts another producer's ongoing transaction, as its timeout would. Returns
- * FLOTILLA_ERR_INVALID_TRANSACTION_STATE if the id has none. */
-int flotilla_transaction_terminate(struct flotilla_client *client, const char *transactional_id,
-                                   int timeout_ms, char *error, size_t error_size);
-
-/* A transaction that has written to a partition and has not ended there. */
-struct flotilla_open_transaction {
-    int64_t producer_id;
-    int32_t producer_epoch;
-    int64_t first_offset;
-    int64_t last_timestamp_ms; /* Of the producer's last batch, or -1. */
-};
-struct flotilla_open_transactions {
-    /* Sorted by first offset. The first one's offset is the partition's last stable offset. */
-    const struct flotilla_open_transaction *const *transactions;
-    size_t count;
-};
-
-int flotilla_partition_transactions(struct flotilla_client *client, const char *topic, int32_t partition,
-                                    int timeout_ms, const struct flotilla_open_transactions **list,
-                                    char *error, size_t error_size);
-/* Aborts a producer's open transaction in one partition, without its coordinator, and fences the producer's
- * epoch there. If the coordinator commits that transaction elsewhere, it is no longer atomic. Use this only
- * for a transaction that flotilla_transaction_list does not show. It needs the right to alter the cluster. */
-int flotilla_partition_force_abort(struct flotilla_client *client, const char *topic, int32_t partition,
-                                   int64_t producer_id, int32_t producer_epoch, int timeout_ms, char *error,
-                                   size_t error_size);
-
 #ifdef __cplusplus
 }
 #endif

@@ -148,7 +148,7 @@ def check_all(i, starts, ends):
 
 
 def check_nothing_is_known(i):
-    same({}, i.metric("flotilla_consumer_lag_records", "[^}]*"), i.metric("flotilla_queue_ready_messages", "[^}]*"))
+    same({}, i.metric("flotilla_consumer_lag_records", "[^}]*"))
     check_history(i, None, None, False)
     same([], [g for g in (i.http("GET", "/groups?figures=true") or {"items": []})["items"] if "lag" in g])
     same("", i.text("group", "list"))

@@ -40,7 +40,7 @@ flotilla local start --dir c >/dev/null
 eval "$(flotilla local env --dir c)"
 flotilla topic create t --partitions 1 >/dev/null
 
-prints '^\[\]' transaction list --json
+prints '"items":\[\],"total":0' transaction list --json
 exits 2 'takes Empty, Ongoing' transaction list --state open
 exits 2 'either a transactional id' transaction describe
 exits 2 'either a transactional id' transaction abort a --topic t
@@ -56,13 +56,13 @@ holds ''
 prints 'SIZE LAST STABLE 0 .* 0 2 [0-9.]+ [A-Za-z]+ 0 SETTING' topic describe t
 prints '"end_offset":2,.*"last_stable_offset":0' topic describe t --json
 prints 'TIME LEFT a Ongoing [0-9]+ [0-9]+ 1 [0-9.]+ s [0-9]+ s' transaction list --state ongoing
-prints '^\[\]' transaction list --older-than 1h --json
+prints '"items":\[\],"total":0' transaction list --older-than 1h --json
 prints 'transaction a: Ongoing.* left TOPIC PARTITION t 0' transaction describe a
 prints '"partitions":\[\{"topic":"t","partition":0\}\]' transaction describe a --json
 prints '"first_offset":0,.*"transactional_id":"a"' transaction describe --topic t --json
 finish 0 ''
 eventually holds 'one two '
-eventually prints '"state":"CompleteCommit".*"age_ms":null' transaction list --json
+eventually prints '"state":"CompleteCommit".*"start_time_ms":[0-9]+\}' transaction list --json
 prints 'no open transactions' transaction describe --topic t --partition 0
 prints '"end_offset":3,.*"last_stable_offset":3' topic describe t --json
 exits 1 'transaction a: ' transaction abort a

@@ -1,77 +1,32 @@
 /* The commands `flotilla transaction list`, `describe` and `abort`. */
 #include "client/cli/commands/commands.h"
-#include "client/cli/util/connect.h"
-#include "flotilla_transactions.h"
+#include "client/cli/util/operation.h"
 
 #include <inttypes.h>
-#include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
-static const char *const states[] = {"Ongoing", "PrepareCommit",  "PrepareAbort",
-                                     "Empty",   "CompleteCommit", "CompleteAbort"};
-enum { UNFINISHED_STATES = 3 }; /* The first states, in which a transaction can hold back readers. */
-
-static int timeout_of(const struct cli_session *s)
-{
-    return (int)s->target.timeout_ms;
-}
-
-/* Returns the time until the coordinator aborts the transaction, or -1 if it is not ongoing. */
-static int64_t time_left_ms(const struct flotilla_transaction_info *t)
-{
-    if (strcmp(t->state, "Ongoing") != 0) {
-        return -1;
-    }
-    return t->timeout_ms > t->age_ms ? t->timeout_ms - t->age_ms : 0;
-}
-
-static json_t *info_json(const struct flotilla_transaction_info *t)
-{
-    return json_pack("{s:o, s:s, s:I, s:i, s:i, s:o, s:o, s:o, s:I}", "transactional_id",
-                     cli_json_text(t->transactional_id), "state", t->state, "producer_id",
-                     (json_int_t)t->producer_id, "producer_epoch", t->producer_epoch, "timeout_ms",
-                     t->timeout_ms, "start_time_ms", cli_json_number(t->start_time_ms), "age_ms",
-                     cli_json_number(t->age_ms), "time_left_ms", cli_json_number(time_left_ms(t)),
-                     "partition_count", (json_int_t)t->total_partitions);
-}
-
 /* ---- list ---- */
 
-static void print_list_json(const struct flotilla_transactions *list)
-{
-    json_t *root = json_array();
-    for (size_t i = 0; i < list->count; i++) {
-        json_array_append_new(root, info_json(list->transactions[i]));
-    }
-    cli_print_json(root);
-}
+static const struct cli_column list_columns[] = {
+    {"TRANSACTIONAL ID", .path = "id"},
+    {"STATE", .path = "state"},
+    {"PRODUCER", .path = "producer_id", .format = COLUMN_NUMBER},
+    {"EPOCH", .path = "producer_epoch", .format = COLUMN_NUMBER},
+    {"PARTITIONS", .path = "partition_count", .format = COLUMN_NUMBER},
+    {"AGE", .path = "age_ms", .format = COLUMN_DURATION},
+    {"TIME LEFT", .path = "time_left_ms", .format = COLUMN_DURATION},
+    {0},
+};
 
-static void print_list(const struct flotilla_transactions *list)
+/* Writes the distinct names to `out`, separated by commas. Returns false after printing an error. */
+static bool join_states(const struct cli_command *command, const struct cli_list *names, char *out,
+                        size_t size)
 {
-    static const char *const headings[] = {"TRANSACTIONAL ID", "STATE", "PRODUCER", "EPOCH",
-                                           "PARTITIONS",       "AGE",   "TIME LEFT"};
-    static const bool right[] = {false, false, true, true, true, true, true};
-    struct cli_table *table = cli_table_create(headings, right, CLI_COUNT(headings));
-    char text[32];
-    for (size_t i = 0; i < list->count; i++) {
-        const struct flotilla_transaction_info *t = list->transactions[i];
-        cli_table_cell(table, "%s", t->transactional_id);
-        cli_table_cell(table, "%s", t->state);
-        cli_table_cell(table, "%" PRId64, t->producer_id);
-        cli_table_cell(table, "%" PRId32, t->producer_epoch);
-        cli_table_cell(table, "%zu", t->total_partitions);
-        cli_table_cell(table, "%s", cli_duration(text, sizeof(text), t->age_ms));
-        cli_table_cell(table, "%s", cli_duration(text, sizeof(text), time_left_ms(t)));
-    }
-    cli_table_print(table, stdout);
-    cli_table_destroy(table);
-}
-
-static bool check_states(const struct cli_command *command, const struct cli_list *names)
-{
+    static const char *const states[] = {"Empty",        "Ongoing",        "PrepareCommit",
+                                         "PrepareAbort", "CompleteCommit", "CompleteAbort"};
     for (size_t i = 0; i < names->count; i++) {
-        size_t k = 0;
+        size_t k = 0, used = strlen(out);
         while (k < CLI_COUNT(states) && strcasecmp(names->items[i], states[k]) != 0) {
             k++;
         }
@@ -82,6 +37,9 @@ static bool check_states(const struct cli_command *command, const struct cli_lis
                       names->items[i]);
             return false;
         }
+        if (strstr(out, states[k]) == NULL) {
+            snprintf(out + used, size - used, "%s%s", used > 0 ? "," : "", states[k]);
+        }
     }
     return true;
 }
@@ -89,7 +47,10 @@ static bool check_states(const struct cli_command *command, const struct cli_lis
 static int list_transactions(const struct cli_command *self, int argc, char **argv)
 {
     struct cli_session s = CLI_SESSION;
+    static const struct cli_operation list = {"listTransactions", .is_paged = true, .columns = list_columns,
+                                              .text = "no transactional id matches"};
     struct cli_list selected = {NULL, 0};
+    char states[128] = "";
     int64_t min_age_ms = 0;
     struct cli_option options[] = {
         {"state", 's', CLI_LIST, &selected, "STATE",
@@ -99,194 +60,135 @@ static int list_transactions(const struct cli_command *self, int argc, char **ar
          "only unfinished transactions that began at least this long ago", 1, INT32_MAX},
         CLI_TARGET_OPTIONS(s.target),
     };
-    const struct flotilla_transactions *list = NULL;
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 0, &s.rest_count, 0);
-    if (status >= 0) {
-        return status;
-    }
-    status = check_states(self, &selected) ? cli_open(self, &s) : CLI_USAGE;
     if (status < 0) {
-        status = cli_end(self, &s,
-                         flotilla_transaction_list(s.client, selected.items, selected.count, min_age_ms,
-                                                   timeout_of(&s), &list, CLI_ERROR(s)));
+        status = join_states(self, &selected, states, sizeof(states)) ? cli_open(self, &s) : CLI_USAGE;
     }
     cli_list_free(&selected);
     if (status >= 0) {
         return status;
     }
-    s.target.json ? print_list_json(list) : print_list(list);
-    flotilla_result_free(list);
-    return CLI_OK;
+    return cli_finish_operation(self, &s, &list,
+                                json_pack("{ss* so*}", "state", states[0] != 0 ? states : NULL, "min_age_ms",
+                                          min_age_ms > 0 ? json_integer(min_age_ms) : NULL));
 }
 
 /* ---- describe a transactional id ---- */
 
-static void print_description_json(const struct flotilla_transaction_info *t)
+static void print_description(const json_t *t)
 {
-    json_t *root = info_json(t), *partitions = json_array();
-    for (size_t i = 0; i < t->partition_count; i++) {
-        json_array_append_new(partitions, json_pack("{s:s, s:i}", "topic", t->partitions[i]->topic,
-                                                    "partition", t->partitions[i]->partition));
-    }
-    json_object_set_new(root, "partitions", partitions);
-    cli_print_json(root);
-}
-
-static void print_description(const struct flotilla_transaction_info *t)
-{
-    static const char *const headings[] = {"TOPIC", "PARTITION"};
-    static const bool right[] = {false, true};
+    static const struct cli_column columns[] = {
+        {"TOPIC", .path = "topic"}, {"PARTITION", .path = "partition", .format = COLUMN_NUMBER}, {0}};
+    const json_t *partitions = cli_member(t, "partitions");
+    int64_t age_ms = cli_member_integer(t, "age_ms"), left_ms = cli_member_integer(t, "time_left_ms");
+    int64_t hidden = cli_member_integer(t, "partition_count") - (int64_t)json_array_size(partitions);
     char text[32];
-    cli_line(stdout, "transaction %s: %s, producer %" PRId64 ", epoch %" PRId32 ", timeout %s",
-             t->transactional_id, t->state, t->producer_id, t->producer_epoch,
-             cli_duration(text, sizeof(text), t->timeout_ms));
-    if (t->age_ms >= 0) {
-        printf("began %s ago", cli_duration(text, sizeof(text), t->age_ms));
-        printf(time_left_ms(t) >= 0 ? ", %s left\n" : "\n",
-               cli_duration(text, sizeof(text), time_left_ms(t)));
+    cli_line(stdout, "transaction %s: %s, producer %" PRId64 ", epoch %" PRId64 ", timeout %s",
+             cli_member_text(t, "id"), cli_member_text(t, "state"), cli_member_integer(t, "producer_id"),
+             cli_member_integer(t, "producer_epoch"),
+             cli_duration(text, sizeof(text), cli_member_integer(t, "timeout_ms")));
+    if (age_ms >= 0) {
+        printf("began %s ago", cli_duration(text, sizeof(text), age_ms));
+        printf(left_ms >= 0 ? ", %s left\n" : "\n", cli_duration(text, sizeof(text), left_ms));
     }
-    if (t->partition_count > 0) {
-        struct cli_table *table = cli_table_create(headings, right, CLI_COUNT(headings));
-        for (size_t i = 0; i < t->partition_count; i++) {
-            cli_table_cell(table, "%s", t->partitions[i]->topic);
-            cli_table_cell(table, "%" PRId32, t->partitions[i]->partition);
-        }
+    if (json_array_size(partitions) > 0) {
         putchar('\n');
-        cli_table_print(table, stdout);
-        cli_table_destroy(table);
+        cli_print_table(partitions, columns);
     }
-    if (t->total_partitions > t->partition_count) {
-        printf("%zu more partitions belong to topics that are deleted or that you may not describe\n",
-               t->total_partitions - t->partition_count);
+    if (hidden > 0) {
+        printf("%" PRId64 " more partitions belong to topics that are deleted or that you may not describe\n",
+               hidden);
     }
 }
 
-static int describe_id(const struct cli_command *self, struct cli_session *s)
-{
-    const struct flotilla_transaction_info *info = NULL;
-    int status = cli_end(
-        self, s, flotilla_transaction_describe(s->client, s->rest[0], timeout_of(s), &info, CLI_ERROR(*s)));
-    if (status >= 0) {
-        return status;
-    }
-    s->target.json ? print_description_json(info) : print_description(info);
-    flotilla_result_free(info);
-    return CLI_OK;
-}
+static const struct cli_operation describe_id = {"getTransaction", {"id"}, .print = print_description};
 
 /* ---- describe a topic ---- */
 
-/* The open transactions of a range of partitions, and the coordinators' unfinished transactions. */
-struct open_report {
-    const char *topic;
-    int32_t first;
-    size_t count;
-    const struct flotilla_open_transactions **partitions;
-    const struct flotilla_transactions *known; /* NULL if the coordinators did not respond. */
-};
-
-/* Returns the producer's transactional id if a coordinator is going to end its transaction, else NULL. */
-static const char *owner_of(const struct flotilla_transactions *known, int64_t producer_id)
+/* Returns the list's item that has this producer id, or NULL. */
+static json_t *find_producer(const json_t *list, int64_t producer_id)
 {
-    for (size_t i = 0; known != NULL && i < known->count; i++) {
-        if (known->transactions[i]->producer_id == producer_id) {
-            return known->transactions[i]->transactional_id;
+    json_t *item;
+    for (size_t i = 0; (item = json_array_get(cli_member(list, "items"), i)) != NULL; i++) {
+        if (cli_member_integer(item, "producer_id") == producer_id) {
+            break;
         }
     }
-    return NULL;
+    return item;
 }
 
-/* A failure only leaves the ids unknown, because a lost coordinator is one reason to check a partition. */
-static const struct flotilla_transactions *list_unfinished(const struct cli_command *command,
-                                                           struct cli_session *s)
+/* Lists the transactions that a coordinator is going to end. A failure only leaves them unknown (NULL),
+ * because a lost coordinator is one reason to check a partition. */
+static json_t *list_unfinished(const struct cli_command *command, struct cli_session *s)
 {
-    const struct flotilla_transactions *known = NULL;
-    char error[512];
-    if (flotilla_transaction_list(s->client, states, UNFINISHED_STATES, 0, timeout_of(s), &known, error,
-                                  sizeof(error)) != 0) {
-        cli_error(command, "cannot look up the transactional ids: %s", error);
+    json_t *known;
+    if (cli_call_all(s, "listTransactions", json_pack("{si}", "min_age_ms", 0), &known) != 0) {
+        cli_error(command, "cannot look up the transactional ids: %s", s->error);
     }
     return known;
 }
 
-static void add_open_json(json_t *root, const struct open_report *r, int32_t partition,
-                          const struct flotilla_open_transaction *t)
+static json_t *name_partition(const char *topic, int64_t partition)
 {
-    const char *id = owner_of(r->known, t->producer_id);
-    json_array_append_new(root,
-                          json_pack("{s:s, s:i, s:I, s:I, s:i, s:o, s:o}", "topic", r->topic, "partition",
-                                    partition, "first_offset", (json_int_t)t->first_offset, "producer_id",
-                                    (json_int_t)t->producer_id, "producer_epoch", t->producer_epoch,
-                                    "last_timestamp_ms", cli_json_number(t->last_timestamp_ms),
-                                    "transactional_id", id != NULL ? cli_json_text(id) : json_null()));
+    return json_pack("{ss sI}", "topic", topic, "partition", (json_int_t)partition);
 }
 
-static void add_open_row(struct cli_table *table, const struct open_report *r, int32_t partition,
-                         const struct flotilla_open_transaction *t)
+/* Appends the partition's open transactions to `items`, each with its topic and partition. */
+static int add_open(struct cli_session *s, const char *topic, int64_t partition, json_t *items)
 {
-    const char *id = owner_of(r->known, t->producer_id);
-    char text[32];
-    cli_table_cell(table, "%" PRId32, partition);
-    cli_table_cell(table, "%" PRId64, t->first_offset);
-    cli_table_cell(table, "%" PRId64, t->producer_id);
-    cli_table_cell(table, "%" PRId32, t->producer_epoch);
-    cli_table_cell(table, "%s",
-                   cli_duration(text, sizeof(text),
-                                t->last_timestamp_ms >= 0 ? cli_wall_ms() - t->last_timestamp_ms : -1));
-    cli_table_cell(table, "%s", id != NULL ? id : "(unknown)");
-}
-
-static void print_open(const struct open_report *r, bool as_json)
-{
-    static const char *const headings[] = {"PARTITION", "FIRST OFFSET", "PRODUCER",
-                                           "EPOCH",     "LAST WRITE",   "TRANSACTIONAL ID"};
-    static const bool right[] = {true, true, true, true, true, false};
-    struct cli_table *table = cli_table_create(headings, right, CLI_COUNT(headings));
-    json_t *root = json_array();
-    for (size_t i = 0; i < r->count; i++) {
-        for (size_t k = 0; k < r->partitions[i]->count; k++) {
-            add_open_json(root, r, r->first + (int32_t)i, r->partitions[i]->transactions[k]);
-            add_open_row(table, r, r->first + (int32_t)i, r->partitions[i]->transactions[k]);
-        }
+    json_t *open, *item;
+    int rc = cli_call_all(s, "listOpenTransactions", name_partition(topic, partition), &open);
+    for (size_t i = 0; (item = json_array_get(cli_member(open, "items"), i)) != NULL; i++) {
+        json_object_update_new(item, name_partition(topic, partition));
+        json_array_append(items, item);
     }
-    if (as_json) {
-        cli_print_json(json_incref(root));
-    } else if (json_array_size(root) > 0) {
-        cli_table_print(table, stdout);
+    json_decref(open);
+    return rc;
+}
+
+static void print_open(const struct cli_command *self, struct cli_session *s, json_t *items)
+{
+    static const struct cli_column columns[] = {
+        {"PARTITION", .path = "partition", .format = COLUMN_NUMBER},
+        {"FIRST OFFSET", .path = "first_offset", .format = COLUMN_NUMBER},
+        {"PRODUCER", .path = "producer_id", .format = COLUMN_NUMBER},
+        {"EPOCH", .path = "producer_epoch", .format = COLUMN_NUMBER},
+        {"LAST WRITE", .path = "last_timestamp_ms", .format = COLUMN_AGE},
+        {"TRANSACTIONAL ID", .path = "transactional_id"},
+        {0},
+    };
+    json_t *known = list_unfinished(self, s), *item;
+    for (size_t i = 0; (item = json_array_get(items, i)) != NULL; i++) {
+        json_object_set(item, "transactional_id",
+                        cli_member(find_producer(known, cli_member_integer(item, "producer_id")), "id"));
+    }
+    json_decref(known);
+    if (s->target.json) {
+        cli_print_json(json_pack("{sO sI}", "items", items, "total", (json_int_t)json_array_size(items)));
+    } else if (json_array_size(items) > 0) {
+        cli_print_table(items, columns);
     } else {
         printf("no open transactions\n");
     }
-    json_decref(root);
-    cli_table_destroy(table);
 }
 
 static int describe_topic(const struct cli_command *self, struct cli_session *s, const char *topic,
                           int64_t partition)
 {
-    struct open_report r = {.topic = topic, .first = partition >= 0 ? (int32_t)partition : 0};
-    int rc = 0, status = cli_find_topic(self, &s->target, s->client, topic, partition, &r.count);
+    size_t count;
+    int rc = 0, status = cli_find_topic(self, &s->target, s->client, topic, partition, &count);
     if (status != CLI_OK) {
         cli_end(self, s, 0);
         return status;
     }
-    r.count = partition >= 0 ? 1 : r.count;
-    r.partitions = calloc(r.count + 1, sizeof(*r.partitions));
-    if (r.partitions == NULL) {
-        abort();
-    }
-    for (size_t i = 0; rc == 0 && i < r.count; i++) {
-        rc = flotilla_partition_transactions(s->client, topic, r.first + (int32_t)i, timeout_of(s),
-                                             &r.partitions[i], CLI_ERROR(*s));
+    json_t *items = json_array();
+    for (int64_t i = 0; rc == 0 && i < (int64_t)count; i++) {
+        rc = partition < 0 || i == partition ? add_open(s, topic, i, items) : 0;
     }
     if (rc == 0) {
-        r.known = list_unfinished(self, s);
-        print_open(&r, s->target.json);
+        print_open(self, s, items);
     }
-    for (size_t i = 0; i < r.count; i++) {
-        flotilla_result_free(r.partitions[i]);
-    }
-    free(r.partitions);
-    flotilla_result_free(r.known);
+    json_decref(items);
     status = cli_end(self, s, rc);
     return status >= 0 ? status : CLI_OK;
 }
@@ -314,26 +216,14 @@ static int describe(const struct cli_command *self, int argc, char **argv)
     if (status >= 0) {
         return status;
     }
-    return topic != NULL ? describe_topic(self, &s, topic, partition) : describe_id(self, &s);
+    return topic != NULL ? describe_topic(self, &s, topic, partition)
+                         : cli_finish_operation(self, &s, &describe_id, json_object());
 }
 
 /* ---- abort ---- */
 
-static int abort_id(const struct cli_command *self, struct cli_session *s)
-{
-    int status =
-        cli_end(self, s, flotilla_transaction_terminate(s->client, s->rest[0], timeout_of(s), CLI_ERROR(*s)));
-    if (status >= 0) {
-        return status;
-    }
-    if (s->target.json) {
-        cli_print_json(
-            json_pack("{s:o, s:b}", "transactional_id", cli_json_text(s->rest[0]), "aborted", true));
-    } else {
-        cli_line(stdout, "aborted the transaction of %s", s->rest[0]);
-    }
-    return CLI_OK;
-}
+static const struct cli_operation abort_id = {
+    "abortTransaction", {"id"}, .text = "aborted the transaction of %s"};
 
 struct forced_abort {
     const char *topic;
@@ -344,42 +234,39 @@ struct forced_abort {
 /* Looks up the producer's epoch and aborts its transaction. Returns 0 or a library error. */
 static int force_in_partition(struct cli_session *s, const struct forced_abort *f)
 {
-    const struct flotilla_open_transactions *open = NULL;
-    int32_t epoch = -1, partition = (int32_t)f->partition;
-    int rc =
-        flotilla_partition_transactions(s->client, f->topic, partition, timeout_of(s), &open, CLI_ERROR(*s));
-    for (size_t i = 0; rc == 0 && i < open->count; i++) {
-        if (open->transactions[i]->producer_id == f->producer_id) {
-            epoch = open->transactions[i]->producer_epoch;
-        }
+    json_t *open;
+    int rc = cli_call_all(s, "listOpenTransactions", name_partition(f->topic, f->partition), &open);
+    int64_t epoch = cli_member_integer(find_producer(open, f->producer_id), "producer_epoch");
+    json_decref(open);
+    if (rc != 0) {
+        return rc;
     }
-    flotilla_result_free(open);
-    if (rc == 0 && epoch < 0) {
-        snprintf(CLI_ERROR(*s), "producer %" PRId64 " has no open transaction in %s/%" PRId32, f->producer_id,
-                 f->topic, partition);
+    if (epoch < 0) {
+        snprintf(CLI_ERROR(*s), "producer %" PRId64 " has no open transaction in %s/%" PRId64, f->producer_id,
+                 f->topic, f->partition);
         return FLOTILLA_ERR_INVALID_TRANSACTION_STATE;
     }
-    return rc != 0 ? rc
-                   : flotilla_partition_force_abort(s->client, f->topic, partition, f->producer_id, epoch,
-                                                    timeout_of(s), CLI_ERROR(*s));
+    json_t *arguments =
+        json_pack("{sI sI}", "producer_id", (json_int_t)f->producer_id, "producer_epoch", (json_int_t)epoch);
+    json_object_update_new(arguments, name_partition(f->topic, f->partition));
+    return cli_call(s, "forceAbortTransaction", arguments, NULL);
 }
 
 /* Returns false after printing an error if a coordinator is going to end the producer's transaction. */
 static bool check_no_coordinator(const struct cli_command *command, struct cli_session *s,
                                  int64_t producer_id)
 {
-    const struct flotilla_transactions *known = list_unfinished(command, s);
-    const char *id = owner_of(known, producer_id);
-    bool is_unknown = id == NULL;
+    json_t *known = list_unfinished(command, s), *transaction = find_producer(known, producer_id);
+    bool is_unknown = transaction == NULL;
     if (!is_unknown) {
         cli_error(
             command,
             "a coordinator still has the transaction of producer %" PRId64
             ", which could commit without this partition's records. Run `flotilla transaction abort %s` "
             "instead; if its outcome is already decided, the coordinator finishes it by itself",
-            producer_id, id);
+            producer_id, cli_member_text(transaction, "id"));
     }
-    flotilla_result_free(known);
+    json_decref(known);
     return is_unknown;
 }
 
@@ -394,9 +281,7 @@ static int force_abort(const struct cli_command *self, struct cli_session *s, co
         return status;
     }
     if (s->target.json) {
-        cli_print_json(json_pack("{s:s, s:I, s:I, s:b}", "topic", f->topic, "partition",
-                                 (json_int_t)f->partition, "producer_id", (json_int_t)f->producer_id,
-                                 "aborted", true));
+        cli_print_json(json_object());
     } else {
         printf("aborted the transaction of producer %" PRId64 " in %s/%" PRId64 "\n", f->producer_id,
                f->topic, f->partition);
@@ -444,7 +329,8 @@ static int abort_transaction(const struct cli_command *self, int argc, char **ar
     if (status >= 0) {
         return status;
     }
-    return s.rest_count == 1 ? abort_id(self, &s) : force_abort(self, &s, &f);
+    return s.rest_count == 1 ? cli_finish_operation(self, &s, &abort_id, json_object())
+                             : force_abort(self, &s, &f);
 }
 
 const struct cli_command transaction_commands[] = {

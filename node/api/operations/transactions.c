@@ -4,8 +4,11 @@
 #include "node/api/operations/topics.h"
 #include "node/api/values.h"
 #include "node/service/metadata_view.h"
+#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <sys/param.h>
 
 #define STATES "Empty, Ongoing, PrepareCommit, PrepareAbort, CompleteCommit or CompleteAbort"
 
@@ -14,7 +17,11 @@
         INTEGER("producer_id", REQUIRED, "The id of its producer."),                                         \
         INTEGER("producer_epoch", REQUIRED, "The epoch of its producer."),                                   \
         INTEGER("timeout_ms", REQUIRED, "The time after which an ongoing transaction is aborted."),          \
-        INTEGER("start_time_ms", OPTIONAL, "The start of the current or last transaction.")
+        INTEGER("start_time_ms", OPTIONAL, "The start of the current or last transaction."),                 \
+        INTEGER("age_ms", OPTIONAL, "The time since the start of an unfinished transaction."),               \
+        INTEGER("time_left_ms", OPTIONAL, "The time until an ongoing transaction is aborted."),              \
+        INTEGER("partition_count", REQUIRED,                                                                 \
+                "The number of its partitions, including deleted and hidden ones.")
 
 static const struct field summary_fields[] = {SUMMARY_FIELDS, {0}};
 
@@ -25,47 +32,78 @@ static const struct field transaction_fields[] = {
     {0},
 };
 
-static json_t *summarize(const struct transaction_view *view)
+/* Returns -1 unless the transaction is unfinished. */
+static int64_t age_ms(const struct api_call *call, const struct transaction_view *view)
 {
-    return json_pack("{so ss sI si si so*}", "id", value_of_text(view->transactional_id), "state",
-                     transaction_state_name(view->state), "producer_id", (json_int_t)view->producer_id,
-                     "producer_epoch", (int)view->producer_epoch, "timeout_ms", (int)view->timeout_ms,
-                     "start_time_ms", view->start_time_ms >= 0 ? json_integer(view->start_time_ms) : NULL);
+    if (view->state != TRANSACTION_ONGOING && view->state != TRANSACTION_PREPARE_COMMIT &&
+        view->state != TRANSACTION_PREPARE_ABORT)
+        return -1;
+    return MAX(env_wall_ms(call->service->env) - view->start_time_ms, 0);
+}
+
+static json_t *summarize(const struct api_call *call, const struct transaction_view *view)
+{
+    int64_t age = age_ms(call, view);
+    json_t *summary =
+        json_pack("{so ss sI si si sI}", "id", value_of_text(view->transactional_id), "state",
+                  transaction_state_name(view->state), "producer_id", (json_int_t)view->producer_id,
+                  "producer_epoch", (int)view->producer_epoch, "timeout_ms", (int)view->timeout_ms,
+                  "partition_count", (json_int_t)view->partition_count);
+    if (view->start_time_ms >= 0)
+        row_set_integer(summary, "start_time_ms", view->start_time_ms);
+    if (age >= 0)
+        row_set_integer(summary, "age_ms", age);
+    if (view->state == TRANSACTION_ONGOING)
+        row_set_integer(summary, "time_left_ms", MAX(view->timeout_ms - age, 0));
+    return summary;
 }
 
 /* ---- listing ---- */
 
 struct listing {
-    const char *state; /* NULL selects all states. */
+    const struct api_call *call;
+    unsigned states;
     json_t *items;
 };
 
+/* Returns a bit for each selected state, or 0 if a name is not that of a state. */
+static unsigned select_states(const struct api_call *call)
+{
+    const char *name = api_string(call, "state", NULL);
+    unsigned states = 0;
+    if (name == NULL)
+        return ~0u;
+    do {
+        size_t size = strcspn(name, ",");
+        enum transaction_state s = 0;
+        while (s < TRANSACTION_STATES && (strlen(transaction_state_name(s)) != size ||
+                                          strncasecmp(name, transaction_state_name(s), size) != 0))
+            s++;
+        if (s == TRANSACTION_STATES)
+            return 0;
+        states |= 1u << s;
+        name += size;
+    } while (*name++ == ',');
+    return states;
+}
+
 static void add_transaction(void *data, const struct transaction_view *view)
 {
-    const struct listing *listing = data;
-    if (listing->state == NULL || strcasecmp(listing->state, transaction_state_name(view->state)) == 0)
-        json_array_append_new(listing->items, summarize(view));
+    const struct listing *l = data;
+    if ((l->states >> view->state & 1) && age_ms(l->call, view) >= api_integer(l->call, "min_age_ms", -1))
+        json_array_append_new(l->items, summarize(l->call, view));
 }
 
 static int list_local_transactions(struct api_call *call, json_t *items)
 {
-    struct listing listing = {api_string(call, "state", NULL), items};
-    return transactions_each(call->session, add_transaction, &listing);
-}
-
-static bool is_state(const char *name)
-{
-    for (enum transaction_state state = 0; state < TRANSACTION_STATES; state++)
-        if (strcasecmp(name, transaction_state_name(state)) == 0)
-            return true;
-    return false;
+    return transactions_each(call->session, add_transaction,
+                             &(struct listing){call, select_states(call), items});
 }
 
 static void list_transactions(struct api_call *call)
 {
     static const struct coordinated_list list = {TRANSACTIONS_TOPIC, "id", list_local_transactions, NULL};
-    const char *state = api_string(call, "state", NULL);
-    if (state != NULL && !is_state(state))
+    if (select_states(call) == 0)
         api_fail(call, ERR_INVALID_ARGUMENT, "state must be " STATES);
     else
         gather_list(call, &list);
@@ -83,10 +121,14 @@ static struct transaction_req *create_request(struct api_call *call)
 
 static void finish_or_forward(struct transaction_req *req, int status)
 {
+    const char *reason = req->message != NULL && req->message[0] != '\0' ? req->message : error_text(status);
+    char detail[1024];
+    if (req->transactional_id != NULL)
+        snprintf(detail, sizeof(detail), "transaction %s: %s", req->transactional_id, reason);
     if (status == ERR_NOT_LEADER)
         api_forward(req->data, req->route.leader_id);
     else
-        api_finish(req->data, status, req->message);
+        api_finish(req->data, status, req->transactional_id != NULL ? detail : reason);
 }
 
 static void on_described(struct transaction_req *req, int status)
@@ -96,7 +138,7 @@ static void on_described(struct transaction_req *req, int status)
         return;
     }
     struct api_call *call = req->data;
-    json_t *result = summarize(req->view), *rows = json_array();
+    json_t *result = summarize(call, req->view), *rows = json_array();
     for (size_t i = 0; i < req->view->partition_count; i++) {
         uint32_t index;
         const char *topic = transaction_partition_name(call->session, req->view->partitions[i], &index);
@@ -133,14 +175,31 @@ static const struct field open_fields[] = {
     {0},
 };
 
-static void add_open(void *page, const struct producer_view *view)
+static void add_open(void *views, const struct producer_view *view)
 {
-    if (view->first_offset >= 0 && api_page_includes_next(page))
-        json_array_append_new(((struct api_page *)page)->items,
-                              json_pack("{sI si sI sI}", "producer_id", (json_int_t)view->producer_id,
-                                        "producer_epoch", (int)view->epoch, "first_offset",
-                                        (json_int_t)view->first_offset, "last_timestamp_ms",
-                                        (json_int_t)view->last_timestamp_ms));
+    if (view->first_offset >= 0)
+        bytes_append(views, view, sizeof(*view));
+}
+
+static int compare_open(const void *a, const void *b)
+{
+    const struct producer_view *x = a, *y = b;
+    return (x->first_offset > y->first_offset) - (x->first_offset < y->first_offset);
+}
+
+static void respond_with_open(struct api_call *call, struct producer_view *views, size_t count)
+{
+    struct api_page page = api_page_start(call);
+    if (count > 0)
+        qsort(views, count, sizeof(*views), compare_open);
+    for (size_t i = 0; i < count; i++)
+        if (api_page_includes_next(&page))
+            json_array_append_new(page.items,
+                                  json_pack("{sI si sI sI}", "producer_id", (json_int_t)views[i].producer_id,
+                                            "producer_epoch", (int)views[i].epoch, "first_offset",
+                                            (json_int_t)views[i].first_offset, "last_timestamp_ms",
+                                            (json_int_t)views[i].last_timestamp_ms));
+    api_respond_page(call, &page);
 }
 
 static void list_open(struct api_call *call)
@@ -149,17 +208,16 @@ static void list_open(struct api_call *call)
     if (topic == NULL)
         return;
     const struct partition_id id = partition_id_of(topic->id, (uint32_t)api_integer(call, "partition", 0));
-    struct api_page page = api_page_start(call);
-    int error = transaction_each_producer(call->session, &id, add_open, &page);
-    if (error == 0) {
-        api_respond_page(call, &page);
-        return;
-    }
-    json_decref(page.items);
-    if (error == ERR_NOT_LEADER && id.index < topic->partition_count)
+    struct bytes open = {0};
+    int error = transaction_each_producer(call->session, &id, add_open, &open);
+    if (error == 0)
+        respond_with_open(call, (struct producer_view *)(void *)open.data,
+                          open.size / sizeof(struct producer_view));
+    else if (error == ERR_NOT_LEADER && id.index < topic->partition_count)
         api_forward(call, view_live_leader(call->service, &topic->partitions[id.index]));
     else
         api_fail(call, error, NULL);
+    bytes_close(&open);
 }
 
 static void force_abort(struct api_call *call)
@@ -180,7 +238,10 @@ static const struct field id_parameter[] = {
 const struct api_operation transaction_operations[] = {
     {"listTransactions", "GET", "/v1/transactions", "List the transactional ids, by name",
      "describe on each listed transactional id",
-     .parameters = (const struct field[]){STRING("state", OPTIONAL, "Only this state: " STATES "."),
+     .parameters = (const struct field[]){STRING("state", OPTIONAL,
+                                                 "Only these states, separated by commas: " STATES "."),
+                                          INTEGER_IN("min_age_ms", OPTIONAL, 0, INT64_MAX,
+                                                     "Only unfinished transactions with at least this age."),
                                           PAGE_PARAMETERS,
                                           {0}},
      .result = (const struct field[]){PAGE_RESULT(summary_fields), {0}}, .run = list_transactions},
@@ -191,7 +252,7 @@ const struct api_operation transaction_operations[] = {
      "Abort an ongoing transaction, and fence its producer", "write on the transactional id",
      .parameters = id_parameter, .is_idempotent = true, .run = abort_transaction},
     {"listOpenTransactions", "GET", "/v1/topics/{topic}/partitions/{partition}/transactions",
-     "List the transactions that are open in a partition", "read on the topic",
+     "List the transactions that are open in a partition, oldest first", "read on the topic",
      .parameters = (const struct field[]){PARTITION_PARAMETERS, PAGE_PARAMETERS, {0}},
      .result = (const struct field[]){PAGE_RESULT(open_fields), {0}}, .run = list_open},
     {"forceAbortTransaction", "POST", "/v1/topics/{topic}/partitions/{partition}/transactions/abort",

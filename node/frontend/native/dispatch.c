@@ -40,11 +40,6 @@ static const struct handler handlers[NATIVE_REQUEST_TYPES] = {
     [FRAME_QUEUE_SETTLE] = {&flotilla__queues__settle_request__descriptor, native_queue_settle},
     [FRAME_TRANSACTION_INIT] = {&flotilla__transactions__init_request__descriptor, native_transaction_init},
     [FRAME_TRANSACTION_END] = {&flotilla__transactions__end_request__descriptor, native_transaction_end},
-    [FRAME_TRANSACTION_LIST] = {&flotilla__transactions__list_request__descriptor, native_transaction_list},
-    [FRAME_TRANSACTION_DESCRIBE] = {&flotilla__transactions__describe_request__descriptor,
-                                    native_transaction_describe},
-    [FRAME_TRANSACTION_ABORT] = {&flotilla__transactions__abort_request__descriptor,
-                                 native_transaction_abort},
 };
 
 static const struct handler *find_handler(uint16_t type)

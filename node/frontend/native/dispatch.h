@@ -40,8 +40,5 @@ void native_queue_receive(struct request *r, const ProtobufCMessage *message);
 void native_queue_settle(struct request *r, const ProtobufCMessage *message);
 void native_transaction_init(struct request *r, const ProtobufCMessage *message);
 void native_transaction_end(struct request *r, const ProtobufCMessage *message);
-void native_transaction_list(struct request *r, const ProtobufCMessage *message);
-void native_transaction_describe(struct request *r, const ProtobufCMessage *message);
-void native_transaction_abort(struct request *r, const ProtobufCMessage *message);
 
 #endif

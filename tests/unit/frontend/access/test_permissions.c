@@ -194,11 +194,11 @@ static const struct rule_row native_rows[] = {
     {FRAME_TRANSACTION_END, "transactional_id=$TOPIC producer.id=1", {TRANSACTION(WRITE)}, .result = ERR_UNKNOWN_PRODUCER},
     {FRAME_COMMIT_OFFSETS, "transactional_id=$TOPIC group=$GROUP offsets.topic_id=$ID",
      {TRANSACTION(WRITE), GROUP(READ), TOPIC(READ)}, .result = ERR_UNKNOWN_PRODUCER},
-    {FRAME_TRANSACTION_LIST, "", {TRANSACTION(DESCRIBE)}, .reveals = "$TOPIC"},
-    {FRAME_TRANSACTION_DESCRIBE, "transactional_id=$TOPIC", {TRANSACTION(DESCRIBE)}, .result = ERR_UNKNOWN_TRANSACTION},
-    {FRAME_TRANSACTION_DESCRIBE, "topic_id=$ID", {TOPIC(READ)}},
-    {FRAME_TRANSACTION_ABORT, "transactional_id=$TOPIC", {TRANSACTION(WRITE)}, .result = ERR_UNKNOWN_TRANSACTION},
-    {FRAME_TRANSACTION_ABORT, "topic_id=$ID producer.id=1", {CLUSTER(ALTER)}, .result = ERR_INVALID_TRANSACTION_STATE},
+    {CALL("listTransactions", "{}"), {TRANSACTION(DESCRIBE)}, .reveals = "$TOPIC"},
+    {CALL("getTransaction", "{'id': '$TOPIC'}"), {TRANSACTION(DESCRIBE)}, .result = ERR_UNKNOWN_TRANSACTION},
+    {CALL("listOpenTransactions", "{'topic': '$TOPIC', 'partition': 0}"), {TOPIC(READ)}},
+    {CALL("abortTransaction", "{'id': '$TOPIC'}"), {TRANSACTION(WRITE)}, .result = ERR_UNKNOWN_TRANSACTION},
+    {CALL("forceAbortTransaction", "{'topic': '$TOPIC', 'partition': 0, 'producer_id': 1, 'producer_epoch': 0}"), {CLUSTER(ALTER), TOPIC(DESCRIBE)}, .result = ERR_INVALID_TRANSACTION_STATE},
     {CALL("putQueue", "{" THE_QUEUE "}"), {QUEUE(CREATE)}, .topic_is_new = true},
     {CALL("alterQueue", "{" THE_QUEUE ", 'settings': {'paused': 'true'}}"), {QUEUE(ALTER)}},
     {CALL("purgeQueue", "{" THE_QUEUE "}"), {QUEUE(DELETE)}},
@@ -641,7 +641,8 @@ static void create_resources(struct trial *t)
         create_share_queue(t);
     else if (!t->row->group_is_new)
         access_node_commit(&node, t->group, t->id);
-    if (t->row->type == (t->is_kafka ? KAFKA_API_LIST_TRANSACTIONS : FRAME_TRANSACTION_LIST))
+    if (t->is_kafka ? t->row->type == KAFKA_API_LIST_TRANSACTIONS
+                    : strstr(t->row->fields, "listTransactions") != NULL)
         create_transactional_id(t);
 }
 

@@ -27,6 +27,7 @@ struct fixture {
     uint8_t topic_id[16];
     struct bytes payload;
     const void *response; /* The last response, in the arena. */
+    json_t *result;       /* That of the last operation. */
 };
 
 static const ProtobufCMessageDescriptor *response_type(uint16_t type)
@@ -35,10 +36,6 @@ static const ProtobufCMessageDescriptor *response_type(uint16_t type)
     case FRAME_TRANSACTION_INIT:
     case FRAME_TRANSACTION_END:
         return &flotilla__transactions__producer_response__descriptor;
-    case FRAME_TRANSACTION_LIST:
-        return &flotilla__transactions__list_response__descriptor;
-    case FRAME_TRANSACTION_DESCRIBE:
-        return &flotilla__transactions__describe_response__descriptor;
     case FRAME_FETCH_OFFSETS:
         return &flotilla__fetch_offsets_response__descriptor;
     default:
@@ -111,16 +108,21 @@ static int write_record(struct fixture *f, struct identity p)
     return call(f, FRAME_PRODUCE, "topic_id=$ID acks=-1 transactional_id=t");
 }
 
-static size_t count_listed(struct fixture *f, const char *filter)
+/* Runs an operation, repeats it after retriable errors, and returns its error. */
+static int run(struct fixture *f, const char *operation, const char *arguments)
 {
-    assert_int_equal(call(f, FRAME_TRANSACTION_LIST, "%s", filter), 0);
-    return ((const Flotilla__Transactions__ListResponse *)f->response)->n_transactions;
+    int error = ERR_NOT_READY;
+    for (int i = 0; i < TRIES && error_class_of(error) == ERROR_RETRIABLE; i++) {
+        json_decref(f->result);
+        error = client_run(&f->client, &f->result, operation, "%s", arguments);
+    }
+    return error;
 }
 
-static const Flotilla__Transactions__DescribeResponse *describe(struct fixture *f, const char *fields)
+static size_t count_items(struct fixture *f, const char *operation, const char *arguments)
 {
-    assert_int_equal(call(f, FRAME_TRANSACTION_DESCRIBE, "%s", fields), 0);
-    return f->response;
+    assert_int_equal(run(f, operation, arguments), 0);
+    return json_array_size(json_object_get(f->result, "items"));
 }
 
 static const Flotilla__FetchOffsetsResponse *fetch_offsets(struct fixture *f, int partition)
@@ -143,6 +145,7 @@ static int set_up(void **state)
 static int tear_down(void **state)
 {
     struct fixture *f = *state;
+    json_decref(f->result);
     bytes_close(&f->payload);
     arena_close(&f->arena);
     client_close(&f->client);
@@ -204,9 +207,9 @@ static void test_producer_aborted_by_operator_recovers(void **state)
 {
     struct fixture *f = *state;
     struct identity p = init(f, "t");
-    assert_int_equal(call(f, FRAME_TRANSACTION_ABORT, "transactional_id=t"), ERR_INVALID_TRANSACTION_STATE);
+    assert_int_equal(run(f, "abortTransaction", "{'id': 't'}"), ERR_INVALID_TRANSACTION_STATE);
     assert_int_equal(write_record(f, p), 0);
-    assert_int_equal(call(f, FRAME_TRANSACTION_ABORT, "transactional_id=t"), 0);
+    assert_int_equal(run(f, "abortTransaction", "{'id': 't'}"), 0);
     assert_int_not_equal(end(f, p, true), 0);
     assert_int_equal(recover(f, p), 0);
     assert_int_equal(write_record(f, identity_of(f)), 0);
@@ -214,26 +217,38 @@ static void test_producer_aborted_by_operator_recovers(void **state)
 
 static void test_list_and_describe_show_open_transaction(void **state)
 {
+    static const char partition[] = "{'topic': 'orders', 'partition': 0}";
     struct fixture *f = *state;
-    assert_int_equal(count_listed(f, ""), 0);
+    const char *name, *topic;
+    json_int_t age_ms, left_ms, producer_id;
+    assert_int_equal(count_items(f, "listTransactions", "{}"), 0);
     init(f, "idle");
     struct identity p = init(f, "t");
     assert_int_equal(write_record(f, p), 0);
-    assert_int_equal(count_listed(f, ""), 2);
-    assert_int_equal(count_listed(f, "states=ongoing"), 1);
-    assert_int_equal(count_listed(f, "min_age_ms=3600000"), 0);
-    assert_int_equal(describe(f, "transactional_id=idle")->transaction->age_ms, -1);
-    const Flotilla__Transactions__Transaction *t = describe(f, "transactional_id=t")->transaction;
-    assert_string_equal(t->state, "Ongoing");
-    assert_true(t->age_ms >= 0);
-    assert_int_equal(t->n_partitions, 1);
-    assert_string_equal(t->partitions[0]->topic, "orders");
-    assert_int_equal(describe(f, "topic_id=$ID partition=1")->n_open, 0);
-    assert_int_equal(describe(f, "topic_id=$ID")->open[0]->producer->id, p.id);
+    assert_int_equal(count_items(f, "listTransactions", "{}"), 2);
+    assert_int_equal(count_items(f, "listTransactions", "{'state': 'ongoing'}"), 1);
+    assert_int_equal(count_items(f, "listTransactions", "{'state': 'ongoing,Empty'}"), 2);
+    assert_int_equal(count_items(f, "listTransactions", "{'min_age_ms': 0}"), 1);
+    assert_int_equal(count_items(f, "listTransactions", "{'min_age_ms': 3600000}"), 0);
+    assert_int_equal(run(f, "getTransaction", "{'id': 'idle'}"), 0);
+    assert_null(json_object_get(f->result, "age_ms"));
+    assert_int_equal(run(f, "getTransaction", "{'id': 't'}"), 0);
+    assert_int_equal(json_unpack(f->result, "{ss sI sI s[{ss}!]}", "state", &name, "age_ms", &age_ms,
+                                 "time_left_ms", &left_ms, "partitions", "topic", &topic),
+                     0);
+    assert_string_equal(name, "Ongoing");
+    assert_int_equal(age_ms + left_ms, 60000);
+    assert_string_equal(topic, "orders");
+    assert_int_equal(count_items(f, "listOpenTransactions", "{'topic': 'orders', 'partition': 1}"), 0);
+    assert_int_equal(count_items(f, "listOpenTransactions", partition), 1);
+    assert_int_equal(json_unpack(f->result, "{s[{sI}]}", "items", "producer_id", &producer_id), 0);
+    assert_int_equal(producer_id, p.id);
     assert_int_equal(
-        call(f, FRAME_TRANSACTION_ABORT, "topic_id=$ID producer.id=%lld producer.epoch=%d", p.id, p.epoch),
+        client_run(&f->client, NULL, "forceAbortTransaction",
+                   "{'topic': 'orders', 'partition': 0, 'producer_id': %lld, 'producer_epoch': %d}", p.id,
+                   p.epoch),
         0);
-    assert_int_equal(describe(f, "topic_id=$ID")->n_open, 0);
+    assert_int_equal(count_items(f, "listOpenTransactions", partition), 0);
 }
 
 static void test_invalid_requests_are_rejected(void **state)
@@ -249,16 +264,14 @@ static void test_invalid_requests_are_rejected(void **state)
          "transactional_id=t transaction_timeout_ms=4294967295"},
         {FRAME_TRANSACTION_END, ERR_INVALID_ARGUMENT, "transactional_id=t"},
         {FRAME_TRANSACTION_END, ERR_INVALID_ARGUMENT, "transactional_id=t producer.epoch=65536"},
-        {FRAME_TRANSACTION_LIST, ERR_INVALID_ARGUMENT, "states=open"},
-        {FRAME_TRANSACTION_DESCRIBE, ERR_UNKNOWN_TRANSACTION, "transactional_id=t"},
-        {FRAME_TRANSACTION_DESCRIBE, ERR_INVALID_ARGUMENT, "topic_id=short"},
-        {FRAME_TRANSACTION_ABORT, ERR_INVALID_ARGUMENT, "topic_id=$ID"},
         {FRAME_COMMIT_OFFSETS, ERR_INVALID_ARGUMENT,
          "group=g offsets.topic_id=$ID transactional_id=t producer_epoch=65536"},
         {FRAME_FETCH_OFFSETS, ERR_INVALID_ARGUMENT, "group=g stable_partitions=0"},
     };
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++)
         assert_int_equal(call(*state, cases[i].type, "%s", cases[i].fields), cases[i].error);
+    assert_int_equal(run(*state, "listTransactions", "{'state': 'ongoing,open'}"), ERR_INVALID_ARGUMENT);
+    assert_int_equal(run(*state, "getTransaction", "{'id': 't'}"), ERR_UNKNOWN_TRANSACTION);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
