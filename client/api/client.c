@@ -388,30 +388,6 @@ static int request_run_wait(struct request_run *run, const ProtobufCMessageDescr
     return 0;
 }
 
-/* `data` is an array that ends with an entry without a request. */
-static void start_requests(struct core *core, void *data)
-{
-    for (struct request_run *run = data; run->request != NULL; run++)
-        core_call(core, &run->call);
-}
-
-void client_requests_run(struct flotilla_client *client, const struct client_request *requests, size_t count,
-                         struct arena *arena, const ProtobufCMessageDescriptor *type,
-                         ProtobufCMessage **responses, int *statuses)
-{
-    struct request_run *runs = core_alloc((count + 1) * sizeof(*runs));
-
-    for (size_t i = 0; i < count; i++)
-        request_run_init(&runs[i], &requests[i], arena);
-    driver_call(client->driver, start_requests, runs);
-    for (size_t i = 0; i < count; i++) {
-        responses[i] = NULL;
-        statuses[i] = request_run_wait(&runs[i], type, &responses[i], NULL, 0);
-        client_waiter_close(&runs[i].waiter);
-    }
-    free(runs);
-}
-
 int client_request_run(struct flotilla_client *client, const struct client_request *request,
                        struct arena *arena, const ProtobufCMessageDescriptor *type, void *response,
                        bool *maybe_applied, char *error, size_t error_size)

@@ -80,12 +80,4 @@ int client_request_run(struct flotilla_client *client, const struct client_reque
                        struct arena *arena, const ProtobufCMessageDescriptor *type, void *response,
                        bool *maybe_applied, char *error, size_t error_size);
 
-enum { CLIENT_REQUESTS_MAX = 64 };
-/* Runs up to CLIENT_REQUESTS_MAX requests concurrently and waits for all of them. `responses[i]` receives the
- * response to `requests[i]`, unpacked into `arena`, or NULL. `statuses[i]` receives 0 or its error. The
- * caller has called client_check_may_block, and no request has a `payload`. */
-void client_requests_run(struct flotilla_client *client, const struct client_request *requests, size_t count,
-                         struct arena *arena, const ProtobufCMessageDescriptor *type,
-                         ProtobufCMessage **responses, int *statuses);
-
 #endif

@@ -156,9 +156,6 @@ int flotilla_topic_create(struct flotilla_client *client, const char *topic, uin
                           char *error, size_t error_size);
 int flotilla_topic_list(struct flotilla_client *client, int timeout_ms, const struct flotilla_topics **list,
                         char *error, size_t error_size);
-/* Works like flotilla_topic_list, and adds the offsets that flotilla_group_lags needs. */
-int flotilla_topic_measure(struct flotilla_client *client, int timeout_ms,
-                           const struct flotilla_topics **list, char *error, size_t error_size);
 /* A leader that does not respond delays the call by a second, and the values of its partitions are -1. */
 int flotilla_topic_describe(struct flotilla_client *client, const char *topic, int timeout_ms,
                             const struct flotilla_topic_info **info, char *error, size_t error_size);

@@ -108,9 +108,13 @@ def check_totals(i, lags):
 
 def check_offsets(i, starts, ends):
     offsets = i.http("GET", "/topics/t/offsets")["items"]
-    for rows in offsets, i.http("GET", "/groups/g")["partitions"]:
+    details = i.ask("topic describe t", "GET", "/topics/t?figures=true")["partition_details"]
+    for rows in offsets, details, i.http("GET", "/groups/g")["partitions"]:
         same((starts, ends), ([p.get("start_offset") for p in rows], [p.get("end_offset") for p in rows]))
     same(ends, column(i.text("group", "describe", "g"), "END"))
+    records = total(None if end is None else end - start for start, end in zip(starts, ends))
+    listed = i.ask("topic list", "GET", "/topics?figures=true&hide_internal=true")["items"]
+    same(records, listed[-1].get("records"), i.top("topics")["t"].get("records"), column(i.text("topic", "list"), "RECORDS")[-1])
 
 
 def check_reset(i, offset, after):
@@ -122,8 +126,11 @@ def check_depth(i, queue, ready):
     """`ready` has the depth of each partition."""
     metric = i.metric("flotilla_queue_ready_messages", f'vhost="/",queue="{queue}"')
     same(ready, [metric.get(str(p)) for p in range(len(ready))])
-    listed = {q["name"]: q for q in (i.http("GET", "/queues?figures=true") or {"items": []})["items"]}
-    same(total(ready), listed.get(queue, {}).get("ready"))
+    listed = {q["name"]: q for q in (i.ask("queue list", "GET", "/queues?figures=true") or {"items": []})["items"]}
+    described = i.ask(f"queue describe {queue}", "GET", f"/queues/{queue}") or {}
+    same(total(ready), described.get("ready"), listed.get(queue, {}).get("ready"), i.top("queues").get(queue, {}).get("ready"))
+    if listed:
+        same([q.get("ready") for q in listed.values()], column(i.text("queue", "list"), "READY"))
 
 
 def check_history(i, lag, ready, has_rates):

@@ -199,11 +199,6 @@ static void test_audit_has_a_later_use_if_the_first_one_was_dropped(void **state
     assert_int_equal(count_audited("\"allowed\",\"user\":\"alice\"", "\"name\":\"orders\""), 1);
 }
 
-static int call_as_admin(uint16_t type, const ProtobufCMessageDescriptor *descriptor, const char *text)
-{
-    return client_call_status(&node.admin, type, native_message_from_text(&arena, descriptor, text, NULL));
-}
-
 static void expect_success(void *data, const struct registry_result *result)
 {
     (void)data;
