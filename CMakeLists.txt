@@ -120,7 +120,7 @@ function(layer name directory)
 endfunction()
 
 layer(proto proto messages PkgConfig::LZ4 PkgConfig::ZSTD PkgConfig::ZLIB ${SNAPPY_LIBRARY} ${ISAL_LIBRARY}
-      PkgConfig::CRYPTO)
+      PkgConfig::CRYPTO PkgConfig::JANSSON)
 add_subdirectory(schema/json)
 add_subdirectory(schema/protobuf)
 add_subdirectory(schema/avro)

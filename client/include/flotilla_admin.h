@@ -76,63 +76,6 @@ struct flotilla_topics {
     size_t count;
 };
 /* A port on which a node accepts clients, with the address that the node advertises for it. */
-struct flotilla_listener_info {
-    const char *name;
-    const char *protocol; /* One of "native", "kafka" and "http". */
-    const char *security; /* Always "plaintext". */
-    const char *host;
-    uint16_t port;
-};
-struct flotilla_node_info {
-    uint32_t id;
-    const char *host;
-    uint16_t port;
-    uint16_t http_port;
-    uint16_t kafka_port;
-    const char *rack;
-    int alive;
-    int draining;
-    /* Number of partitions that the node leads. Only flotilla_cluster_status fills this and the later
-     * fields. */
-    uint32_t leads;
-    uint32_t replicas;
-    uint32_t preferred;
-    uint64_t uptime_ms; /* 0 if unknown. */
-    const char *software;
-    /* Nonzero if the node responded to this client. `alive` is the view of the other nodes. */
-    int answered;
-    const struct flotilla_listener_info *const *listeners; /* Empty if not reported yet. */
-    size_t listener_count;
-    uint32_t max_feature_level; /* Highest feature level that the node supports; 0 if unknown. */
-    int joining;                /* Nonzero until a new node has caught up with the metadata. */
-    int leaving;                /* Nonzero while the node is being decommissioned. */
-    int voter; /* Nonzero if the node votes on the metadata. The other nodes only follow it. */
-};
-struct flotilla_problem {
-    uint32_t node_id;    /* 0 for a problem of the whole cluster. */
-    const char *code;    /* A stable code such as "disk_full". See docs/reference/problems.md. */
-    const char *message; /* Describes the cause. */
-    const char *advice;  /* Describes the next step for the operator. */
-    int warning; /* Nonzero if the problem has no effect yet and does not make the cluster unhealthy. */
-};
-struct flotilla_cluster_info {
-    const char *cluster_id;
-    uint32_t controller_id; /* 0 while there is no controller. */
-    uint32_t topics;
-    uint32_t partitions;
-    uint32_t leaderless;
-    uint32_t under_replicated;                     /* Sum over the nodes that responded. */
-    const struct flotilla_node_info *const *nodes; /* Sorted by id. */
-    size_t node_count;
-    /* Nonzero if no responding node has loaded the metadata. The counts above are then invalid. */
-    int metadata_missing;
-    int healthy; /* Nonzero if there are no problems other than warnings. */
-    /* Problems of nodes come first, by node id, then those of the cluster. */
-    const struct flotilla_problem *const *problems;
-    size_t problem_count;
-    uint32_t feature_level; /* See flotilla_cluster_upgrade. */
-    uint32_t moving;        /* Partitions whose replicas are being moved. */
-};
 struct flotilla_group_offset {
     const char *topic; /* Empty if the topic no longer exists. */
     uint32_t partition;
@@ -172,8 +115,10 @@ int flotilla_topic_delete(struct flotilla_client *client, const char *topic, int
 int flotilla_topic_trim(struct flotilla_client *client, const char *topic, int32_t partition, int64_t offset,
                         int timeout_ms, int64_t *log_start_offset, char *error, size_t error_size);
 
-int flotilla_cluster_status(struct flotilla_client *client, int timeout_ms,
-                            const struct flotilla_cluster_info **info, char *error, size_t error_size);
+/* Returns the same JSON text as flotilla_call does for "getCluster", but queries each node directly. It
+ * therefore also sees nodes that cannot reach each other, and those that only this client cannot reach. */
+int flotilla_cluster_status(struct flotilla_client *client, int timeout_ms, const char **result, char *error,
+                            size_t error_size);
 
 struct flotilla_surviving_replica {
     uint32_t node_id;

@@ -37,8 +37,9 @@ const struct api_operation *operation_at(size_t index, const char **section)
 
 const struct api_operation *operation_by_id(const char *id)
 {
-    static const struct api_operation *const internal[] = {leader_operations, search_leader_operations,
-                                                           figure_leader_operations, group_leader_operations};
+    static const struct api_operation *const internal[] = {status_report_operations, leader_operations,
+                                                           search_leader_operations, figure_leader_operations,
+                                                           group_leader_operations};
     const struct api_operation *o;
     for (size_t i = 0; i < sizeof(internal) / sizeof(internal[0]); i++)
         for (o = internal[i]; o->id != NULL; o++)

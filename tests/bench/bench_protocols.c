@@ -9,6 +9,7 @@
 #include "tests/bench/host.h"
 #include "tests/bench/raw_producer.h"
 #include "tests/bench/sample_batch.h"
+#include <jansson.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -102,20 +103,32 @@ static void run(struct time_slice *t)
     }
 }
 
+static uint16_t port_of(const json_t *node, const char *protocol)
+{
+    const json_t *listener;
+    size_t i;
+    json_array_foreach(
+        json_object_get(node, "listeners"), i,
+        listener) if (strcmp(json_string_value(json_object_get(listener, "protocol")), protocol) ==
+                      0) return (uint16_t)json_integer_value(json_object_get(listener, "port"));
+    return 0;
+}
+
 /* Opens one connection to each node and adds the partitions that the node leads. */
 static void connect_to_leaders(struct time_slice *t, struct meter *m, enum raw_protocol protocol,
-                               const struct flotilla_topic_info *topic,
-                               const struct flotilla_cluster_info *cluster)
+                               const struct flotilla_topic_info *topic, const char *status)
 {
-    for (size_t n = 0; n < cluster->node_count && t->count < NODES_MAX; n++) {
-        const struct flotilla_node_info *node = cluster->nodes[n];
+    json_t *cluster = json_loads(status, 0, NULL), *nodes = json_object_get(cluster, "nodes");
+    for (size_t n = 0; n < json_array_size(nodes) && t->count < NODES_MAX; n++) {
+        const json_t *node = json_array_get(nodes, n);
         struct raw_producer *producer = &t->producers[t->count++];
-        raw_producer_open(producer, protocol, protocol == RAW_PROTOCOL_KAFKA ? node->kafka_port : node->port,
-                          &m->batch);
+        raw_producer_open(producer, protocol,
+                          port_of(node, protocol == RAW_PROTOCOL_KAFKA ? "kafka" : "native"), &m->batch);
         for (size_t p = 0; p < topic->partition_count; p++)
-            if (topic->partitions[p]->leader_id == node->id)
+            if (topic->partitions[p]->leader_id == json_integer_value(json_object_get(node, "id")))
                 raw_producer_add_partition(producer, topic->name, topic->id, topic->partitions[p]->index);
     }
+    json_decref(cluster);
 }
 
 static const struct flotilla_topic_info *describe(struct meter *m, const char *name)
@@ -148,7 +161,7 @@ static void run_time_slice(struct meter *m, enum raw_protocol protocol, const ch
 {
     static struct time_slice t;
     const struct flotilla_topic_info *topic = describe(m, name);
-    const struct flotilla_cluster_info *cluster;
+    const char *cluster;
     char error[512] = "";
     if (flotilla_cluster_status(m->client, ADMIN_MS, &cluster, error, sizeof(error)) != 0)
         die("nodes", error);

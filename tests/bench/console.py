@@ -43,7 +43,7 @@ def fill(c):
     for number in range(10):
         print(f"creating topic {number + 1} of 10", file=sys.stderr)
         c.tool("topic", "create", f"orders-{number}", "--partitions", str(options.partitions // 10), "--timeout", "2min")
-        eventually(lambda: api("GET", "/cluster")["leaderless"] == 0)
+        eventually(lambda: api("GET", "/cluster").get("leaderless") == 0)
     c.tool("produce", "orders-0", "--key-separator", ":", input="".join(f"{n}:order {n}\n" for n in range(10000)))
     c.tool("group", "reset", "billing", "--topic", "orders-0", "--to", "beginning")
     c.tool("queue", "create", "mail")

@@ -133,7 +133,7 @@ static void groups_round(struct worker *w)
 
 static void cluster_round(struct worker *w)
 {
-    const struct flotilla_cluster_info *info = NULL;
+    const char *info = NULL;
     CALL(w, flotilla_cluster_status, w->client, TIMEOUT_MS, &info, ERROR_OF(w));
     flotilla_result_free(info);
     uint32_t node = 1 + w->rounds % NODES;

@@ -627,6 +627,27 @@ def check_node_removal(c, api):
     assert api("POST", "/nodes/4/remove-dead")["retired"]
 
 
+def test_tool_and_api_agree_on_health():
+    def comparable(status):
+        return {**status, "node": None, "nodes": [{**node, "uptime_ms": None} for node in status["nodes"]]}
+
+    def agree_on(*expected):
+        command = ["flotilla", "cluster", "status", "--json", "--bootstrap", f"127.0.0.1:{api('GET', '/cluster')['nodes'][0]['port']}"]
+        of_tool, of_api = json.loads(subprocess.run(command, capture_output=True).stdout), api("GET", "/cluster")
+        problems = [(problem.get("node"), problem["code"]) for problem in of_api["problems"] if problem["severity"] == "error"]
+        return comparable(of_tool) == comparable(of_api) and set(expected) <= set(problems) and of_api["healthy"] == (not expected)
+
+    with cluster(STABLE_LEADERS) as c:
+        api = Client(c.addresses[0])
+        api("POST", "/topics", {"name": "t", "partitions": 3})
+        eventually(agree_on)
+        assert all(node["answered"] and node["uptime_ms"] > 0 for node in api("GET", "/cluster")["nodes"])
+        c.tool("local", "kill", "3")
+        eventually(lambda: agree_on((3, "node_down"), (None, "under_replicated")))
+        c.tool("local", "kill", "2")
+        eventually(lambda: agree_on((2, "node_down"), (3, "node_down"), (None, "no_majority"), (None, "leaderless")))
+
+
 def test_maintenance():
     with cluster(STABLE_LEADERS, "--nodes", "4") as c:
         api = Client(c.addresses[0])

@@ -129,7 +129,7 @@ flotilla top --json --interval 200ms >frames &
 shows() { tail -n 1 frames | grep -E -- "$1" >/dev/null; }
 eventually shows '"healthy":true'
 flotilla local kill 3 --dir c >/dev/null
-eventually shows '"node":3,[^}]*"state":"down".*"name":"orders",[^}]*"leaderless":0,[^}]*"records":9,.*"lag":9'
+eventually shows '"id":3,[^}]*"alive":false,"answered":false.*"name":"orders",[^}]*"leaderless":0,[^}]*"records":9,.*"lag":9'
 eventually expect 0 ' orders 3 3 0 9 .* single 3 1 1 - - - $' topic list
 expect 0 '^29 30 $' consume orders --last 2
 flotilla local kill 1 --dir c >/dev/null

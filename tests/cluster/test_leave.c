@@ -1,5 +1,6 @@
 /* Tests `flotilla cluster decommission` and `flotilla cluster remove --dead` under load. The controller's
  * checks are in tests/unit/cluster/test_leave.c. */
+#include "client/cli/util/operation.h"
 #include "tests/cluster/support/harness.h"
 
 #include <setjmp.h>
@@ -50,19 +51,21 @@ struct shape {
 static bool has_shape(void *data)
 {
     struct shape *shape = data;
-    const struct flotilla_cluster_info *info;
-    if (flotilla_cluster_status(shape->scenario->client, 3000, &info, NULL, 0) != 0) {
+    json_t *cluster, *node;
+    if (cli_cluster_status(shape->scenario->client, 3000, &cluster, NULL, 0) != 0) {
         return false;
     }
-    size_t voters = 0, holders = 0;
-    for (size_t i = 0; i < info->node_count; i++) {
-        voters += info->nodes[i]->voter != 0;
-        holders += info->nodes[i]->replicas > 0 && !info->nodes[i]->leaving;
+    size_t voters = 0, holders = 0, count;
+    json_array_foreach(cli_member(cluster, "nodes"), count, node)
+    {
+        voters += cli_member_is_true(node, "voter");
+        holders += cli_member_integer(node, "replicas") > 0 &&
+                   strcmp(cli_member_text(node, "state"), "leaving") != 0;
     }
-    bool matches = info->healthy && info->moving == 0 && info->node_count == shape->nodes &&
-                   holders == shape->nodes && voters == shape->voters;
-    shape->controller = info->controller_id;
-    flotilla_result_free(info);
+    bool matches = cli_member_is_true(cluster, "healthy") && cli_member_integer(cluster, "moving") == 0 &&
+                   count == shape->nodes && holders == shape->nodes && voters == shape->voters;
+    shape->controller = (unsigned)cli_member_integer(cluster, "controller");
+    json_decref(cluster);
     return matches;
 }
 

@@ -154,7 +154,7 @@ class Release:
         except subprocess.CalledProcessError:
             return None
         nodes = sorted(status["nodes"], key=lambda node: node["host"])
-        is_settled = status["moving"] == status["under_replicated"] == 0 and all(node["alive"] for node in nodes)
+        is_settled = status.get("moving") == status.get("under_replicated") == 0 and all(node["alive"] for node in nodes)
         has_all = [node["host"] for node in nodes] == [f"flotilla-{i}.{DOMAIN}" for i in sorted(self.pods)]
         return [node["id"] for node in nodes] if is_settled and has_all else None
 

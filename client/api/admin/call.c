@@ -122,9 +122,7 @@ static json_t *parse_arguments(const char *text)
     return text != NULL ? json_loads(text, JSON_REJECT_DUPLICATES, NULL) : json_object();
 }
 
-/* Takes over the `result` of a call that has returned `rc`, and stores it as text. Returns `rc` or an error.
- */
-static int store_text(int rc, json_t *result, const char **out, char *error, size_t error_size)
+int client_store_json(int rc, json_t *result, const char **out, char *error, size_t error_size)
 {
     if (out != NULL) {
         size_t size = rc == 0 ? json_dumpb(result, NULL, 0, JSON_COMPACT) : 0;
@@ -145,7 +143,7 @@ int flotilla_call(struct flotilla_client *client, const char *operation, const c
     json_t *value;
     int rc = client_operation(client, operation, parse_arguments(arguments), timeout_ms, &value, error,
                               error_size);
-    return store_text(rc, value, result, error, error_size);
+    return client_store_json(rc, value, result, error, error_size);
 }
 
 int flotilla_call_all(struct flotilla_client *client, const char *operation, const char *arguments,
@@ -154,5 +152,5 @@ int flotilla_call_all(struct flotilla_client *client, const char *operation, con
     json_t *value;
     int rc = client_operation_all(client, operation, parse_arguments(arguments), timeout_ms, &value, error,
                                   error_size);
-    return store_text(rc, value, result, error, error_size);
+    return client_store_json(rc, value, result, error, error_size);
 }

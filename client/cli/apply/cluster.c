@@ -6,8 +6,6 @@
 #include "proto/queue/settings.h"
 #include <string.h>
 
-enum { STATUS_TIMEOUT_MS = 2000 }; /* The status waits for every node, also for one that hangs. */
-
 struct survey {
     const struct cli_command *command;
     struct cli_session *s;
@@ -27,11 +25,10 @@ int cluster_select_vhost(const struct cli_command *command, struct cli_session *
 
 size_t cluster_node_count(struct cli_session *s)
 {
-    const struct flotilla_cluster_info *info;
-    if (flotilla_cluster_status(s->client, STATUS_TIMEOUT_MS, &info, NULL, 0) != 0)
-        return 0;
-    size_t count = info->node_count;
-    flotilla_result_free(info);
+    json_t *list;
+    cli_client_call(s->client, "listNodes", json_object(), false, session_timeout(s), &list, NULL, 0);
+    size_t count = json_array_size(cli_member(list, "items"));
+    json_decref(list);
     return count;
 }
 

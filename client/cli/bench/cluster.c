@@ -1,6 +1,7 @@
 /* Starts, restarts and cleans up the cluster under test, and measures its latency baselines. */
 #include "client/cli/bench/bench.h"
 #include "client/cli/util/group_list.h"
+#include "client/cli/util/operation.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -59,7 +60,8 @@ static void delete_groups(struct bench_cluster *b, const json_t *groups, const c
     for (size_t i = 0; i < json_array_size(groups); i++) {
         const char *name = cli_member_text(json_array_get(groups, i), "name");
         if (strncmp(name, topic, strlen(topic)) == 0) {
-            cli_client_call(b->client, "deleteGroup", json_pack("{ss}", "group", name), false, (int)b->target.timeout_ms, NULL, NULL, 0);
+            cli_client_call(b->client, "deleteGroup", json_pack("{ss}", "group", name), false,
+                            (int)b->target.timeout_ms, NULL, NULL, 0);
         }
     }
 }
@@ -205,13 +207,13 @@ bool bench_wait_for_replicas(struct bench_cluster *b, bool in_sync)
 {
     uint64_t deadline = cli_now_ns() + RESTART_TIMEOUT_MS * 1000000ull;
     while (cli_now_ns() < deadline) {
-        const struct flotilla_cluster_info *info = NULL;
-        if (flotilla_cluster_status(b->client, 1000, &info, NULL, 0) == 0) {
-            bool done = info->leaderless == 0 && (info->under_replicated == 0) == in_sync;
-            flotilla_result_free(info);
-            if (done) {
-                return true;
-            }
+        json_t *cluster;
+        cli_cluster_status(b->client, 1000, &cluster, NULL, 0);
+        int64_t behind = cli_member_integer(cluster, "under_replicated");
+        bool done = cli_member_integer(cluster, "leaderless") == 0 && (in_sync ? behind == 0 : behind > 0);
+        json_decref(cluster);
+        if (done) {
+            return true;
         }
         cli_sleep_ms(2);
     }

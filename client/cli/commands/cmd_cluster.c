@@ -13,255 +13,184 @@ enum {
     LISTED_NODES_MAX = 9, /* The listeners of a larger cluster would hide the rest of the status. */
 };
 
-static json_t *problems_json(const struct flotilla_cluster_info *info)
+static void state_cell(struct cli_table *table, const json_t *node)
 {
-    json_t *problems = json_array();
-    for (size_t i = 0; i < info->problem_count; i++) {
-        const struct flotilla_problem *p = info->problems[i];
-        /* NULL if the message quotes a path that is not valid UTF-8. */
-        json_t *message = json_string(p->message);
-        json_array_append_new(problems,
-                              json_pack("{s:o, s:s, s:s, s:o?, s:s}", "node",
-                                        p->node_id != 0 ? json_integer(p->node_id) : json_null(), "code",
-                                        p->code, "severity", p->warning ? "warning" : "error", "message",
-                                        message, "advice", p->advice));
-    }
-    return problems;
+    const char *state = cli_member_text(node, "state");
+    bool is_alive = cli_member_is_true(node, "alive");
+    if (!is_alive && cli_member_is_true(node, "answered"))
+        cli_table_cell(table, "isolated");
+    else if (strcmp(state, "active") != 0)
+        cli_table_cell(table, "%s%s", is_alive ? "" : "down,", state);
+    else
+        cli_table_cell(table, "%s",
+                       !is_alive                              ? "down"
+                       : cli_member_is_true(node, "draining") ? "draining"
+                                                              : "up");
 }
 
-static json_t *count_json(const struct flotilla_cluster_info *info, uint32_t count)
+/* Adds an address as --bootstrap takes it. Port 0 means that the node has published no address. */
+static void address_cell(struct cli_table *table, const json_t *item)
 {
-    return info->metadata_missing ? json_null() : json_integer(count);
+    const char *host = cli_member_text(item, "host");
+    int port = (int)cli_member_integer(item, "port");
+    if (port == 0)
+        cli_table_cell(table, "%s", host[0] != '\0' ? host : "-");
+    else
+        cli_table_cell(table, strchr(host, ':') != NULL ? "[%s]:%d" : "%s:%d", host, port);
 }
 
-static json_t *listeners_json(const struct flotilla_node_info *node)
+static void role_cell(struct cli_table *table, const json_t *node)
 {
-    json_t *listeners = json_array();
-    for (size_t i = 0; i < node->listener_count; i++) {
-        const struct flotilla_listener_info *l = node->listeners[i];
-        json_array_append_new(listeners,
-                              json_pack("{s:s, s:s, s:s, s:s, s:i}", "name", l->name, "protocol", l->protocol,
-                                        "security", l->security, "host", l->host, "port", l->port));
-    }
-    return listeners;
+    cli_table_cell(table, "%s", cli_member_is_true(node, "voter") ? "voter" : "learner");
 }
 
-static void print_cluster_json(const struct flotilla_cluster_info *info)
+static void rack_cell(struct cli_table *table, const json_t *node)
 {
-    json_t *nodes = json_array();
-    for (size_t i = 0; i < info->node_count; i++) {
-        const struct flotilla_node_info *n = info->nodes[i];
-        json_array_append_new(
-            nodes, json_pack("{s:I, s:s, s:I, s:b, s:b, s:b, s:I, s:I, s:I, s:I}", "id", (json_int_t)n->id,
-                             "host", n->host, "port", (json_int_t)n->port, "alive", n->alive, "answered",
-                             n->answered, "draining", n->draining, "leads", (json_int_t)n->leads, "preferred",
-                             (json_int_t)n->preferred, "replicas", (json_int_t)n->replicas, "uptime_ms",
-                             (json_int_t)n->uptime_ms));
-        json_object_set_new(json_array_get(nodes, i), "rack",
-                            n->rack[0] != '\0' ? cli_json_text(n->rack) : json_null());
-        json_object_set_new(json_array_get(nodes, i), "joining", json_boolean(n->joining));
-        json_object_set_new(json_array_get(nodes, i), "leaving", json_boolean(n->leaving));
-        json_object_set_new(json_array_get(nodes, i), "voter", json_boolean(n->voter));
-        json_object_set_new(json_array_get(nodes, i), "listeners", listeners_json(n));
-        json_object_set_new(json_array_get(nodes, i), "max_feature_level",
-                            n->max_feature_level != 0 ? json_integer(n->max_feature_level) : json_null());
-    }
-    json_t *root = json_pack("{s:s, s:I, s:o, s:o, s:o, s:o, s:o, s:b, s:o}", "cluster_id", info->cluster_id,
-                             "controller", (json_int_t)info->controller_id, "topics",
-                             count_json(info, info->topics), "partitions", count_json(info, info->partitions),
-                             "leaderless", count_json(info, info->leaderless), "under_replicated",
-                             count_json(info, info->under_replicated), "nodes", nodes, "healthy",
-                             info->healthy, "problems", problems_json(info));
-    json_object_set_new(root, "moving", count_json(info, info->moving));
-    json_object_set_new(root, "feature_level", count_json(info, info->feature_level));
-    cli_print_json(root);
+    const char *rack = cli_member_text(node, "rack");
+    cli_table_cell(table, "%s", rack[0] != '\0' ? rack : "-");
 }
 
-static const char *node_state(const struct flotilla_node_info *n)
+static void print_nodes(const json_t *nodes)
 {
-    if (!n->alive && n->answered) {
-        return "isolated";
+    struct cli_column columns[] = {
+        {"NODE", .path = "id", .format = COLUMN_NUMBER},
+        {"STATE", .cell = state_cell},
+        {"ADDRESS", .cell = address_cell},
+        {"LEADS", .path = "leaders", .format = COLUMN_NUMBER},
+        {"PREFERRED", .path = "preferred_leaders", .format = COLUMN_NUMBER},
+        {"REPLICAS", .path = "replicas", .format = COLUMN_NUMBER},
+        {"METADATA", .path = "none", .format = COLUMN_OPTIONAL},
+        {"RACK", .path = "rack"},
+        {0},
+    };
+    enum { ROLE = 6, RACK = 7 }; /* These columns are empty, and thus omitted, unless a node needs them. */
+    const json_t *node;
+    size_t i;
+    json_array_foreach(nodes, i, node)
+    {
+        if (!cli_member_is_true(node, "voter"))
+            columns[ROLE].cell = role_cell;
+        if (cli_member_text(node, "rack")[0] != '\0')
+            columns[RACK].cell = rack_cell;
     }
-    if (n->joining) {
-        return n->alive ? "joining" : "down,joining";
-    }
-    if (n->leaving) {
-        return n->alive ? "leaving" : "down,leaving";
-    }
-    if (!n->alive) {
-        return "down";
-    }
-    return n->draining ? "draining" : "up";
+    cli_print_table(nodes, columns);
 }
 
-enum { ADDRESS_SIZE = 270 };
-
-/* Formats an address as --bootstrap takes it. Port 0 means that the node has published no address. */
-static const char *format_address(const char *host, uint16_t port, char out[ADDRESS_SIZE])
+static void print_listeners(const json_t *nodes)
 {
-    if (port == 0) {
-        return host[0] != '\0' ? host : "-";
-    }
-    snprintf(out, ADDRESS_SIZE, strchr(host, ':') != NULL ? "[%s]:%u" : "%s:%u", host, port);
-    return out;
-}
-
-static bool has_named_listeners(const struct flotilla_cluster_info *info)
-{
-    for (size_t i = 0; i < info->node_count; i++) {
-        for (size_t k = 0; k < info->nodes[i]->listener_count; k++) {
-            if (strcmp(info->nodes[i]->listeners[k]->name, "default") != 0) {
-                return true;
-            }
+    static const struct cli_column columns[] = {
+        {"NODE", .path = "node", .format = COLUMN_NUMBER},
+        {"LISTENER", .path = "name"},
+        {"PROTOCOL", .path = "protocol"},
+        {"SECURITY", .path = "security"},
+        {"ADVERTISED", .cell = address_cell},
+        {0},
+    };
+    json_t *rows = json_array(), *node, *listener;
+    bool has_names = false;
+    size_t i, k;
+    json_array_foreach(nodes, i, node)
+    {
+        json_array_foreach(cli_member(node, "listeners"), k, listener)
+        {
+            has_names |= strcmp(cli_member_text(listener, "name"), "default") != 0;
+            json_object_set(listener, "node", cli_member(node, "id"));
+            json_array_append(rows, listener);
         }
     }
-    return false;
+    if (has_names && json_array_size(nodes) > LISTED_NODES_MAX) {
+        printf("\nThe listeners of all nodes are shown with --json.\n");
+    } else if (has_names) {
+        printf("\n");
+        cli_print_table(rows, columns);
+    }
+    json_decref(rows);
 }
 
-static void print_listeners(const struct flotilla_cluster_info *info)
+static bool is_warning(const json_t *problem)
 {
-    static const char *const headings[] = {"NODE", "LISTENER", "PROTOCOL", "SECURITY", "ADVERTISED"};
-    static const bool right[] = {true, false, false, false, false};
-    char address[ADDRESS_SIZE];
-    struct cli_table *table = cli_table_create(headings, right, CLI_COUNT(headings));
-    for (size_t i = 0; i < info->node_count; i++) {
-        for (size_t k = 0; k < info->nodes[i]->listener_count; k++) {
-            const struct flotilla_listener_info *l = info->nodes[i]->listeners[k];
-            cli_table_cell(table, "%" PRIu32, info->nodes[i]->id);
-            cli_table_cell(table, "%s", l->name);
-            cli_table_cell(table, "%s", l->protocol);
-            cli_table_cell(table, "%s", l->security);
-            cli_table_cell(table, "%s", format_address(l->host, l->port, address));
-        }
-    }
-    printf("\n");
-    cli_table_print(table, stdout);
-    cli_table_destroy(table);
+    return strcmp(cli_member_text(problem, "severity"), "warning") == 0;
 }
 
-static void print_problems(const struct flotilla_cluster_info *info)
+static void print_problems(const json_t *cluster)
 {
-    if (info->problem_count > 0) {
-        printf("\n%s\n", info->healthy ? "Warnings:" : "The cluster is unhealthy:");
-    }
-    for (size_t i = 0; i < info->problem_count; i++) {
-        const struct flotilla_problem *p = info->problems[i];
-        printf("- %s", cli_colour(stdout, p->warning ? CLI_YELLOW : CLI_RED));
-        if (p->node_id != 0) {
-            printf("node %" PRIu32 ": ", p->node_id);
-        }
-        printf("%s%s\n  %s\n", p->message, cli_colour(stdout, CLI_PLAIN), p->advice);
+    const json_t *p;
+    size_t i;
+    json_array_foreach(cli_member(cluster, "problems"), i, p)
+    {
+        if (i == 0)
+            printf("\n%s\n",
+                   cli_member_is_true(cluster, "healthy") ? "Warnings:" : "The cluster is unhealthy:");
+        printf("- %s", cli_colour(stdout, is_warning(p) ? CLI_YELLOW : CLI_RED));
+        if (cli_member(p, "node") != NULL)
+            printf("node %" PRId64 ": ", cli_member_integer(p, "node"));
+        printf("%s%s\n  %s\n", cli_member_text(p, "message"), cli_colour(stdout, CLI_PLAIN),
+               cli_member_text(p, "advice"));
     }
 }
 
-static void print_summary(const struct flotilla_cluster_info *info)
+static void print_summary(const json_t *cluster)
 {
-    printf("cluster %s, ", info->cluster_id);
-    printf(info->controller_id != 0 ? "controller %" PRIu32 : "no controller", info->controller_id);
-    if (info->metadata_missing) {
+    int64_t controller = cli_member_integer(cluster, "controller"),
+            topics = cli_member_integer(cluster, "topics");
+    int64_t partitions = cli_member_integer(cluster, "partitions"),
+            moving = cli_member_integer(cluster, "moving");
+    int64_t leaderless = cli_member_integer(cluster, "leaderless"),
+            behind = cli_member_integer(cluster, "under_replicated");
+    printf("cluster %s, ", cli_member_text(cluster, "id"));
+    printf(controller != 0 ? "controller %" PRId64 : "no controller", controller);
+    if (topics < 0) {
         printf(", topics not known yet\n\n");
         return;
     }
-    printf(", feature level %" PRIu32, info->feature_level);
-    printf(", %" PRIu32 " topic%s, %" PRIu32 " partition%s", info->topics, info->topics == 1 ? "" : "s",
-           info->partitions, info->partitions == 1 ? "" : "s");
-    printf(", %s%" PRIu32 " without leader, %" PRIu32 " under-replicated%s",
-           info->leaderless + info->under_replicated > 0 ? cli_colour(stdout, CLI_YELLOW) : "",
-           info->leaderless, info->under_replicated, cli_colour(stdout, CLI_PLAIN));
-    printf(info->moving > 0 ? ", %" PRIu32 " moving\n\n" : "\n\n", info->moving);
-}
-
-static bool has_racks(const struct flotilla_cluster_info *info)
-{
-    for (size_t i = 0; i < info->node_count; i++) {
-        if (info->nodes[i]->rack[0] != '\0') {
-            return true;
-        }
-    }
-    return false;
-}
-
-static bool has_learners(const struct flotilla_cluster_info *info)
-{
-    for (size_t i = 0; i < info->node_count; i++) {
-        if (!info->nodes[i]->voter) {
-            return true;
-        }
-    }
-    return false;
-}
-
-static void print_cluster(const struct flotilla_cluster_info *info)
-{
-    static const char *const headings[] = {"NODE",      "STATE",    "ADDRESS",  "LEADS",
-                                           "PREFERRED", "REPLICAS", "METADATA", "RACK"};
-    static const bool right[] = {true, false, false, true, true, true, false, false};
-    bool shows_roles = has_learners(info);
-    bool shows_racks = has_racks(info);
-    char address[ADDRESS_SIZE];
-    print_summary(info);
-    struct cli_table *table = cli_table_create(headings, right, CLI_COUNT(headings) - !shows_racks);
-    for (size_t i = 0; i < info->node_count; i++) {
-        const struct flotilla_node_info *n = info->nodes[i];
-        cli_table_cell(table, "%" PRIu32, n->id);
-        cli_table_cell(table, "%s", node_state(n));
-        cli_table_cell(table, "%s", format_address(n->host, n->port, address));
-        cli_table_cell(table, "%" PRIu32, n->leads);
-        cli_table_cell(table, "%" PRIu32, n->preferred);
-        cli_table_cell(table, "%" PRIu32, n->replicas);
-        cli_table_cell(table, "%s", !shows_roles ? "" : n->voter ? "voter" : "learner");
-        if (shows_racks) {
-            cli_table_cell(table, "%s", n->rack[0] != '\0' ? n->rack : "-");
-        }
-    }
-    cli_table_print(table, stdout);
-    cli_table_destroy(table);
-    if (has_named_listeners(info) && info->node_count > LISTED_NODES_MAX) {
-        printf("\nThe listeners of all nodes are shown with --json.\n");
-    } else if (has_named_listeners(info)) {
-        print_listeners(info);
-    }
-    print_problems(info);
+    printf(", feature level %" PRId64, cli_member_integer(cluster, "feature_level"));
+    printf(", %" PRId64 " topic%s, %" PRId64 " partition%s", topics, topics == 1 ? "" : "s", partitions,
+           partitions == 1 ? "" : "s");
+    printf(", %s%" PRId64 " without leader, ",
+           leaderless > 0 || behind != 0 ? cli_colour(stdout, CLI_YELLOW) : "", leaderless);
+    printf(behind >= 0 ? "%" PRId64 " under-replicated" : "under-replicated unknown", behind);
+    printf(moving > 0 ? "%s, %" PRId64 " moving\n\n" : "%s\n\n", cli_colour(stdout, CLI_PLAIN), moving);
 }
 
 /* Returns true if the cluster is unhealthy although no node reports an error. This happens for a few
  * milliseconds during a leadership transfer, while a partition has no leader. */
-static bool may_be_transient(const struct flotilla_cluster_info *info)
+static bool may_be_transient(const json_t *cluster)
 {
-    for (size_t i = 0; i < info->problem_count; i++) {
-        if (info->problems[i]->node_id != 0 && !info->problems[i]->warning) {
-            return false;
-        }
-    }
-    return !info->healthy;
+    const json_t *p;
+    size_t i;
+    json_array_foreach(cli_member(cluster, "problems"), i,
+                       p) if (cli_member(p, "node") != NULL && !is_warning(p)) return false;
+    return !cli_member_is_true(cluster, "healthy");
 }
 
-static int get_status(struct cli_session *s, const struct flotilla_cluster_info **info)
+static int get_status(struct cli_session *s, json_t **cluster)
 {
-    int rc = flotilla_cluster_status(s->client, (int)s->target.timeout_ms, info, CLI_ERROR(*s));
-    if (rc != 0 || !may_be_transient(*info)) {
+    int rc = cli_cluster_status(s->client, (int)s->target.timeout_ms, cluster, CLI_ERROR(*s));
+    if (rc != 0 || !may_be_transient(*cluster))
         return rc;
-    }
-    flotilla_result_free(*info);
+    json_decref(*cluster);
     nanosleep(&(struct timespec){.tv_nsec = SETTLE_MS * 1000000}, NULL);
-    return flotilla_cluster_status(s->client, (int)s->target.timeout_ms, info, CLI_ERROR(*s));
+    return cli_cluster_status(s->client, (int)s->target.timeout_ms, cluster, CLI_ERROR(*s));
 }
 
 static int status(const struct cli_command *self, int argc, char **argv)
 {
     struct cli_session s = CLI_SESSION;
     struct cli_option options[] = {CLI_TARGET_OPTIONS(s.target)};
-    const struct flotilla_cluster_info *info = NULL;
+    json_t *cluster;
     int rc = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 0, 0);
-    if (rc < 0) {
-        rc = cli_end(self, &s, get_status(&s, &info));
-    }
-    if (rc >= 0) {
+    if (rc >= 0 || (rc = cli_end(self, &s, get_status(&s, &cluster))) >= 0)
         return rc;
+    if (s.target.json) {
+        cli_print_json(json_incref(cluster));
+    } else {
+        print_summary(cluster);
+        print_nodes(cli_member(cluster, "nodes"));
+        print_listeners(cli_member(cluster, "nodes"));
+        print_problems(cluster);
     }
-    s.target.json ? print_cluster_json(info) : print_cluster(info);
-    rc = info->healthy ? CLI_OK : CLI_UNHEALTHY;
-    flotilla_result_free(info);
+    rc = cli_member_is_true(cluster, "healthy") ? CLI_OK : CLI_UNHEALTHY;
+    json_decref(cluster);
     return rc;
 }
 

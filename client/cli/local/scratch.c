@@ -1,6 +1,7 @@
 /* Operations on an entire local cluster: waiting until it or a new node is ready, starting a scratch cluster,
  * and destroying it. */
 #include "client/cli/local/local_internal.h"
+#include "client/cli/util/operation.h"
 
 #include "flotilla.h"
 #include <errno.h>
@@ -20,16 +21,14 @@ enum { POLL_MS = 10 };
 
 static bool cluster_is_ready(struct flotilla_client *client, unsigned nodes)
 {
-    const struct flotilla_cluster_info *info = NULL;
-    if (flotilla_cluster_status(client, 1000, &info, NULL, 0) != 0) {
-        return false;
-    }
-    unsigned alive = 0;
-    for (size_t i = 0; i < info->node_count; i++) {
-        alive += info->nodes[i]->alive != 0;
-    }
-    bool ready = alive == nodes && info->controller_id != 0 && info->partitions > 0 && info->leaderless == 0;
-    flotilla_result_free(info);
+    json_t *cluster, *node;
+    size_t i, alive = 0;
+    cli_cluster_status(client, 1000, &cluster, NULL, 0);
+    json_array_foreach(cli_member(cluster, "nodes"), i, node) alive += cli_member_is_true(node, "alive");
+    bool ready = alive == nodes && cli_member_integer(cluster, "controller") > 0 &&
+                 cli_member_integer(cluster, "partitions") > 0 &&
+                 cli_member_integer(cluster, "leaderless") == 0;
+    json_decref(cluster);
     return ready;
 }
 
@@ -224,15 +223,14 @@ bool local_destroy(struct local_cluster *c)
 
 static bool node_is_active(struct flotilla_client *client, unsigned id)
 {
-    const struct flotilla_cluster_info *info = NULL;
-    if (flotilla_cluster_status(client, 1000, &info, NULL, 0) != 0) {
-        return false;
-    }
+    json_t *cluster, *node;
+    size_t i;
     bool is_active = false;
-    for (size_t i = 0; i < info->node_count; i++) {
-        is_active |= info->nodes[i]->id == id && info->nodes[i]->answered && !info->nodes[i]->joining;
-    }
-    flotilla_result_free(info);
+    cli_cluster_status(client, 1000, &cluster, NULL, 0);
+    json_array_foreach(cli_member(cluster, "nodes"), i, node) is_active |=
+        cli_member_integer(node, "id") == id && cli_member_is_true(node, "answered") &&
+        strcmp(cli_member_text(node, "state"), "joining") != 0;
+    json_decref(cluster);
     return is_active;
 }
 

@@ -1,5 +1,6 @@
 /* Prints a snapshot of `flotilla top` as tables or as JSON. */
 #include "client/cli/top/snapshot.h"
+#include "client/cli/util/operation.h"
 
 #include <inttypes.h>
 #include <string.h>
@@ -7,34 +8,34 @@
 
 enum { PROBLEMS_SHOWN_MAX = 3, COLUMNS_MAX = 7, SECTION_OVERHEAD_LINES = 2 };
 
-static const char *node_state(const struct flotilla_node_info *n)
+static const char *node_state(const json_t *n)
 {
-    if (!n->answered) {
-        return n->alive ? "no response" : "down";
+    const char *state = cli_member_text(n, "state");
+    if (!cli_member_is_true(n, "answered")) {
+        return cli_member_is_true(n, "alive") ? "no response" : "down";
     }
-    return n->leaving ? "leaving" : n->joining ? "joining" : n->draining ? "draining" : "up";
-}
-
-static void node_row(struct cli_table *table, const struct top_snapshot *s, size_t index)
-{
-    const struct flotilla_node_info *n = s->cluster->nodes[index];
-    char text[32];
-    cli_table_cell(table, "%" PRIu32, n->id);
-    cli_table_cell(table, strchr(n->host, ':') != NULL ? "[%s]:%u" : "%s:%u", n->host, n->port);
-    cli_table_cell(table, "%s%s", node_state(n), n->id == s->cluster->controller_id ? ", controller" : "");
-    cli_table_count(table, n->leads);
-    cli_table_count(table, n->replicas);
-    cli_table_cell(table, "%s", cli_duration(text, sizeof(text), n->answered ? (int64_t)n->uptime_ms : -1));
+    return strcmp(state, "active") != 0 ? state : cli_member_is_true(n, "draining") ? "draining" : "up";
 }
 
 static json_t *node_json(const struct top_snapshot *s, size_t index)
 {
-    const struct flotilla_node_info *n = s->cluster->nodes[index];
-    return json_pack("{s:I, s:o, s:i, s:s, s:b, s:I, s:I, s:o}", "node", (json_int_t)n->id, "host",
-                     cli_json_text(n->host), "port", n->port, "state", node_state(n), "controller",
-                     n->id == s->cluster->controller_id, "leads", (json_int_t)n->leads, "replicas",
-                     (json_int_t)n->replicas, "uptime_ms",
-                     cli_json_number(n->answered ? (int64_t)n->uptime_ms : -1));
+    return json_incref(json_array_get(cli_member(s->cluster, "nodes"), index));
+}
+
+static void node_row(struct cli_table *table, const struct top_snapshot *s, size_t index)
+{
+    const json_t *n = json_array_get(cli_member(s->cluster, "nodes"), index);
+    const char *host = cli_member_text(n, "host");
+    int64_t id = cli_member_integer(n, "id");
+    char text[32];
+    cli_table_cell(table, "%" PRId64, id);
+    cli_table_cell(table, strchr(host, ':') != NULL ? "[%s]:%d" : "%s:%d", host,
+                   (int)cli_member_integer(n, "port"));
+    cli_table_cell(table, "%s%s", node_state(n),
+                   id == cli_member_integer(s->cluster, "controller") ? ", controller" : "");
+    cli_table_count(table, cli_member_integer(n, "leaders"));
+    cli_table_count(table, cli_member_integer(n, "replicas"));
+    cli_table_cell(table, "%s", cli_duration(text, sizeof(text), cli_member_integer(n, "uptime_ms")));
 }
 
 static void topic_row(struct cli_table *table, const struct top_snapshot *s, size_t index)
@@ -113,28 +114,31 @@ static const struct section {
 /* Prints the cluster's health and its first problems. Returns the number of lines. */
 static size_t print_summary(const struct top_snapshot *s)
 {
-    const struct flotilla_cluster_info *c = s->cluster;
+    const json_t *nodes = cli_member(s->cluster, "nodes"), *problems = cli_member(s->cluster, "problems");
+    bool is_healthy = cli_member_is_true(s->cluster, "healthy");
     time_t seconds = (time_t)(s->time_ms / 1000);
     struct tm parts;
     char clock[16];
     strftime(clock, sizeof(clock), "%H:%M:%S", localtime_r(&seconds, &parts));
-    if (c == NULL) {
+    if (s->cluster == NULL) {
         printf("%s  the cluster's health is unknown\n", clock);
         return 1;
     }
-    size_t up = 0, shown = c->problem_count < PROBLEMS_SHOWN_MAX ? c->problem_count : PROBLEMS_SHOWN_MAX;
-    for (size_t i = 0; i < c->node_count; i++) {
-        up += c->nodes[i]->answered != 0;
+    size_t up = 0, shown = json_array_size(problems) < PROBLEMS_SHOWN_MAX ? json_array_size(problems)
+                                                                          : PROBLEMS_SHOWN_MAX;
+    for (size_t i = 0; i < json_array_size(nodes); i++) {
+        up += cli_member_is_true(json_array_get(nodes, i), "answered");
     }
-    printf("%s  %s%s%s, %zu of %zu nodes up%s\n", clock, cli_colour(stdout, c->healthy ? CLI_GREEN : CLI_RED),
-           c->healthy ? "healthy" : "unhealthy", cli_colour(stdout, CLI_PLAIN), up, c->node_count,
-           c->problem_count > shown ? "; `flotilla cluster status` lists all problems" : "");
+    printf("%s  %s%s%s, %zu of %zu nodes up%s\n", clock, cli_colour(stdout, is_healthy ? CLI_GREEN : CLI_RED),
+           is_healthy ? "healthy" : "unhealthy", cli_colour(stdout, CLI_PLAIN), up, json_array_size(nodes),
+           json_array_size(problems) > shown ? "; `flotilla cluster status` lists all problems" : "");
     for (size_t i = 0; i < shown; i++) {
-        const struct flotilla_problem *p = c->problems[i];
-        if (p->node_id != 0) {
-            cli_line(stdout, "  node %" PRIu32 ": %s", p->node_id, p->message);
+        const json_t *p = json_array_get(problems, i);
+        if (cli_member(p, "node") != NULL) {
+            cli_line(stdout, "  node %" PRId64 ": %s", cli_member_integer(p, "node"),
+                     cli_member_text(p, "message"));
         } else {
-            cli_line(stdout, "  %s", p->message);
+            cli_line(stdout, "  %s", cli_member_text(p, "message"));
         }
     }
     return 1 + shown;
@@ -199,8 +203,9 @@ void top_print(const struct top_snapshot *s, size_t lines)
 void top_print_json(const struct top_snapshot *s)
 {
     json_t *errors = json_object();
-    json_t *root = json_pack("{s:I, s:o}", "time_ms", (json_int_t)s->time_ms, "healthy",
-                             s->cluster != NULL ? json_boolean(s->cluster->healthy) : json_null());
+    json_t *root =
+        json_pack("{s:I, s:O?, s:O?}", "time_ms", (json_int_t)s->time_ms, "controller",
+                  cli_member(s->cluster, "controller"), "healthy", cli_member(s->cluster, "healthy"));
     for (size_t i = 0; i < TOP_SECTIONS; i++) {
         json_t *rows = s->failures[i].status == 0 ? json_array() : json_null();
         for (size_t k = 0; k < s->counts[i]; k++) {

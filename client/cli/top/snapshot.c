@@ -1,5 +1,6 @@
 /* Fetches and orders the rows of `flotilla top`; see snapshot.h. */
 #include "client/cli/top/snapshot.h"
+#include "client/cli/util/operation.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -92,8 +93,8 @@ static void fetch_queues(struct top_snapshot *s, struct flotilla_client *client,
 static void fetch_nodes(struct top_snapshot *s, struct flotilla_client *client, int timeout_ms)
 {
     struct top_failure *f = &s->failures[TOP_NODES];
-    f->status = flotilla_cluster_status(client, timeout_ms, &s->cluster, ERROR_OF(f));
-    s->counts[TOP_NODES] = f->status == 0 ? s->cluster->node_count : 0;
+    f->status = cli_cluster_status(client, timeout_ms, &s->cluster, ERROR_OF(f));
+    s->counts[TOP_NODES] = json_array_size(cli_member(s->cluster, "nodes"));
 }
 
 void top_snapshot_init(struct top_snapshot *s, struct flotilla_client *client, const char *vhost,
@@ -116,7 +117,7 @@ void top_snapshot_close(struct top_snapshot *s)
     json_decref(s->usage.list);
     free(s->groups);
     free(s->queues);
-    flotilla_result_free(s->cluster);
+    json_decref(s->cluster);
     json_decref(s->group_list);
     json_decref(s->queue_list);
 }

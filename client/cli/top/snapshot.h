@@ -16,11 +16,11 @@ struct top_failure {
 struct top_snapshot {
     int64_t time_ms;
     struct top_failure failures[TOP_SECTIONS];
-    size_t counts[TOP_SECTIONS];                 /* The number of rows in each section. */
-    const struct flotilla_cluster_info *cluster; /* NULL after a failure. */
-    json_t **topics;                             /* The highest rate first, without internal topics. */
-    json_t **groups;                    /* The highest lag first. */
-    json_t **queues;                             /* The deepest first. */
+    size_t counts[TOP_SECTIONS]; /* The number of rows in each section. */
+    json_t *cluster;             /* The result of cli_cluster_status; NULL after a failure. */
+    json_t **topics;             /* The highest rate first, without internal topics. */
+    json_t **groups;             /* The highest lag first. */
+    json_t **queues;             /* The deepest first. */
 
     /* The results that the rows point into. Each may be NULL. */
     struct topic_usage usage;

@@ -128,6 +128,16 @@ int cli_call_all(struct cli_session *s, const char *operation, json_t *arguments
                            CLI_ERROR(*s));
 }
 
+int cli_cluster_status(struct flotilla_client *client, int timeout_ms, json_t **result, char *error,
+                       size_t error_size)
+{
+    const char *response;
+    int status = flotilla_cluster_status(client, timeout_ms, &response, error, error_size);
+    *result = status == 0 ? json_loads(response, 0, NULL) : NULL;
+    flotilla_result_free(response);
+    return status;
+}
+
 /* ---- commands that make one call ---- */
 
 static void print_result(const struct cli_operation *operation, const json_t *result,

@@ -49,6 +49,9 @@ int cli_call_all(struct cli_session *s, const char *operation, json_t *arguments
 /* Works like cli_call or, if `is_paged`, cli_call_all, for a caller without a session. */
 int cli_client_call(struct flotilla_client *client, const char *operation, json_t *arguments, bool is_paged,
                     int timeout_ms, json_t **result, char *error, size_t error_size);
+/* Works likewise for flotilla_cluster_status. `result` must not be NULL. */
+int cli_cluster_status(struct flotilla_client *client, int timeout_ms, json_t **result, char *error,
+                       size_t error_size);
 
 /* ---- commands that make one call ---- */
 

@@ -9,7 +9,7 @@ const HOUR_MS = 3600e3;
 const ALERTS_SHOWN = 5;
 
 /** Summarizes the cluster and its alerts as {tone, text}. `alerts` is undefined while they are unknown. */
-function health({ nodes, controller, partitions, leaderless }, alerts) {
+function health({ nodes, controller, partitions, leaderless, problems }, alerts) {
   const down = nodes.filter(node => !node.alive).map(node => String(node.id));
   const names = down.length > 3 ? `${down.length} nodes` : `Node${down.length > 1 ? 's' : ''} ${new Intl.ListFormat('en').format(down)}`;
   const start = down.length ? `${names} ${down.length > 1 ? 'are' : 'is'} down`
@@ -17,11 +17,14 @@ function health({ nodes, controller, partitions, leaderless }, alerts) {
   const also = down.length ? 'and' : 'but';
   if (leaderless) return { tone: 'bad', text: `${start}, ${also} ${plural(leaderless, 'partition')} cannot be used.` };
   if (!controller) return { tone: 'bad', text: `${start}, ${also} the cluster has no controller.` };
+  if (leaderless === undefined) return { tone: 'warn', text: `${start}, ${also} the state of the partitions is unknown.` };
   if (down.length) return { tone: 'warn', text: `${start}, but every partition is available.` };
   if (alerts?.length) {
     const tone = alerts.some(alert => alert.severity === 'error') ? 'bad' : 'warn';
     return { tone, text: `${start} and every partition is available, with ${plural(alerts.length, 'active alert')}.` };
   }
+  const problem = problems.find(p => p.severity === 'error');
+  if (problem) return { tone: 'warn', text: `${start}, but there is a problem${problem.node ? ` on node ${problem.node}` : ''}: ${problem.message}.` };
   return { tone: alerts && 'good', text: `${start}${partitions ? ' and every partition is available' : ''}.` };
 }
 

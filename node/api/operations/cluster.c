@@ -1,26 +1,47 @@
-/* The operations on the cluster as a whole. */
+/* The operation that describes the cluster's health, from the reports of all reachable nodes. */
 #include "node/api/operations.h"
-#include "node/api/values.h"
 #include "node/config/config.h"
-#include "node/service/monitor/monitor.h"
+#include "node/service/access/authorize.h"
+#include "node/service/status_report.h"
+#include "proto/cluster_health.h"
+#include "proto/security/base64.h"
+#include <stdio.h>
+
+enum { REPORT_ARENA_BYTES = 1 << 20, REPORTS_ARENA_BYTES = 32 << 20 };
+
+static const struct field listener_fields[] = {
+    STRING("name", REQUIRED, "The listener's name."),
+    STRING("protocol", REQUIRED, "Its protocol, such as native or kafka."),
+    STRING("security", REQUIRED, "Its security setting."),
+    STRING("host", REQUIRED, "Its advertised host."),
+    INTEGER("port", REQUIRED, "Its advertised port."),
+    {0},
+};
 
 static const struct field node_fields[] = {
     INTEGER("id", REQUIRED, "The node's id."),
     STRING("state", REQUIRED, "active, joining or leaving."),
-    BOOLEAN("alive", REQUIRED, "True if the responding node can reach it."),
+    STRING("host", REQUIRED, "Its advertised host."),
+    INTEGER("port", REQUIRED, "Its port for the native protocol, or 0."),
+    BOOLEAN("alive", REQUIRED, "True if the other nodes can reach it."),
+    BOOLEAN("answered", REQUIRED, "True if it has sent its own report for this result."),
     BOOLEAN("voter", REQUIRED, "True if it votes on the cluster metadata."),
     BOOLEAN("draining", REQUIRED, "True if it gives up its leaderships."),
-    STRING("host", REQUIRED, "Its advertised host."),
     STRING("rack", REQUIRED, "Its rack; may be empty."),
     STRING("version", REQUIRED, "Its software version; empty before its first start."),
-    INTEGER("replicas", REQUIRED, "The number of replicas that it holds."),
-    INTEGER("leaders", REQUIRED, "The number of partitions that it leads."),
+    INTEGER("max_feature_level", OPTIONAL, "The highest feature level that it supports."),
+    INTEGER("uptime_ms", OPTIONAL, "The time since its start."),
+    INTEGER("replicas", OPTIONAL, "The number of replicas that it holds."),
+    INTEGER("leaders", OPTIONAL, "The number of partitions that it leads."),
+    INTEGER("preferred_leaders", OPTIONAL, "The number of partitions whose preferred leader it is."),
+    OBJECT("listeners", REQUIRED | LIST, listener_fields, "Its listeners, once it has published them."),
     {0},
 };
 
-static const struct field health_fields[] = {
+static const struct field problem_fields[] = {
+    INTEGER("node", OPTIONAL, "The affected node, unless the problem concerns the whole cluster."),
     STRING("code", REQUIRED, "The problem's stable name."),
-    STRING("severity", REQUIRED, "warning, unhealthy or not_ready."),
+    STRING("severity", REQUIRED, "warning or error."),
     STRING("message", REQUIRED, "A description."),
     STRING("advice", REQUIRED, "The next step."),
     {0},
@@ -30,66 +51,120 @@ static const struct field cluster_fields[] = {
     STRING("id", REQUIRED, "The cluster's id."),
     INTEGER("node", REQUIRED, "The responding node."),
     INTEGER("controller", REQUIRED, "The node that leads the metadata log, or 0."),
-    INTEGER("feature_level", REQUIRED, "The cluster's feature level."),
-    INTEGER("topics", REQUIRED, "The number of topics."),
-    INTEGER("partitions", REQUIRED, "The number of partitions."),
-    INTEGER("leaderless", REQUIRED, "The number of partitions without a leader."),
-    INTEGER("moving", REQUIRED, "The number of partitions that are moving."),
-    OBJECT("nodes", REQUIRED | LIST, node_fields, "All nodes."),
-    OBJECT("problems", REQUIRED | LIST, health_fields, "The problems of the responding node."),
+    BOOLEAN("healthy", REQUIRED, "True if there are no problems other than warnings."),
+    OBJECT("problems", REQUIRED | LIST, problem_fields, "The problems of each node, then of the cluster."),
+    OBJECT("nodes", REQUIRED | LIST, node_fields, "All nodes, by id."),
+    INTEGER("feature_level", OPTIONAL, "The feature level. Like the counts, it needs loaded metadata."),
+    INTEGER("topics", OPTIONAL, "The number of topics."),
+    INTEGER("partitions", OPTIONAL, "The number of partitions."),
+    INTEGER("leaderless", OPTIONAL, "The number of partitions without a leader."),
+    INTEGER("under_replicated", OPTIONAL,
+            "The partitions with a replica out of sync, if all leaders answered."),
+    INTEGER("moving", OPTIONAL, "The number of partitions that are moving."),
     {0},
 };
 
-static json_t *text_or_empty(const char *text)
+/* ---- one node's report ---- */
+
+static void report_status(struct api_call *call)
 {
-    return value_of_text(text != NULL ? text : "");
+    Flotilla__ClusterStatusResponse report;
+    struct arena arena;
+    arena_init(&arena, REPORT_ARENA_BYTES);
+    int rv = status_report_build(call->session,
+                                 api_boolean(call, "brief") ? STATUS_REPORT_BRIEF : STATUS_REPORT_POLLED,
+                                 &arena, &report);
+    if (rv != 0) {
+        api_fail(call, rv, NULL);
+    } else {
+        size_t size = protobuf_c_message_get_packed_size(&report.base);
+        uint8_t *packed = api_allocate(call, size);
+        char *text = api_allocate(call, BASE64_TEXT_SIZE(size));
+        base64_encode(packed, protobuf_c_message_pack(&report.base, packed), text);
+        api_respond(call, json_pack("{ss}", "report", text));
+    }
+    arena_close(&arena);
 }
 
-static json_t *describe_node(const struct node_view *node)
+const struct api_operation status_report_operations[] = {
+    {"reportStatus", "GET", .parameters = (const struct field[]){BOOLEAN("brief", OPTIONAL, ""), {0}},
+     .result = (const struct field[]){STRING("report", REQUIRED, "A ClusterStatusResponse in base64."), {0}},
+     .relay_timeout_ms = HEALTH_REPORT_TIMEOUT_MS, .run = report_status},
+    {0},
+};
+
+/* ---- collecting the reports ---- */
+
+struct survey {
+    struct arena arena;
+    struct health_report *reports; /* The first is this node's. */
+    size_t count, pending;
+};
+
+struct query {
+    struct api_call *call;
+    struct health_report *report;
+};
+
+static void end_query(struct api_call *call)
 {
-    static const char *const states[NODE_STATES] = {"active", "joining", "leaving"};
-    static const struct node_meta unregistered = {.state = NODE_JOINING};
-    const struct node_meta *meta = node->meta != NULL ? node->meta : &unregistered;
-    return json_pack("{sI ss sb sb sb so so so sI sI}", "id", (json_int_t)node->id, "state",
-                     states[meta->state], "alive", node->is_alive, "voter", !node->is_learner, "draining",
-                     meta->draining, "host",
-                     text_or_empty(node->meta != NULL ? meta->client_host : node->peer_host), "rack",
-                     text_or_empty(meta->rack), "version", text_or_empty(meta->software), "replicas",
-                     (json_int_t)node->replicas, "leaders", (json_int_t)node->leaders);
+    struct survey *s = call->state;
+    if (--s->pending > 0)
+        return;
+    json_t *result = cluster_health_describe(s->reports, s->count, true);
+    arena_close(&s->arena);
+    api_respond(call, result);
 }
 
-static json_t *describe_problems(const struct problem_list *problems)
+static void on_report(void *data, unsigned status, json_t *body)
 {
-    static const char *const severities[] = {"warning", "unhealthy", "not_ready"};
-    json_t *list = json_array();
-    for (const struct problem *p = problems->items; p < problems->items + problems->count; p++)
-        json_array_append_new(list,
-                              json_pack("{ss ss so ss}", "code", p->code, "severity", severities[p->severity],
-                                        "message", value_of_text(p->message), "advice", p->advice));
-    return list;
+    struct query *q = data;
+    struct survey *s = q->call->state;
+    const json_t *text = json_object_get(body, "report");
+    const char *detail = json_string_value(json_object_get(body, "detail"));
+    size_t length = json_string_length(text);
+    uint8_t *packed = status < 400 && length > 0 ? arena_alloc(&s->arena, length) : NULL;
+    ssize_t size = packed != NULL ? base64_decode(json_string_value(text), length, packed, length) : -1;
+    if (size >= 0)
+        q->report->status =
+            flotilla__cluster_status_response__unpack(arena_allocator(&s->arena), (size_t)size, packed);
+    snprintf(q->report->failure, sizeof(q->report->failure), "%s", detail != NULL ? detail : "");
+    end_query(q->call);
+}
+
+static void query_node(struct api_call *call, uint32_t node_id, bool is_brief)
+{
+    struct survey *s = call->state;
+    struct query *q = api_allocate(call, sizeof(*q));
+    *q = (struct query){call, &s->reports[s->count++]};
+    q->report->node_id = node_id;
+    s->pending++;
+    api_run_on(call, node_id, status_report_operations, json_pack("{sb}", "brief", is_brief), on_report, q);
 }
 
 static void get_cluster(struct api_call *call)
 {
-    struct service *s = call->service;
-    struct node_view *nodes = api_allocate(call, view_max_nodes(s) * sizeof(*nodes));
-    struct cluster_status *status = api_allocate(call, sizeof(*status));
-    size_t count = view_nodes(s, nodes);
-    int rv = monitor_cluster_status(call->session, status, nodes, count);
-    if (rv != 0) {
-        api_fail(call, rv, NULL);
+    uint32_t self = call->service->config->node_id;
+    struct survey *s = call->state = api_allocate(call, sizeof(*s));
+    int denial = authorize(call->session, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME);
+    if (denial != 0) {
+        api_fail(call, denial, NULL);
         return;
     }
-    json_t *list = json_array();
-    for (size_t i = 0; i < count; i++)
-        json_array_append_new(list, describe_node(&nodes[i]));
-    api_respond(call,
-                json_pack("{so sI sI sI sI sI sI sI so so}", "id", value_of_text(s->config->cluster_id),
-                          "node", (json_int_t)s->config->node_id, "controller",
-                          (json_int_t)view_controller(s), "feature_level", (json_int_t)view_feature_level(s),
-                          "topics", (json_int_t)status->topics, "partitions", (json_int_t)status->partitions,
-                          "leaderless", (json_int_t)status->leaderless, "moving", (json_int_t)status->moving,
-                          "nodes", list, "problems", describe_problems(&status->problems)));
+    arena_init(&s->arena, REPORTS_ARENA_BYTES);
+    s->reports = api_allocate(call, (view_max_nodes(call->service) + 1) * sizeof(*s->reports));
+    s->pending = 1;
+    query_node(call, self, false); /* Ends before it returns. */
+    const Flotilla__ClusterStatusResponse *own = s->reports[0].status;
+    if (own == NULL) {
+        arena_close(&s->arena);
+        api_fail(call, ERR_TOO_LARGE, s->reports[0].failure);
+        return;
+    }
+    for (size_t i = 0; i < own->n_nodes; i++)
+        if (own->nodes[i]->node->alive && own->nodes[i]->node->id != self)
+            query_node(call, own->nodes[i]->node->id, cluster_health_is_authoritative(own));
+    end_query(call);
 }
 
 const struct api_operation cluster_operations[] = {

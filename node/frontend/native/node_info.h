@@ -1,4 +1,4 @@
-/* Encodes the nodes of the metadata view for METADATA and CLUSTER_STATUS. */
+/* Encodes the nodes of the metadata view for METADATA. */
 #ifndef FRONTEND_NATIVE_NODE_INFO_H
 #define FRONTEND_NATIVE_NODE_INFO_H
 

@@ -1,6 +1,7 @@
 /* Measures how much a light producer slows down background I/O, and how much background I/O raises that
  * producer's latency. Idle and busy runs alternate, and every run is reported. The growth of a cluster is
  * measured in the same way. */
+#include "client/cli/util/operation.h"
 #include "tests/bench/cluster/benchmarks.h"
 
 #include <ftw.h>
@@ -227,19 +228,21 @@ enum { REPLICAS = 3, GROWN_NODES = 5, PAUSE_MAX_MS = 200, PROBE_INTERVAL_MS = 20
  * a partition has additional replicas because it moves. */
 static uint32_t replica_spread(struct bench_cluster *b)
 {
-    const struct flotilla_cluster_info *info = NULL;
+    json_t *cluster, *node;
+    size_t count;
     uint32_t lowest = UINT32_MAX, highest = 0, total = 0;
-    if (flotilla_cluster_status(b->client, 2000, &info, NULL, 0) != 0) {
+    if (cli_cluster_status(b->client, 2000, &cluster, NULL, 0) != 0) {
         return UINT32_MAX;
     }
-    for (size_t i = 0; i < info->node_count; i++) {
-        uint32_t replicas = info->nodes[i]->replicas;
+    json_array_foreach(cli_member(cluster, "nodes"), count, node)
+    {
+        uint32_t replicas = (uint32_t)cli_member_integer(node, "replicas");
         lowest = replicas < lowest ? replicas : lowest;
         highest = replicas > highest ? replicas : highest;
         total += replicas;
     }
-    bool is_moving = info->node_count != GROWN_NODES || total != REPLICAS * info->partitions;
-    flotilla_result_free(info);
+    bool is_moving = count != GROWN_NODES || total != REPLICAS * cli_member_integer(cluster, "partitions");
+    json_decref(cluster);
     return is_moving ? UINT32_MAX : highest - lowest;
 }
 

@@ -1,5 +1,6 @@
 /* Changes a scenario's set of nodes. */
 #include "tests/cluster/support/membership.h"
+#include "client/cli/util/operation.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -70,12 +71,13 @@ struct lost_node {
 static bool is_reported_down(void *data)
 {
     const struct lost_node *lost = data;
-    const struct flotilla_cluster_info *info = NULL;
-    bool is_down = flotilla_cluster_status(lost->scenario->client, 2000, &info, NULL, 0) == 0 &&
-                   info->controller_id != 0;
-    for (size_t i = 0; is_down && i < info->node_count; i++)
-        is_down = info->nodes[i]->id != lost->node || !info->nodes[i]->alive;
-    flotilla_result_free(info);
+    json_t *cluster, *node;
+    size_t i;
+    cli_cluster_status(lost->scenario->client, 2000, &cluster, NULL, 0);
+    bool is_down = cli_member_integer(cluster, "controller") > 0;
+    json_array_foreach(cli_member(cluster, "nodes"), i, node) is_down &=
+        cli_member_integer(node, "id") != lost->node || !cli_member_is_true(node, "alive");
+    json_decref(cluster);
     return is_down;
 }
 

@@ -182,11 +182,11 @@ static void test_cluster_status_retries_when_node_has_no_metadata_yet(void **sta
 {
     struct server *s = server_start(PARTITIONS);
     struct flotilla_client *client = connect_to(s, "");
-    const struct flotilla_cluster_info *info;
+    const char *info;
 
     (void)state;
     assert_int_equal(flotilla_cluster_status(client, TIMEOUT_MS, &info, NULL, 0), 0);
-    assert_int_equal(info->controller_id, 2);
+    assert_non_null(strstr(info, "\"controller\":2,"));
     flotilla_result_free(info);
     flotilla_client_destroy(client);
     server_stop(s);

@@ -124,6 +124,7 @@ static const struct rule_row native_rows[] = {
     {CALL("shiftGroup", "{'group': '$GROUP', 'topics': ['$TOPIC'], 'by': 1}"), {GROUP(READ), TOPIC(READ)}},
     {CALL("removeGroupMember", "{'group': '$GROUP', 'instance': 'i'}"), {GROUP(READ)}, .result = ERR_UNKNOWN_MEMBER},
     {FRAME_CLUSTER_STATUS, "", {CLUSTER(DESCRIBE)}},
+    {CALL("getCluster", "{}"), {CLUSTER(DESCRIBE)}},
     {CALL("getDefaults", "{}"), {CLUSTER(DESCRIBE_CONFIGS)}},
     {CALL("alterDefaults", "{'settings': {'log.retention.ms': null}}"), {CLUSTER(ALTER_CONFIGS)}},
     {CALL("getPlacement", "{'topic': '$TOPIC'}"), {CLUSTER(DESCRIBE)}},
