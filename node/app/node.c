@@ -1,4 +1,4 @@
-/* Starts a node: creates its modules in dependency order and connects their callbacks. */
+/* Starts a node's modules in the order of the table `modules`, and stops them in the reverse order. */
 #include "node/app/join.h"
 #include "node/app/listeners.h"
 #include "node/app/node_events.h"
@@ -14,6 +14,9 @@
 #include "node/service/monitor/monitor.h"
 #include "node/service/queues/move_tasks/runner.h"
 #include "node/service/queues/queue_router.h"
+#include "node/service/schemas/contract.h"
+#include "node/service/schemas/decoder.h"
+#include "node/service/schemas/registry.h"
 #include "node/service/subjects/subjects.h"
 #include "node/service/trace/trace.h"
 #include "node/service/webhooks/webhooks.h"
@@ -22,9 +25,12 @@
 #include "proto/error.h"
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <unistd.h>
 
 #define SOFTWARE "flotillad/" FLOTILLA_VERSION
+
+enum { DRAIN_CLIENTS_MS = 2000 };
 
 struct start {
     struct node *node;
@@ -32,7 +38,7 @@ struct start {
     size_t message_size;
 };
 
-/* ---- startup steps, in order ---- */
+/* ---- starting ---- */
 
 static int complete_config(struct start *s)
 {
@@ -384,20 +390,379 @@ static int start_cluster(struct start *s)
     /* The observer is added last, so the lower layers handle an event before clients are notified. */
     n->peer_observer = (struct rpc_observer){.data = n, .peer_changed = node_on_peer_changed};
     rpc_add_observer(n->rpc, &n->peer_observer);
-    n->endpoints.service = &n->service;
-    api_start(&n->endpoints.api, &n->service);
-    sqs_server_start(&n->sqs, &n->service);
     broker_set_cluster(n->broker, n->cluster);
     transaction_host_start(n->service.transaction_host, n->cluster);
     queue_host_set_cluster(n->service.queue_host, n->cluster);
-    n->service.queue_router = queue_router_create(&n->service);
-    n->serves_queues = true;
-    n->webhooks = webhooks_create(&n->service, n->files.webhook_requests);
-    n->move_tasks = move_task_runner_create(&n->service);
     return 0;
 }
 
-/* ---- start ---- */
+static int add_metrics(struct start *s)
+{
+    node_metrics_add(s->node);
+    return 0;
+}
+
+static int start_queue_router(struct start *s)
+{
+    s->node->service.queue_router = queue_router_create(&s->node->service);
+    s->node->serves_queues = true;
+    return 0;
+}
+
+static int start_cleaner(struct start *s)
+{
+    struct node *n = s->node;
+    n->cleaner = cleaner_create(&(struct cleaner_options){.broker = n->broker,
+                                                          .rpc = n->rpc,
+                                                          .check_ms = n->config.cleaner_check_ms,
+                                                          .memory_bytes = n->config.cleaner_memory_bytes});
+    return 0;
+}
+
+static int start_monitor(struct start *s)
+{
+    s->node->service.monitor = monitor_create(&s->node->service);
+    return 0;
+}
+
+static int start_endpoints(struct start *s)
+{
+    struct node *n = s->node;
+    n->endpoints.service = &n->service;
+    api_start(&n->endpoints.api, &n->service);
+    sqs_server_start(&n->sqs, &n->service);
+    return 0;
+}
+
+static int start_move_tasks(struct start *s)
+{
+    s->node->move_tasks = move_task_runner_create(&s->node->service);
+    return 0;
+}
+
+static int start_webhooks(struct start *s)
+{
+    s->node->webhooks = webhooks_create(&s->node->service, s->node->files.webhook_requests);
+    return 0;
+}
+
+/* ---- stopping ---- */
+
+/* Stops the remaining modules of the node in `data`, and then frees it. */
+static void stop_next(void *data);
+
+static void on_leaderships_transferred(void *data, unsigned still_leads)
+{
+    struct node *n = data;
+    LOG(n->logger, still_leads == 0 ? LOG_INFO : LOG_WARN, "leaderships transferred", "still_leads=%u",
+        still_leads);
+    stop_next(n);
+}
+
+static void transfer_leaderships(struct node *n)
+{
+    server_stop_listening(&n->server);
+    uint64_t timeout_ms = n->config.shutdown_timeout_ms;
+    if (n->clean && timeout_ms > 0 && n->cluster != NULL && cluster_peer_count(n->cluster) > 1) {
+        LOG(n->logger, LOG_INFO, "stopping: transferring leaderships", "timeout_ms=%" PRIu64, timeout_ms);
+        cluster_transfer_leaderships(n->cluster, timeout_ms, on_leaderships_transferred, n);
+    } else {
+        stop_next(n);
+    }
+}
+
+static void stop_webhooks(struct node *n)
+{
+    webhooks_destroy(n->webhooks);
+    n->webhooks = NULL;
+}
+
+static void stop_move_tasks(struct node *n)
+{
+    move_task_runner_destroy(n->move_tasks);
+    n->move_tasks = NULL;
+}
+
+static void drain_clients(struct node *n)
+{
+    api_drain(&n->endpoints.api);
+    server_drain(&n->server, n->is_stop_planned ? DRAIN_CLIENTS_MS : 0, stop_next, n);
+}
+
+static void stop_next_http(void *data)
+{
+    struct node *n = data;
+    if (n->http_count > 0)
+        http_stop(n->http[--n->http_count], stop_next_http, n);
+    else
+        stop_next(n);
+}
+
+static void stop_http(struct node *n)
+{
+    stop_next_http(n);
+}
+
+static void stop_decoder(struct node *n)
+{
+    decoder_stop(n->service.decoder, stop_next, n);
+}
+
+static void stop_registry(struct node *n)
+{
+    registry_stop(n->service.registry, stop_next, n);
+}
+
+static void stop_contracts(struct node *n)
+{
+    contracts_stop(n->service.contracts, stop_next, n);
+}
+
+static void stop_endpoints(struct node *n)
+{
+    n->endpoints.service = NULL;
+    api_stop(&n->endpoints.api);
+    sqs_server_stop(&n->sqs);
+}
+
+static void stop_monitor(struct node *n)
+{
+    monitor_stop(n->service.monitor);
+}
+
+static void stop_cleaner(struct node *n)
+{
+    cleaner_stop(n->cleaner);
+}
+
+static void stop_queue_router(struct node *n)
+{
+    queue_router_stop(n->service.queue_router);
+    n->serves_queues = false;
+}
+
+/* The hosts exist before the cluster, which opens their replicas, but stop before it closes them. */
+static void stop_cluster(struct node *n)
+{
+    queue_host_stop(n->service.queue_host);
+    transaction_host_stop(n->service.transaction_host);
+    if (n->cluster != NULL)
+        cluster_close(n->cluster, n->clean, stop_next, n);
+    else
+        stop_next(n);
+}
+
+static void stop_broker(struct node *n)
+{
+    n->cluster = NULL;
+    broker_destroy(n->broker);
+    coordinators_destroy(n->service.coordinators);
+    n->service.coordinators = NULL;
+}
+
+static void stop_consensus(struct node *n)
+{
+    consensus_close(n->consensus, stop_next, n);
+}
+
+static void stop_rpc(struct node *n)
+{
+    n->consensus = NULL;
+    rpc_close(n->rpc, stop_next, n);
+}
+
+static void stop_wal(struct node *n)
+{
+    n->rpc = NULL;
+    if (n->wal != NULL)
+        wal_close(n->wal, stop_next, n);
+    else
+        stop_next(n);
+}
+
+static void stop_journal(struct node *n)
+{
+    if (n->journal != NULL)
+        journal_close(n->journal, stop_next, n);
+    else
+        stop_next(n);
+}
+
+static void stop_oauth(struct node *n)
+{
+    oauth_close(n->oauth, stop_next, n);
+}
+
+static void stop_audit_log(struct node *n)
+{
+    audit_close(n->audit, stop_next, n);
+}
+
+static void stop_disk_reserve(struct node *n)
+{
+    if (n->reserve != NULL)
+        disk_reserve_close(n->reserve, stop_next, n);
+    else
+        stop_next(n);
+}
+
+/* ---- freeing ---- */
+
+static void free_monitor(struct node *n)
+{
+    monitor_destroy(n->service.monitor);
+}
+
+static void free_cleaner(struct node *n)
+{
+    cleaner_destroy(n->cleaner);
+}
+
+/* The frontends use the queue router until they are closed, and the router uses the service. */
+static void free_service(struct node *n)
+{
+    server_close(&n->server);
+    if (n->service.queue_router != NULL)
+        queue_router_destroy(n->service.queue_router);
+    service_close(&n->service);
+}
+
+static void free_queue_host(struct node *n)
+{
+    queue_host_destroy(n->service.queue_host);
+}
+
+static void free_transaction_host(struct node *n)
+{
+    transaction_host_destroy(n->service.transaction_host);
+}
+
+static void free_consensus(struct node *n)
+{
+    flusher_destroy(n->flusher);
+    log_cache_destroy(n->log_cache);
+    throttle_close(&n->throttle);
+}
+
+static void free_data_dir(struct node *n)
+{
+    if (n->data_dir != NULL)
+        data_dir_close(n->data_dir);
+}
+
+static void free_initial_users(struct node *n)
+{
+    initial_users_close(&n->initial_users);
+}
+
+static void free_keyring(struct node *n)
+{
+    keyring_close(n->keyring);
+}
+
+/* ---- the modules ---- */
+
+/* Every function is optional. A module is stopped and freed if its start was attempted, even in vain. A row
+ * without a start belongs to the service and the server, which listen_clients creates. */
+struct module {
+    int (*start)(struct start *s);
+    void (*stop)(struct node *n);
+    void (*stop_async)(struct node *n); /* Calls stop_next when it is done, possibly before it returns. */
+    void (*free)(struct node *n);       /* Runs after all modules have stopped. */
+    /* A part of the service layer needs no function in this file. */
+    void (*start_service)(struct service *s);
+    void (*stop_service)(struct service *s);
+};
+
+static const struct module modules[] = {
+    {.start = open_keyring, .free = free_keyring},
+    {.start = read_initial_users, .free = free_initial_users},
+    {.start = open_data_dir, .free = free_data_dir},
+    {.start = read_address_book},
+    {.start = open_disk_reserve, .stop_async = stop_disk_reserve},
+    {.start = divide_files},
+    {.start = open_audit_log, .stop_async = stop_audit_log},
+    {.start = open_oauth, .stop_async = stop_oauth},
+    {.start = listen_clients},
+    {.start = open_journal, .stop_async = stop_journal},
+    {.start = open_wal, .stop_async = stop_wal},
+    {.start = start_rpc, .stop_async = stop_rpc},
+    {.start = start_consensus, .stop_async = stop_consensus, .free = free_consensus},
+    {.start = create_broker, .stop = stop_broker},
+    {.start = create_transaction_host, .free = free_transaction_host},
+    {.start = create_queue_host, .free = free_queue_host},
+    {.start = start_cluster, .stop_async = stop_cluster},
+    {.start = add_metrics, .stop = node_metrics_remove},
+    {.start = start_queue_router, .stop = stop_queue_router},
+    {.free = free_service},
+    {.start = start_cleaner, .stop = stop_cleaner, .free = free_cleaner},
+    {.start = start_monitor, .stop = stop_monitor, .free = free_monitor},
+    {.start_service = clients_start, .stop_service = clients_stop},
+    {.start_service = partition_queries_start, .stop_service = partition_queries_stop},
+    {.start_service = subjects_open, .stop_service = subjects_close},
+    {.start_service = tracer_start, .stop_service = tracer_stop},
+    {.start = start_endpoints, .stop = stop_endpoints},
+    /* Requests use all of the modules above, so they end first. */
+    {.stop_service = service_stop},
+    {.stop_async = stop_contracts},
+    {.stop_async = stop_registry},
+    {.stop_async = stop_decoder},
+    {.stop_async = stop_http},
+    {.stop_async = drain_clients},
+    {.start = start_move_tasks, .stop = stop_move_tasks},
+    {.start = start_webhooks, .stop = stop_webhooks},
+    {.stop_service = service_drain},
+    {.stop_async = transfer_leaderships},
+};
+
+#define MODULE_COUNT (sizeof(modules) / sizeof(modules[0]))
+
+static bool is_present(const struct node *n, size_t index)
+{
+    const struct module *m = &modules[index];
+    return m->start != NULL || m->start_service != NULL ? index < n->modules_started : n->server_open;
+}
+
+static void stop_next(void *data)
+{
+    struct node *n = data;
+    while (n->modules_left > 0) {
+        const struct module *m = &modules[--n->modules_left];
+        if (!is_present(n, n->modules_left))
+            continue;
+        if (m->stop != NULL)
+            m->stop(n);
+        if (m->stop_service != NULL)
+            m->stop_service(&n->service);
+        if (m->stop_async != NULL) {
+            m->stop_async(n);
+            return;
+        }
+    }
+    for (size_t i = MODULE_COUNT; i-- > 0;)
+        if (modules[i].free != NULL && is_present(n, i))
+            modules[i].free(n);
+    metrics_close(&n->metrics);
+    if (n->started)
+        LOG(n->logger, LOG_INFO, "stopped", "clean=%d", n->clean);
+    logger_destroy(n->logger);
+    void (*stopped)(void *data) = n->stopped;
+    void *stopped_data = n->stopped_data;
+    free(n);
+    stopped(stopped_data);
+}
+
+void node_stop(struct node *n, bool planned, void (*stopped)(void *data), void *data)
+{
+    n->stopping = true;
+    n->endpoints.stopping = true;
+    n->is_stop_planned = planned;
+    n->clean = planned && !n->failed;
+    n->stopped = stopped;
+    n->stopped_data = data;
+    n->modules_left = MODULE_COUNT;
+    stop_next(n);
+}
 
 static int64_t wall_ms(void *data)
 {
@@ -428,16 +793,6 @@ static void abort_start(struct node *n)
         env_run_once(env, true);
 }
 
-static int start_cleaner(struct start *s)
-{
-    struct node *n = s->node;
-    n->cleaner = cleaner_create(&(struct cleaner_options){.broker = n->broker,
-                                                          .rpc = n->rpc,
-                                                          .check_ms = n->config.cleaner_check_ms,
-                                                          .memory_bytes = n->config.cleaner_memory_bytes});
-    return 0;
-}
-
 static void log_started(struct node *n)
 {
     char directory[1100];
@@ -453,27 +808,21 @@ static void log_started(struct node *n)
 int node_start(struct env *env, const struct node_config *config, struct node **node, char *message,
                size_t message_size)
 {
-    static int (*const steps[])(struct start * s) = {
-        open_keyring,      read_initial_users, open_data_dir,   read_address_book, open_disk_reserve,
-        divide_files,      open_audit_log,     open_oauth,      listen_clients,    open_journal,
-        open_wal,          start_rpc,          start_consensus, create_broker,     create_transaction_host,
-        create_queue_host, start_cluster,      start_cleaner};
     struct start s = {create(env, config), message, message_size};
     int rv = complete_config(&s);
     s.node->logger = logger_create(STDERR_FILENO, s.node->config.node_id, config->log_level, wall_ms, env);
-    for (size_t i = 0; rv == 0 && i < sizeof(steps) / sizeof(steps[0]); i++)
-        rv = steps[i](&s);
+    while (rv == 0 && s.node->modules_started < MODULE_COUNT) {
+        const struct module *m = &modules[s.node->modules_started++];
+        if (m->start_service != NULL)
+            m->start_service(&s.node->service);
+        if (m->start != NULL)
+            rv = m->start(&s);
+    }
     address_book_close(&s.node->addresses);
     if (rv != 0) {
         abort_start(s.node);
         return rv;
     }
-    node_metrics_add(s.node);
-    tracer_start(&s.node->service);
-    partition_queries_start(&s.node->service);
-    subjects_open(&s.node->service);
-    s.node->service.monitor = monitor_create(&s.node->service);
-    clients_start(&s.node->service);
     s.node->started = true;
     log_started(s.node);
     listeners_log(s.node);

@@ -59,11 +59,14 @@ struct node {
     struct node_meta self;
     char peer_address[ADDRESS_TEXT_SIZE];
 
+    size_t modules_started; /* The rows of the table of modules that the start has reached. */
+    size_t modules_left;    /* The rows that the stop has yet to reach. */
     bool started;
     struct webhooks *webhooks;           /* NULL once the node drains its clients. */
     struct move_task_runner *move_tasks; /* Likewise. */
     bool serves_queues;                  /* True while the queue host and the queue router receive events. */
     bool stopping;
+    bool is_stop_planned;
     bool clean;
     bool failed;
     bool lacks_super_user; /* The node has warned that no super user can log in. */

@@ -242,8 +242,6 @@ void node_metrics_add(struct node *n)
 void node_metrics_remove(struct node *n)
 {
     struct node_metrics *m = n->registered;
-    if (m == NULL)
-        return;
     struct metric *all[] = {&m->build,  &m->uptime, &m->insecure, &m->write,    &m->sync,
                             &m->rounds, &m->bytes,  &m->failures, &m->log_cache};
     for (size_t i = 0; i < sizeof(all) / sizeof(all[0]); i++)
