@@ -479,6 +479,21 @@ def check_defaults_and_upgrade(c, nodes):
         assert api("POST", "/cluster/upgrade", body) == {"previous_feature_level": level, "feature_level": level}
 
 
+def check_schemas(c, nodes):
+    api, path = nodes[0], "/schemas/subjects/a%2Fb"
+    assert api("POST", path + "/check", {"schema": '"int"'}) == {"compatible": True, "problems": [], "new_subject": True}
+    version = api("POST", path + "/versions", {"schema": '"int"'})
+    assert version["subject"] == "a/b" and api("POST", path + "/versions", {"schema": '"string"'}, 409)
+    assert api("GET", path) == api("GET", f"/schemas/ids/{version['id']}") == {**version, "references": [], "schema": '"int"'}
+    assert api("GET", "/schemas/subjects")["items"] == api("GET", path + "/versions")["items"] == [version]
+    settings = api("PATCH", "/schemas/settings", {"subject": "a/b", "compatibility": "none"})
+    assert settings["compatibility"] == {"value": "NONE", "source": "subject"}
+    assert api("GET", "/schemas/settings?subject=a%2Fb") == settings
+    api("PATCH", "/schemas/settings", {"compatibility": "none", "mode": "readonly"}, 400)
+    api("DELETE", path)
+    assert api("DELETE", path, status=404)["code"] == "unknown_schema"
+
+
 def check_quotas(c, nodes):
     api, entity = nodes[2], {"default_user": True, "client_id": "batch"}
     api("PATCH", "/quotas", {**entity, "produce_bytes_per_s": 1000000})
@@ -570,7 +585,7 @@ def test_open_cluster():
         nodes = [Client(address) for address in c.addresses]
         for check in (check_topics, check_records_through_every_node, check_queues_and_exchanges, check_dead_letters,
                       check_request_is_known_to_every_node,
-                      check_offsets_and_trimming, check_groups, check_transactions, check_defaults_and_upgrade, check_quotas,
+                      check_offsets_and_trimming, check_groups, check_transactions, check_defaults_and_upgrade, check_quotas, check_schemas,
                       check_bad_input, check_other_sites_are_rejected, check_load_leaves_room_for_health_checks,
                       check_receive_and_settle, check_monitoring, check_survivors_serve_after_a_kill):
             print(" ", check.__name__, flush=True)
@@ -693,7 +708,7 @@ def check_every_operation_needs_a_right(anonymous, nobody):
             body = example_of(operation["requestBody"]["content"]["application/json"]["schema"]) if "requestBody" in operation else None
             if body is not None:  # A schema cannot express that these operations need more.
                 body |= {"resetGroup": {"to": "end"}, "revokeAcl": {"name": "secret"},
-                         "createUser": {"password": "p"}, "setPassword": {"password": "p"}}.get(operation["operationId"], {})
+                         "alterSchemaSettings": {"mode": "default"}, "createUser": {"password": "p"}, "setPassword": {"password": "p"}}.get(operation["operationId"], {})
             anonymous(method.upper(), path, body, 401)
             assert "Basic" in anonymous.response_headers["WWW-Authenticate"]
             if operation["operationId"] == "whoami":
@@ -702,7 +717,7 @@ def check_every_operation_needs_a_right(anonymous, nobody):
                 nobody("POST", path, {**body, "user": "writer"}, 403)
             elif operation["operationId"] == "listOperations":
                 assert nobody("GET", path)["total"] > 0
-            elif operation["operationId"] in ("getResult", "getOperation"):
+            elif operation["operationId"] in ("getResult", "getSchemaById", "getOperation"):
                 nobody("GET", path, status=404)
             elif "each listed" in operation["description"]:
                 assert "secret" not in json.dumps(nobody(method.upper(), path))

@@ -62,7 +62,7 @@ flotilla local destroy --dir c >/dev/null
 # ---- evolution ----
 
 start --nodes 3 --secure
-prints '^\[\] $' schema list --json
+prints '^\{"items":\[\],"total":0\} $' schema list --json
 prints 'no version to compare' schema check orders-value -f v1.avsc
 for _ in 1 2; do prints 'version 1 of orders-value \(AVRO, id 1\)' schema register orders-value -f v1.avsc; done
 prints 'is compatible' schema check orders-value -f v2.json
@@ -114,7 +114,7 @@ prints 'compatibility FORWARD subject' schema config orders-value --compatibilit
 prints 'version 3 of' schema register orders-value -f bad.avsc
 for _ in 1 2; do prints 'BACKWARD global' schema config orders-value --compatibility default; done
 exits 1 'use NONE, BACKWARD' schema config --compatibility sideways
-exits 1 'subject is empty' schema config '' --compatibility none
+exits 1 'subject.* 1 to' schema config '' --compatibility none
 prints '"mode":\{"value":"READONLY"' schema config --mode readonly --json
 exits 1 'READONLY|read-only' schema register other -f v1.avsc
 prints 'READWRITE' schema config --mode default
@@ -124,7 +124,7 @@ prints 'IMPORT subject' schema config money --mode import --force
 # ---- ACLs ----
 
 flotilla user create alice --generate --new-password-file alice.password >/dev/null
-as_alice prints '^\[\] $' schema list --json
+as_alice prints '^\{"items":\[\],"total":0\} $' schema list --json
 as_alice exits 1 'lacks the right to read.*acl explain' schema show orders-value
 flotilla acl grant alice --operation read --schema orders-value >/dev/null
 as_alice prints 'FORMAT orders-value 3 6 AVRO $' schema list
@@ -145,7 +145,7 @@ flotilla local kill 1 --dir c >/dev/null
 exits 1 'soft' schema delete orders-value --version 1 --permanent --timeout 60s
 prints 'soft-deleted version 1 of orders-value' schema delete orders-value --version 1
 exits 1 'already soft-deleted' schema delete orders-value --version 1
-prints '"deleted":false' schema delete orders-value --version 1 --if-exists --json
+prints '^\{\} $' schema delete orders-value --version 1 --if-exists --json
 prints 'FORMAT orders-value 2 2 AVRO orders-value 3 6 AVRO $' schema list orders-value
 prints 'STATE orders-value 1 1 AVRO deleted orders-value 2 2 AVRO active' schema list orders-value --deleted
 prints 'Order' schema show --id 1

@@ -2,32 +2,17 @@
 #include "client/cli/commands/commands.h"
 #include "client/cli/schemas/schema_file.h"
 #include "client/cli/usage/deletion.h"
+#include "client/cli/util/operation.h"
 
 #include <float.h>
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
-#include <strings.h>
-
-static int timeout(const struct cli_session *s)
-{
-    return (int)s->target.timeout_ms;
-}
-
-static const char *optional_subject(const struct cli_session *s)
-{
-    return s->rest_count > 0 ? s->rest[0] : NULL;
-}
 
 static int usage_error(const struct cli_command *self, const char *text)
 {
     cli_error(self, "%s", text);
     return CLI_USAGE;
-}
-
-static json_t *version_json(const struct flotilla_schema_version *v)
-{
-    return json_pack("{s:o, s:i, s:i, s:s, s:b}", "subject", cli_json_text(v->subject), "version", v->version,
-                     "id", v->id, "format", v->schema.format, "deleted", v->deleted);
 }
 
 /* ---- register and check ---- */
@@ -42,34 +27,53 @@ static int begin_with_file(const struct cli_command *self, struct cli_session *s
     return status < 0 ? cli_open(self, s) : status;
 }
 
-static void print_problems(FILE *out, const struct flotilla_schema_problems *list)
+/* Returns the arguments of registerSchema and checkSchema, or NULL if a string is not UTF-8. */
+static json_t *schema_arguments(const char *subject, const struct flotilla_schema *schema)
 {
-    for (size_t i = 0; i < list->count; i++)
-        cli_line(out, "  %s", list->problems[i]);
+    json_t *references = json_array();
+    for (size_t i = 0; i < schema->reference_count; i++) {
+        const struct flotilla_schema_reference *r = &schema->references[i];
+        if (json_array_append_new(references, json_pack("{ss ss si}", "name", r->name, "subject", r->subject,
+                                                        "version", r->version)) != 0) {
+            json_decref(references);
+            return NULL;
+        }
+    }
+    return json_pack("{ss ss* ss% so}", "subject", subject, "format", schema->format, "schema", schema->text,
+                     schema->size, "references", references);
+}
+
+static void print_problems(FILE *out, const json_t *verdict)
+{
+    const json_t *problems = cli_member(verdict, "problems");
+    for (size_t i = 0; i < json_array_size(problems); i++)
+        cli_line(out, "  %s", cli_member_text(json_array_get(problems, i), ""));
+}
+
+static void print_version(FILE *out, const char *prefix, const json_t *v)
+{
+    cli_line(out, "%sversion %" PRId64 " of %s (%s, id %" PRId64 "%s)", prefix,
+             cli_member_integer(v, "version"), cli_member_text(v, "subject"), cli_member_text(v, "format"),
+             cli_member_integer(v, "id"), cli_member_is_true(v, "deleted") ? ", soft-deleted" : "");
 }
 
 static int submit(const struct cli_command *self, struct cli_session *s, const struct flotilla_schema *schema)
 {
-    const struct flotilla_schema_version *v;
-    const struct flotilla_schema_problems *list = NULL;
-    int rc = flotilla_schema_register(s->client, s->rest[0], schema, timeout(s), &v, CLI_ERROR(*s));
+    json_t *version, *verdict = NULL;
+    int rc = cli_call(s, "registerSchema", schema_arguments(s->rest[0], schema), &version);
     /* The error message has space for only the first problems. It remains if the check is denied. */
     if (rc == FLOTILLA_ERR_INCOMPATIBLE_SCHEMA &&
-        flotilla_schema_check(s->client, s->rest[0], 0, schema, timeout(s), &list, NULL, 0) == 0 &&
-        list->count > 0)
+        cli_client_call(s->client, "checkSchema", schema_arguments(s->rest[0], schema), false,
+                        (int)s->target.timeout_ms, &verdict, NULL, 0) == 0 &&
+        !cli_member_is_true(verdict, "compatible"))
         snprintf(CLI_ERROR(*s), "the schema is incompatible with %s, and was not registered:", s->rest[0]);
     int status = cli_end(self, s, rc);
-    if (list != NULL)
-        print_problems(stderr, list);
-    flotilla_result_free(list);
+    print_problems(stderr, verdict);
+    json_decref(verdict);
     if (status >= 0)
         return status;
-    if (s->target.json)
-        cli_print_json(version_json(v));
-    else
-        cli_line(stdout, "registered as version %d of %s (%s, id %d)", v->version, v->subject,
-                 v->schema.format, v->id);
-    flotilla_result_free(v);
+    s->target.json ? cli_print_json(json_incref(version)) : print_version(stdout, "registered as ", version);
+    json_decref(version);
     return CLI_OK;
 }
 
@@ -85,43 +89,28 @@ static int register_schema(const struct cli_command *self, int argc, char **argv
     return status;
 }
 
-static void print_verdict(const struct cli_session *s, const struct flotilla_schema_problems *list,
-                          bool is_new)
+static int compare(const struct cli_command *self, struct cli_session *s,
+                   const struct flotilla_schema *schema, int64_t version)
 {
+    json_t *verdict, *arguments = schema_arguments(s->rest[0], schema);
+    if (version > 0)
+        json_object_set_new(arguments, "version", json_integer(version));
+    int status = cli_end(self, s, cli_call(s, "checkSchema", arguments, &verdict));
+    if (status >= 0)
+        return status;
+    bool is_compatible = cli_member_is_true(verdict, "compatible");
     if (s->target.json) {
-        json_t *problems = json_array();
-        for (size_t i = 0; i < list->count; i++)
-            json_array_append_new(problems, cli_json_text(list->problems[i]));
-        cli_print_json(json_pack("{s:o, s:b, s:b, s:o}", "subject", cli_json_text(s->rest[0]), "new_subject",
-                                 is_new, "compatible", list->count == 0, "problems", problems));
-    } else if (list->count > 0) {
+        cli_print_json(json_incref(verdict));
+    } else if (!is_compatible) {
         cli_line(stdout, "the schema is incompatible with %s:", s->rest[0]);
-        print_problems(stdout, list);
-    } else if (is_new) {
+        print_problems(stdout, verdict);
+    } else if (cli_member_is_true(verdict, "new_subject")) {
         cli_line(stdout, "the schema is valid; %s has no version to compare it with", s->rest[0]);
     } else {
         cli_line(stdout, "the schema is compatible with %s", s->rest[0]);
     }
-}
-
-static int compare(const struct cli_command *self, struct cli_session *s,
-                   const struct flotilla_schema *schema, int32_t version)
-{
-    const struct flotilla_schema_problems *list;
-    const struct flotilla_schema_version *latest = NULL;
-    int rc = flotilla_schema_check(s->client, s->rest[0], version, schema, timeout(s), &list, CLI_ERROR(*s));
-    /* Every schema is compatible with a misspelled subject, so the output points out a missing one. */
-    bool is_new =
-        rc == 0 && flotilla_schema_read(s->client, s->rest[0], FLOTILLA_SCHEMA_LATEST, 0, timeout(s), &latest,
-                                        NULL, 0) == FLOTILLA_ERR_UNKNOWN_SCHEMA_SUBJECT;
-    flotilla_result_free(latest);
-    int status = cli_end(self, s, rc);
-    if (status >= 0)
-        return status;
-    print_verdict(s, list, is_new);
-    status = list->count == 0 ? CLI_OK : CLI_FAILED;
-    flotilla_result_free(list);
-    return status;
+    json_decref(verdict);
+    return is_compatible ? CLI_OK : CLI_FAILED;
 }
 
 static int check(const struct cli_command *self, int argc, char **argv)
@@ -137,39 +126,16 @@ static int check(const struct cli_command *self, int argc, char **argv)
     };
     int status = begin_with_file(self, &s, &file, options, CLI_COUNT(options), argc, argv);
     if (status < 0)
-        status = compare(self, &s, &file.schema, (int32_t)version);
+        status = compare(self, &s, &file.schema, version);
     schema_file_close(&file);
     return status;
 }
 
 /* ---- list ---- */
 
-static void print_list(const struct flotilla_schema_versions *list, bool shows_state)
+static void state_cell(struct cli_table *table, const json_t *version)
 {
-    static const char *const headings[] = {"SUBJECT", "VERSION", "ID", "FORMAT", "STATE"};
-    static const bool right[] = {false, true, true, false, false};
-    struct cli_table *t = cli_table_create(headings, right, CLI_COUNT(headings) - !shows_state);
-    for (size_t i = 0; i < list->count; i++) {
-        const struct flotilla_schema_version *v = list->versions[i];
-        cli_table_cell(t, "%s", v->subject);
-        cli_table_cell(t, "%d", v->version);
-        cli_table_cell(t, "%d", v->id);
-        cli_table_cell(t, "%s", v->schema.format);
-        if (shows_state)
-            cli_table_cell(t, "%s", v->deleted ? "deleted" : "active");
-    }
-    cli_table_print(t, stdout);
-    cli_table_destroy(t);
-    if (list->count == 0)
-        cli_hint("add a schema with: flotilla schema register SUBJECT -f FILE");
-}
-
-static void print_list_json(const struct flotilla_schema_versions *list)
-{
-    json_t *root = json_array();
-    for (size_t i = 0; i < list->count; i++)
-        json_array_append_new(root, version_json(list->versions[i]));
-    cli_print_json(root);
+    cli_table_cell(table, "%s", cli_member_is_true(version, "deleted") ? "deleted" : "active");
 }
 
 static int list_schemas(const struct cli_command *self, int argc, char **argv)
@@ -188,26 +154,31 @@ static int list_schemas(const struct cli_command *self, int argc, char **argv)
     if (status >= 0 || (status = cli_open(self, &s)) >= 0)
         return status;
 
-    const struct flotilla_schema_versions *list;
-    unsigned flags = deleted ? FLOTILLA_SCHEMA_DELETED : 0;
-    int rc = s.rest_count > 0
-                 ? flotilla_schema_list_versions(s.client, s.rest[0], flags, timeout(&s), &list, CLI_ERROR(s))
-                 : flotilla_schema_list_subjects(s.client, prefix, flags, timeout(&s), &list, CLI_ERROR(s));
-    if ((status = cli_end(self, &s, rc)) >= 0)
-        return status;
-    s.target.json ? print_list_json(list) : print_list(list, deleted);
-    flotilla_result_free(list);
-    return CLI_OK;
+    const struct cli_column columns[] = {
+        {"SUBJECT", .path = "subject"},
+        {"VERSION", .path = "version", .format = COLUMN_NUMBER},
+        {"ID", .path = "id", .format = COLUMN_NUMBER},
+        {"FORMAT", .path = "format"},
+        {deleted ? "STATE" : NULL, .cell = state_cell},
+        {0},
+    };
+    const struct cli_operation list = {
+        s.rest_count > 0 ? "listSchemaVersions" : "listSubjects",
+        {"subject"},
+        .is_paged = true,
+        .columns = columns,
+        .text = "no schemas; add one with: flotilla schema register SUBJECT -f FILE"};
+    return cli_finish_operation(self, &s, &list, json_pack("{ss* sb}", "prefix", prefix, "deleted", deleted));
 }
 
 /* ---- show ---- */
 
 /* Indents JSON, which is stored as one line, and escapes control characters. */
-static void print_text_for_terminal(const struct flotilla_schema *schema)
+static void print_text_for_terminal(const char *text)
 {
-    json_t *root = json_loadb(schema->text, schema->size, 0, NULL);
+    json_t *root = json_loads(text, 0, NULL);
     char *indented = root != NULL ? json_dumps(root, JSON_INDENT(2) | JSON_REAL_PRECISION(DBL_DIG)) : NULL;
-    for (const char *line = indented != NULL ? indented : schema->text; *line != '\0';) {
+    for (const char *line = indented != NULL ? indented : text; *line != '\0';) {
         size_t length = strcspn(line, "\n");
         cli_line(stdout, "%.*s", (int)length, line);
         line += length + (line[length] == '\n');
@@ -217,39 +188,24 @@ static void print_text_for_terminal(const struct flotilla_schema *schema)
 }
 
 /* Only the text goes to stdout, so that it can be redirected to a file. */
-static void print_schema(const struct flotilla_schema_version *v)
+static void print_schema(const json_t *version)
 {
-    const struct flotilla_schema *schema = &v->schema;
-    cli_line(stderr, "version %d of %s (%s, id %d%s)", v->version, v->subject, schema->format, v->id,
-             v->deleted ? ", soft-deleted" : "");
-    for (size_t i = 0; i < schema->reference_count; i++) {
-        const struct flotilla_schema_reference *r = &schema->references[i];
-        cli_line(stderr, "reference %s=%s:%d", r->name, r->subject, r->version);
-    }
+    const json_t *r;
+    const char *text = cli_member_text(version, "schema");
+    print_version(stderr, "", version);
+    for (size_t i = 0; (r = json_array_get(cli_member(version, "references"), i)) != NULL; i++)
+        cli_line(stderr, "reference %s=%s:%" PRId64, cli_member_text(r, "name"),
+                 cli_member_text(r, "subject"), cli_member_integer(r, "version"));
     if (cli_is_terminal(stdout))
-        print_text_for_terminal(schema);
+        print_text_for_terminal(text);
     else
-        printf("%s%s", schema->text, schema->size > 0 && schema->text[schema->size - 1] == '\n' ? "" : "\n");
-}
-
-static void print_schema_json(const struct flotilla_schema_version *v)
-{
-    json_t *root = version_json(v), *references = json_array();
-    for (size_t i = 0; i < v->schema.reference_count; i++) {
-        const struct flotilla_schema_reference *r = &v->schema.references[i];
-        json_array_append_new(references,
-                              json_pack("{s:o, s:o, s:i}", "name", cli_json_text(r->name), "subject",
-                                        cli_json_text(r->subject), "version", r->version));
-    }
-    json_object_set_new(root, "references", references);
-    json_object_set_new(root, "schema", cli_json_text(v->schema.text));
-    cli_print_json(root);
+        printf("%s%s", text, text[0] != '\0' && text[strlen(text) - 1] == '\n' ? "" : "\n");
 }
 
 static int show(const struct cli_command *self, int argc, char **argv)
 {
     struct cli_session s = CLI_SESSION;
-    int64_t version = FLOTILLA_SCHEMA_LATEST, id = 0;
+    int64_t version = 0, id = 0;
     bool deleted = false;
     struct cli_option options[] = {
         {"version", 0, CLI_NUMBER, &version, "N", "show this version (default: the latest)", 1, INT32_MAX},
@@ -263,60 +219,29 @@ static int show(const struct cli_command *self, int argc, char **argv)
     if (status >= 0 || (status = cli_open(self, &s)) >= 0)
         return status;
 
-    const struct flotilla_schema_version *v;
-    unsigned flags = deleted ? FLOTILLA_SCHEMA_DELETED : 0;
-    int rc = id > 0 ? flotilla_schema_read_id(s.client, (int32_t)id, timeout(&s), &v, CLI_ERROR(s))
-                    : flotilla_schema_read(s.client, s.rest[0], (int32_t)version, flags, timeout(&s), &v,
-                                           CLI_ERROR(s));
-    if ((status = cli_end(self, &s, rc)) >= 0)
-        return status;
-    s.target.json ? print_schema_json(v) : print_schema(v);
-    flotilla_result_free(v);
-    return CLI_OK;
+    const struct cli_operation get = {
+        id > 0 ? "getSchemaById" : "getSchema", {"subject"}, .print = print_schema};
+    return cli_finish_operation(self, &s, &get,
+                                id > 0 ? json_pack("{sI}", "id", (json_int_t)id)
+                                       : json_pack("{so* sb}", "version",
+                                                   version > 0 ? json_integer(version) : NULL, "deleted",
+                                                   deleted));
 }
 
 /* ---- config ---- */
 
-enum { SETTINGS = FLOTILLA_SCHEMA_MODE + 1 };
-
-static const char *source_of(const char *subject, const struct flotilla_config_entry *entry)
+static void print_settings(const json_t *settings)
 {
-    return subject == NULL || entry->is_default ? "global" : "subject";
-}
-
-static void print_settings(const char *subject, const struct flotilla_config_entry *const *entries)
-{
-    static const char *const headings[] = {"SETTING", "VALUE", "SOURCE"};
-    static const bool right[CLI_COUNT(headings)] = {false};
-    struct cli_table *t = cli_table_create(headings, right, CLI_COUNT(headings));
-    for (size_t i = 0; i < SETTINGS; i++) {
-        cli_table_cell(t, "%s", entries[i]->name);
-        cli_table_cell(t, "%s", entries[i]->value);
-        cli_table_cell(t, "%s", source_of(subject, entries[i]));
+    static const char *const headings[] = {"SETTING", "VALUE", "SOURCE"}, *const names[] = {"compatibility",
+                                                                                            "mode"};
+    struct cli_table *t = cli_table_create(headings, NULL, CLI_COUNT(headings));
+    for (size_t i = 0; i < CLI_COUNT(names); i++) {
+        cli_table_cell(t, "%s", names[i]);
+        cli_table_cell(t, "%s", cli_member_text(cli_member(settings, names[i]), "value"));
+        cli_table_cell(t, "%s", cli_member_text(cli_member(settings, names[i]), "source"));
     }
     cli_table_print(t, stdout);
     cli_table_destroy(t);
-}
-
-static void print_settings_json(const char *subject, const struct flotilla_config_entry *const *entries)
-{
-    json_t *root = json_pack("{s:o}", "subject", subject != NULL ? cli_json_text(subject) : json_null());
-    for (size_t i = 0; i < SETTINGS; i++)
-        json_object_set_new(
-            root, entries[i]->name,
-            json_pack("{s:s, s:s}", "value", entries[i]->value, "source", source_of(subject, entries[i])));
-    cli_print_json(root);
-}
-
-/* Changes the setting unless `value` is NULL. Returns 0 or the library's error. */
-static int change_setting(struct cli_session *s, enum flotilla_schema_setting setting, const char *value,
-                          bool force)
-{
-    if (value == NULL)
-        return 0;
-    return flotilla_schema_setting_set(s->client, optional_subject(s), setting,
-                                       strcasecmp(value, "default") == 0 ? NULL : value,
-                                       force ? FLOTILLA_SCHEMA_FORCE : 0, timeout(s), CLI_ERROR(*s));
 }
 
 static int config(const struct cli_command *self, int argc, char **argv)
@@ -333,24 +258,18 @@ static int config(const struct cli_command *self, int argc, char **argv)
         CLI_TARGET_OPTIONS(s.target),
     };
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 0, &s.rest_count, 1);
-    /* Two changes are not atomic, and the mode decides whether the level may change. */
     if (status < 0 && level != NULL && mode != NULL)
         return usage_error(self, "set --compatibility and --mode with separate commands");
     if (status >= 0 || (status = cli_open(self, &s)) >= 0)
         return status;
 
-    const struct flotilla_config_entry *entries[SETTINGS] = {NULL};
-    int rc = mode != NULL ? change_setting(&s, FLOTILLA_SCHEMA_MODE, mode, force)
-                          : change_setting(&s, FLOTILLA_SCHEMA_COMPATIBILITY, level, false);
-    for (unsigned i = 0; rc == 0 && i < SETTINGS; i++)
-        rc = flotilla_schema_setting_get(s.client, optional_subject(&s), i, timeout(&s), &entries[i],
-                                         CLI_ERROR(s));
-    status = cli_end(self, &s, rc);
-    if (status < 0)
-        (s.target.json ? print_settings_json : print_settings)(optional_subject(&s), entries);
-    for (size_t i = 0; i < SETTINGS; i++)
-        flotilla_result_free(entries[i]);
-    return status < 0 ? CLI_OK : status;
+    bool changes = level != NULL || mode != NULL;
+    const struct cli_operation operation = {
+        changes ? "alterSchemaSettings" : "getSchemaSettings", {"subject"}, .print = print_settings};
+    return cli_finish_operation(
+        self, &s, &operation,
+        changes ? json_pack("{ss* ss* sb}", "compatibility", level, "mode", mode, "force", force)
+                : json_object());
 }
 
 /* ---- delete ---- */
@@ -379,15 +298,14 @@ static int delete_schema(const struct cli_command *self, int argc, char **argv)
     if (status >= 0 || (status = cli_open(self, &s)) >= 0)
         return status;
 
-    int rc = flotilla_schema_delete(s.client, s.rest[0], (int32_t)version,
-                                    permanent ? FLOTILLA_SCHEMA_PERMANENT : 0, timeout(&s), CLI_ERROR(s));
-    bool is_missing = rc == FLOTILLA_ERR_UNKNOWN_SCHEMA_SUBJECT || rc == FLOTILLA_ERR_UNKNOWN_SCHEMA_VERSION;
+    json_t *arguments = json_pack("{ss so* sb}", "subject", s.rest[0], "version",
+                                  version > 0 ? json_integer(version) : NULL, "permanent", permanent);
+    int rc = cli_call(&s, "deleteSchema", arguments, NULL);
+    bool is_missing = rc == FLOTILLA_ERR_UNKNOWN_SCHEMA;
     if ((status = cli_end(self, &s, is_missing && d.if_exists ? 0 : rc)) >= 0)
         return status;
     if (s.target.json)
-        cli_print_json(json_pack("{s:o, s:o, s:b, s:b}", "subject", cli_json_text(s.rest[0]), "version",
-                                 version > 0 ? json_integer(version) : json_null(), "deleted", !is_missing,
-                                 "permanent", permanent));
+        cli_print_json(json_object());
     else if (is_missing)
         cli_line(stdout, "%s %s does not exist", what, s.rest[0]);
     else

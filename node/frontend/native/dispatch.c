@@ -4,7 +4,6 @@
 #include "proto/error.h"
 #include "proto/schema/client_queues.pb-c.h"
 #include "proto/schema/client_recovery.pb-c.h"
-#include "proto/schema/client_schemas.pb-c.h"
 #include "proto/schema/client_transactions.pb-c.h"
 #include <stdio.h>
 
@@ -34,7 +33,6 @@ static const struct handler handlers[NATIVE_REQUEST_TYPES] = {
     [FRAME_GROUP_HEARTBEAT] = {&flotilla__group_heartbeat_request__descriptor, native_group_heartbeat},
     [FRAME_LEAVE_GROUP] = {&flotilla__leave_group_request__descriptor, native_leave_group},
     [FRAME_RECOVER] = {&flotilla__recovery__request__descriptor, native_recover},
-    [FRAME_SCHEMA_REGISTRY] = {&flotilla__schemas__request__descriptor, native_schema_registry},
     [FRAME_QUEUE_SEND] = {&flotilla__queues__send_request__descriptor, native_queue_send},
     [FRAME_QUEUE_RECEIVE] = {&flotilla__queues__receive_request__descriptor, native_queue_receive},
     [FRAME_QUEUE_SETTLE] = {&flotilla__queues__settle_request__descriptor, native_queue_settle},

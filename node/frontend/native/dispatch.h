@@ -30,7 +30,6 @@ void native_commit_offsets(struct request *r, const ProtobufCMessage *message);
 void native_fetch_offsets(struct request *r, const ProtobufCMessage *message);
 void native_cluster_status(struct request *r, const ProtobufCMessage *message);
 void native_recover(struct request *r, const ProtobufCMessage *message);
-void native_schema_registry(struct request *r, const ProtobufCMessage *message);
 void native_node_control(struct request *r, const ProtobufCMessage *message);
 void native_join_group(struct request *r, const ProtobufCMessage *message);
 void native_group_heartbeat(struct request *r, const ProtobufCMessage *message);

@@ -3,7 +3,6 @@
 #include "node/base/assert.h"
 #include "proto/batch.h"
 #include "proto/kafka/tables.h"
-#include "proto/schema/client_schemas.pb-c.h"
 #include "proto/security/scram.h"
 #include <fnmatch.h>
 #include <inttypes.h>
@@ -248,34 +247,6 @@ static void fill_native(struct generator *g, const char *type, const ProtobufCFi
     }
 }
 
-/* Usually replaces the generic values, with which the registry would reject every request at its start. */
-static void refine_registry_request(struct generator *g, Flotilla__Schemas__Request *m)
-{
-    static char schemas[][2][48] = {{"AVRO", "\"int\""},
-                                    {"AVRO", "\"long\""},
-                                    {"JSON", "{}"},
-                                    {"PROTOBUF", "syntax = \"proto3\"; message M {}"}};
-    static char settings[][16] = {"", "NONE", "FULL_TRANSITIVE", "READONLY", "IMPORT"};
-    static char subjects[][2] = {"a", "b"};
-    if (is_unusual(g))
-        return;
-    m->operation = 1 + reader_u8(&g->input) % FLOTILLA__SCHEMAS__OPERATION__SET_MODE;
-    m->setting = PICK(g, settings);
-    if (!is_unusual(g))
-        m->subject = PICK(g, subjects);
-    if (m->operation != FLOTILLA__SCHEMAS__OPERATION__REGISTER && !is_unusual(g))
-        m->version = m->id = 1;
-    size_t choice = reader_u8(&g->input) % COUNT(schemas);
-    m->schema->format = schemas[choice][0];
-    m->schema->text = (ProtobufCBinaryData){strlen(schemas[choice][1]), (uint8_t *)schemas[choice][1]};
-    if (!is_unusual(g))
-        m->schema->n_references = 0;
-    for (size_t i = 0; i < m->schema->n_references; i++) {
-        m->schema->references[i]->subject = PICK(g, subjects);
-        m->schema->references[i]->version = (int32_t)generate_number(g, "", -1);
-    }
-}
-
 ProtobufCMessage *generate_native(struct generator *g, const ProtobufCMessageDescriptor *descriptor)
 {
     void *message = allocate(g, descriptor->sizeof_message);
@@ -294,8 +265,6 @@ ProtobufCMessage *generate_native(struct generator *g, const ProtobufCMessageDes
         for (size_t k = 0; k < count; k++)
             fill_native(g, descriptor->short_name, f, values + k * native_size(f->type));
     }
-    if (descriptor == &flotilla__schemas__request__descriptor)
-        refine_registry_request(g, message);
     return message;
 }
 

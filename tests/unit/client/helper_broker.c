@@ -603,6 +603,10 @@ static void on_frame(struct broker_session *s, const struct frame_head *head, co
         on_fetch_offsets(s, head, data);
         break;
     case FRAME_CALL: /* The model knows only createTopic, and closes the connection on other operations. */
+        if (s->broker->on_call != NULL) {
+            s->broker->on_call(s, head, data);
+            break;
+        }
         s->cut = memmem(data, head->header_length, "createTopic", strlen("createTopic")) == NULL;
         s->broker->topic_exists |= !s->cut;
         if (!s->cut)

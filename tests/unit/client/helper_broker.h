@@ -121,9 +121,11 @@ struct broker {
     /* Returns true if the record with this number violates the topic's contract. NULL accepts all. */
     bool (*violates)(int number);
     uint32_t record_error_shift; /* Is added to the indexes of the offending records. */
-    /* Receives the requests for queues, transactions and schemas, which the model does not implement. `data`
+    /* Receives the requests for queues and transactions, which the model does not implement. `data`
      * follows the head. */
     void (*on_queue_frame)(struct broker_session *s, const struct frame_head *head, const uint8_t *data);
+    /* If not NULL, handles CALL in the same way. */
+    void (*on_call)(struct broker_session *s, const struct frame_head *head, const uint8_t *data);
     void *data;
     unsigned produce_requests;
     unsigned metadata_requests;

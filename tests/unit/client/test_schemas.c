@@ -1,4 +1,4 @@
-/* Tests the calls of flotilla_schemas.h against nodes that are old, faulty or lose responses. */
+/* Tests the calls of flotilla_schemas.h against nodes that are old or faulty. */
 // clang-format off
 #include <stdarg.h>
 #include <setjmp.h>
@@ -6,7 +6,6 @@
 #include <cmocka.h>
 // clang-format on
 #include "client/include/flotilla_schemas.h"
-#include "proto/schema/client_schemas.pb-c.h"
 #include "tests/unit/client/helper_server.h"
 #include <string.h>
 
@@ -33,7 +32,7 @@ static void stop(struct fixture *f)
 
 static void prepare_old(struct broker *b)
 {
-    b->unknown_type = FRAME_SCHEMA_REGISTRY;
+    b->unknown_type = FRAME_CALL;
 }
 
 static void test_older_node_is_named_as_the_cause(void **state)
@@ -46,60 +45,28 @@ static void test_older_node_is_named_as_the_cause(void **state)
     assert_int_equal(flotilla_schema_read_id(f.client, 1, TIMEOUT_MS, &version, error, sizeof(error)),
                      ERR_UNSUPPORTED);
     assert_null(version);
-    assert_non_null(strstr(error, "schema_registry requests: it runs an older version"));
+    assert_non_null(strstr(error, "call requests: it runs an older version"));
     stop(&f);
 }
 
-/* Loses the response to the first deletion, after which the version is missing. */
-static void on_deletion(struct broker_session *s, const struct frame_head *head, const uint8_t *data)
-{
-    static bool is_deleted;
-    Flotilla__Schemas__Response m = FLOTILLA__SCHEMAS__RESPONSE__INIT;
-    Flotilla__Status status = FLOTILLA__STATUS__INIT;
-
-    (void)data;
-    status.error = ERR_UNKNOWN_SCHEMA_VERSION;
-    m.status = &status;
-    if (is_deleted)
-        broker_session_send(s, head->type, FRAME_RESPONSE, head->correlation, &m.base, NULL, 0);
-    else
-        s->cut = is_deleted = true;
-}
-
-static void prepare_deletion(struct broker *b)
-{
-    b->on_queue_frame = on_deletion;
-}
-
-static void test_deletion_succeeds_after_lost_response(void **state)
-{
-    struct fixture f = start(prepare_deletion);
-
-    (void)state;
-    assert_int_equal(flotilla_schema_delete(f.client, "s", FLOTILLA_SCHEMA_LATEST, 0, TIMEOUT_MS, NULL, 0),
-                     ERR_INVALID_ARGUMENT);
-    assert_int_equal(flotilla_schema_delete(f.client, "s", 1, 0, TIMEOUT_MS, NULL, 0), 0);
-    assert_int_equal(flotilla_schema_delete(f.client, "s", 1, 0, TIMEOUT_MS, NULL, 0),
-                     ERR_UNKNOWN_SCHEMA_VERSION);
-    stop(&f);
-}
-
-/* Responds first without a version, and then with a version that has no schema. */
+/* Responds first without a version, and then with an incomplete reference. */
 static void on_read(struct broker_session *s, const struct frame_head *head, const uint8_t *data)
 {
     static size_t responses;
-    Flotilla__Schemas__Response m = FLOTILLA__SCHEMAS__RESPONSE__INIT;
-    Flotilla__Schemas__Version version = FLOTILLA__SCHEMAS__VERSION__INIT, *pointer = &version;
+    Flotilla__PingResponse m = FLOTILLA__PING_RESPONSE__INIT;
+    const char *result = responses++ == 0
+                             ? "{}"
+                             : "{\"subject\": \"s\", \"version\": 1, \"id\": 1, \"deleted\": false, "
+                               "\"format\": \"JSON\", \"schema\": \"{}\", \"references\": [{}]}";
 
     (void)data;
-    m.versions = &pointer;
-    m.n_versions = responses++ > 0;
-    broker_session_send(s, head->type, FRAME_RESPONSE, head->correlation, &m.base, NULL, 0);
+    broker_session_send(s, head->type, FRAME_RESPONSE, head->correlation, &m.base, (const uint8_t *)result,
+                        strlen(result));
 }
 
 static void prepare_faulty(struct broker *b)
 {
-    b->on_queue_frame = on_read;
+    b->on_call = on_read;
 }
 
 static void test_incomplete_response_is_a_protocol_error(void **state)
@@ -117,7 +84,6 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_older_node_is_named_as_the_cause),
-        cmocka_unit_test(test_deletion_succeeds_after_lost_response),
         cmocka_unit_test(test_incomplete_response_is_a_protocol_error),
     };
     return cmocka_run_group_tests_name("client/schemas", tests, NULL, NULL);

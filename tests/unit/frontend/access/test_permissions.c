@@ -78,7 +78,8 @@ struct rule_row {
 #define THE_QUEUE "'queue': '$TOPIC'"
 #define THE_EXCHANGE "'exchange': '$TOPIC'"
 #define BINDING "{" THE_EXCHANGE ", 'destination': '$TOPIC'}"
-#define REGISTRATION "operation=1 subject=$TOPIC schema.format=JSON schema.text={}"
+#define THE_SUBJECT "'subject': '$TOPIC'"
+#define A_SCHEMA "{" THE_SUBJECT ", 'format': 'JSON', 'schema': '{}'}"
 
 /* In the rows for queues, $TOPIC is also the name of a queue and of an exchange. */
 static const struct rule_row native_rows[] = {
@@ -142,22 +143,20 @@ static const struct rule_row native_rows[] = {
     {CALL("listConnections", "{}"), {CLUSTER(DESCRIBE)}},
     {CALL("closeConnection", "{'id': '1-0-0'}"), {CLUSTER(ALTER)}, .result = ERR_NOT_FOUND},
     /* $TOPIC is also a subject here. All subjects have the same schema, which the first row creates. */
-    {FRAME_SCHEMA_REGISTRY, REGISTRATION, {SCHEMA(WRITE)}},
-    {FRAME_SCHEMA_REGISTRY, "operation=2 subject=$TOPIC schema.format=JSON schema.text={}", {SCHEMA(READ)}},
-    {FRAME_SCHEMA_REGISTRY, "operation=3 subject=$TOPIC version=1", {SCHEMA(READ)}},
-    {FRAME_SCHEMA_REGISTRY, "operation=4 id=1", {SCHEMA(READ)}},
-    {FRAME_SCHEMA_REGISTRY, "operation=5", {SCHEMA(DESCRIBE)}, .reveals = "$TOPIC"},
-    {FRAME_SCHEMA_REGISTRY, "operation=6 subject=$TOPIC", {SCHEMA(DESCRIBE)}},
-    {FRAME_SCHEMA_REGISTRY, "operation=7 subject=$TOPIC version=1", {SCHEMA(DELETE)}},
-    {FRAME_SCHEMA_REGISTRY, "operation=8 subject=$TOPIC", {SCHEMA(DELETE)}},
-    {FRAME_SCHEMA_REGISTRY, "operation=9 subject=$TOPIC", {SCHEMA(DESCRIBE_CONFIGS)}},
-    {FRAME_SCHEMA_REGISTRY, "operation=9", {CLUSTER(DESCRIBE_CONFIGS)}},
-    {FRAME_SCHEMA_REGISTRY, "operation=10 subject=$TOPIC setting=BACKWARD", {SCHEMA(ALTER_CONFIGS)}},
-    {FRAME_SCHEMA_REGISTRY, "operation=10 setting=BACKWARD", {CLUSTER(ALTER_CONFIGS)}},
-    {FRAME_SCHEMA_REGISTRY, "operation=11 subject=$TOPIC", {SCHEMA(DESCRIBE_CONFIGS)}},
-    {FRAME_SCHEMA_REGISTRY, "operation=11", {CLUSTER(DESCRIBE_CONFIGS)}},
-    {FRAME_SCHEMA_REGISTRY, "operation=12 subject=$TOPIC setting=READWRITE", {SCHEMA(ALTER_CONFIGS)}},
-    {FRAME_SCHEMA_REGISTRY, "operation=12 setting=READWRITE", {CLUSTER(ALTER_CONFIGS)}},
+    {CALL("registerSchema", A_SCHEMA), {SCHEMA(WRITE)}},
+    {CALL("checkSchema", A_SCHEMA), {SCHEMA(READ)}},
+    {CALL("getSchema", "{" THE_SUBJECT ", 'version': 1}"), {SCHEMA(READ)}},
+    {CALL("getSchemaById", "{'id': 1}"), {SCHEMA(READ)}},
+    {CALL("listSubjects", "{'limit': 1000}"), {SCHEMA(DESCRIBE)}, .reveals = "$TOPIC"},
+    {CALL("listSchemaVersions", "{" THE_SUBJECT "}"), {SCHEMA(DESCRIBE)}},
+    {CALL("deleteSchema", "{" THE_SUBJECT ", 'version': 1}"), {SCHEMA(DELETE)}},
+    {CALL("deleteSchema", "{" THE_SUBJECT "}"), {SCHEMA(DELETE)}},
+    {CALL("getSchemaSettings", "{" THE_SUBJECT "}"), {SCHEMA(DESCRIBE_CONFIGS)}},
+    {CALL("getSchemaSettings", "{}"), {CLUSTER(DESCRIBE_CONFIGS)}},
+    {CALL("alterSchemaSettings", "{" THE_SUBJECT ", 'compatibility': 'BACKWARD'}"), {SCHEMA(ALTER_CONFIGS)}},
+    {CALL("alterSchemaSettings", "{'compatibility': 'BACKWARD'}"), {CLUSTER(ALTER_CONFIGS)}},
+    {CALL("alterSchemaSettings", "{" THE_SUBJECT ", 'mode': 'READWRITE'}"), {SCHEMA(ALTER_CONFIGS)}},
+    {CALL("alterSchemaSettings", "{'mode': 'READWRITE'}"), {CLUSTER(ALTER_CONFIGS)}},
     {CALL("getThrottle", "{'node': 1}"), {CLUSTER(DESCRIBE)}},
     {CALL("getThrottle", "{'node': 9}"), {CLUSTER(DESCRIBE)}, .result = ERR_NOT_FOUND},
     {CALL("alterThrottle", "{'node': 1, 'max_bytes_per_s': 1000000000}"), {CLUSTER(ALTER)}},
@@ -625,10 +624,8 @@ static void create_share_queue(const struct trial *t)
 
 static void create_resources(struct trial *t)
 {
-    if (!t->is_kafka && t->row->type == FRAME_SCHEMA_REGISTRY) {
-        const ProtobufCMessage *m = native_message_from_text(
-            &t->arena, dispatch_request_descriptor(FRAME_SCHEMA_REGISTRY), REGISTRATION, t->variables);
-        assert_int_equal(client_call_status(&node.admin, FRAME_SCHEMA_REGISTRY, m), 0);
+    if (!t->is_kafka && t->row->rights[0].resource == ACL_SCHEMA) {
+        assert_int_equal(change_as_admin(t, "registerSchema " A_SCHEMA), 0);
         return;
     }
     if (is_about_queues(t)) {
