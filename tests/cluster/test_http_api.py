@@ -704,7 +704,7 @@ def check_every_operation_needs_a_right(anonymous, nobody):
     for pattern, methods in nobody.document["paths"].items():
         for method, operation in methods.items():
             examples = {p["name"]: example_of(p["schema"]) for p in operation["parameters"]}
-            path = pattern[len("/v1"):].format(**examples)
+            path = pattern[len("/v1"):].format(**examples).replace("/redrives/secret", "/redrives/1")
             body = example_of(operation["requestBody"]["content"]["application/json"]["schema"]) if "requestBody" in operation else None
             if body is not None:  # A schema cannot express that these operations need more.
                 body |= {"resetGroup": {"to": "end"}, "revokeAcl": {"name": "secret"},
