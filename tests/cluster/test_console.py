@@ -78,6 +78,10 @@ def check_unknown_is_not_empty(c, tab):
     for node in "23":
         c.local("kill", node)
     tab.shows("Nodes 2 and 3 are down")
+    expect(tab.main.locator("figure", has_text="Backlog")).to_contain_text(re.compile(r"Group lag –\s*In queues –"), timeout=20000)
+    lines = tab.page.evaluate("""[...document.querySelectorAll('canvas')].at(-1)
+        .closest('figure').__vue__.chart.data.datasets.map(line => [line.data.at(-1).y, line.spanGaps])""")
+    assert lines == [[None, False]] * 2, lines
     eventually(lambda: not Client(c.addresses[0])("GET", "/groups?figures=true")["items"])
     tab.open("groups")
     tab.shows("Groups may be missing")

@@ -36,11 +36,12 @@ def total(parts):
     return None if None in parts else sum(parts)
 
 
-def without_ages(value):
-    """Replaces the durations, which differ between two calls, but keeps whether they are present."""
+def comparable(value):
+    """Replaces the durations and the responding node, which differ between two calls, but keeps whether they are present."""
     if isinstance(value, dict):
-        return {name: name.endswith(("age_ms", "lag_ms", "uptime_ms")) or without_ages(v) for name, v in value.items()}
-    return [without_ages(item) for item in value] if isinstance(value, list) else value
+        varying = ("age_ms", "lag_ms", "uptime_ms") + (("node",) if "healthy" in value else ())
+        return {name: name.endswith(varying) or comparable(v) for name, v in value.items()}
+    return [comparable(item) for item in value] if isinstance(value, list) else value
 
 
 def column(text, heading):
@@ -69,14 +70,14 @@ class Interfaces:
         """Returns the result, on which all nodes must agree."""
         responses = [node.send(method, "/v1" + path, body and json.dumps(body)) for node in self.nodes.values()]
         assert {status for status, _, _ in responses} <= {200, 503, 504}, responses
-        results = [without_ages(json.loads(text)) if status == 200 else None for status, _, text in responses]
+        results = [comparable(json.loads(text)) if status == 200 else None for status, _, text in responses]
         same(*results)
         return results[0]
 
     def ask(self, command, method, path, body=None):
         """Returns the result, which the tool must print unchanged."""
         result = self.http(method, path, body)
-        same(result, without_ages(json.loads(self.text(*command.split(), "--json") or "null")))
+        same(result, comparable(json.loads(self.text(*command.split(), "--json") or "null")))
         return result
 
     def metric(self, name, labels):
@@ -133,6 +134,15 @@ def check_depth(i, queue, ready):
         same([q.get("ready") for q in listed.values()], column(i.text("queue", "list"), "READY"))
 
 
+def check_health(i):
+    status = i.ask("cluster status", "GET", "/cluster")
+    same(sorted(i.nodes), [node["id"] for node in status["nodes"] if node["alive"]])
+    same(len(i.nodes) == 3, status["healthy"], json.loads(i.text("top", "--once", "--json") or "{}").get("healthy", False))
+    for node in i.nodes.values():
+        alerts = {alert.get("node") for alert in node("GET", "/alerts")["items"] if alert["code"] == "node_down"}
+        same({1, 2, 3} - set(i.nodes), alerts)
+
+
 def check_history(i, lag, ready, has_rates):
     for node in i.nodes.values():
         last = ([{}] + node("GET", "/history")["samples"])[-1]
@@ -151,6 +161,7 @@ def check_all(i, starts, ends):
     soon(check_reset, i, 5, None if None in ends else [max(start, 5) for start in starts])
     soon(check_depth, i, "q", [2])
     soon(check_depth, i, "attached", ready)
+    soon(check_health, i)
     soon(check_history, i, total(lags + [3]), total(ready + [2]), True)
 
 
@@ -162,6 +173,7 @@ def check_nothing_is_known(i):
     same(None, i.ask("group describe g", "GET", "/groups/g"))
     check_reset(i, 5, None)
     check_depth(i, "q", [None])
+    check_health(i)
 
 
 def test_all_interfaces_agree():

@@ -109,16 +109,18 @@ static void test_client_that_stops_reading_is_paused_and_resumed(void **state)
 
 enum { OFFSETS = 200, METADATA_BYTES = 3900, RESPONSE_BYTES_MAX = OFFSETS * 4000, REQUESTS = 40 };
 
+static uint8_t wide_topic_id[16];
+static bool has_wide_topic;
+
 static bool commit_large_offsets(void *data)
 {
-    static const uint8_t id[16] = {1};
     char metadata[METADATA_BYTES + 1] = "";
     Flotilla__CommitOffset offsets[OFFSETS], *list[OFFSETS];
     memset(metadata, 'm', METADATA_BYTES);
     for (uint32_t i = 0; i < OFFSETS; i++) {
         list[i] = &offsets[i];
         flotilla__commit_offset__init(list[i]);
-        offsets[i].topic_id = topic_id_field(id);
+        offsets[i].topic_id = topic_id_field(wide_topic_id);
         offsets[i].partition = i;
         offsets[i].metadata = metadata;
     }
@@ -157,6 +159,9 @@ static void assert_unsent_responses_are_limited(struct local_nodes *cluster, uin
 {
     struct pipeline a = {.server = &cluster->nodes[0]->server};
     local_nodes_connect(cluster, 0, &a.client);
+    if (!has_wide_topic) /* The tests share one cluster. */
+        create_topic(&a.client, "wide", OFFSETS, 1, wide_topic_id);
+    has_wide_topic = true;
     run_until(cluster->env, commit_large_offsets, &a.client, 10000);
     for (int i = 0; i < REQUESTS; i++)
         client_send(&a.client, type, request, NULL, 0);
