@@ -1,4 +1,5 @@
-/* Builds this node's report on the cluster, which proto/cluster_health.h merges with those of the others. */
+/* Builds this node's report on the cluster, which proto/util/cluster_health.h merges with those of the
+ * others. */
 #ifndef SERVICE_STATUS_REPORT_H
 #define SERVICE_STATUS_REPORT_H
 

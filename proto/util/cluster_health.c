@@ -1,5 +1,5 @@
 /* Merges the nodes' status reports; see cluster_health.h. */
-#include "proto/cluster_health.h"
+#include "proto/util/cluster_health.h"
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>

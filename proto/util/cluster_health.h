@@ -3,8 +3,8 @@
  *
  * The operation getCluster and flotilla_cluster_status both return this description. They differ only in how
  * they reach the nodes. */
-#ifndef PROTO_CLUSTER_HEALTH_H
-#define PROTO_CLUSTER_HEALTH_H
+#ifndef PROTO_UTIL_CLUSTER_HEALTH_H
+#define PROTO_UTIL_CLUSTER_HEALTH_H
 
 #include "proto/schema/client.pb-c.h"
 #include <jansson.h>
