@@ -131,3 +131,19 @@ const struct flotilla_record *flotilla_batch_next(struct flotilla_batch *batch)
         atomic_store(&batch->finished, batch->next_offset);
     return NULL;
 }
+
+void flotilla_batch_preview(const struct flotilla_batch *batch,
+                            int (*cb)(void *data, const struct flotilla_record *record), void *data)
+{
+    if (batch->record.topic == NULL)
+        return;
+    /* The copy shares the bytes of the records, but must not overwrite the headers of the current one. */
+    struct flotilla_batch copy = {.partition = batch->partition, .reader = batch->reader};
+    copy.reader.headers = NULL;
+    copy.reader.header_capacity = 0;
+    struct record record;
+    while (batch_reader_next(&copy.reader, &record) > 0 && cb(data, use_record(&copy, &record)) != 0)
+        continue;
+    free(copy.reader.headers);
+    free(copy.headers);
+}

@@ -573,6 +573,10 @@ struct flotilla_record {
  * valid until the next call. Its key, value and headers point into the batch and are valid until the batch is
  * released. */
 const struct flotilla_record *flotilla_batch_next(struct flotilla_batch *batch);
+/* Calls `cb` for the records after the one that flotilla_batch_next has returned last, until it returns 0.
+ * Changes nothing: they are not marked as processed, and flotilla_batch_next returns them later. */
+void flotilla_batch_preview(const struct flotilla_batch *batch,
+                            int (*cb)(void *data, const struct flotilla_record *record), void *data);
 /* Releases the batch and marks the records returned so far as processed. The remaining records are skipped.
  * To receive a skipped or failed record again, call flotilla_consumer_seek with its offset before releasing
  * the batch. */

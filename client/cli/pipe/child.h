@@ -13,6 +13,7 @@
 
 /* Memory that both processes share, so that it remains readable after a crash. */
 struct child_progress {
+    volatile sig_atomic_t message; /* The position in the current request. */
     volatile sig_atomic_t step;
     volatile sig_atomic_t cpu_ms; /* The child ends when this reaches the limit. A new step resets it. */
 };

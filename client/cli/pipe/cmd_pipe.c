@@ -57,6 +57,7 @@ static enum pipe_outcome transact(struct pipe_stage *stage)
         return PIPE_FAILED;
     while (pipe_stage_next(stage, &input)) {
         stage->pipe->counters.read++;
+        pipe_source_preview(&stage->source, stage->steps);
         pipe_stage_process(stage, &input.message, input.origin);
     }
     return pipe_stage_end(stage);

@@ -544,8 +544,10 @@ static bool run_step(struct interpreter *s, const struct step *step)
         [STEP_ROUTE] = run_route,
     };
     s->step = step;
-    if (s->list->progress != NULL)
-        *s->list->progress = (struct child_progress){.step = (sig_atomic_t)(step - s->list->steps)};
+    if (s->list->progress != NULL) {
+        s->list->progress->step = (sig_atomic_t)(step - s->list->steps);
+        s->list->progress->cpu_ms = 0;
+    }
     s->produced_bytes = 0;
     bool is_good = true;
     for (size_t i = 0; is_good && i < s->items.count; i++)

@@ -1,12 +1,14 @@
 /* A list with an expression runs in a child process, which keeps no state between messages and so can be
- * replaced at any time. A message takes one exchange however many steps there are, and one more for each
- * conversion, because only the parent can reach the schema registry.
+ * replaced at any time. One exchange covers all steps of a message and of those that were announced with it.
+ * Each conversion takes another, because only the parent can reach the schema registry.
  *
  *    parent                         child
  *                              <-   an empty frame
  *    STEP, for each step       ->   an empty frame
- *    RUN                       ->   CONVERT or RESULT
- *    the converted value       ->   CONVERT or RESULT */
+ *    RUN, with inputs          ->   CONVERT or RESULT
+ *    the converted value       ->   CONVERT or RESULT
+ *
+ * RESULT has the results of the first inputs, at least one. */
 #include "client/cli/pipe/interpreter.h"
 
 #include "client/cli/cli.h"
@@ -18,6 +20,15 @@ enum frame_kind { FRAME_STEP, FRAME_RUN, FRAME_CONVERT, FRAME_RESULT };
 
 #define NO_STEP UINT32_MAX
 
+enum {
+    PREVIEW_COUNT_MAX = 64,
+    PREVIEW_BYTES_MAX = 32 << 10,
+    /* The child starts no further input after these, so that a transaction does not wait for later messages.
+     */
+    RESULTS_BYTES_MAX = 256 << 10,
+    RESULTS_DELAY_NS = 10 * 1000 * 1000,
+};
+
 struct pipe_steps {
     struct step_list list;
     bool has_expressions;
@@ -25,7 +36,14 @@ struct pipe_steps {
     struct bytes decoded;
     struct interpreter *interpreter;
     struct child child;
-    struct arena arena; /* The arrays of the last message or result that was received. */
+    struct arena arena;   /* The arrays of the last message or result that was received. */
+    struct bytes input;   /* The encoding of the current input. In the child, of all inputs. */
+    struct bytes results; /* Used only in the child. */
+    struct bytes preview; /* The announced inputs. */
+    size_t preview_count;
+    struct reader inputs_ahead,
+        results_ahead; /* The announced inputs that have a result, and those results. */
+    size_t runs_without_preview;
 };
 
 static void *allocated(void *memory)
@@ -105,6 +123,12 @@ static void get_message(struct pipe_steps *s, struct reader *in, struct pipe_mes
         headers[i].value = get_data(in, &headers[i].value_size);
     }
     m->headers = headers;
+}
+
+static void put_input(struct bytes *out, const struct pipe_message *input, const char *origin)
+{
+    put_text(out, origin);
+    put_message(out, input);
 }
 
 static void put_expression(struct bytes *out, const struct expression *e)
@@ -217,19 +241,27 @@ static int convert_in_parent(void *data, const struct step *step, const void **v
 
 static void serve_run(struct pipe_steps *s, struct reader *request)
 {
-    /* A conversion reuses the buffer that has the request. */
-    arena_reset(&s->arena);
-    size_t size = reader_left(request);
+    s->list.decodes = reader_u8(request);
+    /* A conversion reuses the buffers of both frames. */
+    bytes_clear(&s->input);
+    bytes_append(&s->input, request->at, reader_left(request));
+    bytes_clear(&s->results);
     struct reader in;
-    reader_init(&in, memcpy(allocated(arena_alloc(&s->arena, size)), request->at, size), size);
-
-    s->list.decodes = reader_u8(&in);
-    const char *origin = get_text(&in);
-    struct pipe_message input;
-    get_message(s, &in, &input);
-    struct pipe_result result;
-    interpreter_run(s->interpreter, &input, origin, &result);
-    put_result(s, begin_frame(s, FRAME_RESULT), &result);
+    reader_init(&in, s->input.data, s->input.size);
+    uint64_t deadline_ns = cli_now_ns() + RESULTS_DELAY_NS;
+    for (;; s->child.progress->message++) {
+        arena_reset(&s->arena);
+        const char *origin = get_text(&in);
+        struct pipe_message input;
+        get_message(s, &in, &input);
+        struct pipe_result result;
+        interpreter_run(s->interpreter, &input, origin, &result);
+        put_result(s, &s->results, &result);
+        if (reader_left(&in) == 0 || result.status != 0 || s->results.size > RESULTS_BYTES_MAX ||
+            cli_now_ns() > deadline_ns)
+            break;
+    }
+    bytes_append(begin_frame(s, FRAME_RESULT), s->results.data, s->results.size);
 }
 
 int pipe_steps_serve(void)
@@ -304,20 +336,37 @@ static bool start_child(struct pipe_steps *s, struct pipe_result *result)
     return false;
 }
 
-/* Returns false if the child has ended, or has sent a malformed frame. */
-static bool run_in_child(struct pipe_steps *s, const struct pipe_message *input, const char *origin,
-                         struct pipe_result *result)
+static bool take_result(struct pipe_steps *s, struct pipe_result *result)
 {
     arena_reset(&s->arena);
-    s->child.progress->step = 0;
+    get_result(s, &s->results_ahead, result);
+    return !s->results_ahead.failed;
+}
+
+/* Returns true if the current input is the next one that was evaluated in advance. */
+static bool take_result_ahead(struct pipe_steps *s, struct pipe_result *result)
+{
+    if (reader_left(&s->results_ahead) == 0)
+        return false;
+    const void *announced = reader_bytes(&s->inputs_ahead, s->input.size);
+    return announced != NULL && memcmp(announced, s->input.data, s->input.size) == 0 &&
+           take_result(s, result);
+}
+
+/* Returns false if the child has ended, or has sent a malformed frame. */
+static bool run_in_child(struct pipe_steps *s, struct pipe_result *result)
+{
+    *s->child.progress = (struct child_progress){0};
+    reader_init(&s->inputs_ahead, s->preview.data, s->preview_count > 0 ? s->preview.size : 0);
+    s->preview_count = 0;
     struct bytes *out = begin_frame(s, FRAME_RUN);
     bytes_put_u8(out, s->list.decodes);
-    put_text(out, origin);
-    put_message(out, input);
+    bytes_append(out, s->input.data, s->input.size);
+    bytes_append(out, s->inputs_ahead.at, reader_left(&s->inputs_ahead));
     for (struct reader in; child_exchange(&s->child, &in);) {
         if (reader_u8(&in) == FRAME_RESULT) {
-            get_result(s, &in, result);
-            return !in.failed;
+            s->results_ahead = in;
+            return take_result(s, result);
         }
         if (!serve_convert(s, &in))
             break;
@@ -330,23 +379,49 @@ bool pipe_steps_run(struct pipe_steps *s, const struct pipe_message *input, cons
 {
     if (!s->has_expressions)
         return interpreter_run(s->interpreter, input, origin, result);
+    s->runs_without_preview -= s->runs_without_preview > 0;
+    bytes_clear(&s->input);
+    put_input(&s->input, input, origin);
+    if (take_result_ahead(s, result))
+        return result->error[0] == 0;
     for (;;) {
+        s->results_ahead = (struct reader){0};
         bool is_new = s->child.pid == 0, is_slow;
         if (is_new && !start_child(s, result))
             return false;
-        if (run_in_child(s, input, origin, result))
+        if (run_in_child(s, result))
             return result->error[0] == 0;
+        s->results_ahead = (struct reader){0};
         const struct step *step = &s->list.steps[(size_t)s->child.progress->step % s->list.count];
+        /* If an announced message has ended the child, those before it must not meet it again. */
+        s->runs_without_preview = (size_t)s->child.progress->message % (PREVIEW_COUNT_MAX + 1);
         const char *reason = child_stop(&s->child, &is_slow);
         /* A used child may have been killed while it was idle, or an earlier message may have corrupted its
          * heap. The message then gets a second attempt. */
-        if (is_new || is_slow) {
+        if (s->runs_without_preview == 0 && (is_new || is_slow)) {
             *result = (struct pipe_result){0};
             size_t size = step_begin_error(step, result->error);
             snprintf(result->error + size, sizeof(result->error) - size, "%s", reason);
             return false;
         }
     }
+}
+
+bool pipe_steps_begin_preview(struct pipe_steps *s)
+{
+    if (!s->has_expressions || s->runs_without_preview > 0 || reader_left(&s->results_ahead) > 0)
+        return false;
+    bytes_clear(&s->preview);
+    s->preview_count = 0;
+    return true;
+}
+
+bool pipe_steps_preview(struct pipe_steps *s, const struct pipe_message *input, const char *origin)
+{
+    if (s->preview.size + input->key_size + input->value_size > PREVIEW_BYTES_MAX)
+        return false;
+    put_input(&s->preview, input, origin);
+    return ++s->preview_count < PREVIEW_COUNT_MAX;
 }
 
 /* ---- building ---- */
@@ -395,6 +470,9 @@ void pipe_steps_destroy(struct pipe_steps *s)
     }
     interpreter_destroy(s->interpreter);
     bytes_close(&s->decoded);
+    bytes_close(&s->input);
+    bytes_close(&s->results);
+    bytes_close(&s->preview);
     arena_close(&s->arena);
     free(s->list.steps);
     free(s);

@@ -34,6 +34,12 @@ struct pipe_result {
 bool pipe_steps_run(struct pipe_steps *steps, const struct pipe_message *input, const char *origin,
                     struct pipe_result *result);
 
+/* An exchange with the child process costs more than most messages. If pipe_steps_begin_preview returns true,
+ * the caller can therefore announce the messages that will follow the next run, until pipe_steps_preview
+ * returns false. They are evaluated in the same exchange. A wrong announcement only wastes time. */
+bool pipe_steps_begin_preview(struct pipe_steps *steps);
+bool pipe_steps_preview(struct pipe_steps *steps, const struct pipe_message *input, const char *origin);
+
 /* Runs the child process. A program that uses steps must call this if its only argument is CHILD_ARGUMENT
  * (child.h). Returns an exit status. */
 int pipe_steps_serve(void);

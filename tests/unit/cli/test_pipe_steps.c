@@ -485,6 +485,32 @@ static void test_dry_run_prints_aggregates_and_dead_letters(void **state)
         "{\"line\":1,\"topic\":\"out\",\"timestamp\":5,\"key\":\"k\",\"value\":null,\"headers\":[]}\n");
 }
 
+static void preview(const char *value)
+{
+    struct pipe_message m = {.value = value, .value_size = strlen(value), .timestamp_ms = 1234};
+    assert_true(pipe_steps_preview(plan->steps, &m, "3/812"));
+}
+
+static void test_announced_message_gets_its_own_result(void **state)
+{
+    (void)state;
+    load(STEPS "- transform: 'last(range(.))'");
+    assert_true(pipe_steps_begin_preview(plan->steps));
+    preview("3");
+    preview("4");
+    assert_string_equal(run("2"), "out 1;");
+    assert_string_equal(run("3"), "out 2;");
+    assert_string_equal(run("5"), "out 4;");
+
+    assert_true(pipe_steps_begin_preview(plan->steps));
+    preview("7");
+    preview("1e15");
+    assert_string_equal(run("6"), "out 5;");
+    assert_string_equal(run("7"), "out 6;");
+    assert_contains(run("1e15"), "CPU time");
+    assert_true(pipe_steps_begin_preview(plan->steps));
+}
+
 int main(int argc, char **argv)
 {
     if (argc == 2 && strcmp(argv[1], CHILD_ARGUMENT) == 0)
@@ -511,6 +537,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_first_matching_rule_wins),
         cmocka_unit_test(test_aggregate_step_describes_parts),
         cmocka_unit_test(test_dry_run_prints_aggregates_and_dead_letters),
+        cmocka_unit_test(test_announced_message_gets_its_own_result),
     };
     int failed = cmocka_run_group_tests(tests, NULL, NULL);
     pipe_plan_destroy(plan);

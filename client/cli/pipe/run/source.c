@@ -155,6 +155,19 @@ bool pipe_source_next(struct pipe_source *s, int wait_ms, struct pipe_input *inp
     return s->from.kind == PIPE_TOPIC ? topic_next(s, wait_ms, input) : queue_next(s, wait_ms, input);
 }
 
+static int preview_record(void *steps, const struct flotilla_record *record)
+{
+    struct pipe_input input = {.message = pipe_message_of_record(record)};
+    set_origin(&input, record->partition, record->offset);
+    return pipe_steps_preview(steps, &input.message, input.origin);
+}
+
+void pipe_source_preview(const struct pipe_source *s, struct pipe_steps *steps)
+{
+    if (s->batch != NULL && pipe_steps_begin_preview(steps))
+        flotilla_batch_preview(s->batch, preview_record, steps);
+}
+
 void pipe_source_stop(struct pipe_source *s)
 {
     if (s->batch == NULL)

@@ -37,6 +37,8 @@ void pipe_source_close(struct pipe_source *s); /* Accepts a zeroed struct. */
  * PIPE_REST_OF_BATCH, it only continues a topic's current batch. */
 enum { PIPE_REST_OF_BATCH = -1 };
 bool pipe_source_next(struct pipe_source *s, int wait_ms, struct pipe_input *input);
+/* Announces the inputs after the current one to the steps, as far as they are known. */
+void pipe_source_preview(const struct pipe_source *s, struct pipe_steps *steps);
 /* Ends the reading before a commit or an abort. The rest of a batch has to be fetched again. */
 void pipe_source_stop(struct pipe_source *s);
 /* Takes the outcome of the transaction. */
