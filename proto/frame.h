@@ -49,40 +49,16 @@ enum frame_flag { FRAME_RESPONSE = 1 };
     X(UNSUBSCRIBE, 9)                                                                                        \
     X(PUSH, 10)                                                                                              \
     X(INIT_PRODUCER, 11)                                                                                     \
-    X(CREATE_TOPIC, 12)                                                                                      \
-    X(DELETE_TOPIC, 13)                                                                                      \
-    X(ALTER_TOPIC, 14)                                                                                       \
-    X(DESCRIBE_TOPIC, 15)                                                                                    \
     X(COMMIT_OFFSETS, 16)                                                                                    \
     X(FETCH_OFFSETS, 17)                                                                                     \
     X(CLUSTER_STATUS, 18)                                                                                    \
-    X(DRAIN_NODE, 19)                                                                                        \
     X(PING, 20)                                                                                              \
     X(NODE_CONTROL, 21)                                                                                      \
     X(JOIN_GROUP, 22)                                                                                        \
     X(GROUP_HEARTBEAT, 23)                                                                                   \
     X(LEAVE_GROUP, 24)                                                                                       \
     X(GROUP_ASSIGNMENT, 25)                                                                                  \
-    X(LIST_GROUPS, 26)                                                                                       \
-    X(DESCRIBE_GROUP, 27)                                                                                    \
-    X(DELETE_GROUP, 28)                                                                                      \
-    X(THROTTLE, 29)                                                                                          \
-    X(UPGRADE_CLUSTER, 30)                                                                                   \
     X(AUTHENTICATE, 31)                                                                                      \
-    X(ALTER_USER, 32)                                                                                        \
-    X(DELETE_USER, 33)                                                                                       \
-    X(DESCRIBE_USERS, 34)                                                                                    \
-    X(CREATE_ACLS, 35)                                                                                       \
-    X(DELETE_ACLS, 36)                                                                                       \
-    X(DESCRIBE_ACLS, 37)                                                                                     \
-    X(EXPLAIN_ACCESS, 38)                                                                                    \
-    X(ALTER_QUOTA, 39)                                                                                       \
-    X(DESCRIBE_QUOTAS, 40)                                                                                   \
-    X(DESCRIBE_SESSION, 41)                                                                                  \
-    X(QUEUE_CHANGE, 42)                                                                                      \
-    X(QUEUE_LIST, 43)                                                                                        \
-    X(QUEUE_STATS, 44)                                                                                       \
-    X(QUEUE_SCAN, 45)                                                                                        \
     X(QUEUE_SEND, 46)                                                                                        \
     X(QUEUE_REPLY, 47)                                                                                       \
     X(QUEUE_RECEIVE, 48)                                                                                     \
@@ -90,17 +66,7 @@ enum frame_flag { FRAME_RESPONSE = 1 };
     X(QUEUE_SETTLE, 50)                                                                                      \
     X(TRANSACTION_INIT, 51)                                                                                  \
     X(TRANSACTION_END, 52)                                                                                   \
-    X(TRANSACTION_LIST, 53)                                                                                  \
-    X(TRANSACTION_DESCRIBE, 54)                                                                              \
-    X(TRANSACTION_ABORT, 55)                                                                                 \
-    X(CLUSTER_SETTINGS, 56)                                                                                  \
-    X(REMOVE_NODE, 57)                                                                                       \
-    X(DESCRIBE_BALANCE, 58)                                                                                  \
-    X(PAUSE_BALANCER, 59)                                                                                    \
-    X(REASSIGN, 60)                                                                                          \
     X(RECOVER, 61)                                                                                           \
-    X(DELETE_RECORDS, 62)                                                                                    \
-    X(TRACE, 63)                                                                                             \
     X(PEER_HELLO, 64)                                                                                        \
     X(PEER_RAFT, 65)                                                                                         \
     X(PEER_LEADERS, 66)                                                                                      \
@@ -114,8 +80,7 @@ enum frame_flag { FRAME_RESPONSE = 1 };
     X(PEER_JOIN, 74)                                                                                         \
     X(PEER_SUBJECTS, 75)                                                                                     \
     /* The numbers up to 95 are reserved for peers. */                                                       \
-    X(CALL, 96)                                                                                              \
-    X(SCHEMA_REGISTRY, 99)
+    X(CALL, 96)
 
 enum frame_type {
 #define X(name, number) FRAME_##name = number,

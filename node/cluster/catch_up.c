@@ -8,7 +8,7 @@
 #include "node/cluster/peer_wait.h"
 #include "node/cluster/queue_changes.h"
 #include "proto/error.h"
-#include "proto/schema/version_wait.pb-c.h"
+#include "proto/schema/metadata.pb-c.h"
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -49,7 +49,7 @@ static void respond(struct cluster *c, struct rpc_call *call, uint64_t version, 
     if (!keeps_routing)
         routing_lease_announce(c, version);
     routing_lease_add_holders(c, &holders);
-    Flotilla__Wait__AwaitVersionResponse response = FLOTILLA__WAIT__AWAIT_VERSION_RESPONSE__INIT;
+    Flotilla__AwaitVersionResponse response = FLOTILLA__AWAIT_VERSION_RESPONSE__INIT;
     response.lease_holders = holders.ids;
     response.n_lease_holders = holders.count;
     response.is_behind = metadata_version(c->metadata_log.metadata) < version;
@@ -92,8 +92,8 @@ void cluster_catch_up(struct cluster *c, struct cluster_op *op, void (*cb)(struc
 void catch_up_handle_await(void *data, struct rpc_call *call, const struct rpc_received *request)
 {
     struct cluster *c = data;
-    Flotilla__Wait__AwaitVersionRequest *body =
-        flotilla__wait__await_version_request__unpack(NULL, request->header_size, request->header);
+    Flotilla__AwaitVersionRequest *body =
+        flotilla__await_version_request__unpack(NULL, request->header_size, request->header);
     if (body == NULL || c->phase != CLUSTER_RUNNING) {
         rpc_respond(call, body == NULL ? ERR_PROTOCOL : ERR_NOT_READY, NULL);
     } else if (c->metadata_log.has_failed || c->catch_up.is_slow) {
@@ -105,7 +105,7 @@ void catch_up_handle_await(void *data, struct rpc_call *call, const struct rpc_r
         w->call = call;
         w->version = body->version;
     }
-    flotilla__wait__await_version_request__free_unpacked(body, NULL);
+    flotilla__await_version_request__free_unpacked(body, NULL);
 }
 
 static void on_version(void *data, int status, const Flotilla__ControllerResponse *response, bool uncertain)

@@ -1,7 +1,7 @@
 #include "node/cluster/peer_wait.h"
 
 #include "node/cluster/internal.h"
-#include "proto/schema/version_wait.pb-c.h"
+#include "proto/schema/metadata.pb-c.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -50,15 +50,15 @@ static void note_informed(struct peer_wait *w, uint32_t node_id)
 
 static void read_response(struct peer_wait *w, struct announcement *a, const struct rpc_received *received)
 {
-    Flotilla__Wait__AwaitVersionResponse *response =
-        flotilla__wait__await_version_response__unpack(NULL, received->header_size, received->header);
+    Flotilla__AwaitVersionResponse *response =
+        flotilla__await_version_response__unpack(NULL, received->header_size, received->header);
     if (response != NULL && response->n_lease_holders <= CLUSTER_NODES_MAX) {
         for (size_t i = 0; i < response->n_lease_holders; i++)
             id_set_add(&w->holders, response->lease_holders[i]);
         note_informed(w, a->node_id);
         a->has_applied = !response->is_behind;
     }
-    flotilla__wait__await_version_response__free_unpacked(response, NULL);
+    flotilla__await_version_response__free_unpacked(response, NULL);
 }
 
 static void on_response(struct rpc_request *request, int status, const struct rpc_received *received)
@@ -82,7 +82,7 @@ static void on_timer(struct env_timer *timer);
 static void announce(struct peer_wait *w, bool is_retry)
 {
     struct cluster *c = w->cluster;
-    Flotilla__Wait__AwaitVersionRequest request = FLOTILLA__WAIT__AWAIT_VERSION_REQUEST__INIT;
+    Flotilla__AwaitVersionRequest request = FLOTILLA__AWAIT_VERSION_REQUEST__INIT;
     request.version = w->version;
     request.keeps_routing = w->keeps_routing;
     uint64_t timeout_ms = is_retry ? OPERATION_TIMEOUT_MS : PEER_WAIT_MS * (w->keeps_routing ? 2 : 1);

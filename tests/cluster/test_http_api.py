@@ -494,6 +494,19 @@ def check_schemas(c, nodes):
     assert api("DELETE", path, status=404)["code"] == "unknown_schema"
 
 
+def check_tool_runs_any_operation(c, nodes):
+    api = nodes[0]
+    assert {operation["id"] for operation in api("GET", "/operations?limit=1000")["items"]} == documented
+    assert json.loads(c.tool("api", "getTopic", "--describe", "--json")) == api("GET", "/operations/getTopic")
+    assert "did you mean getTopic?" in api("GET", "/operations/getTopik", status=404)["detail"]
+    c.tool("api", "createTopic", "name=17", "partitions=2", '{"settings": {"retention.ms": "1h"}}')
+    topic = json.loads(c.tool("api", "getTopic", "topic=17"))
+    assert (topic["partitions"], topic["settings"]["retention.ms"]) == (2, "3600000")
+    eventually(lambda: api.send("GET", "/v1/topics/17")[0] == 200)
+    assert api("GET", "/topics/17") == topic
+    c.tool("api", "deleteTopic", "topic=17")
+
+
 def check_quotas(c, nodes):
     api, entity = nodes[2], {"default_user": True, "client_id": "batch"}
     api("PATCH", "/quotas", {**entity, "produce_bytes_per_s": 1000000})
@@ -586,7 +599,7 @@ def test_open_cluster():
         for check in (check_topics, check_records_through_every_node, check_queues_and_exchanges, check_dead_letters,
                       check_request_is_known_to_every_node,
                       check_offsets_and_trimming, check_groups, check_transactions, check_defaults_and_upgrade, check_quotas, check_schemas,
-                      check_bad_input, check_other_sites_are_rejected, check_load_leaves_room_for_health_checks,
+                      check_tool_runs_any_operation, check_bad_input, check_other_sites_are_rejected, check_load_leaves_room_for_health_checks,
                       check_receive_and_settle, check_monitoring, check_survivors_serve_after_a_kill):
             print(" ", check.__name__, flush=True)
             check(c, nodes)

@@ -118,7 +118,7 @@ def test_operators_see_move_tasks(queue):
     name, arn = queue.rpartition("/")[2], "arn:aws:sqs:us-east-1:000000000000:"
 
     def task():
-        return json.loads(cluster.flotilla("queue", "describe", name, "--json")).get("move_task")
+        return json.loads(cluster.flotilla("queue", "describe", name, "--json")).get("redrive")
     assert task() is None
     call("CreateQueue", QueueName="target")
     for _ in range(3):

@@ -3,7 +3,7 @@
 #include "client/cli/access/report.h"
 #include "client/cli/commands/commands.h"
 
-#include "node/security/access_json.h"
+#include "proto/security/access_json.h"
 #include <inttypes.h>
 
 #define HOST_HELP "only for clients with this IP address; repeatable"

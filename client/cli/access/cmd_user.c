@@ -4,7 +4,7 @@
 #include "client/cli/commands/commands.h"
 #include "client/cli/usage/deletion.h"
 
-#include "node/security/access_json.h"
+#include "proto/security/access_json.h"
 #include <inttypes.h>
 #include <string.h>
 

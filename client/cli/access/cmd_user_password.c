@@ -3,7 +3,7 @@
 #include "client/cli/access/report.h"
 #include "client/cli/commands/commands.h"
 
-#include "node/security/access_json.h"
+#include "proto/security/access_json.h"
 #include <openssl/crypto.h>
 #include <string.h>
 

@@ -1,7 +1,7 @@
 /* Prints ACLs, quotas and the warnings about their changes. */
 #include "client/cli/access/report.h"
 
-#include "node/security/access_json.h"
+#include "proto/security/access_json.h"
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,7 +1,7 @@
 #include "client/cli/apply/check.h"
 
+#include "client/cli/admin/placement.h"
 #include "client/cli/usage/setting_units.h"
-#include "client/cli/util/placement.h"
 #include "node/cluster/metadata/metadata_queues.h"
 #include "node/security/acl_table.h"
 #include "node/security/names.h"

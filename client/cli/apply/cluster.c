@@ -1,9 +1,9 @@
 #include "client/cli/apply/cluster.h"
 
+#include "client/cli/admin/placement.h"
 #include "client/cli/util/operation.h"
-#include "client/cli/util/placement.h"
-#include "node/security/access_json.h"
 #include "proto/queue/settings.h"
+#include "proto/security/access_json.h"
 #include <string.h>
 
 struct survey {

@@ -1,10 +1,10 @@
 /* Turns the steps of a plan into calls of the library. */
 #include "client/cli/access/report.h"
+#include "client/cli/admin/placement.h"
 #include "client/cli/apply/cluster.h"
 #include "client/cli/apply/plan.h"
-#include "client/cli/util/placement.h"
 
-#include "node/security/access_json.h"
+#include "proto/security/access_json.h"
 #include <string.h>
 
 enum { RULES_PER_CALL = 1000 };

@@ -1,7 +1,7 @@
 /* The commands `flotilla cluster decommission` and `flotilla cluster remove`. */
+#include "client/cli/admin/placement.h"
 #include "client/cli/commands/commands.h"
 #include "client/cli/util/interrupt.h"
-#include "client/cli/util/placement.h"
 
 #include <inttypes.h>
 

@@ -1,8 +1,8 @@
 /* The command `flotilla consume`, which prints records as lines of text or JSON. */
+#include "client/cli/admin/assignment.h"
 #include "client/cli/commands/commands.h"
 #include "client/cli/commands/last_records.h"
 #include "client/cli/schemas/decoding.h"
-#include "client/cli/util/assignment.h"
 #include "client/cli/util/connect.h"
 #include "client/cli/util/format.h"
 #include "client/cli/util/interrupt.h"

@@ -1,7 +1,7 @@
 /* The commands `flotilla group list`, `describe`, `members`, `reset`, `remove` and `delete`. */
+#include "client/cli/admin/group_list.h"
 #include "client/cli/commands/commands.h"
 #include "client/cli/usage/deletion.h"
-#include "client/cli/util/group_list.h"
 #include "client/cli/util/position.h"
 
 #include <ctype.h>

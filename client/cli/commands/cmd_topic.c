@@ -1,10 +1,10 @@
 /* The `flotilla topic` commands: create, list, describe, alter and delete. */
+#include "client/cli/admin/placement.h"
+#include "client/cli/admin/topic_usage.h"
 #include "client/cli/commands/commands.h"
 #include "client/cli/usage/deletion.h"
 #include "client/cli/usage/setting_units.h"
 #include "client/cli/util/operation.h"
-#include "client/cli/util/placement.h"
-#include "client/cli/util/topic_usage.h"
 
 #include <inttypes.h>
 #include <stdlib.h>

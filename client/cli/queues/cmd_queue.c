@@ -1,8 +1,8 @@
 /* The commands that change a queue: create, alter, pause, resume, purge, seek and delete. */
+#include "client/cli/admin/placement.h"
 #include "client/cli/commands/commands.h"
 #include "client/cli/queues/session.h"
 #include "client/cli/usage/deletion.h"
-#include "client/cli/util/placement.h"
 #include "client/cli/util/position.h"
 
 #include "proto/queue/settings.h"

@@ -140,12 +140,12 @@ static void print_totals(const json_t *q)
     display_field("Totals", "%s", line);
 }
 
-static void print_move_task(const json_t *t)
+static void print_redrive(const json_t *t)
 {
     char moved[DISPLAY_TEXT_SIZE], total[DISPLAY_TEXT_SIZE], started[DISPLAY_TEXT_SIZE];
-    display_field("Move task", "%s, %s of %s moved to %s, started %s", cli_member_text(t, "state"),
+    display_field("Redrive", "%s, %s of %s moved to %s, started %s", cli_member_text(t, "state"),
                   count_of(moved, t, "moved"), count_of(total, t, "total"),
-                  cli_member(t, "target") != NULL ? cli_member_text(t, "target") : "their original queues",
+                  cli_member(t, "to") != NULL ? cli_member_text(t, "to") : "their original queues",
                   display_time(started, cli_member_integer(t, "started_ms")));
     if (cli_member(t, "error") != NULL)
         display_field("", "%s", cli_member_text(t, "error"));
@@ -207,8 +207,8 @@ static void print_description(const json_t *q)
         print_counts(q);
     else
         display_field("Counts", "unknown, because a leader did not respond; see `flotilla cluster status`");
-    if (cli_member(q, "move_task") != NULL)
-        print_move_task(cli_member(q, "move_task"));
+    if (cli_member(q, "redrive") != NULL)
+        print_redrive(cli_member(q, "redrive"));
     if (created_ms >= 0)
         display_field("Created", "%s", display_time(text, created_ms));
     if (changed_ms != created_ms)

@@ -1,10 +1,10 @@
 /* The operations on virtual hosts and queues. */
 #include "node/api/operations/queues.h"
 #include "node/api/operations/browse/figures.h"
+#include "node/api/operations/redrives.h"
 #include "node/api/values.h"
 #include "node/base/memory.h"
 #include "node/service/metadata_view.h"
-#include "node/service/queues/move_tasks.h"
 #include <stdio.h>
 
 const struct field queue_parameters[] = {QUEUE_PARAMETER, VHOST_PARAMETER, {0}};
@@ -134,22 +134,13 @@ static const struct field position_fields[] = {
     INTEGER("end_offset", REQUIRED, "The offset after the last record."),
     {0},
 };
-static const struct field move_task_fields[] = {
-    STRING("state", REQUIRED, "running, canceling, completed, canceled or failed."),
-    STRING("target", OPTIONAL, "Absent if each message returns to the queue in which it died."),
-    INTEGER("started_ms", REQUIRED, "The time of its start."),
-    INTEGER("moved", REQUIRED, "The messages that it has moved."),
-    INTEGER("total", REQUIRED, "The messages at its start."),
-    STRING("error", OPTIONAL, "The reason why it has failed."),
-    {0},
-};
 static const struct field queue_fields[] = {
     SUMMARY_FIELDS,
     MAP("effective_settings", REQUIRED, "All settings, with the defaults of those that are not set."),
     BINDING_LIST_FIELDS,
     QUEUE_FIGURE_FIELDS,
     OBJECT("positions", OPTIONAL | LIST, position_fields, "The progress in each partition."),
-    OBJECT("move_task", OPTIONAL, move_task_fields, "The newest move task."),
+    OBJECT("redrive", OPTIONAL, redrive_fields, "The newest redrive."),
     {0},
 };
 
@@ -252,22 +243,6 @@ static void list_queues(struct api_call *call)
     vhost_find(call->session, api_definition_req(call), api_vhost(call), on_queues_current);
 }
 
-static json_t *describe_move_task(const struct queue_meta *q, const struct queue_stats *stats)
-{
-    static const char *const states[] = {[MOVE_TASK_RUNNING] = "running",
-                                         [MOVE_TASK_CANCELING] = "canceling",
-                                         [MOVE_TASK_COMPLETED] = "completed",
-                                         [MOVE_TASK_CANCELED] = "canceled",
-                                         [MOVE_TASK_FAILED] = "failed"};
-    const Flotilla__MoveTaskRecord *t = q->move_tasks[0];
-    return json_pack(
-        "{ss so* sI sI sI so*}", "state", states[t->state <= MOVE_TASK_FAILED ? t->state : MOVE_TASK_FAILED],
-        "target", t->target[0] != 0 ? value_of_text(t->target) : NULL, "started_ms",
-        (json_int_t)t->started_ms, "moved",
-        (json_int_t)(t == queue_active_move_task(q) ? move_task_progress(t, stats) : t->moved), "total",
-        (json_int_t)t->total, "error", t->error_message[0] != 0 ? value_of_text(t->error_message) : NULL);
-}
-
 static void add_progress(struct api_call *call, uint64_t queue_id, json_t *result,
                          const struct inspect_req *req)
 {
@@ -282,7 +257,7 @@ static void add_progress(struct api_call *call, uint64_t queue_id, json_t *resul
     }
     json_object_set_new(result, "positions", positions);
     if (q != NULL && q->move_task_count > 0)
-        json_object_set_new(result, "move_task", describe_move_task(q, &req->stats));
+        json_object_set_new(result, "redrive", redrive_describe(q->move_tasks[0], &req->stats));
 }
 
 /* The result has the documentation's order, with the labels at the end. */

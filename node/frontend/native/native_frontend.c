@@ -1,6 +1,7 @@
 /* Creates and frees the shared state of the native frontend, and registers its metrics. */
 #include "node/frontend/native/native_frontend.h"
 #include "node/base/memory.h"
+#include "node/frontend/native/dispatch.h"
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -12,10 +13,7 @@ struct native_metrics {
 
 static bool is_request(unsigned type)
 {
-    if (type >= FRAME_PEER_HELLO && type < FRAME_CALL)
-        return false;
-    return type >= FRAME_HELLO && type != FRAME_ERROR && type != FRAME_PUSH &&
-           type != FRAME_GROUP_ASSIGNMENT && type != FRAME_QUEUE_REPLY && type != FRAME_QUEUE_DELIVER;
+    return dispatch_request_descriptor((uint16_t)type) != NULL;
 }
 
 static void add_metrics(struct native_frontend *f, struct metrics *metrics)

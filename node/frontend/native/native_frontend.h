@@ -5,7 +5,7 @@
 #include "node/frontend/common/server.h"
 #include "proto/frame.h"
 
-enum { NATIVE_REQUEST_TYPES = FRAME_SCHEMA_REGISTRY + 1 };
+enum { NATIVE_REQUEST_TYPES = FRAME_CALL + 1 };
 
 struct native_metrics;
 

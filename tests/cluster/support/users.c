@@ -2,7 +2,7 @@
 #include "tests/cluster/support/users.h"
 
 #include "client/cli/util/operation.h"
-#include "node/security/access_json.h"
+#include "proto/security/access_json.h"
 #include "proto/security/base64.h"
 #include <string.h>
 #include <sys/random.h>

@@ -1,8 +1,8 @@
 /* Sends the administrator's requests and records their outcomes; see administrator.h. */
 #include "tests/sim/security/administrator.h"
 #include "node/base/assert.h"
-#include "node/security/access_json.h"
 #include "proto/error.h"
+#include "proto/security/access_json.h"
 #include "proto/util/units.h"
 #include <stdio.h>
 

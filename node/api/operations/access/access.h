@@ -1,6 +1,6 @@
 /* What the operations on users, ACLs and quotas share. */
-#ifndef API_OPERATIONS_ACCESS_H
-#define API_OPERATIONS_ACCESS_H
+#ifndef API_OPERATIONS_ACCESS_ACCESS_H
+#define API_OPERATIONS_ACCESS_ACCESS_H
 
 #include "node/api/operations/admin.h"
 #include "node/service/access/access_admin.h"

@@ -1,5 +1,5 @@
 /* Converts ACLs and credentials to and from JSON; see access_json.h. */
-#include "node/security/access_json.h"
+#include "proto/security/access_json.h"
 #include "proto/security/base64.h"
 #include <stdint.h>
 #include <string.h>

@@ -1,6 +1,6 @@
 /* Helpers of the commands that place replicas: parsing and printing lists of nodes, and waiting for moves. */
-#ifndef CLI_UTIL_PLACEMENT_H
-#define CLI_UTIL_PLACEMENT_H
+#ifndef CLI_ADMIN_PLACEMENT_H
+#define CLI_ADMIN_PLACEMENT_H
 
 #include "client/cli/util/operation.h"
 #include "client/cli/util/progress.h"

@@ -1,6 +1,6 @@
 /* Converts ACLs, filters and credentials to and from the JSON objects of the API. */
-#ifndef SECURITY_ACCESS_JSON_H
-#define SECURITY_ACCESS_JSON_H
+#ifndef PROTO_SECURITY_ACCESS_JSON_H
+#define PROTO_SECURITY_ACCESS_JSON_H
 
 #include "proto/security/acl.h"
 #include "proto/security/scram.h"

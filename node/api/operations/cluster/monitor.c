@@ -76,7 +76,8 @@ static const struct field sample_fields[] = {
 static const struct field history_result[] = {
     INTEGER("interval_ms", REQUIRED, "The time between samples."),
     OBJECT("samples", REQUIRED | LIST, sample_fields,
-           "Up to an hour of samples, oldest first. They may have gaps. A value is absent if a node's report or a leader is missing."),
+           "Up to an hour of samples, oldest first. They may have gaps. A value is absent if a node's report "
+           "or a leader is missing."),
     {0},
 };
 

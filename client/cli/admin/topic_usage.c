@@ -1,5 +1,5 @@
 /* Computes the rates of topics; see topic_usage.h. */
-#include "client/cli/util/topic_usage.h"
+#include "client/cli/admin/topic_usage.h"
 
 static void add_rates(const struct topic_usage *now, const struct topic_usage *before)
 {

@@ -1,5 +1,5 @@
 /* The operations on users, their passwords and their access keys. */
-#include "node/api/operations/access.h"
+#include "node/api/operations/access/access.h"
 #include "node/api/values.h"
 #include "node/service/access/authorize.h"
 #include "node/service/metadata_view.h"

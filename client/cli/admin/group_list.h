@@ -1,12 +1,12 @@
 /* Lists all consumer groups, for the commands that must not miss one. */
-#ifndef CLI_UTIL_GROUP_LIST_H
-#define CLI_UTIL_GROUP_LIST_H
+#ifndef CLI_ADMIN_GROUP_LIST_H
+#define CLI_ADMIN_GROUP_LIST_H
 
 #include "client/cli/util/operation.h"
 
 /* Runs listGroups like cli_client_call. If a coordinator is missing, it waits, and then fails instead of
  * returning an incomplete list. */
-int group_list_fetch(struct flotilla_client *client, bool with_lag, int timeout_ms, json_t **list, char *error,
-                     size_t error_size);
+int group_list_fetch(struct flotilla_client *client, bool with_lag, int timeout_ms, json_t **list,
+                     char *error, size_t error_size);
 
 #endif

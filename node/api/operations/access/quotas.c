@@ -1,5 +1,5 @@
 /* The operations that list and change quotas. */
-#include "node/api/operations/access.h"
+#include "node/api/operations/access/access.h"
 #include "node/api/values.h"
 #include <string.h>
 

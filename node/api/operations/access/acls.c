@@ -1,8 +1,8 @@
 /* The operations that list, create, delete and explain ACLs. */
-#include "node/api/operations/access.h"
+#include "node/api/operations/access/access.h"
 #include "node/api/values.h"
-#include "node/security/access_json.h"
 #include "node/service/access/authorize.h"
+#include "proto/security/access_json.h"
 
 #define RESOURCES "topic, group, cluster, transactional-id, queue, exchange, subject or schema"
 #define OPERATIONS                                                                                           \

@@ -1,4 +1,4 @@
-#include "client/cli/util/placement.h"
+#include "client/cli/admin/placement.h"
 
 #include <ctype.h>
 #include <inttypes.h>

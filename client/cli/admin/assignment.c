@@ -1,5 +1,5 @@
 /* A sorted array of the partitions that a consumer reads. */
-#include "client/cli/util/assignment.h"
+#include "client/cli/admin/assignment.h"
 
 #include <inttypes.h>
 #include <stdlib.h>

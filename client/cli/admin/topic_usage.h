@@ -1,6 +1,6 @@
 /* Lists topics with their sizes, and computes their rates from two such lists. */
-#ifndef CLI_UTIL_TOPIC_USAGE_H
-#define CLI_UTIL_TOPIC_USAGE_H
+#ifndef CLI_ADMIN_TOPIC_USAGE_H
+#define CLI_ADMIN_TOPIC_USAGE_H
 
 #include "client/cli/util/operation.h"
 

@@ -1,6 +1,6 @@
 /* The partitions that `flotilla consume` currently reads, and which of them it has read to the end. */
-#ifndef CLI_UTIL_ASSIGNMENT_H
-#define CLI_UTIL_ASSIGNMENT_H
+#ifndef CLI_ADMIN_ASSIGNMENT_H
+#define CLI_ADMIN_ASSIGNMENT_H
 
 #include "client/cli/cli.h"
 

@@ -1,15 +1,15 @@
 /* Lists all consumer groups; see group_list.h. */
-#include "client/cli/util/group_list.h"
+#include "client/cli/admin/group_list.h"
 
 static int fetch(struct flotilla_client *client, bool with_lag, int timeout_ms, json_t **list, char *error,
                  size_t error_size)
 {
-    return cli_client_call(client, "listGroups", json_pack("{sb}", "figures", with_lag), true, timeout_ms, list,
-                           error, error_size);
+    return cli_client_call(client, "listGroups", json_pack("{sb}", "figures", with_lag), true, timeout_ms,
+                           list, error, error_size);
 }
 
-int group_list_fetch(struct flotilla_client *client, bool with_lag, int timeout_ms, json_t **list, char *error,
-                     size_t error_size)
+int group_list_fetch(struct flotilla_client *client, bool with_lag, int timeout_ms, json_t **list,
+                     char *error, size_t error_size)
 {
     int rc = fetch(client, with_lag, timeout_ms, list, error, error_size);
     if (!cli_member_is_true(*list, "incomplete"))
