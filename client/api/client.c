@@ -1,6 +1,7 @@
 /* Implements the public client's lifecycle, and the waiters, results and blocking requests that the other API
  * files use. */
 #include "client/api/client.h"
+#include "proto/util/memory.h"
 #include <stdarg.h>
 #include <time.h>
 
@@ -291,10 +292,8 @@ struct arena *client_result_arena(void *body)
 
 void *client_result_alloc(void *body, size_t size)
 {
-    void *p = arena_alloc(&result_of(body)->arena, size);
+    void *p = memory_checked(arena_alloc(&result_of(body)->arena, size));
 
-    if (p == NULL)
-        abort();
     return memset(p, 0, size);
 }
 
@@ -345,9 +344,7 @@ static void on_request_end(void *data, int status, const char *message, const ui
     struct client_waiter *w = &((struct request_run *)data)->waiter;
 
     if (status == 0 && size > 0) {
-        w->header = malloc(size);
-        if (w->header == NULL)
-            abort();
+        w->header = memory_alloc(size);
         memcpy(w->header, header, size);
         w->header_size = size;
     }

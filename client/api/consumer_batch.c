@@ -1,5 +1,6 @@
 /* Implements the public batch accessors, which iterate over a received batch without copying its records. */
 #include "client/core/consumer/inbox.h"
+#include "proto/util/memory.h"
 
 /* Limit on the decompressed size of a batch. It is larger than the largest uncompressed batch that a node
  * accepts. */
@@ -66,9 +67,7 @@ static void batch_set_error(struct flotilla_batch *batch, int status)
 static void use_headers(struct flotilla_batch *batch, const struct record *from)
 {
     if (from->header_count > batch->header_capacity) {
-        batch->headers = realloc(batch->headers, from->header_count * sizeof(*batch->headers));
-        if (batch->headers == NULL)
-            abort();
+        batch->headers = memory_realloc(batch->headers, from->header_count * sizeof(*batch->headers));
         batch->header_capacity = from->header_count;
     }
     for (size_t i = 0; i < from->header_count; i++) {

@@ -1,5 +1,6 @@
 /* Implements the public consumer's group membership: joining, leaving and rebalance callbacks. */
 #include "client/api/consumer.h"
+#include "proto/util/memory.h"
 
 enum { REBALANCE_POLL_MS = 5, MIN_PARTITION_CAPACITY = 16 };
 
@@ -7,8 +8,8 @@ enum { REBALANCE_POLL_MS = 5, MIN_PARTITION_CAPACITY = 16 };
 
 static void run_rebalance_cb(struct flotilla_consumer *consumer, const struct inbox_rebalance *r)
 {
-    struct flotilla_partition *partitions = core_alloc((r->count + 1) * sizeof(*partitions));
-    const struct flotilla_partition **pointers = core_alloc((r->count + 1) * sizeof(*pointers));
+    struct flotilla_partition *partitions = memory_zalloc((r->count + 1) * sizeof(*partitions));
+    const struct flotilla_partition **pointers = memory_zalloc((r->count + 1) * sizeof(*pointers));
 
     for (size_t i = 0; i < r->count; i++) {
         partitions[i].topic = inbox_partition_topic(r->partitions[i]);

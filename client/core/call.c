@@ -1,6 +1,7 @@
 /* Implements calls. A call is a single request that is routed to its target node and retried with backoff
  * until its deadline. */
 #include "client/core/internal.h"
+#include "proto/util/memory.h"
 
 struct core_call {
     struct core_work work;
@@ -272,7 +273,7 @@ static void call_on_timer(struct core *core, struct core_timer *timer)
 
 void core_call_start(struct core *core, const struct core_call_options *options)
 {
-    struct core_call *call = core_alloc(sizeof(*call));
+    struct core_call *call = memory_zalloc(sizeof(*call));
 
     call->options = *options;
     call->work.run = call_run;

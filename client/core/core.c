@@ -1,21 +1,13 @@
 /* Implements the client core's lifecycle, work queue, retry backoff and error classification. */
 #include "client/core/internal.h"
 #include "proto/bytes.h"
+#include "proto/util/memory.h"
 #include <stdarg.h>
 
 enum {
     ARENA_LIMIT = 64 * 1024 * 1024,
     STATUS_TAG = 1 << 3 | 2, /* The protobuf tag of field 1, which is the Status in every response. */
 };
-
-void *core_alloc(size_t size)
-{
-    void *p = calloc(1, size);
-
-    if (p == NULL)
-        abort();
-    return p;
-}
 
 static uint64_t statistics_interval(const struct core *core)
 {
@@ -49,7 +41,7 @@ void core_statistics(const struct core *core, struct flotilla_statistics *out)
 struct core *core_create(const struct client_settings *settings, const struct core_io *io, uint64_t seed,
                          uint64_t now_ns)
 {
-    struct core *core = core_alloc(sizeof(*core));
+    struct core *core = memory_zalloc(sizeof(*core));
 
     core->settings = *settings;
     core->io = *io;
@@ -90,7 +82,7 @@ bool core_add_bootstrap(struct core *core, const char *host, uint16_t port)
 {
     if (core->endpoint_count == CORE_MAX_CONNECTIONS || strlen(host) >= sizeof(core->endpoints[0]->host))
         return false;
-    struct core_endpoint *e = core_alloc(sizeof(*e));
+    struct core_endpoint *e = memory_zalloc(sizeof(*e));
     core_endpoint_init(core, e, host, port, 0);
     return true;
 }

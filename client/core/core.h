@@ -148,8 +148,6 @@ struct core_call_options {
 };
 void core_call(struct core *core, const struct core_call_options *options);
 
-void *core_alloc(size_t size); /* Returns zeroed memory. Aborts if memory is exhausted. */
-
 /* Passes a key=value message to the application's log callback, if there is one. */
 void core_log(struct core *core, enum flotilla_log_level level, const char *format, ...)
     __attribute__((format(printf, 3, 4)));

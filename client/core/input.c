@@ -1,6 +1,7 @@
 /* Splits a connection's input into frames and dispatches them to requests, subscriptions, group members,
  * senders and receivers. */
 #include "client/core/connection.h"
+#include "proto/util/memory.h"
 
 enum { INPUT_SIZE = 64 * 1024 };
 
@@ -176,9 +177,7 @@ static void input_parse_large(struct core_endpoint *e)
 
 void core_input_begin(struct core_endpoint *e)
 {
-    e->input = malloc(INPUT_SIZE);
-    if (e->input == NULL)
-        abort();
+    e->input = memory_alloc(INPUT_SIZE);
 }
 
 void core_input_reset(struct core_endpoint *e)

@@ -11,6 +11,7 @@
 #include "proto/error.h"
 #include "proto/frame.h"
 #include "proto/schema/client.pb-c.h"
+#include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -18,7 +19,6 @@
 
 #define CORE_MS 1000000ULL
 /* Returns the struct of `type` that contains `member` at `pointer`. */
-#define container_of(pointer, type, member) ((type *)((char *)(pointer)-offsetof(type, member)))
 
 enum {
     CORE_BACKOFF_MIN_MS = 5, /* The retry backoff grows from this minimum to the maximum below. */

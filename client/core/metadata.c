@@ -1,5 +1,6 @@
 /* Implements the cache of nodes, topics and partition leaders, and routes requests with it. */
 #include "client/core/internal.h"
+#include "proto/util/memory.h"
 
 enum { MAX_PARTITIONS = 1000000, MAX_CONCURRENT_CONNECTS = 8 };
 
@@ -60,7 +61,7 @@ struct core_topic *core_topic_get(struct core *core, const char *name)
 
     if (topic != NULL)
         return topic;
-    topic = core_alloc(sizeof(*topic));
+    topic = memory_zalloc(sizeof(*topic));
     snprintf(topic->name, sizeof(topic->name), "%s", name);
     TAILQ_INSERT_TAIL(&core->metadata.topics, topic, link);
     core->metadata.topic_count++;
@@ -95,7 +96,7 @@ static void on_metadata(struct core *core, struct core_request *request, int sta
 static void metadata_request(struct core *core, struct core_endpoint *e)
 {
     Flotilla__MetadataRequest m = FLOTILLA__METADATA_REQUEST__INIT;
-    char **names = core_alloc((core->metadata.topic_count + 1) * sizeof(char *));
+    char **names = memory_zalloc((core->metadata.topic_count + 1) * sizeof(char *));
 
     for (struct core_topic *t = TAILQ_FIRST(&core->metadata.topics); t != NULL; t = TAILQ_NEXT(t, link))
         names[m.n_topics++] = t->name;
@@ -210,9 +211,7 @@ static void topic_resize(struct core_topic *topic, uint32_t count)
 {
     if (count <= topic->partition_count)
         return;
-    topic->leaders = realloc(topic->leaders, count * sizeof(struct core_leader));
-    if (topic->leaders == NULL)
-        abort();
+    topic->leaders = memory_realloc(topic->leaders, count * sizeof(struct core_leader));
     memset(topic->leaders + topic->partition_count, 0,
            (count - topic->partition_count) * sizeof(struct core_leader));
     topic->partition_count = count;
@@ -312,7 +311,7 @@ static void endpoint_set_address(struct core_endpoint *e, const Flotilla__NodeIn
 static struct core_endpoint *node_add(struct core *core, const Flotilla__NodeInfo *info)
 {
     if (core->endpoint_count < CORE_MAX_CONNECTIONS) {
-        struct core_endpoint *e = core_alloc(sizeof(*e));
+        struct core_endpoint *e = memory_zalloc(sizeof(*e));
         core_endpoint_init(core, e, info->host, (uint16_t)info->port, info->id);
         return e;
     }

@@ -1,5 +1,6 @@
 /* Implements a connection's output queue and its table of requests that await a response. */
 #include "client/core/connection.h"
+#include "proto/util/memory.h"
 
 enum { FIRST_SLOTS = 16 };
 
@@ -16,7 +17,7 @@ struct core_out {
 
 struct core_wire *core_wire_create(void)
 {
-    struct core_wire *wire = core_alloc(sizeof(*wire));
+    struct core_wire *wire = memory_zalloc(sizeof(*wire));
 
     wire->references = 1;
     return wire;
@@ -40,10 +41,8 @@ static size_t out_payload_size(const struct core_out *out)
 static struct core_out *out_create(uint16_t type, uint64_t correlation, size_t header_size,
                                    struct core_wire *payload)
 {
-    struct core_out *out = malloc(sizeof(*out) + FRAME_HEAD_SIZE + header_size);
+    struct core_out *out = memory_alloc(sizeof(*out) + FRAME_HEAD_SIZE + header_size);
 
-    if (out == NULL)
-        abort();
     out->payload = payload;
     out->sent = NULL;
     out->data = NULL;
@@ -146,7 +145,7 @@ static void request_slots_grow(struct core_endpoint *e)
     struct core_request **old = e->slots;
 
     e->slot_count = old_count != 0 ? 2 * old_count : FIRST_SLOTS;
-    e->slots = core_alloc(e->slot_count * sizeof(struct core_request *));
+    e->slots = memory_zalloc(e->slot_count * sizeof(struct core_request *));
     for (size_t i = 0; i < old_count; i++)
         if (old[i] != NULL)
             *request_slot(e, old[i]->correlation) = old[i];

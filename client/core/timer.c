@@ -1,5 +1,6 @@
 /* Implements the binary heap of timers. */
 #include "client/core/timer.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 static void heap_store(struct core_timers *t, size_t at, struct core_timer *timer)
@@ -40,9 +41,7 @@ static void heap_reserve(struct core_timers *t)
     if (t->count + 1 < t->capacity)
         return;
     t->capacity = t->capacity != 0 ? 2 * t->capacity : 16;
-    t->heap = realloc(t->heap, t->capacity * sizeof(struct core_timer *));
-    if (t->heap == NULL)
-        abort();
+    t->heap = memory_realloc(t->heap, t->capacity * sizeof(struct core_timer *));
 }
 
 void core_timer_set(struct core_timers *timers, struct core_timer *timer, uint64_t at_ns)

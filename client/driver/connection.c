@@ -1,6 +1,7 @@
 /* Implements the driver's TCP connections: name resolution, connecting, reading and writing, with or without
  * TLS. */
 #include "client/driver/connection.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 
@@ -255,9 +256,7 @@ static struct driver_connection *connection_get(struct driver *driver, uint32_t 
 
     if (c != NULL)
         return c;
-    c = calloc(1, sizeof(*c));
-    if (c == NULL)
-        abort();
+    c = memory_zalloc(sizeof(*c));
     c->driver = driver;
     c->number = number;
     driver->connections[number] = c;

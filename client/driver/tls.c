@@ -2,6 +2,7 @@
 #include "client/driver/tls.h"
 #include "proto/error.h"
 #include "proto/security/secret.h"
+#include "proto/util/memory.h"
 #include <openssl/err.h>
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
@@ -169,7 +170,7 @@ bool client_tls_refresh(struct client_tls *tls, char *error, size_t error_size)
 
 struct client_tls *client_tls_create(const struct client_security *security, char *error, size_t error_size)
 {
-    struct client_tls *tls = core_alloc(sizeof(*tls));
+    struct client_tls *tls = memory_zalloc(sizeof(*tls));
 
     strcpy(tls->files[CA_FILE].path, security->ca_file);
     strcpy(tls->files[CERT_FILE].path, security->cert_file);
@@ -219,7 +220,7 @@ static bool session_expect_name(struct client_tls_session *s)
 
 struct client_tls_session *client_tls_session_create(struct client_tls *tls, const char *host)
 {
-    struct client_tls_session *s = core_alloc(sizeof(*s));
+    struct client_tls_session *s = memory_zalloc(sizeof(*s));
     BIO *bio = BIO_new(tls->method);
 
     snprintf(s->name, sizeof(s->name), "%s", tls->server_name[0] != '\0' ? tls->server_name : host);

@@ -2,6 +2,7 @@
 #include "client/driver/uv.h"
 #include "client/driver/connection.h"
 #include "proto/security/secret.h"
+#include "proto/util/memory.h"
 #include "proto/util/thread.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -253,7 +254,7 @@ static bool driver_load_security(struct driver *driver, const struct client_secu
         return true;
     driver->tls = client_tls_create(security, error, error_size);
     if (driver->tls != NULL)
-        driver->ciphertext = core_alloc(DRIVER_CIPHERTEXT_SIZE);
+        driver->ciphertext = memory_zalloc(DRIVER_CIPHERTEXT_SIZE);
     return driver->tls != NULL;
 }
 
@@ -272,7 +273,7 @@ static void driver_free(struct driver *driver)
 int driver_create(struct driver **out, const struct client_settings *settings,
                   const struct client_security *security, char *error, size_t error_size)
 {
-    struct driver *driver = core_alloc(sizeof(*driver));
+    struct driver *driver = memory_zalloc(sizeof(*driver));
     struct core_io io = {
         .data = driver,
         .connect = driver_connection_open,
@@ -352,10 +353,8 @@ static void task_submit(struct driver *driver, struct driver_task *task)
 
 void driver_post(struct driver *driver, void (*run)(struct core *core, void *data), void *data)
 {
-    struct driver_task *task = calloc(1, sizeof(*task));
+    struct driver_task *task = memory_zalloc(sizeof(*task));
 
-    if (task == NULL)
-        abort();
     task->run = run;
     task->data = data;
     task_submit(driver, task);

@@ -3,8 +3,8 @@
 #include "node/api/decoding.h"
 #include "node/api/operations.h"
 #include "node/api/problem.h"
-#include "node/base/memory.h"
 #include "node/config/config.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,9 +1,9 @@
 /* Combines the results of several nodes; see gather.h. */
 #include "node/api/gather.h"
 #include "node/api/problem.h"
-#include "node/base/memory.h"
 #include "node/config/config.h"
 #include "node/service/metadata_view.h"
+#include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,7 +1,7 @@
 /* Converts values to and from JSON; see values.h. */
 #include "node/api/values.h"
-#include "node/base/memory.h"
 #include "proto/security/base64.h"
+#include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,10 +1,10 @@
 /* Parses initial-users-file; see initial_users.h. */
 #include "node/app/initial_users.h"
-#include "node/base/memory.h"
 #include "node/config/security_rules.h"
 #include "node/security/names.h"
 #include "node/storage/segment/segment.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,6 +1,5 @@
 #include "node/app/join.h"
 #include "node/app/listeners.h"
-#include "node/base/memory.h"
 #include "node/cluster/metadata/metadata.h"
 #include "node/config/identify.h"
 #include "node/env/limits.h"
@@ -8,6 +7,7 @@
 #include "node/storage/data_dir.h"
 #include "proto/error.h"
 #include "proto/schema/metadata.pb-c.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,6 +1,6 @@
 /* Collects the gauges that the modules keep of their own memory into one family, beside their limits. */
 #include "node/app/memory_metrics.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
 

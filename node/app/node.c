@@ -3,7 +3,6 @@
 #include "node/app/listeners.h"
 #include "node/app/node_events.h"
 #include "node/app/node_internal.h"
-#include "node/base/memory.h"
 #include "node/config/identify.h"
 #include "node/config/memory_budget.h"
 #include "node/env/limits.h"
@@ -23,6 +22,7 @@
 #include "node/transaction/host.h"
 #include "proto/batch.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>

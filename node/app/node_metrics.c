@@ -2,7 +2,7 @@
  * Raft guards. */
 #include "node/app/memory_metrics.h"
 #include "node/app/node_internal.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <math.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,7 +1,7 @@
 /* Implements reference-counted buffers and slices. */
 #include "node/base/buf.h"
 #include "node/base/assert.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 

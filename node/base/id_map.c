@@ -1,7 +1,7 @@
 /* Implements the open-addressing hash table for ids. */
 #include "node/base/id_map.h"
 #include "node/base/assert.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 enum { MIN_CAPACITY = 16 };

@@ -1,8 +1,8 @@
 /* Formats log lines and maintains the ring buffer of recent lines. */
 #include "node/base/logger.h"
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "proto/util/log_output.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdbool.h>

@@ -1,7 +1,7 @@
 /* Implements the metrics registry and its Prometheus output. */
 #include "node/base/metrics.h"
 #include "node/base/assert.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <math.h>
 #include <stdarg.h>
 #include <stdio.h>

@@ -1,6 +1,6 @@
 /* Implements the sorted set with binary search. */
 #include "node/base/sorted_set.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 

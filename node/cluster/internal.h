@@ -7,7 +7,6 @@
 #include "node/base/hash.h"
 #include "node/base/id_set.h"
 #include "node/base/log_limit.h"
-#include "node/base/memory.h"
 #include "node/base/metrics.h"
 #include "node/cluster/clock_check.h"
 #include "node/cluster/cluster.h"
@@ -19,6 +18,7 @@
 #include "node/cluster/nodes/peers.h"
 #include "node/cluster/retry.h"
 #include "node/cluster/upgrade.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 
 enum {

@@ -1,9 +1,9 @@
 /* Reads the configuration file, a YAML mapping of settings. It uses libyaml's event API, so every error has a
  * line number. */
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/config/settings.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>

@@ -1,10 +1,10 @@
 #include "node/config/identify.h"
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/env/tls.h"
 #include "node/storage/data_dir.h"
 #include "proto/bytes.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 #include <openssl/evp.h>
 #include <stdio.h>

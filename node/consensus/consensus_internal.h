@@ -6,7 +6,6 @@
 #include "node/base/hash.h"
 #include "node/base/id_map.h"
 #include "node/base/log_limit.h"
-#include "node/base/memory.h"
 #include "node/base/node_set.h"
 #include "node/consensus/consensus.h"
 #include "node/consensus/quiescence/presence.h"
@@ -15,6 +14,7 @@
 #include "node/consensus/wire/message.h"
 #include "node/storage/throttle.h"
 #include "proto/arena.h"
+#include "proto/util/memory.h"
 
 enum { IN_SYNC_MAX = NODE_SET_MAX }; /* Maximum number of voters of a Raft group. */
 

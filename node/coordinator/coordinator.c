@@ -2,10 +2,10 @@
  * clients. */
 #include "node/coordinator/coordinator.h"
 
-#include "node/base/memory.h"
 #include "node/coordinator/coordinator_internal.h"
 #include "node/coordinator/state.h"
 #include "node/env/sabotage.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,6 +1,6 @@
 /* Deletes, on request, a group without members or the offsets of topics that no member subscribes to. */
-#include "node/base/memory.h"
 #include "node/coordinator/coordinator_internal.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 static void delete_batch(struct coordinator_delete_req *req);

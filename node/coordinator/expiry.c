@@ -1,8 +1,8 @@
 /* The periodic expiry pass. It deletes groups that have been empty for the retention period, with their
  * offsets; old offsets of topics that a stable group no longer subscribes to (KIP-496); and the offsets of
  * deleted topics. */
-#include "node/base/memory.h"
 #include "node/coordinator/coordinator_internal.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdlib.h>
 

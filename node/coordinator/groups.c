@@ -1,8 +1,8 @@
 /* Implements the parts that all coordinators of a node share: metrics, membership logging and group
  * queries. */
-#include "node/base/memory.h"
 #include "node/coordinator/coordinator_internal.h"
 #include "proto/kafka/consumer_protocol.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>

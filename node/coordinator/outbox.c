@@ -1,8 +1,8 @@
 /* Builds the outbox's record batches and proposes them to the partition. */
 #include "node/coordinator/outbox.h"
 
-#include "node/base/memory.h"
 #include "node/env/sabotage.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,8 +1,8 @@
 /* Implements set operations and protobuf conversion for struct partition_set. */
 #include "node/coordinator/partition_set.h"
 
-#include "node/base/memory.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,7 +1,7 @@
 /* Encodes records for __consumer_offsets. */
 #include "node/coordinator/records.h"
 
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 void group_records_init(struct group_records *r)

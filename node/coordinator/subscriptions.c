@@ -1,8 +1,8 @@
 /* Implements subscription sets as hash tables of topic names and patterns. */
 #include "node/coordinator/subscriptions.h"
-#include "node/base/memory.h"
 #include "node/coordinator/native/engine_internal.h"
 #include "proto/kafka/consumer_protocol.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 struct subscribed_name {

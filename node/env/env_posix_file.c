@@ -1,7 +1,7 @@
 /* File operations of the production environment. */
-#include "node/base/memory.h"
 #include "node/env/env_ops.h"
 #include "node/env/env_posix.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <errno.h>
 #include <fcntl.h>

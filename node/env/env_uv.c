@@ -1,9 +1,9 @@
 /* The production environment: a libuv loop, timers on a timerfd, deferred tasks and signals. */
 #include "node/env/env_uv.h"
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/env/env_posix.h"
 #include "node/env/http/curl_client.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <errno.h>
 #include <signal.h>

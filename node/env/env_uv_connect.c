@@ -1,8 +1,8 @@
 /* Outgoing connections. The name is resolved first; the connect timeout does not apply to that step. Then the
  * addresses are tried one after another, each with the full timeout. */
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/env/env_uv.h"
+#include "proto/util/memory.h"
 #include "proto/util/name_lookup.h"
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,8 +1,8 @@
 /* Listeners, with their own accept loop on a plain socket. libuv's accept loop cannot be paused: when file
  * descriptors run out, it would either spin or drop waiting connections. */
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/env/env_uv.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <errno.h>
 #include <netdb.h>

@@ -1,7 +1,7 @@
 /* Posts from other threads: a mutex-protected list and a handle that wakes the loop. */
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/env/env_uv.h"
+#include "proto/util/memory.h"
 #include <pthread.h>
 #include <stdlib.h>
 

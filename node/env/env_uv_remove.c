@@ -4,9 +4,9 @@
  * half a second or more. A large file is therefore only unlinked immediately. A thread then truncates it in
  * chunks, with pauses proportional to the time that each chunk takes, as RocksDB's DeleteScheduler does. The
  * kernel frees any remainder when the process exits. */
-#include "node/base/memory.h"
 #include "node/env/env_posix.h"
 #include "node/env/env_uv.h"
+#include "proto/util/memory.h"
 #include "proto/util/thread.h"
 #include "proto/util/units.h"
 #include <errno.h>

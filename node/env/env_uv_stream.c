@@ -1,8 +1,8 @@
 /* Established TCP streams. Reads go directly into the owner's memory, and writes come directly from the
  * slices. */
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/env/env_uv.h"
+#include "proto/util/memory.h"
 #include <arpa/inet.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,8 +1,8 @@
 /* The worker thread pool. libuv's pool is not used because it has 4 threads unless an environment variable is
  * set, and the fdatasync calls of many files must run concurrently. */
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/env/env_uv.h"
+#include "proto/util/memory.h"
 #include "proto/util/thread.h"
 #include <pthread.h>
 #include <stdlib.h>

@@ -1,6 +1,6 @@
 /* Implements the timer that trims the heap. */
 #include "node/env/heap_trim_timer.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 
 static void on_timer(struct env_timer *timer)
 {

@@ -1,7 +1,7 @@
 /* Implements the binary heap of timers. */
 #include "node/env/timer_heap.h"
 #include "node/base/assert.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 void timer_heap_init(struct timer_heap *h)

@@ -3,7 +3,7 @@
 #include "node/partition/internal.h"
 
 #include "node/base/assert.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,7 +1,7 @@
 /* Removes the files and the journal record of a deleted or moved replica. */
 #include "node/partition/internal.h"
 
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 

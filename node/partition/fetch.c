@@ -8,8 +8,8 @@
 #include "node/partition/internal.h"
 
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/env/sabotage.h"
+#include "proto/util/memory.h"
 #include <string.h>
 
 static void read_more(struct fetch_req *req);

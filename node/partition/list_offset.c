@@ -1,7 +1,7 @@
 /* Implements ListOffsets: finds the start offset, the end offset, or the offset for a timestamp. */
 #include "node/partition/internal.h"
 
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <string.h>
 
 /* Limit on concurrent timestamp searches per node. Each may occupy a worker thread and hold a decompressed

@@ -1,7 +1,7 @@
 /* Registers the node-wide and per-partition metrics for produce, fetch and scrub. */
 #include "node/partition/internal.h"
 
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdio.h>
 #include <stdlib.h>

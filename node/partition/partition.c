@@ -3,10 +3,10 @@
 #include "node/partition/internal.h"
 
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/env/limits.h"
 #include "node/env/sabotage.h"
 #include "node/partition/internal_topic.h"
+#include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -3,8 +3,8 @@
 #include "node/partition/internal.h"
 
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/env/sabotage.h"
+#include "proto/util/memory.h"
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>

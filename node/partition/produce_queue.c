@@ -1,9 +1,9 @@
 /* Validates produced batches in order, on the event loop or on worker threads (see produce_queue.h). */
 #include "node/partition/internal.h"
 
-#include "node/base/memory.h"
 #include "node/env/limits.h"
 #include "node/partition/record_check.h"
+#include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -3,10 +3,10 @@
  * Only a partition's leader enforces the limits. It rejects new producers while a limit is reached, and it
  * proposes the expiry of idle producers to the partition's log. Followers apply the committed commands, so
  * all replicas have identical tables regardless of their clocks and settings. */
-#include "node/base/memory.h"
 #include "node/cluster/cluster.h"
 #include "node/env/sabotage.h"
 #include "node/partition/internal.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdio.h>
 

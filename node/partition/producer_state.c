@@ -4,8 +4,8 @@
 
 #include "node/base/assert.h"
 #include "node/base/hash.h"
-#include "node/base/memory.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 

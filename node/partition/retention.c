@@ -15,10 +15,10 @@
 #include "node/partition/internal.h"
 #include "proto/util/units.h"
 
-#include "node/base/memory.h"
 #include "node/env/limits.h"
 #include "node/env/sabotage.h"
 #include "node/partition/internal_topic.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 
 /* Every trim costs a log entry and a snapshot, so a private partition waits until it frees this much. */

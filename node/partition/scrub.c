@@ -1,8 +1,8 @@
 /* Implements the background verification of stored data (see scrub.h). */
 #include "node/partition/scrub.h"
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/partition/internal.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
 

@@ -2,9 +2,9 @@
  * of compaction, and the state of the state machine or the extension. */
 #include "node/partition/internal.h"
 
-#include "node/base/memory.h"
 #include "node/env/sabotage.h"
 #include "proto/schema/storage.pb-c.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 /* Storage for the messages that a PartitionState points to while it is packed. */

@@ -1,10 +1,10 @@
 #include "node/queue/engine.h"
-#include "node/base/memory.h"
 #include "node/env/sabotage.h"
 #include "node/queue/engine_probe.h"
 #include "node/queue/leader/leader.h"
 #include "node/queue/table/state_entry.h"
 #include "proto/crc32c.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 enum { SNAPSHOT_FORMAT = 1 };

@@ -2,9 +2,9 @@
 #include "node/queue/host_internal.h"
 
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/cluster/routing_lease.h"
 #include "node/queue/records/record_cache.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -3,8 +3,8 @@
  * constantly. */
 #include "node/queue/host_internal.h"
 
-#include "node/base/memory.h"
 #include "node/queue/records/record_cache.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -199,9 +199,9 @@ void host_metrics_wake(struct queue_host *host)
 }
 
 size_t queue_host_each_backlog(const struct queue_host *host, uint64_t window_ms,
-                             void (*each)(void *data, const struct queue_meta *q, uint64_t ready,
-                                          bool has_dead_letters),
-                             void *data)
+                               void (*each)(void *data, const struct queue_meta *q, uint64_t ready,
+                                            bool has_dead_letters),
+                               void *data)
 {
     for (const struct queue_series *s = host->metrics.series; s != NULL; s = s->hh.next) {
         uint64_t ready = s->gauges[GAUGE_DEAD] > 0 ? 0 : (uint64_t)s->gauges[GAUGE_READY];

@@ -2,9 +2,9 @@
 #include "node/queue/host_internal.h"
 
 #include "node/base/id_map.h"
-#include "node/base/memory.h"
 #include "node/partition/partition.h"
 #include "node/storage/log/log.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -4,8 +4,8 @@
  * A failed request is retried only while its reason still holds on this node. */
 #include "node/queue/host_internal.h"
 
-#include "node/base/memory.h"
 #include "node/cluster/queue_changes.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdio.h>

@@ -2,9 +2,9 @@
 #include "node/queue/link.h"
 
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/rpc/channel.h"
 #include "proto/arena.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 enum {

@@ -15,12 +15,12 @@
 #include "node/base/assert.h"
 #include "node/base/id_set.h"
 #include "node/base/log_limit.h"
-#include "node/base/memory.h"
 #include "node/rpc/join.h"
 #include "node/rpc/rpc.h"
 #include "proto/arena.h"
 #include "proto/error.h"
 #include "proto/schema/peer.pb-c.h"
+#include "proto/util/memory.h"
 
 enum {
     /* The correlation id of the periodic pings. The pings of liveness probes use higher ones. */

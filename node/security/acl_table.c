@@ -1,9 +1,9 @@
 /* Stores ACLs and decides requests; see acl_table.h. */
 #include "node/security/acl_table.h"
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/base/sorted_set.h"
 #include "node/security/names.h"
+#include "proto/util/memory.h"
 #include <arpa/inet.h>
 #include <stdlib.h>
 #include <string.h>

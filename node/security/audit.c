@@ -1,7 +1,7 @@
 /* Encodes audit events and appends them to a file. The worker opens the file for each batch, so an external
  * tool may also rename or truncate it. */
 #include "node/security/audit.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <jansson.h>
 #include <stdio.h>

@@ -1,9 +1,9 @@
 /* Runs one blocking libcurl transfer for each download. */
 #include "node/security/download.h"
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/config/address.h"
 #include "node/config/security_rules.h"
+#include "proto/util/memory.h"
 #include "proto/util/thread.h"
 #include <curl/curl.h>
 #include <stdio.h>

@@ -1,7 +1,7 @@
 /* Selects the key for a token, has cjose verify the signature, and checks the claims. */
 #include "node/security/jwt.h"
-#include "node/base/memory.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <cjose/cjose.h>
 #include <ctype.h>
 #include <jansson.h>

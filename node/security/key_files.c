@@ -1,10 +1,10 @@
 /* Turns the configured files into TLS contexts; see key_files.h. */
 #include "node/security/key_files.h"
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/config/security_rules.h"
 #include "node/security/keyring.h"
 #include "proto/security/secret.h"
+#include "proto/util/memory.h"
 #include <ctype.h>
 #include <openssl/crypto.h>
 #include <openssl/evp.h>

@@ -1,7 +1,7 @@
 /* Keeps the current key set of each kind of connection, and replaces it when its files change. */
 #include "node/security/keyring.h"
-#include "node/base/memory.h"
 #include "node/security/key_files.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdio.h>

@@ -4,10 +4,10 @@
  * rejection as fatal, so such a token waits for a download that starts after its arrival. */
 #include "node/security/oauth.h"
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/config/security_rules.h"
 #include "node/security/download.h"
 #include "node/security/jwt.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <openssl/err.h>
 #include <openssl/x509_vfy.h>

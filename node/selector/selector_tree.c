@@ -1,7 +1,7 @@
 /* Builds and frees the trees of selectors. */
 #include "node/selector/selector_tree.h"
 
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 void *selector_allocate(struct arena *arena, size_t size)

@@ -1,10 +1,10 @@
 /* The waits for metadata, partition leaders and coordinators; see discovery.h. */
 #include "node/service/discovery.h"
-#include "node/base/memory.h"
 #include "node/service/groups/group_op.h"
 #include "node/service/metadata_view.h"
 #include "node/service/transactions/transaction_op.h"
 #include "node/transaction/host.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <string.h>
 

@@ -1,8 +1,8 @@
 /* Probes the peers and then waits for elections; see leader_wait.h. */
 #include "node/service/leader_wait.h"
-#include "node/base/memory.h"
 #include "node/cluster/cluster.h"
 #include "node/service/service.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 /* The probe is allocated separately, so leader_wait.h does not need the headers of lower layers. */

@@ -1,7 +1,7 @@
 /* The per-client token buckets of a quota; see quota.h. */
 #include "node/service/quota.h"
 #include "node/base/hash.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
 #include <string.h>

@@ -1,10 +1,10 @@
 /* Sends and receives relayed requests; see relay.h. */
 #include "node/service/relay.h"
-#include "node/base/memory.h"
 #include "node/env/sabotage.h"
 #include "node/rpc/rpc.h"
 #include "proto/error.h"
 #include "proto/schema/relay_peer.pb-c.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 

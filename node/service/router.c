@@ -1,10 +1,10 @@
 /* Resolves partitions, and runs, queues and cancels the calls to them; see router.h. */
 #include "node/service/router.h"
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/partition/partition.h"
 #include "node/service/metadata_view.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <string.h>
 
 _Static_assert((int)PARTITION_ID_TOPIC_SIZE == (int)TOPIC_ID_SIZE, "a partition id contains a topic id");

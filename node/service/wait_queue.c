@@ -2,7 +2,7 @@
 #include "node/service/wait_queue.h"
 #include "node/base/assert.h"
 #include "node/base/hash.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
 

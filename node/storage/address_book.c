@@ -1,9 +1,9 @@
 /* Reads and writes the address book. */
 #include "node/storage/address_book.h"
-#include "node/base/memory.h"
 #include "node/storage/format.h"
 #include "node/storage/text_file.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>

@@ -1,8 +1,8 @@
 /* Measures the free disk space, and allocates and releases the reserve file. */
 #include "node/storage/disk_reserve.h"
-#include "node/base/memory.h"
 #include "node/storage/format.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdio.h>

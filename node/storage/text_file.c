@@ -1,8 +1,8 @@
 /* Reads and writes text files with a checksum. */
 #include "node/storage/text_file.h"
-#include "node/base/memory.h"
 #include "node/storage/segment/segment.h"
 #include "proto/crc32c.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,7 +1,7 @@
 /* Implements the rate limit for background I/O. */
 #include "node/storage/throttle.h"
 #include "node/base/assert.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 
 static const uint64_t interval_ns = 100 * NS_PER_MS;

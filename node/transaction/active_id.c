@@ -5,9 +5,9 @@
  * record. */
 #include "node/transaction/internal.h"
 
-#include "node/base/memory.h"
 #include "node/env/sabotage.h"
 #include "node/partition/extension.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdlib.h>

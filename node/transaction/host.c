@@ -1,8 +1,8 @@
 /* The life cycle of the transaction layer, and the topic __transaction_state with its state machine. */
 #include "node/transaction/internal.h"
 
-#include "node/base/memory.h"
 #include "proto/crc32c.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 enum {

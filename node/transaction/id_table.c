@@ -1,9 +1,9 @@
 /* Stores, encodes and decodes the states of transactional ids (see id_table.h). */
 #include "node/transaction/id_table.h"
 
-#include "node/base/memory.h"
 #include "proto/error.h"
 #include "proto/schema/transaction.pb-c.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 /* ---- usage ---- */

@@ -2,8 +2,8 @@
 #include "node/transaction/machine.h"
 
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 /* ---- states ---- */

@@ -1,9 +1,9 @@
 /* Writes the markers that a coordinator on another node has sent, and responds once each has a result. */
 #include "node/transaction/markers.h"
 
-#include "node/base/memory.h"
 #include "node/partition/transactions/transactions.h"
 #include "proto/schema/transaction.pb-c.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 struct received_markers {

@@ -2,9 +2,9 @@
 #include "node/transaction/markers.h"
 
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/partition/transactions/transactions.h"
 #include "proto/schema/transaction.pb-c.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
 

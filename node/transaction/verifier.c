@@ -3,9 +3,9 @@
  * no effect, and after the transaction's end the question's epoch is fenced. */
 #include "node/transaction/internal.h"
 
-#include "node/base/memory.h"
 #include "node/partition/transactions/transactions.h"
 #include "proto/schema/transaction.pb-c.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
 

@@ -3,7 +3,7 @@
  *
  *     bench_consensus [seconds per measurement, default 2] */
 #include "helper_cluster.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

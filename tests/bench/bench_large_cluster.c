@@ -8,8 +8,8 @@
 #include "node/app/join.h"
 #include "node/app/node_internal.h"
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/cluster/nodes/leave.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include "tests/sim/env/env_sim.h"
 #include <stdio.h>

@@ -8,9 +8,9 @@
  *
  *     bench_storage [seconds per measurement, default 2] [directory, default $TMPDIR or /tmp] */
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/storage/log/log.h"
 #include "proto/batch.h"
+#include "proto/util/memory.h"
 #include <fcntl.h>
 #include <inttypes.h>
 #include <pthread.h>

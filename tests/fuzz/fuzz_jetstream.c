@@ -2,8 +2,8 @@
  * Every request must get a JSON object or headers in response. The last one is still pending when the node
  * stops. */
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "proto/subject.h"
+#include "proto/util/memory.h"
 #include "tests/unit/support/nats_client.h"
 #include <jansson.h>
 

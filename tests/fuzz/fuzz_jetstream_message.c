@@ -2,11 +2,11 @@
  * record whose key, subject, header names and header values are separated by '|'. The parsers of consumers
  * get it too. */
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/frontend/nats/jetstream/consumers/config.h"
 #include "node/frontend/nats/jetstream/consumers/wire.h"
 #include "node/frontend/nats/jetstream/message.h"
 #include "node/selector/selector.h"
+#include "proto/util/memory.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -2,10 +2,10 @@
  * and body. A selector and its negation must never both match. The line is also compiled as an Erlang term.
  */
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/selector/selector.h"
 #include "proto/error.h"
 #include "proto/queue/message.h"
+#include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
 

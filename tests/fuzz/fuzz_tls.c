@@ -8,9 +8,9 @@
  *
  * The victim must deliver only what the other side sent, and a TLS error must have a reason. */
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/env/env_ops.h"
 #include "proto/bytes.h"
+#include "proto/util/memory.h"
 #include "tests/unit/support/keys/certificates.h"
 #include <string.h>
 

@@ -1,5 +1,5 @@
 /* Implements --ci: runs fixed seeds twice each, then seeds that have failed before, then new seeds. */
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include "tests/sim/suite.h"
 #include <inttypes.h>
 #include <stdio.h>

@@ -2,10 +2,10 @@
  * simulator here. */
 #include "tests/sim/run.h"
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/cluster/cluster.h"
 #include "node/env/limits.h"
 #include "node/env/sabotage.h"
+#include "proto/util/memory.h"
 #include "tests/sim/api/api_workload.h"
 #include "tests/sim/checkers/access_changes.h"
 #include "tests/sim/checkers/alert_events.h"

@@ -1,7 +1,7 @@
 /* Tests the checkers. It enables each sabotage (a deliberate bug) in turn, together with the faults that
  * expose it, and requires at least one run to fail. */
-#include "node/base/memory.h"
 #include "node/consensus/consensus.h"
+#include "proto/util/memory.h"
 #include "tests/sim/clients/members.h"
 #include "tests/sim/sabotages.h"
 #include "tests/sim/suite.h"

@@ -1,7 +1,7 @@
 /* Distributes runs over child processes, and collects and prints their results. */
 #include "tests/sim/suite.h"
-#include "node/base/memory.h"
 #include "node/consensus/consensus.h"
+#include "proto/util/memory.h"
 #include "tests/sim/heap.h"
 #include "tests/sim/protocols/protocol_workload.h"
 #include "tests/sim/sabotages.h"

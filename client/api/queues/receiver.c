@@ -1,6 +1,7 @@
 /* Implements the public receiver on top of the leases and the core receiver. */
 #include "client/api/queues/admin.h"
 #include "client/core/queues/lease_buffer.h"
+#include "proto/util/memory.h"
 
 enum { CLOSE_TIMEOUT_MS = 5000 };
 
@@ -56,7 +57,7 @@ int flotilla_receiver_create(struct flotilla_receiver **out, struct flotilla_cli
         rc = queue_admin_check_name("queue", queue, error, error_size);
     if (rc != 0)
         return rc;
-    struct flotilla_receiver *receiver = core_alloc(sizeof(*receiver));
+    struct flotilla_receiver *receiver = memory_zalloc(sizeof(*receiver));
     receiver->client = client;
     receiver->settings = client->settings;
     if (options != NULL)

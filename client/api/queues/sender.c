@@ -2,6 +2,7 @@
 #include "client/api/client.h"
 #include "client/core/queues/message.h"
 #include "client/core/queues/send_buffer.h"
+#include "proto/util/memory.h"
 
 struct flotilla_sender {
     struct flotilla_client *client;
@@ -52,7 +53,7 @@ int flotilla_sender_create(struct flotilla_sender **out, struct flotilla_client 
     *out = NULL;
     if (rc != 0)
         return rc;
-    struct flotilla_sender *sender = core_alloc(sizeof(*sender));
+    struct flotilla_sender *sender = memory_zalloc(sizeof(*sender));
     sender->client = client;
     sender->settings = client->settings;
     if (options != NULL)

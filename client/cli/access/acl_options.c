@@ -2,6 +2,7 @@
 #include "client/cli/access/acl_options.h"
 
 #include "proto/queue/settings.h"
+#include "proto/util/memory.h"
 #include <ctype.h>
 #include <stdlib.h>
 #include <string.h>
@@ -159,10 +160,7 @@ static void add_rules(const struct expansion *e, struct acl rule)
     struct acl_options *o = e->options;
     size_t copies = o->hosts.count > 0 ? o->hosts.count : 1;
     const char *default_host = e->purpose == ACL_TO_CREATE ? ACL_WILDCARD : NULL;
-    o->rules = reallocarray(o->rules, o->count + copies, sizeof(*o->rules));
-    if (o->rules == NULL) {
-        abort();
-    }
+    o->rules = memory_checked(reallocarray(o->rules, o->count + copies, sizeof(*o->rules)));
     for (size_t i = 0; i < copies; i++) {
         rule.host = o->hosts.count > 0 ? o->hosts.items[i] : default_host;
         o->rules[o->count++] = rule;
@@ -337,10 +335,7 @@ bool acl_options_expand(const struct cli_command *command, struct acl_options *o
     if (!acl_options_have_resource(o)) {
         return add_resource(&e, ACL_RESOURCE_ANY, ACL_PATTERN_ANY, NULL);
     }
-    o->scoped_names = calloc(count_scoped(o) + o->queues.count + 1, sizeof(*o->scoped_names));
-    if (o->scoped_names == NULL) {
-        abort();
-    }
+    o->scoped_names = memory_zalloc((count_scoped(o) + o->queues.count + 1) * sizeof(*o->scoped_names));
     return add_names(&e, ACL_TOPIC, &o->topics) && add_names(&e, ACL_GROUP, &o->groups) &&
            add_names(&e, ACL_TRANSACTIONAL_ID, &o->transactional_ids) &&
            add_names(&e, ACL_QUEUE, &o->queues) && add_names(&e, ACL_EXCHANGE, &o->exchanges) &&

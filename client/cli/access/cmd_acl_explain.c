@@ -2,6 +2,7 @@
 #include "client/cli/access/acl_options.h"
 #include "client/cli/access/report.h"
 #include "client/cli/commands/commands.h"
+#include "proto/util/memory.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -44,10 +45,7 @@ static char *grant_command(const struct check *c)
 {
     char *text = NULL;
     size_t size;
-    FILE *out = open_memstream(&text, &size);
-    if (out == NULL) {
-        abort();
-    }
+    FILE *out = memory_checked(open_memstream(&text, &size));
     fputs("flotilla acl grant", out);
     put_word(out, cli_member_text(c->result, "user"));
     fprintf(out, " --%s", resource_of(c));
@@ -168,10 +166,7 @@ static int explain_requests(const struct cli_command *self, struct cli_session *
     if (status >= 0) {
         return status;
     }
-    struct check *checks = calloc(o->count, sizeof(*checks));
-    if (checks == NULL) {
-        abort();
-    }
+    struct check *checks = memory_zalloc(o->count * sizeof(*checks));
     status = cli_end(self, s, run_checks(s, o, checks));
     if (status < 0) {
         bool allowed = true;

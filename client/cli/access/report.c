@@ -2,6 +2,7 @@
 #include "client/cli/access/report.h"
 
 #include "proto/security/access_json.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -80,10 +81,7 @@ void report_rules(const json_t *rules, int64_t total)
     static const char *const headings[] = {"USER", "PERMISSION", "OPERATIONS", "RESOURCE",
                                            "NAME", "PATTERN",    "HOST"};
     size_t count = json_array_size(rules);
-    struct acl *sorted = calloc(count + 1, sizeof(*sorted));
-    if (sorted == NULL) {
-        abort();
-    }
+    struct acl *sorted = memory_zalloc((count + 1) * sizeof(*sorted));
     for (size_t i = 0; i < count; i++) {
         sorted[i] = acl_from_json(json_array_get(rules, i), &acl_blank);
     }

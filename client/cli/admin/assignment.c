@@ -1,5 +1,6 @@
 /* A sorted array of the partitions that a consumer reads. */
 #include "client/cli/admin/assignment.h"
+#include "proto/util/memory.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -33,10 +34,7 @@ void assignment_add(struct assignment *s, const char *topic, int32_t partition)
     if (find(s, topic, partition) != NULL) {
         return;
     }
-    s->list = realloc(s->list, (s->count + 1) * sizeof(*s->list));
-    if (s->list == NULL) {
-        abort();
-    }
+    s->list = memory_realloc(s->list, (s->count + 1) * sizeof(*s->list));
     size_t at = lower_bound(s, topic, partition);
     memmove(&s->list[at + 1], &s->list[at], (s->count++ - at) * sizeof(*s->list));
     s->list[at] = (struct assigned_partition){.partition = partition};

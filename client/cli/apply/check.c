@@ -6,6 +6,7 @@
 #include "node/security/acl_table.h"
 #include "node/security/names.h"
 #include "node/selector/selector.h"
+#include "proto/util/memory.h"
 #include "proto/util/nearest.h"
 #include <stdlib.h>
 #include <string.h>
@@ -93,9 +94,7 @@ static void check_name(struct mistakes *m, const struct definition *d)
 bool check_queue_settings(const struct definition *queue, struct queue_settings *settings, char *reason,
                           size_t reason_size)
 {
-    struct queue_setting *set = calloc(queue->property_count + 1, sizeof(*set));
-    if (set == NULL)
-        abort();
+    struct queue_setting *set = memory_zalloc((queue->property_count + 1) * sizeof(*set));
     for (size_t i = 0; i < queue->property_count; i++)
         set[i] = (struct queue_setting){queue->properties[i].name, queue->properties[i].value};
     int rc = queue_settings_parse(settings, set, queue->property_count, reason, reason_size);

@@ -1,17 +1,11 @@
 #include "client/cli/apply/definitions.h"
+#include "proto/util/memory.h"
 
 #include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 
 /* ---- building a set ---- */
-
-static void *allocated(void *memory)
-{
-    if (memory == NULL)
-        abort();
-    return memory;
-}
 
 void definitions_init(struct definitions *set)
 {
@@ -29,7 +23,7 @@ void definitions_close(struct definitions *set)
 
 const char *definitions_copy(struct definitions *set, const char *text, size_t size)
 {
-    return allocated(arena_strndup(&set->arena, text, size));
+    return memory_checked(arena_strndup(&set->arena, text, size));
 }
 
 static const char *copy(struct definitions *set, const char *text)
@@ -42,16 +36,17 @@ struct definition *definitions_add(struct definitions *set, enum definition_kind
 {
     if (set->count == set->capacity) {
         set->capacity = 2 * set->capacity + 16;
-        set->items = allocated(reallocarray(set->items, set->capacity, sizeof(*set->items)));
+        set->items = memory_checked(reallocarray(set->items, set->capacity, sizeof(*set->items)));
     }
-    struct definition *d = allocated(arena_alloc(&set->arena, sizeof(*d)));
+    struct definition *d = memory_checked(arena_alloc(&set->arena, sizeof(*d)));
     *d = (struct definition){.kind = kind, .vhost = copy(set, vhost), .name = copy(set, name), .line = line};
     return set->items[set->count++] = d;
 }
 
 void definitions_add_property(struct definitions *set, struct definition *d, struct property property)
 {
-    d->properties = allocated(reallocarray(d->properties, d->property_count + 1, sizeof(*d->properties)));
+    d->properties =
+        memory_checked(reallocarray(d->properties, d->property_count + 1, sizeof(*d->properties)));
     d->properties[d->property_count++] =
         (struct property){copy(set, property.name), copy(set, property.value), property.line};
 }

@@ -2,6 +2,7 @@
 #include "client/cli/apply/plan.h"
 
 #include "client/cli/apply/check.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 
@@ -17,9 +18,8 @@ struct planner {
 static void add_change(struct planner *p, const char *name)
 {
     struct step *step = p->step;
-    step->changes = reallocarray(step->changes, step->change_count + 1, sizeof(*step->changes));
-    if (step->changes == NULL)
-        abort();
+    step->changes =
+        memory_checked(reallocarray(step->changes, step->change_count + 1, sizeof(*step->changes)));
     const char *old = p->old != NULL ? definition_get(p->old, name) : NULL;
     if (p->old != NULL && queue_setting_is_secret(name))
         old = "(unknown)"; /* The cluster never returns a secret. */

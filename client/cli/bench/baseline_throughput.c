@@ -6,6 +6,7 @@
  * it on disk. */
 #include "client/cli/bench/bench.h"
 #include "proto/crc32c.h"
+#include "proto/util/memory.h"
 
 #include <pthread.h>
 #include <stdatomic.h>
@@ -53,10 +54,7 @@ struct baseline {
 
 static void *allocate(size_t count, size_t size)
 {
-    void *p = calloc(count, size);
-    if (p == NULL) {
-        abort();
-    }
+    void *p = memory_zalloc(count * size);
     return p;
 }
 

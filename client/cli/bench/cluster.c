@@ -2,6 +2,7 @@
 #include "client/cli/admin/group_list.h"
 #include "client/cli/bench/bench.h"
 #include "client/cli/util/operation.h"
+#include "proto/util/memory.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -179,10 +180,7 @@ bool bench_require_scratch(const struct bench_cluster *b)
 
 static void remember_topic(struct bench_cluster *b, const char *name)
 {
-    b->topics = realloc(b->topics, (b->topic_count + 1) * sizeof(b->topics[0]));
-    if (b->topics == NULL) {
-        abort();
-    }
+    b->topics = memory_realloc(b->topics, (b->topic_count + 1) * sizeof(b->topics[0]));
     snprintf(b->topics[b->topic_count++], sizeof(b->topics[0]), "%s", name);
 }
 

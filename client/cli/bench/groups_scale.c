@@ -1,5 +1,6 @@
 /* Consumer group benchmarks with many members, many groups or many commits. */
 #include "client/cli/bench/groups.h"
+#include "proto/util/memory.h"
 
 #include <pthread.h>
 #include <stdatomic.h>
@@ -119,11 +120,8 @@ static bool measure_crowd(struct crowd *c, struct bench_report *r, const char *t
 bool bench_groups_crowd(struct bench_cluster *b, struct bench_report *r, unsigned members,
                         uint32_t partitions)
 {
-    struct crowd *c = calloc(1, sizeof(*c));
+    struct crowd *c = memory_zalloc(sizeof(*c));
     char topic[64];
-    if (c == NULL) {
-        abort();
-    }
     fprintf(stderr, "groups: %u members joining concurrently\n", members);
     bool ok = bench_create_unique_topic(b, "crowd", partitions, topic, sizeof(topic)) && crowd_open(c, b) &&
               measure_crowd(c, r, topic, members, partitions);
@@ -174,11 +172,8 @@ static bool measure_idle(struct crowd *c, struct bench_report *r, const char *to
 
 bool bench_groups_idle(struct bench_cluster *b, struct bench_report *r, unsigned groups, unsigned members)
 {
-    struct crowd *c = calloc(1, sizeof(*c));
+    struct crowd *c = memory_zalloc(sizeof(*c));
     char topic[64];
-    if (c == NULL) {
-        abort();
-    }
     fprintf(stderr, "groups: %u idle groups of %u members\n", groups, members);
     bool ok = bench_create_unique_topic(b, "idle", members, topic, sizeof(topic)) && crowd_open(c, b) &&
               measure_idle(c, r, topic, groups, members);
@@ -223,13 +218,10 @@ static bool find_partition(struct committer *w)
 
 static bool run_committers(struct crowd *c, struct bench_report *r, const char *topic, double seconds)
 {
-    struct committer *workers = calloc(c->count, sizeof(*workers));
+    struct committer *workers = memory_zalloc(c->count * sizeof(*workers));
     _Atomic bool stop = false;
     uint64_t done = 0, errors = 0, since = cli_now_ns();
     unsigned started = 0;
-    if (workers == NULL) {
-        abort();
-    }
     for (; started < c->count; started++) {
         workers[started] =
             (struct committer){.consumer = c->consumers[started], .topic = topic, .stop = &stop};
@@ -259,11 +251,8 @@ static bool run_committers(struct crowd *c, struct bench_report *r, const char *
 
 bool bench_groups_commits(struct bench_cluster *b, struct bench_report *r, unsigned members, double seconds)
 {
-    struct crowd *c = calloc(1, sizeof(*c));
+    struct crowd *c = memory_zalloc(sizeof(*c));
     char topic[64];
-    if (c == NULL) {
-        abort();
-    }
     fprintf(stderr, "groups: commits of %u members\n", members);
     bool ok = bench_create_unique_topic(b, "commits", members, topic, sizeof(topic)) && crowd_open(c, b);
     for (unsigned i = 0; ok && i < members; i++) {

@@ -1,6 +1,7 @@
 /* Load generators: sustained, one record in flight, open loop with a concurrent consumer, and consume
  * only. */
 #include "client/cli/bench/bench.h"
+#include "proto/util/memory.h"
 
 #include <math.h>
 #include <pthread.h>
@@ -148,10 +149,7 @@ static int send_sustained(struct load_run *run, struct flotilla_producer *produc
 
 static char *record_value(size_t size)
 {
-    char *value = malloc(size > 8 ? size : 8);
-    if (value == NULL) {
-        abort();
-    }
+    char *value = memory_alloc(size > 8 ? size : 8);
     for (size_t i = 0; i < size; i++) {
         value[i] = (char)('a' + i * 7 % 26);
     }

@@ -1,5 +1,6 @@
 /* Collects benchmark results and latency samples, and prints the report as a table or as JSON. */
 #include "client/cli/bench/bench.h"
+#include "proto/util/memory.h"
 
 #include <jansson.h>
 #include <math.h>
@@ -113,10 +114,7 @@ void samples_add(struct samples *s, uint64_t ns)
 {
     if (s->count == s->capacity) {
         s->capacity = s->capacity == 0 ? 4096 : s->capacity * 2;
-        s->values = realloc(s->values, s->capacity * sizeof(*s->values));
-        if (s->values == NULL) {
-            abort();
-        }
+        s->values = memory_realloc(s->values, s->capacity * sizeof(*s->values));
     }
     s->values[s->count++] = ns;
     s->sorted = false;

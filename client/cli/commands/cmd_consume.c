@@ -9,6 +9,7 @@
 #include "client/cli/util/position.h"
 #include "client/cli/util/record_json.h"
 #include "node/selector/selector.h"
+#include "proto/util/memory.h"
 
 #include <errno.h>
 #include <fnmatch.h>
@@ -112,10 +113,7 @@ static bool is_selected(void *data, const struct flotilla_record *stored)
         return true;
     }
     struct flotilla_record r = c->decoding_options.decodes ? decoding_record(&c->decoding, stored) : *stored;
-    struct record_header *headers = calloc(r.header_count + 1, sizeof(*headers));
-    if (headers == NULL) {
-        abort();
-    }
+    struct record_header *headers = memory_zalloc((r.header_count + 1) * sizeof(*headers));
     for (size_t i = 0; i < r.header_count; i++) {
         const struct flotilla_header *h = &r.headers[i];
         headers[i] = (struct record_header){h->key, h->key_size, h->value, h->value_size};

@@ -1,5 +1,6 @@
 /* Finds the newest records of several partitions; see last_records.h. */
 #include "client/cli/commands/last_records.h"
+#include "proto/util/memory.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -77,10 +78,7 @@ static void add_candidate(struct search *s, struct range *range, const struct fl
     }
     struct candidate *c = &s->candidates[s->count++];
     *c = (struct candidate){range->time_ms, s->topic, record->partition, record->offset, NULL, 0};
-    FILE *out = open_memstream(&c->text, &c->size);
-    if (out == NULL) {
-        abort();
-    }
+    FILE *out = memory_checked(open_memstream(&c->text, &c->size));
     s->query->print(s->query->data, out, record);
     fclose(out);
 }
@@ -186,10 +184,7 @@ static int search_topic(struct search *s)
         return rc;
     }
     s->range_count = topic->partition_count;
-    s->ranges = calloc(s->range_count + 1, sizeof(*s->ranges));
-    if (s->ranges == NULL) {
-        abort();
-    }
+    s->ranges = memory_zalloc((s->range_count + 1) * sizeof(*s->ranges));
     for (size_t i = 0; rc == 0 && i < s->range_count; i++) {
         if (q->partition < 0 || q->partition == (int64_t)i) {
             rc = range_init(s, &s->ranges[i], topic->partitions[i]);
@@ -207,10 +202,7 @@ int last_records_print(const struct last_records_query *query, char *error, size
 {
     struct search s = {.query = query, .error = error, .error_size = error_size};
     int rc = 0;
-    s.candidates = calloc(2 * query->count, sizeof(*s.candidates));
-    if (s.candidates == NULL) {
-        abort();
-    }
+    s.candidates = memory_zalloc(2 * query->count * sizeof(*s.candidates));
     for (; rc == 0 && s.topic < query->topic_count; s.topic++) {
         rc = search_topic(&s);
     }

@@ -6,6 +6,7 @@
 #include "client/cli/demo/view.h"
 #include "client/cli/local/guard.h"
 #include "client/cli/local/local.h"
+#include "proto/util/memory.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -464,12 +465,9 @@ static int run_guarded(struct demo *d)
 
 static int run(const struct cli_command *self, int argc, char **argv)
 {
-    struct demo *d = calloc(1, sizeof(*d));
+    struct demo *d = memory_zalloc(sizeof(*d));
     const char *path = NULL;
     int64_t messages = 200000, rate = 12500;
-    if (d == NULL) {
-        abort();
-    }
     struct cli_option options[] = {
         {"file", 'f', CLI_TEXT, &path, "PATH", "send this file line by line instead of orders", 0, 0},
         {"count", 'n', CLI_NUMBER, &messages, "N", "number of orders", 100, 100000000},

@@ -1,5 +1,6 @@
 /* Generates the demo's order events, and loads a file as a list of messages. */
 #include "client/cli/demo/source.h"
+#include "proto/util/memory.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -66,10 +67,7 @@ static bool read_file(struct demo_file *file, const char *path)
     while (ok && !feof(in)) {
         if (file->size == capacity) {
             capacity = capacity == 0 ? 1 << 20 : capacity * 2;
-            file->text = realloc(file->text, capacity);
-            if (file->text == NULL) {
-                abort();
-            }
+            file->text = memory_realloc(file->text, capacity);
         }
         file->size += fread(file->text + file->size, 1, capacity - file->size, in);
         ok = !ferror(in);
@@ -87,10 +85,7 @@ static bool split_lines(struct demo_file *file, const char *path, char *reason, 
     for (const char *at = file->text; at < end; file->lines++) {
         if (file->lines + 1 >= capacity) {
             capacity = capacity == 0 ? 4096 : capacity * 2;
-            file->starts = realloc(file->starts, capacity * sizeof(*file->starts));
-            if (file->starts == NULL) {
-                abort();
-            }
+            file->starts = memory_realloc(file->starts, capacity * sizeof(*file->starts));
         }
         const char *newline = memchr(at, '\n', (size_t)(end - at));
         const char *next = newline != NULL ? newline + 1 : end;

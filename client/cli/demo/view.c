@@ -2,6 +2,7 @@
 #include "client/cli/demo/view.h"
 
 #include "client/cli/cli.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 #include <langinfo.h>
 #include <locale.h>
@@ -19,10 +20,7 @@ static const char clear_line[] = "\033[K";
 
 static void open_events(struct demo_view *v)
 {
-    v->events_stream = open_memstream(&v->events, &v->events_size);
-    if (v->events_stream == NULL) {
-        abort();
-    }
+    v->events_stream = memory_checked(open_memstream(&v->events, &v->events_size));
 }
 
 void demo_view_init(struct demo_view *v, bool quiet)
@@ -158,10 +156,7 @@ static void draw(struct demo_view *v, const struct workload *f, const struct dem
 {
     char *frame = NULL;
     size_t size = 0;
-    FILE *out = open_memstream(&frame, &size);
-    if (out == NULL) {
-        abort();
-    }
+    FILE *out = memory_checked(open_memstream(&frame, &size));
     fprintf(out, "%s%s", cursor_hide, wrap_off);
     if (v->drawn_lines > 0) {
         fprintf(out, "\033[%uA", v->drawn_lines);

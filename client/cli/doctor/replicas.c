@@ -2,8 +2,8 @@
  * run. */
 #include "client/cli/doctor/doctor.h"
 
-#include "node/base/memory.h"
 #include "node/storage/inspect/inspect.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,5 +1,6 @@
 /* Collects the doctor's findings and prints them as text or JSON. */
 #include "client/cli/doctor/doctor.h"
+#include "proto/util/memory.h"
 
 #include <jansson.h>
 #include <stdarg.h>
@@ -9,10 +10,7 @@ struct doctor_finding *doctor_add(struct doctor_report *r, enum doctor_state sta
                                   const char *format, ...)
 {
     va_list arguments;
-    r->findings = realloc(r->findings, (r->count + 1) * sizeof(*r->findings));
-    if (r->findings == NULL) {
-        abort();
-    }
+    r->findings = memory_realloc(r->findings, (r->count + 1) * sizeof(*r->findings));
     struct doctor_finding *f = &r->findings[r->count++];
     *f = (struct doctor_finding){.state = state};
     snprintf(f->check, sizeof(f->check), "%s", check);

@@ -8,6 +8,7 @@
 #include "client/cli/pipe/aggregator.h"
 
 #include "client/cli/pipe/aggregator_format.h"
+#include "proto/util/memory.h"
 #include <errno.h>
 #include <search.h>
 #include <stdio.h>
@@ -56,16 +57,6 @@ struct aggregator {
     size_t memory_bytes;
     struct bytes key, record, json, input_headers, state_headers; /* Scratch space. */
 };
-
-/* Aborts if memory has run out, as struct bytes does. */
-static void *allocated(void *memory)
-{
-    if (memory == NULL) {
-        fputs("flotilla: out of memory\n", stderr);
-        abort();
-    }
-    return memory;
-}
 
 static int compare_names(const void *x, const void *y)
 {
@@ -147,9 +138,9 @@ static struct group *group_acquire(struct aggregator *a, const char *name)
     struct group *g = tree_find(&a->groups, name);
     if (g != NULL)
         return g;
-    g = allocated(calloc(1, sizeof(*g) + strlen(name) + 1));
+    g = memory_checked(calloc(1, sizeof(*g) + strlen(name) + 1));
     g->name = strcpy((char *)(g + 1), name);
-    allocated(tsearch(g, &a->groups, compare_names));
+    memory_checked(tsearch(g, &a->groups, compare_names));
     a->memory_bytes += group_memory_bytes(name);
     return g;
 }
@@ -190,7 +181,7 @@ static void part_remove(struct aggregator *a, struct part *p)
 static void part_put(struct aggregator *a, struct group *g, const char *id, const struct part_state *state,
                      const void *record, size_t size)
 {
-    struct part *p = allocated(malloc(sizeof(*p) + size + strlen(id) + 1));
+    struct part *p = memory_checked(malloc(sizeof(*p) + size + strlen(id) + 1));
     *p = (struct part){.group = g, .phase = state->phase, .arrival = state->arrival, .record_size = size};
     memcpy(p->record, record, size);
     p->id = strcpy((char *)p->record + size, id);
@@ -199,7 +190,7 @@ static void part_put(struct aggregator *a, struct group *g, const char *id, cons
         p->deadline_ms = INT64_MAX;
 
     part_remove(a, tree_find(&g->parts, p->id));
-    allocated(tsearch(p, &g->parts, compare_names));
+    memory_checked(tsearch(p, &g->parts, compare_names));
     heap_add(a, p);
     a->memory_bytes += part_memory_bytes(p->id, size);
     if (p->phase == PART_OPEN) {
@@ -422,7 +413,7 @@ static void tick(struct aggregator *a, int64_t now_ms)
 
 struct aggregator *aggregator_create(const struct aggregate_rules *rules, const struct aggregator_sink *sink)
 {
-    struct aggregator *a = allocated(malloc(sizeof(*a)));
+    struct aggregator *a = memory_checked(malloc(sizeof(*a)));
     *a = (struct aggregator){.rules = *rules, .sink = *sink};
     if (a->rules.memory_bytes == 0)
         a->rules.memory_bytes = AGGREGATOR_DEFAULT_MEMORY_BYTES;

@@ -2,6 +2,7 @@
 
 #include "client/cli/cli.h"
 #include "client/cli/pipe/number.h"
+#include "proto/util/memory.h"
 #include <ctype.h>
 #include <jq.h>
 #include <stdlib.h>
@@ -128,9 +129,7 @@ struct expression *expression_compile(const char *text, struct expression_error 
                  imports ? "modules are" : "$ENV is");
         return NULL;
     }
-    struct expression *e = calloc(1, sizeof(*e));
-    if (e == NULL)
-        abort();
+    struct expression *e = memory_zalloc(sizeof(*e));
     for (int i = 0; i < EXPRESSION_VARIABLES; i++) {
         e->uses[i] = mentions(text, variables[i]);
         e->uses_variables |= e->uses[i];

@@ -8,6 +8,7 @@
 #include "client/cli/pipe/value.h"
 #include "proto/arena.h"
 #include "proto/queue/message.h"
+#include "proto/util/memory.h"
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -48,17 +49,10 @@ struct interpreter {
 
 /* ---- memory and errors ---- */
 
-static void *allocated(void *memory)
-{
-    if (memory == NULL)
-        abort();
-    return memory;
-}
-
 /* Returns a terminated copy that is valid until the next run. */
 static const char *keep_bytes(struct interpreter *s, const void *data, size_t size)
 {
-    char *copy = allocated(arena_alloc(&s->arena, size + 1));
+    char *copy = memory_checked(arena_alloc(&s->arena, size + 1));
     memcpy(copy, data, size);
     copy[size] = 0;
     return copy;
@@ -77,7 +71,7 @@ static struct item *items_append_copy(struct items *list, const struct item *ite
 {
     if (list->count == list->capacity) {
         list->capacity = 2 * list->capacity + 1;
-        list->at = allocated(reallocarray(list->at, list->capacity, sizeof(*list->at)));
+        list->at = memory_checked(reallocarray(list->at, list->capacity, sizeof(*list->at)));
     }
     struct item *copy = &list->at[list->count++];
     *copy = *item;
@@ -164,7 +158,7 @@ static struct flotilla_header with_number(struct interpreter *s, struct flotilla
                                           const char *separator, size_t number)
 {
     enum { SUFFIX_SIZE = 24 };
-    char *value = allocated(arena_alloc(&s->arena, h.value_size + SUFFIX_SIZE));
+    char *value = memory_checked(arena_alloc(&s->arena, h.value_size + SUFFIX_SIZE));
     memcpy(value, h.value, h.value_size);
     h.value_size += (size_t)snprintf(value + h.value_size, SUFFIX_SIZE, "%s%zu", separator, number);
     h.value = value;
@@ -178,7 +172,7 @@ static struct pipe_message with_headers(struct interpreter *s, const struct item
     static const struct flotilla_header parts = {PIPE_HEADER_PARTS, sizeof(PIPE_HEADER_PARTS) - 1, "", 0};
     struct pipe_message m = item->output.message;
     struct flotilla_header *headers =
-        allocated(arena_alloc(&s->arena, (m.header_count + 2) * sizeof(*headers)));
+        memory_checked(arena_alloc(&s->arena, (m.header_count + 2) * sizeof(*headers)));
     size_t count = 0, position = (size_t)(item - s->items.at);
     for (size_t i = 0; i < m.header_count; i++) {
         const struct flotilla_header *h = &m.headers[i];
@@ -446,7 +440,7 @@ static bool set_text(struct interpreter *s, const char **out, const char *subjec
     if (size > NAME_BYTES_MAX || !value_is_utf8(text, size) || memchr(text, 0, size) != NULL)
         return fail(s, "%s must be UTF-8 text of at most %d KiB without a zero byte", subject,
                     NAME_BYTES_MAX >> 10);
-    *out = allocated(arena_strndup(&s->arena, text, size));
+    *out = memory_checked(arena_strndup(&s->arena, text, size));
     return true;
 }
 
@@ -589,7 +583,7 @@ bool interpreter_run(struct interpreter *s, const struct pipe_message *input, co
     for (size_t i = 0; is_good && i < s->list->count; i++)
         is_good = run_step(s, &s->list->steps[i]);
 
-    struct pipe_output *outputs = allocated(arena_alloc(&s->arena, s->items.count * sizeof(*outputs)));
+    struct pipe_output *outputs = memory_checked(arena_alloc(&s->arena, s->items.count * sizeof(*outputs)));
     s->produced_bytes = 0;
     for (size_t i = 0; is_good && i < s->items.count; i++)
         is_good = make_output(s, &s->items.at[i], &outputs[i]);
@@ -602,7 +596,7 @@ bool interpreter_run(struct interpreter *s, const struct pipe_message *input, co
 
 struct interpreter *interpreter_create(const struct step_list *list)
 {
-    struct interpreter *s = allocated(calloc(1, sizeof(*s)));
+    struct interpreter *s = memory_checked(calloc(1, sizeof(*s)));
     s->list = list;
     arena_init(&s->arena, SIZE_MAX / 2); /* count_bytes enforces the limit. */
     return s;

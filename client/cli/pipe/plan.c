@@ -4,6 +4,7 @@
 #include "client/cli/yaml/document.h"
 #include "node/cluster/metadata/metadata.h"
 #include "proto/queue/message.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <errno.h>
 #include <stdlib.h>
@@ -40,9 +41,7 @@ struct loader {
 
 static const char *keep(struct loader *l, const char *name)
 {
-    const char *copy = arena_strndup(&l->stored->names, name, strlen(name));
-    if (copy == NULL)
-        abort();
+    const char *copy = memory_checked(arena_strndup(&l->stored->names, name, strlen(name)));
     return copy;
 }
 
@@ -369,9 +368,7 @@ struct pipe_plan *pipe_plan_load(const char *path)
         cli_error(&command, "cannot open %s: %s", path, strerror(errno));
         return NULL;
     }
-    struct stored_plan *stored = calloc(1, sizeof(*stored));
-    if (stored == NULL)
-        abort();
+    struct stored_plan *stored = memory_zalloc(sizeof(*stored));
     arena_init(&stored->names, DOCUMENT_RESULT_BYTES_MAX);
     stored->plan = (struct pipe_plan){.destinations = stored->destinations, .steps = pipe_steps_create()};
     struct loader l = {

@@ -13,6 +13,7 @@
 
 #include "client/cli/cli.h"
 #include "proto/arena.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <unistd.h>
 
@@ -45,13 +46,6 @@ struct pipe_steps {
         results_ahead; /* The announced inputs that have a result, and those results. */
     size_t runs_without_preview;
 };
-
-static void *allocated(void *memory)
-{
-    if (memory == NULL)
-        abort();
-    return memory;
-}
 
 /* ---- the fields of frames ---- */
 
@@ -97,7 +91,7 @@ static void *get_array(struct pipe_steps *s, struct reader *in, size_t element_s
     in->failed |= *count > reader_left(in) / 8;
     if (in->failed)
         *count = 0;
-    return allocated(arena_alloc(&s->arena, *count * element_size));
+    return memory_checked(arena_alloc(&s->arena, *count * element_size));
 }
 
 static void put_message(struct bytes *out, const struct pipe_message *m)
@@ -140,7 +134,7 @@ static void put_expression(struct bytes *out, const struct expression *e)
 static struct expression *get_expression(struct reader *in)
 {
     const char *text = get_text(in);
-    return text != NULL ? allocated(expression_compile(text, &(struct expression_error){0})) : NULL;
+    return text != NULL ? memory_checked(expression_compile(text, &(struct expression_error){0})) : NULL;
 }
 
 static void put_step(struct bytes *out, const struct step *step)
@@ -428,7 +422,7 @@ bool pipe_steps_preview(struct pipe_steps *s, const struct pipe_message *input, 
 
 struct pipe_steps *pipe_steps_create(void)
 {
-    struct pipe_steps *s = allocated(calloc(1, sizeof(*s)));
+    struct pipe_steps *s = memory_checked(calloc(1, sizeof(*s)));
     s->list = (struct step_list){.convert = convert, .data = s};
     s->interpreter = interpreter_create(&s->list);
     arena_init(&s->arena, SIZE_MAX / 2); /* The size of a frame limits it. */
@@ -437,7 +431,7 @@ struct pipe_steps *pipe_steps_create(void)
 
 void pipe_steps_add(struct pipe_steps *s, const struct step *step)
 {
-    s->list.steps = allocated(reallocarray(s->list.steps, s->list.count + 1, sizeof(*step)));
+    s->list.steps = memory_checked(reallocarray(s->list.steps, s->list.count + 1, sizeof(*step)));
     s->list.steps[s->list.count++] = *step;
     s->has_expressions |= step_has_expression(step);
 }

@@ -2,6 +2,7 @@
 
 #include "client/cli/util/record_json.h"
 #include "proto/queue/death.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdlib.h>
@@ -263,9 +264,7 @@ static void arguments_cell(struct cli_table *table, const json_t *binding)
 {
     char *text = NULL;
     size_t size = 0;
-    FILE *out = open_memstream(&text, &size);
-    if (out == NULL)
-        abort();
+    FILE *out = memory_checked(open_memstream(&text, &size));
     const char *name;
     json_t *value;
     json_object_foreach (cli_member(binding, "arguments"), name, value)

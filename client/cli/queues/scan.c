@@ -2,6 +2,7 @@
 
 #include "client/cli/queues/display.h"
 #include "client/cli/util/record_json.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 
@@ -72,9 +73,7 @@ static enum flotilla_message_state state_of(const char *name)
 /* Returns an array that points into `list`, and that the caller frees. */
 static struct flotilla_header *read_headers(json_t *list)
 {
-    struct flotilla_header *headers = calloc(json_array_size(list) + 1, sizeof(*headers));
-    if (headers == NULL)
-        abort();
+    struct flotilla_header *headers = memory_zalloc((json_array_size(list) + 1) * sizeof(*headers));
     for (size_t i = 0; i < json_array_size(list); i++) {
         const void *name;
         record_json_get_bytes(json_array_get(list, i), "name", &name, &headers[i].key_size);

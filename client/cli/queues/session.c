@@ -1,4 +1,5 @@
 #include "client/cli/queues/session.h"
+#include "proto/util/memory.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -96,9 +97,7 @@ int session_create(const struct cli_command *command, struct cli_session *s, con
 struct flotilla_header *headers_parse(const struct cli_command *command, const char *option,
                                       const struct cli_list *list, bool allows_null)
 {
-    struct flotilla_header *headers = calloc(list->count + 1, sizeof(*headers));
-    if (headers == NULL)
-        abort();
+    struct flotilla_header *headers = memory_zalloc((list->count + 1) * sizeof(*headers));
     for (size_t i = 0; i < list->count; i++) {
         const char *item = list->items[i];
         size_t size = strcspn(item, "=");

@@ -1,6 +1,7 @@
 #include "client/cli/schemas/codec.h"
 
 #include "client/cli/cli.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include "schema/format.h"
 #include <inttypes.h>
@@ -42,13 +43,6 @@ struct encoder {
     char *type;
     struct bytes output;
 };
-
-static void *allocated(void *memory)
-{
-    if (memory == NULL)
-        abort();
-    return memory;
-}
 
 /* ---- compiling ---- */
 
@@ -142,7 +136,7 @@ static int reject(const struct compiled *compiled, const struct schema_problem *
 
 static struct entry *entry_create(struct codec *c, int32_t id)
 {
-    struct entry *e = allocated(calloc(1, sizeof(*e)));
+    struct entry *e = memory_checked(calloc(1, sizeof(*e)));
     const struct flotilla_schema_version *version;
     e->compiled.id = id;
     e->status = flotilla_schema_read_id(c->client, id, c->timeout_ms, &version, e->error, sizeof(e->error));
@@ -199,7 +193,7 @@ static const struct entry *cache_get(struct codec *c, int32_t id)
 
 struct codec *codec_create(struct flotilla_client *client, int timeout_ms, int retry_ms)
 {
-    struct codec *c = allocated(malloc(sizeof(*c)));
+    struct codec *c = memory_checked(malloc(sizeof(*c)));
     *c = (struct codec){.client = client, .timeout_ms = timeout_ms, .retry_ms = retry_ms};
     return c;
 }
@@ -259,9 +253,9 @@ static int check_type(struct encoder *e, char *error, size_t error_size)
 int encoder_create(struct encoder **out, struct codec *c, const char *name, const char *type, char *error,
                    size_t error_size)
 {
-    struct encoder *e = allocated(calloc(1, sizeof(*e)));
-    e->type = type != NULL ? allocated(strdup(type)) : NULL;
-    char *subject = allocated(strdup(name));
+    struct encoder *e = memory_checked(calloc(1, sizeof(*e)));
+    e->type = type != NULL ? memory_checked(strdup(type)) : NULL;
+    char *subject = memory_checked(strdup(name));
     int32_t number = cut_version(subject);
     const struct flotilla_schema_version *version;
     int status =

@@ -1,5 +1,6 @@
 #include "client/cli/schemas/schema_file.h"
 
+#include "proto/util/memory.h"
 #include "schema/format.h"
 #include <errno.h>
 #include <jansson.h>
@@ -9,9 +10,7 @@
 
 static void *allocate(struct schema_file *f, size_t size)
 {
-    void *memory = arena_alloc(&f->arena, size);
-    if (memory == NULL)
-        abort();
+    void *memory = memory_checked(arena_alloc(&f->arena, size));
     return memset(memory, 0, size);
 }
 

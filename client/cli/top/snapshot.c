@@ -1,6 +1,7 @@
 /* Fetches and orders the rows of `flotilla top`; see snapshot.h. */
 #include "client/cli/top/snapshot.h"
 #include "client/cli/util/operation.h"
+#include "proto/util/memory.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -9,10 +10,7 @@
 
 static void *rows_create(size_t count, size_t size)
 {
-    void *rows = calloc(count + 1, size);
-    if (rows == NULL) {
-        abort();
-    }
+    void *rows = memory_zalloc((count + 1) * size);
     return rows;
 }
 

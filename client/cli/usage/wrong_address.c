@@ -1,4 +1,5 @@
 #include "client/cli/usage/wrong_address.h"
+#include "proto/util/memory.h"
 
 #include <errno.h>
 #include <netdb.h>
@@ -131,10 +132,7 @@ static void on_statistics(void *data, const struct flotilla_statistics *statisti
     }
     watch->is_done = true;
     pthread_t thread;
-    struct diagnosis *d = malloc(sizeof(*d) + strlen(watch->bootstrap) + 1);
-    if (d == NULL) {
-        abort();
-    }
+    struct diagnosis *d = memory_alloc(sizeof(*d) + strlen(watch->bootstrap) + 1);
     d->command = watch->command;
     d->uses_tls = watch->uses_tls;
     strcpy(d->bootstrap, watch->bootstrap);

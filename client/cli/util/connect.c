@@ -2,6 +2,7 @@
 #include "client/cli/util/connect.h"
 
 #include "proto/frame.h"
+#include "proto/util/memory.h"
 #include <ctype.h>
 #include <inttypes.h>
 #include <signal.h>
@@ -387,10 +388,7 @@ json_t *cli_json_text(const char *text)
     if (string != NULL) {
         return string;
     }
-    char *ascii = strdup(text);
-    if (ascii == NULL) {
-        abort();
-    }
+    char *ascii = memory_strdup(text);
     for (char *c = ascii; *c != '\0'; c++) {
         *c = isascii(*c) ? *c : '?';
     }

@@ -3,6 +3,7 @@
 #include "client/cli/usage/spellings.h"
 #include "client/cli/util/man.h"
 
+#include "proto/util/memory.h"
 #include "proto/util/nearest.h"
 #include "proto/util/units.h"
 #include <ctype.h>
@@ -29,10 +30,7 @@ void cli_list_free(struct cli_list *list)
 
 static void list_add(struct cli_list *list, const char *item)
 {
-    const char **items = realloc(list->items, (list->count + 1) * sizeof(*items));
-    if (items == NULL) {
-        abort();
-    }
+    const char **items = memory_realloc(list->items, (list->count + 1) * sizeof(*items));
     list->items = items;
     items[list->count++] = item;
 }

@@ -1,5 +1,6 @@
 /* Error messages, colours, tables, number formatting and clocks for the commands. */
 #include "client/cli/cli.h"
+#include "proto/util/memory.h"
 
 #include <inttypes.h>
 #include <stdarg.h>
@@ -132,25 +133,16 @@ static void table_add(struct cli_table *t, char *text)
 {
     if (t->cells == t->capacity) {
         t->capacity = t->capacity == 0 ? 64 : t->capacity * 2;
-        t->text = realloc(t->text, t->capacity * sizeof(*t->text));
-        if (t->text == NULL) {
-            abort();
-        }
+        t->text = memory_realloc(t->text, t->capacity * sizeof(*t->text));
     }
     t->text[t->cells++] = text;
 }
 
 struct cli_table *cli_table_create(const char *const *headings, const bool *right, size_t columns)
 {
-    struct cli_table *t = calloc(1, sizeof(*t));
-    if (t == NULL) {
-        abort();
-    }
+    struct cli_table *t = memory_zalloc(sizeof(*t));
     t->columns = columns;
-    t->right = calloc(columns, sizeof(*t->right));
-    if (t->right == NULL) {
-        abort();
-    }
+    t->right = memory_zalloc(columns * sizeof(*t->right));
     for (size_t i = 0; i < columns; i++) {
         t->right[i] = right != NULL && right[i];
         table_add(t, strdup(headings[i]));
@@ -214,10 +206,7 @@ static int column_width(const struct cli_table *t, size_t column)
 
 void cli_table_print(const struct cli_table *t, FILE *out)
 {
-    int *width = calloc(t->columns, sizeof(*width));
-    if (width == NULL) {
-        abort();
-    }
+    int *width = memory_zalloc(t->columns * sizeof(*width));
     for (size_t i = 0; i < t->columns; i++) {
         width[i] = column_width(t, i);
     }

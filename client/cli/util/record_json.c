@@ -1,5 +1,6 @@
 /* Converts records to and from lines of JSON. */
 #include "client/cli/util/record_json.h"
+#include "proto/util/memory.h"
 
 #include <openssl/evp.h>
 #include <stdlib.h>
@@ -9,10 +10,7 @@ enum { NAME_SIZE = 32 };
 
 static json_t *base64(const void *data, size_t size)
 {
-    unsigned char *text = malloc((size + 2) / 3 * 4 + 1);
-    if (text == NULL) {
-        abort();
-    }
+    unsigned char *text = memory_alloc((size + 2) / 3 * 4 + 1);
     EVP_EncodeBlock(text, data, (int)size);
     json_t *string = json_string((char *)text);
     free(text);
@@ -71,10 +69,7 @@ static json_t *decode(json_t *object, const char *name)
     if (digits == NULL || length % 4 != 0) {
         return NULL;
     }
-    unsigned char *bytes = malloc(length / 4 * 3 + 1);
-    if (bytes == NULL) {
-        abort();
-    }
+    unsigned char *bytes = memory_alloc(length / 4 * 3 + 1);
     int size = EVP_DecodeBlock(bytes, (const unsigned char *)digits, (int)length);
     for (size_t i = length; size > 0 && i > length - 2 && digits[i - 1] == '='; i--) {
         size--;
@@ -111,10 +106,7 @@ static bool get_headers(struct record_json *r)
         return true;
     }
     r->record.header_count = json_array_size(list);
-    r->headers = calloc(r->record.header_count + 1, sizeof(*r->headers));
-    if (r->headers == NULL) {
-        abort();
-    }
+    r->headers = memory_zalloc((r->record.header_count + 1) * sizeof(*r->headers));
     r->record.headers = r->headers;
     json_array_foreach(list, i, header)
     {

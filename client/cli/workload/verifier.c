@@ -1,15 +1,13 @@
 /* Records acknowledgements and reads, and compares them. */
 #include "client/cli/workload/verifier.h"
+#include "proto/util/memory.h"
 
 #include <stdlib.h>
 #include <string.h>
 
 static void *zeroed(uint64_t count, size_t size)
 {
-    void *p = calloc(count > 0 ? count : 1, size);
-    if (p == NULL) {
-        abort();
-    }
+    void *p = memory_zalloc((count > 0 ? count : 1) * size);
     return p;
 }
 

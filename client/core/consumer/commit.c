@@ -2,6 +2,7 @@
  * overwrite a newer one. */
 #include "client/core/consumer/consumer.h"
 #include "client/core/consumer/member.h"
+#include "proto/util/memory.h"
 
 struct core_commit_entry {
     uint8_t topic_id[CORE_TOPIC_ID_SIZE];
@@ -30,8 +31,8 @@ static void pack_commit(void *data, const uint8_t *topic_id, struct bytes *out)
 {
     struct core_commit_run *run = data;
     Flotilla__CommitOffsetsRequest m = FLOTILLA__COMMIT_OFFSETS_REQUEST__INIT;
-    Flotilla__CommitOffset *offsets = core_alloc(run->count * sizeof(*offsets));
-    Flotilla__CommitOffset **pointers = core_alloc(run->count * sizeof(*pointers));
+    Flotilla__CommitOffset *offsets = memory_zalloc(run->count * sizeof(*offsets));
+    Flotilla__CommitOffset **pointers = memory_zalloc(run->count * sizeof(*pointers));
 
     for (size_t i = 0; i < run->count; i++) {
         struct core_commit_entry *entry = &run->entries[i];
@@ -115,9 +116,7 @@ static void on_commit(void *data, int status, const char *message, const uint8_t
 
 static struct core_commit_entry *add_entry(struct core_commit_run *run)
 {
-    run->entries = realloc(run->entries, (run->count + 1) * sizeof(*run->entries));
-    if (run->entries == NULL)
-        abort();
+    run->entries = memory_realloc(run->entries, (run->count + 1) * sizeof(*run->entries));
     memset(&run->entries[run->count], 0, sizeof(*run->entries));
     return &run->entries[run->count++];
 }
@@ -169,7 +168,7 @@ static struct core_commit *commits_pop(struct core_consumer *consumer)
 
 static struct core_commit_run *run_create(struct core_consumer *consumer, const struct core_commit *commit)
 {
-    struct core_commit_run *run = core_alloc(sizeof(*run));
+    struct core_commit_run *run = memory_zalloc(sizeof(*run));
 
     run->commit = *commit;
     run->commit.consumer = consumer;
@@ -263,7 +262,7 @@ void core_consumer_commits_init(struct core_consumer *consumer)
 
 void core_consumer_commit_start(struct core_consumer *consumer, const struct core_commit *commit)
 {
-    struct core_commit *copy = core_alloc(sizeof(*copy));
+    struct core_commit *copy = memory_zalloc(sizeof(*copy));
 
     *copy = *commit;
     copy->next = NULL;
@@ -272,7 +271,7 @@ void core_consumer_commit_start(struct core_consumer *consumer, const struct cor
     copy->metadata = NULL;
     if (commit->metadata != NULL) {
         size_t size = strlen(commit->metadata) + 1;
-        copy->metadata = memcpy(core_alloc(size), commit->metadata, size);
+        copy->metadata = memcpy(memory_zalloc(size), commit->metadata, size);
     }
     *consumer->commits_end = copy;
     consumer->commits_end = &copy->next;

@@ -1,6 +1,7 @@
 /* Implements the lifecycle of a core consumer and its sets of topics and partitions. */
 #include "client/core/consumer/consumer.h"
 #include "client/core/consumer/member.h"
+#include "proto/util/memory.h"
 
 /* ---- partitions ---- */
 
@@ -22,10 +23,8 @@ struct core_consumer_partition *core_consumer_partition_get(struct core_consumer
         return p;
     p = core_consumer_partition_create(consumer, topic, index);
     p->slot = consumer->partition_count++;
-    consumer->partitions =
-        realloc(consumer->partitions, consumer->partition_count * sizeof(struct core_consumer_partition *));
-    if (consumer->partitions == NULL)
-        abort();
+    consumer->partitions = memory_realloc(consumer->partitions, consumer->partition_count *
+                                                                    sizeof(struct core_consumer_partition *));
     consumer->partitions[p->slot] = p;
     return p;
 }
@@ -37,7 +36,7 @@ struct core_consumer_topic *core_consumer_topic_get(struct core_consumer *consum
     while (t != NULL && t->topic != topic)
         t = TAILQ_NEXT(t, link);
     if (t == NULL) {
-        t = core_alloc(sizeof(*t));
+        t = memory_zalloc(sizeof(*t));
         t->topic = topic;
         TAILQ_INSERT_TAIL(&consumer->topics, t, link);
     }
@@ -140,7 +139,7 @@ void core_consumer_unsubscribe(struct core_consumer *consumer, const char *topic
 struct core_consumer *core_consumer_create(struct core *core, const struct client_settings *settings,
                                            struct inbox *inbox)
 {
-    struct core_consumer *consumer = core_alloc(sizeof(*consumer));
+    struct core_consumer *consumer = memory_zalloc(sizeof(*consumer));
 
     consumer->core = core;
     consumer->settings = *settings;

@@ -1,5 +1,6 @@
 /* Implements the inbox, which passes batches and rebalance events to application threads; see inbox.h. */
 #include "client/core/consumer/inbox_internal.h"
+#include "proto/util/memory.h"
 
 /* When the application has released all batches of a partition, and at least this many bytes, the core is
  * woken to grant credit. The leader then has enough credit for a large batch. */
@@ -7,7 +8,7 @@ enum { WAKE_WHEN_EMPTY_BYTES = 64 * 1024 };
 
 struct inbox *inbox_create(const struct inbox_hooks *hooks)
 {
-    struct inbox *inbox = core_alloc(sizeof(*inbox));
+    struct inbox *inbox = memory_zalloc(sizeof(*inbox));
 
     inbox->hooks = *hooks;
     pthread_mutex_init(&inbox->lock, NULL);
@@ -76,7 +77,7 @@ struct inbox_partition *inbox_partition_find(struct inbox *inbox, const char *to
 
 static struct inbox_partition *partition_create(struct inbox *inbox, const char *topic, int32_t index)
 {
-    struct inbox_partition *p = core_alloc(sizeof(*p));
+    struct inbox_partition *p = memory_zalloc(sizeof(*p));
 
     snprintf(p->topic, sizeof(p->topic), "%s", topic);
     p->index = index;
@@ -210,7 +211,7 @@ bool inbox_partition_is_drained(struct inbox *inbox, const struct inbox_partitio
 
 struct flotilla_batch *inbox_batch_create(enum flotilla_batch_kind kind, struct core_buffer *buffer)
 {
-    struct flotilla_batch *batch = core_alloc(sizeof(*batch));
+    struct flotilla_batch *batch = memory_zalloc(sizeof(*batch));
 
     batch->kind = kind;
     batch->buffer = buffer != NULL ? core_buffer_ref(buffer) : NULL;
@@ -386,11 +387,11 @@ bool inbox_progress(struct inbox *inbox, const char *topic, int32_t index, struc
 void inbox_push_rebalance(struct inbox *inbox, enum flotilla_rebalance event,
                           struct inbox_partition *const *partitions, size_t count)
 {
-    struct inbox_rebalance *r = core_alloc(sizeof(*r));
+    struct inbox_rebalance *r = memory_zalloc(sizeof(*r));
 
     r->event = event;
     r->count = count;
-    r->partitions = core_alloc((count + 1) * sizeof(struct inbox_partition *));
+    r->partitions = memory_zalloc((count + 1) * sizeof(struct inbox_partition *));
     pthread_mutex_lock(&inbox->lock);
     for (size_t i = 0; i < count; i++) {
         r->partitions[i] = partitions[i];

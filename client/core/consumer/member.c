@@ -1,6 +1,7 @@
 /* Implements the group membership protocol: join, heartbeat and leave. After a lost connection or a
  * coordinator change, the member rejoins without interrupting the partitions that it owns. */
 #include "client/core/consumer/member.h"
+#include "proto/util/memory.h"
 
 enum {
     /* After this long without a response, metadata is refreshed to detect a new coordinator. */
@@ -118,7 +119,7 @@ static void on_leave(void *data, int status, const char *message, const uint8_t 
 
 static void member_send_leave(struct core_member *m, const struct core_leave *leave)
 {
-    struct leave_call *pending = core_alloc(sizeof(*pending));
+    struct leave_call *pending = memory_zalloc(sizeof(*pending));
     struct core_call_options call = {
         .target = CORE_COORDINATOR,
         .group = settings_of(m)->group,

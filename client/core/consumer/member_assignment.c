@@ -2,6 +2,7 @@
  * interrupted. A new partition starts at the committed offset. A revoked partition delivers no more batches,
  * and is released once the application has processed its batches and their offset is committed. */
 #include "client/core/consumer/member.h"
+#include "proto/util/memory.h"
 
 static struct core *core_of(const struct core_member *m)
 {
@@ -17,7 +18,7 @@ void core_member_set_targets(struct core_member *m, Flotilla__GroupPartitions *c
     for (size_t i = 0; i < count; i++)
         total += assigned[i]->n_partitions;
     free(m->targets);
-    m->targets = core_alloc((total + 1) * sizeof(*m->targets));
+    m->targets = memory_zalloc((total + 1) * sizeof(*m->targets));
     m->target_count = 0;
     for (size_t i = 0; i < count; i++) {
         if (assigned[i]->topic_id.len != CORE_TOPIC_ID_SIZE)
@@ -73,9 +74,8 @@ struct assignment_change {
 
 static void change_add(struct assignment_change *change, const struct core_consumer_partition *p)
 {
-    change->partitions = realloc(change->partitions, (change->count + 1) * sizeof(struct inbox_partition *));
-    if (change->partitions == NULL)
-        abort();
+    change->partitions =
+        memory_realloc(change->partitions, (change->count + 1) * sizeof(struct inbox_partition *));
     change->partitions[change->count++] = p->shared;
 }
 
@@ -251,7 +251,7 @@ static int compare_partitions(const void *a, const void *b)
 static const struct core_consumer_partition **owned_sorted(const struct core_member *m, size_t *count)
 {
     const struct core_consumer *c = m->consumer;
-    const struct core_consumer_partition **owned = core_alloc((c->partition_count + 1) * sizeof(void *));
+    const struct core_consumer_partition **owned = memory_zalloc((c->partition_count + 1) * sizeof(void *));
 
     *count = 0;
     for (uint64_t i = 0; i < c->partition_count; i++)
@@ -266,7 +266,7 @@ Flotilla__GroupPartitions **core_member_owned(const struct core_member *m, size_
     size_t total;
     const struct core_consumer_partition **owned = owned_sorted(m, &total);
     Flotilla__GroupPartitions **pointers =
-        core_alloc((total + 1) * (sizeof(*pointers) + sizeof(**pointers) + sizeof(uint32_t)));
+        memory_zalloc((total + 1) * (sizeof(*pointers) + sizeof(**pointers) + sizeof(uint32_t)));
     Flotilla__GroupPartitions *lists = (Flotilla__GroupPartitions *)(void *)(pointers + total + 1);
     uint32_t *numbers = (uint32_t *)(void *)(lists + total);
 

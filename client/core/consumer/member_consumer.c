@@ -1,6 +1,7 @@
 /* Implements the consumer's interface to its group member: setting the subscription, querying ownership, and
  * creating and destroying the member. */
 #include "client/core/consumer/member.h"
+#include "proto/util/memory.h"
 
 static struct core *core_of(const struct core_member *m)
 {
@@ -22,13 +23,13 @@ static char *copy_text(const char *text)
 {
     size_t size = strlen(text) + 1;
 
-    return memcpy(core_alloc(size), text, size);
+    return memcpy(memory_zalloc(size), text, size);
 }
 
 static void member_set_topics(struct core_member *m, const struct core_join *join)
 {
     member_free_topics(m);
-    m->topics = core_alloc((join->topic_count + 1) * sizeof(char *));
+    m->topics = memory_zalloc((join->topic_count + 1) * sizeof(char *));
     for (; m->topic_count < join->topic_count; m->topic_count++) {
         m->topics[m->topic_count] = copy_text(join->topics[m->topic_count]);
         /* Caches the topic, so its id is known when an assignment arrives. */
@@ -39,7 +40,7 @@ static void member_set_topics(struct core_member *m, const struct core_join *joi
 
 static struct core_member *member_create(struct core_consumer *consumer)
 {
-    struct core_member *m = core_alloc(sizeof(*m));
+    struct core_member *m = memory_zalloc(sizeof(*m));
 
     core_member_init(m, consumer);
     return m;

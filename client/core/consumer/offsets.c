@@ -1,6 +1,7 @@
 /* Fetches a group's committed offsets. One call covers all partitions of a topic that need them as their
  * start position. A partition whose offset is part of an open transaction waits for its outcome. */
 #include "client/core/consumer/consumer.h"
+#include "proto/util/memory.h"
 
 enum { GROUP_TIMEOUT_MS = 60000 };
 
@@ -87,7 +88,7 @@ void core_consumer_find_committed(struct core_consumer *consumer, struct core_to
 
     if (t->fetch != NULL || consumer->core->stopping)
         return;
-    t->fetch = core_alloc(sizeof(*t->fetch) + consumer->partition_count * sizeof(uint32_t));
+    t->fetch = memory_zalloc(sizeof(*t->fetch) + consumer->partition_count * sizeof(uint32_t));
     t->fetch->consumer = consumer;
     t->fetch->topic = t;
     t->fetch->number = ++consumer->fetches;

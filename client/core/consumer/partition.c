@@ -1,6 +1,7 @@
 /* Implements the state machine of one consumed partition. It finds the start offset, subscribes at the
  * leader, and subscribes again after each leader change. */
 #include "client/core/consumer/consumer.h"
+#include "proto/util/memory.h"
 
 enum { FIND_TIMEOUT_MS = 60000 };
 
@@ -195,7 +196,7 @@ static void on_list_offset(void *data, int status, const char *message, const ui
 
 static void partition_list_offset(struct core_consumer_partition *p, int64_t timestamp_ms)
 {
-    struct core_consumer_find *find = core_alloc(sizeof(*find));
+    struct core_consumer_find *find = memory_zalloc(sizeof(*find));
     struct core_call_options call = {
         .target = CORE_LEADER,
         .topic = p->topic->name,
@@ -356,7 +357,7 @@ static void partition_on_timer(struct core *core, struct core_timer *timer)
 struct core_consumer_partition *core_consumer_partition_create(struct core_consumer *consumer,
                                                                struct core_topic *topic, uint32_t index)
 {
-    struct core_consumer_partition *p = core_alloc(sizeof(*p));
+    struct core_consumer_partition *p = memory_zalloc(sizeof(*p));
 
     p->work.run = partition_run;
     p->timer.cb = partition_on_timer;

@@ -1,6 +1,7 @@
 /* Stages, settles and rewinds a consumer's offsets for transactions; see staged.h. */
 #include "client/core/consumer/staged.h"
 #include "client/core/consumer/member.h"
+#include "proto/util/memory.h"
 
 const char *core_consumer_group(const struct core_consumer *consumer)
 {
@@ -34,10 +35,10 @@ static void add_offset(void *data, void *owner, int64_t offset)
 bool core_consumer_stage(struct core_consumer *consumer, const Flotilla__CommitOffsetsRequest *request,
                          struct bytes *out)
 {
-    struct staging s = {*request, core_alloc((consumer->partition_count + 1) * sizeof(*s.offsets))};
+    struct staging s = {*request, memory_zalloc((consumer->partition_count + 1) * sizeof(*s.offsets))};
     const ProtobufCMessage *m = &s.request.base;
 
-    s.request.offsets = core_alloc((consumer->partition_count + 1) * sizeof(*s.request.offsets));
+    s.request.offsets = memory_zalloc((consumer->partition_count + 1) * sizeof(*s.request.offsets));
     s.request.group = consumer->settings.group;
     s.request.member_id = (char *)core_member_id(consumer->member);
     s.request.member_epoch = core_member_epoch(consumer->member);

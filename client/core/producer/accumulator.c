@@ -1,5 +1,6 @@
 /* Appends records to batches and passes the batches to the client core; see accumulator.h. */
 #include "client/core/producer/accumulator_internal.h"
+#include "proto/util/memory.h"
 #include <stdarg.h>
 
 enum {
@@ -11,7 +12,7 @@ struct accumulator *accumulator_create(const struct client_settings *settings,
                                        const struct accumulator_hooks *hooks, flotilla_delivery_cb cb,
                                        void *cb_data, uint64_t seed)
 {
-    struct accumulator *a = core_alloc(sizeof(*a));
+    struct accumulator *a = memory_zalloc(sizeof(*a));
 
     a->settings = *settings;
     a->hooks = *hooks;
@@ -97,7 +98,7 @@ static struct accumulator_topic *topic_get(struct accumulator *a, const char *na
     struct accumulator_topic *topic = topic_find(a, name);
 
     if (topic == NULL) {
-        topic = core_alloc(sizeof(*topic));
+        topic = memory_zalloc(sizeof(*topic));
         snprintf(topic->name, sizeof(topic->name), "%s", name);
         topic->sticky = UINT32_MAX;
         TAILQ_INSERT_TAIL(&a->topics, topic, link);
@@ -294,7 +295,7 @@ static struct core_batch *batch_create(struct accumulator *a, struct accumulator
         TAILQ_REMOVE(&a->spare, batch, link);
         a->spare_count--;
     } else {
-        batch = core_alloc(sizeof(*batch));
+        batch = memory_zalloc(sizeof(*batch));
         batch_builder_init(&batch->builder);
     }
     batch->number = ++a->batches;
@@ -320,9 +321,7 @@ static void batch_keep_opaque(struct core_batch *batch, void *opaque)
 
     if (index == batch->opaque_capacity) {
         batch->opaque_capacity = index != 0 ? 2 * index : 64;
-        batch->opaques = realloc(batch->opaques, batch->opaque_capacity * sizeof(void *));
-        if (batch->opaques == NULL)
-            abort();
+        batch->opaques = memory_realloc(batch->opaques, batch->opaque_capacity * sizeof(void *));
     }
     batch->opaques[index] = opaque;
 }
@@ -431,11 +430,9 @@ static void topic_make_partitions(struct accumulator_topic *topic, uint32_t coun
 {
     if (count <= topic->partitions_allocated)
         return;
-    topic->partitions = realloc(topic->partitions, count * sizeof(struct accumulator_partition *));
-    if (topic->partitions == NULL)
-        abort();
+    topic->partitions = memory_realloc(topic->partitions, count * sizeof(struct accumulator_partition *));
     for (; topic->partitions_allocated < count; topic->partitions_allocated++) {
-        struct accumulator_partition *p = core_alloc(sizeof(*p));
+        struct accumulator_partition *p = memory_zalloc(sizeof(*p));
         p->topic = topic;
         p->index = topic->partitions_allocated;
         TAILQ_INIT(&p->full);

@@ -1,6 +1,7 @@
 /* Implements the state machine of one producer partition, which decides when to send batches, to which node,
  * and when they expire. */
 #include "client/core/producer/producer.h"
+#include "proto/util/memory.h"
 
 enum {
     MIN_LINGER_US = 1250, /* Minimum time for which a batch waits for more records under continuous load. */
@@ -313,7 +314,7 @@ struct core_producer_partition *core_producer_partition_get(struct core_producer
 
     if (p != NULL)
         return p;
-    p = core_alloc(sizeof(*p));
+    p = memory_zalloc(sizeof(*p));
     p->work.run = partition_run;
     p->timer.cb = partition_on_timer;
     p->producer = producer;

@@ -15,6 +15,7 @@
  *   records are sent in a new sequence, so a sequence number never stands for two different records. */
 #include "client/core/producer/producer.h"
 #include "client/core/producer/transaction.h"
+#include "proto/util/memory.h"
 
 void core_producer_fail(struct core_producer *producer, int status, const char *message)
 {
@@ -33,7 +34,7 @@ void core_producer_fail(struct core_producer *producer, int status, const char *
 struct core_producer *core_producer_create(struct core *core, const struct client_settings *settings,
                                            struct accumulator *accumulator)
 {
-    struct core_producer *producer = core_alloc(sizeof(*producer));
+    struct core_producer *producer = memory_zalloc(sizeof(*producer));
 
     producer->core = core;
     producer->settings = *settings;
@@ -56,9 +57,8 @@ static void want_topic(void *data, const char *name, uint32_t partitions)
     struct core_producer *producer = data;
     struct core_topic *topic = core_topic_get(producer->core, name);
 
-    producer->wanted = realloc(producer->wanted, (producer->wanted_count + 1) * sizeof(struct core_wanted));
-    if (producer->wanted == NULL)
-        abort();
+    producer->wanted =
+        memory_realloc(producer->wanted, (producer->wanted_count + 1) * sizeof(struct core_wanted));
     producer->wanted[producer->wanted_count++] =
         (struct core_wanted){.topic = topic, .partitions = partitions, .since_ns = producer->core->now};
     if (!topic->known && topic->missing_since_ns != 0)

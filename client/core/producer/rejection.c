@@ -1,6 +1,7 @@
 /* Removes the records that a leader has rejected from their batch, so that the others can be sent again. The
  * leader names them as in Kafka's KIP-467. */
 #include "client/core/producer/producer.h"
+#include "proto/util/memory.h"
 
 static bool names_records_of(const struct core_batch *batch, const Flotilla__ProduceResponse *m)
 {
@@ -18,7 +19,7 @@ static char *create_message(const char *where, const char *why)
     snprintf(message, sizeof(message), "%s: %s", where,
              why[0] != '\0' ? why : error_text(ERR_CONTRACT_VIOLATED));
     size_t size = strlen(message) + 1;
-    return memcpy(core_alloc(size), message, size);
+    return memcpy(memory_zalloc(size), message, size);
 }
 
 bool core_producer_batch_remove_rejected(struct core *core, struct core_batch *batch,
@@ -34,7 +35,7 @@ bool core_producer_batch_remove_rejected(struct core *core, struct core_batch *b
         return false;
     core_describe_partition(core, batch->owner->topic, batch->owner->index, where, sizeof(where));
     if (batch->rejections == NULL)
-        batch->rejections = core_alloc((size_t)batch->builder.count * sizeof(*batch->rejections));
+        batch->rejections = memory_zalloc((size_t)batch->builder.count * sizeof(*batch->rejections));
     batch_builder_reset(&batch->builder);
     /* The response counts the records that were sent, and `rejections` those that were appended. */
     for (uint32_t sent = 0, appended = 0; batch_reader_next(&reader, &r) > 0; sent++, appended++) {

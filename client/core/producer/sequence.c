@@ -1,6 +1,7 @@
 /* Manages producer ids, epochs and sequence numbers. See producer.c for the rules. */
 #include "client/core/producer/producer.h"
 #include "proto/crc32c.h"
+#include "proto/util/memory.h"
 
 enum {
     PRODUCER_ID_OFFSET = 43, /* Byte offsets of fields in a record batch; see proto/batch.h. */
@@ -66,7 +67,7 @@ void core_producer_request_id(struct core_producer *producer)
     if (producer->id_requested || producer->core->stopping)
         return;
     producer->id_requested = true;
-    producer->id_call = core_alloc(sizeof(*producer->id_call));
+    producer->id_call = memory_zalloc(sizeof(*producer->id_call));
     producer->id_call->producer = producer;
     call.data = producer->id_call;
     core_call_start(producer->core, &call);

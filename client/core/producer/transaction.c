@@ -19,6 +19,7 @@
 #include "client/core/producer/transaction.h"
 #include "client/core/consumer/staged.h"
 #include "proto/schema/client_transactions.pb-c.h"
+#include "proto/util/memory.h"
 
 enum transaction_phase { IDLE, OPEN, FLUSHING, COMMITTING, FAILED, ABORTING, FENCED };
 
@@ -210,7 +211,7 @@ static void pack_header(void *data, const uint8_t *topic_id, struct bytes *out)
 
 static struct bytes *call_create(struct core_transaction *t, uint16_t type)
 {
-    t->call = core_alloc(sizeof(*t->call));
+    t->call = memory_zalloc(sizeof(*t->call));
     t->call->transaction = t;
     t->call->type = type;
     bytes_init(&t->call->header);
@@ -448,7 +449,7 @@ void core_transactions_drop_consumer(struct core *core, const struct core_consum
 
 void core_transaction_create(struct core_producer *producer)
 {
-    struct core_transaction *t = producer->transaction = core_alloc(sizeof(*t));
+    struct core_transaction *t = producer->transaction = memory_zalloc(sizeof(*t));
 
     t->work.run = transaction_run;
     t->timer.cb = transaction_on_timer;

@@ -3,6 +3,7 @@
 #include "client/core/internal.h"
 #include "client/core/notify.h"
 #include "client/core/wait.h"
+#include "proto/util/memory.h"
 
 /* The shares of its lease that a prefetched message may wait before it is returned, and before the lease is
  * restarted for the application (docs/decisions/0056-prefetched-leases.md). */
@@ -48,7 +49,7 @@ struct lease_buffer {
 struct lease_buffer *lease_buffer_create(const char *queue, const struct client_settings *settings,
                                          const struct queue_hooks *hooks)
 {
-    struct lease_buffer *l = core_alloc(sizeof(*l));
+    struct lease_buffer *l = memory_zalloc(sizeof(*l));
 
     pthread_mutex_init(&l->lock, NULL);
     wait_condition_init(&l->changed);
@@ -399,7 +400,7 @@ static bool is_among(const struct lease *lease, const struct message_ref *sorted
 void lease_buffer_on_lost(struct lease_buffer *l, const Flotilla__Queues__Refs *refs)
 {
     size_t count = refs->n_offsets, unseen = 0;
-    struct message_ref *sorted = core_alloc((count + 1) * sizeof(*sorted));
+    struct message_ref *sorted = memory_zalloc((count + 1) * sizeof(*sorted));
     struct lease *next;
 
     for (size_t i = 0; i < count; i++)

@@ -8,6 +8,7 @@
 #include "client/core/queues/lease_buffer.h"
 #include "client/core/queues/stream.h"
 #include "proto/queue/wire_limits.h"
+#include "proto/util/memory.h"
 
 /* With the longest error texts, a request stays below a node's limit on a frame's header. */
 enum { SETTLE_GROUPS_MAX = 512 };
@@ -274,7 +275,7 @@ static void send_settlements(struct core_receiver *r)
     if (unsent_count(r) == 0 && select_mode(r, &demand, true) == FLOTILLA__QUEUES__SETTLE_MODE__CONTINUE)
         return;
     if (r->frame == NULL)
-        r->frame = core_alloc(sizeof(*r->frame));
+        r->frame = memory_zalloc(sizeof(*r->frame));
     size_t count = encode_settlements(r, r->frame, &m);
     m.receiver = r->stream.id;
     m.mode = r->mode = select_mode(r, &demand, count == unsent_count(r));
@@ -380,7 +381,7 @@ static void run(struct core *core, struct core_work *work)
 struct core_receiver *core_receiver_create(struct core *core, const struct client_settings *settings,
                                            struct lease_buffer *leases, uint64_t timeout_ns)
 {
-    struct core_receiver *r = core_alloc(sizeof(*r));
+    struct core_receiver *r = memory_zalloc(sizeof(*r));
 
     core_stream_init(&r->stream, core, FRAME_QUEUE_DELIVER, run);
     r->leases = leases;

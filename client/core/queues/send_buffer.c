@@ -2,6 +2,7 @@
 #include "client/core/queues/send_buffer.h"
 #include "client/core/wait.h"
 #include "proto/queue/message.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 
 enum {
@@ -34,7 +35,7 @@ struct send_buffer {
 struct send_buffer *send_buffer_create(const struct client_settings *settings,
                                        const struct queue_hooks *hooks)
 {
-    struct send_buffer *buffer = core_alloc(sizeof(*buffer));
+    struct send_buffer *buffer = memory_zalloc(sizeof(*buffer));
 
     pthread_mutex_init(&buffer->lock, NULL);
     wait_condition_init(&buffer->completed_batch);
@@ -178,7 +179,7 @@ static void add_route(struct send_batch *b, const struct send_message *m)
         return;
     }
     size_t exchange_size = strlen(m->exchange) + 1, key_size = strlen(m->routing_key) + 1;
-    Flotilla__Queues__Route *route = core_alloc(sizeof(*route) + exchange_size + key_size);
+    Flotilla__Queues__Route *route = memory_zalloc(sizeof(*route) + exchange_size + key_size);
     flotilla__queues__route__init(route);
     route->count = 1;
     route->exchange = memcpy(route + 1, m->exchange, exchange_size);
@@ -200,7 +201,7 @@ static bool is_full(const struct send_batch *b)
 /* Returns the id of the new request. */
 static uint64_t add_pending_reply(struct send_buffer *buffer, const struct send_message *m)
 {
-    struct pending_reply *p = core_alloc(sizeof(*p));
+    struct pending_reply *p = memory_zalloc(sizeof(*p));
 
     p->id = ++buffer->last_reply_id;
     p->created_ns = buffer->hooks.now_ns(buffer->hooks.data);
@@ -218,7 +219,7 @@ static bool append(struct send_buffer *buffer, const struct send_message *m, siz
     struct send_entry entry = {m->confirmed, m->data, m->opaque, 0};
 
     if (b == NULL || is_full(b)) {
-        b = core_alloc(sizeof(*b));
+        b = memory_zalloc(sizeof(*b));
         b->created_ns = buffer->hooks.now_ns(buffer->hooks.data);
         TAILQ_INSERT_TAIL(&buffer->batches, b, link);
     }

@@ -10,6 +10,7 @@
 #include "client/core/queues/message.h"
 #include "client/core/queues/replies.h"
 #include "client/core/queues/stream.h"
+#include "proto/util/memory.h"
 
 enum {
     /* A batch that is not full is taken only while fewer batches than this are unreported. Under load, it
@@ -348,7 +349,7 @@ static void run(struct core *core, struct core_work *work)
 struct core_sender *core_sender_create(struct core *core, const struct client_settings *settings,
                                        struct send_buffer *buffer)
 {
-    struct core_sender *s = core_alloc(sizeof(*s));
+    struct core_sender *s = memory_zalloc(sizeof(*s));
 
     core_stream_init(&s->stream, core, FRAME_QUEUE_REPLY, run);
     s->buffer = buffer;

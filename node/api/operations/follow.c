@@ -6,8 +6,8 @@
  * of each partition: TOPIC_TAG,PARTITION:OFFSET,PARTITION:OFFSET... */
 #include "node/api/operations/offsets.h"
 #include "node/api/operations/records.h"
-#include "node/base/memory.h"
 #include "node/env/sabotage.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdio.h>

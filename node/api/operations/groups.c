@@ -2,10 +2,10 @@
 #include "node/api/operations/browse/figures.h"
 #include "node/api/operations/offsets.h"
 #include "node/api/values.h"
-#include "node/base/memory.h"
 #include "node/service/groups/inspect.h"
 #include "node/service/groups/reset.h"
 #include "proto/kafka/consumer_protocol.h"
+#include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -31,7 +31,8 @@ static void finish_or_forward(struct group_req *req, int status)
         return;
     }
     if (status == ERR_UNKNOWN_MEMBER && instance != NULL)
-        snprintf(detail, sizeof(detail), "group %s has no member with the instance id %s", req->group, instance);
+        snprintf(detail, sizeof(detail), "group %s has no member with the instance id %s", req->group,
+                 instance);
     else
         snprintf(detail, sizeof(detail), "group %s: %s", req->group,
                  status == ERR_LEADER_NOT_AVAILABLE ? "its coordinator is missing or changing" : reason);
@@ -243,7 +244,8 @@ static void add_offset(void *data, const struct offset_commit *commit)
     row_set_integer(row, "committed_offset", commit->offset);
     row_set_integer(row, "commit_time_ms", commit->commit_time_ms);
     if (commit->metadata_size > 0) {
-        char *text = memcpy(memory_zalloc(commit->metadata_size + 1), commit->metadata, commit->metadata_size);
+        char *text =
+            memcpy(memory_zalloc(commit->metadata_size + 1), commit->metadata, commit->metadata_size);
         json_object_set_new(row, "metadata", value_of_text(text));
         free(text);
     }
@@ -304,8 +306,8 @@ static json_t *describe_member(struct collector *c, const struct group_summary *
                      text_unless_empty(m->instance_id), "client_id", value_of_text(m->client_id), "host",
                      value_of_text(m->host + (m->host[0] == '/')), "heartbeat_age_ms",
                      (json_int_t)m->heartbeat_age_ms, "epoch", (json_int_t)m->epoch, "rack",
-                     text_unless_empty(m->rack), "topics", c->topics, "pattern", text_unless_empty(m->pattern),
-                     "assigned", assigned, "target", target);
+                     text_unless_empty(m->rack), "topics", c->topics, "pattern",
+                     text_unless_empty(m->pattern), "assigned", assigned, "target", target);
 }
 
 static void respond_with_lag(struct api_call *call, json_t *rows)
@@ -484,7 +486,9 @@ static void remove_member(struct api_call *call)
 }
 
 #define GROUP_PARAMETER STRING("group", REQUIRED, "The group's name.")
-#define TOPICS_FIELD STRING_IN("topics", OPTIONAL | LIST, 1, TOPIC_NAME_MAX, "Only these topics. The default is all with an offset.")
+#define TOPICS_FIELD                                                                                         \
+    STRING_IN("topics", OPTIONAL | LIST, 1, TOPIC_NAME_MAX,                                                  \
+              "Only these topics. The default is all with an offset.")
 
 static const struct field group_parameter[] = {GROUP_PARAMETER, {0}};
 
@@ -515,16 +519,28 @@ const struct api_operation group_operations[] = {
      .parameters = (const struct field[]){SEARCH_PARAMETER, FIGURES_PARAMETER, PAGE_PARAMETERS, {0}},
      .result = list_fields, .relay_timeout_ms = 2 * FIGURES_TIMEOUT_MS, .run = list_groups},
     {"getGroup", "GET", "/v1/groups/{group}", "Describe a group's members, offsets and lag",
-     "describe on the group", .parameters = (const struct field[]){GROUP_PARAMETER, BOOLEAN("skip_lag", OPTIONAL, "Omit all that the partitions' leaders report."), {0}}, .result = group_fields, .run = get_group},
+     "describe on the group",
+     .parameters = (const struct field[]){GROUP_PARAMETER,
+                                          BOOLEAN("skip_lag", OPTIONAL,
+                                                  "Omit all that the partitions' leaders report."),
+                                          {0}},
+     .result = group_fields, .run = get_group},
     {"deleteGroup", "DELETE", "/v1/groups/{group}", "Delete a group without members, and its offsets",
-     "delete on the group, and read on the topic if one is given", .parameters = (const struct field[]){GROUP_PARAMETER, STRING_IN("topic", OPTIONAL, 1, TOPIC_NAME_MAX, "Delete only the offsets in this topic, to which no member may subscribe."), {0}}, .error_if_done = ERR_UNKNOWN_GROUP,
-     .run = delete_group},
+     "delete on the group, and read on the topic if one is given",
+     .parameters =
+         (const struct field[]){
+             GROUP_PARAMETER,
+             STRING_IN("topic", OPTIONAL, 1, TOPIC_NAME_MAX,
+                       "Delete only the offsets in this topic, to which no member may subscribe."),
+             {0}},
+     .error_if_done = ERR_UNKNOWN_GROUP, .run = delete_group},
     {"resetGroup", "POST", "/v1/groups/{group}/reset", "Move the offsets of a group without members",
      "read on the group and on its topics", .parameters = group_parameter, .body = reset_fields,
      .result = position_result_fields, .is_idempotent = true, .run = reset_group},
-    {"shiftGroup", "POST", "/v1/groups/{group}/shift", "Move the offsets of a group without members by a distance",
-     "read on the group and on its topics", .parameters = group_parameter, .body = shift_fields,
-     .result = position_result_fields, .run = plan_reset},
+    {"shiftGroup", "POST", "/v1/groups/{group}/shift",
+     "Move the offsets of a group without members by a distance", "read on the group and on its topics",
+     .parameters = group_parameter, .body = shift_fields, .result = position_result_fields,
+     .run = plan_reset},
     {"removeGroupMember", "DELETE", "/v1/groups/{group}/members/{instance}",
      "Remove a static member without waiting for its session timeout", "read on the group",
      .parameters = (const struct field[]){GROUP_PARAMETER,

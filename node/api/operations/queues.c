@@ -3,8 +3,8 @@
 #include "node/api/operations/browse/figures.h"
 #include "node/api/operations/redrives.h"
 #include "node/api/values.h"
-#include "node/base/memory.h"
 #include "node/service/metadata_view.h"
+#include "proto/util/memory.h"
 #include <stdio.h>
 
 const struct field queue_parameters[] = {QUEUE_PARAMETER, VHOST_PARAMETER, {0}};

@@ -2,7 +2,7 @@
 #include "node/service/requests/requests.h"
 #include "node/api/operations/queues.h"
 #include "node/api/values.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 
 #define RESULT_PATH "/v1/requests/"
 

@@ -1,7 +1,7 @@
 /* Keeps the planner's working state, and decides whether a replica fits on a node. */
 #include "node/cluster/balancer/layout.h"
 #include "node/base/assert.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 /* A disk may be full of other data, such as that of a workstation with a local cluster. Its usage is ignored

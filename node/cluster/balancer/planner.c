@@ -1,7 +1,7 @@
 /* Applies the rules to a layout, and converts the changes into a plan. */
 #include "node/cluster/balancer/planner.h"
-#include "node/base/memory.h"
 #include "node/cluster/balancer/layout.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 

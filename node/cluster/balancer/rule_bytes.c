@@ -4,8 +4,8 @@
  * Sizes change all the time, and three margins keep that from causing moves back and forth: the rule starts
  * at the tolerance and continues to half of it, an exchange leaves a quarter of the difference between the
  * two nodes, and the large replica has at least twice the size of the small one. */
-#include "node/base/memory.h"
 #include "node/cluster/balancer/layout.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 enum {

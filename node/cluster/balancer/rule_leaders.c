@@ -4,8 +4,8 @@
  * no partition, a chain of such steps connects them, and the nodes in between keep their counts. That is a
  * cost-reducing path, and the result is optimal when none is left (Harvey, Ladner, Lovász and Tamir,
  * "Semi-matchings for bipartite graphs and load balancing", 2003). */
-#include "node/base/memory.h"
 #include "node/cluster/balancer/layout.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 

@@ -8,8 +8,8 @@
  *
  * A final pass balances the preferred leaders. */
 #include "node/cluster/controller/placement.h"
-#include "node/base/memory.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>

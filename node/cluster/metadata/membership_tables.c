@@ -1,7 +1,7 @@
 /* The commands that add and retire nodes, and those that move partitions. */
-#include "node/base/memory.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 /* ---- nodes ---- */

@@ -1,7 +1,7 @@
 /* Stores the users, ACLs and quotas of the cluster metadata, and implements the lookups. */
-#include "node/base/memory.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/security/names.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 

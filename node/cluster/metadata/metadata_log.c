@@ -2,12 +2,12 @@
  * after a failure. */
 #include "node/cluster/metadata/metadata_log.h"
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/consensus/wire/message.h"
 #include "node/env/limits.h"
 #include "node/env/sabotage.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdio.h>

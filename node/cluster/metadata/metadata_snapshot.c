@@ -1,9 +1,9 @@
 /* Encodes and decodes the metadata as one MetadataSnapshot message. The order of the records is fixed, so
  * equal metadata produces equal bytes. */
-#include "node/base/memory.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/metadata/node_listeners.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,7 +1,7 @@
 /* Encodes, validates, decodes and compares the listeners in a node's metadata record. */
 #include "node/cluster/metadata/node_listeners.h"
 #include "node/base/assert.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <string.h>
 
 void node_listeners_encode(const struct node_meta *node, struct listener_records *storage,

@@ -1,9 +1,9 @@
 /* Implements the sorted list of settings. */
 #include "node/cluster/metadata/settings.h"
-#include "node/base/memory.h"
 #include "node/cluster/metadata/metadata.h"
 #include "proto/error.h"
 #include "proto/label.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,7 +1,7 @@
 /* The command with which the cluster continues without nodes that are lost for good (decision 81). */
-#include "node/base/memory.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 
 /* The lost end of the metadata log may have assigned ids that clients and surviving logs still carry. It is
  * assumed to have assigned fewer than these. Node and schema ids skip less: they have 32 bits, and operators

@@ -1,6 +1,6 @@
 /* Building and searching the array of followers. */
 #include "node/consensus/leader/followers.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 void followers_rebuild(struct followers *followers, const uint32_t *replicas, unsigned count,

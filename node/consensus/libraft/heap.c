@@ -1,7 +1,7 @@
 /* libraft's allocation hooks, and the blocks that hold references to record batches. */
 #include "node/consensus/libraft/heap.h"
 #include "node/base/assert.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <raft.h>
 #include <stdint.h>
 #include <stdlib.h>

@@ -1,6 +1,6 @@
 /* Encodes a Raft message as a protobuf header and a list of payload slices. */
-#include "node/base/memory.h"
 #include "node/consensus/wire/message.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 /* A snapshot above this size is sent as the frame's payload, because the header has a size limit. */

@@ -1,8 +1,8 @@
 /* Implements the classic state machine's lifecycle, timeouts and transitions, and all requests except
  * JoinGroup. */
 #include "node/coordinator/classic/classic.h"
-#include "node/base/memory.h"
 #include "node/coordinator/classic/classic_internal.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,10 +1,10 @@
 /* Drives the classic state machine with timers and replicates its records through the outbox. */
 #include "node/coordinator/classic/classic_coordinator.h"
-#include "node/base/memory.h"
 #include "node/coordinator/coordinator_internal.h"
 #include "node/env/sabotage.h"
 #include "proto/error.h"
 #include "proto/kafka/errors.h"
+#include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
 

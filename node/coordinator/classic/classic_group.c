@@ -1,7 +1,7 @@
 /* Manages a classic group's member list, selects its protocol and builds its record. */
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/coordinator/classic/classic_internal.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 

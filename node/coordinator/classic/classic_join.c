@@ -1,6 +1,6 @@
 /* Handles JoinGroup: validates the request, then adds, updates or replaces a member. */
-#include "node/base/memory.h"
 #include "node/coordinator/classic/classic_internal.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 

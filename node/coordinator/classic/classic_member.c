@@ -1,6 +1,6 @@
 /* Stores the metadata and assignment of a classic group member and accounts for their memory. */
-#include "node/base/memory.h"
 #include "node/coordinator/classic/classic_internal.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 

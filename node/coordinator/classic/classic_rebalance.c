@@ -1,6 +1,6 @@
 /* Implements the rebalance, which moves a classic group to its next generation. */
-#include "node/base/memory.h"
 #include "node/coordinator/classic/classic_internal.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,11 +1,11 @@
 /* Decides whether a static member that restarts can take over its assignment without a rebalance (KIP-345).
  */
-#include "node/base/memory.h"
 #include "node/cluster/metadata/metadata.h"
 #include "node/coordinator/classic/classic_internal.h"
 #include "node/coordinator/native/engine.h"
 #include "node/coordinator/subscriptions.h"
 #include "proto/kafka/consumer_protocol.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,7 +1,7 @@
 /* Applies records and snapshots to the table of classic groups. */
 #include "node/coordinator/classic/classic_table.h"
-#include "node/base/memory.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 

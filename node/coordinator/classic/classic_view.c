@@ -1,6 +1,6 @@
 /* Provides read-only views of classic groups, and removes deleted groups from memory. */
-#include "node/base/memory.h"
 #include "node/coordinator/classic/classic_internal.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 static void view_group(const struct classic_group *g, struct classic_view *view)

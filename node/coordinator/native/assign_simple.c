@@ -1,7 +1,7 @@
 /* Implements the range and round-robin assignors, which ignore the current owners and racks. */
 #include "node/coordinator/native/assignor.h"
 
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 

@@ -7,7 +7,7 @@
  * Shares of one topic differ by at most one partition, and the third phase preserves that. */
 #include "node/coordinator/native/assignor.h"
 
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 

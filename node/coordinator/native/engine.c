@@ -1,9 +1,9 @@
 /* Implements the engine's lifecycle, event queue and scheduling of transitions. */
 #include "node/coordinator/native/engine.h"
 
-#include "node/base/memory.h"
 #include "node/coordinator/native/engine_internal.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,7 +1,7 @@
 /* The draft of a transition: a working copy of a group, and the effect of each event on its membership. */
-#include "node/base/memory.h"
 #include "node/coordinator/native/engine_internal.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 

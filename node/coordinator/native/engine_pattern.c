@@ -1,9 +1,9 @@
 /* Matches the members' subscription patterns against the topic list. Hundreds of patterns over ten thousand
  * topics take seconds, so the work is spread over several loop iterations before the group's transition, and
  * the results are cached until the topics change. */
-#include "node/base/memory.h"
 #include "node/coordinator/native/engine_internal.h"
 #include "node/coordinator/native/topic_regex.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 

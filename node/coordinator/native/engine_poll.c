@@ -7,9 +7,9 @@
  *
  * A transition decides by that set. No response is sent while a transition is in flight, because it could
  * name a partition that the transition gives to another member. */
-#include "node/base/memory.h"
 #include "node/coordinator/native/engine_internal.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <string.h>
 
 /* ---- the partitions that a member may hold ---- */

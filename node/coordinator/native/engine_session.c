@@ -1,7 +1,7 @@
 /* Tracks each member's session: its connection, its deadlines and the last assignment pushed to it. */
-#include "node/base/memory.h"
 #include "node/coordinator/native/engine_internal.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 

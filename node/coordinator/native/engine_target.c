@@ -1,8 +1,8 @@
 /* Computes a group's target assignment by converting its subscriptions into input for its assignor. */
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/coordinator/native/assignor.h"
 #include "node/coordinator/native/engine_internal.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,9 +1,9 @@
 /* Builds one transition of a group: copies the committed state into a draft, applies the queued events,
  * reconciles partition ownership, and encodes the differences as records. */
-#include "node/base/memory.h"
 #include "node/coordinator/native/assignor.h"
 #include "node/coordinator/native/engine_internal.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 

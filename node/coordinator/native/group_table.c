@@ -1,8 +1,8 @@
 /* Applies records and snapshots to the table of native groups. */
 #include "node/coordinator/native/group_table.h"
 
-#include "node/base/memory.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 

@@ -2,7 +2,7 @@
 #include "node/coordinator/native/topic_regex.h"
 
 #include "node/base/assert.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

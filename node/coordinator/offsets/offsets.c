@@ -2,11 +2,11 @@
  * group tables. */
 #include "node/coordinator/offsets/offsets.h"
 
-#include "node/base/memory.h"
 #include "node/coordinator/state.h"
 #include "node/env/sabotage.h"
 #include "proto/crc32c.h"
 #include "proto/marker.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,9 +1,9 @@
 /* Validates an offset commit and replicates it in one record batch with acks=all. */
 #include "node/coordinator/offsets/offsets.h"
 
-#include "node/base/memory.h"
 #include "node/coordinator/coordinator_internal.h"
 #include "node/env/sabotage.h"
+#include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,9 +1,9 @@
 #include "node/coordinator/offsets/offsets_table.h"
 
 #include "node/base/hash.h"
-#include "node/base/memory.h"
 #include "node/coordinator/offsets/offsets.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 

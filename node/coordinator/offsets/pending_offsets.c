@@ -4,7 +4,7 @@
 
 #include "node/base/hash.h"
 #include "node/base/list.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 

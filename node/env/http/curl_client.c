@@ -2,8 +2,8 @@
  * transfer takes the same path. */
 #include "node/env/http/curl_client.h"
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/env/http/public_address.h"
+#include "proto/util/memory.h"
 #include "proto/util/thread.h"
 #include <curl/curl.h>
 #include <stdatomic.h>

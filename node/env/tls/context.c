@@ -1,7 +1,7 @@
 /* Builds OpenSSL contexts: protocol versions, cipher suites, certificates and pre-shared keys. */
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/env/tls/internal.h"
+#include "proto/util/memory.h"
 #include <openssl/err.h>
 #include <openssl/hmac.h>
 #include <openssl/x509v3.h>

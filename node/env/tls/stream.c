@@ -9,9 +9,9 @@
  * - At most one chunk of ciphertext is in flight, so data is encrypted only as fast as the socket drains.
  * - The owner's callbacks never run from inside a call that the owner makes. */
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/env/env_ops.h"
 #include "node/env/tls/internal.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <openssl/err.h>
 #include <stdio.h>

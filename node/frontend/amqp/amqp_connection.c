@@ -1,11 +1,11 @@
 /* The connection_protocol callbacks of AMQP: frames, heartbeats, flow control and the end of a connection. */
 #include "node/frontend/amqp/amqp_connection.h"
-#include "node/base/memory.h"
 #include "node/frontend/amqp/channel.h"
 #include "node/frontend/amqp/source.h"
 #include "node/service/queues/definitions.h"
 #include "proto/error.h"
 #include "proto/frame.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdarg.h>
 #include <stdio.h>

@@ -1,7 +1,7 @@
 /* Creates and frees the shared state of the AMQP frontend, and registers its metrics. */
 #include "node/frontend/amqp/amqp_frontend.h"
-#include "node/base/memory.h"
 #include "node/frontend/amqp/dispatch.h"
+#include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
 

@@ -1,8 +1,8 @@
 /* The life cycle of a call, and the translation of the service's errors; see call.h. */
 #include "node/frontend/amqp/call.h"
-#include "node/base/memory.h"
 #include "proto/amqp/arguments.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>

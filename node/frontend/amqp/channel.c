@@ -1,9 +1,9 @@
 /* The life cycle of a channel, and the order in which its frames run; see channel.h. */
-#include "node/base/memory.h"
 #include "node/frontend/amqp/dispatch.h"
 #include "node/frontend/amqp/publish.h"
 #include "node/frontend/amqp/source.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdarg.h>
 #include <stdio.h>

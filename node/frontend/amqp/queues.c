@@ -1,9 +1,9 @@
 /* Handles queue.declare, queue.purge and queue.delete. */
-#include "node/base/memory.h"
 #include "node/frontend/amqp/dispatch.h"
 #include "node/frontend/amqp/source.h"
 #include "proto/amqp/arguments.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 /* ---- queue.declare ---- */

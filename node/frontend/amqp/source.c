@@ -1,8 +1,8 @@
 /* The life cycle of a channel's sources, and the accounting of their deliveries; see source.h. */
 #include "node/frontend/amqp/source.h"
-#include "node/base/memory.h"
 #include "proto/amqp/arguments.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 static bool is_paused(const struct amqp_channel *ch)

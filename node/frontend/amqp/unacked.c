@@ -1,6 +1,6 @@
 /* The table of a channel's unsettled deliveries; see unacked.h. */
 #include "node/frontend/amqp/unacked.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 enum { MIN_CAPACITY = 16 };

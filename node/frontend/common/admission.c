@@ -1,7 +1,7 @@
 /* Accepts, reclassifies and rejects client connections; see admission.h. */
 #include "node/frontend/common/admission.h"
-#include "node/base/memory.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdio.h>

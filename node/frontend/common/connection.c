@@ -2,9 +2,9 @@
  * connections. */
 #include "node/frontend/common/connection.h"
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/security/keyring.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,11 +1,11 @@
 /* Connects a client connection to its login (service/access/login.h): passes on what TLS has established,
  * lifts the limits of prelogin.h after a success, and closes the connection after a failure or at the end of
  * the session. */
-#include "node/base/memory.h"
 #include "node/frontend/common/admission.h"
 #include "node/frontend/common/request.h"
 #include "node/security/keyring.h"
 #include "proto/bytes.h"
+#include "proto/util/memory.h"
 
 static void apply_frame_limit(struct connection *c)
 {

@@ -1,8 +1,8 @@
 /* The output of a client connection. Frames are buffered during a loop iteration and written with one system
  * call. */
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/frontend/common/connection.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 

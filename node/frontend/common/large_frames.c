@@ -1,7 +1,7 @@
 /* Implements the queue of connections that wait for memory for a large frame. */
 #include "node/frontend/common/large_frames.h"
-#include "node/base/memory.h"
 #include "node/frontend/common/connection.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 
 /* The queue polls, because memory is released in many places. */

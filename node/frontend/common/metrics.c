@@ -1,7 +1,7 @@
 /* Metrics of listeners and connections. Each frontend registers those of its requests. */
-#include "node/base/memory.h"
 #include "node/frontend/common/listener_metric.h"
 #include "node/frontend/common/server.h"
+#include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
 

@@ -1,8 +1,8 @@
 /* Counts, times out and evicts the connections that have not logged in; see prelogin.h. */
 #include "node/frontend/common/prelogin.h"
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/frontend/common/connection.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
 

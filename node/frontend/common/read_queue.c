@@ -1,7 +1,7 @@
 /* Implements the queue of readers that wait for memory for records. */
 #include "node/frontend/common/read_queue.h"
-#include "node/base/memory.h"
 #include "node/frontend/common/connection.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 
 enum { CHECK_INTERVAL_MS = 100 };

@@ -1,9 +1,9 @@
 /* The pool, life cycle and memory accounting of client requests. */
 #include "node/frontend/common/request.h"
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/service/data/fetch.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,10 +1,10 @@
 /* Routes the requests of the HTTP port, and handles /livez, /readyz, /metrics and /crl/. */
 #include "node/frontend/http/endpoints.h"
-#include "node/base/memory.h"
 #include "node/frontend/http/registry/confluent.h"
 #include "node/service/access/authorize.h"
 #include "node/service/metadata_view.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,9 +1,9 @@
 /* Turns the credentials of an HTTP request into a login; see http_login.h. */
 #include "node/frontend/http/http_login.h"
-#include "node/base/memory.h"
 #include "node/config/config.h"
 #include "node/service/access/login.h"
 #include "proto/security/base64.h"
+#include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <strings.h>

@@ -1,10 +1,10 @@
 /* Framing, request ordering and muting of a Kafka connection. */
 #include "node/frontend/kafka/kafka_connection.h"
-#include "node/base/memory.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "node/service/share/share_fetch.h"
 #include "proto/error.h"
 #include "proto/frame.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 
 enum { LENGTH_SIZE = 4, HEADER_MIN_SIZE = 8 };

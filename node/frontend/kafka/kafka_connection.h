@@ -10,9 +10,9 @@
 #ifndef FRONTEND_KAFKA_KAFKA_CONNECTION_H
 #define FRONTEND_KAFKA_KAFKA_CONNECTION_H
 
-#include "node/base/memory.h"
 #include "node/frontend/common/connection.h"
 #include "node/frontend/kafka/data/unacked.h"
+#include "proto/util/memory.h"
 
 enum {
     KAFKA_FRAME_MAX_SIZE = 100 * 1024 * 1024,

@@ -1,9 +1,9 @@
 /* Creates and frees the shared state of the Kafka frontend, and registers its metrics. */
 #include "node/frontend/kafka/kafka_frontend.h"
-#include "node/base/memory.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "node/service/share/share_fetch.h"
 #include "proto/kafka/apis.h"
+#include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
 

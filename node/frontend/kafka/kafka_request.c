@@ -1,9 +1,9 @@
 /* The life cycle of Kafka requests, and the encoding of their responses. */
 #include "node/frontend/kafka/kafka_request.h"
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,10 +1,10 @@
 /* The table of native request handlers, and the checks that precede them. */
 #include "node/frontend/native/dispatch.h"
-#include "node/base/memory.h"
 #include "proto/error.h"
 #include "proto/schema/client_queues.pb-c.h"
 #include "proto/schema/client_recovery.pb-c.h"
 #include "proto/schema/client_transactions.pb-c.h"
+#include "proto/util/memory.h"
 #include <stdio.h>
 
 struct handler {

@@ -1,9 +1,9 @@
 /* Handles JOIN_GROUP, GROUP_HEARTBEAT and LEAVE_GROUP, and pushes GROUP_ASSIGNMENT frames. */
-#include "node/base/memory.h"
 #include "node/frontend/native/dispatch.h"
 #include "node/frontend/native/groups.h"
 #include "node/frontend/native/subscription.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 
 bool native_push_assignment(struct member_channel *channel, const struct engine_push *push)
 {

@@ -1,12 +1,12 @@
 /* The connection_protocol callbacks of the native protocol, and the encoding of outgoing frames. */
 #include "node/frontend/native/native_connection.h"
-#include "node/base/memory.h"
 #include "node/frontend/native/dispatch.h"
 #include "node/frontend/native/groups.h"
 #include "node/frontend/native/queues/receivers.h"
 #include "node/frontend/native/queues/senders.h"
 #include "node/frontend/native/subscription.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 
 static void on_hello_timeout(struct env_timer *timer)

@@ -4,12 +4,12 @@
 #ifndef FRONTEND_NATIVE_NATIVE_CONNECTION_H
 #define FRONTEND_NATIVE_NATIVE_CONNECTION_H
 
-#include "node/base/memory.h"
 #include "node/frontend/common/connection.h"
 #include "node/frontend/native/native_frontend.h"
 #include "node/frontend/native/quota_gate.h"
 #include "node/net/native_frame.h"
 #include "node/service/groups/native_members.h"
+#include "proto/util/memory.h"
 #include <protobuf-c/protobuf-c.h>
 
 enum {

@@ -1,8 +1,8 @@
 /* Handles COMMIT_OFFSETS and FETCH_OFFSETS. */
-#include "node/base/memory.h"
 #include "node/frontend/native/dispatch.h"
 #include "node/frontend/native/groups.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <string.h>
 
 /* ---- commit ---- */

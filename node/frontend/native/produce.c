@@ -1,8 +1,8 @@
 /* Handles PRODUCE and INIT_PRODUCER. */
 #include "node/service/data/produce.h"
-#include "node/base/memory.h"
 #include "node/frontend/native/dispatch.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 
 struct native_produce {

@@ -1,7 +1,7 @@
 /* Queues a connection's requests while a quota delay is in effect; see quota_gate.h. */
 #include "node/frontend/native/quota_gate.h"
 #include "node/base/assert.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 
 struct held_request {

@@ -1,8 +1,8 @@
 /* Builds and sends the responses and statuses of the native protocol. */
 #include "node/frontend/native/request.h"
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 
 Flotilla__Status status_make(int error, const char *message)
 {

@@ -1,9 +1,9 @@
 /* The flow control and life cycle of subscriptions; see subscription.h. */
 #include "node/frontend/native/subscription.h"
-#include "node/base/memory.h"
 #include "node/frontend/native/dispatch.h"
 #include "node/service/data/cursor.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 struct subscription {

@@ -1,12 +1,12 @@
 /* INFO: the node's greeting, which it repeats when the cluster's addresses change and when it stops. Clients
  * replace all that they know with each INFO, so each one is complete. */
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/frontend/nats/nats_connection.h"
 #include "node/service/addresses.h"
 #include "node/service/metadata_view.h"
 #include "proto/bytes.h"
 #include "proto/crc32c.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <jansson.h>
 #include <stdio.h>

@@ -1,9 +1,9 @@
 /* The connection_protocol callbacks of NATS: the dispatch of operations, pings, and the end of a connection.
  */
 #include "node/frontend/nats/nats_connection.h"
-#include "node/base/memory.h"
 #include "proto/error.h"
 #include "proto/frame.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <string.h>
 

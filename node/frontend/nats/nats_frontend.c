@@ -1,7 +1,7 @@
 /* Creates and frees the shared state of the NATS frontend, and registers its metrics. */
 #include "node/frontend/nats/nats_frontend.h"
-#include "node/base/memory.h"
 #include "node/frontend/nats/jetstream/jetstream.h"
+#include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
 

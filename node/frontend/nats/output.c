@@ -1,6 +1,6 @@
 /* The output of a NATS connection, and the limits on a client that does not read it. */
-#include "node/base/memory.h"
 #include "node/frontend/nats/nats_connection.h"
+#include "proto/util/memory.h"
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>

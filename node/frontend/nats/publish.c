@@ -1,7 +1,7 @@
 /* PUB and HPUB. The protocol has no flow control, so the node slows a publisher down by not reading. */
-#include "node/base/memory.h"
 #include "node/frontend/nats/nats_connection.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdio.h>
 #include <string.h>

@@ -1,8 +1,8 @@
 /* SUB and UNSUB: maps the client's subscription ids (sids) to subscriptions of service/subjects. */
 #include "node/base/hash.h"
-#include "node/base/memory.h"
 #include "node/frontend/nats/nats_connection.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 
 enum { SID_MAX = 64, SUBSCRIPTIONS_MAX = 65536 };
 

@@ -1,7 +1,7 @@
 /* Registers HTTP connections with the service; see connections.h. */
 #include "node/frontend/sqs/connections.h"
-#include "node/base/memory.h"
 #include "node/service/monitor/clients.h"
+#include "proto/util/memory.h"
 
 struct sqs_connection {
     struct client_entry entry;

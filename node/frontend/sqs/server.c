@@ -1,6 +1,5 @@
 /* Takes an HTTP request through its checks to an action, and writes the response; see server.h. */
 #include "node/frontend/sqs/server.h"
-#include "node/base/memory.h"
 #include "node/frontend/sqs/actions.h"
 #include "node/frontend/sqs/connections.h"
 #include "node/frontend/sqs/errors.h"
@@ -8,6 +7,7 @@
 #include "node/frontend/sqs/names.h"
 #include "node/frontend/sqs/signature.h"
 #include "node/service/access/login.h"
+#include "proto/util/memory.h"
 #include <stdio.h>
 
 /* A worker thread hashes, parses or writes JSON above this size, which takes more than half a millisecond. */

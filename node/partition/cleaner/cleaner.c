@@ -2,11 +2,11 @@
 #include "node/partition/cleaner/cleaner.h"
 
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/partition/cleaner/leader.h"
 #include "node/partition/cleaner/pass.h"
 #include "node/partition/cleaner/policy.h"
 #include "node/partition/internal.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdlib.h>

@@ -3,8 +3,8 @@
 
 #include "node/base/assert.h"
 #include "node/base/hash.h"
-#include "node/base/memory.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 /* A transaction of which the filter has kept a batch, and whose marker it has not seen yet. Their number is

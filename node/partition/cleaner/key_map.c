@@ -1,7 +1,7 @@
 /* Implements the cleaner's hash table (see key_map.h). */
 #include "node/partition/cleaner/key_map.h"
 
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <sodium/crypto_shorthash_siphash24.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,13 +1,13 @@
 /* Collects the replicas' progress and proposes COMPACT commands (see leader.h). */
 #include "node/partition/cleaner/leader.h"
 
-#include "node/base/memory.h"
 #include "node/env/sabotage.h"
 #include "node/partition/cleaner/policy.h"
 #include "node/partition/internal.h"
 #include "node/partition/transactions/transactions.h"
 #include "node/storage/log/log_rewrite.h"
 #include "proto/schema/peer.pb-c.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 /* Both messages have at most one varint and one boolean per partition. */

@@ -2,10 +2,10 @@
 #include "node/partition/cleaner/pass.h"
 
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/env/limits.h"
 #include "node/env/sabotage.h"
 #include "node/partition/internal.h"
+#include "proto/util/memory.h"
 
 enum { SCAN_BYTES = 1 << 20, SMALL_SCAN_BYTES = 1 << 12, SMALL_MAP_BYTES = 1 << 10 };
 

@@ -1,7 +1,7 @@
 /* Sorts and searches the aborted transactions of a read (see abort_set.h). */
 #include "node/partition/transactions/abort_set.h"
 
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 static void add(void *data, const struct log_abort *abort)

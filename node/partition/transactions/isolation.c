@@ -1,9 +1,9 @@
 /* Applies a reader's isolation to the result of a fetch (see isolation.h). */
-#include "node/base/memory.h"
 #include "node/env/sabotage.h"
 #include "node/partition/internal.h"
 #include "node/partition/transactions/abort_set.h"
 #include "node/storage/log/log_cleaning.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 

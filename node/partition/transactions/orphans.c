@@ -4,8 +4,8 @@
  * A partition cannot tell such a transaction from one that is still running. It therefore waits until any
  * coordinator would have ended it. Only producers from before the recovery are affected, and they begin no
  * new transaction. */
-#include "node/base/memory.h"
 #include "node/partition/internal.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdlib.h>

@@ -1,7 +1,7 @@
 /* Writes a partition's transaction markers, and reports its open transactions (see transactions.h). */
-#include "node/base/memory.h"
 #include "node/env/sabotage.h"
 #include "node/partition/internal.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 /* ---- open transactions ---- */

@@ -1,7 +1,7 @@
 /* Verifies a producer's claim before its transaction opens in the partition (see verification.h). */
-#include "node/base/memory.h"
 #include "node/env/sabotage.h"
 #include "node/partition/internal.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,5 +1,4 @@
 #include "node/queue/leader/leader.h"
-#include "node/base/memory.h"
 #include "node/queue/leader/backlog.h"
 #include "node/queue/leader/carry.h"
 #include "node/queue/leader/delivery/holders.h"
@@ -8,6 +7,7 @@
 #include "node/queue/leader/requests.h"
 #include "node/queue/leader/stats.h"
 #include "node/queue/log/time_search.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
 

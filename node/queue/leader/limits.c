@@ -1,10 +1,10 @@
 #include "node/queue/leader/limits.h"
-#include "node/base/memory.h"
 #include "node/env/sabotage.h"
 #include "node/queue/leader/backlog.h"
 #include "node/queue/leader/delivery/dispatch.h"
 #include "node/queue/leader/delivery/leases.h"
 #include "node/queue/records/recent_ids.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
 

@@ -1,6 +1,6 @@
 #include "node/queue/leader/outputs.h"
-#include "node/base/memory.h"
 #include "node/env/sabotage.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 enum { FRAME_TARGET_BYTES = 1024 * 1024, FRAME_RUNS_MAX = 1024 };

@@ -1,6 +1,6 @@
 #include "node/queue/leader/plan.h"
 #include "node/base/assert.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 enum { ENTRY_TARGET_BYTES = 128 * 1024 };

@@ -1,5 +1,4 @@
 #include "node/queue/leader/requests.h"
-#include "node/base/memory.h"
 #include "node/env/sabotage.h"
 #include "node/queue/leader/delivery/holders.h"
 #include "node/queue/leader/delivery/leases.h"
@@ -7,6 +6,7 @@
 #include "node/queue/leader/limits.h"
 #include "node/queue/leader/scan.h"
 #include "node/queue/leader/stats.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
 

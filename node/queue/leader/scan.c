@@ -1,8 +1,8 @@
 #include "node/queue/leader/scan.h"
-#include "node/base/memory.h"
 #include "node/queue/leader/backlog.h"
 #include "node/queue/leader/carry.h"
 #include "node/selector/selector.h"
+#include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
 

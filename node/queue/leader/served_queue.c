@@ -1,5 +1,4 @@
 #include "node/queue/leader/served_queue.h"
-#include "node/base/memory.h"
 #include "node/env/limits.h"
 #include "node/queue/leader/backlog.h"
 #include "node/queue/leader/carry.h"
@@ -13,6 +12,7 @@
 #include "node/queue/leader/timer.h"
 #include "node/queue/log/time_search.h"
 #include "node/selector/selector.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdlib.h>
 

@@ -4,13 +4,13 @@
 #include "node/queue/log/memory_log.h"
 
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/env/sabotage.h"
 #include "node/partition/producer_state.h"
 #include "node/partition/validation.h"
 #include "node/queue/log/batch_walk.h"
 #include "node/queue/log/spill_file.h"
 #include "node/storage/disk_reserve.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
 #include <search.h>

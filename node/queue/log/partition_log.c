@@ -5,12 +5,12 @@
 #include "node/queue/log/partition_log.h"
 
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/env/sabotage.h"
 #include "node/partition/extension.h"
 #include "node/partition/transactions/abort_set.h"
 #include "node/partition/transactions/transactions.h"
 #include "node/queue/log/holes.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,7 +1,7 @@
 #include "node/queue/log/spill_file.h"
-#include "node/base/memory.h"
 #include "proto/crc32c.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,5 +1,5 @@
 #include "node/queue/log/time_search.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
 

@@ -1,6 +1,6 @@
 #include "node/queue/move/letter.h"
 
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>

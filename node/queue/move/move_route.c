@@ -10,9 +10,9 @@
  */
 #include "node/queue/move/mover_internal.h"
 
-#include "node/base/memory.h"
 #include "node/env/sabotage.h"
 #include "proto/partitioner.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 enum {

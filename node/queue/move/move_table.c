@@ -1,9 +1,9 @@
 /* An operation is a type byte followed by varints (docs/internals/queue-moves.md). */
 #include "node/queue/move/move_table.h"
 
-#include "node/base/memory.h"
 #include "node/queue/move/letter.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 /* The values are stored in state entries and snapshots, and must not change. */

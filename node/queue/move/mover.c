@@ -1,7 +1,7 @@
 #include "node/queue/move/mover_internal.h"
 
 #include "node/base/assert.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 enum {

@@ -1,8 +1,8 @@
 /* Implements the parsing of a batch in pages. */
 #include "node/queue/records/batch_view.h"
 
-#include "node/base/memory.h"
 #include "node/queue/log/batch_walk.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 /* A parsed record can be seven times the size of the encoded one, so a batch keeps only this much. */

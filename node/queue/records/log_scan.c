@@ -2,9 +2,9 @@
 #include "node/queue/records/log_scan.h"
 
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/queue/log/batch_walk.h"
 #include "proto/codec.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 enum {

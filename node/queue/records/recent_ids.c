@@ -3,10 +3,10 @@
  * where it leaves the ring, so expiry only advances the ring's start. An id needs 48 bytes. */
 #include "node/queue/records/recent_ids.h"
 
-#include "node/base/memory.h"
 #include "node/env/sabotage.h"
 #include "node/queue/records/log_scan.h"
 #include "proto/queue/message.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <sodium/crypto_shorthash_siphash24.h>
 #include <stdlib.h>

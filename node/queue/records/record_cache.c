@@ -7,10 +7,10 @@
 #include "node/queue/records/record_cache.h"
 
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/queue/log/batch_walk.h"
 #include "node/queue/records/batch_view.h"
 #include "proto/codec.h"
+#include "proto/util/memory.h"
 #include <search.h>
 #include <stdlib.h>
 

@@ -3,7 +3,7 @@
  * pass its end. No file stays open, and a stored run needs 16 bytes of memory per block. */
 #include "node/queue/records/side_internal.h"
 
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 enum { WINDOW_ENTRIES = 64 * SIDE_BLOCK_ENTRIES };

@@ -1,8 +1,8 @@
 /* Implements the file format of the side index. */
 #include "node/queue/records/side_file.h"
 
-#include "node/base/memory.h"
 #include "proto/crc32c.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 #include <limits.h>
 #include <stdio.h>

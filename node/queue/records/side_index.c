@@ -2,9 +2,9 @@
 #include "node/queue/records/side_internal.h"
 
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/env/limits.h"
 #include "node/queue/log/batch_walk.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdlib.h>
 

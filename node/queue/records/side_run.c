@@ -1,7 +1,7 @@
 /* Implements sorted lists of entries, and the building of a run. */
 #include "node/queue/records/side_run.h"
 
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 enum { NEWEST_MAX = 512 };

@@ -2,7 +2,7 @@
  * hash, so a client cannot unbalance a tree by choosing which messages to settle. */
 #include "node/queue/table/range_set.h"
 #include "node/base/hash.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 enum { LEFT, RIGHT };

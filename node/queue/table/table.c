@@ -1,6 +1,6 @@
 #include "node/queue/table/table.h"
 #include "node/base/assert.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 enum { RANGE_BYTES = 48 /* The encoded size of a typical lease, which has the most fields. */ };

@@ -1,8 +1,8 @@
 /* Notifies the observers of users, ACLs and quotas, and adds a session's identity to audit events. */
 #include "node/service/access/access.h"
-#include "node/base/memory.h"
 #include "node/cluster/cluster.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
 

@@ -1,13 +1,13 @@
 /* Authorizes and validates changes of users, ACLs and quotas, submits them to the controller, and writes
  * their outcome to the audit log. The checks that depend on the metadata are in access_apply.c. */
 #include "node/service/access/access_admin.h"
-#include "node/base/memory.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/metadata/access/access_records.h"
 #include "node/service/access/access.h"
 #include "node/service/access/authorize.h"
 #include "node/service/metadata_view.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>

@@ -1,12 +1,12 @@
 /* Decides, records and explains access; see authorize.h. */
 #include "node/service/access/authorize.h"
 #include "node/base/hash.h"
-#include "node/base/memory.h"
 #include "node/env/sabotage.h"
 #include "node/service/access/access.h"
 #include "node/service/metadata_view.h"
 #include "node/service/requests/result_address.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,10 +1,10 @@
 /* The states of a login, the delivery of results, and the lifetime of a session; see login.h. */
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/cluster/cluster.h"
 #include "node/env/sabotage.h"
 #include "node/service/access/authorize.h"
 #include "node/service/access/login_internal.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdio.h>
 #include <stdlib.h>

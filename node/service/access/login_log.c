@@ -1,6 +1,6 @@
 /* The node-wide state of logins, and their metrics, audit events and log lines. */
-#include "node/base/memory.h"
 #include "node/service/access/login_internal.h"
+#include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
 

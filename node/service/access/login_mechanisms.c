@@ -1,9 +1,9 @@
 /* The steps of SCRAM, PLAIN and OAUTHBEARER. Each ends by calling one of the exchange_* functions. */
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/cluster/cluster.h"
 #include "node/env/sabotage.h"
 #include "node/service/access/login_internal.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 static struct sasl_text token_of(const struct login_exchange *x)

@@ -2,11 +2,11 @@
  *
  * Clients treat an unknown key as fatal, but the key may have been created a moment ago through another node.
  * A key is therefore reported as unknown only after this node has caught up with the controller. */
-#include "node/base/memory.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/queue_changes.h"
 #include "node/env/sabotage.h"
 #include "node/service/access/login_internal.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
 

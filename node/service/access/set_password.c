@@ -1,8 +1,8 @@
 /* Derives a user's credentials from a password on a worker thread, because that takes milliseconds. */
-#include "node/base/memory.h"
 #include "node/service/access/access_admin.h"
 #include "node/service/access/authorize.h"
 #include "node/service/metadata_view.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,6 +1,5 @@
 /* Validates administrative calls and submits them to the cluster module. */
 #include "node/service/admin/admin.h"
-#include "node/base/memory.h"
 #include "node/cluster/balancer/balancer.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/metadata/metadata_queues.h"
@@ -17,6 +16,7 @@
 #include "node/service/router.h"
 #include "node/service/subjects/captures.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,8 +1,8 @@
 /* Starts, delays and completes a fetch. fetch_pass.c reads the records. */
-#include "node/base/memory.h"
 #include "node/service/data/fetch_op.h"
 #include "node/service/router.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
 

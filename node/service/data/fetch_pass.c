@@ -4,12 +4,12 @@
  *
  * The log returns at least one batch of any size, but only the first batch of a result may exceed the
  * caller's limits. The first read therefore runs alone, and a later read that is too large is discarded. */
-#include "node/base/memory.h"
 #include "node/partition/transactions/transactions.h"
 #include "node/service/data/fetch_op.h"
 #include "node/service/router.h"
 #include "proto/batch.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 

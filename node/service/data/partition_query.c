@@ -2,12 +2,12 @@
  */
 #include "node/service/data/partition_query.h"
 
-#include "node/base/memory.h"
 #include "node/service/data/query_execution.h"
 #include "node/service/metadata_view.h"
 #include "node/service/relay.h"
 #include "node/service/router.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
 

@@ -1,10 +1,10 @@
 /* Looks up offsets by timestamp and by leader epoch. */
 #include "node/service/data/positions.h"
-#include "node/base/memory.h"
 #include "node/partition/partition.h"
 #include "node/service/router.h"
 #include "proto/batch.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 _Static_assert((int)POSITION_END == (int)OFFSET_END && (int)POSITION_START == (int)OFFSET_START &&

@@ -1,6 +1,5 @@
 /* Routes produce calls to partitions, and allocates producer ids. */
 #include "node/service/data/produce.h"
-#include "node/base/memory.h"
 #include "node/cluster/cluster.h"
 #include "node/config/config.h"
 #include "node/partition/partition.h"
@@ -10,6 +9,7 @@
 #include "node/service/service.h"
 #include "proto/batch.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <sodium/crypto_hash_sha256.h>
 #include <stdlib.h>
 

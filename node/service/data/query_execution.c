@@ -2,13 +2,13 @@
  * by its old high watermark. */
 #include "node/service/data/query_execution.h"
 
-#include "node/base/memory.h"
 #include "node/service/admin/admin.h"
 #include "node/service/data/partition_query.h"
 #include "node/service/data/positions.h"
 #include "node/service/data/search.h"
 #include "node/service/metadata_view.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <sys/param.h>
 

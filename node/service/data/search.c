@@ -1,12 +1,12 @@
 /* One step of a search: find the partition's range, fetch, examine on a worker, and report. See search.h. */
 #include "node/service/data/search.h"
-#include "node/base/memory.h"
 #include "node/env/sabotage.h"
 #include "node/selector/selector.h"
 #include "node/service/data/fetch.h"
 #include "node/service/data/positions.h"
 #include "node/service/service.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>

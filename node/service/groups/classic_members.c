@@ -1,9 +1,9 @@
 /* Runs the join, sync, heartbeat and leave calls of classic groups on the coordinator. */
 #include "node/service/groups/classic_members.h"
-#include "node/base/memory.h"
 #include "node/service/groups/group_op.h"
 #include "proto/error.h"
 #include "proto/kafka/errors.h"
+#include "proto/util/memory.h"
 
 static void abandon(struct group_req *req, struct coordinator *coordinator)
 {

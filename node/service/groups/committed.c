@@ -1,7 +1,6 @@
 /* Commits, fetches and deletes the offsets of consumer groups. The requests to lower layers are allocated
  * here, so that committed.h does not expose those layers to the frontends. */
 #include "node/service/groups/committed.h"
-#include "node/base/memory.h"
 #include "node/partition/transactions/transactions.h"
 #include "node/service/groups/group_op.h"
 #include "node/service/metadata_view.h"
@@ -9,6 +8,7 @@
 #include "node/service/share/share_offsets.h"
 #include "proto/error.h"
 #include "proto/kafka/errors.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,10 +1,10 @@
 /* Configures the group coordinators and provides them with the list of topics. */
 #include "node/service/groups/coordinators.h"
-#include "node/base/memory.h"
 #include "node/config/config.h"
 #include "node/service/access/authorize.h"
 #include "node/service/groups/group_op.h"
 #include "node/service/share/share_members.h"
+#include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,13 +1,13 @@
 /* Routes, completes and cancels calls about a consumer group; see groups.h. */
 #include "node/service/groups/groups.h"
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/config/config.h"
 #include "node/service/groups/group_op.h"
 #include "node/service/metadata_view.h"
 #include "node/service/router.h"
 #include "node/service/share/share_groups.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <string.h>
 
 static const struct topic_meta *offsets_topic(const struct service *s)

@@ -1,6 +1,5 @@
 /* Builds protocol-neutral summaries and descriptions of consumer groups. */
 #include "node/service/groups/inspect.h"
-#include "node/base/memory.h"
 #include "node/config/config.h"
 #include "node/service/groups/coordinators.h"
 #include "node/service/groups/group_op.h"
@@ -9,6 +8,7 @@
 #include "node/service/share/share_offsets.h"
 #include "proto/error.h"
 #include "proto/kafka/consumer_protocol.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
 #include <string.h>
@@ -94,8 +94,8 @@ static bool add_assigned(void *data, const struct consumer_topic *assigned)
     return true;
 }
 
-void group_read_assignment(const struct service *s, const char *protocol_type, struct classic_bytes assignment,
-                           size_t *budget, struct partition_set *owned)
+void group_read_assignment(const struct service *s, const char *protocol_type,
+                           struct classic_bytes assignment, size_t *budget, struct partition_set *owned)
 {
     if (strcmp(protocol_type, CONSUMER_PROTOCOL_TYPE) == 0)
         (void)consumer_assignment_read(assignment.data, assignment.size, add_assigned,

@@ -1,10 +1,10 @@
 /* Measures the lag in one partition; see lag.h. */
 #include "node/service/groups/lag.h"
-#include "node/base/memory.h"
 #include "node/partition/partition.h"
 #include "node/service/router.h"
 #include "node/service/service.h"
 #include "proto/batch.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 enum {

@@ -1,11 +1,11 @@
 /* Validates the polls of members and runs them on the coordinator. */
 #include "node/service/groups/polling_members.h"
-#include "node/base/memory.h"
 #include "node/coordinator/native/topic_regex.h"
 #include "node/service/groups/group_op.h"
 #include "node/service/groups/member_rules.h"
 #include "node/service/metadata_view.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <stdio.h>
 #include <string.h>
 

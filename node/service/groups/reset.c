@@ -1,9 +1,9 @@
 /* Plans and commits a reset of offsets; see reset.h. */
 #include "node/service/groups/reset.h"
-#include "node/base/memory.h"
 #include "node/service/groups/group_op.h"
 #include "node/service/metadata_view.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

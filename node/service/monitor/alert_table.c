@@ -1,6 +1,6 @@
 /* Implements the states of the alerts; see alert_table.h. */
 #include "node/service/monitor/alert_table.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdio.h>
 

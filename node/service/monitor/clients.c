@@ -1,11 +1,11 @@
 /* Implements the list of client connections; see clients.h. */
 #include "node/service/monitor/clients.h"
-#include "node/base/memory.h"
 #include "node/cluster/cluster.h"
 #include "node/service/access/access.h"
 #include "node/service/access/authorize.h"
 #include "proto/error.h"
 #include "proto/schema/client_monitor.pb-c.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdio.h>
 

@@ -1,6 +1,5 @@
 /* Periodically refreshes the consumer lag series, and exchanges high watermarks with peers. */
 #include "node/service/monitor/consumer_lag.h"
-#include "node/base/memory.h"
 #include "node/coordinator/coordinator.h"
 #include "node/coordinator/native/group_table.h"
 #include "node/service/groups/inspect.h"
@@ -9,6 +8,7 @@
 #include "node/service/router.h"
 #include "proto/error.h"
 #include "proto/schema/peer.pb-c.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
 #include <math.h>
@@ -54,12 +54,14 @@ static struct lag_watermark *find_watermark(const struct consumer_lag *lag, uint
 /* Returns the partition's replica if this node would serve a request for it, and otherwise NULL. */
 static struct partition *find_led_replica(const struct service *s, uint64_t raft_group_id)
 {
-    return router_route(s, raft_group_id).kind == ROUTE_LOCAL ? broker_partition(s->broker, raft_group_id) : NULL;
+    return router_route(s, raft_group_id).kind == ROUTE_LOCAL ? broker_partition(s->broker, raft_group_id)
+                                                              : NULL;
 }
 
 /* A follower's values are not used, because they stay unchanged without a leader, and because each replica
  * applies the retention by itself. */
-static const struct lag_watermark *need_watermark(struct consumer_lag *lag, const struct partition_meta *partition)
+static const struct lag_watermark *need_watermark(struct consumer_lag *lag,
+                                                  const struct partition_meta *partition)
 {
     const struct service *s = lag->service;
     struct lag_watermark *w = find_watermark(lag, partition->raft_group_id);
@@ -181,9 +183,9 @@ static double read_omitted(void *data)
 struct walk {
     struct consumer_lag *lag;
     struct partition *coordinator;
-    unsigned budget;   /* Number of series that may still be visited. */
+    unsigned budget;        /* Number of series that may still be visited. */
     size_t decoding_budget; /* For group_read_assignment. */
-    bool is_truncated; /* True if offsets of the current group were omitted. */
+    bool is_truncated;      /* True if offsets of the current group were omitted. */
     const char *name;
     char group[GROUP_LABEL_SIZE];
 };
@@ -196,8 +198,7 @@ static void visit_partition(struct walk *walk, const uint8_t *topic_id, uint32_t
         walk->is_truncated = true;
         return;
     }
-    const struct topic_meta *topic =
-        metadata_topic_by_id(cluster_metadata(lag->service->cluster), topic_id);
+    const struct topic_meta *topic = metadata_topic_by_id(cluster_metadata(lag->service->cluster), topic_id);
     if (topic == NULL || partition >= topic->partition_count)
         return;
     char labels[LABELS_SIZE];
@@ -214,10 +215,10 @@ static void visit_partition(struct walk *walk, const uint8_t *topic_id, uint32_t
         memcpy(series->labels, labels, length);
         series->group = memory_strdup(walk->name);
         HASH_ADD(hh, lag->series, labels, length, series);
-        metrics_add_gauge(
-            lag->service->metrics, &series->metric, "flotilla_consumer_lag_records",
-            "Unread offsets of the consumer groups that this node coordinates; NaN if the partition has no leader.",
-            labels, read_lag, series);
+        metrics_add_gauge(lag->service->metrics, &series->metric, "flotilla_consumer_lag_records",
+                          "Unread offsets of the consumer groups that this node coordinates; NaN if the "
+                          "partition has no leader.",
+                          labels, read_lag, series);
     }
     series->watermark = need_watermark(lag, &topic->partitions[partition]);
     series->committed = committed;
@@ -305,7 +306,8 @@ static void on_refresh(struct env_timer *timer)
     struct consumer_lag *lag = container_of(timer, struct consumer_lag, timer);
     const struct service *s = lag->service;
     const struct topic_meta *offsets = metadata_topic(cluster_metadata(s->cluster), OFFSETS_TOPIC);
-    struct walk walk = {.lag = lag, .budget = CONSUMER_LAG_SERIES_MAX, .decoding_budget = 4 * CONSUMER_LAG_SERIES_MAX};
+    struct walk walk = {
+        .lag = lag, .budget = CONSUMER_LAG_SERIES_MAX, .decoding_budget = 4 * CONSUMER_LAG_SERIES_MAX};
     lag->generation++;
     lag->omitted_groups = 0;
     lag->coordinators = 0;

@@ -1,11 +1,11 @@
 /* Keeps the topic __events in agreement with the alert table; see events.h. */
 #include "node/service/monitor/events.h"
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/env/sabotage.h"
 #include "node/partition/partition.h"
 #include "proto/batch.h"
 #include "proto/queue/message.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 
 enum { CHUNK_BYTES = 64 * 1024 }; /* Limit on one read or append, which the event loop parses or encodes. */

@@ -1,6 +1,5 @@
 /* Exchanges the reports, and feeds them to the history and the alerts; see monitor.h. */
 #include "node/service/monitor/monitor.h"
-#include "node/base/memory.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/metadata/metadata_queues.h"
 #include "node/coordinator/offsets/offsets.h"
@@ -9,6 +8,7 @@
 #include "node/service/monitor/observer.h"
 #include "proto/error.h"
 #include "proto/schema/monitor_peer.pb-c.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdio.h>

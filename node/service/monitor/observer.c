@@ -1,11 +1,11 @@
 /* Builds this node's report; see observer.h. */
 #include "node/service/monitor/observer.h"
-#include "node/base/memory.h"
 #include "node/partition/metrics.h"
 #include "node/partition/partition.h"
 #include "node/queue/host.h"
 #include "node/service/queues/queue_router.h"
 #include "proto/schema/monitor_peer.pb-c.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdarg.h>
@@ -94,7 +94,8 @@ static void sample_backlogs(struct observer *o)
         w->is_unknown = false;
         w->has_dead_letters = false;
     }
-    o->sample.values[SAMPLE_COVERED_QUEUE_PARTITIONS] = queue_host_each_backlog(o->service->queue_host, DEAD_LETTER_WINDOW_MS, count_queue, o);
+    o->sample.values[SAMPLE_COVERED_QUEUE_PARTITIONS] =
+        queue_host_each_backlog(o->service->queue_host, DEAD_LETTER_WINDOW_MS, count_queue, o);
     o->sample.values[SAMPLE_COVERED_COORDINATORS] = consumer_lag_each(&o->lag, count_group, o);
     HASH_ITER (hh, o->watched, w, next) {
         if (w->is_unknown) /* An unknown lag neither fires nor resolves an alert. */
@@ -259,7 +260,8 @@ static void list_conditions(const struct observer *o, struct condition_list *lis
         if (w->has_dead_letters)
             add_condition(list, "dead_letters", w, "messages are becoming dead letters");
         if (w->trend.has_grown && w->is_group)
-            add_condition(list, "group_backlog", w, "the lag has grown to %" PRIu64 " records", w->is_unknown ? w->trend.peak : w->backlog);
+            add_condition(list, "group_backlog", w, "the lag has grown to %" PRIu64 " records",
+                          w->is_unknown ? w->trend.peak : w->backlog);
         else if (w->trend.has_grown)
             add_condition(list, "queue_backlog", w, "the backlog has grown to at least %" PRIu64 " messages",
                           w->backlog);

@@ -1,7 +1,7 @@
 /* Scans RESULTS_QUEUE from a ticket's offset. A waiting fetch scans again from where it has stopped. */
-#include "node/base/memory.h"
 #include "node/cluster/cluster.h"
 #include "node/service/requests/requests.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdio.h>
 #include <sys/param.h>

@@ -1,6 +1,5 @@
 /* Accepts a request in these steps: find its queue, declare the internal queues, read the end of
  * RESULTS_QUEUE, and publish. Each step is the callback of the function below it. */
-#include "node/base/memory.h"
 #include "node/cluster/cluster.h"
 #include "node/config/config.h"
 #include "node/config/webhook_hosts.h"
@@ -8,6 +7,7 @@
 #include "node/service/metadata_view.h"
 #include "node/service/queues/publisher.h"
 #include "node/service/requests/requests.h"
+#include "proto/util/memory.h"
 #include <stdio.h>
 #include <string.h>
 

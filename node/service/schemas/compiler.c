@@ -1,6 +1,6 @@
 /* Units of compilation and their cache. */
 #include "node/service/schemas/compiler.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <stdatomic.h>
 #include <stdlib.h>
 

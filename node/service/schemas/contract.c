@@ -2,13 +2,13 @@
  * over a batch, and this file runs those over single messages. */
 #include "node/service/schemas/contract.h"
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/queue_changes.h"
 #include "node/env/sabotage.h"
 #include "node/service/schemas/inspection.h"
 #include "proto/error.h"
 #include "proto/record.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdatomic.h>
 #include <stdlib.h>

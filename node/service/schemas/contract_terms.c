@@ -1,7 +1,7 @@
 /* Derives the terms of contracts from the metadata, and caches them. */
 #include "node/service/schemas/contract_terms.h"
-#include "node/base/memory.h"
 #include "node/cluster/metadata/metadata_queues.h"
+#include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
 

@@ -4,7 +4,6 @@
  * one job on a worker thread, so a page holds one compiled schema at a time, and can end between two runs. */
 #include "node/service/schemas/decoder.h"
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/cluster/metadata/metadata_queues.h"
 #include "node/service/access/authorize.h"
 #include "node/service/admin/admin.h"
@@ -13,6 +12,7 @@
 #include "proto/arena.h"
 #include "proto/contract.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,9 +1,9 @@
 /* Checks keys and values against the terms of a contract, and describes the violations. */
 #include "node/service/schemas/inspection.h"
-#include "node/base/memory.h"
 #include "node/service/schemas/compiler.h"
 #include "proto/error.h"
 #include "proto/record.h"
+#include "proto/util/memory.h"
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -3,10 +3,10 @@
  * One operation at a time uses a worker thread, so schemas cannot occupy the threads that storage needs, and
  * only one submitted schema is in memory in compiled form. */
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/service/access/access.h"
 #include "node/service/metadata_view.h"
 #include "node/service/schemas/operation.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <jansson.h>
 #include <stdlib.h>

@@ -1,7 +1,6 @@
 /* Runs the calls of share sessions. A fetch polls in rounds. Each round divides the remaining records and
  * bytes among partitions that have reported work, so a member never leases more than it has asked for. */
 #include "node/service/share/share_fetch.h"
-#include "node/base/memory.h"
 #include "node/coordinator/native/group_table.h"
 #include "node/partition/partition.h"
 #include "node/service/data/fetch.h"
@@ -10,6 +9,7 @@
 #include "node/service/share/share_queues.h"
 #include "node/service/share/share_session.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 
 enum {

@@ -1,6 +1,5 @@
 /* Runs the heartbeats of share groups, and keeps their names apart from those of consumer groups. */
 #include "node/service/share/share_groups.h"
-#include "node/base/memory.h"
 #include "node/service/groups/coordinators.h"
 #include "node/service/groups/group_op.h"
 #include "node/service/groups/member_rules.h"
@@ -9,6 +8,7 @@
 #include "node/service/share/share_queues.h"
 #include "node/service/share/share_settings.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <string.h>
 
 enum {

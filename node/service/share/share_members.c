@@ -1,6 +1,5 @@
 /* Keeps the members of share groups, assigns partitions to them, and ends their sessions. */
 #include "node/service/share/share_members.h"
-#include "node/base/memory.h"
 #include "node/config/config.h"
 #include "node/env/sabotage.h"
 #include "node/service/groups/group_op.h"
@@ -8,6 +7,7 @@
 #include "node/service/share/share_queues.h"
 #include "node/service/share/share_settings.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
 #include <string.h>

@@ -1,6 +1,5 @@
 /* Runs the calls of share_offsets.h as a sequence of calls on the group's queues. */
 #include "node/service/share/share_offsets.h"
-#include "node/base/memory.h"
 #include "node/cluster/queue_changes.h"
 #include "node/service/groups/group_op.h"
 #include "node/service/metadata_view.h"
@@ -8,6 +7,7 @@
 #include "node/service/share/share_groups.h"
 #include "node/service/share/share_queues.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,7 +1,7 @@
 #include "node/service/share/share_reader.h"
-#include "node/base/memory.h"
 #include "node/env/sabotage.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 /* ---- records ---- */

@@ -1,8 +1,8 @@
 #include "node/service/share/share_session.h"
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/coordinator/native/group_table.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <stdio.h>
 
 enum {

@@ -1,9 +1,9 @@
 #include "node/service/subjects/captures.h"
 
 #include "node/base/hash.h"
-#include "node/base/memory.h"
 #include "node/service/metadata_view.h"
 #include "node/service/subjects/subject_access.h"
+#include "proto/util/memory.h"
 #include <stdio.h>
 
 struct indexed_topic {

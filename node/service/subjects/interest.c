@@ -1,6 +1,6 @@
 /* Sets of interests; see interest.h. */
 #include "node/service/subjects/interest.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 enum { TEXT_SIZE_MAX = 2 * (SUBJECT_MAX + 1) + USER_NAME_MAX + 1 + SESSION_PEER_SIZE };

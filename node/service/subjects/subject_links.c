@@ -1,10 +1,10 @@
 /* The links to the other nodes; see subject_links.h. */
 #include "node/service/subjects/subject_links.h"
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/env/sabotage.h"
 #include "node/rpc/channel.h"
 #include "node/service/metadata_view.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
 

@@ -1,8 +1,8 @@
 /* All edges share one hash table, because most nodes have a single child. */
 #include "node/service/subjects/subject_trie.h"
-#include "node/base/memory.h"
 #include "node/service/subjects/subjects.h"
 #include "proto/subject.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 struct subject_trie_node {

@@ -2,13 +2,13 @@
  * because a receiver may end subscriptions. */
 #include "node/service/subjects/subjects.h"
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/env/env.h"
 #include "node/env/sabotage.h"
 #include "node/service/access/authorize.h"
 #include "node/service/subjects/subject_access.h"
 #include "node/service/subjects/subject_links.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 enum { SUBSCRIPTIONS_MAX = 1000000 };

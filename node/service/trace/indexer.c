@@ -1,9 +1,9 @@
 /* Implements the background indexer; see indexer.h. */
 #include "node/service/trace/indexer.h"
-#include "node/base/memory.h"
 #include "node/config/config.h"
 #include "node/partition/partition.h"
 #include "node/storage/trace/log_trace.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
 

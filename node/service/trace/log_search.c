@@ -1,11 +1,11 @@
 /* Searches one log; see log_search.h. */
 #include "node/service/trace/log_search.h"
-#include "node/base/memory.h"
 #include "node/partition/partition.h"
 #include "node/queue/host.h"
 #include "node/queue/log/batch_walk.h"
 #include "node/service/trace/tracer.h"
 #include "node/storage/trace/log_trace.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
 

@@ -1,6 +1,5 @@
 /* Searches the logs that this node leads; see node_search.h. */
 #include "node/service/trace/node_search.h"
-#include "node/base/memory.h"
 #include "node/config/config.h"
 #include "node/coordinator/coordinator.h"
 #include "node/service/access/authorize.h"
@@ -8,6 +7,7 @@
 #include "node/service/trace/log_search.h"
 #include "node/service/trace/traced_log.h"
 #include "node/service/trace/tracer.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
 

@@ -1,6 +1,5 @@
 /* Distributes a trace among the nodes, and combines their results; see trace.h. */
 #include "node/service/trace/trace.h"
-#include "node/base/memory.h"
 #include "node/config/config.h"
 #include "node/env/sabotage.h"
 #include "node/service/access/access.h"
@@ -11,6 +10,7 @@
 #include "node/service/trace/traced_log.h"
 #include "node/service/trace/tracer.h"
 #include "proto/trace_id.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 enum {

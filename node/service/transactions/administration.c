@@ -1,10 +1,10 @@
 /* The calls with which operators inspect and abort transactions (KIP-664; see transactions.h). */
 #include "node/service/transactions/transaction_op.h"
 
-#include "node/base/memory.h"
 #include "node/service/access/access.h"
 #include "node/service/metadata_view.h"
 #include "node/transaction/host.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdio.h>
 

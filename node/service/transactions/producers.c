@@ -1,11 +1,11 @@
 /* The calls of transactional producers (see transactions.h). */
 #include "node/service/transactions/transaction_op.h"
 
-#include "node/base/memory.h"
 #include "node/config/config.h"
 #include "node/service/groups/group_op.h"
 #include "node/service/metadata_view.h"
 #include "node/transaction/host.h"
+#include "proto/util/memory.h"
 
 int transaction_find_coordinator(const struct session *session, const char *transactional_id,
                                  uint32_t *node_id)

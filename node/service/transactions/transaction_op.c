@@ -1,9 +1,9 @@
 /* Routes, completes and cancels the calls about a transactional id (see transaction_op.h). */
 #include "node/service/transactions/transaction_op.h"
 
-#include "node/base/memory.h"
 #include "node/service/access/access.h"
 #include "node/transaction/host.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
 

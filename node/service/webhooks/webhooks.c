@@ -1,6 +1,5 @@
 #include "node/service/webhooks/webhooks.h"
 #include "node/base/hash.h"
-#include "node/base/memory.h"
 #include "node/cluster/cluster.h"
 #include "node/config/config.h"
 #include "node/config/webhook_hosts.h"
@@ -9,6 +8,7 @@
 #include "node/service/queues/receiver.h"
 #include "node/service/requests/result_address.h"
 #include "node/service/webhooks/mapping.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
 #include <sodium.h>

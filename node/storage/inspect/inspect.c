@@ -1,8 +1,8 @@
 /* Determines the kind of path to inspect, and traverses data and replica directories. */
 #include "node/storage/inspect/inspect.h"
-#include "node/base/memory.h"
 #include "node/storage/identity.h"
 #include "node/storage/inspect/inspect_internal.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>

@@ -1,8 +1,8 @@
 /* Inspects journal files and compares the two copies. */
-#include "node/base/memory.h"
 #include "node/storage/inspect/inspect_internal.h"
 #include "node/storage/journal/journal.h"
 #include "node/storage/journal/journal_format.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>

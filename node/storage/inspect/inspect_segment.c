@@ -1,8 +1,8 @@
 /* Inspects segment and index files. */
-#include "node/base/memory.h"
 #include "node/storage/inspect/inspect_internal.h"
 #include "node/storage/recovery/recovery.h"
 #include "node/storage/segment/walker.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>

@@ -2,9 +2,9 @@
  *
  * In a data directory, the journal names the files and the valid records, so the result matches that of a
  * replay. A file that is inspected alone shows all of its records, and its last frame may be torn. */
-#include "node/base/memory.h"
 #include "node/storage/inspect/inspect_internal.h"
 #include "node/storage/wal/wal_scan.h"
+#include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
 

@@ -1,10 +1,10 @@
 /* Implements the journal's flushes and compaction. */
 #include "node/storage/journal/journal.h"
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/env/limits.h"
 #include "node/storage/journal/journal_internal.h"
 #include "node/storage/transient.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
 #include <string.h>

@@ -1,8 +1,8 @@
 /* Recovers the journal from its two copies at start-up, and writes new journal files. */
-#include "node/base/memory.h"
 #include "node/env/sabotage.h"
 #include "node/storage/data_dir.h"
 #include "node/storage/journal/journal_internal.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>

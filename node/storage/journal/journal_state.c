@@ -1,6 +1,6 @@
 /* Maintains the journal's in-memory table of Raft groups. */
-#include "node/base/memory.h"
 #include "node/storage/journal/journal_internal.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 /* The maximum size of one group in a compacted file, excluding its snapshot payload. The records are hard

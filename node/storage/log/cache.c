@@ -1,7 +1,7 @@
 /* Shares one memory limit among the tail caches of all logs (see cache.h). */
 #include "node/storage/log/cache.h"
 #include "node/base/assert.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 struct log_cache {

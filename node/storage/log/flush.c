@@ -1,8 +1,8 @@
 /* Executes the file operations of one flush on a worker thread. */
 #include "node/storage/log/flush.h"
-#include "node/base/memory.h"
 #include "node/storage/segment/swap.h"
 #include "node/storage/transient.h"
+#include "proto/util/memory.h"
 #include <stddef.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,7 +1,7 @@
 /* Schedules the flushes of all logs on a node. */
 #include "node/storage/log/flusher.h"
 #include "node/base/assert.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <limits.h>
 #include <stdlib.h>
 

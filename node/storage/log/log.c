@@ -1,7 +1,7 @@
 /* Implements a log's segment list, state queries, failure and closing. */
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/storage/log/log_internal.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
 

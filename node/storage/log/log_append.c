@@ -1,8 +1,8 @@
 /* Appends entries to a log and rolls its segments. */
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/storage/disk_reserve.h"
 #include "node/storage/log/log_internal.h"
+#include "proto/util/memory.h"
 
 /* Larger appends are split into several operations, so a flush can stop at its size limit. */
 enum { OPERATION_BYTES = 1024 * 1024 };

@@ -1,8 +1,8 @@
 /* Maintains a log's compaction progress (see log_cleaning.h). */
 #include "node/storage/log/log_cleaning.h"
 
-#include "node/base/memory.h"
 #include "node/storage/log/log_internal.h"
+#include "proto/util/memory.h"
 
 static int64_t lower(int64_t a, int64_t b)
 {

@@ -1,6 +1,6 @@
 /* Code shared by all file reads: waiting for writes, and handling failed reads. */
-#include "node/base/memory.h"
 #include "node/storage/log/log_internal.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 
 /* ---- waiting for entries to be written ---- */

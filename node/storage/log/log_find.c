@@ -1,8 +1,8 @@
 /* Finds the offset for a timestamp. */
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/storage/log/log_internal.h"
 #include "node/storage/segment/walker.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 enum { FIND_MAX_TIMESTAMP = -3 };

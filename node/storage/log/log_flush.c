@@ -1,7 +1,7 @@
 /* Starts and completes a log's flushes, and records its durable index in the journal. */
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/storage/log/log_internal.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 
 static const uint64_t retry_ns = 200 * NS_PER_MS;

@@ -1,9 +1,9 @@
 /* Loads a log's entries synchronously at start-up. */
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/env/limits.h"
 #include "node/storage/log/log_internal.h"
 #include "node/storage/segment/walker.h"
+#include "proto/util/memory.h"
 
 enum { LOAD_CHUNK = 1024 * 1024, SMALL_LOAD_CHUNK = 4096 };
 

@@ -1,7 +1,7 @@
 /* Keeps a log's memory within its own limit and the shared one, and shrinks it when the log is idle. Most
  * logs in a cluster are idle most of the time, and the page cache can serve their readers. */
-#include "node/base/memory.h"
 #include "node/storage/log/log_internal.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 
 enum {

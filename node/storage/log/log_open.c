@@ -1,7 +1,7 @@
 /* Opens a log: runs recovery and records its result in the journal. */
-#include "node/base/memory.h"
 #include "node/storage/log/log_internal.h"
 #include "node/storage/recovery/recovery.h"
+#include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,8 +1,8 @@
 /* Reads raw batches by Raft index, for replica catch-up. */
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/storage/log/log_internal.h"
 #include "node/storage/segment/walker.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 struct range_read {

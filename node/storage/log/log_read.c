@@ -1,8 +1,8 @@
 /* Reads data batches by offset, from the tail cache or a segment file. */
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/storage/log/log_internal.h"
 #include "node/storage/segment/walker.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 

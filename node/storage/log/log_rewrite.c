@@ -3,11 +3,11 @@
  * swap is therefore ordered with all truncations and removals. */
 #include "node/storage/log/log_rewrite.h"
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/storage/disk_reserve.h"
 #include "node/storage/log/copier.h"
 #include "node/storage/log/log_internal.h"
 #include "node/storage/transient.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 enum {

@@ -3,10 +3,10 @@
  * An operation passes through three queues: `operations`, `wal.logging` while its frame is written, and
  * `wal.logged` until a flush writes it to the segment. The WAL takes operations only if nothing else is
  * queued, and a direct flush starts only while no frame has any, so all take effect in order. */
-#include "node/base/memory.h"
 #include "node/env/sabotage.h"
 #include "node/storage/log/log_internal.h"
 #include "node/storage/transient.h"
+#include "proto/util/memory.h"
 
 static struct operation *operation_at(const struct list *node)
 {

@@ -1,7 +1,7 @@
 /* Implements the ring buffer of the tail cache. */
 #include "node/storage/log/tail.h"
 #include "node/base/assert.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 enum { TAIL_FIRST_CAPACITY = 4 };

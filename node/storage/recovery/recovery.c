@@ -1,9 +1,9 @@
 /* The read-only step of recovery, which validates the segments and finds the end of the log. */
 #include "node/storage/recovery/recovery.h"
-#include "node/base/memory.h"
 #include "node/env/sabotage.h"
 #include "node/storage/data_dir.h"
 #include "node/storage/segment/walker.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>

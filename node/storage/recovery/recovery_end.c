@@ -5,9 +5,9 @@
  * The search starts at an intact segment header and scans intact batches. It skips an invalid batch only if
  * that batch's size points exactly at the next intact batch and their offsets agree. That proves that exactly
  * one entry is skipped. */
-#include "node/base/memory.h"
 #include "node/storage/recovery/recovery.h"
 #include "node/storage/segment/walker.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 enum { HOLES_MAX = 16 };

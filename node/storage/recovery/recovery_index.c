@@ -1,7 +1,7 @@
 /* Checks a segment file against the fingerprint in its finalized index. The file may have been replaced or
  * corrupted since, and another partition's file could have matching offsets and terms and valid checksums. */
-#include "node/base/memory.h"
 #include "node/storage/recovery/recovery.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 bool recovery_read_header(const struct recovery *r, struct env_file *file, uint64_t position,

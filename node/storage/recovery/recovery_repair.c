@@ -1,8 +1,8 @@
 /* The repair step of recovery, which truncates, renames and syncs segments and rebuilds indexes. */
-#include "node/base/memory.h"
 #include "node/storage/data_dir.h"
 #include "node/storage/recovery/recovery.h"
 #include "node/storage/segment/swap.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>

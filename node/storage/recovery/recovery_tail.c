@@ -1,6 +1,6 @@
 /* Examines the data after the last valid batch, to distinguish a torn tail from corruption. */
-#include "node/base/memory.h"
 #include "node/storage/recovery/recovery.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 

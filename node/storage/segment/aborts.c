@@ -1,7 +1,7 @@
 /* Implements a segment's list of aborted transactions. Node i of the tree is entries[i - 1], and its subtree
  * has the span(i) nodes that end with it. */
 #include "node/storage/segment/aborts.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 enum { FIRST_CAPACITY = 4 };

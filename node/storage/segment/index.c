@@ -1,7 +1,7 @@
 /* Implements the sparse segment index. */
 #include "node/storage/segment/index.h"
-#include "node/base/memory.h"
 #include "node/storage/format.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 

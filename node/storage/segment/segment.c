@@ -1,9 +1,9 @@
 /* Implements a segment's in-memory state and file operations. */
 #include "node/storage/segment/segment.h"
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/env/sabotage.h"
 #include "proto/marker.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,8 +1,8 @@
 /* Implements the file operations of a swap. Each step may be repeated, and a directory sync separates the
  * steps that must reach the disk in order. */
 #include "node/storage/segment/swap.h"
-#include "node/base/memory.h"
 #include "node/env/sabotage.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,6 +1,6 @@
 /* Implements the buffered scan over a segment's batches. */
 #include "node/storage/segment/walker.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 enum { WALKER_CHUNK = 128 * 1024, WALKER_CRC_CHUNK = 1024 * 1024 };

@@ -1,10 +1,10 @@
 /* Runs the jobs that extend and read a log's trace index; see log_trace.h. */
 #include "node/storage/trace/log_trace.h"
-#include "node/base/memory.h"
 #include "node/env/limits.h"
 #include "node/storage/disk_reserve.h"
 #include "node/storage/log/log_internal.h"
 #include "node/storage/trace/trace_file.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 static size_t block_bytes(const struct log *log)

@@ -1,7 +1,7 @@
 /* Opens and closes the WAL, decides whether it is available, and drives its background work. */
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/storage/wal/wal_internal.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
 

@@ -3,8 +3,8 @@
  *
  * The journal names the files in use, so recovery notices a missing one. A file receives frames only while
  * the journal durably includes it, and is renamed or removed only while the journal durably excludes it. */
-#include "node/base/memory.h"
 #include "node/storage/wal/wal_internal.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
 

@@ -1,7 +1,7 @@
 /* Tracks the oldest frame that each log needs, and requests checkpoints. */
-#include "node/base/memory.h"
 #include "node/env/sabotage.h"
 #include "node/storage/wal/wal_internal.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
 

@@ -1,11 +1,11 @@
 /* Runs the replay, at startup for all logs and later for a log that has failed, and records its results in
  * the journal. All puts of one replay become durable together. */
-#include "node/base/memory.h"
 #include "node/env/limits.h"
 #include "node/env/sabotage.h"
 #include "node/storage/segment/segment.h"
 #include "node/storage/wal/wal_internal.h"
 #include "node/storage/wal/wal_replay.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdio.h>

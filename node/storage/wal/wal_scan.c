@@ -1,8 +1,8 @@
 /* Scans the WAL's files (see wal_scan.h). */
 #include "node/storage/wal/wal_scan.h"
-#include "node/base/memory.h"
 #include "node/env/sabotage.h"
 #include "proto/crc32c.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 

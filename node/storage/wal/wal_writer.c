@@ -1,10 +1,10 @@
 /* Collects the clients' records into frames, and writes one frame at a time (group commit). */
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/env/sabotage.h"
 #include "node/storage/transient.h"
 #include "node/storage/wal/wal_internal.h"
 #include "proto/crc32c.h"
+#include "proto/util/memory.h"
 
 enum {
     /* A larger append is synced in its segment, so its bytes are written only once (decision 69). */

@@ -3,6 +3,7 @@
 #include "client/core/queues/lease_buffer.h"
 #include "client/core/queues/send_buffer.h"
 #include "node/base/assert.h"
+#include "proto/util/memory.h"
 
 enum { HELD_MAX = 8, MESSAGES = 2 };
 
@@ -30,7 +31,7 @@ static uint64_t read_clock(void *data)
 
 struct queue_script *queue_script_open(struct core *core, const uint64_t *now_ns)
 {
-    struct queue_script *q = core_alloc(sizeof(*q));
+    struct queue_script *q = memory_zalloc(sizeof(*q));
     const struct queue_hooks hooks = {q, wake, read_clock};
     q->now_ns = now_ns;
     q->sends = send_buffer_create(core_settings(core), &hooks);
@@ -82,7 +83,7 @@ void queue_script_note_request(struct queue_script *q, const struct frame_head *
 static void touch(const struct flotilla_message *m)
 {
     struct flotilla_message copy = *m;
-    void *memory = core_alloc(message_data_size(m) + 1);
+    void *memory = memory_zalloc(message_data_size(m) + 1);
     message_relocate(&copy, memory);
     free(memory);
 }

@@ -3,7 +3,7 @@
  * for long polls. */
 #include "tests/sim/api/api_workload.h"
 #include "node/api/gather.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include "tests/sim/api/lease_clients.h"
 #include <inttypes.h>

@@ -1,7 +1,7 @@
 /* A message's body is its number. Most leases are so short that many end during a settlement. The others are
  * long enough to span an election, and are left to expire. */
 #include "tests/sim/api/lease_clients.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
 

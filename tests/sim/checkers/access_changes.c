@@ -1,8 +1,8 @@
 /* Generates changes of users, ACLs and quotas, and checks their outcomes; see access_changes.h. */
 #include "tests/sim/checkers/access_changes.h"
-#include "node/base/memory.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/metadata/access/access_records.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,7 +1,7 @@
 /* Reads the topic __events from its leader; see alert_events.h. */
 #include "tests/sim/checkers/alert_events.h"
-#include "node/base/memory.h"
 #include "proto/batch.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 
 static void on_created(struct cluster_op *op)

@@ -1,11 +1,11 @@
 /* Checks the invariants of each Raft group during a run, and compares the replicas at its end. */
 #include "tests/sim/checkers/checks.h"
-#include "node/base/memory.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/internal.h"
 #include "node/cluster/metadata/metadata_log.h"
 #include "node/partition/internal.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include "tests/sim/checkers/compacted_logs.h"
 #include "tests/sim/checkers/durability.h"
 #include "tests/sim/checkers/member_history.h"

@@ -1,6 +1,6 @@
 /* Checks the start offsets and commits of a consumer group's members. */
 #include "tests/sim/checkers/group_history.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,8 +1,8 @@
 /* Checks acknowledgements and reads against the records that were sent. */
 #include "tests/sim/checkers/history.h"
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdlib.h>

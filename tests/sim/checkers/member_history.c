@@ -1,7 +1,7 @@
 /* Checks the configurations and the erased replicas of one Raft group; see member_history.h. */
 #include "tests/sim/checkers/member_history.h"
-#include "node/base/memory.h"
 #include "node/cluster/cluster.h"
+#include "proto/util/memory.h"
 #include "tests/sim/checkers/probe.h"
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,7 +1,7 @@
 /* Compares each quiescent replica with the replicas that it relies on. */
 #include "tests/sim/checkers/quiescent_groups.h"
-#include "node/base/memory.h"
 #include "node/partition/partition.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
 #include <uthash.h>

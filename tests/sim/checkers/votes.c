@@ -1,8 +1,8 @@
 /* Infers which votes were counted in each election, and checks that the voters keep them. */
 #include "tests/sim/checkers/votes.h"
-#include "node/base/memory.h"
 #include "node/cluster/cluster.h"
 #include "node/partition/internal.h"
+#include "proto/util/memory.h"
 #include "tests/sim/checkers/probe.h"
 #include <inttypes.h>
 #include <stdio.h>

@@ -2,8 +2,8 @@
 #include "tests/sim/clients/client.h"
 #include "client/core/internal.h"
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include "tests/sim/cluster.h"
 #include <stdio.h>

@@ -1,8 +1,8 @@
 /* The simulated consumer application and its checks of start offsets. */
 #include "tests/sim/clients/consumer.h"
 #include "client/core/consumer/inbox.h"
-#include "node/base/memory.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 
 enum { MS = 1000000, COMMIT_TIMEOUT_MS = 5000, BATCHES_AT_A_TIME = 16 };

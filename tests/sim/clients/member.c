@@ -2,8 +2,8 @@
 #include "tests/sim/clients/member.h"
 #include "client/core/consumer/consumer.h"
 #include "client/core/consumer/member.h"
-#include "node/base/memory.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 
 enum { MS = 1000000, COMMIT_TIMEOUT_MS = 5000, LEAVE_TIMEOUT_MS = 3000, HELD_MAX = 4 };

@@ -1,8 +1,8 @@
 /* Starts consumer group members, injects faults into them, and checks that their groups converge. */
 #include "tests/sim/clients/members.h"
 #include "client/core/internal.h"
-#include "node/base/memory.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 

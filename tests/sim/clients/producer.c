@@ -1,7 +1,7 @@
 /* The simulated producer application, which sends bursts of random records. */
 #include "tests/sim/clients/producer.h"
 #include "client/core/producer/accumulator.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 
 enum { MS = 1000000 };
 

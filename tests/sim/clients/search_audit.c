@@ -1,8 +1,8 @@
 /* Searches every partition in both directions; see search_audit.h. */
 #include "tests/sim/clients/search_audit.h"
-#include "node/base/memory.h"
 #include "node/service/data/search.h"
 #include "node/service/metadata_view.h"
+#include "proto/util/memory.h"
 #include "tests/sim/queues/sessions.h"
 #include <inttypes.h>
 #include <stdlib.h>

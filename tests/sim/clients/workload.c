@@ -1,7 +1,7 @@
 /* Runs the admin client, the client machines and the final audit. */
 #include "tests/sim/clients/workload.h"
-#include "node/base/memory.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

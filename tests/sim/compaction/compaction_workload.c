@@ -1,8 +1,8 @@
 /* Creates the compacted topic and its clients, and leads them through the phases of a run. */
 #include "tests/sim/compaction/compaction_workload.h"
-#include "node/base/memory.h"
 #include "node/cluster/cluster.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include "tests/sim/compaction/faults.h"
 #include "tests/sim/compaction/scanner.h"

@@ -1,7 +1,7 @@
 /* Compares the responses of a compacted partition with its uncompacted log; see key_history.h. */
 #include "tests/sim/compaction/key_history.h"
 #include "node/base/assert.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,7 +1,7 @@
 /* Fetches the compacted topic and applies the isolation level; see scanner.h. */
 #include "tests/sim/compaction/scanner.h"
-#include "node/base/memory.h"
 #include "proto/marker.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 
 enum { BATCH_MAX_BYTES = 1024 * 1024, SCAN_GAP_MAX_MS = 400, PAUSE_MAX_MS = 200, SCANS_PER_SLOW_SCAN = 16 };

@@ -1,7 +1,7 @@
 /* Writes batches, transactions and DeleteRecords requests to the compacted topic; see writer.h. */
 #include "tests/sim/compaction/writer.h"
 #include "node/base/assert.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include "tests/sim/transactions/producer.h"
 
 #define TRANSACTIONAL_ID "txn-compact"

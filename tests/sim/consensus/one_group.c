@@ -1,7 +1,7 @@
 /* Starting, stopping and loading the simulated nodes of one Raft group. */
 #include "tests/sim/consensus/one_group.h"
-#include "node/base/memory.h"
 #include "node/env/env_ops.h"
+#include "proto/util/memory.h"
 #include "tests/sim/consensus/changes.h"
 #include <stdio.h>
 #include <string.h>

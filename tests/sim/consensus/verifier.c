@@ -1,7 +1,7 @@
 /* The verifier's checks of votes, term changes, commits and entries. */
 #include "tests/sim/consensus/verifier.h"
-#include "node/base/memory.h"
 #include "node/storage/log/log.h"
+#include "proto/util/memory.h"
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,7 +1,7 @@
 /* The event loop of the simulated environment: virtual time, hosts and their processes. */
 #include "tests/sim/env/env_sim.h"
 #include "node/base/assert.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include "tests/sim/env/env_sim_internal.h"
 #include <stdlib.h>
 #include <string.h>

@@ -1,6 +1,6 @@
 /* Implements sparse file contents with copy-on-write pages. */
 #include "tests/sim/env/env_sim_content.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,7 +1,7 @@
 /* Implements simulated inodes and the effect of syncs and power losses on them. */
 #include "tests/sim/env/env_sim_disk.h"
 #include "node/base/assert.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,5 +1,5 @@
 /* The event queue of the simulated environment, ordered by virtual time and then by scheduling order. */
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include "tests/sim/env/env_sim_internal.h"
 #include <stdlib.h>
 

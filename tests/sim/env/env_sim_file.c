@@ -1,6 +1,6 @@
 /* Paths and open files on a simulated disk. */
 #include "node/base/assert.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include "tests/sim/env/env_sim_disk.h"
 #include <stdlib.h>
 #include <string.h>

@@ -1,7 +1,7 @@
 /* Simulated connections, listeners and links. The events in this file never call the code under test. */
 #include "tests/sim/env/env_sim_net.h"
 #include "node/base/assert.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

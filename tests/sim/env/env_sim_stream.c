@@ -1,7 +1,7 @@
 /* The env_stream implementation of the simulated network. All callbacks of a stream run from its activity
  * event. */
 #include "node/base/assert.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include "tests/sim/env/env_sim_net.h"
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,10 +1,10 @@
 /* Destroys a majority of the disks or machines, performs the recovery, and checks the surviving logs. */
 #include "tests/sim/faults/lost_majority.h"
 #include "node/app/repair_command.h"
-#include "node/base/memory.h"
 #include "node/cluster/internal.h"
 #include "node/cluster/recovery/recovery.h"
 #include "proto/crc32c.h"
+#include "proto/util/memory.h"
 #include "tests/sim/faults/nemesis.h"
 #include <inttypes.h>
 #include <stdarg.h>

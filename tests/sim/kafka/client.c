@@ -1,6 +1,6 @@
 /* Implements broker selection, metadata refresh and the event loop of a model Kafka client. */
 #include "tests/sim/kafka/client.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdarg.h>

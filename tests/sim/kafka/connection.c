@@ -1,7 +1,7 @@
 /* Frames the requests of a model Kafka client and matches them with their responses. */
 #include "tests/sim/kafka/connection.h"
 #include "node/base/assert.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include "tests/sim/kafka/client.h"
 #include <stdlib.h>

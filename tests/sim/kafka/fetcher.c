@@ -1,7 +1,7 @@
 /* Implements ListOffsets, OffsetForLeaderEpoch and Fetch for the model Kafka consumers. */
 #include "tests/sim/kafka/fetcher.h"
-#include "node/base/memory.h"
 #include "proto/batch.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdlib.h>
 

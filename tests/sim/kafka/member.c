@@ -1,6 +1,6 @@
 /* Implements a model Kafka consumer: its coordinator, its offsets, and the classic group protocol. */
 #include "tests/sim/kafka/member.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include "tests/sim/kafka/member_internal.h"
 

@@ -1,8 +1,8 @@
 /* Implements the batching, retries and epoch bumps of a model idempotent Kafka producer. */
 #include "tests/sim/kafka/producer.h"
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "proto/batch.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
 

@@ -1,6 +1,6 @@
 /* Implements a model Kafka consumer that reads all partitions without a group. */
 #include "tests/sim/kafka/reader.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include "tests/sim/kafka/fetcher.h"
 #include <inttypes.h>
 

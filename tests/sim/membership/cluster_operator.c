@@ -1,5 +1,5 @@
 /* Draws the operator's plan, chooses its actions, and completes its work after the faults. */
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include "tests/sim/membership/operator_internal.h"
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,7 +1,7 @@
 /* The operator's actions on partitions: moves, replication factors and the balancer. */
-#include "node/base/memory.h"
 #include "node/cluster/balancer/balancer.h"
 #include "node/cluster/moves/reassign.h"
+#include "proto/util/memory.h"
 #include "tests/sim/membership/operator_internal.h"
 #include <stdlib.h>
 #include <string.h>

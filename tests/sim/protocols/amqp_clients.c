@@ -2,7 +2,7 @@
  *                     \--- KEY --> toggled                     each KEY is bound once, and later unbound
  *                      \-- # ----> fanN (auto-delete) --> subN  exclusive, transient or durable auto-delete
  */
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include "tests/sim/protocols/amqp_session.h"
 #include "tests/sim/protocols/clients.h"
 #include <stdio.h>

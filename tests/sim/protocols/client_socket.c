@@ -1,5 +1,5 @@
 #include "tests/sim/protocols/client_socket.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
 

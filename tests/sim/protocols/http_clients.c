@@ -1,7 +1,7 @@
 /* The clients of SQS and of the HTTP API. They call the handlers that the HTTP library would, on random
  * nodes. */
 #include "node/api/gather.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include "tests/sim/protocols/clients.h"
 #include "tests/sim/queues/sessions.h"
 #include <inttypes.h>

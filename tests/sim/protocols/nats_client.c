@@ -1,7 +1,7 @@
 /* A JetStream application on one connection. It publishes with a reply subject, and fetches batches as
  * nats.py does: it acknowledges nothing until its pull has ended. */
-#include "node/base/memory.h"
 #include "node/frontend/nats/jetstream/consumers/wire.h"
+#include "proto/util/memory.h"
 #include "tests/sim/protocols/client_socket.h"
 #include "tests/sim/protocols/clients.h"
 #include <stdarg.h>

@@ -1,6 +1,6 @@
 #include "tests/sim/protocols/protocol_workload.h"
-#include "node/base/memory.h"
 #include "node/frontend/sqs/messages/text.h"
+#include "proto/util/memory.h"
 #include "tests/sim/protocols/clients.h"
 
 struct protocol_workload {

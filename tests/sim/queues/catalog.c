@@ -1,7 +1,7 @@
 /* Follows the queue definitions in the metadata of all nodes. */
 #include "tests/sim/queues/catalog.h"
-#include "node/base/memory.h"
 #include "node/cluster/cluster.h"
+#include "proto/util/memory.h"
 #include "tests/sim/api/lease_clients.h"
 #include <stdio.h>
 #include <string.h>

@@ -1,7 +1,7 @@
 /* Keeps the credit and the attachment of each holder. */
 #include "tests/sim/queues/holders.h"
-#include "node/base/memory.h"
 #include "node/queue/engine.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
 

@@ -1,9 +1,9 @@
 /* Counts the copies of each message. Two copies of a message can take the same way, so the checks of moves
  * compare counts instead of matching each arrival with one departure. */
 #include "tests/sim/queues/messages.h"
-#include "node/base/memory.h"
 #include "proto/error.h"
 #include "proto/queue/death.h"
+#include "proto/util/memory.h"
 #include "tests/sim/queues/plan.h"
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,9 +1,9 @@
 /* Sends the operator's requests. The checkers read their effects from the nodes' metadata (catalog.h). */
 #include "tests/sim/queues/operator.h"
-#include "node/base/memory.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queues/definitions.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include "tests/sim/queues/replay.h"
 #include "tests/sim/queues/sessions.h"

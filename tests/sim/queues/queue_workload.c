@@ -1,7 +1,7 @@
 /* Keeps the queue clients running on the machines and nodes that are up. */
 #include "tests/sim/queues/queue_workload.h"
-#include "node/base/memory.h"
 #include "node/cluster/cluster.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include "tests/sim/api/lease_clients.h"
 #include "tests/sim/queues/operator.h"

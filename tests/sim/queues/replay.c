@@ -1,7 +1,7 @@
 /* Replays the committed entries of a queue log. */
 #include "tests/sim/queues/replay.h"
-#include "node/base/memory.h"
 #include "node/queue/table/state_entry.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>

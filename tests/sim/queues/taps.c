@@ -1,12 +1,12 @@
 /* Wraps the listener and the operations of each queue log, and the frames of each queue host. */
 #include "tests/sim/queues/taps.h"
-#include "node/base/memory.h"
 #include "node/queue/engine_probe.h"
 #include "node/queue/host_internal.h"
 #include "node/queue/leader/limits.h"
 #include "node/queue/leader/served_queue.h"
 #include "node/queue/table/state_entry.h"
 #include "proto/crc32c.h"
+#include "proto/util/memory.h"
 #include "tests/sim/api/lease_clients.h"
 #include "tests/sim/queues/replay.h"
 #include <inttypes.h>

@@ -1,8 +1,8 @@
 /* Runs the workers of one client from its loop iterations and one timer. */
 #include "tests/sim/queues/workers.h"
 #include "client/core/queues/lease_buffer.h"
-#include "node/base/memory.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include "tests/sim/queues/replay.h"
 #include <stdio.h>

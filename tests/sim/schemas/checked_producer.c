@@ -1,8 +1,8 @@
 /* A key is "+" or "-", followed by the number of its record. */
 #include "tests/sim/schemas/checked_producer.h"
 #include "client/core/producer/accumulator.h"
-#include "node/base/memory.h"
 #include "proto/contract.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include "tests/sim/clients/client.h"
 

@@ -1,11 +1,11 @@
 /* Each burst of messages has its own publisher. A body is the message's number, which is negated to violate
  * the contract. A message goes either directly to the plain queue, or through an exchange to both queues. */
 #include "tests/sim/schemas/checked_queues.h"
-#include "node/base/memory.h"
 #include "node/service/queues/definitions.h"
 #include "node/service/queues/inspect.h"
 #include "node/service/queues/publisher.h"
 #include "node/service/schemas/registry.h"
+#include "proto/util/memory.h"
 #include "tests/sim/queues/sessions.h"
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,11 +1,11 @@
 /* Version N of the subject is an Avro enum with N symbols, and a payload is the position of a symbol. The key
  * of a record tells the reader whether its batch may be stored. */
 #include "tests/sim/schemas/checked_topic.h"
-#include "node/base/memory.h"
 #include "node/service/admin/admin.h"
 #include "node/service/data/fetch.h"
 #include "node/service/data/produce.h"
 #include "node/service/schemas/registry.h"
+#include "proto/util/memory.h"
 #include "tests/sim/queues/sessions.h"
 #include "tests/sim/schemas/checked_producer.h"
 #include <stdio.h>

@@ -2,11 +2,11 @@
  * backward compatible exactly if it has all symbols of its predecessor. Clients add a random symbol to the
  * latest known version, so two concurrent registrations are each valid, but usually exclude each other. */
 #include "tests/sim/schemas/schema_workload.h"
-#include "node/base/memory.h"
 #include "node/cluster/metadata/schemas/schemas.h"
 #include "node/service/schemas/decoder.h"
 #include "node/service/schemas/registry.h"
 #include "proto/contract.h"
+#include "proto/util/memory.h"
 #include "tests/sim/queues/sessions.h"
 #include "tests/sim/schemas/checked_topic.h"
 #include <stdio.h>

@@ -1,7 +1,7 @@
 /* Reads and writes the frames of a probe's connection. */
 #include "tests/sim/security/probe_connection.h"
 #include "node/base/assert.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include "tests/sim/cluster.h"
 #include <stdlib.h>

@@ -1,13 +1,13 @@
 /* Runs the probes and checks their results; see probes.h. */
 #include "tests/sim/security/probes.h"
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/cluster/cluster.h"
 #include "node/service/quota.h"
 #include "proto/arena.h"
 #include "proto/batch.h"
 #include "proto/error.h"
 #include "proto/security/base64.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include "tests/sim/security/probe_connection.h"
 #include <inttypes.h>

@@ -1,8 +1,8 @@
 /* A message begins with its index in the workload's table, so the indexes of one publisher ascend. */
 #include "tests/sim/subjects/subject_workload.h"
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/service/subjects/subjects.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include "tests/sim/queues/sessions.h"
 #include <stdio.h>

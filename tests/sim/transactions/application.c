@@ -1,6 +1,6 @@
 /* Plans the transactions of the writers and the processor; see application.h. */
 #include "tests/sim/transactions/application.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include "tests/sim/transactions/fetcher.h"
 #include <stdlib.h>
 

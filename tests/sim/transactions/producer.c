@@ -1,6 +1,6 @@
 /* Sends a model transactional producer's requests to its coordinators, and judges their errors. */
 #include "node/base/assert.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include "tests/sim/transactions/producer_internal.h"
 #include <inttypes.h>

@@ -1,7 +1,7 @@
 #include "tests/sim/transactions/queue_reader.h"
 #include "client/core/queues/lease_buffer.h"
-#include "node/base/memory.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 
 #define QUEUE "qtxn"

@@ -1,11 +1,11 @@
 /* Inspects the transaction state of the replicas; see replicas.h. */
 #include "tests/sim/transactions/replicas.h"
-#include "node/base/memory.h"
 #include "node/cluster/cluster.h"
 #include "node/partition/internal.h"
 #include "node/storage/log/log_aborts.h"
 #include "node/transaction/internal.h"
 #include "proto/crc32c.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdlib.h>
 

@@ -1,7 +1,7 @@
 /* Verifies the outcomes of transactions; see transaction_history.h. */
 #include "tests/sim/transactions/transaction_history.h"
 #include "node/base/assert.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 #include <string.h>
 

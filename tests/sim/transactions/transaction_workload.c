@@ -1,7 +1,7 @@
 /* Keeps the transactional applications running, and injects the faults that are specific to them. */
 #include "tests/sim/transactions/transaction_workload.h"
-#include "node/base/memory.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include "tests/sim/faults/nemesis_internal.h"
 #include "tests/sim/transactions/application.h"

@@ -1,6 +1,6 @@
 #include "tests/sim/webhooks/endpoint.h"
-#include "node/base/memory.h"
 #include "node/env/env_ops.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
 #include <string.h>

@@ -7,7 +7,7 @@
 #include <cmocka.h>
 
 #include "node/base/buf.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 

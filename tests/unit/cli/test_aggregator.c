@@ -1,7 +1,7 @@
 #include "client/cli/pipe/aggregator.h"
 
-#include "node/base/memory.h"
 #include "node/base/prng.h"
+#include "proto/util/memory.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>

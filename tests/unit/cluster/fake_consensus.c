@@ -1,6 +1,6 @@
 /* Replaces node/consensus, and implements the clock and the controls of fake_consensus.h. */
 #include "tests/unit/cluster/fake_consensus.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdlib.h>

@@ -1,6 +1,6 @@
 /* Replaces node/rpc for the nodes of fake_consensus.h. Requests and responses are deferred tasks. */
-#include "node/base/memory.h"
 #include "node/rpc/join.h"
+#include "proto/util/memory.h"
 #include "tests/unit/cluster/fake_consensus.h"
 #include <setjmp.h>
 #include <stdarg.h>

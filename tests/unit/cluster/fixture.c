@@ -1,8 +1,8 @@
 /* Implements the three-node test fixture of fixture.h. */
 #include "tests/unit/cluster/fixture.h"
 
-#include "node/base/memory.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
 

@@ -1,9 +1,9 @@
 /* Tests node registration and the administrative operations, sent through any node. */
 #include "tests/unit/cluster/fixture.h"
 
-#include "node/base/memory.h"
 #include "node/cluster/metadata/metadata_log.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

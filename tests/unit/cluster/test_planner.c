@@ -1,8 +1,8 @@
 /* Tests the balancer's planner against a model of a cluster. The model applies each plan in a random order
  * and only in part, and checks the rules after every move. */
-#include "node/base/memory.h"
 #include "node/cluster/balancer/planner.h"
 #include "node/cluster/controller/placement.h"
+#include "proto/util/memory.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>

@@ -1,7 +1,7 @@
 /* Tests changes of definitions: batching, retries, private topics, transient queues, limits and snapshots. */
-#include "node/base/memory.h"
 #include "node/cluster/internal.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include "tests/unit/cluster/fixture.h"
 #include <stdio.h>
 #include <stdlib.h>

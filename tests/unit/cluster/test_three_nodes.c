@@ -7,10 +7,10 @@
 
 #include <cmocka.h>
 
-#include "node/base/memory.h"
 #include "node/cluster/cluster.h"
 #include "node/storage/throttle.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include "tests/unit/free_port.h"
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,7 +1,7 @@
 /* The test cluster's nodes, its state machine and its oracle. */
 #include "helper_cluster.h"
 #include "node/base/assert.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include "tests/unit/free_port.h"
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,8 +1,8 @@
 /* Implements the test fixture for the classic group state machine. */
 #include "tests/unit/coordinator/helper_classic.h"
-#include "node/base/memory.h"
 #include "node/coordinator/native/engine.h"
 #include "proto/kafka/errors.h"
+#include "proto/util/memory.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>

@@ -1,9 +1,9 @@
 /* Implements the simulated log, clients and invariant checks for engine tests. */
 #include "tests/unit/coordinator/helper_world.h"
 
-#include "node/base/memory.h"
 #include "node/env/env.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>

@@ -1,7 +1,7 @@
 /* Assembles the single test node and implements its blocking request helpers. */
 #include "tests/unit/coordinator/single_node.h"
 
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

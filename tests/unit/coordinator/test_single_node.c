@@ -2,7 +2,7 @@
  * duplicate detection and committed offsets must all survive a restart. */
 #include "tests/unit/coordinator/single_node.h"
 
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <signal.h>
 #include <stdlib.h>
 #include <sys/wait.h>

@@ -1,7 +1,7 @@
 /* Tests timers, deferred tasks, signals and the event loop. */
-#include "node/base/memory.h"
 #include "node/base/prng.h"
 #include "node/env/timer_heap.h"
+#include "proto/util/memory.h"
 #include "tests/unit/env/helper_env.h"
 #include <signal.h>
 #include <stdio.h>

@@ -1,6 +1,6 @@
 /* Tests the TLS stream over loopback sockets. A bare OpenSSL object plays the misbehaving clients. */
-#include "node/base/memory.h"
 #include "node/env/tls.h"
+#include "proto/util/memory.h"
 #include "tests/unit/run_until.h"
 #include "tests/unit/support/keys/certificates.h"
 #include <openssl/ssl.h>

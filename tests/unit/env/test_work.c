@@ -1,5 +1,5 @@
 /* Tests the worker thread pool. */
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include "tests/unit/env/helper_env.h"
 #include <pthread.h>
 #include <stdlib.h>

@@ -1,7 +1,7 @@
 /* Implements the fake Raft group and the fake cluster, data directory and journal functions. */
 #include "tests/unit/partition/helper_partition.h"
 
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <assert.h>
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,6 +1,6 @@
 /* Implements the single-partition test fixture of helper_partition.h. */
 #include "tests/unit/partition/helper_partition.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>

@@ -1,7 +1,7 @@
 /* Tests how the broker starts, configures, stops and erases replicas, and how it applies retention. */
 #include "tests/unit/partition/helper_partition.h"
 
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdlib.h>

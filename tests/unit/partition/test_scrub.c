@@ -2,7 +2,7 @@
 #include "node/partition/internal.h"
 #include "tests/unit/partition/helper_partition.h"
 
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdlib.h>

@@ -1,9 +1,9 @@
 /* Tests batch validation: the header fields that are derived from the records, recompression, and
  * rejections. */
-#include "node/base/memory.h"
 #include "node/partition/validation.h"
 #include "proto/codec.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <lz4frame.h>
 #include <setjmp.h>
 #include <stdarg.h>

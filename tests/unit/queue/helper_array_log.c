@@ -1,6 +1,6 @@
 #include "tests/unit/queue/helper_array_log.h"
 
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
 

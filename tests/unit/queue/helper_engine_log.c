@@ -1,11 +1,11 @@
 #include "tests/unit/queue/helper_engine.h"
 
-#include "node/base/memory.h"
 #include "node/env/env_ops.h"
 #include "node/queue/log/batch_walk.h"
 #include "node/queue/log/holes.h"
 #include "node/queue/records/record_cache.h"
 #include "proto/marker.h"
+#include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
 

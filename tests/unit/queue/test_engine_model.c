@@ -4,7 +4,7 @@
  * have transactions, and lose random records to a compaction that ignores the held offset. */
 #include "tests/unit/queue/helper_engine.h"
 
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>

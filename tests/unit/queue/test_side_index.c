@@ -1,6 +1,6 @@
 /* Tests the side index against a plain array of all records. */
-#include "node/base/memory.h"
 #include "node/queue/records/side_index.h"
+#include "proto/util/memory.h"
 #include "tests/unit/queue/helper_array_log.h"
 #include "tests/unit/seed.h"
 #include <malloc.h>

@@ -1,6 +1,6 @@
 /* Tests the audit log on a simulated disk. */
-#include "node/base/memory.h"
 #include "node/security/audit.h"
+#include "proto/util/memory.h"
 #include "tests/sim/env/env_sim.h"
 #include "tests/unit/run_until.h"
 #include <jansson.h>

@@ -1,7 +1,7 @@
 /* Tests the keyring on a simulated host: start-up errors, warnings, reloads and metrics. The handshakes also
  * show that TLS works on the simulator's streams. */
-#include "node/base/memory.h"
 #include "node/security/keyring.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include "tests/sim/env/env_sim.h"
 #include "tests/unit/run_until.h"

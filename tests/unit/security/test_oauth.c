@@ -1,6 +1,6 @@
 /* Tests how the issuer's keys are fetched, against a small HTTP server on the test's own event loop. */
-#include "node/base/memory.h"
 #include "node/security/oauth.h"
+#include "proto/util/memory.h"
 #include "tests/unit/run_until.h"
 #include "tests/unit/security/helper_issuer.h"
 #include <stdio.h>

@@ -1,10 +1,10 @@
 /* Tests the login state machine with every method, without a frontend. The nodes are simulated, except in the
  * tests of OAUTHBEARER, whose keys are fetched by a real thread. */
 #include "node/app/node_internal.h"
-#include "node/base/memory.h"
 #include "node/cluster/cluster.h"
 #include "node/service/access/access_admin.h"
 #include "node/service/access/login_internal.h"
+#include "proto/util/memory.h"
 #include "tests/unit/security/helper_issuer.h"
 #include "tests/unit/support/local_nodes.h"
 #include "tests/unit/support/sasl_client.h"

@@ -1,6 +1,6 @@
 /* Tests that the wait queues retry waiters in their order of arrival. The clock is simulated. */
-#include "node/base/memory.h"
 #include "node/service/wait_queue.h"
+#include "proto/util/memory.h"
 #include "tests/sim/env/env_sim.h"
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,6 +1,6 @@
 /* Implements the talker, a simple network peer for tests. */
 #include "tests/unit/sim/helper_sim.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 static void on_alloc(void *data, unsigned char **into, size_t *size)

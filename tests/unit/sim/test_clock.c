@@ -1,5 +1,5 @@
 /* Tests the timers, clocks, signals, posts and random numbers of the simulated environment. */
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include "tests/unit/sim/helper_sim.h"
 #include <stdlib.h>
 

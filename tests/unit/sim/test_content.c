@@ -1,6 +1,6 @@
 /* Tests that file contents with shared pages behave like independent byte arrays. */
-#include "node/base/memory.h"
 #include "node/base/prng.h"
+#include "proto/util/memory.h"
 #include "tests/sim/env/env_sim_content.h"
 #include "tests/unit/sim/helper_sim.h"
 #include <stdlib.h>

@@ -1,5 +1,5 @@
 /* Tests the simulated network, including its faults and its determinism. */
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include "tests/unit/sim/helper_sim.h"
 #include <stdlib.h>
 #include <string.h>

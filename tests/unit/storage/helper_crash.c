@@ -1,7 +1,7 @@
 /* Implements the crash test harness. */
 #include "tests/unit/storage/helper_crash.h"
-#include "node/base/memory.h"
 #include "proto/batch.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,6 +1,6 @@
 /* Implements the env wrapper that injects file errors. */
 #include "tests/unit/storage/helper_faults.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

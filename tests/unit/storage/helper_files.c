@@ -1,6 +1,6 @@
 /* Implements the helpers that access files directly. */
 #include "tests/unit/storage/helper_files.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <fcntl.h>
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,5 +1,5 @@
 /* Compares the fixture's log with its model. */
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include "tests/unit/storage/helper_log.h"
 
 void fixture_check_state(struct fixture *f)

@@ -1,6 +1,6 @@
 /* Implements the fixture of the WAL's tests. */
 #include "tests/unit/storage/helper_wal.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include "tests/unit/seed.h"
 #include <setjmp.h>
 #include <stdarg.h>

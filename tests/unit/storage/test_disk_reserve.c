@@ -1,6 +1,6 @@
 /* Tests the disk reserve on a simulated disk. */
-#include "node/base/memory.h"
 #include "node/storage/disk_reserve.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include "tests/sim/env/env_sim.h"
 #include <setjmp.h>

@@ -1,6 +1,6 @@
 /* Tests the throttle with greedy readers, in simulated time. */
-#include "node/base/memory.h"
 #include "node/storage/throttle.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include "tests/sim/env/env_sim.h"
 #include <setjmp.h>

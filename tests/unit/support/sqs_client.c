@@ -2,7 +2,7 @@
 #include "tests/unit/support/sqs_client.h"
 #include "node/app/node_internal.h"
 #include "node/base/assert.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdarg.h>
 #include <stdio.h>

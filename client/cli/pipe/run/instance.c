@@ -1,6 +1,7 @@
 #include "client/cli/pipe/run/instance.h"
 
 #include "client/cli/util/interrupt.h"
+#include "proto/util/memory.h"
 #include <stdarg.h>
 #include <stdlib.h>
 
@@ -60,8 +61,6 @@ struct flotilla_options *pipe_options(const char *name, ...)
 
 void *pipe_allocate(size_t count, size_t size)
 {
-    void *memory = calloc(count > 0 ? count : 1, size);
-    if (memory == NULL)
-        abort();
+    void *memory = memory_zalloc((count > 0 ? count : 1) * size);
     return memory;
 }

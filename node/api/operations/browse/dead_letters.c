@@ -2,8 +2,8 @@
 #include "node/api/operations/browse/dead_letters.h"
 #include "node/api/gather.h"
 #include "node/api/values.h"
-#include "node/base/memory.h"
 #include "proto/queue/death.h"
+#include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -2,9 +2,9 @@
 #include "node/api/operations/browse/figures.h"
 #include "node/api/operations/queues.h"
 #include "node/api/values.h"
-#include "node/base/memory.h"
 #include "node/service/groups/lag.h"
 #include "node/service/topic_figures.h"
+#include "proto/util/memory.h"
 #include <string.h>
 
 enum { MEASURE_TOPICS, MEASURE_PARTITIONS, MEASURE_LAG }; /* Indexes of figure_leader_operations. */

@@ -10,8 +10,8 @@
 #include "node/api/operations/topics.h"
 #include "node/api/problem.h"
 #include "node/api/values.h"
-#include "node/base/memory.h"
 #include "proto/security/base64.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>

@@ -2,11 +2,11 @@
  * service. */
 #include "node/api/operations/admin.h"
 #include "node/api/values.h"
-#include "node/base/memory.h"
 #include "node/config/config.h"
 #include "node/service/access/authorize.h"
 #include "node/service/admin/background_io.h"
 #include "node/service/metadata_view.h"
+#include "proto/util/memory.h"
 #include <stdio.h>
 
 /* ---- defaults ---- */

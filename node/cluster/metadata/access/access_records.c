@@ -1,7 +1,7 @@
 /* Encodes, validates and decodes the records of users, ACLs and quotas. */
 #include "node/cluster/metadata/access/access_records.h"
-#include "node/base/memory.h"
 #include "node/security/names.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 

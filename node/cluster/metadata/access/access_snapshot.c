@@ -1,8 +1,8 @@
 /* Encodes and decodes the users, ACLs and quotas in a metadata snapshot. Decoding validates each record, but
  * does not apply the limits on the size of the tables, which only restrict changes. */
-#include "node/base/memory.h"
 #include "node/cluster/metadata/access/access_tables.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 

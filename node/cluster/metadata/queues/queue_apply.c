@@ -2,10 +2,10 @@
  * own, and a failed change has no effect. The results are stored as the sender's receipt. The sender reads
  * them from its own metadata, so a lost response loses no result, and the receipt's sequence number keeps a
  * repeated or delayed batch from being applied. */
-#include "node/base/memory.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/metadata/move_tasks.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>

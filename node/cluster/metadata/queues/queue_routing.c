@@ -1,8 +1,8 @@
 /* Finds the queues for a message. The rules are those of AMQP 0-9-1 with RabbitMQ's extensions. */
-#include "node/base/memory.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/selector/selector.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

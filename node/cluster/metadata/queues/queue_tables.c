@@ -1,9 +1,9 @@
 /* Stores virtual hosts, queues, exchanges and bindings; see queue_tables.h. */
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/selector/selector.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 

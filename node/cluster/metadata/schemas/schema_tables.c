@@ -1,6 +1,6 @@
 /* Stores and looks up schemas, subjects and versions. */
-#include "node/base/memory.h"
 #include "node/cluster/metadata/metadata_tables.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 

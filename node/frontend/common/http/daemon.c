@@ -1,7 +1,7 @@
 /* The callbacks that run on libmicrohttpd's thread. They limit connections and request bodies, post each
  * complete request to the event loop, and send its response. */
-#include "node/base/memory.h"
 #include "node/frontend/common/http/server.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <errno.h>
 #include <gnutls/abstract.h>

@@ -1,8 +1,8 @@
 /* The event loop's side of an HTTP server: runs the handler, enforces deadlines, and starts and stops. */
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/frontend/common/http/server.h"
 #include "node/frontend/common/listener_metric.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <poll.h>
 #include <stdio.h>

@@ -1,6 +1,6 @@
 /* Builds GnuTLS credentials and verifies client certificates; see https.h. */
 #include "node/frontend/common/http/https.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <gnutls/x509.h>
 #include <stdatomic.h>
 #include <stdio.h>

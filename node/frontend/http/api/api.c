@@ -2,11 +2,11 @@
 #include "node/frontend/http/api/api.h"
 #include "node/api/operations.h"
 #include "node/api/problem.h"
-#include "node/base/memory.h"
 #include "node/config/config.h"
 #include "node/frontend/http/api/origin.h"
 #include "node/frontend/http/api/router.h"
 #include "node/service/metadata_view.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 #define EVENT_STREAM_TYPE "text/event-stream"

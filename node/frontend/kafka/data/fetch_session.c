@@ -1,8 +1,8 @@
 /* The table of fetch sessions, and the partitions of each. */
 #include "node/frontend/kafka/data/fetch_session.h"
-#include "node/base/memory.h"
 #include "node/env/env.h"
 #include "proto/kafka/errors.h"
+#include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,10 +1,10 @@
 /* Handles ListOffsets. The start and end offsets of all partitions are requested concurrently, but only a
  * limited number of searches by timestamp run at a time. */
-#include "node/base/memory.h"
 #include "node/frontend/kafka/data/partitions.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "node/service/data/positions.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 
 enum {
     EARLIEST_LOCAL = -4, /* Without tiered storage, this equals the log start offset. */

@@ -4,12 +4,12 @@
  * Large batches remain slices of the request's frame. The response is sent when all calls have completed, or
  * when the client's timeout has passed. Calls that are in flight at the timeout outlive the request. */
 #include "node/service/data/produce.h"
-#include "node/base/memory.h"
 #include "node/frontend/kafka/data/leader_hints.h"
 #include "node/frontend/kafka/data/partitions.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "proto/batch.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
 

@@ -2,9 +2,9 @@
 #include "node/frontend/kafka/data/unacked.h"
 
 #include "node/base/hash.h"
-#include "node/base/memory.h"
 #include "node/service/metadata_view.h"
 #include "proto/kafka/errors.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
 #include <string.h>

@@ -1,11 +1,11 @@
 /* Handles ConsumerGroupDescribe (KIP-848), which describes native groups, and ShareGroupDescribe (KIP-932),
  * whose response has a subset of the same fields. */
-#include "node/base/memory.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/groups/groups.h"
 #include "node/service/groups/polling_members.h"
 #include "node/service/metadata_view.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <stdio.h>
 
 enum { MEMBER_TYPE_CONSUMER = 1 };

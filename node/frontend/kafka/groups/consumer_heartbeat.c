@@ -1,12 +1,12 @@
 /* Handles ConsumerGroupHeartbeat (KIP-848), with which a consumer joins a native group, receives its
  * assignments, reports its partitions and leaves, and ShareGroupHeartbeat (KIP-932), which has a subset of
  * its fields. */
-#include "node/base/memory.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/groups/groups.h"
 #include "node/service/groups/polling_members.h"
 #include "node/service/share/share_groups.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdio.h>
 

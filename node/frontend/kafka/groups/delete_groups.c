@@ -1,8 +1,8 @@
 /* Handles DeleteGroups. */
-#include "node/base/memory.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/duplicate_names.h"
 #include "node/frontend/kafka/groups/groups.h"
+#include "proto/util/memory.h"
 
 enum { GROUPS_MAX = 10000 };
 

@@ -1,10 +1,10 @@
 /* Handles DescribeGroups. Native groups are presented as classic ones. */
-#include "node/base/memory.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/groups/groups.h"
 #include "node/service/metadata_view.h"
 #include "proto/error.h"
 #include "proto/kafka/consumer_protocol.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 

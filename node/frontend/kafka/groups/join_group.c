@@ -1,7 +1,7 @@
 /* Handles JoinGroup. The request waits at the coordinator until the group has its next generation. */
-#include "node/base/memory.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/groups/groups.h"
+#include "proto/util/memory.h"
 #include <string.h>
 
 enum { OLDEST_WITH_MEMBER_ID = 4, OLDEST_WITH_NULL_PROTOCOL = 7, OLDEST_WITH_SKIP_ASSIGNMENT = 9 };

@@ -1,7 +1,7 @@
 /* Handles LeaveGroup, which removes one member or, since version 3, several. */
-#include "node/base/memory.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/groups/groups.h"
+#include "proto/util/memory.h"
 
 enum { OLDEST_WITH_MEMBERS = 3 };
 

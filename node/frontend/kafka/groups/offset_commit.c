@@ -1,11 +1,11 @@
 /* Handles OffsetCommit and TxnOffsetCommit. The valid offsets are written as one batch to the coordinator's
  * log, and each invalid one gets its own error. */
-#include "node/base/memory.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/groups/groups.h"
 #include "node/frontend/kafka/groups/offset_results.h"
 #include "node/frontend/kafka/lookup.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <string.h>
 
 enum { OLDEST_WITH_ABORTABLE = 4, OLDEST_THAT_ADDS_PARTITION = 5 }; /* Of TxnOffsetCommit (KIP-890). */

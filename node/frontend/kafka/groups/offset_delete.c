@@ -1,10 +1,10 @@
 /* Handles OffsetDelete, which deletes committed offsets of topics that no member of the group subscribes to
  * (KIP-496). */
-#include "node/base/memory.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/groups/groups.h"
 #include "node/frontend/kafka/groups/offset_results.h"
 #include "node/frontend/kafka/lookup.h"
+#include "proto/util/memory.h"
 #include <string.h>
 
 struct delete_call {

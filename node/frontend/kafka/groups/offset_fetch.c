@@ -1,8 +1,8 @@
 /* Handles OffsetFetch, which returns the committed offsets of one group or, since version 8, of several. */
-#include "node/base/memory.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/groups/groups.h"
 #include "node/frontend/kafka/lookup.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,10 +1,10 @@
 /* Handles DescribeShareGroupOffsets, AlterShareGroupOffsets and DeleteShareGroupOffsets (KIP-932). If the
  * arena runs out, the lists remain incomplete and the request is rejected. */
 #include "node/service/share/share_offsets.h"
-#include "node/base/memory.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/groups/groups.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <string.h>
 
 static void reserve_topics(struct request *r, struct share_offsets_req *req, int32_t count)

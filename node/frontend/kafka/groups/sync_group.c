@@ -1,7 +1,7 @@
 /* Handles SyncGroup. The group leader submits the assignment, and the other members wait for it. */
-#include "node/base/memory.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/groups/groups.h"
+#include "proto/util/memory.h"
 
 static void respond(struct request *r, const struct classic_synced *result)
 {

@@ -1,7 +1,7 @@
 /* Handles DescribeTransactions. The transactional ids are described one after the other. */
-#include "node/base/memory.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/transactions/transactions.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 

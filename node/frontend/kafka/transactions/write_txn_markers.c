@@ -2,12 +2,12 @@
  * Coordinators send their markers over the peer connections instead, so a commit marker is always rejected.
  *
  * The partitions are aborted one after the other. */
-#include "node/base/memory.h"
 #include "node/frontend/kafka/data/partitions.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/groups/offset_results.h"
 #include "node/frontend/kafka/transactions/transactions.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 
 struct forced_abort {
     const struct kafka_write_txn_markers_request_marker *marker;

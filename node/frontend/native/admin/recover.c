@@ -1,8 +1,8 @@
 /* Handles RECOVER. */
-#include "node/base/memory.h"
 #include "node/frontend/native/dispatch.h"
 #include "node/service/admin/admin.h"
 #include "proto/schema/client_recovery.pb-c.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 struct recover_state {

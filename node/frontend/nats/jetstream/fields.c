@@ -1,6 +1,6 @@
 #include "node/frontend/nats/jetstream/fields.h"
 
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <string.h>
 #include <time.h>
 

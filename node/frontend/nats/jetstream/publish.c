@@ -1,11 +1,11 @@
 #include "node/frontend/nats/jetstream/publish.h"
 
-#include "node/base/memory.h"
 #include "node/frontend/nats/jetstream/message.h"
 #include "node/frontend/nats/jetstream/request.h"
 #include "node/service/queues/publisher.h"
 #include "node/service/subjects/captures.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 
 enum {

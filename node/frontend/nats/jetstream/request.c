@@ -1,9 +1,9 @@
 #include "node/frontend/nats/jetstream/request.h"
 
-#include "node/base/memory.h"
 #include "node/frontend/common/json_count.h"
 #include "node/service/admin/admin.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 
 enum { BODY_BYTES_MAX = 32 * 1024, BODY_VALUES_MAX = 512 };
 

@@ -1,9 +1,9 @@
 #include "node/frontend/nats/jetstream/stream_config.h"
 
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/service/subjects/captures.h"
 #include "node/service/subjects/subjects.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 
 static const int64_t ns_per_ms = 1000000;

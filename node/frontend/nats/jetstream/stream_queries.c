@@ -1,5 +1,4 @@
 /* Describes and lists streams, and reads single messages. */
-#include "node/base/memory.h"
 #include "node/frontend/nats/jetstream/message.h"
 #include "node/frontend/nats/jetstream/stream.h"
 #include "node/frontend/nats/jetstream/stream_api.h"
@@ -7,6 +6,7 @@
 #include "node/service/subjects/captures.h"
 #include "proto/error.h"
 #include "proto/security/base64.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 
 static struct partition_query *new_query(struct js_request *r)

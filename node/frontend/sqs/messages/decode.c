@@ -1,9 +1,9 @@
 #include "node/frontend/sqs/messages/message.h"
 
-#include "node/base/memory.h"
 #include "node/frontend/sqs/messages/request.h"
 #include "node/frontend/sqs/messages/text.h"
 #include "proto/security/base64.h"
+#include "proto/util/memory.h"
 
 static void *allocate(struct sqs_message *m, size_t size)
 {

@@ -1,7 +1,7 @@
 #include "node/frontend/sqs/messages/text.h"
 
-#include "node/base/memory.h"
 #include "proto/security/base64.h"
+#include "proto/util/memory.h"
 #include <ctype.h>
 #include <openssl/evp.h>
 #include <openssl/sha.h>

@@ -1,6 +1,6 @@
 #include "node/frontend/sqs/queues/translation.h"
-#include "node/base/memory.h"
 #include "node/frontend/sqs/queues/attributes.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,5 +1,5 @@
 #include "node/queue/leader/delivery/breaker.h"
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 void breaker_reset(struct breaker *b)

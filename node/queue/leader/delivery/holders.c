@@ -1,7 +1,7 @@
 #include "node/queue/leader/delivery/holders.h"
-#include "node/base/memory.h"
 #include "node/queue/leader/delivery/leases.h"
 #include "node/queue/leader/delivery/unused.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
 

@@ -1,5 +1,4 @@
 #include "node/queue/leader/delivery/takes.h"
-#include "node/base/memory.h"
 #include "node/env/sabotage.h"
 #include "node/queue/leader/delivery/dispatch.h"
 #include "node/queue/leader/delivery/leases.h"
@@ -7,6 +6,7 @@
 #include "node/queue/leader/delivery/unused.h"
 #include "node/queue/leader/limits.h"
 #include "node/queue/leader/stats.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 enum { TAKES_MAX = 65536 /* Per queue. */ };

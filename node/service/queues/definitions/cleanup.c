@@ -1,10 +1,10 @@
 /* Orders a declaration and the cleanup of the object's former users (decision 115). A client that repeats its
  * declarations after a cancellation, a crash or a stall must not get an object that is about to be deleted.
  */
-#include "node/base/memory.h"
 #include "node/env/sabotage.h"
 #include "node/service/queues/definitions/definition_op.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 
 /* Several times TRANSIENT_OWNER_DOWN_MS, after which the queue of an unreachable owner is deleted. */
 enum { PROBE_TIMEOUT_MS = 30000 };

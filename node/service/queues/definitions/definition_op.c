@@ -1,7 +1,7 @@
 /* Runs the calls of definitions.h; see definition_op.h. */
 #include "node/service/queues/definitions/definition_op.h"
-#include "node/base/memory.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>

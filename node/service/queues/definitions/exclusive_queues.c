@@ -1,12 +1,12 @@
 /* Deletes a session's exclusive queues when it ends. One change deletes all of them. It follows the session's
  * own changes and precedes those of later sessions, so it covers a declaration that is still pending, and a
  * name can be declared again without waiting for it. */
-#include "node/base/memory.h"
 #include "node/base/sorted_set.h"
 #include "node/queue/host.h"
 #include "node/service/monitor/clients.h"
 #include "node/service/queues/definitions/definition_op.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
 

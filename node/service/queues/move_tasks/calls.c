@@ -1,5 +1,4 @@
 /* The calls of move_tasks.h. Each finds the queues, reads the counts, and may then change the metadata. */
-#include "node/base/memory.h"
 #include "node/cluster/queue_changes.h"
 #include "node/selector/selector.h"
 #include "node/service/access/access.h"
@@ -9,6 +8,7 @@
 #include "node/service/queues/move_tasks/runner.h"
 #include "node/service/queues/queue_access.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdio.h>

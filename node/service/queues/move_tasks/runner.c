@@ -4,7 +4,6 @@
  * and the pass then takes the next messages that died in the same queue. */
 #include "node/service/queues/move_tasks/runner.h"
 #include "node/base/hash.h"
-#include "node/base/memory.h"
 #include "node/cluster/queue_changes.h"
 #include "node/env/sabotage.h"
 #include "node/queue/host.h"
@@ -13,6 +12,7 @@
 #include "node/service/metadata_view.h"
 #include "node/service/queues/inspect.h"
 #include "proto/queue/death.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdio.h>
 #include <stdlib.h>

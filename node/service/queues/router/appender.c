@@ -7,10 +7,10 @@
  * new epoch. */
 #include "node/service/queues/router/appender.h"
 
-#include "node/base/memory.h"
 #include "node/env/sabotage.h"
 #include "node/partition/producer_state.h"
 #include "node/queue/records/original.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 enum { BATCH_TARGET_BYTES = 512 * 1024, BATCH_RECORDS_MAX = 4096 };

@@ -5,8 +5,8 @@
  * prefetch covers several partitions, or several queues through a pool, instead polls the partitions that
  * have reported work, and a poll leaves no credit behind. */
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/service/queues/router/receiver_internal.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 enum {

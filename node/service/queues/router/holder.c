@@ -1,8 +1,8 @@
 #include "node/service/queues/router/holder.h"
 
-#include "node/base/memory.h"
 #include "node/env/sabotage.h"
 #include "proto/queue/attempts.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 enum {

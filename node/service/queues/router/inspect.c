@@ -1,12 +1,12 @@
 /* Each call sends one request to the leader of each partition that it concerns, and adds up the results. */
 #include "node/service/queues/inspect.h"
 
-#include "node/base/memory.h"
 #include "node/service/queues/definitions.h"
 #include "node/service/queues/queue_access.h"
 #include "node/service/queues/router/log_client.h"
 #include "node/service/queues/router/queue_logs.h"
 #include "node/service/queues/router/redrive_check.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>

@@ -3,8 +3,8 @@
  * The leader leases it like any message, and then pauses that holder. The receiver asks no partition for
  * more, and keeps the lease running until the client has settled its other messages. The consumers of a pool
  * with a turn wait together. The other pools of that turn continue, but only with first deliveries. */
-#include "node/base/memory.h"
 #include "node/service/queues/router/receiver_internal.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 
 enum {

@@ -1,6 +1,6 @@
 #include "node/service/queues/router/lease_set.h"
 
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 

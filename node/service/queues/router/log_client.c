@@ -1,8 +1,8 @@
 #include "node/service/queues/router/log_client.h"
 
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/queue/host.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 /* A new leader is announced one commit before it is ready, so the first retries follow each other closely. */

@@ -1,6 +1,5 @@
 #include "node/service/queues/router/placement.h"
 
-#include "node/base/memory.h"
 #include "node/cluster/metadata/topic_subjects.h"
 #include "node/config/config.h"
 #include "node/env/sabotage.h"
@@ -8,6 +7,7 @@
 #include "node/service/requests/requests.h"
 #include "proto/partitioner.h"
 #include "proto/queue/death.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>

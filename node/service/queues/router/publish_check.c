@@ -1,7 +1,7 @@
 /* A check has one item for each contract of each message. The items of a message are adjacent. */
 #include "node/service/queues/router/publish_check.h"
 
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 
 struct verdict {
     int status;

@@ -6,11 +6,11 @@
 #include "node/service/queues/publisher.h"
 
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/cluster/queue_changes.h"
 #include "node/cluster/routing_lease.h"
 #include "node/env/sabotage.h"
 #include "node/service/queues/router/publish_check.h"
+#include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
 

@@ -1,10 +1,10 @@
 /* Creates the queue router, and passes the frames of the link and the events of the node to its parts. */
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/queue/host.h"
 #include "node/service/queues/router/appender.h"
 #include "node/service/queues/router/holder.h"
 #include "node/service/queues/router/placement.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 static void on_frame(void *data, struct queue_peer from, const Flotilla__QueueFrame *frame,

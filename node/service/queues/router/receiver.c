@@ -2,10 +2,10 @@
  * iteration, so the settlements of an iteration and the credit that they free reach the leader together. Only
  * that task frees a receiver, so a callback can close it at any time. */
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/env/sabotage.h"
 #include "node/service/queues/queue_access.h"
 #include "node/service/queues/router/receiver_internal.h"
+#include "proto/util/memory.h"
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,6 +1,6 @@
 #include "node/service/queues/router/redrive_check.h"
 
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <stdlib.h>
 
 struct listed_message {

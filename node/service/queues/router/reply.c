@@ -2,8 +2,8 @@
 #include "node/service/queues/reply.h"
 
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/service/queues/router/router.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,10 +1,10 @@
 /* Tests how connections read requests: fair scheduling, back pressure when memory is short, and the rate
  * limit for slow senders. */
-#include "node/base/memory.h"
 #include "node/env/env_ops.h"
 #include "node/frontend/common/connection.h"
 #include "node/frontend/common/server.h"
 #include "node/net/native_frame.h"
+#include "proto/util/memory.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,8 +1,8 @@
 /* Tests consumer groups over the Kafka protocol: cases that real clients do not trigger reliably, and how the
  * native protocol describes these groups. */
 #include "node/app/node_internal.h"
-#include "node/base/memory.h"
 #include "proto/kafka/errors.h"
+#include "proto/util/memory.h"
 #include "tests/unit/support/kafka_node.h"
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,7 +1,7 @@
 /* Tests the cleaner's filter, key map and thinner on logs in memory, against a model of compaction. */
-#include "node/base/memory.h"
 #include "node/partition/cleaner/filter.h"
 #include "proto/marker.h"
+#include "proto/util/memory.h"
 #include "tests/unit/seed.h"
 #include <setjmp.h>
 #include <stdarg.h>

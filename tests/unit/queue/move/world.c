@@ -1,6 +1,6 @@
 #include "tests/unit/queue/move/world.h"
 
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
 

@@ -1,9 +1,9 @@
 /* Tests that a reply to a request reaches its callback and its polls although the nodes' clocks disagree. */
 #include "node/app/node_internal.h"
-#include "node/base/memory.h"
 #include "node/env/env_ops.h"
 #include "node/env/http/http_client.h"
 #include "node/service/requests/requests.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include "tests/unit/support/router_clients.h"
 #include <setjmp.h>

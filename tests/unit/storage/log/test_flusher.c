@@ -1,6 +1,6 @@
 /* Tests the flusher's scheduling: established logs take priority over logs that are being created. */
-#include "node/base/memory.h"
 #include "node/storage/log/flusher.h"
+#include "proto/util/memory.h"
 #include "tests/sim/env/env_sim.h"
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,9 +1,9 @@
 /* Tests power loss, once or repeatedly, while recovery truncates a corrupt log in the simulator. The journal
  * records where the log ended before the corruption. That position must survive however far the truncation
  * got, and must not be trusted if entries that were appended later are lost. */
-#include "node/base/memory.h"
 #include "node/storage/log/log.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include "tests/sim/env/env_sim.h"
 #include <inttypes.h>
 #include <setjmp.h>

@@ -1,6 +1,6 @@
 /* Tests power loss combined with a corrupt file. The log must never return wrong data, and any loss must be
  * detected. */
-#include "node/base/memory.h"
+#include "proto/util/memory.h"
 #include "tests/sim/env/env_sim.h"
 #include "tests/unit/seed.h"
 #include "tests/unit/storage/helper_crash.h"

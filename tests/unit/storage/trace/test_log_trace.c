@@ -1,11 +1,11 @@
 /* Tests that the trace index never excludes a record with the id, whatever has happened to its file. */
 #include "tests/unit/storage/helper_log.h"
 
-#include "node/base/memory.h"
 #include "node/env/env_ops.h"
 #include "node/env/limits.h"
 #include "node/storage/trace/log_trace.h"
 #include "proto/trace_id.h"
+#include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
 

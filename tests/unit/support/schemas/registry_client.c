@@ -2,8 +2,8 @@
 #include "tests/unit/support/schemas/registry_client.h"
 #include "node/app/node_internal.h"
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/frontend/http/registry/confluent.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdio.h>
 #include <stdlib.h>

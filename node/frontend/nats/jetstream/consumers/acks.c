@@ -1,9 +1,9 @@
 /* Turns acknowledgements into settlements. Clients take every reply except the status 503 for a success, so
  * that status reports all failures. */
-#include "node/base/memory.h"
 #include "node/frontend/nats/jetstream/consumers/consumers.h"
 #include "node/frontend/nats/jetstream/consumers/wire.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
 

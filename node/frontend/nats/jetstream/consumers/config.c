@@ -1,7 +1,7 @@
 #include "node/frontend/nats/jetstream/consumers/config.h"
 #include "node/base/assert.h"
-#include "node/base/memory.h"
 #include "node/frontend/nats/jetstream/consumers/wire.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,12 +1,12 @@
 /* A pull finds its consumer, and then repeats lease_receive until it is complete or expires. Only `advance`
  * starts a receive. It runs after each result, and from the pull's timer. */
 #include "node/base/id_map.h"
-#include "node/base/memory.h"
 #include "node/frontend/nats/jetstream/consumers/config.h"
 #include "node/frontend/nats/jetstream/consumers/consumers.h"
 #include "node/frontend/nats/jetstream/consumers/wire.h"
 #include "node/frontend/nats/jetstream/message.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdio.h>

@@ -2,9 +2,9 @@
  * (proto/queue/attempts.h). The service can ensure that only within one receive, and a client fills its batch
  * with several. Any connection can acknowledge a message, so an entry also ends with its leases.
  */
-#include "node/base/memory.h"
 #include "node/frontend/nats/jetstream/consumers/consumers.h"
 #include "node/service/queues/router/lease_set.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
 

@@ -1,8 +1,8 @@
 #include "node/service/queues/router/leases/lease_client.h"
 
-#include "node/base/memory.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queues/queue_access.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
 

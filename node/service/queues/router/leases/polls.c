@@ -3,10 +3,10 @@
  * one watch of each partition, whose response wakes only as many of them as there are messages for.
  *
  * A poll keeps its messages until it ends, so an error or an abandonment can return all of them uncounted. */
-#include "node/base/memory.h"
 #include "node/env/sabotage.h"
 #include "node/service/queues/router/leases/lease_client.h"
 #include "proto/queue/attempts.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
 

@@ -1,8 +1,8 @@
 /* Collects a partition's settlements in batches, and repeats each batch until a leader has committed it. */
-#include "node/base/memory.h"
 #include "node/env/sabotage.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queues/router/leases/lease_client.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,14 +1,15 @@
 /* Implements the allocation functions that abort on failure. */
-#include "node/base/memory.h"
-#include "node/base/assert.h"
+#include "proto/util/memory.h"
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
-static void *checked(void *p)
+void *memory_checked(void *p)
 {
-    if (p == NULL)
-        assert_failed("out of memory", __FILE__, __LINE__, __func__);
-    return p;
+    if (p != NULL)
+        return p;
+    errno = ENOMEM; /* A handler of SIGABRT reports the cause by this. */
+    abort();
 }
 
 /* Rounds 0 up to 1, because malloc(0) may return NULL, which would be mistaken for a failure. */
@@ -19,22 +20,22 @@ static size_t at_least_one(size_t size)
 
 void *memory_alloc(size_t size)
 {
-    return checked(malloc(at_least_one(size)));
+    return memory_checked(malloc(at_least_one(size)));
 }
 
 void *memory_zalloc(size_t size)
 {
-    return checked(calloc(1, at_least_one(size)));
+    return memory_checked(calloc(1, at_least_one(size)));
 }
 
 void *memory_realloc(void *p, size_t size)
 {
-    return checked(realloc(p, at_least_one(size)));
+    return memory_checked(realloc(p, at_least_one(size)));
 }
 
 char *memory_strdup(const char *text)
 {
-    return checked(strdup(text));
+    return memory_checked(strdup(text));
 }
 
 void *memory_dup(const void *data, size_t size)
