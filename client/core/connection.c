@@ -264,7 +264,7 @@ void core_endpoint_watch_liveness(struct core_endpoint *e)
 {
     struct core *core = e->core;
 
-    if (e->state != ENDPOINT_READY || e->timer.heap_index != 0 || !endpoint_is_waiting(e))
+    if (e->state != ENDPOINT_READY || e->timer.slot.position != 0 || !endpoint_is_waiting(e))
         return;
     e->received_ns = core->now;
     core_timer_set(&core->timers, &e->timer, core->now + liveness_timeout_ns(core) / 2);
@@ -342,7 +342,7 @@ static void endpoint_on_timer(struct core *core, struct core_timer *timer)
                            (long long)core->settings.request_timeout_ms);
         break;
     case ENDPOINT_READY:
-        endpoint_check_liveness(e, timer->at_ns);
+        endpoint_check_liveness(e, timer->slot.deadline_ns);
         break;
     case ENDPOINT_CLOSING:
         break;

@@ -71,7 +71,7 @@ void core_destroy(struct core *core)
     }
     core_timer_clear(&core->timers, &core->statistics_timer);
     core_timer_clear(&core->timers, &core->wake_timer);
-    core_timers_close(&core->timers);
+    timer_heap_close(&core->timers);
     arena_close(&core->arena);
     client_security_wipe(&core->security);
     explicit_bzero(&core->key_cache, sizeof(core->key_cache));
@@ -166,7 +166,7 @@ void core_wake_all(struct core *core)
 
 void core_wake_after_denial(struct core *core)
 {
-    if (core->wake_timer.heap_index == 0)
+    if (core->wake_timer.slot.position == 0)
         core_timer_set(&core->timers, &core->wake_timer, core->now + CORE_DENIAL_MS * CORE_MS);
 }
 
@@ -196,18 +196,18 @@ void core_run(struct core *core)
 
 void core_advance(struct core *core, uint64_t now_ns)
 {
-    struct core_timer *timer;
-
     if (now_ns > core->now)
         core->now = now_ns;
-    while ((timer = core_timers_pop(&core->timers, core->now)) != NULL)
+    for (struct heap_timer *slot; (slot = timer_heap_pop(&core->timers, core->now, UINT64_MAX)) != NULL;) {
+        struct core_timer *timer = container_of(slot, struct core_timer, slot);
         timer->cb(core, timer);
+    }
     core_run(core);
 }
 
 uint64_t core_deadline(const struct core *core)
 {
-    return core_timers_next(&core->timers);
+    return timer_heap_next(&core->timers);
 }
 
 /* ---- errors ---- */

@@ -301,7 +301,7 @@ struct core {
     uint64_t random;
     bool stopping;
     struct arena arena; /* Holds the unpacked messages of the current frame. */
-    struct core_timers timers;
+    struct timer_heap timers;
     struct core_work_list work;
     struct core_endpoint *endpoints[CORE_MAX_CONNECTIONS];
     uint32_t endpoint_count;

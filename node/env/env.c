@@ -4,6 +4,7 @@
 #include "node/env/env_ops.h"
 #include "node/env/http/http_client.h"
 #include "node/env/sabotage.h"
+#include "proto/util/memory.h"
 #include <string.h>
 
 void env_init(struct env *env, const struct env_ops *ops)
@@ -75,13 +76,26 @@ void env_timer_start(struct env *env, struct env_timer *timer, uint64_t delay_ns
 {
     uint64_t now_ns = env_now_ns(env);
     timer->cb = cb;
-    timer_heap_start(&env->timers, timer,
+    timer_heap_start(&env->timers, &timer->slot,
                      delay_ns < UINT64_MAX - now_ns ? now_ns + delay_ns : UINT64_MAX - 1);
 }
 
 void env_timer_stop(struct env *env, struct env_timer *timer)
 {
-    timer_heap_stop(&env->timers, timer);
+    timer_heap_stop(&env->timers, &timer->slot);
+}
+
+unsigned env_run_timers(struct timer_heap *timers, uint64_t now_ns)
+{
+    /* Timers that a callback starts sort after all timers that were already due, so the loop can stop at the
+     * first new one. */
+    uint64_t end = timers->next_sequence;
+    unsigned fired = 0;
+    for (struct heap_timer *slot; (slot = timer_heap_pop(timers, now_ns, end)) != NULL; fired++) {
+        struct env_timer *timer = container_of(slot, struct env_timer, slot);
+        timer->cb(timer);
+    }
+    return fired;
 }
 
 static bool task_waiting(const struct env_task *task)

@@ -16,6 +16,7 @@
 #include "node/base/buf.h"
 #include "node/base/list.h"
 #include "proto/error.h"
+#include "proto/util/timer_heap.h"
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -45,9 +46,7 @@ void env_random_bytes(struct env *env, void *out, size_t size);
 /* ---- timers and deferred work ---- */
 
 struct env_timer {
-    uint64_t deadline_ns; /* private from here */
-    uint64_t sequence;    /* Start order, which breaks ties between equal deadlines. */
-    size_t position;      /* Heap index plus 1; 0 if the timer is not running. */
+    struct heap_timer slot; /* private from here */
     void (*cb)(struct env_timer *timer);
 };
 
@@ -58,7 +57,7 @@ void env_timer_start(struct env *env, struct env_timer *timer, uint64_t delay_ns
 void env_timer_stop(struct env *env, struct env_timer *timer); /* Has no effect on a stopped timer. */
 static inline bool env_timer_running(const struct env_timer *timer)
 {
-    return timer->position != 0;
+    return timer->slot.position != 0;
 }
 
 /* A deferred task. env_defer runs `cb` once, after the callbacks of this loop iteration and before the loop

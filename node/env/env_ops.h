@@ -7,7 +7,7 @@
 #include "node/env/env.h"
 #include "node/env/limits.h"
 #include "node/env/sabotage.h"
-#include "node/env/timer_heap.h"
+#include "proto/util/timer_heap.h"
 
 struct env_ops {
     uint64_t (*now_ns)(struct env *env);
@@ -113,5 +113,8 @@ struct env_listener_ops {
 struct env_listener {
     const struct env_listener_ops *ops;
 };
+/* Fires every timer that is due at `now_ns`, except those that the callbacks start. Returns the number fired.
+ */
+unsigned env_run_timers(struct timer_heap *timers, uint64_t now_ns);
 
 #endif

@@ -157,7 +157,7 @@ static void run_iteration(struct env_uv *e, bool wait)
     uv_ref((uv_handle_t *)&e->timer_poll);
     uv_run(&e->loop, wait ? UV_RUN_ONCE : UV_RUN_NOWAIT);
     uv_unref((uv_handle_t *)&e->timer_poll);
-    timer_heap_run(&e->base.timers, now_ns(&e->base));
+    env_run_timers(&e->base.timers, now_ns(&e->base));
     env_run_deferred(&e->base);
     e->in_iteration = false;
     e->now_ns = 0;

@@ -2,6 +2,7 @@
 #include "node/net/frame_reader.h"
 #include "node/base/assert.h"
 #include "proto/error.h"
+#include "proto/util/minmax.h"
 #include <string.h>
 
 enum {
@@ -17,16 +18,6 @@ enum {
     LARGE_FRAME_SIZE = 64 * 1024,
     PEEK_SIZE = 4096,
 };
-
-static size_t min_size(size_t a, size_t b)
-{
-    return a < b ? a : b;
-}
-
-static size_t max_size(size_t a, size_t b)
-{
-    return a > b ? a : b;
-}
 
 /* ---- the pool ---- */
 

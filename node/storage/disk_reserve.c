@@ -3,6 +3,7 @@
 #include "node/storage/format.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -46,11 +47,6 @@ struct disk_reserve {
     char path[FORMAT_PATH_MAX];
 };
 
-static uint64_t smaller(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
 static uint64_t resume_bytes(const struct measurement *m)
 {
     return m->reserve_bytes + m->reserve_bytes / RESUME_PART;
@@ -93,14 +89,14 @@ static void measure(struct env_work *job)
     r->next = (struct measurement){0};
     if (env_disk_usage(r->env, r->directory, &disk) != 0)
         return;
-    r->next.disk = (struct env_disk_usage){smaller(disk.free_bytes, disk.size_bytes), disk.size_bytes};
-    r->next.reserve_bytes = smaller(r->configured_bytes, disk.size_bytes / DISK_PART_MAX);
+    r->next.disk = (struct env_disk_usage){min_u64(disk.free_bytes, disk.size_bytes), disk.size_bytes};
+    r->next.reserve_bytes = min_u64(r->configured_bytes, disk.size_bytes / DISK_PART_MAX);
     r->next.available_bytes = disk.free_bytes + r->file_bytes;
     uint64_t size = r->file_bytes;
     if (disk.free_bytes < r->file_bytes)
         size = 0;
     else if (r->next.available_bytes >= resume_bytes(&r->next))
-        size = smaller(r->next.reserve_bytes / FILE_PART, FILE_MAX_BYTES);
+        size = min_u64(r->next.reserve_bytes / FILE_PART, FILE_MAX_BYTES);
     if (size != r->file_bytes)
         resize_file(r, size);
 }
@@ -112,7 +108,7 @@ static void on_timer(struct env_timer *timer);
 static void adopt_measurement(struct disk_reserve *r)
 {
     r->current = r->next;
-    r->current.available_bytes -= smaller(r->charged_bytes, r->current.available_bytes);
+    r->current.available_bytes -= min_u64(r->charged_bytes, r->current.available_bytes);
     bool is_low = disk_reserve_space(r) != DISK_SPACE_OK;
     if (is_low && !r->was_low)
         LOG(r->logger, LOG_ERROR, "disk full: only the reserve is left",
@@ -178,7 +174,7 @@ void disk_reserve_close(struct disk_reserve *r, void (*cb)(void *data), void *da
 void disk_reserve_charge(struct disk_reserve *r, uint64_t bytes)
 {
     r->charged_bytes += bytes;
-    r->current.available_bytes -= smaller(bytes, r->current.available_bytes);
+    r->current.available_bytes -= min_u64(bytes, r->current.available_bytes);
 }
 
 void disk_reserve_note_unwritten(struct disk_reserve *r, int64_t change)
@@ -212,5 +208,5 @@ uint64_t disk_reserve_preallocation_max(const struct disk_reserve *r)
 
     if (m->reserve_bytes == 0)
         return UINT32_MAX;
-    return (m->available_bytes - smaller(m->reserve_bytes, m->available_bytes)) / PREALLOCATION_PART;
+    return (m->available_bytes - min_u64(m->reserve_bytes, m->available_bytes)) / PREALLOCATION_PART;
 }

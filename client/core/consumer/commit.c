@@ -232,7 +232,7 @@ static void commits_arm_timer(struct core_consumer *consumer, const struct core_
 {
     struct core_timer *timer = &consumer->commits_timer;
 
-    if (timer->heap_index == 0 || commit->deadline_ns < timer->at_ns)
+    if (timer->slot.position == 0 || commit->deadline_ns < timer->slot.deadline_ns)
         core_timer_set(&consumer->core->timers, timer, commit->deadline_ns);
 }
 

@@ -2,6 +2,7 @@
  * and when they expire. */
 #include "client/core/producer/producer.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 
 enum {
     MIN_LINGER_US = 1250, /* Minimum time for which a batch waits for more records under continuous load. */
@@ -270,11 +271,6 @@ static uint64_t partition_proceed(struct core *core, struct core_producer_partit
     return next;
 }
 
-static uint64_t earlier(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
 static void partition_run(struct core *core, struct core_work *work)
 {
     struct core_producer_partition *p = container_of(work, struct core_producer_partition, work);
@@ -288,11 +284,11 @@ static void partition_run(struct core *core, struct core_work *work)
     uint64_t next = partition_proceed(core, p);
     const struct core_batch *oldest = TAILQ_FIRST(&p->in_flight);
     if (oldest != NULL)
-        next = earlier(next, core_producer_batch_deadline(p, oldest));
+        next = min_u64(next, core_producer_batch_deadline(p, oldest));
     else if (accumulator_peek(a, p->shared, &created) != WAITING_NONE)
-        next = earlier(next, created + (uint64_t)p->producer->settings.delivery_timeout_ms * CORE_MS);
+        next = min_u64(next, created + (uint64_t)p->producer->settings.delivery_timeout_ms * CORE_MS);
     if (p->sent > 0) {
-        next = earlier(next, partition_next_leader_check_ns(p));
+        next = min_u64(next, partition_next_leader_check_ns(p));
     }
     if (next == UINT64_MAX)
         core_timer_clear(&core->timers, &p->timer);

@@ -12,6 +12,7 @@
 #include "node/env/env_ops.h"
 #include "node/env/tls/internal.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include "proto/util/units.h"
 #include <openssl/err.h>
 #include <stdio.h>
@@ -80,11 +81,6 @@ struct tls_stream {
 static const struct env_stream_ops stream_ops;
 static void on_read_task(struct env_task *task);
 static void on_write_task(struct env_task *task);
-
-static size_t min_size(size_t a, size_t b)
-{
-    return a < b ? a : b;
-}
 
 static struct tls_stream *stream_of(struct env_stream *stream)
 {

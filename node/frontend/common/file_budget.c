@@ -2,6 +2,7 @@
 #include "node/frontend/common/file_budget.h"
 #include "node/base/assert.h"
 #include "node/env/env.h"
+#include "proto/util/minmax.h"
 
 enum {
     /* Standard streams, the event loop, the default listeners, the lock, the journal, and the files that
@@ -22,16 +23,6 @@ enum {
     FILES_PER_WEBHOOK = 3, /* Two during the name lookup or the connect, and an idle connection. */
     DEFAULT_LISTENER_FILES = 3 + HTTP_LISTENER_EXTRA_FILES,
 };
-
-static uint64_t min_u64(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
-static uint64_t max_u64(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
 
 /* Returns `wanted`, capped at 1/32 of the file limit. */
 static uint32_t small_share(uint64_t limit, uint32_t wanted)

@@ -4,6 +4,7 @@
 #include "node/service/data/cursor.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include <stdlib.h>
 
 struct subscription {
@@ -30,11 +31,6 @@ static struct subscription *find(const struct native_connection *c, uint64_t id)
 }
 
 /* ---- flow control ---- */
-
-static size_t min_size(size_t a, size_t b)
-{
-    return a < b ? a : b;
-}
 
 static size_t window(const struct native_connection *c)
 {

@@ -6,6 +6,7 @@
 #define QUEUE_LEADER_SERVED_QUEUE_H
 
 #include "node/queue/leader/leader.h"
+#include "proto/util/minmax.h"
 
 /* The limits on replicated state. They stop a queue from opening messages, and never reject a settlement.
  * Settlements can split the ranges into single messages, so the number of messages has a limit too. */
@@ -91,14 +92,6 @@ struct served_queue {
     } heads[]; /* For each level. */
 };
 
-static inline int64_t min_i64(int64_t a, int64_t b)
-{
-    return a < b ? a : b;
-}
-static inline int64_t max_i64(int64_t a, int64_t b)
-{
-    return a > b ? a : b;
-}
 /* Saturates. The duration must not be negative. */
 static inline int64_t time_after(int64_t time_ms, int64_t duration_ms)
 {

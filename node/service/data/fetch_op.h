@@ -6,6 +6,7 @@
 #include "node/service/access/access.h"
 #include "node/service/data/fetch.h"
 #include "node/service/service.h"
+#include "proto/util/minmax.h"
 
 struct fetch_item {
     struct fetch_op *fetch;
@@ -55,11 +56,6 @@ struct fetch_op {
 
     struct fetch_item items[];
 };
-
-static inline size_t min_size(size_t a, size_t b)
-{
-    return a < b ? a : b;
-}
 
 /* ---- fetch_pass.c ---- */
 

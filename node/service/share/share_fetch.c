@@ -10,6 +10,7 @@
 #include "node/service/share/share_session.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include "proto/util/units.h"
 
 enum {
@@ -26,11 +27,6 @@ static void on_task(struct env_task *task);
 static struct env *env_of(const struct share_call *call)
 {
     return call->client->service->env;
-}
-
-static size_t smaller(size_t a, size_t b)
-{
-    return a < b ? a : b;
 }
 
 static void wake(struct share_call *call)
@@ -240,7 +236,7 @@ static void start_round(struct share_call *call, const struct progress *done)
 {
     struct list *partitions = &call->session->partitions;
     size_t records = call->max_records - done->records, size_bytes = call->max_bytes - done->size_bytes;
-    size_t polls = smaller(done->pollable, POLLS_PER_ROUND);
+    size_t polls = min_size(done->pollable, POLLS_PER_ROUND);
     for (struct list *node = list_first(partitions), *next; polls > 0 && records > 0 && size_bytes > 0;
          node = next) {
         struct share_partition *p = share_partition_of(node);
@@ -249,7 +245,7 @@ static void start_round(struct share_call *call, const struct progress *done)
             continue;
         size_t share = (records + polls - 1) / polls;
         if (p->reader->backlog > share)
-            share = smaller(p->reader->backlog, records);
+            share = min_size(p->reader->backlog, records);
         size_t share_bytes = (size_bytes * share + records - 1) / records;
         share_reader_poll(p->reader, (uint32_t)share, share_bytes);
         records -= share;
@@ -272,7 +268,7 @@ static void schedule_check(struct share_call *call, uint64_t latest_ns)
     uint64_t now_ns = env_now_ns(env_of(call));
     if (call->check_at_ns <= now_ns)
         call->check_at_ns = now_ns + CHECK_INTERVAL_MS * NS_PER_MS;
-    env_timer_start(env_of(call), &call->check, smaller(call->check_at_ns, latest_ns) - now_ns, on_check);
+    env_timer_start(env_of(call), &call->check, min_size(call->check_at_ns, latest_ns) - now_ns, on_check);
 }
 
 static void advance(struct share_call *call)
@@ -283,7 +279,7 @@ static void advance(struct share_call *call)
     else if (done.records >= call->max_records || done.size_bytes >= call->min_bytes || call->status != 0)
         limit_wait(call, 0);
     if (done.records > 0 && call->lease_ms > 0)
-        limit_wait(call, smaller((uint64_t)call->lease_ms / LEASE_WAIT_DIVISOR, call->max_wait_ms));
+        limit_wait(call, min_size((uint64_t)call->lease_ms / LEASE_WAIT_DIVISOR, call->max_wait_ms));
 
     uint64_t now_ns = env_now_ns(env_of(call));
     uint64_t give_up_ns = call->wait_until_ns + COMMIT_WAIT_MS * NS_PER_MS;
@@ -384,11 +380,11 @@ static int enter_session(struct share_sessions *all, struct share_call *call)
 static void apply_limits(struct share_call *call)
 {
     call->max_records =
-        call->epoch == SHARE_EPOCH_CLOSE ? 0 : (uint32_t)smaller(call->max_records, PREFETCH_MAX);
-    call->max_bytes = smaller(smaller(call->max_bytes, FETCH_MAX_BYTES), session_fetch_limit(call->client));
+        call->epoch == SHARE_EPOCH_CLOSE ? 0 : (uint32_t)min_size(call->max_records, PREFETCH_MAX);
+    call->max_bytes = min_size(min_size(call->max_bytes, FETCH_MAX_BYTES), session_fetch_limit(call->client));
     if (call->max_bytes == 0)
         call->max_bytes = 1;
-    call->min_bytes = smaller(call->min_bytes, call->max_bytes);
+    call->min_bytes = min_size(call->min_bytes, call->max_bytes);
     call->wait_until_ns = UINT64_MAX;
     limit_wait(call, call->client->service->draining ? 0 : call->max_wait_ms);
 }

@@ -3,16 +3,7 @@
 
 #include "node/storage/log/log_internal.h"
 #include "proto/util/memory.h"
-
-static int64_t lower(int64_t a, int64_t b)
-{
-    return a < b ? a : b;
-}
-
-static int64_t higher(int64_t a, int64_t b)
-{
-    return a > b ? a : b;
-}
+#include "proto/util/minmax.h"
 
 struct log_cleaning log_cleaning(const struct log *log)
 {
@@ -38,25 +29,25 @@ bool log_has_records(const struct log *log)
 bool log_can_copy(const struct log *log, struct log_cleaning source)
 {
     return !log_has_records(log) ||
-           source.horizon_offset <= higher(log->end.offset, log->cleaning.cleaned_offset);
+           source.horizon_offset <= max_i64(log->end.offset, log->cleaning.cleaned_offset);
 }
 
 uint64_t log_prepare_append(struct log *log)
 {
     int64_t end = log->end.offset;
-    return set_if_changed(log, (struct log_cleaning){lower(log->cleaning.cleaned_offset, end),
-                                                     lower(log->cleaning.horizon_offset, end),
-                                                     lower(log->cleaning.purged_offset, end)});
+    return set_if_changed(log, (struct log_cleaning){min_i64(log->cleaning.cleaned_offset, end),
+                                                     min_i64(log->cleaning.horizon_offset, end),
+                                                     min_i64(log->cleaning.purged_offset, end)});
 }
 
 uint64_t log_prepare_copy(struct log *log, struct log_cleaning source)
 {
     int64_t end = log->end.offset;
     struct log_cleaning cleaning = log->cleaning;
-    cleaning.cleaned_offset = lower(cleaning.cleaned_offset, higher(source.cleaned_offset, end));
+    cleaning.cleaned_offset = min_i64(cleaning.cleaned_offset, max_i64(source.cleaned_offset, end));
     if (source.horizon_offset > end)
-        cleaning.horizon_offset = higher(cleaning.horizon_offset, source.horizon_offset);
-    cleaning.purged_offset = lower(cleaning.purged_offset, end);
+        cleaning.horizon_offset = max_i64(cleaning.horizon_offset, source.horizon_offset);
+    cleaning.purged_offset = min_i64(cleaning.purged_offset, end);
     return set_if_changed(log, cleaning);
 }
 

@@ -181,7 +181,7 @@ static void timers_fire(struct sim_process *p)
 {
     sim_hash_add(p->host->sim, p->host->sim->now_ns);
     sim_hash_add(p->host->sim, p->host->index);
-    timer_heap_run(&p->env.timers, local_ns(p));
+    env_run_timers(&p->env.timers, local_ns(p));
     iteration_end(p);
 }
 

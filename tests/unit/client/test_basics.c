@@ -6,7 +6,6 @@
 #include <cmocka.h>
 // clang-format on
 #include "client/core/options.h"
-#include "client/core/timer.h"
 #include "proto/batch.h"
 #include "proto/error.h"
 #include <string.h>
@@ -108,35 +107,6 @@ static void test_partition_for_key_matches_kafka_clients(void **state)
                              (int32_t)(vectors[i].hash & 0x7fffffff) % counts[j]);
 }
 
-static void test_timers_expire_in_order_after_random_updates(void **state)
-{
-    enum { COUNT = 1000 };
-    struct core_timers timers = {0};
-    static struct core_timer all[COUNT];
-    uint64_t random = 42;
-    uint64_t last = 0;
-    int armed = COUNT;
-
-    (void)state;
-    for (int round = 0; round < 3; round++)
-        for (int i = 0; i < COUNT; i++) {
-            random = random * 6364136223846793005u + 1442695040888963407u;
-            core_timer_set(&timers, &all[i], 1 + (random >> 50));
-        }
-    for (int i = 0; i < COUNT; i += 3, armed--)
-        core_timer_clear(&timers, &all[i]);
-    assert_null(core_timers_pop(&timers, 0));
-    for (int i = 0; i < armed; i++) {
-        struct core_timer *t = core_timers_pop(&timers, UINT64_MAX - 1);
-        assert_non_null(t);
-        assert_true(t->at_ns >= last);
-        assert_int_not_equal((t - all) % 3, 0);
-        last = t->at_ns;
-    }
-    assert_true(core_timers_next(&timers) == UINT64_MAX);
-    core_timers_close(&timers);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -144,7 +114,6 @@ int main(void)
         cmocka_unit_test(test_option_with_invalid_value_is_rejected_with_reason),
         cmocka_unit_test(test_compression_choices_match_codec_order),
         cmocka_unit_test(test_partition_for_key_matches_kafka_clients),
-        cmocka_unit_test(test_timers_expire_in_order_after_random_updates),
     };
     return cmocka_run_group_tests_name("client/basics", tests, NULL, NULL);
 }

@@ -53,7 +53,7 @@ void fake_world_step(struct fake_world *w)
     uint64_t next = timer_heap_next(&w->env.env.timers);
     assert_true(next != UINT64_MAX); /* With no task and no timer, the test would hang. */
     w->env.now_ns = next > w->env.now_ns ? next : w->env.now_ns;
-    (void)timer_heap_run(&w->env.env.timers, w->env.now_ns);
+    (void)env_run_timers(&w->env.env.timers, w->env.now_ns);
 }
 
 void fake_world_run(struct fake_world *w, uint64_t ms)

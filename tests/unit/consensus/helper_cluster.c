@@ -506,7 +506,7 @@ static void on_wakeup(struct env_timer *timer)
 /* Runs one loop iteration, which blocks for at most a millisecond. */
 static void run_iteration(struct test_cluster *c)
 {
-    struct env_timer wakeup = {.position = 0};
+    struct env_timer wakeup = {0};
     env_timer_start(c->nodes[0].env, &wakeup, 1000000, on_wakeup);
     env_run_once(c->nodes[0].env, true);
     env_timer_stop(c->nodes[0].env, &wakeup);

@@ -1,6 +1,6 @@
 /* Tests timers, deferred tasks, signals and the event loop. */
 #include "node/base/prng.h"
-#include "node/env/timer_heap.h"
+#include "node/env/env_ops.h"
 #include "proto/util/memory.h"
 #include "tests/unit/env/helper_env.h"
 #include <signal.h>
@@ -36,8 +36,8 @@ static int by_deadline_then_start(const void *a, const void *b)
 {
     const struct probe *p = *(struct probe *const *)a;
     const struct probe *q = *(struct probe *const *)b;
-    if (p->timer.deadline_ns != q->timer.deadline_ns)
-        return p->timer.deadline_ns < q->timer.deadline_ns ? -1 : 1;
+    if (p->timer.slot.deadline_ns != q->timer.slot.deadline_ns)
+        return p->timer.slot.deadline_ns < q->timer.slot.deadline_ns ? -1 : 1;
     return p->id - q->id;
 }
 
@@ -162,9 +162,9 @@ static int compare_probes(const void *a, const void *b)
 {
     const struct probe *x = *(struct probe *const *)a;
     const struct probe *y = *(struct probe *const *)b;
-    if (x->timer.deadline_ns != y->timer.deadline_ns)
-        return x->timer.deadline_ns < y->timer.deadline_ns ? -1 : 1;
-    return x->timer.sequence < y->timer.sequence ? -1 : 1;
+    if (x->timer.slot.deadline_ns != y->timer.slot.deadline_ns)
+        return x->timer.slot.deadline_ns < y->timer.slot.deadline_ns ? -1 : 1;
+    return x->timer.slot.sequence < y->timer.slot.sequence ? -1 : 1;
 }
 
 /* Applies random starts, restarts and stops, and compares the firing order with a sorted list. */
@@ -183,9 +183,9 @@ static void test_timer_heap_matches_sorted_list_after_random_operations(void **s
     for (int step = 0; step < STEPS; step++) {
         struct env_timer *timer = &probes[prng_below(&p, TIMERS)].timer;
         if (prng_below(&p, 3) == 0)
-            timer_heap_stop(&heap, timer);
+            timer_heap_stop(&heap, &timer->slot);
         else
-            timer_heap_start(&heap, timer, prng_below(&p, 50));
+            timer_heap_start(&heap, &timer->slot, prng_below(&p, 50));
     }
     size_t n = 0;
     for (int i = 0; i < TIMERS; i++) {
@@ -194,7 +194,7 @@ static void test_timer_heap_matches_sorted_list_after_random_operations(void **s
     }
     qsort(running, n, sizeof(running[0]), compare_probes);
     order_size = 0;
-    assert_int_equal(timer_heap_run(&heap, 100), n);
+    assert_int_equal(env_run_timers(&heap, 100), n);
     assert_int_equal(timer_heap_next(&heap), UINT64_MAX);
     for (size_t i = 0; i < n; i++)
         assert_int_equal(order[i], running[i]->id);

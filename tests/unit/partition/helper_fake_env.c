@@ -78,6 +78,6 @@ void fake_env_advance(struct fake_env *e, uint64_t ms)
 {
     e->now_ns += ms * 1000000u;
     e->wall_ms += (int64_t)ms;
-    timer_heap_run(&e->env.timers, e->now_ns);
+    env_run_timers(&e->env.timers, e->now_ns);
     fake_env_run(e);
 }

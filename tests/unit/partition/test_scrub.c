@@ -148,7 +148,7 @@ static void test_partition_closes_cleanly_during_scrub_read(void **state)
     struct fixture *f = *state;
     add(f, BATCHES);
     f->env.now_ns += INTERVAL_MS / 10 * UINT64_C(1000000);
-    timer_heap_run(&f->env.env.timers, f->env.now_ns);
+    env_run_timers(&f->env.env.timers, f->env.now_ns);
     assert_non_null(scrub(f)->partition);
     broker_replica_callbacks.stop(f->broker, f->meta.raft_group_id, false);
     fixture_run(f);

@@ -1,5 +1,6 @@
 #include "node/frontend/nats/jetstream/errors.h"
 
+#include "node/api/values.h"
 #include "node/frontend/nats/jetstream/fields.h"
 #include "proto/error.h"
 #include <stdio.h>
@@ -52,5 +53,5 @@ void js_error_from_status(struct js_error *error, int status, const char *messag
 json_t *js_error_to_json(const struct js_error *error)
 {
     return json_pack("{s:{s:i,s:i,s:o}}", "error", "code", (int)error->code / JS_ERROR_NUMBERS, "err_code",
-                     (int)error->code % JS_ERROR_NUMBERS, "description", js_text(error->description));
+                     (int)error->code % JS_ERROR_NUMBERS, "description", value_of_text(error->description));
 }

@@ -96,20 +96,6 @@ const char *js_string(const json_t *object, const char *name)
     return text != NULL ? text : "";
 }
 
-json_t *js_text(const char *text)
-{
-    json_t *string = json_string(text);
-    if (string != NULL)
-        return string;
-    char *ascii = memory_strdup(text);
-    for (char *c = ascii; *c != '\0'; c++)
-        if ((unsigned char)*c > 0x7f)
-            *c = '?';
-    string = json_string(ascii);
-    free(ascii);
-    return string;
-}
-
 json_t *js_time(int64_t time_ms)
 {
     static const int64_t year_10000_ms = INT64_C(253402300800000);

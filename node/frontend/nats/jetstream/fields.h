@@ -36,8 +36,6 @@ int64_t js_integer(const json_t *object, const char *name);
 bool js_boolean(const json_t *object, const char *name);
 const char *js_string(const json_t *object, const char *name);
 
-/* Returns a new string, in which '?' replaces the bytes above ASCII unless `text` is UTF-8. */
-json_t *js_text(const char *text);
 /* Returns a new RFC 3339 string. A time that is negative or after the year 9999 becomes Go's zero time. */
 json_t *js_time(int64_t time_ms);
 

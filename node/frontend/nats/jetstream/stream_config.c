@@ -1,5 +1,6 @@
 #include "node/frontend/nats/jetstream/stream_config.h"
 
+#include "node/api/values.h"
 #include "node/base/assert.h"
 #include "node/service/subjects/captures.h"
 #include "node/service/subjects/subjects.h"
@@ -106,7 +107,7 @@ static json_t *decode_subjects(const char *text)
     json_t *subjects = json_array();
     subject_list_parse(&list, text);
     for (size_t i = 0; i < list.count; i++)
-        json_array_append_new(subjects, js_text(list.patterns[i]));
+        json_array_append_new(subjects, value_of_text(list.patterns[i]));
     return subjects;
 }
 
@@ -149,7 +150,7 @@ static json_t *decode(enum form form, const char *text)
     int64_t number = decode_number(text);
     switch (form) {
     case FORM_TEXT:
-        return text != NULL ? js_text(text) : NULL;
+        return text != NULL ? value_of_text(text) : NULL;
     case FORM_FLAG:
     case FORM_FINAL_FLAG:
         return json_boolean(text != NULL && strcmp(text, "true") == 0);

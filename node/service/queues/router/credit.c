@@ -7,6 +7,7 @@
 #include "node/base/assert.h"
 #include "node/service/queues/router/receiver_internal.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include <stdlib.h>
 
 enum {
@@ -19,11 +20,6 @@ enum {
 static size_t node_limit_bytes(const struct queue_router *router)
 {
     return router->service->config->queue_delivery_bytes;
-}
-
-static size_t smaller(size_t a, size_t b)
-{
-    return a < b ? a : b;
 }
 
 /* Returns the part of `limit` that `used` leaves. */
@@ -105,7 +101,7 @@ static size_t prefetch_of(const struct receiver *r)
 {
     const struct receiver_options *options = &r->options;
     bool applies = options->is_consumer && !options->settles_on_delivery && options->prefetch > 0;
-    return applies ? smaller(options->prefetch, PREFETCH_MAX) : PREFETCH_MAX;
+    return applies ? min_size(options->prefetch, PREFETCH_MAX) : PREFETCH_MAX;
 }
 
 bool credit_allows_delivery(const struct receiver *r)
@@ -135,13 +131,13 @@ void credit_settled(struct receiver *r, uint32_t count)
 size_t credit_window_bytes(const struct receiver *r)
 {
     const struct queue_router *router = r->owner.router;
-    size_t window = smaller(node_limit_bytes(router) / router->receiver_count, WINDOW_MAX_BYTES);
+    size_t window = min_size(node_limit_bytes(router) / router->receiver_count, WINDOW_MAX_BYTES);
     if (router->buffered_bytes >= node_limit_bytes(router))
         window = WINDOW_OVERLOADED_BYTES;
     else if (window < WINDOW_MIN_BYTES)
         window = WINDOW_MIN_BYTES;
     size_t quota = session_fetch_limit(r->session);
-    return smaller(window, quota > 0 ? quota : 1);
+    return min_size(window, quota > 0 ? quota : 1);
 }
 
 /* A message of any size can exceed the window, so the window alone does not limit the node's memory. The
@@ -218,7 +214,7 @@ static size_t ask(struct receiver *r, size_t limit)
     select_mode(r);
     if (r->is_paused || env_timer_running(&r->quota_delay) || last_attempt_is_pending(r))
         return 0;
-    size_t messages = smaller(room(prefetch_of(r), r->unsettled + count_reserved(r)), limit);
+    size_t messages = min_size(room(prefetch_of(r), r->unsettled + count_reserved(r)), limit);
     size_t bytes = credit_window_bytes(r);
     for (uint32_t i = 0; i < r->logs.count; i++)
         bytes = room(bytes, r->holders[i]->buffered_bytes);
@@ -233,7 +229,7 @@ static size_t pool_room_for(const struct receiver *r)
     size_t unused = room(r->pool->limit, r->pool->unsettled + r->pool->reserved);
     if (unused > r->pool->spare)
         return unused - r->pool->spare;
-    return r->unsettled + r->pool_reserved == 0 ? smaller(unused, 1) : 0;
+    return r->unsettled + r->pool_reserved == 0 ? min_size(unused, 1) : 0;
 }
 
 /* Offers the pool's room to its members in turn. Otherwise the member that settles a message would always

@@ -1,4 +1,5 @@
 #include "node/frontend/nats/jetstream/consumers/config.h"
+#include "node/api/values.h"
 #include "node/base/assert.h"
 #include "node/frontend/nats/jetstream/consumers/wire.h"
 #include "proto/util/memory.h"
@@ -400,7 +401,7 @@ static json_t *value_of(const struct queue_meta *q, const struct property *p)
 json_t *js_consumer_config_of(const struct queue_meta *q)
 {
     json_t *config =
-        json_pack("{s:o, s:s}", "name", js_text(js_consumer_name(q)), "replay_policy", "instant");
+        json_pack("{s:o, s:s}", "name", value_of_text(js_consumer_name(q)), "replay_policy", "instant");
     if (q->settings.expires_ms == QUEUE_NO_LIMIT) /* Another protocol may have created the queue. */
         json_object_set(config, "durable_name", json_object_get(config, "name"));
     for (const struct property *p = properties; p->name != NULL; p++) {

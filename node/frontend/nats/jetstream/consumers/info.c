@@ -1,4 +1,5 @@
 #include "node/frontend/nats/jetstream/consumers/info.h"
+#include "node/api/values.h"
 #include "node/frontend/nats/jetstream/consumers/config.h"
 #include "node/frontend/nats/jetstream/consumers/consumers.h"
 #include "node/frontend/nats/jetstream/stream.h"
@@ -36,7 +37,7 @@ static json_t *describe(const struct js_request *r, uint64_t queue_id, const str
     if (q == NULL || stream == NULL)
         return NULL;
     json_t *info = json_pack("{s:s, s:o, s:o}", "stream_name", q->settings.topic, "name",
-                             js_text(js_consumer_name(q)), "config", js_consumer_config_of(q));
+                             value_of_text(js_consumer_name(q)), "config", js_consumer_config_of(q));
     json_object_set_new(info, "created", js_time(q->created_ms));
     json_object_set_new(info, "delivered", sequences(stats->delivered, stats->position.next_offset));
     json_object_set_new(info, "ack_floor", ack_floor(stats));
@@ -189,8 +190,8 @@ void js_handle_consumer_names(struct js_request *r)
     if (l == NULL)
         return;
     for (; l->next < l->total; l->next++)
-        json_array_append_new(l->page,
-                              js_text(js_consumer_name(view_queue(&r->session, l->queue_ids[l->next]))));
+        json_array_append_new(
+            l->page, value_of_text(js_consumer_name(view_queue(&r->session, l->queue_ids[l->next]))));
     respond_with_page(r);
 }
 

@@ -7,6 +7,7 @@
 #include "node/frontend/nats/jetstream/message.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -63,11 +64,6 @@ struct pull {
 };
 
 static void on_timer(struct env_timer *timer);
-
-static uint64_t lesser(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
 
 static struct env *env_of(const struct pull *p)
 {
@@ -199,12 +195,13 @@ static bool may_wait(const struct pull *p)
 static int receive(struct pull *p, uint64_t now_ns)
 {
     const struct queue_meta *q = queue_of(p);
-    uint64_t wait_ms = lesser(RECEIVE_WAIT_MS, (p->expiry_ns - now_ns) / NS_PER_MS + 1);
+    uint64_t wait_ms = min_u64(RECEIVE_WAIT_MS, (p->expiry_ns - now_ns) / NS_PER_MS + 1);
     if (q != NULL && q->settings.expires_ms != QUEUE_NO_LIMIT) /* The start of a receive counts as a use. */
-        wait_ms = lesser(wait_ms, (uint64_t)q->settings.expires_ms / 10 + 1);
+        wait_ms = min_u64(wait_ms, (uint64_t)q->settings.expires_ms / 10 + 1);
     p->receive.wait_ms = may_wait(p) ? wait_ms : 0;
-    p->receive.max_messages = (uint32_t)lesser((uint64_t)p->messages_left, LEASE_RECEIVE_MAX);
-    p->receive.max_bytes = p->bytes_left > 0 ? lesser((uint64_t)p->bytes_left, RECEIVE_BYTES) : RECEIVE_BYTES;
+    p->receive.max_messages = (uint32_t)min_u64((uint64_t)p->messages_left, LEASE_RECEIVE_MAX);
+    p->receive.max_bytes =
+        p->bytes_left > 0 ? min_u64((uint64_t)p->bytes_left, RECEIVE_BYTES) : RECEIVE_BYTES;
     p->accepted = 0;
     int status = lease_receive(p->client->session, &p->receive);
     p->is_receiving = status == 0;
@@ -263,8 +260,8 @@ static void advance(struct pull *p, uint64_t now_ns)
         return;
     }
     uint64_t next_ns =
-        lesser(lesser(end_ns(p), p->heartbeat_ns), now_ns < p->retry_ns ? p->retry_ns : UINT64_MAX);
-    env_timer_start(env_of(p), &p->timer, lesser(next_ns - now_ns, RECEIVE_WAIT_MS * NS_PER_MS), on_timer);
+        min_u64(min_u64(end_ns(p), p->heartbeat_ns), now_ns < p->retry_ns ? p->retry_ns : UINT64_MAX);
+    env_timer_start(env_of(p), &p->timer, min_u64(next_ns - now_ns, RECEIVE_WAIT_MS * NS_PER_MS), on_timer);
 }
 
 static void on_timer(struct env_timer *timer)
@@ -296,7 +293,7 @@ static void describe_delivery(struct pull *p, const struct delivery *d)
     p->ack.consumer_sequence = p->receive.delivered - following;
     p->ack.pending = p->receive.remaining + following;
     p->ack.time_ns = d->record.timestamp_ms > 0
-                         ? lesser((uint64_t)d->record.timestamp_ms, INT64_MAX / NS_PER_MS) * NS_PER_MS
+                         ? min_u64((uint64_t)d->record.timestamp_ms, INT64_MAX / NS_PER_MS) * NS_PER_MS
                          : 0;
 }
 

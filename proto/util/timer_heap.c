@@ -1,7 +1,7 @@
 /* Implements the binary heap of timers. */
-#include "node/env/timer_heap.h"
-#include "node/base/assert.h"
+#include "proto/util/timer_heap.h"
 #include "proto/util/memory.h"
+#include <stdbool.h>
 #include <stdlib.h>
 
 void timer_heap_init(struct timer_heap *h)
@@ -72,7 +72,7 @@ static void grow(struct timer_heap *h)
     h->entries = memory_realloc(h->entries, h->capacity * sizeof(*h->entries));
 }
 
-void timer_heap_start(struct timer_heap *h, struct env_timer *timer, uint64_t deadline_ns)
+void timer_heap_start(struct timer_heap *h, struct heap_timer *timer, uint64_t deadline_ns)
 {
     const struct timer_heap_entry entry = {deadline_ns, h->next_sequence++, timer};
     timer->deadline_ns = deadline_ns;
@@ -86,12 +86,13 @@ void timer_heap_start(struct timer_heap *h, struct env_timer *timer, uint64_t de
     sift_up(h, h->size - 1, entry);
 }
 
-void timer_heap_stop(struct timer_heap *h, struct env_timer *timer)
+void timer_heap_stop(struct timer_heap *h, struct heap_timer *timer)
 {
     if (timer->position == 0)
         return;
     size_t i = timer->position - 1;
-    ASSERT(i < h->size && h->entries[i].timer == timer);
+    if (i >= h->size || h->entries[i].timer != timer)
+        abort(); /* The timer belongs to another heap, or was moved while it ran. */
     const struct timer_heap_entry last = h->entries[--h->size];
     timer->position = 0;
     if (last.timer != timer)
@@ -103,17 +104,11 @@ uint64_t timer_heap_next(const struct timer_heap *h)
     return h->size == 0 ? UINT64_MAX : h->entries[0].deadline_ns;
 }
 
-unsigned timer_heap_run(struct timer_heap *h, uint64_t now_ns)
+struct heap_timer *timer_heap_pop(struct timer_heap *h, uint64_t now_ns, uint64_t end_sequence)
 {
-    /* Timers that a callback starts sort after all timers that were already due, so the loop can stop at the
-     * first new one. */
-    uint64_t end = h->next_sequence;
-    unsigned fired = 0;
-    while (h->size > 0 && h->entries[0].deadline_ns <= now_ns && h->entries[0].sequence < end) {
-        struct env_timer *timer = h->entries[0].timer;
-        timer_heap_stop(h, timer);
-        timer->cb(timer);
-        fired++;
-    }
-    return fired;
+    if (h->size == 0 || h->entries[0].deadline_ns > now_ns || h->entries[0].sequence >= end_sequence)
+        return NULL;
+    struct heap_timer *timer = h->entries[0].timer;
+    timer_heap_stop(h, timer);
+    return timer;
 }
