@@ -155,9 +155,11 @@ static void describe(struct call *c)
 
 static bool is_equal(const Flotilla__MoveTaskRecord *task, const struct move_task_spec *spec)
 {
-    if (task->n_offsets != spec->message_count || task->n_partitions != spec->message_count)
+    bool has_ended = task->state != MOVE_TASK_RUNNING && task->state != MOVE_TASK_CANCELING;
+    size_t count = has_ended ? 0 : spec->message_count; /* An ended task no longer lists its messages. */
+    if (task->n_offsets != count || task->n_partitions != count)
         return false;
-    for (size_t i = 0; i < spec->message_count; i++)
+    for (size_t i = 0; i < count; i++)
         if (task->partitions[i] != spec->messages[i].partition ||
             task->offsets[i] != spec->messages[i].offset)
             return false;

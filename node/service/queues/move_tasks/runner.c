@@ -159,7 +159,7 @@ static void store_result(struct run *r, Flotilla__MoveTaskRecord *task)
     task->state = r->error != 0                        ? MOVE_TASK_FAILED
                   : task->state == MOVE_TASK_CANCELING ? MOVE_TASK_CANCELED
                                                        : MOVE_TASK_COMPLETED;
-    task->n_end_offsets = 0;
+    task->n_end_offsets = task->n_partitions = task->n_offsets = 0; /* The metadata keeps ten ended tasks. */
     task->error = r->error;
     task->error_message = r->error_message;
     cluster_put_move_task(r->runner->service->cluster, &r->change, task, on_stored);
