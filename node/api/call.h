@@ -34,6 +34,7 @@ struct api_operation {
     bool takes_idempotency_key; /* The header becomes the argument ARGUMENT_IDEMPOTENCY_KEY. */
     /* True if a POST may be repeated after a lost response. All other methods may. */
     bool is_idempotent;
+    bool is_read; /* True if a POST changes nothing. It may then be repeated too. */
     /* The error by which a repeated call shows that its first attempt has succeeded, or 0. */
     int error_if_done;
     /* Limit on the wait for another node that runs the operation. 0 selects more than the call's timeout. */

@@ -77,12 +77,12 @@ bool operation_has_in_path(const struct api_operation *operation, const char *pa
 
 bool operation_is_read(const struct api_operation *operation)
 {
-    return strcmp(operation->method, "GET") == 0;
+    return strcmp(operation->method, "GET") == 0 || operation->is_read;
 }
 
 bool operation_may_repeat(const struct api_operation *operation)
 {
-    return strcmp(operation->method, "POST") != 0 || operation->is_idempotent;
+    return strcmp(operation->method, "POST") != 0 || operation->is_idempotent || operation->is_read;
 }
 
 const struct api_operation *operation_for_client(const char *id, char reason[SCHEMA_REASON_SIZE])

@@ -552,6 +552,21 @@ static void stop_cluster(struct node *n)
         stop_next(n);
 }
 
+static void on_request_check(struct env_timer *timer)
+{
+    struct node *n = container_of(timer, struct node, request_check);
+    if (n->server.live_requests > 0)
+        env_timer_start(n->server.env, timer, NS_PER_MS, on_request_check);
+    else
+        stop_next(n);
+}
+
+/* A request outlives its connection, and may be waiting for a timer or for a worker thread. */
+static void await_requests(struct node *n)
+{
+    on_request_check(&n->request_check);
+}
+
 static void stop_broker(struct node *n)
 {
     n->cluster = NULL;
@@ -686,6 +701,7 @@ static const struct module modules[] = {
     {.start = listen_clients},
     {.start = open_journal, .stop_async = stop_journal},
     {.start = open_wal, .stop_async = stop_wal},
+    {.stop_async = await_requests},
     {.start = start_rpc, .stop_async = stop_rpc},
     {.start = start_consensus, .stop_async = stop_consensus, .free = free_consensus},
     {.start = create_broker, .stop = stop_broker},

@@ -48,6 +48,7 @@ struct node {
     struct cluster *cluster;
     struct service service;
     struct server server;
+    struct env_timer request_check; /* While the node stops. */
     bool server_open;
     struct cleaner *cleaner;
     struct listener_list listeners; /* The resolved listeners, with the ports in use. */

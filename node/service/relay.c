@@ -16,12 +16,14 @@ static const enum rpc_request_type request_types[] = {[RELAY_API] = RPC_REQUEST_
 
 struct sent_request {
     struct rpc_request rpc;
+    struct list node; /* Link in service.relayed, until `cb` has run. */
     relay_cb cb;
 };
 
 static void on_response(struct rpc_request *req, int status, const struct rpc_received *response)
 {
     struct sent_request *sent = container_of(req, struct sent_request, rpc);
+    list_remove(&sent->node);
     if (sent->cb != NULL)
         sent->cb(req->data, status, status == 0 ? response->payload : slice_none());
     free(sent);
@@ -31,13 +33,27 @@ static int send_request(struct service *s, struct relay_ticket to, const struct 
                         uint64_t timeout_ms, relay_cb cb, void *data)
 {
     struct sent_request *sent = memory_zalloc(sizeof(*sent));
+    list_init(&sent->node);
     sent->cb = cb;
     sent->rpc.data = data;
     int rv = rpc_request_send(s->rpc, &sent->rpc, to.node_id, request_types[to.channel], body, timeout_ms,
                               on_response);
     if (rv != 0)
         free(sent);
+    else if (cb != NULL)
+        list_push(&s->relayed, &sent->node);
     return rv;
+}
+
+void relay_abandon_all(struct service *s)
+{
+    while (!list_empty(&s->relayed)) {
+        struct sent_request *sent = LIST_ITEM(list_first(&s->relayed), struct sent_request, node);
+        relay_cb cb = sent->cb;
+        list_remove(&sent->node);
+        sent->cb = NULL;
+        cb(sent->rpc.data, ERR_CONNECTION_LOST, slice_none());
+    }
 }
 
 int relay_send(const struct session *session, enum relay_channel channel, uint32_t node_id,
@@ -45,6 +61,8 @@ int relay_send(const struct session *session, enum relay_channel channel, uint32
                void *data)
 {
     Flotilla__Relay__Client client = FLOTILLA__RELAY__CLIENT__INIT;
+    if (session->service->is_stopped)
+        return ERR_UNREACHABLE;
     if (session->is_authenticated)
         client.user = (char *)(uintptr_t)session->user;
     client.peer = (char *)(uintptr_t)session->peer;

@@ -30,6 +30,9 @@ int relay_send(const struct session *session, enum relay_channel channel, uint32
                void *data);
 /* Asks the other node to respond soon. This can get lost, and the request then runs to its normal end. */
 void relay_cancel(struct service *s, struct relay_ticket ticket);
+/* Fails the requests that were sent with ERR_CONNECTION_LOST, while their callbacks can still use the
+ * cluster. The service must be stopped, so that they send no others. */
+void relay_abandon_all(struct service *s);
 
 struct relayed_request;
 /* Executes a request of another node, and calls relay_respond exactly once, immediately or later. `session`

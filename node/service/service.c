@@ -7,6 +7,7 @@
 #include "node/service/access/authorize.h"
 #include "node/service/access/login.h"
 #include "node/service/queues/definitions.h"
+#include "node/service/relay.h"
 #include "node/service/schemas/compiler.h"
 #include "node/service/schemas/contract.h"
 #include "node/service/schemas/decoder.h"
@@ -29,6 +30,7 @@ void service_init(struct service *s)
     s->started_ns = env_now_ns(s->env);
     list_init(&s->access_observers);
     list_init(&s->clients);
+    list_init(&s->relayed);
     s->authorizer = authorizer_create(s);
     logins_open(s);
     s->queue_definitions = queue_definitions_create();
@@ -75,6 +77,7 @@ void service_drain(struct service *s)
 void service_stop(struct service *s)
 {
     s->is_stopped = true;
+    relay_abandon_all(s);
     wait_queues_retry_all(&s->waits);
 }
 

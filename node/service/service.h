@@ -76,6 +76,7 @@ struct service {
     bool is_stopped; /* True once the cluster module may be closed. */
 
     /* Private to the service layer. */
+    struct list relayed;          /* See relay.h. */
     struct list access_observers; /* See access/access.h. */
     struct authorizer *authorizer;
     struct list clients;                         /* See monitor/clients.h. */

@@ -306,7 +306,7 @@ const struct api_operation schema_operations[] = {
      "Test whether a schema is compatible with a subject", "read on the subject",
      .parameters = FIELDS(SUBJECT),
      .body = FIELDS(NEW_SCHEMA_FIELDS, VERSION("The default is those that a registration checks.")),
-     .result = verdict_fields, .is_idempotent = true, .run = check_schema},
+     .result = verdict_fields, .is_read = true, .run = check_schema},
     {"getSchemaById", "GET", "/v1/schemas/ids/{id}", "Read one of the versions that have an id",
      "read on one of its subjects",
      .parameters = FIELDS(INTEGER_IN("id", REQUIRED, INT32_MIN, INT32_MAX, "The schema's id.")),

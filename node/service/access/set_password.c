@@ -30,8 +30,11 @@ static void salt_password(struct env_work *work)
 static void on_password_salted(struct env_work *work)
 {
     struct password_job *job = container_of(work, struct password_job, work);
-    admin_alter_user(job->session, job->req, job->request.user, job->request.condition, job->changes,
-                     SCRAM_MECHANISMS, job->cb);
+    if (job->session->service->is_stopped)
+        job->cb(job->req, ERR_SHUTTING_DOWN);
+    else
+        admin_alter_user(job->session, job->req, job->request.user, job->request.condition, job->changes,
+                         SCRAM_MECHANISMS, job->cb);
     explicit_bzero(job->salted_passwords, sizeof(job->salted_passwords));
     free(job);
 }

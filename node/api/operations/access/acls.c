@@ -179,6 +179,6 @@ const struct api_operation acl_operations[] = {
      .result = change_fields, .is_idempotent = true, .run = delete_acls},
     {"explainAccess", "POST", "/v1/acls/explain", "Explain why a request would be allowed or denied",
      "describe on the cluster, unless the user is the client's own", .body = question_fields,
-     .result = explanation_fields, .is_idempotent = true, .run = explain_access},
+     .result = explanation_fields, .is_read = true, .run = explain_access},
     {0},
 };

@@ -393,7 +393,7 @@ const struct api_operation scan_operations[] = {
      .parameters = (const struct field[]){QUEUE_PARAMETER, VHOST_PARAMETER, CURSOR_PARAMETER, {0}},
      .result = summary_fields, .run = summarize},
     {"countMessages", "POST", "/v1/queues/{queue}/count", "Count selected messages", "read on the queue",
-     .parameters = queue_parameters, .body = count_body, .result = count_fields, .is_idempotent = true,
+     .parameters = queue_parameters, .body = count_body, .result = count_fields, .is_read = true,
      .run = count},
     {"discardMessages", "POST", "/v1/queues/{queue}/discard", "Delete selected messages",
      "delete on the queue", .parameters = queue_parameters,

@@ -466,6 +466,6 @@ const struct api_operation search_operations[] = {
      "Search with a cursor or filter that is too long for a URL", "read on the topic",
      .parameters = (const struct field[]){TOPIC_PARAMETER, {0}},
      .body = (const struct field[]){SEARCH_FIELDS, {0}}, .result = result_fields, .messages = "records",
-     .is_idempotent = true, .run = search_topic},
+     .is_read = true, .run = search_topic},
     {0},
 };

@@ -26,6 +26,7 @@ struct call {
     enum call_kind kind;
     struct move_task_spec spec;
     uint64_t started_ns;
+    bool has_waited;
     struct env_timer timer;
     struct definition_req lookup;
     struct inspect_req inspection;
@@ -63,6 +64,7 @@ static void find_queue(struct env_timer *timer);
 
 static void find_queue_later(struct call *c)
 {
+    c->has_waited = true;
     env_timer_start(c->session->service->env, &c->timer, POLL_MS * NS_PER_MS, find_queue);
 }
 
@@ -247,6 +249,10 @@ static void find_queue(struct env_timer *timer)
 {
     struct call *c = container_of(timer, struct call, timer);
     c->req->has_stats = false;
+    if (c->session->service->is_stopped && c->has_waited) {
+        finish(c, ERR_SHUTTING_DOWN, "");
+        return;
+    }
     queue_find(c->session, &c->lookup, c->req->vhost, c->req->queue,
                c->kind == CALL_DESCRIBE ? ACL_DESCRIBE : ACL_READ, on_queue_found);
 }

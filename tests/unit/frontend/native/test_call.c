@@ -1,4 +1,5 @@
 /* Tests CALL as a transport: validation, retries and disconnections. */
+#include "node/app/node_internal.h"
 #include "proto/error.h"
 #include "proto/util/units.h"
 #include "tests/unit/seed.h"
@@ -73,6 +74,7 @@ static void test_retry_that_finds_its_change_done_succeeds(void **state)
     assert_int_equal(retry("createTopic", "{\"name\": \"t\"}"), 0);
     assert_int_equal(client_run(&c, NULL, "deleteTopic", "{'topic': 't'}"), 0);
     assert_int_equal(retry("deleteTopic", "{\"topic\": \"t\"}"), 0);
+    assert_int_equal(retry("countMessages", "{\"queue\": \"q\"}"), ERR_UNKNOWN_QUEUE);
     assert_int_equal(retry("getTopic", "{\"topic\": \"t\"}"), ERR_UNKNOWN_TOPIC);
 }
 
@@ -100,6 +102,29 @@ static void test_waiting_call_ends_with_its_connection(void **state)
     assert_int_equal(ready_messages(), 1);
 }
 
+static void test_node_stops_during_calls_whose_client_has_gone(void **state)
+{
+    uint8_t id[16];
+    (void)state;
+    tear_down(NULL);
+    local_nodes_open_simulated(&cluster, unit_seed(), 3, NULL);
+    local_nodes_connect(&cluster, 0, &c);
+    create_topic(&c, "t", 3, 3, id);
+    for (unsigned i = 0; i < 12; i++)
+        assert_int_equal(
+            client_run(&c, NULL, "resetGroup", "{'group': 'g%u', 'topic': 't', 'to': 'start'}", i), 0);
+    sim_host_freeze(cluster.hosts[2]);
+    client_send_operation(&c, "listGroups", "{'figures': true}");
+    client_ping(&c);
+    client_close(&c);
+    sim_run_for(cluster.sim, 10 * NS_PER_MS);
+    assert_true(cluster.nodes[0]->server.live_requests > 0);
+    local_nodes_stop_node(&cluster, 0, false);
+    sim_host_thaw(cluster.hosts[2]);
+    local_nodes_start_node(&cluster, 0);
+    local_nodes_connect(&cluster, 0, &c);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -107,6 +132,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_retry_that_finds_its_change_done_succeeds, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_retry_of_a_publish_stores_nothing, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_waiting_call_ends_with_its_connection, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_node_stops_during_calls_whose_client_has_gone, set_up,
+                                        tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
