@@ -3,20 +3,21 @@
  *
  *     upgrade_in_place OLD_BINARIES
  *
- * OLD_BINARIES is a directory with a flotillad of that version. with_old_version.sh provides it. */
+ * OLD_BINARIES is a directory with the flotillad and the flotilla of that version. with_old_version.sh
+ * provides it. */
 #include "tests/torture/torture.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 enum { RATE = 2000, TIMEOUT_MS = 60000 };
 
-static char old_flotillad[4200];
+static char old_flotillad[4200], old_tool[4200], new_tool[4200];
 
 /* Runs the tool as the administrator. Fails unless it succeeds and its output matches `pattern`. */
-static void expect(const struct scenario *s, const char *arguments, const char *pattern)
+static void expect(const struct scenario *s, const char *tool, const char *arguments, const char *pattern)
 {
-    char tool[4200], command[8192 + 4 * sizeof(s->admin.user)];
-    local_program("flotilla", tool, sizeof(tool));
+    char command[8192 + 4 * sizeof(s->admin.user)];
     snprintf(command, sizeof(command),
              "out=$('%s' %s --bootstrap %s --ca-file '%s' --user '%s' --password-file '%s' --timeout 60s) && "
              "echo \"$out\" | grep -q '%s'",
@@ -32,6 +33,22 @@ static void hide_port_range(struct scenario *s)
     unsetenv("FLOTILLA_LOCAL_PORTS");
 }
 
+/* The old nodes have other requests for administration, so their own tool does it. */
+static void administer(struct scenario *s)
+{
+    char arguments[2 * sizeof(s->admin.password_file)];
+    snprintf(arguments, sizeof(arguments), "topic create %s --partitions %d --replicas %d", s->topic,
+             PARTITIONS, NODES);
+    expect(s, old_tool, arguments, "");
+    s->user = s->admin;
+    strcpy(s->user.user, "workload");
+    snprintf(arguments, sizeof(arguments), "user create workload --new-password-file '%s'",
+             s->user.password_file);
+    expect(s, old_tool, arguments, "");
+    expect(s, old_tool, "acl grant workload --topic upgraded --operation read,write", "");
+    expect(s, old_tool, "acl grant workload --group '*' --operation read", "");
+}
+
 static void upgrade(bool kills)
 {
     char port_range[32];
@@ -43,13 +60,14 @@ static void upgrade(bool kills)
                                                                         .count = SCENARIO_ENDLESS,
                                                                         .rate = RATE,
                                                                         .secure = true,
-                                                                        .prepare = hide_port_range});
+                                                                        .prepare = hide_port_range,
+                                                                        .administer = administer});
     setenv("FLOTILLA_LOCAL_PORTS", port_range, 1);
-    expect(s, "queue create jobs", "");
-    expect(s, "queue send jobs waiting", "");
-    expect(s, "topic create notes --partitions 1", "");
-    expect(s, "produce notes first second", "");
-    expect(s, "consume notes --group readers --from beginning --count 1", "first");
+    expect(s, old_tool, "queue create jobs", "");
+    expect(s, old_tool, "queue send jobs waiting", "");
+    expect(s, old_tool, "topic create notes --partitions 1", "");
+    expect(s, old_tool, "produce notes first second", "");
+    expect(s, old_tool, "consume notes --group readers --from beginning --count 1", "first");
     scenario_wait_acknowledged(s, RATE);
 
     local_stop(&s->cluster, kills, TIMEOUT_MS);
@@ -62,8 +80,8 @@ static void upgrade(bool kills)
     scenario_end_load(s); /* The workload logs in as a user that the old version has stored. */
     scenario_verify(s);
     scenario_audit(s);
-    expect(s, "queue receive jobs --count 1", "waiting");
-    expect(s, "consume notes --group readers --from beginning --count 1", "second");
+    expect(s, new_tool, "queue receive jobs --count 1", "waiting");
+    expect(s, new_tool, "consume notes --group readers --from beginning --count 1", "second");
     for (unsigned node = 1; node <= NODES; node++)
         assert_false(scenario_log_has(s, node, 0, "corrupt"));
     scenario_end(s);
@@ -88,6 +106,8 @@ int main(int argc, char **argv)
         return 2;
     }
     snprintf(old_flotillad, sizeof(old_flotillad), "%s/flotillad", argv[1]);
+    snprintf(old_tool, sizeof(old_tool), "%s/flotilla", argv[1]);
+    local_program("flotilla", new_tool, sizeof(new_tool));
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_upgrade_after_clean_stop_loses_no_record),
         cmocka_unit_test(test_upgrade_after_kill_loses_no_record),

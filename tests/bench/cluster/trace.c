@@ -1,4 +1,5 @@
 /* Measures the time of a trace, and what the trace index costs producers. Every record has its own id. */
+#include "client/cli/util/operation.h"
 #include "tests/bench/cluster/benchmarks.h"
 #include "tests/cluster/support/scrape.h"
 
@@ -53,21 +54,23 @@ static bool produce(struct bench_cluster *b, struct bench_load load, struct benc
 
 static bool time_trace(struct bench_cluster *b, uint64_t record, struct samples *times)
 {
-    const struct flotilla_trace_result *trace;
+    json_t *trace;
     char id[BENCH_ID_SIZE], error[512];
     bench_record_id(record, id);
     uint64_t start_ns = cli_now_ns();
-    if (flotilla_trace(b->client, id, sizeof(id), TIMEOUT_MS, &trace, error, sizeof(error)) != 0) {
+    if (cli_client_call(b->client, "getTrace", json_pack("{ss%}", "id", id, sizeof(id)), false, TIMEOUT_MS,
+                        &trace, error, sizeof(error)) != 0) {
         cli_error(b->command, "cannot trace: %s", error);
         return false;
     }
     samples_add(times, cli_now_ns() - start_ns);
-    bool ok = trace->count == 1 && trace->problem_count == 0;
-    if (!ok)
-        cli_error(b->command, "the trace of one record has %zu messages and %zu problems", trace->count,
-                  trace->problem_count);
-    flotilla_result_free(trace);
-    return ok;
+    size_t messages = json_array_size(cli_member(trace, "messages")),
+           problems = json_array_size(cli_member(trace, "problems"));
+    json_decref(trace);
+    if (messages != 1 || problems != 0)
+        cli_error(b->command, "the trace of one record has %zu messages and %zu problems", messages,
+                  problems);
+    return messages == 1 && problems == 0;
 }
 
 static bool measure_traces(struct bench_cluster *b, const struct trace_benchmark *plan,

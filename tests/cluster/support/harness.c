@@ -125,8 +125,10 @@ static void create_topic(struct scenario *s, const struct scenario_options *o)
     char error[512] = "";
     local_bootstrap(&s->cluster, s->bootstrap, sizeof(s->bootstrap));
     assert_int_equal(cli_client_create(&s->client, s->bootstrap, &s->admin, NULL, error, sizeof(error)), 0);
-    if (flotilla_topic_create(s->client, o->topic, o->partitions, NODES, o->config, o->config_count,
-                              TIMEOUT_MS, error, sizeof(error)) != 0) {
+    if (o->administer != NULL) {
+        o->administer(s);
+    } else if (flotilla_topic_create(s->client, o->topic, o->partitions, NODES, o->config, o->config_count,
+                                     TIMEOUT_MS, error, sizeof(error)) != 0) {
         fail_msg("cannot create %s: %s", o->topic, error);
     }
 }
@@ -139,7 +141,8 @@ struct scenario *scenario_start_with(const struct scenario_options *o)
     s->topic = o->topic;
     start_nodes(s, o);
     create_topic(s, o);
-    if (o->secure && !user_create(&s->cluster, s->client, "workload", o->topic, readers, READERS, &s->user)) {
+    if (o->secure && o->administer == NULL &&
+        !user_create(&s->cluster, s->client, "workload", o->topic, readers, READERS, &s->user)) {
         fail_msg("%s", s->cluster.error);
     }
     s->workload = (struct workload){.bootstrap = s->bootstrap,
