@@ -23,6 +23,7 @@
 #include "proto/batch.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
+#include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -18,8 +18,7 @@ static json_t *position_of(const char *id)
                      strtoll(offset, NULL, 10));
 }
 
-/* Unlike the format "s*" of json_pack, this fails for text that is not UTF-8, so that no condition is lost.
- */
+/* Fails for text that is not UTF-8, so that no condition is lost. */
 static bool add_text(json_t *arguments, const char *name, const char *text)
 {
     return text == NULL || json_object_set_new(arguments, name, json_string(text)) == 0;
