@@ -101,7 +101,7 @@ def check_http():
     expect(get("/metrics", *with_token(token("admin")), security="plaintext")[0], 200, "a token on loopback")
 
     # Lesson: a path that no rule covered was served without a login.
-    for path in ("//", "/unknown", "/metrics/", "/livez/../metrics", "/readyz/x"):
+    for path in ("//metrics", "/unknown", "/metrics/", "/livez/../metrics", "/readyz/x"):
         expect(get(path, "--path-as-is")[0], 401, f"{path} without credentials")
     expect(get("/unknown", *with_certificate("operator"))[0], 404, "an unknown path")
     expect(get("/livez")[0], 200, "/livez")

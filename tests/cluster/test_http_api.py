@@ -302,6 +302,9 @@ def check_dead_letters(c, nodes):
     assert task["moved"] == 1 and api("GET", dead + "/redrives")["items"] == [task] == [api("POST", f"{dead}/redrives/{task['id']}/cancel")]
     eventually(lambda: values(api("GET", "/queues/mail/messages")["messages"]) == ["2"])
     eventually(lambda: values(api("GET", dead + "/messages")["messages"]) == ["1"])
+    path = f"{dead}/redrives/{api('POST', dead + '/redrive', {'filter': 'n IS NULL'})['id']}"
+    eventually(lambda: api("GET", path)["state"] == "completed")
+    assert api("GET", path)["moved"] == 0
 
 
 @contextlib.contextmanager
@@ -507,6 +510,12 @@ def check_tool_runs_any_operation(c, nodes):
     c.tool("api", "deleteTopic", "topic=17")
 
 
+def check_throttle_of_another_node(c, nodes):
+    limit = 123 << 20
+    assert nodes[0]("PATCH", "/nodes/2/throttle", {"max_bytes_per_s": limit})["max_bytes_per_s"] == limit
+    assert [nodes[2]("GET", f"/nodes/{node}/throttle")["max_bytes_per_s"] == limit for node in (1, 2)] == [False, True]
+
+
 def check_quotas(c, nodes):
     api, entity = nodes[2], {"default_user": True, "client_id": "batch"}
     api("PATCH", "/quotas", {**entity, "produce_bytes_per_s": 1000000})
@@ -599,7 +608,7 @@ def test_open_cluster():
         for check in (check_topics, check_records_through_every_node, check_queues_and_exchanges, check_dead_letters,
                       check_request_is_known_to_every_node,
                       check_offsets_and_trimming, check_groups, check_transactions, check_defaults_and_upgrade, check_quotas, check_schemas,
-                      check_tool_runs_any_operation, check_bad_input, check_other_sites_are_rejected, check_load_leaves_room_for_health_checks,
+                      check_tool_runs_any_operation, check_throttle_of_another_node, check_bad_input, check_other_sites_are_rejected, check_load_leaves_room_for_health_checks,
                       check_receive_and_settle, check_monitoring, check_survivors_serve_after_a_kill):
             print(" ", check.__name__, flush=True)
             check(c, nodes)

@@ -133,7 +133,8 @@ static void start(struct api_call *call)
     struct move_task_spec spec = {.target = api_string(call, "to", NULL),
                                   .rate = (uint32_t)api_integer(call, "rate", 0),
                                   .source = api_string(call, "dead_from", NULL)};
-    if ((spec.id = id_or_fail(call)) == 0 || (spec.selector = selection_selector(call)) == NULL)
+    bool has_id = api_string(call, "id", NULL) != NULL;
+    if ((has_id && (spec.id = id_or_fail(call)) == 0) || (spec.selector = selection_selector(call)) == NULL)
         return;
     set_messages(call, list, &spec);
     if (list != NULL && spec.message_count == 0)
@@ -210,6 +211,10 @@ const struct api_operation redrive_operations[] = {
      "Start moving messages to another queue, unless the redrive exists",
      "read on the queue, and write on each target", .parameters = task_parameters, .body = start_body,
      .result = redrive_fields, .run = start},
+    {"redriveMessages", "POST", "/v1/queues/{queue}/redrive",
+     "Start a redrive with an id that the node chooses", "read on the queue, and write on each target",
+     .parameters = queue_parameters, .body = start_body, .result = redrive_fields, .status = 202,
+     .run = start},
     {"getRedrive", "GET", "/v1/queues/{queue}/redrives/{id}", "Show a redrive's progress",
      "describe on the queue", .parameters = task_parameters, .result = redrive_fields, .run = describe},
     {"cancelRedrive", "POST", "/v1/queues/{queue}/redrives/{id}/cancel",

@@ -76,6 +76,7 @@ void queue_seek(const struct session *session, struct inspect_req *req, uint64_t
 void queue_delete_if(const struct session *session, struct inspect_req *req, uint64_t queue_id,
                      bool if_unused, bool if_empty, inspect_cb cb);
 
+/* Only SCAN_LIST selects messages that are moving to another queue. */
 enum scan_action { SCAN_LIST, SCAN_COUNT, SCAN_DISCARD, SCAN_REDRIVE };
 
 struct scanned_message {

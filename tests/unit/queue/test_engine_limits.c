@@ -275,7 +275,7 @@ static void test_scan_lists_each_state_in_steps(void **state)
         result = rig_scan(r, SCAN(COUNT, .from_offset = offset));
         count += result->count;
     }
-    assert_int_equal(count, 5000);
+    assert_int_equal(count, 4999); /* The moving message is not counted. */
     assert_true(steps > 1);
     rig_stop(r);
 }

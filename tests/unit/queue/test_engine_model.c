@@ -409,7 +409,9 @@ static void check_counts(struct model *m)
           "a message is not counted exactly once");
     check(m, s.lost == 0, "a held message is lost");
     uint64_t scanned = count_by_scan(r);
-    check(m, scanned <= unsettled && scanned + rig_describe(r)->dropped - s.dropped >= unsettled,
+    Flotilla__QueueStats after = *rig_describe(r); /* A scan does not count the messages that are moving. */
+    check(m,
+          scanned <= unsettled - s.moving && scanned + after.moving + after.dropped - s.dropped >= unsettled,
           "a scan and the counts differ");
     rig_check_replicas(r);
 }
