@@ -26,13 +26,14 @@ enum cli_exit {
 /* ---- options ---- */
 
 enum cli_option_kind {
-    CLI_FLAG,     /* Stored as a bool. */
-    CLI_TEXT,     /* Stored as a string pointer. */
-    CLI_BOOLEAN,  /* Stored like CLI_TEXT. Without a value, it is "true". */
-    CLI_NUMBER,   /* Stored as an int64_t. */
-    CLI_SIZE,     /* Stored as int64_t bytes. Examples: 4096, 64KiB, 10MB. */
-    CLI_DURATION, /* Stored as int64_t milliseconds. Examples: 250ms, 10s, 5m, 7d. */
-    CLI_LIST,     /* Stored as a struct cli_list. The option may be repeated. */
+    CLI_FLAG,      /* Stored as a bool. */
+    CLI_TEXT,      /* Stored as a string pointer. */
+    CLI_CONDITION, /* Stored like CLI_TEXT. It selects messages, so it must be neither empty nor repeated. */
+    CLI_BOOLEAN,   /* Stored like CLI_TEXT. Without a value, it is "true". */
+    CLI_NUMBER,    /* Stored as an int64_t. */
+    CLI_SIZE,      /* Stored as int64_t bytes. Examples: 4096, 64KiB, 10MB. */
+    CLI_DURATION,  /* Stored as int64_t milliseconds. Examples: 250ms, 10s, 5m, 7d. */
+    CLI_LIST,      /* Stored as a struct cli_list. The option may be repeated. */
 };
 
 struct cli_list {

@@ -253,7 +253,9 @@ void api_run_on(struct api_call *call, uint32_t node_id, const struct api_operat
                             encode(json_pack("[soi]", operation->id, arguments, (int)call->timeout_ms)),
                             timeout_ms, &part->remote, on_relay_response, part);
         if (rv != 0) {
-            report_error(end_part, part, rv, "the node that must execute the request is not available");
+            /* ERR_UNREACHABLE would tell the client that it has reached no node at all. */
+            report_error(end_part, part, rv == ERR_UNREACHABLE ? ERR_LEADER_NOT_AVAILABLE : rv,
+                         "the node that must execute the request is not available");
             return;
         }
     }

@@ -168,8 +168,8 @@ static void count_leaderless(void *data, const struct topic_meta *topic)
 {
     struct leaderless_count *count = data;
     for (uint32_t i = 0; i < topic->partition_count; i++) {
-        count->leaderless +=
-            cluster_leader(count->cluster, topic->partitions[i].raft_group_id, NULL) == 0 ? 1 : 0;
+        uint32_t leader_id = cluster_leader(count->cluster, topic->partitions[i].raft_group_id, NULL);
+        count->leaderless += leader_id == 0 || !cluster_node_alive(count->cluster, leader_id);
     }
 }
 

@@ -54,7 +54,7 @@ static void count_result(struct partition *p, const struct fetch_req *req)
     struct broker_metrics *m = &p->broker->metrics;
     if (req->status != 0)
         error_counters_add(&m->fetch_errors, req->status);
-    if (req->status != 0 || req->read.n == 0)
+    if (req->status != 0 || req->read.n == 0 || req->is_probe)
         return;
     p->metrics.records_out += (uint64_t)(req->read.next_offset - req->offset);
     p->metrics.bytes_out += req->read.size;

@@ -156,6 +156,7 @@ enum fetch_state { FETCH_READING = 1, FETCH_CONFIRMING, FETCH_THROTTLED, FETCH_D
 struct fetch_req {
     void *data;
     struct isolation isolation; /* Set by the caller. */
+    bool is_probe; /* Set by the caller if no client gets the records, which then do not count as fetched. */
     /* Set by the caller with read_committed and no filter. If the result has transactional batches, the fetch
      * adds the aborted transactions that overlap it. It fails with ERR_OFFSET_NOT_AVAILABLE if compaction has
      * removed the marker of a transaction that is listed already: the response must then end. */

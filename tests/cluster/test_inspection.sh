@@ -77,6 +77,7 @@ for i in $(seq 70); do flotilla produce "many$i" x --create & ((i % 10)) || wait
 # ---- topic trim ----
 
 expect 2 'give --before' topic trim orders
+expect 2 'takes beginning' topic trim orders --before 2027-02-31
 expect 2 'add --partition' topic trim orders --before 3
 expect 1 'orders/1 ends at offset 10' topic trim orders --partition 1 --before 11
 expect 1 'no partition 3' topic trim orders --partition 3 --before 1

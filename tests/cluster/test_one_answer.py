@@ -141,6 +141,7 @@ def check_health(i):
     for node in i.nodes.values():
         alerts = {alert.get("node") for alert in node("GET", "/alerts")["items"] if alert["code"] == "node_down"}
         same({1, 2, 3} - set(i.nodes), alerts)
+        assert f"\nflotilla_partitions_leaderless {status['leaderless']}\n" in node.send("GET", "/metrics")[2].decode()
 
 
 def check_history(i, lag, ready, has_rates):
@@ -176,6 +177,21 @@ def check_nothing_is_known(i):
     check_health(i)
 
 
+def test_frozen_nodes_give_no_false_answer():
+    with cluster(STABLE_LEADERS) as c:
+        i = Interfaces(c)
+        c.tool("topic", "create", "t", "--partitions", "6", "--replicas", "1")
+        for node in 3, 2:
+            c.local("pause", str(node))
+            del i.nodes[node]
+            if node == 3:
+                same("", i.text("topic", "create", "leaderless", "--assignment", "3"))
+        i.c.environment = {**c.environment, "FLOTILLA_BOOTSTRAP": c.environment["FLOTILLA_BOOTSTRAP"].split(",")[0]}
+        soon(check_health, i)
+        for node in "23":
+            c.local("resume", node)
+
+
 def test_all_interfaces_agree():
     with cluster(STABLE_LEADERS) as c:
         i = Interfaces(c)
@@ -190,6 +206,7 @@ def test_all_interfaces_agree():
         c.tool("group", "reset", "g", "--topic", "t", "--to", "4")
         c.tool("group", "reset", "other", "--topic", "safe", "--to", "0")
         check_all(i, [0, 0, 0], [10, 10, 10])
+        assert not any(s.get("records_out_per_s") for s in i.nodes[1]("GET", "/history")["samples"]), "asking counts as consuming"
 
         i.nodes[1]("POST", "/topics/t/trim", {"partition": 0, "offset": 7})
         check_all(i, [7, 0, 0], [10, 10, 10])

@@ -31,6 +31,22 @@ def await_progress(api, holder):
     return api("GET", f"/queues/{holder}/redrives")["items"][0]
 
 
+def test_messages_that_wait_for_their_target_stay_visible_and_safe():
+    with cluster("--nodes", "1") as c:
+        api = Client(c.addresses[0])
+        make_dead_letters(c, api, "work", "dead", [str(n) for n in range(10)])
+        api("PUT", "/queues/small", {"settings": {"max-length": "3", "overflow": "reject-publish"}})
+        assert "DEAD counts all of dead" in c.tool("queue", "list")
+        for selection in ["--filter", ""], ["--id", "0:1", "--id", "0:2"]:
+            assert start_tool(c, "purge", "work", "--yes", *selection).wait() == 2
+        api("POST", "/queues/dead/discard", {"filter": ""}, 400)
+        api("POST", "/queues/dead/redrive", {"to": "small"})
+        eventually(lambda: api("GET", "/queues/dead")["moving"] == 7)
+        assert c.tool("queue", "dead", "status", "work").splitlines()[1].split()[-3:] == ["3", "10", "small"]
+        assert "7 moving to another queue" in c.tool("queue", "list")
+        api("DELETE", "/queues/dead?if_empty=true", status=409)
+
+
 def test_redrive_survives_client_and_runner():
     with cluster("--nodes", "3") as c:
         api, bodies = Client(c.addresses[0]), [f"{n:03}" for n in range(200)]

@@ -81,8 +81,8 @@ static void add_load(struct cli_table *table, const json_t *node, const char *na
 
 static void print_nodes(const json_t *nodes)
 {
-    static const char *const headings[] = {"NODE",    "STATE", "RACK",     "REPLICAS",
-                                           "LEADERS", "BYTES", "DISK USED"};
+    static const char *const headings[] = {"NODE",      "STATE", "RACK",     "REPLICAS",
+                                           "PREFERRED", "BYTES", "DISK USED"};
     static const bool right[] = {true, false, false, true, true, true, true};
     struct cli_table *table = cli_table_create(headings, right, CLI_COUNT(headings));
     char text[TEXT_SIZE];

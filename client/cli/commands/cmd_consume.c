@@ -545,7 +545,7 @@ static int run(const struct cli_command *self, int argc, char **argv)
          0, 0},
         {"group", 'g', CLI_TEXT, &c.group, "NAME", "join this consumer group and commit offsets", 0, 0},
         {"partition", 'p', CLI_NUMBER, &c.partition, "N", "read only this partition", 0, INT32_MAX},
-        {"filter", 0, CLI_TEXT, &filter, "SELECTOR", "select by key, header or JSON field", 0, 0},
+        {"filter", 0, CLI_CONDITION, &filter, "SELECTOR", "select by key, header or JSON field", 0, 0},
         {"count", 'n', CLI_NUMBER, &c.count, "N", "exit after printing N records", 1, INT64_MAX},
         {"last", 0, CLI_NUMBER, &c.last, "N",
          "print the newest N records of all partitions together, and exit", 1, LAST_MAX},

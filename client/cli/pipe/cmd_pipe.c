@@ -156,7 +156,7 @@ static int run(const struct cli_command *self, int argc, char **argv)
          "print what the lines of standard input become; only schemas need a cluster", 0, 0},
         {"from-json", 0, CLI_FLAG, &from_json, NULL, "with --dry-run: read the output of `consume --json`", 0,
          0},
-        {"exit-at-end", 0, CLI_FLAG, &exits_at_end, NULL,
+        {"exit-at-end", 'e', CLI_FLAG, &exits_at_end, NULL,
          "exit when no input is left; open aggregates stay stored", 0, 0},
         QUEUE_TARGET_OPTIONS(s.target),
     };

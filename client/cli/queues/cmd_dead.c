@@ -8,6 +8,7 @@
 #include "client/cli/util/progress.h"
 
 #include "proto/queue/death.h"
+#include "proto/util/minmax.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
 
@@ -22,12 +23,12 @@ struct dead_letters {
 
 /* clang-format off */
 #define HOLDER_OPTIONS(d)                                                                                    \
-    {"source", 0, CLI_TEXT, &(d).selection.queue, "QUEUE", "the queue that holds the dead letters, if the "  \
+    {"source", 0, CLI_CONDITION, &(d).selection.queue, "QUEUE", "the queue that holds the dead letters, if the "  \
      "settings and bindings do not determine it", 0, 0},                                                     \
     QUEUE_TARGET_OPTIONS((d).session.target)
 #define DEAD_OPTIONS(d)                                                                                      \
     SELECTION_OPTIONS((d).selection),                                                                        \
-    {"reason", 0, CLI_TEXT, &(d).selection.reason, "REASON", "select by reason: rejected, delivery_limit, "  \
+    {"reason", 0, CLI_CONDITION, &(d).selection.reason, "REASON", "select by reason: rejected, delivery_limit, "  \
      "expired or maxlen", 0, 0},                                                                             \
     HOLDER_OPTIONS(d)
 /* clang-format on */
@@ -319,14 +320,26 @@ static int wait_or_cancel(const struct cli_command *self, int argc, char **argv)
     return finish_redrive(self, &d, status, task, cancels ? GOAL_ENDED : GOAL_COMPLETED);
 }
 
+/* "moved" includes the messages that still wait for their target. */
+static void arrived_cell(struct cli_table *table, const json_t *task)
+{
+    int64_t moved = cli_member_integer(task, "moved"), moving = cli_member_integer(task, "moving");
+    cli_table_count(table, moved > 0 && moving > 0 ? moved - min_i64(moved, moving) : moved);
+}
+
 static int list_redrives(const struct cli_command *self, int argc, char **argv)
 {
     static const struct cli_column columns[] = {
-        {"ID", "id", .format = COLUMN_TEXT},           {"STATE", "state", .format = COLUMN_TEXT},
-        {"AGE", "started_ms", .format = COLUMN_AGE},   {"MOVED", "moved", .format = COLUMN_COUNT},
-        {"TOTAL", "total", .format = COLUMN_COUNT},    {"FROM", "dead_from", .format = COLUMN_OPTIONAL},
-        {"TO", "to", .format = COLUMN_OPTIONAL},       {"FILTER", "filter", .format = COLUMN_OPTIONAL},
-        {"ERROR", "error", .format = COLUMN_OPTIONAL}, {0},
+        {"ID", "id", .format = COLUMN_TEXT},
+        {"STATE", "state", .format = COLUMN_TEXT},
+        {"AGE", "started_ms", .format = COLUMN_AGE},
+        {"MOVED", .format = COLUMN_COUNT, .cell = arrived_cell},
+        {"TOTAL", "total", .format = COLUMN_COUNT},
+        {"FROM", "dead_from", .format = COLUMN_OPTIONAL},
+        {"TO", "to", .format = COLUMN_OPTIONAL},
+        {"FILTER", "filter", .format = COLUMN_OPTIONAL},
+        {"ERROR", "error", .format = COLUMN_OPTIONAL},
+        {0},
     };
     static const struct cli_operation list = {"listRedrives", .columns = columns, .text = "no redrives"};
     struct dead_letters d = {.session = CLI_SESSION};

@@ -21,6 +21,13 @@ struct setting_options {
     struct cli_list labels; /* Each is KEY=VALUE. */
 };
 
+static char letter_of(const char *setting)
+{
+    bool has_letter = strcmp(setting, "replicas") == 0 || strcmp(setting, "partitions") == 0 ||
+                      strcmp(setting, "topic") == 0;
+    return has_letter ? setting[0] : 0;
+}
+
 static void add_options(struct setting_options *o, bool includes_fixed, const struct cli_option *others,
                         size_t other_count)
 {
@@ -37,7 +44,7 @@ static void add_options(struct setting_options *o, bool includes_fixed, const st
                  key->help + 1, allowed);
         bool is_boolean = strcmp(allowed, "false, true") == 0;
         o->options[o->count++] = (struct cli_option){key->name,
-                                                     strcmp(key->name, "replicas") == 0 ? 'r' : 0,
+                                                     letter_of(key->name),
                                                      is_boolean ? CLI_BOOLEAN : CLI_TEXT,
                                                      &o->values[i],
                                                      is_boolean ? "[VALUE]" : "VALUE",

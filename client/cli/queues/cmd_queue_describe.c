@@ -41,13 +41,27 @@ static void oldest_cell(struct cli_table *table, const json_t *q)
     cli_table_cell(table, "%s", oldest_of(text, q));
 }
 
+/* A dead-letter queue with another name than the default one may be shared. */
+static bool may_share_dead_letters(const json_t *q)
+{
+    const char *name = cli_member_text(q, "name"), *dead = cli_member_text(q, "dead_letter_queue");
+    return cli_member_integer(q, "dead_letters") > 0 &&
+           (strncmp(dead, name, strlen(name)) != 0 || strcmp(dead + strlen(name), ".dead") != 0);
+}
+
 static void note_cell(struct cli_table *table, const json_t *q)
 {
-    cli_table_cell(table, "%s",
-                   is_paused_by(q, "breaker")            ? "paused by its breaker"
-                   : is_paused_by(q, "true")             ? "paused"
-                   : cli_member_is_true(q, "state_full") ? "too many unsettled messages"
-                                                         : "");
+    char text[DISPLAY_TEXT_SIZE];
+    if (is_paused_by(q, "breaker") || is_paused_by(q, "true"))
+        cli_table_cell(table, "paused%s", is_paused_by(q, "breaker") ? " by its breaker" : "");
+    else if (cli_member_is_true(q, "state_full"))
+        cli_table_cell(table, "too many unsettled messages");
+    else if (cli_member_integer(q, "moving") > 0)
+        cli_table_cell(table, "%s moving to another queue", count_of(text, q, "moving"));
+    else if (may_share_dead_letters(q))
+        cli_table_cell(table, "DEAD counts all of %s", cli_member_text(q, "dead_letter_queue"));
+    else
+        cli_table_cell(table, "%s", "");
 }
 
 static const struct cli_column queue_columns[] = {

@@ -18,9 +18,9 @@ struct selection {
 
 /* clang-format off */
 #define SELECTION_OPTIONS(selection)                                                                         \
-    {"id", 0, CLI_TEXT, &(selection).id, "ID", "select one message: PARTITION:OFFSET, or its message id",    \
+    {"id", 0, CLI_CONDITION, &(selection).id, "ID", "select one message: PARTITION:OFFSET, or its message id",    \
      0, 0},                                                                                                  \
-    {"filter", 0, CLI_TEXT, &(selection).filter, "SELECTOR", "select by key, header or JSON field", 0, 0}
+    {"filter", 0, CLI_CONDITION, &(selection).filter, "SELECTOR", "select by key, header or JSON field", 0, 0}
 /* clang-format on */
 
 enum { SCAN_PAGE_MAX = 1000 }; /* The largest `limit` of an operation. */

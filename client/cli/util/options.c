@@ -99,12 +99,26 @@ static bool parse_in_range(const struct cli_command *command, const struct cli_o
     return true;
 }
 
+static bool store_condition(const struct cli_command *command, const struct cli_option *option,
+                            const char *text)
+{
+    const char **value = option->value;
+    bool is_valid = text[0] != 0 && *value == NULL;
+    if (!is_valid)
+        cli_error(command, "--%s %s", option->name,
+                  *value != NULL ? "may be given only once" : "must not be empty");
+    *value = text;
+    return is_valid;
+}
+
 static bool store_value(const struct cli_command *command, const struct cli_option *option, const char *text)
 {
     switch (option->kind) {
     case CLI_FLAG:
         *(bool *)option->value = true;
         return true;
+    case CLI_CONDITION:
+        return store_condition(command, option, text);
     case CLI_TEXT:
     case CLI_BOOLEAN:
         *(const char **)option->value = text;
@@ -119,7 +133,7 @@ static bool store_value(const struct cli_command *command, const struct cli_opti
 
 const char *cli_option_default(const struct cli_option *o, char *out, size_t size)
 {
-    bool is_text = o->kind == CLI_TEXT || o->kind == CLI_BOOLEAN;
+    bool is_text = o->kind == CLI_TEXT || o->kind == CLI_CONDITION || o->kind == CLI_BOOLEAN;
     int64_t number = is_text || o->kind == CLI_FLAG || o->kind == CLI_LIST ? 0 : *(int64_t *)o->value;
     out[0] = 0;
     if (is_text && *(const char **)o->value != NULL) {

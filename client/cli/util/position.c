@@ -15,8 +15,9 @@ bool position_parse_time(const char *text, int64_t *milliseconds)
         struct tm parts = {0};
         const char *end = strptime(text, formats[i], &parts);
         if (end != NULL && (*end == 0 || strcmp(end, "Z") == 0)) {
+            int month = parts.tm_mon;
             *milliseconds = (int64_t)timegm(&parts) * 1000;
-            return true;
+            return parts.tm_mon == month; /* timegm turns February 31 into a day in March. */
         }
     }
     int64_t ago = 0;

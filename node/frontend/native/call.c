@@ -4,6 +4,7 @@
 #include "node/api/problem.h"
 #include "node/frontend/common/json_count.h"
 #include "node/frontend/native/dispatch.h"
+#include "proto/util/units.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -45,6 +46,10 @@ static void fail(struct request *r, const struct api_operation *operation, int e
 {
     const Flotilla__CallRequest *m = r->message;
     enum error_class class = error_class_of(error);
+    Flotilla__Status status = status_make(error, detail);
+    /* The client's time is used up. A retry would find a new topic, and hide that it has no leaders. */
+    status.is_final = error == ERR_TIMED_OUT && m->timeout_ms > 0 &&
+                      env_clock_ns(r->server->env) - r->started_ns >= (m->timeout_ms - 1) * NS_PER_MS;
     bool is_repeated_change = m->is_retry && !operation_is_read(operation);
     if (is_repeated_change && error == operation->error_if_done)
         respond(r, NULL);
@@ -54,7 +59,7 @@ static void fail(struct request *r, const struct api_operation *operation, int e
     else if (is_repeated_change && class != ERROR_RETRIABLE && class != ERROR_OUTCOME_UNKNOWN)
         fail_as_unknown(r, "its response was lost, and its retry failed: ", detail);
     else
-        request_fail(r, error, detail);
+        request_fail_status(r, &status);
 }
 
 static void on_done(void *data, unsigned status, json_t *body)

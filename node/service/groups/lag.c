@@ -67,6 +67,7 @@ static void run(struct partition_call *base, struct partition *partition)
     }
     struct age_lookup *lookup = memory_zalloc(sizeof(*lookup));
     lookup->call = call;
+    lookup->fetch.is_probe = true;
     lookup->fetch.isolation = (struct isolation){.read_committed = true, .is_filtered = true};
     partition_fetch(partition, &lookup->fetch, call->end_offset - call->lag, ONE_BATCH, NULL, on_read);
 }

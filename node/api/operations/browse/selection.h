@@ -9,7 +9,7 @@
 extern const struct field message_position_fields[];
 
 #define SELECTION_FIELDS                                                                                     \
-    STRING_IN("filter", OPTIONAL, 0, SELECTOR_TEXT_MAX, "Selects messages, in the SQL syntax of filters."),  \
+    STRING_IN("filter", OPTIONAL, 1, SELECTOR_TEXT_MAX, "Selects messages, in the SQL syntax of filters."),  \
         STRING_IN("dead_from", OPTIONAL, 1, QUEUE_NAME_MAX, "Selects only the dead letters of this queue."), \
         STRING("reason", OPTIONAL, "Selects dead letters by reason: " DEATH_REASON_NAMES "."),               \
         STRING_IN("message_id", OPTIONAL, 1, SELECTOR_TEXT_MAX, "Selects the messages with this id.")

@@ -153,7 +153,7 @@ static void delete_queue(struct inspect_op *op)
     const struct queue_stats *stats = &op->req->stats;
     if (op->if_unused && stats->consumers > 0) {
         finish(op, ERR_IN_USE, "queue '%s' in vhost '%s' in use", q->name, q->vhost);
-    } else if (op->if_empty && stats->ready + stats->delayed > 0) {
+    } else if (op->if_empty && stats->ready + stats->delayed + stats->moving > 0) {
         finish(op, ERR_QUEUE_NOT_EMPTY, "queue '%s' in vhost '%s' not empty", q->name, q->vhost);
     } else {
         stop_waiting(op);
