@@ -11,6 +11,7 @@ import re
 import shutil
 import signal
 import socket
+import subprocess
 import sys
 import tempfile
 import urllib.parse
@@ -99,11 +100,8 @@ def check_bytes_that_are_not_utf8(c, api):
     record = api("GET", "/topics/t/partitions/0/records?last=1")["records"][0]
     assert (record["key_base64"], record["value_base64"]) == ("ww==", "/w==")
     assert record["headers"] == [{"name_base64": "/g==", "value_base64": "/Q=="}]
-    c.tool("queue", "create", b"a\xff")
-    c.tool("exchange", "create", b"a\xff", "--type", "headers")
-    c.tool("exchange", "bind", b"a\xff", b"a\xff", "--routing-key", b"\xff", "--match", b"\xff=1", "--match", b"b=\xff")
-    for path, field in (("/queues", "name"), ("/exchanges", "name"), ("/bindings", "source")):
-        assert "a?" in [item[field] for item in api("GET", path)["items"]]
+    tool = subprocess.run(["flotilla", "queue", "create", b"a\xff"], env=c.environment, capture_output=True)
+    assert tool.returncode == 1 and b"must be UTF-8" in tool.stderr, tool
     assert status_of(send(api, "GET /v1/topics?" + "é" * 49 + "xé=1")) == 400  # The detail cuts the last character.
 
 
