@@ -1,4 +1,4 @@
-// The subjects of the schema registry, and one subject (docs/reference/schema-registry-api.md).
+// The subjects of the schema registry, and one subject (docs/reference/schema-registry.md).
 import { askToDelete } from '../components/deletion.js';
 import { ask } from '../components/dialog.js';
 import { change, path, request, session, withQuery } from '../core/api.js';
