@@ -1,5 +1,5 @@
 /* The generation of a data directory, with which peers recognize an outdated copy of it
- * (docs/decisions/0080-generations.md). */
+ * (docs/decisions/0028-the-last-copy-is-kept.md). */
 #ifndef PROTO_GENERATION_H
 #define PROTO_GENERATION_H
 

@@ -1,4 +1,4 @@
-/* Decides which wall-clock time a node uses and whether it may delete data by age (docs/decisions/0029).
+/* Decides which wall-clock time a node uses and whether it may delete data by age (decision 20).
  * Pure: the caller passes the clock readings.
  *
  * Every wall clock, local or remote, is kept as an offset from the local uptime, which never steps. A step of

@@ -11,7 +11,7 @@ enum problem_severity {
     SEVERITY_NOT_READY, /* The node cannot serve all of its replicas, so /readyz fails. */
 };
 
-/* Each row is X(NAME, code, severity, advice). The codes are public: docs/reference/problems.md lists them.
+/* Each row is X(NAME, code, severity, advice). The codes are public: docs/reference/alerts.md lists them.
  */
 #define PROBLEM_TABLE(X)                                                                                     \
     X(STARTING, "starting", NOT_READY, "Wait. If this lasts, read the node's log.")                          \

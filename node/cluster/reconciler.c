@@ -536,7 +536,7 @@ static void check_orphans(struct cluster *c)
 
 /* Marks the replica as wiped if the journal has no state for it. The old disk may have held the replica, so
  * it must not vote or lead until a leader has brought it up to date. A partition with a single replica has no
- * other leader and restarts empty (docs/decisions/0015). */
+ * other leader and restarts empty (decision 15). */
 static void mark_wiped(struct cluster *c, const struct partition_meta *partition)
 {
     struct journal_group state;

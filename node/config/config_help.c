@@ -160,7 +160,7 @@ static const char table_tail[] =
     "the additional\n"
     "listeners, and then start the new clients.\n"
     "\n"
-    "`max-connections` and `memory-bytes` apply to all native and Kafka listeners together.\n"
+    "`max-connections` and `memory-bytes` apply to all native, Kafka, AMQP and NATS listeners together.\n"
     "\n"
     "The peer port is not a listener. A node binds `listen-host` on `peer-port`, and the other nodes connect "
     "to its entry\n"

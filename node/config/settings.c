@@ -67,7 +67,7 @@ static const struct setting table[] = {
      "Port for connections from other nodes. 0 selects any free port. A single node without peer credentials "
      "binds it to loopback, unless it has insecure and lists itself in peers."},
     {"http-port", SETTING_PORT, FIELD(http_port), 0, 65535, "9392", NULL,
-     "Port for /livez, /readyz and /metrics. 0 selects any free port."},
+     "Port for the console, the HTTP API, /livez, /readyz and /metrics. 0 selects any free port."},
     {"kafka-port", SETTING_PORT, FIELD(kafka_port), 0, 65535, "9092", NULL,
      "Port for the Kafka protocol. 0 selects any free port."},
     {"amqp-port", SETTING_PORT, FIELD(amqp_port), 0, 65535, "5672", NULL,
@@ -232,8 +232,8 @@ static const struct setting table[] = {
      "maximum is lowered to it."},
     {"throttle-max-bytes-per-second", SETTING_SIZE, FIELD(throttle_max_bytes_per_s), CONFIG_THROTTLE_LOWEST,
      CONFIG_THROTTLE_HIGHEST, "1GiB", NULL,
-     "Highest rate of background I/O: catch-up, scrubbing, and fetches that miss the page cache. Urgent "
-     "repairs run at this rate. "
+     "Highest rate of background I/O: catch-up, compaction, scrubbing, and fetches that miss the page cache. "
+     "Urgent repairs run at this rate. "
      "The command flotilla cluster throttle changes both limits at run time."},
     {"catchup-bytes-per-second", SETTING_SIZE, FIELD(throttle_max_bytes_per_s), CONFIG_THROTTLE_LOWEST,
      CONFIG_THROTTLE_HIGHEST, "", "not set",

@@ -1,6 +1,6 @@
 /* The scrubber periodically reads all stored data at a low rate and verifies it. This detects corruption in
  * data that no client reads, while the other replicas still have intact copies. As with any other read,
- * corruption stops the replica, which is then repaired from the leader (docs/decisions/0013).
+ * corruption stops the replica, which is then repaired from the leader (decision 15).
  *
  * The scrubber visits one partition at a time, with one read in flight per node. Its progress is not
  * persisted: after a restart, a new pass begins after a tenth of the interval. It skips entries that are not

@@ -12,7 +12,7 @@
  *   requests   matched with a response, with a timeout and with flow control on both nodes
  *
  * Connections may use TLS 1.3, with certificates of the cluster's CA or with a shared secret (enum
- * peer_security, docs/decisions/0042-peer-credentials.md).
+ * peer_security, docs/decisions/0042-tls-and-peer-credentials.md).
  *
  * Invariants:
  * - Frames to one peer arrive in the order in which they were sent, but any of them may be lost.

@@ -1,4 +1,5 @@
-/* The audit log: one JSON object per line for each login, denial and change (docs/reference/audit-log.md).
+/* The audit log: one JSON object per line for each login, denial and change
+ * (docs/reference/authentication.md).
  *
  * Events are encoded on the event loop into a buffer of limited size, and a worker thread appends them to the
  * file. An event never blocks a request: if the buffer is full, the event is dropped and counted, and a later

@@ -1,5 +1,5 @@
 /* The history of a dead letter, stored in its headers as text that clients of any protocol can read
- * (docs/reference/dead-letters.md). The history has the content of RabbitMQ's x-death header.
+ * (docs/reference/messages.md). The history has the content of RabbitMQ's x-death header.
  *
  * All functions are pure and may be called on any thread. */
 #ifndef PROTO_QUEUE_DEATH_H

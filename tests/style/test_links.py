@@ -81,9 +81,8 @@ def main():
         path = ROOT / file
         found = list(broken_links(path)) if file.suffix == ".md" else []
         if path.name != "CHANGELOG.md":  # It may name files that no longer exist.
-            is_c = file.suffix in (".c", ".cc", ".h", ".proto")
-            found += [problem for problem in missing_documents(path) if not (is_c and "decisions/" in problem)]
-            found += [] if is_c else missing_decisions(path)
+            found += missing_documents(path)
+            found += missing_decisions(path)
             if file.suffix == ".md":
                 found += missing_sources(path, suffixes)
         problems += [f"{file}: {problem}" for problem in found]

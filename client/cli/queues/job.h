@@ -1,5 +1,5 @@
 /* Runs a command for one message, with the body on its standard input and the message's other fields in its
- * environment (docs/reference/queue-commands.md). Several threads may run jobs concurrently. */
+ * environment (docs/reference/command-line.md). Several threads may run jobs concurrently. */
 #ifndef CLI_QUEUES_JOB_H
 #define CLI_QUEUES_JOB_H
 

@@ -1,4 +1,4 @@
-/* The balancer's decisions, as a pure function (docs/decisions/0079). The planner receives a description of
+/* The balancer's decisions, as a pure function (decision 78). The planner receives a description of
  * the nodes and partitions, and returns a plan: a list of new targets. It uses no I/O, clock or randomness,
  * and may run on any thread.
  *

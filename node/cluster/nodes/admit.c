@@ -162,7 +162,7 @@ static bool add_node(struct controller_request *r, const struct matches *found)
     return controller_propose(r, &command);
 }
 
-/* The node keeps its state and its replicas, which it refills as wiped ones (docs/decisions/0015). */
+/* The node keeps its state and its replicas, which it refills as wiped ones (decision 15). */
 static bool readmit_node(struct controller_request *r, const struct matches *found,
                          const struct node_meta *node)
 {

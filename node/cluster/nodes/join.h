@@ -1,4 +1,5 @@
-/* The cluster's side of a join (docs/decisions/0077-joining.md); node/app/join.h has the new node's side.
+/* The cluster's side of a join (docs/decisions/0076-address-book.md); node/app/join.h has the new node's
+ * side.
  *
  *   1. A member receives the request on its peer port, checks what it can, and forwards it (join.c).
  *   2. The controller commits AddNode, or ReadmitNode for a node that has lost its disk (admit.c).

@@ -1,4 +1,4 @@
-/* Removes nodes from the cluster (docs/decisions/0078-voters-and-leaving-nodes.md).
+/* Removes nodes from the cluster (docs/decisions/0078-moves-voters-and-leaving-nodes.md).
  *
  *     ACTIVE --decommission--> LEAVING --no replica, no vote--> retired
  *            <-----cancel-----

@@ -1,6 +1,6 @@
 /* Commits that do not wait for the leader's disk. An entry is committed once a majority has stored it, even
  * if that majority excludes the leader (Ongaro, "Consensus: Bridging Theory and Practice", 10.2.1). A short
- * stall of the leader's disk therefore does not delay producers. Decision 24 explains the consequences. */
+ * stall of the leader's disk therefore does not delay producers. Decision 35 explains the consequences. */
 #include "node/consensus/libraft/instance.h"
 
 /* Maximum total size, over all Raft groups, of the entries that are committed but not yet durable on this

@@ -1,6 +1,6 @@
 /* Recovery of a Raft group's only replica. There is no other replica to repair it from, and refusing to vote
  * would make the remaining data unavailable too. It therefore continues with the intact part of its log.
- * After a loss in the WAL, it does so only on the operator's command (decision 74).
+ * After a loss in the WAL, it does so only on the operator's command (decision 69).
  *
  * The state machine is restored from the newest snapshot, which may be beyond the end of that log. The
  * snapshot's position is then moved back to the end of the log, so that the new entries that replace the lost

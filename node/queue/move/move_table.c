@@ -1,4 +1,4 @@
-/* An operation is a type byte followed by varints (docs/internals/queue-moves.md). */
+/* An operation is a type byte followed by varints (docs/internals/queues.md). */
 #include "node/queue/move/move_table.h"
 
 #include "node/queue/move/letter.h"

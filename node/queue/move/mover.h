@@ -4,7 +4,7 @@
  * The source commits the target logs of each message, with the next sequence number of each pair of source
  * and target. It then sends the records. The target appends them together with a tied entry that stores the
  * highest sequence number, so it can drop repetitions. Finally the source settles the message. See
- * docs/internals/queue-moves.md.
+ * docs/internals/queues.md.
  *
  * The mover's replicated state is a section of the engine's state entries and snapshot. Internal to
  * node/queue. */

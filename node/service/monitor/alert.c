@@ -38,7 +38,7 @@ static const struct alert_rule rules[] = {
 
     /* The problems of cluster/health.h, which has their advice. The first four are normal for a short time.
      */
-    {"starting", ALERT_ON_NODE, WARNING, 30000, 1400, "reference/problems.md", NULL},
+    {"starting", ALERT_ON_NODE, WARNING, 30000, 1400, "reference/alerts.md#problem-codes", NULL},
     {"joining", ALERT_ON_NODE, WARNING, 30000, 1400, "how-to/nodes.md#add-a-node", NULL},
     {"catching_up", ALERT_ON_NODE, WARNING, 30000, 1400, "how-to/repair-corruption.md#restart-a-failed-node",
      NULL},
@@ -46,7 +46,7 @@ static const struct alert_rule rules[] = {
     {"awaiting_bootstrap", ALERT_ON_NODE, ERROR, 10000, 400, "how-to/deploy.md#bootstrap-a-new-cluster",
      NULL},
     {"no_majority", ALERT_ON_NODE, ERROR, 2000, 400, "how-to/lost-majority.md", NULL},
-    {"no_controller", ALERT_ON_NODE, ERROR, 5000, 400, "reference/problems.md", NULL},
+    {"no_controller", ALERT_ON_NODE, ERROR, 5000, 400, "reference/alerts.md#problem-codes", NULL},
     {"disk_failed", ALERT_ON_NODE, ERROR, 0, 10000, "how-to/repair-corruption.md#a-failing-disk", NULL},
     {"replica_stopped", ALERT_ON_NODE, ERROR, 3000, 10000, "how-to/repair-corruption.md", NULL},
     {"replica_contradicted", ALERT_ON_NODE, ERROR, 0, 10000,

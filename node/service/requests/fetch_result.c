@@ -52,7 +52,7 @@ static void on_scanned(struct inspect_req *scan, int status)
     }
 }
 
-/* A time that no majority confirms may be far ahead (docs/decisions/0029). */
+/* A time that no majority confirms may be far ahead (decision 20). */
 static bool has_expired(const struct result_req *req)
 {
     const struct cluster *cluster = req->session->service->cluster;

@@ -1,5 +1,5 @@
 /* Requests whose replies are stored, for callers that keep no connection
- * (docs/decisions/0085-results-are-messages.md).
+ * (docs/decisions/0084-webhooks-and-results.md).
  *
  *      request_submit --> queue --> worker --> result address --> RESULTS_QUEUE   <-- result_fetch
  *                                                             --> CALLBACKS_QUEUE --> webhooks.h

@@ -2,7 +2,7 @@
  * rolled back to copies taken during the fault phase. Acknowledged records may then be lost, so the other
  * checkers no longer apply. The scenario verifies the guarantees of decision 28:
  * - Wiped nodes do not bootstrap a new cluster.
- * - A survivor that keeps running rejects the nodes whose copies are outdated (decision 80).
+ * - A survivor that keeps running rejects the nodes whose copies are outdated (decision 28).
  * - After the operator's forced recovery the cluster converges, and every surviving replica still has all its
  *   committed entries.
  *

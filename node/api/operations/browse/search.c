@@ -1,5 +1,5 @@
 /* Searches a topic: a k-way merge of its partitions by timestamp
- * (docs/decisions/0088-browsing-keeps-no-state.md).
+ * (docs/decisions/0086-http-clients-keep-the-state.md).
  *
  * Each partition is a *source*, whose *rank* is the time of its next record. In each round, the leaders
  * perform a step (service/data/search.h) for the sources with the lowest ranks. The merge then takes matches

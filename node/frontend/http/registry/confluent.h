@@ -1,4 +1,4 @@
-/* The REST API of Confluent Schema Registry (docs/reference/schema-registry-api.md), as a dialect of the HTTP
+/* The REST API of Confluent Schema Registry (docs/reference/schema-registry.md), as a dialect of the HTTP
  * API. operations.c translates requests and results, and confluent.c has the paths and the error format. */
 #ifndef FRONTEND_HTTP_REGISTRY_CONFLUENT_H
 #define FRONTEND_HTTP_REGISTRY_CONFLUENT_H

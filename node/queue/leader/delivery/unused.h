@@ -1,4 +1,4 @@
-/* Decides when `auto-delete` or `expires` ends a queue (decision 115). The leader first commits the flag
+/* Decides when `auto-delete` or `expires` ends a queue (decision 112). The leader first commits the flag
  * QUEUE_DOOMED, and only then asks for the deletion. No leader can thus confirm a consumer or a declaration
  * that this deletion would remove. */
 #ifndef QUEUE_LEADER_DELIVERY_UNUSED_H

@@ -1,4 +1,4 @@
-/* Orders a declaration and the cleanup of the object's former users (decision 115). A client that repeats its
+/* Orders a declaration and the cleanup of the object's former users (decision 112). A client that repeats its
  * declarations after a cancellation, a crash or a stall must not get an object that is about to be deleted.
  */
 #include "node/env/sabotage.h"
