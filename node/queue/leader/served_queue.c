@@ -45,7 +45,6 @@ static void apply_settings(struct served_queue *q, const struct queue_meta *meta
     q->settings.topic = q->settings.filter = q->settings.start_offsets = q->settings.dead_letter_queue = NULL;
     q->settings.dead_letter_exchange = q->settings.dead_letter_routing_key = NULL;
     q->settings.webhook_url = q->settings.webhook_secret = q->settings.callback_secret = NULL;
-    q->has_webhook = meta->settings.webhook_url != NULL;
     served_queue_set_flag(q, QUEUE_HOLDS_LOG, q->settings.hold || q->leader->log->is_private);
     limits_configure(q);
     holders_configure(q);

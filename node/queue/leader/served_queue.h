@@ -59,7 +59,6 @@ struct served_queue {
     uint64_t changed;               /* As in struct queue_meta. */
     uint32_t partitions;            /* The number of the queue's logs. */
     bool is_inbox;
-    bool has_webhook;
 
     unsigned reads_left; /* In the current step. */
     bool is_waiting;

@@ -279,7 +279,7 @@ static void alter(struct queue_operator *o, const struct definition *d)
 
 static json_t *select_messages(struct queue_operator *o, const struct definition *d)
 {
-    return json_pack("{ss ss}", "queue", d->name, "filter", draw(o, 2) == 0 ? HEADER_COLOR " <> '1'" : "");
+    return json_pack("{ss ss*}", "queue", d->name, "filter", draw(o, 2) == 0 ? HEADER_COLOR " <> '1'" : NULL);
 }
 
 static void scan(struct queue_operator *o, const struct definition *d, bool discards)
