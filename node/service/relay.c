@@ -61,8 +61,10 @@ int relay_send(const struct session *session, enum relay_channel channel, uint32
                void *data)
 {
     Flotilla__Relay__Client client = FLOTILLA__RELAY__CLIENT__INIT;
-    if (session->service->is_stopped)
+    if (session->service->is_stopped) {
+        slice_unref(&request);
         return ERR_UNREACHABLE;
+    }
     if (session->is_authenticated)
         client.user = (char *)(uintptr_t)session->user;
     client.peer = (char *)(uintptr_t)session->peer;
