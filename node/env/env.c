@@ -12,7 +12,7 @@ void env_init(struct env *env, const struct env_ops *ops)
     env->ops = ops;
     timer_heap_init(&env->timers);
     list_init(&env->deferred);
-    env->sabotage = 0;
+    env->sabotage = SABOTAGE_NONE;
     env->small_limits = 0;
     memset(env->limits_exceeded, 0, sizeof(env->limits_exceeded));
 }
@@ -24,7 +24,7 @@ void env_close(struct env *env)
 
 bool env_sabotaged(const struct env *env, enum sabotage sabotage)
 {
-    return (env->sabotage >> sabotage & 1) != 0;
+    return env->sabotage == sabotage;
 }
 
 size_t env_limit(const struct env *env, enum scaled_limit scaled_limit, size_t usual, size_t small)

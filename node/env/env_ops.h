@@ -52,7 +52,7 @@ struct env {
     struct http_client *http; /* See http/http_client.h. */
     struct timer_heap timers;
     struct list deferred;   /* Queue of struct env_task. */
-    sabotage_mask sabotage; /* Bit mask indexed by enum sabotage; 0 outside the simulator. */
+    enum sabotage sabotage; /* SABOTAGE_NONE outside the simulator. */
     /* Bit mask of the limits (limits.h) that are reduced; 0 outside the simulator. */
     unsigned small_limits;
     unsigned extra_feature_levels; /* Lets a test imitate a newer binary; otherwise 0. */

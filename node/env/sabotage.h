@@ -1,5 +1,5 @@
 /* A sabotage is a deliberate bug that the simulator can enable in a node to prove that its checkers detect
- * the broken guarantee. Each has one bit, which only the simulated environment sets, and is tested at the one
+ * the broken guarantee. Only tests set one, at most one per node, and each is tested at the one
  * place that implements the guarantee. The guards around libraft have separate switches (enum
  * consensus_guard). */
 #ifndef ENV_SABOTAGE_H
@@ -129,6 +129,15 @@
     X(SCHEMA_REVISION_IGNORED, "a schema is registered although its subject has changed since the check")    \
     X(STALE_CONTRACT, "a node rejects a message by a contract without catching up with the metadata")        \
     X(CHECK_OVERTAKEN, "a publisher's message overtakes one that is being checked against its contract")     \
+    X(LINK_NOT_BYPASSED, "nodes whose direct link has failed do not connect through a third")                \
+    X(SLOW_DISK_LEADS, "a node with a slow disk keeps its leaderships")                                      \
+    X(ELECTIONS_UNLIMITED, "a node starts any number of elections at the same time")                         \
+    X(FROZEN_UNNOTICED, "followers do not act on the verdict that their leader's node is frozen")            \
+    X(FALSE_VERDICT, "a node is suspected without regard to the measured delays")                            \
+    X(WORK_UNLIMITED, "work that a client causes does not yield")                                            \
+    X(SHARE_IGNORED, "one user may take all of a shared pool")                                               \
+    X(STORAGE_QUOTA_IGNORED, "a user over its storage quota may still write")                                \
+    X(SECRET_IN_CLEAR, "a secret is stored in the metadata without encryption")                              \
     X(COMPLETED_SYNCHRONOUSLY, "an append completes inside the submitting call")                             \
     X(COMPLETED_OUT_OF_ORDER, "appends are reported to libraft out of order")                                \
     X(APPEND_FAILS, "an append is reported to libraft as failed")                                            \
@@ -137,16 +146,12 @@
     X(SEND_FAILS, "a send failure is returned synchronously")
 
 enum sabotage {
+    SABOTAGE_NONE,
 #define X(name, text) SABOTAGE_##name,
     SABOTAGE_TABLE(X)
 #undef X
         SABOTAGES
 };
-
-/* A set of sabotages. */
-__extension__ typedef unsigned __int128 sabotage_mask;
-#define SABOTAGE_BIT(sabotage) ((sabotage_mask)1 << (sabotage))
-_Static_assert(SABOTAGES <= 8 * sizeof(sabotage_mask), "each sabotage needs a bit");
 
 /* Returns true if the sabotage is enabled, which never happens outside the simulator. [worker] */
 bool env_sabotaged(const struct env *env, enum sabotage sabotage);

@@ -86,7 +86,7 @@ struct sim_cluster_options {
     struct sim_storage_options storage;
     enum log_level log_level;
     unsigned guards_off;
-    sabotage_mask sabotage; /* The enabled sabotages. */
+    enum sabotage sabotage; /* The enabled sabotage. */
     /* A mask of the limits in node/env/limits.h that are lowered, so a short run reaches them. */
     unsigned small_limits;
     bool has_protocols; /* If true, the nodes listen for AMQP and NATS, and transient queues have little
@@ -106,7 +106,7 @@ struct sim_cluster {
     unsigned count;                           /* It includes the retired and lost nodes. */
     struct sim_node nodes[CLUSTER_MAX_NODES]; /* Indexed by node id - 1. */
     struct counters *counters;
-    sabotage_mask sabotage;
+    enum sabotage sabotage;
     unsigned small_limits;
     unsigned open_segments;
     struct cluster_observer observer;

@@ -53,7 +53,7 @@ static const char help[] =
     "  --ci               run the standard set of seeds and verify that it covers all required events\n"
     "\n"
     "Testing the checkers:\n"
-    "  --break LIST       enable sabotages, which are deliberate bugs (see --break help)\n"
+    "  --break NAME       enable a sabotage, which is a deliberate bug (see --break help)\n"
     "  --guards-off MASK  disable guards around libraft\n"
     "  --sabotage         enable each sabotage in turn and verify that a checker detects it\n"
     "  --only NAME        with --sabotage: test only this sabotage\n"
@@ -116,7 +116,7 @@ static bool parse_value(struct command *c, const char *name, const char *value)
     if (strcmp(name, "--scenario") == 0)
         return scenario_parse(value, &c->suite.run.scenario);
     if (strcmp(name, "--break") == 0)
-        return sabotages_parse(value, &c->suite.run.sabotage);
+        return sabotage_parse(value, &c->suite.run.sabotage);
     if (strcmp(name, "--seeds") == 0)
         return parse_seeds(&c->suite, value);
     if (strcmp(name, "--only") == 0) {

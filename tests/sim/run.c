@@ -41,23 +41,11 @@ enum {
     AUDIT_MS = 20000
 };
 
-static const sabotage_mask QUEUE_SABOTAGES =
-    (2 * SABOTAGE_BIT(SABOTAGE_PUBLISH_REPEATED) - SABOTAGE_BIT(SABOTAGE_LEASE_UNCOMMITTED)) |
-    (2 * SABOTAGE_BIT(SABOTAGE_QUEUE_DELAY_IGNORED) - SABOTAGE_BIT(SABOTAGE_IN_FLIGHT_UNLIMITED));
-static const sabotage_mask COMPACTION_SABOTAGES =
-    2 * SABOTAGE_BIT(SABOTAGE_TOMBSTONE_REMOVED_EARLY) - SABOTAGE_BIT(SABOTAGE_HORIZON_BY_TIME) +
-    SABOTAGE_BIT(SABOTAGE_COMPRESSED_UNTRACED) + SABOTAGE_BIT(SABOTAGE_TRACE_FAILURE_HIDDEN);
-static const sabotage_mask TRANSACTION_SABOTAGES = 2 * SABOTAGE_BIT(SABOTAGE_PENDING_OFFSET_VISIBLE) -
-                                                   SABOTAGE_BIT(SABOTAGE_BATCH_UNVERIFIED) +
-                                                   SABOTAGE_BIT(SABOTAGE_ABORTED_QUEUED);
-static const sabotage_mask MEMBERSHIP_SABOTAGES =
-    2 * SABOTAGE_BIT(SABOTAGE_RETIRED_ACCEPTED) - SABOTAGE_BIT(SABOTAGE_NEWCOMER_BOOTSTRAPS);
-static const sabotage_mask API_SABOTAGES =
-    2 * SABOTAGE_BIT(SABOTAGE_CANCEL_NOT_RELAYED) - SABOTAGE_BIT(SABOTAGE_KEY_NOT_REPLICATED);
-static const sabotage_mask PROTOCOL_SABOTAGES =
-    2 * SABOTAGE_BIT(SABOTAGE_CLEANUP_UNFENCED) - SABOTAGE_BIT(SABOTAGE_ROUTING_UNLEASED);
-static const sabotage_mask WAL_SABOTAGES =
-    2 * SABOTAGE_BIT(SABOTAGE_WAL_LOSS_IGNORED) - SABOTAGE_BIT(SABOTAGE_WAL_NOT_SYNCED);
+/* Returns true if `sabotage` is in the range from `first` to `last` of SABOTAGE_TABLE. */
+static bool is_between(enum sabotage sabotage, enum sabotage first, enum sabotage last)
+{
+    return sabotage >= first && sabotage <= last;
+}
 
 struct run {
     const struct run_options *options;
@@ -149,7 +137,7 @@ static unsigned member_count(const struct run_options *o)
 {
     if (o->members != 0)
         return o->members - 1;
-    return o->sabotage == 0 && o->guards_off == 0 ? members_of_seed(o->seed) : 0;
+    return o->sabotage == SABOTAGE_NONE && o->guards_off == 0 ? members_of_seed(o->seed) : 0;
 }
 
 /* Returns true if the run has Kafka clients. By default, runs with an even seed and no deliberate bug have
@@ -158,7 +146,7 @@ static bool has_kafka_clients(const struct run_options *o)
 {
     if (o->kafka != RUN_KAFKA_OF_SEED)
         return o->kafka == RUN_KAFKA_ON;
-    return o->sabotage == 0 && o->guards_off == 0 && o->seed % 2 == 0;
+    return o->sabotage == SABOTAGE_NONE && o->guards_off == 0 && o->seed % 2 == 0;
 }
 
 /* Returns true if the run has queues. By default, half of the runs without a deliberate bug have them, in a
@@ -169,8 +157,9 @@ static bool has_queues(const struct run_options *o)
         return false;
     if (o->queues != RUN_QUEUES_OF_SEED)
         return o->queues == RUN_QUEUES_ON;
-    if (o->sabotage != 0 || o->guards_off != 0)
-        return (o->sabotage & QUEUE_SABOTAGES) != 0;
+    if (o->sabotage != SABOTAGE_NONE || o->guards_off != 0)
+        return is_between(o->sabotage, SABOTAGE_LEASE_UNCOMMITTED, SABOTAGE_PUBLISH_REPEATED) ||
+               is_between(o->sabotage, SABOTAGE_IN_FLIGHT_UNLIMITED, SABOTAGE_QUEUE_DELAY_IGNORED);
     return o->seed / 4 % 2 == 0;
 }
 
@@ -178,39 +167,38 @@ static bool has_queues(const struct run_options *o)
  * deliberate bug do. */
 static bool has_webhooks(const struct run_options *o)
 {
-    const sabotage_mask own =
-        SABOTAGE_BIT(SABOTAGE_WEBHOOK_UNCONFIRMED) | SABOTAGE_BIT(SABOTAGE_RESULT_SKIPPED);
+    const bool is_own = o->sabotage == SABOTAGE_WEBHOOK_UNCONFIRMED || o->sabotage == SABOTAGE_RESULT_SKIPPED;
     if (has_queues(o))
         return false;
-    return o->sabotage != 0 || o->guards_off != 0 ? (o->sabotage & own) != 0 : o->seed / 2 % 2 == 0;
+    return o->sabotage != SABOTAGE_NONE || o->guards_off != 0 ? is_own : o->seed / 2 % 2 == 0;
 }
 
 /* Returns true if the run has a queue with a contract, as two sevenths of those without the queue workload
  * and without a deliberate bug do. */
 static bool has_checked_queues(const struct run_options *o)
 {
-    const sabotage_mask own = SABOTAGE_BIT(SABOTAGE_CHECK_OVERTAKEN);
+    const bool is_own = o->sabotage == SABOTAGE_CHECK_OVERTAKEN;
     if (has_queues(o))
         return false;
-    return o->sabotage != 0 || o->guards_off != 0 ? (o->sabotage & own) != 0 : o->seed % 7 >= 5;
+    return o->sabotage != SABOTAGE_NONE || o->guards_off != 0 ? is_own : o->seed % 7 >= 5;
 }
 
 /* Returns true if the run has subjects, as two fifths of those without a deliberate bug do. */
 static bool has_subjects(const struct run_options *o)
 {
-    const sabotage_mask own =
-        SABOTAGE_BIT(SABOTAGE_INTEREST_NOT_RESENT) | SABOTAGE_BIT(SABOTAGE_GROUP_SERVED_TWICE);
+    const bool is_own =
+        o->sabotage == SABOTAGE_INTEREST_NOT_RESENT || o->sabotage == SABOTAGE_GROUP_SERVED_TWICE;
     if (o->protocols == RUN_PROTOCOLS_ON)
         return false;
-    return o->sabotage != 0 || o->guards_off != 0 ? (o->sabotage & own) != 0 : o->seed % 5 >= 3;
+    return o->sabotage != SABOTAGE_NONE || o->guards_off != 0 ? is_own : o->seed % 5 >= 3;
 }
 
 /* Returns true if the run has schemas, as two sevenths of those without a deliberate bug do. */
 static bool has_schemas(const struct run_options *o)
 {
-    const sabotage_mask own =
-        SABOTAGE_BIT(SABOTAGE_SCHEMA_REVISION_IGNORED) | SABOTAGE_BIT(SABOTAGE_STALE_CONTRACT);
-    return o->sabotage != 0 || o->guards_off != 0 ? (o->sabotage & own) != 0 : o->seed % 7 < 2;
+    const bool is_own =
+        o->sabotage == SABOTAGE_SCHEMA_REVISION_IGNORED || o->sabotage == SABOTAGE_STALE_CONTRACT;
+    return o->sabotage != SABOTAGE_NONE || o->guards_off != 0 ? is_own : o->seed % 7 < 2;
 }
 
 /* Returns true if the run has transactions. By default, half of the runs without a deliberate bug do. */
@@ -218,8 +206,9 @@ static bool has_transactions(const struct run_options *o)
 {
     if (o->transactions != RUN_TRANSACTIONS_OF_SEED)
         return o->transactions == RUN_TRANSACTIONS_ON;
-    if (o->sabotage != 0 || o->guards_off != 0)
-        return (o->sabotage & TRANSACTION_SABOTAGES) != 0;
+    if (o->sabotage != SABOTAGE_NONE || o->guards_off != 0)
+        return is_between(o->sabotage, SABOTAGE_BATCH_UNVERIFIED, SABOTAGE_PENDING_OFFSET_VISIBLE) ||
+               o->sabotage == SABOTAGE_ABORTED_QUEUED;
     return o->seed / 8 % 2 == 0;
 }
 
@@ -228,16 +217,17 @@ static bool has_compaction(const struct run_options *o)
 {
     if (o->compaction != RUN_COMPACTION_OF_SEED)
         return o->compaction == RUN_COMPACTION_ON;
-    if (o->sabotage != 0 || o->guards_off != 0)
-        return (o->sabotage & COMPACTION_SABOTAGES) != 0;
+    if (o->sabotage != SABOTAGE_NONE || o->guards_off != 0)
+        return is_between(o->sabotage, SABOTAGE_HORIZON_BY_TIME, SABOTAGE_TOMBSTONE_REMOVED_EARLY) ||
+               is_between(o->sabotage, SABOTAGE_COMPRESSED_UNTRACED, SABOTAGE_TRACE_FAILURE_HIDDEN);
     return o->seed / 16 % 2 == 0;
 }
 
 /* Returns true if the run uses the HTTP API, as two fifths of those without a deliberate bug do. */
 static bool has_api(const struct run_options *o)
 {
-    if (o->sabotage != 0 || o->guards_off != 0)
-        return (o->sabotage & API_SABOTAGES) != 0;
+    if (o->sabotage != SABOTAGE_NONE || o->guards_off != 0)
+        return is_between(o->sabotage, SABOTAGE_KEY_NOT_REPLICATED, SABOTAGE_CANCEL_NOT_RELAYED);
     return o->seed % 5 < 2;
 }
 
@@ -247,8 +237,8 @@ static bool has_membership(const struct run_options *o)
 {
     if (o->membership != RUN_MEMBERSHIP_OF_SEED)
         return o->membership == RUN_MEMBERSHIP_ON;
-    if (o->sabotage != 0 || o->guards_off != 0)
-        return (o->sabotage & MEMBERSHIP_SABOTAGES) != 0;
+    if (o->sabotage != SABOTAGE_NONE || o->guards_off != 0)
+        return is_between(o->sabotage, SABOTAGE_NEWCOMER_BOOTSTRAPS, SABOTAGE_RETIRED_ACCEPTED);
     return o->seed % 7 % 2 == o->seed / 32 % 2 && o->scenario != SCENARIO_LOST_MAJORITY;
 }
 
@@ -256,8 +246,8 @@ static bool has_membership(const struct run_options *o)
 static bool has_events(const struct run *r)
 {
     const struct run_options *o = r->options;
-    if (o->sabotage != 0 || o->guards_off != 0)
-        return (o->sabotage & SABOTAGE_BIT(SABOTAGE_EVENTS_UNREAD)) != 0;
+    if (o->sabotage != SABOTAGE_NONE || o->guards_off != 0)
+        return o->sabotage == SABOTAGE_EVENTS_UNREAD;
     return !has_membership(o) && r->cluster.count >= 3 && r->scenario != SCENARIO_LOST_MAJORITY;
 }
 
@@ -268,7 +258,7 @@ static bool is_secure(const struct run_options *o)
         return false;
     if (o->security != RUN_SECURITY_OF_SEED)
         return o->security == RUN_SECURITY_ON;
-    return o->sabotage == 0 && o->guards_off == 0 && (o->seed % 3 == 1 || o->seed % 21 == 0);
+    return o->sabotage == SABOTAGE_NONE && o->guards_off == 0 && (o->seed % 3 == 1 || o->seed % 21 == 0);
 }
 
 /* Returns true if the run has the clients of the other protocols, which do not log in, and whose queues and
@@ -278,8 +268,8 @@ static bool has_protocols(const struct run_options *o)
 {
     if (o->protocols != RUN_PROTOCOLS_OF_SEED)
         return o->protocols == RUN_PROTOCOLS_ON;
-    if (o->sabotage != 0 || o->guards_off != 0)
-        return (o->sabotage & PROTOCOL_SABOTAGES) != 0;
+    if (o->sabotage != SABOTAGE_NONE || o->guards_off != 0)
+        return is_between(o->sabotage, SABOTAGE_ROUTING_UNLEASED, SABOTAGE_CLEANUP_UNFENCED);
     return !has_queues(o) && !has_subjects(o) && !is_secure(o) && o->seed / 3 % 3 != 0;
 }
 
@@ -302,7 +292,7 @@ static unsigned small_limits(const struct run_options *o)
     const unsigned of_workloads =
         (unsigned)(mixed >> 8) & ((has_queues(o) ? all & ~others & ~key_map & ~trace : 0) |
                                   (has_compaction(o) ? key_map | chunk | trace : 0));
-    if (o->sabotage != 0 || o->guards_off != 0)
+    if (o->sabotage != SABOTAGE_NONE || o->guards_off != 0)
         return of_workloads;
     return of_workloads | (mixed % 8 == 0  ? all
                            : mixed % 8 < 4 ? 1u << (mixed >> 3) % SCALED_LIMIT_PRIVATE_LOG
@@ -312,21 +302,21 @@ static unsigned small_limits(const struct run_options *o)
 /* Returns true if the run changes users, ACLs and quotas. Every fifth run does. */
 static bool changes_access(const struct run_options *o)
 {
-    const sabotage_mask bugs =
-        SABOTAGE_BIT(SABOTAGE_ACCESS_READY_EARLY) | SABOTAGE_BIT(SABOTAGE_ACCESS_CHANGE_REPEATED);
-    return o->sabotage != 0 || o->guards_off != 0 ? (o->sabotage & bugs) != 0 : o->seed % 5 == 2;
+    const bool is_own =
+        o->sabotage == SABOTAGE_ACCESS_READY_EARLY || o->sabotage == SABOTAGE_ACCESS_CHANGE_REPEATED;
+    return o->sabotage != SABOTAGE_NONE || o->guards_off != 0 ? is_own : o->seed % 5 == 2;
 }
 
 /* Adjusts the settings to a deliberate bug that most of them would hide. */
-static void expose_sabotage(struct sim_storage_options *o, sabotage_mask sabotage)
+static void expose_sabotage(struct sim_storage_options *o, enum sabotage sabotage)
 {
-    if ((sabotage & WAL_SABOTAGES) != 0 && o->wal_bytes == 0)
+    if (is_between(sabotage, SABOTAGE_WAL_NOT_SYNCED, SABOTAGE_WAL_LOSS_IGNORED) && o->wal_bytes == 0)
         o->wal_bytes = 1024 * 1024;
     /* The records of truncated entries must stay in the WAL until the next restart. */
-    if ((sabotage & SABOTAGE_BIT(SABOTAGE_WAL_FENCE_SKIPPED)) != 0)
+    if (sabotage == SABOTAGE_WAL_FENCE_SKIPPED)
         *o = (struct sim_storage_options){.wal_bytes = 8 * 1024 * 1024};
     /* The replay completes every torn write of entries that the WAL has. */
-    if ((sabotage & SABOTAGE_BIT(SABOTAGE_TORN_TAIL_ACCEPTED)) != 0)
+    if (sabotage == SABOTAGE_TORN_TAIL_ACCEPTED)
         o->wal_bytes = 0;
 }
 

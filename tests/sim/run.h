@@ -21,7 +21,7 @@ struct run_options {
     unsigned nodes;         /* Number of nodes, or 0 to derive it from the seed. */
     uint64_t faults;        /* The allowed faults, as a mask of 1 << enum fault. */
     unsigned guards_off;    /* The guards to disable, as a mask of enum consensus_guard. */
-    sabotage_mask sabotage; /* The deliberate bugs to enable. */
+    enum sabotage sabotage; /* The deliberate bug to enable. */
     unsigned clients;       /* Number of client machines, or 0 for the maximum. */
     /* 0 derives the number of native group members from the seed. N selects N - 1 members. */
     unsigned members;

@@ -14,9 +14,9 @@
 static const struct {
     const char *name;
     const char *text;
-} table[] = {
+} table[] = {{"NONE", "no bug"},
 #define X(name, text) {#name, text},
-    SABOTAGE_TABLE(X)
+             SABOTAGE_TABLE(X)
 #undef X
 };
 
@@ -29,17 +29,6 @@ static bool name_is(const char *upper, const char *text, size_t size)
         if (upper[i] != toupper((unsigned char)text[i]))
             return false;
     return i == size && upper[i] == '\0';
-}
-
-static bool add_name(const char *text, size_t size, sabotage_mask *mask)
-{
-    for (unsigned i = 0; i < SABOTAGES; i++) {
-        if (!name_is(table[i].name, text, size))
-            continue;
-        *mask |= SABOTAGE_BIT(i);
-        return true;
-    }
-    return false;
 }
 
 static int print_name(unsigned sabotage)
@@ -60,30 +49,18 @@ static void list_names(void)
     }
 }
 
-void sabotages_print(sabotage_mask mask)
+void sabotage_print(enum sabotage sabotage)
 {
-    const char *separator = "";
-    for (unsigned i = 0; i < SABOTAGES; i++) {
-        if ((mask & SABOTAGE_BIT(i)) == 0)
-            continue;
-        printf("%s", separator);
-        print_name(i);
-        separator = ",";
-    }
+    print_name(sabotage);
 }
 
-bool sabotages_parse(const char *text, sabotage_mask *mask)
+bool sabotage_parse(const char *text, enum sabotage *sabotage)
 {
-    *mask = 0;
-    while (*text != '\0') {
-        size_t size = strcspn(text, ",");
-        if (!add_name(text, size, mask)) {
-            list_names();
-            return false;
-        }
-        text += size + (text[size] == ',');
-    }
-    return true;
+    for (*sabotage = SABOTAGE_NONE; *sabotage < SABOTAGES; (*sabotage)++)
+        if (name_is(table[*sabotage].name, text, strlen(text)))
+            return true;
+    list_names();
+    return false;
 }
 
 /* ---- running the sabotages ---- */
@@ -159,7 +136,7 @@ static double average_seeds_until_caught(const struct suite_options *o, const st
                                   .members = 1 + members_for(p->sabotage),
                                   .kafka = kafka_for(p->sabotage),
                                   .security = security_for(p->sabotage),
-                                  .sabotage = SABOTAGE_BIT(p->sabotage)};
+                                  .sabotage = p->sabotage};
         unsigned seeds = seeds_until_caught(o, &run, violation);
         if (seeds == 0)
             return 0;

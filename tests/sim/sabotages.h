@@ -5,10 +5,9 @@
 
 #include "node/env/sabotage.h"
 
-/* Parses a list such as "vote_forgotten,ack_before_sync". If a name is unknown, it prints all valid names and
- * returns false. */
-bool sabotages_parse(const char *text, sabotage_mask *mask);
-/* Prints the list that sabotages_parse accepts, without a newline. */
-void sabotages_print(sabotage_mask mask);
+/* Parses a name such as "vote_forgotten". If it is unknown, prints all valid names and returns false. */
+bool sabotage_parse(const char *text, enum sabotage *sabotage);
+/* Prints the name that sabotage_parse accepts, without a newline. */
+void sabotage_print(enum sabotage sabotage);
 
 #endif

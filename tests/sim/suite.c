@@ -217,9 +217,9 @@ void suite_print_replay(const struct run_options *o)
         printf(" --duration-ms %" PRIu64, o->duration_ms);
     if (o->guards_off != 0)
         printf(" --guards-off 0x%x", o->guards_off);
-    if (o->sabotage != 0) {
+    if (o->sabotage != SABOTAGE_NONE) {
         printf(" --break ");
-        sabotages_print(o->sabotage);
+        sabotage_print(o->sabotage);
     }
     print_faults(o->faults);
     printf("\n");

@@ -43,7 +43,7 @@ static void print_state(struct one_group *r)
 /* The defects that a run introduces on purpose. */
 struct broken {
     unsigned guards;        /* Disabled guards, as a mask of enum consensus_guard. */
-    sabotage_mask sabotage; /* Contract violations. */
+    enum sabotage sabotage; /* Contract violations. */
 };
 
 /* Runs one seed. Returns true if it found no violation. */
@@ -130,20 +130,20 @@ static const struct omission {
     {{GUARD_LOG_START, 0}, "log_start (G13)", SCENARIO(LOST_RESPONSE)},
     {{GUARD_LEARNER_VOTE, 0}, "learner_vote (G14)", SCENARIO(MISSED_PROMOTION)},
     {{GUARD_PREVOTE_RETRY, 0}, "prevote_retry (G15)", SCENARIO(LONE_CANDIDATE)},
-    {{0, SABOTAGE_BIT(SABOTAGE_START_COMMITS_MEMBERS)}, "configuration at start (G9)", 7},
-    {{0, SABOTAGE_BIT(SABOTAGE_DEPOSED_ROLLS_BACK)}, "deposed leaders (G9)", SCENARIO(DEPOSED)},
-    {{0, SABOTAGE_BIT(SABOTAGE_CHANGE_BEFORE_READY)}, "changes by ready leaders", 8},
-    {{0, SABOTAGE_BIT(SABOTAGE_LEADER_REMOVED)}, "leaders that stay", 6},
-    {{0, SABOTAGE_BIT(SABOTAGE_LAGGING_PROMOTED)}, "promotions at the log's end", 6},
-    {{0, SABOTAGE_BIT(SABOTAGE_MAJORITY_UNCHECKED)}, "changes that keep a majority", SCENARIO(DEAD_VOTER)},
-    {{0, SABOTAGE_BIT(SABOTAGE_LEARNER_CONFIRMS_READS)}, "reads confirmed by voters", SCENARIO(LEARNER_READ)},
-    {{0, SABOTAGE_BIT(SABOTAGE_REMOVED_DISRUPTS)}, "harmless removed replicas", SCENARIO(REMOVED_VOTER)},
-    {{0, SABOTAGE_BIT(SABOTAGE_COMPLETED_SYNCHRONOUSLY)}, "completion later (G10)", 0},
-    {{0, SABOTAGE_BIT(SABOTAGE_COMPLETED_OUT_OF_ORDER)}, "completion in order (G10)", 0},
-    {{0, SABOTAGE_BIT(SABOTAGE_APPEND_FAILS)}, "appends that succeed (G10)", 0},
-    {{0, SABOTAGE_BIT(SABOTAGE_TERM_FAILS)}, "terms that succeed (G10)", 0},
-    {{0, SABOTAGE_BIT(SABOTAGE_INSTALL_FAILS)}, "installs that succeed (G10)", 0},
-    {{0, SABOTAGE_BIT(SABOTAGE_SEND_FAILS)}, "sends that return 0 (G10)", 0},
+    {{0, SABOTAGE_START_COMMITS_MEMBERS}, "configuration at start (G9)", 7},
+    {{0, SABOTAGE_DEPOSED_ROLLS_BACK}, "deposed leaders (G9)", SCENARIO(DEPOSED)},
+    {{0, SABOTAGE_CHANGE_BEFORE_READY}, "changes by ready leaders", 8},
+    {{0, SABOTAGE_LEADER_REMOVED}, "leaders that stay", 6},
+    {{0, SABOTAGE_LAGGING_PROMOTED}, "promotions at the log's end", 6},
+    {{0, SABOTAGE_MAJORITY_UNCHECKED}, "changes that keep a majority", SCENARIO(DEAD_VOTER)},
+    {{0, SABOTAGE_LEARNER_CONFIRMS_READS}, "reads confirmed by voters", SCENARIO(LEARNER_READ)},
+    {{0, SABOTAGE_REMOVED_DISRUPTS}, "harmless removed replicas", SCENARIO(REMOVED_VOTER)},
+    {{0, SABOTAGE_COMPLETED_SYNCHRONOUSLY}, "completion later (G10)", 0},
+    {{0, SABOTAGE_COMPLETED_OUT_OF_ORDER}, "completion in order (G10)", 0},
+    {{0, SABOTAGE_APPEND_FAILS}, "appends that succeed (G10)", 0},
+    {{0, SABOTAGE_TERM_FAILS}, "terms that succeed (G10)", 0},
+    {{0, SABOTAGE_INSTALL_FAILS}, "installs that succeed (G10)", 0},
+    {{0, SABOTAGE_SEND_FAILS}, "sends that return 0 (G10)", 0},
 };
 enum { OMISSIONS = sizeof omissions / sizeof omissions[0] };
 
@@ -187,9 +187,10 @@ int main(int argc, char **argv)
     unsigned runs = argc > 1 ? (unsigned)strtoul(argv[1], NULL, 0) : 20;
     uint64_t first = argc > 2 ? strtoull(argv[2], NULL, 0) : 1;
     unsigned guards = argc > 3 ? (unsigned)strtoul(argv[3], NULL, 0) : GUARD_ALL;
-    struct broken broken = {GUARD_ALL & ~guards,
-                            argc > 5 ? SABOTAGE_BIT(strtoul(argv[5], NULL, 0) % SABOTAGES) : 0};
-    bool is_intact = broken.guards == 0 && broken.sabotage == 0;
+    struct broken broken = {GUARD_ALL & ~guards, argc > 5
+                                                     ? (enum sabotage)(strtoul(argv[5], NULL, 0) % SABOTAGES)
+                                                     : SABOTAGE_NONE};
+    bool is_intact = broken.guards == 0 && broken.sabotage == SABOTAGE_NONE;
     unsigned bad = 0;
     printf("seeds %llu to %llu, guards 0x%x\n", (unsigned long long)first,
            (unsigned long long)(first + runs - 1), guards);

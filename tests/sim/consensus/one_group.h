@@ -20,7 +20,7 @@ struct one_group {
     bool frozen[MAX_NODES];
     uint64_t acked_before;
     unsigned small_limits;  /* Lowered limits, as a mask of 1 << enum scaled_limit. */
-    sabotage_mask sabotage; /* The enabled sabotages. */
+    enum sabotage sabotage; /* The enabled sabotage. */
     struct verifier verifier;
 };
 

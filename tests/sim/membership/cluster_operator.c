@@ -25,18 +25,16 @@ static const struct {
 
 #define A(name) (1u << ACTION_##name)
 
-static void expose_sabotage(struct operator_plan *plan, sabotage_mask sabotage)
+static void expose_sabotage(struct operator_plan *plan, enum sabotage sabotage)
 {
-    const sabotage_mask of_nodes =
-        SABOTAGE_BIT(SABOTAGE_NODE_ID_REUSED) | SABOTAGE_BIT(SABOTAGE_RETIRED_ACCEPTED);
     plan->founders = 3;
     plan->has_small_groups = false;
-    plan->loses_node = (sabotage & of_nodes) != 0;
+    plan->loses_node = sabotage == SABOTAGE_NODE_ID_REUSED || sabotage == SABOTAGE_RETIRED_ACCEPTED;
     plan->actions = plan->loses_node ? A(LOSE) | A(REVIVE)
                                      : A(JOIN) | A(MOVE) | A(REDIRECT) | A(CANCEL) | A(TARGETED) | A(STALL);
 }
 
-struct operator_plan operator_plan_draw(struct sim *sim, unsigned founders, sabotage_mask sabotage)
+struct operator_plan operator_plan_draw(struct sim *sim, unsigned founders, enum sabotage sabotage)
 {
     static const unsigned counts[] = {1, 3, 3, 3, 3, 5};
     struct operator_plan plan = {.founders = counts[sim_random(sim, sizeof(counts) / sizeof(counts[0]))]};
@@ -46,7 +44,7 @@ struct operator_plan operator_plan_draw(struct sim *sim, unsigned founders, sabo
     plan.loses_node = !plan.has_small_groups && sim_random(sim, 3) == 0;
     for (unsigned i = 0; i < OPERATOR_ACTIONS; i++)
         plan.actions |= (unsigned)(i == ACTION_JOIN || i == ACTION_LOSE || sim_random(sim, 4) != 0) << i;
-    if (sabotage != 0)
+    if (sabotage != SABOTAGE_NONE)
         expose_sabotage(&plan, sabotage);
     unsigned joins = plan.founders < 3 ? 2 + (unsigned)sim_random(sim, JOINS_MAX - 1)
                                        : 1 + (unsigned)sim_random(sim, JOINS_MAX);

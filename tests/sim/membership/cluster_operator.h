@@ -21,7 +21,7 @@ struct cluster_operator;
 
 /* Draws a plan. `founders` is 0 unless the run's options set it. A plan for a sabotage has the actions that
  * expose it. */
-struct operator_plan operator_plan_draw(struct sim *sim, unsigned founders, sabotage_mask sabotage);
+struct operator_plan operator_plan_draw(struct sim *sim, unsigned founders, enum sabotage sabotage);
 /* Returns the faults that the plan tolerates, as a mask of 1 << enum fault. */
 uint64_t operator_plan_faults(const struct operator_plan *plan);
 

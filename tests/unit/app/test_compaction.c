@@ -300,7 +300,7 @@ static void test_future_timestamps_delay_compaction_only_by_min_lag(void **state
 }
 
 /* Deletes keys while a follower that holds their values is down. Returns that follower. */
-static unsigned delete_during_absence(sabotage_mask sabotage)
+static unsigned delete_during_absence(enum sabotage sabotage)
 {
     open_compacted(2, "100");
     write_keys(0, KEYS, false);
@@ -339,7 +339,7 @@ static void test_absent_replica_holds_horizon_and_never_revives_keys(void **stat
 static void test_replica_that_missed_removed_tombstones_starts_over(void **state)
 {
     (void)state;
-    unsigned away = delete_during_absence((sabotage_mask)1 << SABOTAGE_HORIZON_BY_TIME);
+    unsigned away = delete_during_absence(SABOTAGE_HORIZON_BY_TIME);
     assert_int_equal(read_replica(leader()).tombstones, 0);
     restart(away);
     assert_converges();
@@ -349,7 +349,7 @@ static void test_replica_that_missed_removed_tombstones_starts_over(void **state
 static void test_horizon_by_time_alone_revives_keys(void **state)
 {
     (void)state;
-    const sabotage_mask sabotage = (sabotage_mask)1 << SABOTAGE_HORIZON_BY_TIME;
+    const enum sabotage sabotage = SABOTAGE_HORIZON_BY_TIME;
     unsigned away = delete_during_absence(sabotage);
     restart(away);
     local_nodes_env(&cluster, away)->sabotage = sabotage;

@@ -388,7 +388,7 @@ static void test_retired_id_is_reused_with_sabotage(void **state)
 {
     struct world *w = *state;
     for (unsigned i = 1; i <= 3; i++)
-        env_of(&w->hosts[i])->sabotage = SABOTAGE_BIT(SABOTAGE_NODE_ID_REUSED);
+        env_of(&w->hosts[i])->sabotage = SABOTAGE_NODE_ID_REUSED;
     assert_int_equal(id_after_retirement(w), 9);
 }
 

@@ -558,7 +558,7 @@ void rig_check_replicas(struct rig *r)
 
 void rig_stop(struct rig *r)
 {
-    if (r->env->sabotage == 0)
+    if (r->env->sabotage == SABOTAGE_NONE)
         rig_check_replicas(r);
     r->on_delivery = NULL;
     r->on_frame = NULL;
@@ -584,7 +584,7 @@ void rig_stop(struct rig *r)
 
 void rig_sabotage(struct rig *r, enum sabotage sabotage)
 {
-    r->env->sabotage |= SABOTAGE_BIT(sabotage);
+    r->env->sabotage = sabotage;
 }
 
 void rig_run(struct rig *r, uint64_t duration_ms)

@@ -43,7 +43,7 @@ static bool has_topics(struct cluster_fixture *g)
     return workload_has_topics(&g->workload);
 }
 
-void fixture_start(struct cluster_fixture *g, uint64_t seed, sabotage_mask sabotage, unsigned guards_off)
+void fixture_start(struct cluster_fixture *g, uint64_t seed, enum sabotage sabotage, unsigned guards_off)
 {
     const struct sim_cluster_options options = {.count = FIXTURE_NODES,
                                                 .heartbeat_ms = 20,

@@ -20,7 +20,7 @@ struct cluster_fixture {
 };
 
 /* Starts the cluster and runs until the initial topics exist. No producer is running yet. */
-void fixture_start(struct cluster_fixture *g, uint64_t seed, sabotage_mask sabotage, unsigned guards_off);
+void fixture_start(struct cluster_fixture *g, uint64_t seed, enum sabotage sabotage, unsigned guards_off);
 /* Advances the simulation by 1 ms, and then steps the cluster, the workload and the vote checker. */
 void fixture_step(struct cluster_fixture *g);
 /* Runs until `done` returns true. Returns false if that takes longer than `ms`. */

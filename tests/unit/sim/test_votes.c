@@ -59,7 +59,7 @@ static void test_checker_accepts_vote_that_survives_crash(void **state)
 static void test_checker_detects_vote_lost_in_crash(void **state)
 {
     (void)state;
-    fixture_start(&fixture, 1, SABOTAGE_BIT(SABOTAGE_VOTE_FORGOTTEN), 0);
+    fixture_start(&fixture, 1, SABOTAGE_VOTE_FORGOTTEN, 0);
     struct sim_node *voter = elect_without_the_leader(&fixture);
     assert_non_null(voter);
     cluster_crash(voter, 10 * MS);
@@ -71,7 +71,7 @@ static void test_checker_detects_vote_lost_in_crash(void **state)
 static void test_checker_accepts_lost_vote_if_disk_may_have_lost_data(void **state)
 {
     (void)state;
-    fixture_start(&fixture, 1, SABOTAGE_BIT(SABOTAGE_VOTE_FORGOTTEN), 0);
+    fixture_start(&fixture, 1, SABOTAGE_VOTE_FORGOTTEN, 0);
     struct sim_node *voter = elect_without_the_leader(&fixture);
     assert_non_null(voter);
     cluster_crash(voter, 10 * MS);

@@ -580,7 +580,7 @@ static void model_step(struct prng *random)
     }
 }
 
-static void run_history(uint64_t seed, sabotage_mask sabotage)
+static void run_history(uint64_t seed, enum sabotage sabotage)
 {
     struct prng random;
     prng_init(&random, seed);
@@ -612,7 +612,7 @@ static void test_random_history_loses_and_repeats_nothing(void **state)
 static void test_random_history_detects_confirmed_lost_lease(void **state)
 {
     (void)state;
-    run_history(SEED, SABOTAGE_BIT(SABOTAGE_LOST_LEASE_CONFIRMED));
+    run_history(SEED, SABOTAGE_LOST_LEASE_CONFIRMED);
     assert_non_null(model.violation);
 }
 

@@ -51,7 +51,7 @@ static struct history {
     struct topic topics[TOPICS];
     struct member members[MEMBERS];
     struct prng random;
-    sabotage_mask sabotage;
+    enum sabotage sabotage;
     const char *violation;
 } h;
 
@@ -272,7 +272,7 @@ static void adjust(struct node_config *config)
     config->offsets_partitions = 1;
 }
 
-static void set_up(uint64_t seed, sabotage_mask sabotage)
+static void set_up(uint64_t seed, enum sabotage sabotage)
 {
     struct client admin;
     h = (struct history){.topics = {{"a", .partitions = 1}, {"b", .partitions = 1}}, .sabotage = sabotage};
@@ -296,7 +296,7 @@ static void set_up(uint64_t seed, sabotage_mask sabotage)
 }
 
 /* Returns the first violation, or NULL. */
-static const char *run_history(uint64_t seed, sabotage_mask sabotage)
+static const char *run_history(uint64_t seed, enum sabotage sabotage)
 {
     set_up(seed, sabotage);
     for (unsigned i = 0; i < STEPS && h.violation == NULL; i++)
@@ -317,7 +317,7 @@ static void test_random_history_keeps_members_and_assignments_current(void **sta
 static void test_random_history_detects_members_of_an_earlier_term(void **state)
 {
     (void)state;
-    for (uint64_t seed = 1; run_history(seed, SABOTAGE_BIT(SABOTAGE_STALE_MEMBERS_KEPT)) == NULL; seed++)
+    for (uint64_t seed = 1; run_history(seed, SABOTAGE_STALE_MEMBERS_KEPT) == NULL; seed++)
         assert_true(seed < SABOTAGE_SEEDS);
 }
 

@@ -40,7 +40,7 @@ static struct history {
     struct sqs_client client;
     struct queue queues[QUEUES];
     unsigned step; /* Counts from 1, and serves as a body or an attempt. */
-    sabotage_mask sabotage;
+    enum sabotage sabotage;
     const char *violation;
 } h;
 
@@ -275,7 +275,7 @@ static void step(void)
 }
 
 /* Returns the first violation, or NULL. */
-static const char *run_history(uint64_t seed, sabotage_mask sabotage)
+static const char *run_history(uint64_t seed, enum sabotage sabotage)
 {
     h = (struct history){.client = {.cluster = &h.cluster}, .sabotage = sabotage};
     local_nodes_open_simulated(&h.cluster, seed, NODES, NULL);
@@ -304,8 +304,8 @@ static void test_random_history_matches_the_model(void **state)
 
 static void assert_detected(enum sabotage sabotage, const char *violation)
 {
-    for (uint64_t seed = 1;
-         run_history(seed, SABOTAGE_BIT(sabotage)) == NULL || strstr(h.violation, violation) == NULL; seed++)
+    for (uint64_t seed = 1; run_history(seed, sabotage) == NULL || strstr(h.violation, violation) == NULL;
+         seed++)
         assert_true(seed < SABOTAGE_SEEDS);
 }
 

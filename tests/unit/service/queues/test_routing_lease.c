@@ -77,7 +77,7 @@ static void test_node_that_was_frozen_routes_by_the_new_binding(void **state)
 static void test_node_without_the_check_misses_the_new_binding(void **state)
 {
     (void)state;
-    local_nodes_env(cluster, sender)->sabotage = SABOTAGE_BIT(SABOTAGE_ROUTING_UNLEASED);
+    local_nodes_env(cluster, sender)->sabotage = SABOTAGE_ROUTING_UNLEASED;
     assert_int_equal(publish_after_freeze(), 0);
 }
 

@@ -206,7 +206,7 @@ static void assert_inspection_finds_no_corruption(void)
 
 /* Ends the process after some events of a rewrite that merges segments. Returns false if the rewrite was
  * complete by then. The simulated disk may also interrupt a worker job between any two file operations. */
-static bool crash_after(uint64_t seed, unsigned events, sabotage_mask sabotage)
+static bool crash_after(uint64_t seed, unsigned events, enum sabotage sabotage)
 {
     rewriting_init(w, seed);
     rewriting_append(w, 120);
@@ -253,7 +253,7 @@ static void test_swap_before_sync_loses_records_in_power_loss(void **state)
 
     (void)state;
     for (uint64_t seed = 1; seed < 20 && summary.corruptions == 0; seed++) {
-        crash_after(seed, UINT32_MAX, SABOTAGE_BIT(SABOTAGE_SWAP_BEFORE_SYNC));
+        crash_after(seed, UINT32_MAX, SABOTAGE_SWAP_BEFORE_SYNC);
         inspect_path(sim_host_restart(w->host), "/log", &(struct inspect_callbacks){0}, NULL, &summary,
                      message, sizeof(message));
         sim_destroy(w->sim);
