@@ -4,6 +4,7 @@
 #include "node/api/operations.h"
 #include "node/api/problem.h"
 #include "node/config/config.h"
+#include "node/env/activity.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
@@ -35,7 +36,13 @@ static struct api_call *start(const struct api_call *prototype)
         call->timeout_ms = call->timeout_ms == 0 ? API_TIMEOUT_MS : API_TIMEOUT_MAX_MS;
     list_init(&call->parts);
     call->handle = &call;
+    /* The end of the call may free its session. */
+    char user[sizeof(call->session->user)];
+    struct env *env = call->service->env;
+    struct activity activity = {"operation", call->operation->id, .user = strcpy(user, call->session->user)};
+    activity_begin(env, &activity);
     call->operation->run(call);
+    activity_end(env);
     if (call != NULL)
         call->handle = NULL;
     return call;

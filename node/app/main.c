@@ -7,6 +7,7 @@
 #include "node/config/config.h"
 #include "node/env/env.h"
 #include "node/env/heap_trim_timer.h"
+#include "node/env/watchdog.h"
 #include "node/frontend/common/file_budget.h"
 #include "node/frontend/http/console.h"
 #include "proto/error.h"
@@ -75,6 +76,7 @@ static void stop(struct daemon *d, bool planned)
     if (d->stopping)
         return;
     d->stopping = true;
+    watchdog_stop(d->env);
     env_timer_start(d->env, &d->stop_timer, (d->config->shutdown_timeout_ms + CLOSE_TIMEOUT_MS) * NS_PER_MS,
                     on_stop_timeout);
     node_stop(d->node, planned, on_stopped, d);
@@ -202,6 +204,7 @@ static void start_node(struct daemon *d)
     }
     node_on_fatal(d->node, on_fatal, d);
     node_set_console(d->node, console_files);
+    node_start_watchdog(d->node);
     handle_signals(d);
     notify_systemd();
 }

@@ -6,6 +6,7 @@
 #include "node/config/identify.h"
 #include "node/config/memory_budget.h"
 #include "node/env/limits.h"
+#include "node/env/watchdog.h"
 #include "node/queue/host.h"
 #include "node/service/data/partition_query.h"
 #include "node/service/groups/coordinators.h"
@@ -868,6 +869,12 @@ void node_on_fatal(struct node *n, void (*fatal)(void *data, int status, const c
 uint16_t node_peer_port(const struct node *n)
 {
     return rpc_port(n->rpc);
+}
+
+void node_start_watchdog(struct node *n)
+{
+    watchdog_start(n->env, &(struct watchdog_options){STDERR_FILENO, n->config.node_id, n->config.log_level,
+                                                      &n->metrics});
 }
 
 struct logger *node_logger(struct node *n)

@@ -37,5 +37,7 @@ uint16_t node_amqp_port(const struct node *n);
 uint16_t node_nats_port(const struct node *n);
 uint16_t node_http_port(const struct node *n);
 struct logger *node_logger(struct node *n);
+/* Starts the watchdog of a production environment. Call watchdog_stop before node_stop. */
+void node_start_watchdog(struct node *n);
 
 #endif

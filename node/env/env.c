@@ -1,10 +1,12 @@
 /* Dispatches the env functions to the implementation, and runs timers and deferred tasks. */
 #include "node/base/assert.h"
 #include "node/base/feature_level.h"
+#include "node/env/activity.h"
 #include "node/env/env_ops.h"
 #include "node/env/http/http_client.h"
 #include "node/env/sabotage.h"
 #include "proto/util/memory.h"
+#include <stdatomic.h>
 #include <string.h>
 
 void env_init(struct env *env, const struct env_ops *ops)
@@ -12,6 +14,7 @@ void env_init(struct env *env, const struct env_ops *ops)
     env->ops = ops;
     timer_heap_init(&env->timers);
     list_init(&env->deferred);
+    env->activity = NULL;
     env->sabotage = SABOTAGE_NONE;
     env->small_limits = 0;
     memset(env->limits_exceeded, 0, sizeof(env->limits_exceeded));
@@ -35,6 +38,21 @@ size_t env_limit(const struct env *env, enum scaled_limit scaled_limit, size_t u
 void env_limit_exceeded(struct env *env, enum scaled_limit scaled_limit)
 {
     env->limits_exceeded[scaled_limit]++;
+}
+
+/* The watchdog reads the activities in a signal handler, so the compiler must keep the order of the stores.
+ */
+void activity_begin(struct env *env, struct activity *activity)
+{
+    activity->outer = env->activity;
+    atomic_signal_fence(memory_order_seq_cst);
+    env->activity = activity;
+}
+
+void activity_end(struct env *env)
+{
+    env->activity = env->activity->outer;
+    atomic_signal_fence(memory_order_seq_cst);
 }
 
 /* ---- clock and randomness ---- */

@@ -51,8 +51,9 @@ struct env {
     const struct env_ops *ops;
     struct http_client *http; /* See http/http_client.h. */
     struct timer_heap timers;
-    struct list deferred;   /* Queue of struct env_task. */
-    enum sabotage sabotage; /* SABOTAGE_NONE outside the simulator. */
+    struct list deferred;            /* Queue of struct env_task. */
+    const struct activity *activity; /* The innermost one, or NULL; see activity.h. */
+    enum sabotage sabotage;          /* SABOTAGE_NONE outside the simulator. */
     /* Bit mask of the limits (limits.h) that are reduced; 0 outside the simulator. */
     unsigned small_limits;
     unsigned extra_feature_levels; /* Lets a test imitate a newer binary; otherwise 0. */

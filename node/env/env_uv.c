@@ -149,16 +149,22 @@ static bool alive(struct env_uv *e)
 static void run_iteration(struct env_uv *e, bool wait)
 {
     e->in_iteration = true;
+    if (env_has_deferred(&e->base))
+        watchdog_note_busy(e->watchdog);
     env_run_deferred(&e->base);
     /* The deferred tasks may have closed the last event source, in which case waiting would block forever. */
     wait = wait && alive(e) && timers_prepare(e) && !env_has_deferred(&e->base);
     e->now_ns = 0;
+    watchdog_note_idle(e->watchdog);
     /* uv_run returns without polling if the loop has no referenced handle. */
     uv_ref((uv_handle_t *)&e->timer_poll);
     uv_run(&e->loop, wait ? UV_RUN_ONCE : UV_RUN_NOWAIT);
     uv_unref((uv_handle_t *)&e->timer_poll);
+    watchdog_note_busy(e->watchdog);
     env_run_timers(&e->base.timers, now_ns(&e->base));
     env_run_deferred(&e->base);
+    if (!env_has_deferred(&e->base)) /* The remaining tasks run before the next poll too. */
+        watchdog_note_idle(e->watchdog);
     e->in_iteration = false;
     e->now_ns = 0;
 }

@@ -4,6 +4,8 @@
 
 #include "node/base/prng.h"
 #include "node/env/env_ops.h"
+#include "node/env/watchdog.h"
+#include "proto/util/memory.h"
 #include <sys/socket.h>
 #include <uv.h>
 
@@ -25,13 +27,20 @@ struct env_uv {
     struct work_pool *pool;
     struct post_box *posts;
     struct remover *remover;
-    struct list signals; /* Queue of struct signal_watch. */
-    unsigned open;       /* Number of streams and listeners that are not closed yet. */
+    struct watchdog *watchdog; /* May be NULL. */
+    struct list signals;       /* Queue of struct signal_watch. */
+    unsigned open;             /* Number of streams and listeners that are not closed yet. */
 };
 
 static inline struct env_uv *env_uv_of(struct env *env)
 {
     return (struct env_uv *)env;
+}
+
+/* Reports that the wait for events has ended. libuv has no hook for that, so its callbacks call this. */
+static inline void env_uv_note_busy(uv_loop_t *loop)
+{
+    watchdog_note_busy(container_of(loop, struct env_uv, loop)->watchdog);
 }
 
 /* Translates a libuv status, including those without an errno, to one of our error codes. */

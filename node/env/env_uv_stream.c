@@ -144,6 +144,7 @@ int uv_stream_accepted(struct env_uv *env, int fd, struct uv_stream **stream)
 static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *buf)
 {
     (void)suggested;
+    env_uv_note_busy(handle->loop);
     struct uv_stream *s = handle->data;
     unsigned char *into = NULL;
     size_t size = 0;

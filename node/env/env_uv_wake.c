@@ -13,6 +13,7 @@ static void on_readable(uv_poll_t *poll, int status, int events)
     uint64_t times;
     (void)status;
     (void)events;
+    env_uv_note_busy(poll->loop);
     if (read(wake->fd, &times, sizeof(times)) == sizeof(times))
         wake->cb(wake);
 }

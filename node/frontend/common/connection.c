@@ -2,6 +2,7 @@
  * connections. */
 #include "node/frontend/common/connection.h"
 #include "node/base/assert.h"
+#include "node/env/activity.h"
 #include "node/security/keyring.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
@@ -437,7 +438,10 @@ static void process_input(struct connection *c)
     c->parsing = true;
     if (foreign != NULL)
         reject_foreign_protocol(c, foreign);
+    struct activity activity = {c->protocol->name, c->session.peer, .user = c->session.user};
+    activity_begin(c->server->env, &activity);
     bool is_done = parse_frames(c);
+    activity_end(c->server->env);
     c->parsing = false;
     if (!connection_is_open(c)) {
         frame_reader_close(&c->input);

@@ -1,4 +1,5 @@
 #include "node/queue/leader/leader.h"
+#include "node/env/activity.h"
 #include "node/queue/leader/backlog.h"
 #include "node/queue/leader/carry.h"
 #include "node/queue/leader/delivery/holders.h"
@@ -168,6 +169,8 @@ void leader_plan(struct leader *l)
     }
     struct env *env = l->log->env;
     env_task_cancel(env, &l->task);
+    struct activity activity = {"queues of", .name = l->log->name};
+    activity_begin(env, &activity);
     l->is_planning = true;
     l->wake_in_ns = UINT64_MAX;
     read_clock(l);
@@ -184,6 +187,7 @@ void leader_plan(struct leader *l)
         leader_wake_in(l, PROPOSE_RETRY_MS * NS_PER_MS);
     outputs_flush(&l->outputs);
     l->is_planning = false;
+    activity_end(env);
     if (l->wake_in_ns == UINT64_MAX)
         env_timer_stop(env, &l->timer);
     else

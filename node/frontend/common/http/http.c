@@ -1,5 +1,6 @@
 /* The event loop's side of an HTTP server: runs the handler, enforces deadlines, and starts and stops. */
 #include "node/base/assert.h"
+#include "node/env/activity.h"
 #include "node/frontend/common/http/server.h"
 #include "node/frontend/common/listener_metric.h"
 #include "proto/util/memory.h"
@@ -191,7 +192,11 @@ void http_call_run(struct env_post *post)
     struct http *h = call->http;
     list_remove(&call->node);
     call->response.max_body_bytes = http_call_hold_bytes(call, call->response.body.capacity);
-    if (!h->options.handler(h->options.data, &call->request, &call->response)) {
+    struct activity activity = {call->request.method, .name = call->request.path};
+    activity_begin(h->options.env, &activity);
+    bool is_complete = h->options.handler(h->options.data, &call->request, &call->response);
+    activity_end(h->options.env);
+    if (!is_complete) {
         if (!call->response.waits)
             env_post(h->options.env, post, http_call_run);
         else if (call->response.cancel != NULL)
