@@ -244,20 +244,23 @@ if(RDKAFKA_FOUND AND RABBITMQ_FOUND)
     target_include_directories(torture_${driver} PRIVATE ${PROJECT_SOURCE_DIR})
     target_link_libraries(torture_${driver} PRIVATE PkgConfig::RDKAFKA Threads::Threads)
   endforeach()
-  add_executable(torture torture/main.c torture/clients.c torture/disks.c torture/guests.c torture/hosts.c torture/kafka_client.c
-                         torture/monitor.c torture/network.c torture/operator.c torture/queues/amqp_client.c torture/queues/java_amqp.c torture/queues/queues.c
-                         torture/driver.c torture/bank/bank.c torture/bank/bookkeeper.c torture/bank/teller.c)
-  target_link_libraries(torture PRIVATE cluster_harness torture_checkers PkgConfig::RABBITMQ)
-  add_dependencies(torture flotillad flotilla disk_fault torture_librdkafka torture_bank)
-  set_target_properties(torture torture_librdkafka torture_bank PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
+  add_library(torture_clients STATIC torture/clients.c torture/driver.c torture/kafka_client.c torture/monitor.c
+                                     torture/queues/amqp_client.c torture/queues/java_amqp.c torture/queues/queues.c
+                                     torture/bank/bank.c torture/bank/bookkeeper.c torture/bank/teller.c)
+  target_link_libraries(torture_clients PUBLIC cluster_harness torture_checkers PkgConfig::RABBITMQ)
+  add_executable(torture torture/main.c torture/disks.c torture/guests.c torture/hosts.c torture/network.c torture/operator.c)
+  add_executable(replace_nodes torture/replace_nodes.c)
+  add_executable(power_cut torture/power_cut.c)
+  foreach(program torture replace_nodes power_cut)
+    target_link_libraries(${program} PRIVATE torture_clients cluster_harness)
+    add_dependencies(${program} flotillad flotilla disk_fault torture_librdkafka torture_bank)
+  endforeach()
+  set_target_properties(torture replace_nodes power_cut torture_librdkafka torture_bank
+                        PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
   test(cluster/torture LONG ALONE COMMAND torture --open 1)
   test(cluster/torture_java LONG ALONE NEEDS torture COMMAND torture/with_java.sh ${BUILD} 3)
-  add_executable(replace_nodes torture/replace_nodes.c torture/clients.c torture/kafka_client.c torture/monitor.c
-                               torture/driver.c torture/queues/amqp_client.c torture/queues/java_amqp.c torture/queues/queues.c)
-  target_link_libraries(replace_nodes PRIVATE cluster_harness torture_checkers PkgConfig::RABBITMQ)
-  add_dependencies(replace_nodes flotillad flotilla torture_librdkafka)
-  set_target_properties(replace_nodes PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
   test(cluster/replace_nodes LONG ALONE COMMAND replace_nodes)
+  test(cluster/power_cut LONG ALONE COMMAND power_cut)
 endif()
 
 # tests/fuzz/**/fuzz_*.c are libFuzzer targets. Ordinary builds replay a corpus and some thousand mutations of it; `./run fuzz`

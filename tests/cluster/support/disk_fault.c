@@ -3,6 +3,7 @@
  *
  * - fdatasync, pwritev, pread: that call fails with EIO.
  * - slow: fdatasync takes an extra 200 ms.
+ * - unsynced: fdatasync succeeds without doing anything.
  * - full: pwritev fails with ENOSPC.
  * - quota: fdatasync fails with EDQUOT. */
 #include <dlfcn.h>
@@ -56,8 +57,9 @@ int fdatasync(int fd)
     if (fails(fd, "slow")) {
         usleep(200000);
     }
+    bool is_skipped = fails(fd, "unsynced");
     errno = saved;
-    return next(fd);
+    return is_skipped ? 0 : next(fd);
 }
 
 static ssize_t pass_pwritev(const char *name, int fd, const struct iovec *iov, int n, off_t position)

@@ -197,14 +197,19 @@ void scenario_end_load(struct scenario *s)
 
 /* ---- verification ---- */
 
-static void verify_reader(struct scenario *s, const struct verifier *verifier,
-                          const struct verifier_reader *reader, const char *error)
+static struct verifier_result check_reader(const struct verifier *verifier,
+                                           const struct verifier_reader *reader, const char *error)
 {
     struct verifier_result v = verifier_check(verifier, reader);
     print_message("%s: acknowledged %" PRIu64 " read %" PRIu64 " lost %" PRIu64 " duplicated %" PRIu64
                   " out of order %" PRIu64 " altered %" PRIu64 " %s\n",
                   reader->name, v.acknowledged, v.read, v.lost, v.duplicated, v.out_of_order, v.altered,
                   error);
+    return v;
+}
+
+static void require_clean(struct scenario *s, struct verifier_result v)
+{
     if (!verifier_is_clean(&v)) {
         fail_msg("a guarantee was violated; nodes' files are in %s", s->cluster.directory);
     }
@@ -215,7 +220,8 @@ void scenario_verify(struct scenario *s)
     scenario_wait_acknowledged(s, s->workload.count);
     workload_join(&s->workload);
     for (unsigned i = 0; i < READERS; i++) {
-        verify_reader(s, &s->workload.verifier, &s->workload.reader[i].verifier, s->workload.reader[i].error);
+        require_clean(s, check_reader(&s->workload.verifier, &s->workload.reader[i].verifier,
+                                      s->workload.reader[i].error));
     }
     assert_int_equal(s->workload.verifier.acknowledged, s->workload.count);
     s->verified = true;
@@ -249,7 +255,7 @@ static void audit_batch(struct audit *a, struct flotilla_batch *batch, struct ve
     flotilla_batch_release(batch);
 }
 
-void scenario_audit_topic(struct scenario *s, const char *topic, const struct verifier *verifier)
+struct verifier_result scenario_reread(struct scenario *s, const char *topic, const struct verifier *verifier)
 {
     struct audit a = {.scenario = s};
     struct verifier_reader reader;
@@ -270,8 +276,14 @@ void scenario_audit_topic(struct scenario *s, const char *topic, const struct ve
         }
     }
     flotilla_consumer_destroy(consumer);
-    verify_reader(s, verifier, &reader, "");
+    struct verifier_result result = check_reader(verifier, &reader, "");
     verifier_reader_close(&reader);
+    return result;
+}
+
+void scenario_audit_topic(struct scenario *s, const char *topic, const struct verifier *verifier)
+{
+    require_clean(s, scenario_reread(s, topic, verifier));
 }
 
 void scenario_audit(struct scenario *s)

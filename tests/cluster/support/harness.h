@@ -70,6 +70,9 @@ void scenario_audit(struct scenario *s);
 /* Rereads another topic and verifies it against `verifier`. Its records must come from the scenario's record
  * source. */
 void scenario_audit_topic(struct scenario *s, const char *topic, const struct verifier *verifier);
+/* Rereads a topic in the same way, but returns the result instead of failing the test. */
+struct verifier_result scenario_reread(struct scenario *s, const char *topic,
+                                       const struct verifier *verifier);
 /* Waits until every node is up and every partition has its leader and all replicas in sync. */
 void scenario_wait_settled(struct scenario *s);
 unsigned scenario_leader(struct scenario *s, uint32_t partition);
