@@ -2,6 +2,7 @@
 #include "node/base/assert.h"
 #include "node/base/feature_level.h"
 #include "node/env/activity.h"
+#include "node/env/compute.h"
 #include "node/env/env_ops.h"
 #include "node/env/http/http_client.h"
 #include "node/env/sabotage.h"
@@ -157,6 +158,14 @@ void env_work(struct env *env, struct env_work *job, void (*work)(struct env_wor
     job->work = work;
     job->done = done;
     env->ops->work(env, job);
+}
+
+void env_compute(struct env *env, struct env_work *job, void (*work)(struct env_work *job),
+                 void (*done)(struct env_work *job))
+{
+    job->work = work;
+    job->done = done;
+    (env->ops->compute != NULL ? env->ops->compute : env->ops->work)(env, job);
 }
 
 void env_post(struct env *env, struct env_post *post, void (*cb)(struct env_post *post))

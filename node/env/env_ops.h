@@ -19,6 +19,7 @@ struct env_ops {
     uint64_t (*memory_bytes)(struct env *env);
     /* Submits a job whose `work` and `done` fields are already set. */
     void (*work)(struct env *env, struct env_work *job);
+    void (*compute)(struct env *env, struct env_work *job); /* The same for env_compute. May be NULL. */
     /* Submits a post whose `cb` field is already set. May be called on any thread. */
     void (*post)(struct env *env, struct env_post *post);
 

@@ -131,6 +131,16 @@ static void work(struct env *env, struct env_work *job)
     work_pool_submit(env_uv_of(env)->pool, job);
 }
 
+static void compute(struct env *env, struct env_work *job)
+{
+    work_pool_submit(env_uv_of(env)->compute_pool, job);
+}
+
+static bool has_jobs(const struct env_uv *e)
+{
+    return work_pool_outstanding(e->pool) > 0 || work_pool_outstanding(e->compute_pool) > 0;
+}
+
 static void post(struct env *env, struct env_post *request)
 {
     post_box_put(env_uv_of(env)->posts, request);
@@ -142,8 +152,8 @@ static void post(struct env *env, struct env_post *request)
  * handles, timers, tasks and jobs keep the loop alive. */
 static bool alive(struct env_uv *e)
 {
-    return timer_heap_next(&e->base.timers) != UINT64_MAX || env_has_deferred(&e->base) ||
-           work_pool_outstanding(e->pool) > 0 || uv_loop_alive(&e->loop);
+    return timer_heap_next(&e->base.timers) != UINT64_MAX || env_has_deferred(&e->base) || has_jobs(e) ||
+           uv_loop_alive(&e->loop);
 }
 
 static void run_iteration(struct env_uv *e, bool wait)
@@ -246,10 +256,11 @@ static void destroy(struct env *env)
     struct env_uv *e = env_uv_of(env);
     ASSERT(e->open == 0);
     curl_client_destroy(env->http);
-    while (uv_loop_alive(&e->loop) || env_has_deferred(env) || work_pool_outstanding(e->pool) > 0)
+    while (uv_loop_alive(&e->loop) || env_has_deferred(env) || has_jobs(e))
         run_iteration(e, true);
     signals_close(e);
     work_pool_destroy(e->pool);
+    work_pool_destroy(e->compute_pool);
     post_box_destroy(e->posts);
     remover_destroy(e->remover);
     uv_close((uv_handle_t *)&e->timer_poll, NULL);
@@ -277,6 +288,7 @@ static const struct env_ops ops = {
     .random_bytes = random_bytes,
     .memory_bytes = memory_bytes,
     .work = work,
+    .compute = compute,
     .post = post,
     .file_open = posix_file_open,
     .dir_create = posix_dir_create,
@@ -306,6 +318,7 @@ struct env *env_uv_create(uint64_t seed)
     list_init(&e->signals);
     timers_init(e);
     e->pool = work_pool_create(&e->loop);
+    e->compute_pool = work_pool_create(&e->loop);
     e->posts = post_box_create(&e->loop);
     e->remover = remover_create();
     e->base.http = curl_client_create(&e->base);

@@ -25,6 +25,7 @@ struct env_uv {
     uv_poll_t timer_poll;
     uint64_t armed_ns; /* Deadline for which timer_fd is armed; 0 if it is not armed. */
     struct work_pool *pool;
+    struct work_pool *compute_pool;
     struct post_box *posts;
     struct remover *remover;
     struct watchdog *watchdog; /* May be NULL. */

@@ -1,6 +1,7 @@
 /* Validates produced batches in order, on the event loop or on worker threads (see produce_queue.h). */
 #include "node/partition/internal.h"
 
+#include "node/env/compute.h"
 #include "node/env/limits.h"
 #include "node/partition/record_check.h"
 #include "proto/util/memory.h"
@@ -305,7 +306,7 @@ static void start_job(struct partition *p)
     list_push(&b->workers.running, &p->produce_queue.node);
     b->workers.busy++;
     env_limit_exceeded(b->env, SCALED_LIMIT_INLINE_VALIDATION);
-    env_work(b->env, &job->work, job_work, job_done);
+    env_compute(b->env, &job->work, job_work, job_done);
 }
 
 static bool topic_has_worker(struct produce_workers *w, const char *topic)

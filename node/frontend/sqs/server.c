@@ -1,5 +1,6 @@
 /* Takes an HTTP request through its checks to an action, and writes the response; see server.h. */
 #include "node/frontend/sqs/server.h"
+#include "node/env/compute.h"
 #include "node/frontend/sqs/actions.h"
 #include "node/frontend/sqs/connections.h"
 #include "node/frontend/sqs/errors.h"
@@ -93,7 +94,7 @@ static void run_conversion(struct sqs_request *r, size_t bytes, void (*convert)(
                            void (*done)(struct env_work *work))
 {
     if (bytes > INLINE_JSON_MAX_BYTES) {
-        env_work(r->server->service->env, &r->work, convert, done);
+        env_compute(r->server->service->env, &r->work, convert, done);
     } else {
         convert(&r->work);
         done(&r->work);

@@ -2,6 +2,7 @@
 #include "node/partition/cleaner/pass.h"
 
 #include "node/base/assert.h"
+#include "node/env/compute.h"
 #include "node/env/limits.h"
 #include "node/env/sabotage.h"
 #include "node/partition/internal.h"
@@ -173,7 +174,7 @@ static void on_read(struct log_read_req *read, int status)
     pass->scanned_bytes += read->size;
     /* A read makes no progress if only gaps remain. */
     pass->next_offset = read->next_offset > pass->next_offset ? read->next_offset : INT64_MAX;
-    env_work(env_of(pass), &pass->job, learn, on_learned);
+    env_compute(env_of(pass), &pass->job, learn, on_learned);
 }
 
 static size_t scan_bytes(const struct pass *pass)

@@ -2,6 +2,7 @@
 #include "node/queue/records/log_scan.h"
 
 #include "node/base/assert.h"
+#include "node/env/compute.h"
 #include "node/queue/log/batch_walk.h"
 #include "proto/codec.h"
 #include "proto/util/memory.h"
@@ -114,7 +115,7 @@ static void on_read(struct queue_read *read, int status, const struct slice *sli
     for (unsigned i = 0; i < count; i++)
         job->slices[i] = slice_ref(slices[i]);
     scan->job = job;
-    env_work(scan->log->env, &job->work, decompress, on_decompressed);
+    env_compute(scan->log->env, &job->work, decompress, on_decompressed);
 }
 
 void log_scan_step(struct log_scan *scan, int64_t offset, bool is_background)

@@ -7,6 +7,7 @@
 #include "node/queue/records/record_cache.h"
 
 #include "node/base/assert.h"
+#include "node/env/compute.h"
 #include "node/queue/log/batch_walk.h"
 #include "node/queue/records/batch_view.h"
 #include "proto/codec.h"
@@ -365,7 +366,7 @@ static void start_decompression(struct cached_batch *batch)
     batch->decompression = d;
     cache->decompressions++;
     list_remove(&batch->node);
-    env_work(cache->log->env, &d->job, decompress, on_decompressed);
+    env_compute(cache->log->env, &d->job, decompress, on_decompressed);
 }
 
 static int load(struct record_cache *cache, int64_t offset)

@@ -1,6 +1,7 @@
 /* The steps of SCRAM, PLAIN and OAUTHBEARER. Each ends by calling one of the exchange_* functions. */
 #include "node/base/assert.h"
 #include "node/cluster/cluster.h"
+#include "node/env/compute.h"
 #include "node/env/sabotage.h"
 #include "node/service/access/login_internal.h"
 #include "proto/util/memory.h"
@@ -185,7 +186,7 @@ static void start_next_job(struct logins *logins)
         .logins = logins, .exchange = x, .verifier = x->verifier, .password_size = plain.password.size};
     memcpy(job->password, plain.password.data, plain.password.size);
     logins->password_hashes++;
-    env_work(x->service->env, &job->work, check_password, on_password_checked);
+    env_compute(x->service->env, &job->work, check_password, on_password_checked);
 }
 
 static void plain_step(struct login_exchange *x)

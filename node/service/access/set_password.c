@@ -1,4 +1,5 @@
 /* Derives a user's credentials from a password on a worker thread, because that takes milliseconds. */
+#include "node/env/compute.h"
 #include "node/service/access/access_admin.h"
 #include "node/service/access/authorize.h"
 #include "node/service/metadata_view.h"
@@ -80,5 +81,5 @@ void admin_set_password(const struct session *session, struct admin_req *req,
                                        .salt_size = SCRAM_SALT_SIZE,
                                        .salted_password = job->salted_passwords[i],
                                        .salted_password_size = scram_key_size(SCRAM_SHA_256 + i)};
-    env_work(session->service->env, &job->work, salt_password, on_password_salted);
+    env_compute(session->service->env, &job->work, salt_password, on_password_salted);
 }

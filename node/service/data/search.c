@@ -1,5 +1,6 @@
 /* One step of a search: find the partition's range, fetch, examine on a worker, and report. See search.h. */
 #include "node/service/data/search.h"
+#include "node/env/compute.h"
 #include "node/env/sabotage.h"
 #include "node/selector/selector.h"
 #include "node/service/data/fetch.h"
@@ -254,7 +255,7 @@ static void on_fetched(struct fetch_call *fetch, int status)
     for (unsigned i = 0; i < fetch->chunk_count; i++)
         op->chunks[i] = fetch->chunks[i];
     op->stage = EXAMINING;
-    env_work(op->session->service->env, &op->job, examine, on_examined);
+    env_compute(op->session->service->env, &op->job, examine, on_examined);
 }
 
 static void read_from(struct search_op *op, int64_t position)

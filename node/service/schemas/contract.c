@@ -4,6 +4,7 @@
 #include "node/base/assert.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/queue_changes.h"
+#include "node/env/compute.h"
 #include "node/env/sabotage.h"
 #include "node/service/schemas/inspection.h"
 #include "proto/error.h"
@@ -426,7 +427,7 @@ static void start_jobs(struct contracts *c)
         list_push(&c->running, &group->node);
         c->jobs++;
         begin_pass(&group->check.hook, true);
-        env_work(c->service->env, &group->job, visit_items, on_job_done);
+        env_compute(c->service->env, &group->job, visit_items, on_job_done);
     }
 }
 

@@ -5,6 +5,7 @@
 #include "node/service/schemas/decoder.h"
 #include "node/base/assert.h"
 #include "node/cluster/metadata/metadata_queues.h"
+#include "node/env/compute.h"
 #include "node/service/access/authorize.h"
 #include "node/service/admin/admin.h"
 #include "node/service/metadata_view.h"
@@ -250,7 +251,7 @@ static void take_turn(struct env_task *task)
         fail_run(p, reason);
         schedule(d);
     } else {
-        env_work(d->service->env, &p->job, convert_run, on_run_converted);
+        env_compute(d->service->env, &p->job, convert_run, on_run_converted);
     }
 }
 

@@ -3,6 +3,7 @@
  * One operation at a time uses a worker thread, so schemas cannot occupy the threads that storage needs, and
  * only one submitted schema is in memory in compiled form. */
 #include "node/base/assert.h"
+#include "node/env/compute.h"
 #include "node/service/access/access.h"
 #include "node/service/metadata_view.h"
 #include "node/service/schemas/operation.h"
@@ -136,7 +137,7 @@ int schema_op_work(struct schema_op *op, schema_step *job, schema_step *next)
     ASSERT(list_first(&op->registry->turns) == &op->node);
     op->job_step = job;
     op->next = next;
-    env_work(op->session.service->env, &op->job, run_job, on_job_done);
+    env_compute(op->session.service->env, &op->job, run_job, on_job_done);
     return SCHEMA_OP_PENDING;
 }
 

@@ -1,5 +1,6 @@
 /* Searches one log; see log_search.h. */
 #include "node/service/trace/log_search.h"
+#include "node/env/compute.h"
 #include "node/partition/partition.h"
 #include "node/queue/host.h"
 #include "node/queue/log/batch_walk.h"
@@ -187,7 +188,7 @@ static void on_read(struct log_read_req *read, int status)
     } else {
         for (unsigned i = 0; i < read->n; i++)
             s->service->tracer->read_bytes += read->slices[i].size;
-        env_work(s->service->env, &s->job, match_batches, on_matched);
+        env_compute(s->service->env, &s->job, match_batches, on_matched);
     }
 }
 

@@ -1,4 +1,5 @@
 /* Tests the worker thread pool. */
+#include "node/env/compute.h"
 #include "proto/util/memory.h"
 #include "tests/unit/env/helper_env.h"
 #include <pthread.h>
@@ -101,6 +102,20 @@ static void test_env_destroy_waits_for_jobs(void **state)
     assert_int_equal(done, 1);
 }
 
+static void test_compute_job_runs_while_all_workers_are_blocked(void **state)
+{
+    struct env *env = *state;
+    struct member members[PARALLEL + 1] = {0};
+    struct rendezvous rendezvous = {.done = 0};
+    pthread_barrier_init(&rendezvous.barrier, NULL, PARALLEL + 1);
+    for (int i = 0; i <= PARALLEL; i++) {
+        members[i].rendezvous = &rendezvous;
+        (i < PARALLEL ? env_work : env_compute)(env, &members[i].work, wait_at_barrier, on_job_done);
+    }
+    RUN_UNTIL(env, rendezvous.done == PARALLEL + 1);
+    pthread_barrier_destroy(&rendezvous.barrier);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -109,6 +124,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_work_done_callback_may_resubmit_or_free_job, helper_env_create,
                                         helper_env_destroy),
         cmocka_unit_test(test_env_destroy_waits_for_jobs),
+        cmocka_unit_test_setup_teardown(test_compute_job_runs_while_all_workers_are_blocked,
+                                        helper_env_create, helper_env_destroy),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
