@@ -149,6 +149,11 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations: {summary: "syncs of {{ $labels.instance }} take {{ $value }} s at the 99th percentile"}
+      - alert: FlotillaDiskSlowerThanPeers
+        expr: flotilla_disk_slow > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations: {summary: "{{ $labels.instance }} has given up its leaderships because its disk is far slower than the others"}
       - alert: FlotillaConnectionsRefused
         expr: increase(flotilla_connections_refused_total[5m]) > 0
         labels: {severity: warning}

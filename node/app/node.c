@@ -20,6 +20,7 @@
 #include "node/service/subjects/subjects.h"
 #include "node/service/trace/trace.h"
 #include "node/service/webhooks/webhooks.h"
+#include "node/storage/disk_probe.h"
 #include "node/transaction/host.h"
 #include "proto/batch.h"
 #include "proto/error.h"
@@ -105,6 +106,12 @@ static int open_disk_reserve(struct start *s)
 {
     struct node *n = s->node;
     n->reserve = disk_reserve_open(n->env, n->logger, n->config.data_dir, n->config.disk_reserve_bytes);
+    return 0;
+}
+
+static int create_disk_probe(struct start *s)
+{
+    s->node->disk_probe = disk_probe_create(s->node->env, s->node->config.data_dir);
     return 0;
 }
 
@@ -360,6 +367,7 @@ static int start_cluster(struct start *s)
                                             .data_dir = n->data_dir,
                                             .journal = n->journal,
                                             .reserve = n->reserve,
+                                            .disk_probe = n->disk_probe,
                                             .cluster_id = n->config.cluster_id,
                                             .self = &n->self,
                                             .peers = peers,
@@ -623,6 +631,11 @@ static void stop_disk_reserve(struct node *n)
         stop_next(n);
 }
 
+static void stop_disk_probe(struct node *n)
+{
+    disk_probe_close(n->disk_probe, stop_next, n);
+}
+
 /* ---- freeing ---- */
 
 static void free_monitor(struct node *n)
@@ -697,6 +710,7 @@ static const struct module modules[] = {
     {.start = open_data_dir, .free = free_data_dir},
     {.start = read_address_book},
     {.start = open_disk_reserve, .stop_async = stop_disk_reserve},
+    {.start = create_disk_probe, .stop_async = stop_disk_probe},
     {.start = divide_files},
     {.start = open_audit_log, .stop_async = stop_audit_log},
     {.start = open_oauth, .stop_async = stop_oauth},

@@ -41,6 +41,7 @@ struct node {
     struct flusher *flusher;
     struct throttle throttle;
     struct disk_reserve *reserve;
+    struct disk_probe *disk_probe;
     struct rpc *rpc;
     struct rpc_observer peer_observer;
     struct consensus *consensus;

@@ -139,6 +139,7 @@ static void on_metadata_opened(void *data, int status, const char *message)
     c->phase = status == 0 ? CLUSTER_RUNNING : CLUSTER_STOPPED;
     if (status == 0) {
         leadership_start(c);
+        slow_disk_start(c);
         cluster_wake(c);
     }
     c->started(c->options.data, status, message);
@@ -255,6 +256,7 @@ void cluster_close(struct cluster *c, bool clean, void (*closed)(void *data), vo
     c->closed_data = data;
     c->phase = CLUSTER_CLOSING;
     clock_stop(c);
+    slow_disk_stop(c);
     leadership_stop(c);
     replica_mover_stop(c);
     prepared_level_stop(c);

@@ -50,6 +50,8 @@ struct cluster_peer {
     uint16_t port;
 };
 
+struct disk_probe;
+
 struct cluster_options {
     struct env *env;
     struct logger *logger;
@@ -58,6 +60,7 @@ struct cluster_options {
     struct consensus *consensus;
     struct data_dir *data_dir;
     const struct disk_reserve *reserve; /* For health reports. May be NULL. */
+    struct disk_probe *disk_probe;      /* May be NULL. */
     struct journal *journal;
     const char *cluster_id;
     const struct node_meta *self; /* The record that this node publishes in the metadata. */

@@ -256,6 +256,18 @@ static double read_clock_trusted(void *data)
     return cluster_clock_trusted(data) ? 1 : 0;
 }
 
+static double read_disk_slow(void *data)
+{
+    const struct cluster *c = data;
+    return c->disk.check.is_slow ? 1 : 0;
+}
+
+static double read_disk_latency(void *data)
+{
+    const struct cluster *c = data;
+    return (double)c->disk.latency_us / 1e6;
+}
+
 static const struct gauge_entry gauges[] = {
     {"flotilla_controller_is_self", "1 when this node is the controller", read_is_controller},
     {"flotilla_controller_id", "Node that leads the metadata log, or 0 if none is known", read_controller},
@@ -303,6 +315,11 @@ static const struct gauge_entry gauges[] = {
      read_bootstrap_waiting},
     {"flotilla_leadership_transfers_in_flight", "Leadership transfers from this node that are in progress",
      read_transfers_in_flight},
+    {"flotilla_disk_slow", "1 while this node avoids leading because its disk is far slower than its peers'",
+     read_disk_slow},
+    {"flotilla_disk_probe_seconds",
+     "Duration of the latest test write and sync; 0 if it failed or the node has no peers",
+     read_disk_latency},
     {"flotilla_clock_offset_seconds", "How far this node's wall clock is ahead of the majority's",
      read_clock_offset},
     {"flotilla_clock_skewed", "1 when this node's wall clock disagrees with other nodes, or has stepped",

@@ -22,7 +22,7 @@ struct drain_scan {
 };
 
 /* Returns the first replica that is in sync and not draining, or else the first that is in sync, or else
- * 0. */
+ * 0. A slow disk is the last choice, even if a fast one must first be awaited. */
 static uint32_t best_target(const struct cluster *c, struct raft_group *group)
 {
     unsigned count;
@@ -31,6 +31,9 @@ static uint32_t best_target(const struct cluster *c, struct raft_group *group)
     for (unsigned i = 0; i < count; i++) {
         if (replicas[i] == c->self.id || !cluster_node_alive(c, replicas[i]) ||
             !raft_group_replica_can_take_over(group, replicas[i])) {
+            continue;
+        }
+        if (cluster_node_disk_is_slow(c, replicas[i]) && leadership_has_fast_successor(c, group)) {
             continue;
         }
         if (!cluster_node_draining(c, replicas[i])) {

@@ -164,6 +164,12 @@ void cluster_problems(struct cluster *c, struct problem_list *list)
         return;
     }
     check_disk(c, list);
+    if (c->disk.check.is_slow) {
+        problem_add(list, PROBLEM_DISK_SLOW,
+                    "the disk is far slower than the other nodes' (latest write: %" PRIu64
+                    " ms); the node avoids leading until it has been fast for %" PRIu64 " s",
+                    c->disk.latency_us / 1000, disk_check_recovery_ms(&c->disk.check) / 1000);
+    }
     /* Skip the in-sync check if a more serious problem already explains the lag. */
     if (!has_severity(list, SEVERITY_UNHEALTHY)) {
         check_in_sync(c, list);

@@ -37,6 +37,9 @@ enum problem_severity {
     X(DISK_FULL, "disk_full", UNHEALTHY,                                                                     \
       "Enlarge the disk or shorten retention (flotilla topic alter). Do not delete files in the data "       \
       "directory.")                                                                                          \
+    X(DISK_SLOW, "disk_slow", UNHEALTHY,                                                                     \
+      "Check the disk and what else uses it. The node gets its leaderships back when the disk is fast "      \
+      "again.")                                                                                              \
     X(CLOCK_SKEWED, "clock_skewed", UNHEALTHY,                                                               \
       "Correct the clock and check NTP. Until then the node deletes and expires nothing by age.")            \
     X(OUT_OF_SYNC, "out_of_sync", UNHEALTHY, "If this lasts, check the node's disk latency and network.")    \

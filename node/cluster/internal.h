@@ -10,6 +10,7 @@
 #include "node/base/metrics.h"
 #include "node/cluster/clock_check.h"
 #include "node/cluster/cluster.h"
+#include "node/cluster/disk_check.h"
 #include "node/cluster/health.h"
 #include "node/cluster/metadata/metadata_log.h"
 #include "node/cluster/moves/replica_mover.h"
@@ -210,6 +211,13 @@ struct cluster_clock {
     enum clock_state logged;
 };
 
+struct slow_disk {
+    struct disk_check check;
+    uint64_t latency_us; /* Of this node's disk at the last check; 0 if unknown. */
+    unsigned checks;
+    struct env_timer timer;
+};
+
 struct id_range {
     int64_t next;
     int64_t end;
@@ -248,6 +256,7 @@ struct cluster {
     struct routing_lease lease;
     struct readiness readiness;
     struct cluster_clock clock;
+    struct slow_disk disk;
     struct id_range ids;
     struct prepared_level prepared;
     struct list recoveries; /* Recoveries from a lost majority that this node runs (recovery/). */
@@ -339,6 +348,15 @@ void clock_stop(struct cluster *c);
 /* Implements the clock_sample callback of the RPC observer. `data` is the cluster. */
 void clock_on_sample(void *data, uint32_t node_id, int64_t wall_ms);
 
+/* ---- slow_disk.c ---- */
+
+void slow_disk_start(struct cluster *c);
+void slow_disk_stop(struct cluster *c);
+/* Returns true if the node, which may be this one, has found its disk far slower than its peers'. */
+bool cluster_node_disk_is_slow(const struct cluster *c, uint32_t node_id);
+/* Returns true if the peer's disk is far slower than this node's at the moment, with or without a verdict. */
+bool slow_disk_is_suspected(const struct cluster *c, uint32_t node_id);
+
 /* ---- reconciler.c ---- */
 
 enum { REPLICA_NAME_SIZE = TOPIC_NAME_MAX + 16 };
@@ -365,6 +383,8 @@ void leadership_step(struct cluster *c);
 /* Starts a leadership transfer to `target`. `led` is the group's policy state. Returns false if the Raft
  * group rejects the transfer. */
 bool leadership_move(struct cluster *c, struct raft_group *group, struct leader_state *led, uint32_t target);
+/* Returns true if another voter is in sync, is not draining and has no slow disk. */
+bool leadership_has_fast_successor(const struct cluster *c, const struct raft_group *group);
 void transfer_all_step(struct cluster *c);
 
 /* ---- controller.c ---- */

@@ -1,4 +1,5 @@
-/* The leadership policy. A partition should be led by its first replica that is alive and not draining.
+/* The leadership policy. A partition should be led by its first replica that is alive, is not draining and
+ * has no slow disk.
  *
  * The current leader transfers leadership to that replica once the replica has been connected and in sync for
  * some time. Only a few transfers run concurrently, so a restarted node with thousands of partitions does not
@@ -12,6 +13,7 @@ enum {
     CHECK_MS = 500,
     CHECK_JITTER_MS = 100,
     MOVES_MAX = 8,
+    SLOW_DISK_MOVES_MAX = 64, /* Clients are waiting for these transfers. */
 };
 static const uint64_t in_sync_ns = 1000 * NS_PER_MS;
 static const uint64_t link_up_ns = 2000 * NS_PER_MS;
@@ -89,29 +91,55 @@ bool leadership_move(struct cluster *c, struct raft_group *group, struct leader_
 
 /* ---- the policy ---- */
 
-/* Returns true if this node should give up the leadership, because it is draining or its disk is full. A
- * leader with a full disk rejects all writes, while the other replicas could commit without it. That does not
- * apply to a group of two, whose majority includes this node. */
-static bool must_step_down(const struct cluster *c, const struct raft_group *group)
+/* Returns true if any other replica would be a better leader, because this node is draining or its disk is
+ * full. A leader with a full disk rejects all writes, while the other replicas could commit without it. That
+ * does not apply to a group of two, whose majority includes this node. */
+static bool is_unfit(const struct cluster *c, const struct raft_group *group)
 {
     unsigned count;
     (void)raft_group_voters(group, &count);
     return cluster_node_draining(c, c->self.id) || (count > 2 && raft_group_disk_is_full(group));
 }
 
-/* Returns the first of `nodes` that is alive and not draining, or this node if there is none. If this node
- * must give up the leadership, it skips nodes that are not in sync instead of waiting for them. */
+bool leadership_has_fast_successor(const struct cluster *c, const struct raft_group *group)
+{
+    unsigned count;
+    const uint32_t *voters = raft_group_voters(group, &count);
+    for (unsigned i = 0; i < count; i++) {
+        if (voters[i] != c->self.id && raft_group_replica_in_sync(group, voters[i]) &&
+            !cluster_node_draining(c, voters[i]) && !cluster_node_disk_is_slow(c, voters[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool must_step_down(const struct cluster *c, const struct raft_group *group)
+{
+    return is_unfit(c, group) || raft_group_can_avoid_slow_disk(group);
+}
+
+/* Returns the first of `nodes` that is alive, is not draining and has no slow disk, or this node if there is
+ * none. If this node must give up the leadership, it skips nodes that are not in sync instead of waiting for
+ * them. */
 static uint32_t choose_leader_node(const struct cluster *c, const struct raft_group *group,
                                    const uint32_t *nodes, unsigned count)
 {
     bool leaves = must_step_down(c, group);
+    uint32_t last_resort = c->self.id;
     for (unsigned i = 0; i < count; i++) {
-        if (cluster_node_alive(c, nodes[i]) && !cluster_node_draining(c, nodes[i]) &&
-            (!leaves || (nodes[i] != c->self.id && raft_group_replica_can_take_over(group, nodes[i])))) {
+        if (!cluster_node_alive(c, nodes[i]) || cluster_node_draining(c, nodes[i]) ||
+            (leaves && (nodes[i] == c->self.id || !raft_group_replica_can_take_over(group, nodes[i])))) {
+            continue;
+        }
+        if (nodes[i] == c->self.id || !cluster_node_disk_is_slow(c, nodes[i])) {
             return nodes[i];
         }
+        if (is_unfit(c, group) && !leadership_has_fast_successor(c, group)) {
+            last_resort = nodes[i];
+        }
     }
-    return c->self.id;
+    return last_resort;
 }
 
 static bool link_is_settled(struct cluster *c, uint32_t node_id, uint64_t now)
@@ -132,7 +160,9 @@ static bool is_due(struct cluster *c, struct raft_group *group, struct leader_st
     if (led->since_ns == 0) {
         led->since_ns = now;
     }
-    bool in_sync = target != c->self.id && raft_group_replica_in_sync(group, target);
+    bool leaves = must_step_down(c, group);
+    bool in_sync = target != c->self.id && raft_group_replica_in_sync(group, target) &&
+                   (leaves || !slow_disk_is_suspected(c, target));
     if (led->target != target || !in_sync || led->target_in_sync_ns == 0) {
         led->target = target;
         led->target_in_sync_ns = in_sync ? now : 0;
@@ -140,7 +170,7 @@ static bool is_due(struct cluster *c, struct raft_group *group, struct leader_st
     if (!in_sync || led->is_moving || now < led->not_before_ns) {
         return false;
     }
-    if (must_step_down(c, group)) {
+    if (leaves) {
         return true;
     }
     return now - led->target_in_sync_ns >= in_sync_ns && now - led->since_ns >= settled_ns &&
@@ -163,7 +193,8 @@ static void check_replica(struct cluster *c, struct replica *replica, uint64_t n
     if (replicas[0] != c->self.id) {
         c->leadership.leads_only_own = false;
     }
-    if (is_due(c, group, &replica->led, target, now) && c->leadership.transfer_count < MOVES_MAX) {
+    unsigned moves_max = c->disk.check.is_slow ? SLOW_DISK_MOVES_MAX : MOVES_MAX;
+    if (is_due(c, group, &replica->led, target, now) && c->leadership.transfer_count < moves_max) {
         (void)leadership_move(c, group, &replica->led, target);
     }
 }
@@ -206,7 +237,7 @@ static void check_replicas(struct cluster *c, uint64_t now)
 static void check_all(struct cluster *c)
 {
     uint64_t now = env_now_ns(c->env);
-    if (!c->leadership.leads_only_own || cluster_node_draining(c, c->self.id) ||
+    if (!c->leadership.leads_only_own || cluster_node_draining(c, c->self.id) || c->disk.check.is_slow ||
         consensus_disk_is_full(c->options.consensus)) {
         check_replicas(c, now);
     }

@@ -234,13 +234,21 @@ static bool joins(const struct cluster *c, const struct partition_meta *partitio
            (partition->members_index != 0 && partition->replica_count > 1);
 }
 
+/* Returns the preferred leader or, if its disk is slow, the next replica. */
+static uint32_t first_leader(const struct cluster *c, const struct partition_meta *partition)
+{
+    bool skips = partition->replica_count > 1 && cluster_node_disk_is_slow(c, partition->replicas[0]);
+    return partition->replicas[skips ? 1 : 0];
+}
+
 /* Returns true if the replica is new (it has never seen a term) and is the preferred leader. Such a replica
  * campaigns without waiting for an election timeout. */
 static bool should_campaign(const struct cluster *c, const struct partition_meta *partition)
 {
     struct journal_group state;
     journal_get(c->options.journal, partition->raft_group_id, &state);
-    return state.term == 0 && !state.corrupt && partition->replicas[0] == c->self.id && !joins(c, partition);
+    return state.term == 0 && !state.corrupt && first_leader(c, partition) == c->self.id &&
+           !joins(c, partition);
 }
 
 /* Returns true if a mark in the journal keeps the replica stopped until the operator intervenes. */

@@ -173,6 +173,17 @@ bool consensus_disk_is_full(const struct consensus *c)
     return journal_waits_for_space(c->options.journal);
 }
 
+void consensus_set_disk_latency(struct consensus *c, uint64_t latency_us, bool is_slow)
+{
+    c->disk_latency_us = latency_us < UINT32_MAX ? (uint32_t)latency_us : UINT32_MAX;
+    c->disk_is_slow = is_slow;
+}
+
+bool consensus_disk_is_slow(const struct consensus *c, uint32_t node_id)
+{
+    return node_id == c->options.node_id ? c->disk_is_slow : rpc_peer_status(c->rpc, node_id).disk_is_slow;
+}
+
 bool consensus_peer_can_store(const struct consensus *c, uint32_t node_id)
 {
     return rpc_peer_is_up(c->rpc, node_id) && !rpc_peer_status(c->rpc, node_id).disk_is_full;

@@ -92,6 +92,11 @@ void consensus_journal_durable(struct consensus *c, uint64_t sequence);
 
 /* Returns true if the journal or the log of any replica on this node is waiting for free disk space. */
 bool consensus_disk_is_full(const struct consensus *c);
+/* Sets what this node reports to its peers about its disk. The replicas on a slow disk leave elections to the
+ * others, and serve no follower reads. */
+void consensus_set_disk_latency(struct consensus *c, uint64_t latency_us, bool is_slow);
+/* Returns true if the node, which may be this one, has last reported its disk as slow. */
+bool consensus_disk_is_slow(const struct consensus *c, uint32_t node_id);
 
 /* Returns the node id of the Raft group's leader, or 0 if none is known, and stores its term in `term` unless
  * that is NULL. This node need not have a replica of the group. */

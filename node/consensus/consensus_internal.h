@@ -42,8 +42,10 @@ struct consensus {
     uint64_t entry_bytes; /* Total size of the applied entries in memory (libraft/entry_memory.h). */
     /* Total size of the appended entries that are not durable on this node yet. */
     uint64_t unstored_bytes;
-    uint64_t ahead_bytes; /* The part of unstored_bytes that is already committed (libraft/quorum.c). */
-    struct list waiting;  /* Raft groups that wait for the journal to become durable. */
+    uint64_t ahead_bytes;     /* The part of unstored_bytes that is already committed (libraft/quorum.c). */
+    uint32_t disk_latency_us; /* This field and the next are set by consensus_set_disk_latency. */
+    bool disk_is_slow;
+    struct list waiting; /* Raft groups that wait for the journal to become durable. */
     struct ticks ticks;
     struct env_timer tick;
     struct presence presence;

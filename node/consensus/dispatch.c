@@ -154,7 +154,9 @@ static struct rpc_node_status node_status(void *data)
     return (struct rpc_node_status){.disk_is_full = consensus_disk_is_full(c),
                                     .disk_space = consensus_disk_space(c, c->options.node_id),
                                     .disk_bytes = disk.size_bytes,
-                                    .disk_used_bytes = disk.size_bytes - disk.free_bytes};
+                                    .disk_used_bytes = disk.size_bytes - disk.free_bytes,
+                                    .disk_latency_us = c->disk_latency_us,
+                                    .disk_is_slow = c->disk_is_slow};
 }
 
 /* ---- registration ---- */

@@ -41,13 +41,14 @@ void election_close(struct election *election)
     list_remove(&election->node);
 }
 
-/* Returns the number of live voters that precede this node in replica order. */
+/* Returns the number of live voters that precede this node in replica order. Slow disks come last. */
 static unsigned rank(const struct raft_group *g, uint32_t dead)
 {
-    unsigned n = 0;
+    unsigned n = g->consensus->disk_is_slow ? g->members.voter_count : 0;
     for (unsigned i = 0; i < g->members.voter_count && g->members.ids[i] != g->consensus->options.node_id;
          i++)
-        n += g->members.ids[i] != dead && rpc_peer_is_up(g->consensus->rpc, g->members.ids[i]);
+        n += g->members.ids[i] != dead && !consensus_disk_is_slow(g->consensus, g->members.ids[i]) &&
+             rpc_peer_is_up(g->consensus->rpc, g->members.ids[i]);
     return n;
 }
 

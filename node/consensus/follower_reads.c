@@ -8,7 +8,8 @@ enum { SUBSCRIPTION_MS = 4 * RAFT_GROUP_READER_INTERVAL_MS };
 bool raft_group_is_readable_follower(const struct raft_group *g)
 {
     if (!g->running || g->life.failed_status != 0 || raft_group_catching_up(g) ||
-        libraft_state(g->libraft) != LIBRAFT_FOLLOWER || raft_group_leader(g) == 0)
+        g->consensus->disk_is_slow || libraft_state(g->libraft) != LIBRAFT_FOLLOWER ||
+        raft_group_leader(g) == 0)
         return false;
     const struct consensus *c = g->consensus;
     /* The election timeout does not run while this replica's disk is slow (guard G4), so check the time. */

@@ -141,6 +141,9 @@ bool raft_group_replica_in_sync(const struct raft_group *g, uint32_t node_id);
 /* Returns true if the replica is a voter, is in sync and has all committed entries, so a leadership transfer
  * to it would not wait for its disk. */
 bool raft_group_replica_can_take_over(const struct raft_group *g, uint32_t node_id);
+/* Returns true if this node leads with a slow disk, and the other voters that are in sync and have fast disks
+ * are a majority. They can then elect a leader and commit without this node. */
+bool raft_group_can_avoid_slow_disk(const struct raft_group *g);
 /* Returns true if the replica's log or the journal is waiting for free disk space. */
 bool raft_group_disk_is_full(const struct raft_group *g);
 /* Returns true if the disk of some replica has reached `level`, and the other replicas that can store entries

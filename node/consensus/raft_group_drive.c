@@ -87,7 +87,7 @@ static bool step(struct raft_group *g)
     }
     return libraft_complete_sends(lr) || libraft_complete_snapshot(lr) || members_advance(g) ||
            leader_advance(g) || libraft_complete_append(lr) || change_advance(g) ||
-           raft_inbox_deliver_held(g) || reload_when_idle(g);
+           raft_inbox_deliver_held(g) || leader_abdicate(g) || reload_when_idle(g);
 }
 
 void raft_group_advance(struct raft_group *g)
@@ -119,10 +119,21 @@ void raft_group_advance(struct raft_group *g)
 
 /* ---- events ---- */
 
+/* A replica on a slow disk campaigns only if no other replica has won for several election timeouts. */
+static bool leaves_election_to_others(const struct raft_group *g)
+{
+    enum { TIMEOUTS = 4 };
+    return g->consensus->disk_is_slow && g->members.voter_count > 1 &&
+           libraft_state(g->libraft) == LIBRAFT_FOLLOWER &&
+           env_now_ms(raft_group_env(g)) < libraft_election_deadline_ms(g->libraft) +
+                                               TIMEOUTS * g->consensus->options.election_timeout_ms;
+}
+
 static bool may_campaign(const struct raft_group *g)
 {
-    return !g->repair.is_corrupt && raft_group_has_voter(g, g->consensus->options.node_id) &&
-           !survey_blocks_campaign(g) && !election_is_postponed(g);
+    return !g->repair.is_corrupt && !leaves_election_to_others(g) &&
+           raft_group_has_voter(g, g->consensus->options.node_id) && !survey_blocks_campaign(g) &&
+           !election_is_postponed(g);
 }
 
 void raft_group_tick(struct raft_group *g)

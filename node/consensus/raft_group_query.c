@@ -87,6 +87,17 @@ bool raft_group_replica_can_take_over(const struct raft_group *g, uint32_t node_
            libraft_match_index(g->libraft, node_id) >= libraft_commit_index(g->libraft);
 }
 
+bool raft_group_can_avoid_slow_disk(const struct raft_group *g)
+{
+    unsigned fast = 0;
+    if (!g->consensus->disk_is_slow)
+        return false;
+    FOLLOWERS_FOREACH (f, &g->followers)
+        fast += f->is_voter && raft_group_replica_in_sync(g, f->node_id) &&
+                !consensus_disk_is_slow(g->consensus, f->node_id);
+    return members_is_majority(&g->members, fast);
+}
+
 bool raft_group_disk_is_full(const struct raft_group *g)
 {
     return g->log != NULL &&

@@ -379,6 +379,8 @@ static void on_ping(struct inbound *in, const struct frame *frame)
         response.disk_space = status.disk_space;
         response.disk_bytes = status.disk_bytes;
         response.disk_used_bytes = status.disk_used_bytes;
+        response.disk_latency_us = status.disk_latency_us;
+        response.disk_is_slow = status.disk_is_slow;
     }
     response.lineage = rpc->generation.lineage;
     response.generation = rpc->generation.count;

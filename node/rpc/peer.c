@@ -371,6 +371,8 @@ static void on_ping_response(struct rpc_peer *p, const struct frame *frame)
     p->status.disk_space = r != NULL ? r->disk_space : 0;
     p->status.disk_bytes = r != NULL ? r->disk_bytes : 0;
     p->status.disk_used_bytes = r != NULL ? r->disk_used_bytes : 0;
+    p->status.disk_latency_us = r != NULL ? r->disk_latency_us : 0;
+    p->status.disk_is_slow = r != NULL && r->disk_is_slow;
     if (r == NULL)
         return;
     peer_learn_generation(p, (struct generation){r->lineage, r->generation});

@@ -139,6 +139,8 @@ struct rpc_node_status {
     uint32_t disk_space; /* An enum disk_space (node/storage/disk_reserve.h). */
     uint64_t disk_bytes; /* The size of the data directory's disk; 0 if unknown. */
     uint64_t disk_used_bytes;
+    uint32_t disk_latency_us; /* See node/storage/disk_probe.h; 0 if unknown. */
+    bool disk_is_slow;
 };
 /* Sets the function that supplies this node's status. With NULL, the node reports all zeros. */
 void rpc_set_status_source(struct rpc *rpc, struct rpc_node_status (*source)(void *data), void *data);

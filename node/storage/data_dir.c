@@ -56,7 +56,7 @@ static void listing_entry(void *data, const char *name)
 
     if (strcmp(name, "lost+found") == 0 || strcmp(name, "lock") == 0 || strcmp(name, "identity.new") == 0 ||
         strcmp(name, "identity.copy") == 0 || strncmp(name, "addresses", 9) == 0 ||
-        strcmp(name, "groups") == 0 || strcmp(name, "reserve") == 0)
+        strcmp(name, "groups") == 0 || strcmp(name, "reserve") == 0 || strcmp(name, "probe") == 0)
         return;
     l->foreign++;
     snprintf(l->example, sizeof(l->example), "%s", name);

@@ -5,6 +5,7 @@
  *    <data>/identity.copy       the same as of the last start; during a join, only the directory id
  *    <data>/lock
  *    <data>/journal             and its identical copy, journal.copy
+ *    <data>/probe               see disk_probe.h
  *    <data>/reserve             see disk_reserve.h
  *    <data>/wal/                see wal/wal.h
  *    <data>/groups/<Raft group id, 16 hex digits>/   the segments of one replica */

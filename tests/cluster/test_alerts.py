@@ -552,6 +552,8 @@ try:
     set_disk("slow /groups/")
     load(count=5)
     expect(slow, "FlotillaSlowDisk")
+    set_disk("slow /node-3/")
+    expect(slow, "FlotillaDiskSlowerThanPeers")
     set_disk("full /groups/")
     load(count=5)
     expect(slow, "FlotillaDiskFull")

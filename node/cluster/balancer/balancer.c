@@ -70,7 +70,8 @@ static bool is_same_node(const struct balance_node *a, const struct balance_node
 {
     return a->id == b->id && a->state == b->state && a->is_retired == b->is_retired && a->is_up == b->is_up &&
            a->is_lost == b->is_lost && a->is_draining == b->is_draining && a->rack == b->rack &&
-           a->capacity == b->capacity && a->disk_is_full == b->disk_is_full;
+           a->capacity == b->capacity && a->disk_is_full == b->disk_is_full &&
+           a->disk_is_slow == b->disk_is_slow;
 }
 
 static void observe_nodes(struct balancer *b)

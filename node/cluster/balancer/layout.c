@@ -32,7 +32,7 @@ bool layout_can_receive(const struct layout_node *n)
 
 bool layout_is_peer(const struct layout_node *n)
 {
-    return layout_can_receive(n) && !n->input->is_draining;
+    return layout_can_receive(n) && !n->input->is_draining && !n->input->disk_is_slow;
 }
 
 bool layout_must_vacate(const struct layout_node *n)

@@ -28,7 +28,8 @@ struct layout {
     unsigned node_count;
     struct layout_partition *partitions;
     size_t partition_count;
-    /* The nodes among which the optional rules balance: those that are active, up and not draining. */
+    /* The nodes among which the optional rules balance: those that are active and up, are not draining and
+     * have no slow disk. */
     struct layout_node **peers;
     unsigned peer_count;
 };

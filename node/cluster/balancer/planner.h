@@ -27,6 +27,7 @@ struct balance_node {
     bool is_up;
     bool is_lost; /* The node has been down for so long that its replicas are rebuilt elsewhere. */
     bool is_draining;
+    bool disk_is_slow;
     uint32_t rack;       /* Nodes of one rack have the same number. A node without a rack has its own. */
     uint32_t replaces;   /* The retired node whose replicas this one takes over, or 0. */
     uint32_t capacity;   /* The limit on replicas; 0 for none. */

@@ -1,5 +1,6 @@
 /* Describes the cluster for the planner, and runs the planner on a worker thread. */
 #include "node/cluster/balancer/driver.h"
+#include "node/env/compute.h"
 #include <stdlib.h>
 #include <string.h>
 
@@ -45,6 +46,7 @@ static void add_node(void *data, const struct node_meta *node)
         .is_up = cluster_node_alive(c, node->id),
         .is_lost = refill_delay_ms > 0 && cluster_node_down_for(c, node->id, refill_delay_ms * NS_PER_MS),
         .is_draining = node->draining,
+        .disk_is_slow = cluster_node_disk_is_slow(c, node->id),
         .rack = rack_number(list, node),
         .replaces = node->replaces,
         /* Like placement, assume that an unreported capacity equals this node's. */
@@ -163,7 +165,7 @@ static void on_surveyed(void *data)
     struct planning *p = data;
     describe_cluster(p);
     p->is_working = true;
-    env_work(p->cluster->env, &p->work, run_planner, on_planned);
+    env_compute(p->cluster->env, &p->work, run_planner, on_planned);
 }
 
 struct asking {

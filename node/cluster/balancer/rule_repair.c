@@ -34,8 +34,8 @@ static struct layout_node *choose_destination(const struct layout *l, const stru
         if (!is_destination(p, n))
             continue;
         struct cost cost = {{layout_rack_mates(p, position, n), !layout_is_holder(p, n),
-                             n->input->is_draining, !layout_fits(p, n, DISK_LIMIT_BALANCE), n->load.replicas,
-                             n->topic_replicas}};
+                             n->input->is_draining || n->input->disk_is_slow,
+                             !layout_fits(p, n, DISK_LIMIT_BALANCE), n->load.replicas, n->topic_replicas}};
         if (best == NULL || is_cheaper(&cost, &best_cost)) {
             best = n;
             best_cost = cost;

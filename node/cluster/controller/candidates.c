@@ -15,7 +15,8 @@ static void add_candidate(void *data, const struct node_meta *node)
         .rack = node->rack,
         /* A node that has not reported its capacity is assumed to have the same capacity as this node. */
         .capacity = node->replica_capacity != 0 ? node->replica_capacity : c->self.replica_capacity,
-        .reserve = node->draining || !cluster_node_alive(c, node->id),
+        .reserve =
+            node->draining || !cluster_node_alive(c, node->id) || cluster_node_disk_is_slow(c, node->id),
     };
 }
 

@@ -12,8 +12,8 @@ struct placement_node {
     unsigned replicas; /* Number of replicas that the node already holds. */
     unsigned capacity; /* Maximum number of replicas on the node; 0 means no limit. */
     unsigned leaders;  /* Number of partitions for which the node is the preferred leader. */
-    /* The node is unreachable or draining. It gets replicas only if the other nodes do not suffice, and is
-     * the last choice for preferred leader. */
+    /* The node is unreachable or draining, or its disk is slow. It gets replicas only if the other nodes do
+     * not suffice, and is the last choice for preferred leader. */
     bool reserve;
 };
 

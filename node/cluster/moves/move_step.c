@@ -49,6 +49,9 @@ static struct move_step drop_voter(const struct partition_move *move, const stru
         return (struct move_step){STEP_REMOVE, unwanted.ids[0]};
     struct node_set successors = common(&move->target, &move->voters);
     successors = common(&successors, &view->ready);
+    struct node_set fast = node_set_minus(&successors, &view->slow);
+    if (fast.count > 0)
+        successors = fast;
     return successors.count > 0 ? (struct move_step){STEP_TRANSFER, successors.ids[0]} : wait;
 }
 

@@ -155,9 +155,12 @@ static struct move_step next_step(const struct cluster *c, const struct led_part
     move.learners = p->learners;
     add_ready(&view.ready, p->group, &move.voters);
     add_ready(&view.ready, p->group, &move.learners);
-    for (unsigned i = 0; i < move.target.count; i++)
+    for (unsigned i = 0; i < move.target.count; i++) {
+        if (cluster_node_disk_is_slow(c, move.target.ids[i]))
+            node_set_add(&view.slow, move.target.ids[i]);
         if (metadata_node_is_retired(c->metadata_log.metadata, move.target.ids[i]))
             node_set_add(&view.retired, move.target.ids[i]);
+    }
     return move_next_step(&move, &view);
 }
 

@@ -33,6 +33,7 @@ static void add_node(void *data, const struct node_meta *node)
     struct member_view *view = add_view(s, node->id);
     view->state = node->state;
     view->rack = node->rack;
+    view->disk_is_slow = cluster_node_disk_is_slow(s->cluster, node->id);
     view->is_lost = delay_ms > 0 && cluster_node_down_for(s->cluster, node->id, delay_ms * NS_PER_MS);
     s->has_joined_node |= node->directory_id != 0;
 }

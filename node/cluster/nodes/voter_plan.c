@@ -137,10 +137,11 @@ static struct voter_step remove_voter(const struct members_view *v, const struct
 {
     if (voter->id != v->leader)
         return (struct voter_step){VOTER_REMOVE, voter->id};
+    const struct member_view *best = NULL;
     for (const struct member_view *n = v->nodes; n < v->nodes + v->count; n++)
-        if (n != voter && is_lasting_voter(n) && n->is_ready)
-            return (struct voter_step){VOTER_TRANSFER, n->id};
-    return (struct voter_step){VOTER_WAIT, 0};
+        if (n != voter && is_lasting_voter(n) && n->is_ready && (best == NULL || best->disk_is_slow))
+            best = n;
+    return best != NULL ? (struct voter_step){VOTER_TRANSFER, best->id} : (struct voter_step){VOTER_WAIT, 0};
 }
 
 /* ---- the next step ---- */

@@ -16,7 +16,8 @@ struct member_view {
     enum node_state state;
     const char *rack;
     bool is_ready; /* The member is up and has the log. The leader is always ready. */
-    bool is_lost;  /* The node has been down for so long that its vote should go to another one. */
+    bool disk_is_slow;
+    bool is_lost; /* The node has been down for so long that its vote should go to another one. */
 };
 
 struct members_view {

@@ -83,6 +83,19 @@ bool leader_advance(struct raft_group *g)
     return false;
 }
 
+/* A leader learns of its successor's term only after its pending writes (guard G3), and its clients would
+ * wait as long. A change of members waits for the leader's disk too, and prevents a transfer. */
+bool leader_abdicate(struct raft_group *g)
+{
+    if (!raft_group_leads(g) || !libraft_is_writing(g->libraft))
+        return false;
+    bool is_replaced = g->transfer.state == TRANSFER_SENT && raft_inbox_is_holding(&g->inbox);
+    if (!is_replaced && !(g->change.state != CHANGE_NONE && raft_group_can_avoid_slow_disk(g)))
+        return false;
+    libraft_step_down(g->libraft);
+    return !raft_group_leads(g);
+}
+
 static bool wants_commits(const struct raft_group *g, const struct follower *f)
 {
     return g->leader.pushes_commits ||
@@ -98,7 +111,9 @@ static uint64_t awaited_commit(const struct raft_group *g, const struct follower
     if (!wants_commits(g, f))
         return proof;
     uint64_t match = libraft_match_index(g->libraft, f->node_id);
-    uint64_t committable = match < commit ? match : commit;
+    /* A follower with a slow disk applies entries before it acknowledges them (libraft/quorum.c). */
+    uint64_t committable =
+        match < commit && !consensus_disk_is_slow(g->consensus, f->node_id) ? match : commit;
     return committable > proof ? committable : proof;
 }
 

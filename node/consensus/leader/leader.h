@@ -25,6 +25,8 @@ struct leader {
 
 /* Begins or ends a term of leadership to match libraft's state. Returns true if it changed anything. */
 bool leader_advance(struct raft_group *g);
+/* Steps down if only this node's disk keeps another replica from taking over. Returns true if it did. */
+bool leader_abdicate(struct raft_group *g);
 /* Ends the term, if there is one, and notifies the other nodes. Pending requests must have been failed. */
 void leader_resign(struct raft_group *g);
 /* Sends a heartbeat to each follower that could commit more entries. Without `pushes_commits`, it

@@ -19,18 +19,18 @@ void transfer_cancel(struct raft_group *g, int status)
         finish(g, status);
 }
 
+/* libraft learns of the new leader only after this node's pending writes (guard G3), so the leader's
+ * announcement counts too. */
 static bool another_leads(const struct raft_group *g)
 {
-    uint32_t leader = raft_group_leader(g);
+    uint64_t term;
+    uint32_t leader = consensus_leader_of(g->consensus, g->id, &term);
+    if (leader == 0 || term <= g->transfer.term)
+        leader = raft_group_leader(g);
     return leader != 0 && leader != g->consensus->options.node_id;
 }
 
-static void on_timeout(struct env_timer *timer)
-{
-    struct raft_group *g = container_of(timer, struct raft_group, transfer.timer);
-    finish(g, another_leads(g) ? 0 : ERR_TIMED_OUT);
-    raft_group_advance(g); /* Resume the paused proposals. */
-}
+static void on_timeout(struct env_timer *timer);
 
 static void on_ended(struct raft_group *g)
 {
@@ -44,21 +44,46 @@ static void start_timer(struct raft_group *g)
                     g->consensus->options.election_timeout_ms * NS_PER_MS, on_timeout);
 }
 
-/* Returns true if the target has every entry and every entry is applied. libraft does not check this, and a
- * TimeoutNow to a follower that lacks entries wastes an election. A leader with a full disk may be unable to
- * commit its last entries, so it leaves them to its successor. */
-static bool target_is_ready(const struct raft_group *g)
+/* libraft does not check this, and a TimeoutNow to a follower that lacks entries wastes an election. */
+static bool target_has_all_entries(const struct raft_group *g)
 {
-    uint64_t last = libraft_last_index(g->libraft);
-    bool is_applied = !libraft_awaits_append(g->libraft) && libraft_applied_index(g->libraft) == last;
     return g->proposals.batched_count == 0 && !raft_inbox_is_holding(&g->inbox) &&
-           libraft_match_index(g->libraft, g->transfer.target) == last &&
-           (is_applied || raft_group_disk_is_full(g));
+           libraft_match_index(g->libraft, g->transfer.target) == libraft_last_index(g->libraft);
+}
+
+/* Returns true once every proposal has its result. A leader with a full disk may be unable to commit its last
+ * entries, so it leaves them to its successor. */
+static bool is_drained(const struct raft_group *g)
+{
+    return (!libraft_awaits_append(g->libraft) &&
+            libraft_applied_index(g->libraft) == libraft_last_index(g->libraft)) ||
+           raft_group_disk_is_full(g);
+}
+
+static void send_timeout_now(struct raft_group *g)
+{
+    g->transfer.state = TRANSFER_SENT;
+    start_timer(g);
+    if (!libraft_transfer(g->libraft, g->transfer.target, on_ended))
+        finish(g, ERR_NOT_LEADER);
+    g->drive.needs_pass = true;
+}
+
+static void on_timeout(struct env_timer *timer)
+{
+    struct raft_group *g = container_of(timer, struct raft_group, transfer.timer);
+    if (g->transfer.state == TRANSFER_DRAINING && raft_group_leads(g) && target_has_all_entries(g) &&
+        libraft_is_writing(g->libraft))
+        send_timeout_now(g);
+    else
+        finish(g, another_leads(g) ? 0 : ERR_TIMED_OUT);
+    raft_group_advance(g); /* Resume the paused proposals. */
 }
 
 void transfer_advance(struct raft_group *g)
 {
-    if (g->transfer.state == TRANSFER_ENDED) {
+    if (g->transfer.state == TRANSFER_ENDED ||
+        (g->transfer.state == TRANSFER_SENT && raft_inbox_is_holding(&g->inbox) && another_leads(g))) {
         finish(g, another_leads(g) ? 0 : ERR_TIMED_OUT);
         return;
     }
@@ -68,13 +93,8 @@ void transfer_advance(struct raft_group *g)
         finish(g, another_leads(g) ? 0 : ERR_NOT_LEADER);
         return;
     }
-    if (!target_is_ready(g))
-        return;
-    g->transfer.state = TRANSFER_SENT;
-    start_timer(g);
-    if (!libraft_transfer(g->libraft, g->transfer.target, on_ended))
-        finish(g, ERR_NOT_LEADER);
-    g->drive.needs_pass = true;
+    if (target_has_all_entries(g) && is_drained(g))
+        send_timeout_now(g);
 }
 
 static uint32_t most_caught_up(struct raft_group *g)
@@ -109,6 +129,7 @@ int raft_group_transfer(struct raft_group *g, uint32_t node_id, void (*cb)(void 
         return ERR_UNREACHABLE;
     g->transfer.state = TRANSFER_DRAINING;
     g->transfer.target = target;
+    g->transfer.term = libraft_term(g->libraft);
     g->transfer.cb = cb;
     g->transfer.data = data;
     start_timer(g);

@@ -1,5 +1,6 @@
 /* Leadership transfer (thesis 3.10). The leader rejects proposals until the target has every entry and every
- * entry is applied, and then sends TimeoutNow. If the transfer fails, this node continues to lead.
+ * entry is applied, and then sends TimeoutNow. Entries that only wait for the leader's own disk are left to
+ * the target after an election timeout. If the target does not campaign, this node continues to lead.
  *
  * Invariants: at most one transfer is running. Each phase is limited to an election timeout. The callback
  * runs exactly once. */
@@ -18,6 +19,7 @@ enum transfer_state {
 struct transfer {
     enum transfer_state state;
     uint32_t target;
+    uint64_t term; /* The term in which the transfer began. */
     struct env_timer timer;
     struct env_task start_task;
     void (*cb)(void *data, int status);

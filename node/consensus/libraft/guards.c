@@ -68,6 +68,8 @@ bool guard_ack_cap(struct libraft *lr, struct raft_append_entries_result *result
     if (result->term != lr->raft.current_term)
         return true;
     uint64_t cap = lr->match < lr->raft.last_stored ? lr->match : lr->raft.last_stored;
+    if (!list_empty(&lr->ahead) && lr->stored_index < cap)
+        cap = lr->stored_index; /* libraft takes more entries for stored (quorum.c). */
     if (result->last_log_index > cap) {
         count(lr, GUARD_ACK_CAP);
         result->last_log_index = cap;
@@ -427,7 +429,8 @@ static bool window_accepts(const struct libraft *lr, const struct append_entries
 {
     const uint64_t unstored = lr->consensus->unstored_bytes;
     const uint64_t limit_bytes = lr->consensus->options.unstored_bytes_max;
-    return unstored <= limit_bytes / 2 || (lr->inflight == 0 && (unstored <= limit_bytes || is_small(a)));
+    return unstored <= limit_bytes / 2 || quorum_follower_runs_ahead(lr) ||
+           (lr->inflight == 0 && (unstored <= limit_bytes || is_small(a)));
 }
 
 void guard_window(const struct libraft *lr, struct message *message)

@@ -340,6 +340,13 @@ void libraft_restart_quorum_check(struct libraft *lr)
         lr->raft.leader_state.progress[i].recent_recv = false;
 }
 
+void libraft_step_down(struct libraft *lr)
+{
+    libraft_restart_quorum_check(lr);
+    lr->raft.election_timer_start -= lr->raft.election_timeout;
+    libraft_tick(lr);
+}
+
 bool libraft_reset_progress(struct libraft *lr, uint32_t node_id)
 {
     struct raft_progress *progress = instance_progress(lr, node_id);

@@ -22,7 +22,7 @@
 #include <raft.h>
 
 /* One call of raft_io.append. Appends are reported to libraft as complete in order. That happens once the
- * append is durable on this node, or earlier if a majority has stored it (quorum.c). */
+ * append is durable on this node, or earlier in the cases of quorum.c. */
 struct append_op {
     /* Link in libraft.appends, or in libraft.ahead if it is complete but not durable. */
     struct list node;
@@ -36,6 +36,7 @@ struct append_op {
     size_t bytes;
     bool submitted; /* True if the log has accepted the append and will call back. */
     bool durable;
+    bool has_configuration;
 };
 
 /* A finished raft_io.send. Its callback must not run inside the call. */
@@ -78,8 +79,9 @@ struct libraft {
     /* Number of appends that still await their sync or their completion callback, plus any pending snapshot
      * write. */
     unsigned inflight;
-    struct list appends; /* Appends that are not reported as complete yet, in index order. */
-    struct list ahead;   /* Appends that are reported as complete but not durable yet. */
+    uint64_t unstored_bytes; /* This replica's part of consensus.unstored_bytes. */
+    struct list appends;     /* Appends that are not reported as complete yet, in index order. */
+    struct list ahead;       /* Appends that are reported as complete but not durable yet. */
 
     /* ---- snapshot.c ---- */
     struct {
@@ -188,8 +190,10 @@ void snapshot_cancel(struct libraft *lr);
 /* Returns the last index that a majority of the voters has stored. `self` is the index to assume for this
  * node. */
 uint64_t quorum_match(const struct libraft *lr, uint64_t self);
-/* Returns true if the append may complete before it is durable on this leader. */
-bool quorum_reached_without_leader(const struct libraft *lr, const struct append_op *op);
+/* Returns true if the append may complete before it is durable on this node. */
+bool quorum_completes_early(const struct libraft *lr, const struct append_op *op);
+/* Returns true if this follower accepts and applies entries without waiting for its disk. */
+bool quorum_follower_runs_ahead(const struct libraft *lr);
 
 /* ---- guards.c: guards that run inside libraft's calls (see also guards.h) ---- */
 

@@ -152,6 +152,8 @@ void libraft_expedite_heartbeat(struct libraft *lr, uint32_t node_id);
 /* Gives the followers one election timeout from now to respond. Without a majority the leader then steps
  * down. */
 void libraft_restart_quorum_check(struct libraft *lr);
+/* Makes a leader that is not the only voter a follower in the same term, as if it had lost its majority. */
+void libraft_step_down(struct libraft *lr);
 /* Discards the node's match index and probes its log again. Returns false if this node does not lead. */
 bool libraft_reset_progress(struct libraft *lr, uint32_t node_id);
 /* Returns the time at which an idle leader needs its next tick, given a heartbeat every `interval_ms`. A

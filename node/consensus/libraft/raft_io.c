@@ -23,6 +23,12 @@ static void ahead_remove(struct libraft *lr, struct append_op *op)
     lr->consensus->ahead_bytes -= op->bytes;
 }
 
+static void remove_unstored(struct libraft *lr, const struct append_op *op)
+{
+    lr->unstored_bytes -= op->bytes;
+    lr->consensus->unstored_bytes -= op->bytes;
+}
+
 /* Frees an append that is both complete and durable. */
 static void end_append(struct libraft *lr, struct append_op *op)
 {
@@ -38,7 +44,7 @@ static void on_durable(struct log_append_req *req, int status)
         free(op);
         return;
     }
-    lr->consensus->unstored_bytes -= op->bytes;
+    remove_unstored(lr, op);
     if (status != 0) {
         /* libraft must never see a failed append. The log's `failed` callback stops this replica instead. */
         op->submitted = false;
@@ -50,6 +56,8 @@ static void on_durable(struct log_append_req *req, int status)
     if (!op->raft_req) {
         ahead_remove(lr, op);
         end_append(lr, op);
+        if (lr->raft.state == RAFT_FOLLOWER)
+            libraft_acknowledge(lr);
     }
     raft_group_advance(lr->group);
 }
@@ -83,7 +91,7 @@ bool libraft_complete_append(struct libraft *lr)
     bool newest = env_sabotaged(lr->env, SABOTAGE_COMPLETED_OUT_OF_ORDER);
     struct append_op *op =
         LIST_ITEM(newest ? lr->appends.prev : list_first(&lr->appends), struct append_op, node);
-    if (op->durable ? guard_release_step(lr, op) : !quorum_reached_without_leader(lr, op))
+    if (op->durable ? guard_release_step(lr, op) : !quorum_completes_early(lr, op))
         return false;
     complete_append(lr, op);
     return true;
@@ -164,12 +172,14 @@ static void append_to_log(struct libraft *lr, struct append_op *op, const struct
         op->began_ns = env_clock_ns(lr->env);
         for (unsigned i = 0; i < n; i++) {
             op->bytes += converted[i].bytes.size;
+            op->has_configuration |= converted[i].kind == LOG_CHANGE;
             membership_record_entry(lr, &converted[i]);
         }
         raft_group_await_record(lr->group, log_prepare_append(lr->group->log));
         /* A term must be durable in the journal before its entries are written to the log. */
         op->req.journal_sequence = lr->group->hard_sequence;
         op->req.drop_behind = lr->raft.state != RAFT_LEADER && !follower_reads_are_active(lr->group);
+        lr->unstored_bytes += op->bytes;
         lr->consensus->unstored_bytes += op->bytes;
         log_append(lr->group->log, &op->req, converted, n, on_durable);
     } else {
@@ -185,7 +195,7 @@ static void detach_append(struct append_op *op)
 {
     bool is_finished = op->durable || !op->submitted;
     if (!is_finished)
-        op->libraft->consensus->unstored_bytes -= op->bytes;
+        remove_unstored(op->libraft, op);
     op->libraft = NULL;
     if (is_finished)
         free(op);

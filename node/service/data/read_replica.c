@@ -24,7 +24,8 @@ static bool can_serve(const struct session *session, const struct raft_group *gr
     const struct service *s = session->service;
     return raft_group_replica_in_sync(group, node_id) &&
            consensus_in_sync(s->consensus, raft_group_id(group), node_id) &&
-           !view_node(s, node_id)->draining && view_node(s, node_id)->state != NODE_LEAVING &&
+           !consensus_disk_is_slow(s->consensus, node_id) && !view_node(s, node_id)->draining &&
+           view_node(s, node_id)->state != NODE_LEAVING &&
            service_node_address(session, node_id, LISTENER_KAFKA).port != 0;
 }
 

@@ -244,6 +244,13 @@ static uint64_t now_ns(struct env *env)
     return local_ns(sim_process_of(env));
 }
 
+/* Inside a job, the clock includes the time that the job has spent on disk I/O. */
+static uint64_t clock_ns(struct env *env)
+{
+    const struct sim_process *p = sim_process_of(env);
+    return local_ns(p) + (p->job_syncs != NULL ? p->job_cost_ns : 0);
+}
+
 static int64_t uptime_ms(struct env *env)
 {
     return (int64_t)(now_ns(env) / 1000000);
@@ -488,7 +495,7 @@ static uint64_t memory_bytes(struct env *env)
 
 static const struct env_ops process_ops = {
     .now_ns = now_ns,
-    .clock_ns = now_ns,
+    .clock_ns = clock_ns,
     .uptime_ms = uptime_ms,
     .wall_ms = wall_ms,
     .random = random_number,

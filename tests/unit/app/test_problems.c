@@ -128,14 +128,28 @@ static void test_failed_sync_is_reported_with_the_partition(void **state)
     assert_reports(victim, "disk_failed: 1 of 3 replicas failed after a disk error; orders/0: ");
 }
 
-static void test_hung_disk_is_reported_as_out_of_sync(void **state)
+static void test_hung_disk_is_reported_as_slow(void **state)
 {
     (void)state;
     sim_disk_latency(cluster.hosts[victim], 10 * NS_PER_S, 10 * NS_PER_S);
     produce_batches(1, 1);
     run_seconds(7);
-    assert_reports(victim, "out_of_sync: 1 replica is not in sync");
+    assert_reports(victim, "disk_slow: the disk is far slower than the other nodes'");
     sim_disk_latency(cluster.hosts[victim], NS_PER_MS, NS_PER_MS);
+    run_seconds(60);
+    assert_healthy();
+}
+
+/* Only the sync of the batch stalls, so the disk does not count as slow. */
+static void test_stalled_append_is_reported_as_out_of_sync(void **state)
+{
+    (void)state;
+    run_seconds(1);
+    sim_disk_latency(cluster.hosts[victim], 10 * NS_PER_S, 10 * NS_PER_S);
+    produce_batches(1, 1);
+    sim_disk_latency(cluster.hosts[victim], NS_PER_MS, NS_PER_MS);
+    run_seconds(7);
+    assert_reports(victim, "out_of_sync: 1 replica is not in sync");
     run_seconds(60);
     assert_healthy();
 }
@@ -183,7 +197,8 @@ int main(void)
         TEST(test_full_disk_is_reported_with_or_without_load_until_space_is_free),
         TEST(test_nearly_full_disk_is_a_warning),
         TEST(test_failed_sync_is_reported_with_the_partition),
-        TEST(test_hung_disk_is_reported_as_out_of_sync),
+        TEST(test_hung_disk_is_reported_as_slow),
+        TEST(test_stalled_append_is_reported_as_out_of_sync),
         TEST(test_wrong_clock_is_reported_by_that_node_only),
         TEST(test_isolated_node_reports_no_majority),
         TEST(test_catch_up_reports_growing_progress),

@@ -573,6 +573,23 @@ bool consensus_disk_is_full(const struct consensus *c)
     return c->world->full_node == c->node_id;
 }
 
+void consensus_set_disk_latency(struct consensus *c, uint64_t latency_us, bool is_slow)
+{
+    (void)c, (void)latency_us, (void)is_slow;
+}
+
+bool consensus_disk_is_slow(const struct consensus *c, uint32_t node_id)
+{
+    (void)c, (void)node_id;
+    return false;
+}
+
+bool raft_group_can_avoid_slow_disk(const struct raft_group *g)
+{
+    (void)g;
+    return false;
+}
+
 void consensus_evict_deleted_groups(struct consensus *c,
                                     bool (*is_deleted)(const void *data, uint64_t raft_group_id),
                                     const void *data)

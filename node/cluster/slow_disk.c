@@ -1,0 +1,69 @@
+/* Probes this node's disk, passes the latencies of all nodes to disk_check.h, and publishes the verdict. */
+#include "node/cluster/internal.h"
+#include "node/env/sabotage.h"
+#include "node/storage/disk_probe.h"
+#include <inttypes.h>
+
+/* While all disks are fast, only one check in this many starts a probe. */
+enum { CHECKS_PER_IDLE_PROBE = 8 };
+
+bool cluster_node_disk_is_slow(const struct cluster *c, uint32_t node_id)
+{
+    return consensus_disk_is_slow(c->options.consensus, node_id);
+}
+
+bool slow_disk_is_suspected(const struct cluster *c, uint32_t node_id)
+{
+    return disk_check_is_far_slower(rpc_peer_status(c->options.rpc, node_id).disk_latency_us,
+                                    c->disk.latency_us);
+}
+
+static void log_verdict(const struct cluster *c)
+{
+    const struct slow_disk *d = &c->disk;
+    if (d->check.is_slow)
+        LOG(c->logger, LOG_WARN, "the disk is far slower than the peers': giving up leaderships",
+            "latency_ms=%" PRIu64 " recovery_ms=%" PRIu64, d->latency_us / 1000,
+            disk_check_recovery_ms(&d->check));
+    else
+        LOG(c->logger, LOG_INFO, "the disk is no longer slow: leaderships return", "latency_ms=%" PRIu64,
+            d->latency_us / 1000);
+}
+
+static void on_timer(struct env_timer *timer)
+{
+    struct cluster *c = container_of(timer, struct cluster, disk.timer);
+    struct slow_disk *d = &c->disk;
+    uint64_t peers_us[CLUSTER_NODES_MAX];
+    unsigned count = 0;
+    d->latency_us = disk_probe_latency_us(c->options.disk_probe);
+    /* A peer in doubt compares itself with this node, and needs a recent figure. */
+    bool is_in_doubt = d->check.is_slow || d->latency_us >= DISK_CHECK_FAST_US;
+    for (unsigned i = 0; i < c->peer_count; i++) {
+        if (rpc_peer_is_up(c->options.rpc, c->peers[i].id)) {
+            peers_us[count] = rpc_peer_status(c->options.rpc, c->peers[i].id).disk_latency_us;
+            is_in_doubt |= peers_us[count++] >= DISK_CHECK_FAST_US;
+        }
+    }
+    if (!env_sabotaged(c->env, SABOTAGE_SLOW_DISK_LEADS) &&
+        disk_check_update(&d->check, d->latency_us, peers_us, count)) {
+        log_verdict(c);
+        c->leadership.needs_check = true;
+        cluster_wake(c);
+    }
+    consensus_set_disk_latency(c->options.consensus, d->latency_us, d->check.is_slow);
+    if (c->peer_count > 1 && (d->checks++ % CHECKS_PER_IDLE_PROBE == 0 || is_in_doubt))
+        disk_probe_start(c->options.disk_probe);
+    env_timer_start(c->env, timer, DISK_CHECK_INTERVAL_MS * NS_PER_MS, on_timer);
+}
+
+void slow_disk_start(struct cluster *c)
+{
+    if (c->options.disk_probe != NULL)
+        on_timer(&c->disk.timer);
+}
+
+void slow_disk_stop(struct cluster *c)
+{
+    env_timer_stop(c->env, &c->disk.timer);
+}

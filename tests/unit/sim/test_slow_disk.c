@@ -1,0 +1,299 @@
+/* Tests where the leaderships of a simulated cluster go when disks become slow, hang and recover. */
+#include "tests/sim/clients/producer.h"
+#include "tests/sim/env/env_sim.h"
+#include "tests/unit/sim/cluster_fixture.h"
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+/* The simulator ends every job after HUNG_MS, so a test of a hung disk must finish sooner. */
+enum { MS = FIXTURE_MS, SLOW_MS = 500, HUNG_MS = 10000, MOVED_WITHIN_MS = 7000 };
+
+static struct cluster_fixture fixture;
+static struct sim_node *victim;
+
+struct census {
+    unsigned led;       /* The Raft groups with three voters that the node leads. */
+    unsigned led_small; /* Those with fewer voters. */
+    uint64_t terms;     /* The sum of the terms, which every election raises. */
+};
+
+static void count_group(void *data, struct sim_node *n, struct raft_group *g, struct partition *p)
+{
+    (void)n, (void)p;
+    struct census *c = data;
+    unsigned voters;
+    raft_group_voters(g, &voters);
+    *(voters == FIXTURE_NODES ? &c->led : &c->led_small) += raft_group_role(g) == RAFT_GROUP_LEADER;
+    c->terms += raft_group_term(g);
+}
+
+static struct census census_of(struct sim_node *n)
+{
+    struct census c = {0};
+    cluster_each_group(n, count_group, &c);
+    return c;
+}
+
+static struct sim_node *other_node(unsigned distance)
+{
+    return &fixture.cluster.nodes[(victim->id - 1 + distance) % FIXTURE_NODES];
+}
+
+static bool victim_leads_nothing(struct cluster_fixture *g)
+{
+    (void)g;
+    return census_of(victim).led == 0;
+}
+
+static bool victim_leads(struct cluster_fixture *g)
+{
+    return !victim_leads_nothing(g);
+}
+
+static bool reports_slow_disk(struct sim_node *n)
+{
+    struct problem_list problems;
+    cluster_problems(n->node->cluster, &problems);
+    for (unsigned i = 0; i < problems.count; i++)
+        if (strcmp(problems.items[i].code, "disk_slow") == 0)
+            return true;
+    return false;
+}
+
+static void set_sync_ms(struct sim_node *n, uint64_t ms)
+{
+    sim_disk_latency(n->host, ms * MS, ms * MS);
+}
+
+/* Starts an idle cluster, whose controller is the victim. */
+static void begin(uint64_t seed, enum sabotage sabotage)
+{
+    fixture_start(&fixture, seed, sabotage, 0);
+    fixture_run(&fixture, 4000);
+    victim = fixture_controller(&fixture);
+    assert_true(census_of(victim).led > 1);
+}
+
+static void start_producer(void)
+{
+    const struct sim_producer_options options = {.acks = -1,
+                                                 .idempotent = true,
+                                                 .partitions = fixture.workload.partitions[0],
+                                                 .pause_ns = 20 * MS,
+                                                 .burst = 4,
+                                                 .value_bytes = 100};
+    struct sim_host *host = sim_host_create(fixture.sim, "producer");
+    producer_create(client_create(fixture.sim, host, FIXTURE_NODES, NULL), &fixture.history, &options);
+    fixture_run(&fixture, 200);
+}
+
+static bool loses_leaderships(uint64_t sync_ms)
+{
+    set_sync_ms(victim, sync_ms);
+    return fixture_run_until(&fixture, MOVED_WITHIN_MS, victim_leads_nothing);
+}
+
+static void assert_no_election_for(uint64_t ms)
+{
+    uint64_t terms = census_of(other_node(1)).terms;
+    fixture_run(&fixture, ms);
+    assert_int_equal(census_of(other_node(1)).terms, terms);
+}
+
+static bool is_done;
+
+static void on_done(struct cluster_op *op)
+{
+    (void)op;
+    is_done = true;
+}
+
+static void assert_succeeds_within(struct cluster_op *op, uint64_t ms)
+{
+    for (is_done = false; !is_done; fixture_step(&fixture))
+        assert_true(ms-- > 0);
+    assert_int_equal(op->status, 0);
+}
+
+static void create_topic_within(struct sim_node *n, const char *name, uint32_t replicas, uint64_t ms)
+{
+    static struct cluster_op op;
+    cluster_create_topic(n->node->cluster, &op, name, 6, replicas, NULL, 0, 0, on_done);
+    assert_succeeds_within(&op, ms);
+}
+
+static void test_slow_or_hung_disk_loses_its_leaderships_under_load(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 1; seed <= 4; seed++) {
+        begin(seed, SABOTAGE_NONE);
+        start_producer();
+        sim_disk_serialize_syncs(victim->host);
+        assert_true(loses_leaderships(seed % 2 == 0 ? SLOW_MS : HUNG_MS));
+        assert_true(reports_slow_disk(victim));
+        assert_false(reports_slow_disk(other_node(1)));
+        fixture_run(&fixture, 500);
+        uint64_t acked = fixture.history.acked;
+        assert_no_election_for(2000);
+        assert_true(fixture.history.acked > acked + 100);
+        assert_ptr_not_equal(fixture_controller(&fixture), victim);
+        assert_string_equal(fixture.history.violation, "");
+    }
+}
+
+static void test_sabotaged_node_keeps_its_leaderships(void **state)
+{
+    (void)state;
+    begin(1, SABOTAGE_SLOW_DISK_LEADS);
+    assert_false(loses_leaderships(SLOW_MS));
+}
+
+static void test_idle_node_gets_its_leaderships_back_and_waits_longer_after_a_relapse(void **state)
+{
+    (void)state;
+    begin(5, SABOTAGE_NONE);
+    unsigned partitions = census_of(victim).led - 1;
+    for (uint64_t recovery_ms = 10000; recovery_ms <= 20000; recovery_ms *= 2) {
+        assert_true(loses_leaderships(SLOW_MS));
+        fixture_run(&fixture, 3000);
+        set_sync_ms(victim, 1);
+        assert_no_election_for(recovery_ms);
+        assert_true(fixture_run_until(&fixture, 5000, victim_leads));
+        fixture_run(&fixture, 2000);
+        assert_int_equal(census_of(victim).led, partitions);
+        assert_false(reports_slow_disk(victim));
+    }
+}
+
+/* The peers' figures are stale at first, because an idle cluster rarely probes. */
+static void test_nothing_moves_if_most_disks_are_slow(void **state)
+{
+    (void)state;
+    for (unsigned slow = 2; slow <= FIXTURE_NODES; slow++) {
+        begin(slow, SABOTAGE_NONE);
+        for (unsigned i = 0; i < slow; i++)
+            set_sync_ms(other_node(i), i == 0 ? 10 * SLOW_MS : SLOW_MS / 2);
+        assert_no_election_for(10000);
+        for (unsigned i = 0; i < FIXTURE_NODES; i++)
+            assert_false(reports_slow_disk(other_node(i)));
+    }
+}
+
+static void test_frozen_process_is_not_taken_for_a_slow_disk(void **state)
+{
+    (void)state;
+    begin(6, SABOTAGE_NONE);
+    set_sync_ms(victim, 20);
+    for (unsigned i = 0; i < 10; i++) {
+        fixture_run(&fixture, 5);
+        cluster_freeze(victim);
+        fixture_run(&fixture, 1000);
+        cluster_thaw(victim);
+        assert_false(reports_slow_disk(victim));
+    }
+}
+
+static void test_slow_node_keeps_the_partitions_that_need_its_disk_anyway(void **state)
+{
+    (void)state;
+    begin(7, SABOTAGE_NONE);
+    create_topic_within(victim, "single", 1, 1000);
+    create_topic_within(victim, "pair", 2, 1000);
+    fixture_run(&fixture, 4000);
+    unsigned small = census_of(victim).led_small;
+    assert_true(small >= 3);
+    assert_true(loses_leaderships(SLOW_MS));
+    assert_no_election_for(3000);
+    assert_int_equal(census_of(victim).led_small, small);
+}
+
+static void test_topic_is_created_through_a_hung_node_and_led_by_others(void **state)
+{
+    (void)state;
+    begin(8, SABOTAGE_NONE);
+    assert_true(loses_leaderships(HUNG_MS));
+    fixture_run(&fixture, 600);
+    uint64_t durable = log_durable_index(raft_group_log(cluster_replica_on(victim, METADATA_GROUP_ID)));
+    create_topic_within(victim, "first", FIXTURE_NODES, 300);
+    create_topic_within(victim, "second", FIXTURE_NODES, 300);
+    assert_int_equal(log_durable_index(raft_group_log(cluster_replica_on(victim, METADATA_GROUP_ID))),
+                     durable);
+    const struct topic_meta *topic = metadata_topic(cluster_metadata(victim->node->cluster), "second");
+    for (unsigned i = 0; i < topic->partition_count; i++)
+        assert_int_not_equal(topic->partitions[i].replicas[0], victim->id);
+}
+
+/* A follower that applies entries early must not let its leader count them as stored. */
+static void test_slow_follower_acknowledges_only_durable_metadata(void **state)
+{
+    (void)state;
+    static struct cluster_op op;
+    begin(9, SABOTAGE_NONE);
+    assert_true(loses_leaderships(SLOW_MS));
+    fixture_run(&fixture, 3000);
+    struct sim_node *controller = fixture_controller(&fixture);
+    cluster_freeze(other_node(other_node(1) == controller ? 2 : 1));
+    const struct raft_group *leader = cluster_replica_on(controller, METADATA_GROUP_ID);
+    const struct log *log = raft_group_log(cluster_replica_on(victim, METADATA_GROUP_ID));
+    uint64_t commit = raft_group_commit_index(leader);
+    cluster_create_topic(controller->node->cluster, &op, "new", 1, 1, NULL, 0, 0, on_done);
+    for (unsigned ms = 0; raft_group_commit_index(leader) == commit; ms++) {
+        assert_true(ms < 5000);
+        fixture_step(&fixture);
+    }
+    assert_true(log_durable_index(log) >= raft_group_commit_index(leader));
+}
+
+static void test_slow_node_wins_no_election_and_no_transfer(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 1; seed <= 4; seed++) {
+        begin(seed, SABOTAGE_NONE);
+        assert_true(loses_leaderships(60));
+        fixture_run(&fixture, 1000);
+        if (seed <= 2)
+            cluster_kill(other_node((unsigned)seed), UINT64_C(10000) * MS);
+        else if (seed == 3)
+            cluster_freeze(other_node(1));
+        else
+            cluster_stop(other_node(2));
+        assert_false(fixture_run_until(&fixture, 3000, victim_leads));
+        assert_non_null(cluster_controller_node(&fixture.cluster));
+    }
+}
+
+/* The sabotage suppresses the verdict, on which a transfer must not depend. */
+static void test_drain_does_not_wait_for_a_hung_disk(void **state)
+{
+    (void)state;
+    static struct cluster_op op;
+    begin(10, SABOTAGE_SLOW_DISK_LEADS);
+    start_producer();
+    set_sync_ms(victim, HUNG_MS);
+    fixture_run(&fixture, 200);
+    cluster_drain_node(other_node(1)->node->cluster, &op, victim->id, true, 0, on_done);
+    assert_succeeds_within(&op, 2000);
+    assert_true(victim_leads_nothing(&fixture));
+    assert_string_equal(fixture.history.violation, "");
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_slow_or_hung_disk_loses_its_leaderships_under_load),
+        cmocka_unit_test(test_sabotaged_node_keeps_its_leaderships),
+        cmocka_unit_test(test_idle_node_gets_its_leaderships_back_and_waits_longer_after_a_relapse),
+        cmocka_unit_test(test_nothing_moves_if_most_disks_are_slow),
+        cmocka_unit_test(test_frozen_process_is_not_taken_for_a_slow_disk),
+        cmocka_unit_test(test_slow_node_keeps_the_partitions_that_need_its_disk_anyway),
+        cmocka_unit_test(test_topic_is_created_through_a_hung_node_and_led_by_others),
+        cmocka_unit_test(test_slow_follower_acknowledges_only_durable_metadata),
+        cmocka_unit_test(test_slow_node_wins_no_election_and_no_transfer),
+        cmocka_unit_test(test_drain_does_not_wait_for_a_hung_disk),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
