@@ -18,6 +18,11 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} cannot reach every node"}
+      - alert: FlotillaLinkRelayed
+        expr: flotilla_rpc_links_relayed > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} reaches {{ $value }} nodes only through another node"}
       - alert: FlotillaNoController
         expr: flotilla_controller_id == 0
         for: 10s

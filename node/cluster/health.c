@@ -80,6 +80,26 @@ static void check_clock(const struct cluster *c, struct problem_list *list)
     }
 }
 
+static void check_links(const struct cluster *c, struct problem_list *list)
+{
+    enum { NAMED_MAX = 4 };
+    char text[300] = "";
+    size_t size = 0;
+    unsigned count = 0;
+    for (unsigned i = 0; i < c->peer_count; i++) {
+        uint32_t relay = rpc_peer_relay(c->options.rpc, c->peers[i].id);
+        if (relay != 0 && count++ < NAMED_MAX)
+            size += (size_t)snprintf(text + size, sizeof text - size,
+                                     "%sto node %" PRIu32 " goes through node %" PRIu32, size > 0 ? ", " : "",
+                                     c->peers[i].id, relay);
+    }
+    if (count > NAMED_MAX)
+        snprintf(text + size, sizeof text - size, ", and so on");
+    if (count > 0)
+        problem_add(list, PROBLEM_LINK_RELAYED, "%u direct link%s failed: traffic from node %" PRIu32 " %s",
+                    count, count == 1 ? " has" : "s have", c->self.id, text);
+}
+
 /* Returns true if a move is adding or removing this node's replica, which is then in no in-sync set. */
 static bool is_in_transit(const struct cluster *c, uint64_t raft_group_id)
 {
@@ -175,6 +195,7 @@ void cluster_problems(struct cluster *c, struct problem_list *list)
         check_in_sync(c, list);
     }
     check_clock(c, list);
+    check_links(c, list);
     if (c->membership.is_loaded) {
         check_listeners(c, list);
     }

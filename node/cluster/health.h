@@ -44,6 +44,9 @@ enum problem_severity {
       "Correct the clock and check NTP. Until then the node deletes and expires nothing by age.")            \
     X(OUT_OF_SYNC, "out_of_sync", UNHEALTHY, "If this lasts, check the node's disk latency and network.")    \
     X(ADDRESS_CONFLICT, "address_conflict", UNHEALTHY, "Give each node its own advertised host or port.")    \
+    X(LINK_RELAYED, "link_relayed", WARNING,                                                                 \
+      "Repair the network or the firewall between these nodes. Until then they depend on the relaying "      \
+      "node.")                                                                                               \
     X(UPGRADE_INCOMPLETE, "upgrade_incomplete", WARNING,                                                     \
       "Start all nodes with the new version, and run flotilla cluster upgrade again.")                       \
     X(DISK_LOW, "disk_low", WARNING, "Enlarge the disk or shorten retention before it is full.")

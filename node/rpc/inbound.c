@@ -1,8 +1,9 @@
-/* Accepted connections:
+/* Accepted connections and tunnels:
  *
  *   1. The first two bytes show whether the connection uses TLS, which peer-security may require or exclude.
  *   2. With TLS, the other side proves its membership. Nothing is parsed before that.
- *   3. The first frame must be a HELLO that identifies a node of this cluster, or a join (join.h).
+ *   3. The first frame must be a HELLO that identifies a node of this cluster, a join (join.h), or a probe
+ *      of the direct path (route.c).
  *
  * Until then, the number of such connections, their lifetime and their frame size are limited, and they have
  * no effect on the state of any peer. */
@@ -16,6 +17,9 @@ enum {
     HANDSHAKE_TIMEOUT_MS = 5000,
     /* A peer that keeps sending pings without reading the responses is disconnected. */
     UNWRITTEN_RESPONSES_MAX = 64,
+    /* On a congested link, pings wait behind data. Once one is late, the peer gets a response at this
+     * interval while data arrives, so that it does not take the link for broken. */
+    PROGRESS_INTERVAL_MS = 150,
 };
 
 /* The start of a TLS handshake record. As the start of a frame, it would be a length that no HELLO has. */
@@ -32,13 +36,14 @@ struct inbound {
     const struct tls_context *credentials; /* The context that `stream` references, or NULL. */
     char remote_host[REMOTE_HOST_SIZE];
     bool is_from_peer_host;
-    /* Its HELLO was rejected or it has sent a join, and it stays open only to deliver the response. */
+    /* Its HELLO was rejected or it has sent a join or a probe. It stays open only to deliver the response. */
     bool is_finished;
     struct rpc_join_call *join; /* The join that awaits its response, or NULL. */
     unsigned char prefix[sizeof tls_prefix];
     size_t prefix_size;
     struct frame_reader reader;
     unsigned unwritten_responses;
+    uint64_t progress_due_ms;
 };
 
 struct rpc_join_call {
@@ -82,6 +87,22 @@ static void respond(struct inbound *in, const struct frame *request, const Proto
         buf_unref(b);
         free(r);
     }
+}
+
+static void expect_next_ping(struct inbound *in)
+{
+    in->progress_due_ms = env_now_ms(in->rpc->options.env) + PING_INTERVAL_MS + PROGRESS_INTERVAL_MS;
+}
+
+static void report_progress(struct inbound *in)
+{
+    const Flotilla__PeerPingResponse empty = FLOTILLA__PEER_PING_RESPONSE__INIT;
+    uint64_t now_ms = env_now_ms(in->rpc->options.env);
+    if (in->peer == NULL || in->peer->blocked || now_ms < in->progress_due_ms || in->unwritten_responses > 0)
+        return;
+    in->progress_due_ms = now_ms + PROGRESS_INTERVAL_MS;
+    respond(in, &(struct frame){.head = {.type = FRAME_PEER_PING, .correlation = PROGRESS_CORRELATION}},
+            &empty.base);
 }
 
 /* ---- closing ---- */
@@ -237,6 +258,7 @@ static void attach_to_peer(struct inbound *in, struct rpc_peer *p, uint64_t sess
     end_handshake(in);
     in->peer = p;
     in->session = session;
+    expect_next_ping(in);
     in->reader.max_frame_size = FRAME_MAX_SIZE;
     in->reader.max_header_size = FRAME_MAX_HEADER_SIZE;
 }
@@ -367,6 +389,19 @@ static int on_join(struct inbound *in, const struct frame *frame)
 
 /* ---- reading ---- */
 
+/* Confirms to a node whose link is relayed that the direct path leads to this node. Returns like on_hello. */
+static int on_probe(struct inbound *in, const struct frame *frame)
+{
+    const Flotilla__PeerProbe empty = FLOTILLA__PEER_PROBE__INIT;
+    const Flotilla__PeerProbe *probe = rpc_unpack(in->rpc, &flotilla__peer_probe__descriptor, frame);
+    if (probe == NULL || probe->to_node_id != in->rpc->options.node_id ||
+        strcmp(probe->cluster_id, in->rpc->cluster_id) != 0)
+        return ERR_PROTOCOL;
+    in->is_finished = true;
+    respond(in, frame, &empty.base);
+    return 0;
+}
+
 static void on_ping(struct inbound *in, const struct frame *frame)
 {
     const struct rpc *rpc = in->rpc;
@@ -382,6 +417,7 @@ static void on_ping(struct inbound *in, const struct frame *frame)
         response.disk_latency_us = status.disk_latency_us;
         response.disk_is_slow = status.disk_is_slow;
     }
+    expect_next_ping(in);
     response.lineage = rpc->generation.lineage;
     response.generation = rpc->generation.count;
     response.wall_ms = env_wall_ms(rpc->options.env);
@@ -397,6 +433,8 @@ static int on_frame(struct inbound *in, const struct frame *frame)
         return ERR_PROTOCOL;
     if (in->peer == NULL && frame->head.type == FRAME_PEER_JOIN)
         return on_join(in, frame);
+    if (in->peer == NULL && frame->head.type == FRAME_PEER_PING)
+        return on_probe(in, frame);
     if (in->peer == NULL)
         return frame->head.type == FRAME_PEER_HELLO ? on_hello(in, frame) : ERR_PROTOCOL;
     if (in->peer->blocked)
@@ -470,10 +508,12 @@ static void on_read(void *data, ssize_t n)
     }
     frame_reader_filled(&in->reader, (size_t)n);
     int rv = read_frames(in);
-    if (rv == 0)
+    if (rv == 0) {
         frame_reader_settle(&in->reader);
-    else if (rv != ERR_CLOSED)
+        report_progress(in);
+    } else if (rv != ERR_CLOSED) {
         on_invalid_frame(in, rv);
+    }
 }
 
 static const struct env_stream_callbacks stream_callbacks = {.alloc = on_alloc, .read = on_read};
@@ -567,13 +607,13 @@ static struct inbound *choose_eviction(struct inbound *newest)
     return chosen;
 }
 
-void inbound_accept(struct rpc *rpc, struct env_stream *stream)
+void inbound_accept(struct rpc *rpc, struct env_stream *stream, bool is_tunnel)
 {
     struct inbound *in = memory_zalloc(sizeof *in);
     in->rpc = rpc;
     in->stream = stream;
     stream_remote_host(stream, in->remote_host);
-    in->is_from_peer_host = security_is_peer_host(rpc, in->remote_host);
+    in->is_from_peer_host = is_tunnel || security_is_peer_host(rpc, in->remote_host);
     frame_reader_init(&in->reader, NULL, native_frame_end, HANDSHAKE_FRAME_SIZE_MAX);
     list_push(&rpc->inbounds, &in->node);
     rpc->open_streams++;

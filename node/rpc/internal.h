@@ -4,6 +4,8 @@
  *   peer_set.c   the set of peers and their addresses
  *   peer.c       the outbound connection: connect, handshake, pings, reconnect
  *   send.c       its send queue
+ *   route.c      its choice between the direct path and a relay
+ *   tunnel.c     byte streams through a relay, and the relay's part
  *   inbound.c    accepted connections and their handshake
  *   security.c   the identity of a TLS peer, the renewal of connections, reports of rejected handshakes
  *   request.c    requests, responses and flow control
@@ -25,6 +27,10 @@
 enum {
     /* The correlation id of the periodic pings. The pings of liveness probes use higher ones. */
     KEEPALIVE_CORRELATION = 1,
+    /* That of a response without a ping, which shows that the data ahead of a late ping is arriving. */
+    PROGRESS_CORRELATION = 0,
+    PING_INTERVAL_MS = 500,
+    ROUTE_ASKED_MAX = 3, /* The nodes that one round of the search for a relay asks. */
     /* Peer frame types are consecutive, starting at FRAME_PEER_HELLO. */
     MESSAGE_TYPES_MAX = 32,
     /* The limit of a HELLO, and of the responses to HELLO and PING. */
@@ -51,6 +57,49 @@ enum rejection {
 };
 
 enum peer_state { PEER_DOWN, PEER_CONNECTING, PEER_SECURING, PEER_HANDSHAKING, PEER_UP };
+
+/* The return of a link from its tunnel to the direct path. The link counts as up, but holds its frames back.
+ */
+enum handover {
+    HANDOVER_NONE,
+    HANDOVER_DRAINING,   /* Waits until the peer has received everything in the tunnel. */
+    HANDOVER_CONNECTING, /* Waits for the handshake of the direct connection. */
+};
+
+/* The kinds of FRAME_PEER_TUNNEL. These numbers are part of the wire format. */
+enum tunnel_frame {
+    TUNNEL_ECHO = 1,
+    TUNNEL_ECHO_RESPONSE = 2,
+    TUNNEL_OPEN = 3,
+    TUNNEL_DATA = 4,
+    TUNNEL_CLOSE = 5,
+    TUNNEL_UNREACHABLE = 6, /* From the relay itself: it has no direct link to `source`. */
+};
+
+struct route {
+    /* The search for a relay, which runs while the link is down or owes a response. */
+    bool is_waiting;
+    uint64_t waiting_since_ms;
+    struct env_timer timer;
+    unsigned cursor;
+    uint32_t asked[ROUTE_ASKED_MAX]; /* The nodes of this round that may still reach the peer. */
+    unsigned asked_count;
+    uint32_t candidate; /* The relay that is used unless the link responds soon, or 0. */
+    uint32_t excluded_relay;
+    uint64_t excluded_until_ms;
+
+    int direct_status;  /* The result of the last direct connection or probe. */
+    bool is_rejected;   /* The peer has rejected HELLO, so the network is not at fault. */
+    bool is_firewalled; /* Connections were refused while the peer was running. */
+    bool is_confirming; /* The search decides whether the refusal at `refused_ms` means an exit. */
+    uint64_t refused_ms;
+
+    /* The return to the direct path. */
+    struct direct_probe *probe;
+    struct env_timer probe_timer;
+    unsigned successful_probes, required_probes;
+    uint64_t unstable_until_ms; /* Set by a return, and cleared by the next tunnel. */
+};
 
 /* The frames that the current loop iteration has sent to one peer. */
 struct send_queue {
@@ -110,6 +159,11 @@ struct rpc_peer {
     /* True after a connection broke. A refused reconnect then means that the process has exited. */
     bool suspect;
     struct env_stream *stream;
+    uint32_t relay; /* The node through which `stream` leads; 0 for a direct connection. */
+    enum handover handover;
+    struct route route;
+    /* The nodes whose frames this node has relayed to the peer since the link came up. */
+    struct id_set relayed_sources;
     /* The context that `stream` references, or NULL for plain text. */
     const struct tls_context *credentials;
     /* The numeric address to which the link last connected, or "". */
@@ -129,6 +183,8 @@ struct rpc_peer {
     struct send_queue output;
     struct request_window sent;     /* Contains struct rpc_request. */
     struct request_window received; /* Contains struct rpc_call. */
+    /* The last request that has arrived, and the process that sent it. */
+    uint64_t last_request_correlation, last_request_session;
     struct metric outbound_encrypted, inbound_encrypted;
 };
 
@@ -167,6 +223,7 @@ struct rpc {
     unsigned peer_count;
     struct id_set retired;
     struct list inbounds; /* Accepted connections, oldest first. */
+    struct list tunnels;  /* The open tunnels that end at this node. */
     unsigned handshakes;  /* Number of accepted connections that have not passed the handshake. */
     unsigned open_streams;
     struct liveness liveness;
@@ -191,9 +248,9 @@ struct rpc {
     struct arena arena; /* Holds the header that was unpacked last. */
     struct log_limit log_limit;
     struct {
-        uint64_t invalid_messages, outbound_rejections, inbound_rejections;
+        uint64_t invalid_messages, outbound_rejections, inbound_rejections, relayed_bytes;
     } counts;
-    struct metric metrics[3];
+    struct metric metrics[5];
 
     bool closing;
     struct env_task close_task;
@@ -259,8 +316,22 @@ static inline const struct peer_address *peer_target(const struct rpc_peer *p)
 }
 static inline bool peer_is_up(const struct rpc_peer *p)
 {
-    return p != NULL && p->state == PEER_UP && !p->blocked;
+    return p != NULL && (p->state == PEER_UP || p->handover != HANDOVER_NONE) && !p->blocked;
 }
+static inline bool peer_is_direct(const struct rpc_peer *p)
+{
+    return peer_is_up(p) && p->state == PEER_UP && p->relay == 0;
+}
+/* Selects the peer's next address. */
+void peer_next_target(struct rpc_peer *p);
+/* Closes the link, if there is one, and connects through `relay`, or directly if that is 0. */
+void peer_connect_through(struct rpc_peer *p, uint32_t relay);
+/* Moves a relayed link that is up to the direct path, without losing a frame. */
+void peer_leave_tunnel(struct rpc_peer *p);
+/* Reports to the observers that the peer's process has exited. */
+void peer_report_dead(struct rpc_peer *p);
+/* Releases a stream that `open_streams` of the peer, which is `data`, and of its rpc count. May free both. */
+void peer_stream_closed(void *data);
 /* Closes the link because of an error in `stage`, and arranges the reconnect. */
 void peer_fail(struct rpc_peer *p, int status, const char *stage);
 /* Reports that the peer's inbound connection broke. If the link is down, it reconnects immediately. */
@@ -272,10 +343,44 @@ void peer_disconnect(struct rpc_peer *p);
 /* Closes the link, if there is one, and connects without a backoff. */
 void peer_connect_anew(struct rpc_peer *p);
 
+/* ---- route.c ---- */
+
+/* Starts the search for a relay after a short delay, unless route_end_wait is called first. */
+void route_await_response(struct rpc_peer *p);
+void route_end_wait(struct rpc_peer *p);
+/* Handles a refused reconnect: calls peer_report_dead, now or later, unless another node reaches the peer. */
+void route_confirm_exit(struct rpc_peer *p);
+/* These report the result of an echo. */
+void route_peer_reached(struct rpc_peer *p, uint32_t relay, uint64_t sent_ms);
+void route_peer_not_reached(struct rpc_peer *p, uint32_t relay);
+void route_link_up(struct rpc_peer *p);
+void route_link_lost(struct rpc_peer *p);
+/* Must be called before the failed connection is closed. */
+void route_connection_failed(struct rpc_peer *p, int status);
+/* Reports that the peer itself caused the last failure, so neither the network nor the relay is at fault. */
+void route_hello_rejected(struct rpc_peer *p, bool was_direct);
+
+/* ---- tunnel.c ---- */
+
+/* Returns a stream that `target` accepts like a connection to its peer port. It can be written to
+ * immediately. Its read callback reports a failure to open it. */
+struct env_stream *tunnel_open(struct rpc *rpc, uint32_t relay, uint32_t target);
+/* Sends a frame without data to `target`. Returns the errors of rpc_send. */
+int tunnel_signal(struct rpc_peer *relay, enum tunnel_frame kind, uint32_t target, uint64_t id);
+/* Ends the tunnels that the peer relays, and those that this node relays to it. */
+void tunnel_link_lost(struct rpc_peer *p);
+/* Handles FRAME_PEER_TUNNEL. `data` is the struct rpc. */
+void tunnel_receive(void *data, uint32_t from, const struct frame *frame);
+
 /* ---- send.c ---- */
 
 /* Works like rpc_send. `p` may be NULL. */
 int peer_send(struct rpc_peer *p, const struct rpc_message *message);
+/* Writes a frame to the connection in any state, ahead of the frames that have not been flushed. `header` may
+ * be NULL. The connection's timer handles a failure. */
+void peer_write_now(struct rpc_peer *p, uint16_t type, uint64_t correlation, const ProtobufCMessage *header);
+/* Schedules the flush of the frames that a handover has held back. */
+void peer_resume_output(struct rpc_peer *p);
 /* Drops the frames that have not been passed to the socket. */
 void peer_drop_unflushed(struct rpc_peer *p);
 size_t body_header_size(const struct rpc_body *body);
@@ -285,7 +390,7 @@ void body_release(const struct rpc_body *body);
 
 /* ---- inbound.c ---- */
 
-void inbound_accept(struct rpc *rpc, struct env_stream *stream);
+void inbound_accept(struct rpc *rpc, struct env_stream *stream, bool is_tunnel);
 /* Closes the peer's inbound connection if its session differs from that of the outbound link. Such a
  * connection comes from the peer's previous process, or from a host that is configured with the wrong node
  * id. */
@@ -325,6 +430,9 @@ void security_report_rejection(struct rpc *rpc, const struct env_stream *stream,
 void request_receive(struct rpc_peer *p, uint64_t session, const struct frame *frame);
 /* Completes all requests that were sent to the peer with `status`. The link must be down or closing. */
 void request_fail_sent(struct rpc_peer *p, int status);
+/* Lets the peer fail the requests whose responses were lost while the link was broken, so that it need not
+ * wait for their timeouts. Must precede all responses on a new connection. */
+void request_report_lost_responses(struct rpc_peer *p);
 /* Detaches the received requests, so that their handlers may still respond after `p` is freed. */
 void request_detach_received(struct rpc_peer *p);
 

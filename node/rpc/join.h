@@ -34,6 +34,7 @@ struct rpc_join_request {
     const char *cluster_id;          /* The cluster that the member's certificate, if any, must name. */
     const ProtobufCMessage *header;
     const ProtobufCMessageDescriptor *response_type;
+    bool is_probe; /* Sends FRAME_PEER_PING, with which a member tests a direct path (route.c). */
 
     /* The results. With status 0, the caller owns `response`; otherwise `reason` explains the error. */
     ProtobufCMessage *response;

@@ -10,6 +10,11 @@ enum {
     RESPONSE_SIZE_MAX = 64 * 1024, /* The longest addresses of the largest cluster fit. */
 };
 
+static uint16_t frame_type_of(const struct rpc_join_request *req)
+{
+    return req->is_probe ? FRAME_PEER_PING : FRAME_PEER_JOIN;
+}
+
 static void on_closed(void *data)
 {
     struct rpc_join_request *req = data;
@@ -53,7 +58,7 @@ static void send_request(struct rpc_join_request *req)
 {
     size_t size = protobuf_c_message_get_packed_size(req->header);
     struct buf *b = buf_create(FRAME_HEAD_SIZE + size);
-    frame_head_encode(b->data, FRAME_PEER_JOIN, 0, 1, size, 0);
+    frame_head_encode(b->data, frame_type_of(req), 0, 1, size, 0);
     protobuf_c_message_pack(req->header, b->data + FRAME_HEAD_SIZE);
     req->frame = (struct slice){b, b->data, FRAME_HEAD_SIZE + size};
     req->is_sent = true;
@@ -115,7 +120,7 @@ static void on_read(void *data, ssize_t n)
         frame_reader_settle(&req->reader);
         return;
     }
-    if (rv == 1 && frame.head.type == FRAME_PEER_JOIN)
+    if (rv == 1 && frame.head.type == frame_type_of(req))
         req->response =
             protobuf_c_message_unpack(req->response_type, NULL, frame.head.header_length, frame.header);
     if (rv == 1)

@@ -3,7 +3,8 @@
  *   DOWN -> CONNECTING -> [SECURING ->] HANDSHAKING -> UP
  *
  * SECURING is the TLS handshake and the check of the peer's identity, and HANDSHAKING is the exchange of
- * HELLO. An error or a timeout leads from every state back to DOWN. */
+ * HELLO. An error or a timeout leads from every state back to DOWN. A tunnel takes the place of the TCP
+ * connection if route.c decides so, and skips CONNECTING. */
 #include "node/rpc/internal.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
@@ -18,13 +19,15 @@ enum {
     UNREACHABLE_LOG_DELAY_MS = 5000,
     UNREACHABLE_LOG_INTERVAL_MS = 30000,
     HANDSHAKE_TIMEOUT_MS = 2000,
-    PING_INTERVAL_MS = 500,
     REFRESH_INTERVAL_MS = 50,
     PING_TIMEOUT_MS = 3000, /* Detects a half-open connection. */
     GUEST_EXPIRY_MS = 60000,
     /* These take much longer than a peer needs to notice that this node's previous process is gone. */
     DUPLICATE_REJECTIONS_MAX = 20,
 };
+
+/* The correlation id of the last ping in a tunnel. */
+static const uint64_t drain_correlation = UINT64_MAX;
 
 static void peer_connect(struct rpc_peer *p);
 static void on_timer(struct env_timer *timer);
@@ -82,7 +85,7 @@ void rpc_block_peers(struct rpc *rpc, const uint32_t *node_ids, unsigned count)
 
 /* ---- disconnecting ---- */
 
-static void on_stream_closed(void *data)
+void peer_stream_closed(void *data)
 {
     struct rpc_peer *p = data;
     struct rpc *rpc = p->rpc;
@@ -91,30 +94,50 @@ static void on_stream_closed(void *data)
     rpc_stream_closed(rpc);
 }
 
-void peer_disconnect(struct rpc_peer *p)
+/* Works like peer_is_up, but ignores rpc_block_peers. */
+static bool counts_as_up(const struct rpc_peer *p)
 {
-    bool was_up = p->state == PEER_UP;
+    return p->state == PEER_UP || p->handover != HANDOVER_NONE;
+}
+
+static void close_stream(struct rpc_peer *p)
+{
     struct env_stream *stream = p->stream;
     p->state = PEER_DOWN;
     p->stream = NULL;
     p->credentials = NULL;
+    p->relay = 0;
     env_timer_stop(env_of(p), &p->timer);
-    peer_drop_unflushed(p);
     frame_reader_close(&p->reader);
     if (stream != NULL)
-        env_stream_close(stream, on_stream_closed, p);
+        env_stream_close(stream, peer_stream_closed, p);
+}
+
+void peer_disconnect(struct rpc_peer *p)
+{
+    bool was_up = counts_as_up(p);
+    p->handover = HANDOVER_NONE;
+    peer_drop_unflushed(p);
+    close_stream(p);
     if (!was_up)
         return;
     liveness_peer_lost(p);
     request_fail_sent(p, p->rpc->closing ? ERR_CANCELED : ERR_CONNECTION_LOST);
     NOTIFY_OBSERVERS(p->rpc, peer_changed, p->id, false);
+    route_link_lost(p);
 }
 
-static void retry_later(struct rpc_peer *p)
+void peer_next_target(struct rpc_peer *p)
 {
     do
         p->target = (p->target + 1) % TARGET_COUNT;
     while (p->target != TARGET_KNOWN && peer_target(p)->host == NULL);
+}
+
+static void retry_later(struct rpc_peer *p)
+{
+    peer_next_target(p);
+    route_await_response(p);
     timer_start(p, p->backoff_ms);
     p->backoff_ms = p->backoff_ms * 2 > BACKOFF_MAX_MS ? BACKOFF_MAX_MS : p->backoff_ms * 2;
 }
@@ -156,12 +179,13 @@ static void log_unreachable(struct rpc_peer *p, int status, const char *stage)
 void peer_fail(struct rpc_peer *p, int status, const char *stage)
 {
     uint64_t now_ms = env_now_ms(env_of(p));
-    bool was_up = p->state == PEER_UP;
+    bool was_up = counts_as_up(p);
     LOG(p->rpc->options.logger, was_up ? LOG_WARN : LOG_DEBUG, "peer link down", "peer=%u at=%s cause=%s",
         p->id, stage, error_name(status));
     if (status != ERR_UNSUPPORTED_VERSION)
         p->max_feature_level = 0;
     log_unreachable(p, status, stage);
+    route_connection_failed(p, status);
     peer_disconnect(p);
     p->suspect = p->suspect || was_up;
     if (was_up && now_ms >= p->immediate_reconnect_ms) {
@@ -208,11 +232,10 @@ static void send_hello(struct rpc_peer *p)
     hello.lineage = rpc->generation.lineage;
     hello.generation = rpc->generation.count;
     hello.to_address_version = p->address_version;
-    hello.to_address_has_failed = p->target != TARGET_KNOWN;
+    hello.to_address_has_failed = p->relay == 0 && p->target != TARGET_KNOWN;
     p->state = PEER_HANDSHAKING;
     p->last_ping_ms = env_now_ms(env_of(p));
-    peer_send(p,
-              &(struct rpc_message){.type = FRAME_PEER_HELLO, .correlation = 1, .body.header = &hello.base});
+    peer_write_now(p, FRAME_PEER_HELLO, 1, &hello.base);
 }
 
 static void log_tls_failure(struct rpc_peer *p, const char *reason)
@@ -294,9 +317,45 @@ static void report_expulsion(struct rpc_peer *p, const Flotilla__PeerHelloRespon
         NOTIFY_OBSERVERS(p->rpc, expelled, ERR_NODE_MISMATCH, r->message);
 }
 
+static void start_link(struct rpc_peer *p, const Flotilla__PeerHelloResponse *r)
+{
+    struct rpc *rpc = p->rpc;
+    bool restarted = p->session != r->session;
+    bool was_up = p->handover != HANDOVER_NONE;
+    if (restarted)
+        p->ended_session = p->session;
+    else if (p->ended_session == r->session)
+        p->ended_session = 0; /* A firewall, not an exit, had rejected the connection. */
+    p->session = r->session;
+    p->state = PEER_UP;
+    rpc->was_accepted = true;
+    p->handover = HANDOVER_NONE;
+    if (p->relay == 0) /* A tunnel proves nothing about an address. */
+        peer_learn_address(p, r);
+    p->unreachable_log_ms = 0;
+    p->suspect = false;
+    p->last_response_ms = env_now_ms(env_of(p));
+    timer_start(p, PING_INTERVAL_MS);
+    LOG(rpc->options.logger, LOG_INFO, "peer link up", "peer=%u host=%s port=%u encrypted=%s relay=%u", p->id,
+        peer_target(p)->host, peer_target(p)->port, p->credentials != NULL ? "yes" : "no", p->relay);
+    route_link_up(p);
+    report_clock(p, r->wall_ms);
+    if (was_up) {
+        peer_resume_output(p);
+        return;
+    }
+    inbound_close_other_session(p);
+    request_report_lost_responses(p);
+    peer_send_addresses(p);
+    if (restarted)
+        NOTIFY_OBSERVERS(rpc, peer_restarted, p->id);
+    NOTIFY_OBSERVERS(rpc, peer_changed, p->id, true);
+}
+
 static void on_hello_response(struct rpc_peer *p, const struct frame *frame)
 {
     struct rpc *rpc = p->rpc;
+    bool is_direct = p->relay == 0;
     const Flotilla__PeerHelloResponse *r = rpc_unpack(rpc, &flotilla__peer_hello_response__descriptor, frame);
     if (r == NULL) {
         peer_fail(p, ERR_PROTOCOL, "hello");
@@ -313,36 +372,23 @@ static void on_hello_response(struct rpc_peer *p, const struct frame *frame)
         report_expulsion(p, r);
         p->backoff_ms = BACKOFF_MAX_MS;
         peer_fail(p, r->error ? (int)r->error : ERR_NODE_MISMATCH, "hello");
+        route_hello_rejected(p, is_direct);
         return;
     }
-    if (!accept_feature_levels(p, r))
+    if (!accept_feature_levels(p, r)) {
+        route_hello_rejected(p, is_direct);
         return;
-    bool restarted = p->session != r->session;
-    if (restarted)
-        p->ended_session = p->session;
-    else if (p->ended_session == r->session)
-        p->ended_session = 0; /* A firewall, not an exit, had rejected the connection. */
-    p->session = r->session;
-    p->state = PEER_UP;
-    rpc->was_accepted = true;
-    peer_learn_address(p, r);
-    p->unreachable_log_ms = 0;
-    p->suspect = false;
-    p->last_response_ms = env_now_ms(env_of(p));
-    timer_start(p, PING_INTERVAL_MS);
-    LOG(rpc->options.logger, LOG_INFO, "peer link up", "peer=%u host=%s port=%u encrypted=%s", p->id,
-        peer_target(p)->host, peer_target(p)->port, p->credentials != NULL ? "yes" : "no");
-    report_clock(p, r->wall_ms);
-    inbound_close_other_session(p);
-    peer_send_addresses(p);
-    if (restarted)
-        NOTIFY_OBSERVERS(rpc, peer_restarted, p->id);
-    NOTIFY_OBSERVERS(rpc, peer_changed, p->id, true);
+    }
+    if (p->handover != HANDOVER_NONE && p->session != r->session)
+        peer_fail(p, ERR_CONNECTION_LOST, "hello"); /* The held frames are for the previous process. */
+    else
+        start_link(p, r);
 }
 
 static void send_ping(struct rpc_peer *p)
 {
     p->last_ping_ms = env_now_ms(env_of(p));
+    route_await_response(p);
     peer_send(p, &(struct rpc_message){.type = FRAME_PEER_PING, .correlation = KEEPALIVE_CORRELATION});
     timer_start(p, PING_INTERVAL_MS);
 }
@@ -359,9 +405,24 @@ void rpc_refresh_status(struct rpc *rpc)
                   &(struct rpc_message){.type = FRAME_PEER_PING, .correlation = KEEPALIVE_CORRELATION});
 }
 
+void peer_leave_tunnel(struct rpc_peer *p)
+{
+    p->handover = HANDOVER_DRAINING;
+    peer_write_now(p, FRAME_PEER_PING, drain_correlation, NULL);
+}
+
 static void on_ping_response(struct rpc_peer *p, const struct frame *frame)
 {
+    route_end_wait(p);
+    if (frame->head.correlation == PROGRESS_CORRELATION)
+        return;
     p->last_response_ms = env_now_ms(env_of(p));
+    if (frame->head.correlation == drain_correlation && p->handover == HANDOVER_DRAINING) {
+        p->handover = HANDOVER_CONNECTING;
+        close_stream(p);
+        peer_connect(p);
+        return;
+    }
     liveness_peer_responded(p, frame->head.correlation);
     if (frame->head.correlation != KEEPALIVE_CORRELATION)
         return;
@@ -433,7 +494,6 @@ static void start_handshake(struct rpc_peer *p)
 {
     const struct rpc_options *options = &p->rpc->options;
     bool uses_tls = options->security >= PEER_SECURITY_PREFER;
-    stream_remote_host(p->stream, p->remote_host);
     if (uses_tls) {
         struct tls_context *context = keyring_peer_context(options->keyring);
         p->credentials = context;
@@ -453,33 +513,56 @@ static void on_connected(void *data, struct env_stream *stream, int status)
     if (stream != p->stream)
         return; /* The stream was closed during the connect. */
     if (status == 0) {
+        stream_remote_host(p->stream, p->remote_host);
         start_handshake(p);
         return;
     }
     bool is_dead = status == ERR_CONNECTION_REFUSED && p->suspect && !p->blocked && p->target == TARGET_KNOWN;
     peer_fail(p, status, "connect");
-    if (is_dead) {
-        p->suspect = false;
-        p->ended_session = p->session;
-        LOG(p->rpc->options.logger, LOG_WARN, "peer process is dead", "peer=%u", p->id);
-        NOTIFY_OBSERVERS(p->rpc, peer_dead, p->id);
-    }
+    if (is_dead)
+        route_confirm_exit(p);
+}
+
+void peer_report_dead(struct rpc_peer *p)
+{
+    p->suspect = false;
+    p->ended_session = p->session;
+    LOG(p->rpc->options.logger, LOG_WARN, "peer process is dead", "peer=%u", p->id);
+    NOTIFY_OBSERVERS(p->rpc, peer_dead, p->id);
 }
 
 static void peer_connect(struct rpc_peer *p)
 {
     env_timer_stop(env_of(p), &p->timer);
+    route_await_response(p);
     int rv = env_connect(env_of(p), peer_target(p)->host, peer_target(p)->port,
                          CONNECT_TIMEOUT_MS * NS_PER_MS, &p->stream, on_connected, p);
     if (rv != 0) {
         p->stream = NULL;
         log_unreachable(p, rv, "connect");
+        route_connection_failed(p, rv);
+        peer_disconnect(p);
         retry_later(p);
         return;
     }
     p->state = PEER_CONNECTING;
     p->open_streams++;
     p->rpc->open_streams++;
+}
+
+void peer_connect_through(struct rpc_peer *p, uint32_t relay)
+{
+    p->suspect = p->suspect || counts_as_up(p);
+    peer_disconnect(p);
+    if (relay == 0) {
+        peer_connect(p);
+        return;
+    }
+    p->relay = relay;
+    p->stream = tunnel_open(p->rpc, relay, p->id);
+    p->open_streams++;
+    p->rpc->open_streams++;
+    start_handshake(p);
 }
 
 static bool is_expired_guest(const struct rpc_peer *p)

@@ -81,6 +81,7 @@ void peer_remove(struct rpc_peer *p)
     struct rpc *rpc = p->rpc;
     inbound_close_peer(p);
     peer_unlink(p);
+    route_end_wait(p);
     peer_disconnect(p);
     if (peer_is_retired(rpc, p->id) && p->ended_session != p->session)
         NOTIFY_OBSERVERS(rpc, peer_dead, p->id);
@@ -208,7 +209,7 @@ void rpc_set_peer(struct rpc *rpc, uint32_t node_id, const char *host, uint16_t 
 void rpc_set_fallback_address(struct rpc *rpc, uint32_t node_id, const char *host, uint16_t port)
 {
     struct rpc_peer *p = peer_find(rpc, node_id);
-    if (p != NULL && p->state != PEER_UP && !address_equals(&p->address, host, port))
+    if (p != NULL && (p->state != PEER_UP || p->relay != 0) && !address_equals(&p->address, host, port))
         address_set(&p->fallback, host, port);
 }
 

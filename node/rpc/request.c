@@ -156,12 +156,55 @@ int rpc_request_send(struct rpc *rpc, struct rpc_request *req, uint32_t node_id,
     return 0;
 }
 
+void request_report_lost_responses(struct rpc_peer *p)
+{
+    if (p->last_request_session != p->session)
+        return;
+    Flotilla__PeerForwardResponse report = FLOTILLA__PEER_FORWARD_RESPONSE__INIT;
+    report.last_received = p->last_request_correlation;
+    report.executing = memory_alloc((p->received.count + 1) * sizeof *report.executing);
+    LIST_FOR_EACH (node, &p->received.requests) {
+        const struct rpc_call *call = LIST_ITEM(node, struct rpc_call, node);
+        if (call->session == p->session)
+            report.executing[report.n_executing++] = call->correlation;
+    }
+    peer_send(p, &(struct rpc_message){
+                     .type = FRAME_PEER_FORWARD, .flags = FRAME_RESPONSE, .body.header = &report.base});
+    free(report.executing);
+}
+
+/* The callbacks run last, because they may send requests and reuse the memory of `report`. */
+static void fail_lost_responses(struct rpc_peer *p, const Flotilla__PeerForwardResponse *report)
+{
+    struct list lost;
+    size_t i = 0;
+    list_init(&lost);
+    for (struct list *node = list_first(&p->sent.requests), *next; node != &p->sent.requests; node = next) {
+        uint64_t correlation = LIST_ITEM(node, struct rpc_request, node)->correlation;
+        next = node->next;
+        while (i < report->n_executing && report->executing[i] < correlation)
+            i++;
+        bool is_executing = i < report->n_executing && report->executing[i] == correlation;
+        if (correlation <= report->last_received && !is_executing) {
+            list_remove(node);
+            list_push(&lost, node);
+        }
+    }
+    while (!list_empty(&lost))
+        complete(LIST_ITEM(list_first(&lost), struct rpc_request, node), ERR_CONNECTION_LOST,
+                 &(struct rpc_received){0});
+}
+
 static void receive_response(struct rpc_peer *p, const struct frame *frame)
 {
     const Flotilla__PeerForwardResponse *envelope =
         rpc_unpack(p->rpc, &flotilla__peer_forward_response__descriptor, frame);
     if (envelope == NULL || envelope->error > 0) {
         reject_malformed(p, "malformed response");
+        return;
+    }
+    if (frame->head.correlation == 0) {
+        fail_lost_responses(p, envelope);
         return;
     }
     const struct rpc_received response = {envelope->header.data, envelope->header.len, frame->payload};
@@ -254,6 +297,8 @@ static void receive_request(struct rpc_peer *p, uint64_t session, const struct f
                                       .session = session,
                                       .correlation = frame->head.correlation,
                                       .size = request.header_size + request.payload.size};
+    p->last_request_correlation = received.correlation;
+    p->last_request_session = session;
     int rv = admit_inbound(p, envelope->type);
     if (rv != 0) {
         send_response(&received, rv, NULL);

@@ -26,6 +26,15 @@ static void set_defaults(struct rpc_options *o)
         o->request_bytes_max = DEFAULT_REQUEST_BYTES_MAX;
 }
 
+static double read_relayed_links(void *data)
+{
+    const struct rpc *rpc = data;
+    unsigned count = 0;
+    for (unsigned i = 0; i < rpc->peer_count; i++)
+        count += peer_is_up(rpc->index[i]) && rpc->index[i]->relay != 0;
+    return count;
+}
+
 static void add_metrics(struct rpc *rpc)
 {
     static const char rejected[] = "flotilla_rpc_requests_rejected_total";
@@ -40,6 +49,11 @@ static void add_metrics(struct rpc *rpc)
                         &rpc->counts.outbound_rejections);
     metrics_add_counter(m, &rpc->metrics[2], rejected, rejected_help, "direction=\"inbound\"",
                         &rpc->counts.inbound_rejections);
+    metrics_add_gauge(m, &rpc->metrics[3], "flotilla_rpc_links_relayed",
+                      "Peers that this node reaches only through another node.", "", read_relayed_links, rpc);
+    metrics_add_counter(m, &rpc->metrics[4], "flotilla_rpc_relayed_bytes_total",
+                        "Bytes that this node has relayed between two other nodes.", "",
+                        &rpc->counts.relayed_bytes);
 }
 
 struct rpc *rpc_create(const struct rpc_options *options)
@@ -53,10 +67,12 @@ struct rpc *rpc_create(const struct rpc_options *options)
     rpc->feature_levels = (struct feature_range){FEATURE_LEVEL_MIN, FEATURE_LEVEL_MAX};
     list_init(&rpc->peers);
     list_init(&rpc->inbounds);
+    list_init(&rpc->tunnels);
     list_init(&rpc->observers);
     liveness_init(rpc);
     security_init(rpc);
     rpc_set_message_handler(rpc, FRAME_PEER_ADDRESSES, peer_receive_addresses, rpc);
+    rpc_set_message_handler(rpc, FRAME_PEER_TUNNEL, tunnel_receive, rpc);
     arena_init(&rpc->arena, ARENA_LIMIT_BYTES);
     add_metrics(rpc);
     return rpc;
@@ -64,7 +80,7 @@ struct rpc *rpc_create(const struct rpc_options *options)
 
 static void on_connection(void *data, struct env_stream *stream)
 {
-    inbound_accept(data, stream);
+    inbound_accept(data, stream, false);
 }
 
 int rpc_listen(struct rpc *rpc, const char *host, uint16_t port)
@@ -124,8 +140,11 @@ void rpc_close(struct rpc *rpc, void (*closed)(void *data), void *data)
         env_listener_close(rpc->listener);
     rpc->listener = NULL;
     inbound_close_all(rpc);
-    LIST_FOR_EACH (node, &rpc->peers)
-        peer_disconnect(LIST_ITEM(node, struct rpc_peer, node));
+    LIST_FOR_EACH (node, &rpc->peers) {
+        struct rpc_peer *p = LIST_ITEM(node, struct rpc_peer, node);
+        route_end_wait(p);
+        peer_disconnect(p);
+    }
     if (rpc->open_streams == 0)
         env_defer(rpc->options.env, &rpc->close_task, on_closed_without_streams);
 }

@@ -14,9 +14,13 @@
  * Connections may use TLS 1.3, with certificates of the cluster's CA or with a shared secret (enum
  * peer_security, docs/decisions/0042-tls-and-peer-credentials.md).
  *
+ * If the direct connection fails while a third node reaches both ends, the link moves into a tunnel through
+ * that node, with the same TLS and handshake. Observers see it go down and come up. It later returns to the
+ * direct path without an event or a lost frame (docs/decisions/0117-failed-links-are-relayed.md).
+ *
  * Invariants:
  * - Frames to one peer arrive in the order in which they were sent, but any of them may be lost.
- * - All frames that one loop iteration sends to a peer leave in one write. Payloads are never copied.
+ * - All frames that one loop iteration sends to a peer leave in one write. A direct link copies no payload.
  * - No handler sees a frame of a connection that has not passed the handshake.
  * - On a TLS connection, no frame is sent or parsed until the other side has proved its membership. With
  *   certificates it must also be the node that HELLO names. A failure never leads to a retry in plain text.
@@ -51,6 +55,8 @@ struct rpc_options {
     const struct keyring *keyring;
     /* If true, a node that is not a peer yet is accepted only with TLS. */
     bool guests_need_tls;
+    /* If true, this node's links never use a tunnel. It lets tests separate two nodes by cutting one link. */
+    bool direct_only;
     /* Maximum number of inbound connections that await their handshake. Beyond it, one of them is closed.
      * Default: 64. */
     unsigned handshakes_max;
@@ -91,6 +97,8 @@ void rpc_remove_peer(struct rpc *rpc, uint32_t node_id);
 void rpc_retire_peer(struct rpc *rpc, uint32_t node_id);
 /* Returns true if the link to the node has passed the handshake; false for unknown nodes and for this one. */
 bool rpc_peer_is_up(const struct rpc *rpc, uint32_t node_id);
+/* Returns the node that relays the link to the peer, or 0 if the link is direct or down. */
+uint32_t rpc_peer_relay(const struct rpc *rpc, uint32_t node_id);
 /* Returns the rpc_session of the peer's process that last completed a handshake, or 0. */
 uint64_t rpc_peer_session(const struct rpc *rpc, uint32_t node_id);
 /* Returns true if the node's process `session` is known to have exited: it was reported as dead, or the node
@@ -102,7 +110,7 @@ bool rpc_session_has_ended(const struct rpc *rpc, uint32_t node_id, uint64_t ses
 void rpc_set_feature_levels(struct rpc *rpc, struct feature_range levels);
 /* Returns the highest feature level that the peer supports, or 0 if it cannot be reached. */
 uint32_t rpc_peer_max_feature_level(const struct rpc *rpc, uint32_t node_id);
-/* Fault injection: drops all traffic from and to exactly these nodes, until the next call. */
+/* Fault injection: drops all traffic from and to exactly these nodes, relayed or not, until the next call. */
 void rpc_block_peers(struct rpc *rpc, const uint32_t *node_ids, unsigned count);
 
 /* Receives events about peers. Observers are called in the order in which they were added, and must not add
@@ -114,7 +122,8 @@ struct rpc_observer {
     void (*peer_restarted)(void *data, uint32_t node_id);
     /* Called when the link comes up or goes down. */
     void (*peer_changed)(void *data, uint32_t node_id, bool up);
-    /* Called when a connection to the peer broke and the reconnect was refused: its process has exited. */
+    /* Called when a connection to the peer broke, the reconnect was refused, and the other nodes that were
+     * asked cannot reach it either: its process has exited. */
     void (*peer_dead)(void *data, uint32_t node_id);
     /* Called with the peer's wall clock when the link comes up, and then every 500 ms. The sample is at most
      * 3 s old, and is not validated. */

@@ -64,6 +64,8 @@ static void on_flush(struct env_task *task)
     struct rpc_peer *p = container_of(task, struct rpc_peer, output.flush);
     struct send_queue *q = &p->output;
     unsigned count = q->count;
+    if (p->handover != HANDOVER_NONE)
+        return;
     struct link_write *w = memory_alloc(sizeof *w + count * sizeof w->slices[0]);
     w->req = (struct env_write){.data = p->stream};
     w->peer = p;
@@ -74,6 +76,35 @@ static void on_flush(struct env_task *task)
     if (rv != 0) {
         release_slices(w->slices, count);
         on_written(&w->req, rv);
+    }
+}
+
+void peer_resume_output(struct rpc_peer *p)
+{
+    if (p->output.count > 0)
+        env_defer(p->rpc->options.env, &p->output.flush, on_flush);
+}
+
+static void on_written_now(struct env_write *req, int status)
+{
+    (void)status;
+    free(req);
+}
+
+void peer_write_now(struct rpc_peer *p, uint16_t type, uint64_t correlation, const ProtobufCMessage *header)
+{
+    if (p->blocked)
+        return;
+    size_t header_size = header != NULL ? protobuf_c_message_get_packed_size(header) : 0;
+    struct buf *b = buf_create(FRAME_HEAD_SIZE + header_size);
+    struct env_write *req = memory_zalloc(sizeof *req);
+    frame_head_encode(b->data, type, 0, correlation, header_size, 0);
+    if (header != NULL)
+        protobuf_c_message_pack(header, b->data + FRAME_HEAD_SIZE);
+    const struct slice frame = {b, b->data, FRAME_HEAD_SIZE + header_size};
+    if (env_stream_write(p->stream, req, &frame, 1, on_written_now) != 0) {
+        buf_unref(b);
+        free(req);
     }
 }
 
@@ -153,8 +184,7 @@ static bool is_full(const struct rpc_peer *p)
 
 static int check_link(const struct rpc_peer *p, const struct rpc_message *message)
 {
-    enum peer_state required = message->type == FRAME_PEER_HELLO ? PEER_HANDSHAKING : PEER_UP;
-    if (p == NULL || p->blocked || p->state != required)
+    if (!peer_is_up(p))
         return ERR_CLOSED;
     return is_full(p) && !message->ignores_queue_limit ? ERR_OVERLOADED : 0;
 }

@@ -283,6 +283,13 @@ def check_resources():
     resource.prlimit(pid, resource.RLIMIT_NOFILE, limits)
 
 
+def check_relayed_link(now):
+    """A link cannot be cut on loopback. unit/app/problems checks that the gauge follows a real cut."""
+    if not is_firing(rules["FlotillaLinkRelayed"], now, now.substitute(1, "flotilla_rpc_links_relayed", 1)):
+        fail("FlotillaLinkRelayed does not fire")
+    seen.add("FlotillaLinkRelayed")
+
+
 def provoke_lag(before):
     flotilla("consume", "alerts", "--group", "slow", "--exit-at-end", "--bootstrap", bootstrap)
     load(count=11000)
@@ -512,6 +519,7 @@ try:
     healthy = expect_none("FlotillaRestarted", "FlotillaSlowDisk")
     expect(healthy, "FlotillaRestarted")
     check_resources()
+    check_relayed_link(healthy)
     provoke_lag(healthy)
     check_pages(check_certificates() + access_metrics + queue_metrics)
     flotilla("group", "delete", "slow", "--bootstrap", bootstrap)

@@ -1,5 +1,6 @@
 /* Sends the input to the peer port of a simulated node, which has not authenticated the sender. The first
- * byte selects peer-security, the kind of credentials and the size of the writes.
+ * byte selects peer-security, the kind of credentials and the size of the writes. Without peer-security,
+ * the bit for the credentials instead makes the input a series of tunnel frames from a peer.
  *
  * With `require`, no frame may reach a handler, and plain text must get no byte in response. In every mode,
  * the connection must either pass the handshake or be closed in time. */
@@ -116,6 +117,53 @@ static void send_input(struct target *t, const uint8_t *data, size_t size, size_
     }
 }
 
+/* Each frame is described by its kind, source, target, id, position, acknowledgement and size, one byte each.
+ */
+static void send_tunnel_frames(struct target *t, struct rpc *sender, const uint8_t *data, size_t size)
+{
+    enum { FIELDS = 7 };
+    while (size >= FIELDS && size >= (size_t)FIELDS + data[6]) {
+        Flotilla__PeerTunnel header = FLOTILLA__PEER_TUNNEL__INIT;
+        const struct slice payload = slice_copy(data + FIELDS, data[6]);
+        header.kind = data[0] & 7;
+        header.source = data[1];
+        header.target = data[2];
+        header.id = data[3];
+        header.position = data[4];
+        header.acknowledged = data[5];
+        rpc_send(sender, 1,
+                 &(struct rpc_message){.type = FRAME_PEER_TUNNEL,
+                                       .body = {&header.base, .payload = &payload, .payload_count = 1}});
+        sim_run_for(t->sim, data[0] & 8 ? NS_PER_MS : 0);
+        size -= FIELDS + payload.size;
+        data += FIELDS + payload.size;
+    }
+}
+
+static void on_relay_closed(void *data)
+{
+    (void)data;
+}
+
+/* Runs node 2 as a relay that sends arbitrary frames. Node 3 is a peer that does not exist. */
+static void run_relay(struct target *t, struct env *env, struct logger *logger, const uint8_t *data,
+                      size_t size)
+{
+    struct rpc *relay =
+        rpc_create(&(struct rpc_options){.env = env, .logger = logger, .cluster_id = "test", .node_id = 2});
+    int rv = rpc_listen(relay, "sender", PORT);
+    ASSERT(rv == 0);
+    rpc_set_peer(relay, 1, "node", PORT, 0);
+    rpc_set_peer(t->rpc, 3, "absent", PORT, 0);
+    sim_run_for(t->sim, 100 * NS_PER_MS);
+    ASSERT(rpc_peer_is_up(t->rpc, 2) && rpc_peer_is_up(relay, 1));
+    send_tunnel_frames(t, relay, data, size);
+    sim_run_for(t->sim, NS_PER_S);
+    rpc_close(relay, on_relay_closed, NULL);
+    sim_run_for(t->sim, 100 * NS_PER_MS);
+    ASSERT(list_empty(&t->rpc->tunnels));
+}
+
 static void on_closed(void *data)
 {
     ((struct target *)data)->rpc = NULL;
@@ -141,7 +189,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     int rv = env_connect(sender, "node", PORT, NS_PER_S, &t->stream, on_connected, t);
     ASSERT(rv == 0);
     sim_run_for(t->sim, 10 * NS_PER_MS);
-    send_input(t, data + 1, size - 1, data[0] >> 3);
+    if ((data[0] & 7) == (4 | PEER_SECURITY_OFF))
+        run_relay(t, sender, logger, data + 1, size - 1);
+    else
+        send_input(t, data + 1, size - 1, data[0] >> 3);
     sim_run_for(t->sim, 6 * NS_PER_S);
 
     ASSERT(t->rpc->handshakes == 0);

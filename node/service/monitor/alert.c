@@ -59,6 +59,7 @@ static const struct alert_rule rules[] = {
     {"clock_skewed", ALERT_ON_NODE, ERROR, 3000, 10000, "how-to/troubleshoot.md#a-wrong-clock", NULL},
     {"address_conflict", ALERT_ON_NODE, ERROR, 3000, 5000,
      "how-to/deploy.md#serve-clients-on-several-networks", NULL},
+    {"link_relayed", ALERT_ON_NODE, WARNING, 10000, 5000, "how-to/troubleshoot.md#a-failed-link", NULL},
     {"upgrade_incomplete", ALERT_ON_NODE, WARNING, 30000, 5000, UPGRADE_RUNBOOK, NULL},
 };
 

@@ -89,6 +89,8 @@ void sim_network_latency(struct sim *sim, uint64_t min_ns, uint64_t max_ns);
  * sent in the meantime arrives after the link is healed, as it would with TCP retransmission. */
 void sim_link_cut(struct sim_host *from, struct sim_host *to);
 void sim_link_heal(struct sim_host *from, struct sim_host *to);
+/* Refuses new connections from `from` to `to`, as a firewall can, until sim_heal_all. */
+void sim_link_reject(struct sim_host *from, struct sim_host *to);
 /* These cut or heal all links of a host in both directions. */
 void sim_host_isolate(struct sim_host *host);
 void sim_host_rejoin(struct sim_host *host);

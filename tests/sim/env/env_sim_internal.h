@@ -59,7 +59,8 @@ struct sim {
         bool deferred; /* True if some process has deferred tasks. */
         bool stale;    /* True if a host was changed from outside its loop, which invalidates the cache. */
     } next;
-    bool cut[SIM_MAX_HOSTS][SIM_MAX_HOSTS]; /* cut[from][to] is true if that direction is blocked. */
+    bool cut[SIM_MAX_HOSTS][SIM_MAX_HOSTS];     /* cut[from][to] is true if that direction is blocked. */
+    bool rejects[SIM_MAX_HOSTS][SIM_MAX_HOSTS]; /* See sim_link_reject. */
     uint64_t latency_min_ns;
     uint64_t latency_max_ns;
     struct list connections; /* List of struct sim_connection. */

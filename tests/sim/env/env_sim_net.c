@@ -279,7 +279,8 @@ static void attempt_arrive(struct sim_event *event)
         attempt_next(a, a->from->sim->now_ns + RETRANSMIT_NS, attempt_arrive);
         return;
     }
-    a->refused = sim_listener_find(a->to, a->port) == NULL;
+    a->refused =
+        a->from->sim->rejects[a->from->index][a->to->index] || sim_listener_find(a->to, a->port) == NULL;
     attempt_next(a, arrival_ns(a->from->sim), attempt_respond);
 }
 
@@ -417,6 +418,11 @@ void sim_link_cut(struct sim_host *from, struct sim_host *to)
     from->sim->cut[from->index][to->index] = true;
 }
 
+void sim_link_reject(struct sim_host *from, struct sim_host *to)
+{
+    from->sim->rejects[from->index][to->index] = true;
+}
+
 /* Resumes the deliveries and credits that a cut link had stalled. */
 static void side_resume(struct sim_side *side)
 {
@@ -469,6 +475,7 @@ void sim_host_rejoin(struct sim_host *host)
 void sim_heal_all(struct sim *sim)
 {
     memset(sim->cut, 0, sizeof(sim->cut));
+    memset(sim->rejects, 0, sizeof(sim->rejects));
     resume_all(sim);
 }
 

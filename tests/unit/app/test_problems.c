@@ -174,6 +174,25 @@ static void test_isolated_node_reports_no_majority(void **state)
     assert_healthy();
 }
 
+static void test_relayed_link_is_reported_until_it_is_repaired(void **state)
+{
+    char expected[200];
+    (void)state;
+    sim_link_cut(cluster.hosts[victim], cluster.hosts[leader]);
+    run_seconds(2);
+    produce_batches(10, 1);
+    run_seconds(10);
+    snprintf(expected, sizeof expected,
+             "link_relayed (warning): 1 direct link has failed: traffic from node %u to node %u goes through "
+             "node %u\n",
+             victim + 1, leader + 1, NODES - victim - leader + 1);
+    assert_string_equal(problems_of(victim), expected);
+    assert_int_equal(local_nodes_metric(&cluster, victim, "flotilla_rpc_links_relayed"), 1);
+    sim_heal_all(cluster.sim);
+    run_seconds(10);
+    assert_healthy();
+}
+
 static void test_catch_up_reports_growing_progress(void **state)
 {
     static const char prefix[] = "replicas are catching up: ";
@@ -201,6 +220,7 @@ int main(void)
         TEST(test_stalled_append_is_reported_as_out_of_sync),
         TEST(test_wrong_clock_is_reported_by_that_node_only),
         TEST(test_isolated_node_reports_no_majority),
+        TEST(test_relayed_link_is_reported_until_it_is_repaired),
         TEST(test_catch_up_reports_growing_progress),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

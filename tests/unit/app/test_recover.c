@@ -229,6 +229,7 @@ static void test_node_that_only_another_survivor_reaches_is_not_lost(void **stat
 {
     (void)state;
     open_cluster(3, 3, 1, 3);
+    local_nodes_disable_relays(&nodes);
     sim_link_cut(nodes.hosts[0], nodes.hosts[2]);
     sim_link_cut(nodes.hosts[2], nodes.hosts[0]);
     run_for(6000);

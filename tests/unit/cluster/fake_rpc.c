@@ -68,6 +68,13 @@ bool rpc_peer_is_up(const struct rpc *rpc, uint32_t node_id)
     return c->is_up && fake_node(c->world, node_id)->is_up && fake_node(c->world, node_id)->cluster != NULL;
 }
 
+uint32_t rpc_peer_relay(const struct rpc *rpc, uint32_t node_id)
+{
+    (void)rpc;
+    (void)node_id;
+    return 0;
+}
+
 struct rpc_node_status rpc_peer_status(const struct rpc *rpc, uint32_t node_id)
 {
     (void)rpc;

@@ -316,8 +316,12 @@ void node_start(struct test_node *node)
         journal_put_corrupt(node->journal, i + 1, true);
     node->flusher = flusher_create(node->env, 4);
     throttle_init(&node->throttle, node->env, NULL, THROTTLE_DEFAULT_LIMITS);
-    const struct rpc_options rpc = {
-        .env = node->env, .logger = node->logger, .cluster_id = "test", .node_id = node->id};
+    /* Raft must be safe even if no third node can relay a failed link. */
+    const struct rpc_options rpc = {.env = node->env,
+                                    .logger = node->logger,
+                                    .cluster_id = "test",
+                                    .node_id = node->id,
+                                    .direct_only = true};
     node->rpc = rpc_create(&rpc);
     struct consensus_options options = {
         .env = node->env,

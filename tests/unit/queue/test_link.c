@@ -155,6 +155,7 @@ static void test_link_frame_from_an_unreachable_peer_is_dropped(void **state)
 {
     struct nodes *s = *state;
     struct end a, b;
+    s->node[1].rpc->options.direct_only = true;
     rpc_set_peer(s->node[1].rpc, 2, "nowhere", PORT, 0);
     run_ms(s, 1000);
     assert_true(!rpc_peer_is_up(s->node[1].rpc, 2) && rpc_peer_is_up(s->node[2].rpc, 1));

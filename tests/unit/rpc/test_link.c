@@ -107,6 +107,7 @@ static void test_reconnects_back_off_if_link_breaks_after_each_handshake(void **
 static void test_unreachable_peer_is_logged_at_limited_rate(void **state)
 {
     struct nodes *s = *state;
+    s->node[1].rpc->options.direct_only = true;
     rpc_set_peer(s->node[1].rpc, 2, "n2", PORT + 1, 0);
     run_ms(s, 3000);
     assert_int_equal(count_log_lines(s, "peer is unreachable"), 0);

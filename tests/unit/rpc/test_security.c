@@ -412,6 +412,105 @@ static void test_other_hosts_neither_evict_peer_handshake_nor_flood_log(void **s
     assert_int_equal(count_log_lines(s, "rejected a peer"), lines + 1);
 }
 
+/* ---- relays ---- */
+
+/* What node 3 does to the tunnels between nodes 1 and 2. */
+static struct {
+    bool has_seen_secret, flips_a_bit;
+    unsigned secrets_delivered;
+} relay;
+static const char secret_text[] = "for node 2 only";
+
+static void on_relayed(void *data, uint32_t from, const struct frame *frame)
+{
+    const struct slice p = frame->payload;
+    for (size_t i = 0; i + sizeof secret_text <= p.size; i++)
+        relay.has_seen_secret |= memcmp(p.data + i, secret_text, sizeof secret_text) == 0;
+    if (relay.flips_a_bit && p.size > 0)
+        p.data[p.size - 1] ^= 1;
+    tunnel_receive(data, from, frame);
+}
+
+static void on_secret(void *data, uint32_t from, const struct frame *frame)
+{
+    (void)data;
+    (void)from;
+    (void)frame;
+    relay.secrets_delivered++;
+}
+
+static void start_relaying(struct nodes *s, enum peer_security mode, unsigned credentials)
+{
+    sim_heal_all(s->sim);
+    restart_all(s, mode, credentials);
+    memset(&relay, 0, sizeof relay);
+    rpc_set_message_handler(s->node[2].rpc, FRAME_PEER_RAFT, on_secret, NULL);
+    rpc_set_message_handler(s->node[3].rpc, FRAME_PEER_TUNNEL, NULL, NULL);
+    rpc_set_message_handler(s->node[3].rpc, FRAME_PEER_TUNNEL, on_relayed, s->node[3].rpc);
+    sim_link_cut(s->node[1].host, s->node[2].host);
+    run_ms(s, SETTLE_MS);
+    assert_int_equal(rpc_peer_relay(s->node[1].rpc, 2), 3);
+}
+
+static void send_secret(struct nodes *s)
+{
+    const struct slice payload = filled_slice(5 << 20, 0);
+    memcpy(payload.data, secret_text, sizeof secret_text);
+    const struct rpc_message message = {FRAME_PEER_RAFT, .body = {.payload = &payload, .payload_count = 1}};
+    assert_int_equal(rpc_send(s->node[1].rpc, 2, &message), 0);
+    run_ms(s, 100);
+}
+
+static void test_relay_can_neither_read_nor_alter_frames_with_tls(void **state)
+{
+    struct nodes *s = *state;
+    const unsigned kinds[] = {0, SECRET, CERTIFICATES}; /* Plain text is the control. */
+    for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
+        start_relaying(s, kinds[i] != 0 ? PEER_SECURITY_REQUIRE : PEER_SECURITY_OFF, kinds[i]);
+        send_secret(s);
+        assert_int_equal(relay.secrets_delivered, 1);
+        assert_int_equal(relay.has_seen_secret, kinds[i] == 0);
+        relay.flips_a_bit = kinds[i] != 0;
+        send_secret(s);
+        assert_int_equal(relay.secrets_delivered, kinds[i] != 0 ? 1 : 2);
+    }
+}
+
+/* A relay can pass a tunnel to a process of its own. Here that process has the id and the session of node 2,
+ * but, like the relay, only the certificate of node 3. */
+static void test_relay_cannot_pose_as_an_end_of_a_tunnel(void **state)
+{
+    struct nodes *s = *state;
+    start_relaying(s, PEER_SECURITY_REQUIRE, CERTIFICATES);
+    struct rpc *impostor = s->node[2].rpc;
+    uint64_t rejected = rejections(s, 1, REJECTION_CERTIFICATE);
+    impostor->options.keyring = s->node[3].keyring;
+    env_timer_stop(env_of(s, 2), &impostor->security.renewal); /* Keeps its links with node 3. */
+    peer_reconnect(peer_find(impostor, 1));
+    inbound_close_peer(peer_find(impostor, 1));
+    run_ms(s, 10000);
+    assert_false(is_up(s, 1, 2) || is_up(s, 2, 1));
+    assert_true(rejections(s, 1, REJECTION_CERTIFICATE) > rejected);
+    assert_true(count_log_lines(s, "cannot secure the link to a peer") > 0);
+}
+
+static void test_relayed_link_renews_its_credentials_and_returns(void **state)
+{
+    struct nodes *s = *state;
+    start_relaying(s, PEER_SECURITY_REQUIRE, CERTIFICATES);
+    write_certificate(s, 1, &ca, 0);
+    keyring_reload(s->node[1].keyring);
+    run_ms(s, 5000);
+    assert_all_up(s);
+    assert_ptr_equal(peer_find(s->node[1].rpc, 2)->credentials, keyring_peer_context(s->node[1].keyring));
+    unsigned downs = s->node[1].downs[2];
+    sim_heal_all(s->sim);
+    run_ms(s, 6000);
+    assert_all_up(s);
+    assert_int_equal(rpc_peer_relay(s->node[1].rpc, 2), 0);
+    assert_int_equal(s->node[1].downs[2], downs);
+}
+
 /* ---- rotation ---- */
 
 static void reload(struct nodes *s, uint32_t id, const char *path, const char *text)
@@ -549,6 +648,9 @@ int main(void)
         TEST(test_peer_with_another_protocol_version_is_rejected),
         TEST(test_second_hello_closes_connection_after_rejection),
         TEST(test_other_hosts_neither_evict_peer_handshake_nor_flood_log),
+        TEST(test_relay_can_neither_read_nor_alter_frames_with_tls),
+        TEST(test_relay_cannot_pose_as_an_end_of_a_tunnel),
+        TEST(test_relayed_link_renews_its_credentials_and_returns),
         TEST(test_links_stay_available_while_secret_is_rotated),
         TEST(test_links_stay_available_while_ca_is_rotated),
         TEST(test_links_are_up_at_each_step_from_secret_to_certificates),

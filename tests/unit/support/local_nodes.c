@@ -1,6 +1,7 @@
 /* Starts and stops in-process test nodes, and implements the native requests that most tests need. */
 #include "tests/unit/support/local_nodes.h"
 #include "node/app/node_internal.h"
+#include "node/env/env_ops.h"
 #include "node/service/access/access.h"
 #include "proto/batch.h"
 #include "proto/error.h"
@@ -85,6 +86,13 @@ void local_nodes_start_node(struct local_nodes *cluster, unsigned index)
     if (node_start(local_nodes_env(cluster, index), &cluster->configs[index], &cluster->nodes[index], message,
                    sizeof(message)) != 0)
         fail_msg("node %u: %s", index + 1, message);
+}
+
+void local_nodes_disable_relays(struct local_nodes *cluster)
+{
+    for (unsigned i = 0; i < cluster->count; i++)
+        if (cluster->nodes[i] != NULL)
+            sim_host_env(cluster->hosts[i])->sabotage = SABOTAGE_LINK_NOT_BYPASSED;
 }
 
 struct env *local_nodes_env(const struct local_nodes *cluster, unsigned index)

@@ -46,6 +46,9 @@ void local_nodes_open_with_users(struct local_nodes *cluster, uint64_t seed, uns
 /* Kills a simulated node as SIGKILL would. The node's memory is leaked, so tests/CMakeLists.txt turns off
  * leak detection for tests that call this function. */
 void local_nodes_kill_node(struct local_nodes *cluster, unsigned index);
+/* Keeps the running nodes of a simulation from relaying failed links, so that one cut link separates its two
+ * nodes, as it does if the third node cannot relay. */
+void local_nodes_disable_relays(struct local_nodes *cluster);
 /* Returns the environment of node `index` + 1. Clients of that node must use the same environment. */
 struct env *local_nodes_env(const struct local_nodes *cluster, unsigned index);
 void local_nodes_close(struct local_nodes *cluster);

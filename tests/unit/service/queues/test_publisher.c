@@ -364,6 +364,7 @@ static void test_publish_after_lost_batch_starts_new_epoch(void **state)
     reopen_publisher((struct publisher_options){.timeout_ms = 500});
     test_publish(p, "q", 1);
     test_publisher_confirm(p);
+    local_nodes_disable_relays(cluster);
     sim_link_cut(cluster->hosts[f.follower], cluster->hosts[f.leader]);
     test_publish(p, "q", 1);
     assert_int_equal(test_publisher_await(p), ERR_TIMED_OUT);

@@ -95,6 +95,7 @@ static void test_node_with_a_slow_disk_holds_its_messages_and_delays_one_change(
 static void test_node_without_a_link_to_the_controller_routes_until_a_change(void **state)
 {
     (void)state;
+    local_nodes_disable_relays(cluster);
     sim_link_cut(cluster->hosts[controller], cluster->hosts[sender]);
     sim_link_cut(cluster->hosts[sender], cluster->hosts[controller]);
     router_fixture_run(&f, 4 * LEASE_MS);
@@ -177,6 +178,7 @@ static void test_restarted_voter_grants_no_lease_on_old_definitions(void **state
     sim_link_heal(cluster->hosts[other], cluster->hosts[sender]);
     sim_link_heal(cluster->hosts[sender], cluster->hosts[other]);
     local_nodes_start_node(cluster, other);
+    local_nodes_disable_relays(cluster);
     publish();
     router_fixture_run(&f, 4 * LEASE_MS);
     sim_heal_all(cluster->sim);
