@@ -15,6 +15,8 @@ void env_init(struct env *env, const struct env_ops *ops)
     env->ops = ops;
     timer_heap_init(&env->timers);
     list_init(&env->deferred);
+    env->pacer = (struct pacer){0};
+    memset(env->costly_jobs, 0, sizeof(env->costly_jobs));
     env->activity = NULL;
     env->sabotage = SABOTAGE_NONE;
     env->small_limits = 0;
@@ -24,6 +26,9 @@ void env_init(struct env *env, const struct env_ops *ops)
 void env_close(struct env *env)
 {
     timer_heap_close(&env->timers);
+    timer_heap_close(&env->pacer.waiting);
+    timer_heap_close(&env->costly_jobs[0].waiting);
+    timer_heap_close(&env->costly_jobs[1].waiting);
 }
 
 bool env_sabotaged(const struct env *env, enum sabotage sabotage)

@@ -7,6 +7,8 @@
 #include "node/env/env.h"
 #include "node/env/limits.h"
 #include "node/env/sabotage.h"
+#include "node/env/work/costly_job.h"
+#include "node/env/work/pace.h"
 #include "proto/util/timer_heap.h"
 
 struct env_ops {
@@ -52,7 +54,9 @@ struct env {
     const struct env_ops *ops;
     struct http_client *http; /* See http/http_client.h. */
     struct timer_heap timers;
-    struct list deferred;            /* Queue of struct env_task. */
+    struct list deferred; /* Queue of struct env_task. */
+    struct pacer pacer;
+    struct costly_jobs costly_jobs[2];
     const struct activity *activity; /* The innermost one, or NULL; see activity.h. */
     enum sabotage sabotage;          /* SABOTAGE_NONE outside the simulator. */
     /* Bit mask of the limits (limits.h) that are reduced; 0 outside the simulator. */

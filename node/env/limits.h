@@ -20,6 +20,7 @@
     X(PRIVATE_LOG, "private_log_trims")                                                                      \
     X(SIDE_RUN, "side_runs_sealed")                                                                          \
     X(OPEN_MESSAGES, "queue_states_full")                                                                    \
+    X(LOOP_WORK, "work_turns")                                                                               \
     X(KEY_MAP, "key_maps_full")                                                                              \
     X(TRACE_BLOCK, "trace_blocks_filled")
 

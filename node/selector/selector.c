@@ -10,7 +10,6 @@ struct evaluation {
     const struct record *record;
     json_t *json; /* NULL if the body is not JSON. */
     bool is_parsed;
-    size_t like_steps_left;
 };
 
 static struct value evaluate(struct evaluation *ev, const struct expression *e);
@@ -216,41 +215,9 @@ static struct value is_in(struct evaluation *ev, struct value v, const struct ex
     return result;
 }
 
-static size_t after_character(struct value text, size_t at)
+static struct value is_like(struct value text, const int16_t *pattern)
 {
-    size_t end = at + 1;
-    while (end < text.size && end < at + 4 &&
-           (text.bytes[end] & 0xc0) == 0x80) /* UTF-8 continuation bytes. */
-        end++;
-    return end;
-}
-
-/* A mismatch returns only to the most recent %, because an earlier one cannot produce a match that this one
- * misses. The time is therefore at most the product of the two lengths. */
-static struct value is_like(struct evaluation *ev, struct value text, const int16_t *pattern)
-{
-    if (!is_string(text))
-        return text.type == VALUE_NULL ? null : boolean(false);
-    const int16_t *retry_pattern = NULL;
-    size_t at = 0, retry_at = 0;
-    for (; ev->like_steps_left > 0; ev->like_steps_left--) {
-        if (*pattern == PATTERN_ANY_SEQUENCE) {
-            retry_pattern = ++pattern;
-            retry_at = at;
-            if (*pattern == PATTERN_END)
-                return boolean(true);
-        } else if (at == text.size) {
-            return boolean(*pattern == PATTERN_END);
-        } else if (*pattern == PATTERN_ANY_CHARACTER || *pattern == text.bytes[at]) {
-            at = *pattern++ == PATTERN_ANY_CHARACTER ? after_character(text, at) : at + 1;
-        } else if (retry_pattern != NULL) {
-            pattern = retry_pattern;
-            at = retry_at = after_character(text, retry_at);
-        } else {
-            return boolean(false);
-        }
-    }
-    return null;
+    return text.type == VALUE_NULL ? null : boolean(is_string(text) && like_matches(pattern, text));
 }
 
 static size_t token_size(struct value text, size_t at)
@@ -276,14 +243,11 @@ static bool tokens_match(struct value text, struct value pattern)
     return at > text.size && pattern_at > pattern.size;
 }
 
-static struct value matches_any(struct evaluation *ev, struct value text, const struct expression *patterns)
+static struct value matches_any(struct value text, const struct expression *patterns)
 {
     if (!is_string(text))
         return text.type == VALUE_NULL ? null : boolean(false);
     for (const struct expression *pattern = patterns; pattern != NULL; pattern = pattern->next) {
-        if (text.size > ev->like_steps_left)
-            return null;
-        ev->like_steps_left -= text.size;
         if (tokens_match(text, pattern->value))
             return boolean(true);
     }
@@ -348,16 +312,16 @@ static struct value evaluate(struct evaluation *ev, const struct expression *e)
     case EXPRESSION_IS_NULL:
         return boolean(evaluate(ev, e->left).type == VALUE_NULL);
     case EXPRESSION_LIKE:
-        return is_like(ev, evaluate(ev, e->left), e->pattern);
+        return is_like(evaluate(ev, e->left), e->pattern);
     case EXPRESSION_MATCHES:
-        return matches_any(ev, evaluate(ev, e->left), e->right);
+        return matches_any(evaluate(ev, e->left), e->right);
     }
     return null;
 }
 
 bool selector_matches(const struct selector *selector, const struct record *record)
 {
-    struct evaluation ev = {.record = record, .like_steps_left = SELECTOR_LIKE_STEPS_MAX};
+    struct evaluation ev = {.record = record};
     struct value result = as_boolean(evaluate(&ev, selector->root));
     json_decref(ev.json);
     return result.type == VALUE_BOOLEAN && result.boolean;

@@ -9,14 +9,12 @@
 
 #include "proto/batch.h"
 
-/* Selectors are evaluated on the event loop, so the work for one record is limited. */
 enum {
     SELECTOR_TEXT_MAX = 1024,
     SELECTOR_DEPTH_MAX = 32, /* Nested parentheses, signs and NOTs. */
     SELECTOR_TERM_MAX = 16 * 1024,
-    SELECTOR_TERM_DEPTH_MAX = 256,             /* In a term, each AND and OR of a chain nests. */
-    SELECTOR_JSON_MAX = 256 * 1024,            /* All fields of a larger body are NULL. */
-    SELECTOR_LIKE_STEPS_MAX = 4 * 1024 * 1024, /* For all patterns together. Beyond it, LIKE is unknown. */
+    SELECTOR_TERM_DEPTH_MAX = 256,  /* In a term, each AND and OR of a chain nests. */
+    SELECTOR_JSON_MAX = 256 * 1024, /* All fields of a larger body are NULL. */
 };
 
 struct selector;
@@ -32,5 +30,15 @@ int selector_compile_term(const char *text, size_t size, struct selector **selec
 void selector_destroy(struct selector *selector); /* Accepts NULL. */
 /* Returns true if the condition is true. A missing field is NULL, which makes a comparison unknown. */
 bool selector_matches(const struct selector *selector, const struct record *record);
+
+struct record_sizes {
+    size_t body_bytes;
+    size_t other_bytes; /* The key and the headers. */
+    size_t headers;
+};
+struct record_sizes record_sizes_of(const struct record *record);
+/* Returns an upper estimate of the nanoseconds that selector_matches takes. It can be seconds, so a caller on
+ * the event loop must check it first. */
+uint64_t selector_cost(const struct selector *selector, struct record_sizes sizes);
 
 #endif

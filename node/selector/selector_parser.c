@@ -422,6 +422,7 @@ int selector_compile(const char *text, struct selector **selector, char *message
         selector_destroy(s);
         return ERR_INVALID_SELECTOR;
     }
+    selector_weigh(s);
     *selector = s;
     return 0;
 }

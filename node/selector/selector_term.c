@@ -266,6 +266,7 @@ int selector_compile_term(const char *text, size_t size, struct selector **selec
         selector_destroy(s);
         return ERR_INVALID_SELECTOR;
     }
+    selector_weigh(s);
     *selector = s;
     return 0;
 }

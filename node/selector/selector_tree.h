@@ -64,9 +64,16 @@ struct expression {
     const struct expression *next; /* The next element of a list. */
 };
 
+/* The coefficients of selector_cost. */
+struct selector_weights {
+    uint32_t fixed, per_body_byte, per_other_byte, per_header;
+    bool parses_json;
+};
+
 struct selector {
     struct arena arena; /* Holds the tree. */
     const struct expression *root;
+    struct selector_weights weights;
 };
 
 /* The types that an expression may have, as a set. */
@@ -88,5 +95,11 @@ struct expression *expression_between(struct arena *arena, const struct expressi
 struct expression *expression_like(struct arena *arena, const struct expression *left, struct value text,
                                    int escape);
 unsigned expression_types(const struct expression *e);
+
+/* Sets the weights of a complete tree. */
+void selector_weigh(struct selector *s);
+/* Takes time in proportion to the size of the text and to like_words. */
+bool like_matches(const int16_t *pattern, struct value text);
+size_t like_words(const int16_t *pattern);
 
 #endif

@@ -175,6 +175,16 @@ void metadata_each_binding(const struct metadata *m, const struct exchange_meta 
 
 /* ---- routing ---- */
 
+/* Limits in estimated nanoseconds: on routing one message, and on the sum of binding_cost in a virtual host,
+ * so that one user's bindings leave room for the messages of the others. Applying a command checks neither.
+ */
+enum { ROUTING_COST_MAX = 40 * 1000 * 1000, VHOST_BINDINGS_COST_MAX = ROUTING_COST_MAX / 2 };
+/* Returns what a binding may add to the routing of an ordinary message whose key does not select it.
+ * `selector` is NULL except in an x-jms-topic exchange. */
+uint64_t binding_cost(enum exchange_type source, const struct binding_meta *binding,
+                      const struct selector *selector);
+uint64_t metadata_bindings_cost(const struct metadata *m, const char *vhost);
+
 struct routing_input {
     const char *vhost;
     const char *exchange;            /* Empty for the default exchange, which routes by queue name. */
@@ -187,10 +197,11 @@ struct routing_input {
 struct routing {
     const struct queue_meta **queues; /* In id order, each one once. */
     size_t count;
+    uint64_t cost;                   /* Estimated nanoseconds. */
     struct routing_scratch *scratch; /* Private. */
 };
-/* Follows bindings and alternate exchanges, through cycles too. Returns 0, possibly without a queue, or
- * ERR_UNKNOWN_EXCHANGE. */
+/* Follows bindings and alternate exchanges, through cycles too. Returns 0, possibly without a queue;
+ * ERR_UNKNOWN_EXCHANGE; or ERR_TOO_LARGE without a queue, as soon as the cost exceeds ROUTING_COST_MAX. */
 int metadata_route(const struct metadata *m, const struct routing_input *input, struct routing *routing);
 void routing_close(struct routing *routing);
 

@@ -123,6 +123,7 @@ void connection_close(struct connection *c)
     env_timer_stop(s->env, &c->timer);
     env_task_cancel(s->env, &c->flush);
     env_task_cancel(s->env, &c->resume);
+    pace_cancel(s->env, &c->pace);
     list_remove(&c->input_node);
     large_frames_note_closed(c);
     login_close(&c->login);
@@ -300,7 +301,7 @@ size_t connection_read_limit(const struct connection *c, size_t wanted)
 
 static bool must_wait(const struct connection *c)
 {
-    return c->held || c->input_error != 0 || c->login.state == LOGIN_CHECKING ||
+    return c->held || c->input_error != 0 || c->login.state == LOGIN_CHECKING || pace_is_waiting(&c->pace) ||
            used_bytes(c) > limit_bytes(c);
 }
 
@@ -366,6 +367,22 @@ void connection_reject_slow_frame(struct connection *c)
     stop_parsing(c, ERR_OVERLOADED);
 }
 
+static void on_turn(struct pace *pace)
+{
+    struct connection *c = container_of(pace, struct connection, pace);
+    if (pace_spend(c->server->env, pace, c->unpaid_ns, on_turn))
+        connection_resume_later(c);
+}
+
+/* A frame cannot be interrupted. Connections with costly frames therefore take turns, or the costs of many
+ * would add up in one loop iteration. */
+static void pay_for_overrun(struct connection *c, uint64_t overrun_ns)
+{
+    c->unpaid_ns = overrun_ns;
+    if (overrun_ns > CONNECTION_TIME_SLICE_MS * NS_PER_MS && connection_is_open(c))
+        (void)pace_spend(c->server->env, &c->pace, overrun_ns, on_turn);
+}
+
 /* Handles the buffered frames. Returns false if the connection's time slice has expired and frames may
  * remain. */
 static bool parse_frames(struct connection *c)
@@ -383,8 +400,11 @@ static bool parse_frames(struct connection *c)
         large_frames_note_frame(c);
         if (prelogin_applies(&c->prelogin))
             prelogin_count_frame(c);
-        if (env_clock_ns(env) > end_ns)
+        uint64_t now_ns = env_clock_ns(env);
+        if (now_ns > end_ns) {
+            pay_for_overrun(c, now_ns - end_ns);
             return false;
+        }
     }
     return true;
 }

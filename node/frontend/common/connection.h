@@ -20,6 +20,7 @@
 #ifndef FRONTEND_COMMON_CONNECTION_H
 #define FRONTEND_COMMON_CONNECTION_H
 
+#include "node/env/work/pace.h"
 #include "node/frontend/common/server.h"
 #include "node/service/access/login.h"
 #include "node/service/monitor/clients.h"
@@ -121,6 +122,8 @@ struct connection {
     bool held;
     bool parsing;
     struct env_task resume;
+    struct pace pace; /* A connection that has exceeded its time slice waits for a turn. */
+    uint64_t unpaid_ns;
     /* Link in the server's deferred_input, slow_senders or large_frames queue; otherwise unlinked. */
     struct list input_node;
 

@@ -76,6 +76,11 @@ void nats_subscribe(struct nats_connection *c, const struct nats_operation *op)
         nats_acknowledge(c);
     else if (rv == ERR_OVERLOADED)
         nats_reject(c, "maximum subscriptions exceeded");
+    else if (rv == ERR_TOO_LARGE)
+        nats_reject(
+            c,
+            "maximum subscriptions exceeded: a user may have %d that repeat a subject or have many wildcards",
+            SUBJECT_OVERLAPS_MAX);
     else if (rv != ERR_SUBJECT_DENIED)
         nats_reject(c, "Invalid Subject");
     else if (op->group == NULL)

@@ -1,7 +1,9 @@
 #include "node/queue/leader/backlog.h"
 #include "node/queue/leader/delivery/leases.h"
+#include "node/queue/leader/filter.h"
 #include "node/queue/leader/limits.h"
 #include "node/queue/leader/timer.h"
+#include "node/selector/selector.h"
 
 enum {
     INDEX_SKIP_INTERVAL = 32 /* Records of other levels after which a cursor consults the index again. */
@@ -44,6 +46,13 @@ bool backlog_contains(struct served_queue *q, const struct cached_record *record
     return awaits_take_up(q, record->run.first_offset, &record->facts) && served_queue_matches(q, record);
 }
 
+/* A trace asks for many records and queues in one loop iteration, and cannot wait. */
+static bool can_evaluate_now(struct env *env, uint64_t cost)
+{
+    enum { NEGLIGIBLE_COST = 2000, ITERATION_NS_MAX = 40 * 1000 * 1000 };
+    return cost <= NEGLIGIBLE_COST || env_clock_ns(env) - env_now_ns(env) + cost <= ITERATION_NS_MAX;
+}
+
 struct message_fate backlog_fate(const struct served_queue *q, const struct record *record)
 {
     const struct queue_log *log = q->leader->log;
@@ -51,7 +60,10 @@ struct message_fate backlog_fate(const struct served_queue *q, const struct reco
     if (open != NULL)
         return (struct message_fate){MESSAGE_FATE_UNSETTLED, open->state, open->deliveries, open->failures,
                                      open->state == MESSAGE_DELAYED ? open->time_ms : 0};
-    if (!served_queue_selects(q, record))
+    const struct selector *selector = filter_selector(q->filter);
+    if (selector != NULL && !can_evaluate_now(log->env, selector_cost(selector, record_sizes_of(record))))
+        return (struct message_fate){.kind = MESSAGE_FATE_TOO_COSTLY};
+    if (selector != NULL && !selector_matches(selector, record))
         return (struct message_fate){.kind = MESSAGE_FATE_FILTERED};
     if (!log->is_private && record->offset < q->state->floor)
         return (struct message_fate){.kind = MESSAGE_FATE_SKIPPED};
@@ -177,7 +189,7 @@ static bool move_cursor(struct served_queue *q, unsigned level, struct cached_re
         if (visited % INDEX_SKIP_INTERVAL == 0 &&
             (p.offset = skip_other_levels(q, level, p.offset)) >= q->leader->end)
             break;
-        enum read_result result = served_queue_read(q, p.offset, record);
+        enum read_result result = served_queue_examine(q, p.offset, NULL, record);
         if (result == READ_UNPARSABLE) { /* No level counts the record, so the table counts it as lost. */
             p.offset++;
             continue;
@@ -321,10 +333,12 @@ void run_add(struct served_queue *q, struct run *run)
 bool run_find_more(struct served_queue *q, struct run *run)
 {
     int64_t offset = run->range.end;
-    if (offset >= run->limit || served_queue_read(q, offset, &run->record) != READ_DONE)
+    if (offset >= run->limit)
         return false;
     if (run->is_open)
-        return true;
+        return served_queue_read(q, offset, &run->record) == READ_DONE;
+    if (served_queue_examine(q, offset, NULL, &run->record) != READ_DONE)
+        return false;
     struct range next = served_queue_new_range(q, offset, &run->record.facts);
     return next.key_hash == 0 && next.body_size == run->range.body_size &&
            classify(q, run->range.level, &run->record) == READY;

@@ -119,7 +119,7 @@ static bool count_backlog(struct served_queue *q)
     limits->counted_end = max_i64(limits->counted_end, queue_state_lowest_cursor(q->state));
     while (limits->counted_end < q->leader->end) {
         struct cached_record record;
-        enum read_result result = served_queue_read(q, limits->counted_end, &record);
+        enum read_result result = served_queue_examine(q, limits->counted_end, NULL, &record);
         if (result == READ_LATER || result == READ_DELETED)
             return false;
         if (result == READ_DONE && record.facts.due_ms == 0 && backlog_contains(q, &record))

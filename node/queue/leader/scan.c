@@ -1,7 +1,7 @@
 #include "node/queue/leader/scan.h"
 #include "node/queue/leader/backlog.h"
 #include "node/queue/leader/carry.h"
-#include "node/selector/selector.h"
+#include "node/queue/leader/filter.h"
 #include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -16,7 +16,7 @@ struct scan {
     int64_t from_offset, end_offset;
     uint64_t max_messages;
     uint64_t target_queue_id;
-    struct selector *selector; /* May be NULL. */
+    struct filter *filter; /* May be NULL. */
     char dead_queue[];
 };
 
@@ -29,10 +29,8 @@ int scan_create(const Flotilla__QueueScan *request, struct scan **scan, char *me
         snprintf(message, message_size, "the scan has an invalid action, offset or queue");
         return ERR_INVALID_ARGUMENT;
     }
-    struct selector *selector = NULL;
-    int status = *request->selector != '\0'
-                     ? selector_compile(request->selector, &selector, message, message_size)
-                     : 0;
+    struct filter *filter;
+    int status = filter_create(request->selector, &filter, message, message_size);
     if (status != 0)
         return status;
     size_t name_size = strlen(request->dead_queue) + 1;
@@ -42,7 +40,7 @@ int scan_create(const Flotilla__QueueScan *request, struct scan **scan, char *me
     s->end_offset = request->end_offset;
     s->max_messages = request->max_messages > 0 ? request->max_messages : UINT64_MAX;
     s->target_queue_id = request->target_queue_id;
-    s->selector = selector;
+    s->filter = filter;
     memcpy(s->dead_queue, request->dead_queue, name_size);
     return 0;
 }
@@ -50,23 +48,21 @@ int scan_create(const Flotilla__QueueScan *request, struct scan **scan, char *me
 void scan_destroy(struct scan *scan)
 {
     if (scan != NULL)
-        selector_destroy(scan->selector);
+        filter_destroy(scan->filter);
     free(scan);
 }
 
 static bool is_selected(struct served_queue *q, const struct scan *scan, const struct cached_record *cached)
 {
     size_t name_size = strlen(scan->dead_queue);
-    if (scan->selector == NULL && name_size == 0)
-        return true;
-    struct record record;
-    record_cache_decode(q->leader->records, cached, &record);
     if (name_size > 0) {
+        struct record record;
+        record_cache_decode(q->leader->records, cached, &record);
         const struct record_header *h = message_header(&record, HEADER_DEAD_QUEUE);
         if (h == NULL || h->value_size != name_size || memcmp(h->value, scan->dead_queue, name_size) != 0)
             return false;
     }
-    return scan->selector == NULL || selector_matches(scan->selector, &record);
+    return filter_matches(scan->filter, q->leader, cached);
 }
 
 static int64_t next_candidate(const struct served_queue *q, int64_t offset)
@@ -147,7 +143,7 @@ struct output *scan_step(struct served_queue *q, const struct scan *scan, const 
     while (offset < end && o->result.count < scan->max_messages && !output_is_full(o) &&
            examined_bytes < STEP_BYTES) {
         struct cached_record record;
-        enum read_result result = served_queue_read(q, offset, &record);
+        enum read_result result = served_queue_examine(q, offset, scan->filter, &record);
         if (result != READ_UNPARSABLE && result != READ_HOLE) {
             if (result != READ_DONE || (status = visit(q, scan, &record, o)) != 0)
                 break;

@@ -7,14 +7,17 @@
 #include "node/queue/leader/delivery/leases.h"
 #include "node/queue/leader/delivery/takes.h"
 #include "node/queue/leader/delivery/unused.h"
+#include "node/queue/leader/filter.h"
 #include "node/queue/leader/limits.h"
 #include "node/queue/leader/requests.h"
 #include "node/queue/leader/timer.h"
 #include "node/queue/log/time_search.h"
-#include "node/selector/selector.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdlib.h>
+
+/* Costs as in pace.h. A step that reads only a few ordinary records never waits for a turn. */
+enum { READ_COST = 100, READ_COST_MAX = 10000, FREE_COST_PER_RECORD = 16, PLAN_COST = 500 };
 
 /* Returns -1 while the search for `start-time` is pending. */
 static int64_t find_start(struct leader *l, const struct queue_settings *s)
@@ -61,10 +64,10 @@ void served_queue_reset_position(struct served_queue *q)
 
 struct served_queue *served_queue_create(struct leader *l, const struct queue_meta *meta, uint32_t partitions)
 {
-    struct selector *filter = NULL;
+    struct filter *filter;
     char message[160], quoted[200];
     const char *text = l->log->is_private ? NULL : meta->settings.filter;
-    if (text != NULL && *text != '\0' && selector_compile(text, &filter, message, sizeof(message)) != 0) {
+    if (filter_create(text, &filter, message, sizeof(message)) != 0) {
         LOG(l->replica->host->logger, LOG_ERROR, "cannot serve a queue whose filter is invalid",
             "partition=%s queue_id=%" PRIu64 " error=%s", l->log->name, meta->id,
             logger_quote(quoted, sizeof(quoted), message));
@@ -74,7 +77,7 @@ struct served_queue *served_queue_create(struct leader *l, const struct queue_me
     if (state == NULL)
         state = create_state(l, meta);
     if (state == NULL) {
-        selector_destroy(filter);
+        filter_destroy(filter);
         return NULL;
     }
 
@@ -116,7 +119,8 @@ void served_queue_destroy(struct served_queue *q, int error)
     takes_fail(q, error);
     holders_destroy(q, error);
     limits_destroy(q->limits);
-    selector_destroy(q->filter);
+    filter_destroy(q->filter);
+    pace_cancel(q->leader->log->env, &q->pace);
     free(q);
 }
 
@@ -135,6 +139,7 @@ void served_queue_count_deliveries(struct served_queue *q, enum queue_total tota
 void served_queue_begin_step(struct served_queue *q, unsigned records)
 {
     q->reads_left = records;
+    q->free_cost = env_limit(q->leader->log->env, SCALED_LIMIT_LOOP_WORK, FREE_COST_PER_RECORD * records, 0);
     q->is_waiting = false;
 }
 
@@ -189,7 +194,7 @@ bool served_queue_spend(struct served_queue *q)
     return false;
 }
 
-enum read_result served_queue_read(struct served_queue *q, int64_t offset, struct cached_record *record)
+static enum read_result read_record(struct served_queue *q, int64_t offset, struct cached_record *record)
 {
     struct leader *l = q->leader;
     if (!served_queue_spend(q))
@@ -218,18 +223,50 @@ enum read_result served_queue_read(struct served_queue *q, int64_t offset, struc
     return READ_UNPARSABLE;
 }
 
-bool served_queue_matches(struct served_queue *q, const struct cached_record *record)
+static void on_turn(struct pace *pace)
 {
-    if (q->filter == NULL)
-        return true;
-    struct record decoded;
-    record_cache_decode(q->leader->records, record, &decoded);
-    return served_queue_selects(q, &decoded);
+    struct leader *l = container_of(pace, struct served_queue, pace)->leader;
+    pace_charge(l->log->env, PLAN_COST * l->queues.count);
+    leader_plan(l);
 }
 
-bool served_queue_selects(const struct served_queue *q, const struct record *record)
+/* Returns READ_DONE if the step may use the record, and spend `cost` more on it. */
+static enum read_result pay(struct served_queue *q, const struct cached_record *record, uint64_t cost)
 {
-    return q->filter == NULL || selector_matches(q->filter, record);
+    cost += (uint64_t)min_i64(READ_COST + (int64_t)(record->encoded.size - record->facts.body_size),
+                              READ_COST_MAX);
+    if (cost <= q->free_cost) {
+        q->free_cost -= cost;
+    } else if (!pace_spend(q->leader->log->env, &q->pace, cost, on_turn)) {
+        q->is_waiting = true;
+        return READ_LATER;
+    }
+    return READ_DONE;
+}
+
+enum read_result served_queue_read(struct served_queue *q, int64_t offset, struct cached_record *record)
+{
+    enum read_result result = read_record(q, offset, record);
+    return result == READ_DONE ? pay(q, record, 0) : result;
+}
+
+enum read_result served_queue_examine(struct served_queue *q, int64_t offset, struct filter *extra,
+                                      struct cached_record *record)
+{
+    enum read_result result = read_record(q, offset, record);
+    uint64_t cost = 0;
+    if (result != READ_DONE)
+        return result;
+    if (filter_prepare(q->filter, q->leader, record, &cost) &&
+        filter_prepare(extra, q->leader, record, &cost))
+        return pay(q, record, cost);
+    q->is_waiting = true;
+    return READ_LATER;
+}
+
+bool served_queue_matches(struct served_queue *q, const struct cached_record *record)
+{
+    return filter_matches(q->filter, q->leader, record);
 }
 
 unsigned served_queue_level(const struct served_queue *q, int16_t priority)

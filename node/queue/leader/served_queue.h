@@ -5,6 +5,7 @@
 #ifndef QUEUE_LEADER_SERVED_QUEUE_H
 #define QUEUE_LEADER_SERVED_QUEUE_H
 
+#include "node/env/work/pace.h"
 #include "node/queue/leader/leader.h"
 #include "proto/util/minmax.h"
 
@@ -18,10 +19,10 @@ enum {
     TABLE_BYTES_MAX = 4 * 1024 * 1024,
 };
 
+struct filter;
 struct holders;
 struct limits;
 struct recent_ids;
-struct selector;
 
 /* The facts about a message at the head that the leader needs without its record. */
 struct head {
@@ -55,12 +56,14 @@ struct served_queue {
     const struct queue_state *state; /* In the table `ahead`. */
     uint64_t inherited_dead_lettered;
     struct queue_settings settings; /* Without its strings. */
-    struct selector *filter;        /* May be NULL. */
+    struct filter *filter;          /* May be NULL. */
     uint64_t changed;               /* As in struct queue_meta. */
     uint32_t partitions;            /* The number of the queue's logs. */
     bool is_inbox;
 
     unsigned reads_left; /* In the current step. */
+    uint64_t free_cost;  /* What the step may still spend without `pace`. */
+    struct pace pace;
     bool is_waiting;
     bool is_dispatching;    /* The last pass may have left messages that a holder has credit for. */
     int64_t last_pass_ms;   /* The log's time in the last pass that did not. */
@@ -133,10 +136,12 @@ bool served_queue_spend(struct served_queue *q);
  */
 enum read_result { READ_DONE, READ_LATER, READ_DELETED, READ_UNPARSABLE, READ_HOLE };
 enum read_result served_queue_read(struct served_queue *q, int64_t offset, struct cached_record *record);
-/* Returns false if the filter excludes the record, which is never so in a private log. */
+/* Works like served_queue_read, and also waits until the queue's filter and `extra`, which may be NULL, can
+ * be applied to the record without holding the event loop. */
+enum read_result served_queue_examine(struct served_queue *q, int64_t offset, struct filter *extra,
+                                      struct cached_record *record);
+/* Returns false if the filter excludes an examined record, which is never so in a private log. */
 bool served_queue_matches(struct served_queue *q, const struct cached_record *record);
-/* Works like served_queue_matches, for a decoded record. */
-bool served_queue_selects(const struct served_queue *q, const struct record *record);
 unsigned served_queue_level(const struct served_queue *q, int16_t priority);
 /* Returns the state in which the queue takes up the record. */
 struct range served_queue_new_range(const struct served_queue *q, int64_t offset,

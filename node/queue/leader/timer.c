@@ -88,7 +88,7 @@ static bool take_up_from_backlog(struct served_queue *q, const struct due_entry 
     if (q->state->skipped.count >= SKIPPED_RANGES_SHARE)
         return true;
     struct cached_record record;
-    enum read_result result = served_queue_read(q, entry->position.offset, &record);
+    enum read_result result = served_queue_examine(q, entry->position.offset, NULL, &record);
     if (result == READ_DONE && backlog_contains(q, &record)) {
         backlog_skip(q, entry->position.offset, &record.facts);
         open_due(q, entry, &record.facts);
@@ -107,7 +107,7 @@ static bool take_up(struct served_queue *q, const struct due_entry *entry, int64
     if (offset >= s->next[served_queue_level(q, entry->priority)])
         return take_up_from_backlog(q, entry);
     if (!q->leader->log->is_private || q->settings.max_bytes != QUEUE_NO_LIMIT) {
-        enum read_result result = served_queue_read(q, offset, &record);
+        enum read_result result = served_queue_examine(q, offset, NULL, &record);
         if (result != READ_DONE)
             return result != READ_LATER;
         if (!served_queue_matches(q, &record))

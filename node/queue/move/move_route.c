@@ -20,6 +20,10 @@ enum {
     VISITS_PER_SWEEP = 1024, /* In one plan. */
     PAUSE_PER_VISIT_US = 20,
     STALL_MS = 1000,
+    UNPAID_COST_MAX = 100 * 1000, /* As in pace.h. */
+    LEG_COST = 500,
+    COSTLY_ROUTE_RETRY_MS = 1000,
+    WARNING_INTERVAL_MS = 60 * 1000,
     /* Once the table has this many legs, each target is limited to its reserve, so stalled targets cannot
      * stop the others. */
     SHARED_LEGS_MAX = 8192,
@@ -38,7 +42,7 @@ struct sweep {
     UT_hash_handle hh;
 };
 
-enum visit { VISIT_ROUTED, VISIT_PASSED_OVER, VISIT_WAIT };
+enum visit { VISIT_ROUTED, VISIT_PASSED_OVER, VISIT_TOO_COSTLY, VISIT_WAIT };
 
 /* The message that is being routed. */
 struct routed {
@@ -99,8 +103,21 @@ static bool choose_queue(struct mover *m, const struct routed *r, const struct q
     return leg.log_id != 0;
 }
 
-/* Has the result of choose_queue. */
-static bool choose_by_exchange(struct mover *m, const struct routed *r)
+/* Keeps a message whose routing exceeds the limit, until its bindings have become simpler. */
+static enum visit pass_over_costly(struct mover *m, const struct routed *r)
+{
+    char queue[2 * QUEUE_NAME_MAX], exchange[2 * QUEUE_NAME_MAX];
+    if (mover_now_ms(m) >= m->next_warning_ms) {
+        m->next_warning_ms = mover_now_ms(m) + WARNING_INTERVAL_MS;
+        LOG(m->host->logger, LOG_WARN, "a dead letter waits because routing it takes too long",
+            "queue=%s offset=%lld exchange=%s", logger_quote(queue, sizeof(queue), r->source->name),
+            (long long)r->departure->offset, logger_quote(exchange, sizeof(exchange), m->letter.exchange));
+    }
+    return VISIT_TOO_COSTLY;
+}
+
+/* Returns VISIT_ROUTED if it has chosen all queues. */
+static enum visit choose_by_exchange(struct mover *m, const struct routed *r)
 {
     struct routing_input input = {.vhost = r->source->vhost,
                                   .exchange = m->letter.exchange,
@@ -108,11 +125,13 @@ static bool choose_by_exchange(struct mover *m, const struct routed *r)
                                   .routing_key_count = m->letter.routing_key_count,
                                   .record = &m->letter.record};
     bool is_complete = true;
-    if (metadata_route(mover_metadata(m), &input, &m->routing) != 0)
-        return true;
+    int status = metadata_route(mover_metadata(m), &input, &m->routing);
+    m->unpaid_cost += m->routing.cost + m->routing.count * (LEG_COST + m->letter.record.header_count * 10);
+    if (status == ERR_TOO_LARGE)
+        return pass_over_costly(m, r);
     for (size_t i = 0; i < m->routing.count; i++)
         is_complete &= choose_queue(m, r, m->routing.queues[i]);
-    return is_complete;
+    return is_complete ? VISIT_ROUTED : VISIT_WAIT;
 }
 
 /* ---- assigning sequence numbers ---- */
@@ -181,11 +200,15 @@ static enum visit route(struct mover *m, const struct routed *r, const struct qu
         return finish(m, r->departure, MOVE_DROPPED);
 
     bytes_clear(&m->legs);
-    if (target != NULL ? !choose_queue(m, r, target) : r->envelope.size > 0 && !choose_by_exchange(m, r))
+    m->unpaid_cost += m->letter.record.header_count * 100;
+    if (target != NULL && !choose_queue(m, r, target))
         return VISIT_WAIT;
+    enum visit visit = target == NULL && r->envelope.size > 0 ? choose_by_exchange(m, r) : VISIT_ROUTED;
+    if (visit != VISIT_ROUTED)
+        return visit;
     if (chosen_count(m) == 0 && r->move == NULL)
         return finish(m, r->departure, MOVE_DROPPED);
-    enum visit visit = check_capacity(m);
+    visit = check_capacity(m);
     if (visit == VISIT_ROUTED)
         assign(m, r, (struct move_key){r->departure->queue_id, r->departure->offset});
     return visit;
@@ -273,6 +296,22 @@ static bool should_restart(const struct mover *m, const struct sweep *sweep, con
            (source->settings.dead_letter != DEAD_LETTER_QUEUE || dead_letter_queue_of(m, source) != NULL);
 }
 
+static void on_turn(struct pace *pace)
+{
+    struct mover *m = container_of(pace, struct mover, pace);
+    if (pace_spend(m->log->env, pace, m->unpaid_cost, on_turn))
+        m->unpaid_cost = 0;
+    mover_wake(m);
+}
+
+/* Returns true if the mover may visit another departure. Otherwise its turn schedules a plan. */
+static bool pay(struct mover *m)
+{
+    if (m->unpaid_cost > UNPAID_COST_MAX && pace_spend(m->log->env, &m->pace, m->unpaid_cost, on_turn))
+        m->unpaid_cost = 0;
+    return m->unpaid_cost <= UNPAID_COST_MAX;
+}
+
 /* Returns the number of departures that the sweep has visited. */
 static unsigned advance(struct mover *m, struct sweep *sweep)
 {
@@ -292,10 +331,12 @@ static unsigned advance(struct mover *m, struct sweep *sweep)
                 sweep->restart_ms = mover_now_ms(m) + 1 + sweep->futile_visits * PAUSE_PER_VISIT_US / 1000;
             return visits;
         }
-        enum visit visit = visit_departure(m, sweep, source, &departure);
+        enum visit visit = pay(m) ? visit_departure(m, sweep, source, &departure) : VISIT_WAIT;
         if (visit == VISIT_WAIT)
             return visits;
         sweep->futile_visits += visit == VISIT_PASSED_OVER;
+        sweep->futile_visits +=
+            visit == VISIT_TOO_COSTLY ? COSTLY_ROUTE_RETRY_MS * 1000 / PAUSE_PER_VISIT_US : 0;
         sweep->offset = departure.offset + 1;
     }
     mover_wake(m);
@@ -377,6 +418,7 @@ void move_route_stop(struct mover *m)
         HASH_DEL(m->sweeps, sweep);
         free(sweep);
     }
+    pace_cancel(m->log->env, &m->pace);
     routing_close(&m->routing);
     m->routing = (struct routing){0};
     bytes_close(&m->legs);

@@ -8,6 +8,7 @@
 #ifndef QUEUE_MOVE_MOVER_INTERNAL_H
 #define QUEUE_MOVE_MOVER_INTERNAL_H
 
+#include "node/env/work/pace.h"
 #include "node/queue/move/letter.h"
 #include "node/queue/move/move_table.h"
 #include "node/queue/records/record_cache.h"
@@ -41,7 +42,10 @@ struct mover {
 
     struct sweep *sweeps;   /* See move_route.c. */
     struct routing routing; /* The result of the last metadata_route. */
-    struct bytes legs;      /* An array of struct leg_assignment. */
+    struct pace pace;
+    uint64_t unpaid_cost; /* Of the routing so far, which the next visit waits for. */
+    uint64_t next_warning_ms;
+    struct bytes legs; /* An array of struct leg_assignment. */
 
     struct list waiting_sources; /* The sources in `ahead` that get a response after a commit. */
 };

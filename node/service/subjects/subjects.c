@@ -5,6 +5,7 @@
 #include "node/env/env.h"
 #include "node/env/sabotage.h"
 #include "node/service/access/authorize.h"
+#include "node/service/subjects/overlaps.h"
 #include "node/service/subjects/subject_access.h"
 #include "node/service/subjects/subject_links.h"
 #include "proto/error.h"
@@ -18,6 +19,7 @@ struct subject_subscription {
     struct list selection; /* Link in route.receivers. */
     struct interest *interest;
     const struct session *session;
+    struct overlap_claim claim;
     bool skips_own_session;
     void *data;
     void (*deliver)(void *data, const struct subject_message *message);
@@ -29,6 +31,7 @@ struct subjects {
     struct interest_set local;
     struct subject_links *links;
     unsigned subscriptions;
+    struct overlaps overlaps;
     bool is_delivering;
     struct interest **candidates; /* The interests in queue groups that match the current message. */
     size_t candidates_capacity;
@@ -59,13 +62,19 @@ int subject_subscribe(const struct session *session, const struct subject_subscr
     int rv = subject_authorize_subscribe(session, &subjects->local, key.pattern);
     if (rv != 0)
         return rv;
+    struct overlap_claim claim;
+    if (!overlaps_add(&subjects->overlaps, &claim, session, key.pattern))
+        return ERR_TOO_LARGE;
     struct interest *interest =
         subjects->subscriptions < SUBSCRIPTIONS_MAX ? interest_obtain(&subjects->local, &key) : NULL;
-    if (interest == NULL)
+    if (interest == NULL) {
+        overlaps_remove(&subjects->overlaps, &claim);
         return ERR_OVERLOADED;
+    }
     struct subject_subscription *added = memory_alloc(sizeof *added);
     *added = (struct subject_subscription){.interest = interest,
                                            .session = session,
+                                           .claim = claim,
                                            .skips_own_session = options->skips_own_session,
                                            .data = options->data,
                                            .deliver = options->deliver};
@@ -84,6 +93,7 @@ void subject_unsubscribe(struct subject_subscription *subscription)
     struct interest *interest = subscription->interest;
     list_remove(&subscription->node);
     list_remove(&subscription->selection);
+    overlaps_remove(&subjects->overlaps, &subscription->claim);
     free(subscription);
     subjects->subscriptions--;
     if (--interest->count == 0 || is_in_group(interest))
@@ -365,6 +375,7 @@ void subjects_close(struct service *s)
     inbox_reservations_destroy(subjects->local.reservations);
     for (size_t i = 0; i < sizeof subjects->metrics / sizeof subjects->metrics[0]; i++)
         metrics_remove(&subjects->metrics[i]);
+    overlaps_close(&subjects->overlaps);
     free(subjects->candidates);
     free(subjects);
     s->subjects = NULL;

@@ -10,7 +10,7 @@
 #include "node/service/service.h"
 #include "proto/subject.h"
 
-enum { SUBJECT_MESSAGE_MAX_BYTES = 1024 * 1024 };
+enum { SUBJECT_MESSAGE_MAX_BYTES = 1024 * 1024, SUBJECT_OVERLAPS_MAX = 32768 };
 
 /* No function keeps these pointers. */
 struct subject_message {
@@ -40,8 +40,9 @@ struct subject_subscription_options {
     void (*deliver)(void *data, const struct subject_message *message);
 };
 
-/* Returns 0, ERR_INVALID_ARGUMENT, ERR_SUBJECT_DENIED, or ERR_OVERLOADED at the limit on subscriptions. The
- * session must remain valid until subject_unsubscribe. It gets only messages that it may read at the time. */
+/* Returns 0, ERR_INVALID_ARGUMENT, ERR_SUBJECT_DENIED, ERR_OVERLOADED at the limit on subscriptions, or
+ * ERR_TOO_LARGE at the user's limit in overlaps.h. The session must remain valid until subject_unsubscribe.
+ * It gets only messages that it may read at the time. */
 int subject_subscribe(const struct session *session, const struct subject_subscription_options *options,
                       struct subject_subscription **subscription);
 void subject_unsubscribe(struct subject_subscription *subscription);

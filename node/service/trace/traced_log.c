@@ -161,6 +161,11 @@ static void describe_queues(const struct traced_log *log, const struct record *r
             findings_add_problem(f, "partition %u of queue %s is still starting", log->partition, q->name);
             continue;
         }
+        if (fate.kind == MESSAGE_FATE_TOO_COSTLY) {
+            findings_add_problem(
+                f, "the filter of queue %s is too costly for a trace; browse that queue instead", q->name);
+            continue;
+        }
         if (log->topic == NULL && (fate.kind == MESSAGE_FATE_FILTERED || fate.kind == MESSAGE_FATE_SKIPPED))
             continue;
         m->queues = findings_grow(f, m->queues, m->n_queues);

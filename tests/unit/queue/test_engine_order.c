@@ -1,6 +1,7 @@
 /* The choice of the next message: delays, priorities, keys, filters and the rate. */
 #include "node/env/env_ops.h"
 #include "node/env/limits.h"
+#include "node/env/work/pace.h"
 #include "node/queue/leader/served_queue.h"
 #include "tests/unit/queue/helper_engine.h"
 
@@ -394,6 +395,62 @@ static void test_timer_finds_records_that_the_predecessor_lost_and_delivers_them
     rig_stop(r);
 }
 
+/* Lets all queues filter a backlog, of which every hundredth record matches. Returns the highest cost of a
+ * loop iteration. */
+static uint64_t filter_backlog(const char *settings, enum sabotage sabotage)
+{
+    struct rig *r = rig_start(NULL);
+    for (int i = 0; i < 3; i++) {
+        rig_publish(r, 99, MESSAGE(.body_size = 4000));
+        rig_publish(r, 1, MESSAGE(.body_size = 4000, .color = "red"));
+    }
+    rig_run(r, 5);
+    rig_sabotage(r, sabotage);
+    for (uint64_t id = 1; id < RIG_QUEUES; id++)
+        rig_define(r, id, settings);
+    rig_run(r, 0);
+    rig_elect(r, 1); /* This ends the waits and jobs of the first leader. */
+    rig_run(r, 100);
+    r->queue_id = 1;
+    const Flotilla__QueueResult *result =
+        rig_scan(r, SCAN(COUNT, .dead_queue = "", .selector = "body LIKE '%' AND offset > 0"));
+    assert_true(result->error == 0 && result->next_offset > 0);
+    rig_consume(r, 1, 10);
+    assert_received_after(r, 100, 1, "99 199 299");
+    uint64_t peak = pace_peak_cost(r->env);
+    rig_stop(r);
+    return peak;
+}
+
+static void test_costly_filters_take_turns_and_select_the_same_records(void **state)
+{
+    (void)state;
+    const char *settings = "topic=t;start=earliest;filter=body.a = 1 OR color = 'red'";
+    assert_in_range(filter_backlog(settings, SABOTAGE_NONE), PACE_ITERATION_COST, 2 * PACE_ITERATION_COST);
+    assert_true(filter_backlog(settings, SABOTAGE_WORK_UNLIMITED) > 10 * PACE_ITERATION_COST);
+}
+
+static void test_record_that_is_too_costly_for_the_loop_is_filtered_by_a_worker(void **state)
+{
+    static char key[100 * 1000];
+    (void)state;
+    memset(key, 'k', sizeof(key) - 1);
+    struct rig *r =
+        rig_start("topic=t;filter=key LIKE '%a' OR key LIKE '%b' OR key LIKE '%c' OR key LIKE '%d'");
+    for (unsigned i = 0; i < 100; i++) {
+        key[sizeof(key) - 2] = i % 40 == 1 ? 'd' : 'k';
+        rig_publish(r, 1, MESSAGE(.key = key));
+    }
+    rig_commit(r, SIZE_MAX);
+    rig_run(r, 0);
+    rig_elect(r, 1);
+    rig_run(r, 5);
+    rig_consume(r, 1, 10);
+    assert_received_after(r, 100, 1, "1 41 81");
+    assert_true(pace_peak_cost(r->env) < PACE_ITERATION_COST / 4);
+    rig_stop(r);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -419,6 +476,8 @@ int main(void)
         cmocka_unit_test(test_breaker_stops_leasing_immediately_and_resume_resets_it),
         cmocka_unit_test(test_publish_to_attached_queue_waits_until_its_start_is_committed),
         cmocka_unit_test(test_timer_finds_records_that_the_predecessor_lost_and_delivers_them),
+        cmocka_unit_test(test_costly_filters_take_turns_and_select_the_same_records),
+        cmocka_unit_test(test_record_that_is_too_costly_for_the_loop_is_filtered_by_a_worker),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

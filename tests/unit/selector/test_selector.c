@@ -1,4 +1,5 @@
 /* Tests the syntax and the three-valued logic of selectors. */
+#include "node/base/prng.h"
 #include "node/selector/selector.h"
 #include "proto/error.h"
 #include "tests/unit/proto/helper_cmocka.h"
@@ -158,7 +159,9 @@ static void test_selector_large_body_limits_work(void **state)
     record.value_size = size;
     assert_int_equal(truth_of("body[0] = 1", &record), IS_UNKNOWN);
     assert_int_equal(truth_of("body LIKE '% % % % % % % % % % % % % % %x'", &record), IS_FALSE);
-    assert_int_equal(truth_of("body LIKE '%________________________________x'", &record), IS_UNKNOWN);
+    assert_int_equal(truth_of("body LIKE '%________________________________x'", &record), IS_FALSE);
+    body[size - 1] = 'x';
+    assert_int_equal(truth_of("body LIKE '%________________________________x'", &record), IS_TRUE);
     free(body);
 }
 
@@ -167,6 +170,68 @@ static void test_selector_json_with_huge_integer_keeps_other_fields(void **state
     (void)state;
     struct record record = {0, 0, NULL, 0, TEXT("{\"id\":18446744073709551615,\"n\":1}"), NULL, 0};
     assert_true(matches("body.n = 1 AND body.id > 1e19", &record));
+}
+
+/* The definition of LIKE, for valid UTF-8. */
+static bool is_like(const char *pattern, const char *text)
+{
+    if (*text == '\0' || *pattern == '\0')
+        return *text == '\0' && pattern[strspn(pattern, "%")] == '\0';
+    const char *next = text + 1;
+    while ((*next & 0xc0) == 0x80)
+        next++;
+    if (*pattern == '%')
+        return is_like(pattern + 1, text) || is_like(pattern, next);
+    return *pattern == '_' ? is_like(pattern + 1, next) : *pattern == *text && is_like(pattern + 1, text + 1);
+}
+
+static void test_selector_like_agrees_with_its_definition(void **state)
+{
+    static const char *const letters[] = {"a", "a", "b", "\xc3\xb6", "\xe2\x82\xac", "_", "%", "%"};
+    enum { ROUNDS = 20000, SEED = 1 };
+    (void)state;
+    struct prng prng;
+    unsigned matched = 0;
+    prng_init(&prng, SEED);
+    for (unsigned round = 0; round < ROUNDS; round++) {
+        /* A common prefix moves the elements across the boundary between two words of the state. */
+        char pattern[128] = "", text[128] = "", filter[160];
+        size_t prefix = round % 2 == 0 ? 0 : 58 + round % 7;
+        memset(pattern, 'p', prefix);
+        memset(text, 'p', prefix);
+        for (uint64_t n = prng_next(&prng) % 6; n > 0; n--)
+            strcat(pattern, letters[prng_next(&prng) % 8]);
+        for (uint64_t n = prng_next(&prng) % 6; n > 0; n--)
+            strcat(text, letters[prng_next(&prng) % 5]);
+        snprintf(filter, sizeof filter, "body LIKE '%s'", pattern);
+        const struct record record = {.value = (const unsigned char *)text, .value_size = strlen(text)};
+        if (matches(filter, &record) != is_like(pattern, text))
+            fail_msg("%s for %s", filter, text);
+        matched += is_like(pattern, text);
+    }
+    assert_in_range(matched, ROUNDS / 20, ROUNDS / 2);
+}
+
+static uint64_t cost_of(const char *text, struct record_sizes sizes)
+{
+    struct selector *selector;
+    assert_int_equal(selector_compile(text, &selector, NULL, 0), 0);
+    uint64_t cost = selector_cost(selector, sizes);
+    selector_destroy(selector);
+    return cost;
+}
+
+static void test_selector_cost_grows_with_the_parts_that_it_reads(void **state)
+{
+    enum { N = 100000 };
+    (void)state;
+    assert_true(cost_of("key LIKE '%a' AND x = 1 AND body <> 'a'", (struct record_sizes){.body_bytes = N}) <
+                1000);
+    assert_true(cost_of("NOT body LIKE '%a'", (struct record_sizes){.body_bytes = N}) > N);
+    assert_true(cost_of("'a' IN (body.a)", (struct record_sizes){.body_bytes = N}) > N);
+    assert_true(cost_of("key IN ('a', x)", (struct record_sizes){.other_bytes = N}) > N);
+    assert_true(cost_of("key MATCHES '*.a'", (struct record_sizes){.other_bytes = N}) > N);
+    assert_true(cost_of("x IS NULL", (struct record_sizes){.headers = N}) > N);
 }
 
 int main(void)
@@ -178,6 +243,8 @@ int main(void)
         cmocka_unit_test(test_selector_invalid_text_reports_position_and_cause),
         cmocka_unit_test(test_selector_large_body_limits_work),
         cmocka_unit_test(test_selector_json_with_huge_integer_keeps_other_fields),
+        cmocka_unit_test(test_selector_like_agrees_with_its_definition),
+        cmocka_unit_test(test_selector_cost_grows_with_the_parts_that_it_reads),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

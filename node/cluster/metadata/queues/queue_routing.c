@@ -7,13 +7,32 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* Costs in nanoseconds. */
+enum {
+    FOLLOW_COST = 150,
+    EXCHANGE_COST = 2000, /* Includes the insertion into a large `reached`. */
+    PROBE_COST = 15,      /* One step of a binary search. */
+    BINDING_COST = 40,
+    HEADER_COST = 4, /* For each header that a condition passes. */
+    PATTERN_WORD_COST = 3000,
+};
+
 struct routing_scratch {
     size_t queue_capacity;
     struct sorted_set reached;             /* The exchanges that the message has reached, by address. */
     const struct exchange_entry **pending; /* Those of them whose bindings have not been followed yet. */
     size_t pending_count, pending_capacity;
+    struct record_sizes sizes; /* Those of the message, once `has_sizes` is set. */
+    bool has_sizes;
     bool has_match; /* A binding of the current exchange has matched. */
 };
+
+/* Returns false once the routing has cost too much. */
+static bool spend(struct routing *r, uint64_t cost)
+{
+    r->cost += cost;
+    return r->cost <= ROUTING_COST_MAX;
+}
 
 /* ---- collecting destinations ---- */
 
@@ -68,6 +87,8 @@ static void add_exchange(struct routing_scratch *s, const struct exchange_entry 
 static void follow(struct routing *r, const struct binding_entry *b)
 {
     r->scratch->has_match = true;
+    if (!spend(r, b->queue != NULL ? FOLLOW_COST : EXCHANGE_COST))
+        return;
     if (b->queue != NULL)
         add_queue(r, b->queue);
     else
@@ -114,9 +135,14 @@ static struct range narrow(struct range range, struct word word, char end)
                           range.offset + word.size + 1};
 }
 
+static uint64_t narrow_cost(struct range range, struct word word)
+{
+    return 2 * (uint64_t)(64 - __builtin_clzll(range.count | 1)) * (PROBE_COST + word.size / 8);
+}
+
 static void follow_all(struct routing *r, struct range range)
 {
-    for (size_t i = 0; i < range.count; i++)
+    for (size_t i = 0; i < range.count && r->cost <= ROUTING_COST_MAX; i++)
         follow(r, range.items[i]);
 }
 
@@ -185,6 +211,8 @@ static void search_node(struct routing *r, const struct topic_key *key, struct r
 static void search_word(struct routing *r, const struct topic_key *key, struct range node, const positions at,
                         struct word word)
 {
+    if (!spend(r, 2 * narrow_cost(node, word) + 4 * key->count))
+        return;
     const struct range ending = narrow(node, word, '\0'), continuing = narrow(node, word, '.');
     positions after;
     if (ending.count + continuing.count == 0 || !advance(key, at, word, after))
@@ -213,6 +241,9 @@ static void search_node(struct routing *r, const struct topic_key *key, struct r
 static void match_key(struct routing *r, enum exchange_type type, struct range all, const char *text)
 {
     const struct word whole = {text, strlen(text)};
+    /* The second term is for split_key. */
+    if (!spend(r, narrow_cost(all, whole) + (type == EXCHANGE_TOPIC ? whole.size * whole.size / 2 : 0)))
+        return;
     if (type == EXCHANGE_DIRECT || whole.size == 0)
         follow_all(r, narrow(all, whole, '\0'));
     if (type == EXCHANGE_TOPIC && whole.size <= QUEUE_NAME_MAX) {
@@ -303,12 +334,65 @@ int binding_compile_selector(const struct binding_meta *binding, struct selector
     return ERR_INVALID_SELECTOR;
 }
 
-static bool matches_selector(const struct binding_entry *b, const struct record *record)
+/* ---- costs ---- */
+
+/* Returns the cost of testing a binding of a headers or x-jms-topic exchange. */
+static uint64_t test_cost(const struct binding_meta *b, const struct selector *selector,
+                          struct record_sizes sizes)
 {
-    return selector_matches(b->selector, record);
+    return BINDING_COST + (selector != NULL ? selector_cost(selector, sizes)
+                                            : b->argument_count * (HEADER_COST * (sizes.headers + 1) +
+                                                                   sizes.other_bytes / 32));
+}
+
+/* Few patterns with few wildcards can match one key, but the number grows exponentially with the wildcards.
+ */
+static uint64_t pattern_cost(const char *pattern)
+{
+    enum { FREE_HASHES = 2, FREE_WILDCARDS = 8 };
+    size_t words = 0, hashes = 0, stars = 0;
+    for (bool has_more = true; has_more; words++) {
+        const struct word word = {pattern, strcspn(pattern, ".")};
+        hashes += is_wildcard(word, '#');
+        stars += is_wildcard(word, '*');
+        has_more = pattern[word.size] != '\0';
+        pattern += word.size + 1;
+    }
+    return hashes > FREE_HASHES || hashes + stars > FREE_WILDCARDS ? words * PATTERN_WORD_COST : 0;
+}
+
+uint64_t binding_cost(enum exchange_type source, const struct binding_meta *binding,
+                      const struct selector *selector)
+{
+    const struct record_sizes ordinary = {.other_bytes = 512, .headers = 16};
+    uint64_t cost = binding->to_exchange ? EXCHANGE_COST : 0;
+    if (source == EXCHANGE_HEADERS || source == EXCHANGE_JMS_TOPIC)
+        return cost + test_cost(binding, selector, ordinary);
+    return source == EXCHANGE_TOPIC ? cost + pattern_cost(binding->routing_key) : cost;
+}
+
+uint64_t metadata_bindings_cost(const struct metadata *m, const char *vhost)
+{
+    const struct vhost_entry *entry = tables_vhost(&m->queues, vhost);
+    return entry != NULL ? entry->bindings_cost : 0;
 }
 
 /* ---- exchanges ---- */
+
+static void test_bindings(struct routing *r, struct range all, const struct record *record)
+{
+    struct routing_scratch *s = r->scratch;
+    if (!s->has_sizes)
+        s->sizes = record_sizes_of(record);
+    s->has_sizes = true;
+    for (size_t i = 0; i < all.count; i++) {
+        const struct binding_entry *b = all.items[i];
+        if (!spend(r, test_cost(&b->meta, b->selector, s->sizes)))
+            return;
+        if (b->selector != NULL ? selector_matches(b->selector, record) : matches_headers(&b->meta, record))
+            follow(r, b);
+    }
+}
 
 static void match_bindings(struct routing *r, const struct exchange_entry *e,
                            const struct routing_input *input)
@@ -316,16 +400,10 @@ static void match_bindings(struct routing *r, const struct exchange_entry *e,
     const struct range all = {e->bindings.items, e->bindings.count, 0};
     if (e->meta.type == EXCHANGE_FANOUT) {
         follow_all(r, all);
-    } else if (e->meta.type == EXCHANGE_HEADERS) {
-        for (size_t i = 0; i < all.count; i++)
-            if (matches_headers(all.items[i], input->record))
-                follow(r, all.items[i]);
-    } else if (e->meta.type == EXCHANGE_JMS_TOPIC) {
-        for (size_t i = 0; i < all.count; i++)
-            if (matches_selector(all.items[i], input->record))
-                follow(r, all.items[i]);
+    } else if (e->meta.type == EXCHANGE_HEADERS || e->meta.type == EXCHANGE_JMS_TOPIC) {
+        test_bindings(r, all, input->record);
     } else {
-        for (size_t i = 0; all.count > 0 && i < input->routing_key_count; i++)
+        for (size_t i = 0; all.count > 0 && i < input->routing_key_count && r->cost <= ROUTING_COST_MAX; i++)
             match_key(r, e->meta.type, all, input->routing_keys[i]);
     }
 }
@@ -340,7 +418,7 @@ static bool enter(struct routing *r, const struct vhost_entry *vhost, const char
             add_exchange(r->scratch, e);
         return e != NULL;
     }
-    for (size_t i = 0; i < input->routing_key_count; i++) {
+    for (size_t i = 0; i < input->routing_key_count && spend(r, 2 * FOLLOW_COST); i++) {
         const struct queue_entry *q = tables_queue(vhost, input->routing_keys[i]);
         if (q != NULL)
             add_queue(r, q);
@@ -354,16 +432,21 @@ int metadata_route(const struct metadata *m, const struct routing_input *input, 
     if (routing->scratch == NULL)
         routing->scratch = memory_zalloc(sizeof *routing->scratch);
     struct routing_scratch *s = routing->scratch;
-    routing->count = 0;
+    routing->count = routing->cost = s->pending_count = 0;
+    s->has_sizes = false;
     sorted_set_reset(&s->reached);
     if (!enter(routing, vhost, input->exchange, input))
         return ERR_UNKNOWN_EXCHANGE;
-    while (s->pending_count > 0) {
+    while (s->pending_count > 0 && routing->cost <= ROUTING_COST_MAX) {
         const struct exchange_entry *e = s->pending[--s->pending_count];
         s->has_match = false;
         match_bindings(routing, e, input);
-        if (!s->has_match && e->meta.alternate != NULL)
+        if (!s->has_match && e->meta.alternate != NULL && spend(routing, EXCHANGE_COST))
             (void)enter(routing, vhost, e->meta.alternate, input);
+    }
+    if (routing->cost > ROUTING_COST_MAX) {
+        routing->count = 0;
+        return ERR_TOO_LARGE;
     }
     remove_repeats(routing);
     return 0;

@@ -179,6 +179,7 @@ int tables_add_binding(struct queue_tables *t, const Flotilla__BindingRecord *re
     sorted_set_insert(&b->source->bindings, &b->meta, compare_binding, b);
     list_push(b->queue != NULL ? &b->queue->inbound : &b->exchange->inbound, &b->inbound);
     t->binding_count++;
+    b->source->vhost->bindings_cost += binding_cost(b->source->meta.type, &b->meta, b->selector);
     return 0;
 }
 
@@ -212,6 +213,7 @@ static void unbind(struct queue_tables *t, struct binding_entry *b, struct remov
     sorted_set_remove(&source->bindings, &b->meta, compare_binding);
     list_remove(&b->inbound);
     t->binding_count--;
+    source->vhost->bindings_cost -= binding_cost(source->meta.type, &b->meta, b->selector);
     release(t, &b->record->base);
     binding_destroy(b);
     if (source->meta.auto_delete && source->bindings.count == 0 && list_empty(&source->doomed) &&

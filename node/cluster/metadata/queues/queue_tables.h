@@ -23,6 +23,7 @@ enum { RECEIPTS_MAX = 32 };
 struct vhost_entry {
     struct sorted_set queues, exchanges; /* By name. */
     size_t declared_exchanges;           /* The number of exchanges that are not predefined. */
+    uint64_t bindings_cost;              /* The sum of binding_cost. */
     char name[];
 };
 

@@ -161,14 +161,21 @@ static int check_arguments(struct definition_op *op)
         return op_fail(op, ERR_INVALID_ARGUMENT,
                        "invalid x-match for exchange '%s'; allowed: all, any, all-with-x, any-with-x",
                        b->source);
-    if (type != EXCHANGE_JMS_TOPIC)
-        return 0;
     char reason[128];
-    struct selector *selector;
-    int rc = binding_compile_selector(b, &selector, reason, sizeof(reason));
+    struct selector *selector = NULL;
+    int rc = type == EXCHANGE_JMS_TOPIC ? binding_compile_selector(b, &selector, reason, sizeof(reason)) : 0;
+    if (rc != 0)
+        return op_fail(op, rc, "invalid " BINDING_SELECTOR " for exchange '%s': %s", b->source, reason);
+    uint64_t cost = binding_cost(type, b, selector);
     selector_destroy(selector);
-    return rc != 0 ? op_fail(op, rc, "invalid " BINDING_SELECTOR " for exchange '%s': %s", b->source, reason)
-                   : 0;
+    if (cost > 0 && metadata_bindings_cost(op_metadata(op), op->vhost) + cost > VHOST_BINDINGS_COST_MAX &&
+        !metadata_has_binding(op_metadata(op), op->vhost, b))
+        return op_fail(
+            op, ERR_TOO_LARGE,
+            "routing in vhost '%s' would take too long; remove bindings that have headers, selectors, "
+            "many wildcards or an exchange as their destination",
+            op->vhost);
+    return 0;
 }
 
 static int evaluate_add(struct definition_op *op)

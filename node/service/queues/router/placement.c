@@ -251,8 +251,15 @@ static int route(struct attempt *a)
         return reject(a, ERR_RESERVED_NAME, "cannot publish to internal exchange '%s' in vhost '%s'",
                       in->exchange, in->vhost);
     int status = metadata_route(a->metadata, in, &a->placer->routing);
+    a->placement->routing_cost = a->placer->routing.cost;
     if (status == 0 && a->placer->routing.count > 0)
         return 0;
+    if (status == ERR_TOO_LARGE)
+        return reject(
+            a, status,
+            "routing the message through exchange '%s' in vhost '%s' takes too long; send fewer headers "
+            "and CC keys, or remove bindings",
+            in->exchange, in->vhost);
     if (!metadata_has_vhost(a->metadata, in->vhost))
         return reject(a, ERR_UNKNOWN_VHOST, "no vhost '%s'", in->vhost);
     if (status != 0)

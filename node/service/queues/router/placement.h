@@ -26,7 +26,8 @@ void write_rights_close(struct write_rights *rights);
  */
 struct placement {
     struct record record;
-    size_t size; /* The record's batch_record_size_bound. */
+    size_t size;           /* The record's batch_record_size_bound. */
+    uint64_t routing_cost; /* As in pace.h. It is set after an error too. */
     bool is_reply;
     const struct append_target *targets; /* Each log occurs once. */
     size_t target_count;

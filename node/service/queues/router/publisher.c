@@ -1,14 +1,15 @@
 /* A message is placed (placement.h), added to the appenders of its queue logs, and reported when all of them
  * and all earlier messages are done. It is held, with the publisher's later messages, while it needs one of
  * these: a routing lease (routing_lease.h), a catch-up with the metadata log because its exchange or topic is
- * unknown, the creation of an inbox, or a check against a contract (publish_check.h). A publisher has at most
- * one such wait, which serves many messages. */
+ * unknown, the creation of an inbox, a check against a contract (publish_check.h), or a turn (pace.h). A
+ * publisher has at most one such wait, which serves many messages. */
 #include "node/service/queues/publisher.h"
 
 #include "node/base/assert.h"
 #include "node/cluster/queue_changes.h"
 #include "node/cluster/routing_lease.h"
 #include "node/env/sabotage.h"
+#include "node/env/work/pace.h"
 #include "node/service/queues/router/publish_check.h"
 #include "proto/util/memory.h"
 #include <stdio.h>
@@ -20,6 +21,10 @@ enum {
     ORPHAN_TIMEOUT_MS = 60000,
     /* One check takes held messages until their number plus that of their targets reaches this limit. */
     CHECK_WORK_MAX = 2048,
+    /* Costs as in pace.h. The time slices of the connections cover ordinary messages. */
+    TARGET_COST = 1000,
+    ORDINARY_COST = 4000,
+    UNPAID_COST_MAX = 100 * 1000,
 };
 
 static bool node_is_full(const struct queue_router *r)
@@ -81,6 +86,9 @@ struct publisher {
     uint64_t lease_sequence;  /* The last message that precedes the pending wait. */
     uint64_t leased_sequence; /* The messages up to this one may be routed. */
     struct publish_check check;
+    struct pace pace;
+    uint64_t
+        unpaid_cost; /* The cost of routing is known only afterwards, so the next message waits for it. */
 };
 
 static void on_report(struct env_task *task);
@@ -89,7 +97,7 @@ static void check_held(struct publisher *p);
 static bool is_waiting(const struct publisher *p)
 {
     return p->catch_up_sequence != 0 || p->inbox_sequence != 0 || routing_wait_is_pending(&p->lease_wait) ||
-           !publish_check_is_empty(&p->check);
+           !publish_check_is_empty(&p->check) || pace_is_waiting(&p->pace);
 }
 
 static void report_soon(struct publisher *p)
@@ -328,8 +336,10 @@ static void on_report(struct env_task *task)
 {
     struct publisher *p = container_of(task, struct publisher, report);
     report_messages(p);
-    if (list_empty(&p->held))
+    if (list_empty(&p->held)) {
         routing_wait_cancel(&p->lease_wait);
+        pace_cancel(p->router->env, &p->pace);
+    }
     if (!p->is_destroyed && p->reported_blocked != (p->blocked_count > 0)) {
         p->reported_blocked = p->blocked_count > 0;
         if (p->options.blocked != NULL)
@@ -411,6 +421,28 @@ static void create_inbox(struct publisher *p, const struct message *m, const str
     cluster_add_inbox(p->router->service->cluster, &p->inbox_creation, q, on_inbox_created);
 }
 
+static void on_turn(struct pace *pace);
+
+/* Returns true if the publisher may place another message. Otherwise starts to wait for that. */
+static bool pay(struct publisher *p)
+{
+    if (p->unpaid_cost <= UNPAID_COST_MAX)
+        return true;
+    if (is_waiting(p) || !pace_spend(p->router->env, &p->pace, p->unpaid_cost, on_turn))
+        return false;
+    p->unpaid_cost = 0;
+    return true;
+}
+
+static int find_placement(struct publisher *p, const struct publication *pub, struct placement *placement)
+{
+    int status = placer_place(p->router->placer, p->session, &p->rights, p->vhost, pub, placement);
+    uint64_t cost = placement->routing_cost + placement->target_count * (TARGET_COST + placement->size / 2);
+    if (cost > ORDINARY_COST + placement->size / 2)
+        p->unpaid_cost += cost;
+    return status;
+}
+
 /* Stores or fails the message. If it must wait first, it starts that wait and returns false. */
 static bool place(struct publisher *p, struct message *m, const struct publication *pub)
 {
@@ -422,10 +454,10 @@ static bool place(struct publisher *p, struct message *m, const struct publicati
         set_error(m, ERR_CANCELED, "discarded, because an earlier message has failed");
         return true;
     }
-    if (!may_route(p, m))
+    if (!may_route(p, m) || !pay(p))
         return false;
     struct placement placement;
-    int status = placer_place(p->router->placer, p->session, &p->rights, p->vhost, pub, &placement);
+    int status = find_placement(p, pub, &placement);
     if (is_missing(status) && m->sequence > p->known_sequence) {
         catch_up(p);
         return false;
@@ -486,6 +518,11 @@ static void place_held(struct publisher *p)
     }
 }
 
+static void on_turn(struct pace *pace)
+{
+    place_held(container_of(pace, struct publisher, pace));
+}
+
 static void on_caught_up(struct cluster_op *op)
 {
     struct publisher *p = container_of(op, struct publisher, catch_up);
@@ -540,12 +577,12 @@ static void check_held(struct publisher *p)
     LIST_FOR_EACH (node, &p->held) {
         struct message *m = LIST_ITEM(node, struct message, held_node);
         struct placement placement;
-        int status = placer_place(p->router->placer, p->session, &p->rights, p->vhost, m->copy, &placement);
+        int status = find_placement(p, m->copy, &placement);
         m->is_in_check = status == 0 && placement.contract_count > 0;
         if (m->is_in_check)
             publish_check_add(&p->check, m, &placement);
         work += 1 + placement.target_count;
-        if (work >= CHECK_WORK_MAX)
+        if (work >= CHECK_WORK_MAX || p->unpaid_cost > PACE_ITERATION_COST)
             break;
     }
     if (publish_check_is_empty(&p->check)) /* The message has timed out, or the definitions have changed. */
@@ -632,6 +669,7 @@ void publishers_stop(struct queue_router *r)
     LIST_FOR_EACH (node, &r->publishers) {
         struct publisher *p = LIST_ITEM(node, struct publisher, node);
         routing_wait_cancel(&p->lease_wait);
+        pace_cancel(r->env, &p->pace);
         place_held(p);
     }
 }

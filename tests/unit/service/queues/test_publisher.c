@@ -1,4 +1,6 @@
 /* Tests publishers and reply addresses on three simulated nodes. */
+#include "node/env/env_ops.h"
+#include "node/env/work/pace.h"
 #include "node/service/monitor/monitor.h"
 #include "node/service/queues/reply.h"
 #include "proto/partitioner.h"
@@ -502,6 +504,55 @@ static void test_dead_letter_without_route_is_dropped_after_catch_up(void **stat
     assert_int_equal(visitor_describe(&f.at[0], f.queue_id).dropped, 3);
 }
 
+static void on_bound(struct definition_req *req, int status)
+{
+    *(struct call_outcome *)req->data = (struct call_outcome){true, status};
+}
+
+/* Binds distinct patterns that match every key, until the virtual host accepts no more. */
+static void bind_costly_patterns(void)
+{
+    int status = 0;
+    for (unsigned i = 0; i < 125 && status == 0; i++) {
+        char pattern[QUEUE_NAME_MAX + 1], *end = stpcpy(pattern, "#.#.#");
+        for (unsigned word = 0; word < 125; word++)
+            end = stpcpy(end, word == i ? ".*" : ".#");
+        struct call_outcome outcome = {0};
+        struct definition_req req = {.data = &outcome};
+        binding_add(&f.at[0].session, &req, VHOST_DEFAULT,
+                    &(struct binding_meta){"amq.topic", "q", .routing_key = pattern}, on_bound);
+        status = await_call(cluster, &outcome);
+    }
+    assert_int_equal(status, ERR_TOO_LARGE);
+}
+
+static uint64_t publish_costly_messages(enum sabotage sabotage)
+{
+    struct env *env = local_nodes_env(cluster, f.follower);
+    env->sabotage = sabotage;
+    for (unsigned i = 0; i < 40; i++)
+        test_publish_one(p, (struct publication){.exchange = "amq.topic", .routing_key = "a.b.c"});
+    test_publisher_confirm(p);
+    env->sabotage = SABOTAGE_NONE;
+    return pace_peak_cost(env);
+}
+
+static void test_costly_routing_takes_turns_up_to_a_limit(void **state)
+{
+    const char *keys[1000];
+    (void)state;
+    router_fixture_declare(&f, "");
+    bind_costly_patterns();
+    assert_true(publish_costly_messages(SABOTAGE_NONE) < 3 * PACE_ITERATION_COST);
+    assert_int_equal(ready(f.queue_id), 40);
+    assert_true(publish_costly_messages(SABOTAGE_WORK_UNLIMITED) > 10 * PACE_ITERATION_COST);
+    for (unsigned i = 0; i < 1000; i++)
+        keys[i] = "a.b.c";
+    test_publish_one(p, (struct publication){.exchange = "amq.topic", .routing_key = "", .hidden_keys = keys, .hidden_key_count = 1000});
+    assert_int_equal(test_publisher_await(p), ERR_TOO_LARGE);
+    assert_int_equal(ready(f.queue_id), 80);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -556,6 +607,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_publish_whose_copies_exceed_the_limit_is_rejected, set_up,
                                         router_fixture_tear_down),
         cmocka_unit_test_setup_teardown(test_dead_letter_without_route_is_dropped_after_catch_up, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_costly_routing_takes_turns_up_to_a_limit, set_up,
                                         router_fixture_tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

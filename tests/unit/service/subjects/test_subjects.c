@@ -337,6 +337,22 @@ static void test_inbox_needs_no_rule_and_is_private(void **state)
     assert_int_equal(publish(&alice, "_INBOX.two.1"), ERR_SUBJECT_DENIED);
 }
 
+static void test_user_has_a_limited_number_of_overlapping_subscriptions(void **state)
+{
+    static struct subject_subscription *repeated[SUBJECT_OVERLAPS_MAX + 1];
+    const struct subject_subscription_options options = {.pattern = "a.*"};
+    (void)state;
+    for (unsigned i = 0; i <= SUBJECT_OVERLAPS_MAX; i++)
+        assert_int_equal(subject_subscribe(&at[0].session, &options, &repeated[i]), 0);
+    assert_int_equal(TRY(&at[0], "a.*"), ERR_TOO_LARGE);
+    assert_int_equal(TRY(&at[0], "*.*.>"), ERR_TOO_LARGE);
+    assert_int_equal(TRY(&at[0], "1.2.3.4.5.6.7.8.*"), ERR_TOO_LARGE);
+    assert_int_equal(TRY(&at[0], "b.*.>"), 0);
+    for (unsigned i = 0; i <= SUBJECT_OVERLAPS_MAX; i++)
+        subject_unsubscribe(repeated[i]);
+    assert_int_equal(TRY(&at[0], "*.*.>"), 0);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -353,6 +369,7 @@ int main(void)
         TEST(test_wildcard_gets_only_readable_subjects),
         TEST(test_inbox_stays_reserved_while_its_owner_reconnects),
         TEST(test_inbox_needs_no_rule_and_is_private),
+        TEST(test_user_has_a_limited_number_of_overlapping_subscriptions),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

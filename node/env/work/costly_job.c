@@ -1,0 +1,53 @@
+/* Implements the queues of costly_job.h. */
+#include "node/env/work/costly_job.h"
+#include "node/env/compute.h"
+#include "node/env/env_ops.h"
+#include "proto/util/memory.h"
+
+enum {
+    SHORT_COST_MAX = 50 * 1000 * 1000,
+    SHORT_JOBS_MAX = 2,
+    LONG_JOBS_MAX = 1,
+    PATIENCE = 256, /* Cheaper jobs may overtake a job for this many times its cost. */
+};
+
+static void start_waiting(struct env *env, bool is_long);
+
+static void run(struct env_work *base)
+{
+    struct costly_job *job = container_of(base, struct costly_job, base);
+    job->work(job);
+}
+
+static void on_run(struct env_work *base)
+{
+    struct costly_job *job = container_of(base, struct costly_job, base);
+    job->env->costly_jobs[job->is_long].running--;
+    start_waiting(job->env, job->is_long);
+    job->done(job);
+}
+
+static void start_waiting(struct env *env, bool is_long)
+{
+    struct costly_jobs *jobs = &env->costly_jobs[is_long];
+    for (; jobs->waiting.size > 0 && jobs->running < (is_long ? LONG_JOBS_MAX : SHORT_JOBS_MAX);
+         jobs->running++) {
+        struct heap_timer *slot = timer_heap_pop(&jobs->waiting, UINT64_MAX, UINT64_MAX);
+        env_compute(env, &container_of(slot, struct costly_job, slot)->base, run, on_run);
+    }
+}
+
+void costly_job_start(struct env *env, struct costly_job *job, uint64_t cost,
+                      void (*work)(struct costly_job *job), void (*done)(struct costly_job *job))
+{
+    *job = (struct costly_job){.env = env, .is_long = cost > SHORT_COST_MAX, .work = work, .done = done};
+    timer_heap_start(&env->costly_jobs[job->is_long].waiting, &job->slot, env_now_ns(env) + PATIENCE * cost);
+    start_waiting(env, job->is_long);
+}
+
+bool costly_job_cancel(struct costly_job *job)
+{
+    bool is_waiting = job->slot.position != 0;
+    timer_heap_stop(&job->env->costly_jobs[job->is_long].waiting, &job->slot);
+    return is_waiting;
+}

@@ -1,0 +1,94 @@
+/* Implements the turns of pace.h. */
+#include "node/env/work/pace.h"
+#include "node/env/env_ops.h"
+#include "proto/util/memory.h"
+#include <sys/param.h>
+
+/* A turn starts small, and doubles for as long as the activity uses it up. */
+enum { QUANTUM_MIN = 20 * 1000, QUANTUM_MAX = 1000 * 1000, TURN_COST = 2000 };
+
+static uint64_t iteration_cost(const struct env *env)
+{
+    return env_limit(env, SCALED_LIMIT_LOOP_WORK, PACE_ITERATION_COST, 1000);
+}
+
+static struct pacer *pacer_now(struct env *env)
+{
+    struct pacer *p = &env->pacer;
+    if (p->iteration_ns != env_now_ns(env)) {
+        p->iteration_ns = env_now_ns(env);
+        p->used = 0;
+    }
+    return p;
+}
+
+void pace_charge(struct env *env, uint64_t cost)
+{
+    struct pacer *p = pacer_now(env);
+    p->used += cost;
+    p->peak = MAX(p->peak, p->used);
+    p->virtual_time += cost / (p->waiting.size + 1);
+}
+
+static void on_timer(struct env_timer *timer)
+{
+    struct pacer *p = container_of(timer, struct pacer, timer);
+    pacer_now(p->env)->used = 0;
+    while (p->used < iteration_cost(p->env) && p->waiting.size > 0) {
+        struct pace *pace =
+            container_of(timer_heap_pop(&p->waiting, UINT64_MAX, UINT64_MAX), struct pace, slot);
+        pace->credit = pace->quantum;
+        p->current = pace;
+        pace->cb(pace); /* This may free the activity. */
+        p->current = NULL;
+        pace_charge(p->env, TURN_COST);
+    }
+    if (p->waiting.size > 0)
+        env_timer_start(p->env, timer, 0, on_timer);
+}
+
+static void await_turn(struct env *env, struct pace *pace, uint64_t cost)
+{
+    struct pacer *p = &env->pacer;
+    bool continues = p->current == pace;
+    /* Activities that did not use their turns have left the virtual time behind, so the lead is limited. */
+    uint64_t start = MAX(p->virtual_time, MIN(pace->slot.deadline_ns, p->virtual_time + pace->quantum));
+    pace->quantum = MAX(cost, continues ? MIN(2 * pace->quantum, QUANTUM_MAX) : QUANTUM_MIN);
+    pace->credit = 0;
+    timer_heap_start(&p->waiting, &pace->slot, start + pace->quantum);
+    p->env = env;
+    env_limit_exceeded(env, SCALED_LIMIT_LOOP_WORK);
+    if (!env_timer_running(&p->timer))
+        env_timer_start(env, &p->timer, 0, on_timer);
+}
+
+bool pace_spend(struct env *env, struct pace *pace, uint64_t cost, void (*cb)(struct pace *pace))
+{
+    struct pacer *p = pacer_now(env);
+    if (pace_is_waiting(pace))
+        return false;
+    /* Credit outlasts its turn, because the work may need input that has been evicted meanwhile. */
+    bool has_credit = cost <= pace->credit && (p->current == pace || p->used < 2 * iteration_cost(env));
+    bool is_free = p->waiting.size == 0 && p->used < iteration_cost(env);
+    if (!has_credit && !is_free && !env_sabotaged(env, SABOTAGE_WORK_UNLIMITED)) {
+        pace->cb = cb;
+        await_turn(env, pace, cost);
+        return false;
+    }
+    pace->credit -= MIN(cost, pace->credit);
+    pace_charge(env, cost);
+    return true;
+}
+
+void pace_cancel(struct env *env, struct pace *pace)
+{
+    struct pacer *p = &env->pacer;
+    timer_heap_stop(&p->waiting, &pace->slot);
+    if (p->waiting.size == 0)
+        env_timer_stop(env, &p->timer);
+}
+
+uint64_t pace_peak_cost(const struct env *env)
+{
+    return env->pacer.peak;
+}

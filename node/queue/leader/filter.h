@@ -1,0 +1,23 @@
+/* Applies a selector to the cached records of a leader. A record whose evaluation is too costly for the event
+ * loop goes to a worker, and the filter remembers the result. */
+#ifndef QUEUE_LEADER_FILTER_H
+#define QUEUE_LEADER_FILTER_H
+
+#include "node/queue/leader/leader.h"
+
+struct filter;
+
+/* Has the results of selector_compile. An empty or NULL text gives the filter NULL, which all functions
+ * accept, and which matches every record. */
+int filter_create(const char *text, struct filter **filter, char *message, size_t message_size);
+/* May be called while a worker is busy for the filter. */
+void filter_destroy(struct filter *f);
+
+/* Adds the cost of filter_matches to `*cost`. Returns false if a worker must evaluate the record first, which
+ * then wakes the leader. */
+bool filter_prepare(struct filter *f, struct leader *l, const struct cached_record *record, uint64_t *cost);
+bool filter_matches(struct filter *f, struct leader *l, const struct cached_record *record);
+/* Returns NULL for the filter NULL. */
+const struct selector *filter_selector(const struct filter *f);
+
+#endif

@@ -1,0 +1,72 @@
+/* Estimates the time that a selector takes for a record. The constants are nanoseconds in the worst case. */
+#include "node/selector/selector_tree.h"
+
+enum {
+    NODE_COST = 20,
+    NUMBER_COST = 100, /* The conversion of a text. */
+    HEADER_COST = 3,   /* For each header that a lookup passes. */
+    PROPERTY_COST = 15,
+    LIKE_SETUP_COST = 300, /* This and the next one are for each word of the state. */
+    LIKE_BYTE_COST = 4,
+    JSON_BYTE_COST = 60,
+};
+
+/* Adds the cost of reading the value of `e`. */
+static void add_reading(struct selector_weights *w, const struct expression *e, uint32_t per_byte)
+{
+    if (e->kind == EXPRESSION_BODY || e->kind == EXPRESSION_FIELD)
+        w->per_body_byte += per_byte;
+    else if (e->kind == EXPRESSION_KEY || e->kind == EXPRESSION_HEADER || e->kind == EXPRESSION_PROPERTY)
+        w->per_other_byte += per_byte;
+    else if (e->kind == EXPRESSION_LITERAL)
+        w->fixed += per_byte * (uint32_t)e->value.size;
+}
+
+static void add_expression(struct selector_weights *w, const struct expression *e)
+{
+    w->fixed += NODE_COST;
+    w->per_header += e->kind == EXPRESSION_HEADER     ? HEADER_COST
+                     : e->kind == EXPRESSION_PROPERTY ? PROPERTY_COST
+                                                      : 0;
+    w->parses_json |= e->kind == EXPRESSION_FIELD;
+    if (e->kind == EXPRESSION_LIKE) {
+        uint32_t words = (uint32_t)like_words(e->pattern);
+        w->fixed += words * LIKE_SETUP_COST;
+        add_reading(w, e->left, words * LIKE_BYTE_COST);
+    }
+    if (e->left != NULL)
+        add_expression(w, e->left);
+    bool compares = e->kind == EXPRESSION_COMPARE || e->kind == EXPRESSION_IN;
+    bool is_list = e->kind == EXPRESSION_IN || e->kind == EXPRESSION_MATCHES || e->kind == EXPRESSION_FIELD;
+    for (const struct expression *item = e->right; item != NULL; item = is_list ? item->next : NULL) {
+        add_expression(w, item);
+        w->fixed += compares ? NUMBER_COST : 0;
+        /* A comparison ends with the shorter operand. */
+        if (compares || e->kind == EXPRESSION_MATCHES)
+            add_reading(w, e->left->kind == EXPRESSION_LITERAL ? e->left : item, 4);
+        if (e->kind == EXPRESSION_MATCHES)
+            add_reading(w, e->left, 1);
+    }
+}
+
+void selector_weigh(struct selector *s)
+{
+    add_expression(&s->weights, s->root);
+}
+
+uint64_t selector_cost(const struct selector *s, struct record_sizes sizes)
+{
+    const struct selector_weights *w = &s->weights;
+    uint64_t per_body_byte =
+        w->per_body_byte + (w->parses_json && sizes.body_bytes <= SELECTOR_JSON_MAX ? JSON_BYTE_COST : 0u);
+    return w->fixed + per_body_byte * sizes.body_bytes + (uint64_t)w->per_other_byte * sizes.other_bytes +
+           (uint64_t)w->per_header * sizes.headers;
+}
+
+struct record_sizes record_sizes_of(const struct record *record)
+{
+    struct record_sizes sizes = {record->value_size, record->key_size, record->header_count};
+    for (size_t i = 0; i < record->header_count; i++)
+        sizes.other_bytes += record->headers[i].key_size + record->headers[i].value_size;
+    return sizes;
+}

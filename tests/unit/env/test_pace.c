@@ -1,0 +1,89 @@
+/* Tests the turns for costly work on the loop, and the order of costly jobs. */
+#include "node/env/work/costly_job.h"
+#include "node/env/work/pace.h"
+#include "proto/util/memory.h"
+#include "tests/unit/env/helper_env.h"
+
+enum { GREEDY = 200, ITEM_COST = 100 * 1000, ITEMS = 40 };
+
+struct worker {
+    struct pace pace;
+    struct env *env;
+    unsigned items;
+};
+
+static unsigned done_items;
+
+static void work(struct pace *pace)
+{
+    struct worker *w = container_of(pace, struct worker, pace);
+    for (; w->items > 0 && pace_spend(w->env, pace, ITEM_COST, work); w->items--)
+        done_items++;
+}
+
+static void start(struct worker *w, struct env *env, unsigned items)
+{
+    w->env = env;
+    w->items = items;
+    work(&w->pace);
+}
+
+static struct worker greedy[GREEDY];
+
+static void start_greedy(struct env_timer *timer)
+{
+    (void)timer;
+    for (unsigned i = 0; i < GREEDY; i++)
+        start(&greedy[i], greedy[0].env, ITEMS);
+}
+
+static void test_pace_serves_a_modest_activity_before_many_greedy_ones(void **state)
+{
+    struct env *env = greedy[0].env = *state;
+    struct env_timer timer = {0};
+    struct worker modest = {0};
+    env_timer_start(env, &timer, 0, start_greedy);
+    RUN_UNTIL(env, done_items > GREEDY * ITEMS / 2);
+    unsigned before = done_items;
+    start(&modest, env, 1);
+    RUN_UNTIL(env, modest.items == 0);
+    assert_in_range(done_items - before, 1, 2 * PACE_ITERATION_COST / ITEM_COST);
+    RUN_UNTIL(env, done_items == GREEDY * ITEMS + 1);
+    assert_in_range(pace_peak_cost(env), PACE_ITERATION_COST, 2 * PACE_ITERATION_COST);
+}
+
+static struct costly_job jobs[8];
+static unsigned finished;
+
+static void do_nothing(struct costly_job *job)
+{
+    (void)job;
+}
+
+static void count_job(struct costly_job *job)
+{
+    (void)job;
+    finished++;
+}
+
+static void test_costly_jobs_that_take_long_leave_a_place_for_a_short_one(void **state)
+{
+    struct env *env = *state;
+    for (unsigned i = 0; i < 8; i++)
+        costly_job_start(env, &jobs[i], i < 7 ? 1000 * MS : MS, do_nothing, count_job);
+    assert_false(costly_job_cancel(&jobs[0]));
+    assert_true(costly_job_cancel(&jobs[1]));
+    assert_false(costly_job_cancel(&jobs[7]));
+    RUN_UNTIL(env, finished == 7);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_pace_serves_a_modest_activity_before_many_greedy_ones,
+                                        helper_env_create, helper_env_destroy),
+        cmocka_unit_test_setup_teardown(test_costly_jobs_that_take_long_leave_a_place_for_a_short_one,
+                                        helper_env_create, helper_env_destroy),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
