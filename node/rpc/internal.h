@@ -85,6 +85,8 @@ struct route {
     uint32_t asked[ROUTE_ASKED_MAX]; /* The nodes of this round that may still reach the peer. */
     unsigned asked_count;
     uint32_t candidate; /* The relay that is used unless the link responds soon, or 0. */
+    unsigned grace_steps;
+    uint64_t grace_step_ms;
     uint32_t excluded_relay;
     uint64_t excluded_until_ms;
 

@@ -23,6 +23,8 @@ enum {
      * this long after an echo, plus the echo's round-trip time up to the limit. */
     GRACE_MS = 100,
     GRACE_EXTENSION_MAX_MS = 500,
+    /* The wait is divided, so that a busy node polls its sockets several times before it gives up. */
+    GRACE_STEPS = 4,
     /* A relay whose tunnel did not pass the handshake is left out for this long. */
     RELAY_EXCLUSION_MS = 2000,
     /* The longest wait for other nodes to confirm that a peer has exited. */
@@ -123,9 +125,8 @@ void route_end_wait(struct rpc_peer *p)
     env_timer_stop(env_of(p), &r->timer);
 }
 
-static void on_grace_over(struct env_timer *timer)
+static void use_candidate(struct rpc_peer *p)
 {
-    struct rpc_peer *p = container_of(timer, struct rpc_peer, route.timer);
     struct route *r = &p->route;
     uint32_t relay = r->candidate;
     r->candidate = 0;
@@ -138,6 +139,15 @@ static void on_grace_over(struct env_timer *timer)
     if (p->relay == 0 && p->state != PEER_DOWN)
         r->direct_status = ERR_TIMED_OUT;
     peer_connect_through(p, relay);
+}
+
+static void on_grace_step(struct env_timer *timer)
+{
+    struct rpc_peer *p = container_of(timer, struct rpc_peer, route.timer);
+    if (--p->route.grace_steps > 0)
+        start_timer(p, p->route.grace_step_ms, on_grace_step);
+    else
+        use_candidate(p);
 }
 
 void route_peer_reached(struct rpc_peer *p, uint32_t relay, uint64_t sent_ms)
@@ -154,7 +164,9 @@ void route_peer_reached(struct rpc_peer *p, uint32_t relay, uint64_t sent_ms)
     if (r->candidate != 0 || r->is_confirming)
         return;
     r->candidate = relay;
-    start_timer(p, GRACE_MS + min_u64(now_ms - sent_ms, GRACE_EXTENSION_MAX_MS), on_grace_over);
+    r->grace_steps = GRACE_STEPS;
+    r->grace_step_ms = (GRACE_MS + min_u64(now_ms - sent_ms, GRACE_EXTENSION_MAX_MS)) / GRACE_STEPS;
+    start_timer(p, r->grace_step_ms, on_grace_step);
     /* The peer may have become reachable since the last attempt. */
     if (p->state == PEER_DOWN || p->state == PEER_CONNECTING)
         peer_connect_through(p, 0);

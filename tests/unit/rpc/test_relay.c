@@ -205,6 +205,29 @@ static void test_frozen_or_restarting_peer_causes_no_tunnel(void **state)
     assert_int_equal(s->node[3].rpc->counts.relayed_bytes, 0);
 }
 
+static bool has_candidate(void *data)
+{
+    return peer_find(((struct nodes *)data)->node[1].rpc, 2)->route.candidate != 0;
+}
+
+/* Node 1 stalls just after an echo has shown that node 2 is back, with a direct attempt in flight. */
+static void test_stall_of_this_node_does_not_use_up_the_time_of_the_direct_attempt(void **state)
+{
+    struct nodes *s = *state;
+    sim_host_isolate(s->node[2].host);
+    run_ms(s, 4000);
+    sim_link_heal(s->node[2].host, s->node[3].host);
+    sim_link_heal(s->node[3].host, s->node[2].host);
+    assert_true(sim_run_until(s->sim, 5 * NS_PER_S, has_candidate, s));
+    sim_host_freeze(s->node[1].host);
+    run_ms(s, 200);
+    sim_host_thaw(s->node[1].host);
+    run_ms(s, 1);
+    assert_true(has_candidate(s));
+    run_ms(s, 200);
+    assert_int_equal(rpc_peer_relay(s->node[1].rpc, 2), 3);
+}
+
 /* With this latency, the socket buffers carry far less than node 1 sends, so pings wait for over a second. */
 static void test_congested_link_is_not_relayed(void **state)
 {
@@ -399,6 +422,7 @@ int main(void)
         TEST(test_killed_peer_is_reported_dead_although_the_third_node_is_frozen),
         TEST(test_blocked_peer_is_not_relayed),
         TEST(test_frozen_or_restarting_peer_causes_no_tunnel),
+        TEST(test_stall_of_this_node_does_not_use_up_the_time_of_the_direct_attempt),
         TEST(test_congested_link_is_not_relayed),
         TEST(test_link_finds_the_only_node_that_reaches_both_ends),
         TEST(test_link_changes_its_relay_if_that_dies_or_freezes),
