@@ -159,7 +159,7 @@ def frame(kind, header=b"", payload=b""):
 
 def hello(node, cluster_id=CLUSTER_ID, claimed=CLAIMED):
     return frame(PEER_HELLO, encode(schema, "PeerHello", {
-        "min_version": 3, "max_version": 3, "cluster_id": cluster_id, "node_id": claimed, "to_node_id": node,
+        "min_version": 4, "max_version": 4, "cluster_id": cluster_id, "node_id": claimed, "to_node_id": node,
         "max_feature_level": 1000}))
 
 
