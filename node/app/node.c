@@ -145,6 +145,7 @@ static int listen_clients(struct start *s)
     n->service =
         (struct service){.env = n->env, .logger = n->logger, .metrics = &n->metrics, .config = &n->config};
     n->service.audit = n->audit;
+    n->service.reserve = n->reserve;
     n->service.oauth = n->oauth;
     service_init(&n->service);
     n->server = (struct server){.env = n->env,

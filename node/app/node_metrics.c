@@ -66,8 +66,8 @@ static double read_insecure(void *data)
  * the disk is full. */
 static double read_disk(const struct node *n, bool free_only)
 {
-    struct env_disk_usage disk;
-    if (env_disk_usage(n->env, n->config.data_dir, &disk) != 0)
+    struct env_disk_usage disk = disk_reserve_usage(n->reserve);
+    if (disk.size_bytes == 0)
         return NAN;
     return (double)(free_only ? disk.free_bytes : disk.size_bytes);
 }

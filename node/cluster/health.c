@@ -45,7 +45,7 @@ void problem_add(struct problem_list *list, enum problem_kind kind, const char *
 
 static void check_free_space(const struct cluster *c, struct problem_list *list)
 {
-    struct env_disk_usage disk;
+    struct env_disk_usage disk = disk_reserve_usage(c->options.reserve);
     unsigned read_only = readiness_disk_full(c);
     if (read_only > 0) {
         problem_add(list, PROBLEM_DISK_FULL, "the disk is full: %u replica%s cannot write", read_only,
@@ -53,7 +53,7 @@ static void check_free_space(const struct cluster *c, struct problem_list *list)
     } else if (c->options.reserve != NULL && disk_reserve_space(c->options.reserve) != DISK_SPACE_OK) {
         problem_add(list, PROBLEM_DISK_FULL,
                     "the disk is full: only the reserve for acknowledgements and deletions is left");
-    } else if (env_disk_usage(c->env, data_dir_journal_path(c->options.data_dir), &disk) != 0) {
+    } else if (disk.size_bytes == 0) {
         return;
     } else if (disk.free_bytes < DISK_FULL_BYTES) {
         problem_add(list, PROBLEM_DISK_FULL, "the disk is full: %" PRIu64 " bytes are free", disk.free_bytes);

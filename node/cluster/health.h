@@ -27,6 +27,8 @@ enum problem_severity {
       "Wait, and stop no other node until it is done. `flotilla cluster throttle` limits its rate.")         \
     X(DISK_FAILED, "disk_failed", NOT_READY,                                                                 \
       "Check the disk (dmesg), repair or replace it, and restart the node.")                                 \
+    X(DISK_STALLED, "disk_stalled", NOT_READY,                                                               \
+      "Stop the node, so that its clients move to the others, and repair its disk.")                         \
     X(REPLICA_STOPPED, "replica_stopped", NOT_READY,                                                         \
       "Read the node's log. Do not delete the replica's files unless the log advises it.")                   \
     X(REPLICA_CONTRADICTED, "replica_contradicted", NOT_READY,                                               \

@@ -324,6 +324,10 @@ void readiness_check(struct cluster *c, struct problem_list *list)
         return;
     }
     check_wal_losses(c, list);
+    if (c->disk.check.is_slow && c->catch_up.is_slow) {
+        problem_add(list, PROBLEM_DISK_STALLED,
+                    "the metadata waits for the slow disk, so this node cannot route messages to queues");
+    }
     if (!check_contradictions(c, list)) {
         check_failures(c, list);
     }

@@ -12,6 +12,7 @@
 #include "node/service/schemas/contract.h"
 #include "node/service/schemas/decoder.h"
 #include "node/service/schemas/registry.h"
+#include "node/storage/disk_reserve.h"
 
 static void init_quota(struct service *s, enum quota_kind kind, uint64_t bytes_per_s, const char *labels)
 {
@@ -100,4 +101,9 @@ void service_close(struct service *s)
         quota_close(&s->quotas[kind].clients);
         quota_close(&s->quotas[kind].users);
     }
+}
+
+struct env_disk_usage service_disk_usage(const struct service *s)
+{
+    return disk_reserve_usage(s->reserve);
 }

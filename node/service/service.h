@@ -23,6 +23,7 @@ struct consensus;
 struct contracts;
 struct coordinators;
 struct decoder;
+struct disk_reserve;
 struct env;
 struct logger;
 struct logins;
@@ -67,6 +68,7 @@ struct service {
     struct cluster *cluster;
     struct broker *broker;
     struct throttle *throttle;
+    const struct disk_reserve *reserve;
     struct coordinators *coordinators;         /* See groups/coordinators.h. */
     struct queue_host *queue_host;             /* See node/queue/host.h. */
     struct transaction_host *transaction_host; /* See node/transaction/host.h. */
@@ -117,5 +119,8 @@ void service_drain(struct service *s);
 void service_stop(struct service *s);
 /* Frees the service's resources. Every call must have completed. */
 void service_close(struct service *s);
+
+/* Returns the latest measurement of the data directory's disk, or zeros if it failed. It does not block. */
+struct env_disk_usage service_disk_usage(const struct service *s);
 
 #endif

@@ -55,6 +55,7 @@ static const struct alert_rule rules[] = {
      NULL},
     {"disk_full", ALERT_ON_NODE, ERROR, 0, 10000, DISK_RUNBOOK, NULL},
     {"disk_low", ALERT_ON_NODE, WARNING, 0, 30000, DISK_RUNBOOK, NULL},
+    {"disk_stalled", ALERT_ON_NODE, ERROR, 3000, 10000, "how-to/troubleshoot.md#a-slow-disk", NULL},
     {"disk_slow", ALERT_ON_NODE, ERROR, 0, 10000, "how-to/troubleshoot.md#a-slow-disk", NULL},
     {"clock_skewed", ALERT_ON_NODE, ERROR, 3000, 10000, "how-to/troubleshoot.md#a-wrong-clock", NULL},
     {"address_conflict", ALERT_ON_NODE, ERROR, 3000, 5000,

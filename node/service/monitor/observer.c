@@ -135,7 +135,7 @@ static void sample_traffic(struct observer *o, uint64_t elapsed_ms)
 static bool sample_if_due(struct observer *o, uint64_t now_ms)
 {
     const struct service *s = o->service;
-    struct env_disk_usage disk;
+    struct env_disk_usage disk = service_disk_usage(s);
     int64_t time_ms = sample_time_at(cluster_time_ms(s->cluster));
     /* The estimate of the cluster's time can step back across the end of an interval. */
     if (time_ms == o->sample.time_ms || time_ms == o->sample.time_ms - HISTORY_INTERVAL_MS)
@@ -143,7 +143,7 @@ static bool sample_if_due(struct observer *o, uint64_t now_ms)
     o->sample = (struct sample){.time_ms = time_ms, .values[SAMPLE_COVERED_NODES] = 1};
     sample_traffic(o, now_ms - o->sampled_ms);
     sample_backlogs(o);
-    if (env_disk_usage(s->env, s->config->data_dir, &disk) == 0)
+    if (disk.size_bytes != 0)
         disk_trend_add(&o->disk, disk.free_bytes, disk.size_bytes);
     o->sampled_ms = now_ms;
     return true;
@@ -270,9 +270,9 @@ static void list_conditions(const struct observer *o, struct condition_list *lis
 
 static void measure_node(const struct service *s, Flotilla__Monitor__Report *report)
 {
-    struct env_disk_usage disk;
+    struct env_disk_usage disk = service_disk_usage(s);
     struct env_process_usage process;
-    if (env_disk_usage(s->env, s->config->data_dir, &disk) == 0) {
+    if (disk.size_bytes != 0) {
         report->disk_bytes = disk.size_bytes;
         report->disk_used_bytes = disk.size_bytes - disk.free_bytes;
     }

@@ -98,7 +98,9 @@ static void test_full_disk_is_reported_with_or_without_load_until_space_is_free(
 {
     (void)state;
     sim_disk_capacity(cluster.hosts[victim], used_bytes());
-    assert_reports(victim, "disk_full: the disk is full: 0 bytes are free");
+    run_seconds(1);
+    assert_reports(victim, "disk_full: the disk is full: only the reserve");
+    sim_disk_capacity(cluster.hosts[victim], used_bytes()); /* The node has released its reserve file. */
     produce_batches(20, 1000);
     assert_reports(victim, "disk_full: the disk is full: 1 replica cannot write");
     sim_disk_capacity(cluster.hosts[victim], UINT64_C(1) << 40);
@@ -115,6 +117,7 @@ static void test_nearly_full_disk_is_a_warning(void **state)
     assert_int_equal(env_file_allocate(file, 0, 100 * MIB), 0);
     env_file_close(local_nodes_env(&cluster, victim), file);
     sim_disk_capacity(cluster.hosts[victim], used_bytes() + 2 * MIB);
+    run_seconds(1);
     assert_reports(victim, "disk_low (warning): only 2 of");
 }
 

@@ -82,12 +82,6 @@ int data_dir_each_group(struct data_dir *dir, void (*each)(void *data, uint64_t 
     return 0;
 }
 
-const char *data_dir_journal_path(const struct data_dir *dir)
-{
-    (void)dir;
-    return "/";
-}
-
 void data_dir_save_addresses(struct data_dir *dir, struct data_dir_addresses_req *req,
                              void (*cb)(struct data_dir_addresses_req *req, int status))
 {

@@ -1,4 +1,5 @@
 /* Tests where the leaderships of a simulated cluster go when disks become slow, hang and recover. */
+#include "node/cluster/queue_changes.h"
 #include "tests/sim/clients/producer.h"
 #include "tests/sim/env/env_sim.h"
 #include "tests/unit/sim/cluster_fixture.h"
@@ -54,12 +55,12 @@ static bool victim_leads(struct cluster_fixture *g)
     return !victim_leads_nothing(g);
 }
 
-static bool reports_slow_disk(struct sim_node *n)
+static bool reports(struct sim_node *n, const char *code)
 {
     struct problem_list problems;
     cluster_problems(n->node->cluster, &problems);
     for (unsigned i = 0; i < problems.count; i++)
-        if (strcmp(problems.items[i].code, "disk_slow") == 0)
+        if (strcmp(problems.items[i].code, code) == 0)
             return true;
     return false;
 }
@@ -134,8 +135,8 @@ static void test_slow_or_hung_disk_loses_its_leaderships_under_load(void **state
         start_producer();
         sim_disk_serialize_syncs(victim->host);
         assert_true(loses_leaderships(seed % 2 == 0 ? SLOW_MS : HUNG_MS));
-        assert_true(reports_slow_disk(victim));
-        assert_false(reports_slow_disk(other_node(1)));
+        assert_true(reports(victim, "disk_slow"));
+        assert_false(reports(other_node(1), "disk_slow"));
         fixture_run(&fixture, 500);
         uint64_t acked = fixture.history.acked;
         assert_no_election_for(2000);
@@ -165,7 +166,7 @@ static void test_idle_node_gets_its_leaderships_back_and_waits_longer_after_a_re
         assert_true(fixture_run_until(&fixture, 5000, victim_leads));
         fixture_run(&fixture, 2000);
         assert_int_equal(census_of(victim).led, partitions);
-        assert_false(reports_slow_disk(victim));
+        assert_false(reports(victim, "disk_slow"));
     }
 }
 
@@ -179,7 +180,7 @@ static void test_nothing_moves_if_most_disks_are_slow(void **state)
             set_sync_ms(other_node(i), i == 0 ? 10 * SLOW_MS : SLOW_MS / 2);
         assert_no_election_for(10000);
         for (unsigned i = 0; i < FIXTURE_NODES; i++)
-            assert_false(reports_slow_disk(other_node(i)));
+            assert_false(reports(other_node(i), "disk_slow"));
     }
 }
 
@@ -193,7 +194,7 @@ static void test_frozen_process_is_not_taken_for_a_slow_disk(void **state)
         cluster_freeze(victim);
         fixture_run(&fixture, 1000);
         cluster_thaw(victim);
-        assert_false(reports_slow_disk(victim));
+        assert_false(reports(victim, "disk_slow"));
     }
 }
 
@@ -281,6 +282,26 @@ static void test_drain_does_not_wait_for_a_hung_disk(void **state)
     assert_string_equal(fixture.history.violation, "");
 }
 
+static void test_hung_controller_with_a_pending_write_is_not_ready_but_can_be_drained(void **state)
+{
+    (void)state;
+    static struct cluster_op op;
+    begin(11, SABOTAGE_NONE);
+    set_sync_ms(victim, HUNG_MS);
+    fixture_run(&fixture, 2500);
+    create_topic_within(other_node(1), "pending", FIXTURE_NODES, 1000);
+    assert_true(loses_leaderships(HUNG_MS));
+    fixture_run(&fixture, 200);
+    cluster_drain_node(victim->node->cluster, &op, victim->id, true, 0, on_done);
+    assert_succeeds_within(&op, 500);
+    cluster_complete_definitions(other_node(1)->node->cluster, &op, on_done);
+    assert_succeeds_within(&op, 2000);
+    assert_true(reports(victim, "disk_stalled"));
+    set_sync_ms(victim, 1);
+    fixture_run(&fixture, HUNG_MS);
+    assert_false(reports(victim, "disk_stalled"));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -294,6 +315,7 @@ int main(void)
         cmocka_unit_test(test_slow_follower_acknowledges_only_durable_metadata),
         cmocka_unit_test(test_slow_node_wins_no_election_and_no_transfer),
         cmocka_unit_test(test_drain_does_not_wait_for_a_hung_disk),
+        cmocka_unit_test(test_hung_controller_with_a_pending_write_is_not_ready_but_can_be_drained),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

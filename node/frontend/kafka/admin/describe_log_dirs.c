@@ -113,11 +113,11 @@ static bool fill_topic(const struct listing *l, size_t from, size_t to,
 static bool fill(struct listing *l, struct kafka_describe_log_dirs_response_result *result)
 {
     const struct server *s = l->request->server;
-    struct env_disk_usage disk;
+    struct env_disk_usage disk = service_disk_usage(s->service);
     if (!collect(l))
         return false;
     result->log_dir = kafka_string_of(s->config->data_dir);
-    if (env_disk_usage(s->env, s->config->data_dir, &disk) == 0) {
+    if (disk.size_bytes != 0) {
         result->total_bytes = (int64_t)disk.size_bytes;
         result->usable_bytes = (int64_t)disk.free_bytes;
     }

@@ -1,6 +1,6 @@
 /* The thresholds for a slow disk. Those for its recovery are twice as strict, so that a disk near the limit
  * does not change its state repeatedly. */
-#include "node/cluster/disk_check.h"
+#include "node/cluster/nodes/disk_check.h"
 
 enum {
     FACTOR = 10,

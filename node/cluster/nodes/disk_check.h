@@ -2,8 +2,8 @@
  * passes the latencies, once per DISK_CHECK_INTERVAL_MS.
  *
  * All durations are counted in checks and not by a clock, so a pause of the process counts only once. */
-#ifndef CLUSTER_DISK_CHECK_H
-#define CLUSTER_DISK_CHECK_H
+#ifndef CLUSTER_NODES_DISK_CHECK_H
+#define CLUSTER_NODES_DISK_CHECK_H
 
 #include <stdbool.h>
 #include <stdint.h>
