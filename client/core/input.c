@@ -63,6 +63,18 @@ static void dispatch_error(struct core_endpoint *e, const struct core_frame *fra
                        "the node closed the connection: %s: %s", error_name(status->error), status->message);
 }
 
+/* A frozen node keeps its connections open. Closing them sends the requests to its successors without waiting
+ * for request.timeout.ms. */
+static void dispatch_silent_node(struct core_endpoint *reporter, uint64_t node_id)
+{
+    for (uint32_t i = 0; i < reporter->core->endpoint_count; i++) {
+        struct core_endpoint *e = reporter->core->endpoints[i];
+        if (e != reporter && e->node_id == node_id && e->state == ENDPOINT_READY)
+            core_endpoint_fail(e, ERR_CONNECTION_LOST, "node %u reports that it is silent",
+                               reporter->node_id);
+    }
+}
+
 static void dispatch(struct core_endpoint *e, const unsigned char *data, const struct frame_head *head,
                      struct core_buffer *owner)
 {
@@ -87,6 +99,8 @@ static void dispatch(struct core_endpoint *e, const unsigned char *data, const s
         core_sender_on_reply(e, &frame);
     else if ((head->flags & FRAME_RESPONSE) != 0)
         dispatch_response(e, &frame);
+    else if (head->type == FRAME_PING && head->correlation != 0 && e->state == ENDPOINT_READY)
+        dispatch_silent_node(e, head->correlation);
     else if (head->type != FRAME_PING) /* A keepalive needs no handling: any data restarts the timeout. */
         core_endpoint_fail(e, ERR_PROTOCOL, "unexpected %s frame", frame_type_name(head->type));
 }

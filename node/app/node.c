@@ -399,7 +399,8 @@ static int start_cluster(struct start *s)
     }
     n->service.cluster = n->cluster;
     /* The observer is added last, so the lower layers handle an event before clients are notified. */
-    n->peer_observer = (struct rpc_observer){.data = n, .peer_changed = node_on_peer_changed};
+    n->peer_observer = (struct rpc_observer){
+        .data = n, .peer_changed = node_on_peer_changed, .peer_silent = node_on_peer_silent};
     rpc_add_observer(n->rpc, &n->peer_observer);
     broker_set_cluster(n->broker, n->cluster);
     transaction_host_start(n->service.transaction_host, n->cluster);

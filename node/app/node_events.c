@@ -87,6 +87,13 @@ void node_on_peer_changed(void *data, uint32_t node_id, bool up)
     service_peer_changed(&n->service);
 }
 
+void node_on_peer_silent(void *data, uint32_t node_id)
+{
+    struct node *n = data;
+    if (n->server_open)
+        server_announce_silent_node(&n->server, node_id);
+}
+
 /* Returns true if the user has a password, or if a certificate or a token could have this name. */
 static bool may_log_in(const struct node *n, const char *name)
 {

@@ -13,8 +13,10 @@ static void on_tick(struct env_timer *timer)
 {
     struct consensus *c = container_of(timer, struct consensus, tick);
     env_timer_start(c->options.env, &c->tick, c->options.heartbeat_ms * 500000u, on_tick);
+    raft_clock_tick(c);
     presence_tick(c);
-    ticks_run(&c->ticks, env_now_ms(c->options.env));
+    elections_tick(c);
+    ticks_run(&c->ticks, raft_clock_ms(c));
     leaders_tick(c);
 }
 
@@ -47,6 +49,16 @@ static double read_quiescent_groups(void *data)
     return (double)(c->groups_by_id.count - c->ticks.count);
 }
 
+static double read_slowdown(void *data)
+{
+    return ((const struct consensus *)data)->clock.slowdown;
+}
+
+static double read_waiting_elections(void *data)
+{
+    return ((const struct consensus *)data)->elections.waiting_count;
+}
+
 static void add_metrics(struct consensus *c)
 {
     struct metrics *m = c->options.metrics;
@@ -64,7 +76,7 @@ static void add_metrics(struct consensus *c)
                         "Peer messages rejected because they were malformed or out of range.", "",
                         &c->counts.messages_corrupt);
     metrics_add_counter(m, &c->metrics[4], "flotilla_raft_fast_elections_total",
-                        "Elections started early because the leader's process had exited.", "",
+                        "Elections started early because the leader's node was dead or silent.", "",
                         &c->counts.elections_early);
     metrics_add_counter(m, &c->metrics[5], "flotilla_raft_elections_total",
                         "Times that a replica on this node became a candidate.", "",
@@ -87,6 +99,19 @@ static void add_metrics(struct consensus *c)
     metrics_add_counter(m, &c->metrics[12], "flotilla_raft_member_changes_total",
                         "Configuration entries that leaders on this node appended.", "",
                         &c->counts.member_changes);
+    metrics_add_counter(
+        m, &c->metrics[13], "flotilla_raft_peer_suspicions_total",
+        "Times that a peer sent nothing to this node for longer than the measured delays explain.", "",
+        &c->counts.suspicions);
+    metrics_add_counter(m, &c->metrics[14], "flotilla_raft_silent_peers_total",
+                        "Times that another node confirmed this node's suspicion of a peer.", "",
+                        &c->counts.verdicts);
+    metrics_add_gauge(m, &c->metrics[15], "flotilla_raft_slowdown",
+                      "Factor by which overload has lengthened the Raft heartbeat interval and timeouts.", "",
+                      read_slowdown, c);
+    metrics_add_gauge(m, &c->metrics[16], "flotilla_raft_elections_waiting",
+                      "Replicas on this node that wait for other elections before they campaign.", "",
+                      read_waiting_elections, c);
 }
 
 struct consensus *consensus_create(const struct consensus_options *options)
@@ -98,7 +123,8 @@ struct consensus *consensus_create(const struct consensus_options *options)
     c->rpc = options->rpc;
     list_init(&c->groups);
     list_init(&c->waiting);
-    list_init(&c->early_elections);
+    elections_init(&c->elections);
+    raft_clock_init(c);
     list_init(&c->changed);
     list_init(&c->catchups);
     list_init(&c->catchups_waiting);
@@ -136,7 +162,7 @@ void consensus_close(struct consensus *c, void (*closed)(void *data), void *data
     c->closed = closed;
     c->closed_data = data;
     env_timer_stop(c->options.env, &c->tick);
-    election_stop(c);
+    elections_stop(c);
     dispatch_unregister(c);
     leaders_close(c);
     env_defer(c->options.env, &c->close_task, on_closed);

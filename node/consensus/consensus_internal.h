@@ -8,7 +8,9 @@
 #include "node/base/log_limit.h"
 #include "node/base/node_set.h"
 #include "node/consensus/consensus.h"
+#include "node/consensus/election.h"
 #include "node/consensus/quiescence/presence.h"
+#include "node/consensus/raft_clock.h"
 #include "node/consensus/raft_group.h"
 #include "node/consensus/ticks.h"
 #include "node/consensus/wire/message.h"
@@ -49,8 +51,8 @@ struct consensus {
     struct ticks ticks;
     struct env_timer tick;
     struct presence presence;
-    struct list early_elections; /* Raft groups with a scheduled early election. */
-    struct env_timer early_election_timer;
+    struct raft_clock clock;
+    struct elections elections;
 
     struct leadership *leaders;
     struct list changed;
@@ -72,8 +74,9 @@ struct consensus {
     struct {
         uint64_t messages_sent, messages_received, messages_dropped, messages_corrupt, elections_early;
         uint64_t elections_begun, elections_won, catchups_done, catchup_bytes, quiescences, member_changes;
+        uint64_t suspicions, verdicts;
     } counts;
-    struct metric metrics[13];
+    struct metric metrics[17];
 
     bool closing;
     void (*closed)(void *data);
@@ -115,11 +118,5 @@ void leaders_receive(struct consensus *c, uint32_t from, const Flotilla__PeerLea
 /* Marks every Raft group that the dead node led as leaderless. */
 void leaders_clear_node(struct consensus *c, uint32_t node_id);
 void leaders_close(struct consensus *c);
-
-/* ---- election.c ---- */
-
-/* Schedules an early election in every Raft group that the dead node led. */
-void election_leader_died(struct consensus *c, uint32_t node_id);
-void election_stop(struct consensus *c);
 
 #endif

@@ -71,7 +71,7 @@ static void receive_quiescence(void *data, uint32_t from, const struct frame *fr
             break;
         }
         presence_receive(c, from, &message);
-        if (message.type == QUIESCENCE_NODE_HEARTBEAT)
+        if (message.type == QUIESCENCE_NODE_HEARTBEAT || message.type == QUIESCENCE_SUSPICION)
             continue;
         struct raft_group *g = consensus_group(c, message.raft_group_id);
         if (g)

@@ -62,7 +62,7 @@ void raft_group_free(struct raft_group *g)
     ticks_remove(&c->ticks, g);
     list_remove(&g->node);
     list_remove(&g->waiting);
-    election_close(&g->election);
+    election_close(g);
     env_task_cancel(c->options.env, &g->life.fail_task);
     env_task_cancel(c->options.env, &g->proposals.append_task);
     env_task_cancel(c->options.env, &g->reads.start_task);

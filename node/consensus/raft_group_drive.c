@@ -107,6 +107,7 @@ void raft_group_advance(struct raft_group *g)
         repair_advance(g);
         contradiction_advance(g);
         quiescence_advance(g);
+        election_advance(g);
         report_role(g);
         leader_push_commit(g);
     } while (g->drive.needs_pass && g->life.failed_status == 0);
@@ -125,15 +126,15 @@ static bool leaves_election_to_others(const struct raft_group *g)
     enum { TIMEOUTS = 4 };
     return g->consensus->disk_is_slow && g->members.voter_count > 1 &&
            libraft_state(g->libraft) == LIBRAFT_FOLLOWER &&
-           env_now_ms(raft_group_env(g)) < libraft_election_deadline_ms(g->libraft) +
-                                               TIMEOUTS * g->consensus->options.election_timeout_ms;
+           raft_clock_ms(g->consensus) < libraft_election_deadline_ms(g->libraft) +
+                                             TIMEOUTS * g->consensus->options.election_timeout_ms;
 }
 
-static bool may_campaign(const struct raft_group *g)
+static bool may_campaign(struct raft_group *g)
 {
     return !g->repair.is_corrupt && !leaves_election_to_others(g) &&
            raft_group_has_voter(g, g->consensus->options.node_id) && !survey_blocks_campaign(g) &&
-           !election_is_postponed(g);
+           election_may_tick(g);
 }
 
 void raft_group_tick(struct raft_group *g)

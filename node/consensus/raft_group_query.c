@@ -78,7 +78,7 @@ bool raft_group_replica_in_sync(const struct raft_group *g, uint32_t node_id)
     uint64_t match = libraft_match_index(g->libraft, node_id);
     uint64_t age_ms = env_now_ms(raft_group_env(g)) - quiescence_follower_contact_ms(g, f);
     return match > 0 && match >= libraft_compacted_index(g->libraft) &&
-           age_ms <= g->consensus->options.election_timeout_ms;
+           age_ms <= raft_clock_timeout_ms(g->consensus);
 }
 
 bool raft_group_replica_can_take_over(const struct raft_group *g, uint32_t node_id)

@@ -1,6 +1,7 @@
 /* Computes when each Raft group needs its next tick, and runs the ticks that are due. */
 #include "node/consensus/ticks.h"
 #include "node/consensus/raft_group_internal.h"
+#include "proto/util/minmax.h"
 #include <stdlib.h>
 
 void ticks_close(struct ticks *t)
@@ -83,6 +84,12 @@ static uint64_t due(struct raft_group *g)
     }
 }
 
+/* A slower clock must also reduce the ticks of the Raft groups that have no due time. */
+static uint64_t earliest_ms(const struct consensus *c, uint64_t now_ms)
+{
+    return c->clock.slowdown > 1 ? now_ms + c->options.heartbeat_ms / 2 : 0;
+}
+
 /* Iterates backwards, so the element that replaces a removed group has already been visited. */
 void ticks_run(struct ticks *t, uint64_t now_ms)
 {
@@ -92,6 +99,6 @@ void ticks_run(struct ticks *t, uint64_t now_ms)
         struct raft_group *g = t->ticks[i - 1].group;
         raft_group_tick(g);
         if (i <= t->count && t->ticks[i - 1].group == g)
-            t->ticks[i - 1].due_ms = due(g);
+            t->ticks[i - 1].due_ms = max_u64(due(g), earliest_ms(g->consensus, now_ms));
     }
 }

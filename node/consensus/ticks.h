@@ -12,7 +12,7 @@
 struct raft_group;
 
 struct tick {
-    uint64_t due_ms; /* 0 means at the next ticks_run. */
+    uint64_t due_ms; /* In raft_clock_ms. 0 means at the next ticks_run. */
     struct raft_group *group;
 };
 

@@ -506,6 +506,8 @@ static void on_read(void *data, ssize_t n)
         reject(in, REJECTION_CERTIFICATE, message);
         return;
     }
+    if (in->peer != NULL && !in->peer->blocked)
+        in->peer->received_ms = env_now_ms(in->rpc->options.env);
     frame_reader_filled(&in->reader, (size_t)n);
     int rv = read_frames(in);
     if (rv == 0) {

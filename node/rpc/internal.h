@@ -181,6 +181,8 @@ struct rpc_peer {
     uint64_t down_since_ms; /* Time of the first failure since the link was last up. */
     /* Time of the next "link is down" log line; 0 if there was no failure since the link was last up. */
     uint64_t unreachable_log_ms;
+    uint64_t received_ms; /* See rpc_peer_received_ms. */
+    bool is_silent;       /* See rpc_set_peer_silent. */
     uint64_t probe_round; /* The liveness round that awaits this peer's response, or 0. */
     struct send_queue output;
     struct request_window sent;     /* Contains struct rpc_request. */
@@ -435,6 +437,8 @@ void request_fail_sent(struct rpc_peer *p, int status);
 /* Lets the peer fail the requests whose responses were lost while the link was broken, so that it need not
  * wait for their timeouts. Must precede all responses on a new connection. */
 void request_report_lost_responses(struct rpc_peer *p);
+/* Lets the requests that were sent to the peer as a leader time out in the next loop iteration. */
+void request_expire_for_leader(struct rpc_peer *p);
 /* Detaches the received requests, so that their handlers may still respond after `p` is freed. */
 void request_detach_received(struct rpc_peer *p);
 

@@ -47,7 +47,7 @@ static void on_start(struct env_task *task)
     l->awaited_peers = 0;
     LIST_FOR_EACH (node, &rpc->peers) {
         struct rpc_peer *p = LIST_ITEM(node, struct rpc_peer, node);
-        bool is_sent = peer_send(p, &ping) == 0;
+        bool is_sent = !p->is_silent && peer_send(p, &ping) == 0;
         p->probe_round = is_sent ? l->round : 0;
         l->awaited_peers += is_sent;
     }
@@ -107,6 +107,25 @@ void liveness_peer_lost(struct rpc_peer *p)
 {
     if (p->probe_round != 0)
         stop_awaiting(p);
+}
+
+uint64_t rpc_peer_received_ms(const struct rpc *rpc, uint32_t node_id)
+{
+    const struct rpc_peer *p = peer_find(rpc, node_id);
+    return p != NULL ? p->received_ms : 0;
+}
+
+void rpc_set_peer_silent(struct rpc *rpc, uint32_t node_id, bool is_silent)
+{
+    struct rpc_peer *p = peer_find(rpc, node_id);
+    if (p == NULL || p->is_silent == is_silent)
+        return;
+    p->is_silent = is_silent;
+    if (!is_silent)
+        return;
+    liveness_peer_lost(p);
+    request_expire_for_leader(p);
+    NOTIFY_OBSERVERS(rpc, peer_silent, node_id);
 }
 
 void liveness_init(struct rpc *rpc)

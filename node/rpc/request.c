@@ -117,9 +117,27 @@ static void on_timeout(struct env_timer *timer)
     complete(container_of(timer, struct rpc_request, timer), ERR_TIMED_OUT, &(struct rpc_received){0});
 }
 
-static int admit_outbound(struct rpc_peer *p, const struct rpc_body *body)
+/* Returns true for the requests that another node can serve after an election. The others concern the peer
+ * itself, which may still respond in time. */
+static bool is_for_leader(enum rpc_request_type type)
 {
-    if (!peer_is_up(p) || p->rpc->closing)
+    return type == RPC_REQUEST_CONTROLLER || type == RPC_REQUEST_VERIFY_TRANSACTION ||
+           type == RPC_REQUEST_WRITE_MARKERS || type == RPC_REQUEST_WATERMARKS ||
+           type == RPC_REQUEST_PARTITION;
+}
+
+void request_expire_for_leader(struct rpc_peer *p)
+{
+    LIST_FOR_EACH (node, &p->sent.requests) {
+        struct rpc_request *req = LIST_ITEM(node, struct rpc_request, node);
+        if (is_for_leader(req->type))
+            env_timer_start(p->rpc->options.env, &req->timer, 0, on_timeout);
+    }
+}
+
+static int admit_outbound(struct rpc_peer *p, enum rpc_request_type type, const struct rpc_body *body)
+{
+    if (!peer_is_up(p) || p->rpc->closing || (p->is_silent && is_for_leader(type)))
         return ERR_UNREACHABLE;
     if (!fits_into_frame(body))
         return ERR_TOO_LARGE;
@@ -134,7 +152,7 @@ int rpc_request_send(struct rpc *rpc, struct rpc_request *req, uint32_t node_id,
                      const struct rpc_body *body, uint64_t timeout_ms, rpc_response_cb cb)
 {
     struct rpc_peer *p = peer_find(rpc, node_id);
-    int rv = admit_outbound(p, body);
+    int rv = admit_outbound(p, type, body);
     if (rv != 0) {
         body_release(body);
         return rv;
@@ -144,6 +162,7 @@ int rpc_request_send(struct rpc *rpc, struct rpc_request *req, uint32_t node_id,
     *req = (struct rpc_request){.data = req->data,
                                 .cb = cb,
                                 .peer = p,
+                                .type = type,
                                 .correlation = ++rpc->last_correlation,
                                 .size = body_header_size(body) + body_payload_size(body)};
     rv = send_in_envelope(p, 0, req->correlation, &envelope.base, &envelope.header, body);

@@ -99,6 +99,12 @@ void rpc_retire_peer(struct rpc *rpc, uint32_t node_id);
 bool rpc_peer_is_up(const struct rpc *rpc, uint32_t node_id);
 /* Returns the node that relays the link to the peer, or 0 if the link is direct or down. */
 uint32_t rpc_peer_relay(const struct rpc *rpc, uint32_t node_id);
+/* Returns the env_now_ms at which bytes last arrived on the peer's connection to this node, even if they were
+ * only a part of a frame; 0 if none have. */
+uint64_t rpc_peer_received_ms(const struct rpc *rpc, uint32_t node_id);
+/* Reports whether the peer is considered frozen or cut off, although its link may be up. While it is, probes
+ * do not wait for it, and the requests that are meant for a leader fail, so that they reach its successor. */
+void rpc_set_peer_silent(struct rpc *rpc, uint32_t node_id, bool is_silent);
 /* Returns the rpc_session of the peer's process that last completed a handshake, or 0. */
 uint64_t rpc_peer_session(const struct rpc *rpc, uint32_t node_id);
 /* Returns true if the node's process `session` is known to have exited: it was reported as dead, or the node
@@ -125,6 +131,8 @@ struct rpc_observer {
     /* Called when a connection to the peer broke, the reconnect was refused, and the other nodes that were
      * asked cannot reach it either: its process has exited. */
     void (*peer_dead)(void *data, uint32_t node_id);
+    /* Called when rpc_set_peer_silent marks the peer as silent. */
+    void (*peer_silent)(void *data, uint32_t node_id);
     /* Called with the peer's wall clock when the link comes up, and then every 500 ms. The sample is at most
      * 3 s old, and is not validated. */
     void (*clock_sample)(void *data, uint32_t node_id, int64_t wall_ms);
@@ -255,13 +263,14 @@ struct rpc_request {
     struct list node;
     struct rpc_peer *peer;
     uint64_t correlation;
+    enum rpc_request_type type;
     size_t size;
     struct env_timer timer;
 };
 
 /* Sends a request. Returns 0, and then calls `cb` exactly once, never from inside this call. Otherwise
- * nothing was sent: ERR_UNREACHABLE if the link is down, ERR_TOO_LARGE if the body does not fit into a frame,
- * ERR_OVERLOADED if a limit of this peer is reached (retry later). */
+ * nothing was sent: ERR_UNREACHABLE if the link is down or the leader is silent, ERR_TOO_LARGE if the body
+ * does not fit into a frame, ERR_OVERLOADED if a limit of this peer is reached (retry later). */
 int rpc_request_send(struct rpc *rpc, struct rpc_request *req, uint32_t node_id, enum rpc_request_type type,
                      const struct rpc_body *body, uint64_t timeout_ms, rpc_response_cb cb);
 

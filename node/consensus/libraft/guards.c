@@ -100,7 +100,7 @@ static void record_contact(struct libraft *lr, const struct message *message)
     enum { TIMEOUTS = 8 };
     struct raft_progress *progress = instance_progress(lr, message->peer);
     uint64_t leads_ms = env_now_ms(lr->env) - lr->group->leader.since_ms;
-    if (progress && leads_ms < TIMEOUTS * lr->consensus->options.election_timeout_ms)
+    if (progress && leads_ms < TIMEOUTS * raft_clock_timeout_ms(lr->consensus))
         progress->recent_recv = true;
 }
 
@@ -399,7 +399,7 @@ bool guard_learner_vote(struct libraft *lr, const struct message *message)
 void guard_prevote_retry(struct libraft *lr)
 {
     if (!guard_on(lr, GUARD_PREVOTE_RETRY) || lr->raft.state != RAFT_CANDIDATE || libraft_is_pre_voting(lr) ||
-        env_now_ms(lr->env) < libraft_election_deadline_ms(lr))
+        raft_clock_ms(lr->consensus) < libraft_election_deadline_ms(lr))
         return;
     count(lr, GUARD_PREVOTE_RETRY);
     lr->raft.candidate_state.in_pre_vote = true;

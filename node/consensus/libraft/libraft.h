@@ -6,7 +6,7 @@
  *  - libraft has no state callback and must not be re-entered. Every operation below that runs libraft must
  *    therefore be followed by raft_group_advance, which completes I/O and reacts to the new state.
  *  - The accessors are valid from libraft_create on. They return zeros before the first start.
- *  - All functions run on the node's event loop. Times are in env_now_ms milliseconds. */
+ *  - All functions run on the node's event loop. Times are in raft_clock_ms milliseconds. */
 #ifndef CONSENSUS_LIBRAFT_LIBRAFT_H
 #define CONSENSUS_LIBRAFT_LIBRAFT_H
 

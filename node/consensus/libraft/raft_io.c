@@ -339,7 +339,8 @@ static struct env *env_of(const struct raft_io *io)
 
 static raft_time io_time(struct raft_io *io)
 {
-    return env_now_ms(env_of(io));
+    const struct libraft *lr = io->impl;
+    return raft_clock_ms(lr->consensus);
 }
 
 static int io_random(struct raft_io *io, int min, int max)

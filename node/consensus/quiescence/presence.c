@@ -1,19 +1,8 @@
 /* Sends and receives node heartbeats, and tracks which peers are present. */
 #include "node/consensus/quiescence/presence.h"
 #include "node/consensus/raft_group_internal.h"
+#include "proto/util/minmax.h"
 #include <stdlib.h>
-
-struct watched_peer {
-    struct list node; /* Link in presence.peers. */
-    uint32_t node_id;
-    bool is_present;
-    bool can_store; /* The result of consensus_peer_can_store at the previous tick. */
-    uint64_t session;
-    uint64_t wake_ups_sent; /* Includes those that the link has dropped. */
-    uint64_t wake_ups_received;
-    uint64_t contact_ms;
-    uint64_t silence_ms; /* Time since contact_ms during which this node was running. */
-};
 
 /* ---- the set of peers ---- */
 
@@ -27,11 +16,12 @@ void presence_close(struct presence *presence)
     while (!list_empty(&presence->peers)) {
         struct watched_peer *p = LIST_ITEM(list_first(&presence->peers), struct watched_peer, node);
         list_remove(&p->node);
+        suspicion_close(&p->suspicion);
         free(p);
     }
 }
 
-static struct watched_peer *find(const struct consensus *c, uint32_t node_id)
+struct watched_peer *presence_find(const struct consensus *c, uint32_t node_id)
 {
     LIST_FOR_EACH (node, &c->presence.peers) {
         struct watched_peer *p = LIST_ITEM(node, struct watched_peer, node);
@@ -43,7 +33,7 @@ static struct watched_peer *find(const struct consensus *c, uint32_t node_id)
 
 static struct watched_peer *find_or_add(struct consensus *c, uint32_t node_id)
 {
-    struct watched_peer *p = find(c, node_id);
+    struct watched_peer *p = presence_find(c, node_id);
     if (p != NULL)
         return p;
     p = memory_zalloc(sizeof *p);
@@ -54,28 +44,29 @@ static struct watched_peer *find_or_add(struct consensus *c, uint32_t node_id)
 
 void presence_add_peer(struct consensus *c, uint32_t node_id)
 {
-    find_or_add(c, node_id);
+    find_or_add(c, node_id)->sent_ms = 0; /* A new process may have another clock. */
 }
 
 void presence_remove_peer(struct consensus *c, uint32_t node_id)
 {
-    struct watched_peer *p = find(c, node_id);
+    struct watched_peer *p = presence_find(c, node_id);
     if (p == NULL)
         return;
     list_remove(&p->node);
+    suspicion_close(&p->suspicion);
     free(p);
     quiescence_peer_changed(c, node_id);
 }
 
 bool presence_is_present(const struct consensus *c, uint32_t node_id)
 {
-    const struct watched_peer *p = find(c, node_id);
+    const struct watched_peer *p = presence_find(c, node_id);
     return p != NULL && p->is_present;
 }
 
 uint64_t presence_contact_ms(const struct consensus *c, uint32_t node_id)
 {
-    const struct watched_peer *p = find(c, node_id);
+    const struct watched_peer *p = presence_find(c, node_id);
     return p != NULL ? p->contact_ms : 0;
 }
 
@@ -93,6 +84,14 @@ void presence_send(struct consensus *c, uint32_t to, const struct quiescence_mes
         c->counts.messages_dropped++;
 }
 
+static void measure_round_trip(struct consensus *c, struct watched_peer *p, uint64_t echo_ms)
+{
+    uint64_t now_ms = env_now_ms(c->options.env);
+    p->round_trip_ms = echo_ms != 0 && echo_ms < now_ms ? now_ms - echo_ms : 0;
+    p->round_trip_peak_ms =
+        max_u64(min_u64(p->round_trip_ms, raft_clock_timeout_ms(c)), p->round_trip_peak_ms * 3 / 4);
+}
+
 static void receive_heartbeat(struct consensus *c, struct watched_peer *p,
                               const struct quiescence_message *heartbeat)
 {
@@ -104,6 +103,10 @@ static void receive_heartbeat(struct consensus *c, struct watched_peer *p,
     p->wake_ups_received = heartbeat->wake_ups;
     p->contact_ms = env_now_ms(c->options.env);
     p->silence_ms = 0;
+    p->sent_ms = heartbeat->sent_ms;
+    p->slowdown = (unsigned)min_u64(heartbeat->slowdown, RAFT_CLOCK_SLOWDOWN_MAX);
+    measure_round_trip(c, p, heartbeat->echo_ms);
+    suspicion_receive_heartbeat(p);
     if (!is_unchanged)
         quiescence_peer_changed(c, p->node_id);
     /* The peer may have missed announcements, and their next repetition may be minutes away. */
@@ -117,13 +120,17 @@ void presence_receive(struct consensus *c, uint32_t from, const struct quiescenc
         receive_heartbeat(c, find_or_add(c, from), message);
     else if (message->type == QUIESCENCE_WAKE_UP)
         find_or_add(c, from)->wake_ups_received++;
+    else if (message->type == QUIESCENCE_SUSPICION)
+        suspicion_receive(c, find_or_add(c, from), message->node_id);
 }
 
 /* ---- periodic work ---- */
 
 void presence_peer_died(struct consensus *c, uint32_t node_id)
 {
-    find_or_add(c, node_id)->is_present = false;
+    struct watched_peer *p = find_or_add(c, node_id);
+    p->is_present = false;
+    suspicion_reset(c, p);
     quiescence_peer_changed(c, node_id);
 }
 
@@ -131,7 +138,7 @@ static void check_peer(struct consensus *c, struct watched_peer *p, uint64_t run
 {
     uint64_t since_contact_ms = env_now_ms(c->options.env) - p->contact_ms;
     p->silence_ms += running_ms < since_contact_ms ? running_ms : since_contact_ms;
-    bool is_present = p->is_present && p->silence_ms < c->options.election_timeout_ms;
+    bool is_present = p->is_present && p->silence_ms < raft_clock_timeout_ms(c);
     bool can_store = consensus_peer_can_store(c, p->node_id);
     bool has_changed = is_present != p->is_present || (is_present && can_store != p->can_store);
     p->is_present = is_present;
@@ -142,10 +149,18 @@ static void check_peer(struct consensus *c, struct watched_peer *p, uint64_t run
 
 static void send_heartbeat(struct consensus *c, const struct watched_peer *p)
 {
+    uint64_t now_ms = env_now_ms(c->options.env);
     const struct quiescence_message heartbeat = {
-        .type = QUIESCENCE_NODE_HEARTBEAT, .session = rpc_session(c->rpc), .wake_ups = p->wake_ups_sent};
-    if (rpc_peer_is_up(c->rpc, p->node_id))
-        presence_send(c, p->node_id, &heartbeat);
+        .type = QUIESCENCE_NODE_HEARTBEAT,
+        .session = rpc_session(c->rpc),
+        .wake_ups = p->wake_ups_sent,
+        .sent_ms = now_ms,
+        .echo_ms = p->is_present && p->sent_ms != 0 ? p->sent_ms + (now_ms - p->contact_ms) : 0,
+        .slowdown = c->clock.needed};
+    if (!rpc_peer_is_up(c->rpc, p->node_id))
+        return;
+    presence_send(c, p->node_id, &heartbeat);
+    suspicion_send(c, p->node_id);
 }
 
 void presence_tick(struct consensus *c)
@@ -154,16 +169,19 @@ void presence_tick(struct consensus *c)
     uint64_t now_ms = env_now_ms(c->options.env), interval_ms = c->options.heartbeat_ms;
     /* A late tick means that this node was frozen or busy. The peers' heartbeats then wait in its sockets, so
      * the delay must not count as their silence. */
-    uint64_t running_ms = now_ms - presence->tick_ms < interval_ms ? now_ms - presence->tick_ms : interval_ms;
+    bool is_late = now_ms - presence->tick_ms > interval_ms;
+    uint64_t running_ms = is_late ? interval_ms : now_ms - presence->tick_ms;
     /* This selects every second tick, despite rounding, and every late one. */
     bool sends = 4 * (now_ms - presence->sent_ms) >= 3 * interval_ms;
     presence->tick_ms = now_ms;
-    if (sends)
-        presence->sent_ms = now_ms;
     LIST_FOR_EACH (node, &presence->peers) {
         struct watched_peer *p = LIST_ITEM(node, struct watched_peer, node);
         check_peer(c, p, running_ms);
-        if (sends)
-            send_heartbeat(c, p);
+        sends |= suspicion_tick(c, p, running_ms, is_late);
     }
+    if (!sends)
+        return;
+    presence->sent_ms = now_ms;
+    LIST_FOR_EACH (node, &presence->peers)
+        send_heartbeat(c, LIST_ITEM(node, struct watched_peer, node));
 }

@@ -8,18 +8,39 @@
  * It carries the sender's session and the number of those wake-ups. The recipient thus detects a restart,
  * however quick, and a lost wake-up, whatever the cause. Nothing is retransmitted.
  *
+ * The heartbeats also measure the round trip, and carry the data of suspicion.h and raft_clock.h.
+ *
  * Invariant: quiescence_peer_changed is called whenever a peer becomes present or absent, has restarted, has
  * sent a wake-up that was lost, or gains or loses the ability to store entries. */
 #ifndef CONSENSUS_QUIESCENCE_PRESENCE_H
 #define CONSENSUS_QUIESCENCE_PRESENCE_H
 
 #include "node/base/list.h"
+#include "node/consensus/suspicion.h"
 #include "node/consensus/wire/quiescence_message.h"
 
 struct consensus;
 
+struct watched_peer {
+    struct list node; /* Link in presence.peers. */
+    uint32_t node_id;
+    bool is_present;
+    bool can_store; /* The result of consensus_peer_can_store at the previous tick. */
+    uint64_t session;
+    uint64_t wake_ups_sent; /* Includes those that the link has dropped. */
+    uint64_t wake_ups_received;
+    uint64_t contact_ms;
+    uint64_t silence_ms; /* Time since contact_ms during which this node was running. */
+    uint64_t sent_ms;    /* The peer's clock in its last node heartbeat; 0 if it must not be echoed. */
+    /* The last round trip of the node heartbeats, which includes their time in all queues. */
+    uint64_t round_trip_ms;
+    uint64_t round_trip_peak_ms; /* Follows a rise immediately, and a fall within about ten heartbeats. */
+    unsigned slowdown;           /* The slowdown that the peer needs (raft_clock.h). */
+    struct suspicion suspicion;
+};
+
 struct presence {
-    struct list peers; /* private */
+    struct list peers; /* read-only */
     uint64_t tick_ms;  /* Time of the previous presence_tick. */
     uint64_t sent_ms;  /* Time of the last node heartbeats. */
 };
@@ -37,9 +58,11 @@ void presence_tick(struct consensus *c);
 
 /* Sends the message. It is lost if the link is down or full. */
 void presence_send(struct consensus *c, uint32_t to, const struct quiescence_message *message);
-/* Processes a node heartbeat or counts a wake-up. Must see every received message. */
+/* Processes a node heartbeat or a suspicion, or counts a wake-up. Must see every received message. */
 void presence_receive(struct consensus *c, uint32_t from, const struct quiescence_message *message);
 
+/* Returns NULL for an unknown node. */
+struct watched_peer *presence_find(const struct consensus *c, uint32_t node_id);
 bool presence_is_present(const struct consensus *c, uint32_t node_id);
 /* Returns the time at which the peer's last node heartbeat arrived, or 0. */
 uint64_t presence_contact_ms(const struct consensus *c, uint32_t node_id);

@@ -100,11 +100,10 @@ static void resume_election_timer(struct raft_group *g)
 {
     const struct consensus *c = g->consensus;
     uint64_t now_ms = env_now_ms(c->options.env), contact_ms = presence_contact_ms(c, g->quiescence.leader);
-    if (!presence_is_present(c, g->quiescence.leader) &&
-        now_ms - contact_ms >= c->options.election_timeout_ms)
-        election_leader_is_silent(g, contact_ms);
+    if (!presence_is_present(c, g->quiescence.leader) && now_ms - contact_ms >= raft_clock_timeout_ms(c))
+        election_leader_is_silent(g, (now_ms - contact_ms) / c->clock.slowdown);
     else
-        libraft_set_election_timer(g->libraft, now_ms);
+        libraft_set_election_timer(g->libraft, raft_clock_ms(c));
 }
 
 static void wake_follower(struct raft_group *g)
@@ -208,7 +207,7 @@ void quiescence_tick(struct raft_group *g)
 {
     const struct quiescence *q = &g->quiescence;
     uint64_t now_ms = env_now_ms(raft_group_env(g)), timeout_ms = g->consensus->options.election_timeout_ms;
-    if (q->state == QUIESCENCE_ASKING && now_ms - q->asked_ms >= timeout_ms)
+    if (q->state == QUIESCENCE_ASKING && now_ms - q->asked_ms >= raft_clock_timeout_ms(g->consensus))
         send_requests(g);
     if (q->state != QUIESCENCE_AWAKE || !raft_group_is_ready_leader(g) ||
         ticks_idle_ms(g) < IDLE_TIMEOUTS * timeout_ms || !is_settled(g))

@@ -80,6 +80,8 @@ struct connection_protocol {
     void (*output_ready)(struct connection *c);
     /* Optional. Called when the node has stopped listening but still serves requests. Must not close `c`. */
     void (*announce_stop)(struct connection *c);
+    /* Optional. Called when another node is considered frozen or cut off. Must not close `c`. */
+    void (*announce_silent_node)(struct connection *c, uint32_t node_id);
     /* Called when the node stops. Ends subscriptions and other operations that would run indefinitely. */
     void (*end_streams)(struct connection *c, int error);
     /* Called when the input has ended or a write has failed. Completes the requests that wait for records or

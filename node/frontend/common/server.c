@@ -136,6 +136,15 @@ void server_recheck_certificates(struct server *s)
     }
 }
 
+void server_announce_silent_node(struct server *s, uint32_t node_id)
+{
+    LIST_FOR_EACH (node, &s->connections) {
+        struct connection *c = LIST_ITEM(node, struct connection, node);
+        if (c->state == CONNECTION_OPEN && c->protocol->announce_silent_node != NULL)
+            c->protocol->announce_silent_node(c, node_id);
+    }
+}
+
 void server_connection_closed(struct server *s)
 {
     s->connection_count--;

@@ -105,6 +105,8 @@ int server_listen(struct server *s, const struct connection_protocol *protocol,
 void server_stop_listening(struct server *s);
 /* Ends the connections whose certificate was revoked or whose CA was removed. */
 void server_recheck_certificates(struct server *s);
+/* Notifies the clients whose protocol allows it that another node is frozen or cut off. */
+void server_announce_silent_node(struct server *s, uint32_t node_id);
 /* Stops accepting requests. Calls `drained` once every connection has sent its responses and closed.
  * Connections that are still open after `timeout_ms` are closed forcibly; 0 closes them without waiting. */
 void server_drain(struct server *s, uint64_t timeout_ms, void (*drained)(void *data), void *data);

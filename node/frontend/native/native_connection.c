@@ -62,6 +62,15 @@ static void on_keepalive(struct env_timer *timer)
     schedule_keepalive(c);
 }
 
+/* Only a client that has asked for keepalives expects a PING. */
+static void announce_silent_node(struct connection *base, uint32_t node_id)
+{
+    struct native_connection *c = native_connection_of(base);
+    const Flotilla__PingRequest ping = FLOTILLA__PING_REQUEST__INIT;
+    if (c->keepalive_ms != 0 && !connection_is_leaving(base))
+        native_send(c, FRAME_PING, 0, node_id, &ping.base, NULL, 0);
+}
+
 static int next_frame(struct connection *base)
 {
     struct frame frame;
@@ -127,6 +136,7 @@ const struct connection_protocol native_protocol = {
     .send_error = send_error,
     .send_login_result = native_send_login_result,
     .output_ready = output_ready,
+    .announce_silent_node = announce_silent_node,
     .end_streams = end_streams,
     .end_waits = end_waits,
     .detach = detach,

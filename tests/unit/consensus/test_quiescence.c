@@ -419,7 +419,7 @@ static void test_message_that_is_truncated_or_of_unknown_type_is_rejected(void *
     }
     assert_true(received.raft_group_id == sent.raft_group_id && received.term == sent.term &&
                 received.index == sent.index && received.round == sent.round);
-    encoded[0] = QUIESCENCE_WAKE_UP + 1;
+    encoded[0] = QUIESCENCE_SUSPICION + 1;
     reader_init(&r, encoded, size);
     assert_int_equal(quiescence_message_decode(&r, &received), ERR_PROTOCOL);
 }

@@ -36,6 +36,7 @@ static int set_up(void **state)
     consensus.options.env = &env;
     consensus.options.guards = GUARD_ALL;
     consensus.options.node_id = 1;
+    raft_clock_init(&consensus);
     group.consensus = &consensus;
     group.running = true;
     group.libraft = &instance;
@@ -46,6 +47,7 @@ static int set_up(void **state)
     configuration_of_voters(&instance.raft.configuration, ids, 3);
     raft_inbox_init(&group.inbox);
     list_init(&instance.appends);
+    list_init(&instance.ahead);
     return 0;
 }
 
