@@ -168,8 +168,8 @@ static inline const char *record_check(struct reader *r, int32_t index, struct r
 }
 
 int batch_visit_records(const struct batch_header *header, const void *records, size_t size,
-                        struct record_visitor *visitor, struct batch_timestamps *timestamps, char *reason,
-                        size_t reason_size)
+                        struct record_limits limits, struct record_visitor *visitor,
+                        struct batch_timestamps *timestamps, char *reason, size_t reason_size)
 {
     struct batch_timestamps range = {.min_ms = INT64_MAX, .max_ms = INT64_MIN};
     struct record_fields f;
@@ -177,10 +177,24 @@ int batch_visit_records(const struct batch_header *header, const void *records, 
 
     reader_init(&r, records, size);
     for (int32_t i = 0; i < header->record_count; i++) {
+        const unsigned char *start = r.at;
         const char *problem = record_check(&r, i, &f);
         if (problem != NULL) {
             snprintf(reason, reason_size, "record %d of %d %s", i, header->record_count, problem);
             return ERR_INVALID_ARGUMENT;
+        }
+        if (f.header_count > limits.header_count) {
+            snprintf(reason, reason_size,
+                     "record %d has %zu headers, over the limit of %zu; move them into its value", i,
+                     f.header_count, limits.header_count);
+            return ERR_TOO_LARGE;
+        }
+        if ((size_t)(r.at - start) > limits.size) {
+            snprintf(reason, reason_size,
+                     "record %d has %zu bytes after decompression, over the limit of %zu; raise the topic's "
+                     "max.message.bytes above its size",
+                     i, (size_t)(r.at - start), limits.size);
+            return ERR_TOO_LARGE;
         }
         if (visitor != NULL) {
             /* The copy lets the compiler keep `f` in registers. */
@@ -209,7 +223,8 @@ int batch_visit_records(const struct batch_header *header, const void *records, 
 int batch_validate_records(const struct batch_header *header, const void *records, size_t size,
                            struct batch_timestamps *timestamps, char *reason, size_t reason_size)
 {
-    return batch_visit_records(header, records, size, NULL, timestamps, reason, reason_size);
+    return batch_visit_records(header, records, size, (struct record_limits){SIZE_MAX, SIZE_MAX}, NULL,
+                               timestamps, reason, reason_size);
 }
 
 int32_t batch_find_keyless(const void *records, size_t size)

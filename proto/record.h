@@ -21,6 +21,17 @@
 /* The smallest header has two one-byte lengths. The smallest record has a length and six one-byte fields. */
 enum { RECORD_HEADER_MIN_SIZE = 2, RECORD_MIN_SIZE = 7 };
 
+enum {
+    RECORD_HEADERS_MAX = 16 * 1024, /* Limit on the headers of a record that a client produces to a topic. */
+    /* A decoded header takes up to 16 times its encoded size, so readers decode at most this many. Only
+     * records from before the limit have more, even with the headers that queues add. */
+    RECORD_DECODED_HEADERS_MAX = 32 * 1024,
+    RECORD_LAST_HEADERS = 1024, /* Queues append their own headers, which must stay readable. */
+};
+
+/* Stands for the headers of a record that are not decoded. Its value is their encoding, so none is lost. */
+#define RECORD_HEADER_MORE "flotilla-more-headers"
+
 struct record_fields {
     int64_t timestamp_delta;
     int64_t offset_delta;
@@ -96,26 +107,42 @@ static inline bool record_header_read(struct reader *r, struct record_header *h)
     return !r->failed;
 }
 
+/* Reads `count` headers as one RECORD_HEADER_MORE. Returns false if they are malformed. */
+static inline bool record_headers_fold(struct reader *r, size_t count, struct record_header *h)
+{
+    const unsigned char *start = r->at;
+    for (size_t i = 0; i < count; i++)
+        if (!record_header_read(r, h))
+            return false;
+    *h = (struct record_header){RECORD_HEADER_MORE, sizeof RECORD_HEADER_MORE - 1, start,
+                                (size_t)(r->at - start)};
+    return true;
+}
+
 /* Fills in the key, value and headers of `record`. The headers are stored in `*headers`, which grows as
- * needed; the record's size limits their number. Returns false if they are malformed. */
+ * needed, up to RECORD_DECODED_HEADERS_MAX. Returns false if they are malformed. */
 static inline bool record_decode(struct record_fields *f, struct record_header **headers, size_t *capacity,
                                  struct record *record)
 {
-    if (f->header_count > *capacity) {
-        *headers = realloc(*headers, f->header_count * sizeof(**headers));
+    const bool folds = f->header_count > RECORD_DECODED_HEADERS_MAX;
+    const size_t count = folds ? RECORD_DECODED_HEADERS_MAX : f->header_count;
+    const size_t fold_at = folds ? count - RECORD_LAST_HEADERS - 1 : SIZE_MAX;
+    if (count > *capacity) {
+        *headers = realloc(*headers, count * sizeof(**headers));
         if (*headers == NULL)
             abort();
-        *capacity = f->header_count;
+        *capacity = count;
     }
-    for (size_t i = 0; i < f->header_count; i++)
-        if (!record_header_read(&f->headers, &(*headers)[i]))
+    for (size_t i = 0; i < count; i++)
+        if (i == fold_at ? !record_headers_fold(&f->headers, f->header_count - count + 1, &(*headers)[i])
+                         : !record_header_read(&f->headers, &(*headers)[i]))
             return false;
     record->key = f->key;
     record->key_size = f->key_size;
     record->value = f->value;
     record->value_size = f->value_size;
     record->headers = *headers;
-    record->header_count = f->header_count;
+    record->header_count = count;
     return reader_left(&f->headers) == 0;
 }
 
@@ -124,10 +151,15 @@ struct record_visitor {
     void (*visit)(struct record_visitor *visitor, uint32_t index, const struct record_fields *record);
 };
 
+struct record_limits {
+    size_t header_count;
+    size_t size; /* In bytes, without compression. */
+};
+
 /* Works like batch_validate_records, and passes each well-formed record, without its headers, to `visitor`
- * unless that is NULL. */
+ * unless that is NULL. Returns ERR_TOO_LARGE and a reason for a record that exceeds `limits`. */
 int batch_visit_records(const struct batch_header *header, const void *records, size_t size,
-                        struct record_visitor *visitor, struct batch_timestamps *timestamps, char *reason,
-                        size_t reason_size);
+                        struct record_limits limits, struct record_visitor *visitor,
+                        struct batch_timestamps *timestamps, char *reason, size_t reason_size);
 
 #endif

@@ -2,6 +2,7 @@
 #ifndef SCHEMA_JSON_TEXT_H
 #define SCHEMA_JSON_TEXT_H
 
+#include <stdbool.h>
 #include <stddef.h>
 
 /* Bytes that jansson 2.14 takes from glibc's allocator, with the spare room of its tables. */
@@ -37,6 +38,13 @@ static inline size_t json_text_memory(const char *text, size_t size)
             bytes += PARSED_ENTRY_BYTES;
     }
     return bytes;
+}
+
+/* Returns true if parsing the bytes as JSON could take more than `max_bytes`. */
+static inline bool json_text_exceeds(const void *text, size_t size, size_t max_bytes)
+{
+    return size > max_bytes / (PARSED_OBJECT_BYTES + 1) &&
+           json_text_memory((const char *)text, size) > max_bytes;
 }
 
 #endif

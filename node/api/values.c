@@ -48,13 +48,23 @@ json_t *value_of_ids(const uint32_t *ids, size_t count)
     return list;
 }
 
-/* Bytes with a zero count as binary, because many JSON parsers reject it. */
+/* Bytes with a zero count as binary, because many JSON parsers reject it. So does much data that is full of
+ * control characters, each of which would take six bytes. */
+static bool is_binary(const unsigned char *data, size_t size)
+{
+    enum { LARGE_BYTES = 64 * 1024, ESCAPE_BYTES = 6 };
+    size_t controls = 0;
+    for (size_t i = 0; size > LARGE_BYTES && i < size; i++)
+        controls += data[i] < ' ' && data[i] != '\n' && data[i] != '\r' && data[i] != '\t';
+    return controls > size / ESCAPE_BYTES || memchr(data, 0, size) != NULL;
+}
+
 static void set_bytes(json_t *object, const char *name, const void *data, size_t size)
 {
     char member[32];
     if (data == NULL)
         return;
-    if (memchr(data, 0, size) == NULL && json_object_set_new(object, name, json_stringn(data, size)) == 0)
+    if (!is_binary(data, size) && json_object_set_new(object, name, json_stringn(data, size)) == 0)
         return;
     char *text = memory_alloc(BASE64_TEXT_SIZE(size));
     base64_encode(data, size, text);

@@ -1,10 +1,11 @@
 /* Collects the gauges that the modules keep of their own memory into one family, beside their limits. */
 #include "node/app/memory_metrics.h"
+#include "node/env/decode_pool.h"
 #include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { PARTS = 11 };
+enum { PARTS = 13 };
 
 struct part {
     const char *name;
@@ -20,7 +21,7 @@ struct part_metrics {
 
 struct memory_metrics {
     uint64_t budget_bytes;
-    struct metric budget;
+    struct metric budget, decoding, large_decodes;
     struct part_metrics parts[PARTS];
 };
 
@@ -35,6 +36,11 @@ static double read_used(void *data)
     return metrics_gauge_sum(p->registry, p->part.gauge);
 }
 
+static double read_decoding(void *env)
+{
+    return (double)decode_pool_reserved_bytes(env);
+}
+
 static void add_part(struct metrics *registry, struct part_metrics *p, struct part part)
 {
     char labels[64];
@@ -47,7 +53,8 @@ static void add_part(struct metrics *registry, struct part_metrics *p, struct pa
                       "Memory in use, by part of memory-bytes.", labels, read_used, p);
 }
 
-struct memory_metrics *memory_metrics_create(struct metrics *registry, const struct node_config *c)
+struct memory_metrics *memory_metrics_create(struct env *env, struct metrics *registry,
+                                             const struct node_config *c)
 {
     const struct part parts[PARTS] = {
         {"log_cache", c->log_cache_bytes, "flotilla_log_cache_bytes"},
@@ -60,12 +67,20 @@ struct memory_metrics *memory_metrics_create(struct metrics *registry, const str
         {"transient_queues", c->queue_transient_bytes, "flotilla_queue_transient_bytes"},
         {"queue_publishes", c->queue_publish_bytes, "flotilla_queue_publish_bytes"},
         {"queue_deliveries", c->queue_delivery_bytes, "flotilla_queue_buffered_bytes"},
+        {"decoding", c->decoding_bytes, "flotilla_decode_reserved_bytes"},
+        {"schemas", c->schema_cache_bytes, "flotilla_schema_cache_bytes"},
         {"fetch_sessions", c->fetch_sessions_bytes, "flotilla_kafka_fetch_sessions_bytes"},
     };
     struct memory_metrics *m = memory_zalloc(sizeof(*m));
     m->budget_bytes = c->memory_bytes;
     metrics_add_gauge(registry, &m->budget, "flotilla_memory_budget_bytes", "The setting memory-bytes.", "",
                       read_bytes, &m->budget_bytes);
+    metrics_add_gauge(registry, &m->decoding, "flotilla_decode_reserved_bytes",
+                      "Memory reserved by the jobs that decompress batches or parse values.", "",
+                      read_decoding, env);
+    metrics_add_counter(registry, &m->large_decodes, "flotilla_decode_large_jobs_total",
+                        "Jobs whose data expanded so far that they had to take turns.", "",
+                        decode_pool_large_jobs(env));
     for (unsigned i = 0; i < PARTS; i++)
         add_part(registry, &m->parts[i], parts[i]);
     return m;
@@ -74,6 +89,8 @@ struct memory_metrics *memory_metrics_create(struct metrics *registry, const str
 void memory_metrics_destroy(struct memory_metrics *m)
 {
     metrics_remove(&m->budget);
+    metrics_remove(&m->decoding);
+    metrics_remove(&m->large_decodes);
     for (unsigned i = 0; i < PARTS; i++) {
         metrics_remove(&m->parts[i].limit);
         metrics_remove(&m->parts[i].used);

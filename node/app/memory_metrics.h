@@ -5,10 +5,12 @@
 #include "node/base/metrics.h"
 #include "node/config/config.h"
 
+struct env;
 struct memory_metrics;
 
 /* Registers the metrics. `registry` and `config` must outlive the result. */
-struct memory_metrics *memory_metrics_create(struct metrics *registry, const struct node_config *config);
+struct memory_metrics *memory_metrics_create(struct env *env, struct metrics *registry,
+                                             const struct node_config *config);
 void memory_metrics_destroy(struct memory_metrics *m);
 
 #endif

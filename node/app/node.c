@@ -5,6 +5,7 @@
 #include "node/app/node_internal.h"
 #include "node/config/identify.h"
 #include "node/config/memory_budget.h"
+#include "node/env/decode_pool.h"
 #include "node/env/limits.h"
 #include "node/env/watchdog.h"
 #include "node/queue/host.h"
@@ -809,6 +810,7 @@ static struct node *create(struct env *env, const struct node_config *config)
     n->env = env;
     n->config = *config;
     memory_budget_divide(&n->config, env_memory_bytes(env));
+    decode_pool_set_share(env, n->config.decoding_bytes);
     metrics_init(&n->metrics);
     return n;
 }

@@ -232,7 +232,7 @@ void node_metrics_add(struct node *n)
                       "1 if the setting insecure allows ports that are open to the network.", "",
                       read_insecure, n);
     add_resources(n, m);
-    m->memory = memory_metrics_create(&n->metrics, &n->config);
+    m->memory = memory_metrics_create(n->env, &n->metrics, &n->config);
     add_flusher(n, m);
     add_wal(n, m->wal);
     add_guards(n, m);

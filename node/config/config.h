@@ -178,6 +178,9 @@ struct node_config {
     uint64_t queue_transient_bytes;    /* Messages of transient queues. */
     uint64_t queue_publish_bytes;      /* Published messages that are not confirmed yet. */
     uint64_t queue_delivery_bytes;     /* Leased messages that wait for their consumers. */
+    uint64_t decoding_bytes;           /* Batches that workers decompress, and values that they parse. */
+    uint64_t schema_cache_bytes;       /* Compiled schemas. */
+    uint64_t subscriptions_bytes;      /* Subscriptions, consumers and channels of connections. */
     uint64_t fetch_sessions_bytes;
     uint64_t produce_bytes; /* Uncommitted batches. */
     /* These limits are derived too, but apply to each partition or peer. */

@@ -25,8 +25,9 @@ void memory_budget_divide(struct node_config *c, uint64_t host_bytes)
     derive(&c->memory_bytes, memory_budget_default(host_bytes));
     const uint64_t total = c->memory_bytes;
 
-    /* These shares add up to 57/64. The rest is for the state of replicas and connections, and for malloc. */
-    derive(&c->log_cache_bytes, total / 4);
+    /* These shares add up to 63/64. The state of replicas uses what they leave, because they are never all
+     * full. */
+    derive(&c->log_cache_bytes, total / 16 * 3);
     derive(&c->entry_memory_total_bytes, total / 8);
     derive(&c->clients_bytes, total / 8);
     derive(&c->requests_bytes, total / 16);
@@ -34,6 +35,9 @@ void memory_budget_divide(struct node_config *c, uint64_t host_bytes)
     derive(&c->cleaner_memory_bytes, total / 16);
     derive(&c->queue_cache_bytes, total / 16);
     derive(&c->queue_transient_bytes, total / 16);
+    derive(&c->decoding_bytes, total / 16);
+    derive(&c->subscriptions_bytes, total / 16);
+    derive(&c->schema_cache_bytes, total / 32);
     derive(&c->queue_publish_bytes, total / 32);
     derive(&c->queue_delivery_bytes, total / 32);
     derive(&c->fetch_sessions_bytes, total / 64);

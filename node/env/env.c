@@ -17,6 +17,7 @@ void env_init(struct env *env, const struct env_ops *ops)
     list_init(&env->deferred);
     env->pacer = (struct pacer){0};
     memset(env->costly_jobs, 0, sizeof(env->costly_jobs));
+    decode_pool_init(&env->decode_pool);
     env->activity = NULL;
     env->sabotage = SABOTAGE_NONE;
     env->small_limits = 0;

@@ -4,6 +4,7 @@
 #ifndef ENV_ENV_OPS_H
 #define ENV_ENV_OPS_H
 
+#include "node/env/decode_pool.h"
 #include "node/env/env.h"
 #include "node/env/limits.h"
 #include "node/env/sabotage.h"
@@ -63,6 +64,7 @@ struct env {
     unsigned small_limits;
     unsigned extra_feature_levels; /* Lets a test imitate a newer binary; otherwise 0. */
     uint64_t limits_exceeded[SCALED_LIMITS];
+    struct decode_pool decode_pool;
 };
 
 void env_init(struct env *env, const struct env_ops *ops);

@@ -22,7 +22,8 @@
     X(OPEN_MESSAGES, "queue_states_full")                                                                    \
     X(LOOP_WORK, "work_turns")                                                                               \
     X(KEY_MAP, "key_maps_full")                                                                              \
-    X(TRACE_BLOCK, "trace_blocks_filled")
+    X(TRACE_BLOCK, "trace_blocks_filled")                                                                    \
+    X(DECODE_JOB, "large_decode_jobs")
 
 enum scaled_limit {
 #define X(name, text) SCALED_LIMIT_##name,

@@ -1,7 +1,7 @@
 /* Validates produced batches in order, on the event loop or on worker threads (see produce_queue.h). */
 #include "node/partition/internal.h"
 
-#include "node/env/compute.h"
+#include "node/env/decode_pool.h"
 #include "node/env/limits.h"
 #include "node/partition/record_check.h"
 #include "proto/util/memory.h"
@@ -33,7 +33,7 @@ enum need { NEEDS_NOTHING, NEEDS_WORKER, NEEDS_RESUMPTION };
 /* A worker job that validates a partition's first batch. The worker accesses only `batch` and the fields
  * after it. */
 struct job {
-    struct env_work work;
+    struct decode_job work;
     struct partition *partition;
     struct slice batch; /* Borrowed from the request, which holds the reference. */
     struct validation_options options;
@@ -120,6 +120,7 @@ static struct validation_options options_of(const struct partition *p, const str
                                        .now_ms = partition_time_ms(p),
                                        .clock_trusted = partition_clock_trusted(p),
                                        .effort_bytes = effort_bytes,
+                                       .is_from_client = req->is_from_client,
                                        .visitor = req->check != NULL ? &req->check->visitor : NULL};
 }
 
@@ -260,13 +261,15 @@ static void resume(void *data)
     start_workers(b);
 }
 
-static void job_work(struct env_work *work)
+static void job_work(struct decode_job *work)
 {
     struct job *job = container_of(work, struct job, work);
+    job->options.memory_bytes = work->max_bytes != SIZE_MAX ? work->max_bytes : 0;
     job->status = validation_run(&job->validation, &job->batch, &job->options);
+    work->needs_more = job->status == VALIDATION_GAVE_UP;
 }
 
-static void job_done(struct env_work *work)
+static void job_done(struct decode_job *work)
 {
     struct job *job = container_of(work, struct job, work);
     struct partition *p = job->partition;
@@ -306,7 +309,7 @@ static void start_job(struct partition *p)
     list_push(&b->workers.running, &p->produce_queue.node);
     b->workers.busy++;
     env_limit_exceeded(b->env, SCALED_LIMIT_INLINE_VALIDATION);
-    env_compute(b->env, &job->work, job_work, job_done);
+    decode_job_start(b->env, &job->work, job_work, job_done);
 }
 
 static bool topic_has_worker(struct produce_workers *w, const char *topic)

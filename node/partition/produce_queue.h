@@ -2,7 +2,7 @@
  *
  * A batch that is cheap to validate is handled on the event loop, inside partition_produce. An expensive
  * batch goes to a worker thread, and later batches of the same partition wait behind it. Each partition uses
- * at most one worker at a time, and the node uses a fixed number, which limits the memory for decompression.
+ * at most one worker at a time, and the node uses a fixed number. decode_pool.h limits their memory.
  * Partitions get workers in round-robin order, but the record checks of one topic never get all of them.
  *
  * This header is private to the partition module. Call its functions only on the event loop. */

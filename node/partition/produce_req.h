@@ -35,6 +35,9 @@ struct produce_req {
     /* Set instead of the two fields above if the node writes for a producer, after
      * partition_join_transaction. The batch has no sequence, and is never held for a verification. */
     bool is_joined;
+    /* Set if a client has encoded the records, which are then limited in their size and headers. The queue
+     * router limits its messages itself, and a queue must be able to append what it holds. */
+    bool is_from_client;
     /* NULL, or a check (record_check.h) that lives until the callback. Its error does not apply to a retry of
      * a batch that the partition already has. */
     struct record_check *check;

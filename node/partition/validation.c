@@ -3,9 +3,12 @@
 
 #include "proto/codec.h"
 #include "proto/error.h"
+#include "proto/queue/message.h"
+#include "schema/json_text.h"
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <sys/param.h>
 
 /* The uncompressed records of a batch. */
 struct records {
@@ -48,15 +51,17 @@ static int check_header(struct validation *v, const struct slice *batch, const s
     return status;
 }
 
-static int decompress(struct validation *v, struct records *records, size_t effort_bytes)
+static int decompress(struct validation *v, struct records *records, const struct validation_options *options)
 {
+    const size_t effort_bytes = options->effort_bytes != 0 ? options->effort_bytes : options->memory_bytes;
+    const bool may_give_up = effort_bytes != 0 && effort_bytes < BATCH_MAX_SIZE;
     enum batch_codec codec = batch_codec_of(&v->header);
-    int status = codec_decompress(codec, records->data, records->size,
-                                  effort_bytes != 0 ? effort_bytes : BATCH_MAX_SIZE, &records->decompressed,
-                                  &records->portable);
+    int status =
+        codec_decompress(codec, records->data, records->size, may_give_up ? effort_bytes : BATCH_MAX_SIZE,
+                         &records->decompressed, &records->portable);
     records->data = records->decompressed.data;
     records->size = v->decompressed_bytes = records->decompressed.size;
-    if (status == ERR_TOO_LARGE && effort_bytes != 0)
+    if (status == ERR_TOO_LARGE && may_give_up)
         return VALIDATION_GAVE_UP;
     if (status == ERR_TOO_LARGE)
         return reject(v, status, "the records exceed %d bytes after decompression; send smaller batches",
@@ -151,12 +156,37 @@ static int recompress(struct validation *v, const struct records *records, enum 
     return status;
 }
 
+/* Every reader of a queue or of the HTTP API holds a complete record, and may convert it. Compression must
+ * therefore not admit larger records than queues accept, unless the topic asks for them. */
+static struct record_limits limits_of(const struct validation_options *options)
+{
+    if (!options->is_from_client)
+        return (struct record_limits){SIZE_MAX, SIZE_MAX};
+    return (struct record_limits){RECORD_HEADERS_MAX, MAX(options->config.max_message_bytes,
+                                                          MESSAGE_BODY_MAX + MESSAGE_HEADER_BYTES_MAX)};
+}
+
+static bool parsing_exceeds(const struct records *records, size_t max_bytes)
+{
+    struct record_fields f;
+    struct reader r;
+    reader_init(&r, records->data, records->size);
+    while (reader_left(&r) > 0 && record_read(&r, &f))
+        if (json_text_exceeds(f.key, f.key_size, max_bytes) ||
+            json_text_exceeds(f.value, f.value_size, max_bytes))
+            return true;
+    return false;
+}
+
 static int check_and_convert(struct validation *v, const struct slice *batch, const struct records *records,
                              enum batch_codec codec, const struct validation_options *options)
 {
     struct batch_timestamps timestamps;
-    int status = batch_visit_records(&v->header, records->data, records->size, options->visitor, &timestamps,
-                                     v->reason, sizeof v->reason);
+    if (options->visitor != NULL && options->memory_bytes != 0 &&
+        parsing_exceeds(records, options->memory_bytes))
+        return VALIDATION_GAVE_UP;
+    int status = batch_visit_records(&v->header, records->data, records->size, limits_of(options),
+                                     options->visitor, &timestamps, v->reason, sizeof v->reason);
     if (status == 0)
         status = check_keys(v, records, &options->config);
     if (status != 0)
@@ -190,7 +220,7 @@ int validation_run(struct validation *v, const struct slice *batch, const struct
     struct records records = {
         .data = batch->data + BATCH_HEADER_SIZE, .size = batch->size - BATCH_HEADER_SIZE, .portable = true};
     if (sent != BATCH_NONE)
-        status = decompress(v, &records, options->effort_bytes);
+        status = decompress(v, &records, options);
     if (status == 0)
         status = check_and_convert(v, batch, &records, stored, options);
     bytes_close(&records.decompressed);

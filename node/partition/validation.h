@@ -23,6 +23,10 @@ struct validation_options {
     /* If this is nonzero, validation returns VALIDATION_GAVE_UP instead of decompressing more than this many
      * bytes or compressing anything. */
     size_t effort_bytes;
+    /* If this is nonzero, validation returns VALIDATION_GAVE_UP if the decompressed records, or a key or
+     * value that the visitor parses, could need more memory. */
+    size_t memory_bytes;
+    bool is_from_client;            /* See struct produce_req. */
     struct record_visitor *visitor; /* May be NULL. */
 };
 
@@ -43,7 +47,8 @@ struct validation {
  *   ERR_CORRUPT            the length or the CRC is wrong
  *   ERR_INVALID_ARGUMENT   the batch is intact, but its header, compressed stream or records are invalid,
  *                          or the topic is compacted and a record has no key
- *   ERR_TOO_LARGE          it exceeds max.message.bytes as sent or as stored, or BATCH_MAX_SIZE uncompressed
+ *   ERR_TOO_LARGE          it exceeds max.message.bytes as sent or as stored, or BATCH_MAX_SIZE uncompressed,
+ *                          or a client's record has too many headers or bytes
  *   ERR_INVALID_TIMESTAMP  a record is outside message.timestamp.{before,after}.max.ms
  *   ERR_OUT_OF_MEMORY      a codec could not allocate its state */
 int validation_run(struct validation *v, const struct slice *batch, const struct validation_options *options);

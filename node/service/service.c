@@ -35,7 +35,7 @@ void service_init(struct service *s)
     s->authorizer = authorizer_create(s);
     logins_open(s);
     s->queue_definitions = queue_definitions_create();
-    s->schema_compiler = schema_compiler_create(s->metrics, SCHEMA_CACHE_BYTES);
+    s->schema_compiler = schema_compiler_create(s->metrics, s->config->schema_cache_bytes);
     s->contracts = contracts_create(s);
     s->decoder = decoder_create(s);
     s->registry = registry_create(s);

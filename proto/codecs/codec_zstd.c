@@ -1,6 +1,8 @@
 /* The Zstandard codec, based on libzstd. */
 #include "proto/codecs/codec_internal.h"
 #include "proto/error.h"
+#include <sys/param.h>
+#include <zstd_errors.h>
 
 enum {
     /* Higher levels would use windows of up to 128 MiB, and tables of several times that size. Their window
@@ -36,53 +38,37 @@ int zstd_frame_compress(ZSTD_CCtx **context, int level, const void *data, size_t
     return 0;
 }
 
-/* Decompresses one chunk. Returns 1 when the input is consumed and the last frame is complete, 0 if more
- * remains, or an error. */
-static int zstd_step(ZSTD_DCtx *context, ZSTD_inBuffer *in, struct codec_output *o)
+/* Returns the size of the first buffer. The declared size is trusted only if it is small or plausible for the
+ * size of the input. */
+static size_t zstd_first_capacity(const void *data, size_t size)
 {
-    unsigned char *at;
-    unsigned char probe; /* Detects whether more output follows once the limit is reached. */
-    size_t available = codec_output_reserve(o, in->size - in->pos, &at);
-    ZSTD_outBuffer chunk = {available > 0 ? at : &probe, available > 0 ? available : 1, 0};
-    size_t before = in->pos;
-
-    size_t hint = ZSTD_decompressStream(context, &chunk, in);
-    if (ZSTD_isError(hint))
-        return ERR_CORRUPT;
-    if (available == 0 && chunk.pos > 0)
-        return ERR_TOO_LARGE;
-    if (available > 0)
-        codec_output_advance(o, chunk.pos);
-    if (hint == 0 && in->pos == in->size)
-        return 1;
-    return in->pos == before && chunk.pos == 0 ? ERR_CORRUPT : 0;
-}
-
-static int zstd_decompress_stream(ZSTD_DCtx *context, const void *data, size_t size, struct codec_output *o)
-{
-    ZSTD_inBuffer in = {data, size, 0};
-    int rc;
-
-    do {
-        rc = zstd_step(context, &in, o);
-    } while (rc == 0);
-    return rc > 0 ? 0 : rc;
-}
-
-/* Returns true if the input is one frame that declares its size, so it can be decompressed directly into the
- * output without a window buffer. The declared size is trusted only if it is small or plausible for the size
- * of the input. */
-static bool zstd_one_shot_size(const void *data, size_t size, size_t max_size, size_t *content_size)
-{
-    enum { SMALL = 1024 * 1024, PLAUSIBLE_RATIO = 64 };
+    enum { SMALL = 1024 * 1024, PLAUSIBLE_RATIO = 64, USUAL_RATIO = 16, MIN_BYTES = 64 * 1024 };
     unsigned long long claimed = ZSTD_getFrameContentSize(data, size);
 
-    if (claimed == ZSTD_CONTENTSIZE_UNKNOWN || claimed == ZSTD_CONTENTSIZE_ERROR || claimed > max_size)
-        return false;
-    if (claimed > SMALL && claimed / PLAUSIBLE_RATIO > size)
-        return false;
-    *content_size = (size_t)claimed;
-    return ZSTD_findFrameCompressedSize(data, size) == size;
+    if (claimed < ZSTD_CONTENTSIZE_ERROR && (claimed <= SMALL || claimed / PLAUSIBLE_RATIO <= size))
+        return (size_t)claimed;
+    return MAX(MIN_BYTES, size * USUAL_RATIO);
+}
+
+/* Decompresses directly into the output, and starts again if that is too small. The streaming decoder would
+ * also allocate the window that the input declares, of up to 128 MiB. */
+static int zstd_decompress(ZSTD_DCtx *context, const void *data, size_t size, struct codec_output *o)
+{
+    enum { GROWTH = 8 };
+    for (size_t capacity = zstd_first_capacity(data, size);; capacity = (capacity + 1) * GROWTH) {
+        capacity = MIN(capacity, o->left);
+        bytes_reserve(o->out, MAX(capacity, 1)); /* This avoids NULL for an empty frame. */
+        size_t n = ZSTD_decompressDCtx(context, o->out->data + o->out->size, capacity, data, size);
+        if (!ZSTD_isError(n)) {
+            codec_output_advance(o, n);
+            return 0;
+        }
+        /* The most compact block has four bytes, so a larger output means that the frame lies. */
+        if (ZSTD_getErrorCode(n) != ZSTD_error_dstSize_tooSmall || capacity / (ZSTD_BLOCKSIZE_MAX / 4) > size)
+            return ERR_CORRUPT;
+        if (capacity == o->left)
+            return ERR_TOO_LARGE;
+    }
 }
 
 /* Returns true for exactly one standard frame that clients can decode with their default limits.
@@ -105,22 +91,11 @@ int zstd_frame_decompress(const void *data, size_t size, struct codec_output *o)
 {
     struct bytes *out = o->out;
     size_t start = out->size;
-    size_t content_size;
-    int rc = 0;
     ZSTD_DCtx *context = ZSTD_createDCtx();
     if (context == NULL)
         return ERR_OUT_OF_MEMORY;
 
-    if (zstd_one_shot_size(data, size, o->left, &content_size)) {
-        bytes_reserve(out, content_size + 1); /* The extra byte avoids NULL for an empty frame. */
-        size_t n = ZSTD_decompressDCtx(context, out->data + out->size, content_size, data, size);
-        if (ZSTD_isError(n))
-            rc = ERR_CORRUPT;
-        else
-            codec_output_advance(o, n);
-    } else {
-        rc = zstd_decompress_stream(context, data, size, o);
-    }
+    int rc = size > 0 ? zstd_decompress(context, data, size, o) : ERR_CORRUPT;
     ZSTD_freeDCtx(context);
     o->portable = rc == 0 && zstd_is_portable(data, size, out->size - start);
     return rc;

@@ -12,7 +12,7 @@ static bool admit(struct jschema_task *task, const char *text, size_t size)
 {
     if (!jschema_spend(task, NULL, 2 + size / 8))
         return false;
-    if (size > PARSED_BYTES_MAX / PARSED_OBJECT_BYTES && json_text_memory(text, size) > PARSED_BYTES_MAX)
+    if (json_text_exceeds(text, size, PARSED_BYTES_MAX))
         return jschema_fail(task, ERR_TOO_LARGE, NULL,
                             "the JSON needs more than %d MiB of memory; send fewer values at a time",
                             PARSED_BYTES_MAX >> 20);

@@ -290,8 +290,9 @@ static unsigned small_limits(const struct run_options *o)
     const unsigned key_map = 1u << SCALED_LIMIT_KEY_MAP, chunk = 1u << SCALED_LIMIT_CATCHUP_CHUNK;
     const unsigned trace = 1u << SCALED_LIMIT_TRACE_BLOCK;
     const unsigned of_workloads =
-        (unsigned)(mixed >> 8) & ((has_queues(o) ? all & ~others & ~key_map & ~trace : 0) |
-                                  (has_compaction(o) ? key_map | chunk | trace : 0));
+        (unsigned)(mixed >> 8) &
+        ((has_queues(o) ? all & ~others & ~key_map & ~trace : 0) |
+         (has_compaction(o) ? key_map | chunk | trace | 1u << SCALED_LIMIT_DECODE_JOB : 0));
     if (o->sabotage != SABOTAGE_NONE || o->guards_off != 0)
         return of_workloads;
     return of_workloads | (mixed % 8 == 0  ? all

@@ -4,6 +4,8 @@
 
 #include <stddef.h>
 
+enum { JSON_ARGUMENT_VALUES_MAX = 65536 }; /* Limit on the arguments of an operation of the API. */
+
 /* Returns an upper limit on the number of nested values. */
 size_t json_count_values(const unsigned char *text, size_t size);
 

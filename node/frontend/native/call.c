@@ -10,7 +10,6 @@
 #include <string.h>
 
 enum {
-    VALUES_MAX = 65536,
     VALUE_BYTES = 128,          /* The approximate memory of a parsed value. */
     CHANGE_RESULT_BYTES = 4096, /* Changes have small results. */
 };
@@ -88,8 +87,9 @@ static json_t *parse_arguments(struct request *r, const struct api_operation *op
                                char reason[SCHEMA_REASON_SIZE])
 {
     size_t size = strlen(text), values = json_count_values((const unsigned char *)text, size);
-    if (values > VALUES_MAX) {
-        snprintf(reason, SCHEMA_REASON_SIZE, "the arguments may have at most %d values", VALUES_MAX);
+    if (values > JSON_ARGUMENT_VALUES_MAX) {
+        snprintf(reason, SCHEMA_REASON_SIZE, "the arguments may have at most %d values",
+                 JSON_ARGUMENT_VALUES_MAX);
         return NULL;
     }
     json_t *arguments = size > 0 ? json_loadb(text, size, JSON_REJECT_DUPLICATES, NULL) : json_object();

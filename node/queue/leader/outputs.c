@@ -212,8 +212,25 @@ void outputs_close(struct outputs *outputs)
     }
 }
 
+/* Copies the records that are a small part of their buffer. They count only with their own size, and would
+ * keep a decompressed batch in memory after the cache has evicted it. */
+static void release_large_buffers(struct output *o)
+{
+    enum { LARGE_BYTES = 64 * 1024, PIN_FACTOR = 8 };
+    struct slice *slices = (struct slice *)o->slices.data;
+    for (size_t i = 0; i < COUNT_OF(o->slices, struct slice); i++) {
+        size_t capacity = slices[i].owner != NULL ? slices[i].owner->capacity : 0;
+        if (capacity < LARGE_BYTES || slices[i].size >= capacity / PIN_FACTOR)
+            continue;
+        struct slice copy = slice_copy(slices[i].data, slices[i].size);
+        slice_unref(&slices[i]);
+        slices[i] = copy;
+    }
+}
+
 void outputs_push(struct outputs *outputs, struct output *o)
 {
+    release_large_buffers(o);
     o->entry = plan_position(outputs->plan);
     if (o->kind == FLOTILLA__QUEUE_FRAME__BODY_DELIVER &&
         env_sabotaged(outputs->log->env, SABOTAGE_LEASE_UNCOMMITTED))

@@ -102,6 +102,7 @@ void mover_stop(struct mover *m)
     env_timer_stop(m->log->env, &m->timer);
     move_route_stop(m);
     move_table_clear(&m->ahead);
+    env_task_cancel(m->log->env, &m->release_letter);
     letter_close(&m->letter);
 }
 
@@ -130,8 +131,14 @@ void mover_finish(struct mover *m, struct move_key key, enum move_result result)
     }
 }
 
+static void on_release_letter(struct env_task *task)
+{
+    letter_close(&container_of(task, struct mover, release_letter)->letter);
+}
+
 int mover_compose(struct mover *m, struct letter_input input)
 {
+    enum { KEPT_HEADERS_MAX = 256 }; /* Each log has a mover, so none may keep a large array. */
     struct cached_record cached;
     int status = record_cache_get(m->records, input.departure->offset + input.departure->carried_by, &cached);
     if (status != 0)
@@ -142,6 +149,8 @@ int mover_compose(struct mover *m, struct letter_input input)
     input.record = &record;
     input.source_log_id = m->log->id;
     letter_compose(&m->letter, &input);
+    if (record.header_count > KEPT_HEADERS_MAX)
+        env_defer(m->log->env, &m->release_letter, on_release_letter);
     return 0;
 }
 

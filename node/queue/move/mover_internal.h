@@ -38,6 +38,7 @@ struct mover {
     struct env_timer timer;       /* Runs while a message is moving. */
     uint64_t cleanup_ms;          /* When to check again for deleted logs. */
     uint64_t sequence_base;       /* The sequence numbers of this term's legs are above it. */
+    struct env_task release_letter;
     struct letter letter;
 
     struct sweep *sweeps;   /* See move_route.c. */

@@ -2,7 +2,7 @@
 #include "node/queue/records/log_scan.h"
 
 #include "node/base/assert.h"
-#include "node/env/compute.h"
+#include "node/env/decode_pool.h"
 #include "node/queue/log/batch_walk.h"
 #include "proto/codec.h"
 #include "proto/util/memory.h"
@@ -15,7 +15,7 @@ enum {
 };
 
 struct scan_job {
-    struct env_work work;
+    struct decode_job work;
     struct log_scan *scan; /* NULL if the scan was stopped. */
     struct bytes out;      /* The batches without compression. */
     unsigned count;
@@ -46,12 +46,13 @@ static void deliver(struct log_scan *scan, const struct slice *slices, unsigned 
         env_timer_start(scan->log->env, &scan->retry, RETRY_MS * UINT64_C(1000000), on_retry);
 }
 
-static int append_decompressed(struct bytes *out, struct batch_header header, const struct slice *batch)
+static int append_decompressed(struct bytes *out, struct batch_header header, const struct slice *batch,
+                               size_t max_bytes)
 {
     size_t start = out->size;
     bytes_extend(out, BATCH_HEADER_SIZE);
     int status = codec_decompress(batch_codec_of(&header), batch->data + BATCH_HEADER_SIZE,
-                                  batch->size - BATCH_HEADER_SIZE, BATCH_MAX_SIZE, out, NULL);
+                                  batch->size - BATCH_HEADER_SIZE, max_bytes, out, NULL);
     if (status != 0) {
         out->size = start;
         return status;
@@ -62,22 +63,28 @@ static int append_decompressed(struct bytes *out, struct batch_header header, co
     return 0;
 }
 
-static void decompress(struct env_work *work)
+static void decompress(struct decode_job *work)
 {
     struct scan_job *job = container_of(work, struct scan_job, work);
     struct batch_walk walk = {.slices = job->slices, .count = job->count};
     struct batch_header header;
-    for (struct slice batch; job->out.size < DECOMPRESSED_BYTES && batch_walk_next(&walk, &header, &batch);) {
+    const size_t max_bytes = decode_job_limit(work, BATCH_MAX_SIZE);
+    const size_t step_bytes = decode_job_limit(work, DECOMPRESSED_BYTES);
+    for (struct slice batch; job->out.size < step_bytes && batch_walk_next(&walk, &header, &batch);) {
         bool is_compressed = batch_codec_of(&header) != BATCH_NONE;
-        int status = is_compressed ? append_decompressed(&job->out, header, &batch) : 0;
-        if (status == ERR_OUT_OF_MEMORY)
+        int status = is_compressed ? append_decompressed(&job->out, header, &batch, max_bytes) : 0;
+        if (status == ERR_OUT_OF_MEMORY || (status == ERR_TOO_LARGE && job->out.size > 0))
+            return; /* The next step begins with this batch. */
+        if (decode_job_exceeded(work, status)) {
+            bytes_close(&job->out);
             return;
+        }
         if (!is_compressed || status != 0)
             bytes_append(&job->out, batch.data, batch.size);
     }
 }
 
-static void on_decompressed(struct env_work *work)
+static void on_decompressed(struct decode_job *work)
 {
     struct scan_job *job = container_of(work, struct scan_job, work);
     for (unsigned i = 0; i < job->count; i++)
@@ -115,7 +122,7 @@ static void on_read(struct queue_read *read, int status, const struct slice *sli
     for (unsigned i = 0; i < count; i++)
         job->slices[i] = slice_ref(slices[i]);
     scan->job = job;
-    env_compute(scan->log->env, &job->work, decompress, on_decompressed);
+    decode_job_start(scan->log->env, &job->work, decompress, on_decompressed);
 }
 
 void log_scan_step(struct log_scan *scan, int64_t offset, bool is_background)

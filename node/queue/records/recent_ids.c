@@ -151,6 +151,7 @@ static bool next_id(struct recent_ids *ids, struct recent_id *id)
         crypto_shorthash_siphashx24((unsigned char *)id->hash, header->value, header->value_size, ids->key);
         return true;
     }
+    run_reader_close(&ids->reader); /* Its array of headers can be large. */
     return false;
 }
 

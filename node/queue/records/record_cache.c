@@ -7,7 +7,7 @@
 #include "node/queue/records/record_cache.h"
 
 #include "node/base/assert.h"
-#include "node/env/compute.h"
+#include "node/env/decode_pool.h"
 #include "node/queue/log/batch_walk.h"
 #include "node/queue/records/batch_view.h"
 #include "proto/codec.h"
@@ -23,6 +23,7 @@ enum {
     NEARBY_RECORDS = 64,   /* A pending read probably returns this many records. */
     DECOMPRESSIONS_MAX = 2,
     RETRY_MS = 100,
+    KEPT_HEADERS_MAX = 256,    /* A larger array of decoded headers is freed after its use. */
     BATCH_OVERHEAD_BYTES = 96, /* The tree node and the heap's own headers. */
 };
 
@@ -44,7 +45,7 @@ struct cached_batch {
 };
 
 struct decompression {
-    struct env_work job;
+    struct decode_job job;
     struct cached_batch *batch; /* NULL if the batch was evicted meanwhile. */
     enum batch_codec codec;
     struct slice input;
@@ -169,6 +170,7 @@ static void on_evict(struct env_task *task)
     unsigned decompressions = cache->decompressions;
     evict_below(cache, cache->released_offset);
     cache->released_offset = 0;
+    run_reader_close(&cache->reader);
     /* The most recently used batch stays. If it exceeds the budget, each record would otherwise load it
      * again. */
     while (budget->used_bytes > budget->limit_bytes &&
@@ -317,18 +319,20 @@ static void start_read(struct record_cache *cache, int64_t offset)
     cache->log->ops->read(cache->log, &stream->read, offset, stream->size, false);
 }
 
-static void decompress(struct env_work *job)
+static void decompress(struct decode_job *job)
 {
     struct decompression *d = container_of(job, struct decompression, job);
     struct bytes out;
     bytes_init(&out);
-    d->status = codec_decompress(d->codec, d->input.data, d->input.size, BATCH_MAX_SIZE, &out, NULL);
+    d->status = codec_decompress(d->codec, d->input.data, d->input.size,
+                                 decode_job_limit(job, BATCH_MAX_SIZE), &out, NULL);
+    (void)decode_job_exceeded(job, d->status);
     if (d->status == 0)
         d->output = slice_copy(out.data, out.size);
     bytes_close(&out);
 }
 
-static void on_decompressed(struct env_work *job)
+static void on_decompressed(struct decode_job *job)
 {
     struct decompression *d = container_of(job, struct decompression, job);
     struct cached_batch *batch = d->batch;
@@ -366,7 +370,7 @@ static void start_decompression(struct cached_batch *batch)
     batch->decompression = d;
     cache->decompressions++;
     list_remove(&batch->node);
-    env_compute(cache->log->env, &d->job, decompress, on_decompressed);
+    decode_job_start(cache->log->env, &d->job, decompress, on_decompressed);
 }
 
 static int load(struct record_cache *cache, int64_t offset)
@@ -434,6 +438,8 @@ void record_cache_decode(struct record_cache *cache, const struct cached_record 
 {
     run_reader_start(&cache->reader, &cached->run, cached->encoded.data, cached->encoded.size);
     ASSERT(run_reader_next(&cache->reader, record) == 1); /* The same bytes have yielded the facts. */
+    if (record->header_count > KEPT_HEADERS_MAX)
+        env_defer(cache->log->env, &cache->evict, on_evict);
 }
 
 void record_cache_add(struct record_cache *cache, const struct batch_header *header,

@@ -50,7 +50,8 @@ enum { RECORD_LOADING = 1 };
  * batch cannot be parsed. A batch that was loaded stays cached until `loaded` has returned, whatever the
  * budget, so a caller that retries there always makes progress. */
 int record_cache_get(struct record_cache *cache, int64_t offset, struct cached_record *record);
-/* Decodes a cached record. The header array is valid until the next call for this cache. */
+/* Decodes a cached record. The header array is valid like the record, but at most until the next call
+ * for this cache. */
 void record_cache_decode(struct record_cache *cache, const struct cached_record *cached,
                          struct record *record);
 

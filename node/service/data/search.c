@@ -1,6 +1,6 @@
 /* One step of a search: find the partition's range, fetch, examine on a worker, and report. See search.h. */
 #include "node/service/data/search.h"
-#include "node/env/compute.h"
+#include "node/env/decode_pool.h"
 #include "node/env/sabotage.h"
 #include "node/selector/selector.h"
 #include "node/service/data/fetch.h"
@@ -8,6 +8,7 @@
 #include "node/service/service.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
+#include "schema/json_text.h"
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -42,7 +43,7 @@ struct search_op {
     enum { LOOKING_UP, FETCHING, EXAMINING, CANCELED } stage;
 
     /* While the job runs, it owns the remaining fields and the step. */
-    struct env_work job;
+    struct decode_job job;
     int status;
     struct selector *selector;
     struct slice *chunks;
@@ -56,18 +57,25 @@ struct search_op {
     struct match *excess; /* The first match, in that order, that exceeds the limits. */
 };
 
-static void finish(struct search_op *op, int status)
+static void free_matches(struct search_op *op)
 {
-    struct search_step *step = op->step;
-    void (*cb)(struct search_step *, int) = op->cb;
     while (!list_empty(&op->matches)) {
         struct match *m = LIST_ITEM(list_first(&op->matches), struct match, node);
         list_remove(&m->node);
         free(m);
     }
+    free(op->excess);
+    op->excess = NULL;
+    op->match_count = op->match_bytes = 0;
+}
+
+static void finish(struct search_op *op, int status)
+{
+    struct search_step *step = op->step;
+    void (*cb)(struct search_step *, int) = op->cb;
+    free_matches(op);
     if (op->stage == CANCELED)
         status = ERR_CANCELED;
-    free(op->excess);
     free(op);
     cb(step, status);
 }
@@ -145,12 +153,18 @@ static int examine_batch(struct search_op *op, const unsigned char *data, const 
         op->from = MAX(header->base_offset, op->start_offset);
     op->read_bytes += header->size;
     int rv = header->size <= SEARCH_BATCH_BYTES_MAX
-                 ? batch_reader_init(&reader, data, header->size, SEARCH_BATCH_BYTES_MAX)
+                 ? batch_reader_init(&reader, data, header->size,
+                                     decode_job_limit(&op->job, SEARCH_BATCH_BYTES_MAX))
                  : ERR_TOO_LARGE;
     if (rv != 0)
         return rv;
     while (!has_enough(op) && (rv = batch_reader_next(&reader, &r)) > 0 && r.offset < op->to) {
         op->decoded_bytes += batch_record_size_bound(r.key_size, r.value_size, r.headers, r.header_count);
+        if (op->job.max_bytes != SIZE_MAX && r.value_size <= SELECTOR_JSON_MAX &&
+            json_text_exceeds(r.value, r.value_size, op->job.max_bytes)) {
+            rv = ERR_TOO_LARGE; /* The filter may parse the value. */
+            break;
+        }
         if (r.offset >= op->from)
             examine_record(op, &r);
     }
@@ -177,7 +191,7 @@ static int examine_chunks(struct search_op *op)
     return 0;
 }
 
-static void examine(struct env_work *job)
+static void examine(struct decode_job *job)
 {
     struct search_op *op = container_of(job, struct search_op, job);
     char message[128];
@@ -185,6 +199,11 @@ static void examine(struct env_work *job)
     if (op->status == 0)
         op->status = examine_chunks(op);
     selector_destroy(op->selector);
+    if (decode_job_exceeded(job, op->status)) {
+        free_matches(op);
+        op->selector = NULL;
+        op->examined = op->read_bytes = op->decoded_bytes = 0;
+    }
 }
 
 /* ---- the result ---- */
@@ -225,7 +244,7 @@ static void advance(const struct search_op *op, struct search_step *step)
         step->each(step, &LIST_ITEM(node, struct match, node)->record);
 }
 
-static void on_examined(struct env_work *job)
+static void on_examined(struct decode_job *job)
 {
     struct search_op *op = container_of(job, struct search_op, job);
     for (unsigned i = 0; i < op->fetch.chunk_count; i++)
@@ -255,7 +274,7 @@ static void on_fetched(struct fetch_call *fetch, int status)
     for (unsigned i = 0; i < fetch->chunk_count; i++)
         op->chunks[i] = fetch->chunks[i];
     op->stage = EXAMINING;
-    env_compute(op->session->service->env, &op->job, examine, on_examined);
+    decode_job_start(op->session->service->env, &op->job, examine, on_examined);
 }
 
 static void read_from(struct search_op *op, int64_t position)

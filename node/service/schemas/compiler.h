@@ -14,7 +14,6 @@
 enum {
     SCHEMA_UNIT_REFERENCES_MAX = 256, /* Direct and indirect references. */
     SCHEMA_UNIT_BYTES_MAX = 4 << 20,  /* The text of a schema and of these references. */
-    SCHEMA_CACHE_BYTES = 64 << 20,
 };
 
 struct schema_unit;

@@ -4,13 +4,14 @@
 #include "node/base/assert.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/queue_changes.h"
-#include "node/env/compute.h"
+#include "node/env/decode_pool.h"
 #include "node/env/sabotage.h"
 #include "node/service/schemas/inspection.h"
 #include "proto/error.h"
 #include "proto/record.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
+#include "schema/json_text.h"
 #include <stdatomic.h>
 #include <stdlib.h>
 
@@ -328,7 +329,7 @@ struct item_group {
     struct contract_item **items;
     uint32_t count, capacity;
     struct list node;
-    struct env_work job;
+    struct decode_job job;
     UT_hash_handle hh;
 };
 
@@ -383,9 +384,8 @@ static void end_group_pass(struct item_group *group)
     release_call(group->call);
 }
 
-static void visit_items(struct env_work *job)
+static void visit_items(struct item_group *group)
 {
-    struct item_group *group = container_of(job, struct item_group, job);
     for (uint32_t i = 0; i < group->count; i++) {
         const struct contract_item *item = group->items[i];
         const struct record_fields record = {.key = item->key,
@@ -396,7 +396,19 @@ static void visit_items(struct env_work *job)
     }
 }
 
-static void on_job_done(struct env_work *job);
+static void run_job(struct decode_job *job)
+{
+    struct item_group *group = container_of(job, struct item_group, job);
+    for (uint32_t i = 0; i < group->count && !job->needs_more; i++) {
+        const struct contract_item *item = group->items[i];
+        job->needs_more = json_text_exceeds(item->key, item->key_size, job->max_bytes) ||
+                          json_text_exceeds(item->value, item->value_size, job->max_bytes);
+    }
+    if (!job->needs_more)
+        visit_items(group);
+}
+
+static void on_job_done(struct decode_job *job);
 
 static bool owner_has_job(struct contracts *c, const struct contract_owner *owner)
 {
@@ -427,11 +439,11 @@ static void start_jobs(struct contracts *c)
         list_push(&c->running, &group->node);
         c->jobs++;
         begin_pass(&group->check.hook, true);
-        env_compute(c->service->env, &group->job, visit_items, on_job_done);
+        decode_job_start(c->service->env, &group->job, run_job, on_job_done);
     }
 }
 
-static void on_job_done(struct env_work *job)
+static void on_job_done(struct decode_job *job)
 {
     struct item_group *group = container_of(job, struct item_group, job);
     struct contracts *c = group->check.contracts;
@@ -445,7 +457,7 @@ static void start_group_pass(void *data)
 {
     struct item_group *group = data;
     if (begin_pass(&group->check.hook, false)) {
-        visit_items(&group->job);
+        visit_items(group);
         end_group_pass(group);
     } else {
         list_push(&group->check.contracts->runnable, &group->node);

@@ -5,7 +5,7 @@
 #include "node/service/schemas/decoder.h"
 #include "node/base/assert.h"
 #include "node/cluster/metadata/metadata_queues.h"
-#include "node/env/compute.h"
+#include "node/env/decode_pool.h"
 #include "node/service/access/authorize.h"
 #include "node/service/admin/admin.h"
 #include "node/service/metadata_view.h"
@@ -15,6 +15,7 @@
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
+#include "schema/json_text.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -65,7 +66,7 @@ struct decoder_page {
     bool is_canceled, has_caught_up;
 
     /* While the job runs, the following belongs to the worker thread. */
-    struct env_work job;
+    struct decode_job job;
     struct schema_unit *unit;
     const struct schema_format *format;
     int64_t steps_left;
@@ -124,9 +125,13 @@ static const char *convert(struct decoder_page *p, const void *schema, struct de
     return NULL;
 }
 
-static void convert_run(struct env_work *job)
+static void convert_run(struct decode_job *job)
 {
     struct decoder_page *p = container_of(job, struct decoder_page, job);
+    for (size_t i = p->run_start; i < p->run_end && !job->needs_more; i++)
+        job->needs_more = json_text_exceeds(p->items[i]->data, p->items[i]->size, job->max_bytes);
+    if (job->needs_more)
+        return;
     struct schema_problem problem;
     const void *schema = schema_unit_compile(p->unit, &problem);
     if (schema == NULL) {
@@ -211,7 +216,7 @@ static void schedule(struct decoder *d)
     env_defer(d->service->env, &d->task, take_turn);
 }
 
-static void on_run_converted(struct env_work *job)
+static void on_run_converted(struct decode_job *job)
 {
     struct decoder_page *p = container_of(job, struct decoder_page, job);
     schema_unit_unref(p->unit);
@@ -251,7 +256,7 @@ static void take_turn(struct env_task *task)
         fail_run(p, reason);
         schedule(d);
     } else {
-        env_compute(d->service->env, &p->job, convert_run, on_run_converted);
+        decode_job_start(d->service->env, &p->job, convert_run, on_run_converted);
     }
 }
 

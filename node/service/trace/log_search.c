@@ -1,6 +1,6 @@
 /* Searches one log; see log_search.h. */
 #include "node/service/trace/log_search.h"
-#include "node/env/compute.h"
+#include "node/env/decode_pool.h"
 #include "node/partition/partition.h"
 #include "node/queue/host.h"
 #include "node/queue/log/batch_walk.h"
@@ -41,7 +41,7 @@ struct log_search {
     struct log_read_req read; /* Also holds the result of `transient_read`. */
     struct queue_read transient_read;
 
-    struct env_work job;
+    struct decode_job job;
     int job_status;
     struct match *matches[JOB_MATCHES_MAX];
     unsigned match_count;
@@ -130,7 +130,7 @@ static void match_records(struct log_search *s, struct batch_reader *reader)
     }
 }
 
-static void match_batches(struct env_work *job)
+static void match_batches(struct decode_job *job)
 {
     struct log_search *s = container_of(job, struct log_search, job);
     struct batch_walk walk = {.slices = s->read.slices, .count = s->read.n};
@@ -139,7 +139,12 @@ static void match_batches(struct env_work *job)
     size_t examined = 0;
     for (struct slice batch; examined < JOB_BYTES_MAX && batch_walk_next(&walk, &header, &batch);) {
         /* A malformed batch yields no records. */
-        if (batch_reader_reset(&reader, batch.data, batch.size, BATCH_MAX_SIZE) == ERR_OUT_OF_MEMORY)
+        int status =
+            batch_reader_reset(&reader, batch.data, batch.size, decode_job_limit(job, BATCH_MAX_SIZE));
+        /* After the first batch, the next job begins with this one. */
+        if (examined > 0 ? status == ERR_TOO_LARGE : decode_job_exceeded(job, status))
+            break;
+        if (status == ERR_OUT_OF_MEMORY)
             s->job_status = ERR_OUT_OF_MEMORY;
         match_records(s, &reader);
         if (s->match_count == JOB_MATCHES_MAX)
@@ -152,7 +157,7 @@ static void match_batches(struct env_work *job)
 
 /* ---- steps ---- */
 
-static void on_matched(struct env_work *job)
+static void on_matched(struct decode_job *job)
 {
     struct log_search *s = container_of(job, struct log_search, job);
     struct offset_range bounds;
@@ -188,7 +193,7 @@ static void on_read(struct log_read_req *read, int status)
     } else {
         for (unsigned i = 0; i < read->n; i++)
             s->service->tracer->read_bytes += read->slices[i].size;
-        env_compute(s->service->env, &s->job, match_batches, on_matched);
+        decode_job_start(s->service->env, &s->job, match_batches, on_matched);
     }
 }
 

@@ -218,7 +218,6 @@ struct log_read_req {
     bool needs_disk; /* Result: true if log_read_cached returned nothing because of a page cache miss. */
     void (*cb)(struct log_read_req *req, int status); /* private from here */
     struct list node;
-    struct env_work job;
     struct log *log;
     int64_t offset, limit_offset;
     size_t max_bytes;
@@ -251,7 +250,6 @@ struct log_find_req {
     int64_t timestamp_ms;
     void (*cb)(struct log_find_req *req, int status); /* private from here */
     struct list node;
-    struct env_work job;
     struct log *log;
     int64_t target_ms, from_offset, limit_offset;
     void *private_;

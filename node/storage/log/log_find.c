@@ -1,5 +1,6 @@
 /* Finds the offset for a timestamp. */
 #include "node/base/assert.h"
+#include "node/env/decode_pool.h"
 #include "node/storage/log/log_internal.h"
 #include "node/storage/segment/walker.h"
 #include "proto/util/memory.h"
@@ -10,6 +11,7 @@ enum { FIND_MAX_TIMESTAMP = -3 };
 /* A timestamp search, which runs one job per segment. A search for the greatest timestamp first determines
  * its value, from each segment's maximum and from a header scan of the segments at the ends of the range. */
 struct find {
+    struct decode_job job;
     struct read_plan plan;
     struct log_wait wait;
     struct log_find_req *req;
@@ -51,8 +53,10 @@ static int find_in_batch(struct find *f, const unsigned char *bytes, const struc
     struct batch_reader reader;
     struct record record;
     bool found = false;
-    int result = batch_reader_init(&reader, bytes, header->size, BATCH_MAX_SIZE);
+    int result = batch_reader_init(&reader, bytes, header->size, decode_job_limit(&f->job, BATCH_MAX_SIZE));
 
+    if (decode_job_exceeded(&f->job, result))
+        return 1;
     while (result >= 0 && !found && (result = batch_reader_next(&reader, &record)) == 1)
         found = record.timestamp_ms >= f->target_ms && record.offset >= f->from_offset;
     bool cut = result == 0 && (header->base_offset < f->from_offset || batch_is_thinned(header));
@@ -77,8 +81,10 @@ static int find_measure_batch(struct find *f, const unsigned char *bytes, const 
 {
     struct batch_reader reader;
     struct record record;
-    int result = batch_reader_init(&reader, bytes, header->size, BATCH_MAX_SIZE);
+    int result = batch_reader_init(&reader, bytes, header->size, decode_job_limit(&f->job, BATCH_MAX_SIZE));
 
+    if (decode_job_exceeded(&f->job, result))
+        return 1;
     while (result >= 0 && (result = batch_reader_next(&reader, &record)) == 1)
         if (record.offset >= f->from_offset && record.timestamp_ms <= header->max_timestamp_ms)
             find_note(f, record.timestamp_ms);
@@ -133,9 +139,9 @@ static int find_in_segment(void *data)
     return result < 0 ? result : 0;
 }
 
-static void find_work(struct env_work *job)
+static void find_work(struct decode_job *job)
 {
-    struct find *f = container_of(job, struct log_find_req, job)->private_;
+    struct find *f = container_of(job, struct find, job);
 
     f->stopped = f->plan.from;
     log_run_read(&f->plan, find_in_segment, f);
@@ -151,9 +157,9 @@ static bool find_over(const struct find *f)
     return f->plan.status != 0 || f->req->offset >= 0 || f->next_offset >= f->req->limit_offset;
 }
 
-static void find_done(struct env_work *job)
+static void find_done(struct decode_job *job)
 {
-    struct find *f = container_of(job, struct log_find_req, job)->private_;
+    struct find *f = container_of(job, struct find, job);
     struct log *log = f->plan.log;
     bool again = log_read_should_retry(&f->plan, &f->stopped);
 
@@ -178,7 +184,7 @@ static void find_run(struct find *f, struct segment *s, const struct log_positio
     struct log *log = f->req->log;
 
     log_plan_read(log, &f->plan, s, index_entry);
-    env_work(log->options.env, &f->req->job, find_work, find_done);
+    decode_job_start_reading(log->options.env, &f->job, find_work, find_done);
 }
 
 static bool find_candidate(const struct find *f, const struct segment *s)

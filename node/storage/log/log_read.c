@@ -1,5 +1,6 @@
 /* Reads data batches by offset, from the tail cache or a segment file. */
 #include "node/base/assert.h"
+#include "node/env/decode_pool.h"
 #include "node/storage/log/log_internal.h"
 #include "node/storage/segment/walker.h"
 #include "proto/util/memory.h"
@@ -43,6 +44,7 @@ static void log_read_tail(struct log *log, struct log_read_req *req, size_t posi
 /* ---- reading from a file ---- */
 
 struct file_read {
+    struct decode_job job;
     struct read_plan plan;
     struct log_read_req *req;
     struct buf *buf;
@@ -109,15 +111,19 @@ static bool file_read_add(struct file_read *f, const struct batch_header *header
 }
 
 /* Returns false if the batch certainly has no record at or after `offset`. [worker] */
-static bool has_record_from(const struct batch_header *header, const unsigned char *batch, int64_t offset)
+static bool has_record_from(struct file_read *f, const struct batch_header *header,
+                            const unsigned char *batch)
 {
+    const int64_t offset = f->offset;
     struct batch_reader reader;
     struct record record;
 
     if (!batch_is_thinned(header) ||
         (header->record_count > 0 && header->record_count > offset - header->base_offset))
         return true;
-    int result = batch_reader_init(&reader, batch, header->size, BATCH_MAX_SIZE);
+    int result = batch_reader_init(&reader, batch, header->size, decode_job_limit(&f->job, BATCH_MAX_SIZE));
+    if (decode_job_exceeded(&f->job, result))
+        return true; /* The read is repeated. */
     while (result >= 0 && (result = batch_reader_next(&reader, &record)) == 1 && record.offset < offset)
         ;
     batch_reader_close(&reader);
@@ -132,8 +138,7 @@ static bool file_read_consume(struct file_read *f, const struct batch_header *he
 {
     const int64_t limit = f->req->limit_offset;
 
-    if (!batch_is_control(header) &&
-        (f->size > 0 || has_record_from(header, f->buf->data + from, f->offset))) {
+    if (!batch_is_control(header) && (f->size > 0 || has_record_from(f, header, f->buf->data + from))) {
         if (after->offset > limit || !file_read_add(f, header, from))
             return false;
         f->resume = *after;
@@ -228,12 +233,17 @@ static int file_read_segment(void *data)
     return status != 0 ? status : file_read_batches(f);
 }
 
-static void file_read_work(struct env_work *job)
+static void file_read_work(struct decode_job *job)
 {
-    struct file_read *f = container_of(job, struct log_read_req, job)->private_;
+    struct file_read *f = container_of(job, struct file_read, job);
+    const int64_t offset = f->offset;
 
     f->stopped = f->resume = f->plan.from;
     log_run_read(&f->plan, file_read_segment, f);
+    if (job->needs_more) {
+        f->offset = offset;
+        f->size = 0;
+    }
 }
 
 /* Returns an unused cursor, a new one or, at the limit, the least recently used one. */
@@ -351,10 +361,10 @@ static void file_read_continue(struct file_read *f)
     }
 }
 
-static void file_read_done(struct env_work *job)
+static void file_read_done(struct decode_job *job)
 {
-    struct log_read_req *req = container_of(job, struct log_read_req, job);
-    struct file_read *f = req->private_;
+    struct file_read *f = container_of(job, struct file_read, job);
+    struct log_read_req *req = f->req;
     int status = req->log->closing ? ERR_CANCELED : f->plan.status;
     bool again = log_read_should_retry(&f->plan, &f->stopped);
     bool is_exhausted = status == 0 && f->size == 0 && f->stopped.position == f->plan.end;
@@ -403,7 +413,7 @@ static void file_read_start(struct file_read *f)
     f->size = 0;
     buf_unref(f->buf);
     f->buf = buf_create(file_read_at_most(f, &f->plan.from, file_read_size(f->req)));
-    env_work(log->options.env, &f->req->job, file_read_work, file_read_done);
+    decode_job_start_reading(log->options.env, &f->job, file_read_work, file_read_done);
 }
 
 bool log_is_cached(const struct log *log, int64_t offset)

@@ -1,5 +1,6 @@
 /* Runs the jobs that extend and read a log's trace index; see log_trace.h. */
 #include "node/storage/trace/log_trace.h"
+#include "node/env/decode_pool.h"
 #include "node/env/limits.h"
 #include "node/storage/disk_reserve.h"
 #include "node/storage/log/log_internal.h"
@@ -37,7 +38,8 @@ static bool is_dropped(const struct segment *s)
 /* ---- extending ---- */
 
 struct extension {
-    struct env_work job;
+    struct decode_job job;
+    struct env_work discard;
     struct read_plan plan;
     struct trace_extent extent;
     uint64_t known_file_bytes; /* Of the segment's extent, when the job started. */
@@ -67,7 +69,8 @@ uint64_t log_trace_backlog_bytes(const struct log *log)
 static int extend_file(void *data)
 {
     struct extension *e = data;
-    const struct trace_source source = source_of(&e->plan);
+    struct trace_source source = source_of(&e->plan);
+    source.job = &e->job;
     if (e->extent.file_bytes == 0)
         e->extent = trace_file_read(&source, NULL);
     uint64_t start = e->extent.end.position;
@@ -76,7 +79,7 @@ static int extend_file(void *data)
     return status;
 }
 
-static void extension_work(struct env_work *job)
+static void extension_work(struct decode_job *job)
 {
     struct extension *e = container_of(job, struct extension, job);
     log_run_read(&e->plan, extend_file, e);
@@ -84,13 +87,13 @@ static void extension_work(struct env_work *job)
 
 static void extension_discard(struct env_work *job)
 {
-    const struct read_plan *plan = &container_of(job, struct extension, job)->plan;
+    const struct read_plan *plan = &container_of(job, struct extension, discard)->plan;
     segment_remove_trace(plan->segment, plan->log->directory);
 }
 
 static void extension_finish(struct env_work *job)
 {
-    struct extension *e = container_of(job, struct extension, job);
+    struct extension *e = container_of(job, struct extension, discard);
     struct log *log = e->plan.log;
     log->extends_trace = false;
     segment_unref(e->plan.segment);
@@ -99,7 +102,7 @@ static void extension_finish(struct env_work *job)
     log_read_ended(log);
 }
 
-static void extension_done(struct env_work *job)
+static void extension_done(struct decode_job *job)
 {
     struct extension *e = container_of(job, struct extension, job);
     struct segment *s = e->plan.segment;
@@ -107,7 +110,7 @@ static void extension_done(struct env_work *job)
     if (is_dropped(s)) {
         /* The job may have created the file after the segment's files were removed. */
         e->plan.status = 0;
-        env_work(env, job, extension_discard, extension_finish);
+        env_work(env, &e->discard, extension_discard, extension_finish);
         return;
     }
     /* A truncation or a lookup can have invalidated the extent meanwhile. */
@@ -115,7 +118,7 @@ static void extension_done(struct env_work *job)
         s->trace = e->extent;
     if (e->indexed_bytes > e->block_bytes)
         env_limit_exceeded(env, SCALED_LIMIT_TRACE_BLOCK);
-    extension_finish(job);
+    extension_finish(&e->discard);
 }
 
 static struct segment *next_to_index(const struct log *log, uint64_t last_index)
@@ -151,7 +154,7 @@ int log_trace_extend(struct log *log, uint64_t last_index, log_trace_extend_cb c
     log->extends_trace = true;
     log_read_begun(log);
     log_plan_read(log, &e->plan, s, NULL);
-    env_work(log->options.env, &e->job, extension_work, extension_done);
+    decode_job_start_reading(log->options.env, &e->job, extension_work, extension_done);
     return 0;
 }
 

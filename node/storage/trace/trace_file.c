@@ -1,5 +1,6 @@
 /* Reads and writes the trace index of a segment; see trace_file.h. */
 #include "node/storage/trace/trace_file.h"
+#include "node/env/decode_pool.h"
 #include "node/env/sabotage.h"
 #include "node/storage/segment/walker.h"
 #include "node/storage/trace/log_trace.h"
@@ -132,6 +133,7 @@ struct trace_extent trace_file_read(const struct trace_source *source, struct tr
 
 struct builder {
     struct env *env;
+    struct decode_job *job;
     struct walker walker;
     struct batch_reader reader;
     struct bytes hashes; /* Of the current block. */
@@ -140,7 +142,7 @@ struct builder {
     struct trace_extent extent; /* Includes `blocks`. */
 };
 
-/* Returns the number of bytes that were examined, or ERR_OUT_OF_MEMORY. Malformed records are left out,
+/* Returns the number of bytes that were examined, or an error. Malformed records are left out,
  * because a search cannot read them either. */
 static ssize_t hash_batch(struct builder *b, const unsigned char *batch, const struct batch_header *header)
 {
@@ -148,7 +150,10 @@ static ssize_t hash_batch(struct builder *b, const unsigned char *batch, const s
     struct trace_id id;
     if (batch_codec_of(header) != BATCH_NONE && env_sabotaged(b->env, SABOTAGE_COMPRESSED_UNTRACED))
         return header->size;
-    int status = batch_reader_reset(&b->reader, batch, header->size, BATCH_MAX_SIZE);
+    int status =
+        batch_reader_reset(&b->reader, batch, header->size, decode_job_limit(b->job, BATCH_MAX_SIZE));
+    if (decode_job_exceeded(b->job, status))
+        return status;
     while (status == 0 && batch_reader_next(&b->reader, &record) == 1)
         for (size_t i = 0; i < record.header_count; i++)
             if (trace_id_of_header(&record.headers[i], &id))
@@ -217,7 +222,7 @@ static int write_blocks(const struct trace_source *source, const struct bytes *b
 int trace_file_extend(const struct trace_source *source, struct trace_extent *extent, uint64_t last_index,
                       size_t block_bytes)
 {
-    struct builder b = {.env = source->env, .extent = *extent};
+    struct builder b = {.env = source->env, .job = source->job, .extent = *extent};
     size_t examined = 0;
     ssize_t result = 0;
     walker_init(&b.walker, source->batches, &extent->end, source->size, source->max_batch_bytes, true);

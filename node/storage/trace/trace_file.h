@@ -16,6 +16,8 @@
 
 enum { TRACE_FILE_VERSION = 1 };
 
+struct decode_job;
+
 struct trace_source {
     struct env *env;
     const char *directory;
@@ -23,6 +25,7 @@ struct trace_source {
     struct env_file *batches;      /* The segment's file. */
     uint64_t size;                 /* The number of bytes written to that file. */
     size_t max_batch_bytes;
+    struct decode_job *job; /* For trace_file_extend, which fails with ERR_TOO_LARGE at the job's limit. */
 };
 
 struct trace_probe {

@@ -434,6 +434,86 @@ static void test_record_without_key_is_rejected_on_compacted_topic(void **state)
     assert_int_equal(send_records(t, BATCH_NONE), 0);
 }
 
+/* ---- memory ---- */
+
+static void add_record_with_headers(struct test *t, size_t count)
+{
+    t->header.last_offset_delta++;
+    put_varint(&t->records, (int64_t)(5 + varint_size((int64_t)count) + 2 * count));
+    bytes_append(&t->records, "\0\0", 2);
+    put_varint(&t->records, t->header.record_count++);
+    bytes_append(&t->records, "\1\1", 2);
+    put_varint(&t->records, (int64_t)count);
+    memset(bytes_extend(&t->records, 2 * count), 0, 2 * count);
+}
+
+static void test_record_with_too_many_headers_is_rejected_only_from_client(void **state)
+{
+    struct test *t = *state;
+    t->options.is_from_client = true;
+    add_record_with_headers(t, RECORD_HEADERS_MAX);
+    assert_int_equal(send_records(t, BATCH_GZIP), 0);
+    add_record_with_headers(t, RECORD_HEADERS_MAX + 1);
+    assert_int_equal(send_records(t, BATCH_NONE), ERR_TOO_LARGE);
+    assert_int_equal(send_records(t, BATCH_GZIP), ERR_TOO_LARGE);
+    assert_reason(t, "record 1 has 16385 headers");
+    t->options.is_from_client = false;
+    assert_int_equal(send_records(t, BATCH_NONE), 0);
+}
+
+static void test_stored_record_with_too_many_headers_is_read_without_loss(void **state)
+{
+    enum { COUNT = 400 * 1000 };
+    struct test *t = *state;
+    struct batch_reader reader;
+    struct record record;
+    add_record_with_headers(t, COUNT);
+    assert_int_equal(send_records(t, BATCH_ZSTD), 0);
+    assert_int_equal(batch_reader_init(&reader, t->sent.data, t->sent.size, BATCH_MAX_SIZE), 0);
+    assert_int_equal(batch_reader_next(&reader, &record), 1);
+    assert_int_equal(reader.header_capacity, RECORD_DECODED_HEADERS_MAX);
+    const struct record_header *more = &record.headers[record.header_count - RECORD_LAST_HEADERS - 1];
+    assert_memory_equal(more->key, RECORD_HEADER_MORE, strlen(RECORD_HEADER_MORE));
+    assert_int_equal(more->value_size / RECORD_HEADER_MIN_SIZE + record.header_count - 1, COUNT);
+    assert_int_equal(batch_reader_next(&reader, &record), 0);
+    batch_reader_close(&reader);
+}
+
+static void test_compressed_record_larger_than_any_message_needs_max_message_bytes(void **state)
+{
+    struct test *t = *state;
+    t->options.is_from_client = true;
+    add_record(t, 0, 16 << 20);
+    assert_int_equal(send_records(t, BATCH_ZSTD), 0);
+    add_record(t, 0, 17 << 20);
+    assert_int_equal(send_records(t, BATCH_ZSTD), ERR_TOO_LARGE);
+    assert_reason(t, "max.message.bytes");
+    configure(t, "max.message.bytes", "20000000");
+    assert_int_equal(send_payload(t, BATCH_ZSTD), 0);
+}
+
+static void visit_nothing(struct record_visitor *visitor, uint32_t index, const struct record_fields *record)
+{
+    (void)visitor;
+    (void)index;
+    (void)record;
+}
+
+static void test_validation_gives_up_beyond_its_memory(void **state)
+{
+    enum { SIZE = 100 * 1000 };
+    struct test *t = *state;
+    add_record(t, 0, SIZE);
+    t->options.memory_bytes = SIZE / 2;
+    assert_int_equal(send_records(t, BATCH_LZ4), VALIDATION_GAVE_UP);
+    assert_in_range(t->result.decompressed_bytes, 0, SIZE / 2);
+    t->options.memory_bytes = 2 * SIZE;
+    t->options.visitor = &(struct record_visitor){visit_nothing};
+    assert_int_equal(send_records(t, BATCH_LZ4), 0);
+    memset(t->records.data + SIZE / 2, '{', SIZE / 10);
+    assert_int_equal(send_records(t, BATCH_LZ4), VALIDATION_GAVE_UP);
+}
+
 #define TEST(function) cmocka_unit_test_setup_teardown(function, set_up, tear_down)
 
 int main(void)
@@ -452,6 +532,10 @@ int main(void)
         TEST(test_snappy_stream_with_unknown_version_is_recompressed),
         TEST(test_zstd_frame_with_huge_window_is_recompressed),
         TEST(test_record_without_key_is_rejected_on_compacted_topic),
+        TEST(test_record_with_too_many_headers_is_rejected_only_from_client),
+        TEST(test_stored_record_with_too_many_headers_is_read_without_loss),
+        TEST(test_compressed_record_larger_than_any_message_needs_max_message_bytes),
+        TEST(test_validation_gives_up_beyond_its_memory),
         TEST(test_compression_type_converts_every_codec),
         TEST(test_higher_compression_level_produces_smaller_batch),
         TEST(test_max_message_bytes_applies_after_recompression),

@@ -1,4 +1,5 @@
 /* Tests the record cache over a log in an array. */
+#include "node/env/decode_pool.h"
 #include "node/queue/records/record_cache.h"
 #include "tests/unit/queue/helper_array_log.h"
 #include "tests/unit/seed.h"
@@ -185,6 +186,19 @@ static void test_destroy_during_read_and_decompression_reports_nothing(void **st
     assert_int_equal(f.status, ERR_CANCELED);
 }
 
+static void test_get_highly_compressed_batches_take_turns_in_decode_pool(void **state)
+{
+    (void)state;
+    struct fixture f;
+    start(&f, MIB);
+    for (int i = 0; i < 3; i++)
+        append(&f, 70, 60 * 1000, BATCH_ZSTD);
+    for (int64_t offset = 0; offset < f.log.end_offset; offset++)
+        assert_int_equal(get(&f, offset), 0);
+    assert_true(*decode_pool_large_jobs(f.log.log.env) >= 3);
+    stop(&f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -195,6 +209,7 @@ int main(void)
         cmocka_unit_test(test_get_evicted_uncommitted_record_waits_for_commit),
         cmocka_unit_test(test_get_deleted_or_malformed_record_returns_error),
         cmocka_unit_test(test_destroy_during_read_and_decompression_reports_nothing),
+        cmocka_unit_test(test_get_highly_compressed_batches_take_turns_in_decode_pool),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,6 +1,7 @@
 /* Matches paths, and parses parameters and bodies; see router.h. */
 #include "node/frontend/http/api/router.h"
 #include "node/api/operations.h"
+#include "node/frontend/common/json_count.h"
 #include <stdio.h>
 #include <string.h>
 
@@ -99,6 +100,11 @@ static bool add_body(json_t *arguments, const struct api_dialect *dialect, const
 {
     if (text->size == 0 && schema_find(o->body, "value") != NULL) {
         snprintf(reason, SCHEMA_REASON_SIZE, "the body is empty; send JSON such as {\"value\": \"text\"}");
+        return false;
+    }
+    if (json_count_values(text->data, text->size) > JSON_ARGUMENT_VALUES_MAX) {
+        snprintf(reason, SCHEMA_REASON_SIZE, "the body may have at most %d JSON values; split the request",
+                 JSON_ARGUMENT_VALUES_MAX);
         return false;
     }
     json_error_t error;

@@ -302,6 +302,7 @@ static void drop_first_run(struct holder *h)
     h->owner->router->buffered_bytes -= run->bytes.size;
     h->last_attempt_runs -= run->is_alone;
     h->is_reading = false;
+    run_reader_close(&h->reader); /* Its array of headers can be far larger than the run. */
     list_remove(&run->node);
     slice_unref(&run->bytes);
     free(run);

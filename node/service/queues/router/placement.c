@@ -8,6 +8,7 @@
 #include "proto/partitioner.h"
 #include "proto/queue/death.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -15,7 +16,6 @@
 
 /* Messages without a key go to one partition for a loop iteration, or until they fill this many bytes. */
 enum { STICKY_BYTES = 64 * 1024 };
-/* Each queue log gets its own copy of a message, and the node holds all of them in memory together. */
 enum { COPIES_BYTES_MAX = 256 * 1024 * 1024 };
 
 struct placer {
@@ -386,11 +386,14 @@ static int place_in_queues(struct attempt *a)
     p->sticky_bytes += a->placement->size;
     a->placement->targets = (const struct append_target *)p->targets.data;
     a->placement->target_count = p->targets.size / sizeof(struct append_target);
-    if (status == 0 && a->placement->size * a->placement->target_count > COPIES_BYTES_MAX)
+    /* Each queue log gets its own copy of a message, and the node holds all of them until they commit. */
+    size_t limit_bytes = min_size(p->router->service->config->produce_bytes, COPIES_BYTES_MAX);
+    if (status == 0 && a->placement->target_count > 1 &&
+        a->placement->size * a->placement->target_count > limit_bytes)
         return reject(a, ERR_TOO_LARGE,
-                      "%zu copies of a message of %zu bytes exceed the limit of %d bytes; produce it "
-                      "to a topic, whose attached queues share a copy",
-                      a->placement->target_count, a->placement->size, COPIES_BYTES_MAX);
+                      "%zu copies of a message of %zu bytes exceed the limit of %zu bytes; produce it "
+                      "to a topic, whose attached queues share a copy, or raise memory-bytes",
+                      a->placement->target_count, a->placement->size, limit_bytes);
     return status;
 }
 

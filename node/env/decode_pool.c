@@ -1,0 +1,122 @@
+/* Implements the two queues of decode_pool.h. */
+#include "node/env/decode_pool.h"
+#include "node/base/assert.h"
+#include "node/env/compute.h"
+#include "node/env/env_ops.h"
+#include "proto/error.h"
+#include "proto/util/memory.h"
+#include <sys/param.h>
+
+enum { DEFAULT_SHARE_BYTES = 16 * 1024 * 1024, SCALED_SMALL_BYTES = 256 };
+
+void decode_pool_init(struct decode_pool *pool)
+{
+    *pool = (struct decode_pool){.share_bytes = DEFAULT_SHARE_BYTES};
+    for (enum decode_size size = 0; size < DECODE_SIZES; size++)
+        list_init(&pool->waiting[size]);
+}
+
+void decode_pool_set_share(struct env *env, uint64_t share_bytes)
+{
+    env->decode_pool.share_bytes = share_bytes;
+}
+
+static size_t small_bytes(const struct env *env)
+{
+    return env_limit(env, SCALED_LIMIT_DECODE_JOB, env->decode_pool.share_bytes / DECODE_SMALL_JOBS,
+                     SCALED_SMALL_BYTES);
+}
+
+static uint64_t places(const struct decode_pool *pool, enum decode_size size)
+{
+    return size == DECODE_SMALL ? DECODE_SMALL_JOBS : MAX(1, pool->share_bytes / DECODE_LARGE_BYTES);
+}
+
+uint64_t decode_pool_reserved_bytes(const struct env *env)
+{
+    const struct decode_pool *pool = &env->decode_pool;
+    return pool->running[DECODE_SMALL] * small_bytes(env) +
+           pool->running[DECODE_LARGE] * (uint64_t)DECODE_LARGE_BYTES;
+}
+
+const uint64_t *decode_pool_large_jobs(const struct env *env)
+{
+    return &env->decode_pool.large_jobs;
+}
+
+static void run(struct env_work *base)
+{
+    struct decode_job *job = container_of(base, struct decode_job, base);
+    job->needs_more = false;
+    job->work(job);
+}
+
+static void on_run(struct env_work *base);
+
+static void start_waiting(struct env *env, enum decode_size size)
+{
+    struct decode_pool *pool = &env->decode_pool;
+    while (!list_empty(&pool->waiting[size]) && pool->running[size] < places(pool, size)) {
+        struct decode_job *job = LIST_ITEM(list_first(&pool->waiting[size]), struct decode_job, node);
+        list_remove(&job->node);
+        pool->running[size]++;
+        (job->reads_files ? env_work : env_compute)(env, &job->base, run, on_run);
+    }
+}
+
+static void enqueue(struct decode_job *job, enum decode_size size)
+{
+    struct decode_pool *pool = &job->env->decode_pool;
+    if (size == DECODE_LARGE) {
+        pool->large_jobs++;
+        env_limit_exceeded(job->env, SCALED_LIMIT_DECODE_JOB);
+    }
+    job->size = size;
+    job->max_bytes = size == DECODE_SMALL ? small_bytes(job->env) : SIZE_MAX;
+    list_push(&pool->waiting[size], &job->node);
+    start_waiting(job->env, size);
+}
+
+static void on_run(struct env_work *base)
+{
+    struct decode_job *job = container_of(base, struct decode_job, base);
+    struct env *env = job->env;
+    const enum decode_size size = job->size;
+    const bool had_place = size == DECODE_LARGE || !job->reads_files;
+    ASSERT(!job->needs_more || size == DECODE_SMALL);
+    if (job->needs_more)
+        enqueue(job, DECODE_LARGE);
+    else
+        job->done(job); /* This may free the job. */
+    if (had_place) {
+        env->decode_pool.running[size]--;
+        start_waiting(env, size);
+    }
+}
+
+void decode_job_start(struct env *env, struct decode_job *job, void (*work)(struct decode_job *job),
+                      void (*done)(struct decode_job *job))
+{
+    *job = (struct decode_job){.env = env, .work = work, .done = done};
+    enqueue(job, DECODE_SMALL);
+}
+
+void decode_job_start_reading(struct env *env, struct decode_job *job, void (*work)(struct decode_job *job),
+                              void (*done)(struct decode_job *job))
+{
+    *job = (struct decode_job){
+        .max_bytes = small_bytes(env), .reads_files = true, .env = env, .work = work, .done = done};
+    env_work(env, &job->base, run, on_run);
+}
+
+size_t decode_job_limit(const struct decode_job *job, size_t max_bytes)
+{
+    return MIN(job->max_bytes, max_bytes);
+}
+
+bool decode_job_exceeded(struct decode_job *job, int status)
+{
+    bool is_exceeded = status == ERR_TOO_LARGE && job->size == DECODE_SMALL;
+    job->needs_more |= is_exceeded;
+    return is_exceeded;
+}

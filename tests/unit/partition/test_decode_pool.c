@@ -1,0 +1,86 @@
+/* Tests the limits that the decode pool puts on concurrent jobs. */
+#include "node/env/decode_pool.h"
+#include "proto/error.h"
+#include "proto/util/memory.h"
+#include "tests/unit/partition/helper_fake_env.h"
+#include <setjmp.h>
+#include <stdarg.h>
+
+#include <cmocka.h>
+
+enum { MIB = 1024 * 1024, SHARE = 16 * MIB, JOBS = 40 };
+
+struct expansion {
+    struct decode_job job;
+    struct fake_env *env;
+    size_t bytes;
+    unsigned runs;
+    unsigned *finished, position; /* The order of completion, from 1. */
+};
+
+static void expand(struct decode_job *job)
+{
+    struct expansion *e = container_of(job, struct expansion, job);
+    e->runs++;
+    (void)decode_job_exceeded(job, e->bytes > job->max_bytes ? ERR_TOO_LARGE : 0);
+    /* The fake environment has removed this job from its list. */
+    assert_in_range(e->env->job_count, 0, DECODE_SMALL_JOBS);
+    assert_in_range(decode_pool_reserved_bytes(&e->env->env), 0, SHARE + DECODE_LARGE_BYTES);
+}
+
+static void on_expanded(struct decode_job *job)
+{
+    struct expansion *e = container_of(job, struct expansion, job);
+    assert_true(e->bytes <= job->max_bytes);
+    e->position = ++*e->finished;
+}
+
+static void test_large_jobs_take_turns_without_delaying_small_ones(void **state)
+{
+    (void)state;
+    struct fake_env env;
+    struct expansion jobs[JOBS];
+    unsigned finished = 0;
+    fake_env_init(&env);
+    decode_pool_set_share(&env.env, SHARE);
+    for (unsigned i = 0; i < JOBS; i++) {
+        jobs[i] =
+            (struct expansion){.env = &env, .bytes = i < JOBS - 1 ? 60 * MIB : MIB, .finished = &finished};
+        decode_job_start(&env.env, &jobs[i].job, expand, on_expanded);
+    }
+    fake_env_run(&env);
+    assert_int_equal(finished, JOBS);
+    assert_in_range(jobs[JOBS - 1].position, 1, JOBS / 4);
+    assert_int_equal(jobs[JOBS - 1].runs, 1);
+    assert_int_equal(jobs[0].runs, 2);
+    assert_int_equal(*decode_pool_large_jobs(&env.env), JOBS - 1);
+    assert_int_equal(decode_pool_reserved_bytes(&env.env), 0);
+    fake_env_close(&env);
+}
+
+static void test_reading_job_takes_a_place_only_when_its_data_expands(void **state)
+{
+    (void)state;
+    struct fake_env env;
+    unsigned finished = 0;
+    const size_t sizes[] = {MIB, 60 * MIB};
+    fake_env_init(&env);
+    for (unsigned i = 0; i < 2; i++) {
+        struct expansion e = {.env = &env, .bytes = sizes[i], .finished = &finished};
+        decode_job_start_reading(&env.env, &e.job, expand, on_expanded);
+        assert_int_equal(decode_pool_reserved_bytes(&env.env), 0);
+        fake_env_run(&env);
+        assert_int_equal(e.runs, i + 1);
+    }
+    assert_int_equal(finished, 2);
+    fake_env_close(&env);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_large_jobs_take_turns_without_delaying_small_ones),
+        cmocka_unit_test(test_reading_job_takes_a_place_only_when_its_data_expands),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
