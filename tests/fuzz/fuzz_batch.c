@@ -85,7 +85,7 @@ static void check_stored(const struct slice *batch, const struct batch_header *h
 
 static void check_validation(const uint8_t *data, size_t size)
 {
-    struct validation_options options = {0};
+    struct validation_options options = {.is_from_client = true, .memory_bytes = MAX_UNCOMPRESSED};
     struct validation v;
     struct slice batch = slice_copy(data, size);
 

@@ -1,0 +1,176 @@
+#!/usr/bin/env python3
+"""Sends small inputs that expand to much memory, and checks the peak memory of a real node.
+
+Usage: test_amplification.py BUILD [TEST...]"""
+import concurrent.futures
+import contextlib
+import gzip
+import http.client
+import json
+import pathlib
+import re
+import socket
+import struct
+import subprocess
+import sys
+import tempfile
+import time
+
+import amqp_client as amqp
+
+MIB = 1 << 20
+BUDGET = 256 * MIB
+PRODUCE, LIST_OFFSETS, JOIN_GROUP, SYNC_GROUP, DESCRIBE_GROUPS, DESCRIBE_CONFIGS = 0, 2, 11, 14, 15, 32
+MESSAGE_TOO_LARGE = 10
+FLOTILLA = f"{sys.argv[1]}/flotilla"
+CRC_TABLE = list(range(256))
+for _ in range(8):
+    CRC_TABLE = [entry >> 1 ^ (0x82F63B78 if entry & 1 else 0) for entry in CRC_TABLE]
+
+
+def zigzag(number):
+    number = 2 * number if number >= 0 else -2 * number - 1
+    groups = [number >> shift & 0x7F for shift in range(0, max(number.bit_length(), 1), 7)]
+    return bytes([group | 0x80 for group in groups[:-1]] + groups[-1:])
+
+
+def text(value):
+    return struct.pack(">h", len(value)) + value.encode()
+
+
+def array(items):
+    return struct.pack(">i", len(items)) + b"".join(items)
+
+
+def batch(values, empty_headers=0):
+    """Returns a gzip batch. Each record has its index as its key, and is a millisecond later than the previous one."""
+    def record(i, value):
+        fields = (b"\0" + zigzag(i) * 2 + zigzag(4) + struct.pack(">i", i) + zigzag(len(value)) + value
+                  + zigzag(empty_headers) + bytes(2 * empty_headers))
+        return zigzag(len(fields)) + fields
+    last, now_ms, crc = len(values) - 1, time.time_ns() // 1000000, 0xFFFFFFFF
+    checked = (struct.pack(">hiqqqhii", 1, last, now_ms, now_ms + last, -1, -1, -1, len(values))
+               + gzip.compress(b"".join(record(i, value) for i, value in enumerate(values))))
+    for byte in checked:
+        crc = CRC_TABLE[(crc ^ byte) & 0xFF] ^ crc >> 8
+    return bytes(8) + amqp.long(struct.pack(">ibI", -1, 2, crc ^ 0xFFFFFFFF) + checked)
+
+
+def concurrently(count, action):
+    with concurrent.futures.ThreadPoolExecutor(count) as pool:
+        return list(pool.map(action, range(count)))
+
+
+class Node:
+    def __init__(self, directory, cleanup):
+        self.ports = json.loads((directory / "cluster.json").read_text())["nodes"][0]
+        self.process = pathlib.Path("/proc", (directory / "node-1/pid").read_text().split()[0])
+        self.cleanup = cleanup
+
+    def send(self, protocol, data):
+        """Returns a new connection, which stays open until the test ends."""
+        connection = self.cleanup.enter_context(socket.socket())
+        connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 65536)
+        connection.settimeout(amqp.TIMEOUT_S)
+        connection.connect(("127.0.0.1", self.ports[protocol + "_port"]))
+        connection.sendall(data)
+        return connection
+
+    def send_kafka(self, key, version, body):
+        return self.send("kafka", amqp.long(struct.pack(">hhi", key, version, 0) + text("") + body))
+
+    def kafka(self, key, version, body):
+        with self.send_kafka(key, version, body).makefile("rb") as response:
+            return response.read(int.from_bytes(response.read(4), "big"))[4:]
+
+    def produce(self, topic, partition, records):
+        partitions = array([struct.pack(">i", partition) + amqp.long(records)])
+        body = struct.pack(">hhi", -1, -1, 100000) + array([text(topic) + partitions])
+        while (error := struct.unpack_from(">h", self.kafka(PRODUCE, 7, body), 14 + len(topic))[0]) in (3, 5, 6):
+            time.sleep(0.05)
+        return error
+
+    def http(self, method, path, body=None):
+        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.ports["http_port"])) as connection:
+            connection.request(method, path, body if body is None or isinstance(body, str) else json.dumps(body))
+            response = connection.getresponse()
+            return response.status, json.loads(response.read() or "null")
+
+    def call(self, method, path, body=None):
+        status, result = self.http(method, path, body)
+        assert status < 300, f"{method} {path}: {result}"
+        return result
+
+    def create_topic(self, partitions=1, settings={}):
+        self.call("POST", "/v1/topics", {"name": "t", "partitions": partitions, "settings": settings})
+
+    def attach(self, queue, **settings):
+        self.call("PUT", f"/v1/queues/{queue}", {"settings": {"topic": "t", "start": "earliest", **settings}})
+
+    def check_peak(self):
+        peak = 1024 * int(re.search(r"VmHWM:\s*(\d+)", (self.process / "status").read_text())[1])
+        print(f"  the peak is {peak // MIB} MiB", flush=True)
+        assert peak < BUDGET * 3 // 2 or re.search(r"lib[at]san", (self.process / "maps").read_text())
+
+
+def test_records_with_many_headers(node):
+    node.create_topic()
+    node.attach("q", filter="region IS NULL")
+    assert node.produce("t", 0, batch([b""], 10000000)) == MESSAGE_TOO_LARGE
+    assert node.produce("t", 0, batch([b""] * 500, 16384)) == 0
+    assert node.call("POST", "/v1/queues/q/receive", {"limit": 1000, "wait_ms": 5000})["messages"]
+    assert node.call("GET", "/v1/topics/t/partitions/0/records?limit=1000")["records"]
+
+
+def test_batches_that_expand_in_every_partition(node):
+    partitions, records = 8, batch([bytes(MIB)] * 60)
+    node.create_topic(partitions)
+    assert set(concurrently(partitions, lambda i: node.produce("t", i, records))) == {0}
+    node.attach("q")
+    assert any(concurrently(partitions, lambda _: node.call("POST", "/v1/queues/q/receive", {"wait_ms": 10000})["messages"]))
+    second_ms = struct.unpack_from(">q", records, 27)[0] + 1
+    for response in concurrently(partitions, lambda i: node.kafka(
+            LIST_OFFSETS, 1, struct.pack(">i", -1) + array([text("t") + array([struct.pack(">iq", i, second_ms)])]))):
+        assert struct.unpack(">hqq", response[-18:]) == (0, second_ms, 1)
+    concurrently(4, lambda i: node.http("GET", f"/v1/traces/id{i}"))
+
+
+def test_searches_that_parse_many_values(node):
+    node.create_topic()
+    assert node.produce("t", 0, batch([b"[" + b"{}," * 85000 + b"{}]"] * 2)) == 0
+    results = concurrently(24, lambda _: node.call("GET", "/v1/topics/t/records?filter=body.a%20IS%20NULL&limit=1"))
+    assert all(result["records"] for result in results)
+
+
+def test_contract_that_parses_many_values(node):
+    node.call("POST", "/subjects/t-value/versions", {"schemaType": "JSON", "schema": '{"type": "array"}'})
+    node.create_topic(4, {"value.schema.validation": "payload"})
+    records = batch([b"[" + b"{}," * 450000 + b"{}]"] * 2)
+    assert set(concurrently(4, lambda i: node.produce("t", i, records))) == {0}
+
+
+def test_http_body_with_many_values(node):
+    status, problem = node.http("POST", "/v1/topics", '{"name": [' + "{}," * 690000 + "{}]}")
+    assert status == 400 and "JSON values" in problem["detail"], problem
+
+
+def test_message_for_many_queues(node):
+    client = node.cleanup.enter_context(contextlib.closing(amqp.Client(node.ports["amqp_port"])))
+    node.call("PUT", "/v1/exchanges/all", {"type": "fanout"})
+    for i in range(120):
+        client.declare(f"q{i}")
+        client.call((50, 20), b"\0\0" + amqp.short(f"q{i}") + amqp.short("all") + b"\0\0" + amqp.table({}), (50, 21))
+    status, problem = node.http("POST", "/v1/exchanges/all/messages", {"value": "x" * 2000000})
+    assert status == 413 and "copies" in problem["detail"], problem
+    node.call("POST", "/v1/exchanges/all/messages", {"value": "x" * 500000})
+
+
+for name in sys.argv[2:] or [name for name in list(globals()) if name.startswith("test_")]:
+    print(name, flush=True)
+    with tempfile.TemporaryDirectory(prefix="flotilla-amplification-") as path, contextlib.ExitStack() as stack:
+        stack.callback(subprocess.run, [FLOTILLA, "local", "stop", "--dir", path], stdout=subprocess.DEVNULL)
+        subprocess.run([FLOTILLA, "local", "start", "--dir", path, "--nodes", "1", "--node-option", f"--memory-bytes={BUDGET}"],
+                       check=True, stdout=subprocess.DEVNULL)
+        started = Node(pathlib.Path(path), stack)
+        globals()[name](started)
+        started.check_peak()
