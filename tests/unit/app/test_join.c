@@ -559,6 +559,19 @@ static void test_joined_node_is_found_after_all_nodes_have_moved(void **state)
         RUN_UNTIL(w, is_ready(&w->hosts[i]) && cluster_node_alive(w->hosts[i].node->cluster, 4));
 }
 
+static void test_node_joins_although_it_cannot_reach_the_controller(void **state)
+{
+    struct world *w = *state;
+    uint32_t controller = cluster_controller(w->hosts[1].node->cluster);
+    struct host *h = joiner(w, 4, controller % 3 + 1);
+    sim_link_cut(h->host, w->hosts[controller].host);
+    sim_link_cut(w->hosts[controller].host, h->host);
+    assert_int_equal(start(h), 0);
+    RUN_UNTIL(w, is_ready(h));
+    assert_int_equal(cluster_controller(h->node->cluster), controller);
+    assert_int_not_equal(rpc_peer_relay(h->node->rpc, controller), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -582,6 +595,7 @@ int main(void)
         TEST_EMPTY(test_plain_text_guest_cannot_bypass_access_control),
         TEST(test_restart_needs_no_member_and_no_settings),
         TEST(test_joined_node_is_found_after_all_nodes_have_moved),
+        TEST(test_node_joins_although_it_cannot_reach_the_controller),
         TEST(test_founder_starts_with_other_addresses_or_with_join),
         TEST_EMPTY(test_single_nodes_get_different_cluster_ids_and_cannot_merge),
     };
