@@ -16,6 +16,7 @@
 #include "proto/util/units.h"
 #include <inttypes.h>
 #include <jansson.h>
+#include <limits.h>
 #include <malloc.h>
 #include <signal.h>
 #include <stddef.h>
@@ -270,6 +271,19 @@ static void wipe_and_free(void *block)
     free(block);
 }
 
+/* A copy of the data directory must not include the key. The real paths decide, which `env` does not know. */
+static bool key_is_in_data_dir(const struct node_config *config)
+{
+    char key[PATH_MAX], data[PATH_MAX];
+    if (realpath(config->security.secrets_key_file, key) == NULL ||
+        realpath(config->data_dir, data) == NULL || strncmp(key, data, strlen(data)) != 0 ||
+        key[strlen(data)] != '/')
+        return false;
+    log_output_fatal("flotillad: secrets-key-file is inside the data directory, so every copy of the data "
+                     "would include its key; move the file elsewhere\n");
+    return true;
+}
+
 static int run_command(int argc, char **argv)
 {
     struct node_config config;
@@ -287,6 +301,8 @@ static int run_command(int argc, char **argv)
         config_print_man(STDOUT_FILENO);
     else if (config.print_defaults)
         config_print_defaults(STDOUT_FILENO);
+    else if (key_is_in_data_dir(&config))
+        return EXIT_CONFIGURATION;
     else if (!prepare_file_limit(&config))
         return EXIT_NOT_STARTED;
     else if (config.repair != REPAIR_NONE)

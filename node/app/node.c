@@ -385,6 +385,7 @@ static int start_cluster(struct start *s)
                                             .replicas = &broker_replica_callbacks,
                                             .replicas_data = n->broker,
                                             .access_control = n->config.security.access_control,
+                                            .secrets_key_file = n->config.security.secrets_key_file,
                                             .initial_users = n->initial_users.items,
                                             .initial_user_count = n->initial_users.count,
                                             .accepts_plaintext_joins = accepts_plaintext_nodes(&n->config),

@@ -29,6 +29,7 @@ static void run_steps(struct env_task *task)
         membership_step(c);
         access_state_step(c);
         controller_step(c);
+        secrets_step(c);
         balancer_step(c);
         metadata_members_step(c);
         departures_step(c);
@@ -113,6 +114,7 @@ static struct cluster *create(const struct cluster_options *options,
 static void destroy(struct cluster *c)
 {
     peers_close(c);
+    explicit_bzero(&c->secrets.keys, sizeof c->secrets.keys);
     free(c->self.peer_address);
     free(c->self.listeners);
     free(c->self.client_host);
@@ -200,6 +202,7 @@ int cluster_start(const struct cluster_options *options, struct cluster **cluste
         return 0;
     }
     prepared_level_start(c);
+    secrets_start(c);
     int rc = open_metadata_log(c);
     if (rc != 0) {
         destroy(c);

@@ -81,6 +81,7 @@ struct cluster_options {
     const struct cluster_replica_callbacks *replicas;
     void *replicas_data; /* The `data` argument of the replica callbacks. */
     enum access_control access_control;
+    const char *secrets_key_file; /* The setting, or NULL. It is only used during cluster_start. */
     /* Users that are created unless their names were seeded before. The array must outlive the cluster. */
     const struct user_meta *initial_users;
     size_t initial_user_count;

@@ -198,6 +198,7 @@ void cluster_problems(struct cluster *c, struct problem_list *list)
     check_links(c, list);
     if (c->membership.is_loaded) {
         check_listeners(c, list);
+        secrets_check(c, list);
     }
     if (upgrade_is_incomplete(c)) {
         problem_add(list, PROBLEM_UPGRADE_INCOMPLETE,

@@ -49,6 +49,13 @@ enum problem_severity {
     X(LINK_RELAYED, "link_relayed", WARNING,                                                                 \
       "Repair the network or the firewall between these nodes. Until then they depend on the relaying "      \
       "node.")                                                                                               \
+    X(SECRETS_UNREADABLE, "secrets_unreadable", UNHEALTHY,                                                   \
+      "Restore secrets-key-file and restart the node, or set the secrets again. See "                        \
+      "docs/how-to/secrets-key.md.")                                                                         \
+    X(SECRETS_KEY_MISSING, "secrets_key_missing", WARNING,                                                   \
+      "Copy secrets-key-file from another node, and restart this one.")                                      \
+    X(SECRETS_UNENCRYPTED, "secrets_unencrypted", WARNING,                                                   \
+      "Start every node with the same secrets-key-file. See docs/how-to/secrets-key.md.")                    \
     X(UPGRADE_INCOMPLETE, "upgrade_incomplete", WARNING,                                                     \
       "Start all nodes with the new version, and run flotilla cluster upgrade again.")                       \
     X(DISK_LOW, "disk_low", WARNING, "Enlarge the disk or shorten retention before it is full.")

@@ -225,6 +225,25 @@ struct id_range {
     struct list waiters;
 };
 
+/* The secrets in one version of the metadata. */
+struct secret_census {
+    uint64_t version, taken_ms;
+    size_t clear;
+    size_t outdated; /* Encrypted with another of this node's keys than the cluster's. */
+    size_t
+        unreadable; /* Encrypted with a key that this node lacks. The next two fields describe the first. */
+    uint32_t missing_key_id;
+    char example[128];
+};
+
+struct cluster_secrets {
+    struct secret_keys keys;
+    struct secret_census census;
+    bool is_proposing, is_rolling;
+    struct proposal roll;
+    int64_t erased_below; /* See struct secrets_meta. */
+};
+
 enum cluster_phase { CLUSTER_STARTING, CLUSTER_RUNNING, CLUSTER_STOPPED, CLUSTER_CLOSING, CLUSTER_CLOSED };
 
 struct cluster {
@@ -251,6 +270,7 @@ struct cluster {
     struct departures departures;
     struct joins joins;
     struct access_state access;
+    struct cluster_secrets secrets;
     struct queue_batches queues;
     struct catch_up catch_up;
     struct routing_lease lease;
@@ -309,6 +329,13 @@ bool cluster_node_draining(const struct cluster *c, uint32_t node_id);
 void access_state_step(struct cluster *c);
 /* Updates the result of cluster_access_ready. */
 void access_state_check_ready(struct cluster *c);
+
+/* ---- secrets.c ---- */
+
+/* Reads the keys. The node also starts without them. */
+void secrets_start(struct cluster *c);
+void secrets_step(struct cluster *c);
+void secrets_check(struct cluster *c, struct problem_list *list);
 
 /* ---- queue_changes.c, queue_batches.c, catch_up.c ---- */
 
@@ -416,6 +443,8 @@ void controller_step(struct cluster *c);
 void controller_propose_task(struct cluster *c, const Flotilla__MetadataCommand *command, bool *in_flight);
 /* Returns true if every founder is in the metadata. */
 bool controller_knows_all_nodes(const struct cluster *c);
+/* Returns true if every node's metadata replica is in sync. */
+bool controller_all_in_sync(const struct cluster *c);
 
 /* ---- balancer/ ---- */
 

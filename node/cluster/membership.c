@@ -26,6 +26,7 @@ static bool is_registered(const struct cluster *c, const struct node_meta *self)
            node->replica_capacity == self->replica_capacity &&
            node->feature_levels.min == self->feature_levels.min &&
            node->feature_levels.max == self->feature_levels.max &&
+           memcmp(&node->secret_keys, &self->secret_keys, sizeof self->secret_keys) == 0 &&
            node->address_version == self->address_version;
 }
 
@@ -114,6 +115,8 @@ void membership_step(struct cluster *c)
     node.rack = c->self.rack;
     node.software = c->self.software;
     node.replica_capacity = c->self.replica_capacity;
+    node.secret_key_ids = c->self.secret_keys.items;
+    node.n_secret_key_ids = c->self.secret_keys.count;
     struct listener_records listeners;
     if (publishes_listeners(c)) {
         node_listeners_encode(&c->self, &listeners, &node);

@@ -69,6 +69,7 @@ struct security_config {
     enum peer_security peer_security;
     char peer_cert_file[CONFIG_PATH_SIZE], peer_key_file[CONFIG_PATH_SIZE], peer_ca_file[CONFIG_PATH_SIZE];
     char peer_secret_file[CONFIG_PATH_SIZE];
+    char secrets_key_file[CONFIG_PATH_SIZE];
 
     char tls_cert_file[CONFIG_PATH_SIZE], tls_key_file[CONFIG_PATH_SIZE];
     char tls_client_ca_file[CONFIG_PATH_SIZE];

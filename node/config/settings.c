@@ -110,6 +110,9 @@ static const struct setting table[] = {
      "Secret that all nodes share, instead of peer certificates: one line of 64 hexadecimal digits. During a "
      "rotation the file has two lines; the node offers the first and accepts both. Set both kinds of "
      "credentials only to move from one to the other."},
+    {"secrets-key-file", SETTING_PATH, FIELD(security.secrets_key_file), 0, 0, "", "not set",
+     "Key that encrypts webhook secrets and access keys in the metadata: one line of 64 hexadecimal digits, "
+     "the same on all nodes, outside the data directory. During a rotation the new key comes first."},
     {"tls-cert-file", SETTING_PATH, FIELD(security.tls_cert_file), 0, 0, "", "not set",
      "PEM certificate chain that the listeners present to clients. It must contain every advertised host. If "
      "it is set, listeners use TLS by default."},

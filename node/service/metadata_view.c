@@ -2,6 +2,7 @@
 #include "node/service/metadata_view.h"
 #include "node/cluster/nodes/leave.h"
 #include "node/cluster/nodes/metadata_members.h"
+#include "node/cluster/secrets/secrets.h"
 #include "node/config/config.h"
 #include "node/partition/cleaner/cleaner.h"
 #include "node/partition/partition.h"
@@ -415,4 +416,10 @@ int view_cluster_status(const struct session *session, struct cluster_status *st
 void view_problems(const struct service *s, struct problem_list *list)
 {
     cluster_problems(s->cluster, list);
+}
+
+const char *view_queue_setting(const struct session *session, const struct queue_meta *q, const char *name,
+                               char out[SECRET_TEXT_SIZE])
+{
+    return cluster_queue_setting(session->service->cluster, q, name, out);
 }

@@ -195,4 +195,10 @@ void view_health(const struct service *s, struct cluster_status *status, struct 
  * must not reach a client while access control is enforced. */
 void view_problems(const struct service *s, struct problem_list *list);
 
+struct queue_meta;
+/* Returns the clear value of a queue's setting, which may be in `out`, or NULL if it is not set or this node
+ * cannot decrypt it. */
+const char *view_queue_setting(const struct session *session, const struct queue_meta *q, const char *name,
+                               char out[SECRET_TEXT_SIZE]);
+
 #endif

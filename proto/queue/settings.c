@@ -3,6 +3,7 @@
 #include "proto/queue/settings.h"
 #include "proto/crc32c.h"
 #include "proto/error.h"
+#include "proto/security/encrypted_text.h"
 #include "proto/security/webhook_signature.h"
 #include "proto/util/nearest.h"
 #include "proto/util/units.h"
@@ -164,9 +165,22 @@ bool queue_setting_is_secret(const char *name)
     return key != NULL && key->is_secret;
 }
 
+bool queue_setting_needs_encryption(const char *name, const char *value)
+{
+    return queue_setting_is_secret(name) || (strcmp(name, "webhook-url") == 0 && strchr(value, '?') != NULL);
+}
+
+bool queue_setting_is_encrypted(const char *name, const char *value)
+{
+    return encrypted_text_key_id(value) != 0 &&
+           (queue_setting_is_secret(name) || strcmp(name, "webhook-url") == 0);
+}
+
 const char *queue_setting_shown(const char *name, const char *value)
 {
-    return value != NULL && queue_setting_is_secret(name) ? "(hidden)" : value;
+    return value != NULL && (queue_setting_is_secret(name) || queue_setting_is_encrypted(name, value))
+               ? "(hidden)"
+               : value;
 }
 
 const char *queue_setting_value(const struct queue_setting *set, size_t count, const char *name)
@@ -246,6 +260,8 @@ static bool assign(struct queue_settings *settings, const struct key *key, const
     int64_t value = (int64_t)strlen(text);
     if (key->syntax == TEXT) {
         memcpy(field, &text, sizeof text);
+        if (queue_setting_is_encrypted(key->public.name, text))
+            return value <= ENCRYPTED_TEXT_LENGTH(key->max);
         return value >= key->min && value <= key->max &&
                (!key->is_secret || webhook_secrets_are_valid(text)) &&
                (!key->lists_offsets || find_offset(text, 0, &value));

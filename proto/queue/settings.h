@@ -74,7 +74,7 @@ struct queue_settings {
     uint32_t breaker_window;  /* breaker-window: number of recently settled messages [100] */
     enum queue_paused paused; /* paused: false, true, breaker [false] */
 
-    /* These settings can be changed too. */
+    /* These settings can be changed too. In the metadata, the texts may be encrypted. */
     const char *webhook_url;      /* webhook-url */
     const char *webhook_secret;   /* webhook-secret: see proto/security/webhook_signature.h [unsigned] */
     int64_t webhook_timeout_ms;   /* webhook-timeout [15s] */
@@ -114,6 +114,10 @@ const struct queue_setting_key *queue_setting_find(const char *name);
 void queue_setting_allowed(const struct queue_setting_key *key, char *text, size_t size);
 /* These accept any name. */
 bool queue_setting_is_secret(const char *name);
+/* Returns true for a secret, and for a webhook's URL with a query, which often holds a token. */
+bool queue_setting_needs_encryption(const char *name, const char *value);
+/* Returns true for such a value in the form that only the metadata has (proto/security/encrypted_text.h). */
+bool queue_setting_is_encrypted(const char *name, const char *value);
 /* Returns `value`, which may be NULL, or a placeholder for a secret. Every value that is sent to a client,
  * printed or logged must pass through this function. */
 const char *queue_setting_shown(const char *name, const char *value);

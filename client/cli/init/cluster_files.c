@@ -10,7 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { PASSWORD_DIGITS = 32, PEER_SECRET_DIGITS = 64 };
+enum { PASSWORD_DIGITS = 32, SECRET_DIGITS = 64, SECRET_LINE_SIZE = SECRET_DIGITS + sizeof("\n") };
 
 struct writer {
     const struct cluster_plan *plan;
@@ -19,6 +19,7 @@ struct writer {
     /* The names of each certificate. There is one for each node, or only one with a peer secret. */
     GENERAL_NAMES *names[PLAN_NODES_MAX];
     char password[PASSWORD_DIGITS + 1];
+    char peer_secret[SECRET_LINE_SIZE], secrets_key[SECRET_LINE_SIZE];
     char initial_users[SCRAM_MECHANISMS * (sizeof(CLUSTER_ADMIN_USER) + SCRAM_VERIFIER_TEXT_SIZE + 1)];
 };
 
@@ -75,31 +76,42 @@ static bool add_initial_user(struct writer *w, enum scram_mechanism mechanism)
     return true;
 }
 
-static bool copy_peer_secret(struct writer *w, const char *directory)
+static bool new_secret_line(struct writer *w, char line[SECRET_LINE_SIZE])
 {
-    const char *path = w->plan->peer_secret_file;
-    char text[4 * PEER_SECRET_DIGITS] = ""; /* The file has two lines during a rotation. */
-    FILE *file = fopen(path, "re");
-    if (file == NULL) {
-        return init_fail(w->error, "cannot read the peer secret \"%.300s\": %s", path, strerror(errno));
+    return random_hex(w, line, SECRET_DIGITS) && strcat(line, "\n") != NULL;
+}
+
+/* Writes a secret that all nodes share: a copy of the file `source`, or `line` for a new cluster. */
+static bool write_secret(struct writer *w, const char *directory, const char *name, const char *source,
+                         const char *line)
+{
+    char text[8 * SECRET_DIGITS] = ""; /* The file has several lines during a rotation. */
+    if (w->plan->join == NULL) {
+        return write_text(w, directory, name, MODE_SECRET, line);
     }
-    bool ok = fread(text, 1, sizeof(text) - 1, file) > 0
-                  ? write_text(w, directory, "peer.secret", MODE_SECRET, text)
-                  : init_fail(w->error, "%.300s is empty", path);
+    FILE *file = fopen(source, "re");
+    if (file == NULL) {
+        return init_fail(w->error, "cannot read the cluster's %s \"%.300s\": %s", name, source,
+                         strerror(errno));
+    }
+    bool ok = fread(text, 1, sizeof(text) - 1, file) > 0 ? write_text(w, directory, name, MODE_SECRET, text)
+                                                         : init_fail(w->error, "%.300s is empty", source);
     fclose(file);
     explicit_bzero(text, sizeof(text));
     return ok;
 }
 
-static bool write_peer_secret(struct writer *w, const char *directory)
+static bool has_secrets_key(const struct cluster_plan *plan)
 {
-    if (w->plan->join != NULL) {
-        return copy_peer_secret(w, directory);
-    }
-    char line[PEER_SECRET_DIGITS + sizeof("\n")];
-    bool ok = random_hex(w, line, PEER_SECRET_DIGITS) &&
-              write_text(w, directory, "peer.secret", MODE_SECRET, strcat(line, "\n"));
-    explicit_bzero(line, sizeof(line));
+    return plan->join == NULL || (plan->secrets_key_file != NULL && plan->secrets_key_file[0] != 0);
+}
+
+bool cluster_files_write_secrets_key(const char *directory, struct init_error *error)
+{
+    struct writer w = {.error = error};
+    bool ok = new_secret_line(&w, w.secrets_key) &&
+              write_text(&w, directory, SECRETS_KEY_FILE, MODE_SECRET, w.secrets_key);
+    explicit_bzero(&w, sizeof(w));
     return ok;
 }
 
@@ -221,6 +233,9 @@ static void print_configuration(FILE *out, const struct cluster_plan *plan, cons
               ? "\npeer-secret-file: peer.secret\n"
               : "\npeer-cert-file: node.crt\npeer-key-file: node.key\npeer-ca-file: ca.crt\n",
           out);
+    if (has_secrets_key(plan)) {
+        fputs("\nsecrets-key-file: " SECRETS_KEY_FILE "\n", out);
+    }
     fputs("\ntls-cert-file: node.crt\ntls-key-file: node.key\ntls-client-ca-file: ca.crt\n"
           "\ncrl-file: ca.crl\n"
           "\nsuper-users: " CLUSTER_ADMIN_USER "\n",
@@ -287,7 +302,10 @@ static bool write_node(struct writer *w, unsigned index)
         create_directory_with_ca(w, directory) && authority_issue(&w->authority, &request, &pair, w->error) &&
         key_pair_write(&pair, init_path(path, directory, "node"), w->error) &&
         crl_copy(&w->authority, init_path(path, directory, "ca.crl"), w->error) &&
-        (!w->plan->has_peer_secret || write_peer_secret(w, directory)) &&
+        (!w->plan->has_peer_secret ||
+         write_secret(w, directory, "peer.secret", w->plan->peer_secret_file, w->peer_secret)) &&
+        (!has_secrets_key(w->plan) ||
+         write_secret(w, directory, SECRETS_KEY_FILE, w->plan->secrets_key_file, w->secrets_key)) &&
         (w->plan->join != NULL || write_text(w, directory, "initial-users", MODE_SECRET, w->initial_users)) &&
         write_configuration(w, directory, node);
     key_pair_close(&pair);
@@ -320,6 +338,7 @@ bool cluster_files_write(const struct cluster_plan *plan, struct init_error *err
     struct writer w = {.plan = plan, .error = error};
     char path[INIT_PATH_SIZE], url[CRL_URL_SIZE];
     bool ok = crl_url_check(plan->crl_url, error) && collect_names(&w) &&
+              new_secret_line(&w, w.peer_secret) && new_secret_line(&w, w.secrets_key) &&
               random_hex(&w, w.password, PASSWORD_DIGITS) && add_initial_user(&w, SCRAM_SHA_256) &&
               add_initial_user(&w, SCRAM_SHA_512) && init_create_directory(plan->directory, error) &&
               authority_create(&w.authority, init_path(path, plan->directory, "ca"), AUTHORITY_LIFETIME_MS,

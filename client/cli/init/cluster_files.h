@@ -4,7 +4,7 @@
  *
  *   DIR/ca/       ca.crt, ca.key, ca.crl, ...         stays with the operator
  *   DIR/admin/    ca.crt, password, context.json      the administrator's credentials
- *   DIR/node-N/   flotilla.yaml, node.crt, node.key, ca.crt, ca.crl, initial-users
+ *   DIR/node-N/   flotilla.yaml, node.crt, node.key, ca.crt, ca.crl, secrets.key, initial-users
  *
  * With a peer secret, one DIR/node/ serves all nodes and also holds peer.secret.
  *
@@ -17,6 +17,7 @@
 #include "client/cli/init/files.h"
 
 #define CLUSTER_ADMIN_USER "admin"
+#define SECRETS_KEY_FILE   "secrets.key"
 
 enum {
     PLAN_NODES_MAX = 7,
@@ -45,11 +46,14 @@ struct cluster_plan {
     const char *join;             /* The value of the setting. */
     const char *authority;        /* The CA's directory, or NULL for DIR/ca. */
     const char *peer_secret_file; /* The file to copy if `has_peer_secret`. */
+    const char *secrets_key_file; /* The file to copy. It is NULL or empty if the cluster has none. */
 };
 
 bool cluster_files_write(const struct cluster_plan *plan, struct init_error *error);
 /* Adds DIR/node-N/ for the plan's only node, which joins the cluster of an existing directory. */
 bool cluster_files_add_node(const struct cluster_plan *plan, struct init_error *error);
+/* Creates only SECRETS_KEY_FILE, with a new key. */
+bool cluster_files_write_secrets_key(const char *directory, struct init_error *error);
 /* Writes the path of a node's directory to `out` and returns `out`. */
 const char *cluster_files_node_directory(const struct cluster_plan *plan, const struct planned_node *node,
                                          char out[INIT_PATH_SIZE]);

@@ -70,6 +70,7 @@ static bool make_plan(struct new_node *n)
     n->plan.cluster_id = n->existing.cluster_id;
     n->plan.join = n->join_text;
     n->plan.peer_secret_file = n->existing.security.peer_secret_file;
+    n->plan.secrets_key_file = n->existing.security.secrets_key_file;
     n->plan.has_peer_secret = n->existing.security.peer_cert_file[0] == 0;
     n->plan.count = 1;
     n->plan.nodes[0] = (struct planned_node){.id = node->id,

@@ -379,13 +379,15 @@ static bool choose_next_ports(struct local_cluster *c, struct local_node *n)
 
 static bool secure_node(struct local_cluster *c, const struct local_node *n)
 {
-    char directory[4200], contacts[LOCAL_CONTACTS_SIZE];
+    char directory[4200], contacts[LOCAL_CONTACTS_SIZE], key[4200];
+    local_security_path(c, "node-1/" SECRETS_KEY_FILE, key, sizeof(key));
     struct init_error error;
     const struct cluster_plan plan = {.directory = directory,
                                       .cluster_id = c->cluster_id,
                                       .nodes = {plan_node(n)},
                                       .count = 1,
-                                      .join = contacts};
+                                      .join = contacts,
+                                      .secrets_key_file = access(key, F_OK) == 0 ? key : NULL};
     local_security_path(c, "", directory, sizeof(directory));
     local_contacts(c, n->id, contacts);
     return cluster_files_add_node(&plan, &error) || local_fail(c, "%s", error.text);

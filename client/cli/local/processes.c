@@ -1,4 +1,5 @@
 /* Starts, inspects, signals and waits for the node processes of a local cluster. */
+#include "client/cli/init/cluster_files.h"
 #include "client/cli/local/local_internal.h"
 
 #include <errno.h>
@@ -222,6 +223,22 @@ static void webhook_argument(const struct local_cluster *c, const struct local_n
     }
 }
 
+/* The configuration of a secure cluster names its key, unless an older version has created it. The key is
+ * created here, so that the cluster of an older version gets one too. */
+static void secrets_key_argument(const struct local_cluster *c, struct arguments *a)
+{
+    char path[4200];
+    struct init_error error;
+    local_security_path(c, "node-1/" SECRETS_KEY_FILE, path, sizeof(path));
+    if (strstr(c->extra, "--secrets-key-file") != NULL || getenv("FLOTILLA_SECRETS_KEY_FILE") != NULL ||
+        (c->secure && access(path, F_OK) == 0)) {
+        return;
+    }
+    (void)cluster_files_write_secrets_key(c->directory,
+                                          &error); /* It may exist. The node reports its absence. */
+    argument(a, "--secrets-key-file=%s/" SECRETS_KEY_FILE, c->directory);
+}
+
 static void node_arguments(const struct local_cluster *c, const struct local_node *n, struct arguments *a)
 {
     char program[4200], data[4300];
@@ -248,6 +265,7 @@ static void node_arguments(const struct local_cluster *c, const struct local_nod
         argument(a, "--sqs-port=%u", n->sqs_port);
         argument(a, "--nats-port=%u", n->nats_port);
         webhook_argument(c, n, a);
+        secrets_key_argument(c, a);
         memory_argument(c, a);
     }
     if (c->secure) {

@@ -1,5 +1,6 @@
 /* Operations on an entire local cluster: waiting until it or a new node is ready, starting a scratch cluster,
  * and destroying it. */
+#include "client/cli/init/cluster_files.h"
 #include "client/cli/local/local_internal.h"
 #include "client/cli/util/operation.h"
 
@@ -210,6 +211,8 @@ bool local_destroy(struct local_cluster *c)
         ok = remove_tree(c, path);
     }
     snprintf(path, sizeof(path), "%s/" TRAFFIC_LOG, c->directory);
+    ok = ok && remove_tree(c, path);
+    snprintf(path, sizeof(path), "%s/" SECRETS_KEY_FILE, c->directory);
     ok = ok && remove_tree(c, path);
     snprintf(path, sizeof(path), "%s/cluster.json", c->directory);
     if (!ok || !remove_tree(c, path)) {

@@ -80,10 +80,7 @@ static void register_peers(struct cluster *c)
     }
 }
 
-/* Returns true if every node's metadata replica is in sync. Being reachable is not enough: if the first
- * controller crashes, a node that has stored nothing is treated as wiped, and a partition with a majority of
- * wiped replicas needs manual recovery. */
-static bool all_in_sync(const struct cluster *c)
+bool controller_all_in_sync(const struct cluster *c)
 {
     for (unsigned i = 0; i < c->peer_count; i++) {
         if (!raft_group_replica_in_sync(c->metadata_log.group, c->peers[i].id)) {
@@ -100,7 +97,9 @@ static void create_offsets_topic(struct cluster *c)
         metadata_topic(c->metadata_log.metadata, OFFSETS_TOPIC) != NULL) {
         return;
     }
-    if (!all_in_sync(c) && env_now_ns(c->env) - controller->since_ns < bootstrap_wait_ns) {
+    /* Being reachable is not enough: if the first controller crashes, a node that has stored nothing is
+     * treated as wiped, and a partition with a majority of wiped replicas needs manual recovery. */
+    if (!controller_all_in_sync(c) && env_now_ns(c->env) - controller->since_ns < bootstrap_wait_ns) {
         return;
     }
     struct plan plan = {0};

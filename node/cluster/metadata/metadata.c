@@ -51,7 +51,17 @@ static bool node_record_ok(const Flotilla__NodeRecord *r)
     return r->id != 0 && strlen(r->peer_address) <= NODE_TEXT_MAX &&
            strlen(r->client_host) <= NODE_TEXT_MAX && strlen(r->rack) <= NODE_TEXT_MAX &&
            strlen(r->software) <= NODE_TEXT_MAX && r->client_port <= UINT16_MAX &&
-           r->kafka_port <= UINT16_MAX && r->http_port <= UINT16_MAX && r->state < NODE_STATES;
+           r->kafka_port <= UINT16_MAX && r->http_port <= UINT16_MAX && r->state < NODE_STATES &&
+           r->n_secret_key_ids <= SECRET_KEYS_MAX;
+}
+
+static struct secret_key_ids key_ids_of(const Flotilla__NodeRecord *r)
+{
+    struct secret_key_ids ids = {.count = (unsigned)r->n_secret_key_ids};
+    for (unsigned i = 0; i < ids.count; i++) {
+        ids.items[i] = r->secret_key_ids[i];
+    }
+    return ids;
 }
 
 static struct node_meta *node_insert(struct metadata *m, uint32_t id)
@@ -91,6 +101,7 @@ int tables_put_node(struct metadata *m, const Flotilla__NodeRecord *record, bool
         .rack = memory_strdup(record->rack),
         .software = memory_strdup(record->software),
         .replica_capacity = record->replica_capacity,
+        .secret_keys = key_ids_of(record),
         .draining = kept.draining,
         .feature_levels = {tables_level(record->min_feature_level), record->max_feature_level},
         .state = kept.state,

@@ -11,6 +11,7 @@
 #include "node/base/node_set.h"
 #include "node/cluster/metadata/defaults.h"
 #include "node/config/listener.h"
+#include "node/security/secret_keys.h"
 #include "proto/bytes.h"
 #include "proto/schema/metadata.pb-c.h"
 #include <stdbool.h>
@@ -154,6 +155,7 @@ struct node_meta {
     bool draining;
     /* The feature levels that the node supports. `max` is 0 until the node has registered. */
     struct feature_range feature_levels;
+    struct secret_key_ids secret_keys; /* Those in its secrets-key-file. */
 };
 
 struct metadata;

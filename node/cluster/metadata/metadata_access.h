@@ -32,8 +32,9 @@ int metadata_check_access(const struct metadata *m, const Flotilla__ChangeAccess
 
 struct access_key {
     char id[ACCESS_KEY_ID_LENGTH + 1]; /* Unique in the cluster. */
-    char secret[ACCESS_KEY_SECRET_LENGTH + 1];
-    int64_t created_ms; /* Since the epoch. */
+    char
+        secret[ENCRYPTED_TEXT_LENGTH(ACCESS_KEY_SECRET_LENGTH) + 1]; /* See node/cluster/secrets/secrets.h. */
+    int64_t created_ms;                                              /* Since the epoch. */
 };
 
 /* A user exists while it has at least one verifier. */

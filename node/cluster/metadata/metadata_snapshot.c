@@ -19,6 +19,8 @@ static void fill_node(Flotilla__NodeRecord *record, const struct node_meta *node
     record->rack = node->rack;
     record->software = node->software;
     record->replica_capacity = node->replica_capacity;
+    record->secret_key_ids = (uint32_t *)node->secret_keys.items;
+    record->n_secret_key_ids = node->secret_keys.count;
     record->draining = node->draining;
     record->state = node->state;
     record->may_shrink = node->may_shrink;
@@ -143,6 +145,9 @@ void metadata_snapshot(const struct metadata *m, struct bytes *out)
     snapshot.n_retired_nodes = m->retired.count;
     snapshot.retired_nodes = m->retired.ids;
     snapshot.balancer_paused = m->is_balancer_paused;
+    snapshot.secrets_key_id = m->secrets.key_id;
+    snapshot.secrets_need_erasure = m->secrets.needs_erasure;
+    snapshot.secrets_erase_below = m->secrets.erase_below;
     snapshot.n_topics = topic_count;
     snapshot.topics = topic_list;
     snapshot.n_defaults = m->defaults.settings.count;
@@ -241,6 +246,8 @@ static int read_snapshot(struct metadata *m, const Flotilla__MetadataSnapshot *s
     m->next_group_id = snapshot->next_group_id;
     m->next_producer_id = snapshot->next_producer_id;
     m->is_balancer_paused = snapshot->balancer_paused;
+    m->secrets = (struct secrets_meta){snapshot->secrets_key_id, snapshot->secrets_need_erasure,
+                                       snapshot->secrets_erase_below};
     if (tables_set_defaults(m, snapshot->defaults, snapshot->n_defaults) != 0 ||
         read_nodes(m, snapshot) != 0) {
         return ERR_CORRUPT;

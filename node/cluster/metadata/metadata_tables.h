@@ -7,6 +7,7 @@
 #include "node/base/id_set.h"
 #include "node/cluster/metadata/access/access_tables.h"
 #include "node/cluster/metadata/metadata.h"
+#include "node/cluster/metadata/metadata_secrets.h"
 #include "node/cluster/metadata/queues/queue_tables.h"
 #include "node/cluster/metadata/schemas/schema_tables.h"
 
@@ -86,6 +87,7 @@ struct metadata {
     struct access_tables access;
     struct queue_tables queues;
     struct schema_tables schemas;
+    struct secrets_meta secrets;
 };
 
 /* Adds or replaces a node. If `is_registration` is true, an existing node keeps the fields that the

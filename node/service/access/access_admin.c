@@ -3,6 +3,7 @@
 #include "node/service/access/access_admin.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/metadata/access/access_records.h"
+#include "node/cluster/secrets/secrets.h"
 #include "node/service/access/access.h"
 #include "node/service/access/authorize.h"
 #include "node/service/metadata_view.h"
@@ -287,8 +288,19 @@ void admin_alter_access_key(const struct session *session, struct admin_req *req
     }
     Flotilla__AccessKeyRecord key = FLOTILLA__ACCESS_KEY_RECORD__INIT;
     key.id = (char *)id;
+    char encrypted[SECRET_TEXT_SIZE];
     if (secret != NULL) {
-        key.secret = (char *)secret;
+        if (!access_key_id_is_valid(id) || !access_key_secret_is_valid(secret)) {
+            reject(c, ERR_INVALID_CREDENTIAL, "the id or the secret of the access key is malformed");
+            return;
+        }
+        key.secret = (char *)cluster_encrypt_secret(session->service->cluster,
+                                                    (struct secret_owner){SECRET_ACCESS_KEY, c->name, id},
+                                                    secret, encrypted);
+        if (key.secret == NULL) {
+            reject(c, ERR_INVALID_CONFIG, SECRETS_NO_KEY_TEXT);
+            return;
+        }
         key.created_ms = cluster_time_ms(session->service->cluster);
     }
     Flotilla__AlterKey body = FLOTILLA__ALTER_KEY__INIT;

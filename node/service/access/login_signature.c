@@ -4,6 +4,7 @@
  * A key is therefore reported as unknown only after this node has caught up with the controller. */
 #include "node/cluster/cluster.h"
 #include "node/cluster/queue_changes.h"
+#include "node/cluster/secrets/secrets.h"
 #include "node/env/sabotage.h"
 #include "node/service/access/login_internal.h"
 #include "proto/util/memory.h"
@@ -28,8 +29,19 @@ const struct user_meta *signature_check(const struct service *s, struct sigv4_cl
     const struct user_key *found = find_key(s, claim);
     if (found == NULL || claim->fault != SIGV4_OK)
         return NULL;
+    char decrypted[SECRET_TEXT_SIZE];
+    const char *secret = cluster_decrypt_secret(
+        s->cluster, (struct secret_owner){SECRET_ACCESS_KEY, found->user->name, found->key->id},
+        found->key->secret, decrypted);
+    if (secret == NULL) {
+        (void)sigv4_reject(claim, SIGV4_UNKNOWN_KEY,
+                           "the node cannot decrypt the access key; the operator must restore "
+                           "secrets-key-file, or create a new access key");
+        return NULL;
+    }
     bool is_valid = env_sabotaged(s->env, SABOTAGE_SIGNATURE_IGNORED) ||
-                    sigv4_verify(claim, found->key->secret, cluster_time_ms(s->cluster));
+                    sigv4_verify(claim, secret, cluster_time_ms(s->cluster));
+    explicit_bzero(decrypted, ACCESS_KEY_SECRET_LENGTH);
     return is_valid ? found->user : NULL;
 }
 

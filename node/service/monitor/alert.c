@@ -61,6 +61,12 @@ static const struct alert_rule rules[] = {
     {"address_conflict", ALERT_ON_NODE, ERROR, 3000, 5000,
      "how-to/deploy.md#serve-clients-on-several-networks", NULL},
     {"link_relayed", ALERT_ON_NODE, WARNING, 10000, 5000, "how-to/troubleshoot.md#a-failed-link", NULL},
+    {"secrets_unreadable", ALERT_ON_NODE, ERROR, 3000, 5000, "how-to/secrets-key.md#a-lost-or-wrong-key",
+     NULL},
+    {"secrets_key_missing", ALERT_ON_NODE, WARNING, 3000, 5000, "how-to/secrets-key.md#a-lost-or-wrong-key",
+     NULL},
+    {"secrets_unencrypted", ALERT_ON_NODE, WARNING, 30000, 5000, "how-to/secrets-key.md#give-a-cluster-a-key",
+     NULL},
     {"upgrade_incomplete", ALERT_ON_NODE, WARNING, 30000, 5000, UPGRADE_RUNBOOK, NULL},
 };
 

@@ -133,8 +133,13 @@ static void prepare_callback(struct submit_req *req)
                                                        .setting_count = 1};
     const struct queue_meta *q = view_queue(&req->internal, req->contents.queue_id);
     struct url_verdict verdict;
+    char secret[SECRET_TEXT_SIZE];
     if (q == NULL || q->settings.callback_secret == NULL)
         finish(req, ERR_INVALID_ARGUMENT, "a callback needs a queue with the setting callback-secret");
+    else if (view_queue_setting(req->session, q, "callback-secret", secret) == NULL)
+        finish(req, ERR_INVALID_CONFIG,
+               "the node cannot decrypt the queue's callback-secret; restore secrets-key-file, or set the "
+               "secret again");
     else if (strlen(req->callback_url) > CALLBACK_URL_MAX)
         finish(req, ERR_INVALID_ARGUMENT, "the callback's URL is too long");
     else if (!webhook_hosts_allow(req->session->service->config->webhook_hosts, req->callback_url, &verdict))

@@ -1,6 +1,7 @@
 #include "node/service/webhooks/webhooks.h"
 #include "node/base/hash.h"
 #include "node/cluster/cluster.h"
+#include "node/cluster/secrets/secrets.h"
 #include "node/config/config.h"
 #include "node/config/webhook_hosts.h"
 #include "node/env/sabotage.h"
@@ -19,6 +20,7 @@ enum {
     REVIEW_DELAY_MS = 50, /* A review visits every queue, so a burst of elections shares one. */
     REOPEN_DELAY_MS = 1000,
     LEASE_MARGIN_MS = 10000, /* The time to commit a settlement after the request's timeout. */
+    KEY_WAIT_MS = 5000,      /* The delay of a message whose secret cannot be decrypted. */
     ID_SIZE = 96,
 };
 
@@ -73,6 +75,21 @@ static bool holds_callbacks(const struct queue_meta *q)
 static bool has_webhook(const struct queue_meta *q)
 {
     return q != NULL && (q->settings.webhook_url != NULL || holds_callbacks(q));
+}
+
+/* The clear settings of a queue's webhook. Each is NULL if it is not set. */
+struct target {
+    const char *url, *secrets;
+    char texts[2][SECRET_TEXT_SIZE];
+};
+
+/* Returns false if this node cannot decrypt one of them. */
+static bool read_target(const struct webhooks *w, const struct queue_meta *q, struct target *t)
+{
+    t->url = cluster_queue_setting(w->service->cluster, q, "webhook-url", t->texts[0]);
+    t->secrets = cluster_queue_setting(w->service->cluster, q, "webhook-secret", t->texts[1]);
+    return (t->url != NULL || q->settings.webhook_url == NULL) &&
+           (t->secrets != NULL || q->settings.webhook_secret == NULL);
 }
 
 /* ---- attempts ---- */
@@ -153,14 +170,14 @@ static void post(struct hook *h, struct message_ref ref, const char *url, struct
 }
 
 /* The topic's random id keeps the ids of different clusters apart. */
-static void post_message(struct hook *h, const struct queue_meta *q, const struct delivery *d)
+static void post_message(struct hook *h, const struct queue_meta *q, const struct target *t,
+                         const struct delivery *d)
 {
     char topic[2 * TOPIC_ID_SIZE + 1], id[ID_SIZE];
     snprintf(id, sizeof(id), "msg_%s_%" PRIu64 "_%" PRIu32 "_%" PRId64,
              sodium_bin2hex(topic, sizeof(topic), q->topic_id, TOPIC_ID_SIZE), q->id, d->ref.partition,
              d->ref.offset);
-    post(h, d->ref, q->settings.webhook_url,
-         (struct webhook_message){id, q->name, q->settings.webhook_secret, .record = &d->record});
+    post(h, d->ref, t->url, (struct webhook_message){id, q->name, t->secrets, .record = &d->record});
 }
 
 static void post_callback(struct hook *h, const struct delivery *d)
@@ -173,12 +190,17 @@ static void post_callback(struct hook *h, const struct delivery *d)
     const struct queue_meta *q = find_queue(h->owner, address.queue_id);
     struct record reply = d->record;
     struct bytes headers = {0};
+    char decrypted[SECRET_TEXT_SIZE];
+    const char *secrets =
+        q != NULL ? cluster_queue_setting(h->owner->service->cluster, q, "callback-secret", decrypted) : NULL;
     result_strip_reply(&reply, &headers);
     if (q == NULL || q->settings.callback_secret == NULL)
         fail(h, d->ref, OUTCOME_RETRY, "the request's queue has been deleted, or has no callback-secret");
+    else if (secrets == NULL) /* This is no failure, and the callbacks of other queues continue meanwhile. */
+        receiver_settle(h->receiver, d->ref, OUTCOME_RELEASE, KEY_WAIT_MS, NULL);
     else
         post(h, d->ref, address.callback_url,
-             (struct webhook_message){address.id, q->name, q->settings.callback_secret, .record = &reply});
+             (struct webhook_message){address.id, q->name, secrets, .record = &reply});
     bytes_close(&headers);
 }
 
@@ -186,14 +208,17 @@ static void on_delivery(void *data, const struct delivery *d)
 {
     struct hook *h = data;
     const struct queue_meta *q = find_queue(h->owner, h->queue_id);
+    struct target target;
     if (!has_webhook(q)) /* The pending review closes the hook. */
         receiver_settle(h->receiver, d->ref, OUTCOME_UNSENT, -1, NULL);
+    else if (!read_target(h->owner, q, &target))
+        receiver_settle(h->receiver, d->ref, OUTCOME_RELEASE, KEY_WAIT_MS, NULL);
     else if (d->record.value_size > WEBHOOK_BODY_MAX)
         fail(h, d->ref, OUTCOME_DEAD, "the message is larger than 1 MiB, which is the limit for webhooks");
     else if (holds_callbacks(q))
         post_callback(h, d);
     else
-        post_message(h, q, d);
+        post_message(h, q, &target, d);
 }
 
 /* ---- hooks ---- */
@@ -258,13 +283,21 @@ static void hook_retire(struct hook *h)
     }
 }
 
+/* Without the key, the messages stay in the queue. The cluster module reports that problem. */
+static bool has_key_for(const struct service *s, const char *setting)
+{
+    uint32_t key_id = setting != NULL ? encrypted_text_key_id(setting) : 0;
+    return key_id == 0 || secret_key_ids_have(&cluster_self_node(s->cluster)->secret_keys, key_id);
+}
+
 static bool runs_here(const struct webhooks *w, const struct queue_meta *q)
 {
     const struct service *s = w->service;
     if (!has_webhook(q))
         return false;
     uint64_t log_id = queue_log_id(cluster_metadata(s->cluster), q, 0);
-    return queue_host_leader(s->queue_host, log_id).node_id == cluster_self(s->cluster);
+    return queue_host_leader(s->queue_host, log_id).node_id == cluster_self(s->cluster) &&
+           has_key_for(s, q->settings.webhook_url) && has_key_for(s, q->settings.webhook_secret);
 }
 
 static void open_if_missing(void *data, const struct queue_meta *q)

@@ -136,8 +136,8 @@ static void journal_start_flush(struct journal *j)
     j->flushing = j->pending;
     j->pending = empty;
     bytes_clear(&j->pending);
-    j->flush.compacts =
-        j->outdated || j->flushing.size > j->options.frame_bytes || journal_needs_compaction(j);
+    j->flush.compacts = j->outdated || j->rewrite_sequence > j->durable ||
+                        j->flushing.size > j->options.frame_bytes || journal_needs_compaction(j);
     j->flush.position = j->position;
     j->flush.sequence = j->sequence;
     journal_encode_flush(j);
@@ -247,6 +247,7 @@ static void journal_flush_retry_later(struct journal *j)
     if (j->flush.compacts)
         /* Postpone compaction, because appending needs less space. */
         j->compact_after = 2 * (j->position + j->flushing.size);
+    j->rewrite_sequence = 0; /* For the same reason, the next process repeats this request. */
     bytes_append(&j->flushing, j->pending.data, j->pending.size);
     struct bytes both = j->flushing;
     j->flushing = j->pending;
@@ -375,6 +376,14 @@ uint64_t journal_put(struct journal *j, const struct journal_record *record, boo
         env_defer(j->options.env, &j->task, journal_flush_task);
     }
     return j->sequence;
+}
+
+void journal_rewrite(struct journal *j, uint64_t raft_group_id)
+{
+    struct journal_group state;
+    journal_get(j, raft_group_id, &state);
+    /* A flush needs a record, so this one repeats the present state. */
+    j->rewrite_sequence = journal_put_hard_state(j, raft_group_id, state.term, state.vote);
 }
 
 uint64_t journal_durable(const struct journal *j)

@@ -164,6 +164,8 @@ void journal_put_wal_lazy(struct journal *j, const struct journal_wal *wal);
 uint64_t journal_put_members(struct journal *j, uint64_t raft_group_id, struct journal_members members);
 uint64_t journal_delete_group(struct journal *j,
                               uint64_t raft_group_id); /* Deletes all state of the group. */
+/* Makes a flush write new files, so that they no longer hold the former snapshots of the group. */
+void journal_rewrite(struct journal *j, uint64_t raft_group_id);
 uint64_t journal_durable(const struct journal *j);
 /* Returns true while the disk is full. Pending puts become durable when space is available again. */
 bool journal_waits_for_space(const struct journal *j);

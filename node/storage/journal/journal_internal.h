@@ -49,6 +49,7 @@ struct journal {
     uint64_t compact_after;
     /* True if the next flush must write new files, because they name another owner or may differ. */
     bool outdated;
+    uint64_t rewrite_sequence; /* The flush of this record writes new files too; see journal_rewrite. */
 
     uint64_t sequence;
     uint64_t durable;

@@ -547,6 +547,12 @@ struct log *raft_group_log(const struct raft_group *g)
     abort();
 }
 
+int64_t log_end_offset(const struct log *log)
+{
+    (void)log;
+    abort();
+}
+
 uint64_t log_size_bytes(const struct log *log)
 {
     (void)log;
@@ -600,6 +606,20 @@ void consensus_evict_deleted_groups(struct consensus *c,
             c->evicted = w->leaders[i].raft_group_id;
         }
     }
+}
+
+/* Only nodes with a key for secrets call these two. */
+int raft_group_propose_compact(struct raft_group *g, struct proposal *p, const struct batch_compact *command,
+                               void (*cb)(struct proposal *p, int status))
+{
+    (void)g, (void)p, (void)command, (void)cb;
+    abort();
+}
+
+int64_t raft_group_trim(struct raft_group *g, int64_t offset)
+{
+    (void)g, (void)offset;
+    abort();
 }
 
 bool raft_group_trim_to_size(struct raft_group *g, uint64_t retained_bytes)

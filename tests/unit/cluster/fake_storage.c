@@ -102,3 +102,9 @@ void data_dir_raise_feature_level(struct data_dir *dir, struct data_dir_level_re
     (void)dir, (void)req, (void)cb;
     fail();
 }
+
+void journal_rewrite(struct journal *j, uint64_t group)
+{
+    (void)j, (void)group;
+    fail_msg("these nodes have no key for secrets");
+}

@@ -149,7 +149,9 @@ static int check_alter_key(const struct check *c, const Flotilla__AlterKey *chan
         return is_own
                    ? 0
                    : reject(c, ERR_NOT_FOUND, "the user has no such access key; see flotilla user key list");
-    if (is_own && CRYPTO_memcmp(former->key->secret, change->key->secret, ACCESS_KEY_SECRET_LENGTH) == 0)
+    size_t length = strlen(change->key->secret);
+    if (is_own && strlen(former->key->secret) == length &&
+        CRYPTO_memcmp(former->key->secret, change->key->secret, length) == 0)
         return 0; /* A client repeats its request after a lost response. */
     if (former != NULL)
         return reject(c, ERR_EXISTS, "another access key has this id");

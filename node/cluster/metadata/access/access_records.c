@@ -50,7 +50,9 @@ static Flotilla__AccessKeyRecord key_encode(const struct access_key *key)
 
 bool key_record_is_valid(const Flotilla__AccessKeyRecord *record)
 {
-    return access_key_id_is_valid(record->id) && access_key_secret_is_valid(record->secret);
+    bool is_encrypted = encrypted_text_key_id(record->secret) != 0 &&
+                        strlen(record->secret) == ENCRYPTED_TEXT_LENGTH(ACCESS_KEY_SECRET_LENGTH);
+    return access_key_id_is_valid(record->id) && (is_encrypted || access_key_secret_is_valid(record->secret));
 }
 
 struct access_key key_decode(const Flotilla__AccessKeyRecord *record)

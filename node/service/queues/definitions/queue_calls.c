@@ -1,4 +1,5 @@
 /* Declares, finds, changes and deletes queues; see definitions.h. */
+#include "node/cluster/secrets/secrets.h"
 #include "node/config/config.h"
 #include "node/config/webhook_hosts.h"
 #include "node/queue/host.h"
@@ -32,6 +33,46 @@ static int parse_settings(struct definition_op *op, const struct queue_setting *
         return fail_for_queue(op, rc, reason);
     if (settings->dead_letter_queue != NULL && strcmp(settings->dead_letter_queue, op->name) == 0)
         return fail_for_queue(op, ERR_INVALID_CONFIG, "dead-letter-queue must be another queue");
+    return 0;
+}
+
+/* Checks a list of settings as a client has sent it. */
+static int check_list(struct definition_op *op, const struct queue_setting *set, size_t count)
+{
+    for (size_t i = 0; i < count; i++)
+        if (set[i].value != NULL && queue_setting_is_encrypted(set[i].name, set[i].value))
+            return op_fail(op, ERR_INVALID_CONFIG,
+                           "%s is invalid; send its clear value, which the node encrypts", set[i].name);
+    return check_count(op, count);
+}
+
+/* A client's settings in the form that the metadata stores. */
+struct stored_settings {
+    struct queue_setting items[QUEUE_SETTINGS_MAX];
+    size_t count;
+    char texts[3][SECRET_TEXT_SIZE]; /* For webhook-url, webhook-secret and callback-secret. */
+};
+
+/* The list must be valid. An overridden value has not been checked and may be a secret, so it is left out. */
+static int encrypt_settings(struct definition_op *op, const struct queue_setting *set, size_t count,
+                            struct stored_settings *stored)
+{
+    size_t texts = 0;
+    stored->count = 0;
+    for (size_t i = 0; i < count; i++) {
+        struct queue_setting s = set[i];
+        size_t later = i + 1;
+        while (later < count && strcmp(set[later].name, s.name) != 0)
+            later++;
+        if (later < count)
+            continue;
+        if (s.value != NULL && queue_setting_needs_encryption(s.name, s.value) &&
+            (s.value = cluster_encrypt_secret(op->service->cluster,
+                                              (struct secret_owner){s.name, op->vhost, op->name}, s.value,
+                                              stored->texts[texts++])) == NULL)
+            return fail_for_queue(op, ERR_INVALID_CONFIG, SECRETS_NO_KEY_TEXT);
+        stored->items[stored->count++] = s;
+    }
     return 0;
 }
 
@@ -164,10 +205,13 @@ static int require_dead_letters_of_new_queue(struct definition_op *op, const str
 void op_describe_settings(const struct queue_setting *set, size_t count, char detail[AUDITED_DETAIL_SIZE])
 {
     detail[0] = '\0';
-    for (size_t i = 0, used = 0; i < count && used < AUDITED_DETAIL_SIZE; i++)
-        used += (size_t)snprintf(
-            detail + used, AUDITED_DETAIL_SIZE - used, "%s%s=%s", i > 0 ? " " : "", set[i].name,
-            set[i].value != NULL ? queue_setting_shown(set[i].name, set[i].value) : "default");
+    for (size_t i = 0, used = 0; i < count && used < AUDITED_DETAIL_SIZE; i++) {
+        const char *value = set[i].value != NULL ? queue_setting_shown(set[i].name, set[i].value) : "default";
+        size_t length =
+            queue_setting_needs_encryption(set[i].name, value) ? strcspn(value, "?") : strlen(value);
+        used += (size_t)snprintf(detail + used, AUDITED_DETAIL_SIZE - used, "%s%s=%.*s", i > 0 ? " " : "",
+                                 set[i].name, (int)length, value);
+    }
 }
 
 static bool is_transient(const struct queue_declaration *d)
@@ -175,20 +219,27 @@ static bool is_transient(const struct queue_declaration *d)
     return d->is_transient || d->is_exclusive;
 }
 
-static bool has_value(const struct queue_meta *q, const struct queue_setting *setting)
+/* A secret that cannot be decrypted differs from every value, so setting it again repairs it. */
+static bool has_value(const struct definition_op *op, const struct queue_meta *q,
+                      const struct queue_setting *setting)
 {
-    const char *value = queue_setting_value(q->set, q->set_count, setting->name);
-    return value == NULL || setting->value == NULL ? value == setting->value
-                                                   : strcmp(value, setting->value) == 0;
+    char decrypted[SECRET_TEXT_SIZE];
+    if (setting->value == NULL)
+        return queue_setting_value(q->set, q->set_count, setting->name) == NULL;
+    const char *value = cluster_queue_setting(op->service->cluster, q, setting->name, decrypted);
+    return value != NULL && strcmp(value, setting->value) == 0;
 }
 
 /* Returns the name of the first of `count` declared settings in which the queue differs, or NULL. */
-static const char *find_difference(const struct queue_meta *q, const struct queue_declaration *d,
-                                   const struct queue_settings *settings, size_t count)
+static const char *find_difference(const struct definition_op *op, const struct queue_meta *q,
+                                   const struct queue_declaration *d, const struct queue_settings *settings,
+                                   size_t count)
 {
     for (size_t i = 0; i < count && i < d->setting_count; i++)
-        if (label_key(d->settings[i].name) != NULL
-                ? !has_value(q, &d->settings[i])
+        if (label_key(d->settings[i].name) != NULL ||
+                    (d->settings[i].value != NULL &&
+                     queue_setting_needs_encryption(d->settings[i].name, d->settings[i].value))
+                ? !has_value(op, q, &d->settings[i])
                 : !queue_settings_agree(&q->settings, settings, d->settings[i].name))
             return d->settings[i].name;
     return NULL;
@@ -211,7 +262,7 @@ static int compare_existing(struct definition_op *op, const struct queue_meta *q
 
     bool has_declarations = declarations_are_comparable(d->declaration, q->declaration);
     const char *name =
-        find_difference(q, d, settings, has_declarations ? d->setting_count : d->compared_count);
+        find_difference(op, q, d, settings, has_declarations ? d->setting_count : d->compared_count);
     op->req->queue_id = q->id;
     if (has_declarations ? declarations_equal(d->declaration, q->declaration) : name == NULL)
         return 0;
@@ -273,8 +324,11 @@ static int create_queue(struct definition_op *op)
     const struct queue_declaration *d = &op->queue;
     struct service *s = op->service;
     char detail[AUDITED_DETAIL_SIZE];
-    struct queue_spec spec = {op->vhost, op->name, d->settings, d->setting_count,
-                              .declaration = d->declaration};
+    struct stored_settings stored;
+    int rc = check_count(op, d->setting_count);
+    if (rc != 0 || (rc = encrypt_settings(op, d->settings, d->setting_count, &stored)) != 0)
+        return rc;
+    struct queue_spec spec = {op->vhost, op->name, stored.items, stored.count, .declaration = d->declaration};
     if (is_transient(d))
         spec.owner = (struct queue_owner){cluster_self(s->cluster), rpc_session(s->rpc),
                                           d->is_exclusive ? op->session->id : 0};
@@ -300,7 +354,7 @@ static int evaluate_declare(struct definition_op *op)
     const struct queue_meta *q = op_queue(op, op->name);
     struct queue_settings settings;
     int rc = op_require_declare(op, ACL_QUEUE, q != NULL);
-    if (rc != 0 || (rc = check_count(op, op->queue.setting_count)) != 0 ||
+    if (rc != 0 || (rc = check_list(op, op->queue.settings, op->queue.setting_count)) != 0 ||
         (rc = parse_settings(op, op->queue.settings, op->queue.setting_count, &settings)) != 0)
         return rc;
     if (q != NULL) {
@@ -388,7 +442,7 @@ static int check_changes(struct definition_op *op, const struct queue_meta *q)
 {
     struct queue_setting all[2 * QUEUE_SETTINGS_MAX];
     struct queue_settings settings;
-    int rc = check_count(op, op->alter.count);
+    int rc = check_list(op, op->alter.changes, op->alter.count);
     if (rc != 0)
         return rc;
     memcpy(all, q->set, q->set_count * sizeof(all[0]));
@@ -401,7 +455,8 @@ static int check_changes(struct definition_op *op, const struct queue_meta *q)
         all[q->set_count + i] = op->alter.changes[i];
     }
     rc = parse_settings(op, all, q->set_count + op->alter.count, &settings);
-    if (rc == 0 && !queue_settings_agree(&q->settings, &settings, "webhook-url"))
+    if (rc == 0 && !queue_settings_agree(&q->settings, &settings, "webhook-url") &&
+        !has_value(op, q, &(struct queue_setting){"webhook-url", settings.webhook_url}))
         rc = check_webhook(op, settings.webhook_url, q->storage == QUEUE_TRANSIENT);
     return rc == 0 && adds_dead_letters(&q->settings, &settings) ? require_dead_letter_flow(op, &settings)
                                                                  : rc;
@@ -423,7 +478,7 @@ int op_check_changes_of(const struct definition_op *op, const struct queue_meta 
 static bool changes_anything(const struct definition_op *op, const struct queue_meta *q)
 {
     for (size_t i = 0; i < op->alter.count; i++)
-        if (!has_value(q, &op->alter.changes[i]))
+        if (!has_value(op, q, &op->alter.changes[i]))
             return true;
     return false;
 }
@@ -437,10 +492,12 @@ static int evaluate_alter(struct definition_op *op)
         return rc;
     if (!changes_anything(op, q))
         return op_unchanged(op);
+    struct stored_settings stored;
+    if ((rc = encrypt_settings(op, op->alter.changes, op->alter.count, &stored)) != 0)
+        return rc;
     op_describe_settings(op->alter.changes, op->alter.count, detail);
     op_begin_change(op, "alter-queue", detail);
-    cluster_alter_queue(op->service->cluster, &op->change, q->id, op->alter.changes, op->alter.count,
-                        op_on_changed);
+    cluster_alter_queue(op->service->cluster, &op->change, q->id, stored.items, stored.count, op_on_changed);
     return OP_PENDING;
 }
 

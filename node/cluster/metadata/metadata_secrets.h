@@ -1,0 +1,29 @@
+/* The part of the cluster metadata that tracks the encryption of secrets (node/cluster/secrets/secrets.h).
+ * Applying a command needs no key. */
+#ifndef CLUSTER_METADATA_METADATA_SECRETS_H
+#define CLUSTER_METADATA_METADATA_SECRETS_H
+
+#include "node/cluster/metadata/metadata.h"
+
+struct secrets_meta {
+    uint32_t key_id;    /* The key that all nodes had most recently, or 0. */
+    bool needs_erasure; /* The log may hold a secret in clear text or under a former key, after `erase_below`.
+                         */
+    int64_t erase_below; /* Every replica deletes its metadata log below this offset. */
+};
+const struct secrets_meta *metadata_secrets(const struct metadata *m);
+
+struct stored_secret {
+    struct secret_owner owner;
+    uint64_t queue_id; /* 0 for an access key. */
+    const char *text;  /* Encrypted or clear. */
+};
+void metadata_each_secret(const struct metadata *m,
+                          void (*each)(void *data, const struct stored_secret *secret), void *data);
+
+/* Returns the value by which a replacement names the former text, which must not enter the log again. */
+uint64_t secret_digest(const char *text);
+/* Applies an EncryptSecrets command, as described at metadata_apply. */
+int secrets_apply(struct metadata *m, const Flotilla__MetadataCommand *message);
+
+#endif

@@ -1,0 +1,118 @@
+#!/usr/bin/env python3
+"""test_secrets.py BUILD_DIR [CASE...]: tests that secrets are encrypted on disk, and what happens without their key."""
+import hashlib
+import hmac
+import json
+import os
+import re
+import ssl
+import subprocess
+import tempfile
+import time
+from unittest import mock
+
+from test_http_api import Client, cluster, eventually, run_cases
+from test_webhooks import Endpoint, create, messages, new_secret, take_request
+
+
+def is_on_disk(c, text):
+    """Searches the data directories and the logs."""
+    return subprocess.run(["grep", "-rqaF", "-D", "skip", "--", text, c.directory]).returncode == 0
+
+
+def problems(api):
+    return [problem["code"] for problem in api("GET", "/cluster")["problems"] if problem["code"].startswith("secrets")]
+
+
+def connect(c):
+    with open(c.environment["FLOTILLA_PASSWORD_FILE"]) as file:
+        return Client(c.addresses[0], ssl.create_default_context(cafile=c.environment["FLOTILLA_CA_FILE"]), "admin:" + file.read())
+
+
+def new_access_key(c):
+    key = json.loads(c.tool("user", "key", "create", "admin", "--json"))
+    return key["access_key_id"], key["secret_access_key"]
+
+
+def call_sqs(c, key, action="ListQueues", **body):
+    """Returns the status and the body of the response to a signed request."""
+    host, text, now = re.search(r"//([^/,]+)", c.environment["SQS_ENDPOINT"])[1], json.dumps(body), time.strftime("%Y%m%dT%H%M%SZ", time.gmtime())
+    headers, scope = {"host": host, "x-amz-date": now, "x-amz-target": "AmazonSQS." + action}, [now[:8], "local", "sqs", "aws4_request"]
+    request = "\n".join(["POST", "/", "", *map(":".join, headers.items()), "", ";".join(headers), hashlib.sha256(text.encode()).hexdigest()])
+    signature = b"AWS4" + key[1].encode()
+    for part in scope + ["\n".join(["AWS4-HMAC-SHA256", now, "/".join(scope), hashlib.sha256(request.encode()).hexdigest()])]:
+        signature = hmac.digest(signature, part.encode(), "sha256")
+    headers["authorization"] = f"AWS4-HMAC-SHA256 Credential={key[0]}/{'/'.join(scope)}, SignedHeaders={';'.join(headers)}, Signature={signature.hex()}"
+    client = connect(c)
+    client.address, client.headers = host, {"content-type": "application/x-amz-json-1.0"}
+    status, _, response = client.send("POST", "/", text, headers)
+    return status, response.decode()
+
+
+def test_existing_secrets_are_encrypted_when_cluster_gets_key():
+    endpoint, secret, token = Endpoint(), new_secret(), os.urandom(8).hex()
+    with mock.patch.dict(os.environ, FLOTILLA_WEBHOOK_HOSTS="127.0.0.1:*", FLOTILLA_SECRETS_KEY_FILE=""), cluster("--secure") as c:
+        api, key, url = connect(c), new_access_key(c), f"{endpoint.url}?token={token}"
+        create(api, "q", webhook_url=url, webhook_secret=secret)
+        eventually(lambda: "secrets_unencrypted" in problems(api))
+        assert all(is_on_disk(c, text) for text in (secret, token, key[1], "secrets-key-file is not set"))
+        del os.environ["FLOTILLA_SECRETS_KEY_FILE"]
+        for node in "123":
+            c.local("restart", node)
+            api("POST", "/queues/q/messages", {"value": node})
+            eventually(lambda: endpoint.attempts(node))
+            assert call_sqs(c, key)[0] == 200
+        eventually(lambda: not any(is_on_disk(c, text) for text in (secret, token, key[1])) and not problems(api))
+        endpoint.check_signatures(secret)
+        assert api("GET", "/queues/q")["settings"]["webhook-url"] == url
+        create(api, "q", webhook_url=url, webhook_secret=secret)  # The declaration is still equivalent.
+        c.local("add")
+        eventually(lambda: not is_on_disk(c, secret) and not problems(api))
+
+
+def test_lost_key_disables_only_what_needs_it():
+    signed, plain, secret = Endpoint(), Endpoint(), new_secret()
+    with mock.patch.dict(os.environ, FLOTILLA_WEBHOOK_HOSTS="127.0.0.1:*"), cluster("--nodes", "1", "--secure") as c:
+        api, key, path = connect(c), new_access_key(c), c.directory + "/security/node-1/secrets.key"
+        create(api, "signed", webhook_url=signed.url, webhook_secret=secret, max_attempts="1")
+        create(api, "plain", webhook_url=plain.url)
+        create(api, "calls", callback_secret=secret)
+        api("POST", "/queues/calls/requests", {"callback_url": signed.url})
+        assert not is_on_disk(c, secret) and not is_on_disk(c, key[1])
+        api("PATCH", "/queues/plain", {"settings": {"webhook-secret": "aes-siv:00000001:AAAA"}}, 400)
+
+        os.unlink(path)
+        with mock.patch.dict(os.environ, FLOTILLA_SECRETS_KEY_FILE=path):
+            c.local("restart", "1")
+        api("POST", take_request(api, "calls"), {"value": "reply"})
+        for queue in ("signed", "plain"):
+            api("POST", f"/queues/{queue}/messages", {"value": "x"})
+        eventually(lambda: plain.requests and problems(api) == ["secrets_unreadable"])
+        assert "cannot decrypt the access key" in call_sqs(c, key)[1]
+        assert "cannot decrypt" in api("POST", "/queues/calls/requests", {"callback_url": signed.url}, 400)["detail"]
+        assert "lacks the key" in api("PATCH", "/queues/signed", {"settings": {"webhook-secret": secret}}, 400)["detail"]
+
+        with open(path, "w") as file:
+            file.write(os.urandom(32).hex())
+        c.local("restart", "1")
+        assert not signed.requests and len(messages(api, "signed")) == 1
+        api("PATCH", "/queues/signed", {"settings": {"webhook-secret": secret}})
+        api("PATCH", "/queues/calls", {"settings": {"callback-secret": secret}})
+        c.tool("user", "key", "delete", "admin", key[0])
+        assert call_sqs(c, new_access_key(c))[0] == 200
+        eventually(lambda: signed.attempts("x") and signed.attempts("reply") and not problems(api))
+        assert signed.attempts("x")[0]["flotilla-attempt"] == "1" and not is_on_disk(c, secret)
+        signed.check_signatures(secret)
+
+
+def test_key_inside_data_directory_is_rejected():
+    with tempfile.TemporaryDirectory() as directory:
+        os.mkdir(directory + "/data")
+        open(directory + "/data/key", "w").close()
+        os.symlink("data/key", directory + "/link")
+        node = subprocess.run(["flotillad", "--data-dir=data", "--secrets-key-file=link"], cwd=directory, capture_output=True, text=True, timeout=30)
+        assert node.returncode == 2 and "inside the data directory" in node.stderr, node
+
+
+if __name__ == "__main__":
+    run_cases(globals())
