@@ -456,7 +456,8 @@ static int start_move_tasks(struct start *s)
 
 static int start_webhooks(struct start *s)
 {
-    s->node->webhooks = webhooks_create(&s->node->service, s->node->files.webhook_requests);
+    s->node->webhooks =
+        webhooks_create(&s->node->service, s->node->files.webhook_requests, &s->node->listeners);
     return 0;
 }
 

@@ -99,6 +99,7 @@ bool webhook_hosts_allow(const char *hosts, const char *url, struct url_verdict 
                  "percent-encode special characters in the path");
         return false;
     }
+    verdict->port = address.port;
     bool is_allowed = false;
     for (struct entry e; (hosts = read_entry(hosts, &e)) != NULL;) {
         if (matches(&e, &address, default_port)) {

@@ -10,6 +10,7 @@
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdint.h>
 
 /* Returns 0, or ERR_INVALID_CONFIG and a message. */
 int webhook_hosts_validate(const char *hosts, char *message, size_t message_size);
@@ -18,6 +19,7 @@ struct url_verdict {
     /* True if only a wildcard allows the host. Others may control such a name, and point it at any address.
      */
     bool needs_public_address;
+    uint16_t port;
     char reason[384]; /* Explains a rejection. It omits the URL's path, which may hold a token. */
 };
 bool webhook_hosts_allow(const char *hosts, const char *url, struct url_verdict *verdict);

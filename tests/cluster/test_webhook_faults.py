@@ -60,6 +60,17 @@ def test_results_survive_node_that_accepted_and_stored_them():
         eventually(lambda: [headers["webhook-id"] for headers in endpoint.attempts("late")] == [late["id"]] * 2)
 
 
+def test_listed_host_reaches_neither_the_cluster_nor_a_metadata_service():
+    local, clouds = ["localhost", "0.0.0.0", "127.0.0.2", "[::ffff:127.0.0.1]"], ["169.254.169.254", "[64:ff9b::a9fe:a9fe]", "[fd00:ec2::254]"]
+    with mock.patch.dict(os.environ, FLOTILLA_WEBHOOK_HOSTS=",".join(host + ":*" for host in local + clouds)), cluster() as c:
+        api, ports = Client(c.addresses[0]), [int(address.split(":")[1]) for address in c.addresses]
+        targets = [f"{host}:{port}" for host, port in zip(local, ports + [ports[0] - 1])] + clouds  # HTTP ports and a peer port
+        for number, target in enumerate(targets):
+            create(api, f"q{number}", "x", webhook_url=f"http://{target}/v1/topics", max_attempts="1")
+        for number, target in enumerate(targets):
+            assert ("metadata service" if target in clouds else "a port of this cluster") in dead_letters(api, f"q{number}", 1)["x"], target
+
+
 def test_wildcard_reaches_no_local_address():
     endpoint = Endpoint()
     with mock.patch.dict(os.environ, FLOTILLA_WEBHOOK_HOSTS="*:*"), cluster("--nodes", "1") as c:

@@ -2,6 +2,7 @@
  * transfer takes the same path. */
 #include "node/env/http/curl_client.h"
 #include "node/base/assert.h"
+#include "node/env/http/forbidden_address.h"
 #include "node/env/http/public_address.h"
 #include "proto/util/memory.h"
 #include "proto/util/thread.h"
@@ -26,8 +27,9 @@ struct curl_client {
     atomic_bool is_stopping;
     pthread_mutex_t mutex;
     struct list submitted; /* Protected by `mutex`. */
-    struct list running;   /* This field and the next belong to the thread. */
+    struct list running;   /* This field and the next two belong to the thread. */
     long running_max;
+    struct host_cache cluster_hosts;
 };
 
 struct http_transfer {
@@ -37,7 +39,9 @@ struct http_transfer {
     CURL *curl;
     struct curl_slist *headers;
     size_t response_bytes;
-    bool needs_public_address, has_rejected_address;
+    bool needs_public_address;
+    char *cluster_hosts;
+    const char *rejection; /* The static reason why the last address was not used, or NULL. */
     atomic_bool is_canceled;
     struct http_outcome outcome;
     void (*done)(void *data, const struct http_outcome *outcome);
@@ -50,6 +54,7 @@ static void on_completed(struct env_post *completion)
     t->client->transfers--;
     if (!atomic_load(&t->is_canceled))
         t->done(t->data, &t->outcome);
+    free(t->cluster_hosts);
     free(t);
 }
 
@@ -64,7 +69,7 @@ static void complete(struct http_transfer *t, CURLcode result)
         t->outcome = (struct http_outcome){(unsigned)status, retry_after_s, ""};
     else
         snprintf(t->outcome.error, sizeof(t->outcome.error), "%s",
-                 t->has_rejected_address ? "the host's address is not public" : curl_easy_strerror(result));
+                 t->rejection != NULL ? t->rejection : curl_easy_strerror(result));
     curl_easy_cleanup(t->curl);
     curl_slist_free_all(t->headers);
     env_post(t->client->env, &t->completion, on_completed);
@@ -80,14 +85,25 @@ static size_t on_response_bytes(char *bytes, size_t size, size_t count, void *da
     return t->response_bytes <= RESPONSE_BYTES_MAX ? size * count : 0;
 }
 
+static const char *check_address(struct http_transfer *t, const struct sockaddr *address)
+{
+    if (address_is_cloud_metadata(address))
+        return "the host's address is link-local or a cloud's metadata service, which no webhook may call";
+    if (t->needs_public_address && !address_is_public(address))
+        return "the host's address is not public";
+    if (address_is_of_hosts(address, t->cluster_hosts, &t->client->cluster_hosts))
+        return "the address is a port of this cluster, which no webhook may call";
+    return NULL;
+}
+
 /* Checks the very address that libcurl connects to, so a name cannot change between check and use. */
 static curl_socket_t on_open_socket(void *data, curlsocktype purpose, struct curl_sockaddr *to)
 {
     struct http_transfer *t = data;
     (void)purpose;
-    t->has_rejected_address = t->needs_public_address && !address_is_public(&to->addr);
-    return t->has_rejected_address ? CURL_SOCKET_BAD
-                                   : socket(to->family, to->socktype | SOCK_CLOEXEC, to->protocol);
+    t->rejection = check_address(t, &to->addr);
+    return t->rejection != NULL ? CURL_SOCKET_BAD
+                                : socket(to->family, to->socktype | SOCK_CLOEXEC, to->protocol);
 }
 
 static void end_running(struct http_transfer *t, CURLcode result)
@@ -214,6 +230,8 @@ static struct http_transfer *submit(struct http_client *client, const struct htt
                                 .curl = curl_easy_init(),
                                 .headers = split_headers(post->headers),
                                 .needs_public_address = post->needs_public_address,
+                                .cluster_hosts =
+                                    memory_strdup(post->cluster_hosts != NULL ? post->cluster_hosts : ""),
                                 .done = post->done,
                                 .data = post->data};
     ASSERT(t->curl != NULL);
@@ -261,6 +279,7 @@ void curl_client_destroy(struct http_client *client)
         curl_multi_cleanup(c->multi);
         curl_global_cleanup();
     }
+    host_cache_clear(&c->cluster_hosts);
     pthread_mutex_destroy(&c->mutex);
     free(c);
 }

@@ -20,6 +20,9 @@ struct http_post {
     uint64_t timeout_ms;       /* For the whole request, including the name lookup. */
     const char *ca_file;       /* The CAs to trust; "" selects the system's. */
     bool needs_public_address; /* If true, the client connects to no loopback, private or reserved address. */
+    /* The hosts on which the cluster itself listens at the URL's port, one on each line, or NULL. The client
+     * connects to none of them, and never to a cloud's metadata service. */
+    const char *cluster_hosts;
     /* Runs once unless the transfer is canceled, and never from inside env_http_post. */
     void (*done)(void *data, const struct http_outcome *outcome);
     void *data;

@@ -28,6 +28,7 @@ enum result { RESULT_DELIVERED, RESULT_FAILED, RESULT_REJECTED, RESULTS };
 
 struct webhooks {
     struct service *service;
+    const struct listener_list *listeners;
     struct session session;
     struct prefetch_pool *pool;
     struct hook *hooks; /* By queue id. */
@@ -139,6 +140,37 @@ static void on_response(void *data, const struct http_outcome *response)
         webhooks_review(h->owner);
 }
 
+static void add_host(struct bytes *hosts, const char *host)
+{
+    bytes_append(hosts, host, strlen(host));
+    bytes_put_u8(hosts, '\n');
+}
+
+/* Appends the text for http_post.cluster_hosts. Of another node, only the advertised ports are known. */
+static void list_cluster_hosts(const struct webhooks *w, uint16_t port, struct bytes *hosts)
+{
+    const struct service *s = w->service;
+    bool is_own = rpc_port(s->rpc) == port;
+    for (unsigned i = 0; i < w->listeners->count; i++)
+        is_own |= w->listeners->items[i].bind.port == port;
+    if (is_own)
+        add_host(hosts, "127.0.0.1");
+    for (unsigned i = 0; i < cluster_peer_count(s->cluster); i++) {
+        struct cluster_peer peer = cluster_peer_at(s->cluster, i);
+        const struct node_meta *node = metadata_node(cluster_metadata(s->cluster), peer.id);
+        bool has_port = peer.port == port;
+        for (unsigned k = 0; node != NULL && k < node->listener_count; k++) {
+            if (node->listeners[k].address.port == port) {
+                add_host(hosts, node->listeners[k].address.host);
+                has_port = true;
+            }
+        }
+        if (has_port)
+            add_host(hosts, peer.host);
+    }
+    bytes_put_u8(hosts, '\0');
+}
+
 static void post(struct hook *h, struct message_ref ref, const char *url, struct webhook_message message)
 {
     struct service *s = h->owner->service;
@@ -148,7 +180,8 @@ static void post(struct hook *h, struct message_ref ref, const char *url, struct
         fail(h, ref, OUTCOME_RETRY, verdict.reason);
         return;
     }
-    struct bytes headers = {0};
+    struct bytes headers = {0}, cluster_hosts = {0};
+    list_cluster_hosts(h->owner, verdict.port, &cluster_hosts);
     message.now_ms = cluster_time_ms(s->cluster);
     message.attempt = ref.delivery;
     webhook_write_headers(&message, &headers);
@@ -161,11 +194,13 @@ static void post(struct hook *h, struct message_ref ref, const char *url, struct
                                       .timeout_ms = (uint64_t)h->timeout_ms,
                                       .ca_file = s->config->webhook_ca_file,
                                       .needs_public_address = verdict.needs_public_address,
+                                      .cluster_hosts = (const char *)cluster_hosts.data,
                                       .done = on_response,
                                       .data = a};
     a->transfer = env_http_post(s->env, &request);
     list_push(&h->attempts, &a->node);
     h->owner->in_flight++;
+    bytes_close(&cluster_hosts);
     bytes_close(&headers);
 }
 
@@ -337,12 +372,14 @@ static double read_in_flight(void *data)
     return (double)((const struct webhooks *)data)->in_flight;
 }
 
-struct webhooks *webhooks_create(struct service *s, uint32_t requests_max)
+struct webhooks *webhooks_create(struct service *s, uint32_t requests_max,
+                                 const struct listener_list *listeners)
 {
     static const char *const labels[RESULTS] = {"result=\"delivered\"", "result=\"failed\"",
                                                 "result=\"rejected\""};
     struct webhooks *w = memory_zalloc(sizeof(*w));
     w->service = s;
+    w->listeners = listeners;
     session_init_internal(&w->session, s);
     w->pool = prefetch_pool_create(s, NULL);
     prefetch_pool_set_limit(w->pool, requests_max);

@@ -11,8 +11,10 @@
 
 #include "node/service/service.h"
 
-/* `requests_max` limits the requests in flight of all hooks together. The queue router must exist. */
-struct webhooks *webhooks_create(struct service *s, uint32_t requests_max);
+/* `requests_max` limits the requests in flight of all hooks together. `listeners` has the ports in use, and
+ * must outlive the result. The queue router must exist. */
+struct webhooks *webhooks_create(struct service *s, uint32_t requests_max,
+                                 const struct listener_list *listeners);
 /* Cancels the requests in flight, whose messages return to their queues. The router must still exist. */
 void webhooks_destroy(struct webhooks *w);
 /* Reports that a queue's definition or a leader may have changed. */
