@@ -133,7 +133,9 @@ enum error_class {
     X(INVALID_SCHEMA, -109, BAD_ARGUMENT, "invalid schema")                                                  \
     X(INCOMPATIBLE_SCHEMA, -110, BAD_ARGUMENT, "the schema is incompatible with an earlier version")         \
     X(SCHEMA_DENIED, -111, BAD_ARGUMENT, "not authorized for this operation on the schema subject")          \
-    X(CONTRACT_VIOLATED, -112, BAD_ARGUMENT, "the message does not match the required schema")
+    X(CONTRACT_VIOLATED, -112, BAD_ARGUMENT, "the message does not match the required schema")               \
+    X(STORAGE_QUOTA_EXCEEDED, -113, BAD_ARGUMENT,                                                            \
+      "the owner of the topic or queue has reached its storage quota")
 
 enum error_code {
     ERROR_OK = 0,

@@ -149,7 +149,8 @@ enum flotilla_error {
     FLOTILLA_ERR_INVALID_SCHEMA = -109,
     FLOTILLA_ERR_INCOMPATIBLE_SCHEMA = -110,
     FLOTILLA_ERR_SCHEMA_DENIED = -111,
-    FLOTILLA_ERR_CONTRACT_VIOLATED = -112
+    FLOTILLA_ERR_CONTRACT_VIOLATED = -112,
+    FLOTILLA_ERR_STORAGE_QUOTA_EXCEEDED = -113
 };
 
 /* Returns a stable name for logs and JSON, such as "not_leader", or "unknown" for an unknown code. */

@@ -18,6 +18,7 @@
 #include "node/service/schemas/contract.h"
 #include "node/service/schemas/decoder.h"
 #include "node/service/schemas/registry.h"
+#include "node/service/storage/storage_quota.h"
 #include "node/service/subjects/subjects.h"
 #include "node/service/trace/trace.h"
 #include "node/service/webhooks/webhooks.h"
@@ -280,6 +281,8 @@ static int create_broker(struct start *s)
                                            .producer_state_bytes = n->config.producer_state_bytes,
                                            .transaction_max_timeout_ms = n->config.transaction_max_timeout_ms,
                                            .retention_check_ms = n->config.retention_check_ms,
+                                           .admit = storage_quota_admit,
+                                           .admit_data = &n->service,
                                            .scrub_interval_ms = n->config.scrub_interval_ms,
                                            .scrub_bytes_per_s = n->config.scrub_bytes_per_s};
     n->broker = broker_create(&options);
@@ -320,6 +323,8 @@ static int create_queue_host(struct start *s)
                                                .node_id = n->config.node_id,
                                                .cache_bytes = n->config.queue_cache_bytes,
                                                .transient_bytes = n->config.queue_transient_bytes,
+                                               .admit = storage_quota_admit,
+                                               .admit_data = &n->service,
                                                .exclusive_queue_lost = node_on_exclusive_queue_lost,
                                                .data = n};
     n->service.queue_host = queue_host_create(&options);
@@ -734,6 +739,7 @@ static const struct module modules[] = {
     {.free = free_service},
     {.start = start_cleaner, .stop = stop_cleaner, .free = free_cleaner},
     {.start = start_monitor, .stop = stop_monitor, .free = free_monitor},
+    {.start_service = storage_quotas_start, .stop_service = storage_quotas_stop},
     {.start_service = clients_start, .stop_service = clients_stop},
     {.start_service = partition_queries_start, .stop_service = partition_queries_stop},
     {.start_service = subjects_open, .stop_service = subjects_close},

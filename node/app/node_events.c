@@ -8,6 +8,7 @@
 #include "node/service/queues/move_tasks/runner.h"
 #include "node/service/queues/queue_router.h"
 #include "node/service/session.h"
+#include "node/service/storage/storage_quota.h"
 #include "node/service/webhooks/webhooks.h"
 #include "node/transaction/host.h"
 #include "proto/error.h"
@@ -130,6 +131,7 @@ void node_on_access_changed(void *data)
 {
     struct node *n = data;
     access_changed(&n->service);
+    storage_quotas_review(&n->service);
     check_super_users(n);
 }
 

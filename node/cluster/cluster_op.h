@@ -20,7 +20,8 @@ struct cluster_op {
      * controller chooses. The lists are copied when the operation starts. */
     const struct replica_list *assignment;
     size_t assignment_count;
-    int status; /* This and the following result fields are set before `cb` is called. */
+    const char *owner; /* For create: see struct topic_meta. It is copied too. */
+    int status;        /* This and the following result fields are set before `cb` is called. */
     char message[256];
     uint8_t topic_id[TOPIC_ID_SIZE];
     uint32_t partitions;

@@ -330,7 +330,7 @@ void access_state_step(struct cluster *c);
 /* Updates the result of cluster_access_ready. */
 void access_state_check_ready(struct cluster *c);
 
-/* ---- secrets.c ---- */
+/* ---- secrets/ ---- */
 
 /* Reads the keys. The node also starts without them. */
 void secrets_start(struct cluster *c);

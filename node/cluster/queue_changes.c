@@ -41,6 +41,8 @@ void cluster_create_queue(struct cluster *c, struct cluster_op *op, const struct
     record.name = (char *)spec->name;
     record.settings = encode_settings(spec->settings, spec->setting_count);
     record.n_settings = spec->setting_count;
+    if (spec->user != NULL)
+        record.user = (char *)spec->user;
     record.owner_node_id = spec->owner.node_id;
     record.owner_boot = spec->owner.boot;
     record.owner_session_id = spec->owner.session_id;

@@ -21,6 +21,7 @@ struct queue_spec {
     size_t setting_count;
     struct queue_owner owner; /* The queue is transient if owner.node_id is not 0. */
     struct declaration declaration;
+    const char *user; /* See struct queue_meta. */
 };
 
 /* Fails with ERR_EXISTS if the name is taken. Then, and after a success, op->queue_id is the id of the queue

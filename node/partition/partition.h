@@ -54,6 +54,10 @@ struct broker_options {
     uint64_t retention_check_ms;         /* Interval between retention checks; 0 disables them. */
     uint64_t scrub_interval_ms;          /* Interval between scrub passes; 0 disables scrubbing. */
     uint64_t scrub_bytes_per_s;
+    /* Decides about a client's batch that is valid and no duplicate. Returns 0, or an error and a message.
+     * May be NULL. */
+    int (*admit)(void *data, uint64_t log_id, size_t size, char *message, size_t message_size);
+    void *admit_data;
 };
 
 /* ---- broker.c: the partitions of this node ---- */
@@ -96,6 +100,8 @@ int64_t partition_start_offset(const struct partition *p);
  * higher, because a replica with a full disk applies retention on its own. */
 int64_t partition_committed_start_offset(const struct partition *p);
 int64_t partition_end_offset(const struct partition *p);
+/* Returns the size of the log's segments, without those that hold only deleted or settled records. */
+uint64_t partition_retained_bytes(const struct partition *p);
 /* Returns the proposed but uncommitted bytes. */
 size_t partition_in_flight_bytes(const struct partition *p);
 /* Returns 0 if this node is the ready leader, ERR_LEADER_NOT_AVAILABLE if no leader is known or ready, and

@@ -262,6 +262,10 @@ static int propose(struct partition *p, struct produce_req *req, const struct sl
     if (follows_rejected_batch(p))
         return reject_after_earlier(p, req);
     int status = check_admission(p, req, batch->size);
+    const struct broker_options *options = &p->broker->options;
+    if (status == 0 && options->admit != NULL)
+        status = options->admit(options->admit_data, partition_group_id(p), batch->size, req->message,
+                                sizeof req->message);
     if (status == 0 && p->extension != NULL)
         status = p->extension->admit(p->extension_state, req, header, batch);
     if (status == 0)

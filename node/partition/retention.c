@@ -32,6 +32,14 @@ int64_t retention_held_offset(const struct partition *p)
     return held < p->high_watermark ? held : p->high_watermark;
 }
 
+uint64_t partition_retained_bytes(const struct partition *p)
+{
+    const struct log *log = raft_group_log(p->group);
+    int64_t start = partition_start_offset(p), held = p->is_private ? retention_held_offset(p) : start;
+    uint64_t size = log_size_bytes(log), unneeded = log_bytes_below(log, held > start ? held : start, true);
+    return size > unneeded ? size - unneeded : 0;
+}
+
 /* Returns the oldest timestamp to keep, or -1 if nothing may be deleted by age. */
 static int64_t oldest_allowed_ms(const struct partition *p)
 {

@@ -362,7 +362,9 @@ struct queue_host *queue_host_create(const struct queue_host_options *options)
                                                         .logger = options->logger,
                                                         .reserve = options->reserve,
                                                         .directory = host->transient_directory,
-                                                        .limit_bytes = options->transient_bytes};
+                                                        .limit_bytes = options->transient_bytes,
+                                                        .admit = options->admit,
+                                                        .admit_data = options->admit_data};
     memory_log_budget_init(&host->transient_budget);
     host->services = (struct queue_engine_host){.data = host,
                                                 .logger = options->logger,

@@ -27,6 +27,9 @@ struct queue_host_options {
     uint32_t node_id;
     size_t cache_bytes;     /* Memory for parsed records. */
     size_t transient_bytes; /* Memory for the messages of transient queues. */
+    /* For transient queues, like the function of struct broker_options. May be NULL. */
+    int (*admit)(void *data, uint64_t log_id, size_t size, char *message, size_t message_size);
+    void *admit_data;
     /* Reports that the cluster has deleted an exclusive queue of this process, whose session has not ended.
      */
     void (*exclusive_queue_lost)(void *data, uint64_t session_id);
@@ -75,5 +78,8 @@ size_t queue_host_each_backlog(const struct queue_host *host, uint64_t window_ms
                                void *data);
 /* Returns the messages that this node's transient queues have stored. */
 struct traffic queue_host_transient_traffic(const struct queue_host *host);
+
+/* Returns the size of a transient queue's files, or -1 if its log is not on this node. */
+int64_t queue_host_spilled_bytes(const struct queue_host *host, uint64_t log_id);
 
 #endif

@@ -136,3 +136,10 @@ void queue_host_describe_space(const struct queue_host *host, char *text, size_t
     id_map_close(&topics);
     free(users);
 }
+
+int64_t queue_host_spilled_bytes(const struct queue_host *host, uint64_t log_id)
+{
+    const struct hosted_engine *h;
+    HASH_FIND(hh, host->engines, &log_id, sizeof log_id, h);
+    return h != NULL ? (int64_t)memory_log_spilled_bytes(h->log) : -1;
+}

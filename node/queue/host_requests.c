@@ -63,6 +63,7 @@ static void create_dead_letter_queue(struct host_request *r, const struct queue_
     queue_dead_letter_name(source->name, &source->settings, name);
     const struct queue_spec spec = {.vhost = source->vhost,
                                     .name = name,
+                                    .user = source->user,
                                     .settings = settings,
                                     .setting_count = source->settings.replicas != 0 ? 2 : 1};
     cluster_create_queue(r->host->cluster, &r->op, &spec, on_done);

@@ -38,6 +38,7 @@ struct queue_router;
 struct registry;
 struct rpc;
 struct schema_compiler;
+struct storage_quotas;
 struct subjects;
 struct throttle;
 struct tracer;
@@ -94,6 +95,7 @@ struct service {
     struct contracts *contracts;                 /* See schemas/contract.h. */
     struct decoder *decoder;                     /* See schemas/decoder.h. */
     struct subjects *subjects;                   /* See subjects/subjects.h. */
+    struct storage_quotas *storage_quotas;       /* See storage/storage_quota.h. */
     struct wait_queues waits;
     struct service_quota quotas[QUOTA_KINDS];
     struct log_limit quota_log;

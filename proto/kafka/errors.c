@@ -82,6 +82,7 @@
     X(INCOMPATIBLE_SCHEMA, INVALID_REQUEST)                                                                  \
     X(SCHEMA_DENIED, INVALID_REQUEST)                                                                        \
     X(CONTRACT_VIOLATED, INVALID_RECORD)                                                                     \
+    X(STORAGE_QUOTA_EXCEEDED, POLICY_VIOLATION)                                                              \
     X(RESERVED_NAME, INVALID_REQUEST)                                                                        \
     X(DEFINITION_DIFFERS, INVALID_REQUEST)                                                                   \
     X(QUEUE_LOCKED, INVALID_REQUEST)                                                                         \

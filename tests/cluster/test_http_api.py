@@ -525,6 +525,11 @@ def check_quotas(c, nodes):
     api("PATCH", "/quotas", {"fetch_bytes_per_s": 1}, 400)
     api("PATCH", "/quotas", {**entity, "produce_bytes_per_s": 0, "fetch_bytes_per_s": 0})
     assert api("GET", "/quotas")["total"] == 0
+    api("POST", "/topics", {"name": "owned"})
+    api("POST", "/quotas/owner", {"topic": "owned", "user": "u"})
+    assert api("GET", "/topics/owned")["owner"] == "u"
+    api("DELETE", "/topics/owned")
+    api("POST", "/quotas/owner", {"queue": "owned", "user": "u"}, 404)
 
 
 def check_bad_input(c, nodes):

@@ -139,11 +139,26 @@ static void fetch_cell(struct cli_table *table, const json_t *quota)
     add_limit_cell(table, cli_member_integer(quota, "fetch_bytes_per_s"));
 }
 
+static void storage_cell(struct cli_table *table, const json_t *quota)
+{
+    char limit[32], used[32] = "?";
+    int64_t limit_bytes = cli_member_integer(quota, "storage_bytes"),
+            used_bytes = cli_member_integer(quota, "storage_used_bytes");
+    if (limit_bytes <= 0) {
+        cli_table_cell(table, "-");
+        return;
+    }
+    cli_table_cell(table, "%s of %s",
+                   used_bytes >= 0 ? cli_bytes(used, sizeof(used), (uint64_t)used_bytes) : used,
+                   cli_bytes(limit, sizeof(limit), (uint64_t)limit_bytes));
+}
+
 const struct cli_column quota_columns[] = {
     {"USER", .cell = user_cell},
     {"CLIENT ID", .cell = client_id_cell},
     {"PRODUCE", .format = COLUMN_BYTES, .cell = produce_cell},
     {"FETCH", .format = COLUMN_BYTES, .cell = fetch_cell},
+    {"STORAGE", .format = COLUMN_BYTES, .cell = storage_cell},
     {0},
 };
 

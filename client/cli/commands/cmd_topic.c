@@ -321,6 +321,9 @@ static void print_description(const json_t *topic)
     print_partitions(cli_member(topic, "partition_details"));
     print_compaction(cli_member(topic, "partition_details"));
     print_settings(topic);
+    if (cli_member(topic, "owner") != NULL) {
+        printf("\nowner: %s\n", cli_member_text(topic, "owner"));
+    }
     if (cli_member_integer(topic, "replicas") == 2) {
         fflush(stdout);
         warn_about_two_replicas(cli_member_text(topic, "name"));

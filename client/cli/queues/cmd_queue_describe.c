@@ -223,6 +223,8 @@ static void print_description(const json_t *q)
         display_field("Counts", "unknown, because a leader did not respond; see `flotilla cluster status`");
     if (cli_member(q, "redrive") != NULL)
         print_redrive(cli_member(q, "redrive"));
+    if (cli_member(q, "owner") != NULL)
+        display_field("Owner", "%s", cli_member_text(q, "owner"));
     if (created_ms >= 0)
         display_field("Created", "%s", display_time(text, created_ms));
     if (changed_ms != created_ms)

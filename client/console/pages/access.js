@@ -1,4 +1,4 @@
-// Users and ACLs.
+// Users, ACLs and quotas.
 import { ask } from '../components/dialog.js';
 import { change, path, withQuery } from '../core/api.js';
 import { page, route } from '../core/route.js';
@@ -10,9 +10,10 @@ const PASSWORD = { name: 'password', label: 'Password', type: 'password', requir
 const isNamed = ({ resource }) => resource !== 'cluster';
 
 export const Access = {
-  resources: { list: { everyMs: 5000, url() { return withQuery(this.showsRules ? 'acls' : 'users', { ...page(), principal: route.query.principal }); } } },
+  resources: { list: { everyMs: 5000, url() { return withQuery(this.showsRules ? 'acls' : this.showsQuotas ? 'quotas' : 'users', { ...page(), principal: route.query.principal }); } } },
   computed: {
     showsRules: () => route.query.tab === 'acls',
+    showsQuotas: () => route.query.tab === 'quotas',
     isOpen() { return this.list.error?.code === 'security_disabled'; },
   },
   methods: {
@@ -28,6 +29,11 @@ export const Access = {
     deleteUser: ({ name }) => ask({
       title: `Delete the user ${name}?`, action: 'Delete', danger: true, text: 'Clients can no longer log in with this user’s password.',
       submit: () => change('DELETE', path`users/${name}`).then(() => `Deleted ${name}.`),
+    }),
+    limitStorage: () => ask({
+      title: 'Limit a user’s disk space', action: 'Save', text: 'The limit covers all replicas of the topics and queues that the user owns.',
+      fields: [{ name: 'user', label: 'User', required: true }, { name: 'mib', label: 'MiB', type: 'number', required: true, hint: '0 removes the limit.' }],
+      submit: ({ user, mib }) => change('PATCH', 'quotas', { user, storage_bytes: mib * 2 ** 20 }).then(() => 'Changed the quota.'),
     }),
     addRule: () => ask({
       title: 'Add a rule', action: 'Add',
@@ -51,13 +57,14 @@ export const Access = {
   template: `
     <div class="stack">
       <page-header title="Access">
-        <button v-if="list.data" class="primary" @click="showsRules ? addRule() : createUser()">{{ showsRules ? 'Add rule' : 'Create user' }}</button>
+        <button v-if="list.data && showsQuotas" class="primary" @click="limitStorage">Limit disk space</button>
+        <button v-else-if="list.data" class="primary" @click="showsRules ? addRule() : createUser()">{{ showsRules ? 'Add rule' : 'Create user' }}</button>
       </page-header>
       <empty-state v-if="isOpen" title="Access control is off" command="flotilla local start --secure">
         Every client that reaches this cluster may do anything. <a :href="manualLink('how-to/secure-a-cluster.md')">Secure it</a>, or try a secure local cluster.
       </empty-state>
       <template v-else>
-        <page-tabs :tabs="{ '': 'Users', acls: 'ACLs' }"/>
+        <page-tabs :tabs="{ '': 'Users', acls: 'ACLs', quotas: 'Quotas' }"/>
         <p v-if="route.query.principal" class="muted">Only the rules that name {{ route.query.principal }} are shown.</p>
         <when-loaded :resource="list" v-slot="{ data }">
           <data-table v-if="showsRules" key="rules" columns="Principal, Permission, Operation, Resource, Name, Host, Actions" :rows="data.items" :total="data.total">
@@ -71,6 +78,15 @@ export const Access = {
               <td class="number"><button class="danger" @click="deleteRule(row)">Delete</button></td>
             </template>
             <template #empty><empty-state title="No rules">Without a rule, only super users have rights.</empty-state></template>
+          </data-table>
+          <data-table v-else-if="showsQuotas" key="quotas" columns="User, Client id, #Produce, #Fetch, #Stored, #Storage limit" :rows="data.items" :total="data.total">
+            <template #default="{ row }">
+              <td class="name">{{ row.default_user ? '(default)' : row.user }}</td>
+              <td>{{ row.default_client_id ? '(default)' : row.client_id }}</td>
+              <td v-for="rate in [row.produce_bytes_per_s, row.fetch_bytes_per_s]" class="number">{{ rate ? fmt.bytes(rate) + '/s' : '' }}</td>
+              <td v-for="size in [row.storage_used_bytes, row.storage_bytes]" class="number">{{ row.storage_bytes ? fmt.bytes(size) : '' }}</td>
+            </template>
+            <template #empty><empty-state title="No quotas">No user’s throughput or disk space is limited.</empty-state></template>
           </data-table>
           <data-table v-else key="users" columns="Name, Rights, Actions" :rows="data.items" :total="data.total">
             <template #default="{ row }">

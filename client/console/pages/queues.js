@@ -160,6 +160,7 @@ export const Queue = {
           <key-figure label="Published" :value="fmt.rate(queue.rate(q => q.published))"/>
           <key-figure label="Acknowledged" :value="fmt.rate(queue.rate(q => q.acknowledged))"/>
           <key-figure label="Retried" :value="fmt.rate(queue.rate(q => q.retried))"/>
+          <key-figure v-if="data.owner" label="Owner" :value="data.owner"/>
         </dl>
         <page-tabs :tabs="{ '': 'Messages', dead: 'Dead letters', ...!data.transient && { partitions: 'Partitions' }, settings: 'Settings' }"/>
         <template v-if="route.query.tab === 'dead'">

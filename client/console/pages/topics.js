@@ -147,7 +147,7 @@ export const Topic = {
   template: `
     <div class="stack">
       <page-header parent="Topics" :title="name"
-                   :summary="topic.data && fmt.plural(topic.data.partitions, 'partition') + ', ' + fmt.plural(topic.data.replicas, 'replica')">
+                   :summary="topic.data && fmt.plural(topic.data.partitions, 'partition') + ', ' + fmt.plural(topic.data.replicas, 'replica') + (topic.data.owner ? ', owned by ' + topic.data.owner : '')">
         <template v-if="topic.data && !topic.data.internal">
           <button @click="resize">Resize</button>
           <button class="danger" @click="trim">Trim</button>

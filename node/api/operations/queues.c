@@ -119,6 +119,7 @@ static void delete_vhost(struct api_call *call)
         BOOLEAN("transient", REQUIRED, "True if the queue is only in one node's memory."),                   \
         MAP("settings", REQUIRED, "The settings that were set for this queue, and its labels."),             \
         INTEGER("partitions", OPTIONAL, "Absent if the user may not describe the queue's topic."),           \
+        STRING("owner", OPTIONAL, "The user whose storage quota applies, unless it is anonymous."),          \
         INTEGER("created_ms", OPTIONAL, "The time of its creation."),                                        \
         INTEGER("changed_ms", OPTIONAL, "The time of the last change of a setting."),                        \
         STRING("topic", OPTIONAL, "The topic to which the queue is attached."),                              \
@@ -184,6 +185,8 @@ static json_t *summarize(const struct session *session, const struct queue_meta 
     for (size_t i = 0; i < q->set_count; i++)
         api_note_inexact(result, q->set[i].value);
     set_partitions(session, result, q);
+    if (q->user != NULL && strcmp(q->user, SESSION_ANONYMOUS) != 0)
+        json_object_set_new(result, "owner", value_of_text(q->user));
     if (q->created_ms != 0)
         json_object_set_new(result, "created_ms", json_integer(q->created_ms));
     if (q->changed_ms != 0)

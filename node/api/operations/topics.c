@@ -42,6 +42,7 @@ const struct topic_meta *api_find_topic(struct api_call *call, enum acl_operatio
     STRING("name", REQUIRED, "The topic's name."),                                                           \
         STRING("id", REQUIRED, "32 hexadecimal digits. A later topic with the same name has another id."),   \
         BOOLEAN("internal", REQUIRED, "True if the cluster itself uses the topic."),                         \
+        STRING("owner", OPTIONAL, "The user whose storage quota applies, unless it is anonymous."),          \
         INTEGER("partitions", REQUIRED, "The number of partitions."),                                        \
         INTEGER("replicas", REQUIRED, "The replication factor of the first partition.")
 
@@ -93,8 +94,11 @@ static json_t *create_summary(const char *name, const uint8_t id[TOPIC_ID_SIZE],
 
 static json_t *summarize(const struct topic_meta *topic)
 {
-    return create_summary(topic->name, topic->id, topic->internal, topic->partition_count,
-                          partition_target(&topic->partitions[0]).count);
+    json_t *summary = create_summary(topic->name, topic->id, topic->internal, topic->partition_count,
+                                     partition_target(&topic->partitions[0]).count);
+    if (topic->owner != NULL && strcmp(topic->owner, SESSION_ANONYMOUS) != 0)
+        json_object_set_new(summary, "owner", value_of_text(topic->owner));
+    return summary;
 }
 
 static void add_topic(void *data, const struct topic_meta *topic)

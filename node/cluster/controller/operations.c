@@ -427,6 +427,9 @@ void cluster_create_topic(struct cluster *c, struct cluster_op *op, const char *
     plan.id = (ProtobufCBinaryData){TOPIC_ID_SIZE, op->topic_id};
     plan.partitions = partitions;
     plan.replicas = replicas;
+    if (op->owner != NULL) {
+        plan.owner = (char *)op->owner;
+    }
     plan.assignment = encode_assignment(op);
     plan.n_assignment = op->assignment_count;
     plan.only_check = op->only_check;

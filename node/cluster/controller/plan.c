@@ -444,6 +444,7 @@ enum plan_result plan_create(struct controller_request *r, struct plan *plan,
     }
     fill_create(plan, request->name, request->id.data, added.count, command);
     plan->topic.wanted_replicas = factor.wanted;
+    plan->topic.owner = request->owner;
     plan->topic.n_config = request->n_config;
     plan->topic.config = request->config;
     (void)snprintf(r->summary, sizeof r->summary,

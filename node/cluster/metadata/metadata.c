@@ -177,6 +177,7 @@ static void topic_destroy(void *item)
         free(topic->meta.partitions[i].move);
     }
     free(topic->meta.partitions);
+    free(topic->meta.owner);
     free(topic);
 }
 
@@ -356,6 +357,7 @@ int tables_add_topic(struct metadata *m, const Flotilla__TopicRecord *record)
     memcpy(topic->meta.id, record->id.data, TOPIC_ID_SIZE);
     topic->meta.internal = record->internal;
     topic->meta.queue_id = record->queue_id;
+    topic->meta.owner = record->owner[0] != '\0' ? memory_strdup(record->owner) : NULL;
     topic->meta.wanted_replicas = record->wanted_replicas;
     topic->meta.inherited_producer_ids = record->inherited_producer_ids;
     rc = tables_put_settings(&topic->meta.settings, record->config, record->n_config);

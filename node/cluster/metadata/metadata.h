@@ -106,6 +106,7 @@ struct topic_meta {
     uint8_t id[TOPIC_ID_SIZE];
     bool internal;
     uint64_t queue_id; /* If not 0, this is the private topic of that queue, and clients cannot see it. */
+    char *owner; /* The user whose storage quota applies, or NULL. A private topic has that of its queue. */
     struct partition_meta *partitions;
     uint32_t partition_count;
     /* If not 0, the cluster was too small for this replication factor, at the topic's creation or after a

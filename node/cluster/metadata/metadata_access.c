@@ -185,16 +185,21 @@ static struct quota_meta *quota_copy(const struct quota_meta *quota)
     return copy;
 }
 
+uint64_t quota_limit(const struct quota_meta *quota, enum quota_kind kind)
+{
+    return kind == QUOTA_STORAGE ? quota->storage_bytes : quota->bytes_per_s[kind];
+}
+
 void access_tables_put_quota(struct access_tables *t, const struct quota_meta *quota)
 {
     const struct quota_entity *entity = &quota->entity;
     struct quota_meta *former = sorted_set_remove(&t->quotas, entity, compare_entity);
     bool has_limit = false;
-    for (unsigned kind = 0; kind < QUOTA_KINDS; kind++) {
+    for (unsigned kind = 0; kind <= QUOTA_STORAGE; kind++) {
         unsigned *count = &t->quota_counts[kind][entity->user_scope][entity->client_id_scope];
-        *count -= former != NULL && former->bytes_per_s[kind] != 0;
-        *count += quota->bytes_per_s[kind] != 0;
-        has_limit = has_limit || quota->bytes_per_s[kind] != 0;
+        *count -= former != NULL && quota_limit(former, kind) != 0;
+        *count += quota_limit(quota, kind) != 0;
+        has_limit = has_limit || quota_limit(quota, kind) != 0;
     }
     if (has_limit)
         sorted_set_insert(&t->quotas, entity, compare_entity, quota_copy(quota));
@@ -214,11 +219,28 @@ const struct quota_meta *metadata_quota_for(const struct metadata *m, enum quota
                 continue;
             const struct quota_meta *quota =
                 access_tables_quota(t, &(struct quota_entity){user_scope, client_id_scope, user, client_id});
-            if (quota != NULL && quota->bytes_per_s[kind] != 0)
+            if (quota != NULL && quota_limit(quota, kind) != 0)
                 return quota;
         }
     }
     return NULL;
+}
+
+bool metadata_has_storage_quotas(const struct metadata *m)
+{
+    const unsigned(*counts)[QUOTA_SCOPES] = m->access.quota_counts[QUOTA_STORAGE];
+    return counts[QUOTA_DEFAULT][QUOTA_UNUSED] + counts[QUOTA_NAMED][QUOTA_UNUSED] > 0;
+}
+
+uint64_t metadata_storage_quota(const struct metadata *m, const char *user)
+{
+    const struct quota_meta *quota = user != NULL ? metadata_quota_for(m, QUOTA_STORAGE, user, "") : NULL;
+    return quota != NULL ? quota->storage_bytes : 0;
+}
+
+const char *metadata_topic_owner(const struct metadata *m, const struct topic_meta *topic)
+{
+    return topic->queue_id != 0 ? metadata_queue_by_id(m, topic->queue_id)->user : topic->owner;
 }
 
 void metadata_each_quota(const struct metadata *m, void (*each)(void *data, const struct quota_meta *quota),

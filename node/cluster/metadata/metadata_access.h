@@ -82,7 +82,8 @@ const struct acl_table *metadata_acls(const struct metadata *m);
 
 /* ---- quotas ---- */
 
-enum quota_kind { QUOTA_PRODUCE, QUOTA_FETCH, QUOTA_KINDS };
+/* QUOTA_KINDS counts the rates. QUOTA_STORAGE is only for metadata_quota_for. */
+enum quota_kind { QUOTA_PRODUCE, QUOTA_FETCH, QUOTA_KINDS, QUOTA_STORAGE = QUOTA_KINDS };
 
 /* Ordered from the least to the most specific. The values are stored in the metadata log. */
 enum quota_scope {
@@ -102,6 +103,7 @@ struct quota_entity {
 struct quota_meta {
     struct quota_entity entity;
     uint64_t bytes_per_s[QUOTA_KINDS]; /* The limit on each node; 0 if it is not set. */
+    uint64_t storage_bytes; /* The limit in the whole cluster, or 0. It does not depend on a client id. */
 };
 
 /* Returns NULL if the entity is valid, and otherwise a constant text that states the fault. */
@@ -110,6 +112,12 @@ const char *quota_check(const struct quota_entity *entity);
  * user scope takes precedence over the client id scope. */
 const struct quota_meta *metadata_quota_for(const struct metadata *m, enum quota_kind kind, const char *user,
                                             const char *client_id);
+bool metadata_has_storage_quotas(const struct metadata *m);
+/* Returns the limit on the disk space of the user's topics and queues, or 0 if there is none or `user` is
+ * NULL. */
+uint64_t metadata_storage_quota(const struct metadata *m, const char *user);
+/* Returns the user whose storage quota applies to a topic, which may be private, or NULL. */
+const char *metadata_topic_owner(const struct metadata *m, const struct topic_meta *topic);
 size_t metadata_quota_count(const struct metadata *m);
 /* Calls `each` for every quota, in a deterministic order. */
 void metadata_each_quota(const struct metadata *m, void (*each)(void *data, const struct quota_meta *quota),

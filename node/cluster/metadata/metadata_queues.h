@@ -69,6 +69,7 @@ struct queue_meta {
      * until the first one, and for other queues. */
     const struct topic_meta *inbox;
     struct queue_owner owner; /* Only for a transient queue. */
+    const char *user;         /* The user whose storage quota applies to the queue's own storage, or NULL. */
     struct queue_settings settings;
     const struct queue_setting *set; /* The explicit settings and the labels, in name order. */
     size_t set_count;

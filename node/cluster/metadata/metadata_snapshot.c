@@ -65,6 +65,9 @@ static void topic_pack_fill(struct topic_pack *pack, struct topic_meta *topic)
     pack->record.internal = topic->internal;
     pack->record.queue_id = topic->queue_id;
     pack->record.wanted_replicas = topic->wanted_replicas;
+    if (topic->owner != NULL) {
+        pack->record.owner = topic->owner;
+    }
     pack->record.inherited_producer_ids = topic->inherited_producer_ids;
     fill_partitions(pack, topic);
     pack->record.n_config = topic->settings.count;

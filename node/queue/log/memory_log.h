@@ -19,6 +19,9 @@ struct memory_log_budget {
     struct disk_reserve *reserve; /* May be NULL. */
     const char *directory;        /* Is created when it is needed. */
     size_t limit_bytes;
+    /* Like the function of struct broker_options. May be NULL. */
+    int (*admit)(void *data, uint64_t log_id, size_t size, char *message, size_t message_size);
+    void *admit_data;
 
     size_t used_bytes; /* This field and the next two are read-only. */
     uint64_t spilled_bytes;
@@ -31,7 +34,7 @@ struct memory_log_budget {
     uint64_t files;
 };
 
-/* The caller has set the first five fields, and zeroed the others. Removes the directory, blocking. The
+/* The caller has set the first seven fields, and zeroed the others. Removes the directory, blocking. The
  * budget needs no close after its logs are destroyed. */
 void memory_log_budget_init(struct memory_log_budget *budget);
 

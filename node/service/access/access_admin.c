@@ -505,7 +505,7 @@ static void append_scope(char text[TEXT_SIZE], const char *label, enum quota_sco
 static const char *check_quota_change(const struct quota_entity *entity, const struct quota_change *change)
 {
     const char *fault = quota_check(entity);
-    bool sets_limit = false;
+    bool sets_limit = change->changes_storage && change->storage_bytes != 0;
     for (unsigned kind = 0; kind < QUOTA_KINDS; kind++)
         sets_limit |= change->changes[kind] && change->bytes_per_s[kind] != 0;
     if (fault != NULL || !sets_limit)
@@ -540,14 +540,45 @@ void admin_alter_quota(const struct session *session, struct admin_req *req,
         append(c->detail, "%s%s=%" PRIu64, c->detail[0] != '\0' ? " " : "",
                kind == QUOTA_PRODUCE ? "produce" : "fetch", change->bytes_per_s[kind]);
     }
+    if (change->changes_storage) {
+        quota.storage_bytes = change->storage_bytes;
+        append(c->detail, "%sstorage=%" PRIu64, c->detail[0] != '\0' ? " " : "", change->storage_bytes);
+    }
     Flotilla__QuotaRecord record = quota_encode(&quota);
     Flotilla__AlterQuota body = FLOTILLA__ALTER_QUOTA__INIT;
     body.quota = &record;
     body.changes_produce = change->changes[QUOTA_PRODUCE];
+    body.changes_storage = change->changes_storage;
     body.changes_fetch = change->changes[QUOTA_FETCH];
     Flotilla__ChangeAccess command = FLOTILLA__CHANGE_ACCESS__INIT;
     command.change_case = FLOTILLA__CHANGE_ACCESS__CHANGE_ALTER_QUOTA;
     command.alter_quota = &body;
+    submit(c, &command);
+}
+
+void admin_assign_owner(const struct session *session, struct admin_req *req, const char *topic,
+                        const char *vhost, const char *queue, const char *user, admin_cb cb)
+{
+    struct change *c =
+        begin(session, req, ACL_ALTER_CONFIGS, "assign-owner", queue != NULL ? "queue" : "topic", cb);
+    if (c == NULL)
+        return;
+    if ((topic == NULL) == (queue == NULL) || vhost[0] == '\0') {
+        reject(c, ERR_INVALID_ARGUMENT, "give either a topic, or a queue in a virtual host");
+        return;
+    }
+    Flotilla__AssignOwner body = FLOTILLA__ASSIGN_OWNER__INIT;
+    body.name = (char *)(queue != NULL ? queue : topic);
+    append(c->name, "%s", body.name);
+    append(c->detail, "user=%s", user);
+    if (queue != NULL) {
+        body.vhost = (char *)vhost;
+        append(c->detail, " vhost=%s", vhost);
+    }
+    body.user = (char *)user;
+    Flotilla__ChangeAccess command = FLOTILLA__CHANGE_ACCESS__INIT;
+    command.change_case = FLOTILLA__CHANGE_ACCESS__CHANGE_ASSIGN_OWNER;
+    command.assign_owner = &body;
     submit(c, &command);
 }
 

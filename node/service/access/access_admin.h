@@ -98,9 +98,15 @@ int admin_describe_acls(const struct session *session, const struct acl *filter,
 struct quota_change {
     bool changes[QUOTA_KINDS];
     uint64_t bytes_per_s[QUOTA_KINDS]; /* 0 removes the limit. */
+    bool changes_storage;
+    uint64_t storage_bytes;
 };
 void admin_alter_quota(const struct session *session, struct admin_req *req,
                        const struct quota_entity *entity, const struct quota_change *change, admin_cb cb);
+/* Charges a topic or a queue to the storage quota of `user`, or of no user if that is empty. The other one is
+ * NULL. */
+void admin_assign_owner(const struct session *session, struct admin_req *req, const char *topic,
+                        const char *vhost, const char *queue, const char *user, admin_cb cb);
 int admin_describe_quotas(const struct session *session,
                           void (*each)(void *data, const struct quota_meta *quota), void *data);
 

@@ -167,6 +167,7 @@ void admin_create_topic(const struct session *session, struct admin_req *req, co
     if (!begin(session, req, ACL_CREATE, ACL_TOPIC, spec->name, cb) || !require_subjects(session, req, spec))
         return;
     audit_spec(session, req, "create-topic", "topic", spec);
+    req->op.owner = session->is_internal ? NULL : session->user;
     req->op.assignment = spec->assignment;
     req->op.assignment_count = spec->assignment_count;
     cluster_create_topic(s->cluster, &req->op, spec->name, spec->partitions, spec->replicas, spec->config,

@@ -4,6 +4,7 @@
 #include "node/partition/partition.h"
 #include "node/queue/host.h"
 #include "node/service/queues/queue_router.h"
+#include "node/service/storage/storage_quota.h"
 #include "proto/schema/monitor_peer.pb-c.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
@@ -255,6 +256,9 @@ static void list_conditions(const struct observer *o, struct condition_list *lis
     const char *unroutable = queue_router_last_unroutable(o->service->queue_router, DEAD_LETTER_WINDOW_MS);
     if (unroutable != NULL)
         add_condition(list, "messages_unroutable", NULL, "published messages are dropped: %s", unroutable);
+    const char *rejection = storage_quota_last_rejection(o->service, DEAD_LETTER_WINDOW_MS);
+    if (rejection != NULL)
+        add_condition(list, "storage_quota_reached", NULL, "%s", rejection);
     queue_host_each_drop(o->service->queue_host, DEAD_LETTER_WINDOW_MS, add_drop, list);
     for (const struct watched *w = o->watched; w != NULL; w = w->hh.next) {
         if (w->has_dead_letters)

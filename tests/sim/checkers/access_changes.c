@@ -102,7 +102,7 @@ static void change_acl(struct access_changes *a, struct cluster *c, const char *
 
 static void change_quota(struct access_changes *a, struct cluster *c, const char *name, bool sets)
 {
-    const struct quota_meta quota = {{QUOTA_NAMED, QUOTA_DEFAULT, name, NULL}, {sets ? 1 + a->users : 0}};
+    const struct quota_meta quota = {{QUOTA_NAMED, QUOTA_DEFAULT, name, NULL}, {sets ? 1 + a->users : 0}, 0};
     Flotilla__QuotaRecord record = quota_encode(&quota);
     Flotilla__AlterQuota body = FLOTILLA__ALTER_QUOTA__INIT;
     body.quota = &record;

@@ -187,7 +187,7 @@ static int delete_acls(struct call *c, const struct acl *filter)
 
 static int set_quota(struct call *c, struct quota_entity entity, uint64_t produce_bytes_per_s)
 {
-    const struct quota_change change = {{[QUOTA_PRODUCE] = true}, {[QUOTA_PRODUCE] = produce_bytes_per_s}};
+    const struct quota_change change = {.changes = {[QUOTA_PRODUCE] = true}, .bytes_per_s = {[QUOTA_PRODUCE] = produce_bytes_per_s}};
     admin_alter_quota(&c->session, &c->req, &entity, &change, on_done);
     return finish(c);
 }

@@ -609,8 +609,7 @@ void consensus_evict_deleted_groups(struct consensus *c,
 }
 
 /* Only nodes with a key for secrets call these two. */
-int raft_group_propose_compact(struct raft_group *g, struct proposal *p, const struct batch_compact *command,
-                               void (*cb)(struct proposal *p, int status))
+int raft_group_propose_compact(struct raft_group *g, struct proposal *p, const struct batch_compact *command, void (*cb)(struct proposal *p, int status))
 {
     (void)g, (void)p, (void)command, (void)cb;
     abort();

@@ -6,7 +6,7 @@
 
 static void start_change(struct fixture *f, struct operation *o)
 {
-    const struct quota_meta quota = {{QUOTA_NAMED, QUOTA_UNUSED, "alice", NULL}, {1000}};
+    const struct quota_meta quota = {{QUOTA_NAMED, QUOTA_UNUSED, "alice", NULL}, {1000}, 0};
     Flotilla__QuotaRecord record = quota_encode(&quota);
     Flotilla__AlterQuota body = FLOTILLA__ALTER_QUOTA__INIT;
     body.quota = &record;

@@ -106,7 +106,7 @@ static int create_acl(struct metadata *m, uint64_t id, const char *name, const c
 
 static int set_quota(struct metadata *m, struct quota_entity entity, enum quota_kind kind, uint64_t rate)
 {
-    Flotilla__QuotaRecord record = quota_encode(&(struct quota_meta){entity, {rate, rate}});
+    Flotilla__QuotaRecord record = quota_encode(&(struct quota_meta){entity, {rate, rate}, 0});
     Flotilla__AlterQuota body = FLOTILLA__ALTER_QUOTA__INIT;
     body.quota = &record;
     body.changes_produce = kind == QUOTA_PRODUCE;

@@ -22,16 +22,8 @@ static const struct sockaddr *parse(const char *text)
 
 static void test_metadata_services_are_recognized_in_every_spelling(void **state)
 {
-    static const char *const forbidden[] = {
-        "169.254.169.254",    "169.254.170.2",          "0xa9fea9fe",
-        "100.100.100.200",    "168.63.129.16",          "192.0.0.192",
-        "fd00:ec2::254",      "fd00:ec2::23",           "fd20:ce::254",
-        "fe80::a9fe:a9fe",    "::ffff:169.254.169.254", "::169.254.169.254",
-        "::ffff:0:a9fe:a9fe", "64:ff9b::a9fe:a9fe",     "64:ff9b:1::6464:64c8",
-        "2002:a83f:8110::1"};
-    static const char *const others[] = {"169.253.0.1",   "100.100.100.201",  "168.63.129.17",
-                                         "10.0.0.1",      "127.0.0.1",        "::1",
-                                         "fd00:ec3::254", "64:ff9b::808:808", "2001:db8::a9fe:a9fe"};
+    static const char *const forbidden[] = {"169.254.169.254", "169.254.170.2", "0xa9fea9fe", "100.100.100.200", "168.63.129.16", "192.0.0.192", "fd00:ec2::254", "fd00:ec2::23", "fd20:ce::254", "fe80::a9fe:a9fe", "::ffff:169.254.169.254", "::169.254.169.254", "::ffff:0:a9fe:a9fe", "64:ff9b::a9fe:a9fe", "64:ff9b:1::6464:64c8", "2002:a83f:8110::1"};
+    static const char *const others[] = {"169.253.0.1", "100.100.100.201", "168.63.129.17", "10.0.0.1", "127.0.0.1", "::1", "fd00:ec3::254", "64:ff9b::808:808", "2001:db8::a9fe:a9fe"};
     (void)state;
     for (size_t i = 0; i < COUNT(forbidden); i++)
         if (!address_is_cloud_metadata(parse(forbidden[i])))
@@ -43,8 +35,7 @@ static void test_metadata_services_are_recognized_in_every_spelling(void **state
 
 static void test_all_addresses_of_this_machine_count_as_one_host(void **state)
 {
-    static const char *const local[] = {"127.0.0.1", "127.9.8.7", "0.0.0.0", "::ffff:127.0.0.2",
-                                        "::ffff:0.0.0.0"};
+    static const char *const local[] = {"127.0.0.1", "127.9.8.7", "0.0.0.0", "::ffff:127.0.0.2", "::ffff:0.0.0.0"};
     struct host_cache cache = {0};
     struct ifaddrs *interfaces;
     (void)state;

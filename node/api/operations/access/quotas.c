@@ -1,15 +1,24 @@
 /* The operations that list and change quotas. */
 #include "node/api/operations/access/access.h"
 #include "node/api/values.h"
+#include "node/service/storage/storage_quota.h"
+#include "proto/queue/message.h"
 #include <string.h>
 
+#define QUOTA_FIELDS                                                                                         \
+    STRING("user", OPTIONAL, "Selects the clients of this user."),                                           \
+        BOOLEAN("default_user", OPTIONAL, "Selects each user that has no quota of its own."),                \
+        STRING("client_id", OPTIONAL, "Selects the clients with this client id."),                           \
+        BOOLEAN("default_client_id", OPTIONAL, "Selects each client id that has no quota of its own."),      \
+        INTEGER_IN("produce_bytes_per_s", OPTIONAL, 0, INT64_MAX, "The limit on each node, or 0 for none."), \
+        INTEGER_IN("fetch_bytes_per_s", OPTIONAL, 0, INT64_MAX, "The limit on each node, or 0 for none."),   \
+        INTEGER_IN("storage_bytes", OPTIONAL, 0, INT64_MAX,                                                  \
+                   "The limit on all replicas of the user's topics and queues, or 0 for none.")
+
 const struct field quota_fields[] = {
-    STRING("user", OPTIONAL, "Selects the clients of this user."),
-    BOOLEAN("default_user", OPTIONAL, "Selects each user that has no quota of its own."),
-    STRING("client_id", OPTIONAL, "Selects the clients with this client id."),
-    BOOLEAN("default_client_id", OPTIONAL, "Selects each client id that has no quota of its own."),
-    INTEGER_IN("produce_bytes_per_s", OPTIONAL, 0, INT64_MAX, "The limit on each node, or 0 for none."),
-    INTEGER_IN("fetch_bytes_per_s", OPTIONAL, 0, INT64_MAX, "The limit on each node, or 0 for none."),
+    QUOTA_FIELDS,
+    INTEGER("storage_used_bytes", OPTIONAL,
+            "What counts against storage_bytes, if known; for default_user, the most of any user."),
     {0},
 };
 
@@ -24,11 +33,17 @@ static json_t *describe_entity(const struct quota_entity *e)
                      e->client_id_scope == QUOTA_DEFAULT ? json_true() : NULL);
 }
 
-static json_t *describe_quota(const struct quota_meta *quota)
+static json_t *describe_quota(const struct service *s, const struct quota_meta *quota)
 {
     json_t *item = describe_entity(&quota->entity);
     for (unsigned kind = 0; kind < QUOTA_KINDS; kind++)
         json_object_set_new(item, limit_names[kind], json_integer((json_int_t)quota->bytes_per_s[kind]));
+    if (quota->storage_bytes == 0)
+        return item;
+    int64_t used_bytes = storage_quota_used_bytes(s, quota->entity.user);
+    json_object_set_new(item, "storage_bytes", json_integer((json_int_t)quota->storage_bytes));
+    if (used_bytes >= 0)
+        json_object_set_new(item, "storage_used_bytes", json_integer(used_bytes));
     return item;
 }
 
@@ -40,18 +55,19 @@ static bool is_same_name(const char *a, const char *b)
 struct listing {
     struct api_page *page;
     const char *user;
+    const struct service *service;
 };
 
 static void add_quota(void *data, const struct quota_meta *quota)
 {
     const struct listing *l = data;
     if ((l->user == NULL || is_same_name(l->user, quota->entity.user)) && api_page_includes_next(l->page))
-        json_array_append_new(l->page->items, describe_quota(quota));
+        json_array_append_new(l->page->items, describe_quota(l->service, quota));
 }
 
 int api_add_quotas(struct api_call *call, const char *user, struct api_page *page)
 {
-    return admin_describe_quotas(call->session, add_quota, &(struct listing){page, user});
+    return admin_describe_quotas(call->session, add_quota, &(struct listing){page, user, call->service});
 }
 
 static void list_quotas(struct api_call *call)
@@ -65,16 +81,19 @@ static void copy_limits(void *data, const struct quota_meta *quota)
     struct quota_meta *wanted = data;
     const struct quota_entity *a = &wanted->entity, *b = &quota->entity;
     if (a->user_scope == b->user_scope && a->client_id_scope == b->client_id_scope &&
-        is_same_name(a->user, b->user) && is_same_name(a->client_id, b->client_id))
+        is_same_name(a->user, b->user) && is_same_name(a->client_id, b->client_id)) {
         memcpy(wanted->bytes_per_s, quota->bytes_per_s, sizeof(quota->bytes_per_s));
+        wanted->storage_bytes = quota->storage_bytes;
+    }
 }
 
 static void on_altered(struct admin_req *req, int status)
 {
     struct api_call *call = req->data;
     bool is_known = status == 0 && admin_describe_quotas(call->session, copy_limits, call->state) == 0;
-    api_finish_access(req, status,
-                      json_pack("{so*}", "quota", is_known ? describe_quota(call->state) : NULL));
+    api_finish_access(
+        req, status,
+        json_pack("{so*}", "quota", is_known ? describe_quota(call->service, call->state) : NULL));
 }
 
 /* Returns false if the client has selected both a name and the default. */
@@ -94,7 +113,9 @@ static void alter_quota(struct api_call *call)
                  "user excludes default_user, and client_id excludes default_client_id");
         return;
     }
-    struct quota_change change;
+    struct quota_change change = {.changes_storage =
+                                      json_object_get(call->arguments, "storage_bytes") != NULL,
+                                  .storage_bytes = (uint64_t)api_integer(call, "storage_bytes", 0)};
     for (unsigned kind = 0; kind < QUOTA_KINDS; kind++) {
         change.changes[kind] = json_object_get(call->arguments, limit_names[kind]) != NULL;
         change.bytes_per_s[kind] = (uint64_t)api_integer(call, limit_names[kind], 0);
@@ -104,6 +125,18 @@ static void alter_quota(struct api_call *call)
     admin_alter_quota(call->session, api_admin_req(call), &e, &change, on_altered);
 }
 
+static void on_assigned(struct admin_req *req, int status)
+{
+    api_finish_access(req, status, json_object());
+}
+
+static void assign_owner(struct api_call *call)
+{
+    admin_assign_owner(call->session, api_admin_req(call), api_string(call, "topic", NULL),
+                       api_string(call, "vhost", VHOST_DEFAULT), api_string(call, "queue", NULL),
+                       api_string(call, "user", ""), on_assigned);
+}
+
 const struct api_operation quota_operations[] = {
     {"listQuotas", "GET", "/v1/quotas", "List the quotas", "describe-configs on the cluster",
      .parameters = (const struct field[]){STRING("user", OPTIONAL, "Selects the quotas that name this user."),
@@ -111,10 +144,18 @@ const struct api_operation quota_operations[] = {
                                           {0}},
      .result = (const struct field[]){PAGE_RESULT(quota_fields), {0}}, .run = list_quotas},
     {"alterQuota", "PATCH", "/v1/quotas", "Set or remove limits; an omitted limit stays as it is",
-     "alter-configs on the cluster", .body = quota_fields,
+     "alter-configs on the cluster", .body = (const struct field[]){QUOTA_FIELDS, {0}},
      .result = (const struct field[]){OBJECT("quota", OPTIONAL, quota_fields, "The limits after the change."),
                                       ACCESS_CHANGE_FIELDS,
                                       {0}},
      .run = alter_quota},
+    {"assignOwner", "POST", "/v1/quotas/owner", "Charge a topic or a queue to a user's storage quota",
+     "alter-configs on the cluster",
+     .body = (const struct field[]){STRING("user", OPTIONAL, "The new owner. Without it, no quota applies."),
+                                    STRING("topic", OPTIONAL, "The topic, unless a queue is given."),
+                                    STRING("queue", OPTIONAL, "The queue."),
+                                    STRING("vhost", OPTIONAL, "The queue's virtual host."),
+                                    {0}},
+     .result = (const struct field[]){ACCESS_CHANGE_FIELDS, {0}}, .run = assign_owner},
     {0},
 };

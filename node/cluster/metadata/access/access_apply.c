@@ -4,6 +4,7 @@
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/security/names.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <openssl/crypto.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -234,6 +235,8 @@ static struct quota_meta altered_quota(const struct metadata *m, const Flotilla_
     for (unsigned kind = 0; kind < QUOTA_KINDS; kind++)
         if (!changes[kind])
             quota.bytes_per_s[kind] = former != NULL ? former->bytes_per_s[kind] : 0;
+    if (!change->changes_storage)
+        quota.storage_bytes = former != NULL ? former->storage_bytes : 0;
     return quota;
 }
 
@@ -246,7 +249,10 @@ static int check_alter_quota(const struct check *c, const Flotilla__AlterQuota *
     if (fault != NULL)
         return reject(c, ERR_INVALID_ARGUMENT, "%s", fault);
     quota = altered_quota(c->m, change);
-    bool has_limit = quota.bytes_per_s[QUOTA_PRODUCE] != 0 || quota.bytes_per_s[QUOTA_FETCH] != 0;
+    if (quota.storage_bytes != 0 && quota.entity.client_id_scope != QUOTA_UNUSED)
+        return reject(c, ERR_INVALID_ARGUMENT, "a storage quota applies to a user, and not to a client id");
+    bool has_limit = quota.storage_bytes != 0 || quota.bytes_per_s[QUOTA_PRODUCE] != 0 ||
+                     quota.bytes_per_s[QUOTA_FETCH] != 0;
     if (has_limit && metadata_quota_count(c->m) >= QUOTAS_MAX &&
         access_tables_quota(&c->m->access, &quota.entity) == NULL)
         return reject(c, ERR_TOO_LARGE,
@@ -259,6 +265,35 @@ static void apply_alter_quota(struct metadata *m, const Flotilla__AlterQuota *ch
 {
     const struct quota_meta quota = altered_quota(m, change);
     access_tables_put_quota(&m->access, &quota);
+}
+
+/* A user of a certificate or a token has no record, so the owner need not exist. */
+static int check_assign_owner(const struct check *c, const Flotilla__AssignOwner *change)
+{
+    if (change->user[0] != '\0' && !access_name_is_valid(change->user))
+        return reject(c, ERR_INVALID_ARGUMENT, "the user name must be " NAME_RULE);
+    if (change->vhost[0] != '\0')
+        return metadata_queue(c->m, change->vhost, change->name) != NULL
+                   ? 0
+                   : reject(c, ERR_UNKNOWN_QUEUE, "%s", error_text(ERR_UNKNOWN_QUEUE));
+    const struct topic_meta *topic = metadata_topic(c->m, change->name);
+    if (topic == NULL)
+        return reject(c, ERR_UNKNOWN_TOPIC, "%s", error_text(ERR_UNKNOWN_TOPIC));
+    return topic->internal ? reject(c, ERR_INVALID_ARGUMENT, "an internal topic has no owner") : 0;
+}
+
+static void apply_assign_owner(struct metadata *m, const Flotilla__AssignOwner *change)
+{
+    if (change->vhost[0] != '\0') {
+        struct queue_entry *q = tables_queue(tables_vhost(&m->queues, change->vhost), change->name);
+        Flotilla__QueueRecord record = *q->record;
+        record.user = change->user;
+        (void)tables_update_queue(m, q, &record);
+        return;
+    }
+    struct topic_entry *topic = tables_topic_by_id(m, metadata_topic(m, change->name)->id, TOPIC_ID_SIZE);
+    free(topic->meta.owner);
+    topic->meta.owner = change->user[0] != '\0' ? memory_strdup(change->user) : NULL;
 }
 
 /* ---- the command ---- */
@@ -305,6 +340,8 @@ int metadata_check_access(const struct metadata *m, const Flotilla__ChangeAccess
         return check_rules(&c, change->delete_acls);
     case FLOTILLA__CHANGE_ACCESS__CHANGE_ALTER_QUOTA:
         return check_alter_quota(&c, change->alter_quota);
+    case FLOTILLA__CHANGE_ACCESS__CHANGE_ASSIGN_OWNER:
+        return check_assign_owner(&c, change->assign_owner);
     default:
         return reject(&c, ERR_UNSUPPORTED_VERSION, "this version does not know the change");
     }
@@ -336,6 +373,9 @@ int access_apply(struct metadata *m, const Flotilla__MetadataCommand *command)
         break;
     case FLOTILLA__CHANGE_ACCESS__CHANGE_DELETE_ACLS:
         apply_acls(m, change->delete_acls, acl_table_remove);
+        break;
+    case FLOTILLA__CHANGE_ACCESS__CHANGE_ASSIGN_OWNER:
+        apply_assign_owner(m, change->assign_owner);
         break;
     default:
         apply_alter_quota(m, change->alter_quota);

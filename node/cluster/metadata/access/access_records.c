@@ -161,6 +161,7 @@ Flotilla__QuotaRecord quota_encode(const struct quota_meta *quota)
         record.client_id = (char *)entity->client_id;
     record.produce_bytes_per_s = quota->bytes_per_s[QUOTA_PRODUCE];
     record.fetch_bytes_per_s = quota->bytes_per_s[QUOTA_FETCH];
+    record.storage_bytes = quota->storage_bytes;
     return record;
 }
 
@@ -171,6 +172,7 @@ struct quota_meta quota_decode(const Flotilla__QuotaRecord *record)
                    .client_id_scope = record->client_id_scope,
                    .user = record->user_scope == QUOTA_NAMED ? record->user : NULL,
                    .client_id = record->client_id_scope == QUOTA_NAMED ? record->client_id : NULL},
+        .storage_bytes = record->storage_bytes,
         .bytes_per_s = {
             [QUOTA_PRODUCE] = record->produce_bytes_per_s, [QUOTA_FETCH] = record->fetch_bytes_per_s}};
 }

@@ -17,7 +17,7 @@ struct access_tables {
     struct sorted_set quotas; /* Of struct quota_meta, by entity. */
     /* The number of quotas that limit a kind of traffic, indexed by the kind, the user scope and the client
      * id scope. A lookup skips the combinations that are not in use. */
-    unsigned quota_counts[QUOTA_KINDS][QUOTA_SCOPES][QUOTA_SCOPES];
+    unsigned quota_counts[QUOTA_STORAGE + 1][QUOTA_SCOPES][QUOTA_SCOPES];
     bool has_salt_secret;
     uint8_t salt_secret[SALT_SECRET_SIZE];
     /* The ids of the last applied changes, from oldest to newest. A node sends a change again if the response
@@ -30,6 +30,7 @@ void access_tables_init(struct access_tables *t);
 void access_tables_close(struct access_tables *t);
 
 bool user_has_verifier(const struct user_meta *user);
+uint64_t quota_limit(const struct quota_meta *quota, enum quota_kind kind);
 
 /* The arguments of these functions must be valid. */
 

@@ -366,6 +366,7 @@ static void adopt_record(struct queue_tables *t, struct queue_entry *q, const Fl
     int rc = parse_settings(q->record, set, &q->meta.settings);
     ASSERT(rc == 0);
     q->meta.name = q->record->name;
+    q->meta.user = q->record->user[0] != '\0' ? q->record->user : NULL;
     q->meta.set = set;
     q->meta.set_count = record->n_settings;
     q->meta.declaration = (struct declaration){q->record->declaration.data, q->record->declaration.len};

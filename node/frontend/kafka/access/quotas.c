@@ -61,16 +61,19 @@ static bool part_matches(const struct description *d, int part, enum quota_scope
     return filter->match_type == MATCH_DEFAULT ? scope == QUOTA_DEFAULT : scope != QUOTA_UNUSED;
 }
 
-static bool matches(const struct description *d, const struct quota_entity *e)
+/* Kafka has no storage quotas. */
+static bool matches(const struct description *d, const struct quota_meta *quota)
 {
-    return !d->selects_nothing && part_matches(d, PART_USER, e->user_scope, e->user) &&
+    const struct quota_entity *e = &quota->entity;
+    bool has_rate = quota->bytes_per_s[QUOTA_PRODUCE] != 0 || quota->bytes_per_s[QUOTA_FETCH] != 0;
+    return has_rate && !d->selects_nothing && part_matches(d, PART_USER, e->user_scope, e->user) &&
            part_matches(d, PART_CLIENT_ID, e->client_id_scope, e->client_id);
 }
 
 static void count_quota(void *data, const struct quota_meta *quota)
 {
     struct description *d = data;
-    d->count += matches(d, &quota->entity);
+    d->count += matches(d, quota);
 }
 
 static void add_part(struct arena *arena, struct kafka_describe_client_quotas_response_entry *entry, int part,
@@ -86,7 +89,7 @@ static void describe_quota(void *data, const struct quota_meta *quota)
 {
     struct description *d = data;
     struct arena *arena = &d->request->arena;
-    if (!matches(d, &quota->entity))
+    if (!matches(d, quota))
         return;
     struct kafka_describe_client_quotas_response_entry *entry =
         &d->response.entries.items[d->response.entries.count++];

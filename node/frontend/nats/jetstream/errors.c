@@ -31,6 +31,7 @@ static enum js_error_code code_of(int status)
     case ERR_INVALID_PARTITIONS:
     case ERR_TOO_LARGE:
     case ERR_READ_ONLY:
+    case ERR_STORAGE_QUOTA_EXCEEDED:
         return JS_INSUFFICIENT_RESOURCES;
     case ERR_OVERLOADED:
         return JS_TOO_MANY_REQUESTS;

@@ -328,7 +328,12 @@ static int create_queue(struct definition_op *op)
     int rc = check_count(op, d->setting_count);
     if (rc != 0 || (rc = encrypt_settings(op, d->settings, d->setting_count, &stored)) != 0)
         return rc;
-    struct queue_spec spec = {op->vhost, op->name, stored.items, stored.count, .declaration = d->declaration};
+    struct queue_spec spec = {op->vhost,
+                              op->name,
+                              stored.items,
+                              stored.count,
+                              .declaration = d->declaration,
+                              .user = op->session->is_internal ? NULL : op->session->user};
     if (is_transient(d))
         spec.owner = (struct queue_owner){cluster_self(s->cluster), rpc_session(s->rpc),
                                           d->is_exclusive ? op->session->id : 0};

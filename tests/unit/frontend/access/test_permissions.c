@@ -187,6 +187,7 @@ static const struct rule_row native_rows[] = {
     {CALL("explainAccess", "{'user': 'bob', 'operation': 'read', 'resource': 'topic', 'name': '$TOPIC'}"), {CLUSTER(DESCRIBE)}},
     {CALL("alterQuota", "{'user': 'bob', 'fetch_bytes_per_s': 1000000}"), {CLUSTER(ALTER_CONFIGS)}},
     {CALL("listQuotas", "{}"), {CLUSTER(DESCRIBE_CONFIGS)}},
+    {CALL("assignOwner", "{'user': 'bob', 'queue': 'unowned'}"), {CLUSTER(ALTER_CONFIGS)}, .result = ERR_UNKNOWN_QUEUE},
     {CALL("whoami", "{}"), LOGIN_ONLY},
     /* In the rows for transactions, $TOPIC is also the transactional id. */
     {FRAME_TRANSACTION_INIT, INIT_FIELDS, {TRANSACTION(WRITE)}},

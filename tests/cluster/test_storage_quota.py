@@ -1,0 +1,77 @@
+#!/usr/bin/env python3
+"""test_storage_quota.py BUILD_DIR [CASE...]: tests storage quotas through the tool and several protocols."""
+import json
+import socket
+import subprocess
+
+from test_http_api import Client, cluster, eventually, run_cases
+from test_secrets import call_sqs, connect, new_access_key
+from test_webhooks import create
+
+BODY = "x" * 50000
+
+
+def fill(api, path, body):
+    """Returns the number of requests before the first rejection."""
+    for count in range(200):
+        status, _, text = api.send("POST", "/v1" + path, json.dumps(body))
+        if status == 507:
+            assert "storage quota of user" in json.loads(text)["detail"]
+            return count
+        assert status < 300, text
+    assert False, "the quota has no effect"
+
+
+def used(api):
+    return api("GET", "/quotas")["items"][0].get("storage_used_bytes")
+
+
+def test_owner_is_charged_whoever_writes():
+    with cluster("--nodes", "1", "--secure") as c:
+        api = connect(c)
+        c.tool("topic", "create", "t", "--partitions", "1")
+        create(api, "q")
+        assert "owner: admin" in c.tool("topic", "describe", "t") and api("GET", "/queues/q")["owner"] == "admin"
+        c.tool("quota", "set", "alice", "--storage", "1MiB")
+        c.tool("quota", "assign", "alice", "--topic", "t")
+        c.tool("quota", "assign", "alice", "--queue", "q")
+        assert fill(api, "/queues/q/messages", {"value": BODY}) == 2 ** 20 // len(BODY)
+        assert " of 1 MiB" in c.tool("quota", "list") and 10 ** 6 < used(api) <= 2 ** 20
+
+        producer = subprocess.run(["flotilla", "produce", "t"], env=c.environment, input=BODY, text=True, capture_output=True)
+        assert producer.returncode == 1 and "storage quota of user 'alice'" in producer.stderr, producer.stderr
+        key = new_access_key(c)
+        url = json.loads(call_sqs(c, key, "GetQueueUrl", QueueName="q")[1])["QueueUrl"]
+        assert "OverLimit" in call_sqs(c, key, "SendMessage", QueueUrl=url, MessageBody=BODY)[1]
+        eventually(lambda: "storage_quota_reached" in c.tool("api", "listAlerts"))
+
+        c.local("restart", "1")
+        eventually(lambda: used(api))
+        assert fill(api, "/queues/q/messages", {"value": BODY}) == 0
+        api("DELETE", "/queues/q")
+        c.tool("produce", "t", input=(BODY + "\n") * 15)
+        c.tool("topic", "trim", "t", "--before", "end")
+        eventually(lambda: used(api) == 0)
+        c.tool("quota", "delete", "alice", "--storage")
+        c.tool("produce", "t", input=(BODY + "\n") * 30)
+
+
+def test_stream_reports_rejection():
+    with cluster("--nodes", "1") as c:
+        api = Client(c.addresses[0])
+        api("PATCH", "/quotas", {"client_id": "a", "storage_bytes": 1}, 400)
+        c.tool("quota", "set", "--default-user", "--storage", "1KiB")
+        host, port = c.environment["NATS_URL"].split(",")[0].split("/")[2].split(":")
+        with socket.create_connection((host, int(port)), timeout=30) as nats, nats.makefile("rw", newline="") as stream:
+            def request(subject, text):
+                stream.write(f"PUB {subject} inbox {len(text)}\r\n{text}\r\n")
+                stream.flush()
+                return json.loads(next(line for line in stream if line.startswith("{")))
+
+            stream.write("CONNECT {}\r\nSUB inbox 1\r\n")
+            assert "error" not in request("$JS.API.STREAM.CREATE.s", '{"name": "s", "subjects": ["s"]}')
+            assert "storage quota" in request("s", BODY)["error"]["description"]
+
+
+if __name__ == "__main__":
+    run_cases(globals())

@@ -1,0 +1,165 @@
+/* Tests storage quotas on three simulated nodes. The clients are anonymous, and the default user has the
+ * quota. */
+#include "node/app/node_internal.h"
+#include "node/env/env_ops.h"
+#include "node/env/sabotage.h"
+#include "node/service/access/access_admin.h"
+#include "node/service/storage/storage_quota.h"
+#include "proto/error.h"
+#include "tests/unit/seed.h"
+#include "tests/unit/support/router_fixture.h"
+#include <setjmp.h>
+#include <stdarg.h>
+
+#include <cmocka.h>
+
+enum { NODES = 3, BODY_BYTES = 4096, FITTING = 200, LIMIT_BYTES = FITTING * BODY_BYTES * NODES };
+
+static struct router_fixture fixture, *const f = &fixture;
+static struct local_nodes *const cluster = &fixture.cluster;
+static unsigned opened_publishers;
+
+static void on_done(struct admin_req *req, int status)
+{
+    *(struct call_outcome *)req->data = (struct call_outcome){true, status};
+}
+
+static int set_up(void **state)
+{
+    struct call_outcome outcome = {0};
+    struct admin_req req = {.data = &outcome};
+    opened_publishers = 0;
+    router_fixture_open(*state = f, unit_seed(), false);
+    admin_alter_quota(&f->at[0].session, &req, &(struct quota_entity){.user_scope = QUOTA_DEFAULT},
+                      &(struct quota_change){.changes_storage = true, .storage_bytes = LIMIT_BYTES}, on_done);
+    return await_call(cluster, &outcome);
+}
+
+static struct test_publisher *open_publisher(unsigned index)
+{
+    struct test_publisher *p = &f->publishers[opened_publishers++];
+    test_publisher_open(p, &f->at[index], (struct publisher_options){0});
+    p->padding = BODY_BYTES;
+    return p;
+}
+
+static int64_t used_bytes(unsigned index)
+{
+    return storage_quota_used_bytes(&cluster->nodes[index]->service, SESSION_ANONYMOUS);
+}
+
+/* Publishes three times the quota through all nodes at once. Returns the number of confirmed messages, after
+ * checking that the queue has exactly those, and that all others were rejected. */
+static unsigned flood(const char *queue, uint64_t queue_id)
+{
+    struct test_publisher *publishers[NODES];
+    unsigned confirmed = 0;
+    for (unsigned i = 0; i < NODES; i++)
+        publishers[i] = open_publisher(i);
+    for (unsigned sent = 0; sent < FITTING; sent++) {
+        for (unsigned i = 0; i < NODES; i++)
+            test_publish(publishers[i], queue, 1);
+        for (unsigned i = 0; i < NODES; i++) {
+            int status = test_publisher_await(publishers[i]);
+            assert_true(status == 0 || status == ERR_STORAGE_QUOTA_EXCEEDED);
+            confirmed += status == 0;
+        }
+    }
+    assert_int_equal(visitor_describe(&f->at[0], queue_id).ready, confirmed);
+    return confirmed;
+}
+
+static bool is_near_quota(unsigned confirmed)
+{
+    return confirmed > FITTING * 8 / 10 && confirmed < FITTING * 12 / 10;
+}
+
+static void test_quota_holds_across_leaders_and_consuming_frees_it(void **state)
+{
+    (void)state;
+    uint64_t id = visitor_declare(&f->at[0], "q", "partitions=6");
+    unsigned confirmed = flood("q", id);
+    assert_true(is_near_quota(confirmed));
+    test_consume(&f->receivers[0], &f->at[1], id, 6 * FITTING);
+    AWAIT(f->receivers[0].count == confirmed);
+    test_settle(&f->receivers[0], confirmed, OUTCOME_DONE);
+    test_receiver_close(&f->receivers[0]);
+    AWAIT(used_bytes(0) + used_bytes(1) + used_bytes(2) == 0);
+    assert_true(is_near_quota(flood("other", visitor_declare(&f->at[0], "other", "partitions=3"))));
+}
+
+static void test_checker_detects_ignored_quota(void **state)
+{
+    (void)state;
+    for (unsigned i = 0; i < NODES; i++)
+        local_nodes_env(cluster, i)->sabotage = SABOTAGE_STORAGE_QUOTA_IGNORED;
+    assert_false(is_near_quota(flood("q", visitor_declare(&f->at[0], "q", "partitions=6"))));
+}
+
+static void test_usage_survives_elections_and_restarts(void **state)
+{
+    (void)state;
+    visitor_declare(&f->at[0], "empty", "partitions=3");
+    flood("q", visitor_declare(&f->at[0], "q", "partitions=3"));
+    router_fixture_run(f, 1000);
+    int64_t before = used_bytes(0);
+    local_nodes_kill_node(cluster, 2);
+    for (unsigned ms = 0; ms < 6000; ms += 20) {
+        if (ms == 2000) {
+            sim_host_restart(cluster->hosts[2]);
+            local_nodes_start_node(cluster, 2);
+        }
+        router_fixture_run(f, 20);
+        assert_in_range(used_bytes(0), before, before + LIMIT_BYTES / 100);
+    }
+    AWAIT(used_bytes(2) == used_bytes(0));
+    /* The fixture must not close the publisher of the killed process. */
+    f->publishers[2] = (struct test_publisher){0};
+}
+
+static void test_dead_letters_move_at_the_limit_and_count_for_the_same_owner(void **state)
+{
+    const struct queue_meta *dead;
+    (void)state;
+    uint64_t id = visitor_declare(&f->at[0], "q", "");
+    unsigned confirmed = flood("q", id);
+    test_consume(&f->receivers[0], &f->at[1], id, FITTING);
+    AWAIT(f->receivers[0].count == confirmed);
+    test_settle(&f->receivers[0], confirmed, OUTCOME_DEAD);
+    AWAIT((dead = metadata_queue(cluster_metadata(cluster->nodes[0]->cluster), VHOST_DEFAULT, "q.dead")) !=
+          NULL);
+    uint64_t dead_id = dead->id;
+    AWAIT(visitor_describe(&f->at[0], dead_id).ready == confirmed);
+    router_fixture_run(f, 10000);
+    assert_in_range(used_bytes(2), LIMIT_BYTES * 9 / 10, LIMIT_BYTES * 12 / 10);
+}
+
+static void test_transient_queue_counts_once_it_spills(void **state)
+{
+    (void)state;
+    local_nodes_stop_node(cluster, 0, true);
+    cluster->configs[0].queue_transient_bytes = LIMIT_BYTES;
+    local_nodes_start_node(cluster, 0);
+    visitor_init(&f->at[0], cluster, 0, NULL);
+    visitor_declare_exclusive(&f->at[0], "q");
+    struct test_publisher *p = open_publisher(0);
+    do
+        test_publish(p, "q", 1);
+    while (test_publisher_await(p) == 0 && p->sent < RECORDED_MAX);
+    assert_int_equal(p->status[p->sent - 1], ERR_STORAGE_QUOTA_EXCEEDED);
+    assert_in_range(p->sent * BODY_BYTES, LIMIT_BYTES, 2 * LIMIT_BYTES);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, router_fixture_tear_down)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_quota_holds_across_leaders_and_consuming_frees_it),
+        TEST(test_checker_detects_ignored_quota),
+        TEST(test_transient_queue_counts_once_it_spills),
+        TEST(test_usage_survives_elections_and_restarts),
+        TEST(test_dead_letters_move_at_the_limit_and_count_for_the_same_owner),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
