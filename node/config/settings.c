@@ -192,7 +192,8 @@ static const struct setting table[] = {
      "sends none; one heartbeat per pair of nodes and direction then stands in for all such partitions."},
     {"election-timeout", SETTING_DURATION, FIELD(election_timeout_ms), 20, MINUTE, "500ms", NULL,
      "Time without a message from the leader after which a follower starts an election, randomized between "
-     "one and two times this value. It must be at least twice the heartbeat interval."},
+     "one and two times this value. It must be at least twice the heartbeat interval. A node that a majority "
+     "finds silent is replaced up to 2.5 heartbeat intervals sooner, and overload lengthens the timeout."},
     {"wal-bytes", SETTING_SIZE, FIELD(wal_bytes), 0, 64 * GIB, "1GiB", NULL,
      "Disk space that the write-ahead log may use, but at most 1/16 of the disk. Small appends of all "
      "partitions share its syncs. With 0, every partition syncs its own files."},

@@ -108,7 +108,8 @@ static void set_supporters(struct consensus *c, struct watched_peer *p, unsigned
             p->node_id, p->suspicion.silence_ms, silence_limit_ms(c, p));
         rpc_set_peer_silent(c->rpc, p->node_id, true);
     }
-    if (!env_sabotaged(c->options.env, SABOTAGE_FROZEN_UNNOTICED))
+    if (!env_sabotaged(c->options.env, SABOTAGE_FROZEN_UNNOTICED) &&
+        !env_sabotaged(c->options.env, SABOTAGE_QUIET_FOREVER))
         election_leader_suspected(c, p->node_id);
 }
 
