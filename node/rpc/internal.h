@@ -89,6 +89,8 @@ struct route {
     uint64_t grace_step_ms;
     uint32_t excluded_relay;
     uint64_t excluded_until_ms;
+    uint64_t last_wait_ms; /* How long the last ping response took. Both times are capped. */
+    uint64_t echo_ms;      /* The round trip of the echo that found the last candidate. */
 
     int direct_status;  /* The result of the last direct connection or probe. */
     bool is_rejected;   /* The peer has rejected HELLO, so the network is not at fault. */
@@ -352,6 +354,8 @@ void peer_connect_anew(struct rpc_peer *p);
 /* Starts the search for a relay after a short delay, unless route_end_wait is called first. */
 void route_await_response(struct rpc_peer *p);
 void route_end_wait(struct rpc_peer *p);
+/* Reports a response on the link: ends the wait, and measures how long it was. */
+void route_peer_responded(struct rpc_peer *p);
 /* Handles a refused reconnect: calls peer_report_dead, now or later, unless another node reaches the peer. */
 void route_confirm_exit(struct rpc_peer *p);
 /* These report the result of an echo. */

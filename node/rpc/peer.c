@@ -413,7 +413,7 @@ void peer_leave_tunnel(struct rpc_peer *p)
 
 static void on_ping_response(struct rpc_peer *p, const struct frame *frame)
 {
-    route_end_wait(p);
+    route_peer_responded(p);
     if (frame->head.correlation == PROGRESS_CORRELATION)
         return;
     p->last_response_ms = env_now_ms(env_of(p));

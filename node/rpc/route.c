@@ -22,7 +22,7 @@ enum {
     /* A peer that was only busy responds on all paths at about the same time. The direct one therefore gets
      * this long after an echo, plus the echo's round-trip time up to the limit. */
     GRACE_MS = 100,
-    GRACE_EXTENSION_MAX_MS = 500,
+    ROUND_TRIP_MAX_MS = 500,
     /* The wait is divided, so that a busy node polls its sockets several times before it gives up. */
     GRACE_STEPS = 4,
     /* A relay whose tunnel did not pass the handshake is left out for this long. */
@@ -56,9 +56,16 @@ static bool is_enabled(const struct rpc *rpc)
     return !rpc->options.direct_only && !env_sabotaged(rpc->options.env, SABOTAGE_LINK_NOT_BYPASSED);
 }
 
+/* Between distant nodes, every ping takes longer than SILENCE_MS. */
+static uint64_t silence_limit_ms(const struct route *r)
+{
+    return SILENCE_MS + r->last_wait_ms;
+}
+
 static bool is_silent(const struct rpc_peer *p)
 {
-    return p->route.is_waiting && env_now_ms(env_of(p)) - p->route.waiting_since_ms >= SILENCE_MS;
+    const struct route *r = &p->route;
+    return r->is_waiting && env_now_ms(env_of(p)) - r->waiting_since_ms >= silence_limit_ms(r);
 }
 
 /* ---- the search for a relay ---- */
@@ -114,7 +121,7 @@ void route_await_response(struct rpc_peer *p)
         return;
     r->is_waiting = true;
     r->waiting_since_ms = env_now_ms(env_of(p));
-    start_timer(p, SILENCE_MS, on_round);
+    start_timer(p, silence_limit_ms(r), on_round);
 }
 
 void route_end_wait(struct rpc_peer *p)
@@ -123,6 +130,14 @@ void route_end_wait(struct rpc_peer *p)
     r->is_waiting = r->is_confirming = false;
     r->candidate = 0;
     env_timer_stop(env_of(p), &r->timer);
+}
+
+void route_peer_responded(struct rpc_peer *p)
+{
+    struct route *r = &p->route;
+    if (r->is_waiting)
+        r->last_wait_ms = min_u64(env_now_ms(env_of(p)) - r->waiting_since_ms, ROUND_TRIP_MAX_MS);
+    route_end_wait(p);
 }
 
 static void use_candidate(struct rpc_peer *p)
@@ -165,7 +180,8 @@ void route_peer_reached(struct rpc_peer *p, uint32_t relay, uint64_t sent_ms)
         return;
     r->candidate = relay;
     r->grace_steps = GRACE_STEPS;
-    r->grace_step_ms = (GRACE_MS + min_u64(now_ms - sent_ms, GRACE_EXTENSION_MAX_MS)) / GRACE_STEPS;
+    r->echo_ms = min_u64(now_ms - sent_ms, ROUND_TRIP_MAX_MS);
+    r->grace_step_ms = (GRACE_MS + r->echo_ms) / GRACE_STEPS;
     start_timer(p, r->grace_step_ms, on_grace_step);
     /* The peer may have become reachable since the last attempt. */
     if (p->state == PEER_DOWN || p->state == PEER_CONNECTING)
@@ -204,6 +220,7 @@ struct direct_probe {
     struct rpc_join_request request;
     Flotilla__PeerProbe header;
     struct rpc_peer *peer;
+    uint64_t started_ms;
     unsigned char padding[PROBE_PADDING_SIZE];
 };
 
@@ -214,15 +231,26 @@ static void schedule_probe(struct rpc_peer *p)
     env_timer_start(env_of(p), &p->route.probe_timer, PROBE_INTERVAL_MS * NS_PER_MS, on_probe_due);
 }
 
-static void record_probe(struct rpc_peer *p, int status)
+/* Returns true if the path is so slow or lossy that the link would leave it again. A probe takes at least two
+ * round trips, and the limit for each is the time after which a link moves into a tunnel. */
+static bool is_too_slow(const struct rpc_peer *p, uint64_t probe_ms)
+{
+    return probe_ms > 2 * (SILENCE_MS + GRACE_MS + 2 * p->route.echo_ms);
+}
+
+static void record_probe(struct rpc_peer *p, int status, uint64_t probe_ms)
 {
     struct route *r = &p->route;
     r->direct_status = status;
     if (p->target == TARGET_KNOWN)
         r->is_firewalled = status == ERR_CONNECTION_REFUSED;
-    r->successful_probes = status == 0 ? r->successful_probes + 1 : 0;
-    if (status != 0)
+    if (status != 0) {
+        r->successful_probes = 0;
         peer_next_target(p);
+    } else {
+        /* A slow path is still better than a tunnel that does not respond (on_round). */
+        r->successful_probes = is_too_slow(p, probe_ms) ? 1 : r->successful_probes + 1;
+    }
     if (r->successful_probes < r->required_probes) {
         schedule_probe(p);
         return;
@@ -237,7 +265,7 @@ static void on_probed(struct rpc_join_request *request, int status)
     struct rpc_peer *p = probe->peer;
     if (p->route.probe == probe) {
         p->route.probe = NULL;
-        record_probe(p, status);
+        record_probe(p, status, env_now_ms(env_of(p)) - probe->started_ms);
     }
     if (request->response != NULL)
         protobuf_c_message_free_unpacked(request->response, NULL);
@@ -259,6 +287,7 @@ static void on_probe_due(struct env_timer *timer)
     probe->header.to_node_id = p->id;
     probe->header.padding = (ProtobufCBinaryData){sizeof probe->padding, probe->padding};
     probe->peer = p;
+    probe->started_ms = env_now_ms(env_of(p));
     probe->request = (struct rpc_join_request){.env = env_of(p),
                                                .cluster_id = rpc->cluster_id,
                                                .header = &probe->header.base,

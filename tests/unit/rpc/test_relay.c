@@ -301,6 +301,43 @@ static void test_link_that_fails_again_soon_returns_later(void **state)
     assert_route(s, 0);
 }
 
+static bool is_probing(void *data)
+{
+    return peer_find(((struct nodes *)data)->node[1].rpc, 2)->route.probe != NULL;
+}
+
+/* Each probe loses its first packet, and succeeds with the retransmission. */
+static void test_link_that_works_too_slowly_stays_relayed(void **state)
+{
+    struct nodes *s = *state;
+    relay_through_3(s);
+    for (unsigned i = 0; i < 10; i++) {
+        assert_true(sim_run_until(s->sim, 2 * NS_PER_S, is_probing, s));
+        cut(s->node[1].host, s->node[2].host);
+        run_ms(s, 500);
+        sim_heal_all(s->sim);
+        run_ms(s, 600);
+        assert_int_equal(rpc_peer_relay(s->node[1].rpc, 2), 3);
+    }
+    run_ms(s, RETURN_MS);
+    assert_route(s, 0);
+}
+
+/* Every ping takes longer than the silence that starts the search, also that of the relay. */
+static void test_link_between_distant_nodes_is_relayed_and_returns(void **state)
+{
+    struct nodes *s = *state;
+    sim_network_latency(s->sim, 200 * NS_PER_MS, 220 * NS_PER_MS);
+    run_ms(s, 2000);
+    cut(s->node[1].host, s->node[2].host);
+    run_ms(s, 10000);
+    assert_route(s, 3);
+    sim_heal_all(s->sim);
+    run_ms(s, 15000);
+    assert_route(s, 0);
+    assert_int_equal(s->node[1].downs[2], 1);
+}
+
 /* ---- the tunnel ---- */
 
 static void test_tunnel_limits_the_bytes_that_wait_at_the_relay(void **state)
@@ -428,6 +465,8 @@ int main(void)
         TEST(test_link_changes_its_relay_if_that_dies_or_freezes),
         TEST(test_healed_link_returns_early_if_its_relay_fails),
         TEST(test_link_that_fails_again_soon_returns_later),
+        TEST(test_link_that_works_too_slowly_stays_relayed),
+        TEST(test_link_between_distant_nodes_is_relayed_and_returns),
         TEST(test_tunnel_limits_the_bytes_that_wait_at_the_relay),
         TEST(test_frame_that_the_relay_loses_breaks_the_link),
         TEST(test_frame_is_forwarded_only_for_its_source_and_only_to_a_peer),
