@@ -15,10 +15,11 @@ enum {
 
 /* A zeroed struct describes a healthy disk. */
 struct disk_check {
-    bool is_slow;       /* Read-only. */
-    unsigned evidence;  /* Private from here. The net number of checks that contradict `is_slow`. */
-    unsigned backoff;   /* The number of doublings of the recovery time. */
-    unsigned probation; /* The remaining checks during which a new verdict counts as a relapse. */
+    bool is_slow;          /* Read-only. */
+    unsigned evidence;     /* Private from here. The net number of checks that contradict `is_slow`. */
+    unsigned backoff;      /* The number of doublings of the recovery time. */
+    unsigned probation;    /* The remaining checks during which a new verdict counts as a relapse. */
+    uint64_t reference_us; /* The latency of the peers at the time of the last verdict. */
 };
 
 /* Returns true if the first latency is high, and the second is known and far lower. */

@@ -32,12 +32,12 @@ static void test_disk_is_slow_after_three_seconds_and_recovers_after_ten(void **
     assert_false(d.is_slow);
 }
 
-static void test_disk_is_not_slow_unless_most_peers_are_fast_and_far_faster(void **state)
+static void test_disk_is_not_slow_unless_most_peers_are_far_faster(void **state)
 {
     (void)state;
     struct disk_check d = {0};
     assert_int_equal(FEED(&d, HOUR_MS, SLOW, SLOW, FAST), NEVER);
-    assert_int_equal(FEED(&d, HOUR_MS, 20 * SLOW, SLOW, SLOW), NEVER);
+    assert_int_equal(FEED(&d, HOUR_MS, 9 * SLOW, SLOW, SLOW), NEVER);
     assert_int_equal(FEED(&d, HOUR_MS, SLOW, SLOW, SLOW, FAST, FAST), NEVER);
     assert_int_equal(FEED(&d, HOUR_MS, SLOW, UNKNOWN, UNKNOWN), NEVER);
     assert_int_equal(FEED(&d, HOUR_MS, 40000, 100, 100), NEVER);
@@ -88,14 +88,36 @@ static void test_each_relapse_doubles_the_recovery_time_up_to_a_limit(void **sta
     assert_int_equal(disk_check_recovery_ms(&d), 10000);
 }
 
+static void test_disk_is_slow_among_peers_that_are_not_fast_either(void **state)
+{
+    (void)state;
+    struct disk_check d = {0};
+    assert_int_equal(FEED(&d, HOUR_MS, 2000000, 60000, 60000), 3000);
+    assert_int_equal(FEED(&d, HOUR_MS, 400000, 60000, 60000), NEVER);
+    assert_int_equal(FEED(&d, HOUR_MS, 60000, 60000, 60000), 10000);
+}
+
+static void test_disk_recovers_although_one_peer_has_always_been_far_faster(void **state)
+{
+    (void)state;
+    struct disk_check d = {0};
+    assert_int_equal(FEED(&d, HOUR_MS, 30000, FAST, 30000), NEVER);
+    assert_int_equal(FEED(&d, HOUR_MS, SLOW, FAST, 30000), 3000);
+    assert_int_equal(FEED(&d, HOUR_MS, SLOW, FAST, SLOW), NEVER);
+    assert_int_equal(FEED(&d, HOUR_MS, 100000, FAST, FAST), NEVER);
+    assert_int_equal(FEED(&d, HOUR_MS, 30000, FAST, 30000), 10000);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_disk_is_slow_after_three_seconds_and_recovers_after_ten),
-        cmocka_unit_test(test_disk_is_not_slow_unless_most_peers_are_fast_and_far_faster),
+        cmocka_unit_test(test_disk_is_not_slow_unless_most_peers_are_far_faster),
         cmocka_unit_test(test_short_stalls_give_no_verdict_unless_they_take_most_of_the_time),
         cmocka_unit_test(test_slow_disk_recovers_only_when_it_is_like_the_fastest),
         cmocka_unit_test(test_each_relapse_doubles_the_recovery_time_up_to_a_limit),
+        cmocka_unit_test(test_disk_is_slow_among_peers_that_are_not_fast_either),
+        cmocka_unit_test(test_disk_recovers_although_one_peer_has_always_been_far_faster),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

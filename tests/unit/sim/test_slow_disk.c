@@ -177,7 +177,7 @@ static void test_nothing_moves_if_most_disks_are_slow(void **state)
     for (unsigned slow = 2; slow <= FIXTURE_NODES; slow++) {
         begin(slow, SABOTAGE_NONE);
         for (unsigned i = 0; i < slow; i++)
-            set_sync_ms(other_node(i), i == 0 ? 10 * SLOW_MS : SLOW_MS / 2);
+            set_sync_ms(other_node(i), i == 0 ? 4 * SLOW_MS : SLOW_MS / 2);
         assert_no_election_for(10000);
         for (unsigned i = 0; i < FIXTURE_NODES; i++)
             assert_false(reports(other_node(i), "disk_slow"));
@@ -302,6 +302,66 @@ static void test_hung_controller_with_a_pending_write_is_not_ready_but_can_be_dr
     assert_false(reports(victim, "disk_stalled"));
 }
 
+static void test_disk_loses_its_leaderships_among_peers_that_are_not_fast_either(void **state)
+{
+    (void)state;
+    begin(12, SABOTAGE_NONE);
+    for (unsigned i = 0; i < FIXTURE_NODES; i++)
+        set_sync_ms(other_node(i), 60);
+    assert_no_election_for(5000);
+    assert_true(loses_leaderships(2000));
+}
+
+static void test_nothing_moves_if_all_disks_queue_their_syncs_under_load(void **state)
+{
+    (void)state;
+    begin(13, SABOTAGE_NONE);
+    start_producer();
+    for (unsigned i = 0; i < FIXTURE_NODES; i++) {
+        set_sync_ms(other_node(i), SLOW_MS);
+        sim_disk_serialize_syncs(other_node(i)->host);
+    }
+    assert_no_election_for(30000);
+    for (unsigned i = 0; i < FIXTURE_NODES; i++)
+        assert_false(reports(other_node(i), "disk_slow"));
+}
+
+/* The slow node is first an end of the failed link, and then its relay. */
+static void test_slow_disk_loses_its_leaderships_while_a_link_is_relayed(void **state)
+{
+    (void)state;
+    for (unsigned end = 0; end < 2; end++) {
+        begin(14 + end, SABOTAGE_NONE);
+        start_producer();
+        sim_link_cut(other_node(end)->host, other_node(end + 1)->host);
+        assert_true(loses_leaderships(SLOW_MS));
+        fixture_run(&fixture, 4000);
+        uint64_t acked = fixture.history.acked;
+        assert_no_election_for(2000);
+        assert_true(fixture.history.acked > acked + 100);
+        assert_true(reports(other_node(end), "link_relayed"));
+        assert_string_equal(fixture.history.violation, "");
+    }
+}
+
+static void test_node_that_loses_power_gets_back_the_metadata_that_it_had_applied_early(void **state)
+{
+    (void)state;
+    static struct cluster_op op;
+    begin(16, SABOTAGE_NONE);
+    assert_true(loses_leaderships(HUNG_MS));
+    fixture_run(&fixture, 600);
+    create_topic_within(victim, "early", FIXTURE_NODES, 300);
+    cluster_crash(victim, 100 * MS);
+    set_sync_ms(victim, 1);
+    fixture_run(&fixture, 6000);
+    assert_non_null(metadata_topic(cluster_metadata(victim->node->cluster), "early"));
+    cluster_kill(other_node(1), UINT64_C(10000) * MS);
+    cluster_create_topic(victim->node->cluster, &op, "later", 1, 1, NULL, 0, 0, on_done);
+    assert_succeeds_within(&op, 2000);
+    assert_string_equal(fixture.history.violation, "");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -316,6 +376,10 @@ int main(void)
         cmocka_unit_test(test_slow_node_wins_no_election_and_no_transfer),
         cmocka_unit_test(test_drain_does_not_wait_for_a_hung_disk),
         cmocka_unit_test(test_hung_controller_with_a_pending_write_is_not_ready_but_can_be_drained),
+        cmocka_unit_test(test_disk_loses_its_leaderships_among_peers_that_are_not_fast_either),
+        cmocka_unit_test(test_nothing_moves_if_all_disks_queue_their_syncs_under_load),
+        cmocka_unit_test(test_slow_disk_loses_its_leaderships_while_a_link_is_relayed),
+        cmocka_unit_test(test_node_that_loses_power_gets_back_the_metadata_that_it_had_applied_early),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
