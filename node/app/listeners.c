@@ -6,6 +6,7 @@
 #include "node/frontend/kafka/kafka_connection.h"
 #include "node/frontend/native/native_connection.h"
 #include "node/frontend/nats/nats_frontend.h"
+#include "node/service/pools.h"
 #include "proto/error.h"
 #include <stdio.h>
 #include <string.h>
@@ -94,7 +95,7 @@ static struct http_options api_options(struct node *n)
                                  .data = &n->endpoints,
                                  .is_writable = endpoints_is_writable,
                                  .normalize_path = endpoints_normalize_path,
-                                 .streams_max = 3 * http_connections_max(n) / 16,
+                                 .admit_body = endpoints_admit_body,
                                  .connections_max = http_connections_max(n)};
 }
 
@@ -106,13 +107,12 @@ static bool is_any_path(const char *path)
 
 static struct http_options sqs_options(struct node *n)
 {
-    unsigned count = listener_list_count(&n->listeners, LISTENER_SQS);
     return (struct http_options){.handler = sqs_server_handle,
                                  .data = &n->sqs,
                                  .metrics = &n->metrics,
                                  .is_writable = is_any_path,
                                  .body_max_bytes = SQS_REQUEST_MAX_BYTES,
-                                 .bodies_max_bytes = n->config.requests_bytes / 2 / count,
+                                 .admit_body = sqs_server_admit_body,
                                  .connections_max = sqs_connections_max(n)};
 }
 
@@ -128,10 +128,22 @@ static int listen_http(struct node *n, const struct listener_config *l, uint16_t
     options.listener = &l->advertised;
     options.security = l->advertised.security;
     options.keyring = n->keyring;
+    options.responses = service_pool(&n->service, POOL_HTTP_RESPONSE_BYTES);
     int rv = http_start(&options, &n->http[n->http_count]);
     if (rv == 0)
         *port = http_port(n->http[n->http_count++]);
     return rv;
+}
+
+/* Requests in progress occupy connections that cannot be evicted. They leave three sixteenths to waiting
+ * logins and health checks, and those that wait for messages leave another eighth to the others. */
+static void size_request_pools(struct node *n, unsigned connections, enum pool_kind requests,
+                               enum pool_kind waits)
+{
+    if (connections == 0)
+        return;
+    service_pool(&n->service, requests)->capacity = 13 * connections / 16;
+    service_pool(&n->service, waits)->capacity = 11 * connections / 16;
 }
 
 int listeners_open(struct node *n, char *message, size_t message_size)
@@ -140,12 +152,11 @@ int listeners_open(struct node *n, char *message, size_t message_size)
     n->endpoints.metrics = &n->metrics;
     n->endpoints.keyring = n->keyring;
     n->endpoints.access_control = n->config.security.access_control;
-    /* Waiting logins, API requests and streams together leave a sixteenth of the connections to health
-     * checks. */
-    http_logins_init(&n->endpoints.logins, (3 * http_connections_max(n) + 2) / 8);
+    http_logins_init(&n->endpoints.logins, 5 * http_connections_max(n) / 32 + 1);
     n->endpoints.api.logins = &n->endpoints.logins;
-    n->endpoints.api.requests_max = (3 * http_connections_max(n) + 2) / 8;
-    n->sqs.receives_max = 7 * sqs_connections_max(n) / 8;
+    size_request_pools(n, http_connections_max(n), POOL_HTTP_REQUESTS, POOL_HTTP_WAITS);
+    size_request_pools(n, sqs_connections_max(n), POOL_SQS_REQUESTS, POOL_SQS_RECEIVES);
+    n->sqs.has_listener = sqs_connections_max(n) > 0;
     keyring_on_listener_change(n->keyring, on_keys_changed, n);
     for (unsigned i = 0; i < n->listeners.count; i++) {
         struct listener_config *l = &n->listeners.items[i];

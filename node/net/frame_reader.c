@@ -151,6 +151,11 @@ bool frame_reader_has_frame(struct frame_reader *r)
     return measure(r) == 0 && is_complete(r);
 }
 
+const unsigned char *frame_reader_peek(struct frame_reader *r)
+{
+    return frame_reader_has_frame(r) ? r->at : NULL;
+}
+
 int frame_reader_next(struct frame_reader *r, unsigned char **frame, size_t *size)
 {
     int rv = measure(r);

@@ -94,6 +94,8 @@ void frame_reader_park(struct frame_reader *r);
 const void *frame_reader_first(const struct frame_reader *r);
 /* Returns true if frame_reader_next would return a frame. */
 bool frame_reader_has_frame(struct frame_reader *r);
+/* Returns the frame that frame_reader_next would return, or NULL. */
+const unsigned char *frame_reader_peek(struct frame_reader *r);
 /* Returns the capacity of the reader's own buffer. For a pooled reader it is 0 while no bytes are unparsed.
  */
 size_t frame_reader_held(const struct frame_reader *r);

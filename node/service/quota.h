@@ -18,6 +18,9 @@ enum {
     QUOTA_BURST_MS = 1000,
     /* Longer delays are split into several, because clients close a connection that is silent for 30 s. */
     QUOTA_WAIT_MAX_MS = 10 * 1000,
+    /* A connection that waits for its turn may start up to this long before the debt is paid. It draws its
+     * head start at random, so that none takes every turn. */
+    QUOTA_HEAD_START_MS = 20,
     /* Beyond this many ids, the least recently used one is evicted. */
     QUOTA_CLIENTS_MAX = 10000,
     /* Longer ids are truncated to this size, which holds a user name, a separator and a client id. */

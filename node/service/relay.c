@@ -2,13 +2,18 @@
 #include "node/service/relay.h"
 #include "node/env/sabotage.h"
 #include "node/rpc/rpc.h"
+#include "node/service/pools.h"
 #include "proto/error.h"
 #include "proto/schema/relay_peer.pb-c.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include <stdlib.h>
 #include <string.h>
 
-enum { CANCEL_TIMEOUT_MS = 1000 };
+enum {
+    CANCEL_TIMEOUT_MS = 1000,
+    REQUEST_MIN_BYTES = 8 * 1024, /* A request counts at least this much, which limits their number too. */
+};
 
 static const enum rpc_request_type request_types[] = {[RELAY_API] = RPC_REQUEST_RELAY,
                                                       [RELAY_TRACE] = RPC_REQUEST_TRACE,
@@ -18,30 +23,36 @@ struct sent_request {
     struct rpc_request rpc;
     struct list node; /* Link in service.relayed, until `cb` has run. */
     relay_cb cb;
+    struct fair_hold hold; /* Open as long. */
 };
 
 static void on_response(struct rpc_request *req, int status, const struct rpc_received *response)
 {
     struct sent_request *sent = container_of(req, struct sent_request, rpc);
     list_remove(&sent->node);
+    fair_hold_close(&sent->hold);
     if (sent->cb != NULL)
         sent->cb(req->data, status, status == 0 ? response->payload : slice_none());
     free(sent);
 }
 
-static int send_request(struct service *s, struct relay_ticket to, const struct rpc_body *body,
-                        uint64_t timeout_ms, relay_cb cb, void *data)
+/* Takes over `hold`. */
+static int send_request(struct service *s, struct relay_ticket to, struct fair_hold hold,
+                        const struct rpc_body *body, uint64_t timeout_ms, relay_cb cb, void *data)
 {
     struct sent_request *sent = memory_zalloc(sizeof(*sent));
     list_init(&sent->node);
     sent->cb = cb;
+    sent->hold = hold;
     sent->rpc.data = data;
     int rv = rpc_request_send(s->rpc, &sent->rpc, to.node_id, request_types[to.channel], body, timeout_ms,
                               on_response);
-    if (rv != 0)
+    if (rv != 0) {
+        fair_hold_close(&sent->hold);
         free(sent);
-    else if (cb != NULL)
+    } else if (cb != NULL) {
         list_push(&s->relayed, &sent->node);
+    }
     return rv;
 }
 
@@ -52,6 +63,7 @@ void relay_abandon_all(struct service *s)
         relay_cb cb = sent->cb;
         list_remove(&sent->node);
         sent->cb = NULL;
+        fair_hold_close(&sent->hold);
         cb(sent->rpc.data, ERR_CONNECTION_LOST, slice_none());
     }
 }
@@ -65,13 +77,18 @@ int relay_send(const struct session *session, enum relay_channel channel, uint32
         slice_unref(&request);
         return ERR_UNREACHABLE;
     }
+    struct fair_hold hold = {0};
+    if (!session_take(session, POOL_RELAYED_BYTES, max_u64(request.size, REQUEST_MIN_BYTES), &hold)) {
+        slice_unref(&request);
+        return ERR_OVERLOADED;
+    }
     if (session->is_authenticated)
         client.user = (char *)(uintptr_t)session->user;
     client.peer = (char *)(uintptr_t)session->peer;
     env_random_bytes(session->service->env, &client.request_id, sizeof(client.request_id));
     *ticket = (struct relay_ticket){channel, node_id, client.request_id};
     const struct rpc_body body = {.header = &client.base, .payload = &request, .payload_count = 1};
-    return send_request(session->service, *ticket, &body, timeout_ms, cb, data);
+    return send_request(session->service, *ticket, hold, &body, timeout_ms, cb, data);
 }
 
 void relay_cancel(struct service *s, struct relay_ticket ticket)
@@ -81,7 +98,8 @@ void relay_cancel(struct service *s, struct relay_ticket ticket)
     Flotilla__Relay__Client client = FLOTILLA__RELAY__CLIENT__INIT;
     client.request_id = ticket.request_id;
     client.cancels = true;
-    (void)send_request(s, ticket, &(struct rpc_body){.header = &client.base}, CANCEL_TIMEOUT_MS, NULL, NULL);
+    (void)send_request(s, ticket, (struct fair_hold){0}, &(struct rpc_body){.header = &client.base},
+                       CANCEL_TIMEOUT_MS, NULL, NULL);
 }
 
 struct relayed_request {

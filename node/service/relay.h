@@ -2,7 +2,7 @@
  * leader or coordinator. The other node executes the request with a session of the same user and address, so
  * it applies the ACLs and quotas itself. Traces reach the other nodes in the same way.
  *
- * The limits of rpc/rpc.h apply to the requests in flight. */
+ * The user's share (pools.h) and the limits of rpc/rpc.h apply to the requests in flight. */
 #ifndef SERVICE_RELAY_H
 #define SERVICE_RELAY_H
 

@@ -6,6 +6,7 @@
 #include "node/queue/host.h"
 #include "node/service/access/authorize.h"
 #include "node/service/access/login.h"
+#include "node/service/pools.h"
 #include "node/service/queues/definitions.h"
 #include "node/service/relay.h"
 #include "node/service/schemas/compiler.h"
@@ -32,6 +33,7 @@ void service_init(struct service *s)
     list_init(&s->access_observers);
     list_init(&s->clients);
     list_init(&s->relayed);
+    pools_open(s);
     s->authorizer = authorizer_create(s);
     logins_open(s);
     s->queue_definitions = queue_definitions_create();
@@ -93,6 +95,7 @@ void service_close(struct service *s)
     decoder_destroy(s->decoder);
     schema_compiler_destroy(s->schema_compiler);
     wait_queues_close(&s->waits);
+    pools_close(s);
     metrics_remove(&s->waits_metric);
     metrics_remove(&s->fetch_waits_metric);
     metrics_remove(&s->fetch_redirects_metric);

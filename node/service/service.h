@@ -32,6 +32,7 @@ struct monitor;
 struct node_config;
 struct oauth;
 struct partition_queries;
+struct pools;
 struct queue_definitions;
 struct queue_host;
 struct queue_router;
@@ -88,6 +89,7 @@ struct service {
     struct logins *logins;                       /* See access/login.h. */
     struct tracer *tracer;                       /* See trace/trace.h. */
     struct partition_queries *partition_queries; /* See data/partition_query.h. */
+    struct pools *pools;                         /* See pools.h. */
     struct queue_definitions *queue_definitions; /* See queues/definitions.h. */
     struct queue_router *queue_router;           /* See queues/queue_router.h. */
     struct registry *registry;                   /* See schemas/registry.h. */

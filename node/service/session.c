@@ -112,7 +112,8 @@ static size_t budget_id(const struct session *session, const struct limit *limit
     return user_size + client_id_size;
 }
 
-uint32_t session_charge(const struct session *session, enum quota_kind kind, uint64_t bytes)
+/* Works like session_charge, and records nothing. */
+static uint32_t charge(const struct session *session, enum quota_kind kind, uint64_t bytes)
 {
     struct service *s = session->service;
     struct service_quota *q = &s->quotas[kind];
@@ -123,11 +124,36 @@ uint32_t session_charge(const struct session *session, enum quota_kind kind, uin
     size_t id_size = budget_id(session, &limit, id);
     uint32_t delay_ms = quota_charge(limit.per_client_id ? &q->clients : &q->users, env_now_ns(s->env), id,
                                      id_size, limit.bytes_per_s, bytes);
-    if (delay_ms == 0 || s->draining || env_sabotaged(s->env, SABOTAGE_QUOTA_IGNORED))
-        return 0;
-    histogram_record(&q->delays_ns, delay_ms * NS_PER_MS);
-    log_delay(session, kind, delay_ms);
+    return s->draining || env_sabotaged(s->env, SABOTAGE_QUOTA_IGNORED) ? 0 : delay_ms;
+}
+
+static uint32_t record_delay(const struct session *session, enum quota_kind kind, uint32_t delay_ms)
+{
+    if (delay_ms > 0) {
+        histogram_record(&session->service->quotas[kind].delays_ns, delay_ms * NS_PER_MS);
+        log_delay(session, kind, delay_ms);
+    }
     return delay_ms;
+}
+
+uint32_t session_charge(const struct session *session, enum quota_kind kind, uint64_t bytes)
+{
+    return record_delay(session, kind, charge(session, kind, bytes));
+}
+
+uint32_t session_turn_ms(const struct session *session, enum quota_kind kind)
+{
+    uint32_t debt_ms = charge(session, kind, 0);
+    if (debt_ms <= QUOTA_HEAD_START_MS)
+        return 0;
+    uint8_t lot;
+    env_random_bytes(session->service->env, &lot, sizeof(lot));
+    return record_delay(session, kind, debt_ms - 1 - lot % (unsigned)QUOTA_HEAD_START_MS);
+}
+
+bool session_is_overdrawn(const struct session *session)
+{
+    return charge(session, QUOTA_FETCH, 0) > QUOTA_BURST_MS;
 }
 
 size_t session_fetch_limit(const struct session *session)

@@ -62,6 +62,13 @@ void session_set_client_id(struct session *session, const char *id, size_t size)
  * milliseconds: at most QUOTA_WAIT_MAX_MS, and 0 while the node stops. The data calls charge their bytes
  * themselves; a frontend may charge 0 bytes to get the remaining delay. */
 uint32_t session_charge(const struct session *session, enum quota_kind kind, uint64_t bytes);
+/* Returns how long the client must wait before it may start a transfer, and then ask again; or 0. All
+ * connections of a budget ask before they transfer, so neither more connections nor new ones raise its rate.
+ */
+uint32_t session_turn_ms(const struct session *session, enum quota_kind kind);
+/* Returns true if concurrent reads have put the fetch quota more than one burst into debt. Records that were
+ * read meanwhile must not be delivered. */
+bool session_is_overdrawn(const struct session *session);
 /* Returns the most bytes that the session should fetch at a time under its quota; SIZE_MAX if it has none. */
 size_t session_fetch_limit(const struct session *session);
 /* Writes the peer address without its port. */

@@ -111,7 +111,7 @@ def check_http():
 def check_http_flood():
     """Sends more logins than may wait. The rest are rejected immediately, and other clients are served."""
     context = ssl.create_default_context(cafile=node.path("ca.pem"))
-    flood = [HTTPSConnection(HOST, node.ports["http", "tls"], timeout=TIMEOUT_S, context=context) for _ in range(16)]
+    flood = [HTTPSConnection(HOST, node.ports["http", "tls"], timeout=TIMEOUT_S, context=context) for _ in range(200)]
 
     def overloads():
         for connection in flood:

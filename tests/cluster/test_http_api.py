@@ -21,6 +21,7 @@ import urllib.parse
 os.environ["PATH"] = os.path.realpath(sys.argv[1]) + ":" + os.environ["PATH"]
 TYPES = {"string": str, "integer": int, "number": float, "boolean": bool, "object": dict, "array": list, "null": type(None)}
 STABLE_LEADERS = "--node-option=--election-timeout=3s"  # A busy machine must cause no election.
+FEW_CONNECTIONS = "--node-option=--max-connections=64"  # This leaves the HTTP port at most 160.
 called, documented = set(), set()
 
 
@@ -577,22 +578,24 @@ def check_load_leaves_room_for_health_checks(c, nodes):
     api = nodes[0]
     host, port = api.address.split(":")
     api("POST", "/topics", {"name": "quiet", "partitions": 1})
+    wait = "/v1/topics/quiet/partitions/0/records?wait_ms=1"
     with contextlib.ExitStack() as stack:
         for _ in range(24):
             stack.enter_context(Stream(api, "quiet"))
-        assert "streams" in api("GET", "/topics/quiet/events", status=429)["detail"]
-        api("GET", "/topics")
         # The requests queue up while the node is frozen, so that all of them compete for the connections.
         with c.frozen(1):
             for _ in range(300):
                 connection = stack.enter_context(socket.create_connection((host, port)))
                 connection.sendall(b"GET /v1/topics/quiet/partitions/0/records?wait_ms=10000 HTTP/1.1\r\nHost: localhost\r\n\r\n")
-        eventually(lambda: api.send("GET", "/v1/topics")[0] == 429)
+        eventually(lambda: api.send("GET", wait)[0] == 429)
+        assert "streams" in api("GET", "/topics/quiet/events", status=429)["detail"]
+        api("POST", "/topics", {"name": "busy", "partitions": 1})
+        api("POST", "/topics/busy/records", {"value": "x"})
         assert api.send("GET", "/livez")[0] == 200
         assert re.search(rb'flotilla_http_api_responses_total{status="4xx"} [1-9]', api.send("GET", "/metrics")[2])
         # The waiting requests have not ended, so the health checks did not wait for them.
-        assert api.send("GET", "/v1/topics")[0] == 429
-    eventually(lambda: api.send("GET", "/v1/topics")[0] == 200)
+        assert api.send("GET", wait)[0] == 429
+    eventually(lambda: api.send("GET", wait)[0] == 200)
 
 
 def check_survivors_serve_after_a_kill(c, nodes):
@@ -608,7 +611,7 @@ def check_survivors_serve_after_a_kill(c, nodes):
 
 
 def test_open_cluster():
-    with cluster(STABLE_LEADERS, "--node-option=--http-hosts=proxy.example,lb.example") as c:
+    with cluster(STABLE_LEADERS, FEW_CONNECTIONS, "--node-option=--http-hosts=proxy.example,lb.example") as c:
         nodes = [Client(address) for address in c.addresses]
         for check in (check_topics, check_records_through_every_node, check_queues_and_exchanges, check_dead_letters,
                       check_request_is_known_to_every_node,

@@ -10,7 +10,7 @@ import ssl
 import sys
 
 sys.dont_write_bytecode = True
-from test_http_api import STABLE_LEADERS, Client, Stream, cluster, eventually, fill_topic, run_cases, values
+from test_http_api import FEW_CONNECTIONS, STABLE_LEADERS, Client, Stream, cluster, eventually, fill_topic, run_cases, values
 
 
 def metric(api, name):
@@ -146,12 +146,12 @@ def check_all(c):
 
 
 def test_open_cluster():
-    with cluster(STABLE_LEADERS) as c:
+    with cluster(STABLE_LEADERS, FEW_CONNECTIONS) as c:
         check_all(c)
 
 
 def test_stream_limit():
-    with cluster("--nodes", "1") as c:
+    with cluster("--nodes", "1", FEW_CONNECTIONS) as c:
         c.tool("topic", "create", "t")
         c.tool("consume", "t", "--last", "1")  # Waits for the leaders.
         check_event_source_is_not_turned_away(Client(c.addresses[0]))

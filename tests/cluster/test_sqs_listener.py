@@ -18,7 +18,8 @@ from harness import Cluster
 
 FILE_LIMIT = min(resource.getrlimit(resource.RLIMIT_NOFILE)[1], 65536)
 CONNECTIONS = min(2400, FILE_LIMIT // 8)
-POLLS = 7 * CONNECTIONS // 8
+RECEIVES = 11 * CONNECTIONS // 16
+POLLS = -(-3 * (RECEIVES - RECEIVES // 16) // 4)  # One user's share.
 MIB = 1 << 20
 
 
@@ -74,18 +75,10 @@ def test_largest_message_may_be_fully_escaped(queue):
     assert call("ListQueues", "{}" + " " * 7 * MIB)[0] == "InvalidParameterValue;Sender"
 
 
-def is_read(connection):
-    """Returns true if the kernel holds no bytes of this connection, at either end."""
-    ends = {"%04X" % connection.sock.getsockname()[1], "%04X" % node["sqs_port"]}
-    with open("/proc/net/tcp") as table:
-        rows = [line.split() for line in table]
-    return [row[4] for row in rows if {row[1][-4:], row[2][-4:]} == ends and row[3] == "01"] == ["00000000:00000000"] * 2
-
-
 def test_unfinished_bodies_do_not_block_small_requests(queue):
-    stalled = [send("ListQueues", " " * 4 * MIB, {"Content-Length": 5 * MIB}) for _ in range(4)]
+    stalled = [send("ListQueues", " " * 4 * MIB, {"Content-Length": 5 * MIB}) for _ in range(6)]
     # A probe that overlaps with an upload would cause the upload to be discarded.
-    wait_for(lambda: all(map(is_read, stalled)))
+    wait_for(lambda: metric('flotilla_pool_used{pool="http_body_bytes"}') == 30 * MIB)
     wait_for(lambda: call("ListQueues", "{}" + " " * 5 * MIB)[0] == "RequestThrottled;Sender")
     assert call("SendMessage", QueueUrl=queue, MessageBody="small")[0] is None
     stalled.clear()

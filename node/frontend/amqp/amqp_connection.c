@@ -71,13 +71,14 @@ bool amqp_connection_buffer(struct amqp_connection *c, size_t bytes)
             AMQP_BUFFERED_MAX_BYTES);
         return false;
     }
-    if (!server_may_wait(s, total)) {
+    if (!connection_may_wait(&c->base, total)) {
         amqp_connection_fail(c, AMQP_RESOURCE_ERROR, AMQP_BASIC_PUBLISH,
                              "this node's memory for requests (memory-bytes) is used up; try again later");
         return false;
     }
     c->buffered_bytes = total;
     s->requests_bytes += bytes;
+    fair_hold_set(&c->base.request_hold, c->buffered_bytes);
     return true;
 }
 
@@ -85,6 +86,7 @@ void amqp_connection_unbuffer(struct amqp_connection *c, size_t bytes)
 {
     c->buffered_bytes -= bytes;
     c->base.server->requests_bytes -= bytes;
+    fair_hold_set(&c->base.request_hold, c->buffered_bytes);
 }
 
 /* ---- heartbeats ---- */
@@ -295,6 +297,14 @@ static void handle_frame(struct amqp_connection *c, const struct amqp_frame *fra
         amqp_channel_receive(channel_of(c, frame->channel), frame);
 }
 
+/* Returns true if the next frame is complete, and may complete a message or commit a transaction. */
+static bool may_publish_next(struct amqp_connection *c)
+{
+    const unsigned char *frame = frame_reader_peek(&c->base.input);
+    return frame != NULL && c->phase == AMQP_RUNNING &&
+           (frame[0] == AMQP_FRAME_HEADER || c->buffered_bytes > 0);
+}
+
 static int next_frame(struct connection *base)
 {
     struct amqp_connection *c = amqp_connection_of(base);
@@ -302,6 +312,8 @@ static int next_frame(struct connection *base)
     unsigned char *data;
     size_t size;
     c->silent_ticks = 0; /* This function runs after every read, so a part of a frame counts too. */
+    if (may_publish_next(c) && connection_awaits_quota(base))
+        return 0;
     int rv = frame_reader_next(&base->input, &data, &size);
     if (rv != 1)
         return rv;

@@ -85,18 +85,37 @@ void admission_accept(struct listener *listener, struct env_stream *stream)
     }
 }
 
+static void reject_for_share(struct connection *c)
+{
+    c->server->counters.rejected++;
+    connection_fail(c, ERR_OVERLOADED, "the user has its share of this node's max-connections" POOL_ADVICE);
+}
+
+static bool has_share(struct connection *c)
+{
+    return !c->session.is_authenticated || c->slot.account != NULL ||
+           session_take(&c->session, POOL_CONNECTIONS, 1, &c->slot);
+}
+
 bool admission_confirm(struct connection *c, bool is_admin)
 {
     struct server *s = c->server;
+    bool is_overflow = c->admission == ADMISSION_OVERFLOW;
     c->is_admin = is_admin;
-    if (c->admission != ADMISSION_OVERFLOW || (is_admin && login_is_required(&c->login)))
+    if (c->admission == ADMISSION_ADMIN || (is_overflow && is_admin && login_is_required(&c->login)))
         return true;
-    bool has_admin_slot = is_admin && s->admitted[ADMISSION_ADMIN] < s->admin_max;
-    if (!has_client_slot(s) && !has_admin_slot) {
-        reject(c);
+    bool has_slot = !is_overflow || has_client_slot(s);
+    if (has_slot && has_share(c)) {
+        set_admission(c, ADMISSION_CLIENT);
+    } else if (is_admin && s->admitted[ADMISSION_ADMIN] < s->admin_max && session_is_admin(&c->session)) {
+        set_admission(c, ADMISSION_ADMIN);
+    } else {
+        if (has_slot)
+            reject_for_share(c);
+        else
+            reject(c);
         return false;
     }
-    s->counters.accepted++;
-    set_admission(c, has_client_slot(s) ? ADMISSION_CLIENT : ADMISSION_ADMIN);
+    s->counters.accepted += is_overflow;
     return true;
 }

@@ -4,7 +4,10 @@
  * then kept briefly as an overflow connection: if its handshake identifies an administrative client it gets
  * one of a few reserved slots, otherwise an error. When there are too many overflow connections the oldest is
  * closed, so idle ones cannot block a new one. If a login is required, the connection remains an overflow
- * connection until the login has succeeded, so that a reserved slot cannot be taken without one. */
+ * connection until the login has succeeded, so that a reserved slot cannot be taken without one.
+ *
+ * A connection that has logged in also counts against its user's share of max-connections. With access
+ * control, the reserved slots are for users who may alter the cluster. */
 #ifndef FRONTEND_COMMON_ADMISSION_H
 #define FRONTEND_COMMON_ADMISSION_H
 

@@ -72,6 +72,32 @@ static void disconnect(struct client_entry *entry, const char *reason)
     connection_finish(c);
 }
 
+static void move_hold(struct fair_hold *hold, struct fair_pool *pool, const char *user)
+{
+    uint64_t amount = hold->amount;
+    fair_hold_close(hold);
+    fair_hold_open(hold, pool, user);
+    fair_hold_set(hold, amount);
+}
+
+void connection_set_pool_user(struct connection *c, const char *user)
+{
+    move_hold(&c->input_hold, &c->server->input_pool, user);
+    move_hold(&c->output_hold, &c->server->output_pool, user);
+    move_hold(&c->request_hold, &c->server->request_pool, user);
+}
+
+void connection_count_input(struct connection *c)
+{
+    fair_hold_set(&c->input_hold, frame_reader_held(&c->input));
+}
+
+static void discard_input(struct connection *c)
+{
+    frame_reader_close(&c->input);
+    connection_count_input(c);
+}
+
 struct connection *connection_create(struct listener *listener, struct env_stream *stream)
 {
     struct server *s = listener->server;
@@ -80,6 +106,7 @@ struct connection *connection_create(struct listener *listener, struct env_strea
     c->protocol = protocol;
     c->server = s;
     c->listener = listener;
+    connection_set_pool_user(c, FAIR_EVERYONE);
     session_init(&c->session, s->service, &listener->config->advertised, env_stream_peer(stream));
     if (env_stream_is_loopback(stream))
         session_set_local(&c->session);
@@ -109,6 +136,9 @@ static void on_stream_closed(void *data)
     struct connection *c = data;
     struct server *s = c->server;
     ASSERT(list_empty(&c->writes));
+    fair_hold_close(&c->input_hold);
+    fair_hold_close(&c->output_hold);
+    fair_hold_close(&c->request_hold);
     free(c->out);
     free(c);
     server_connection_closed(s);
@@ -121,6 +151,7 @@ void connection_close(struct connection *c)
     struct server *s = c->server;
     c->state = CONNECTION_CLOSED;
     env_timer_stop(s->env, &c->timer);
+    env_timer_stop(s->env, &c->quota_timer);
     env_task_cancel(s->env, &c->flush);
     env_task_cancel(s->env, &c->resume);
     pace_cancel(s->env, &c->pace);
@@ -132,11 +163,12 @@ void connection_close(struct connection *c)
     c->protocol->detach(c);
     connection_drop_output(c);
     if (!c->parsing)
-        frame_reader_close(&c->input);
+        discard_input(c);
     list_remove(&c->node);
     clients_remove(&c->entry);
     list_remove(&c->overflow_node);
     s->admitted[c->admission]--;
+    fair_hold_close(&c->slot);
     c->listener->connection_count--;
     env_stream_close(c->stream, on_stream_closed, c);
 }
@@ -152,7 +184,7 @@ void connection_finish(struct connection *c)
         return;
     c->state = CONNECTION_FINISHING;
     if (!c->parsing)
-        frame_reader_close(&c->input); /* A parked reader has no space for the input to discard. */
+        discard_input(c); /* A parked reader has no space for the input to discard. */
     if (c->paused && !c->input_ended)
         env_stream_read_resume(c->stream);
     env_timer_start(c->server->env, &c->timer, CONNECTION_FINISH_TIMEOUT_MS * NS_PER_MS, on_finish_timeout);
@@ -178,6 +210,10 @@ static void finish_when_drained(struct connection *c)
 
 void connection_drain(struct connection *c)
 {
+    if (env_timer_running(&c->quota_timer)) {
+        env_timer_stop(c->server->env, &c->quota_timer);
+        connection_resume_later(c);
+    }
     c->protocol->end_streams(c, ERR_SHUTTING_DOWN);
     finish_when_drained(c);
 }
@@ -260,7 +296,7 @@ static void end_input(struct connection *c, int reason)
     if (reason == ERR_TLS)
         log_tls_failure(c);
     c->input_ended = true;
-    frame_reader_close(&c->input);
+    discard_input(c);
     if (connection_is_open(c))
         begin_leaving(c);
     else
@@ -269,23 +305,46 @@ static void end_input(struct connection *c, int reason)
 
 /* ---- input ---- */
 
+bool connection_is_full(const struct connection *c)
+{
+    bool is_full = server_is_full(c->server);
+    return fair_hold_must_wait(&c->output_hold, 0, is_full) ||
+           fair_hold_must_wait(&c->input_hold, 0, is_full);
+}
+
+bool connection_is_busy(const struct connection *c)
+{
+    return fair_hold_must_wait(&c->request_hold, 0, server_is_busy(c->server));
+}
+
+bool connection_may_wait(const struct connection *c, size_t held_bytes)
+{
+    return !connection_is_busy(c) || held_bytes <= server_fair_share(c->server);
+}
+
+size_t connection_fetch_bytes(const struct connection *c, size_t wanted)
+{
+    size_t share = server_fair_share(c->server);
+    return connection_is_full(c) && wanted > share ? share : wanted;
+}
+
 static size_t used_bytes(const struct connection *c)
 {
-    size_t exempt = server_is_full(c->server) ? 0 : c->protocol->unrequested_bytes;
+    size_t exempt = connection_is_full(c) ? 0 : c->protocol->unrequested_bytes;
     size_t unsent = c->unsent_bytes > exempt ? c->unsent_bytes - exempt : 0;
     return c->charged_bytes > unsent ? c->charged_bytes : unsent;
 }
 
-static bool is_short_of_memory(const struct server *s)
+static bool is_short_of_memory(const struct connection *c)
 {
-    return server_is_full(s) || server_is_busy(s);
+    return connection_is_full(c) || connection_is_busy(c);
 }
 
 static size_t limit_bytes(const struct connection *c)
 {
     size_t configured = c->server->config->connection_bytes;
     size_t share = server_fair_share(c->server);
-    return configured > share && is_short_of_memory(c->server) ? share : configured;
+    return configured > share && is_short_of_memory(c) ? share : configured;
 }
 
 bool connection_output_full(const struct connection *c)
@@ -296,13 +355,13 @@ bool connection_output_full(const struct connection *c)
 size_t connection_read_limit(const struct connection *c, size_t wanted)
 {
     size_t part = server_fair_share(c->server) / (c->request_count > 0 ? c->request_count : 1);
-    return server_is_full(c->server) && wanted > part ? part : wanted;
+    return connection_is_full(c) && wanted > part ? part : wanted;
 }
 
 static bool must_wait(const struct connection *c)
 {
     return c->held || c->input_error != 0 || c->login.state == LOGIN_CHECKING || pace_is_waiting(&c->pace) ||
-           used_bytes(c) > limit_bytes(c);
+           env_timer_running(&c->quota_timer) || used_bytes(c) > limit_bytes(c);
 }
 
 /* Returns true if this loop iteration has run too long to process more input. env_now_ns is the time at which
@@ -345,7 +404,7 @@ static void reject_foreign_protocol(struct connection *c, const char *protocol)
 static void stop_parsing(struct connection *c, int error)
 {
     c->input_error = error;
-    frame_reader_close(&c->input);
+    discard_input(c);
     pause_reading(c);
     begin_leaving(c);
 }
@@ -447,6 +506,7 @@ static bool settle_input(struct connection *c)
         pause_reading(c);
         large_frames_wait(c);
     }
+    connection_count_input(c);
     if (prelogin_applies(&c->prelogin))
         prelogin_set_held_bytes(c, frame_reader_held(&c->input) + c->charged_bytes + c->login_token_size);
     return is_admitted && connection_is_open(c);
@@ -464,7 +524,7 @@ static void process_input(struct connection *c)
     activity_end(c->server->env);
     c->parsing = false;
     if (!connection_is_open(c)) {
-        frame_reader_close(&c->input);
+        discard_input(c);
         return;
     }
     if (!settle_input(c))
@@ -494,8 +554,7 @@ static void on_alloc(void *data, unsigned char **into, size_t *size)
     if (prelogin_applies(&c->prelogin) && *size > PRELOGIN_READ_SIZE)
         *size = PRELOGIN_READ_SIZE;
     /* Bytes in the shared chunk need new memory, whether they become a request or are parked. */
-    if (frame_reader_held(&c->input) == 0 && is_short_of_memory(c->server) &&
-        *size > server_fair_share(c->server))
+    if (frame_reader_held(&c->input) == 0 && is_short_of_memory(c) && *size > server_fair_share(c->server))
         *size = server_fair_share(c->server);
 }
 
@@ -513,7 +572,7 @@ static void on_read(void *data, ssize_t n)
         connection_login_start(c);
     c->has_received = true;
     if (!connection_is_open(c)) {
-        frame_reader_close(&c->input);
+        discard_input(c);
     } else if (iteration_is_overdue(c, (size_t)n)) {
         if (settle_input(c))
             defer_input(c);
@@ -580,6 +639,19 @@ void connection_resume_later(struct connection *c)
 {
     if (c->paused && connection_is_open(c))
         env_defer(c->server->env, &c->resume, on_resume);
+}
+
+static void on_quota_timer(struct env_timer *timer)
+{
+    connection_resume_later(container_of(timer, struct connection, quota_timer));
+}
+
+bool connection_awaits_quota(struct connection *c)
+{
+    uint32_t delay_ms = session_turn_ms(&c->session, QUOTA_PRODUCE);
+    if (delay_ms > 0)
+        env_timer_start(c->server->env, &c->quota_timer, delay_ms * NS_PER_MS, on_quota_timer);
+    return delay_ms > 0;
 }
 
 void connection_release(struct connection *c)

@@ -106,6 +106,10 @@ struct connection {
     struct frame_reader input;
     struct env_timer timer; /* Timeout for the handshake or for closing the connection. */
 
+    /* The user's shares. `slot` is open after a login. The others count as FAIR_EVERYONE's until then. */
+    struct fair_hold slot, input_hold, output_hold;
+    struct fair_hold request_hold; /* Memory for requests that no `struct request` holds yet. */
+
     /* Authentication; see connection_login.c. */
     struct login login;
     struct prelogin prelogin;
@@ -126,6 +130,7 @@ struct connection {
     struct env_task resume;
     struct pace pace; /* A connection that has exceeded its time slice waits for a turn. */
     uint64_t unpaid_ns;
+    struct env_timer quota_timer; /* See connection_awaits_quota. */
     /* Link in the server's deferred_input, slow_senders or large_frames queue; otherwise unlinked. */
     struct list input_node;
 
@@ -168,6 +173,21 @@ void connection_hold(struct connection *c);
 void connection_release(struct connection *c);
 /* Continues reading at the end of this loop iteration, unless there is still a reason to wait. */
 void connection_resume_later(struct connection *c);
+/* Returns true if the client must wait for its produce quota before the next frame. The protocol's next_frame
+ * must then return 0, and is called again after the wait. */
+bool connection_awaits_quota(struct connection *c);
+/* Counts the connection's memory as that of `user` from now on. */
+void connection_set_pool_user(struct connection *c, const char *user);
+/* Updates `input_hold` after the input buffer has changed. */
+void connection_count_input(struct connection *c);
+/* These two work like server_is_full and server_is_busy for the connection's user: they are true above its
+ * share too, and false while it holds little. */
+bool connection_is_full(const struct connection *c);
+bool connection_is_busy(const struct connection *c);
+/* Returns true if a request that holds `held_bytes` may wait for an event, such as new records. */
+bool connection_may_wait(const struct connection *c, size_t held_bytes);
+/* Returns how many of the `wanted` bytes a fetch may read under the current memory pressure. */
+size_t connection_fetch_bytes(const struct connection *c, size_t wanted);
 /* Returns true if the unsent output exceeds the connection's limit. No further response should be built
  * then. */
 bool connection_output_full(const struct connection *c);

@@ -22,6 +22,7 @@ void connection_set_max_frame_size(struct connection *c, size_t size)
 static void lift_limits(struct connection *c)
 {
     prelogin_remove(c);
+    connection_set_pool_user(c, session_pool_user(&c->session));
     apply_frame_limit(c);
 }
 
@@ -156,5 +157,7 @@ void connection_login_start(struct connection *c)
         connection_finish(c);
     } else if (c->session.is_authenticated) {
         lift_limits(c);
+        if (!c->protocol->has_admin_clients) /* Otherwise its handshake follows. */
+            (void)admission_confirm(c, false);
     }
 }

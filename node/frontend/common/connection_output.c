@@ -29,6 +29,7 @@ static void count_unsent(struct connection *c, ssize_t change)
         read_queue_wake(c->server);
     c->unsent_bytes += (size_t)change;
     c->server->unsent_bytes += (size_t)change;
+    fair_hold_set(&c->output_hold, c->unsent_bytes);
 }
 
 void connection_drop_output(struct connection *c)

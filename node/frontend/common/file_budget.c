@@ -20,7 +20,8 @@ enum {
     /* Besides its socket, an HTTP listener has an epoll descriptor and an eventfd. */
     HTTP_LISTENER_EXTRA_FILES = 2,
     HTTP_LISTENER_CONNECTIONS_MIN = 2,
-    FILES_PER_WEBHOOK = 3, /* Two during the name lookup or the connect, and an idle connection. */
+    SEGMENT_FILES_KEPT = 1536, /* HTTP gets no further connections while the segments have fewer. */
+    FILES_PER_WEBHOOK = 3,     /* Two during the name lookup or the connect, and an idle connection. */
     DEFAULT_LISTENER_FILES = 3 + HTTP_LISTENER_EXTRA_FILES,
 };
 
@@ -47,8 +48,16 @@ uint64_t file_budget_minimum(const struct node_config *config)
     return FILE_LIMIT_MIN + 3 * additional_files(config);
 }
 
-/* SQS needs a connection for each request in progress. It takes them from the segments, which work with any
- * number of descriptors, so turning SQS on never rejects a client of another protocol. */
+/* HTTP and SQS need a connection for each request in progress, including long polls. They take them from the
+ * segments, which work with any number of descriptors, so they never reject a client of another protocol. */
+static void add_http_share(const struct node_config *config, struct file_budget *b)
+{
+    uint64_t spare = b->segment_files > SEGMENT_FILES_KEPT ? b->segment_files - SEGMENT_FILES_KEPT : 0;
+    uint32_t added = (uint32_t)min_u64(config->max_connections / 2, spare / 3);
+    b->http_connections += added;
+    b->segment_files -= added;
+}
+
 static void add_sqs_share(const struct node_config *config, struct file_budget *b)
 {
     uint64_t listeners = listener_list_count(&config->listeners, LISTENER_SQS);
@@ -58,7 +67,7 @@ static void add_sqs_share(const struct node_config *config, struct file_budget *
     }
     if (listeners == 0)
         return;
-    b->sqs_connections = (uint32_t)max_u64(min_u64(config->max_connections, b->segment_files / 3),
+    b->sqs_connections = (uint32_t)max_u64(min_u64(config->max_connections, b->segment_files * 2 / 5),
                                            HTTP_LISTENER_CONNECTIONS_MIN * listeners);
     ASSERT(b->sqs_connections < b->segment_files);
     b->segment_files -= b->sqs_connections;
@@ -87,6 +96,7 @@ struct file_budget file_budget_divide(const struct node_config *config)
     uint64_t shared = limit - reserved;
     b.client_connections = (uint32_t)min_u64(config->max_connections, shared * 3 / 5);
     b.segment_files = (uint32_t)(shared - b.client_connections);
+    add_http_share(config, &b);
     add_sqs_share(config, &b);
     return b;
 }

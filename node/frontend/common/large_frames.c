@@ -7,51 +7,74 @@
 /* The queue polls, because memory is released in many places. */
 enum { POLL_MS = 1 };
 
-static bool has_memory_for(const struct server *s, size_t capacity)
+static bool has_memory_for(const struct connection *c, size_t capacity)
 {
-    return !server_is_busy(s) && server_buffered_bytes(s) + capacity <= s->config->clients_bytes;
+    bool is_full = server_buffered_bytes(c->server) + capacity > c->server->config->clients_bytes;
+    return !connection_is_busy(c) && !fair_hold_must_wait(&c->input_hold, capacity, is_full);
+}
+
+/* Returns the overdraft that the connection has, or NULL. */
+static struct overdraft *overdraft_of(const struct connection *c)
+{
+    for (unsigned i = 0; i < OVERDRAFTS; i++)
+        if (c->server->large_frames.overdrafts[i].connection == c)
+            return &c->server->large_frames.overdrafts[i];
+    return NULL;
 }
 
 bool large_frames_admit(const struct connection *c, size_t capacity)
 {
-    const struct server *s = c->server;
-    const struct large_frames *l = &s->large_frames;
-    if (capacity <= server_fair_share(s) || (l->overdraft == c && l->is_receiving))
+    const struct overdraft *o = overdraft_of(c);
+    if (capacity <= server_fair_share(c->server) || (o != NULL && o->is_receiving))
         return true;
-    return list_empty(&l->waiting) && has_memory_for(s, capacity);
+    return !fair_hold_has_waiters(&c->input_hold) && has_memory_for(c, capacity);
 }
 
-/* Returns true if no connection has the overdraft, after it has been revoked if that is due. */
-static bool reclaim_overdraft(struct server *s)
+/* Returns true if the overdraft is free, after it has been revoked if that is due. */
+static bool reclaim(struct overdraft *o)
 {
-    struct large_frames *l = &s->large_frames;
-    struct connection *c = l->overdraft;
+    struct connection *c = o->connection;
     if (c == NULL)
         return true;
-    bool is_needed = l->is_receiving || c->charged_bytes > server_fair_share(s);
-    if (is_needed && env_now_ms(s->env) - l->granted_ms < OVERDRAFT_TIMEOUT_MS)
+    bool is_needed = o->is_receiving || c->charged_bytes > server_fair_share(c->server);
+    if (is_needed && env_now_ms(c->server->env) - o->granted_ms < OVERDRAFT_TIMEOUT_MS)
         return false;
-    l->overdraft = NULL;
-    if (l->is_receiving)
+    o->connection = NULL;
+    if (o->is_receiving)
         connection_reject_slow_frame(c);
     return true;
 }
 
-/* Resumes the first waiting connection. Returns false if it must wait longer. */
-static bool resume_first(struct server *s)
+/* Returns a free overdraft, or NULL. A user who has one can only get that one again. */
+static struct overdraft *find_overdraft(const struct connection *c)
 {
-    struct large_frames *l = &s->large_frames;
-    struct connection *c = LIST_ITEM(list_first(&l->waiting), struct connection, input_node);
+    struct overdraft *all = c->server->large_frames.overdrafts, *unused = NULL;
+    for (unsigned i = 0; i < OVERDRAFTS; i++) {
+        if (all[i].connection == NULL)
+            unused = &all[i];
+        else if (all[i].connection->input_hold.account == c->input_hold.account)
+            return reclaim(&all[i]) ? &all[i] : NULL;
+    }
+    for (unsigned i = 0; unused == NULL && i < OVERDRAFTS; i++)
+        unused = reclaim(&all[i]) ? &all[i] : NULL;
+    return unused;
+}
+
+/* Resumes a waiting connection. Returns false if it must wait longer. */
+static bool resume(struct list *node, void *data)
+{
+    const struct server *s = data;
+    struct connection *c = LIST_ITEM(node, struct connection, input_node);
     size_t capacity = frame_reader_growth(&c->input); /* 0 if the input has been discarded. */
-    if (capacity > 0 && !has_memory_for(s, capacity)) {
-        if (!reclaim_overdraft(s))
+    if (capacity > 0 && !has_memory_for(c, capacity)) {
+        struct overdraft *o = find_overdraft(c);
+        if (o == NULL)
             return false;
-        l->overdraft = c;
-        l->granted_ms = env_now_ms(s->env);
-        l->is_receiving = true;
+        *o = (struct overdraft){c, env_now_ms(s->env), .is_receiving = true};
     }
     list_remove(&c->input_node);
     frame_reader_settle(&c->input);
+    connection_count_input(c);
     connection_resume_later(c);
     return true;
 }
@@ -59,30 +82,27 @@ static bool resume_first(struct server *s)
 static void on_poll(struct env_timer *timer)
 {
     struct server *s = container_of(timer, struct server, large_frames.poll);
-    while (!list_empty(&s->large_frames.waiting)) {
-        if (!resume_first(s)) {
-            env_timer_start(s->env, timer, POLL_MS * NS_PER_MS, on_poll);
-            return;
-        }
-    }
+    if (fair_pool_serve(&s->input_pool, resume, s))
+        env_timer_start(s->env, timer, POLL_MS * NS_PER_MS, on_poll);
 }
 
 void large_frames_wait(struct connection *c)
 {
     struct large_frames *l = &c->server->large_frames;
-    list_push(&l->waiting, &c->input_node);
+    fair_hold_enqueue(&c->input_hold, &c->input_node);
     if (!env_timer_running(&l->poll))
         env_timer_start(c->server->env, &l->poll, 0, on_poll);
 }
 
 void large_frames_note_frame(const struct connection *c)
 {
-    if (c->server->large_frames.overdraft == c)
-        c->server->large_frames.is_receiving = false;
+    struct overdraft *o = overdraft_of(c);
+    if (o != NULL)
+        o->is_receiving = false;
 }
 
 void large_frames_note_closed(const struct connection *c)
 {
-    if (c->server->large_frames.overdraft == c)
-        c->server->large_frames.overdraft = NULL;
+    for (struct overdraft *o; (o = overdraft_of(c)) != NULL;)
+        o->connection = NULL;
 }

@@ -74,6 +74,7 @@ struct request *request_create(struct connection *c, struct list *queue, struct 
     r->started_ns = env_clock_ns(s->env);
     list_push(queue, &r->node);
     c->request_count++;
+    fair_hold_copy(&r->hold, &c->request_hold);
     request_hold(r, frame_bytes);
     s->live_requests++;
     return r;
@@ -95,6 +96,7 @@ void request_finish(struct request *r)
     request_detach(r);
     r->server->live_requests--;
     r->server->requests_bytes -= r->held_bytes;
+    fair_hold_close(&r->hold);
     for (unsigned i = 0; i < r->response_count; i++)
         slice_unref(&r->response[i]);
     free(r->response);
@@ -119,6 +121,7 @@ void request_hold(struct request *r, size_t bytes)
 {
     r->held_bytes += bytes;
     r->server->requests_bytes += bytes;
+    fair_hold_set(&r->hold, r->held_bytes);
     charge(r, bytes);
 }
 
@@ -166,7 +169,7 @@ int request_check_output(const struct request *r)
 static size_t limit_result(void *data, size_t wanted_bytes)
 {
     const struct request *r = data;
-    return server_fetch_bytes(r->server, wanted_bytes);
+    return r->connection != NULL ? connection_fetch_bytes(r->connection, wanted_bytes) : wanted_bytes;
 }
 
 static size_t limit_read(void *data, size_t wanted_bytes)
@@ -178,7 +181,7 @@ static size_t limit_read(void *data, size_t wanted_bytes)
 static bool may_wait(void *data)
 {
     const struct request *r = data;
-    return server_may_wait(r->server, r->held_bytes);
+    return r->connection != NULL && connection_may_wait(r->connection, r->held_bytes);
 }
 
 static void on_ticket(struct read_ticket *ticket, bool is_granted)
@@ -189,7 +192,7 @@ static void on_ticket(struct read_ticket *ticket, bool is_granted)
 static bool acquire_memory(void *data)
 {
     struct request *r = data;
-    return read_queue_acquire(r->server, &r->ticket, on_ticket);
+    return read_queue_acquire(r->connection, &r->ticket, on_ticket);
 }
 
 static void release_memory(void *data)

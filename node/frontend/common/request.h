@@ -22,6 +22,7 @@ struct request {
     uint64_t started_ns;
     size_t held_bytes;         /* Memory that the request uses. */
     size_t charged_bytes;      /* held_bytes plus the memory reserved for the response. */
+    struct fair_hold hold;     /* Counts held_bytes for the user. */
     struct read_ticket ticket; /* Used by a fetch. */
 
     /* The protocol sets these fields. */

@@ -18,8 +18,7 @@ void server_init(struct server *s)
     list_init(&s->overflow);
     list_init(&s->deferred_input);
     list_init(&s->slow_senders);
-    list_init(&s->large_frames.waiting);
-    list_init(&s->read_queue.waiting);
+    server_open_pools(s);
     list_init(&s->free_requests);
     prelogin_table_init(s);
     server_metrics_add(s);
@@ -80,15 +79,20 @@ size_t server_fair_share(const struct server *s)
     return share < SERVER_SHARE_MIN_BYTES ? SERVER_SHARE_MIN_BYTES : share;
 }
 
-bool server_may_wait(const struct server *s, size_t held_bytes)
+void server_open_pools(struct server *s)
 {
-    return !server_is_busy(s) || held_bytes <= server_fair_share(s);
+    fair_pool_init(&s->input_pool, s->env, s->metrics, "input_bytes", s->config->clients_bytes);
+    fair_pool_init(&s->output_pool, s->env, s->metrics, "output_bytes", s->config->clients_bytes);
+    fair_pool_init(&s->request_pool, s->env, s->metrics, "request_bytes", s->config->requests_bytes);
+    fair_hold_open(&s->prelogin_input, &s->input_pool, FAIR_EVERYONE);
 }
 
-size_t server_fetch_bytes(const struct server *s, size_t wanted)
+void server_close_pools(struct server *s)
 {
-    size_t share = server_fair_share(s);
-    return server_is_full(s) && wanted > share ? share : wanted;
+    fair_hold_close(&s->prelogin_input);
+    fair_pool_close(&s->input_pool);
+    fair_pool_close(&s->output_pool);
+    fair_pool_close(&s->request_pool);
 }
 
 /* ---- drain ---- */
@@ -167,4 +171,5 @@ void server_close(struct server *s)
             s->frontends[i].protocol->stop(s, s->frontends[i].state);
     request_pool_close(s);
     read_pool_close(&s->pool);
+    server_close_pools(s);
 }

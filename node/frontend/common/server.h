@@ -14,6 +14,7 @@
 #include "node/frontend/common/prelogin.h"
 #include "node/frontend/common/read_queue.h"
 #include "node/net/frame_reader.h"
+#include "node/service/pools.h"
 #include "node/service/service.h"
 
 enum {
@@ -84,6 +85,10 @@ struct server {
     size_t unsent_bytes; /* Total unsent output of all connections. */
     /* Memory held by pending requests: their frames and their decoded messages. */
     size_t requests_bytes;
+    /* Each user's part of the input buffers, of the output and its reservations, and of `requests_bytes`. The
+     * waiters of the first two are those of large_frames.h and read_queue.h. */
+    struct fair_pool input_pool, output_pool, request_pool;
+    struct fair_hold prelogin_input; /* Keeps the queue in which a connection may wait across its login. */
     struct list free_requests;
     unsigned free_request_count;
     unsigned live_requests;
@@ -98,6 +103,9 @@ struct server {
 
 /* Initializes the server. The caller must have zeroed the struct and set its public fields. */
 void server_init(struct server *s);
+/* server_init and server_close call these. */
+void server_open_pools(struct server *s);
+void server_close_pools(struct server *s);
 /* Opens a listener for `protocol`, and starts that frontend if this is its first listener. `config` must
  * outlive the server. Returns 0 and the bound port, or the error of env_listen. */
 int server_listen(struct server *s, const struct connection_protocol *protocol,
@@ -134,10 +142,6 @@ static inline bool server_is_busy(const struct server *s)
 /* Returns the memory that each connection may always use: half of clients_bytes divided among the
  * connections, clamped between SERVER_SHARE_MIN_BYTES and SERVER_SHARE_MAX_BYTES. */
 size_t server_fair_share(const struct server *s);
-/* Returns true if a request that holds `held_bytes` may wait for an event, such as new records. */
-bool server_may_wait(const struct server *s, size_t held_bytes);
-/* Returns how many of the `wanted` bytes a fetch may read under the current memory pressure. */
-size_t server_fetch_bytes(const struct server *s, size_t wanted);
 /* Records that a connection's stream has closed, which may complete a drain. */
 void server_connection_closed(struct server *s);
 

@@ -3,6 +3,7 @@
 #include "node/frontend/http/registry/confluent.h"
 #include "node/service/access/authorize.h"
 #include "node/service/metadata_view.h"
+#include "node/service/pools.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
@@ -189,6 +190,9 @@ static enum verdict admit(struct endpoints *e, const struct http_request *reques
     int rv = http_login_status(login);
     if (rv == 0)
         rv = authorize(http_login_session(login), ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME);
+    if (rv == 0)
+        http_set_user(request, response, http_login_session(login)->user,
+                      session_is_admin(http_login_session(login)));
     http_login_destroy(login);
     response->state = NULL;
     if (rv != 0)
@@ -221,6 +225,11 @@ void endpoints_normalize_path(const char *method, char *path)
 bool endpoints_is_writable(const char *path)
 {
     return strncmp(path, API_PREFIX, strlen(API_PREFIX)) == 0 || confluent_has_path(path);
+}
+
+bool endpoints_admit_body(void *data, const struct http_request *request, struct http_response *response)
+{
+    return api_admit_body(&((struct endpoints *)data)->api, request, response);
 }
 
 bool endpoints_handle(void *data, const struct http_request *request, struct http_response *response)

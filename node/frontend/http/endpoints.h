@@ -27,6 +27,8 @@ const char *endpoints_path(size_t index);
 void endpoints_normalize_path(const char *method, char *path);
 /* Implements http_options.is_writable. */
 bool endpoints_is_writable(const char *path);
+/* Implements http_options.admit_body. */
+bool endpoints_admit_body(void *data, const struct http_request *request, struct http_response *response);
 /* Implements http_options.handler. `data` is the struct endpoints. */
 bool endpoints_handle(void *data, const struct http_request *request, struct http_response *response);
 

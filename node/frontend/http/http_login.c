@@ -94,10 +94,10 @@ static void on_ended(struct login *login, const char *reason)
     complete(container_of(login, struct http_login, login), ERR_AUTHENTICATION_FAILED);
 }
 
-/* A stream logs in again for each part. Streams have a limit of their own. */
-static bool is_of_stream(const struct http_login *h)
+/* A stream logs in again for each part, and has a limit of its own. A proven login does not wait. */
+static bool is_exempt(const struct http_login *h)
 {
-    return h->response->continuation != NULL;
+    return h->response->continuation != NULL || login_is_proven(&h->login);
 }
 
 static bool may_wait(const struct http_logins *logins, const struct session *session)
@@ -107,28 +107,49 @@ static bool may_wait(const struct http_logins *logins, const struct session *ses
     session_peer_host(session, host);
     LIST_FOR_EACH (node, &logins->waiting) {
         const struct http_login *h = LIST_ITEM(node, struct http_login, node);
-        if (is_of_stream(h))
+        if (is_exempt(h))
             continue;
         session_peer_host(&h->session, other);
         all++;
         from_host += strcmp(host, other) == 0;
     }
-    return all < logins->limit && 2 * from_host < logins->limit;
+    return all < logins->limit && (from_host == 0 || 2 * all < logins->limit);
+}
+
+/* A password that was correct a moment ago passes even at the limit, so a flood of wrong ones cannot lock out
+ * the users at its address. Any other attempt costs its connection, so guessing needs a TLS handshake each.
+ */
+static int try_password(struct http_logins *logins, struct http_login *h, struct sasl_text message)
+{
+    login_step(&h->login, message);
+    if (is_exempt(h) || may_wait(logins, &h->session))
+        return 0;
+    login_close(&h->login);
+    http_add_header(h->response, "Connection", "close");
+    return ERR_OVERLOADED;
+}
+
+static int try_token(struct http_logins *logins, struct http_login *h, struct sasl_text message)
+{
+    if (!is_exempt(h) && !may_wait(logins, &h->session))
+        return ERR_OVERLOADED;
+    login_step(&h->login, message);
+    return 0;
 }
 
 /* Starts the check of the Authorization header. Returns 0 or an error. */
 static int start_check(struct http_logins *logins, struct http_login *h, const char *header)
 {
-    if (!is_of_stream(h) && !may_wait(logins, &h->session))
-        return ERR_OVERLOADED;
     struct bytes message;
     bytes_init(&message);
     const char *mechanism = translate(header, &message);
     int rv = login_begin(&h->login, (struct sasl_text){mechanism, strlen(mechanism)});
-    if (rv == 0) {
+    const struct sasl_text text = {(const char *)message.data, message.size};
+    if (rv == 0)
+        rv = credentials_of(header, "Basic") != NULL ? try_password(logins, h, text)
+                                                     : try_token(logins, h, text);
+    if (rv == 0)
         list_push(&logins->waiting, &h->node);
-        login_step(&h->login, (struct sasl_text){(const char *)message.data, message.size});
-    }
     if (message.data != NULL)
         explicit_bzero(message.data, message.capacity);
     bytes_close(&message);

@@ -11,7 +11,7 @@
 
 /* The requests that wait for a check, on all listeners. */
 struct http_logins {
-    unsigned limit;      /* Set by the owner. One address may use half of it. */
+    unsigned limit;      /* Set by the owner. Beyond half of it, each address may have one. */
     struct list waiting; /* Private. */
 };
 

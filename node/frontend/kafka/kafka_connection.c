@@ -108,13 +108,39 @@ static bool time_slice_admit(struct time_slice *time_slice, struct env *env)
     return time_slice->begun <= 2 || env_clock_ns(env) <= time_slice->end_ns;
 }
 
+static void on_turn(struct env_timer *timer)
+{
+    struct kafka_connection *c = container_of(timer, struct kafka_connection, muted);
+    kafka_connection_advance(c);
+}
+
+/* Delays a produce request while its budget is in debt, which other connections may have caused. The
+ * connection keeps reading, to notice a client that gives up. Such a client yields to the others, because it
+ * has probably sent the request again. */
+static bool awaits_quota(struct kafka_connection *c, const struct request *r)
+{
+    struct session *session = &c->base.session;
+    struct kafka_request_header header = {0};
+    size_t size;
+    if (!kafka_request_is_produce(r) || login_is_required(&c->base.login) ||
+        kafka_request_header_decode(r->payload.data, r->payload.size, &header, &size) != 0)
+        return false;
+    session_set_client_id(session, header.client_id.data,
+                          header.client_id.size > 0 ? (size_t)header.client_id.size : 0);
+    uint32_t delay_ms = connection_is_leaving(&c->base) ? session_charge(session, QUOTA_PRODUCE, 0)
+                                                        : session_turn_ms(session, QUOTA_PRODUCE);
+    if (delay_ms > 0)
+        env_timer_start(c->base.server->env, &c->muted, delay_ms * NS_PER_MS, on_turn);
+    return delay_ms > 0;
+}
+
 static bool step(struct kafka_connection *c, struct time_slice *time_slice)
 {
     if (!list_empty(&c->running) && first(&c->running)->responded) {
         kafka_request_send(first(&c->running));
         return true;
     }
-    if (!may_begin(c))
+    if (!may_begin(c) || awaits_quota(c, first(&c->waiting)))
         return false;
     if (!time_slice_admit(time_slice, c->base.server->env)) {
         mute_for(c, 0); /* Yield until the next loop iteration. */

@@ -27,7 +27,7 @@ static void respond_fetched(struct request *r, const struct fetch_call *call)
  * max_bytes. Returns 0 if it may be sent. Otherwise releases the records and returns the error. */
 static int check_excess(const struct request *r, struct fetch_call *call)
 {
-    size_t reserved_bytes = server_fetch_bytes(r->server, call->max_bytes);
+    size_t reserved_bytes = connection_fetch_bytes(r->connection, call->max_bytes);
     int status = call->partitions->size_bytes > reserved_bytes ? request_check_output(r) : 0;
     for (unsigned i = 0; status != 0 && i < call->chunk_count; i++)
         slice_unref(&call->chunks[i]);

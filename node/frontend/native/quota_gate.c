@@ -40,9 +40,17 @@ static void cancel_held(struct request *r)
     request_finish(r);
 }
 
+/* Blocks the gate while the budget is in debt, which other connections may have caused. */
+static bool may_pass(struct quota_gate *gate)
+{
+    if (!quota_gate_is_blocked(gate))
+        quota_gate_block(gate, session_turn_ms(&gate->connection->session, gate->kind));
+    return !quota_gate_is_blocked(gate);
+}
+
 void quota_gate_enter(struct quota_gate *gate, struct request *r, void (*start)(struct request *r))
 {
-    if (!quota_gate_is_blocked(gate)) {
+    if (may_pass(gate)) {
         start(r);
         return;
     }
@@ -57,12 +65,7 @@ void quota_gate_enter(struct quota_gate *gate, struct request *r, void (*start)(
 static void on_delay_over(struct env_timer *timer)
 {
     struct quota_gate *gate = container_of(timer, struct quota_gate, timer);
-    struct connection *c = gate->connection;
-    /* Do not extend the delay for a client that is disconnecting, or its connection would be closed as
-     * stalled. */
-    if (gate->is_partial_delay && !connection_is_leaving(c))
-        quota_gate_block(gate, session_charge(&c->session, gate->kind, 0));
-    while (!quota_gate_is_blocked(gate) && !list_empty(&gate->held)) {
+    while (may_pass(gate) && !list_empty(&gate->held)) {
         struct held_request *first = LIST_ITEM(list_first(&gate->held), struct held_request, node);
         list_remove(&first->node);
         struct held_request held = *first;
@@ -81,7 +84,6 @@ void quota_gate_block(struct quota_gate *gate, uint32_t delay_ms)
     if (quota_gate_is_blocked(gate) && until_ns <= gate->blocked_until_ns)
         return;
     gate->blocked_until_ns = until_ns;
-    gate->is_partial_delay = delay_ms == QUOTA_WAIT_MAX_MS;
     env_timer_start(gate->connection->server->env, &gate->timer, delay_ms * NS_PER_MS, on_delay_over);
 }
 

@@ -18,7 +18,6 @@ struct quota_gate {
     struct list held; /* Delayed requests, oldest first. */
     struct env_timer timer;
     uint64_t blocked_until_ns;
-    bool is_partial_delay; /* True if the quota returned its maximum delay, so more delay may remain. */
     void (*opened)(struct quota_gate *gate);
 };
 

@@ -35,8 +35,8 @@ static struct subscription *find(const struct native_connection *c, uint64_t id)
 static size_t window(const struct native_connection *c)
 {
     const struct server *server = c->base.server;
-    size_t bytes = server_is_full(server) ? min_size(server_fair_share(server), PUSH_SMALL_WINDOW_BYTES)
-                                          : PUSH_WINDOW_BYTES;
+    size_t bytes = connection_is_full(&c->base) ? min_size(server_fair_share(server), PUSH_SMALL_WINDOW_BYTES)
+                                                : PUSH_WINDOW_BYTES;
     return min_size(bytes, session_fetch_limit(&c->base.session));
 }
 
@@ -57,7 +57,7 @@ static void start_read(struct subscription *s)
 {
     s->reserved_bytes = min_size((size_t)s->credit_bytes, min_size(window(s->connection), PUSH_MAX_BYTES));
     s->connection->push_reserved += s->reserved_bytes;
-    if (read_queue_acquire(s->connection->base.server, &s->ticket, on_ticket))
+    if (read_queue_acquire(&s->connection->base, &s->ticket, on_ticket))
         cursor_read(s->cursor, s->reserved_bytes);
 }
 

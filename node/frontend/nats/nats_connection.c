@@ -86,7 +86,7 @@ static void detach(struct connection *base)
 static void on_ping_timer(struct env_timer *timer)
 {
     struct nats_connection *c = container_of(timer, struct nats_connection, ping);
-    if (c->waits != 0) /* The node is not reading the responses. */
+    if (c->waits != 0 || env_timer_running(&c->base.quota_timer)) /* The node is not reading the responses. */
         c->pings_pending = 0;
     if (c->pings_pending++ == NATS_PINGS_PENDING_MAX) {
         nats_connection_fail(c, NATS_FAILURE_STALE, "Stale Connection");
@@ -151,6 +151,14 @@ static void execute(struct nats_connection *c, const struct nats_operation *op)
     }
 }
 
+/* Returns true if the next operation is complete, and may be PUB or HPUB. */
+static bool publishes_next(struct connection *base)
+{
+    const char *frame = (const char *)frame_reader_peek(&base->input);
+    return frame != NULL && strchr("CSUcsu", frame[0]) == NULL && strncasecmp(frame, "PI", 2) != 0 &&
+           strncasecmp(frame, "PO", 2) != 0;
+}
+
 static int next_frame(struct connection *base)
 {
     struct nats_connection *c = nats_connection_of(base);
@@ -162,6 +170,8 @@ static int next_frame(struct connection *base)
         c->input_may_be_routed = false;
     else if (base->state == CONNECTION_OPEN && !nats_may_route(c))
         return 1;
+    if (publishes_next(base) && connection_awaits_quota(base))
+        return 0;
     int rv = frame_reader_next(&base->input, &data, &size);
     if (rv != 1)
         return rv;

@@ -78,10 +78,12 @@ static void on_close_slow(struct env_task *task)
 
 /* Fetches routinely fill the node's memory for clients. A subscriber that keeps reading is limited to its
  * fair share only when that memory is exceeded by half. */
-static size_t unsent_limit(const struct server *s, bool is_stalled)
+static size_t unsent_limit(const struct connection *c, bool is_stalled)
 {
+    const struct server *s = c->server;
     size_t half = s->config->clients_bytes / 2;
-    bool is_short = is_stalled ? server_is_full(s) : server_buffered_bytes(s) > 3 * half;
+    bool is_short =
+        is_stalled ? connection_is_full(c) : connection_is_full(c) && server_buffered_bytes(s) > 3 * half;
     size_t limit = is_short ? server_fair_share(s) : half;
     return limit < NATS_UNSENT_MAX_BYTES ? limit : NATS_UNSENT_MAX_BYTES;
 }
@@ -92,7 +94,7 @@ static bool admit_message(struct nats_connection *c)
 {
     const struct server *s = c->base.server;
     bool is_stalled = env_now_ms(s->env) >= c->base.output_progress_ms + STALLED_SUBSCRIBER_MS;
-    size_t limit = unsent_limit(s, is_stalled);
+    size_t limit = unsent_limit(&c->base, is_stalled);
     if (c->base.unsent_bytes > limit) {
         c->is_slow = true;
         env_defer(s->env, &c->close_slow, on_close_slow);

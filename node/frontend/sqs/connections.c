@@ -40,8 +40,10 @@ void sqs_connection_record_request(const struct http_request *request, const str
 {
     if (request->connection == NULL)
         return;
-    if (request->connection->state == NULL)
-        *request->connection = (struct http_connection){connection_create(request, session), on_closed};
+    if (request->connection->state == NULL) {
+        request->connection->state = connection_create(request, session);
+        request->connection->closed = on_closed;
+    }
     struct sqs_connection *c = request->connection->state;
     memcpy(c->session.user, session->user, sizeof(session->user));
     c->entry.bytes_in += request->body.size;
@@ -52,4 +54,10 @@ void sqs_connection_record_response(const struct http_request *request, size_t b
     struct sqs_connection *c = request->connection != NULL ? request->connection->state : NULL;
     if (c != NULL)
         c->entry.bytes_out += bytes;
+}
+
+bool sqs_connection_has_user(const struct http_request *request, const char *user)
+{
+    const struct sqs_connection *c = request->connection->state;
+    return c != NULL && strcmp(c->session.user, user) == 0;
 }

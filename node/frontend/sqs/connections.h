@@ -9,5 +9,7 @@
 /* Both have no effect if the request has no connection. They count the bytes of bodies. */
 void sqs_connection_record_request(const struct http_request *request, const struct session *session);
 void sqs_connection_record_response(const struct http_request *request, size_t bytes);
+/* Returns true if the connection's latest login was that of this user. */
+bool sqs_connection_has_user(const struct http_request *request, const char *user);
 
 #endif

@@ -8,6 +8,7 @@
 #include "node/frontend/sqs/names.h"
 #include "node/frontend/sqs/signature.h"
 #include "node/service/access/login.h"
+#include "node/service/pools.h"
 #include "proto/util/memory.h"
 #include <stdio.h>
 
@@ -28,7 +29,7 @@ struct sqs_request {
     struct sqs_error error; /* Its type is NULL unless the request has failed. */
     json_t *output;
     bool awaits_login, is_canceled, is_done;
-    bool is_receive; /* True if it counts against receives_max. */
+    struct fair_hold slot, receive;
 };
 
 /* ---- metrics ---- */
@@ -61,7 +62,7 @@ static struct sqs_counter *counter_of(struct sqs_server *server, const struct sq
 
 static double read_receives(void *data)
 {
-    return ((const struct sqs_server *)data)->receives;
+    return (double)service_pool(((const struct sqs_server *)data)->service, POOL_SQS_RECEIVES)->used;
 }
 
 /* ---- responses ---- */
@@ -163,21 +164,26 @@ static void add_request_id(struct env *env, struct http_response *response)
 
 /* ---- the steps of a request, from the last to the first ---- */
 
+/* Without access control, all clients are one user with a share, so that their long polls leave room for
+ * their sends. */
+static bool take_slot(struct sqs_request *r, enum pool_kind kind, struct fair_hold *hold)
+{
+    const struct session *session = &r->session;
+    bool is_admin = session->is_authenticated && session_is_admin(session);
+    return session_take_as(session, session->user, is_admin, kind, 1, hold);
+}
+
 /* Returns NULL if the action may run, and otherwise the reason. A response with messages cannot be dropped
  * without delaying them, so the memory for responses is checked beforehand. */
 static const char *admit(struct sqs_request *r)
 {
-    struct sqs_server *server = r->server;
     if (strcmp(r->action->name, "ReceiveMessage") != 0)
         return NULL;
-    if (server->receives_max != 0 && server->receives >= server->receives_max)
-        return "Too many long polls wait on this node. Use another node, or raise max-connections and the "
-               "limit of open files.";
-    if (r->response->max_body_bytes == 0)
-        return "Unread responses to other clients have used up the node's memory limit.";
-    r->is_receive = true;
-    server->receives++;
-    return NULL;
+    if (!take_slot(r, POOL_SQS_RECEIVES, &r->receive))
+        return "The user has its share of this node's long polls. Use another node, or raise max-connections "
+               "and the limit of open files.";
+    return r->response->max_body_bytes == 0 ? "Unread responses have used up the user's share of memory."
+                                            : NULL;
 }
 
 static void run_action(struct sqs_request *r)
@@ -229,11 +235,28 @@ static void parse_input(struct env_work *work)
     r->call.input = sqs_input_parse(&r->call.request->body, r->action->parameters, &r->error);
 }
 
+/* Returns false if the request exceeds a share of its user. The body now counts as that user's. */
+static bool take_shares(struct sqs_request *r)
+{
+    const struct http_request *request = r->call.request;
+    http_set_user(request, r->response, r->session.user, false);
+    if (request->connection != NULL && request->body.size > HTTP_SMALL_BODY_BYTES) {
+        fair_hold_close(&request->connection->body);
+        if (!session_take(&r->session, POOL_HTTP_BODY_BYTES, request->body.size, &request->connection->body))
+            return false;
+    }
+    return take_slot(r, POOL_SQS_REQUESTS, &r->slot);
+}
+
 /* The body is parsed only after the login. */
 static void on_logged_in(struct sqs_request *r, int status)
 {
     if (status != 0)
         fail_with_status(r, status, NULL);
+    else if (r->call.request->body_status != 0) /* Only a certificate can have logged in without the body. */
+        fail_with_status(r, ERR_NOT_READY, NULL);
+    else if (!take_shares(r))
+        fail_with_status(r, ERR_OVERLOADED, "The user has its share of this node's requests in progress.");
     else
         run_conversion(r, r->call.request->body.size, parse_input, on_parsed);
 }
@@ -242,6 +265,12 @@ static void on_login_step(struct login *login, const struct login_result *result
 {
     struct sqs_request *r = container_of(login, struct sqs_request, login);
     r->awaits_login = false;
+    fair_hold_close(&r->slot);
+    if (r->call.request->body_status != 0 && r->claim.fault == SIGV4_MISMATCH) {
+        fail_with_status(r, ERR_NOT_READY,
+                         "The node has only just received the access key. Retry the request.");
+        return;
+    }
     if (result->status != ERR_AUTHENTICATION_FAILED) {
         on_logged_in(r, result->status);
         return;
@@ -250,21 +279,38 @@ static void on_login_step(struct login *login, const struct login_result *result
     sqs_fail(&r->call, &r->error);
 }
 
-static void on_signature_read(struct env_work *work)
+static int set_channel(struct login *login, const struct http_request *request)
 {
-    struct sqs_request *r = container_of(work, struct sqs_request, work);
-    const struct http_request *request = r->call.request;
     struct login_channel channel = {.is_encrypted = request->is_encrypted,
                                     .is_loopback = request->is_loopback,
                                     .is_per_request = true,
                                     .certificate_expiry_ms = request->certificate_expiry_ms};
     snprintf(channel.certificate_name, sizeof(channel.certificate_name), "%s", request->certificate_name);
-    int rv = login_set_channel(&r->login, &channel);
+    return login_set_channel(login, &channel);
+}
+
+/* A login that waits, usually to fail, occupies a connection too. All of them count as one user. Returns
+ * false after closing the login if that exceeds its share. */
+static bool take_login_slot(struct sqs_request *r)
+{
+    r->awaits_login = session_take_as(&r->session, SESSION_ANONYMOUS, false, POOL_SQS_REQUESTS, 1, &r->slot);
+    if (!r->awaits_login)
+        login_close(&r->login);
+    return r->awaits_login;
+}
+
+static void on_signature_read(struct env_work *work)
+{
+    struct sqs_request *r = container_of(work, struct sqs_request, work);
+    int rv = set_channel(&r->login, r->call.request);
     if (rv == 0)
         login_with_signature(&r->login, &r->claim);
     r->awaits_login = r->login.state == LOGIN_CHECKING;
     if (!r->awaits_login)
         on_logged_in(r, rv != 0 ? rv : login_admit(&r->login));
+    else if (!take_login_slot(r))
+        fail_with_status(r, ERR_OVERLOADED,
+                         "Too many requests with unknown or wrong credentials are in progress.");
 }
 
 static void read_signature(struct env_work *work)
@@ -293,9 +339,12 @@ static bool check_headers(struct sqs_request *r, const char *target)
     if (request->body_status == ERR_TOO_LARGE)
         return sqs_error_set(&r->error, "InvalidParameterValue",
                              "The request is too large. Its messages may have 1048576 bytes in total.");
-    if (request->body_status != 0)
-        return sqs_error_from_status(&r->error, request->body_status,
-                                     "Other requests have used up the node's memory limit.");
+    if (request->body_status == ERR_OVERLOADED)
+        return sqs_error_from_status(&r->error, ERR_OVERLOADED,
+                                     "Too many uploads of this client are in progress.");
+    /* After ERR_LOGIN_REQUIRED, the login finds the exact fault without the body. */
+    if (request->body_status != 0 && request->body_status != ERR_LOGIN_REQUIRED)
+        return sqs_error_from_status(&r->error, request->body_status, NULL);
     return true;
 }
 
@@ -349,13 +398,59 @@ static void request_finish(struct sqs_request *r)
 {
     counter_of(r->server, r->action, r->error.type)->count++;
     sqs_connection_record_response(r->call.request, r->response->body.size);
-    r->server->receives -= r->is_receive;
+    fair_hold_close(&r->slot);
+    fair_hold_close(&r->receive);
     r->response->state = NULL;
     r->response->cancel = NULL;
     login_close(&r->login);
     json_decref(r->call.input);
     free(r->call.state);
     free(r);
+}
+
+/* ---- bodies ---- */
+
+/* The signature covers the body, so only the id of the access key can be checked before. The id is no secret.
+ * Unless the connection has proven that user already, the body therefore waits in a pool of its own, where it
+ * competes only with the same claim from the same address. Returns 0 or the reason to discard it. */
+static int take_body(struct login *login, const struct session *session, const struct http_request *request)
+{
+    struct fair_hold *hold = &request->connection->body;
+    struct sigv4_claim claim;
+    const char *user = NULL;
+    if (login_is_required(login)) {
+        sqs_signature_read(request, &claim);
+        user = login_claimed_user(session->service, &claim);
+        if (user == NULL)
+            return ERR_LOGIN_REQUIRED;
+    }
+    char host[SESSION_PEER_SIZE], claimant[USER_NAME_MAX + 1 + SESSION_PEER_SIZE];
+    size_t size = request->announced_bytes;
+    if (user == NULL)
+        return session_take(session, POOL_HTTP_BODY_BYTES, size, hold) ? 0 : ERR_OVERLOADED;
+    if (sqs_connection_has_user(request, user))
+        return session_take_as(session, user, false, POOL_HTTP_BODY_BYTES, size, hold) ? 0 : ERR_OVERLOADED;
+    session_peer_host(session, host);
+    snprintf(claimant, sizeof(claimant), "%s@%s", user, host);
+    return session_take_as(session, claimant, false, POOL_SQS_UNVERIFIED_BYTES, size, hold) ? 0
+                                                                                            : ERR_OVERLOADED;
+}
+
+bool sqs_server_admit_body(void *data, const struct http_request *request, struct http_response *response)
+{
+    static const struct login_callbacks no_callbacks; /* The login is closed before any could run. */
+    const struct sqs_server *server = data;
+    struct session session;
+    struct login login;
+    response->body_verdict = ERR_SHUTTING_DOWN;
+    if (server->service == NULL || server->service->draining)
+        return true;
+    session_init(&session, server->service, request->listener, request->peer);
+    login_init(&login, &session, &no_callbacks);
+    int rv = set_channel(&login, request);
+    response->body_verdict = rv != 0 ? rv : take_body(&login, &session, request);
+    login_close(&login);
+    return true;
 }
 
 /* ---- the server ---- */
@@ -390,7 +485,7 @@ bool sqs_server_handle(void *data, const struct http_request *request, struct ht
 void sqs_server_start(struct sqs_server *server, struct service *service)
 {
     server->service = service;
-    if (server->receives_max == 0)
+    if (!server->has_listener)
         return;
     for (const struct sqs_action *const *action = sqs_actions; *action != NULL; action++)
         (void)counter_of(server, *action, NULL);
@@ -401,7 +496,7 @@ void sqs_server_start(struct sqs_server *server, struct service *service)
 
 void sqs_server_stop(struct sqs_server *server)
 {
-    if (server->service != NULL && server->receives_max != 0)
+    if (server->service != NULL && server->has_listener)
         metrics_remove(&server->receives_metric);
     while (server->counters != NULL) {
         struct sqs_counter *counter = server->counters;

@@ -14,12 +14,9 @@ enum { SQS_REQUEST_MAX_BYTES = 6 * 1024 * 1024 + 64 * 1024 };
 
 /* A zeroed server is stopped, and responds with ServiceUnavailable. */
 struct sqs_server {
-    /* Set before sqs_server_start. Limit on the ReceiveMessage requests in progress, or 0 if there is no
-     * listener. Long polls would otherwise take the connections of the senders that they wait for. */
-    unsigned receives_max;
+    bool has_listener; /* Set before sqs_server_start. */
 
     /* Private. */
-    unsigned receives;
     struct metric receives_metric;
     struct service *service;
     struct sqs_counter *counters; /* A hash table, by action and result. */
@@ -28,6 +25,8 @@ struct sqs_server {
 void sqs_server_start(struct sqs_server *server, struct service *service);
 /* No request may be in progress. Has no effect on a stopped server. */
 void sqs_server_stop(struct sqs_server *server);
+/* Implements http_options.admit_body for the server in `data`. */
+bool sqs_server_admit_body(void *data, const struct http_request *request, struct http_response *response);
 /* Implements http_options.handler for the server in `data`. */
 bool sqs_server_handle(void *data, const struct http_request *request, struct http_response *response);
 

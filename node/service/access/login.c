@@ -229,6 +229,11 @@ void login_step(struct login *l, struct sasl_text token)
     env_timer_start(x->service->env, &x->timer, LOGIN_READY_WAIT_MS * NS_PER_MS, on_ready_timeout);
 }
 
+bool login_is_proven(const struct login *l)
+{
+    return l->exchange != NULL && l->exchange->is_proven;
+}
+
 /* A new password does not end a session, so that passwords can be rotated without downtime (decision 45). */
 static void on_access_changed(struct access_observer *observer)
 {
@@ -297,6 +302,13 @@ int login_begin(struct login *l, struct sasl_text name)
         return reject_begin(l, mechanism, ERR_PROTOCOL, "a re-authentication must not change the method");
     open_exchange(l, mechanism);
     return 0;
+}
+
+const char *login_claimed_user(const struct service *s, const struct sigv4_claim *claim)
+{
+    const struct user_key *found =
+        access_is_ready(s) ? metadata_access_key(cluster_metadata(s->cluster), claim->key_id) : NULL;
+    return found != NULL ? found->user->name : NULL;
 }
 
 void login_with_signature(struct login *l, struct sigv4_claim *claim)

@@ -33,8 +33,8 @@ struct login_channel {
     bool is_encrypted;
     bool is_loopback;
     /* If true, a login that repeats a recent one needs no password hash and is not audited. The frontend must
-     * limit the pending logins and never abandon one, or a client could guess passwords without waiting for
-     * the failures. */
+     * limit the pending logins, and close the connection if it abandons one. A client could otherwise guess
+     * passwords without waiting for the failures. */
     bool is_per_request;
     /* When the client's verified certificate expires, in milliseconds since the epoch; 0 if there is none. */
     int64_t certificate_expiry_ms;
@@ -108,7 +108,15 @@ int login_begin(struct login *l, struct sasl_text mechanism);
  * later, never from inside this call. */
 void login_step(struct login *l, struct sasl_text token);
 
+/* Returns true if the step in progress has accepted the credentials already, so that its result follows at
+ * once.
+ */
+bool login_is_proven(const struct login *l);
+
 struct sigv4_claim;
+/* Returns the user whose access key the claim names, or NULL if this node does not know the key. It proves
+ * nothing, because the signature covers the body. */
+const char *login_claimed_user(const struct service *s, const struct sigv4_claim *claim);
 /* Logs in with the signature of one request (security/sigv4.h), instead of login_begin and login_step.
  * Requires a new login and access control. If the state is then LOGIN_CHECKING, `step_done` runs later, and
  * `claim` must stay valid until then. Otherwise the session is usable. It ends when its key is deleted.

@@ -153,6 +153,12 @@ bool cursor_is_readable(const struct cursor *c)
            (offset < readable_end(c, c->partition) || offset > partition_end_offset(c->partition));
 }
 
+static void drop_records(struct fetch_req *fetch)
+{
+    for (unsigned i = 0; i < fetch->read.n; i++)
+        slice_unref(&fetch->read.slices[i]);
+}
+
 static void on_read(struct fetch_req *fetch, int status)
 {
     struct cursor *c = container_of(fetch, struct cursor, fetch);
@@ -164,8 +170,7 @@ static void on_read(struct fetch_req *fetch, int status)
     /* The observer may be notified later than the ACLs change, so check before every delivery. */
     int denial = status == 0 ? check_access(c) : 0;
     if (denial != 0) {
-        for (unsigned i = 0; i < fetch->read.n; i++)
-            slice_unref(&fetch->read.slices[i]);
+        drop_records(fetch);
         fail(c, denial);
         return;
     }
@@ -173,6 +178,12 @@ static void on_read(struct fetch_req *fetch, int status)
     c->position.log_start_offset = fetch->start_offset;
     if (status != 0) {
         fail(c, status);
+        return;
+    }
+    if (fetch->read.size > 0 && session_is_overdrawn(c->call.session)) {
+        drop_records(fetch);
+        c->callbacks->read(
+            c->data, &(struct cursor_records){.throttle_ms = session_turn_ms(c->call.session, QUOTA_FETCH)});
         return;
     }
     c->position.next_offset = fetch->read.next_offset;

@@ -40,7 +40,10 @@ static void complete(struct fetch_op *f)
         access_remove_observer(&f->observer);
     if (canceled)
         fetch_drop_chunks(f);
-    call->throttle_ms = canceled ? 0 : session_charge(f->session, QUOTA_FETCH, f->size_bytes);
+    call->throttle_ms = canceled ? 0
+                        : f->is_withheld && f->size_bytes == 0
+                            ? session_turn_ms(f->session, QUOTA_FETCH)
+                            : session_charge(f->session, QUOTA_FETCH, f->size_bytes);
     call->chunk_count = f->chunk_count;
     struct slice *chunks = call->chunks = fetch_take_chunks(f);
     call->op = NULL;
@@ -158,7 +161,12 @@ void fetch_pass_done(struct fetch_op *f)
     if (f->memory != FETCH_MEMORY_NONE)
         f->call->limits->release_memory(f->call->data);
     f->memory = FETCH_MEMORY_NONE;
-    bool is_enough = f->failed || f->full || f->size_bytes >= f->min_bytes;
+    if (f->session != NULL && f->size_bytes > 0 && session_is_overdrawn(f->session)) {
+        fetch_drop_chunks(f); /* Another fetch was faster. The next pass withholds the records. */
+        schedule_pass(f);
+        return;
+    }
+    bool is_enough = f->failed || f->full || f->is_withheld || f->size_bytes >= f->min_bytes;
     if (is_enough || f->expired || f->service->draining || !f->call->limits->may_wait(f->call->data))
         complete(f);
     else

@@ -64,7 +64,8 @@ struct fetch_limits {
     /* Releases the memory, or ends the wait for it. */
     void (*release_memory)(void *data);
 };
-/* For a caller that limits the number and the size of its fetches. */
+/* For a caller that limits the number and the size of its fetches. It has no connection to delay, so while
+ * its quota is overdrawn, a partition with records fails with ERR_OVERLOADED instead of returning none. */
 extern const struct fetch_limits fetch_no_limits;
 
 struct fetch_op;

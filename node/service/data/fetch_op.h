@@ -35,6 +35,7 @@ struct fetch_op {
     enum fetch_memory memory;
     bool expired;
     bool has_waited;
+    bool is_withheld;                /* The pass has skipped records because of the quota. */
     struct access_observer observer; /* Added when `has_waited` is set. */
     struct env_timer deadline;
     struct env_timer delayed_pass;

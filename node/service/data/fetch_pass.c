@@ -181,6 +181,17 @@ static bool exceeds_caller_limits(const struct fetch_item *item, size_t size)
     return size > item_capacity(item) || f->size_bytes + f->reserved_bytes + size > f->call->max_bytes;
 }
 
+static bool is_withheld(struct fetch_item *item)
+{
+    struct fetch_op *f = item->fetch;
+    if (f->size_bytes > 0 || !(f->is_withheld || session_is_overdrawn(f->session)))
+        return false;
+    f->is_withheld = true;
+    if (f->call->limits == &fetch_no_limits)
+        fail_item(item, ERR_OVERLOADED);
+    return true;
+}
+
 static bool acquire_memory(struct fetch_op *f)
 {
     if (f->memory == FETCH_MEMORY_NONE)
@@ -234,7 +245,7 @@ static bool read_item(struct fetch_item *item, int64_t offset, size_t batch_byte
     if (status != 0)
         fail_item(item, status);
     if (status != 0 || item->partition->status != 0 || redirect(item, partition, offset) ||
-        has_nothing_to_read(item, partition, offset) || !acquire_memory(f))
+        has_nothing_to_read(item, partition, offset) || is_withheld(item) || !acquire_memory(f))
         return true;
     if (exceeds_caller_limits(item, batch_bytes)) {
         f->full = true;
@@ -322,6 +333,7 @@ static void continue_pass(struct fetch_op *f)
 void fetch_pass_start(struct fetch_op *f)
 {
     f->failed = false;
+    f->is_withheld = false;
     f->full = false;
     f->discarded_bytes = 0;
     f->next_item = 0;

@@ -4,6 +4,7 @@
 
 #include "node/service/data/query_execution.h"
 #include "node/service/metadata_view.h"
+#include "node/service/pools.h"
 #include "node/service/relay.h"
 #include "node/service/router.h"
 #include "proto/error.h"
@@ -19,7 +20,7 @@ enum {
 
 struct partition_queries {
     struct list pending, served;
-    size_t pending_count, execution_count;
+    size_t execution_count;
     struct relay_server relay;
 };
 
@@ -35,6 +36,7 @@ struct pending_query {
     struct env_timer retry, deadline;
     int deadline_status;
     struct query_execution *execution; /* Not NULL while this node runs the query. */
+    struct fair_hold slot;
     bool is_relayed;
 };
 
@@ -70,7 +72,7 @@ void partition_query_cancel(struct partition_query *query)
         s->partition_queries->execution_count--;
     }
     list_remove(&p->node);
-    s->partition_queries->pending_count--;
+    fair_hold_close(&p->slot);
     query->pending = NULL;
     p->query = NULL;
     free(p->topic);
@@ -207,10 +209,12 @@ static void start(const struct session *session, struct partition_query *query,
                   partition_query_cb cb)
 {
     struct service *s = session->service;
-    bool is_admitted = s->partition_queries->pending_count++ < PARTITION_QUERIES_MAX;
+    struct fair_hold slot = {0};
+    bool is_admitted = session_take(session, POOL_PARTITION_QUERIES, 1, &slot);
     struct pending_query *p = query->pending = memory_alloc(sizeof *p);
     *p = (struct pending_query){.query = query,
                                 .cb = cb,
+                                .slot = slot,
                                 .session = session,
                                 .topic = memory_strdup(query->topic),
                                 .operation = operation,

@@ -4,15 +4,15 @@
  *
  * The callback runs exactly once unless the query is canceled, and never from inside a call to this module.
  * Any query can fail with ERR_TOPIC_DENIED, ERR_UNKNOWN_TOPIC, ERR_UNKNOWN_PARTITION, ERR_SHUTTING_DOWN,
- * ERR_OVERLOADED if the node has PARTITION_QUERIES_MAX
- * pending, and ERR_TIMED_OUT after PARTITION_QUERY_TIMEOUT_MS. */
+ * ERR_OVERLOADED above the user's share of the pending ones, and ERR_TIMED_OUT after
+ * PARTITION_QUERY_TIMEOUT_MS. */
 #ifndef SERVICE_DATA_PARTITION_QUERY_H
 #define SERVICE_DATA_PARTITION_QUERY_H
 
 #include "node/service/service.h"
 #include "proto/batch.h"
 
-enum { PARTITION_QUERY_TIMEOUT_MS = 10000, PARTITION_QUERIES_MAX = 4096 };
+enum { PARTITION_QUERY_TIMEOUT_MS = 10000 };
 
 struct partition_summary {
     int64_t start_offset;

@@ -98,6 +98,9 @@ uint64_t publisher_send(struct publisher *p, const struct publication *publicati
 /* Returns true while the frontend must stop reading from its client, because the publisher or the node has
  * too many bytes in flight, or because of a quota. publisher_send still accepts messages. */
 bool publisher_is_full(const struct publisher *p);
+/* Returns true unless the publisher is full. It becomes full here if other publishers have used up its quota.
+ */
+bool publisher_may_send(struct publisher *p);
 /* Returns the number of messages that have not been reported yet. */
 uint64_t publisher_pending(const struct publisher *p);
 

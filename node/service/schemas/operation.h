@@ -8,6 +8,7 @@
 
 #include "node/cluster/schema_changes.h"
 #include "node/service/admin/admin.h"
+#include "node/service/pools.h"
 #include "node/service/schemas/compiler.h"
 #include "node/service/schemas/registry.h"
 #include "proto/arena.h"
@@ -47,6 +48,7 @@ struct schema_op {
     void *data;
     uint64_t deadline_ns;
     bool has_proposed;
+    struct fair_hold hold; /* Open once the operation has had to wait. */
     schema_step *next, *job_step;
     int job_status;
     struct list node;

@@ -8,15 +8,20 @@
 #include "node/service/metadata_view.h"
 #include "node/service/schemas/operation.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include "proto/util/units.h"
 #include <jansson.h>
 #include <stdlib.h>
 
-enum { OPERATIONS_MAX = 1024, SUBMITTED_BYTES_MAX = 32 << 20, TIMEOUT_MS = 30 * 1000 };
+enum {
+    OPERATION_MIN_BYTES =
+        32 * 1024, /* An operation counts at least this much, which limits their number too. */
+    TIMEOUT_MS = 30 * 1000,
+};
 
 struct registry {
     struct service *service;
-    size_t operations, submitted_bytes;
+    size_t operations;
     struct list turns; /* The first operation has the turn, and the others wait for it. */
     bool is_stopping;
     void (*stopped)(void *data);
@@ -58,9 +63,11 @@ static const struct kind {
 static void conclude(struct schema_op *op, int status);
 
 /* The limits apply where an operation begins to wait, so waiting ones cannot exclude local reads. */
-static bool is_overloaded(const struct registry *r)
+static bool is_overloaded(struct schema_op *op)
 {
-    return r->operations > OPERATIONS_MAX || r->submitted_bytes > SUBMITTED_BYTES_MAX;
+    return op->hold.account == NULL &&
+           !session_take(&op->session, POOL_SCHEMA_BYTES,
+                         max_u64(op->request.schema.size, OPERATION_MIN_BYTES), &op->hold);
 }
 
 static void run(struct schema_op *op, schema_step *step)
@@ -108,7 +115,7 @@ static void end_turn(struct schema_op *op)
 
 int schema_op_await_turn(struct schema_op *op, schema_step *next)
 {
-    if (!op->has_caught_up && is_overloaded(op->registry))
+    if (!op->has_caught_up && is_overloaded(op))
         return ERR_OVERLOADED;
     op->next = next;
     list_push(&op->registry->turns, &op->node);
@@ -187,7 +194,7 @@ static void on_caught_up(struct admin_req *req, int status)
 
 static int catch_up(struct schema_op *op)
 {
-    if (is_overloaded(op->registry))
+    if (is_overloaded(op))
         return ERR_OVERLOADED;
     op->catch_up.data = op;
     admin_catch_up(&op->session, &op->catch_up, on_caught_up);
@@ -256,7 +263,7 @@ static void finish(struct schema_op *op, int status)
     op->registry->incompatible += status == ERR_INCOMPATIBLE_SCHEMA;
     op->cb(op->data, &a->result);
     op->registry->operations--;
-    op->registry->submitted_bytes -= op->request.schema.size;
+    fair_hold_close(&op->hold);
     reset_attempt(op);
     free(op);
 }
@@ -321,7 +328,6 @@ void registry_submit(const struct session *session, const struct registry_reques
                              .next = admit};
     arena_init(&op->attempt.arena, SIZE_MAX);
     s->registry->operations++;
-    s->registry->submitted_bytes += request->schema.size;
     env_defer(s->env, &op->task, on_task);
 }
 

@@ -23,14 +23,14 @@ static struct share_partition *find_partition(const struct share_session *s, con
 static struct share_partition *ensure_partition(struct share_session *s, const struct partition_id *id)
 {
     struct share_partition *p = find_partition(s, id);
+    struct fair_hold slot = {0};
     if (p != NULL || HASH_COUNT(s->by_id) == SHARE_PARTITIONS_PER_SESSION ||
-        s->all->partition_count == SHARE_PARTITIONS_MAX)
+        !session_take(&s->client, POOL_SHARE_PARTITIONS, 1, &slot))
         return p;
     p = memory_alloc(sizeof *p);
-    *p = (struct share_partition){.id = *id, .access.operation = ACL_READ};
+    *p = (struct share_partition){.id = *id, .slot = slot, .access.operation = ACL_READ};
     HASH_ADD(hh, s->by_id, id, PARTITION_KEY_SIZE, p);
     list_push(&s->partitions, &p->node);
-    s->all->partition_count++;
     return p;
 }
 
@@ -40,7 +40,7 @@ static void remove_partition(struct share_session *s, struct share_partition *p)
         share_reader_close(p->reader, true);
     HASH_DEL(s->by_id, p);
     list_remove(&p->node);
-    s->all->partition_count--;
+    fair_hold_close(&p->slot);
     free(p);
 }
 
@@ -128,14 +128,16 @@ static struct share_session *create_session(struct share_sessions *all, const st
 struct share_session *share_session_open(struct share_sessions *all, const struct share_call *call)
 {
     struct share_session *s = share_session_find(all, call);
+    struct fair_hold slot = {0};
     unsigned others = 0;
     LIST_FOR_EACH (node, call->owner)
         others += LIST_ITEM(node, struct share_session, owner_node) != s;
     if (others == SHARE_SESSIONS_PER_CONNECTION ||
-        (s == NULL && HASH_COUNT(all->by_key) == SHARE_SESSIONS_MAX))
+        (s == NULL && !session_take(call->client, POOL_SHARE_SESSIONS, 1, &slot)))
         return NULL;
     if (s == NULL) {
         s = create_session(all, call);
+        s->slot = slot;
         s->created_ns = env_now_ns(call->client->service->env);
     }
     s->client = *call->client;
@@ -153,6 +155,7 @@ void share_session_destroy(struct share_session *s)
         remove_partition(s, s->by_id);
     list_remove(&s->owner_node);
     HASH_DEL(s->all->by_key, s);
+    fair_hold_close(&s->slot);
     free(s);
 }
 

@@ -4,12 +4,14 @@
 #define SERVICE_SHARE_SHARE_SESSION_H
 
 #include "node/base/hash.h"
+#include "node/service/pools.h"
 #include "node/service/share/share_reader.h"
 
 struct share_partition {
     struct partition_id id;
     UT_hash_handle hh;
     struct list node;
+    struct fair_hold slot;
     bool is_fetched;             /* A forgotten partition stays while the member holds records of it. */
     struct share_reader *reader; /* May be NULL. */
 
@@ -25,6 +27,7 @@ struct share_session {
     UT_hash_handle hh;
     struct list owner_node;
     struct session client; /* A copy, because a session can pass to another connection. */
+    struct fair_hold slot;
     int32_t next_epoch;
     uint64_t created_ns;
     struct share_partition *by_id;
@@ -35,7 +38,6 @@ struct share_session {
 
 struct share_sessions {
     struct share_session *by_key;
-    size_t partition_count;
     uint64_t fetched_records, failed_acks, rejected_calls;
     struct metric count_metric, fetched_metric, failed_metric, rejected_metric;
 };

@@ -24,7 +24,7 @@ static unsigned move_key(struct interest_key *key, char *text)
     return (unsigned)(at - text);
 }
 
-static size_t cost(const struct interest *interest)
+size_t interest_cost(const struct interest *interest)
 {
     return sizeof *interest + interest->hh.keylen + subject_trie_cost(interest->key.pattern);
 }
@@ -45,7 +45,7 @@ struct interest *interest_obtain(struct interest_set *set, const struct interest
     list_init(&interest->subscriptions);
     HASH_ADD_KEYPTR(hh, set->table, interest->text, size, interest);
     subject_trie_add(set->trie, key->pattern, &interest->entry);
-    set->bytes += cost(interest);
+    set->bytes += interest_cost(interest);
     return interest;
 }
 
@@ -54,7 +54,7 @@ void interest_remove(struct interest *interest)
     struct interest_set *set = interest->set;
     if (set->reservations != NULL && interest->key.user[0] != '\0')
         inbox_reserve(set->reservations, interest->key.pattern, interest->key.user);
-    set->bytes -= cost(interest);
+    set->bytes -= interest_cost(interest);
     subject_trie_remove(set->trie, &interest->entry);
     HASH_DEL(set->table, interest);
     free(interest);

@@ -39,6 +39,8 @@ struct interest_set {
 bool interest_key_is_valid(const struct interest_key *key);
 /* Finds the interest with a valid key, or adds it with a count of 0. Returns NULL if the set is full. */
 struct interest *interest_obtain(struct interest_set *set, const struct interest_key *key);
+/* Returns the memory that the interest counts against its set. */
+size_t interest_cost(const struct interest *interest);
 /* Reserves the interest's inbox, if it has one, for its reader. */
 void interest_remove(struct interest *interest);
 void interest_set_clear(struct interest_set *set);

@@ -5,6 +5,7 @@
 #include "node/env/env.h"
 #include "node/env/sabotage.h"
 #include "node/service/access/authorize.h"
+#include "node/service/pools.h"
 #include "node/service/subjects/overlaps.h"
 #include "node/service/subjects/subject_access.h"
 #include "node/service/subjects/subject_links.h"
@@ -18,6 +19,7 @@ struct subject_subscription {
     struct list node;      /* Link in interest.subscriptions. */
     struct list selection; /* Link in route.receivers. */
     struct interest *interest;
+    struct fair_hold hold;
     const struct session *session;
     struct overlap_claim claim;
     bool skips_own_session;
@@ -78,6 +80,15 @@ int subject_subscribe(const struct session *session, const struct subject_subscr
                                            .skips_own_session = options->skips_own_session,
                                            .data = options->data,
                                            .deliver = options->deliver};
+    /* With users, each subscription pays for its whole interest, which any one of them keeps alive. */
+    size_t cost = key.user[0] != '\0' ? interest_cost(interest) : 0;
+    if (!session_take(session, POOL_SUBSCRIPTION_BYTES, cost, &added->hold)) {
+        if (interest->count == 0)
+            interest_remove(interest);
+        overlaps_remove(&subjects->overlaps, &added->claim);
+        free(added);
+        return ERR_OVERLOADED;
+    }
     list_init(&added->selection);
     list_push(&interest->subscriptions, &added->node);
     subjects->subscriptions++;
@@ -94,6 +105,7 @@ void subject_unsubscribe(struct subject_subscription *subscription)
     list_remove(&subscription->node);
     list_remove(&subscription->selection);
     overlaps_remove(&subjects->overlaps, &subscription->claim);
+    fair_hold_close(&subscription->hold);
     free(subscription);
     subjects->subscriptions--;
     if (--interest->count == 0 || is_in_group(interest))

@@ -4,6 +4,7 @@
 #include "node/env/sabotage.h"
 #include "node/service/access/access.h"
 #include "node/service/metadata_view.h"
+#include "node/service/pools.h"
 #include "node/service/trace/indexer.h"
 #include "node/service/trace/node_search.h"
 #include "node/service/trace/timeline.h"
@@ -14,7 +15,6 @@
 #include <stdlib.h>
 
 enum {
-    TRACES_MAX = 4,
     /* The shares of the timeout. A node stops before its request times out, to return what it has found. */
     MESSAGES_PERCENT = 70,
     GROUPS_PERCENT = 10,
@@ -34,6 +34,7 @@ struct part {
 struct trace {
     struct list node; /* Link in tracer.traces. */
     struct session session;
+    struct fair_hold slot;
     Flotilla__Trace__PeerRequest request; /* It has partitions in the second step. */
     uint32_t timeout_ms;
     uint64_t started_ns;
@@ -175,7 +176,7 @@ static void finish(struct trace *t)
     session_charge(&t->session, QUOTA_FETCH, protobuf_c_message_get_packed_size(&result.base));
     histogram_record(&s->tracer->durations_ns, env_now_ns(s->env) - t->started_ns);
     s->tracer->incomplete += result.n_problems > 0;
-    s->tracer->trace_count--;
+    fair_hold_close(&t->slot);
     list_remove(&t->node);
     t->is_canceled = true; /* A response can close its connection, which cancels the trace. */
     t->cb(t->data, &result);
@@ -211,12 +212,14 @@ int trace_start(const struct session *session, const Flotilla__Trace__Request *r
         return ERR_SHUTTING_DOWN;
     if (!view_is_loaded(s) || !access_is_ready(s))
         return ERR_LEADER_NOT_AVAILABLE;
-    if (s->tracer->trace_count == TRACES_MAX || session_charge(session, QUOTA_FETCH, 0) > 0)
+    struct fair_hold slot = {0};
+    if (session_charge(session, QUOTA_FETCH, 0) > 0 || !session_take(session, POOL_TRACES, 1, &slot))
         return ERR_OVERLOADED;
 
     uint32_t timeout_ms = request->timeout_ms > 0 ? request->timeout_ms : TRACE_TIMEOUT_DEFAULT_MS;
     struct trace *t = *trace = memory_alloc(sizeof(*t));
     *t = (struct trace){.session = *session,
+                        .slot = slot,
                         .request = FLOTILLA__TRACE__PEER_REQUEST__INIT,
                         .timeout_ms = timeout_ms < TRACE_TIMEOUT_MAX_MS ? timeout_ms : TRACE_TIMEOUT_MAX_MS,
                         .started_ns = env_now_ns(s->env),
@@ -227,7 +230,6 @@ int trace_start(const struct session *session, const Flotilla__Trace__Request *r
     t->request.id.data = findings_copy(&t->findings, request->id.data, request->id.len);
     list_init(&t->parts);
     list_push(&s->tracer->traces, &t->node);
-    s->tracer->trace_count++;
     metadata_each_stored_topic(view_metadata(s), assign_topic, t);
     metadata_each_queue(view_metadata(s), assign_transient_queue, t);
     send_parts(t, MESSAGES_PERCENT);

@@ -9,7 +9,7 @@ struct tracer {
     struct relay_server relay;
     struct list traces;   /* Those of this node's clients. */
     struct list searches; /* This node's shares of any node's traces. */
-    unsigned trace_count, search_count;
+    unsigned search_count;
 
     uint64_t incomplete, read_bytes;
     struct histogram durations_ns;

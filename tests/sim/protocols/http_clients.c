@@ -64,7 +64,6 @@ static struct call *call(struct http_client *c, const char *method, const char *
                        .node = c->node,
                        .incarnation = c->node->incarnation,
                        .cb = cb};
-    c->node->node->endpoints.api.requests_max = CLIENTS * BATCH; /* It is 0 without a listener. */
     snprintf(k->request.path, sizeof k->request.path, "%s", path);
     size_t size = body != NULL ? json_dumpb(body, NULL, 0, JSON_COMPACT) : 0;
     if (size > 0)

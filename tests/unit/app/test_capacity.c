@@ -119,7 +119,7 @@ static void test_descriptor_budget_never_exceeds_open_file_limit(void **state)
         assert_true(budget_total(&b) + limit / ENV_REMOVAL_FILES_PART + 2 * CONFIG_PEERS_MAX + FIXED_FILES <=
                     limit);
         assert_true(b.http_connections >= 2 && b.admin_connections >= 1 && b.client_connections >= 16);
-        assert_true(b.segment_files >= b.client_connections * 2 / 3);
+        assert_true(b.segment_files + b.http_connections >= b.client_connections * 2 / 3);
     }
 }
 

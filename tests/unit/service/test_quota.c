@@ -343,6 +343,70 @@ static void test_shutdown_succeeds_when_throttled_client_has_sent_invalid_reques
     kafka_client_close(&c);
 }
 
+/* Each request takes three times the longest single delay to pay for. */
+enum { LARGE_RATE = 10 * 1024, LARGE_BYTES = 30 * LARGE_RATE, LARGE_MS = 30 * 1000, CLIENTS = 4 };
+
+static void set_large_quotas(struct node_config *config)
+{
+    config->quota_produce_bytes_per_s = config->quota_fetch_bytes_per_s = LARGE_RATE;
+}
+
+static int setup_large(void **state)
+{
+    *state = &cluster;
+    local_nodes_open_simulated(&cluster, SEED, 1, set_large_quotas);
+    return 0;
+}
+
+static void test_produce_quota_holds_for_large_requests_on_many_connections(void **state)
+{
+    (void)state;
+    struct kafka_client c[CLIENTS];
+    for (unsigned i = 0; i < CLIENTS; i++)
+        open_client(&c[i]);
+    kafka_client_ensure_topic(&c[0], topic_name);
+    for (unsigned i = 0; i < 2 * CLIENTS; i++)
+        send_produce(&c[i % CLIENTS], -1, LARGE_BYTES);
+    /* One request passes in each period. All responses have the same size. */
+    size_t response_bytes = 0;
+    for (unsigned period = 1; period <= CLIENTS; period++) {
+        run_loop_for(cluster.env, period == 1 ? LARGE_MS - 2 * QUOTA_BURST_MS : LARGE_MS);
+        size_t bytes = 0;
+        for (unsigned i = 0; i < CLIENTS; i++)
+            bytes += c[i].input.size;
+        if (period == 1) {
+            assert_int_equal((c[0].input.size > 0) + (c[1].input.size > 0) + (c[2].input.size > 0) +
+                                 (c[3].input.size > 0),
+                             1);
+            response_bytes = bytes;
+        }
+        assert_int_equal(bytes, period * response_bytes);
+    }
+    for (unsigned i = 0; i < CLIENTS; i++)
+        kafka_client_close(&c[i]);
+}
+
+static void test_fetch_quota_holds_for_client_that_reconnects(void **state)
+{
+    (void)state;
+    struct kafka_client c;
+    struct kafka_fetch_response response;
+    unsigned batches = 0;
+    open_client(&c);
+    kafka_client_ensure_topic(&c, topic_name);
+    produce_bytes(&c, LARGE_BYTES);
+    for (uint64_t start_ns = env_clock_ns(cluster.env); elapsed_ms(start_ns) < 3 * LARGE_MS / 2;) {
+        kafka_client_close(&c);
+        open_client(&c);
+        fetch_all(&c, &response);
+        assert_true(response.throttle_time_ms > 0);
+        batches += response.responses.items[0].partitions.items[0].records.size > 0;
+        run_loop_for(cluster.env, 1000);
+    }
+    assert_int_equal(batches, 2);
+    kafka_client_close(&c);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -367,6 +431,10 @@ int main(void)
                                         local_nodes_tear_down),
         cmocka_unit_test_setup_teardown(test_shutdown_succeeds_when_throttled_client_has_sent_invalid_request,
                                         setup_small, local_nodes_tear_down),
+        cmocka_unit_test_setup_teardown(test_produce_quota_holds_for_large_requests_on_many_connections,
+                                        setup_large, local_nodes_tear_down),
+        cmocka_unit_test_setup_teardown(test_fetch_quota_holds_for_client_that_reconnects, setup_large,
+                                        local_nodes_tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

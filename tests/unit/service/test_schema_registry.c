@@ -395,7 +395,7 @@ static void test_nodes_see_each_others_changes_and_read_ids_alone(void **state)
     static struct call waiting[1100];
     for (size_t i = 0; i < sizeof(waiting) / sizeof(waiting[0]); i++)
         registry_submit(&admin, REQUEST(LIST_SUBJECTS, NULL), on_done, &waiting[i]);
-    await(&waiting[0]);
+    await(&waiting[sizeof(waiting) / sizeof(waiting[0]) - 1]);
     FAILS(ERR_OVERLOADED, READ_ID, NULL, .id = 8);
     OK(READ_ID, NULL, .id = 7);
     local_nodes_close(&node.cluster);

@@ -2,6 +2,7 @@
  * complete request to the event loop, and send its response. */
 #include "node/frontend/common/http/server.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include "proto/util/units.h"
 #include <errno.h>
 #include <gnutls/abstract.h>
@@ -24,27 +25,34 @@ enum {
 
 /* ---- connections ---- */
 
+enum client_kind { SENDING, STRANGER, IDLE, SUSPENDED, CLIENT_KINDS };
+
+static enum client_kind kind_of(const struct http_client *client)
+{
+    if (client->is_suspended)
+        return SUSPENDED;
+    return client->busy ? SENDING : client->is_known ? IDLE : STRANGER;
+}
+
 /* Keeps one connection slot free, so that idle or slow clients cannot block a health check. Evicts the oldest
- * sending connection if at least as many are sending as idle, and the oldest idle one otherwise. That way,
- * neither kind can take all slots. A suspended connection would keep its slot until its response, so it is
- * never evicted, and the check is repeated before and after every response. `newcomer` may be NULL. Requires
- * the lock.
- */
+ * connection of the most numerous kind, so no kind can take all slots, and clients that never log in displace
+ * each other. A suspended connection would keep its slot until its response, so it is never evicted, and the
+ * check is repeated before and after every response. `newcomer` may be NULL. Requires the lock. */
 static void evict_if_full(struct http *h, const struct http_client *newcomer)
 {
     if (h->client_count < h->options.connections_max)
         return;
-    enum { IDLE, SENDING, SUSPENDED, KINDS };
-    struct http_client *oldest[KINDS] = {NULL};
-    unsigned counts[KINDS] = {0};
+    struct http_client *oldest[CLIENT_KINDS] = {NULL};
+    unsigned counts[CLIENT_KINDS] = {0};
     LIST_FOR_EACH (node, &h->clients) {
         struct http_client *client = LIST_ITEM(node, struct http_client, node);
-        unsigned kind = client->is_suspended ? SUSPENDED : client->busy ? SENDING : IDLE;
+        enum client_kind kind = kind_of(client);
         counts[kind]++;
         if (oldest[kind] == NULL && client != newcomer)
             oldest[kind] = client;
     }
-    struct http_client *victim = oldest[counts[IDLE] > counts[SENDING] ? IDLE : SENDING];
+    enum client_kind most = counts[STRANGER] > counts[SENDING] ? STRANGER : SENDING;
+    struct http_client *victim = oldest[counts[IDLE] > counts[most] || oldest[most] == NULL ? IDLE : most];
     if (victim != NULL)
         http_client_evict(victim);
 }
@@ -110,6 +118,7 @@ static struct http_client *client_create(struct http *h, struct MHD_Connection *
 {
     struct http_client *client = memory_zalloc(sizeof(*client));
     client->http = h;
+    list_init(&client->ended_node);
     client->fd = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
     describe_peer(connection, client);
     if (http_uses_tls(h)) {
@@ -128,6 +137,13 @@ static struct http_client *client_create(struct http *h, struct MHD_Connection *
     return client;
 }
 
+/* Lets the event loop release what the client's request has held. Requires the lock. */
+static void note_ended(struct http *h, struct http_client *client)
+{
+    if (list_empty(&client->ended_node))
+        list_push(&h->ended_clients, &client->ended_node);
+}
+
 static void client_destroy(struct http *h, struct http_client *client)
 {
     if (http_uses_tls(h)) {
@@ -138,10 +154,8 @@ static void client_destroy(struct http *h, struct http_client *client)
     }
     pthread_mutex_lock(&h->lock);
     http_client_unlink(client);
-    if (client->connection.closed != NULL)
-        list_push(&h->closed_clients, &client->closed_node);
-    else
-        free(client);
+    client->is_closed = true;
+    note_ended(h, client);
     pthread_mutex_unlock(&h->lock);
 }
 
@@ -176,8 +190,10 @@ static bool set_busy(struct http *h, struct MHD_Connection *connection, bool bus
         list_remove(&client->node);
         list_push(&h->clients, &client->node);
     }
-    if (!busy)
+    if (!busy) {
+        note_ended(h, client);
         evict_if_full(h, NULL);
+    }
     pthread_mutex_unlock(&h->lock);
     return is_linked;
 }
@@ -342,7 +358,6 @@ static void discard_body(struct http_call *call, int status)
 {
     if (call->request.body.size > 0)
         explicit_bzero(call->request.body.data, call->request.body.size);
-    call->http->body_bytes -= call->request.body.size;
     bytes_close(&call->request.body);
     call->request.body_status = status;
 }
@@ -357,16 +372,50 @@ static bool receive_body(struct http_call *call, const char *data, size_t size)
         return call->received_bytes <= DISCARDED_BODY_MAX_BYTES;
     if (call->received_bytes > h->options.body_max_bytes)
         discard_body(call, ERR_TOO_LARGE);
-    else if (call->received_bytes > CONNECTION_MEMORY && h->body_bytes + size > h->options.bodies_max_bytes)
-        discard_body(call, ERR_OVERLOADED);
+    else if (call->received_bytes > HTTP_SMALL_BODY_BYTES && call->response.body_verdict != 0)
+        discard_body(call, call->response.body_verdict);
     if (call->request.body_status == 0) {
         /* A body with a password fits into this, so growing leaves no copy behind. */
         if (call->request.body.capacity == 0)
-            bytes_reserve(&call->request.body, CONNECTION_MEMORY);
+            bytes_reserve(&call->request.body,
+                          min_size(call->request.announced_bytes, HTTP_SMALL_BODY_BYTES));
         bytes_append(&call->request.body, data, size);
-        h->body_bytes += size;
     }
     return call->received_bytes <= UPLOAD_MAX_BYTES;
+}
+
+static bool is_chunked(const struct http_call *call)
+{
+    return header_of(call->connection, MHD_HTTP_HEADER_TRANSFER_ENCODING) != NULL;
+}
+
+/* Lets the event loop decide about a large body. The connection reads nothing meanwhile. */
+static enum MHD_Result ask_about_body(struct http_call *call, size_t length)
+{
+    size_t max_bytes = call->http->options.body_max_bytes;
+    call->request.announced_bytes = is_chunked(call) ? max_bytes : length;
+    if (call->request.announced_bytes > max_bytes)
+        call->response.body_verdict = ERR_TOO_LARGE;
+    if (!call->is_writable || call->request.announced_bytes <= HTTP_SMALL_BODY_BYTES ||
+        call->response.body_verdict != 0)
+        return MHD_YES;
+    call->body_state = BODY_ASKING;
+    return post_call(call)
+               ? MHD_YES
+               : queue_text(call->connection, MHD_HTTP_SERVICE_UNAVAILABLE, "the node is stopping\n");
+}
+
+/* Returns true if the body must be read, if only to discard it. Most clients read no response before they
+ * have sent everything, except those that wait for "100 Continue". */
+static bool continue_with_body(struct http_call *call)
+{
+    call->body_state = BODY_READING;
+    note_resumed(call->http, client_of(call->connection));
+    if (call->response.body_verdict == 0 || is_chunked(call) ||
+        header_of(call->connection, MHD_HTTP_HEADER_EXPECT) == NULL)
+        return true;
+    call->request.body_status = call->response.body_verdict;
+    return false;
 }
 
 /* Checks a request before its body arrives. */
@@ -382,7 +431,7 @@ static enum MHD_Result on_headers(struct http_call *call, const char *path)
     int count = MHD_get_connection_values(connection, MHD_GET_ARGUMENT_KIND, add_parameter, &call->request);
     if (count > HTTP_QUERY_MAX || strlen(path) >= HTTP_PATH_SIZE)
         return queue_text(connection, MHD_HTTP_URI_TOO_LONG, "the path or the query is too long\n");
-    return MHD_YES;
+    return ask_about_body(call, length != NULL ? strtoull(length, NULL, 10) : 0);
 }
 
 /* libmicrohttpd calls this only when the socket has taken the previous bytes, so a slow client holds one
@@ -425,6 +474,8 @@ static enum MHD_Result on_request(void *data, struct MHD_Connection *connection,
         *state = call_create(h, connection, method, path);
         return on_headers(*state, path);
     }
+    if (call->body_state == BODY_ANSWERED && continue_with_body(call) && *upload_size == 0)
+        return MHD_YES;
     if (*upload_size > 0) {
         size_t size = *upload_size;
         *upload_size = 0;
@@ -461,12 +512,8 @@ static void on_completed(void *data, struct MHD_Connection *connection, void **s
     if (authorization != NULL)
         wipe(authorization, strlen(authorization));
     (void)set_busy(data, connection, false);
-    (void)http_call_hold_bytes(call, 0);
     discard_body(call, 0);
     bytes_close(&call->response.body);
-    pthread_mutex_lock(&call->http->lock);
-    call->http->streams -= call->response.continuation != NULL;
-    pthread_mutex_unlock(&call->http->lock);
     free(call->response.continuation);
     free(call);
     *state = NULL;

@@ -19,8 +19,7 @@ enum {
     FLUSH_TIMEOUT_MS = 1000, /* Limit on a stop's wait for clients to read their responses. */
     FLUSH_CHECK_MS = 5,
     DEFAULT_BODY_MAX_BYTES = 2 * 1024 * 1024,
-    /* Limit on the total size of the responses that are being built or sent, possibly to slow readers. */
-    RESPONSES_MAX_BYTES = 64 * 1024 * 1024,
+    UNREAD_RESPONSE_MS = 5000, /* See hoards_memory. */
 };
 
 bool http_uses_tls(const struct http *h)
@@ -52,19 +51,43 @@ void http_disconnect(struct http_connection *connection)
     pthread_mutex_unlock(&client->http->lock);
 }
 
-static void free_closed_clients(struct http *h)
+static void release_request(struct http_client *client)
+{
+    fair_hold_close(&client->connection.body);
+    fair_hold_close(&client->connection.stream[0]);
+    fair_hold_close(&client->connection.stream[1]);
+    fair_hold_close(&client->response);
+    client->responded_ms = 0;
+}
+
+/* Runs before every handler, so a client's previous request is released before its next one takes anything.
+ */
+static void collect_ended_clients(struct http *h)
 {
     pthread_mutex_lock(&h->lock);
-    while (!list_empty(&h->closed_clients)) {
-        struct http_client *client =
-            LIST_ITEM(list_first(&h->closed_clients), struct http_client, closed_node);
-        list_remove(&client->closed_node);
+    while (!list_empty(&h->ended_clients)) {
+        struct http_client *client = LIST_ITEM(list_first(&h->ended_clients), struct http_client, ended_node);
+        list_remove(&client->ended_node);
+        release_request(client);
+        if (!client->is_closed)
+            continue;
         pthread_mutex_unlock(&h->lock);
-        client->connection.closed(client->connection.state);
+        if (client->connection.closed != NULL)
+            client->connection.closed(client->connection.state);
         free(client);
         pthread_mutex_lock(&h->lock);
     }
     pthread_mutex_unlock(&h->lock);
+}
+
+/* A response with leased messages cannot be dropped, so long polls that end together can exceed the pool.
+ * Returns true if the client has not read its response then, and its user is above its share. */
+static bool hoards_memory(const struct http_client *client)
+{
+    const struct http_options *o = &client->http->options;
+    return o->responses != NULL && o->responses->used > o->responses->capacity && client->responded_ms != 0 &&
+           env_now_ms(o->env) - client->responded_ms > UNREAD_RESPONSE_MS &&
+           fair_hold_must_wait(&client->response, 0, true);
 }
 
 /* libmicrohttpd's own timeout restarts with every byte, so it does not limit a client that sends slowly. */
@@ -72,15 +95,15 @@ static void check_deadlines(struct env_timer *timer)
 {
     struct http *h = container_of(timer, struct http, deadline_timer);
     uint64_t now_ns = env_clock_ns(h->options.env);
+    collect_ended_clients(h);
     pthread_mutex_lock(&h->lock);
     for (struct list *node = h->clients.next, *next; node != &h->clients; node = next) {
         struct http_client *client = LIST_ITEM(node, struct http_client, node);
         next = node->next;
-        if (!client->busy && now_ns > client->deadline_ns)
+        if (client->busy ? hoards_memory(client) : now_ns > client->deadline_ns)
             http_client_evict(client);
     }
     pthread_mutex_unlock(&h->lock);
-    free_closed_clients(h);
     env_timer_start(h->options.env, timer, DEADLINE_CHECK_MS * NS_PER_MS, check_deadlines);
 }
 
@@ -168,22 +191,60 @@ static void finish_stop(struct env_timer *timer)
     void *data = h->stopped_data;
     env_timer_stop(h->options.env, &h->hangup_timer);
     MHD_stop_daemon(h->daemon);
-    free_closed_clients(h);
+    collect_ended_clients(h);
     http_free(h);
     stopped(data);
 }
 
-size_t http_call_hold_bytes(struct http_call *call, size_t bytes)
+static struct http_client *client_of_call(const struct http_call *call)
 {
-    struct http *h = call->http;
-    pthread_mutex_lock(&h->lock);
-    size_t others = h->held_bytes - call->held_bytes;
-    h->held_bytes = others + bytes;
-    pthread_mutex_unlock(&h->lock);
-    call->held_bytes = bytes;
-    if (others == 0)
-        return SIZE_MAX;
-    return others < RESPONSES_MAX_BYTES ? RESPONSES_MAX_BYTES - others : 0;
+    return container_of(call->request.connection, struct http_client, connection);
+}
+
+/* Counts the memory of the response, and sets the size to which it may grow. */
+static void hold_response(struct http_call *call)
+{
+    struct fair_pool *pool = call->http->options.responses;
+    struct fair_hold *hold = &client_of_call(call)->response;
+    call->response.max_body_bytes = SIZE_MAX;
+    if (pool == NULL)
+        return;
+    fair_hold_close(hold);
+    call->response.max_body_bytes = (size_t)fair_pool_room(pool, call->user, call->is_admin);
+    fair_hold_open(hold, pool, call->user);
+    fair_hold_set(hold, call->response.body.capacity);
+}
+
+void http_set_user(const struct http_request *request, struct http_response *response, const char *user,
+                   bool is_admin)
+{
+    if (request->connection == NULL)
+        return;
+    struct http_call *call = container_of(response, struct http_call, response);
+    snprintf(call->user, sizeof(call->user), "%s", user);
+    call->is_admin = is_admin;
+    hold_response(call);
+    pthread_mutex_lock(&call->http->lock);
+    client_of_call(call)->is_known = true;
+    pthread_mutex_unlock(&call->http->lock);
+}
+
+/* Runs the handler that is due, and returns its result. */
+static bool run_handler(struct http_call *call)
+{
+    const struct http_options *o = &call->http->options;
+    struct http_client *client = client_of_call(call);
+    if (call->body_state == BODY_ASKING)
+        return o->admit_body(o->data, &call->request, &call->response);
+    /* A chunked body was admitted with the largest size. */
+    fair_hold_set(&client->connection.body, call->request.body.size);
+    client->responded_ms = 0;
+    hold_response(call);
+    if (!o->handler(o->data, &call->request, &call->response))
+        return false;
+    hold_response(call);
+    client->responded_ms = env_now_ms(o->env);
+    return true;
 }
 
 void http_call_run(struct env_post *post)
@@ -191,20 +252,18 @@ void http_call_run(struct env_post *post)
     struct http_call *call = container_of(post, struct http_call, post);
     struct http *h = call->http;
     list_remove(&call->node);
-    call->response.max_body_bytes = http_call_hold_bytes(call, call->response.body.capacity);
-    struct activity activity = {call->request.method, .name = call->request.path};
-    activity_begin(h->options.env, &activity);
-    bool is_complete = h->options.handler(h->options.data, &call->request, &call->response);
-    activity_end(h->options.env);
-    if (!is_complete) {
+    collect_ended_clients(h);
+    if (!run_handler(call)) {
         if (!call->response.waits)
             env_post(h->options.env, post, http_call_run);
         else if (call->response.cancel != NULL)
             watch_for_hangup(h, call);
         return;
     }
-    (void)http_call_hold_bytes(call, call->response.body.capacity);
-    call->responded = true;
+    if (call->body_state == BODY_ASKING)
+        call->body_state = BODY_ANSWERED;
+    else
+        call->responded = true;
     MHD_resume_connection(call->connection);
     if (end_post(h))
         finish_stop(&h->deadline_timer);
@@ -227,22 +286,11 @@ void http_resume(struct http_response *response)
     response->resume(response);
 }
 
-bool http_continue(struct http_response *response, const char *cursor)
+void http_continue(struct http_response *response, const char *cursor)
 {
-    struct http_call *call = container_of(response, struct http_call, response);
-    struct http *h = call->http;
-    if (response->continuation == NULL) {
-        pthread_mutex_lock(&h->lock);
-        bool fits = h->streams < h->options.streams_max;
-        h->streams += fits;
-        pthread_mutex_unlock(&h->lock);
-        if (!fits)
-            return false;
-    }
     free(response->continuation);
     response->continuation = memory_strdup(cursor);
-    call->continues = true;
-    return true;
+    container_of(response, struct http_call, response)->continues = true;
 }
 
 void http_add_header(struct http_response *response, const char *name, const char *value)
@@ -364,10 +412,8 @@ int http_start(const struct http_options *options, struct http **http)
         h->options.request_timeout_ms = REQUEST_TIMEOUT_MS;
     if (options->body_max_bytes == 0)
         h->options.body_max_bytes = DEFAULT_BODY_MAX_BYTES;
-    if (options->bodies_max_bytes < UPLOAD_MAX_BYTES)
-        h->options.bodies_max_bytes = UPLOAD_MAX_BYTES;
     list_init(&h->clients);
-    list_init(&h->closed_clients);
+    list_init(&h->ended_clients);
     list_init(&h->waiting_calls);
     pthread_mutex_init(&h->lock, NULL);
     if (http_uses_tls(h))

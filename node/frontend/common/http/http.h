@@ -8,6 +8,7 @@
 
 #include "node/base/logger.h"
 #include "node/env/env.h"
+#include "node/security/fair_pool.h"
 #include "node/security/keyring.h"
 #include "proto/bytes.h"
 
@@ -19,6 +20,8 @@ enum {
     HTTP_PEER_SIZE = 64,
     HTTP_ALLOW_SIZE = 48,
     HTTP_HEADERS_SIZE = 1536,
+    /* A body up to this size needs no admission, because a connection may buffer as much for its headers. */
+    HTTP_SMALL_BODY_BYTES = 16 * 1024,
     HTTP_QUERY_MAX = 16, /* Limit on the number of query parameters. */
 };
 
@@ -32,6 +35,8 @@ struct http_connection {
     /* If set, this runs on the event loop within a second after the connection has closed and its last
      * response is complete. The struct is valid until then. */
     void (*closed)(void *state);
+    /* The server closes these when the current request has ended, or its client has disappeared. */
+    struct fair_hold body, stream[2];
 };
 
 struct http_request {
@@ -44,8 +49,9 @@ struct http_request {
     struct http_parameter
         *headers; /* All headers in the client's order and spelling, including repeated ones. */
     unsigned header_count;
-    struct bytes body;         /* Empty unless http_options.is_writable accepts the path. */
-    int body_status;           /* 0, or ERR_TOO_LARGE or ERR_OVERLOADED if the body was discarded. */
+    struct bytes body; /* Empty unless http_options.is_writable accepts the path. */
+    int body_status;   /* 0 unless the body was discarded: ERR_TOO_LARGE, or http_response.body_verdict. */
+    size_t announced_bytes;    /* For admit_body: the Content-Length, or else the limit on a body. */
     char peer[HTTP_PEER_SIZE]; /* The client's address, in the form of env_stream_peer. */
     const struct endpoint *listener;
     /* The values of these headers, or NULL. `fetch_site` is Sec-Fetch-Site, and `requested_with` is
@@ -69,6 +75,7 @@ struct http_response {
     struct bytes body;
     size_t max_body_bytes; /* Memory that is available for the body. */
     void *state;           /* Handler state for a response that takes several calls. */
+    int body_verdict;      /* Set by admit_body: 0, or the reason for discarding the body. */
     bool is_admitted;      /* Handler state as well: true once the client may make the request. */
     bool waits;            /* Read-only. True between http_wait and http_resume. */
     char
@@ -86,6 +93,11 @@ struct http_options {
     /* Builds the response on the event loop. Returns true if the response is complete. Otherwise it is called
      * again: immediately, in a later loop iteration, or after http_resume. */
     bool (*handler)(void *data, const struct http_request *request, struct http_response *response);
+    /* Works like `handler`, but runs before a body that may exceed HTTP_SMALL_BODY_BYTES is read. It checks
+     * the client, counts the memory in http_connection.body, and only sets `body_verdict`. It must keep no
+     * state, because `handler` follows only if the client completes the request. Required with `is_writable`.
+     */
+    bool (*admit_body)(void *data, const struct http_request *request, struct http_response *response);
     void *data;
     /* Returns true if a path accepts every method and a body. Others accept only GET and HEAD. Runs on the
      * HTTP thread. May be NULL. */
@@ -93,12 +105,10 @@ struct http_options {
     /* Rewrites a path in place before any other use of it. Runs on the HTTP thread. May be NULL. */
     void (*normalize_path)(const char *method, char *path);
     size_t body_max_bytes; /* Limit on the body of a request. 0 selects 2 MiB. */
-    /* Limit on all request bodies in memory, which is raised to at least 16 MiB. A body of up to 16 KiB is
-     * always accepted, so clients that send large ones slowly cannot block the others. */
-    size_t bodies_max_bytes;
     /* Limit on connections, at least 2. When it is reached, an older connection is closed. */
     unsigned connections_max;
-    unsigned streams_max; /* Limit on the responses that use http_continue. */
+    /* Counts the responses that are being built or sent, possibly to slow readers. NULL sets no limit. */
+    struct fair_pool *responses;
     /* Time in which a new connection must complete its handshake and send a request. 0 selects 10 s. */
     unsigned request_timeout_ms;
     struct metrics *metrics; /* If not NULL, the connections count as client connections there. */
@@ -118,8 +128,12 @@ void http_wait(struct http_response *response);
 void http_resume(struct http_response *response);
 /* Makes the body one part of a stream. When the client has taken that part, the handler gets the request
  * again, with a copy of `cursor`, and only its body counts. The connection may close instead, so the handler
- * must keep no other state. The body must not be empty. Returns false if there are too many streams. */
-bool http_continue(struct http_response *response, const char *cursor);
+ * must keep no other state. The body must not be empty. */
+void http_continue(struct http_response *response, const char *cursor);
+/* Names the user whose share of http_options.responses applies, and updates `max_body_bytes`. The connection
+ * then no longer competes with those of unknown clients. */
+void http_set_user(const struct http_request *request, struct http_response *response, const char *user,
+                   bool is_admin);
 /* Closes the connection, unless it is closed already, and so cancels its request. */
 void http_disconnect(struct http_connection *connection);
 /* Adds a copy of a header. All headers together must fit into HTTP_HEADERS_SIZE, so the caller must limit a

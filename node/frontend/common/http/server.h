@@ -26,17 +26,15 @@ struct http {
     struct metric connections_metric;
     enum tls_name client_name_type;
     struct log_limit log_limit; /* Only the event loop uses this. */
-    size_t body_bytes;          /* The size of all request bodies. Only the HTTP thread uses this. */
 
     pthread_mutex_t lock; /* Protects the fields below. */
     /* Connections, ordered by how long they have been idle or busy, longest first. */
     struct list clients;
-    unsigned client_count;      /* The length of `clients`. */
-    struct list closed_clients; /* Their http_connection.closed has not run yet. */
+    unsigned client_count; /* The length of `clients`. */
+    /* Clients that have closed or ended a request, which the event loop has not seen yet. */
+    struct list ended_clients;
     unsigned posted; /* Number of requests and notices that the event loop has not completed yet. */
     bool stopping;
-    unsigned streams;
-    size_t held_bytes;                     /* Memory held by all responses. */
     unsigned notices;                      /* Number of notices that the event loop has not logged yet. */
     struct https_credentials *credentials; /* NULL without TLS. */
 };
@@ -45,7 +43,11 @@ struct http {
 struct http_client {
     /* Link in `clients`, until the connection is evicted. The lock protects it, `busy` and `deadline_ns`. */
     struct list node;
-    struct list closed_node; /* Link in `closed_clients`. */
+    struct list ended_node; /* Link in `ended_clients`. The lock protects it and the two flags below. */
+    bool is_closed;
+    bool is_known;             /* True once a request has had a user. */
+    struct fair_hold response; /* Only the event loop uses this and `responded_ms`. */
+    uint64_t responded_ms;     /* When the response that is being sent was complete, or 0. */
     struct http *http;
     struct http_connection connection;
     int fd;
@@ -73,7 +75,8 @@ struct http_call {
     struct http *http;
     struct MHD_Connection *connection;
     int fd;
-    struct list node; /* Link in `waiting_calls`. */
+    struct list node;                                             /* Link in `waiting_calls`. */
+    enum { BODY_READING, BODY_ASKING, BODY_ANSWERED } body_state; /* See http_options.admit_body. */
     bool responded;
     bool continues; /* True if another part follows the body; see http_continue. */
     bool is_canceled;
@@ -81,7 +84,8 @@ struct http_call {
     bool is_writable;      /* See http_options.is_writable. */
     size_t received_bytes; /* The size of the body so far, including discarded bytes. */
     struct http_response response;
-    size_t held_bytes;
+    char user[TLS_NAME_SIZE]; /* Empty until http_set_user. */
+    bool is_admin;
     struct http_request request;
     struct http_parameter headers[];
 };
@@ -93,9 +97,6 @@ bool http_uses_tls(const struct http *h);
 void http_client_unlink(struct http_client *client);
 /* Requires the lock, which keeps the descriptor open: libmicrohttpd closes it only after client_destroy. */
 void http_client_evict(struct http_client *client);
-/* Records that the call's response holds `bytes`. Returns the size to which that response may grow, which is
- * unlimited if no other response holds memory. */
-size_t http_call_hold_bytes(struct http_call *call, size_t bytes);
 
 /* ---- on the event loop ---- */
 

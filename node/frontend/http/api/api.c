@@ -6,10 +6,12 @@
 #include "node/frontend/http/api/origin.h"
 #include "node/frontend/http/api/router.h"
 #include "node/service/metadata_view.h"
+#include "node/service/pools.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
 
 #define EVENT_STREAM_TYPE "text/event-stream"
+#define UNREAD_RESPONSES  "unread responses have used up the user's share of the node's memory" POOL_ADVICE
 
 /* A request in progress. */
 struct api_request {
@@ -18,8 +20,9 @@ struct api_request {
     const struct api_operation *operation;
     struct http_response *response;
     struct http_login *login;
-    struct api_call *call; /* NULL unless the operation is running. */
-    bool continues_stream; /* If true, the request does not count against requests_max. */
+    struct api_call *call;       /* NULL unless the operation is running. */
+    struct fair_hold slot, wait; /* The connection takes them over from the first part of a stream. */
+    bool continues_stream;
     bool has_started, is_done;
 };
 
@@ -88,7 +91,7 @@ static bool limit_memory(struct http_response *response)
     if (response->body.size <= response->max_body_bytes)
         return true;
     bytes_close(&response->body);
-    write_error(response, ERR_OVERLOADED, "unread responses to other clients have used up the memory limit");
+    write_error(response, ERR_OVERLOADED, UNREAD_RESPONSES);
     return false;
 }
 
@@ -110,11 +113,7 @@ static void write_events(struct api *api, struct http_response *response, json_t
         write_event(response, "id", id_of(result), NULL);
     if (!limit_memory(response))
         return;
-    if (!http_continue(response, id_of(result))) {
-        bytes_close(&response->body);
-        write_error(response, ERR_OVERLOADED, "too many streams are open on this node; use another node");
-        return;
-    }
+    http_continue(response, id_of(result));
     response->content_type = EVENT_STREAM_TYPE;
     http_add_header(response, "X-Accel-Buffering", "no"); /* nginx would otherwise hold events back. */
     api->events += json_array_size(events);
@@ -161,6 +160,40 @@ void api_describe(struct http_response *response)
 
 /* ---- requests ---- */
 
+static void reject_login(const struct api *api, const struct http_request *request,
+                         struct http_response *response, int status)
+{
+    write_error(response, status, http_login_explain(status));
+    if (response->status == 401)
+        http_login_challenge(api->service, request, response);
+}
+
+bool api_admit_body(struct api *api, const struct http_request *request, struct http_response *response)
+{
+    if (response->state == NULL && (api->service == NULL || api->service->draining)) {
+        response->body_verdict = ERR_SHUTTING_DOWN;
+        return true;
+    }
+    if (response->state == NULL)
+        response->state = http_login_start(api->logins, api->service, request, response);
+    struct http_login *login = response->state;
+    if (http_login_is_pending(login)) {
+        http_wait(response);
+        return false;
+    }
+    const struct session *session = http_login_session(login);
+    response->body_verdict = http_login_status(login);
+    if (response->body_verdict == 0) {
+        http_set_user(request, response, session->user, false);
+        if (!session_take(session, POOL_HTTP_BODY_BYTES, request->announced_bytes,
+                          &request->connection->body))
+            response->body_verdict = ERR_OVERLOADED;
+    }
+    http_login_destroy(login);
+    response->state = NULL;
+    return true;
+}
+
 /* Returns the request's operation. Otherwise writes the response and returns NULL. */
 static const struct api_operation *admit(struct api *api, const struct api_dialect *dialect,
                                          const struct http_request *request, struct http_response *response)
@@ -180,13 +213,13 @@ static const struct api_operation *admit(struct api *api, const struct api_diale
         http_add_header(response, "Allow", allowed);
     } else if (operation == NULL) {
         write_error(response, ERR_NOT_FOUND, dialect->explain_missing(request->path));
+    } else if (request->body_status == ERR_TOO_LARGE) {
+        write_error(response, ERR_TOO_LARGE,
+                    "a body may have 2 MiB; send larger messages with another protocol");
+    } else if (request->body_status == ERR_OVERLOADED) {
+        write_error(response, ERR_OVERLOADED, "too many uploads of this client are in progress" POOL_ADVICE);
     } else if (request->body_status != 0) {
-        write_error(response, request->body_status,
-                    request->body_status == ERR_TOO_LARGE
-                        ? "a body may have 2 MiB; send larger messages with another protocol"
-                        : "the bodies of other requests have used up the memory limit");
-    } else if (api->requests >= api->requests_max && response->continuation == NULL) {
-        write_error(response, ERR_OVERLOADED, "too many requests are in progress on this node");
+        reject_login(api, request, response, request->body_status);
     } else {
         return operation;
     }
@@ -218,23 +251,56 @@ static void on_abandoned(struct http_response *response)
         api_cancel(r->call);
 }
 
+static bool carries_messages(const struct api_operation *operation)
+{
+    return operation->messages != NULL || operation->takes_idempotency_key || operation->is_stream;
+}
+
+/* Returns NULL if the request is within its user's shares, and otherwise the reason. Waits have a smaller
+ * pool than all requests, so they cannot block the publishers that they wait for. */
+static const char *take_shares(struct api_request *r, const struct http_request *request,
+                               const json_t *arguments)
+{
+    const struct session *session = http_login_session(r->login);
+    bool waits = r->operation->is_stream || json_integer_value(json_object_get(arguments, "wait_ms")) > 0;
+    bool is_admin = session_is_admin(session);
+    const char *user = session->user;
+    if (r->api->service->config->security.access_control == ACCESS_OFF) {
+        /* Nothing identifies an administrator, so the kind of request decides. */
+        is_admin = !waits && !carries_messages(r->operation);
+        user = is_admin ? "(administration)" : user;
+    }
+    http_set_user(request, r->response, user, is_admin);
+    if (r->continues_stream)
+        return NULL;
+    if (waits && !session_take_as(session, user, is_admin, POOL_HTTP_WAITS, 1, &r->wait))
+        return "the user has its share of this node's long polls and streams" POOL_ADVICE;
+    if (!session_take_as(session, user, is_admin, POOL_HTTP_REQUESTS, 1, &r->slot))
+        return "the user has its share of this node's requests in progress" POOL_ADVICE;
+    /* A response with leased messages cannot be dropped later. */
+    return r->operation->messages != NULL && r->response->max_body_bytes == 0 ? UNREAD_RESPONSES : NULL;
+}
+
 /* Returns false after writing the response if the operation cannot start. The body is parsed only after the
  * login. */
 static bool start_operation(struct api_request *r, const struct http_request *request)
 {
     char reason[SCHEMA_REASON_SIZE];
-    struct service *service = r->api->service;
     int rv = http_login_status(r->login);
     if (rv != 0) {
-        write_error(r->response, rv, http_login_explain(rv));
-        if (r->response->status == 401)
-            http_login_challenge(service, request, r->response);
+        reject_login(r->api, request, r->response, rv);
         return false;
     }
     const char *last_event_id = r->continues_stream ? r->response->continuation : request->last_event_id;
     json_t *arguments = api_collect_arguments(r->dialect, r->operation, request, last_event_id, reason);
     if (arguments == NULL) {
         write_error(r->response, ERR_INVALID_ARGUMENT, reason);
+        return false;
+    }
+    const char *denial = take_shares(r, request, arguments);
+    if (denial != NULL) {
+        json_decref(arguments);
+        write_error(r->response, ERR_OVERLOADED, denial);
         return false;
     }
     r->response->cancel = on_abandoned;
@@ -268,13 +334,18 @@ static struct api_request *request_create(struct api *api, const struct api_dial
     *r = (struct api_request){api, dialect, operation, response,
                               .login = http_login_start(api->logins, api->service, request, response)};
     r->continues_stream = response->continuation != NULL;
-    api->requests += !r->continues_stream;
     return r;
 }
 
-static void request_destroy(struct api_request *r)
+static void request_destroy(struct api_request *r, const struct http_request *request)
 {
-    r->api->requests -= !r->continues_stream;
+    if (r->response->continuation != NULL && !r->continues_stream) {
+        request->connection->stream[0] = r->slot;
+        request->connection->stream[1] = r->wait;
+    } else {
+        fair_hold_close(&r->slot);
+        fair_hold_close(&r->wait);
+    }
     http_login_destroy(r->login);
     free(r);
 }
@@ -289,7 +360,7 @@ bool api_handle(struct api *api, const struct api_dialect *dialect, const struct
         continues_stream = ((struct api_request *)response->state)->continues_stream;
         if (!advance(response->state, request))
             return false;
-        request_destroy(response->state);
+        request_destroy(response->state, request);
         response->state = NULL;
         response->cancel = NULL;
     }

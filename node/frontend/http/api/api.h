@@ -1,7 +1,7 @@
 /* The HTTP API: the paths under /v1/ and their description at /openapi.json (docs/reference/http-api.md,
  * docs/decisions/0082-the-http-api-is-a-table.md).
  *
- *   request --> origin.c --> router.c --> login --> schema.c --> operation --> JSON or problem details
+ *   request --> origin.c --> router.c --> login --> schema.c --> shares --> operation --> JSON
  *
  * All functions run on the event loop. */
 #ifndef FRONTEND_HTTP_API_API_H
@@ -19,13 +19,10 @@ extern const struct api_dialect api_v1; /* The paths under API_PREFIX; see diale
 struct api {
     /* Set by the owner before api_start. */
     struct http_logins *logins;
-    /* Limit on the requests in progress. It leaves connections for health checks and metrics. */
-    unsigned requests_max;
 
     /* Private. */
     struct service *service; /* NULL while the API is stopped. */
     struct relay_server relay;
-    unsigned requests;
     uint64_t events;
     struct metric events_metric;
     uint64_t responses[API_STATUS_CLASSES];
@@ -42,6 +39,8 @@ void api_stop(struct api *api);
 /* Works like http_options.handler. */
 bool api_handle(struct api *api, const struct api_dialect *dialect, const struct http_request *request,
                 struct http_response *response);
+/* Works like http_options.admit_body. */
+bool api_admit_body(struct api *api, const struct http_request *request, struct http_response *response);
 /* Writes the OpenAPI document. */
 void api_describe(struct http_response *response);
 

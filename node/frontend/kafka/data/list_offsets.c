@@ -195,7 +195,7 @@ void kafka_list_offsets(struct request *r)
     unsigned count = max_concurrent_calls(r->message);
     struct kafka_list *list = request_state(r, sizeof(*list) + count * sizeof(list->items[0]));
     list->item_count = count;
-    list->may_search = server_may_wait(r->server, r->held_bytes);
+    list->may_search = connection_may_wait(r->connection, r->held_bytes);
     if (!allocate_response(r, &list->response)) {
         kafka_reject_too_large(r);
         return;

@@ -176,8 +176,8 @@ void kafka_share_fetch(struct request *r)
     call->is_fetch = true;
     call->max_records = at_least_zero(m->max_records);
     call->min_bytes = at_least_zero(m->min_bytes);
-    call->max_bytes = server_fetch_bytes(r->server, at_least_zero(m->max_bytes));
-    if (server_may_wait(r->server, r->held_bytes))
+    call->max_bytes = connection_fetch_bytes(r->connection, at_least_zero(m->max_bytes));
+    if (connection_may_wait(r->connection, r->held_bytes))
         call->max_wait_ms = at_least_zero(m->max_wait_ms < WAIT_MAX_MS ? m->max_wait_ms : WAIT_MAX_MS);
     request_reserve_records(r, call->max_bytes);
     share_request_start(r, on_fetched);

@@ -188,7 +188,7 @@ static void start(struct sender *s, struct send *send)
 static void start_waiting(void *data)
 {
     struct sender *s = data;
-    while (!list_empty(&s->waiting) && !publisher_is_full(s->publisher))
+    while (!list_empty(&s->waiting) && publisher_may_send(s->publisher))
         start(s, first_send(&s->waiting));
 }
 

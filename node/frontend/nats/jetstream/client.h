@@ -7,7 +7,7 @@
 #include "node/frontend/nats/jetstream/jetstream.h"
 
 /* Limits on pending API requests. A connection stops reading at the first, and gets errors at the second. */
-enum { JS_CLIENT_REQUESTS_MAX = 32, JS_NODE_REQUESTS_MAX = 1024 };
+enum { JS_CLIENT_REQUESTS_MAX = 32 };
 
 enum js_counter { JS_REQUESTS, JS_REQUEST_ERRORS, JS_STORED, JS_DUPLICATES, JS_REJECTED, JS_COUNTERS };
 
@@ -17,7 +17,6 @@ struct jetstream {
     struct js_pulls *pulls;
     struct js_acks *acks;
     struct bytes record_headers; /* The buffer for js_message_to_record. */
-    size_t request_count;        /* Of all clients, including closed ones. */
     struct list requests;
     uint64_t counters[JS_COUNTERS];
     struct metric metrics[JS_COUNTERS];

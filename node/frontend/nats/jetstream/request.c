@@ -21,8 +21,7 @@ static void free_request(struct js_request *r)
     release_state(r);
     if (r->client != NULL && r->client->request_count-- == JS_CLIENT_REQUESTS_MAX)
         js_client_wake(r->client);
-    if (r->js != NULL)
-        r->js->request_count--;
+    fair_hold_close(&r->slot);
     list_remove(&r->node);
     json_decref(r->body);
     free(r->reply);
@@ -185,12 +184,10 @@ void js_request_start(struct jetstream_client *client, const struct js_operation
                              .arguments = memory_strdup(arguments)};
     list_push(&js->requests, &r->node);
     client->request_count++;
-    js->request_count++;
 
     struct js_error error;
-    if (js->request_count > JS_NODE_REQUESTS_MAX)
-        js_request_fail(r, JS_TOO_MANY_REQUESTS, "too many requests: the node has %d pending",
-                        JS_NODE_REQUESTS_MAX);
+    if (!session_take(&r->session, POOL_JETSTREAM_REQUESTS, 1, &r->slot))
+        js_request_fail(r, JS_TOO_MANY_REQUESTS, "too many requests: the user has its share of this node's");
     else if (split_arguments(r, &error) && parse_body(r, message, &error))
         js_request_restart(r);
     else

@@ -8,6 +8,7 @@
 
 #include "node/frontend/nats/jetstream/client.h"
 #include "node/frontend/nats/jetstream/fields.h"
+#include "node/service/pools.h"
 
 struct js_request;
 
@@ -34,6 +35,7 @@ struct js_request {
     /* Private. */
     void (*close_state)(void *state);
     struct list node;
+    struct fair_hold slot;
     char *reply, *arguments;
 };
 

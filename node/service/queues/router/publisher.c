@@ -10,6 +10,7 @@
 #include "node/cluster/routing_lease.h"
 #include "node/env/sabotage.h"
 #include "node/env/work/pace.h"
+#include "node/service/pools.h"
 #include "node/service/queues/router/publish_check.h"
 #include "proto/util/memory.h"
 #include <stdio.h>
@@ -42,6 +43,7 @@ struct message {
     uint64_t sequence;
     uint64_t sent_ns;
     size_t size;           /* The memory that is charged for the message. */
+    struct fair_hold hold; /* Counts `size` for the user. */
     uint32_t open_appends; /* The number of appenders that are not done with it. */
     int status;
     char *error;
@@ -70,6 +72,7 @@ struct publisher {
     struct list messages; /* Those that are not reported yet, in order. */
     uint64_t sent, reported;
     size_t bytes;
+    struct fair_hold user; /* Only names the user. The messages count their own memory. */
     size_t blocked_count;
     struct list full_node; /* In the router's `full_publishers` while publisher_is_full is true. */
     bool reported_blocked;
@@ -162,7 +165,7 @@ static struct publication *publication_copy(const struct publication *pub)
 static bool exceeds_limits(const struct publisher *p)
 {
     return p->bytes >= PUBLISHER_BYTES_MAX || env_timer_running(&p->quota_delay) ||
-           (p->bytes > 0 && node_is_full(p->router));
+           (p->bytes > 0 && fair_hold_must_wait(&p->user, 0, node_is_full(p->router)));
 }
 
 static void charge(struct message *m, size_t bytes)
@@ -170,6 +173,7 @@ static void charge(struct message *m, size_t bytes)
     m->size += bytes;
     m->publisher->bytes += bytes;
     m->router->publish_bytes += bytes;
+    fair_hold_set(&m->hold, m->size);
 }
 
 static void free_message(struct message *m)
@@ -177,6 +181,7 @@ static void free_message(struct message *m)
     struct queue_router *r = m->router;
     bool was_full = node_is_full(r);
     r->publish_bytes -= m->size;
+    fair_hold_close(&m->hold);
     if (was_full && !node_is_full(r)) {
         LIST_FOR_EACH (node, &r->full_publishers)
             report_soon(LIST_ITEM(node, struct publisher, full_node));
@@ -327,6 +332,7 @@ static void free_publisher(struct publisher *p)
     env_timer_stop(env, &p->quota_delay);
     list_remove(&p->node);
     write_rights_close(&p->rights);
+    fair_hold_close(&p->user);
     free(p->session_copy);
     free(p->vhost);
     free(p);
@@ -606,6 +612,7 @@ uint64_t publisher_send(struct publisher *p, const struct publication *publicati
         .sent_ns = env_now_ns(r->env)};
     list_init(&m->held_node);
     list_push(&p->messages, &m->node);
+    fair_hold_copy(&m->hold, &p->user);
     charge(m, sizeof *m);
     r->counters.published++;
     if (must_hold(p) || !place(p, m, publication))
@@ -630,6 +637,16 @@ bool publisher_is_full(const struct publisher *p)
     return !list_empty(&p->full_node);
 }
 
+bool publisher_may_send(struct publisher *p)
+{
+    uint32_t delay_ms = publisher_is_full(p) ? 0 : session_turn_ms(p->session, QUOTA_PRODUCE);
+    if (delay_ms > 0) {
+        env_timer_start(p->router->env, &p->quota_delay, delay_ms * NS_PER_MS, on_quota_delay);
+        list_push(&p->router->full_publishers, &p->full_node);
+    }
+    return !publisher_is_full(p);
+}
+
 uint64_t publisher_pending(const struct publisher *p)
 {
     return p->sent - p->reported;
@@ -641,6 +658,7 @@ struct publisher *publisher_create(const struct session *session, const struct p
     p->router = session->service->queue_router;
     p->session = session;
     p->options = *options;
+    fair_hold_open(&p->user, service_pool(session->service, POOL_PUBLISH_BYTES), session_pool_user(session));
     p->options.vhost = p->vhost = memory_strdup(options->vhost);
     p->check = (struct publish_check){.decided = on_decided, .ended = on_check_ended};
     list_init(&p->messages);

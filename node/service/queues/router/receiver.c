@@ -11,7 +11,6 @@
 #include <stdlib.h>
 
 enum {
-    RECEIVERS_MAX = 65536,
     /* A closing receiver waits this long for its leaders. A leader that it does not reach returns its
      * messages after HOLDER_GRACE_MS. */
     LEAVE_TIMEOUT_MS = 30000,
@@ -88,6 +87,7 @@ static void free_receiver(struct receiver *r)
         holder_destroy(r->holders[i]);
     list_remove(&r->node);
     router->receiver_count--;
+    fair_hold_close(&r->slot);
     free(r->holders);
     free(r->end_text);
     free(r);
@@ -185,8 +185,21 @@ static void on_quota_delay(struct env_timer *timer)
     receiver_wake(container_of(timer, struct receiver, quota_delay));
 }
 
+/* Delays buffered messages while the budget is in debt, which other receivers may have caused. */
+static void await_quota(struct receiver *r)
+{
+    bool has_messages = false;
+    for (uint32_t i = 0; i < r->logs.count; i++)
+        has_messages |= r->holders[i]->buffered.size > 0;
+    bool is_due = has_messages && !r->is_closed && wants_delivery(r);
+    uint32_t delay_ms = is_due ? session_turn_ms(r->session, QUOTA_FETCH) : 0;
+    if (delay_ms > 0)
+        env_timer_start(r->owner.router->env, &r->quota_delay, delay_ms * NS_PER_MS, on_quota_delay);
+}
+
 static void deliver(struct receiver *r)
 {
+    await_quota(r);
     size_t bytes = 0;
     for (uint32_t i = 0; i < r->logs.count; i++)
         bytes += deliver_from(r, r->holders[(r->next_delivery + i) % r->logs.count],
@@ -464,9 +477,8 @@ static void start(struct receiver *r)
         end(r, ERR_SHUTTING_DOWN, "%s", error_text(ERR_SHUTTING_DOWN));
         return;
     }
-    if (router->receiver_count > RECEIVERS_MAX) {
-        end(r, ERR_OVERLOADED, "this node has reached its limit of %d consumers; connect to another node",
-            RECEIVERS_MAX);
+    if (!session_take(r->session, POOL_CONSUMERS, 1, &r->slot)) {
+        end(r, ERR_OVERLOADED, "the user has its share of this node's consumers" POOL_ADVICE);
         return;
     }
     const struct queue_meta *q = find_queue(r);

@@ -3,6 +3,7 @@
 #define SERVICE_QUEUES_ROUTER_RECEIVER_INTERNAL_H
 
 #include "node/service/access/authorize.h"
+#include "node/service/pools.h"
 #include "node/service/queues/router/holder.h"
 
 struct prefetch_pool {
@@ -23,6 +24,7 @@ struct receiver {
     const struct session *session; /* Invalid once the receiver is closed. */
     struct receiver_options options;
     struct access_decision access;
+    struct fair_hold slot;
     struct env_task run;
     struct env_timer quota_delay, leave_timeout;
 

@@ -24,6 +24,7 @@ struct client {
 
 static struct service service;
 static struct server server;
+static struct metrics metrics;
 static struct node_config config;
 static struct client *clients[CLIENTS];
 static unsigned client_count;
@@ -168,8 +169,9 @@ static int set_up(void **state)
     list_init(&server.connections);
     list_init(&server.deferred_input);
     list_init(&server.slow_senders);
-    list_init(&server.large_frames.waiting);
-    list_init(&server.read_queue.waiting);
+    metrics_init(&metrics);
+    server.metrics = &metrics;
+    server_open_pools(&server);
     return 0;
 }
 
@@ -182,6 +184,8 @@ static int tear_down(void **state)
     env_timer_stop(server.env, &server.slow_sender_timer);
     env_timer_stop(server.env, &server.large_frames.poll);
     read_pool_close(&server.pool);
+    server_close_pools(&server);
+    metrics_close(&metrics);
     env_destroy(server.env);
     return 0;
 }
@@ -278,7 +282,7 @@ static void test_large_frames_are_read_one_at_a_time_while_memory_limit_is_excee
     receive_rest(clients[0], bytes, size);
     receive(clients[0], bytes, LARGE_HEAD); /* Its next frame must queue behind the other connection's. */
     receive_rest(clients[1], bytes, size);
-    assert_ptr_equal(server.large_frames.overdraft, &clients[1]->base);
+    assert_ptr_equal(server.large_frames.overdrafts[1].connection, &clients[1]->base);
     free(bytes);
 }
 
@@ -298,7 +302,7 @@ static void test_stalled_frame_is_rejected_when_another_waits_for_its_overdraft(
     (void)state;
     size_t size;
     unsigned char *bytes = begin_two_large_frames(&size);
-    server.large_frames.granted_ms -= OVERDRAFT_TIMEOUT_MS;
+    server.large_frames.overdrafts[1].granted_ms -= OVERDRAFT_TIMEOUT_MS;
     receive_rest(clients[1], bytes, size);
     while (!clients[0]->rejected)
         env_run_once(server.env, true);

@@ -61,7 +61,6 @@ static int set_up(void **state)
     next_byte = 0;
     written.base.ops = &stream_ops;
     server.env = env;
-    list_init(&server.read_queue.waiting);
     connection.protocol = &protocol;
     connection.server = &server;
     connection.stream = &written.base;

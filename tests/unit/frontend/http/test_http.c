@@ -19,6 +19,8 @@ struct fixture {
     bool stopped;
     char path[HTTP_PATH_SIZE];
     size_t available_bytes;
+    struct metrics metrics;
+    struct fair_pool responses;
 };
 
 enum { LARGE = 40 * 1024 * 1024, TOTAL_BODY_BYTES = 64 * 1024 * 1024 };
@@ -51,7 +53,10 @@ static void start_with_limits(struct fixture *f, unsigned connections_max, unsig
 {
     memset(f, 0, sizeof(*f));
     f->env = env_uv_create(1);
+    metrics_init(&f->metrics);
+    fair_pool_init(&f->responses, f->env, &f->metrics, "responses", TOTAL_BODY_BYTES);
     const struct http_options options = {.env = f->env,
+                                         .responses = &f->responses,
                                          .host = "127.0.0.1",
                                          .handler = handle_request,
                                          .data = f,
@@ -76,6 +81,8 @@ static void stop(struct fixture *f)
     http_stop(f->http, on_stopped, f);
     while (!f->stopped)
         env_run_once(f->env, true);
+    fair_pool_close(&f->responses);
+    metrics_close(&f->metrics);
     env_destroy(f->env);
 }
 

@@ -5,6 +5,7 @@
 #include "node/frontend/nats/jetstream/consumers/consumers.h"
 #include "node/frontend/nats/jetstream/consumers/wire.h"
 #include "node/frontend/nats/jetstream/message.h"
+#include "node/service/pools.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
@@ -14,7 +15,6 @@
 #include <stdlib.h>
 
 enum {
-    PULLS_MAX = 16384, /* Per node. */
     CLIENT_PULLS_MAX = 4096,
     RECEIVE_BYTES = 1024 * 1024,
     RECEIVE_WAIT_MS = 5000, /* After this time, a waiting pull checks its inbox and its consumer again. */
@@ -43,6 +43,7 @@ struct pull {
     struct jetstream_client *client; /* NULL if it has closed during `find`. */
     struct consumer *consumer;       /* NULL during `find`. */
     struct list client_node, consumer_node;
+    struct fair_hold slot;
     struct js_pull_request request;
     struct definition_req find;
     struct lease_receive receive;
@@ -101,6 +102,7 @@ static void leave_client(struct pull *p)
     list_remove(&p->client_node);
     p->client->pull_count--;
     p->pulls->count--;
+    fair_hold_close(&p->slot);
     p->client = NULL;
 }
 
@@ -469,7 +471,8 @@ void js_pull_start(struct jetstream_client *client, const char *target, const ch
         end_with(p, status);
     } else if (!set_names(p, target)) {
         end_with(p, "503");
-    } else if (client->pull_count > CLIENT_PULLS_MAX || p->pulls->count > PULLS_MAX) {
+    } else if (client->pull_count > CLIENT_PULLS_MAX ||
+               !session_take(client->session, POOL_JETSTREAM_PULLS, 1, &p->slot)) {
         end_with(p, "409 Exceeded MaxWaiting");
     } else {
         queue_find(client->session, &p->find, VHOST_DEFAULT, p->queue, ACL_READ, on_found);

@@ -4,16 +4,17 @@
  *
  * A poll keeps its messages until it ends, so an error or an abandonment can return all of them uncounted. */
 #include "node/env/sabotage.h"
+#include "node/service/pools.h"
 #include "node/service/queues/router/leases/lease_client.h"
 #include "proto/queue/attempts.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
 
 enum {
-    POLLS_MAX = 16384, /* Per node. */
-    GATHER_MS = 250,   /* A poll whose first leases are running waits this long for further partitions. */
-    WAKES_MAX = 32,    /* Per watch, because keys or the rate may block most of the ready messages. */
+    GATHER_MS = 250, /* A poll whose first leases are running waits this long for further partitions. */
+    WAKES_MAX = 32,  /* Per watch, because keys or the rate may block most of the ready messages. */
 };
 
 struct taken_run {
@@ -33,7 +34,9 @@ struct lease_poll {
     struct list place; /* In the client's waiters, in a partition's takers, or in no list. */
     struct env_task advance;
     struct env_timer timer;
-    uint64_t start_ns; /* The end of the quota's delay. */
+    struct fair_hold slot;
+    uint64_t start_ns;          /* The end of the quota's delay. */
+    uint64_t quota_deadline_ns; /* The poll fails if the quota delays it beyond this. */
     uint64_t wait_until_ns, gather_until_ns;
     uint32_t lease_ms;
     size_t max_bytes;
@@ -92,10 +95,8 @@ static void destroy_run(struct taken_run *run)
     free(run);
 }
 
-/* Returns the poll's messages to the queue. */
-static void destroy_poll(struct lease_poll *poll)
+static void return_messages(struct lease_poll *poll)
 {
-    withdraw_take(poll);
     for (uint64_t returned = 0; !list_empty(&poll->runs);) {
         struct taken_run *run = LIST_ITEM(list_first(&poll->runs), struct taken_run, node);
         if (run->take != returned)
@@ -103,6 +104,16 @@ static void destroy_poll(struct lease_poll *poll)
         returned = run->take;
         destroy_run(run);
     }
+    poll->messages = 0;
+    poll->bytes = 0;
+    poll->is_alone = false;
+}
+
+static void destroy_poll(struct lease_poll *poll)
+{
+    withdraw_take(poll);
+    return_messages(poll);
+    fair_hold_close(&poll->slot);
     env_task_cancel(env_of(poll), &poll->advance);
     env_timer_stop(env_of(poll), &poll->timer);
     list_remove(&poll->place);
@@ -309,11 +320,27 @@ static void wait_or_finish(struct lease_poll *poll, uint64_t now_ns)
     lease_client_wake(poll->client);
 }
 
+/* Makes the poll start again when the quota allows it. Returns false if that would be too late. */
+static bool await_quota(struct lease_poll *poll, uint64_t now_ns)
+{
+    uint64_t delay_ns = session_turn_ms(&poll->session, QUOTA_FETCH) * NS_PER_MS;
+    if (delay_ns == 0)
+        return true;
+    return_messages(poll);
+    memset(poll->has_visited, 0, poll->partition_count * sizeof poll->has_visited[0]);
+    poll->start_ns = min_u64(now_ns + delay_ns, poll->quota_deadline_ns);
+    return now_ns < poll->quota_deadline_ns;
+}
+
 static void on_advance(struct env_task *task)
 {
     struct lease_poll *poll = container_of(task, struct lease_poll, advance);
-    struct lease_partition *p = next_partition(poll);
     uint64_t now_ns = env_now_ns(env_of(poll));
+    bool needs_turn = poll->messages > 0 ? session_is_overdrawn(&poll->session)
+                                         : now_ns >= poll->start_ns && next_partition(poll) != NULL;
+    if (poll->status == 0 && needs_turn && !await_quota(poll, now_ns))
+        poll->status = ERR_OVERLOADED;
+    struct lease_partition *p = next_partition(poll);
     if (poll->status != 0 || (poll->messages > 0 && (p == NULL || !can_gather_more(poll, now_ns))))
         finish(poll, poll->status);
     else if (now_ns < poll->start_ns)
@@ -425,7 +452,8 @@ int lease_receive(const struct session *session, struct lease_receive *req)
     int status = lease_check_access(session, req->queue_id);
     if (status != 0)
         return status;
-    if (r->poll_count >= POLLS_MAX)
+    struct fair_hold slot = {0};
+    if (!session_take(session, POOL_RECEIVES, 1, &slot))
         return ERR_OVERLOADED;
 
     struct lease_client *c = lease_client_of(r, req->queue_id);
@@ -434,8 +462,10 @@ int lease_receive(const struct session *session, struct lease_receive *req)
     poll->client = c;
     poll->req = req;
     poll->session = *session;
+    poll->slot = slot;
     poll->start_ns = now_ns + session_charge(session, QUOTA_FETCH, 0) * NS_PER_MS;
     poll->wait_until_ns = now_ns + (req->wait_ms < UINT32_MAX ? req->wait_ms : UINT32_MAX) * NS_PER_MS;
+    poll->quota_deadline_ns = max_u64(poll->wait_until_ns, now_ns + QUOTA_WAIT_MAX_MS * NS_PER_MS);
     poll->lease_ms = lease_ms_of(r, req);
     poll->max_bytes = max_bytes_of(session, req);
     poll->first_partition = c->next_partition++;

@@ -1,0 +1,216 @@
+/* The accounts of a pool, and the rule for their shares; see fair_pool.h. */
+#include "node/security/fair_pool.h"
+#include "node/base/assert.h"
+#include "node/env/env.h"
+#include "node/env/sabotage.h"
+#include "proto/util/memory.h"
+#include "proto/util/minmax.h"
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum { RESERVE_DIVISOR = 16, GUARANTEE_DIVISOR = 4 };
+
+struct fair_account {
+    UT_hash_handle hh;
+    struct fair_pool *pool;
+    uint64_t held;
+    size_t holds;
+    bool is_everyone;
+    struct list waiters;
+    struct list waiting_node; /* Link in the pool's `waiting`. */
+    char user[];
+};
+
+static struct fair_account *find(const struct fair_pool *pool, const char *user)
+{
+    struct fair_account *account;
+    HASH_FIND_STR(pool->accounts, user, account);
+    return account;
+}
+
+/* ---- the rule ---- */
+
+static uint64_t minus(uint64_t a, uint64_t b)
+{
+    return a > b ? a - b : 0;
+}
+
+/* Returns the most that a user who holds `held` may hold. It is rounded up, so that small pools stay usable.
+ */
+static uint64_t share_of(const struct fair_pool *pool, uint64_t capacity, uint64_t held)
+{
+    uint64_t left = minus(capacity, pool->used - held);
+    return left - left / 4;
+}
+
+static bool is_everyone(const struct fair_pool *pool, const char *user)
+{
+    return strcmp(user, FAIR_EVERYONE) == 0 || env_sabotaged(pool->env, SABOTAGE_SHARE_IGNORED);
+}
+
+uint64_t fair_pool_room(const struct fair_pool *pool, const char *user, bool is_admin)
+{
+    if (pool->used == 0)
+        return UINT64_MAX;
+    if (is_everyone(pool, user))
+        return minus(pool->capacity, pool->used);
+    const struct fair_account *account = find(pool, user);
+    uint64_t capacity = pool->capacity - (is_admin ? 0 : pool->capacity / RESERVE_DIVISOR);
+    if (account == NULL || account->held == 0)
+        return minus(capacity, pool->used);
+    return minus(share_of(pool, capacity, account->held), account->held);
+}
+
+bool fair_pool_take(struct fair_pool *pool, const char *user, bool is_admin, uint64_t amount,
+                    struct fair_hold *hold)
+{
+    if (amount > fair_pool_room(pool, user, is_admin)) {
+        pool->denials++;
+        return false;
+    }
+    fair_hold_open(hold, pool, user);
+    fair_hold_set(hold, amount);
+    return true;
+}
+
+bool fair_hold_must_wait(const struct fair_hold *hold, uint64_t more, bool is_pool_full)
+{
+    const struct fair_account *account = hold->account;
+    if (account == NULL || account->is_everyone)
+        return is_pool_full;
+    const struct fair_pool *pool = account->pool;
+    uint64_t wanted = account->held + more;
+    return wanted > pool->capacity / GUARANTEE_DIVISOR / HASH_COUNT(pool->accounts) &&
+           (is_pool_full || wanted > share_of(pool, pool->capacity, account->held));
+}
+
+/* ---- holds ---- */
+
+void fair_hold_open(struct fair_hold *hold, struct fair_pool *pool, const char *user)
+{
+    if (is_everyone(pool, user))
+        user = FAIR_EVERYONE;
+    struct fair_account *account = find(pool, user);
+    if (account == NULL) {
+        account = memory_zalloc(sizeof(*account) + strlen(user) + 1);
+        strcpy(account->user, user);
+        account->pool = pool;
+        account->is_everyone = is_everyone(pool, user);
+        list_init(&account->waiters);
+        list_init(&account->waiting_node);
+        HASH_ADD_KEYPTR(hh, pool->accounts, account->user, strlen(user), account);
+    }
+    fair_hold_copy(hold, &(struct fair_hold){.account = account});
+}
+
+void fair_hold_copy(struct fair_hold *hold, const struct fair_hold *other)
+{
+    ASSERT(hold->account == NULL);
+    *hold = (struct fair_hold){.account = other->account};
+    if (hold->account != NULL)
+        hold->account->holds++;
+}
+
+void fair_hold_set(struct fair_hold *hold, uint64_t amount)
+{
+    struct fair_account *account = hold->account;
+    if (account == NULL)
+        return;
+    account->held += amount - hold->amount;
+    account->pool->used += amount - hold->amount;
+    hold->amount = amount;
+}
+
+void fair_hold_close(struct fair_hold *hold)
+{
+    struct fair_account *account = hold->account;
+    fair_hold_set(hold, 0);
+    hold->account = NULL;
+    if (account == NULL || --account->holds > 0)
+        return;
+    ASSERT(list_empty(&account->waiters));
+    list_remove(&account->waiting_node);
+    HASH_DEL(account->pool->accounts, account);
+    free(account);
+}
+
+/* ---- waiters ---- */
+
+void fair_hold_enqueue(const struct fair_hold *hold, struct list *node)
+{
+    struct fair_account *account = hold->account;
+    account->pool->denials++;
+    list_push(&account->waiters, node);
+    if (list_empty(&account->waiting_node))
+        list_push(&account->pool->waiting, &account->waiting_node);
+}
+
+bool fair_hold_has_waiters(const struct fair_hold *hold)
+{
+    return !list_empty(&hold->account->waiters);
+}
+
+bool fair_pool_may_have_waiters(const struct fair_pool *pool)
+{
+    return !list_empty(&pool->waiting);
+}
+
+bool fair_pool_serve(struct fair_pool *pool, bool (*serve)(struct list *node, void *data), void *data)
+{
+    struct list turns;
+    list_move(&pool->waiting, &turns);
+    while (!list_empty(&turns)) {
+        struct fair_account *account = LIST_ITEM(list_first(&turns), struct fair_account, waiting_node);
+        struct fair_hold pin = {0}; /* `serve` may close the user's last hold. */
+        fair_hold_copy(&pin, &(struct fair_hold){.account = account});
+        bool is_served = !list_empty(&account->waiters) && serve(list_first(&account->waiters), data);
+        list_remove(&account->waiting_node);
+        if (!list_empty(&account->waiters))
+            list_push(is_served ? &turns : &pool->waiting, &account->waiting_node);
+        fair_hold_close(&pin);
+    }
+    return fair_pool_may_have_waiters(pool);
+}
+
+/* ---- the pool ---- */
+
+static double read_number(void *data)
+{
+    return (double)*(const uint64_t *)data;
+}
+
+static double read_largest(void *data)
+{
+    const struct fair_pool *pool = data;
+    uint64_t largest = 0;
+    for (const struct fair_account *account = pool->accounts; account != NULL; account = account->hh.next)
+        largest = max_u64(largest, account->held);
+    return (double)largest;
+}
+
+void fair_pool_init(struct fair_pool *pool, struct env *env, struct metrics *metrics, const char *name,
+                    uint64_t capacity)
+{
+    char labels[64];
+    snprintf(labels, sizeof(labels), "pool=\"%s\"", name);
+    *pool = (struct fair_pool){.capacity = capacity, .name = name, .env = env};
+    list_init(&pool->waiting);
+    metrics_add_gauge(metrics, &pool->metrics[0], "flotilla_pool_capacity",
+                      "Size of a pool that users share, in its own unit.", labels, read_number,
+                      &pool->capacity);
+    metrics_add_gauge(metrics, &pool->metrics[1], "flotilla_pool_used", "Part of a pool that is in use.",
+                      labels, read_number, &pool->used);
+    metrics_add_gauge(metrics, &pool->metrics[2], "flotilla_pool_largest_use",
+                      "The most that one user holds of a pool.", labels, read_largest, pool);
+    metrics_add_counter(metrics, &pool->metrics[3], "flotilla_pool_denials_total",
+                        "Requests that were rejected or had to wait because of their user's share of a pool.",
+                        labels, &pool->denials);
+}
+
+void fair_pool_close(struct fair_pool *pool)
+{
+    ASSERT(pool->accounts == NULL);
+    for (size_t i = 0; i < sizeof(pool->metrics) / sizeof(pool->metrics[0]); i++)
+        metrics_remove(&pool->metrics[i]);
+}

@@ -1,0 +1,85 @@
+/* Divides a limited resource, such as connections or buffer memory, among the users who ask for it.
+ *
+ * A user may hold three quarters of what the other users leave free. A lone user therefore gets most of the
+ * pool, and nobody gets all of it. The rule is the dynamic threshold of Choudhury and Hahne, "Dynamic Queue
+ * Length Thresholds for Shared-Memory Packet Switches" (1998), with alpha = 3.
+ *
+ *    fair_pool ---> one account per user, while it has a hold <--- fair_hold, embedded in its owner
+ *
+ * An owner either asks before it takes, and rejects the request (fair_pool_take), or counts what it has
+ * already, and applies back-pressure (fair_hold_must_wait). All functions run on the event loop. */
+#ifndef SECURITY_FAIR_POOL_H
+#define SECURITY_FAIR_POOL_H
+
+#include "node/base/metrics.h"
+
+/* The user of a node without access control, and of the node's own work. Only the capacity limits it. No
+ * real user can have this name. */
+#define FAIR_EVERYONE "*"
+
+struct env;
+struct fair_account;
+
+struct fair_pool {
+    uint64_t capacity; /* In the pool's own unit. The owner may change it. */
+
+    /* Read-only. */
+    const char *name;
+    uint64_t used;
+    uint64_t denials; /* Requests that were rejected or had to wait. */
+
+    /* Private. */
+    struct env *env;
+    struct fair_account *accounts;
+    struct list waiting; /* The accounts that may have waiters. */
+    struct metric metrics[4];
+};
+
+/* A part of one user's holdings. A zeroed hold is closed. Both fields are read-only. */
+struct fair_hold {
+    struct fair_account *account;
+    uint64_t amount;
+};
+
+/* `name` must be static. It labels the metrics. */
+void fair_pool_init(struct fair_pool *pool, struct env *env, struct metrics *metrics, const char *name,
+                    uint64_t capacity);
+/* All holds must be closed. */
+void fair_pool_close(struct fair_pool *pool);
+
+/* ---- pools that reject ---- */
+
+/* Returns the largest amount that the user may take now. The last sixteenth of the pool is reserved for
+ * administrators. A user who holds nothing may take all that is free, and any amount from an empty pool, so
+ * that the largest legal request stays possible. */
+uint64_t fair_pool_room(const struct fair_pool *pool, const char *user, bool is_admin);
+/* Opens the closed `hold` with `amount`. Returns false, and counts a denial, if that exceeds the room. */
+bool fair_pool_take(struct fair_pool *pool, const char *user, bool is_admin, uint64_t amount,
+                    struct fair_hold *hold);
+
+/* ---- holds ---- */
+
+/* These two open a closed hold with the amount 0. A copy belongs to the user of `other`, or stays closed. */
+void fair_hold_open(struct fair_hold *hold, struct fair_pool *pool, const char *user);
+void fair_hold_copy(struct fair_hold *hold, const struct fair_hold *other);
+/* Changes the amount, regardless of the limits. These two have no effect on a closed hold. */
+void fair_hold_set(struct fair_hold *hold, uint64_t amount);
+void fair_hold_close(struct fair_hold *hold);
+
+/* ---- pools that apply back-pressure ---- */
+
+/* Returns true if the user must wait before it adds `more`: if that exceeds its share, or if the owner finds
+ * the pool full. Such a pool can exceed its capacity, so instead of a reserve, each user may always hold an
+ * equal part of a quarter of it. */
+bool fair_hold_must_wait(const struct fair_hold *hold, uint64_t more, bool is_pool_full);
+/* Appends `node` to the FIFO queue of an open hold's user, and counts a denial. list_remove ends the wait.
+ * The user must keep a hold until then. */
+void fair_hold_enqueue(const struct fair_hold *hold, struct list *node);
+bool fair_hold_has_waiters(const struct fair_hold *hold);
+/* Passes each user's first waiter to `serve`, in rounds, until it has returned false for every user. It
+ * returns true after it has ended that wait. Returns true if waiters remain. */
+bool fair_pool_serve(struct fair_pool *pool, bool (*serve)(struct list *node, void *data), void *data);
+/* Returns false if there is nothing for fair_pool_serve to do. */
+bool fair_pool_may_have_waiters(const struct fair_pool *pool);
+
+#endif

@@ -1,0 +1,102 @@
+/* The table of a node's shared pools; see pools.h. */
+#include "node/service/pools.h"
+#include "node/config/config.h"
+#include "node/service/access/authorize.h"
+#include "node/service/service.h"
+#include "proto/util/memory.h"
+#include "proto/util/minmax.h"
+#include <inttypes.h>
+#include <stdlib.h>
+
+enum {
+    MIB = 1024 * 1024,
+    /* The capacity of a pool of HTTP or SQS requests, until a listener derives it from its connections. */
+    UNLISTED_REQUESTS = 4096,
+};
+
+struct pools {
+    struct fair_pool items[POOL_KINDS];
+    struct log_limit log;
+};
+
+void pools_open(struct service *s)
+{
+    const struct node_config *c = s->config;
+    const struct {
+        const char *name;
+        uint64_t capacity;
+    } table[POOL_KINDS] = {
+        [POOL_CONNECTIONS] = {"connections", c->max_connections},
+        [POOL_HTTP_REQUESTS] = {"http_requests", UNLISTED_REQUESTS},
+        [POOL_HTTP_WAITS] = {"http_waits", UNLISTED_REQUESTS},
+        [POOL_SQS_REQUESTS] = {"sqs_requests", UNLISTED_REQUESTS},
+        [POOL_SQS_RECEIVES] = {"sqs_receives", UNLISTED_REQUESTS},
+        /* The reserve holds the largest body of the HTTP API. */
+        [POOL_HTTP_BODY_BYTES] = {"http_body_bytes", max_u64(c->requests_bytes / 2, 32 * MIB)},
+        [POOL_SQS_UNVERIFIED_BYTES] = {"sqs_unverified_bytes", max_u64(c->requests_bytes / 4, 16 * MIB)},
+        [POOL_HTTP_RESPONSE_BYTES] = {"http_response_bytes", 64 * MIB},
+        [POOL_PUBLISH_BYTES] = {"publish_bytes", c->queue_publish_bytes},
+        [POOL_CONSUMERS] = {"consumers", 65536},
+        [POOL_RECEIVES] = {"receives", 16384},
+        [POOL_SUBSCRIPTION_BYTES] = {"subscription_bytes", 64 * MIB},
+        [POOL_JETSTREAM_REQUESTS] = {"jetstream_requests", 1024},
+        [POOL_JETSTREAM_PULLS] = {"jetstream_pulls", 16384},
+        [POOL_SHARE_SESSIONS] = {"share_sessions", 16384},
+        [POOL_SHARE_PARTITIONS] = {"share_partitions", 131072},
+        /* This is below the limit of rpc/rpc.h for one peer, which the node's own requests need too. */
+        [POOL_RELAYED_BYTES] = {"relayed_bytes", 28 * MIB},
+        [POOL_PARTITION_QUERIES] = {"partition_queries", 4096},
+        [POOL_SCHEMA_BYTES] = {"schema_bytes", 32 * MIB},
+        [POOL_TRACES] = {"traces", 4},
+    };
+    s->pools = memory_zalloc(sizeof(*s->pools));
+    for (unsigned kind = 0; kind < POOL_KINDS; kind++)
+        fair_pool_init(&s->pools->items[kind], s->env, s->metrics, table[kind].name, table[kind].capacity);
+}
+
+void pools_close(struct service *s)
+{
+    for (unsigned kind = 0; kind < POOL_KINDS; kind++)
+        fair_pool_close(&s->pools->items[kind]);
+    free(s->pools);
+    s->pools = NULL;
+}
+
+struct fair_pool *service_pool(const struct service *s, enum pool_kind kind)
+{
+    return &s->pools->items[kind];
+}
+
+const char *session_pool_user(const struct session *session)
+{
+    bool has_users = session->service->config->security.access_control != ACCESS_OFF;
+    return has_users && !session->is_internal ? session->user : FAIR_EVERYONE;
+}
+
+bool session_is_admin(const struct session *session)
+{
+    return authorize_permits(session, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME);
+}
+
+bool session_take_as(const struct session *session, const char *user, bool is_admin, enum pool_kind kind,
+                     uint64_t amount, struct fair_hold *hold)
+{
+    struct service *s = session->service;
+    struct fair_pool *pool = service_pool(s, kind);
+    char quoted[USER_NAME_MAX + 3];
+    if (fair_pool_take(pool, user, is_admin, amount, hold))
+        return true;
+    LOG_LIMITED(&s->pools->log, env_now_ms(s->env), session->peer, s->logger, LOG_WARN,
+                "a user has reached its share of a pool",
+                "pool=%s user=%s peer=%s used=%" PRIu64 " capacity=%" PRIu64, pool->name,
+                logger_quote(quoted, sizeof(quoted), user), session->peer, pool->used, pool->capacity);
+    return false;
+}
+
+bool session_take(const struct session *session, enum pool_kind kind, uint64_t amount, struct fair_hold *hold)
+{
+    const char *user = session_pool_user(session);
+    /* The ACLs are consulted only if they make a difference. */
+    bool needs_reserve = amount > fair_pool_room(service_pool(session->service, kind), user, false);
+    return session_take_as(session, user, needs_reserve && session_is_admin(session), kind, amount, hold);
+}

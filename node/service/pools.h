@@ -1,0 +1,53 @@
+/* The limited resources of a node that clients share, and the user for whom a session takes from them
+ * (security/fair_pool.h, docs/reference/shares.md). */
+#ifndef SERVICE_POOLS_H
+#define SERVICE_POOLS_H
+
+#include "node/security/fair_pool.h"
+#include "node/service/session.h"
+
+/* Ends the message of an ERR_OVERLOADED that a pool has caused. */
+#define POOL_ADVICE "; retry later, or use another node"
+
+/* pools.c has the capacities. */
+enum pool_kind {
+    POOL_CONNECTIONS,
+    POOL_HTTP_REQUESTS,
+    POOL_HTTP_WAITS,
+    POOL_SQS_REQUESTS,
+    POOL_SQS_RECEIVES,
+    POOL_HTTP_BODY_BYTES,
+    POOL_SQS_UNVERIFIED_BYTES,
+    POOL_HTTP_RESPONSE_BYTES,
+    POOL_PUBLISH_BYTES,
+    POOL_CONSUMERS,
+    POOL_RECEIVES,
+    POOL_SUBSCRIPTION_BYTES,
+    POOL_JETSTREAM_REQUESTS,
+    POOL_JETSTREAM_PULLS,
+    POOL_SHARE_SESSIONS,
+    POOL_SHARE_PARTITIONS,
+    POOL_RELAYED_BYTES,
+    POOL_PARTITION_QUERIES,
+    POOL_SCHEMA_BYTES,
+    POOL_TRACES,
+    POOL_KINDS
+};
+
+/* service_init and service_close call these. */
+void pools_open(struct service *s);
+void pools_close(struct service *s);
+struct fair_pool *service_pool(const struct service *s, enum pool_kind kind);
+
+/* Returns the name under which the session's holdings count. */
+const char *session_pool_user(const struct session *session);
+/* Returns true if the session may use the reserves, which takes the right to alter the cluster. */
+bool session_is_admin(const struct session *session);
+/* Works like fair_pool_take for the session's user, and logs a denial. */
+bool session_take(const struct session *session, enum pool_kind kind, uint64_t amount,
+                  struct fair_hold *hold);
+/* Works like session_take, but for the given name and rank. */
+bool session_take_as(const struct session *session, const char *user, bool is_admin, enum pool_kind kind,
+                     uint64_t amount, struct fair_hold *hold);
+
+#endif

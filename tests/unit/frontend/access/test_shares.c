@@ -1,0 +1,139 @@
+/* Tests that no user can take all of a shared pool. Each checker runs on a simulated node, and must fail when
+ * the shares are sabotaged. */
+#include "node/app/node_internal.h"
+#include "node/base/prng.h"
+#include "node/env/env_ops.h"
+#include "node/env/sabotage.h"
+#include "node/service/pools.h"
+#include "proto/frame.h"
+#include "tests/unit/seed.h"
+#include "tests/unit/support/access_node.h"
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include <cmocka.h>
+
+enum { MIB = 1 << 20, CLIENTS_BYTES = 4 * MIB, SOON_MS = 1000 };
+
+static struct access_node node;
+static uint64_t seed;
+
+static void adjust(struct node_config *config)
+{
+    config->clients_bytes = CLIENTS_BYTES;
+}
+
+static bool run_checker(bool (*checker)(void), enum sabotage sabotage)
+{
+    access_node_open(&node, seed, adjust);
+    node.cluster.nodes[0]->env->sabotage = sabotage;
+    bool holds = checker();
+    access_node_close(&node);
+    return holds;
+}
+
+static void assert_checker_works(bool (*checker)(void))
+{
+    assert_true(run_checker(checker, 0));
+    assert_false(run_checker(checker, SABOTAGE_SHARE_IGNORED));
+}
+
+static bool may_take(const char *user, enum pool_kind kind)
+{
+    const struct session session = access_node_session(&node, user, "10.0.0.7:1");
+    struct fair_hold hold = {0};
+    bool is_taken = session_take(&session, kind, 1, &hold);
+    fair_hold_close(&hold);
+    return is_taken;
+}
+
+/* Takes parts of random sizes until not even one unit is left for the user. Returns their sum. */
+static uint64_t take_all(const char *user, enum pool_kind kind, struct prng *prng, struct fair_hold *all)
+{
+    const struct session session = access_node_session(&node, user, "10.0.0.7:1");
+    fair_hold_open(all, service_pool(session.service, kind), user);
+    for (uint64_t most = service_pool(session.service, kind)->capacity / 8 + 1; most > 0;) {
+        struct fair_hold part = {0};
+        if (session_take(&session, kind, 1 + prng_below(prng, most), &part))
+            fair_hold_set(all, all->amount + part.amount);
+        else
+            most /= 2;
+        fair_hold_close(&part);
+    }
+    return all->amount;
+}
+
+static bool every_pool_leaves_room(void)
+{
+    enum { USERS = 20 };
+    struct prng prng;
+    bool holds = true;
+    prng_init(&prng, seed);
+    for (enum pool_kind kind = 0; kind < POOL_KINDS; kind++) {
+        uint64_t capacity = service_pool(&node.cluster.nodes[0]->service, kind)->capacity;
+        struct fair_hold taken[USERS] = {0};
+        holds &= take_all("alice", kind, &prng, &taken[0]) >= capacity * 2 / 3 && may_take("bob", kind);
+        for (unsigned i = 1; i < USERS; i++) {
+            char user[16];
+            snprintf(user, sizeof(user), "user%u", i);
+            (void)take_all(user, kind, &prng, &taken[i]);
+        }
+        holds &= !may_take("bob", kind) && (capacity < 16 || may_take(LOCAL_NODES_ADMIN, kind));
+        for (unsigned i = 0; i < USERS; i++)
+            fair_hold_close(&taken[i]);
+    }
+    return holds;
+}
+
+static void test_lone_user_gets_most_of_a_pool_and_administrator_keeps_a_reserve(void **state)
+{
+    (void)state;
+    assert_checker_works(every_pool_leaves_room);
+}
+
+static void send_frame(struct client *c, size_t payload_bytes, size_t sent_bytes)
+{
+    unsigned char *frame = calloc(1, FRAME_HEAD_SIZE + sent_bytes);
+    frame_head_encode(frame, FRAME_PRODUCE, 0, ++c->correlation, 0, payload_bytes);
+    client_send_bytes(c, frame, FRAME_HEAD_SIZE + sent_bytes);
+    free(frame);
+}
+
+static bool large_request_passes_half_sent_frames(void)
+{
+    static struct client stalled[16], bob;
+    enum { STALLED = sizeof(stalled) / sizeof(stalled[0]) };
+    access_node_connect(&node, &bob, "bob");
+    for (unsigned i = 0; i < STALLED; i++)
+        access_node_connect(&node, &stalled[i], "alice");
+    for (unsigned i = 0; i < STALLED; i++)
+        send_frame(&stalled[i], MIB, MIB - 1);
+    run_loop_for(node.cluster.env, SOON_MS);
+    send_frame(&bob, 2 * MIB, 2 * MIB);
+    Flotilla__PingRequest ping = FLOTILLA__PING_REQUEST__INIT;
+    client_send(&bob, FRAME_PING, &ping.base, NULL, 0); /* The produce request asks for no response. */
+    run_loop_for(node.cluster.env, SOON_MS);
+    bool has_response = !list_empty(&bob.received);
+    for (unsigned i = 0; i < STALLED; i++)
+        client_close(&stalled[i]);
+    client_close(&bob);
+    return has_response;
+}
+
+static void test_half_sent_frames_do_not_delay_another_user(void **state)
+{
+    (void)state;
+    assert_checker_works(large_request_passes_half_sent_frames);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_lone_user_gets_most_of_a_pool_and_administrator_keeps_a_reserve),
+        cmocka_unit_test(test_half_sent_frames_do_not_delay_another_user),
+    };
+    seed = unit_seed();
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
