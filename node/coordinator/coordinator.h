@@ -113,6 +113,10 @@ void coordinator_each_group(const struct coordinator *c,
                             void (*each)(void *data, const struct group_info *info), void *data);
 /* Fills `info`. Returns false if the group does not exist. */
 bool coordinator_find_group(const struct coordinator *c, const char *name, struct group_info *info);
+/* Returns the fraction of the limit on the coordinator's groups that is in use. */
+double coordinator_fullness(const struct coordinator *c);
+/* Returns true if the group exists, or has classic members that are still joining. */
+bool coordinator_knows_group(const struct coordinator *c, const char *name);
 /* Returns true if the group exists, and its current or last members were the engine's. */
 bool coordinator_is_native(const struct coordinator *c, const char *name);
 /* The subscriptions of a group's members, which decide whether an offset may be deleted. */

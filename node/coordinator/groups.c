@@ -3,6 +3,7 @@
 #include "node/coordinator/coordinator_internal.h"
 #include "proto/kafka/consumer_protocol.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -254,6 +255,25 @@ bool coordinator_find_group(const struct coordinator *c, const char *name, struc
     const struct consumer_group *g = group_table_find(&c->state->groups, name);
     *info = describe(name, g);
     return g != NULL || offsets_table_has_group(c->state->offsets, name);
+}
+
+double coordinator_fullness(const struct coordinator *c)
+{
+    size_t count =
+        max_size(HASH_COUNT(c->state->groups.groups), offsets_table_group_count(c->state->offsets));
+    uint32_t count_max = c->service->options.engine.groups_max;
+    return count_max != 0 ? (double)count / count_max : 0;
+}
+
+bool coordinator_knows_group(const struct coordinator *c, const char *name)
+{
+    struct classic_view view;
+    if (group_table_find(&c->state->groups, name) != NULL || offsets_table_has_group(c->state->offsets, name))
+        return true;
+    if (!classic_get_view(classic_coordinator_groups(c->classic), name, &view))
+        return false;
+    classic_view_close(&view);
+    return true;
 }
 
 bool coordinator_is_native(const struct coordinator *c, const char *name)

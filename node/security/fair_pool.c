@@ -36,11 +36,14 @@ static uint64_t minus(uint64_t a, uint64_t b)
     return a > b ? a - b : 0;
 }
 
-/* Returns the most that a user who holds `held` may hold. It is rounded up, so that small pools stay usable.
- */
-static uint64_t share_of(const struct fair_pool *pool, uint64_t capacity, uint64_t held)
+static uint64_t left_by(uint64_t capacity, uint64_t others, bool is_admin)
 {
-    uint64_t left = minus(capacity, pool->used - held);
+    return minus(capacity - (is_admin ? 0 : capacity / RESERVE_DIVISOR), others);
+}
+
+uint64_t fair_share(uint64_t capacity, uint64_t others, bool is_admin)
+{
+    uint64_t left = left_by(capacity, others, is_admin);
     return left - left / 4;
 }
 
@@ -56,10 +59,9 @@ uint64_t fair_pool_room(const struct fair_pool *pool, const char *user, bool is_
     if (is_everyone(pool, user))
         return minus(pool->capacity, pool->used);
     const struct fair_account *account = find(pool, user);
-    uint64_t capacity = pool->capacity - (is_admin ? 0 : pool->capacity / RESERVE_DIVISOR);
     if (account == NULL || account->held == 0)
-        return minus(capacity, pool->used);
-    return minus(share_of(pool, capacity, account->held), account->held);
+        return left_by(pool->capacity, pool->used, is_admin);
+    return minus(fair_share(pool->capacity, pool->used - account->held, is_admin), account->held);
 }
 
 bool fair_pool_take(struct fair_pool *pool, const char *user, bool is_admin, uint64_t amount,
@@ -82,7 +84,7 @@ bool fair_hold_must_wait(const struct fair_hold *hold, uint64_t more, bool is_po
     const struct fair_pool *pool = account->pool;
     uint64_t wanted = account->held + more;
     return wanted > pool->capacity / GUARANTEE_DIVISOR / HASH_COUNT(pool->accounts) &&
-           (is_pool_full || wanted > share_of(pool, pool->capacity, account->held));
+           (is_pool_full || wanted > fair_share(pool->capacity, pool->used - account->held, true));
 }
 
 /* ---- holds ---- */

@@ -41,6 +41,10 @@ struct fair_hold {
     uint64_t amount;
 };
 
+/* Returns the most that a user may hold while the others hold `others`. It is rounded up, so that small pools
+ * stay usable. The last sixteenth of the capacity is reserved for administrators. */
+uint64_t fair_share(uint64_t capacity, uint64_t others, bool is_admin);
+
 /* `name` must be static. It labels the metrics. */
 void fair_pool_init(struct fair_pool *pool, struct env *env, struct metrics *metrics, const char *name,
                     uint64_t capacity);
@@ -49,9 +53,9 @@ void fair_pool_close(struct fair_pool *pool);
 
 /* ---- pools that reject ---- */
 
-/* Returns the largest amount that the user may take now. The last sixteenth of the pool is reserved for
- * administrators. A user who holds nothing may take all that is free, and any amount from an empty pool, so
- * that the largest legal request stays possible. */
+/* Returns the largest amount that the user may take now. A user who holds nothing may take all that is free
+ * outside the reserve, and any amount from an empty pool, so that the largest legal request stays possible.
+ */
 uint64_t fair_pool_room(const struct fair_pool *pool, const char *user, bool is_admin);
 /* Opens the closed `hold` with `amount`. Returns false, and counts a denial, if that exceeds the room. */
 bool fair_pool_take(struct fair_pool *pool, const char *user, bool is_admin, uint64_t amount,

@@ -6,6 +6,7 @@
 #include "node/queue/host.h"
 #include "node/service/access/authorize.h"
 #include "node/service/access/login.h"
+#include "node/service/creators.h"
 #include "node/service/pools.h"
 #include "node/service/queues/definitions.h"
 #include "node/service/relay.h"
@@ -96,6 +97,7 @@ void service_close(struct service *s)
     schema_compiler_destroy(s->schema_compiler);
     wait_queues_close(&s->waits);
     pools_close(s);
+    creators_close(s);
     metrics_remove(&s->waits_metric);
     metrics_remove(&s->fetch_waits_metric);
     metrics_remove(&s->fetch_redirects_metric);

@@ -22,6 +22,7 @@ struct cluster;
 struct consensus;
 struct contracts;
 struct coordinators;
+struct creator;
 struct decoder;
 struct disk_reserve;
 struct env;
@@ -89,6 +90,7 @@ struct service {
     struct logins *logins;                       /* See access/login.h. */
     struct tracer *tracer;                       /* See trace/trace.h. */
     struct partition_queries *partition_queries; /* See data/partition_query.h. */
+    struct creator *creators;                    /* See creators.h. */
     struct pools *pools;                         /* See pools.h. */
     struct queue_definitions *queue_definitions; /* See queues/definitions.h. */
     struct queue_router *queue_router;           /* See queues/queue_router.h. */

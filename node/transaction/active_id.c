@@ -337,6 +337,23 @@ static bool schedule(struct active_id *a)
 
 /* ---- runs ---- */
 
+static double fraction_of(const struct transaction_coordinator *c, struct id_usage usage)
+{
+    double ids = (double)usage.ids / c->host->options.ids_max,
+           bytes = (double)usage.bytes / TABLE_BYTES_FOR_IDS;
+    return ids > bytes ? ids : bytes;
+}
+
+double transaction_coordinator_fullness(const struct transaction_coordinator *c)
+{
+    return fraction_of(c, c->replica->table.usage);
+}
+
+double transaction_coordinator_id_cost(const struct transaction_coordinator *c, const char *transactional_id)
+{
+    return fraction_of(c, (struct id_usage){.ids = 1, .bytes = strlen(transactional_id)});
+}
+
 static struct transaction_context context_of(const struct active_id *a)
 {
     const struct transaction_coordinator *c = a->coordinator;

@@ -51,5 +51,9 @@ bool transaction_coordinator_view(const struct transaction_coordinator *c, const
                                   struct transaction_view *view);
 void transaction_coordinator_each(const struct transaction_coordinator *c,
                                   void (*each)(void *data, const struct transaction_view *view), void *data);
+/* Return fractions of the tightest limit on the coordinator's ids: the one in use, and the one for a new id.
+ */
+double transaction_coordinator_fullness(const struct transaction_coordinator *c);
+double transaction_coordinator_id_cost(const struct transaction_coordinator *c, const char *transactional_id);
 
 #endif

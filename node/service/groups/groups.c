@@ -2,6 +2,7 @@
 #include "node/service/groups/groups.h"
 #include "node/base/assert.h"
 #include "node/config/config.h"
+#include "node/service/creators.h"
 #include "node/service/groups/group_op.h"
 #include "node/service/metadata_view.h"
 #include "node/service/router.h"
@@ -135,6 +136,26 @@ static void on_cancel_task(struct env_task *task)
     group_req_cancel(container_of(task, struct group_req, task));
 }
 
+static bool group_exists(const void *coordinator, const void *name, size_t size)
+{
+    (void)size;
+    return coordinator_knows_group(coordinator, name);
+}
+
+static bool is_within_share(const struct group_req *req, const struct coordinator *coordinator)
+{
+    if (!creators_apply(req->session) || coordinator_knows_group(coordinator, req->group))
+        return true;
+    const struct creation creation = {.table = req->call.raft_group_id,
+                                      .key = req->group,
+                                      .key_size = strlen(req->group) + 1,
+                                      .cost = 1.0 / req->service->config->max_groups,
+                                      .used = coordinator_fullness(coordinator),
+                                      .exists = group_exists,
+                                      .context = coordinator};
+    return creators_admit(req->session, &creation);
+}
+
 static void run_on_leader(struct partition_call *call, struct partition *partition)
 {
     struct group_req *req = container_of(call, struct group_req, call);
@@ -147,6 +168,11 @@ static void run_on_leader(struct partition_call *call, struct partition *partiti
     if (req->op->creates_group && share_group_exists(req->service, req->group)) {
         req->message = "the group is a share group, not a consumer group; use another group id";
         group_req_finish(req, ERR_UNKNOWN_GROUP);
+        return;
+    }
+    if (req->op->creates_group && !is_within_share(req, coordinator)) {
+        req->message = "the user has its share of the coordinator's groups (max-groups); delete unused ones";
+        group_req_finish(req, ERR_INVALID_GROUP);
         return;
     }
     req->waits_at_coordinator = req->op->abandon != NULL;

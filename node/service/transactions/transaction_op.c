@@ -2,6 +2,7 @@
 #include "node/service/transactions/transaction_op.h"
 
 #include "node/service/access/access.h"
+#include "node/service/creators.h"
 #include "node/transaction/host.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
@@ -161,9 +162,36 @@ static void on_not_started(struct env_task *task)
     router_retry_or_finish(&op->call, ERR_LEADER_NOT_AVAILABLE);
 }
 
+static bool id_exists(const void *coordinator, const void *id, size_t size)
+{
+    struct transaction_view view;
+    (void)size;
+    return transaction_coordinator_view(coordinator, id, &view);
+}
+
+static bool is_within_share(const struct transaction_op *op, const struct transaction_coordinator *c)
+{
+    const char *id = op->req->transactional_id;
+    if (op->request.event.kind != TRANSACTION_EVENT_INIT || op->session == NULL || id_exists(c, id, 0))
+        return true;
+    const struct creation creation = {.table = op->call.raft_group_id,
+                                      .key = id,
+                                      .key_size = strlen(id) + 1,
+                                      .cost = transaction_coordinator_id_cost(c, id),
+                                      .used = transaction_coordinator_fullness(c),
+                                      .exists = id_exists,
+                                      .context = c};
+    return creators_admit(op->session, &creation);
+}
+
 void transaction_op_submit(struct transaction_op *op, struct partition *partition)
 {
     struct transaction_coordinator *c = transaction_coordinator_of(partition);
+    if (c != NULL && !is_within_share(op, c)) {
+        op->req->message = "the user has its share of max-transactional-ids; reuse transactional ids";
+        router_finish_later(&op->call, ERR_TOO_MANY_TRANSACTIONS);
+        return;
+    }
     if (c != NULL)
         transaction_coordinator_submit(c, op->req->transactional_id, &op->request, ENDING_WAIT_MS, on_result);
     else /* The coordinator starts at the end of the loop iteration in which the leader becomes ready. */

@@ -134,4 +134,10 @@ const struct queue_meta *op_queue(const struct definition_op *op, const char *na
 /* Returns 0, or ERR_QUEUE_LOCKED with a message. */
 int op_check_owner(struct definition_op *op, const struct queue_meta *q);
 
+/* ---- definition_share.c ---- */
+
+enum definition_kind { DEFINITION_QUEUE = 'q', DEFINITION_EXCHANGE = 'e', DEFINITION_BINDING = 'b' };
+/* Returns 0, or ERR_TOO_LARGE if creating the call's object would exceed the user's share. */
+int op_require_share(struct definition_op *op, enum definition_kind kind);
+
 #endif

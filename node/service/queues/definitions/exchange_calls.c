@@ -39,6 +39,8 @@ static int create_exchange(struct definition_op *op)
         rc = op_require(op, ACL_READ, ACL_EXCHANGE, op->name);
     if (rc == 0 && e->alternate != NULL)
         rc = op_require_exchange_target(op, e->alternate, NULL);
+    if (rc == 0)
+        rc = op_require_share(op, DEFINITION_EXCHANGE);
     if (rc != 0)
         return rc;
     snprintf(detail, sizeof(detail), "type=%s%s%s", exchange_type_name(e->type),
@@ -192,6 +194,8 @@ static int evaluate_add(struct definition_op *op)
         return rc;
     if (metadata_has_binding(op_metadata(op), op->vhost, b))
         return op_unchanged(op);
+    if ((rc = op_require_share(op, DEFINITION_BINDING)) != 0)
+        return rc;
     describe_binding(b, detail);
     op_begin_creation(op, "bind", detail);
     cluster_add_binding(op->service->cluster, &op->change, op->vhost, b, op_on_changed);

@@ -321,11 +321,14 @@ static int check_new_queue(struct definition_op *op, const struct queue_settings
 
 static int create_queue(struct definition_op *op)
 {
+    int rc = op_require_share(op, DEFINITION_QUEUE);
+    if (rc != 0)
+        return rc;
     const struct queue_declaration *d = &op->queue;
     struct service *s = op->service;
     char detail[AUDITED_DETAIL_SIZE];
     struct stored_settings stored;
-    int rc = check_count(op, d->setting_count);
+    rc = check_count(op, d->setting_count);
     if (rc != 0 || (rc = encrypt_settings(op, d->settings, d->setting_count, &stored)) != 0)
         return rc;
     struct queue_spec spec = {op->vhost,

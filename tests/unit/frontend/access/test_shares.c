@@ -5,17 +5,20 @@
 #include "node/env/env_ops.h"
 #include "node/env/sabotage.h"
 #include "node/service/pools.h"
+#include "node/service/queues/definitions.h"
 #include "proto/frame.h"
+#include "proto/kafka/errors.h"
 #include "tests/unit/seed.h"
 #include "tests/unit/support/access_node.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include <cmocka.h>
 
-enum { MIB = 1 << 20, CLIENTS_BYTES = 4 * MIB, SOON_MS = 1000 };
+enum { MIB = 1 << 20, CLIENTS_BYTES = 4 * MIB, SOON_MS = 1000, ENTRIES_MAX = 16 };
 
 static struct access_node node;
 static uint64_t seed;
@@ -23,6 +26,8 @@ static uint64_t seed;
 static void adjust(struct node_config *config)
 {
     config->clients_bytes = CLIENTS_BYTES;
+    config->max_groups = config->max_transactional_ids = ENTRIES_MAX;
+    config->offsets_partitions = config->transaction_state_partitions = 1;
 }
 
 static bool run_checker(bool (*checker)(void), enum sabotage sabotage)
@@ -128,11 +133,121 @@ static void test_half_sent_frames_do_not_delay_another_user(void **state)
     assert_checker_works(large_request_passes_half_sent_frames);
 }
 
+/* ---- replicated tables ---- */
+
+static void allow_all(enum acl_resource resource)
+{
+    access_node_add_rule(
+        &node, (struct acl){resource, ACL_LITERAL, ACL_WILDCARD, "User:*", ACL_WILDCARD, ACL_ALL, ACL_ALLOW});
+}
+
+/* Lets alice create entries until she is rejected. Returns true if bob can still create one. */
+static bool table_leaves_room(bool (*create)(struct kafka_client *c, unsigned number))
+{
+    struct kafka_client alice, bob;
+    unsigned count = 0;
+    access_node_connect_kafka(&node, &alice, "alice");
+    access_node_connect_kafka(&node, &bob, "bob");
+    while (count <= ENTRIES_MAX && create(&alice, count))
+        count++;
+    assert_in_range(count, ENTRIES_MAX / 2, ENTRIES_MAX);
+    assert_true(create(&alice, 0)); /* Her entries keep working. */
+    bool holds = create(&bob, count);
+    kafka_client_close(&alice);
+    kafka_client_close(&bob);
+    return holds;
+}
+
+static bool create_group(struct kafka_client *c, unsigned number)
+{
+    const struct kafka_offset_commit_response *r =
+        kafka_client_call_text(c, KAFKA_API_OFFSET_COMMIT, 7,
+                               "group_id=g%u topics.name=t topics.partitions.committed_offset=0", number);
+    return r->topics.items[0].partitions.items[0].error_code == KAFKA_ERR_NONE;
+}
+
+static bool groups_leave_room(void)
+{
+    assert_int_equal(client_run(&node.admin, NULL, "createTopic", "{'name': 't'}"), 0);
+    run_loop_for(node.cluster.env, SOON_MS);
+    allow_all(ACL_GROUP);
+    allow_all(ACL_TOPIC);
+    return table_leaves_room(create_group);
+}
+
+static bool create_transactional_id(struct kafka_client *c, unsigned number)
+{
+    const struct kafka_init_producer_id_response *r = kafka_client_call_text(
+        c, KAFKA_API_INIT_PRODUCER_ID, 2, "transactional_id=x%u transaction_timeout_ms=9000", number);
+    return r->error_code == KAFKA_ERR_NONE;
+}
+
+static bool transactional_ids_leave_room(void)
+{
+    allow_all(ACL_TRANSACTIONAL_ID);
+    return table_leaves_room(create_transactional_id);
+}
+
+static void test_user_cannot_take_all_groups_or_transactional_ids(void **state)
+{
+    (void)state;
+    assert_checker_works(groups_leave_room);
+    assert_checker_works(transactional_ids_leave_room);
+}
+
+static void on_defined(struct definition_req *req, int status)
+{
+    *(int *)req->data = status;
+}
+
+static bool is_defined(void *status)
+{
+    return *(int *)status <= 0;
+}
+
+static int change_large_binding(const char *user, unsigned number, bool adds)
+{
+    static const unsigned char value[60000];
+    const struct session session = access_node_session(&node, user, "10.0.0.7:1");
+    char key[16];
+    snprintf(key, sizeof(key), "%u", number);
+    const struct record_header argument = {"a", 1, value, sizeof(value)};
+    const struct binding_meta binding = {"amq.direct", "amq.fanout", true, key, &argument, 1};
+    int status = 1;
+    struct definition_req req = {.data = &status};
+    (adds ? binding_add : binding_remove)(&session, &req, VHOST_DEFAULT, &binding, on_defined);
+    run_until(node.cluster.env, is_defined, &status, 20 * SOON_MS);
+    return status;
+}
+
+static bool definitions_leave_room(void)
+{
+    unsigned count = 0;
+    allow_all(ACL_EXCHANGE);
+    while (change_large_binding("alice", count, true) == 0)
+        count++;
+    assert_true(count > 100);
+    run_loop_for(node.cluster.env, 10 * SOON_MS);
+    assert_int_equal(change_large_binding("alice", count, true), ERR_TOO_LARGE);
+    assert_int_equal(change_large_binding("alice", 0, false), 0);
+    run_loop_for(node.cluster.env, 2 * SOON_MS);
+    assert_int_equal(change_large_binding("alice", count, true), 0);
+    return change_large_binding("bob", count + 1, true) == 0;
+}
+
+static void test_user_cannot_take_all_space_for_definitions(void **state)
+{
+    (void)state;
+    assert_checker_works(definitions_leave_room);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_lone_user_gets_most_of_a_pool_and_administrator_keeps_a_reserve),
         cmocka_unit_test(test_half_sent_frames_do_not_delay_another_user),
+        cmocka_unit_test(test_user_cannot_take_all_groups_or_transactional_ids),
+        cmocka_unit_test(test_user_cannot_take_all_space_for_definitions),
     };
     seed = unit_seed();
     return cmocka_run_group_tests(tests, NULL, NULL);

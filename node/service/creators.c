@@ -1,0 +1,113 @@
+/* Remembers which user has created which entries; see creators.h. */
+#include "node/service/creators.h"
+#include "node/config/config.h"
+#include "node/env/sabotage.h"
+#include "node/service/pools.h"
+#include "node/service/service.h"
+#include "proto/util/memory.h"
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum {
+    PENDING_MS = 5000, /* An entry that is not in its table counts this long, while it may be committed. */
+    SWEEP_INTERVAL_MS = 1000, /* Limits the work that rejected requests cause. */
+    SWEEP_MIN_ENTRIES = 64,
+    SCALE = 1 << 30, /* The capacity of every table, in the unit of `cost`. */
+};
+
+struct created {
+    UT_hash_handle hh;
+    uint64_t cost, admitted_ms;
+    char key[];
+};
+
+/* One user's entries in one table. Deletions are not reported, so a sweep finds them. */
+struct creator {
+    UT_hash_handle hh;
+    struct created *entries;
+    uint64_t held, swept_ms;
+    size_t swept_count;
+    char id[];
+};
+
+static void remove_entry(struct creator *c, struct created *e)
+{
+    c->held -= e->cost;
+    HASH_DEL(c->entries, e);
+    free(e);
+}
+
+static void sweep(struct creator *c, const struct creation *creation, uint64_t now_ms)
+{
+    for (struct created *e = c->entries, *next; e != NULL; e = next) {
+        next = e->hh.next;
+        if (now_ms - e->admitted_ms > PENDING_MS &&
+            !creation->exists(creation->context, e->key, e->hh.keylen))
+            remove_entry(c, e);
+    }
+    c->swept_ms = now_ms;
+    c->swept_count = HASH_COUNT(c->entries);
+}
+
+static struct creator *creator_of(const struct session *session, uint64_t table)
+{
+    char id[sizeof(session->user) + 24];
+    size_t size = (size_t)snprintf(id, sizeof(id), "%" PRIu64 " %s", table, session->user);
+    struct creator *c;
+    HASH_FIND(hh, session->service->creators, id, size, c);
+    if (c == NULL) {
+        c = memory_zalloc(sizeof(*c) + size);
+        memcpy(c->id, id, size);
+        HASH_ADD_KEYPTR(hh, session->service->creators, c->id, size, c);
+    }
+    return c;
+}
+
+static bool is_within_share(const struct creator *c, const struct creation *creation)
+{
+    uint64_t used = (uint64_t)(creation->used * SCALE);
+    return c->held < fair_share(SCALE, used > c->held ? used - c->held : 0, false);
+}
+
+bool creators_apply(const struct session *session)
+{
+    return strcmp(session_pool_user(session), FAIR_EVERYONE) != 0 &&
+           !env_sabotaged(session->service->env, SABOTAGE_SHARE_IGNORED);
+}
+
+bool creators_admit(const struct session *session, const struct creation *creation)
+{
+    if (!creators_apply(session) || creation->used >= 1 || session_is_admin(session))
+        return true;
+    struct creator *c = creator_of(session, creation->table);
+    uint64_t now_ms = env_now_ms(session->service->env);
+    struct created *e;
+    HASH_FIND(hh, c->entries, creation->key, creation->key_size, e);
+    if (e != NULL)
+        remove_entry(c, e);
+    if (HASH_COUNT(c->entries) > 2 * c->swept_count + SWEEP_MIN_ENTRIES ||
+        (!is_within_share(c, creation) && now_ms - c->swept_ms >= SWEEP_INTERVAL_MS))
+        sweep(c, creation, now_ms);
+    if (!is_within_share(c, creation))
+        return false;
+    e = memory_zalloc(sizeof(*e) + creation->key_size);
+    e->cost = (uint64_t)(creation->cost * SCALE);
+    e->admitted_ms = now_ms;
+    memcpy(e->key, creation->key, creation->key_size);
+    HASH_ADD_KEYPTR(hh, c->entries, e->key, creation->key_size, e);
+    c->held += e->cost;
+    return true;
+}
+
+void creators_close(struct service *s)
+{
+    while (s->creators != NULL) {
+        struct creator *c = s->creators;
+        while (c->entries != NULL)
+            remove_entry(c, c->entries);
+        HASH_DEL(s->creators, c);
+        free(c);
+    }
+}

@@ -1,0 +1,119 @@
+/* Applies the user's share of the metadata's space to new queues, exchanges and bindings
+ * (service/creators.h).
+ *
+ * A key is a letter for the kind, and then strings with their terminating zeros. A binding's arguments
+ * follow, each as a struct argument_sizes and its bytes. */
+#include "node/service/creators.h"
+#include "node/service/queues/definitions/definition_op.h"
+#include <sys/param.h>
+
+enum { RECORD_BYTES = 64 }; /* The estimated size of a record without its texts. */
+
+struct argument_sizes {
+    size_t key, value;
+    size_t has_value;
+};
+
+static void put_text(struct bytes *key, const char *text)
+{
+    bytes_append(key, text, strlen(text) + 1);
+}
+
+static const char *next_text(const char **at)
+{
+    const char *text = *at;
+    *at += strlen(text) + 1;
+    return text;
+}
+
+static void put_binding(struct bytes *key, const struct binding_meta *b)
+{
+    put_text(key, b->source);
+    put_text(key, b->routing_key);
+    bytes_put_u8(key, b->to_exchange);
+    for (size_t i = 0; i < b->argument_count; i++) {
+        const struct record_header *a = &b->arguments[i];
+        const struct argument_sizes sizes = {a->key_size, a->value != NULL ? a->value_size : 0,
+                                             a->value != NULL};
+        bytes_append(key, &sizes, sizeof(sizes));
+        bytes_append(key, a->key, sizes.key);
+        bytes_append(key, a->value, sizes.value);
+    }
+}
+
+static bool binding_exists(const struct metadata *m, const char *vhost, const char *destination,
+                           const char *at, const char *end)
+{
+    struct record_header arguments[BINDING_ARGUMENTS_MAX];
+    struct binding_meta b = {.destination = destination, .arguments = arguments};
+    b.source = next_text(&at);
+    b.routing_key = next_text(&at);
+    b.to_exchange = *at++ != 0;
+    while (at < end && b.argument_count < BINDING_ARGUMENTS_MAX) {
+        struct argument_sizes sizes;
+        memcpy(&sizes, at, sizeof(sizes));
+        at += sizeof(sizes);
+        const unsigned char *value = sizes.has_value ? (const unsigned char *)at + sizes.key : NULL;
+        arguments[b.argument_count++] = (struct record_header){at, sizes.key, value, sizes.value};
+        at += sizes.key + sizes.value;
+    }
+    return metadata_has_binding(m, vhost, &b);
+}
+
+static bool exists(const void *metadata, const void *key, size_t key_size)
+{
+    const char *kind = key, *at = kind + 1;
+    const char *vhost = next_text(&at);
+    const char *name = next_text(&at);
+    if (*kind == DEFINITION_BINDING)
+        return binding_exists(metadata, vhost, name, at, kind + key_size);
+    return *kind == DEFINITION_QUEUE ? metadata_queue(metadata, vhost, name) != NULL
+                                     : metadata_exchange(metadata, vhost, name) != NULL;
+}
+
+static size_t queue_bytes(const struct queue_declaration *d)
+{
+    size_t bytes = d->declaration.size;
+    for (size_t i = 0; i < d->setting_count; i++)
+        bytes +=
+            strlen(d->settings[i].name) + (d->settings[i].value != NULL ? strlen(d->settings[i].value) : 0);
+    return bytes;
+}
+
+int op_require_share(struct definition_op *op, enum definition_kind kind)
+{
+    if (!creators_apply(op->session))
+        return 0;
+    const struct definition_counts n = metadata_definition_counts(op_metadata(op));
+    struct bytes key = {0};
+    size_t count = n.bindings, count_max = BINDINGS_MAX, bytes = RECORD_BYTES;
+    bytes_put_u8(&key, (uint8_t)kind);
+    put_text(&key, op->vhost);
+    put_text(&key, op->name);
+    if (kind == DEFINITION_QUEUE) {
+        count = n.queues;
+        count_max = QUEUES_MAX;
+        bytes += queue_bytes(&op->queue);
+    } else if (kind == DEFINITION_EXCHANGE) {
+        count = n.exchanges;
+        count_max = EXCHANGES_MAX;
+        bytes += op->exchange.declaration.size;
+    } else {
+        put_binding(&key, &op->binding);
+    }
+    const struct creation creation = {
+        .key = key.data,
+        .key_size = key.size,
+        .cost = MAX(1.0 / (double)count_max, (double)(bytes + key.size) / DEFINITIONS_BYTES_MAX),
+        .used = MAX((double)count / (double)count_max, (double)n.bytes / DEFINITIONS_BYTES_MAX),
+        .exists = exists,
+        .context = op_metadata(op)};
+    bool is_admitted = creators_admit(op->session, &creation);
+    bytes_close(&key);
+    return is_admitted
+               ? 0
+               : op_fail(op, ERR_TOO_LARGE,
+                         "%s '%s': the user has its share of the cluster's queues, exchanges and bindings; "
+                         "delete unused ones",
+                         op->kind, op->name);
+}
