@@ -35,6 +35,16 @@ if(FLOTILLA_SANITIZE)
   add_link_options(-fsanitize=${FLOTILLA_SANITIZE})
 endif()
 
+# Optimized builds are hardened. The recorded options let tests/packaging/hardening.sh check what has no symbol.
+if(CMAKE_BUILD_TYPE MATCHES "^(Release|RelWithDebInfo|MinSizeRel)$" AND NOT FLOTILLA_SANITIZE)
+  set(stack_protection -fstack-protector-strong -fstack-clash-protection -frecord-gcc-switches)
+  add_compile_options(${stack_protection} -Wp,-U_FORTIFY_SOURCE,-D_FORTIFY_SOURCE=2)
+  add_link_options(${stack_protection} -Wl,-z,relro,-z,now,-z,noexecstack)
+  string(APPEND CMAKE_C_FLAGS " -fPIE") # precedes the -fPIC of a library, which overrides it
+  string(APPEND CMAKE_CXX_FLAGS " -fPIE")
+  string(APPEND CMAKE_EXE_LINKER_FLAGS " -pie")
+endif()
+
 # Link-time optimization (LTO) makes the node about 10 % faster, but every link takes a minute. The libraries contain
 # both LTO and ordinary code, and all programs other than the node link the ordinary code.
 set(FLOTILLA_LTO OFF)
@@ -183,7 +193,7 @@ target_link_options(flotilla PRIVATE -Wl,--as-needed)
 
 # The entry point of the self-contained archive (packaging/dist.sh).
 add_executable(launcher EXCLUDE_FROM_ALL packaging/launcher.c)
-target_link_options(launcher PRIVATE -static -s)
+target_link_options(launcher PRIVATE -static-pie -s)
 
 # cmake --install build/release --prefix /usr/local (the library: client/packaging/libflotilla.cmake)
 include(GNUInstallDirs)

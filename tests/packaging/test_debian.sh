@@ -4,6 +4,7 @@
 set -euo pipefail
 self=$(realpath "$0") build=$(realpath "$1")
 . "$(dirname "$self")/hosts.sh"
+. "$(dirname "$self")/hardening.sh"
 
 has() { dpkg-deb -c "$1"_*.deb | grep -E " \./$2$" >/dev/null || fail "$1 has no $2"; }
 
@@ -31,6 +32,9 @@ packages_are_complete() {
     [[ $depends != *libjq* ]] || fail "flotilla-node runs no jq expression and must not depend on libjq: $depends"
     depends=$(dpkg-deb -f flotilla-tool_*.deb Depends)
     [[ $depends == *libjq* ]] || fail "flotilla-tool must depend on libjq: $depends"
+    for package in flotilla-node flotilla-tool libflotilla0; do dpkg-deb -x "$package"_*.deb unpacked; done
+    check_hardening "$build" unpacked/usr/sbin/flotillad unpacked/usr/bin/flotilla "$(find unpacked -name libflotilla.so.0)"
+    rm -r unpacked
 }
 
 unit() { on host systemctl show --value --property "$1" flotilla; }

@@ -17,6 +17,8 @@ if [ -z "$root" ]; then
     for file in LICENSE NOTICE licenses/{libraft,libc6,libjq1,libonig5,SOURCES,common-licenses/LGPL-3} share/flotilla/{alerts.yml,dashboard.json}; do
         [ -s "$tree/$file" ] || fail "the archive has no $file"
     done
+    . "$source/tests/packaging/hardening.sh"
+    check_hardening "$build" "$tree"/libexec/*
     # The PID namespace ends all nodes when the test exits.
     isolate=(unshare --mount --net --pid --fork --kill-child --mount-proc)
     [ "$(id -u)" -eq 0 ] || isolate+=(--map-root-user)

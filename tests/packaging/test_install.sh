@@ -2,6 +2,7 @@
 # test_install.sh BUILD_DIR: installs into an empty directory, then builds and runs a separate project against that copy.
 set -euo pipefail
 . "$(dirname "$0")/common.sh"
+. "$(dirname "$0")/hardening.sh"
 build=$(cd "$1" && pwd)
 outside=$(cd "$(dirname "$0")/outside" && pwd)
 examples=$(cd "$(dirname "$0")/../../client/examples" && pwd)
@@ -15,6 +16,7 @@ for file in bin/flotilla sbin/flotillad include/flotilla.h include/flotilla_admi
 done
 library=$(find "$prefix" -name libflotilla.so)
 archive=$(find "$prefix" -name libflotilla.a)
+check_hardening "$build" "$prefix/bin/flotilla" "$prefix/sbin/flotillad" "$library"
 readelf -d "$library" | grep -q 'SONAME.*libflotilla\.so\.0' || fail "the library has no soname"
 for symbols in "-D $library" "-g $archive"; do
     # shellcheck disable=SC2086
