@@ -25,8 +25,7 @@ void memory_budget_divide(struct node_config *c, uint64_t host_bytes)
     derive(&c->memory_bytes, memory_budget_default(host_bytes));
     const uint64_t total = c->memory_bytes;
 
-    /* These shares add up to 63/64. The state of replicas uses what they leave, because they are never all
-     * full. */
+    /* These shares add up to 59/64. The rest is for the state of replicas and connections, and for malloc. */
     derive(&c->log_cache_bytes, total / 16 * 3);
     derive(&c->entry_memory_total_bytes, total / 8);
     derive(&c->clients_bytes, total / 8);
@@ -36,11 +35,13 @@ void memory_budget_divide(struct node_config *c, uint64_t host_bytes)
     derive(&c->queue_cache_bytes, total / 16);
     derive(&c->queue_transient_bytes, total / 16);
     derive(&c->decoding_bytes, total / 16);
-    derive(&c->subscriptions_bytes, total / 16);
     derive(&c->schema_cache_bytes, total / 32);
     derive(&c->queue_publish_bytes, total / 32);
     derive(&c->queue_delivery_bytes, total / 32);
     derive(&c->fetch_sessions_bytes, total / 64);
+
+    /* This rejects clients when it is used up, so even a small node allows tens of thousands of them. */
+    derive(&c->subscriptions_bytes, total / 16 > 64 * MIB ? total / 16 : 64 * MIB);
 
     /* These limit references to batches that the shares above already count. They are well above
      * requests_bytes, so the node stops reading from producers before it has to delay or drop a batch. */

@@ -36,6 +36,7 @@ struct job {
     struct decode_job work;
     struct partition *partition;
     struct slice batch; /* Borrowed from the request, which holds the reference. */
+    size_t check_bytes;
     struct validation_options options;
     struct validation validation;
     int status;
@@ -264,6 +265,9 @@ static void resume(void *data)
 static void job_work(struct decode_job *work)
 {
     struct job *job = container_of(work, struct job, work);
+    work->needs_more = job->check_bytes > work->max_bytes;
+    if (work->needs_more)
+        return;
     job->options.memory_bytes = work->max_bytes != SIZE_MAX ? work->max_bytes : 0;
     job->status = validation_run(&job->validation, &job->batch, &job->options);
     work->needs_more = job->status == VALIDATION_GAVE_UP;
@@ -303,8 +307,10 @@ static void start_job(struct partition *p)
     const struct produce_req *req = first(&p->produce_queue);
     job->batch = req->batch;
     job->options = options_of(p, req, 0);
-    if (req->check != NULL)
+    if (req->check != NULL) {
         req->check->begin(req->check, true);
+        job->check_bytes = req->check->memory_bytes;
+    }
     p->produce_queue.state = PRODUCE_QUEUE_WORKING;
     list_push(&b->workers.running, &p->produce_queue.node);
     b->workers.busy++;

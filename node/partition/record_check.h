@@ -19,6 +19,7 @@ enum { RECORD_CHECK_PENDING = 1 };
 struct record_check {
     /* Prepares a pass. Returns false, only if `on_worker` is false, if the pass needs a worker thread. */
     bool (*begin)(struct record_check *check, bool on_worker);
+    size_t memory_bytes; /* Set by `begin`: what the pass may allocate regardless of the records. */
     struct record_visitor visitor;
     int (*end)(struct record_check *check);
 

@@ -3,6 +3,7 @@
 #include "node/config/config.h"
 #include "node/service/access/authorize.h"
 #include "node/service/service.h"
+#include "proto/batch.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include <inttypes.h>
@@ -10,6 +11,8 @@
 
 enum {
     MIB = 1024 * 1024,
+    LARGE_OUTPUT_BYTES = 128 * 1024,
+    OUTPUT_AWAITED_MS = 1000,
     /* The capacity of a pool of HTTP or SQS requests, until a listener derives it from its connections. */
     UNLISTED_REQUESTS = 4096,
 };
@@ -17,6 +20,8 @@ enum {
 struct pools {
     struct fair_pool items[POOL_KINDS];
     struct log_limit log;
+    struct fair_pool *output;
+    uint64_t output_awaited_until_ms;
 };
 
 void pools_open(struct service *s)
@@ -37,6 +42,7 @@ void pools_open(struct service *s)
         [POOL_HTTP_RESPONSE_BYTES] = {"http_response_bytes", 64 * MIB},
         [POOL_PUBLISH_BYTES] = {"publish_bytes", c->queue_publish_bytes},
         [POOL_CONSUMERS] = {"consumers", 65536},
+        [POOL_CLIENT_STATE_BYTES] = {"client_state_bytes", c->subscriptions_bytes},
         [POOL_RECEIVES] = {"receives", 16384},
         [POOL_SUBSCRIPTION_BYTES] = {"subscription_bytes", 64 * MIB},
         [POOL_JETSTREAM_REQUESTS] = {"jetstream_requests", 1024},
@@ -99,4 +105,45 @@ bool session_take(const struct session *session, enum pool_kind kind, uint64_t a
     /* The ACLs are consulted only if they make a difference. */
     bool needs_reserve = amount > fair_pool_room(service_pool(session->service, kind), user, false);
     return session_take_as(session, user, needs_reserve && session_is_admin(session), kind, amount, hold);
+}
+
+/* ---- large output ---- */
+
+void pools_set_output(struct service *s, struct fair_pool *output)
+{
+    s->pools->output = output;
+}
+
+/* Fetches wait at clients_bytes, and the largest one adds a batch. They alone thus stay below the ceiling. */
+bool pools_output_is_excessive(const struct service *s)
+{
+    const struct pools *p = s->pools;
+    return p->output != NULL && p->output->used + p->items[POOL_HTTP_RESPONSE_BYTES].used >
+                                    2 * s->config->clients_bytes + BATCH_MAX_SIZE;
+}
+
+bool pools_output_is_awaited(const struct service *s)
+{
+    return env_now_ms(s->env) < s->pools->output_awaited_until_ms;
+}
+
+static bool holds_much(struct fair_pool *pool, const struct session *session)
+{
+    struct fair_hold probe = {0};
+    fair_hold_open(&probe, pool, session_pool_user(session));
+    bool must_wait = fair_hold_must_wait(&probe, 0, true);
+    fair_hold_close(&probe);
+    return must_wait;
+}
+
+bool session_may_output(const struct session *session, size_t bytes)
+{
+    struct service *s = session->service;
+    if (bytes <= LARGE_OUTPUT_BYTES || !pools_output_is_excessive(s) ||
+        (!holds_much(s->pools->output, session) &&
+         !holds_much(service_pool(s, POOL_HTTP_RESPONSE_BYTES), session)))
+        return true;
+    s->pools->output->denials++;
+    s->pools->output_awaited_until_ms = env_now_ms(s->env) + OUTPUT_AWAITED_MS;
+    return false;
 }

@@ -21,6 +21,7 @@ enum pool_kind {
     POOL_HTTP_RESPONSE_BYTES,
     POOL_PUBLISH_BYTES,
     POOL_CONSUMERS,
+    POOL_CLIENT_STATE_BYTES,
     POOL_RECEIVES,
     POOL_SUBSCRIPTION_BYTES,
     POOL_JETSTREAM_REQUESTS,
@@ -49,5 +50,21 @@ bool session_take(const struct session *session, enum pool_kind kind, uint64_t a
 /* Works like session_take, but for the given name and rank. */
 bool session_take_as(const struct session *session, const char *user, bool is_admin, enum pool_kind kind,
                      uint64_t amount, struct fair_hold *hold);
+
+/* ---- large output ----
+ *
+ * Each connection may get one message or response of any size, so many connections that do not read can
+ * exceed every share. Beyond a ceiling, such output is therefore held back until stalled connections are
+ * closed. */
+
+/* Sets the pool of the connections' unsent output, or NULL. */
+void pools_set_output(struct service *s, struct fair_pool *output);
+/* Returns true if the unsent output of connections and HTTP clients exceeds the ceiling. */
+bool pools_output_is_excessive(const struct service *s);
+/* Returns true if a large output was held back in the last second. */
+bool pools_output_is_awaited(const struct service *s);
+/* Returns false if an output of `bytes` must wait or be rejected. Small ones never are, nor those of a user
+ * who has little unsent output. */
+bool session_may_output(const struct session *session, size_t bytes);
 
 #endif

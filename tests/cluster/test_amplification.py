@@ -107,10 +107,10 @@ class Node:
     def attach(self, queue, **settings):
         self.call("PUT", f"/v1/queues/{queue}", {"settings": {"topic": "t", "start": "earliest", **settings}})
 
-    def check_peak(self):
+    def check_peak(self, limit=BUDGET * 3 // 2):
         peak = 1024 * int(re.search(r"VmHWM:\s*(\d+)", (self.process / "status").read_text())[1])
         print(f"  the peak is {peak // MIB} MiB", flush=True)
-        assert peak < BUDGET * 3 // 2 or re.search(r"lib[at]san", (self.process / "maps").read_text())
+        assert peak < limit or re.search(r"lib[at]san", (self.process / "maps").read_text())
 
 
 def test_records_with_many_headers(node):
@@ -149,9 +149,67 @@ def test_contract_that_parses_many_values(node):
     assert set(concurrently(4, lambda i: node.produce("t", i, records))) == {0}
 
 
+def test_contracts_with_large_schemas(node):
+    topics = [f"t{i}" for i in range(4)]
+    for topic in topics:
+        schema = '{"title": "' + topic + '", "examples": [' + "{}," * 340000 + "{}]}"
+        node.call("POST", f"/subjects/{topic}-value/versions", {"schemaType": "JSON", "schema": schema})
+        node.call("POST", "/v1/topics", {"name": topic, "partitions": 1, "settings": {"value.schema.validation": "payload"}})
+    assert set(concurrently(len(topics), lambda i: node.produce(topics[i], 0, batch([b"1"])))) == {0}
+    node.check_peak(BUDGET)
+
+
 def test_http_body_with_many_values(node):
     status, problem = node.http("POST", "/v1/topics", '{"name": [' + "{}," * 690000 + "{}]}")
     assert status == 400 and "JSON values" in problem["detail"], problem
+    node.check_peak(BUDGET // 4)
+
+
+def test_large_record_for_http_clients_that_do_not_read(node):
+    queues = 24
+    node.create_topic()
+    assert node.produce("t", 0, batch([b"\1" * 60 * MIB])) == MESSAGE_TOO_LARGE
+    assert node.produce("t", 0, batch([b"\1" * 15 * MIB])) == 0
+    for i in range(queues):
+        node.attach(f"q{i}")
+    requests = [f'POST /v1/queues/q{i}/receive HTTP/1.1\r\nHost: localhost\r\nContent-Length: 16\r\n\r\n{{"wait_ms":2000}}'
+                for i in range(queues)] + ["GET /v1/topics/t/partitions/0/records HTTP/1.1\r\nHost: localhost\r\n\r\n"] * queues
+    for connection in [node.send("http", request.encode()) for request in requests]:
+        assert connection.recv(1)
+
+
+def test_large_record_for_amqp_clients_that_do_not_read(node):
+    node.create_topic()
+    clients = [node.cleanup.enter_context(contextlib.closing(amqp.Client(node.ports["amqp_port"]))) for _ in range(40)]
+    node.attach("q")
+    for client in clients:
+        client.consume("q", 1)
+    records = batch([bytes(15 * MIB)])
+    for _ in clients:
+        assert node.produce("t", 0, records) == 0
+    reader = node.cleanup.enter_context(contextlib.closing(amqp.Client(node.ports["amqp_port"])))
+    reader.consume("q", 1)
+    assert node.produce("t", 0, records) == 0
+    for _ in range(3):  # It continues when the others have been closed.
+        reader.ack(reader.receive())
+
+
+def test_kafka_responses_that_repeat_a_resource(node):
+    node.create_topic()
+    body = array([b"\2" + text("t") + struct.pack(">i", -1)] * 8000) + b"\1"
+    for connection in [node.send_kafka(DESCRIBE_CONFIGS, 1, body) for _ in range(30)]:
+        with contextlib.suppress(ConnectionError):
+            connection.recv(1)
+
+
+def test_consumers_of_a_queue_with_many_partitions(node):
+    node.create_topic(200)
+    node.attach("q")
+    client = node.cleanup.enter_context(contextlib.closing(amqp.Client(node.ports["amqp_port"])))
+    with contextlib.suppress(AssertionError):
+        for i in range(4000):
+            client.call(amqp.CONSUME, b"\0\0" + amqp.short("q") + amqp.short(f"c{i}") + b"\0" + amqp.table({}), amqp.CONSUME_OK)
+    assert 100 < i < 1000, f"{i} consumers were accepted"
 
 
 def test_message_for_many_queues(node):

@@ -253,6 +253,7 @@ static const char *detect_tls(const void *first)
     return protocol != NULL && strcmp(protocol, "TLS") == 0 ? protocol : NULL;
 }
 
+/* Returns NULL if there is no memory for a new channel. */
 static struct amqp_channel *channel_of(struct amqp_connection *c, uint16_t number)
 {
     if (number >= c->channel_slots) {
@@ -262,7 +263,11 @@ static struct amqp_channel *channel_of(struct amqp_connection *c, uint16_t numbe
             c->channels[c->channel_slots++] = NULL;
     }
     if (c->channels[number] == NULL) {
+        struct fair_hold memory = {0};
+        if (!session_take(&c->base.session, POOL_CLIENT_STATE_BYTES, sizeof(struct amqp_channel), &memory))
+            return NULL;
         c->channels[number] = amqp_channel_create(c, number);
+        c->channels[number]->memory = memory;
         c->channel_count++;
     }
     return c->channels[number];
@@ -293,8 +298,11 @@ static void handle_frame(struct amqp_connection *c, const struct amqp_frame *fra
         amqp_connection_fail(c, AMQP_CHANNEL_ERROR, AMQP_NO_METHOD,
                              "channel %u is above the negotiated channel_max of %u", frame->channel,
                              c->channel_max);
+    else if (channel_of(c, frame->channel) == NULL)
+        amqp_connection_fail(c, AMQP_RESOURCE_ERROR, AMQP_NO_METHOD,
+                             "the memory for channels is used up" POOL_ADVICE);
     else
-        amqp_channel_receive(channel_of(c, frame->channel), frame);
+        amqp_channel_receive(c->channels[frame->channel], frame);
 }
 
 /* Returns true if the next frame is complete, and may complete a message or commit a transaction. */

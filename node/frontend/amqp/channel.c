@@ -105,6 +105,7 @@ void amqp_channel_destroy(struct amqp_channel *ch)
     }
     clear_error(ch);
     set_state(ch, AMQP_CHANNEL_IS_CLOSED);
+    fair_hold_close(&ch->memory);
     env_task_cancel(env_of(ch), &ch->task);
     env_timer_stop(env_of(ch), &ch->yield);
     amqp_connection_remove_channel(ch->connection, ch->number);

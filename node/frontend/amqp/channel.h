@@ -27,6 +27,7 @@ struct amqp_reply_consumer;
 
 struct amqp_channel {
     struct amqp_connection *connection;
+    struct fair_hold memory;
     uint16_t number;
     enum amqp_channel_state state;
 

@@ -30,6 +30,8 @@ static void count_unsent(struct connection *c, ssize_t change)
     c->unsent_bytes += (size_t)change;
     c->server->unsent_bytes += (size_t)change;
     fair_hold_set(&c->output_hold, c->unsent_bytes);
+    if (change > 0)
+        read_queue_watch_output(c->server);
 }
 
 void connection_drop_output(struct connection *c)

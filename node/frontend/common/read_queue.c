@@ -42,17 +42,22 @@ static void serve_waiting(struct server *s)
     (void)fair_pool_serve(&s->output_pool, serve_ticket, s);
 }
 
+static bool is_above_half(const struct server *s)
+{
+    return s->unsent_bytes > s->config->clients_bytes / 2;
+}
+
 /* Output may keep half of the memory indefinitely, because the other half lets readers make progress. A user
  * above its share has no such allowance while its own readers wait. */
 static void close_stalled_connections(struct server *s)
 {
     size_t allowed_bytes = s->config->clients_bytes / 2;
-    bool is_above_half = s->unsent_bytes > allowed_bytes;
+    bool was_above_half = is_above_half(s);
     for (struct list *node = list_first(&s->connections), *next; node != &s->connections; node = next) {
         struct connection *c = LIST_ITEM(node, struct connection, node);
         next = node->next;
-        bool blocks_readers = is_above_half || (fair_hold_has_waiters(&c->output_hold) &&
-                                                fair_hold_must_wait(&c->output_hold, 0, false));
+        bool blocks_readers = was_above_half || (fair_hold_has_waiters(&c->output_hold) &&
+                                                 fair_hold_must_wait(&c->output_hold, 0, false));
         if (!blocks_readers || c->unsent_bytes <= allowed_bytes / s->connection_count ||
             env_now_ms(s->env) - c->output_progress_ms < STALLED_OUTPUT_MS)
             continue;
@@ -65,10 +70,12 @@ static void close_stalled_connections(struct server *s)
 static void on_check(struct env_timer *timer)
 {
     struct server *s = container_of(timer, struct server, read_queue.check);
-    if (!fair_pool_may_have_waiters(&s->output_pool))
+    bool has_waiters = fair_pool_may_have_waiters(&s->output_pool);
+    if (!has_waiters && !is_above_half(s))
         return;
     env_timer_start(s->env, timer, CHECK_INTERVAL_MS * NS_PER_MS, on_check);
-    close_stalled_connections(s);
+    if (has_waiters || pools_output_is_awaited(s->service))
+        close_stalled_connections(s);
     serve_waiting(s);
 }
 
@@ -106,6 +113,12 @@ void read_queue_release(struct server *s, struct read_ticket *ticket)
     }
     ticket->state = READ_TICKET_IDLE;
     fair_hold_close(&ticket->hold);
+}
+
+void read_queue_watch_output(struct server *s)
+{
+    if (is_above_half(s) && !env_timer_running(&s->read_queue.check))
+        env_timer_start(s->env, &s->read_queue.check, CHECK_INTERVAL_MS * NS_PER_MS, on_check);
 }
 
 void read_queue_wake(struct server *s)

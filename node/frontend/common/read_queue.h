@@ -47,5 +47,8 @@ bool read_queue_acquire(struct connection *c, struct read_ticket *ticket,
 void read_queue_release(struct server *s, struct read_ticket *ticket);
 /* Reports that memory was released. Waiting tickets are granted at the end of this loop iteration. */
 void read_queue_wake(struct server *s);
+/* Reports more unsent output, so that stalled connections are closed if it delays large messages (pools.h).
+ */
+void read_queue_watch_output(struct server *s);
 
 #endif

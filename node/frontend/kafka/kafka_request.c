@@ -15,6 +15,7 @@ enum {
     SMALL_RESPONSE_BYTES = 2048,
     SCRATCH_KEEP_BYTES = 256 * 1024,
     LENGTH_SIZE = 4,
+    RESPONSE_RATIO = 4,
 };
 
 /* ---- life cycle ---- */
@@ -142,6 +143,10 @@ static int encode(struct request *r, const void *response, struct gaps *g, struc
     int status = kafka_encode_with_gaps(KAFKA_RESPONSE, key, r->version, response, out, on_gap, g);
     if (status == 0 && g->full)
         status = ERR_TOO_LARGE;
+    /* A response about as large as its request may report changes, and is no amplification. */
+    if (status == 0 && g->count == 0 && out->size / RESPONSE_RATIO > r->payload.size &&
+        !session_may_output(request_session(r), out->size))
+        status = ERR_OVERLOADED;
     *encoded = status == 0 ? slice_copy(out->data, out->size) : slice_none();
     if (out->capacity > SCRATCH_KEEP_BYTES) {
         bytes_close(out);

@@ -25,6 +25,12 @@ static void respond(struct request *r, const json_t *result)
     Flotilla__Status status = status_make(0, NULL);
     Flotilla__PingResponse response = FLOTILLA__PING_RESPONSE__INIT;
     char *text = result != NULL && r->connection != NULL ? json_dumps(result, JSON_COMPACT) : NULL;
+    if (text != NULL && operation_is_read(((struct native_call *)r->state)->operation) &&
+        !session_may_output(request_session(r), strlen(text))) {
+        free(text);
+        request_fail(r, ERR_OVERLOADED, NULL);
+        return;
+    }
     struct slice payload = text != NULL ? slice_copy(text, strlen(text)) : slice_none();
     free(text);
     response.status = &status;

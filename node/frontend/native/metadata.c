@@ -133,7 +133,7 @@ static void respond(struct request *r)
     response.may_be_stale = view_missing_error(s, 0) != 0;
     response.unchanged = m->known_view == response.view;
     if (response.unchanged) {
-        request_respond(r, &response.base);
+        request_respond_to_read(r, &response.base);
         return;
     }
 
@@ -152,7 +152,7 @@ static void respond(struct request *r)
         response.view = 0;
     response.n_topics = a.count;
     response.topics = a.topics;
-    request_respond(r, &response.base);
+    request_respond_to_read(r, &response.base);
 }
 
 static void on_topics_created(struct auto_create_req *creation)

@@ -143,7 +143,7 @@ static void on_fetched(struct group_req *base, int error)
     response.n_offsets = list.count;
     response.offsets = list.items;
     list_unstable(req, r->message, &response);
-    request_respond(r, &response.base);
+    request_respond_to_read(r, &response.base);
 }
 
 void native_fetch_offsets(struct request *r, const ProtobufCMessage *message)

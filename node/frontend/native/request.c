@@ -73,6 +73,15 @@ void request_respond(struct request *r, const ProtobufCMessage *response)
     request_respond_payload(r, response, NULL, 0);
 }
 
+void request_respond_to_read(struct request *r, const ProtobufCMessage *response)
+{
+    if (r->connection == NULL ||
+        session_may_output(request_session(r), protobuf_c_message_get_packed_size(response)))
+        request_respond(r, response);
+    else
+        request_fail(r, ERR_OVERLOADED, NULL);
+}
+
 /* Returns a response that contains only a status. `Status status = 1` is the first field of every response,
  * so a PingResponse decodes as any response type. */
 static Flotilla__PingResponse status_only_response(const Flotilla__Status *status)

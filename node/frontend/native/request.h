@@ -37,5 +37,8 @@ void request_send_error(struct native_connection *c, uint64_t correlation, int e
 Flotilla__Status status_make(int error, const char *message);
 /* Returns a status like status_make, with the route's leader if the client should be redirected. */
 Flotilla__Status status_routed(int error, const char *message, const struct route *route);
+/* Works like request_respond for a request without effects, which fails if there is no memory for the
+ * response. */
+void request_respond_to_read(struct request *r, const ProtobufCMessage *response);
 
 #endif

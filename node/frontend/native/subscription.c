@@ -7,8 +7,11 @@
 #include "proto/util/minmax.h"
 #include <stdlib.h>
 
+enum { SUBSCRIPTION_BYTES = 1024 }; /* With its cursor. */
+
 struct subscription {
     struct native_connection *connection;
+    struct fair_hold memory;
     struct list node;         /* Link in the connection's subscriptions, until this one is closed. */
     struct list waiting_node; /* Link in the connection's push_waiting queue; otherwise unlinked. */
     uint64_t id;
@@ -121,6 +124,7 @@ static void close_subscription(struct subscription *s)
     }
     if (s->request == NULL) {
         cursor_close(s->cursor);
+        fair_hold_close(&s->memory);
         free(s);
     }
 }
@@ -239,12 +243,15 @@ void native_subscribe(struct request *r, const ProtobufCMessage *message)
         request_fail(r, ERR_EXISTS, "this subscription id is already in use");
         return;
     }
-    if (c->subscription_count == SUBSCRIPTIONS_MAX) {
+    struct fair_hold memory = {0};
+    if (c->subscription_count == SUBSCRIPTIONS_MAX ||
+        !session_take(&c->base.session, POOL_CLIENT_STATE_BYTES, SUBSCRIPTION_BYTES, &memory)) {
         request_fail(r, ERR_OVERLOADED, NULL);
         return;
     }
     struct subscription *s = memory_zalloc(sizeof(*s));
     s->connection = c;
+    s->memory = memory;
     s->id = m->subscription;
     s->request = r;
     s->pushed_offset = m->offset;

@@ -6,7 +6,10 @@
 
 enum { SID_MAX = 64, SUBSCRIPTIONS_MAX = 65536 };
 
+enum { SERVICE_BYTES = 192 }; /* What the service keeps for a subscription, without its interest. */
+
 struct nats_subscription {
+    struct fair_hold memory;
     struct nats_connection *connection;
     struct subject_subscription *subscription;
     uint64_t delivered;
@@ -27,6 +30,7 @@ static void destroy(struct nats_connection *c, struct nats_subscription *s)
 {
     subject_unsubscribe(s->subscription);
     HASH_DEL(c->subscriptions, s);
+    fair_hold_close(&s->memory);
     free(s);
 }
 
@@ -44,7 +48,12 @@ static int create(struct nats_connection *c, const struct nats_operation *op)
     if (HASH_COUNT(c->subscriptions) == SUBSCRIPTIONS_MAX)
         return ERR_OVERLOADED;
     size_t sid_size = strlen(op->sid) + 1;
-    struct nats_subscription *s = memory_zalloc(sizeof(*s) + sid_size + strlen(op->subject) + 1);
+    size_t size = sizeof(struct nats_subscription) + sid_size + strlen(op->subject) + 1;
+    struct fair_hold memory = {0};
+    if (!session_take(&c->base.session, POOL_CLIENT_STATE_BYTES, size + SERVICE_BYTES, &memory))
+        return ERR_OVERLOADED;
+    struct nats_subscription *s = memory_zalloc(size);
+    s->memory = memory;
     s->connection = c;
     s->limit = UINT64_MAX;
     memcpy(s->sid, op->sid, sid_size);
@@ -56,6 +65,7 @@ static int create(struct nats_connection *c, const struct nats_operation *op)
                                                          .deliver = deliver};
     int rv = subject_subscribe(&c->base.session, &options, &s->subscription);
     if (rv != 0) {
+        fair_hold_close(&s->memory);
         free(s);
         return rv;
     }

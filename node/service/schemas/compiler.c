@@ -164,6 +164,27 @@ size_t schema_unit_memory(const struct schema_unit *unit)
            atomic_load(&unit->compile_steps) * costs[unit->schema.type].memory_per_step;
 }
 
+/* PCRE2 copies a group for each of its counted repetitions, up to its limit on a compiled pattern. */
+static size_t patterns_memory(const struct schema_meta *schema)
+{
+    enum { PATTERN_BYTES_MAX = 64 << 10 };
+    size_t bytes = 0;
+    for (size_t i = 1; schema->type == SCHEMA_JSON && i < schema->size; i++)
+        bytes += schema->text[i - 1] == ')' && schema->text[i] == '{' ? PATTERN_BYTES_MAX : 0;
+    return bytes;
+}
+
+size_t schema_unit_compile_memory(const struct schema_unit *unit)
+{
+    enum { BYTES_PER_TEXT_BYTE = 128 };
+    if (atomic_load(&unit->compiled) != NULL)
+        return 0;
+    size_t bytes = unit->text_bytes * BYTES_PER_TEXT_BYTE + patterns_memory(&unit->schema);
+    for (size_t i = 0; i < unit->dependency_count; i++)
+        bytes += patterns_memory(unit->dependencies[i].schema);
+    return bytes;
+}
+
 static void evict_oldest(struct schema_compiler *compiler)
 {
     struct schema_unit *unit = LIST_ITEM(list_first(&compiler->by_use), struct schema_unit, node);

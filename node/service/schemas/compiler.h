@@ -34,6 +34,8 @@ struct schema_unit *schema_unit_create(const struct metadata *m, const struct sc
 void schema_unit_unref(struct schema_unit *unit); /* Accepts NULL. */
 /* Returns the estimated bytes of the unit in compiled form. The estimate grows with the compilation. */
 size_t schema_unit_memory(const struct schema_unit *unit);
+/* Returns a pessimistic estimate of the bytes that schema_unit_compile adds, which is 0 once it has run. */
+size_t schema_unit_compile_memory(const struct schema_unit *unit);
 
 /* Returns a direct or indirect reference, or NULL after the last one. */
 const struct schema_reference *schema_unit_reference(const struct schema_unit *unit, size_t index);

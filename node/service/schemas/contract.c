@@ -159,6 +159,7 @@ static bool begin_pass(struct record_check *hook, bool on_worker)
 {
     struct check *check = container_of(hook, struct check, hook);
     struct contracts *c = check->contracts;
+    hook->memory_bytes = 0;
     if (c->is_stopping)
         return true;
     if (check->inspection.terms == NULL)
@@ -173,6 +174,7 @@ static bool begin_pass(struct record_check *hook, bool on_worker)
             &c->terms); /* Restoring a snapshot replaces the schemas, even at the same version. */
         start_inspection(check);
     }
+    hook->memory_bytes = check->inspection.compile_bytes;
     return true;
 }
 
@@ -399,6 +401,7 @@ static void visit_items(struct item_group *group)
 static void run_job(struct decode_job *job)
 {
     struct item_group *group = container_of(job, struct item_group, job);
+    job->needs_more = group->check.hook.memory_bytes > job->max_bytes;
     for (uint32_t i = 0; i < group->count && !job->needs_more; i++) {
         const struct contract_item *item = group->items[i];
         job->needs_more = json_text_exceeds(item->key, item->key_size, job->max_bytes) ||

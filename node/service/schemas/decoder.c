@@ -128,6 +128,7 @@ static const char *convert(struct decoder_page *p, const void *schema, struct de
 static void convert_run(struct decode_job *job)
 {
     struct decoder_page *p = container_of(job, struct decoder_page, job);
+    job->needs_more = schema_unit_compile_memory(p->unit) > job->max_bytes;
     for (size_t i = p->run_start; i < p->run_end && !job->needs_more; i++)
         job->needs_more = json_text_exceeds(p->items[i]->data, p->items[i]->size, job->max_bytes);
     if (job->needs_more)

@@ -202,6 +202,7 @@ bool inspection_load(struct inspection *in, struct schema_compiler *compiler, co
             slot->state = SLOT_LOADED;
             slot->unit = schema_compiler_get(compiler, m, allowed->schema);
             bytes += slot->unit != NULL ? schema_unit_memory(slot->unit) : PASS_BYTES;
+            in->compile_bytes += slot->unit != NULL ? schema_unit_compile_memory(slot->unit) : 0;
         }
     }
     return true;
@@ -232,7 +233,7 @@ static void unload(struct inspection *in, enum record_part part)
 void inspection_end_pass(struct inspection *in)
 {
     in->wants_schemas = false;
-    in->active_bytes = 0;
+    in->active_bytes = in->compile_bytes = 0;
     for (enum record_part part = 0; part < RECORD_PARTS; part++) {
         if (in->is_first_pass && in->slots[part] != NULL)
             note_use(&in->terms->rules[part], in->slots[part]);

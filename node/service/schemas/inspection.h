@@ -26,6 +26,7 @@ struct inspection {
     bool wants_schemas;
     size_t active_bytes; /* The estimated memory of the schemas that this pass has used. */
     int64_t steps_left, steps_spent;
+    size_t compile_bytes; /* What the schemas that inspection_load has obtained may take to compile. */
 };
 
 /* Takes over the reference to `terms`. */

@@ -272,6 +272,8 @@ void http_call_run(struct env_post *post)
 void http_call_resume(struct http_response *response)
 {
     struct http_call *call = container_of(response, struct http_call, response);
+    if (response->body.capacity > 0)
+        hold_response(call); /* Many calls can finish before the first of them runs again. */
     env_post(call->http->options.env, &call->post, http_call_run);
 }
 

@@ -235,6 +235,11 @@ static void on_done(void *data, unsigned status, json_t *body)
         write_error(r->response, ERR_LOGIN_REQUIRED, "the session has expired, or its user was deleted");
     else
         write_events(r->api, r->response, body);
+    if (operation_is_read(r->operation) && status < 400 &&
+        !session_may_output(http_login_session(r->login), r->response->body.size)) {
+        bytes_close(&r->response->body);
+        write_error(r->response, ERR_OVERLOADED, UNREAD_RESPONSES);
+    }
     const char *location = status == 202 ? json_string_value(json_object_get(body, "url")) : NULL;
     if (location != NULL)
         http_add_header(r->response, "Location", location);

@@ -144,8 +144,9 @@ size_t credit_window_bytes(const struct receiver *r)
  * holder must have no credit left, or later messages could overtake the returned ones. */
 bool credit_evicts_buffered(const struct receiver *r, const struct holder *h)
 {
-    return r->is_paused && r->owner.router->buffered_bytes > node_limit_bytes(r->owner.router) &&
-           h->credit_bytes <= 0 && !log_request_is_pending(&h->poll);
+    return (r->is_paused || r->awaits_output) &&
+           r->owner.router->buffered_bytes > node_limit_bytes(r->owner.router) && h->credit_bytes <= 0 &&
+           !log_request_is_pending(&h->poll);
 }
 
 static void top_up(struct holder *h, size_t messages, size_t bytes)

@@ -14,6 +14,8 @@ enum {
     /* A closing receiver waits this long for its leaders. A leader that it does not reach returns its
      * messages after HOLDER_GRACE_MS. */
     LEAVE_TIMEOUT_MS = 30000,
+    OUTPUT_RETRY_MS = 20,
+    HOLDER_BYTES = 1400, /* The measured memory of a holder, in the router and in the leader together. */
 };
 #define NS_PER_MS UINT64_C(1000000)
 
@@ -88,6 +90,7 @@ static void free_receiver(struct receiver *r)
     list_remove(&r->node);
     router->receiver_count--;
     fair_hold_close(&r->slot);
+    fair_hold_close(&r->memory);
     free(r->holders);
     free(r->end_text);
     free(r);
@@ -197,8 +200,23 @@ static void await_quota(struct receiver *r)
         env_timer_start(r->owner.router->env, &r->quota_delay, delay_ms * NS_PER_MS, on_quota_delay);
 }
 
+/* Delays large messages while too much output is unsent. They may be returned to their queue meanwhile. */
+static void await_output(struct receiver *r)
+{
+    if (env_timer_running(&r->quota_delay))
+        return;
+    size_t bytes = 0;
+    for (uint32_t i = 0; i < r->logs.count; i++)
+        bytes += r->holders[i]->buffered_bytes;
+    r->awaits_output = !r->is_closed && wants_delivery(r) &&
+                       !session_may_output(r->session, r->awaits_output ? SIZE_MAX : bytes);
+    if (r->awaits_output)
+        env_timer_start(r->owner.router->env, &r->quota_delay, OUTPUT_RETRY_MS * NS_PER_MS, on_quota_delay);
+}
+
 static void deliver(struct receiver *r)
 {
+    await_output(r);
     await_quota(r);
     size_t bytes = 0;
     for (uint32_t i = 0; i < r->logs.count; i++)
@@ -353,7 +371,10 @@ static bool advance_holders(struct receiver *r)
     bool is_awaited = !list_empty(&r->requests) || r->goal != HOLDER_STAY;
     bool have_ended = true;
     for (uint32_t i = 0; i < r->logs.count; i++) {
-        if (!keeps_messages || credit_evicts_buffered(r, r->holders[i]))
+        bool evicts = credit_evicts_buffered(r, r->holders[i]);
+        if (evicts && r->awaits_output && r->holders[i]->buffered.size > 0)
+            r->holders[i]->was_polled = false; /* A pending poll must not take the partition for empty. */
+        if (!keeps_messages || evicts)
             holder_return_buffered(r->holders[i]);
         holder_advance(r->holders[i], r->goal, is_awaited);
         have_ended &= r->holders[i]->has_ended;
@@ -390,6 +411,11 @@ static uint64_t lease_of(const struct receiver_options *options, const struct qu
 }
 
 /* Applies the lease setting, and adds a holder for each new log. */
+static size_t memory_for(uint32_t logs)
+{
+    return sizeof(struct receiver) + (size_t)logs * HOLDER_BYTES;
+}
+
 static void follow_queue(struct receiver *r, const struct queue_meta *q)
 {
     uint64_t lease_ms = lease_of(&r->options, &q->settings);
@@ -403,6 +429,7 @@ static void follow_queue(struct receiver *r, const struct queue_meta *q)
         r->holders[r->logs.count - 1] = holder_create(&r->owner, log);
         receiver_wake(r);
     }
+    fair_hold_set(&r->memory, memory_for(r->logs.count));
 }
 
 /* Returns the receiver's queue. If there is none, it ends the receiver and returns NULL. */
@@ -484,6 +511,11 @@ static void start(struct receiver *r)
     const struct queue_meta *q = find_queue(r);
     if (q != NULL)
         check_access(r, q);
+    if (r->goal == HOLDER_STAY &&
+        !session_take(r->session, POOL_CLIENT_STATE_BYTES,
+                      memory_for(queue_partition_count(router_metadata(router), q)), &r->memory))
+        end(r, ERR_OVERLOADED,
+            "the memory for consumers is used up; each needs some for every partition" POOL_ADVICE);
     if (r->goal == HOLDER_STAY)
         follow_queue(r, q);
 }

@@ -24,7 +24,7 @@ struct receiver {
     const struct session *session; /* Invalid once the receiver is closed. */
     struct receiver_options options;
     struct access_decision access;
-    struct fair_hold slot;
+    struct fair_hold slot, memory;
     struct env_task run;
     struct env_timer quota_delay, leave_timeout;
 
@@ -38,9 +38,10 @@ struct receiver {
 
     enum holder_goal goal;
     bool is_opened, is_paused, is_closed;
-    int end_status;   /* Not 0 once no more messages will come because of an error. */
-    char *end_text;   /* NULL once `ended` has been called. */
-    int leave_status; /* Not 0 if settlements may have been dropped. */
+    bool awaits_output; /* See session_may_output. `quota_delay` times the next attempt. */
+    int end_status;     /* Not 0 once no more messages will come because of an error. */
+    char *end_text;     /* NULL once `ended` has been called. */
+    int leave_status;   /* Not 0 if settlements may have been dropped. */
 
     /* These fields belong to credit.c. */
     uint32_t unsettled;

@@ -60,6 +60,8 @@ static int set_up(void **state)
     memset(&written, 0, sizeof(written));
     next_byte = 0;
     written.base.ops = &stream_ops;
+    static const struct node_config config = {.clients_bytes = UINT32_MAX};
+    server.config = &config;
     server.env = env;
     connection.protocol = &protocol;
     connection.server = &server;

@@ -1,5 +1,6 @@
 /* Tests receivers and the calls of inspect.h on three simulated nodes. */
 #include "node/app/node_internal.h"
+#include "node/service/pools.h"
 #include "node/service/queues/queue_router.h"
 #include "tests/unit/support/router_fixture.h"
 #include <setjmp.h>
@@ -325,6 +326,61 @@ static void test_poll_pending_at_close_completes(void **state)
     test_receiver_expect_in_order(second, 1);
 }
 
+/* ---- memory ---- */
+
+/* Uses up a pool of the follower. */
+static struct fair_hold exhaust(enum pool_kind kind, uint64_t amount)
+{
+    struct fair_hold hold = {0};
+    fair_hold_open(&hold, service_pool(f.at[f.follower].session.service, kind), FAIR_EVERYONE);
+    fair_hold_set(&hold, amount);
+    return hold;
+}
+
+static void test_large_messages_wait_in_their_queue_while_output_is_excessive(void **state)
+{
+    (void)state;
+    fill_queue("", 1);
+    p->padding = 200 * 1024;
+    cluster->nodes[f.follower]->config.queue_delivery_bytes = p->padding / 2;
+    struct fair_hold unread = exhaust(POOL_HTTP_RESPONSE_BYTES, UINT64_C(1) << 40);
+    test_consume(r, &f.at[f.follower], f.queue_id, 0);
+    test_receiver_expect_in_order(r, 1);
+    test_publish(p, "q", 3);
+    test_publisher_confirm(p);
+    sim_run_for(cluster->sim, 1000 * 1000 * 1000);
+    assert_int_equal(stats().in_flight, 1);
+
+    open_receiver(second, (struct receiver_options){0});
+    struct receiver_req req = {.data = &outcome};
+    receiver_poll(second->receiver, &req, 1, on_receiver_done);
+    sim_run_for(cluster->sim, 1000 * 1000 * 1000);
+    test_receiver_close(r);
+    fair_hold_close(&unread);
+    assert_int_equal(await_call(cluster, &outcome), 0);
+    assert_int_equal(req.delivered, 1);
+    for (unsigned i = 0; i < 3; i++)
+        assert_int_equal(test_poll(second, 1).delivered, 1);
+}
+
+static void test_consumer_is_rejected_without_memory_for_its_partitions(void **state)
+{
+    (void)state;
+    const struct fair_pool *pool = service_pool(f.at[f.follower].session.service, POOL_CLIENT_STATE_BYTES);
+    router_fixture_declare(&f, "partitions=8");
+    test_consume(r, &f.at[f.follower], f.queue_id, 0);
+    const uint64_t cost = pool->used;
+    assert_true(cost > 8 * 1000);
+    struct fair_hold others = exhaust(POOL_CLIENT_STATE_BYTES, pool->capacity - cost - cost / 2);
+    struct receiver_options options = {.queue_id = f.queue_id, .is_consumer = true};
+    test_receiver_open(second, &f.at[f.follower], options);
+    assert_int_equal(second->end_status, ERR_OVERLOADED);
+    fair_hold_close(&others);
+    test_receiver_close(r);
+    test_receiver_close(second);
+    assert_int_equal(pool->used, 0);
+}
+
 /* ---- inspection ---- */
 
 static int delete_if(bool if_unused, bool if_empty, uint64_t *count)
@@ -533,6 +589,10 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_poll_finds_each_confirmed_message_and_leases_no_more, set_up,
                                         router_fixture_tear_down),
         cmocka_unit_test_setup_teardown(test_poll_pending_at_close_completes, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_large_messages_wait_in_their_queue_while_output_is_excessive,
+                                        set_up, router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_consumer_is_rejected_without_memory_for_its_partitions, set_up,
                                         router_fixture_tear_down),
         cmocka_unit_test_setup_teardown(test_delete_checks_conditions_and_ends_consumers, set_up,
                                         router_fixture_tear_down),

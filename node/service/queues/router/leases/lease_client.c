@@ -12,7 +12,8 @@ const char *lease_error_text(int status)
 {
     switch (status) {
     case ERR_OVERLOADED:
-        return "too many receives or settlements are pending on this node; retry, or use another node";
+        return "too many receives or settlements are pending, or too many responses are unread, on this "
+               "node; retry, or use another node";
     case ERR_LEASE_LOST:
         return "the lease has ended, because it has expired or the message was settled already";
     case ERR_TIMED_OUT:

@@ -163,6 +163,8 @@ static void deliver(struct lease_poll *poll)
 static void finish(struct lease_poll *poll, int status)
 {
     struct lease_receive *req = poll->req;
+    if (status == 0 && !session_may_output(&poll->session, poll->bytes))
+        status = ERR_OVERLOADED;
     if (status == 0)
         deliver(poll);
     destroy_poll(poll);
