@@ -210,6 +210,15 @@ void fair_pool_init(struct fair_pool *pool, struct env *env, struct metrics *met
                         labels, &pool->denials);
 }
 
+void fair_pool_abandon_holds(struct fair_pool *pool)
+{
+    while (pool->accounts != NULL) {
+        struct fair_account *account = pool->accounts;
+        HASH_DEL(pool->accounts, account);
+        free(account);
+    }
+}
+
 void fair_pool_close(struct fair_pool *pool)
 {
     ASSERT(pool->accounts == NULL);
