@@ -1,5 +1,6 @@
 /* The life cycle of a call, on this node or another; see call.h. */
 #include "node/api/call.h"
+#include "node/api/conversion.h"
 #include "node/api/decoding.h"
 #include "node/api/operations.h"
 #include "node/api/problem.h"
@@ -19,6 +20,7 @@ struct allocation {
 
 /* An operation that a call runs through api_run_on. */
 struct part {
+    struct env *env;
     struct list node;       /* Link in api_call.parts, until the part ends or is canceled. */
     struct api_call *local; /* NULL if another node executes the part. */
     struct relay_ticket remote;
@@ -127,7 +129,11 @@ static void report_error(api_done_cb done, void *data, int error, const char *de
 
 void api_respond(struct api_call *call, json_t *result)
 {
-    end(call, operation_status(call->operation), result);
+    if (call->operation->method != NULL && operation_is_read(call->operation) &&
+        conversion_is_congested(call->service->env, result))
+        report_error(end, call, ERR_OVERLOADED, "too many large responses are in progress on this node");
+    else
+        end(call, operation_status(call->operation), result);
     json_decref(result);
 }
 
@@ -226,25 +232,57 @@ static void end_part(void *data, unsigned status, json_t *body)
     free(part);
 }
 
-static void on_relay_response(void *data, int error, struct slice response)
+/* A response between two nodes, in one or both of its forms. */
+struct relayed_response {
+    void *receiver;
+    json_t *message;
+    struct slice encoded;
+};
+
+static void decode_response(void *data)
 {
-    json_t *message = decode(response), *body = json_array_get(message, 1);
-    json_int_t status = json_integer_value(json_array_get(message, 0));
-    if (error == ERR_CONNECTION_LOST)
-        report_error(end_part, data, ERR_OUTCOME_UNKNOWN,
-                     "the connection to the node that executed the request was lost");
-    else if (error != 0 || status < 200 || status > 599)
-        report_error(end_part, data, error != 0 ? error : ERR_UNKNOWN, NULL);
+    struct relayed_response *response = data;
+    response->message = decode(response->encoded);
+}
+
+static void on_response_decoded(void *data)
+{
+    struct relayed_response *response = data;
+    json_t *body = json_array_get(response->message, 1);
+    json_int_t status = json_integer_value(json_array_get(response->message, 0));
+    if (status < 200 || status > 599)
+        report_error(end_part, response->receiver, ERR_UNKNOWN, NULL);
     else
-        end_part(data, (unsigned)status, json_is_object(body) ? body : NULL);
-    json_decref(message);
+        end_part(response->receiver, (unsigned)status, json_is_object(body) ? body : NULL);
+    json_decref(response->message);
+    slice_unref(&response->encoded);
+    free(response);
+}
+
+static void on_relay_response(void *data, int error, struct slice encoded)
+{
+    struct part *part = data;
+    if (error == ERR_CONNECTION_LOST) {
+        report_error(end_part, part, ERR_OUTCOME_UNKNOWN,
+                     "the connection to the node that executed the request was lost");
+    } else if (error != 0) {
+        report_error(end_part, part, error, NULL);
+    } else {
+        const struct relayed_response response = {part,
+                                                  .encoded = encoded.owner != NULL || encoded.size == 0
+                                                                 ? slice_ref(encoded)
+                                                                 : slice_copy(encoded.data, encoded.size)};
+        list_remove(&part->node); /* Nothing is left to cancel. */
+        conversion_run(part->env, CONVERSION_BYTE_COST * encoded.size, decode_response, on_response_decoded,
+                       memory_dup(&response, sizeof(response)));
+    }
 }
 
 void api_run_on(struct api_call *call, uint32_t node_id, const struct api_operation *operation,
                 json_t *arguments, api_done_cb done, void *data)
 {
     struct part *part = memory_alloc(sizeof(*part));
-    *part = (struct part){.done = done, .data = data};
+    *part = (struct part){.env = call->service->env, .done = done, .data = data};
     list_init(&part->node);
     if (node_id == call->service->config->node_id) {
         struct api_call *local = start(&(struct api_call){operation, call->session, .arguments = arguments,
@@ -279,9 +317,26 @@ void api_forward(struct api_call *call, uint32_t node_id)
         api_run_on(call, node_id, call->operation, json_incref(call->arguments), end, call);
 }
 
+static void encode_response(void *data)
+{
+    struct relayed_response *response = data;
+    response->encoded = encode(json_incref(response->message));
+}
+
+static void on_response_encoded(void *data)
+{
+    struct relayed_response *response = data;
+    relay_respond(response->receiver, 0, response->encoded);
+    json_decref(response->message);
+    free(response);
+}
+
 static void respond_to_node(void *data, unsigned status, json_t *body)
 {
-    relay_respond(data, 0, encode(json_pack("[iO?]", (int)status, body)));
+    const struct relayed_response response = {data, .message = json_pack("[iO?]", (int)status, body)};
+    relay_on_cancel(data, NULL, NULL);
+    conversion_run(relay_env(data), conversion_cost(body), encode_response, on_response_encoded,
+                   memory_dup(&response, sizeof(response)));
 }
 
 static void cancel_relayed(void *data)

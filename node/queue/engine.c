@@ -331,6 +331,14 @@ void queue_engine_definitions_changed(struct queue_engine *e)
         leader_read_definitions(e->leader);
 }
 
+void queue_engine_queue_changed(struct queue_engine *e, const struct queue_meta *q, uint32_t partitions)
+{
+    if (e->leader != NULL)
+        leader_define_queue(e->leader, q, partitions);
+    else
+        queue_engine_definitions_changed(e);
+}
+
 static void on_leading(void *data, bool leads, uint64_t term)
 {
     struct queue_engine *e = data;

@@ -82,6 +82,8 @@ void queue_engine_receive(struct queue_engine *e, struct queue_peer from, const 
                           const struct slice *payload);
 /* Reports that a queue of this log has been created, changed or deleted. */
 void queue_engine_definitions_changed(struct queue_engine *e);
+/* Does the same if only this queue of the log is new or has changed, without visiting the others. */
+void queue_engine_queue_changed(struct queue_engine *e, const struct queue_meta *q, uint32_t partitions);
 /* Reports that frames to or from the node may have been lost. Its holders are detached, and keep their leases
  * for HOLDER_GRACE_MS. */
 void queue_engine_link_reset(struct queue_engine *e, uint32_t node_id);

@@ -95,12 +95,18 @@ struct known_queue *host_find_queue(const struct queue_host *host, uint64_t queu
     return k;
 }
 
-static void notify_engines(const struct queue_host *host, const struct known_queue *k)
+/* `q` is NULL if the queue has been deleted. */
+static void notify_engines(const struct queue_host *host, const struct known_queue *k,
+                           const struct queue_meta *q)
 {
     for (uint32_t i = 0; i < k->log_count; i++) {
-        const struct hosted_engine *h = host_find_engine(host, k->log_ids[i]);
-        if (h != NULL)
+        struct hosted_engine *h = host_find_engine(host, k->log_ids[i]);
+        if (h != NULL && q != NULL) {
+            queue_engine_queue_changed(h->engine, q, k->log_count);
+        } else if (h != NULL && h->read_generation != host->generation) {
+            h->read_generation = host->generation;
             queue_engine_definitions_changed(h->engine);
+        }
     }
 }
 
@@ -133,7 +139,7 @@ static void compare_queue(void *data, const struct queue_meta *q)
     k->log_ids = memory_realloc(k->log_ids, (k->log_count + 1) * sizeof *k->log_ids);
     for (uint32_t i = 0, partitions = queue_partition_count(m, q); i < k->log_count; i++)
         k->log_ids[i] = i < partitions ? queue_log_id(m, q, i) : queue_input_log_id(m, q, 0);
-    notify_engines(host, k);
+    notify_engines(host, k, q);
 }
 
 static void remove_queue(struct queue_host *host, struct known_queue *k)
@@ -157,7 +163,7 @@ void queue_host_definitions_changed(struct queue_host *host)
         if (k->generation == host->generation)
             continue;
         uint64_t surprised_session = k->is_ending ? 0 : k->session_id;
-        notify_engines(host, k);
+        notify_engines(host, k, NULL);
         remove_queue(host, k);
         if (surprised_session != 0)
             host->options.exclusive_queue_lost(host->options.data, surprised_session);

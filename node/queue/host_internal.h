@@ -19,6 +19,8 @@ struct hosted_engine {
     uint64_t log_id;
     struct queue_log *log;
     struct queue_engine *engine;
+    uint64_t read_generation;  /* The generation of the host in which it last read all definitions. */
+    uint64_t stats_generation; /* The generation of the metrics that last included it. */
     UT_hash_handle hh;
 };
 

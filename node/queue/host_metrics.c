@@ -153,11 +153,13 @@ static void mark_dead_letter_queues(struct queue_host *host)
 struct walk {
     struct queue_host *host;
     const struct queue_log *log;
+    size_t visited;
 };
 
 static void update_series(void *data, uint64_t queue_id, const struct queue_stats *stats)
 {
-    const struct walk *walk = data;
+    struct walk *walk = data;
+    walk->visited++;
     struct host_metrics *metrics = &walk->host->metrics;
     const struct queue_meta *q = metadata_queue_by_id(host_metadata(walk->host), queue_id);
     const struct known_queue *k = host_find_queue(walk->host, queue_id);
@@ -179,17 +181,34 @@ static void update_series(void *data, uint64_t queue_id, const struct queue_stat
     series_set(series, stats, q, k);
 }
 
+/* Many queues on a topic with many partitions take several loop iterations. */
+static void continue_refresh(struct env_timer *timer)
+{
+    enum { VISITS_PER_ITERATION = 4096 };
+    struct queue_host *host = container_of(timer, struct queue_host, metrics.refresh);
+    struct walk walk = {.host = host};
+    for (struct hosted_engine *h = host->engines; h != NULL; h = h->hh.next) {
+        if ((h->log_id & QUEUE_LOG_TRANSIENT) || h->stats_generation == host->metrics.generation)
+            continue;
+        if (walk.visited >= VISITS_PER_ITERATION) {
+            env_timer_start(host->options.env, timer, 0, continue_refresh);
+            return;
+        }
+        h->stats_generation = host->metrics.generation;
+        walk.log = h->log;
+        queue_engine_each_stats(h->engine, update_series, &walk);
+    }
+    sweep(&host->metrics);
+    host_metrics_wake(host);
+}
+
 static void on_refresh(struct env_timer *timer)
 {
     struct queue_host *host = container_of(timer, struct queue_host, metrics.refresh);
     host->metrics.generation++;
     host->metrics.omitted = 0;
     mark_dead_letter_queues(host);
-    for (const struct hosted_engine *h = host->engines; h != NULL; h = h->hh.next)
-        if (!(h->log_id & QUEUE_LOG_TRANSIENT))
-            queue_engine_each_stats(h->engine, update_series, &(struct walk){host, h->log});
-    sweep(&host->metrics);
-    host_metrics_wake(host);
+    continue_refresh(timer);
 }
 
 void host_metrics_wake(struct queue_host *host)

@@ -111,6 +111,11 @@ struct relayed_request {
     void *cancel_data;
 };
 
+struct env *relay_env(const struct relayed_request *r)
+{
+    return r->session.service->env;
+}
+
 void relay_on_cancel(struct relayed_request *r, void (*cancel)(void *data), void *data)
 {
     r->cancel = cancel;

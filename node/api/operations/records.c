@@ -1,5 +1,6 @@
 /* The operations that append to a topic and read from it. They run on the partition's leader. */
 #include "node/api/operations/records.h"
+#include "node/api/conversion.h"
 #include "node/api/operations/topics.h"
 #include "node/config/config.h"
 #include "node/service/data/positions.h"
@@ -9,9 +10,8 @@
 #include <stdio.h>
 
 enum {
-    READ_BYTES = 1024 * 1024, /* A response ends with the record that exceeds this size. */
-    /* Limit on a batch after decompression, which runs on the event loop. */
-    BATCH_BYTES_MAX = 16 * 1024 * 1024,
+    READ_BYTES = 1024 * 1024,           /* A response ends with the record that exceeds this size. */
+    BATCH_BYTES_MAX = 16 * 1024 * 1024, /* Limit on a batch after decompression. */
 };
 
 /* Ends a call that could not run on this node. It has had no effect, so the leader may execute it. */
@@ -178,19 +178,47 @@ static json_t *convert_partition(struct record_fetch *r, struct fetch_partition 
     return records;
 }
 
+static void convert_partitions(void *data)
+{
+    struct record_fetch *r = data;
+    const struct slice *chunk = r->chunks;
+    for (unsigned i = 0; i < r->fetch.partition_count; i++)
+        json_array_append_new(r->records, convert_partition(r, &r->fetch.partitions[i], &chunk));
+}
+
+static void on_converted(void *data)
+{
+    struct record_fetch *r = data;
+    for (unsigned i = 0; i < r->fetch.chunk_count; i++)
+        slice_unref(&r->chunks[i]);
+    r->done(r->fetch.data, r->records);
+}
+
+/* The cost of a compressed batch is unknown, so it always goes to a worker. */
+static uint64_t chunk_cost(struct slice chunk)
+{
+    struct batch_header header;
+    for (size_t at = 0; batch_header_decode(chunk.data + at, chunk.size - at, chunk.size - at, &header) == 0;
+         at += header.size)
+        if (batch_codec_of(&header) != BATCH_NONE)
+            return CONVERSION_INLINE_COST_MAX + CONVERSION_BYTE_COST * chunk.size;
+    return CONVERSION_BYTE_COST * chunk.size;
+}
+
 static void on_fetched(struct fetch_call *fetch, int status)
 {
     struct api_call *call = fetch->data;
-    const struct slice *chunk = fetch->chunks;
     struct record_fetch *r = call->state;
-    json_t *records = api_keep(call, json_array());
+    uint64_t cost = 0;
     (void)status; /* The fetch is never canceled. */
     api_on_cancel(call, NULL);
-    for (unsigned i = 0; i < fetch->partition_count; i++)
-        json_array_append_new(records, convert_partition(r, &fetch->partitions[i], &chunk));
-    for (unsigned i = 0; i < fetch->chunk_count; i++)
-        slice_unref(&fetch->chunks[i]);
-    r->done(call, records);
+    r->records = api_keep(call, json_array());
+    r->chunks = api_allocate(call, fetch->chunk_count * sizeof(*r->chunks));
+    for (unsigned i = 0; i < fetch->chunk_count; i++) {
+        r->chunks[i] = fetch->chunks[i];
+        cost += chunk_cost(r->chunks[i]);
+    }
+    conversion_run(call->service->env, cost, convert_partitions, on_converted, r);
 }
 
 static void stop_waiting(struct api_call *call)

@@ -13,7 +13,9 @@ struct record_fetch {
     /* Gets an array of records for each partition. The `next_offset` of a partition without an error follows
      * them. */
     void (*done)(struct api_call *call, json_t *records);
-    size_t bytes; /* Private. */
+    size_t bytes; /* The remaining fields are private. */
+    struct slice *chunks;
+    json_t *records;
 };
 
 /* Starts the fetch, which becomes the call's state. A cancellation ends its wait. */

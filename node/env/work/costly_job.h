@@ -10,6 +10,7 @@ struct costly_job {
     struct env_work base;
     struct heap_timer slot;
     struct env *env;
+    uint64_t cost;
     bool is_long;
     void (*work)(struct costly_job *job);
     void (*done)(struct costly_job *job);
@@ -21,9 +22,13 @@ void costly_job_start(struct env *env, struct costly_job *job, uint64_t cost,
 /* Returns true if the job had not begun. Its callbacks then never run. */
 bool costly_job_cancel(struct costly_job *job);
 
+/* Returns the total cost of the jobs that have not begun. */
+uint64_t costly_jobs_backlog(const struct env *env);
+
 /* The part of `struct env`, for short and for long jobs. A zeroed struct is ready for use. */
 struct costly_jobs {
     struct timer_heap waiting;
+    uint64_t waiting_cost;
     unsigned running;
 };
 

@@ -1,5 +1,6 @@
 /* Handles CALL, which runs an operation of node/api/. The operation's row also decides what a retry means, so
  * a client needs no knowledge of the operations. */
+#include "node/api/conversion.h"
 #include "node/api/operations.h"
 #include "node/api/problem.h"
 #include "node/frontend/common/json_count.h"
@@ -18,23 +19,42 @@ struct native_call {
     struct session session; /* A copy, because a change continues after its connection has closed. */
     const struct api_operation *operation;
     struct api_call *call;
+    json_t *result; /* While it is converted to `payload`. */
+    struct slice payload;
 };
 
-static void respond(struct request *r, const json_t *result)
+static void write_result(void *data)
 {
+    struct native_call *c = ((struct request *)data)->state;
+    char *text = c->result != NULL ? json_dumps(c->result, JSON_COMPACT) : NULL;
+    c->payload = text != NULL ? slice_copy(text, strlen(text)) : slice_none();
+    free(text);
+}
+
+static void on_result_written(void *data)
+{
+    struct request *r = data;
+    struct native_call *c = r->state;
+    struct slice payload = c->payload;
     Flotilla__Status status = status_make(0, NULL);
     Flotilla__PingResponse response = FLOTILLA__PING_RESPONSE__INIT;
-    char *text = result != NULL && r->connection != NULL ? json_dumps(result, JSON_COMPACT) : NULL;
-    if (text != NULL && operation_is_read(((struct native_call *)r->state)->operation) &&
-        !session_may_output(request_session(r), strlen(text))) {
-        free(text);
+    json_decref(c->result);
+    if (payload.size > 0 && operation_is_read(c->operation) &&
+        !session_may_output(&c->session, payload.size)) {
+        slice_unref(&payload);
         request_fail(r, ERR_OVERLOADED, NULL);
         return;
     }
-    struct slice payload = text != NULL ? slice_copy(text, strlen(text)) : slice_none();
-    free(text);
     response.status = &status;
     request_respond_payload(r, &response.base, &payload, payload.size > 0);
+}
+
+static void respond(struct request *r, json_t *result)
+{
+    struct native_call *c = r->state;
+    c->result = r->connection != NULL ? json_incref(result) : NULL;
+    r->cancel = r->end_wait = NULL;
+    conversion_run(r->server->env, conversion_cost(c->result), write_result, on_result_written, r);
 }
 
 /* Reports that a change may have taken effect, and stops the client's retries. */

@@ -1,5 +1,6 @@
 #include "node/queue/leader/leader.h"
 #include "node/env/activity.h"
+#include "node/env/limits.h"
 #include "node/queue/leader/backlog.h"
 #include "node/queue/leader/carry.h"
 #include "node/queue/leader/delivery/holders.h"
@@ -20,6 +21,8 @@ enum {
     /* Limits on the records that one step of a pass reads: for all queues together, and for each at least. */
     STEP_RECORDS = 4096,
     STEP_RECORDS_PER_QUEUE = 64,
+    FEW_QUEUES = 4,
+    QUEUE_PLAN_COST = 1000, /* As in pace.h. */
 };
 
 static int compare_id(const void *key, const void *item)
@@ -101,9 +104,10 @@ static void on_timer(struct env_timer *timer)
     leader_plan(container_of(timer, struct leader, timer));
 }
 
+/* The records may be evicted before a turn. */
 static void on_records_loaded(void *data)
 {
-    leader_plan(data);
+    leader_plan_in_turn(data);
 }
 
 void leader_wake(struct leader *l)
@@ -161,7 +165,7 @@ static int propose(struct leader *l)
     return plan_propose(&l->plan);
 }
 
-void leader_plan(struct leader *l)
+static void run_pass(struct leader *l)
 {
     if (l->is_planning) {
         leader_wake(l);
@@ -192,6 +196,28 @@ void leader_plan(struct leader *l)
         env_timer_stop(env, &l->timer);
     else
         env_timer_start(env, &l->timer, l->wake_in_ns, on_timer);
+}
+
+static bool has_many_queues(const struct leader *l)
+{
+    return l->queues.count > env_limit(l->log->env, SCALED_LIMIT_LOOP_WORK, FEW_QUEUES, 1);
+}
+
+static void on_turn(struct pace *pace)
+{
+    leader_plan(container_of(pace, struct leader, pace));
+}
+
+void leader_plan(struct leader *l)
+{
+    if (!has_many_queues(l) || pace_spend(l->log->env, &l->pace, QUEUE_PLAN_COST * l->queues.count, on_turn))
+        run_pass(l);
+}
+
+void leader_plan_in_turn(struct leader *l)
+{
+    pace_charge(l->log->env, QUEUE_PLAN_COST * l->queues.count);
+    run_pass(l);
 }
 
 int leader_propose_tied(struct leader *l, const struct state_entry *tied, const struct slice *batch)
@@ -246,6 +272,7 @@ void leader_destroy(struct leader *l)
     plan_close(&l->plan);
     env_task_cancel(l->log->env, &l->task);
     env_timer_stop(l->log->env, &l->timer);
+    pace_cancel(l->log->env, &l->pace);
     free(l);
 }
 
@@ -295,6 +322,13 @@ void leader_read_definitions(struct leader *l)
     read_clock(l);
     host->each_queue(host->data, l->log->id, define_queue, &visit);
     drop_deleted_queues(l, visit.lowest_uncreated);
+    leader_wake(l);
+}
+
+void leader_define_queue(struct leader *l, const struct queue_meta *meta, uint32_t partitions)
+{
+    read_clock(l);
+    define_queue(&(struct definition_visit){l, UINT64_MAX}, meta, partitions);
     leader_wake(l);
 }
 

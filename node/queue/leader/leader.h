@@ -6,6 +6,7 @@
 #ifndef QUEUE_LEADER_LEADER_H
 #define QUEUE_LEADER_LEADER_H
 
+#include "node/env/work/pace.h"
 #include "node/queue/leader/outputs.h"
 #include "node/queue/replica.h"
 #include "node/queue/screening.h"
@@ -29,6 +30,7 @@ struct leader {
     struct sorted_set queues;         /* struct served_queue, by id. */
     struct time_search *start_search; /* For the queues with `start-time`. */
 
+    struct pace pace; /* For the passes of a log that has many queues. */
     struct env_task task;
     struct env_timer timer;
     uint64_t wake_in_ns;    /* During a pass: the shortest delay after which a queue needs another. */
@@ -44,6 +46,8 @@ void leader_destroy(struct leader *l);
 
 /* Creates, updates and drops queues according to the host's definitions. */
 void leader_read_definitions(struct leader *l);
+/* Creates or updates only this queue. */
+void leader_define_queue(struct leader *l, const struct queue_meta *meta, uint32_t partitions);
 /* Executes a router's frame, except an append, for one of the queues. */
 void leader_receive(struct leader *l, struct queue_peer from, const Flotilla__QueueFrame *frame);
 bool leader_has_queues(const struct leader *l);
@@ -67,8 +71,10 @@ void leader_batch_proposed(struct leader *l, const struct batch_header *header, 
 void leader_batch_committed(struct leader *l);
 void leader_entry_committed(struct leader *l);
 
-/* Runs a pass now. */
+/* Runs a pass now, unless the log has many queues and must wait for a turn. */
 void leader_plan(struct leader *l);
+/* Runs a pass now, in the turn of one queue. */
+void leader_plan_in_turn(struct leader *l);
 /* Returns `has_current_settings`. If that is false, it schedules another pass. */
 bool leader_may_discard(struct leader *l);
 /* Runs a pass at the end of the loop iteration. */

@@ -17,7 +17,7 @@
 #include <stdlib.h>
 
 /* Costs as in pace.h. A step that reads only a few ordinary records never waits for a turn. */
-enum { READ_COST = 100, READ_COST_MAX = 10000, FREE_COST_PER_RECORD = 16, PLAN_COST = 500 };
+enum { READ_COST = 100, READ_COST_MAX = 10000, FREE_COST_PER_RECORD = 16 };
 
 /* Returns -1 while the search for `start-time` is pending. */
 static int64_t find_start(struct leader *l, const struct queue_settings *s)
@@ -225,9 +225,7 @@ static enum read_result read_record(struct served_queue *q, int64_t offset, stru
 
 static void on_turn(struct pace *pace)
 {
-    struct leader *l = container_of(pace, struct served_queue, pace)->leader;
-    pace_charge(l->log->env, PLAN_COST * l->queues.count);
-    leader_plan(l);
+    leader_plan_in_turn(container_of(pace, struct served_queue, pace)->leader);
 }
 
 /* Returns READ_DONE if the step may use the record, and spend `cost` more on it. */

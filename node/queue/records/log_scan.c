@@ -11,6 +11,7 @@
 enum {
     READ_BYTES = 256 * 1024,
     DECOMPRESSED_BYTES = 2 * 1024 * 1024, /* A step ends with the batch that reaches this size. */
+    CHUNK_BYTES = DECOMPRESSED_BYTES,     /* A step takes only this much of a larger batch. */
     RETRY_MS = 100,
 };
 
@@ -18,6 +19,7 @@ struct scan_job {
     struct decode_job work;
     struct log_scan *scan; /* NULL if the scan was stopped. */
     struct bytes out;      /* The batches without compression. */
+    int64_t offset;
     unsigned count;
     struct slice slices[];
 };
@@ -63,6 +65,44 @@ static int append_decompressed(struct bytes *out, struct batch_header header, co
     return 0;
 }
 
+/* Reduces the uncompressed batch at `start` of `out` to a chunk of its records, from `offset` on. Malformed
+ * records stay, as they are the receiver's to report. */
+static void keep_chunk(struct bytes *out, size_t start, int64_t offset)
+{
+    struct batch_header header;
+    struct reader records;
+    unsigned char *batch = out->data + start, *body = batch + BATCH_HEADER_SIZE;
+    size_t size = out->size - start, from = 0, to = 0;
+    if (batch_header_decode(batch, size, size, &header) != 0 || batch_codec_of(&header) != BATCH_NONE)
+        return;
+    const bool is_thinned = batch_is_thinned(&header);
+    int32_t skipped = 0, seen = 0;
+    int64_t delta = -1;
+    size -= BATCH_HEADER_SIZE;
+    reader_init(&records, body, size);
+    for (; seen < header.record_count && to - from < CHUNK_BYTES; seen++) {
+        if ((delta = next_offset_delta(&records)) < 0)
+            return;
+        delta = is_thinned ? delta : seen;
+        to = size - reader_left(&records);
+        if (delta < offset - header.base_offset && seen + 1 < header.record_count) {
+            from = to;
+            skipped++;
+        }
+    }
+    if (seen < header.record_count && delta < header.last_offset_delta)
+        header.last_offset_delta = (int32_t)delta;
+    if (!is_thinned) { /* Its readers count the records instead of reading their deltas. */
+        header.base_offset += skipped;
+        header.last_offset_delta -= skipped;
+    }
+    header.record_count = seen - skipped;
+    header.size = (uint32_t)(BATCH_HEADER_SIZE + to - from);
+    memmove(body, body + from, to - from);
+    batch_seal(batch, &header);
+    out->size = start + header.size;
+}
+
 static void decompress(struct decode_job *work)
 {
     struct scan_job *job = container_of(work, struct scan_job, work);
@@ -71,6 +111,7 @@ static void decompress(struct decode_job *work)
     const size_t max_bytes = decode_job_limit(work, BATCH_MAX_SIZE);
     const size_t step_bytes = decode_job_limit(work, DECOMPRESSED_BYTES);
     for (struct slice batch; job->out.size < step_bytes && batch_walk_next(&walk, &header, &batch);) {
+        const size_t start = job->out.size;
         bool is_compressed = batch_codec_of(&header) != BATCH_NONE;
         int status = is_compressed ? append_decompressed(&job->out, header, &batch, max_bytes) : 0;
         if (status == ERR_OUT_OF_MEMORY || (status == ERR_TOO_LARGE && job->out.size > 0))
@@ -81,6 +122,10 @@ static void decompress(struct decode_job *work)
         }
         if (!is_compressed || status != 0)
             bytes_append(&job->out, batch.data, batch.size);
+        if (job->out.size - start > CHUNK_BYTES) {
+            keep_chunk(&job->out, start, job->offset);
+            return;
+        }
     }
 }
 
@@ -97,12 +142,12 @@ static void on_decompressed(struct decode_job *work)
     free(job);
 }
 
-static bool any_compressed(const struct slice *slices, unsigned count)
+static bool needs_worker(const struct slice *slices, unsigned count)
 {
     struct batch_walk walk = {.slices = slices, .count = count};
     struct batch_header header;
     for (struct slice batch; batch_walk_next(&walk, &header, &batch);)
-        if (batch_codec_of(&header) != BATCH_NONE)
+        if (batch_codec_of(&header) != BATCH_NONE || batch.size > CHUNK_BYTES)
             return true;
     return false;
 }
@@ -111,12 +156,13 @@ static void on_read(struct queue_read *read, int status, const struct slice *sli
 {
     struct log_scan *scan = container_of(read, struct log_scan, read);
     scan->is_reading = false;
-    if (status != 0 || !any_compressed(slices, count)) {
+    if (status != 0 || !needs_worker(slices, count)) {
         deliver(scan, slices, status == 0 ? count : 0);
         return;
     }
     struct scan_job *job = memory_zalloc(sizeof *job + count * sizeof *slices);
     job->scan = scan;
+    job->offset = scan->offset;
     job->count = count;
     bytes_init(&job->out);
     for (unsigned i = 0; i < count; i++)
@@ -129,6 +175,7 @@ void log_scan_step(struct log_scan *scan, int64_t offset, bool is_background)
 {
     ASSERT(!scan->is_running);
     scan->is_running = scan->is_reading = true;
+    scan->offset = offset;
     scan->read = (struct queue_read){.cb = on_read};
     scan->log->ops->read(scan->log, &scan->read, offset, READ_BYTES, is_background);
 }

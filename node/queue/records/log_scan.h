@@ -8,7 +8,8 @@
 struct log_scan {
     /* The owner zeroes the struct and sets these three fields. */
     struct queue_log *log;
-    /* Receives each batch of a step. It is still compressed only if it cannot be decompressed. */
+    /* Receives each batch of a step. It is still compressed only if it cannot be decompressed. A large batch
+     * arrives as a smaller one, which the next step continues. */
     void (*batch)(struct log_scan *scan, const struct batch_header *header, const struct slice *batch);
     /* Ends a step, and may start the next one or free the scan. A step that fails, for example
      * because its offset was deleted, delivers no batch and ends after a delay. */
@@ -16,6 +17,7 @@ struct log_scan {
 
     bool is_running; /* Read-only. */
     bool is_reading; /* The remaining fields are private. */
+    int64_t offset;
     struct queue_read read;
     struct scan_job *job;
     struct env_timer retry;

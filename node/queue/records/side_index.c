@@ -434,7 +434,9 @@ void side_index_destroy(struct side_index *index)
 
 void side_index_apply(struct side_index *index, const struct batch_header *header, const struct slice *batch)
 {
-    if (batch_codec_of(header) == BATCH_NONE && !batch_is_transactional(header))
+    enum { INLINE_BYTES_MAX = 2 * 1024 * 1024 }; /* The scan divides a larger batch. */
+    if (batch_codec_of(header) == BATCH_NONE && !batch_is_transactional(header) &&
+        batch->size <= INLINE_BYTES_MAX)
         add_batch(index, header, batch);
     if (index->open->end_offset < batch_next_offset(header))
         schedule(index);

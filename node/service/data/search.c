@@ -19,6 +19,8 @@ enum {
     DECODED_BYTES = 4 * 1024 * 1024, /* A step ends with the batch that exceeds this size. */
     MATCH_BYTES = 256 * 1024,        /* Limit on the matches of a step, unless there is only one. */
     WINDOW_GROWTH = 8,
+    COST_PER_DECODED_BYTE = 16,          /* The filter's cost counts toward DECODED_BYTES at this rate. */
+    SMALL_JOB_BYTES = 4 * DECODED_BYTES, /* Beyond this, a step gives up its place among the small jobs. */
 };
 
 static const struct isolation committed_records = {.read_committed = true, .is_filtered = true};
@@ -160,6 +162,12 @@ static int examine_batch(struct search_op *op, const unsigned char *data, const 
         return rv;
     while (!has_enough(op) && (rv = batch_reader_next(&reader, &r)) > 0 && r.offset < op->to) {
         op->decoded_bytes += batch_record_size_bound(r.key_size, r.value_size, r.headers, r.header_count);
+        if (r.offset >= op->from)
+            op->decoded_bytes += selector_cost(op->selector, record_sizes_of(&r)) / COST_PER_DECODED_BYTE;
+        if (op->job.max_bytes != SIZE_MAX && op->decoded_bytes > SMALL_JOB_BYTES) {
+            rv = ERR_TOO_LARGE;
+            break;
+        }
         if (op->job.max_bytes != SIZE_MAX && r.value_size <= SELECTOR_JSON_MAX &&
             json_text_exceeds(r.value, r.value_size, op->job.max_bytes)) {
             rv = ERR_TOO_LARGE; /* The filter may parse the value. */

@@ -344,6 +344,28 @@ static void test_memory_with_million_delayed_records_stays_small(void **state)
     stop(f);
 }
 
+static void test_large_batch_is_indexed_in_several_steps(void **state)
+{
+    enum { RECORDS = 7000, BODY_BYTES = 1000 };
+    (void)state;
+    for (enum batch_codec codec = BATCH_NONE; codec <= BATCH_GZIP; codec++) {
+        struct fixture *f = start(unit_seed(), false);
+        for (int64_t i = 0; i < RECORDS; i++)
+            array_log_add(&f->log, BODY_BYTES, 1 + i, MESSAGE_NO_PRIORITY, NULL);
+        commit(f, codec, true);
+        for (int64_t end = 0; end < RECORDS; end = side_index_end(f->index)) {
+            await_progress(f);
+            assert_in_range(side_index_end(f->index) - end, 0, 2 * MIB / BODY_BYTES);
+        }
+        struct due_entry entry = {.position = beginning};
+        for (int64_t i = 0; i < RECORDS; i++) {
+            assert_int_equal(side_index_next_due(f->index, entry.position, &entry), 0);
+            assert_true(entry.position.offset == i && entry.position.due_ms == 1 + i);
+        }
+        stop(f);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -352,6 +374,7 @@ int main(void)
         cmocka_unit_test(test_write_on_full_disk_is_repeated_later),
         cmocka_unit_test(test_plain_records_with_small_backlog_need_no_files_or_reads),
         cmocka_unit_test(test_memory_with_million_delayed_records_stays_small),
+        cmocka_unit_test(test_large_batch_is_indexed_in_several_steps),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,6 @@
 /* Takes an HTTP request through its checks to an operation, and writes the response; see api.h. */
 #include "node/frontend/http/api/api.h"
+#include "node/api/conversion.h"
 #include "node/api/operations.h"
 #include "node/api/problem.h"
 #include "node/config/config.h"
@@ -24,6 +25,9 @@ struct api_request {
     struct fair_hold slot, wait; /* The connection takes them over from the first part of a stream. */
     bool continues_stream;
     bool has_started, is_done;
+    unsigned status; /* The operation's result, while it is converted to `text`. */
+    json_t *result;
+    struct bytes text;
 };
 
 /* ---- responses ---- */
@@ -34,43 +38,47 @@ static int append_text(const char *text, size_t size, void *data)
     return 0;
 }
 
-static void write_text(struct http_response *response, const char *text)
+static void write_text(struct bytes *out, const char *text)
 {
-    bytes_append(&response->body, text, strlen(text));
+    bytes_append(out, text, strlen(text));
 }
 
 /* Writes a server-sent event (HTML Standard, section 9.2) with one field, and with `data` unless that is
  * NULL. */
-static void write_event(struct http_response *response, const char *field, const char *value,
-                        const json_t *data)
+static void write_event(struct bytes *out, const char *field, const char *value, const json_t *data)
 {
-    write_text(response, field);
-    write_text(response, ": ");
-    write_text(response, value);
+    write_text(out, field);
+    write_text(out, ": ");
+    write_text(out, value);
     if (data != NULL) {
-        write_text(response, "\ndata: ");
-        json_dump_callback(data, append_text, &response->body, JSON_COMPACT);
+        write_text(out, "\ndata: ");
+        json_dump_callback(data, append_text, out, JSON_COMPACT);
     }
-    write_text(response, "\n\n");
+    write_text(out, "\n\n");
 }
 
 /* A string is a finished document, and is written without quotes. */
+static void write_document(struct bytes *out, json_t *body)
+{
+    if (json_is_string(body)) {
+        write_text(out, json_string_value(body));
+    } else if (body != NULL) {
+        json_dump_callback(body, append_text, out, JSON_COMPACT | JSON_ENCODE_ANY);
+        bytes_append(out, "\n", 1);
+    }
+}
+
 static void write_json(struct http_response *response, unsigned status, json_t *body)
 {
     response->status = status;
     if (response->continuation != NULL) {
-        write_event(response, "event", "problem", body); /* A stream has sent its status already. */
+        write_event(&response->body, "event", "problem", body); /* A stream has sent its status already. */
         return;
     }
     response->content_type = status >= 400 ? PROBLEM_CONTENT_TYPE : "application/json";
     if (status == 429 || status == 503)
         http_add_header(response, "Retry-After", "1");
-    if (json_is_string(body)) {
-        write_text(response, json_string_value(body));
-    } else if (body != NULL) {
-        json_dump_callback(body, append_text, &response->body, JSON_COMPACT | JSON_ENCODE_ANY);
-        bytes_append(&response->body, "\n", 1);
-    }
+    write_document(&response->body, body);
 }
 
 static void write_problem(struct http_response *response, unsigned status, int error, const char *detail)
@@ -101,22 +109,27 @@ static const char *id_of(const json_t *object)
 }
 
 /* Writes the result of a stream's operation. Without events, the id serves as a heartbeat. */
-static void write_events(struct api *api, struct http_response *response, json_t *result)
+static void write_events(struct bytes *out, json_t *result)
 {
     size_t i;
     json_t *event, *events = json_object_get(result, "events");
     json_array_foreach(events, i, event)
     {
-        write_event(response, "id", id_of(event), json_object_get(event, "data"));
+        write_event(out, "id", id_of(event), json_object_get(event, "data"));
     }
     if (json_array_size(events) == 0)
-        write_event(response, "id", id_of(result), NULL);
+        write_event(out, "id", id_of(result), NULL);
+}
+
+/* Completes a response whose body has the events of `result`. */
+static void continue_stream(struct api *api, struct http_response *response, json_t *result)
+{
     if (!limit_memory(response))
         return;
     http_continue(response, id_of(result));
     response->content_type = EVENT_STREAM_TYPE;
     http_add_header(response, "X-Accel-Buffering", "no"); /* nginx would otherwise hold events back. */
-    api->events += json_array_size(events);
+    api->events += json_array_size(json_object_get(result, "events"));
 }
 
 /* An EventSource gives up after any status but 200, and reconnects after the end of a stream (HTML Standard,
@@ -133,8 +146,8 @@ static void keep_event_source_trying(const struct http_request *request, struct 
     response->content_type = EVENT_STREAM_TYPE;
     /* The standard lets an event without a preceding id reset the position of the client. */
     if (request->last_event_id != NULL)
-        write_event(response, "id", request->last_event_id, NULL);
-    write_event(response, "event", "problem", problem);
+        write_event(&response->body, "id", request->last_event_id, NULL);
+    write_event(&response->body, "event", "problem", problem);
     json_decref(problem);
 }
 
@@ -226,27 +239,50 @@ static const struct api_operation *admit(struct api *api, const struct api_diale
     return NULL;
 }
 
-static void on_done(void *data, unsigned status, json_t *body)
+static void write_result(void *data)
 {
     struct api_request *r = data;
-    if (!r->operation->is_stream || status >= 400)
-        write_json(r->response, status, body);
-    else if (http_login_status(r->login) != 0)
+    if (r->status < 400)
+        (r->operation->is_stream ? write_events : write_document)(&r->text, r->result);
+}
+
+static void on_result_written(void *data)
+{
+    struct api_request *r = data;
+    if (r->status >= 400) {
+        write_json(r->response, r->status, r->result);
+    } else if (r->operation->is_stream && http_login_status(r->login) != 0) {
+        bytes_close(&r->text);
         write_error(r->response, ERR_LOGIN_REQUIRED, "the session has expired, or its user was deleted");
-    else
-        write_events(r->api, r->response, body);
-    if (operation_is_read(r->operation) && status < 400 &&
+    } else {
+        bytes_close(&r->response->body);
+        r->response->body = r->text;
+        if (r->operation->is_stream)
+            continue_stream(r->api, r->response, r->result);
+        else
+            write_json(r->response, r->status, NULL);
+    }
+    if (operation_is_read(r->operation) && r->status < 400 &&
         !session_may_output(http_login_session(r->login), r->response->body.size)) {
         bytes_close(&r->response->body);
         write_error(r->response, ERR_OVERLOADED, UNREAD_RESPONSES);
     }
-    const char *location = status == 202 ? json_string_value(json_object_get(body, "url")) : NULL;
+    const char *location = r->status == 202 ? json_string_value(json_object_get(r->result, "url")) : NULL;
     if (location != NULL)
         http_add_header(r->response, "Location", location);
-    r->call = NULL;
+    json_decref(r->result);
     r->is_done = true;
     if (r->response->waits)
         http_resume(r->response);
+}
+
+static void on_done(void *data, unsigned status, json_t *body)
+{
+    struct api_request *r = data;
+    r->call = NULL;
+    r->status = status;
+    r->result = json_incref(body);
+    conversion_run(r->api->service->env, conversion_cost(body), write_result, on_result_written, r);
 }
 
 static void on_abandoned(struct http_response *response)

@@ -108,6 +108,7 @@ static void on_described(struct group_req *base, int status)
     }
     if (g->error_code == KAFKA_ERR_NONE && call->includes_operations && r->connection != NULL)
         g->authorized_operations = (int32_t)authorize_operations(request_session(r), ACL_GROUP, base->group);
+    batch->described_members += status == 0 ? item->req.description->summary.member_count : 0;
     group_batch_release(batch);
 }
 

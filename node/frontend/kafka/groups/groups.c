@@ -97,9 +97,15 @@ void *group_batch_add(struct group_batch *batch, size_t size, struct kafka_strin
 
 void group_batch_release(struct group_batch *batch)
 {
+    /* A small request can name a large group thousands of times. */
+    enum { DESCRIBED_MEMBERS_MAX = 128 * 1024 };
+    if (!batch->full && (batch->request->arena.ran_out || batch->described_members > DESCRIBED_MEMBERS_MAX)) {
+        batch->full = true;
+        cancel_batch(batch->request);
+    }
     if (--batch->pending > 0)
         return;
-    if (batch->full || batch->request->arena.ran_out)
+    if (batch->full)
         kafka_reject_too_large(batch->request);
     else
         batch->respond(batch);

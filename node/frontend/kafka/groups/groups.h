@@ -21,6 +21,7 @@ void *kafka_group_call(struct request *r, size_t size, struct kafka_string group
 /* Tracks the calls of a request about several groups. It must be the first member of the request's state. */
 struct group_batch {
     struct request *request;
+    size_t described_members; /* The caller adds to it, whether or not the response lists them. */
     /* True if the arena's limit was reached. The request is then rejected and `respond` is not called. */
     bool full;
 

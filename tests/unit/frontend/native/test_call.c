@@ -125,6 +125,27 @@ static void test_node_stops_during_calls_whose_client_has_gone(void **state)
     local_nodes_connect(&cluster, 0, &c);
 }
 
+static void test_large_result_is_written_by_a_worker(void **state)
+{
+    enum { VALUE_BYTES = 500 * 1000 };
+    (void)state;
+    json_t *result;
+    char *arguments = calloc(VALUE_BYTES + 100, 1);
+    char *value = stpcpy(arguments, "{\"topic\": \"t\", \"partition\": 0, \"value\": \"");
+    strcpy((char *)memset(value, 'v', VALUE_BYTES) + VALUE_BYTES, "\"}");
+    Flotilla__CallRequest m = FLOTILLA__CALL_REQUEST__INIT;
+    m.operation = "produceRecord";
+    m.arguments = arguments;
+    assert_int_equal(client_run(&c, NULL, "createTopic", "{'name': 't'}"), 0);
+    assert_int_equal(client_call_status(&c, FRAME_CALL, &m.base), 0);
+    assert_int_equal(client_run(&c, &result, "readRecords", "{'topic': 't', 'partition': 0, 'offset': 0}"),
+                     0);
+    json_t *record = json_array_get(json_object_get(result, "records"), 0);
+    assert_int_equal(json_string_length(json_object_get(record, "value")), VALUE_BYTES);
+    json_decref(result);
+    free(arguments);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -134,6 +155,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_waiting_call_ends_with_its_connection, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_node_stops_during_calls_whose_client_has_gone, set_up,
                                         tear_down),
+        cmocka_unit_test_setup_teardown(test_large_result_is_written_by_a_worker, set_up, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

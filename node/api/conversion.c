@@ -1,0 +1,63 @@
+/* Implements conversion.h. */
+#include "node/api/conversion.h"
+#include "node/env/limits.h"
+#include "node/env/work/costly_job.h"
+#include "proto/util/memory.h"
+#include <stdlib.h>
+
+enum {
+    VALUE_COST = 400,
+    SCALED_INLINE_COST_MAX = 20 * VALUE_COST,
+    WORST_CASE_FACTOR =
+        8, /* The costs assume that every byte needs an escape. Other text is this much faster. */
+    LARGE_COST = CONVERSION_BYTE_COST * (4 << 20),
+    BACKLOG_MAX = CONVERSION_BYTE_COST / WORST_CASE_FACTOR * (64 << 20),
+};
+
+struct conversion {
+    struct costly_job job;
+    void (*work)(void *data);
+    void (*done)(void *data);
+    void *data;
+};
+
+uint64_t conversion_cost(json_t *value)
+{
+    uint64_t cost = VALUE_COST + CONVERSION_BYTE_COST * json_string_length(value);
+    for (size_t i = 0; i < json_array_size(value); i++)
+        cost += conversion_cost(json_array_get(value, i));
+    for (void *i = json_object_iter(value); i != NULL; i = json_object_iter_next(value, i))
+        cost += conversion_cost(json_object_iter_value(i));
+    return cost;
+}
+
+bool conversion_is_congested(struct env *env, json_t *value)
+{
+    return costly_jobs_backlog(env) > BACKLOG_MAX && conversion_cost(value) > LARGE_COST;
+}
+
+static void convert(struct costly_job *job)
+{
+    struct conversion *c = container_of(job, struct conversion, job);
+    c->work(c->data);
+}
+
+static void on_converted(struct costly_job *job)
+{
+    struct conversion *c = container_of(job, struct conversion, job);
+    c->done(c->data);
+    free(c);
+}
+
+void conversion_run(struct env *env, uint64_t cost, void (*work)(void *data), void (*done)(void *data),
+                    void *data)
+{
+    if (cost <= env_limit(env, SCALED_LIMIT_LOOP_WORK, CONVERSION_INLINE_COST_MAX, SCALED_INLINE_COST_MAX)) {
+        work(data);
+        done(data);
+        return;
+    }
+    struct conversion *c = memory_alloc(sizeof(*c));
+    *c = (struct conversion){.work = work, .done = done, .data = data};
+    costly_job_start(env, &c->job, cost / WORST_CASE_FACTOR, convert, on_converted);
+}
