@@ -23,6 +23,7 @@ enum {
     STEP_RECORDS_PER_QUEUE = 64,
     FEW_QUEUES = 4,
     QUEUE_PLAN_COST = 1000, /* As in pace.h. */
+    QUEUE_SKIP_COST = 100,
 };
 
 static int compare_id(const void *key, const void *item)
@@ -104,10 +105,12 @@ static void on_timer(struct env_timer *timer)
     leader_plan(container_of(timer, struct leader, timer));
 }
 
+static void run_pass(struct leader *l, const struct served_queue *only);
+
 /* The records may be evicted before a turn. */
 static void on_records_loaded(void *data)
 {
-    leader_plan_in_turn(data);
+    run_pass(data, NULL);
 }
 
 void leader_wake(struct leader *l)
@@ -129,14 +132,15 @@ void leader_wake_at(struct leader *l, int64_t time_ms)
     leader_wake_in(l, (uint64_t)(is_soon ? time_ms - l->now_ms : CLOCK_CHECK_MS) * NS_PER_MS);
 }
 
-static void plan_queues(struct leader *l)
+static void plan_queues(struct leader *l, const struct served_queue *only)
 {
     int64_t needed = l->end;
     bool is_complete = true;
     for (size_t i = 0; i < l->queues.count; i++) {
         struct served_queue *q = l->queues.items[i];
         unsigned share = STEP_RECORDS / (unsigned)l->queues.count;
-        served_queue_plan(q, share > STEP_RECORDS_PER_QUEUE ? share : STEP_RECORDS_PER_QUEUE);
+        if (only == NULL || q == only)
+            served_queue_plan(q, share > STEP_RECORDS_PER_QUEUE ? share : STEP_RECORDS_PER_QUEUE);
         is_complete &= !q->is_dispatching;
         const struct range *oldest = range_set_from_record(&q->state->open, 0);
         needed = min_i64(needed, queue_state_lowest_cursor(q->state));
@@ -144,8 +148,11 @@ static void plan_queues(struct leader *l)
         if (oldest != NULL)
             needed = min_i64(needed, range_first_record(oldest));
     }
-    l->clock_stepped_back = false;
-    if (is_complete)
+    if (only == NULL) {
+        l->clock_stepped_back = false;
+        l->planned_end = l->end;
+    }
+    if (is_complete && l->planned_end == l->end)
         l->fresh_end = l->end;
     record_cache_release_below(l->records, needed);
 }
@@ -165,24 +172,29 @@ static int propose(struct leader *l)
     return plan_propose(&l->plan);
 }
 
-static void run_pass(struct leader *l)
+/* Plans all queues if `only` is NULL. */
+static void run_pass(struct leader *l, const struct served_queue *only)
 {
     if (l->is_planning) {
         leader_wake(l);
         return;
     }
     struct env *env = l->log->env;
-    env_task_cancel(env, &l->task);
+    uint64_t now_ns = env_now_ns(env), due_before_ns = l->timer_due_ns;
+    if (only == NULL)
+        env_task_cancel(env, &l->task);
     struct activity activity = {"queues of", .name = l->log->name};
     activity_begin(env, &activity);
     l->is_planning = true;
     l->wake_in_ns = UINT64_MAX;
+    if (only != NULL && env_timer_running(&l->timer))
+        l->wake_in_ns = l->timer_due_ns > now_ns ? l->timer_due_ns - now_ns : 0;
     read_clock(l);
     advance_end(l);
     /* The plan does not grow while the log rejects it. */
     int status = plan_propose_sealed(&l->plan);
     if (status == 0) {
-        plan_queues(l);
+        plan_queues(l, only);
         plan_checkpoint(&l->plan);
         mover_plan(l->replica->mover);
         status = propose(l);
@@ -192,9 +204,10 @@ static void run_pass(struct leader *l)
     outputs_flush(&l->outputs);
     l->is_planning = false;
     activity_end(env);
+    l->timer_due_ns = now_ns + l->wake_in_ns;
     if (l->wake_in_ns == UINT64_MAX)
         env_timer_stop(env, &l->timer);
-    else
+    else if (only == NULL || !env_timer_running(&l->timer) || l->timer_due_ns < due_before_ns)
         env_timer_start(env, &l->timer, l->wake_in_ns, on_timer);
 }
 
@@ -211,13 +224,13 @@ static void on_turn(struct pace *pace)
 void leader_plan(struct leader *l)
 {
     if (!has_many_queues(l) || pace_spend(l->log->env, &l->pace, QUEUE_PLAN_COST * l->queues.count, on_turn))
-        run_pass(l);
+        run_pass(l, NULL);
 }
 
-void leader_plan_in_turn(struct leader *l)
+void leader_plan_in_turn(struct leader *l, struct served_queue *q)
 {
-    pace_charge(l->log->env, QUEUE_PLAN_COST * l->queues.count);
-    run_pass(l);
+    pace_charge(l->log->env, QUEUE_PLAN_COST + QUEUE_SKIP_COST * l->queues.count);
+    run_pass(l, q);
 }
 
 int leader_propose_tied(struct leader *l, const struct state_entry *tied, const struct slice *batch)

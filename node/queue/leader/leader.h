@@ -11,14 +11,17 @@
 #include "node/queue/replica.h"
 #include "node/queue/screening.h"
 
+struct served_queue;
+
 /* Only the files of this folder change the fields. */
 struct leader {
     struct queue_replica *replica;
     struct queue_log *log;
     uint64_t term;
-    int64_t end;       /* The queues end here: after the last proposed record, or at an open transaction. */
-    int64_t fresh_end; /* The records from here on have not been offered to the consumers yet. */
-    int64_t now_ms;    /* The log's time in the current pass or request. */
+    int64_t end;         /* The queues end here: after the last proposed record, or at an open transaction. */
+    int64_t fresh_end;   /* The records from here on have not been offered to the consumers yet. */
+    int64_t planned_end; /* `end` in the last pass that planned all queues. */
+    int64_t now_ms;      /* The log's time in the current pass or request. */
     bool clock_trusted;
     /* False while the node may lack a change of the settings. They then discard no message and no queue. */
     bool has_current_settings;
@@ -33,7 +36,8 @@ struct leader {
     struct pace pace; /* For the passes of a log that has many queues. */
     struct env_task task;
     struct env_timer timer;
-    uint64_t wake_in_ns;    /* During a pass: the shortest delay after which a queue needs another. */
+    uint64_t wake_in_ns; /* During a pass: the shortest delay after which a queue needs another. */
+    uint64_t timer_due_ns;
     uint64_t lazy_until_ns; /* When operations that are not urgent must be proposed; 0 if there are none. */
     bool is_planning;
     bool is_tying; /* The batch that is being proposed is the leader's own. */
@@ -73,8 +77,9 @@ void leader_entry_committed(struct leader *l);
 
 /* Runs a pass now, unless the log has many queues and must wait for a turn. */
 void leader_plan(struct leader *l);
-/* Runs a pass now, in the turn of one queue. */
-void leader_plan_in_turn(struct leader *l);
+/* Runs a pass for only this queue. If it planned the others too, they would need turns of their own, without
+ * end. */
+void leader_plan_in_turn(struct leader *l, struct served_queue *q);
 /* Returns `has_current_settings`. If that is false, it schedules another pass. */
 bool leader_may_discard(struct leader *l);
 /* Runs a pass at the end of the loop iteration. */

@@ -225,7 +225,8 @@ static enum read_result read_record(struct served_queue *q, int64_t offset, stru
 
 static void on_turn(struct pace *pace)
 {
-    leader_plan_in_turn(container_of(pace, struct served_queue, pace)->leader);
+    struct served_queue *q = container_of(pace, struct served_queue, pace);
+    leader_plan_in_turn(q->leader, q);
 }
 
 /* Returns READ_DONE if the step may use the record, and spend `cost` more on it. */

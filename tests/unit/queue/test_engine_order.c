@@ -1,7 +1,6 @@
 /* The choice of the next message: delays, priorities, keys, filters and the rate. */
 #include "node/env/env_ops.h"
 #include "node/env/limits.h"
-#include "node/env/work/pace.h"
 #include "node/queue/leader/served_queue.h"
 #include "tests/unit/queue/helper_engine.h"
 
@@ -451,6 +450,24 @@ static void test_record_that_is_too_costly_for_the_loop_is_filtered_by_a_worker(
     rig_stop(r);
 }
 
+static void test_queues_that_take_turns_become_idle(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start(NULL);
+    r->env->small_limits = 1u << SCALED_LIMIT_LOOP_WORK;
+    for (uint64_t id = 1; id < RIG_QUEUES; id++)
+        rig_define(r, id, "topic=t;start=earliest;filter=color = 'red'");
+    rig_publish(r, 3, MESSAGE(.color = "red"));
+    rig_run(r, 100);
+    uint64_t turns = r->env->limits_exceeded[SCALED_LIMIT_LOOP_WORK];
+    rig_run(r, 100);
+    assert_true(turns > 0 && r->env->limits_exceeded[SCALED_LIMIT_LOOP_WORK] == turns);
+    r->queue_id = RIG_QUEUES - 1;
+    rig_consume(r, 1, 10);
+    assert_received(r, 1, "0-2");
+    rig_stop(r);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -478,6 +495,7 @@ int main(void)
         cmocka_unit_test(test_timer_finds_records_that_the_predecessor_lost_and_delivers_them),
         cmocka_unit_test(test_costly_filters_take_turns_and_select_the_same_records),
         cmocka_unit_test(test_record_that_is_too_costly_for_the_loop_is_filtered_by_a_worker),
+        cmocka_unit_test(test_queues_that_take_turns_become_idle),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
