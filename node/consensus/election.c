@@ -37,6 +37,8 @@ enum {
     /* From this many terms without a leader on, a replica waits for up to 2^terms heartbeat intervals. */
     BACKOFF_TERMS_MIN = 3,
     BACKOFF_TERMS_MAX = 5,
+    /* The candidate and then the voter store their votes, and each may wait for an earlier sync. */
+    SYNCS_PER_ELECTION = 4,
 };
 
 /* ---- the lists of a node ---- */
@@ -356,6 +358,37 @@ void election_leader_is_silent(struct raft_group *g, uint64_t silence_ms)
     libraft_expire_leader(g->libraft);
 }
 
+/* Returns UINT64_MAX for a node that is not live. */
+static uint64_t disk_latency_ms(const struct raft_group *g, uint32_t node_id)
+{
+    const struct consensus *c = g->consensus;
+    if (node_id == c->options.node_id)
+        return c->disk_latency_us / 1000;
+    return is_live(g, node_id) ? rpc_peer_status(c->rpc, node_id).disk_latency_us / 1000 : UINT64_MAX;
+}
+
+uint64_t election_disk_delay_ms(const struct raft_group *g)
+{
+    uint64_t needed_ms = UINT64_MAX;
+    for (unsigned i = 0; i < g->members.voter_count; i++) {
+        uint64_t latency_ms = disk_latency_ms(g, g->members.ids[i]);
+        unsigned as_fast = 0;
+        for (unsigned k = 0; k < g->members.voter_count; k++)
+            as_fast += disk_latency_ms(g, g->members.ids[k]) <= latency_ms;
+        if (members_is_majority(&g->members, as_fast))
+            needed_ms = min_u64(needed_ms, latency_ms);
+    }
+    return needed_ms != UINT64_MAX ? SYNCS_PER_ELECTION * needed_ms : 0;
+}
+
+/* The next attempt would discard the votes that the disks have yet to store. */
+static bool awaits_votes(const struct raft_group *g, uint64_t now_ms)
+{
+    return libraft_state(g->libraft) == LIBRAFT_CANDIDATE && !libraft_is_pre_voting(g->libraft) &&
+           now_ms < libraft_election_deadline_ms(g->libraft) +
+                        election_disk_delay_ms(g) / g->consensus->clock.slowdown;
+}
+
 bool election_may_tick(struct raft_group *g)
 {
     struct election *e = &g->election;
@@ -364,7 +397,7 @@ bool election_may_tick(struct raft_group *g)
     if (state == LIBRAFT_UNAVAILABLE || now_ms < libraft_election_deadline_ms(g->libraft))
         return true;
     if (e->state == ELECTION_SCHEDULED || e->state == ELECTION_WAITING || now_ms < e->backoff_until_ms ||
-        (state == LIBRAFT_FOLLOWER && now_ms < e->not_before_ms))
+        (state == LIBRAFT_FOLLOWER && now_ms < e->not_before_ms) || awaits_votes(g, now_ms))
         return false;
     /* Without a majority there is no election to pay for. The pre-vote only shows that a leader is missing.
      */

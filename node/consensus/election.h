@@ -75,6 +75,9 @@ void election_advance(struct raft_group *g);
 /* Returns false if libraft must not get the tick of a follower or candidate, because it would campaign too
  * soon. If only a permit is missing, the replica is queued, and gets another tick with the permit. */
 bool election_may_tick(struct raft_group *g);
+/* Returns the real time that the disks of the fastest live majority of the voters may add to an election, or
+ * 0 if there is no live majority. */
+uint64_t election_disk_delay_ms(const struct raft_group *g);
 /* Schedules the campaign of a follower whose leader's node has sent nothing for `silence_ms`, which is at
  * least an election timeout. A message from any leader cancels it. */
 void election_leader_is_silent(struct raft_group *g, uint64_t silence_ms);

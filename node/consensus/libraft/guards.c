@@ -100,7 +100,8 @@ static void record_contact(struct libraft *lr, const struct message *message)
     enum { TIMEOUTS = 8 };
     struct raft_progress *progress = instance_progress(lr, message->peer);
     uint64_t leads_ms = env_now_ms(lr->env) - lr->group->leader.since_ms;
-    if (progress && leads_ms < TIMEOUTS * raft_clock_timeout_ms(lr->consensus))
+    if (progress &&
+        leads_ms < TIMEOUTS * raft_clock_timeout_ms(lr->consensus) + election_disk_delay_ms(lr->group))
         progress->recent_recv = true;
 }
 

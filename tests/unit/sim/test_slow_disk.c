@@ -362,6 +362,37 @@ static void test_node_that_loses_power_gets_back_the_metadata_that_it_had_applie
     assert_string_equal(fixture.history.violation, "");
 }
 
+static void count_leaderless(void *data, struct sim_node *n, struct raft_group *g, struct partition *p)
+{
+    (void)n, (void)p;
+    *(int *)data += raft_group_is_ready_leader(g) ? -1 : 1;
+}
+
+/* With two survivors, the replicas that lead cancel those that do not. */
+static bool survivors_lead_everything(struct cluster_fixture *g)
+{
+    (void)g;
+    int balance = 0;
+    cluster_each_group(other_node(0), count_leaderless, &balance);
+    cluster_each_group(other_node(1), count_leaderless, &balance);
+    return balance == 0;
+}
+
+/* A vote must be durable before it is sent, which here takes far longer than the longest backoff. */
+static void test_election_completes_if_the_majority_needs_a_slow_disk(void **state)
+{
+    (void)state;
+    for (unsigned slow = 1; slow <= FIXTURE_NODES; slow += 2) {
+        begin(16 + slow, SABOTAGE_NONE);
+        for (unsigned i = 0; i < slow; i++)
+            set_sync_ms(other_node(i), 3 * SLOW_MS);
+        fixture_run(&fixture, MOVED_WITHIN_MS);
+        assert_true(census_of(other_node(2)).led > 0);
+        cluster_kill(other_node(2), UINT64_C(100000) * MS);
+        assert_true(fixture_run_until(&fixture, 20000, survivors_lead_everything));
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -380,6 +411,7 @@ int main(void)
         cmocka_unit_test(test_nothing_moves_if_all_disks_queue_their_syncs_under_load),
         cmocka_unit_test(test_slow_disk_loses_its_leaderships_while_a_link_is_relayed),
         cmocka_unit_test(test_node_that_loses_power_gets_back_the_metadata_that_it_had_applied_early),
+        cmocka_unit_test(test_election_completes_if_the_majority_needs_a_slow_disk),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
