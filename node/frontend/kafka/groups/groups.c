@@ -99,8 +99,9 @@ void group_batch_release(struct group_batch *batch)
 {
     /* A small request can name a large group thousands of times. */
     enum { DESCRIBED_MEMBERS_MAX = 128 * 1024 };
-    if (!batch->full && (batch->request->arena.ran_out || batch->described_members > DESCRIBED_MEMBERS_MAX)) {
-        batch->full = true;
+    batch->full |= batch->request->arena.ran_out || batch->described_members > DESCRIBED_MEMBERS_MAX;
+    if (batch->full && !batch->is_canceled) {
+        batch->is_canceled = true;
         cancel_batch(batch->request);
     }
     if (--batch->pending > 0)

@@ -29,6 +29,7 @@ struct group_batch {
     struct group_req **calls;
     size_t count;
     size_t pending;
+    bool is_canceled;
     void (*respond)(struct group_batch *batch);
 };
 
