@@ -72,12 +72,15 @@ static void disconnect(struct client_entry *entry, const char *reason)
     connection_finish(c);
 }
 
+/* The new hold opens first. After a repeated login the user is the same, and its account must stay alive,
+ * because the connection may wait in that account's queue. */
 static void move_hold(struct fair_hold *hold, struct fair_pool *pool, const char *user)
 {
-    uint64_t amount = hold->amount;
+    struct fair_hold moved = {0};
+    fair_hold_open(&moved, pool, user);
+    fair_hold_set(&moved, hold->amount);
     fair_hold_close(hold);
-    fair_hold_open(hold, pool, user);
-    fair_hold_set(hold, amount);
+    *hold = moved;
 }
 
 void connection_set_pool_user(struct connection *c, const char *user)

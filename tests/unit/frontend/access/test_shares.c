@@ -10,6 +10,7 @@
 #include "proto/kafka/errors.h"
 #include "tests/unit/seed.h"
 #include "tests/unit/support/access_node.h"
+#include "tests/unit/support/sasl_client.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -241,6 +242,46 @@ static void test_user_cannot_take_all_space_for_definitions(void **state)
     assert_checker_works(definitions_leave_room);
 }
 
+/* Two other users have the overdrafts, so alice's only connection waits for memory while her login ends. */
+static void test_login_again_while_large_frame_waits_keeps_connection(void **state)
+{
+    static struct client holders[2], alice;
+    struct scram_client scram;
+    struct bytes frames = {0};
+    (void)state;
+    access_node_open(&node, seed, adjust);
+    access_node_connect(&node, &alice, "alice");
+    for (unsigned i = 0; i < 2; i++) {
+        access_node_connect(&node, &holders[i], i == 0 ? "bob" : LOCAL_NODES_ADMIN);
+        send_frame(&holders[i], CLIENTS_BYTES, CLIENTS_BYTES - 1);
+    }
+    run_loop_for(node.cluster.env, SOON_MS);
+    scram_client_start(&scram, SCRAM_SHA_256, "alice");
+    Flotilla__AuthenticateResponse *m =
+        client_authenticate(&alice, "SCRAM-SHA-256", scram.first, strlen(scram.first));
+    scram_client_receive(&scram, m->token.data, m->token.len);
+    scram_client_prove(&scram, test_password("alice"));
+    flotilla__authenticate_response__free_unpacked(m, NULL);
+
+    Flotilla__AuthenticateRequest last = FLOTILLA__AUTHENTICATE_REQUEST__INIT;
+    last.token = (ProtobufCBinaryData){strlen(scram.final), (uint8_t *)scram.final};
+    size_t size = protobuf_c_message_get_packed_size(&last.base);
+    frame_head_encode(bytes_extend(&frames, FRAME_HEAD_SIZE), FRAME_AUTHENTICATE, 0, ++alice.correlation,
+                      size, 0);
+    protobuf_c_message_pack(&last.base, bytes_extend(&frames, size));
+    frame_head_encode(bytes_extend(&frames, FRAME_HEAD_SIZE), FRAME_PRODUCE, 0, ++alice.correlation, 0,
+                      CLIENTS_BYTES);
+    memset(bytes_extend(&frames, MIB), 0, MIB);
+    client_send_bytes(&alice, frames.data, frames.size);
+    bytes_close(&frames);
+    run_loop_for(node.cluster.env, SOON_MS);
+    assert_false(list_empty(&alice.received));
+    client_close(&alice);
+    client_close(&holders[0]);
+    client_close(&holders[1]);
+    access_node_close(&node);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -248,6 +289,7 @@ int main(void)
         cmocka_unit_test(test_half_sent_frames_do_not_delay_another_user),
         cmocka_unit_test(test_user_cannot_take_all_groups_or_transactional_ids),
         cmocka_unit_test(test_user_cannot_take_all_space_for_definitions),
+        cmocka_unit_test(test_login_again_while_large_frame_waits_keeps_connection),
     };
     seed = unit_seed();
     return cmocka_run_group_tests(tests, NULL, NULL);
