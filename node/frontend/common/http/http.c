@@ -253,7 +253,11 @@ void http_call_run(struct env_post *post)
     struct http *h = call->http;
     list_remove(&call->node);
     collect_ended_clients(h);
-    if (!run_handler(call)) {
+    struct activity activity = {call->request.method, .name = call->request.path};
+    activity_begin(h->options.env, &activity);
+    bool is_complete = run_handler(call);
+    activity_end(h->options.env);
+    if (!is_complete) {
         if (!call->response.waits)
             env_post(h->options.env, post, http_call_run);
         else if (call->response.cancel != NULL)

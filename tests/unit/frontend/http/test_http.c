@@ -1,5 +1,7 @@
 /* Tests the HTTP server in isolation: responses from the event loop, invalid requests, connection and memory
  * limits, and shutdown with open connections. */
+#include "node/env/activity.h"
+#include "node/env/env_ops.h"
 #include "node/frontend/http/endpoints.h"
 #include <errno.h>
 #include <netinet/in.h>
@@ -29,6 +31,9 @@ static bool handle_request(void *data, const struct http_request *request, struc
 {
     const char *path = request->path;
     struct fixture *f = data;
+    /* The watchdog must be able to name the request. */
+    assert_non_null(f->env->activity);
+    assert_string_equal(f->env->activity->name, path);
     f->requests++;
     f->available_bytes = out->max_body_bytes;
     if (strcmp(path, "/long") == 0 && f->requests < 3) {
