@@ -146,7 +146,8 @@ static void add_host(struct bytes *hosts, const char *host)
     bytes_put_u8(hosts, '\n');
 }
 
-/* Appends the text for http_post.cluster_hosts. Of another node, only the advertised ports are known. */
+/* Appends the text for http_post.cluster_hosts. Of another node, only the advertised ports are known. It
+ * probably binds the same ports as this one, which differ from those behind a port mapping. */
 static void list_cluster_hosts(const struct webhooks *w, uint16_t port, struct bytes *hosts)
 {
     const struct service *s = w->service;
@@ -158,7 +159,7 @@ static void list_cluster_hosts(const struct webhooks *w, uint16_t port, struct b
     for (unsigned i = 0; i < cluster_peer_count(s->cluster); i++) {
         struct cluster_peer peer = cluster_peer_at(s->cluster, i);
         const struct node_meta *node = metadata_node(cluster_metadata(s->cluster), peer.id);
-        bool has_port = peer.port == port;
+        bool has_port = is_own || peer.port == port;
         for (unsigned k = 0; node != NULL && k < node->listener_count; k++) {
             if (node->listeners[k].address.port == port) {
                 add_host(hosts, node->listeners[k].address.host);

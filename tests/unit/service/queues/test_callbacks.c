@@ -23,6 +23,7 @@ static struct local_nodes nodes, *const cluster = &nodes;
 
 static bool is_server_up;
 static unsigned callbacks;
+static char forbidden_hosts[256]; /* Those of the last request. */
 
 struct http_transfer {
     struct env_timer timer;
@@ -47,6 +48,7 @@ static struct http_transfer *post(struct http_client *client, const struct http_
 {
     struct http_transfer *t = memory_zalloc(sizeof *t);
     t->post = *request;
+    snprintf(forbidden_hosts, sizeof forbidden_hosts, "%s", request->cluster_hosts);
     env_timer_start(((struct server_link *)client)->env, &t->timer, NS_PER_MS, on_response);
     return t;
 }
@@ -205,11 +207,25 @@ static void test_result_ttl_counts_from_the_reply_if_the_request_had_no_trusted_
     assert_int_equal(replies_found, 1);
 }
 
+/* Behind a port mapping, the metadata has only the outer port. */
+static void test_port_that_is_bound_but_not_advertised_is_forbidden_on_all_nodes(void **state)
+{
+    open_cluster(state);
+    for (unsigned i = 0; i < NODES; i++)
+        cluster->nodes[i]->listeners.items[0].bind.port = 80;
+    submit(AWAIT_MS);
+    reply_and_poll();
+    await_callback();
+    for (unsigned i = 0; i < NODES; i++)
+        assert_non_null(strstr(forbidden_hosts, sim_host_name(cluster->hosts[i])));
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_teardown(name, local_nodes_tear_down)
     const struct CMUnitTest tests[] = {
         TEST(test_reply_through_node_with_untrusted_clock_does_not_expire),
-        TEST(test_result_ttl_counts_from_the_reply_if_the_request_had_no_trusted_time)};
+        TEST(test_result_ttl_counts_from_the_reply_if_the_request_had_no_trusted_time),
+        TEST(test_port_that_is_bound_but_not_advertised_is_forbidden_on_all_nodes)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
