@@ -159,21 +159,45 @@ const struct queue_setting_key *queue_setting_find(const char *name)
     return key != NULL ? &key->public : NULL;
 }
 
+static size_t url_origin_length(const char *url)
+{
+    const char *separator = strstr(url, "://");
+    size_t start = separator != NULL ? (size_t)(separator - url) + strlen("://") : 0;
+    return start + strcspn(url + start, "/?");
+}
+
 bool queue_setting_is_secret(const char *name)
 {
     const struct key *key = find_key(name);
     return key != NULL && key->is_secret;
 }
 
+static bool url_may_hold_token(const char *url)
+{
+    enum { TOKEN_LENGTH_MIN = 16 };
+    for (const char *slash = url + url_origin_length(url); *slash == '/';) {
+        size_t length = strcspn(++slash, "/");
+        if (length >= TOKEN_LENGTH_MIN)
+            return true;
+        slash += length;
+    }
+    return strchr(url, '?') != NULL;
+}
+
 bool queue_setting_needs_encryption(const char *name, const char *value)
 {
-    return queue_setting_is_secret(name) || (strcmp(name, "webhook-url") == 0 && strchr(value, '?') != NULL);
+    return queue_setting_is_secret(name) || (strcmp(name, "webhook-url") == 0 && url_may_hold_token(value));
 }
 
 bool queue_setting_is_encrypted(const char *name, const char *value)
 {
     return encrypted_text_key_id(value) != 0 &&
            (queue_setting_is_secret(name) || strcmp(name, "webhook-url") == 0);
+}
+
+int queue_setting_logged_length(const char *name, const char *shown)
+{
+    return (int)(queue_setting_needs_encryption(name, shown) ? url_origin_length(shown) : strlen(shown));
 }
 
 const char *queue_setting_shown(const char *name, const char *value)

@@ -114,13 +114,16 @@ const struct queue_setting_key *queue_setting_find(const char *name);
 void queue_setting_allowed(const struct queue_setting_key *key, char *text, size_t size);
 /* These accept any name. */
 bool queue_setting_is_secret(const char *name);
-/* Returns true for a secret, and for a webhook's URL with a query, which often holds a token. */
+/* Returns true for a secret, and for a webhook's URL that may hold a token: one with a query, or with a long
+ * path segment. */
 bool queue_setting_needs_encryption(const char *name, const char *value);
 /* Returns true for such a value in the form that only the metadata has (proto/security/encrypted_text.h). */
 bool queue_setting_is_encrypted(const char *name, const char *value);
 /* Returns `value`, which may be NULL, or a placeholder for a secret. Every value that is sent to a client,
  * printed or logged must pass through this function. */
 const char *queue_setting_shown(const char *name, const char *value);
+/* Returns how much of such a result may be logged. A URL that may hold a token ends after its host. */
+int queue_setting_logged_length(const char *name, const char *shown);
 
 /* Parses the settings on top of the defaults, and checks the rules that involve several of them. The strings
  * of `set` must outlive `settings`. Returns 0, or ERR_INVALID_CONFIG with a reason that names the setting and

@@ -70,6 +70,16 @@ def test_existing_secrets_are_encrypted_when_cluster_gets_key():
         eventually(lambda: not is_on_disk(c, secret) and not problems(api))
 
 
+def test_token_in_path_is_neither_stored_nor_logged():
+    endpoint, token = Endpoint(), os.urandom(12).hex()
+    with mock.patch.dict(os.environ, FLOTILLA_WEBHOOK_HOSTS="127.0.0.1:*"), cluster("--nodes", "1", "--secure") as c:
+        api, url = connect(c), f"{endpoint.url}/services/T1/{token}/".ljust(1024, "/")
+        create(api, "q", "x", webhook_url=url)
+        eventually(lambda: endpoint.requests)
+        assert api("GET", "/queues/q")["settings"]["webhook-url"] == url
+        assert is_on_disk(c, "webhook-url=" + endpoint.url.split("/")[0]) and not is_on_disk(c, token)
+
+
 def test_lost_key_disables_only_what_needs_it():
     signed, plain, secret = Endpoint(), Endpoint(), new_secret()
     with mock.patch.dict(os.environ, FLOTILLA_WEBHOOK_HOSTS="127.0.0.1:*"), cluster("--nodes", "1", "--secure") as c:

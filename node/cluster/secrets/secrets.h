@@ -1,4 +1,4 @@
-/* The secrets in the cluster metadata: webhook and callback secrets, webhook URLs with a query, and access
+/* The secrets in the cluster metadata: webhook and callback secrets, webhook URLs with a token, and access
  * keys (docs/decisions/0123-encrypted-secrets.md).
  *
  * Each node publishes the ids of its keys in its record. Once all nodes have a key, the controller makes it

@@ -207,10 +207,8 @@ void op_describe_settings(const struct queue_setting *set, size_t count, char de
     detail[0] = '\0';
     for (size_t i = 0, used = 0; i < count && used < AUDITED_DETAIL_SIZE; i++) {
         const char *value = set[i].value != NULL ? queue_setting_shown(set[i].name, set[i].value) : "default";
-        size_t length =
-            queue_setting_needs_encryption(set[i].name, value) ? strcspn(value, "?") : strlen(value);
         used += (size_t)snprintf(detail + used, AUDITED_DETAIL_SIZE - used, "%s%s=%.*s", i > 0 ? " " : "",
-                                 set[i].name, (int)length, value);
+                                 set[i].name, queue_setting_logged_length(set[i].name, value), value);
     }
 }
 
@@ -272,8 +270,8 @@ static int compare_existing(struct definition_op *op, const struct queue_meta *q
     if (value == NULL)
         value = label_key(name) != NULL ? "" : queue_setting_find(name)->default_value;
     return op_fail(op, ERR_DEFINITION_DIFFERS,
-                   "inequivalent setting '%s' for queue '%s' in vhost '%s': its value is '%s'", name,
-                   op->name, op->vhost, value);
+                   "inequivalent setting '%s' for queue '%s' in vhost '%s': its value is '%.*s'", name,
+                   op->name, op->vhost, queue_setting_logged_length(name, value), value);
 }
 
 static int check_filter(struct definition_op *op, const char *filter)
