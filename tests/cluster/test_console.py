@@ -449,6 +449,11 @@ def test_login():
         tab.click("Add rule")
         tab.submit("Add", {"User": "ada", "Resource": "subject", "Name": "quotes.eu"})
         expect(tab.row("quotes.eu")).to_contain_text("subject")
+        tab.click("Quotas")
+        tab.shows("No quotas")
+        tab.click("Limit disk space")
+        tab.submit("Save", {"User": "admin", "MiB": "64"})
+        expect(tab.row("admin")).to_contain_text("64 MiB")
         for subject in ("visible-value", "secret-value"):
             tab.click("Schemas")
             tab.click("Register schema")

@@ -538,7 +538,8 @@ def check_bad_input(c, nodes):
     for method, path, body, status, words in [
         ("POST", "/topics", b"{", 400, "line 1"),
         ("POST", "/topics", b"[]", 400, "JSON object"),
-        ("POST", "/topics", b"[" * 100000, 400, "depth"),
+        ("POST", "/topics", b"[" * 10000, 400, "depth"),
+        ("POST", "/topics", b"[" * 100000, 400, "JSON values"),
         ("POST", "/topics", {}, 400, "name is required"),
         ("POST", "/topics", {"name": "t", "partition": 1}, 400, "use name, partitions"),
         ("POST", "/topics", {"name": "t", "partitions": 0}, 400, "partitions must be 1 to"),
