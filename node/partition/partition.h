@@ -54,9 +54,7 @@ struct broker_options {
     uint64_t retention_check_ms;         /* Interval between retention checks; 0 disables them. */
     uint64_t scrub_interval_ms;          /* Interval between scrub passes; 0 disables scrubbing. */
     uint64_t scrub_bytes_per_s;
-    /* Decides about a client's batch that is valid and no duplicate. Returns 0, or an error and a message.
-     * May be NULL. */
-    int (*admit)(void *data, uint64_t log_id, size_t size, char *message, size_t message_size);
+    batch_admit_fn *admit; /* For clients' batches. May be NULL. */
     void *admit_data;
 };
 

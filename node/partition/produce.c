@@ -264,7 +264,8 @@ static int propose(struct partition *p, struct produce_req *req, const struct sl
     int status = check_admission(p, req, batch->size);
     const struct broker_options *options = &p->broker->options;
     if (status == 0 && options->admit != NULL)
-        status = options->admit(options->admit_data, partition_group_id(p), batch->size, req->message,
+        status = options->admit(options->admit_data, partition_group_id(p),
+                                req->only_deletes ? BATCH_DELETES : BATCH_ADDS, batch->size, req->message,
                                 sizeof req->message);
     if (status == 0 && p->extension != NULL)
         status = p->extension->admit(p->extension_state, req, header, batch);
@@ -517,6 +518,7 @@ void produce_submit(struct partition *p, struct produce_req *req, const struct s
                     const struct validation *validation)
 {
     req->has_timestamps = validation->has_timestamps;
+    req->only_deletes = validation->only_deletes;
     int status = submit(p, req, batch, &validation->header);
     if (status != 0)
         produce_reject(p, req, status);

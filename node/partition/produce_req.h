@@ -10,6 +10,17 @@
 
 enum { ACKS_ALL = -1, ACKS_NONE = 0, ACKS_LEADER = 1 };
 
+/* What a batch does, for the storage quota of its log's owner. */
+enum batch_purpose {
+    BATCH_ADDS,
+    BATCH_DELETES, /* It has only tombstones, and the topic is compacted. */
+    BATCH_MOVES,   /* It has dead letters or redriven messages of another log. */
+};
+
+/* Decides about a batch that is valid and no duplicate. Returns 0, or an error and a message. */
+typedef int batch_admit_fn(void *data, uint64_t log_id, enum batch_purpose purpose, size_t size,
+                           char *message, size_t message_size);
+
 /* A producer id from here on is the hash of an idempotency key, and has a single batch. The cluster counts
  * the ids of real producers from 0. */
 #define PRODUCER_ID_FIRST_KEY (INT64_C(1) << 62)
@@ -52,7 +63,7 @@ struct produce_req {
     struct list node;
     struct slice batch; /* Holds a reference while the request is in the produce queue. */
     uint64_t term;      /* The Raft term at the time the request arrived. */
-    bool has_timestamps;
+    bool has_timestamps, only_deletes;
     int check_status;
     int acks;
     int status;

@@ -109,6 +109,17 @@ static int check_keys(struct validation *v, const struct records *records, const
                   keyless);
 }
 
+static bool has_only_tombstones(const struct records *records)
+{
+    struct record_fields f;
+    struct reader r;
+    reader_init(&r, records->data, records->size);
+    while (reader_left(&r) > 0 && record_read(&r, &f))
+        if (f.value != NULL)
+            return false;
+    return true;
+}
+
 /* Corrects v->header. Only the broker may set the log-append-time and delete-horizon bits, so they are
  * cleared. The log-append-time bit may also remain from an earlier attempt to propose the same bytes. */
 static void repair_header(struct validation *v, const struct batch_timestamps *timestamps)
@@ -191,6 +202,7 @@ static int check_and_convert(struct validation *v, const struct slice *batch, co
         status = check_keys(v, records, &options->config);
     if (status != 0)
         return status;
+    v->only_deletes = topic_config_compacts(&options->config) && has_only_tombstones(records);
     v->has_timestamps = timestamps.min_ms <= timestamps.max_ms;
     status = check_timestamps(v, &timestamps, options);
     if (status != 0)

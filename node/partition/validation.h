@@ -38,6 +38,7 @@ struct validation {
     struct slice recompressed;
     bool header_repaired;
     bool has_timestamps;       /* At least one record has a timestamp. */
+    bool only_deletes;         /* The topic is compacted, and all records are tombstones. */
     size_t decompressed_bytes; /* Size of the decompressed records; also set on failure. */
     char reason[160];          /* A description of the error, if there is one. */
 };

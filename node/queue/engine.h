@@ -56,6 +56,8 @@ struct queue_engine_host {
     struct queue_log_leader (*leader)(void *data, uint64_t log_id);
     /* Returns true if the process is known to have ended. */
     bool (*has_ended)(void *data, struct queue_peer process);
+    /* Returns 0 if the log may store `size` bytes of another log's messages now. May be NULL. */
+    int (*admit_move)(void *data, uint64_t log_id, size_t size);
     /* Works like queue_link_send. */
     void (*send)(void *data, struct queue_peer to, const Flotilla__QueueFrame *frame,
                  const struct slice *payload, unsigned payload_count);

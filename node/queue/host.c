@@ -242,6 +242,12 @@ static bool queue_was_deleted(void *data, uint64_t queue_id)
     return metadata_queue_was_deleted(host_metadata(data), queue_id);
 }
 
+static int admit_move(void *data, uint64_t log_id, size_t size)
+{
+    const struct queue_host_options *o = &((struct queue_host *)data)->options;
+    return o->admit != NULL ? o->admit(o->admit_data, log_id, BATCH_MOVES, size, NULL, 0) : 0;
+}
+
 struct queue_log_leader queue_host_leader(const struct queue_host *host, uint64_t log_id)
 {
     int32_t epoch;
@@ -383,6 +389,7 @@ struct queue_host *queue_host_create(const struct queue_host_options *options)
                                                 .queue_was_deleted = queue_was_deleted,
                                                 .leader = get_leader,
                                                 .has_ended = has_ended,
+                                                .admit_move = admit_move,
                                                 .send = send_frame,
                                                 .create_dead_letter_queue = create_dead_letter_queue,
                                                 .create_inbox = create_inbox,

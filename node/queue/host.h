@@ -27,8 +27,7 @@ struct queue_host_options {
     uint32_t node_id;
     size_t cache_bytes;     /* Memory for parsed records. */
     size_t transient_bytes; /* Memory for the messages of transient queues. */
-    /* For transient queues, like the function of struct broker_options. May be NULL. */
-    int (*admit)(void *data, uint64_t log_id, size_t size, char *message, size_t message_size);
+    batch_admit_fn *admit;  /* For transient queues and for moves. May be NULL. */
     void *admit_data;
     /* Reports that the cluster has deleted an exclusive queue of this process, whose session has not ended.
      */

@@ -56,6 +56,25 @@ def test_owner_is_charged_whoever_writes():
         c.tool("produce", "t", input=(BODY + "\n") * 30)
 
 
+def test_tombstones_free_a_compacted_topic_at_the_limit():
+    with cluster("--nodes", "1") as c:
+        api, path = Client(c.addresses[0]), "/topics/t/records"
+        api("PATCH", "/quotas", {"default_user": True, "storage_bytes": 2 ** 20})
+        api("POST", "/topics", {"name": "t", "partitions": 1, "settings": {"cleanup.policy": "compact"}})
+        api("POST", "/topics", {"name": "plain", "partitions": 1})
+        for number in range(2 ** 20 // len(BODY)):
+            api("POST", path, {"key": str(number), "value": BODY})
+        api("PATCH", "/quotas", {"default_user": True, "storage_bytes": 10 ** 6})
+        api("POST", path, {"key": "0", "value": ""}, 507)
+        api("POST", "/topics/plain/records", {"key": "0"}, 507)
+        for number in range(2 ** 20 // len(BODY)):
+            api("POST", path, {"key": str(number)})
+        assert fill(api, path, {"key": BODY}) == 10 ** 6 // 4 // len(BODY) - 1  # Keys are no way around the quota.
+        api("PATCH", "/topics/t", {"settings": {"max.compaction.lag.ms": "100"}})
+        eventually(lambda: used(api) < 10 ** 6 // 2)
+        api("POST", path, {"key": "0", "value": BODY})
+
+
 def test_stream_reports_rejection():
     with cluster("--nodes", "1") as c:
         api = Client(c.addresses[0])

@@ -19,8 +19,7 @@ struct memory_log_budget {
     struct disk_reserve *reserve; /* May be NULL. */
     const char *directory;        /* Is created when it is needed. */
     size_t limit_bytes;
-    /* Like the function of struct broker_options. May be NULL. */
-    int (*admit)(void *data, uint64_t log_id, size_t size, char *message, size_t message_size);
+    batch_admit_fn *admit; /* For clients' batches. May be NULL. */
     void *admit_data;
 
     size_t used_bytes; /* This field and the next two are read-only. */

@@ -325,7 +325,18 @@ static int reject(struct storage_quotas *q, const struct account *a, uint64_t li
     return ERR_STORAGE_QUOTA_EXCEEDED;
 }
 
-int storage_quota_admit(void *service, uint64_t log_id, size_t size, char *message, size_t message_size)
+/* Tombstones and moves free space later, so they may exceed the limit. They have ceilings too, because a key
+ * can hold data, and an exchange or an attached queue makes dead letters without freeing as much. */
+static uint64_t ceiling_of(uint64_t limit_bytes, enum batch_purpose purpose)
+{
+    if (purpose == BATCH_ADDS || limit_bytes > UINT64_MAX / 3)
+        return limit_bytes;
+    /* A full queue keeps its segment until its last message has moved, and each letter gets headers. */
+    return purpose == BATCH_MOVES ? 3 * limit_bytes : limit_bytes + limit_bytes / 4;
+}
+
+int storage_quota_admit(void *service, uint64_t log_id, enum batch_purpose purpose, size_t size,
+                        char *message, size_t message_size)
 {
     const struct service *s = service;
     struct storage_quotas *q = s->storage_quotas;
@@ -337,19 +348,21 @@ int storage_quota_admit(void *service, uint64_t log_id, size_t size, char *messa
     bool is_transient = (log_id & QUEUE_LOG_TRANSIENT) != 0;
     if (facts.limit_bytes == 0 || (is_transient && measure(s, log_id) <= 0))
         return 0;
-    uint64_t bytes = (uint64_t)size * facts.replicas;
+    uint64_t bytes = (uint64_t)size * facts.replicas, ceiling_bytes = ceiling_of(facts.limit_bytes, purpose);
     struct sized_log *log = log_of(q, log_id, facts.owner);
     if (log->changed == 0 || log->account->used_bytes + bytes > facts.limit_bytes) {
         follow_metadata(q); /* The user may just have deleted something. */
         update(q, log = log_of(q, log_id, facts.owner));
     }
     struct account *a = log->account;
-    if (a->used_bytes + bytes > facts.limit_bytes)
+    /* An empty log takes any move. Waiting letters could otherwise hold the very space that they wait for. */
+    bool is_exempt = purpose == BATCH_MOVES && log->bytes == 0;
+    if (!is_exempt && a->used_bytes + bytes > ceiling_bytes)
         return reject(q, a, facts.limit_bytes, message, message_size);
     set_bytes(log, log->bytes + bytes);
     log->changed = q->ticks + 1;
     a->admitted_bytes += bytes;
-    if (!q->is_hurried && a->admitted_bytes > (facts.limit_bytes - a->used_bytes) / HURRY_SHARE) {
+    if (!q->is_hurried && a->used_bytes + a->admitted_bytes * HURRY_SHARE > ceiling_bytes) {
         q->is_hurried = true;
         start_timer(q, HURRY_MS);
     }

@@ -8,6 +8,7 @@
 #ifndef SERVICE_STORAGE_STORAGE_QUOTA_H
 #define SERVICE_STORAGE_STORAGE_QUOTA_H
 
+#include "node/partition/produce_req.h"
 #include "node/service/service.h"
 
 /* The service's lower layers must be set. */
@@ -18,7 +19,8 @@ void storage_quotas_review(struct service *s);
 
 /* Charges a batch to the owner of a partition or a transient queue that this node leads. `service` is the
  * struct service. Returns 0, or ERR_STORAGE_QUOTA_EXCEEDED and a message. */
-int storage_quota_admit(void *service, uint64_t log_id, size_t size, char *message, size_t message_size);
+int storage_quota_admit(void *service, uint64_t log_id, enum batch_purpose purpose, size_t size,
+                        char *message, size_t message_size);
 
 /* Returns the bytes that the user's logs take, or for NULL the most of any user under the default quota.
  * Returns -1 while a size is unknown. */

@@ -10,6 +10,7 @@
 #include "tests/unit/support/router_fixture.h"
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdio.h>
 
 #include <cmocka.h>
 
@@ -150,6 +151,41 @@ static void test_transient_queue_counts_once_it_spills(void **state)
     assert_in_range(p->sent * BODY_BYTES, LIMIT_BYTES, 2 * LIMIT_BYTES);
 }
 
+/* An exchange copies each dead letter into several queues. */
+static void test_copied_dead_letters_wait_at_their_ceiling_and_none_is_lost(void **state)
+{
+    enum { QUEUES = 6 };
+    uint64_t copies[QUEUES];
+    (void)state;
+    for (unsigned i = 0; i < QUEUES; i++) {
+        char name[16];
+        snprintf(name, sizeof name, "copy%u", i);
+        copies[i] = visitor_declare(&f->at[0], name, "");
+        visitor_bind(&f->at[0], "amq.fanout", name, "");
+    }
+    uint64_t id = visitor_declare(&f->at[0], "q", "dead-letter-exchange=amq.fanout");
+    unsigned confirmed = flood("q", id);
+    test_consume(&f->receivers[0], &f->at[1], id, FITTING);
+    AWAIT(f->receivers[0].count == confirmed);
+    for (unsigned i = 0; i < confirmed; i++) {
+        test_settle(&f->receivers[0], 1, OUTCOME_DEAD);
+        router_fixture_run(f, 20);
+    }
+    router_fixture_run(f, 3000);
+    assert_in_range(used_bytes(0), LIMIT_BYTES, 4 * LIMIT_BYTES);
+
+    for (unsigned i = 0; i < QUEUES; i++) {
+        struct test_receiver *r = &f->receivers[1];
+        test_consume(r, &f->at[2], copies[i], FITTING);
+        while (r->count < confirmed || r->settled < r->count) {
+            AWAIT(r->count > r->settled);
+            test_settle(r, r->count - r->settled, OUTCOME_DONE);
+        }
+        test_receiver_expect(r, confirmed);
+        test_receiver_close(r);
+    }
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, router_fixture_tear_down)
 
 int main(void)
@@ -160,6 +196,7 @@ int main(void)
         TEST(test_transient_queue_counts_once_it_spills),
         TEST(test_usage_survives_elections_and_restarts),
         TEST(test_dead_letters_move_at_the_limit_and_count_for_the_same_owner),
+        TEST(test_copied_dead_letters_wait_at_their_ceiling_and_none_is_lost),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
