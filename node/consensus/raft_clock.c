@@ -7,12 +7,13 @@
 
 enum {
     ROUND_TRIPS_PER_TIMEOUT = 4,
-    /* Each step of the slowdown requires this many Raft groups that are awake. Fewer cannot be the cause of
-     * a delay, and a slower clock would only postpone their failover. */
+    /* Each step of the slowdown requires this many Raft groups. Fewer cannot cause a storm, and a slower
+     * clock would only postpone their failover. Quiescent ones count, because one timeout can wake them all.
+     */
     GROUPS_PER_STEP = 128,
     /* The slowdown falls by a quarter at this interval, because the load returns as it falls. */
     RECOVERY_INTERVAL_MS = 1000,
-    STALL_HEARTBEATS = 2, /* The clock advances by at most this many heartbeat intervals between ticks. */
+    GROWTH_MAX = 4,
 };
 
 void raft_clock_init(struct consensus *c)
@@ -21,11 +22,12 @@ void raft_clock_init(struct consensus *c)
     c->clock = (struct raft_clock){.tick_ns = now_ns, .time_ns = now_ns, .needed = 1, .slowdown = 1};
 }
 
-/* While this node is stalled, the messages that would restart its timers wait in its sockets. */
+/* While this node is stalled, the messages that would restart its timers wait in its sockets. The
+ * clock therefore advances by at most one heartbeat interval between two ticks. */
 static uint64_t time_ns(const struct consensus *c)
 {
     uint64_t elapsed_ns = (env_now_ns(c->options.env) - c->clock.tick_ns) / c->clock.slowdown;
-    return c->clock.time_ns + min_u64(elapsed_ns, STALL_HEARTBEATS * c->options.heartbeat_ms * NS_PER_MS);
+    return c->clock.time_ns + min_u64(elapsed_ns, c->options.heartbeat_ms * NS_PER_MS);
 }
 
 uint64_t raft_clock_ms(const struct consensus *c)
@@ -38,15 +40,15 @@ uint64_t raft_clock_timeout_ms(const struct consensus *c)
     return c->options.election_timeout_ms * c->clock.slowdown;
 }
 
-/* The slowdown at most doubles per tick, so a single stall has little effect. */
+/* The slowdown grows by a limited factor per tick, so a single stall has little effect. */
 static void adjust(struct consensus *c, uint64_t delay_ms)
 {
     struct raft_clock *clock = &c->clock;
     uint64_t now_ms = env_now_ms(c->options.env);
-    uint64_t limit = min_u64(1 + c->ticks.count / GROUPS_PER_STEP, RAFT_CLOCK_SLOWDOWN_MAX);
+    uint64_t limit = min_u64(1 + c->groups_by_id.count / GROUPS_PER_STEP, RAFT_CLOCK_SLOWDOWN_MAX);
     uint64_t target = min_u64(1 + ROUND_TRIPS_PER_TIMEOUT * delay_ms / c->options.election_timeout_ms, limit);
     if (target >= clock->needed) {
-        clock->needed = (unsigned)min_u64(target, 2 * clock->needed);
+        clock->needed = (unsigned)min_u64(target, GROWTH_MAX * clock->needed);
         clock->changed_ms = now_ms;
     } else if (now_ms - clock->changed_ms >= RECOVERY_INTERVAL_MS) {
         clock->needed = (unsigned)max_u64(target, min_u64(clock->needed * 3 / 4, limit));

@@ -179,8 +179,9 @@ struct rpc_peer {
     /* Earliest time at which a broken link may reconnect without a backoff. */
     uint64_t immediate_reconnect_ms;
     uint64_t last_response_ms;
-    uint64_t last_ping_ms;  /* Time at which the last HELLO or periodic ping was sent. */
-    uint64_t down_since_ms; /* Time of the first failure since the link was last up. */
+    uint64_t last_ping_ms;     /* Time at which the last HELLO or periodic ping was sent. */
+    unsigned unanswered_pings; /* Consecutive periodic pings without a response before the next one. */
+    uint64_t down_since_ms;    /* Time of the first failure since the link was last up. */
     /* Time of the next "link is down" log line; 0 if there was no failure since the link was last up. */
     uint64_t unreachable_log_ms;
     uint64_t received_ms; /* See rpc_peer_received_ms. */

@@ -573,6 +573,15 @@ static bool is_expired_guest(const struct rpc_peer *p)
            inbound_stream(p, &credentials) == NULL;
 }
 
+/* Also counts the ping intervals, which last longer while this node is stalled or starved of CPU time. A
+ * link that it dropped for its own delay would wake all Raft groups, and so add to the load. */
+static bool has_timed_out(struct rpc_peer *p)
+{
+    p->unanswered_pings = p->last_response_ms >= p->last_ping_ms ? 0 : p->unanswered_pings + 1;
+    return env_now_ms(env_of(p)) - p->last_response_ms > PING_TIMEOUT_MS &&
+           p->unanswered_pings >= PING_TIMEOUT_MS / PING_INTERVAL_MS - 1;
+}
+
 static void on_timer(struct env_timer *timer)
 {
     struct rpc_peer *p = container_of(timer, struct rpc_peer, timer);
@@ -582,7 +591,7 @@ static void on_timer(struct env_timer *timer)
         peer_connect(p);
     else if (p->state != PEER_UP)
         peer_fail(p, ERR_TIMED_OUT, "hello");
-    else if (env_now_ms(env_of(p)) - p->last_response_ms > PING_TIMEOUT_MS)
+    else if (has_timed_out(p))
         peer_fail(p, ERR_TIMED_OUT, "ping");
     else
         send_ping(p);

@@ -12,7 +12,8 @@ struct raft_group;
 
 /* Inherits the previous leader's set. Call it when this node has won an election. */
 void in_sync_reset(struct raft_group *g);
-/* Announces the leadership with the first in-sync set. Call it when the leader has become ready. */
+/* Updates the in-sync set and announces the leadership, without waking the leader. Call it when the leader
+ * has become ready. */
 void in_sync_start(struct raft_group *g);
 /* Announces the ready leader and its current set. */
 void in_sync_announce(struct raft_group *g);

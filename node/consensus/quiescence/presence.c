@@ -138,7 +138,7 @@ static void check_peer(struct consensus *c, struct watched_peer *p, uint64_t run
 {
     uint64_t since_contact_ms = env_now_ms(c->options.env) - p->contact_ms;
     p->silence_ms += running_ms < since_contact_ms ? running_ms : since_contact_ms;
-    bool is_present = p->is_present && p->silence_ms < raft_clock_timeout_ms(c);
+    bool is_present = p->is_present && p->silence_ms <= raft_clock_timeout_ms(c);
     bool can_store = consensus_peer_can_store(c, p->node_id);
     bool has_changed = is_present != p->is_present || (is_present && can_store != p->can_store);
     p->is_present = is_present;

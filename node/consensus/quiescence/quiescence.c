@@ -81,14 +81,18 @@ static void become_awake(struct raft_group *g)
     g->tick.idle_since_ms = env_now_ms(raft_group_env(g));
 }
 
+static void release_follower(struct raft_group *g, struct follower *f)
+{
+    if (f->quiescence != FOLLOWER_AWAKE)
+        send_to(g, f->node_id, QUIESCENCE_WAKE_UP);
+    f->last_response_ms = quiescence_follower_contact_ms(g, f);
+    f->quiescence = FOLLOWER_AWAKE;
+}
+
 static void wake_leader(struct raft_group *g)
 {
-    FOLLOWERS_FOREACH (f, &g->followers) {
-        if (f->quiescence != FOLLOWER_AWAKE)
-            send_to(g, f->node_id, QUIESCENCE_WAKE_UP);
-        f->last_response_ms = quiescence_follower_contact_ms(g, f);
-        f->quiescence = FOLLOWER_AWAKE;
-    }
+    FOLLOWERS_FOREACH (f, &g->followers)
+        release_follower(g, f);
     if (raft_group_is_quiescent(g) && raft_group_leads(g))
         libraft_restart_quorum_check(g->libraft);
     become_awake(g);
@@ -139,13 +143,30 @@ void quiescence_note_message(struct raft_group *g, const struct message *message
         quiescence_wake(g);
 }
 
+static bool followers_are_settled(const struct raft_group *g);
+
+/* Removes an absent follower from the in-sync set of a quiescent leader, which is all that waking would
+ * achieve. Every node loss would otherwise wake all Raft groups, just when the elections need the CPU.
+ * Returns false if the leader must wake. */
+static bool continue_without(struct raft_group *g, uint32_t node_id)
+{
+    struct follower *f = followers_find(&g->followers, node_id);
+    if (f == NULL || !raft_group_is_quiescent(g) || !raft_group_is_ready_leader(g) ||
+        presence_is_present(g->consensus, node_id))
+        return false;
+    release_follower(g, f);
+    if (f->lag.is_in_sync)
+        in_sync_start(g);
+    return followers_are_settled(g);
+}
+
 void quiescence_peer_changed(struct consensus *c, uint32_t node_id)
 {
     bool wakes_followers =
         presence_is_present(c, node_id) || !env_sabotaged(c->options.env, SABOTAGE_QUIET_FOREVER);
     LIST_FOR_EACH (node, &c->groups) {
         struct raft_group *g = LIST_ITEM(node, struct raft_group, node);
-        if (is_leader(g) ? raft_group_has_replica(g, node_id)
+        if (is_leader(g) ? raft_group_has_replica(g, node_id) && !continue_without(g, node_id)
                          : g->quiescence.leader == node_id && wakes_followers)
             quiescence_wake(g);
     }

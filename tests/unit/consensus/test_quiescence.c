@@ -437,6 +437,24 @@ static void test_leader_with_wiped_follower_learns_of_repair(void **state)
     assert_true(raft_group_replica_is_ready(replica(leader), follower + 1));
 }
 
+static void test_leader_that_loses_follower_updates_in_sync_set_without_waking(void **state)
+{
+    (void)state;
+    run_ms(TIMEOUT_MS); /* The last Raft response must be older than the last node heartbeat. */
+    sim_host_freeze(simulated.hosts[follower]);
+    run_ms(TIMEOUT_MS + HEARTBEAT_MS);
+    assert_false(is_in_sync(follower));
+    assert_true(is_in_sync(other_follower) && all_quiescent(NULL));
+    sim_host_thaw(simulated.hosts[follower]);
+    run_ms(FAILOVER_MS);
+    await_quiescence();
+    assert_true(is_in_sync(follower));
+    simulated_kill(&simulated, follower);
+    run_ms(HEARTBEAT_MS);
+    assert_false(is_in_sync(follower));
+    assert_true(is_in_sync(other_follower) && all_quiescent(NULL));
+}
+
 int main(void)
 {
 #define TEST(name)             cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down)
@@ -465,6 +483,7 @@ int main(void)
         TEST_OWN_CLUSTER(test_frozen_node_on_slow_network_is_replaced_without_split_votes),
         cmocka_unit_test(test_message_that_is_truncated_or_of_unknown_type_is_rejected),
         TEST(test_leader_with_wiped_follower_learns_of_repair),
+        TEST(test_leader_that_loses_follower_updates_in_sync_set_without_waking),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
