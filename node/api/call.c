@@ -265,6 +265,9 @@ static void on_relay_response(void *data, int error, struct slice encoded)
     if (error == ERR_CONNECTION_LOST) {
         report_error(end_part, part, ERR_OUTCOME_UNKNOWN,
                      "the connection to the node that executed the request was lost");
+    } else if (error == ERR_TIMED_OUT && part->remote.channel == RELAY_API_LEADER) {
+        report_error(end_part, part, ERR_OUTCOME_UNKNOWN,
+                     "the leader that received the request does not respond");
     } else if (error != 0) {
         report_error(end_part, part, error, NULL);
     } else {
@@ -278,8 +281,8 @@ static void on_relay_response(void *data, int error, struct slice encoded)
     }
 }
 
-void api_run_on(struct api_call *call, uint32_t node_id, const struct api_operation *operation,
-                json_t *arguments, api_done_cb done, void *data)
+static void run_on(struct api_call *call, enum relay_channel channel, uint32_t node_id,
+                   const struct api_operation *operation, json_t *arguments, api_done_cb done, void *data)
 {
     struct part *part = memory_alloc(sizeof(*part));
     *part = (struct part){.env = call->service->env, .done = done, .data = data};
@@ -294,7 +297,7 @@ void api_run_on(struct api_call *call, uint32_t node_id, const struct api_operat
     } else {
         unsigned timeout_ms = operation->relay_timeout_ms != 0 ? operation->relay_timeout_ms
                                                                : call->timeout_ms + RELAY_MARGIN_MS;
-        int rv = relay_send(call->session, RELAY_API, node_id,
+        int rv = relay_send(call->session, channel, node_id,
                             encode(json_pack("[soi]", operation->id, arguments, (int)call->timeout_ms)),
                             timeout_ms, &part->remote, on_relay_response, part);
         if (rv != 0) {
@@ -309,12 +312,28 @@ void api_run_on(struct api_call *call, uint32_t node_id, const struct api_operat
         api_cancel_parts(call);
 }
 
-void api_forward(struct api_call *call, uint32_t node_id)
+void api_run_on(struct api_call *call, uint32_t node_id, const struct api_operation *operation,
+                json_t *arguments, api_done_cb done, void *data)
+{
+    run_on(call, RELAY_API, node_id, operation, arguments, done, data);
+}
+
+static void forward(struct api_call *call, enum relay_channel channel, uint32_t node_id)
 {
     if (call->is_relayed || node_id == 0)
         api_fail(call, ERR_LEADER_NOT_AVAILABLE, NULL);
     else
-        api_run_on(call, node_id, call->operation, json_incref(call->arguments), end, call);
+        run_on(call, channel, node_id, call->operation, json_incref(call->arguments), end, call);
+}
+
+void api_forward(struct api_call *call, uint32_t node_id)
+{
+    forward(call, RELAY_API, node_id);
+}
+
+void api_forward_to_leader(struct api_call *call, uint32_t node_id)
+{
+    forward(call, RELAY_API_LEADER, node_id);
 }
 
 static void encode_response(void *data)

@@ -107,6 +107,9 @@ bool api_check_quota(struct api_call *call, enum quota_kind kind);
 /* Has another node execute the call. A call is relayed once at most, and fails with ERR_LEADER_NOT_AVAILABLE
  * otherwise, as it does if `node_id` is 0. */
 void api_forward(struct api_call *call, uint32_t node_id);
+/* Works like api_forward, but does not wait for a frozen leader, so the client can retry with its successor.
+ */
+void api_forward_to_leader(struct api_call *call, uint32_t node_id);
 
 /* ---- cancellation. A call is canceled when its client disconnects or the node stops. That only asks it to
  * stop waiting: the operation must still end the call, and one that never waits for long can ignore it. ----
@@ -127,7 +130,7 @@ void api_cancel_parts(struct api_call *call);
  * runs exactly once, possibly before this function returns, and the call must not end before that. */
 void api_run_on(struct api_call *call, uint32_t node_id, const struct api_operation *operation,
                 json_t *arguments, api_done_cb done, void *data);
-/* Implements relay_handler for RELAY_API. */
+/* Implements relay_handler for RELAY_API and RELAY_API_LEADER. */
 void api_serve_relayed(void *data, struct relayed_request *r, const struct session *session,
                        struct slice request);
 

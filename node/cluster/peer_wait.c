@@ -25,7 +25,7 @@ struct peer_wait {
     /* When the last lease ends that a majority can have granted without knowing the version. 0 until a
      * majority is informed. */
     int64_t leases_end_ms;
-    unsigned pending, first_attempts;
+    unsigned pending;
     unsigned count;
     struct announcement announcements[];
 };
@@ -67,7 +67,6 @@ static void on_response(struct rpc_request *request, int status, const struct rp
     struct peer_wait *w = request->data;
     a->is_pending = false;
     w->pending--;
-    w->first_attempts -= !a->is_retry;
     if (w->cluster != NULL) {
         if (status == 0)
             read_response(w, a, received);
@@ -95,7 +94,6 @@ static void announce(struct peer_wait *w, bool is_retry)
             rpc_request_send(c->options.rpc, &a->request, a->node_id, RPC_REQUEST_AWAIT_VERSION,
                              &(struct rpc_body){.header = &request.base}, timeout_ms, on_response) == 0;
         w->pending += a->is_pending;
-        w->first_attempts += a->is_pending && !is_retry;
     }
     if (!w->keeps_routing)
         env_timer_start(c->env, &w->timer, RETRY_INTERVAL_MS * NS_PER_MS, on_timer);
@@ -145,12 +143,21 @@ static bool all_holders_are_informed(const struct peer_wait *w)
     return true;
 }
 
+/* A silent node counts like one whose link is down: only its lease can delay the change. */
+static bool awaits_first_attempt(const struct peer_wait *w)
+{
+    for (const struct announcement *a = w->announcements; a < w->announcements + w->count; a++)
+        if (a->is_pending && !a->is_retry && !rpc_peer_is_silent(w->cluster->options.rpc, a->node_id))
+            return true;
+    return false;
+}
+
 bool peer_wait_is_done(struct peer_wait *w)
 {
     struct cluster *c = w->cluster;
     if (w->keeps_routing)
         return w->pending == 0;
-    if (w->first_attempts > 0 || w->leases_end_ms == 0 ||
+    if (awaits_first_attempt(w) || w->leases_end_ms == 0 ||
         (!all_holders_are_informed(w) && env_uptime_ms(c->env) < w->leases_end_ms))
         return false;
     if (w->version > c->queues.completed_version)

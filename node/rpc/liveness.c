@@ -115,6 +115,12 @@ uint64_t rpc_peer_received_ms(const struct rpc *rpc, uint32_t node_id)
     return p != NULL ? p->received_ms : 0;
 }
 
+bool rpc_peer_is_silent(const struct rpc *rpc, uint32_t node_id)
+{
+    const struct rpc_peer *p = peer_find(rpc, node_id);
+    return p != NULL && p->is_silent;
+}
+
 void rpc_set_peer_silent(struct rpc *rpc, uint32_t node_id, bool is_silent)
 {
     struct rpc_peer *p = peer_find(rpc, node_id);

@@ -105,6 +105,7 @@ uint64_t rpc_peer_received_ms(const struct rpc *rpc, uint32_t node_id);
 /* Reports whether the peer is considered frozen or cut off, although its link may be up. While it is, probes
  * do not wait for it, and the requests that are meant for a leader fail, so that they reach its successor. */
 void rpc_set_peer_silent(struct rpc *rpc, uint32_t node_id, bool is_silent);
+bool rpc_peer_is_silent(const struct rpc *rpc, uint32_t node_id);
 /* Returns the rpc_session of the peer's process that last completed a handshake, or 0. */
 uint64_t rpc_peer_session(const struct rpc *rpc, uint32_t node_id);
 /* Returns true if the node's process `session` is known to have exited: it was reported as dead, or the node
@@ -237,6 +238,7 @@ enum rpc_request_type {
     RPC_REQUEST_DISCONNECT = 19,        /* DisconnectRequest, no response header */
     RPC_REQUEST_PARTITION = 20,         /* like RPC_REQUEST_RELAY */
     RPC_REQUEST_ROUTING_LEASE = 21,     /* RoutingLeaseRequest, RoutingLeaseResponse */
+    RPC_REQUEST_RELAY_TO_LEADER = 22,   /* like RPC_REQUEST_RELAY */
     RPC_REQUEST_TYPE_END
 };
 

@@ -16,6 +16,7 @@ enum {
 };
 
 static const enum rpc_request_type request_types[] = {[RELAY_API] = RPC_REQUEST_RELAY,
+                                                      [RELAY_API_LEADER] = RPC_REQUEST_RELAY_TO_LEADER,
                                                       [RELAY_TRACE] = RPC_REQUEST_TRACE,
                                                       [RELAY_PARTITION] = RPC_REQUEST_PARTITION};
 

@@ -9,8 +9,9 @@
 #include "node/base/buf.h"
 #include "node/service/service.h"
 
-/* Each channel has its own server and its own format of requests. */
-enum relay_channel { RELAY_API, RELAY_TRACE, RELAY_PARTITION };
+/* Each channel has its own server and its own format of requests. A request of RELAY_API_LEADER or
+ * RELAY_PARTITION is meant for a leader, and fails as soon as its node is silent. */
+enum relay_channel { RELAY_API, RELAY_API_LEADER, RELAY_TRACE, RELAY_PARTITION };
 
 /* Identifies a request that was sent. */
 struct relay_ticket {

@@ -27,7 +27,7 @@ static void finish_or_forward(struct group_req *req, int status)
     const char *instance = api_string(call, "instance", NULL);
     char detail[1024];
     if (status == ERR_NOT_LEADER) {
-        api_forward(call, req->call.route.leader_id);
+        api_forward_to_leader(call, req->call.route.leader_id);
         return;
     }
     if (status == ERR_UNKNOWN_MEMBER && instance != NULL)

@@ -18,7 +18,7 @@ enum {
 static void fail_or_forward(struct api_call *call, int status, const struct route *route, const char *detail)
 {
     if (status == ERR_NOT_LEADER)
-        api_forward(call, route->leader_id);
+        api_forward_to_leader(call, route->leader_id);
     else
         api_fail(call, status, detail);
 }
@@ -117,7 +117,7 @@ static void produce_record(struct api_call *call)
     uint32_t leader =
         index < topic->partition_count ? view_live_leader(call->service, &topic->partitions[index]) : 0;
     if (leader != 0 && leader != call->service->config->node_id)
-        api_forward(call, leader);
+        api_forward_to_leader(call, leader);
     else if (api_check_quota(call, QUOTA_PRODUCE))
         append(call, partition_id_of(topic->id, index), encode_batch(&record, producer_id));
 }

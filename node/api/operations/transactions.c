@@ -126,7 +126,7 @@ static void finish_or_forward(struct transaction_req *req, int status)
     if (req->transactional_id != NULL)
         snprintf(detail, sizeof(detail), "transaction %s: %s", req->transactional_id, reason);
     if (status == ERR_NOT_LEADER)
-        api_forward(req->data, req->route.leader_id);
+        api_forward_to_leader(req->data, req->route.leader_id);
     else
         api_finish(req->data, status, req->transactional_id != NULL ? detail : reason);
 }
@@ -214,7 +214,7 @@ static void list_open(struct api_call *call)
         respond_with_open(call, (struct producer_view *)(void *)open.data,
                           open.size / sizeof(struct producer_view));
     else if (error == ERR_NOT_LEADER && id.index < topic->partition_count)
-        api_forward(call, view_live_leader(call->service, &topic->partitions[id.index]));
+        api_forward_to_leader(call, view_live_leader(call->service, &topic->partitions[id.index]));
     else
         api_fail(call, error, NULL);
     bytes_close(&open);

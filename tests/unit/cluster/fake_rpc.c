@@ -62,6 +62,12 @@ void rpc_retire_peer(struct rpc *rpc, uint32_t node_id)
     assert_int_not_equal(node_id, node_of(rpc)->node_id);
 }
 
+bool rpc_peer_is_silent(const struct rpc *rpc, uint32_t node_id)
+{
+    (void)rpc, (void)node_id;
+    return false;
+}
+
 bool rpc_peer_is_up(const struct rpc *rpc, uint32_t node_id)
 {
     const struct consensus *c = node_of(rpc);

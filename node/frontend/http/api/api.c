@@ -423,7 +423,10 @@ void api_start(struct api *api, struct service *service)
                                                            "status=\"5xx\""};
     api->service = service;
     api->relay = (struct relay_server){.service = service, .handler = api_serve_relayed};
+    api->leader_relay =
+        (struct relay_server){.service = service, .channel = RELAY_API_LEADER, .handler = api_serve_relayed};
     relay_start(&api->relay);
+    relay_start(&api->leader_relay);
     metrics_add_counter(service->metrics, &api->events_metric, "flotilla_http_api_events_total",
                         "Records sent as server-sent events.", "", &api->events);
     for (unsigned i = 0; i < API_STATUS_CLASSES; i++)
@@ -433,8 +436,10 @@ void api_start(struct api *api, struct service *service)
 
 void api_drain(struct api *api)
 {
-    if (api->service != NULL)
-        relay_drain(&api->relay);
+    if (api->service == NULL)
+        return;
+    relay_drain(&api->relay);
+    relay_drain(&api->leader_relay);
 }
 
 void api_stop(struct api *api)
@@ -442,6 +447,7 @@ void api_stop(struct api *api)
     if (api->service == NULL)
         return;
     relay_stop(&api->relay);
+    relay_stop(&api->leader_relay);
     metrics_remove(&api->events_metric);
     for (unsigned i = 0; i < API_STATUS_CLASSES; i++)
         metrics_remove(&api->response_metrics[i]);

@@ -22,7 +22,7 @@ struct api {
 
     /* Private. */
     struct service *service; /* NULL while the API is stopped. */
-    struct relay_server relay;
+    struct relay_server relay, leader_relay;
     uint64_t events;
     struct metric events_metric;
     uint64_t responses[API_STATUS_CLASSES];
