@@ -59,7 +59,7 @@ static void configure(struct sim_node *n, const struct sim_cluster_options *opti
     c->peer_port = CLUSTER_PEER_PORT;
     c->log_level = options->log_level;
     /* At the default limits, the throttle would never delay the small amount of data in a run. */
-    if (c->node_id == 1)
+    if (c->node_id == 1 && !options->has_default_throttle)
         c->throttle_min_bytes_per_s = c->throttle_max_bytes_per_s = CONFIG_THROTTLE_LOWEST;
     c->offsets_partitions = 1;
     c->transaction_state_partitions = 1;
@@ -445,6 +445,14 @@ uint32_t cluster_members(const struct sim_cluster *c)
     uint32_t mask = 0;
     for (unsigned i = 0; i < c->count; i++)
         mask |= (uint32_t)cluster_node_is_member(&c->nodes[i]) << i;
+    return mask;
+}
+
+uint32_t cluster_frozen_nodes(const struct sim_cluster *c)
+{
+    uint32_t mask = 0;
+    for (unsigned i = 0; i < c->count; i++)
+        mask |= (uint32_t)c->nodes[i].frozen << i;
     return mask;
 }
 

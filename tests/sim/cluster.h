@@ -91,8 +91,9 @@ struct sim_cluster_options {
     unsigned small_limits;
     bool has_protocols; /* If true, the nodes listen for AMQP and NATS, and transient queues have little
                            memory. */
-    bool stores_access; /* If true, access-control is permissive. */
-    bool is_secure;     /* If true, access-control is enforced, with the users of security/accounts.h. */
+    bool has_default_throttle; /* If false, node 1 has the lowest limit. */
+    bool stores_access;        /* If true, access-control is permissive. */
+    bool is_secure; /* If true, access-control is enforced, with the users of security/accounts.h. */
     uint64_t session_lifetime_ms;
     /* If not 0, nodes may join and change their addresses, and a node that is down for this long loses its
      * replicas and its vote. */
@@ -144,6 +145,7 @@ bool cluster_node_is_member(const struct sim_node *n);
 /* These return sets of nodes as masks of 1 << (id - 1). */
 uint32_t cluster_node_bit(const struct sim_node *n);
 uint32_t cluster_members(const struct sim_cluster *c);
+uint32_t cluster_frozen_nodes(const struct sim_cluster *c);
 uint32_t cluster_mask_of(const struct node_set *set);
 /* Returns a random node of the mask, or NULL if that is empty. */
 struct sim_node *cluster_draw_node(struct sim_cluster *c, uint32_t mask);

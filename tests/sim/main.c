@@ -41,6 +41,8 @@ static const char help[] =
     "  --duration-ms N    duration of the fault phase\n"
     "  --profile N        1: fast disks and network, 2: slow disks, 3: slow network\n"
     "  --scenario NAME    scripted fault scenario (see --scenario help)\n"
+    "  --pauses           judge the pauses of all clients under one long fault: split, cut, slow-disk or "
+    "freeze\n"
     "\n"
     "Output:\n"
     "  --verbose          print a timeline of the faults and the log messages of all nodes\n"
@@ -161,6 +163,7 @@ static bool parse_switch(struct command *c, const char *name)
         return true;
     }
     bool *field = strcmp(name, "--verbose") == 0     ? &o->run.verbose
+                  : strcmp(name, "--pauses") == 0    ? &o->run.judges_pauses
                   : strcmp(name, "--twice") == 0     ? &o->twice
                   : strcmp(name, "--counters") == 0  ? &o->counters
                   : strcmp(name, "--list") == 0      ? &o->list

@@ -16,9 +16,11 @@
 #include "tests/sim/checkers/votes.h"
 #include "tests/sim/clients/members.h"
 #include "tests/sim/clients/search_audit.h"
+#include "tests/sim/clients/steady_clients.h"
 #include "tests/sim/compaction/compaction_workload.h"
 #include "tests/sim/faults/lost_majority.h"
 #include "tests/sim/faults/nemesis.h"
+#include "tests/sim/faults/single_fault.h"
 #include "tests/sim/membership/cluster_operator.h"
 #include "tests/sim/protocols/protocol_workload.h"
 #include "tests/sim/queues/queue_workload.h"
@@ -38,7 +40,9 @@ enum {
     START_MS = 20000,
     HEAL_MS = 1000,
     CONVERGE_MS = 40000,
-    AUDIT_MS = 20000
+    AUDIT_MS = 20000,
+    WARM_UP_MS = 4000,    /* Before a single fault. All groups have their members by then. */
+    AFTER_FAULT_MS = 4000 /* For this long after a single fault, pauses are still judged. */
 };
 
 /* Returns true if `sabotage` is in the range from `first` to `last` of SABOTAGE_TABLE. */
@@ -248,7 +252,8 @@ static bool has_events(const struct run *r)
     const struct run_options *o = r->options;
     if (o->sabotage != SABOTAGE_NONE || o->guards_off != 0)
         return o->sabotage == SABOTAGE_EVENTS_UNREAD;
-    return !has_membership(o) && r->cluster.count >= 3 && r->scenario != SCENARIO_LOST_MAJORITY;
+    return !o->judges_pauses && !has_membership(o) && r->cluster.count >= 3 &&
+           r->scenario != SCENARIO_LOST_MAJORITY;
 }
 
 /* Returns true if access control is enforced. By default, it is in 8 of 21 runs without a deliberate bug. */
@@ -280,9 +285,9 @@ static uint64_t session_lifetime_ms(struct run *r)
 }
 
 /* Returns the mask of limits to lower. Out of eight runs, three lower a single limit and one lowers all
- * limits. Runs with a deliberate bug use the normal limits. In addition, each limit of queues and compaction
- * is lowered in half of their runs. The choice comes from a hash of the seed, because drawing a random number
- * would change the run's other choices. */
+ * limits. Runs with a deliberate bug, and those that judge pauses, use the normal limits. In addition, each
+ * limit of queues and compaction is lowered in half of their runs. The choice comes from a hash of the seed,
+ * because drawing a random number would change the run's other choices. */
 static unsigned small_limits(const struct run_options *o)
 {
     const uint64_t mixed = o->seed * UINT64_C(0x9E3779B97F4A7C15) >> 32;
@@ -293,7 +298,7 @@ static unsigned small_limits(const struct run_options *o)
         (unsigned)(mixed >> 8) &
         ((has_queues(o) ? all & ~others & ~key_map & ~trace : 0) |
          (has_compaction(o) ? key_map | chunk | trace | 1u << SCALED_LIMIT_DECODE_JOB : 0));
-    if (o->sabotage != SABOTAGE_NONE || o->guards_off != 0)
+    if (o->sabotage != SABOTAGE_NONE || o->guards_off != 0 || o->judges_pauses)
         return of_workloads;
     return of_workloads | (mixed % 8 == 0  ? all
                            : mixed % 8 < 4 ? 1u << (mixed >> 3) % SCALED_LIMIT_PRIVATE_LOG
@@ -363,12 +368,14 @@ static void set_up(struct run *r, struct run_result *result)
     static const struct {
         uint64_t heartbeat_ms, election_timeout_ms;
     } timings[] = {{100, 500}, {30, 200}, {20, 100}};
-    uint64_t timing = sim_random(r->sim, 3);
+    uint64_t timing = r->options->judges_pauses ? 0 : sim_random(r->sim, 3); /* The first is the default. */
     unsigned memory = (unsigned)sim_random(r->sim, 8);
     if (has_transactions(r->options))
         memory /= 3; /* Transactions write little, but some snapshots must contain open ones. */
     if (r->scenario == SCENARIO_LOST_ACKS)
         memory = 0; /* The scenario waits for snapshots, which a small entry memory makes frequent. */
+    if (r->options->judges_pauses)
+        memory = 7; /* The default. With less, a follower soon needs a catch-up from files. */
     uint64_t lifetime_ms = session_lifetime_ms(r);
     const struct sim_storage_options storage = draw_storage(r);
     r->changes_access = changes_access(r->options);
@@ -385,12 +392,15 @@ static void set_up(struct run *r, struct run_result *result)
                                                 .sabotage = r->options->sabotage,
                                                 .small_limits = small_limits(r->options),
                                                 .has_protocols = has_protocols(r->options),
+                                                .has_default_throttle = r->options->judges_pauses,
                                                 .stores_access = r->changes_access,
                                                 .is_secure = is_secure(r->options),
                                                 .session_lifetime_ms = lifetime_ms,
                                                 .replace_delay_ms = replace_delay_ms};
     result->nodes = options.count;
     history_init(&r->history, r->counters);
+    if (r->options->judges_pauses)
+        r->history.pauses = pauses_create(r->sim, &r->history, r->options->verbose);
     cluster_init(&r->cluster, r->sim, &options, r->counters);
     checks_init(&r->checks, &r->cluster, &r->history);
     metadata_checks_init(&r->metadata_checks, &r->cluster, &r->history);
@@ -591,12 +601,8 @@ static void grow_metadata_log(struct run *r)
                                TIMEOUT_MS, on_command_done);
 }
 
-static void run_faults(struct run *r)
+static void start_load(struct run *r)
 {
-    uint64_t duration_ms = 2000 + sim_random(r->sim, 8000);
-    if (r->options->duration_ms != 0)
-        duration_ms = r->options->duration_ms;
-    uint64_t end_ms = now_ms(r) + duration_ms;
     workload_start(&r->workload);
     members_start(&r->members);
     queue_workload_start(r->queues);
@@ -611,6 +617,15 @@ static void run_faults(struct run *r)
     access_workload_start(&r->security);
     nemesis_init(&r->nemesis, &r->cluster, &r->workload, r->faults, r->options->profile, r->scenario);
     r->nemesis.verbose = r->options->verbose;
+}
+
+static void run_random_faults(struct run *r)
+{
+    uint64_t duration_ms = 2000 + sim_random(r->sim, 8000);
+    if (r->options->duration_ms != 0)
+        duration_ms = r->options->duration_ms;
+    uint64_t end_ms = now_ms(r) + duration_ms;
+    start_load(r);
     if (has_membership(r->options))
         r->cluster_operator = cluster_operator_create(&r->nemesis, &r->plan);
     while (now_ms(r) < end_ms && step(r)) {
@@ -623,6 +638,40 @@ static void run_faults(struct run *r)
         cluster_operator_step(r->cluster_operator);
         grow_metadata_log(r);
     }
+}
+
+static void run_steadily(struct run *r, struct steady_clients *clients, uint64_t duration_ms, bool is_judged)
+{
+    for (uint64_t end_ms = now_ms(r) + duration_ms; now_ms(r) < end_ms && step(r);) {
+        steady_clients_step(clients);
+        if (is_judged)
+            pauses_check(r->history.pauses);
+    }
+}
+
+static void run_single_fault(struct run *r)
+{
+    const struct single_fault *f = single_fault_of_seed(r->options->seed, r->options->faults);
+    if (f == NULL || r->cluster.count < 3) {
+        history_fail(&r->history,
+                     "--pauses needs three nodes, and one of the faults that --help lists for it");
+        return;
+    }
+    r->faults = 0;
+    start_load(r);
+    struct steady_clients *clients = steady_clients_create(&r->cluster, &r->workload);
+    run_steadily(r, clients, WARM_UP_MS + sim_random(r->sim, 1000), false);
+    single_fault_begin(f, &r->cluster, r->history.pauses);
+    run_steadily(r, clients, r->options->duration_ms != 0 ? r->options->duration_ms : f->duration_ms, true);
+    nemesis_heal_environment(&r->nemesis);
+    pauses_allow_recovery(r->history.pauses, f->recovery_ms, "after the end of the fault");
+    run_steadily(r, clients, AFTER_FAULT_MS, true);
+    pauses_count(r->history.pauses);
+}
+
+static void run_faults(struct run *r)
+{
+    (r->options->judges_pauses ? run_single_fault : run_random_faults)(r);
 }
 
 static bool all_members_are_up(struct sim_cluster *c, char *why, size_t why_size)
@@ -796,12 +845,29 @@ static void lose_majority(struct run *r)
         lost_majority_run(&r->nemesis, &r->checks);
 }
 
+/* Selects every kind of client, and a cluster that is healthy apart from the one fault. */
+static void choose_for_pauses(struct run_options *o)
+{
+    o->clients = WORKLOAD_MACHINES;
+    o->members = 1 + 4;
+    o->kafka = RUN_KAFKA_ON;
+    o->protocols = RUN_PROTOCOLS_ON;
+    o->transactions = RUN_TRANSACTIONS_ON;
+    o->compaction = RUN_COMPACTION_OFF;
+    o->membership = RUN_MEMBERSHIP_OFF;
+    o->profile = 1;
+    o->scenario = NO_SCENARIO;
+}
+
 void run_seed(const struct run_options *options, struct run_result *result)
 {
     static void (*const phases[])(struct run * r) = {start, run_faults,   heal,         converge,
                                                      audit, audit_events, lose_majority};
     struct run *r = memory_zalloc(sizeof(*r));
-    r->options = options;
+    struct run_options chosen = *options;
+    if (chosen.judges_pauses)
+        choose_for_pauses(&chosen);
+    r->options = &chosen;
     set_up(r, result);
     for (size_t i = 0; i < sizeof(phases) / sizeof(phases[0]) && r->history.violation[0] == '\0'; i++)
         phases[i](r);

@@ -36,7 +36,8 @@ struct run_options {
     unsigned profile;
     unsigned scenario;    /* A value of enum scenario_kind. */
     uint64_t duration_ms; /* Duration of the fault phase, or 0 to derive it from the seed. */
-    bool verbose;         /* If true, a timeline of faults and log messages is written to stderr. */
+    bool judges_pauses; /* If true, every kind of client runs under one long fault (faults/single_fault.h). */
+    bool verbose;       /* If true, a timeline of faults and log messages is written to stderr. */
 };
 
 /* The result of a run. It contains no pointers, so it can be shared with a parent process. */

@@ -122,6 +122,12 @@ static enum run_security security_for(enum sabotage sabotage)
                : RUN_SECURITY_OF_SEED;
 }
 
+static bool causes_pauses(enum sabotage sabotage)
+{
+    return sabotage == SABOTAGE_LINK_NOT_BYPASSED || sabotage == SABOTAGE_SLOW_DISK_LEADS ||
+           sabotage == SABOTAGE_FROZEN_UNNOTICED;
+}
+
 /* Returns the average number of seeds needed to detect the sabotage, or 0 if any of the `tries` missed it. */
 static double average_seeds_until_caught(const struct suite_options *o, const struct sabotage_test *p,
                                          unsigned tries, char *violation)
@@ -136,6 +142,7 @@ static double average_seeds_until_caught(const struct suite_options *o, const st
                                   .members = 1 + members_for(p->sabotage),
                                   .kafka = kafka_for(p->sabotage),
                                   .security = security_for(p->sabotage),
+                                  .judges_pauses = causes_pauses(p->sabotage),
                                   .sabotage = p->sabotage};
         unsigned seeds = seeds_until_caught(o, &run, violation);
         if (seeds == 0)
@@ -172,6 +179,9 @@ int suite_sabotage(const struct suite_options *o, unsigned tries, const char *on
         {SABOTAGE_STALE_LEADER_READS, F(ISOLATE), CALM, SCENARIO_DEPOSED_LEADER, 0},
         {SABOTAGE_QUIET_FOREVER, F(FREEZE) | F(ISOLATE) | F(GROW), CALM, NO_SCENARIO, LONG_MS},
         {SABOTAGE_QUIET_TOO_EARLY, F(SLOW_DISK) | F(GROW) | cuts, 0, NO_SCENARIO, LONG_MS},
+        {SABOTAGE_LINK_NOT_BYPASSED, F(SPLIT) | F(CUT), CALM, NO_SCENARIO, 0},
+        {SABOTAGE_SLOW_DISK_LEADS, F(SLOW_DISK), CALM, NO_SCENARIO, 0},
+        {SABOTAGE_FROZEN_UNNOTICED, F(FREEZE), CALM, NO_SCENARIO, 0},
         {SABOTAGE_SEARCH_SKIPS, F(GROW), 0, NO_SCENARIO, LONG_MS},
         {SABOTAGE_PRODUCERS_FORGOTTEN, F(CUT) | F(KILL), CALM, SCENARIO_LOST_ACKS, 0},
         {SABOTAGE_UNCOMMITTED_SERVED, cuts, 0, NO_SCENARIO, 0},

@@ -33,6 +33,9 @@ struct history_producer;
 struct history {
     char violation[400]; /* Description of the first violation, or "". */
     struct counters *counters;
+    /* NULL unless the run judges pauses (pauses.h). The clients then cause no failures or stalls themselves.
+     */
+    struct pauses *pauses;
     struct history_partition *partitions[HISTORY_TOPICS][HISTORY_PARTITIONS];
     struct history_producer *producers[HISTORY_PRODUCERS];
     unsigned producer_count;

@@ -3,6 +3,7 @@
 #include "client/core/consumer/inbox.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
+#include "tests/sim/checkers/pauses.h"
 #include <inttypes.h>
 
 enum { MS = 1000000, COMMIT_TIMEOUT_MS = 5000, BATCHES_AT_A_TIME = 16 };
@@ -112,6 +113,8 @@ static void take_record(struct sim_consumer *c, const struct flotilla_record *r)
                      c->name, r->offset, c->topic, partition, *expected);
     *expected = r->offset + 1;
     history_read(c->history, c->name, c->topic, partition, r->offset, r->value, r->value_size);
+    pauses_progress(c->history->pauses, CLIENT_NATIVE_CONSUMER, "%s, topic%u/%u", c->name, c->topic,
+                    partition);
     if (c->group != NULL && c->group->partitions[partition].read < *expected)
         c->group->partitions[partition].read = *expected;
 }
@@ -165,6 +168,7 @@ static void on_committed(void *data, int status, const char *message)
         return;
     }
     counters_add(c->history->counters, "commits_acked", 1);
+    pauses_progress(c->history->pauses, CLIENT_NATIVE_COMMITS, "%s", c->name);
     history_topic_name(c->topic, topic);
     for (int32_t i = 0; i < HISTORY_PARTITIONS; i++) {
         struct inbox_progress progress;

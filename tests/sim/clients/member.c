@@ -4,6 +4,7 @@
 #include "client/core/consumer/member.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
+#include "tests/sim/checkers/pauses.h"
 #include <inttypes.h>
 
 enum { MS = 1000000, COMMIT_TIMEOUT_MS = 5000, LEAVE_TIMEOUT_MS = 3000, HELD_MAX = 4 };
@@ -230,6 +231,8 @@ static void commit_ends(struct sim_member *m, unsigned topic, unsigned index, st
     if (committed < 0)
         return;
     group_history_committed(m->group, m->name, topic, index, p->commit_tenure, committed, p->was_superseded);
+    pauses_progress(m->group->history->pauses, CLIENT_NATIVE_COMMITS, "%s, topic%u/%u", m->group->name, topic,
+                    index);
 }
 
 static void on_committed(void *data, int status, const char *message)

@@ -113,7 +113,10 @@ static void slot_start(struct members *m, struct member_slot *slot)
     slot->kafka = NULL;
     if (slot->group == MEMBERS_KAFKA_GROUP)
         start_kafka_member(m, slot);
-    else if (m->workload->kafka && sim_random(m->sim, 2) == 0)
+    /* Pauses are judged by protocol, so a partition must not move from a member of one to a member of
+     * another. */
+    else if (m->workload->kafka &&
+             (m->history->pauses != NULL ? slot->group == GROUP_BY_PATTERN : sim_random(m->sim, 2) == 0))
         start_polling_member(m, slot);
     else
         start_native_member(m, slot);
@@ -279,7 +282,7 @@ void members_step(struct members *m)
     for (unsigned i = 0; i < m->count; i++)
         slot_step(m, &m->slots[i]);
     zombies_step(m);
-    if (!m->ended && now_ns(m) >= m->next_ns)
+    if (!m->ended && m->history->pauses == NULL && now_ns(m) >= m->next_ns)
         inject_member_fault(m);
 }
 

@@ -2,6 +2,7 @@
 #include "tests/sim/clients/producer.h"
 #include "client/core/producer/accumulator.h"
 #include "proto/util/memory.h"
+#include "tests/sim/checkers/pauses.h"
 
 enum { MS = 1000000 };
 
@@ -47,6 +48,9 @@ static void on_delivery(void *data, const struct flotilla_delivery *d)
     uint32_t sequence = (uint32_t)((uintptr_t)d->opaque - 1);
     client_check_access(p->client, d->status);
     history_delivered(p->history, p->number, sequence, d->status, d->offset);
+    if (d->status == 0)
+        pauses_progress(p->history->pauses, CLIENT_NATIVE_PRODUCER, "on %s, topic%u/%d",
+                        sim_host_name(p->client->host), p->options.topic, d->partition);
 }
 
 static bool produce_one(struct sim_producer *p)

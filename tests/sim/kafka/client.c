@@ -2,6 +2,7 @@
 #include "tests/sim/kafka/client.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
+#include "tests/sim/checkers/pauses.h"
 #include <inttypes.h>
 #include <stdarg.h>
 
@@ -319,7 +320,8 @@ void model_client_init(struct model_client *c, const struct model_options *optio
                                .metadata_max_age_ms = METADATA_MAX_AGE_MS,
                                .poll = poll,
                                .poll_data = data};
-    c->request_timeout_ms = 500 + model_random(c, 1500);
+    c->request_timeout_ms =
+        options->history->pauses != NULL ? PAUSES_CLIENT_TIMEOUT_MS : 500 + model_random(c, 1500);
     c->backoff_ms = 10 + model_random(c, 90);
     if (options->account != NO_ACCOUNT)
         credential_of_account(&c->credential, options->account, env_random(c->env));

@@ -2,6 +2,7 @@
 #include "tests/sim/kafka/member.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
+#include "tests/sim/checkers/pauses.h"
 #include "tests/sim/kafka/member_internal.h"
 
 enum {
@@ -407,6 +408,8 @@ static void record_commit(struct model_member *m, struct kafka_string name, int3
     model_trace(&m->client, "has committed offset %lld of topic%u/%d", (long long)p->committing, topic,
                 index);
     p->committed = p->committing;
+    pauses_progress(m->group->history->pauses, CLIENT_KAFKA_COMMITS, "%s, topic%u/%d", m->group->name, topic,
+                    index);
     group_history_committed(m->group, m->fetcher.name, topic, (unsigned)index, p->tenure,
                             stray != 0 ? stray : p->committed, p->was_superseded);
 }

@@ -4,6 +4,7 @@
 #include "proto/batch.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
+#include "tests/sim/checkers/pauses.h"
 #include <stdlib.h>
 
 enum {
@@ -102,6 +103,9 @@ static void complete_batch(struct model_producer *p, struct model_batch *b, int 
     for (int32_t i = 0; i < b->builder.count; i++)
         history_delivered(p->client.options.history, p->number, b->records[i], status,
                           base_offset < 0 ? -1 : base_offset + i);
+    if (status == 0)
+        pauses_progress(p->client.options.history->pauses, CLIENT_KAFKA_PRODUCER, "on %s, topic%u/%u",
+                        sim_host_name(p->client.options.host), b->partition->topic, b->partition->index);
     list_remove(&b->node);
     b->partition->queued--;
     batch_builder_close(&b->builder);

@@ -1,6 +1,7 @@
 /* Implements a model Kafka consumer that reads all partitions without a group. */
 #include "tests/sim/kafka/reader.h"
 #include "proto/util/memory.h"
+#include "tests/sim/checkers/pauses.h"
 #include "tests/sim/kafka/fetcher.h"
 #include <inttypes.h>
 
@@ -8,6 +9,13 @@ struct model_reader {
     struct model_client client;
     struct model_fetcher fetcher;
 };
+
+static void on_record(void *data, unsigned topic, unsigned partition, int64_t offset)
+{
+    (void)offset;
+    struct model_reader *r = data;
+    pauses_progress(r->client.options.history->pauses, CLIENT_KAFKA_CONSUMER, "topic%u/%u", topic, partition);
+}
 
 static void on_poll(void *data)
 {
@@ -25,7 +33,7 @@ struct model_reader *model_reader_create(const struct model_options *options,
 {
     struct model_reader *r = memory_alloc(sizeof(*r));
     model_client_init(&r->client, options, profile, on_poll, r);
-    model_fetcher_init(&r->fetcher, &r->client, NULL, NULL);
+    model_fetcher_init(&r->fetcher, &r->client, on_record, r);
     return r;
 }
 

@@ -1,7 +1,8 @@
 /*      events (topic) ---- # ----> work ----(3 attempts)----> work.dead
  *                     \--- KEY --> toggled                     each KEY is bound once, and later unbound
- *                      \-- # ----> fanN (auto-delete) --> subN  exclusive, transient or durable auto-delete
+ *                      \-- * ----> fanN (auto-delete) --> subN  exclusive, transient or durable auto-delete
  */
+#include "node/cluster/queue_changes.h"
 #include "proto/util/memory.h"
 #include "tests/sim/protocols/amqp_session.h"
 #include "tests/sim/protocols/clients.h"
@@ -18,12 +19,17 @@ enum {
         3000, /* A queue waits longer than this for the consumer that has declared it again. */
 };
 
+/* A transient queue has no replica. If its node is frozen, the messages for it wait until the node's link has
+ * failed and the queue has been deleted. If pauses are judged, only the first publisher reaches these queues.
+ */
+enum { TRANSIENT_WAIT_MS = 2000 + TRANSIENT_OWNER_DOWN_MS };
+
 struct publisher {
     struct amqp_session session;
     struct amqp_clients *all;
     unsigned numbers[WINDOW]; /* By delivery tag. */
     uint64_t sent, completed;
-    uint64_t due_ms, nacked_ms;
+    uint64_t due_ms, nacked_ms, confirmed_ms;
 };
 
 enum key_state { KEY_NEW, KEY_BINDING, KEY_BOUND, KEY_UNBINDING, KEY_UNBOUND };
@@ -42,6 +48,7 @@ struct binder {
 struct consumer {
     struct amqp_session session;
     enum destination destination;
+    unsigned number; /* Among the workers. */
     unsigned numbers[PREFETCH], held;
     uint64_t last_tag, due_ms;
     bool holds_last_attempt;
@@ -77,11 +84,20 @@ static uint64_t draw(const struct amqp_session *s, uint64_t limit)
 
 /* ---- publishers ---- */
 
+static void report_progress(struct publisher *p)
+{
+    message_history_progress(p->all->history, CLIENT_AMQP_PUBLISHER, "number %td", p - p->all->publishers);
+}
+
 static void on_confirm(struct amqp_session *s, const struct amqp_method *m)
 {
     struct publisher *p = container_of(s, struct publisher, session);
     if (m->kind == AMQP_BASIC_NACK && p->nacked_ms == 0)
         p->nacked_ms = now_ms(s);
+    if (m->kind == AMQP_BASIC_ACK) {
+        p->confirmed_ms = now_ms(s);
+        report_progress(p);
+    }
     for (; (m->kind == AMQP_BASIC_ACK || m->kind == AMQP_BASIC_NACK) && p->completed < m->delivery_tag;
          p->completed++)
         if (m->kind == AMQP_BASIC_ACK)
@@ -100,13 +116,18 @@ static void publish(struct publisher *p)
     const struct binder *b = &p->all->binder;
     unsigned key = b->key > 0 && draw(&p->session, 4) == 0 ? b->key - 1 : b->key;
     unsigned required = TO(TO_WORK), optional = TO(TO_DEAD_LETTERS);
+    char body[SENT_BODY_MAX], routing_key[16];
+    if (p->all->history->history->pauses != NULL && p != p->all->publishers) {
+        p->numbers[p->sent++ % WINDOW] = message_history_send(p->all->history, required, optional, body);
+        amqp_session_publish(&p->session, "events", "only.work", body);
+        return;
+    }
     if (b->states[key] == KEY_BOUND)
         required |= TO(TO_TOGGLED);
     else if (b->states[key] != KEY_UNBOUND || b->may_return[key])
         optional |= TO(TO_TOGGLED);
     for (unsigned i = 0; i < SUBSCRIBERS; i++)
         *(p->all->subscribers[i].is_subscribed ? &required : &optional) |= TO(TO_SUBSCRIBER + i);
-    char body[SENT_BODY_MAX], routing_key[16];
     snprintf(routing_key, sizeof routing_key, "%u", key);
     p->numbers[p->sent++ % WINDOW] = message_history_send(p->all->history, required, optional, body);
     amqp_session_publish(&p->session, "events", routing_key, body);
@@ -119,6 +140,9 @@ static void step_publisher(struct publisher *p)
     if (p->nacked_ms != 0 && s->socket.received_ms > p->nacked_ms + NACK_TO_CLOSE_MS)
         message_history_fail(p->all->history,
                              "a running node has rejected a message, although no queue has a limit");
+    if (p == p->all->publishers && now_ms(s) < p->confirmed_ms + TRANSIENT_WAIT_MS &&
+        cluster_frozen_nodes(s->socket.history->cluster) != 0)
+        report_progress(p);
     if (!s->is_ready || now_ms(s) < p->due_ms || p->sent - p->completed == WINDOW)
         return;
     p->due_ms = now_ms(s) + draw(s, 60);
@@ -138,6 +162,7 @@ static void on_binding_changed(struct amqp_session *s, const struct amqp_method 
     b->states[b->key]++;
     b->key += m->kind == AMQP_QUEUE_UNBIND_OK;
     message_history_count(s->socket.history, "protocol_bindings_changed");
+    message_history_progress(s->socket.history, CLIENT_AMQP_BINDINGS, "of one queue");
 }
 
 static void on_binder_ended(struct amqp_session *s, bool is_certain)
@@ -186,6 +211,8 @@ static void on_delivered(struct amqp_session *s, const struct amqp_received *mes
                              c->numbers[0], number);
     if (is_last_attempt)
         message_history_count(h, "protocol_last_attempts_amqp");
+    if (c->destination == TO_WORK)
+        message_history_progress(h, CLIENT_AMQP_CONSUMER, "number %u", c->number);
     c->holds_last_attempt = is_last_attempt;
     c->numbers[c->held++] = number;
     c->last_tag = message->tag;
@@ -281,7 +308,7 @@ static void step_subscriber(struct subscriber *u)
 {
     struct amqp_session *s = &u->consumer.session;
     struct message_history *h = s->socket.history;
-    bool stalls = !h->has_ended && draw(s, 20) == 0;
+    bool stalls = !h->has_ended && h->history->pauses == NULL && draw(s, 20) == 0;
     step_consumer(&u->consumer, stalls ? 2000 : 10);
     if (!s->is_ready) {
         u->leave_ms = 0;
@@ -335,7 +362,7 @@ static void init_subscriber(struct subscriber *u, unsigned index, struct message
             METHOD(QUEUE_DECLARE, .queue = queue, .exclusive = index == 0, .auto_delete = index > 0,
                    .durable = index == 2),
             METHOD(QUEUE_BIND, .queue = queue, .exchange = fan),
-            METHOD(EXCHANGE_BIND, .destination = fan, .exchange = TEXT("events"), .routing_key = TEXT("#")),
+            METHOD(EXCHANGE_BIND, .destination = fan, .exchange = TEXT("events"), .routing_key = TEXT("*")),
             CONSUME(queue)}};
 }
 
@@ -347,7 +374,8 @@ struct amqp_clients *amqp_clients_create(struct message_history *h, struct env *
         c->publishers[i] = (struct publisher){SESSION(publisher_role, publisher_script), .all = c};
     c->binder = (struct binder){SESSION(binder_role, binder_script), .all = c};
     for (unsigned i = 0; i < WORKERS; i++)
-        c->workers[i] = (struct consumer){SESSION(consumer_role, worker_script), .destination = TO_WORK};
+        c->workers[i] =
+            (struct consumer){SESSION(consumer_role, worker_script), .destination = TO_WORK, .number = i};
     c->drains[0] = (struct consumer){SESSION(consumer_role, dead_script), .destination = TO_DEAD_LETTERS};
     c->drains[1] = (struct consumer){SESSION(consumer_role, toggled_script), .destination = TO_TOGGLED};
     for (unsigned i = 0; i < SUBSCRIBERS; i++)

@@ -33,12 +33,11 @@ static void on_connected(void *data, struct env_stream *stream, int status)
 
 void client_socket_connect_if_due(struct client_socket *s)
 {
-    struct sim_cluster *cluster = s->history->cluster;
     if (s->stream != NULL || message_history_now_ms(s->history) < s->connect_ms)
         return;
-    const struct sim_node *n = cluster_draw_node(cluster, cluster_members(cluster));
+    s->node = message_history_draw_node(s->history);
     s->received_ms = message_history_now_ms(s->history);
-    env_connect(s->env, sim_host_name(n->host), s->port, CONNECT_TIMEOUT_MS * NS_PER_MS, &s->stream,
+    env_connect(s->env, sim_host_name(s->node->host), s->port, CONNECT_TIMEOUT_MS * NS_PER_MS, &s->stream,
                 on_connected, s);
 }
 
@@ -67,7 +66,8 @@ void client_socket_consume(struct client_socket *s, size_t size)
 bool client_socket_is_lost(const struct client_socket *s)
 {
     return s->stream != NULL &&
-           (s->has_ended || message_history_now_ms(s->history) - s->received_ms > SILENCE_MAX_MS);
+           (s->has_ended || message_history_now_ms(s->history) - s->received_ms > SILENCE_MAX_MS ||
+            message_history_gives_up(s->history, s->node, s->received_ms));
 }
 
 /* Half of the clients come back immediately, while the cluster still cleans up after them. */

@@ -16,6 +16,7 @@ struct client_socket {
     uint64_t received_ms; /* The time of the last input, or of the connect. */
     uint64_t connect_ms;  /* The earliest time of the next connect. */
     struct env_stream *stream;
+    const struct sim_node *node;
 };
 
 /* Connects if there is no connection and that is due.  */

@@ -113,7 +113,8 @@ static void advance_call(struct http_client *c)
 {
     struct call *k = c->call;
     struct node *n = k->node->node;
-    if (n == NULL || k->node->incarnation != k->incarnation || k->node->stopping || k->node->failed)
+    if (n == NULL || k->node->incarnation != k->incarnation || k->node->stopping || k->node->failed ||
+        message_history_gives_up(c->all->history, k->node, c->due_ms - PATIENCE_MS))
         end_call(c, 0);
     else if (k->node->frozen)
         return;
@@ -130,7 +131,7 @@ static void step_client(struct http_client *c)
     struct message_history *h = c->all->history;
     struct session unused;
     if (c->call == NULL && message_history_now_ms(h) >= c->due_ms) {
-        struct sim_node *n = cluster_draw_node(h->cluster, cluster_members(h->cluster));
+        struct sim_node *n = message_history_draw_node(h);
         c->node = n;
         if (sessions_open(n, &unused))
             c->start(c);
@@ -215,8 +216,10 @@ static unsigned receive(struct http_client *c, enum destination d, json_t *messa
 static void on_sent(struct http_client *c, unsigned status, json_t *body)
 {
     (void)body;
-    if (is_success(status))
-        message_history_confirm(c->all->history, (unsigned)c->position);
+    if (!is_success(status))
+        return;
+    message_history_confirm(c->all->history, (unsigned)c->position);
+    message_history_progress(c->all->history, CLIENT_SQS_SENDER, "of billing");
 }
 
 static void send_to_billing(struct http_client *c)
@@ -249,6 +252,7 @@ static void on_sqs_received(struct http_client *c, unsigned status, json_t *body
     }
     for (i = 0; !fails && i < json_array_size(messages); i++) {
         message_history_process(h, TO_BILLING, numbers[i]);
+        message_history_progress(h, CLIENT_SQS_RECEIVER, "of billing");
         json_array_append_new(c->receipts,
                               json_pack("{so sO}", "Id", json_sprintf("%zu", i), "ReceiptHandle",
                                         json_object_get(json_array_get(messages, i), "ReceiptHandle")));
@@ -277,6 +281,7 @@ static void on_api_received(struct http_client *c, unsigned status, json_t *body
     {
         message_history_process(c->all->history, TO_SHIPPING,
                                 receive(c, TO_SHIPPING, m, "value", row_integer(m, "deliveries") == 1));
+        message_history_progress(c->all->history, CLIENT_HTTP_RECEIVER, "of shipping");
         json_array_append(c->receipts, json_object_get(m, "receipt"));
     }
 }
@@ -301,6 +306,7 @@ static void on_read(struct http_client *c, unsigned status, json_t *body)
     json_array_foreach(json_object_get(body, "records"), i, record)
     {
         message_history_process(c->all->history, TO_TOPIC, receive(c, TO_TOPIC, record, "value", true));
+        message_history_progress(c->all->history, CLIENT_HTTP_CONSUMER, "of " STREAM);
     }
     c->position = row_integer(body, "next_offset");
 }

@@ -31,6 +31,18 @@ void message_history_count(const struct message_history *h, const char *event)
     counters_add(h->cluster->counters, event, 1);
 }
 
+struct sim_node *message_history_draw_node(const struct message_history *h)
+{
+    uint32_t avoided = h->history->pauses != NULL ? cluster_frozen_nodes(h->cluster) : 0;
+    return cluster_draw_node(h->cluster, cluster_members(h->cluster) & ~avoided);
+}
+
+bool message_history_gives_up(const struct message_history *h, const struct sim_node *n, uint64_t since_ms)
+{
+    return h->history->pauses != NULL && n->frozen &&
+           message_history_now_ms(h) - since_ms > PAUSES_CLIENT_TIMEOUT_MS;
+}
+
 static bool is_awaited(const struct sent_message *m, enum destination d)
 {
     return (m->required & ~m->processed & TO(d)) != 0;
@@ -54,7 +66,8 @@ unsigned message_history_send(struct message_history *h, unsigned required, unsi
                               char body[SENT_BODY_MAX])
 {
     h->messages[h->count] = (struct sent_message){required, required | optional,
-                                                  .is_poison = message_history_draw(h, POISON_ONE_IN) == 0};
+                                                  .is_poison = h->history->pauses == NULL &&
+                                                               message_history_draw(h, POISON_ONE_IN) == 0};
     snprintf(body, SENT_BODY_MAX, "%-*u", (int)message_history_draw(h, SENT_BODY_MAX), h->count);
     return h->count++;
 }

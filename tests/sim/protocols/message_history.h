@@ -10,10 +10,10 @@
 #ifndef SIM_PROTOCOLS_MESSAGE_HISTORY_H
 #define SIM_PROTOCOLS_MESSAGE_HISTORY_H
 
-#include "tests/sim/checkers/history.h"
+#include "tests/sim/checkers/pauses.h"
 #include "tests/sim/cluster.h"
 
-enum { MESSAGES_MAX = 4096, SENT_BODY_MAX = 1500, SUBSCRIBERS = 3, ATTEMPTS = 3 };
+enum { MESSAGES_MAX = 8192, SENT_BODY_MAX = 1500, SUBSCRIBERS = 3, ATTEMPTS = 3 };
 
 enum destination {
     TO_WORK, /* The queues behind the exchange. */
@@ -45,10 +45,17 @@ struct message_history {
     unsigned complete_below[DESTINATIONS]; /* Private. */
 };
 
-#define message_history_fail(h, ...) history_fail((h)->history, __VA_ARGS__)
+#define message_history_fail(h, ...)     history_fail((h)->history, __VA_ARGS__)
+#define message_history_progress(h, ...) pauses_progress((h)->history->pauses, __VA_ARGS__)
 uint64_t message_history_now_ms(const struct message_history *h);
 uint64_t message_history_draw(const struct message_history *h, uint64_t limit);
 void message_history_count(const struct message_history *h, const char *event);
+/* Returns a random node for a connection. If pauses are judged, it is not frozen, as behind a load balancer.
+ */
+struct sim_node *message_history_draw_node(const struct message_history *h);
+/* Returns true if pauses are judged, and a client gives up on a frozen node that has been silent since
+ * `since_ms`. */
+bool message_history_gives_up(const struct message_history *h, const struct sim_node *n, uint64_t since_ms);
 
 /* Returns false if the run has ended, or if too many messages wait for one of the destinations. */
 bool message_history_may_send(struct message_history *h, unsigned destinations);

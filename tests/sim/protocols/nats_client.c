@@ -95,6 +95,7 @@ static void on_delivery(struct nats_client *c, const struct operation *op, const
     bool is_last_attempt = ack->ref.message.delivery >= ATTEMPTS;
     if (c->pulled_ms == 0)
         return;
+    message_history_progress(h, CLIENT_JETSTREAM_CONSUMER, "of " STREAM);
     if (c->held > 0 && (is_last_attempt || c->holds_last_attempt) && now_ms(c) - c->pulled_ms < SAME_BATCH_MS)
         message_history_fail(h,
                              "a JetStream batch has messages %u and %u, although one is at its last attempt",
@@ -110,6 +111,12 @@ static void on_delivery(struct nats_client *c, const struct operation *op, const
 
 /* ---- input ---- */
 
+static void on_confirmed(struct nats_client *c, unsigned number)
+{
+    message_history_confirm(c->socket.history, number);
+    message_history_progress(c->socket.history, CLIENT_JETSTREAM_PUBLISHER, "of " STREAM);
+}
+
 static void on_message(struct nats_client *c, const struct operation *op)
 {
     struct js_ack_subject ack;
@@ -120,7 +127,7 @@ static void on_message(struct nats_client *c, const struct operation *op)
     else if (sscanf(op->subject, "in.pull.%u", &number) == 1 && number == c->pull)
         end_batch(c);
     else if (sscanf(op->subject, "in.sent.%u", &number) == 1 && is_success)
-        message_history_confirm(c->socket.history, number);
+        on_confirmed(c, number);
     else if (sscanf(op->subject, "in.api.%u", &number) == 1 && is_success && number == c->set_up)
         c->set_up++;
 }

@@ -51,7 +51,7 @@ static void execute(struct txn_application *a, struct txn *t, unsigned batch_rec
 {
     struct txn_plan plan = {.txn = t, .batch_records = batch_records, .commits = true};
     plan.fences_delayed = a->options.role == TXN_PROCESSOR || one_in(a, 2);
-    if (!*a->options.is_draining) {
+    if (!*a->options.is_draining && a->client.options.history->pauses == NULL) {
         plan.commits = !one_in(a, 4);
         plan.last_batch_pause_ms = draw_pause_ms(a);
         plan.end_pause_ms = draw_pause_ms(a);

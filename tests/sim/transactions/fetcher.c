@@ -1,5 +1,6 @@
 /* Fetches the transactional topics and applies the isolation level; see fetcher.h. */
 #include "tests/sim/transactions/fetcher.h"
+#include "tests/sim/checkers/pauses.h"
 #include <inttypes.h>
 
 enum { BATCH_MAX_BYTES = 1024 * 1024, ABORTING_MAX = 16 };
@@ -66,6 +67,9 @@ static bool consume_records(struct scan *s, const unsigned char *data, const str
             continue;
         if (f->options.reads_committed)
             txn_history_read(f->history, r, is_aborted ? TXN_ABORTED : TXN_COMMITTED);
+        if (!is_aborted && f->options.reads_committed && f->options.on_record == NULL)
+            pauses_progress(f->client->options.history->pauses, CLIENT_COMMITTED_READER, "partition %u",
+                            s->partition);
         if (!is_aborted && f->options.on_record != NULL)
             f->options.on_record(f->options.data, r);
     }

@@ -2,6 +2,7 @@
 #include "node/base/assert.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
+#include "tests/sim/checkers/pauses.h"
 #include "tests/sim/transactions/producer_internal.h"
 #include <inttypes.h>
 
@@ -253,6 +254,8 @@ static void on_ended(void *data, const void *response)
         return;
     txn_history_ended(p->history, p->plan.txn, planned_outcome(p));
     p->has_committed = p->plan.commits;
+    if (p->has_committed)
+        pauses_progress(p->client->options.history->pauses, CLIENT_TRANSACTIONS, "%s", p->identity->name);
     p->state = TXN_PRODUCER_READY;
     if (p->plan.delay != TXN_DELAY_NOTHING)
         schedule_delayed(p);

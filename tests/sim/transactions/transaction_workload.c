@@ -212,7 +212,7 @@ void txn_workload_step(struct txn_workload *w)
     if (w == NULL || !w->is_running)
         return;
     txn_replicas_step(&w->replicas);
-    if (!w->is_draining)
+    if (!w->is_draining && w->workload->history->pauses == NULL)
         inject_faults(w);
     for (struct slot *s = w->slots; s < w->slots + SLOTS; s++)
         keep_running(w, s);
