@@ -6,6 +6,20 @@
 
 enum { DRAIN_TIMEOUT_MS = 3 * PAUSE_LIMIT_MS };
 
+void clients_choose_kafka(struct torture *t, const char *java_class_path)
+{
+    static char librdkafka_driver[4200];
+    local_program("torture_librdkafka", librdkafka_driver, sizeof(librdkafka_driver));
+    t->kafka[t->kafka_count++] = (struct kafka_client){.name = "librdkafka", .command = {librdkafka_driver}};
+    if (java_class_path != NULL) {
+        /* The optimizing compiler must stay on, because only it uses the CPU's instructions for AES and SHA.
+         * The consumer's one thread also does the logins, and cannot commit during them. */
+        t->kafka[t->kafka_count++] = (struct kafka_client){
+            .name = "java",
+            .command = {"java", "-Xmx256m", "-XX:+UseSerialGC", "-cp", java_class_path, "Driver"}};
+    }
+}
+
 void clients_start(struct torture *t, const struct scenario_options *options)
 {
     struct workload *workload = &t->scenario->workload;

@@ -203,20 +203,6 @@ static void prepare(struct scenario *s)
     }
 }
 
-static void choose_kafka_clients(struct torture *t)
-{
-    static char librdkafka_driver[4200];
-    local_program("torture_librdkafka", librdkafka_driver, sizeof(librdkafka_driver));
-    t->kafka[t->kafka_count++] = (struct kafka_client){.name = "librdkafka", .command = {librdkafka_driver}};
-    if (java_class_path != NULL) {
-        /* The optimizing compiler must stay on, because only it uses the CPU's instructions for AES and SHA.
-         * The consumer's one thread also does the logins, and cannot commit during them. */
-        t->kafka[t->kafka_count++] = (struct kafka_client){
-            .name = "java",
-            .command = {"java", "-Xmx256m", "-XX:+UseSerialGC", "-cp", java_class_path, "Driver"}};
-    }
-}
-
 static void begin(struct torture *t)
 {
     /* The Java client renews a session only if it sends a request in the last 5 to 15 % of its lifetime, and
@@ -247,7 +233,7 @@ static void begin(struct torture *t)
                   "disk that fills up: %s\n",
                   minutes, is_open ? "an open" : "a secure", t->scenario->cluster.directory,
                   own_hosts ? "yes" : "not permitted here", own_mounts ? "yes" : "not permitted here");
-    choose_kafka_clients(t);
+    clients_choose_kafka(t, java_class_path);
     clients_start(t, &o);
 }
 
@@ -261,7 +247,7 @@ static void test_cluster_loses_no_record_under_random_faults(void **state)
     struct deck deck = {.left = 0};
     begin(&t);
     queues_start(&queues, t.scenario, minutes, java_class_path);
-    bank_start(&bank, t.scenario, minutes);
+    bank_start(&bank, t.scenario, minutes, true);
     while (cli_now_ns() - t.began_ns < (uint64_t)minutes * 60 * 1000000000u) {
         choose_wal_settings(t.scenario);
         play_round(&t, &deck);

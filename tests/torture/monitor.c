@@ -24,9 +24,7 @@ static void query_commits(struct monitor *monitor, struct monitored_client *clie
     commits_query_end(client->commits, offsets);
 }
 
-/* Returns the client's committed offsets. A Kafka client reports each acknowledged commit. libflotilla
- * commits in the background without reporting it, so its offsets come from the monitor's queries. */
-static const _Atomic uint64_t *committed(const struct monitored_client *client)
+const _Atomic uint64_t *monitor_committed(const struct monitored_client *client)
 {
     return client->kafka != NULL ? client->commits->confirmed : client->commits->stored;
 }
@@ -49,7 +47,7 @@ static void *monitor_main(void *argument)
             struct monitored_client *client = &monitor->clients[i];
             query_commits(monitor, client);
             sample(monitor, &client->ack_pause, client->produced->acknowledged_in);
-            sample(monitor, &client->commit_pause, committed(client));
+            sample(monitor, &client->commit_pause, monitor_committed(client));
         }
         cli_sleep_ms(SAMPLE_INTERVAL_MS);
     }
@@ -91,7 +89,7 @@ static void wait_for_partition(const struct monitored_client *client, unsigned p
         bool has_acks = client->produced->acknowledged_in[partition] > acknowledged;
         /* Offsets start at 0 and have no gaps, so a committed offset above `acknowledged` covers a new
          * record. */
-        if (has_acks && committed(client)[partition] > acknowledged) {
+        if (has_acks && monitor_committed(client)[partition] > acknowledged) {
             return;
         }
         if (client->kafka != NULL && client->kafka->errors > 0) {

@@ -35,6 +35,10 @@ struct monitor {
     _Atomic uint64_t available_since_ns;
 };
 
+/* Returns the client's committed offsets. A Kafka client reports each acknowledged commit. libflotilla
+ * commits in the background without reporting it, so its offsets come from the monitor's queries. */
+const _Atomic uint64_t *monitor_committed(const struct monitored_client *client);
+
 /* Starts the thread. Pauses do not count until monitor_expect_service. */
 void monitor_start(struct monitor *monitor, const char *bootstrap, const struct cli_profile *profile);
 void monitor_stop(struct monitor *monitor);

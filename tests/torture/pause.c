@@ -11,6 +11,9 @@ void pause_sample(struct pause_meter *meter, const uint64_t *counters, uint64_t 
         }
         uint64_t start_ns =
             meter->advanced_ns[p] > available_since_ns ? meter->advanced_ns[p] : available_since_ns;
+        if (now_ns > start_ns && now_ns - start_ns > meter->usual_ns) {
+            meter->unusual_end_ns = now_ns;
+        }
         if (now_ns > start_ns && now_ns - start_ns > meter->longest_ns) {
             meter->longest_ns = now_ns - start_ns;
             meter->longest_end_ns = now_ns;

@@ -15,12 +15,14 @@ enum { PAUSE_LIMIT_MS = 15000 };
 /* Zero-initialize it and set `partitions`. All times are from one monotonic clock. */
 struct pause_meter {
     unsigned partitions;
+    uint64_t usual_ns; /* Optional. */
     uint64_t counter[VERIFIER_PARTITIONS_MAX];
     uint64_t advanced_ns[VERIFIER_PARTITIONS_MAX];
     /* The result so far. */
     uint64_t longest_ns;
     uint64_t longest_end_ns;
     unsigned longest_partition;
+    uint64_t unusual_end_ns; /* The last sample during a pause longer than `usual_ns`, or 0. */
 };
 
 /* Records each partition's counter at `now_ns`. `available_since_ns` is the end of the last expected outage,

@@ -162,14 +162,12 @@ static void test_power_cuts_lose_nothing(void **state)
     static struct torture t;
     static struct queues queues;
     static struct bank bank;
-    static char driver[4200];
     t.scenario = scenario_start_with(&options);
     t.began_ns = cli_now_ns();
-    local_program("torture_librdkafka", driver, sizeof(driver));
-    t.kafka[t.kafka_count++] = (struct kafka_client){.name = "librdkafka", .command = {driver}};
+    clients_choose_kafka(&t, NULL);
     clients_start(&t, &options);
     queues_start(&queues, t.scenario, MINUTES, NULL);
-    bank_start(&bank, t.scenario, MINUTES);
+    bank_start(&bank, t.scenario, MINUTES, true);
     for (unsigned cut = 0; cut < CUTS; cut++) {
         cut_and_restart(&t, cut % 2 == 1);
         queues_wait_progress(&queues);

@@ -34,13 +34,11 @@ static void test_replacing_every_node_loses_nothing(void **state)
     /* Static, because threads still use them after a failed assertion. */
     static struct torture t;
     static struct queues queues;
-    static char driver[4200];
     const struct scenario_options options = {
         .topic = "orders", .partitions = PARTITIONS, .count = MINUTES * 60 * RATE, .rate = RATE};
     t.scenario = scenario_start_with(&options);
     t.began_ns = cli_now_ns();
-    local_program("torture_librdkafka", driver, sizeof(driver));
-    t.kafka[t.kafka_count++] = (struct kafka_client){.name = "librdkafka", .command = {driver}};
+    clients_choose_kafka(&t, NULL);
     clients_start(&t, &options);
     queues_start(&queues, t.scenario, MINUTES, NULL);
     for (unsigned node = 1; node <= NODES; node++) {

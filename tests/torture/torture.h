@@ -86,6 +86,8 @@ static inline unsigned some_nodes(struct torture *t)
 void log_event(struct torture *t, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
 /* ---- clients.c ---- */
+/* Selects librdkafka and, unless its class path is NULL, the Java client. */
+void clients_choose_kafka(struct torture *t, const char *java_class_path);
 /* Starts the Kafka clients and the monitor, and waits until every client makes progress. */
 void clients_start(struct torture *t, const struct scenario_options *options);
 /* Ends the load, prints a table of the results, and fails the test if a guarantee was violated. */

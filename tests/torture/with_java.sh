@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the torture test with the Java clients included. Maven fetches them first, because the test's
+# Runs torture_pauses and the torture test with the Java clients included. Maven fetches them first, because the tests'
 # network namespace has no external route. Exits with 77 if the client cannot be installed.
 #
 #     with_java.sh BUILD_DIRECTORY [--open] MINUTES [SEED]
@@ -25,4 +25,6 @@ for class in Driver AmqpDriver; do
         javac -cp "$classes/*" -d "$classes" "$drivers/$class.java"
     fi
 done
+[ "${2:-}" = --open ] && mode=(--open) || mode=()
+"$build/torture_pauses" --java "$classes:$classes/*" "${mode[@]}"
 exec "$build/torture" --java "$classes:$classes/*" "${@:2}"

@@ -3,12 +3,14 @@
  *
  * - fdatasync, pwritev, pread: that call fails with EIO.
  * - slow: fdatasync takes an extra 200 ms.
+ * - congested: fdatasync takes an extra 500 ms, and concurrent calls wait for each other.
  * - unsynced: fdatasync succeeds without doing anything.
  * - full: pwritev fails with ENOSPC.
  * - quota: fdatasync fails with EDQUOT. */
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <pthread.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -56,6 +58,12 @@ int fdatasync(int fd)
     }
     if (fails(fd, "slow")) {
         usleep(200000);
+    }
+    if (fails(fd, "congested")) {
+        static pthread_mutex_t disk = PTHREAD_MUTEX_INITIALIZER;
+        pthread_mutex_lock(&disk);
+        usleep(500000);
+        pthread_mutex_unlock(&disk);
     }
     bool is_skipped = fails(fd, "unsynced");
     errno = saved;

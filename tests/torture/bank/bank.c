@@ -75,11 +75,12 @@ static void start_worker(struct bank *bank, unsigned index, struct bank_worker *
     assert_int_equal(pthread_create(&worker->thread, NULL, main, worker), 0);
 }
 
-void bank_start(struct bank *bank, struct scenario *scenario, unsigned minutes)
+void bank_start(struct bank *bank, struct scenario *scenario, unsigned minutes, bool disturbs_tellers)
 {
     struct bank_workload *w = &bank->workload;
     const char *const auditor[] = {w->program, "auditor", NULL};
-    *bank = (struct bank){.scenario = scenario, .workload.scenario = scenario};
+    *bank = (struct bank){.scenario = scenario,
+                          .workload = {.scenario = scenario, .disturbs_tellers = disturbs_tellers}};
     local_program("torture_bank", w->program, sizeof(w->program));
     snprintf(w->log_path, sizeof(w->log_path), "%s/bank.log", scenario->cluster.directory);
     bank_verifier_init(&w->verifier, (uint64_t)(minutes + SPARE_MINUTES) * 60 * TELLERS * TELLER_RATE_MAX);

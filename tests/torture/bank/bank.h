@@ -22,8 +22,9 @@ struct bank {
     struct bank_worker *workers[TELLERS + 2]; /* All of the above. */
 };
 
-/* Creates the topics, starts the clients for a run of `minutes`, and waits until they make progress. */
-void bank_start(struct bank *bank, struct scenario *scenario, unsigned minutes);
+/* Creates the topics, starts the clients for a run of `minutes`, and waits until they make progress. With
+ * `disturbs_tellers`, their processes are sometimes killed or frozen. */
+void bank_start(struct bank *bank, struct scenario *scenario, unsigned minutes, bool disturbs_tellers);
 /* Waits until every producer has committed again, and the auditor has received another entry. */
 void bank_wait_progress(struct bank *bank);
 /* Kills the tellers in the middle of a transfer, waits until the last stable offsets reach the end, rereads

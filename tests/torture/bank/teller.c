@@ -179,7 +179,7 @@ static enum response (*const plans[TELLER_PLANS])(struct teller *t, uint64_t num
 /* The faults take turns, so even a short run includes all of them. */
 static enum teller_plan choose_plan(struct teller *t)
 {
-    if (random_below(t, FAULT_ONE_IN) == 0) {
+    if (t->worker.workload->disturbs_tellers && random_below(t, FAULT_ONE_IN) == 0) {
         return TELLER_KILL_OPEN + t->worker.workload->next_fault++ % (TELLER_PLANS - TELLER_KILL_OPEN);
     }
     return random_below(t, ABORT_ONE_IN) == 0 ? TELLER_ABORT : TELLER_COMMIT;

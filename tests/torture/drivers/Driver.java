@@ -65,8 +65,18 @@ public class Driver {
             "sasl.jaas.config", String.format(login, arguments[4], Files.readString(Path.of(arguments[5])).strip()));
     }
 
-    static void consume(Map<String, Object> connection, String topic, String group) {
+    // By default, the client waits for a frozen node for half a minute.
+    static Map<String, Object> withTimeouts(Map<String, Object> connection) {
         Map<String, Object> settings = new HashMap<>(connection);
+        String timeoutMs = System.getenv("TORTURE_KAFKA_TIMEOUT_MS");
+        if (timeoutMs != null)
+            settings.putAll(Map.of("request.timeout.ms", timeoutMs, "socket.connection.setup.timeout.ms", timeoutMs,
+                "metadata.max.age.ms", timeoutMs));
+        return settings;
+    }
+
+    static void consume(Map<String, Object> connection, String topic, String group) {
+        Map<String, Object> settings = withTimeouts(connection);
         settings.putAll(Map.of("group.id", group, "enable.auto.commit", false, "auto.offset.reset", "earliest"));
         Consumer<String, String> consumer = new KafkaConsumer<>(settings, new StringDeserializer(), new StringDeserializer());
         Map<TopicPartition, OffsetAndMetadata> positions = new HashMap<>();
@@ -85,7 +95,7 @@ public class Driver {
     }
 
     static void produce(Map<String, Object> connection, String topic) throws IOException {
-        Map<String, Object> settings = new HashMap<>(connection);
+        Map<String, Object> settings = withTimeouts(connection);
         settings.put("enable.idempotence", true);
         Producer<String, String> producer = new KafkaProducer<>(settings, new StringSerializer(), new StringSerializer());
         BufferedReader input = new BufferedReader(new InputStreamReader(System.in));

@@ -1,6 +1,7 @@
 /* Configures librdkafka clients and classifies their errors. */
 #include "tests/torture/drivers/common.h"
 
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -59,6 +60,17 @@ rd_kafka_t *create_client(rd_kafka_type_t type, rd_kafka_conf_t *conf, const str
     /* Use the Java client's default. With librdkafka's default of 10 s, the backoff would dominate the
      * measured pauses. */
     configure(conf, "reconnect.backoff.max.ms", "1000");
+    const char *timeout_ms = getenv("TORTURE_KAFKA_TIMEOUT_MS");
+    if (timeout_ms != NULL) { /* By default, the library waits for a frozen node for a minute. */
+        configure(conf, "socket.timeout.ms", timeout_ms);
+        configure(conf, "socket.connection.setup.timeout.ms", timeout_ms);
+        configure(conf, "api.version.request.timeout.ms", timeout_ms);
+        configure(conf, "topic.metadata.refresh.interval.ms", timeout_ms);
+        configure(conf, "metadata.max.age.ms", "900000");
+        if (type == RD_KAFKA_CONSUMER) {
+            configure(conf, "coordinator.query.interval.ms", timeout_ms);
+        }
+    }
     rd_kafka_conf_set_error_cb(conf, error_cb);
     rd_kafka_t *client = rd_kafka_new(type, conf, error, sizeof(error));
     if (client == NULL) {
