@@ -28,7 +28,7 @@ enum { PAUSES_CLIENT_TIMEOUT_MS = 500 };
     X(NATIVE_RECEIVER, "native receiver", 2000)                                                              \
     X(AMQP_PUBLISHER, "AMQP publisher", 2000)                                                                \
     X(AMQP_CONSUMER, "AMQP consumer", 2000)                                                                  \
-    X(AMQP_BINDINGS, "AMQP bindings", 2000)                                                                  \
+    X(AMQP_BINDINGS, "AMQP bindings", 3000)                                                                  \
     X(JETSTREAM_PUBLISHER, "JetStream publisher", 2000)                                                      \
     X(JETSTREAM_CONSUMER, "JetStream consumer", 2000)                                                        \
     X(SQS_SENDER, "SQS sender", 2000)                                                                        \

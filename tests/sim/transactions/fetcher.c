@@ -68,8 +68,7 @@ static bool consume_records(struct scan *s, const unsigned char *data, const str
         if (f->options.reads_committed)
             txn_history_read(f->history, r, is_aborted ? TXN_ABORTED : TXN_COMMITTED);
         if (!is_aborted && f->options.reads_committed && f->options.on_record == NULL)
-            pauses_progress(f->client->options.history->pauses, CLIENT_COMMITTED_READER, "partition %u",
-                            s->partition);
+            pauses_progress(f->client->options.history->pauses, CLIENT_COMMITTED_READER, "of all partitions");
         if (!is_aborted && f->options.on_record != NULL)
             f->options.on_record(f->options.data, r);
     }
