@@ -205,8 +205,13 @@ def start_subjects(index, requester, responder, succeeded):
         nats.socket.settimeout(None)
         while True:
             nats.publish(nats.receive())
+
+    def request(turn):
+        # Core NATS may lose a message when a link fails, and the probe must not add a long wait of its own.
+        (nats := requester.nats()).socket.settimeout(0.5)
+        nats.request(f"ping{index}")
     repeat(responder, respond, PACE_S, None)
-    repeat(requester, lambda turn: requester.nats().request(f"ping{index}"), PACE_S, succeeded)
+    repeat(requester, request, PACE_S, succeeded)
 
 
 def start(addresses, login, report, admin_login):
