@@ -234,6 +234,15 @@ static void test_selector_cost_grows_with_the_parts_that_it_reads(void **state)
     assert_true(cost_of("x IS NULL", (struct record_sizes){.headers = N}) > N);
 }
 
+static void test_selector_like_takes_a_latin_1_byte_as_a_character(void **state)
+{
+    (void)state;
+    const struct record record = {.value = (const unsigned char *)"20\xb0 C", .value_size = 5};
+    assert_true(matches("body LIKE '20_ C'", &record));
+    assert_true(matches("body LIKE '20%_ C'", &record));
+    assert_false(matches("body LIKE '20__ C'", &record));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -245,6 +254,7 @@ int main(void)
         cmocka_unit_test(test_selector_json_with_huge_integer_keeps_other_fields),
         cmocka_unit_test(test_selector_like_agrees_with_its_definition),
         cmocka_unit_test(test_selector_cost_grows_with_the_parts_that_it_reads),
+        cmocka_unit_test(test_selector_like_takes_a_latin_1_byte_as_a_character),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
