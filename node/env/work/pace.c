@@ -53,7 +53,8 @@ static void await_turn(struct env *env, struct pace *pace, uint64_t cost)
     bool continues = p->current == pace;
     /* Activities that did not use their turns have left the virtual time behind, so the lead is limited. */
     uint64_t start = MAX(p->virtual_time, MIN(pace->slot.deadline_ns, p->virtual_time + pace->quantum));
-    pace->quantum = MAX(cost, continues ? MIN(2 * pace->quantum, QUANTUM_MAX) : QUANTUM_MIN);
+    /* An activity may repeat cheap steps before the one that was denied, so its next turn covers both. */
+    pace->quantum = continues ? cost + MIN(2 * pace->quantum, QUANTUM_MAX) : MAX(cost, QUANTUM_MIN);
     pace->credit = 0;
     timer_heap_start(&p->waiting, &pace->slot, start + pace->quantum);
     p->env = env;

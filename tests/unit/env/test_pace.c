@@ -77,12 +77,43 @@ static void test_costly_jobs_that_take_long_leave_a_place_for_a_short_one(void *
     RUN_UNTIL(env, finished == 7);
 }
 
+/* Repeats a cheap step before its costly one in every turn, as the pass of a queue can. */
+static void repeat_work(struct pace *pace)
+{
+    struct worker *w = container_of(pace, struct worker, pace);
+    if (pace_spend(w->env, pace, ITEM_COST, repeat_work) &&
+        pace_spend(w->env, pace, PACE_ITERATION_COST / 2, repeat_work))
+        w->items = 0;
+}
+
+static void start_repeating(struct env_timer *timer)
+{
+    (void)timer;
+    for (unsigned i = 1; i < 3; i++)
+        start(&greedy[i], greedy[0].env, 10000);
+    repeat_work(&greedy[0].pace);
+}
+
+static void test_pace_completes_a_costly_step_that_follows_a_repeated_one(void **state)
+{
+    struct env *env = *state;
+    struct env_timer timer = {0};
+    greedy[0] = (struct worker){.env = env, .items = 1};
+    env_timer_start(env, &timer, 0, start_repeating);
+    RUN_UNTIL(env, greedy[0].items == 0);
+    assert_in_range(greedy[1].items, 5000, 10000);
+    for (unsigned i = 1; i < 3; i++)
+        pace_cancel(env, &greedy[i].pace);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_pace_serves_a_modest_activity_before_many_greedy_ones,
                                         helper_env_create, helper_env_destroy),
         cmocka_unit_test_setup_teardown(test_costly_jobs_that_take_long_leave_a_place_for_a_short_one,
+                                        helper_env_create, helper_env_destroy),
+        cmocka_unit_test_setup_teardown(test_pace_completes_a_costly_step_that_follows_a_repeated_one,
                                         helper_env_create, helper_env_destroy),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
