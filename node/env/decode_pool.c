@@ -109,6 +109,18 @@ void decode_job_start_reading(struct env *env, struct decode_job *job, void (*wo
     env_work(env, &job->base, run, on_run);
 }
 
+void decode_job_continue(struct decode_job *job, void (*work)(struct decode_job *job),
+                         void (*done)(struct decode_job *job))
+{
+    ASSERT(!job->reads_files);
+    job->work = work;
+    job->done = done;
+    if (job->size == DECODE_LARGE) /* on_run gives the place to the first one. */
+        list_push_front(&job->env->decode_pool.waiting[DECODE_LARGE], &job->node);
+    else
+        enqueue(job, DECODE_SMALL);
+}
+
 size_t decode_job_limit(const struct decode_job *job, size_t max_bytes)
 {
     return MIN(job->max_bytes, max_bytes);

@@ -46,6 +46,11 @@ void decode_job_start(struct env *env, struct decode_job *job, void (*work)(stru
 void decode_job_start_reading(struct env *env, struct decode_job *job, void (*work)(struct decode_job *job),
                               void (*done)(struct decode_job *job));
 
+/* Starts further work from the job's `done`. A large job keeps its turn, which thus covers the results that
+ * it still holds. */
+void decode_job_continue(struct decode_job *job, void (*work)(struct decode_job *job),
+                         void (*done)(struct decode_job *job));
+
 /* Returns the lower of the job's limit and `max_bytes`. [worker] */
 size_t decode_job_limit(const struct decode_job *job, size_t max_bytes);
 /* Takes the status of an expansion within decode_job_limit. Sets `needs_more` and returns true if it failed

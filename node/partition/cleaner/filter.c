@@ -17,7 +17,7 @@ struct remaining_transaction {
 void filter_init(struct filter *f, const struct filter_options *options)
 {
     ASSERT(options->horizon_offset <= options->dirty_offset);
-    *f = (struct filter){.options = *options, .end_offset = options->target_offset};
+    *f = (struct filter){.max_bytes = SIZE_MAX, .options = *options, .end_offset = options->target_offset};
     key_map_init(&f->keys, options->map_limit_bytes, options->secret);
 }
 
@@ -82,21 +82,28 @@ static void note_remaining(struct filter *f, int64_t producer_id)
 
 /* ---- learning ---- */
 
-void filter_learn(struct filter *f, const struct batch_header *header, const void *batch)
+static void release_large_buffers(struct filter *f)
+{
+    if (f->max_bytes == SIZE_MAX)
+        thinner_close(&f->thinner);
+}
+
+bool filter_learn(struct filter *f, const struct batch_header *header, const void *batch)
 {
     if (f->status != 0 || header->base_offset >= f->end_offset || batch_is_marker(header) ||
         (is_aborted(f, header) && !f->options.aborted_supersede))
-        return;
-    int status = thinner_start(&f->thinner, header, batch);
-    if (status != 0) {
-        f->status = status == ERR_CORRUPT ? 0 : status;
-        return;
-    }
+        return true;
+    int status = thinner_start(&f->thinner, header, batch, f->max_bytes);
+    if (status == ERR_TOO_LARGE)
+        return false;
+    f->status = status == ERR_CORRUPT ? 0 : status;
     struct record r;
-    while (thinner_next(&f->thinner, &r) && r.offset < f->end_offset)
+    while (status == 0 && thinner_next(&f->thinner, &r) && r.offset < f->end_offset)
         if (r.key != NULL && r.offset >= f->options.dirty_offset &&
             !key_map_put(&f->keys, r.key, r.key_size, r.offset))
             f->end_offset = r.offset;
+    release_large_buffers(f);
+    return true;
 }
 
 /* ---- judging ---- */
@@ -147,7 +154,9 @@ static enum log_verdict remove_all_records(const struct filter *f, const struct 
 static enum log_verdict judge_records(struct filter *f, const struct batch_header *header, const void *batch,
                                       struct bytes *replacement)
 {
-    int status = thinner_start(&f->thinner, header, batch);
+    int status = thinner_start(&f->thinner, header, batch, f->max_bytes);
+    if (status == ERR_TOO_LARGE)
+        return LOG_TOO_LARGE;
     if (status != 0) {
         f->undecodable_batches += status == ERR_CORRUPT;
         f->status = status == ERR_CORRUPT ? 0 : status;
@@ -175,7 +184,8 @@ enum log_verdict filter_judge(struct filter *f, const struct batch_header *heade
         return judge_marker(f, header);
     enum log_verdict verdict = is_aborted(f, header) ? remove_all_records(f, header, replacement)
                                                      : judge_records(f, header, batch, replacement);
-    if (verdict != LOG_DROP && batch_is_transactional(header))
+    release_large_buffers(f);
+    if (verdict != LOG_DROP && verdict != LOG_TOO_LARGE && batch_is_transactional(header))
         note_remaining(f, header->producer_id);
     return verdict;
 }

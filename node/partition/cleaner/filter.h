@@ -30,7 +30,10 @@ struct filter_options {
 };
 
 struct filter {
-    /* These fields are read-only. */
+    /* What the next batches may be decompressed to. With SIZE_MAX, the initial value, no buffer is kept. */
+    size_t max_bytes;
+
+    /* The following fields are read-only. */
     struct filter_options options;
     int64_t end_offset; /* The target, or the first record that the map had no space for. */
     int status;         /* The first error. After it, the filter keeps all batches. */
@@ -49,8 +52,9 @@ void filter_init(struct filter *f, const struct filter_options *options);
 void filter_close(struct filter *f);
 /* Adds an aborted transaction. Call it for all that begin below the target, before the first batch. */
 void filter_add_abort(struct filter *f, const struct log_abort *abort);
-/* Learns the keys of a batch. Call it in offset order for the batches from dirty_offset to end_offset. */
-void filter_learn(struct filter *f, const struct batch_header *header, const void *batch);
+/* Learns the keys of a batch. Call it in offset order for the batches from dirty_offset to end_offset.
+ * Returns false, without an effect, if the batch exceeds `max_bytes`. */
+bool filter_learn(struct filter *f, const struct batch_header *header, const void *batch);
 /* Judges a batch, as log_rewrite_req.filter does. Call it in offset order from the start of the log. */
 enum log_verdict filter_judge(struct filter *f, const struct batch_header *header, const void *batch,
                               struct bytes *replacement);

@@ -2,7 +2,6 @@
 #include "node/partition/cleaner/pass.h"
 
 #include "node/base/assert.h"
-#include "node/env/compute.h"
 #include "node/env/limits.h"
 #include "node/env/sabotage.h"
 #include "node/partition/internal.h"
@@ -85,10 +84,12 @@ static void on_rewritten(struct log_rewrite_req *req, int status)
     pass->cb(pass, 0);
 }
 
-static enum log_verdict judge(void *filter, const struct batch_header *header, const void *batch,
+static enum log_verdict judge(void *data, const struct batch_header *header, const void *batch,
                               struct bytes *replacement)
 {
-    return filter_judge(filter, header, batch, replacement);
+    struct pass *pass = data;
+    pass->filter.max_bytes = pass->rewrite.max_bytes;
+    return filter_judge(&pass->filter, header, batch, replacement);
 }
 
 /* Retention by time deletes entire segments, so merging must not keep renewing the oldest one. */
@@ -101,7 +102,7 @@ static void rewrite(struct pass *pass)
 {
     struct partition *p = pass->partition;
     pass->phase = PASS_REWRITING;
-    pass->rewrite = (struct log_rewrite_req){.data = &pass->filter,
+    pass->rewrite = (struct log_rewrite_req){.data = pass,
                                              .below_offset = pass->filter.end_offset,
                                              .limit_index = raft_group_durable_snapshot_index(p->group),
                                              .throttle = partition_throttle(p),
@@ -136,26 +137,36 @@ static void record_horizon(struct pass *pass)
 
 static void scan_next(struct pass *pass);
 
-static void learn_slice(struct filter *filter, const struct slice *batches)
+/* A large job ends after one batch, so that it does not keep the others from their turns. */
+static void learn(struct decode_job *job)
 {
-    struct batch_header header;
-    for (size_t at = 0; at < batches->size; at += header.size) {
-        int status = batch_header_decode(batches->data + at, batches->size - at, batches->size - at, &header);
-        ASSERT(status == 0); /* The log has validated the batches. */
-        filter_learn(filter, &header, batches->data + at);
+    struct pass *pass = container_of(job, struct pass, job);
+    pass->filter.max_bytes = job->max_bytes;
+    for (; pass->learned_slices < pass->read.n; pass->learned_slices++, pass->learned_bytes = 0) {
+        const struct slice *batches = &pass->read.slices[pass->learned_slices];
+        while (pass->learned_bytes < batches->size) {
+            const unsigned char *batch = batches->data + pass->learned_bytes;
+            const size_t left = batches->size - pass->learned_bytes;
+            struct batch_header header;
+            int status = batch_header_decode(batch, left, left, &header);
+            ASSERT(status == 0); /* The log has validated the batches. */
+            job->needs_more = !filter_learn(&pass->filter, &header, batch);
+            if (job->needs_more)
+                return;
+            pass->learned_bytes += header.size;
+            if (job->max_bytes == SIZE_MAX)
+                return;
+        }
     }
 }
 
-static void learn(struct env_work *job)
+static void on_learned(struct decode_job *job)
 {
     struct pass *pass = container_of(job, struct pass, job);
-    for (unsigned i = 0; i < pass->read.n; i++)
-        learn_slice(&pass->filter, &pass->read.slices[i]);
-}
-
-static void on_learned(struct env_work *job)
-{
-    struct pass *pass = container_of(job, struct pass, job);
+    if (pass->learned_slices < pass->read.n && !pass->is_canceled) {
+        decode_job_start(env_of(pass), job, learn, on_learned);
+        return;
+    }
     for (unsigned i = 0; i < pass->read.n; i++)
         slice_unref(&pass->read.slices[i]);
     pass->map_bytes = key_map_bytes(&pass->filter.keys);
@@ -174,7 +185,8 @@ static void on_read(struct log_read_req *read, int status)
     pass->scanned_bytes += read->size;
     /* A read makes no progress if only gaps remain. */
     pass->next_offset = read->next_offset > pass->next_offset ? read->next_offset : INT64_MAX;
-    env_compute(env_of(pass), &pass->job, learn, on_learned);
+    pass->learned_slices = 0;
+    decode_job_start(env_of(pass), &pass->job, learn, on_learned);
 }
 
 static size_t scan_bytes(const struct pass *pass)

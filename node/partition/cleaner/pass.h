@@ -7,6 +7,7 @@
 #ifndef PARTITION_CLEANER_PASS_H
 #define PARTITION_CLEANER_PASS_H
 
+#include "node/env/decode_pool.h"
 #include "node/partition/cleaner/filter.h"
 #include "node/partition/partition.h"
 #include "node/storage/log/log_cleaning.h"
@@ -27,7 +28,9 @@ struct pass {
     int64_t next_offset; /* The next offset to scan. */
     struct throttle_req permit;
     struct log_read_req read;
-    struct env_work job;
+    unsigned learned_slices; /* The position in `read` of the next batch to learn from. */
+    size_t learned_bytes;
+    struct decode_job job;
     struct journal_wait journal_wait;
     struct env_task task;
 };

@@ -22,14 +22,17 @@ static bool records_are_valid(const struct batch_header *header, struct reader r
     return reader_left(&records) == 0;
 }
 
-int thinner_start(struct thinner *t, const struct batch_header *header, const void *batch)
+int thinner_start(struct thinner *t, const struct batch_header *header, const void *batch, size_t max_bytes)
 {
     const unsigned char *records = (const unsigned char *)batch + BATCH_HEADER_SIZE;
     size_t size = header->size - BATCH_HEADER_SIZE;
     if (batch_codec_of(header) != BATCH_NONE) {
         bytes_clear(&t->uncompressed);
-        int status = codec_decompress(batch_codec_of(header), records, size, RECORDS_BYTES_MAX,
-                                      &t->uncompressed, NULL);
+        const bool is_limited = max_bytes < RECORDS_BYTES_MAX;
+        int status = codec_decompress(batch_codec_of(header), records, size,
+                                      is_limited ? max_bytes : RECORDS_BYTES_MAX, &t->uncompressed, NULL);
+        if (status == ERR_TOO_LARGE && is_limited)
+            return status;
         if (status != 0)
             return status == ERR_OUT_OF_MEMORY ? status : ERR_CORRUPT;
         records = t->uncompressed.data;

@@ -22,8 +22,9 @@ struct thinner {
 };
 
 /* Starts on a complete batch, which must stay valid until thinner_finish. Returns 0, ERR_OUT_OF_MEMORY, or
- * ERR_CORRUPT if any of its records cannot be decoded or they would not fit into an uncompressed batch. */
-int thinner_start(struct thinner *t, const struct batch_header *header, const void *batch);
+ * ERR_CORRUPT if any of its records cannot be decoded or they would not fit into an uncompressed batch. It
+ * returns ERR_TOO_LARGE if it cannot tell without decompressing more than `max_bytes`. */
+int thinner_start(struct thinner *t, const struct batch_header *header, const void *batch, size_t max_bytes);
 /* Reads the next record, without its timestamp and headers. Returns false at the end of the batch. */
 bool thinner_next(struct thinner *t, struct record *record);
 /* Adds the record that was read last to the copy. */

@@ -7,6 +7,7 @@
 #define SERVICE_SCHEMAS_OPERATION_H
 
 #include "node/cluster/schema_changes.h"
+#include "node/env/decode_pool.h"
 #include "node/service/admin/admin.h"
 #include "node/service/pools.h"
 #include "node/service/schemas/compiler.h"
@@ -34,6 +35,7 @@ struct schema_attempt {
     size_t unvisited; /* The subject's versions below this index remain to be compared. */
     int32_t compared_version;
     struct schema_work work;
+    bool has_worked;
 };
 
 struct schema_op {
@@ -53,7 +55,7 @@ struct schema_op {
     int job_status;
     struct list node;
     struct env_task task;
-    struct env_work job;
+    struct decode_job job;
     struct admin_req catch_up;
     struct cluster_op proposal;
 };
@@ -63,7 +65,8 @@ struct schema_op {
 /* Runs `next` when it is the operation's turn to use a worker thread. The turn lasts until the operation
  * proposes a change or its attempt ends. It may return ERR_OVERLOADED instead. */
 int schema_op_await_turn(struct schema_op *op, schema_step *next);
-/* Runs `job` on a worker thread, and then `next` unless the job has failed or `next` is NULL. */
+/* Runs `job` on a worker thread, and then `next` unless the job has failed or `next` is NULL. Only `next` may
+ * start a further job of the attempt. */
 int schema_op_work(struct schema_op *op, schema_step *job, schema_step *next);
 /* Proposes `attempt.change`, and completes the operation with the outcome. */
 int schema_op_propose(struct schema_op *op);

@@ -3,7 +3,6 @@
  * One operation at a time uses a worker thread, so schemas cannot occupy the threads that storage needs, and
  * only one submitted schema is in memory in compiled form. */
 #include "node/base/assert.h"
-#include "node/env/compute.h"
 #include "node/service/access/access.h"
 #include "node/service/metadata_view.h"
 #include "node/service/schemas/operation.h"
@@ -124,13 +123,21 @@ int schema_op_await_turn(struct schema_op *op, schema_step *next)
     return SCHEMA_OP_PENDING;
 }
 
-static void run_job(struct env_work *job)
+static size_t compile_memory(const struct schema_unit *unit)
 {
-    struct schema_op *op = container_of(job, struct schema_op, job);
-    op->job_status = op->job_step(op);
+    return unit != NULL ? schema_unit_compile_memory(unit) : 0;
 }
 
-static void on_job_done(struct env_work *job)
+static void run_job(struct decode_job *job)
+{
+    struct schema_op *op = container_of(job, struct schema_op, job);
+    job->needs_more =
+        compile_memory(op->attempt.candidate) + compile_memory(op->attempt.stored) > job->max_bytes;
+    if (!job->needs_more)
+        op->job_status = op->job_step(op);
+}
+
+static void on_job_done(struct decode_job *job)
 {
     struct schema_op *op = container_of(job, struct schema_op, job);
     if (op->job_status == 0 && op->next != NULL)
@@ -144,7 +151,12 @@ int schema_op_work(struct schema_op *op, schema_step *job, schema_step *next)
     ASSERT(list_first(&op->registry->turns) == &op->node);
     op->job_step = job;
     op->next = next;
-    env_compute(op->session.service->env, &op->job, run_job, on_job_done);
+    if (op->attempt.has_worked) {
+        decode_job_continue(&op->job, run_job, on_job_done); /* The candidate is still in memory. */
+    } else {
+        op->attempt.has_worked = true;
+        decode_job_start(op->session.service->env, &op->job, run_job, on_job_done);
+    }
     return SCHEMA_OP_PENDING;
 }
 

@@ -119,6 +119,15 @@ static void filter_control(struct copier *c, const struct log_position *before, 
         keep(c, batch, size);
 }
 
+static void unread_batch(struct copier *c, const struct log_position *before,
+                         const struct batch_header *header)
+{
+    c->needs_memory = true;
+    c->read_bytes -= header->size;
+    walker_close(&c->walker);
+    walker_init(&c->walker, c->source_file, before, c->source_end, c->max_batch_bytes, true);
+}
+
 static int filter_batch(struct copier *c, const struct log_position *before,
                         const struct batch_header *header, const unsigned char *batch)
 {
@@ -130,7 +139,9 @@ static int filter_batch(struct copier *c, const struct log_position *before,
     enum log_verdict verdict = c->req->filter(c->req->data, header, batch, &c->scratch);
     if (verdict == LOG_REPLACE)
         return replace(c, header);
-    if (verdict == LOG_DROP)
+    if (verdict == LOG_TOO_LARGE)
+        unread_batch(c, before, header);
+    else if (verdict == LOG_DROP)
         drop(c, before);
     else
         keep(c, batch, header->size);
@@ -206,6 +217,9 @@ static int copy_chunk(struct copier *c)
             status = filter_batch(c, &before, &header, batch);
         else
             bytes_append(&c->buffer, batch, header.size);
+        /* A large job ends after one batch, so that it does not keep the others from their turns. */
+        if (c->needs_memory || c->req->max_bytes == SIZE_MAX)
+            break;
     }
     return status != 0 ? status : write_buffer(c);
 }
@@ -244,7 +258,9 @@ static int step_finish(struct copier *c)
 void copier_step(struct copier *c)
 {
     ASSERT(c->state == COPIER_FILTERING || c->state == COPIER_FINISHING);
-    c->read_bytes = c->written_bytes = 0;
+    if (!c->needs_memory)
+        c->read_bytes = c->written_bytes = 0;
+    c->needs_memory = false;
     c->status = c->state == COPIER_FILTERING ? step_filter(c) : step_finish(c);
 }
 

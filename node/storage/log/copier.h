@@ -27,7 +27,8 @@ struct copier {
     struct walker walker;
     /* Results of the last step. */
     int status;
-    bool read_failed; /* True if the status comes from the source, at walker.at. */
+    bool read_failed;  /* True if the status comes from the source, at walker.at. */
+    bool needs_memory; /* The filter returned LOG_TOO_LARGE. The next step adds to these results. */
     uint64_t read_bytes;
     uint64_t written_bytes;
 

@@ -3,6 +3,7 @@
  * swap is therefore ordered with all truncations and removals. */
 #include "node/storage/log/log_rewrite.h"
 #include "node/base/assert.h"
+#include "node/env/decode_pool.h"
 #include "node/storage/disk_reserve.h"
 #include "node/storage/log/copier.h"
 #include "node/storage/log/log_internal.h"
@@ -29,7 +30,7 @@ struct rewrite {
     uint64_t end_index;
     int status; /* The reason to stop, or 0. */
 
-    struct copier copier; /* Belongs to the worker while `job` runs. */
+    struct copier copier; /* Belongs to the worker while `job` or `step` runs. */
     unsigned run_segments;
     uint64_t run_written_bytes;
     int64_t run_timestamp_ms; /* Greatest timestamp of the run's first segment that kept a record, or -1. */
@@ -37,6 +38,7 @@ struct rewrite {
     struct env_task start_task;
     struct throttle_req permit;
     struct env_work job;
+    struct decode_job step;
     struct log_append_req swap_req;
 };
 
@@ -213,9 +215,13 @@ static int check_step(struct rewrite *r)
     return c->status;
 }
 
-static void step_work(struct env_work *job)
+static void step_work(struct decode_job *job)
 {
-    copier_step(&container_of(job, struct rewrite, job)->copier);
+    struct rewrite *r = container_of(job, struct rewrite, step);
+
+    r->req->max_bytes = job->max_bytes;
+    copier_step(&r->copier);
+    job->needs_more = r->copier.needs_memory && r->copier.status == 0;
 }
 
 static void account_step(struct rewrite *r)
@@ -232,9 +238,9 @@ static void account_step(struct rewrite *r)
     r->run_written_bytes += c->written_bytes;
 }
 
-static void step_done(struct env_work *job)
+static void step_done(struct decode_job *job)
 {
-    struct rewrite *r = container_of(job, struct rewrite, job);
+    struct rewrite *r = container_of(job, struct rewrite, step);
     int status = stop_reason(r) != 0 ? stop_reason(r) : check_step(r);
 
     account_step(r);
@@ -252,7 +258,7 @@ static void on_admitted(struct throttle_req *permit)
 {
     struct rewrite *r = container_of(permit, struct rewrite, permit);
 
-    env_work(r->log->options.env, &r->job, step_work, step_done);
+    decode_job_start_reading(r->log->options.env, &r->step, step_work, step_done);
 }
 
 static bool has_space(const struct rewrite *r)

@@ -12,7 +12,7 @@
 #include "node/storage/throttle.h"
 #include "proto/batch.h"
 
-enum log_verdict { LOG_KEEP, LOG_DROP, LOG_REPLACE };
+enum log_verdict { LOG_KEEP, LOG_DROP, LOG_REPLACE, LOG_TOO_LARGE };
 
 struct log_rewrite_req {
     /* Set by the caller. */
@@ -30,9 +30,12 @@ struct log_rewrite_req {
      * all batches of the covered segments, even those above below_offset. For LOG_REPLACE it appends a
      * sealed batch with the same base offset, last offset delta and leader epoch to the empty `replacement`;
      * that batch must be thinned (batch_is_thinned), and its maximum timestamp must be that of the remaining
-     * records, if any. Runs on a worker thread, never concurrently with itself. */
+     * records, if any. It returns LOG_TOO_LARGE, and later gets the batch again, if that expands to more
+     * than `max_bytes`. Runs on a worker thread, never concurrently with itself. */
     enum log_verdict (*filter)(void *data, const struct batch_header *header, const void *batch,
                                struct bytes *replacement);
+
+    size_t max_bytes; /* Only for `filter` to read: the limit of its job (decode_pool.h). */
 
     /* Progress. Updated on the event loop while the rewrite runs. */
     uint64_t read_bytes;

@@ -76,11 +76,37 @@ static void test_reading_job_takes_a_place_only_when_its_data_expands(void **sta
     fake_env_close(&env);
 }
 
+static void continue_once(struct decode_job *job)
+{
+    struct expansion *e = container_of(job, struct expansion, job);
+    decode_job_continue(job, expand, on_expanded);
+    assert_int_equal(*e->finished, 0);
+}
+
+static void test_continued_large_job_keeps_its_turn(void **state)
+{
+    (void)state;
+    struct fake_env env;
+    struct expansion jobs[3];
+    unsigned finished = 0;
+    fake_env_init(&env);
+    for (unsigned i = 0; i < 3; i++) {
+        jobs[i] = (struct expansion){.env = &env, .bytes = 60 * MIB, .finished = &finished};
+        decode_job_start(&env.env, &jobs[i].job, expand, i == 0 ? continue_once : on_expanded);
+    }
+    fake_env_run(&env);
+    assert_int_equal(finished, 3);
+    assert_int_equal(jobs[0].position, 1);
+    assert_int_equal(jobs[0].runs, 3);
+    fake_env_close(&env);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_large_jobs_take_turns_without_delaying_small_ones),
         cmocka_unit_test(test_reading_job_takes_a_place_only_when_its_data_expands),
+        cmocka_unit_test(test_continued_large_job_keeps_its_turn),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
