@@ -54,3 +54,8 @@ void memory_budget_divide(struct node_config *c, uint64_t host_bytes)
     derive(&c->cache_bytes, at_most(total / 256, 2 * MIB));
     derive(&c->entry_memory_bytes, at_most(total / 256, 2 * MIB));
 }
+
+uint64_t memory_budget_table_bytes(const struct node_config *c)
+{
+    return c->memory_bytes / 16 > 16 * MIB ? at_most(c->memory_bytes / 16, 64 * MIB) : 16 * MIB;
+}

@@ -16,5 +16,8 @@ uint64_t memory_budget_default(uint64_t host_bytes);
 /* Fills `memory_bytes` and the limits that follow from it. A field that is not 0 keeps its value, so a test
  * can make one limit small. `host_bytes` is the memory of the machine or container. */
 void memory_budget_divide(struct node_config *config, uint64_t host_bytes);
+/* Returns the limit on each table that rejects clients when it is full: the NATS interests of this node, and
+ * the members of its classic groups and of its share groups. It is 16 to 64 MiB. */
+uint64_t memory_budget_table_bytes(const struct node_config *config);
 
 #endif

@@ -1,17 +1,19 @@
 /* The table of a node's shared pools; see pools.h. */
 #include "node/service/pools.h"
-#include "node/config/config.h"
+#include "node/config/memory_budget.h"
 #include "node/service/access/authorize.h"
 #include "node/service/service.h"
 #include "proto/batch.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
+#include "schema/json_text.h"
 #include <inttypes.h>
 #include <stdlib.h>
 
 enum {
     MIB = 1024 * 1024,
     LARGE_OUTPUT_BYTES = 128 * 1024,
+    SMALL_PARSED_BYTES = 16 * 1024,
     OUTPUT_AWAITED_MS = 1000,
     /* The capacity of a pool of HTTP or SQS requests, until a listener derives it from its connections. */
     UNLISTED_REQUESTS = 4096,
@@ -44,7 +46,7 @@ void pools_open(struct service *s)
         [POOL_CONSUMERS] = {"consumers", 65536},
         [POOL_CLIENT_STATE_BYTES] = {"client_state_bytes", c->subscriptions_bytes},
         [POOL_RECEIVES] = {"receives", 16384},
-        [POOL_SUBSCRIPTION_BYTES] = {"subscription_bytes", 64 * MIB},
+        [POOL_SUBSCRIPTION_BYTES] = {"subscription_bytes", memory_budget_table_bytes(c)},
         [POOL_JETSTREAM_REQUESTS] = {"jetstream_requests", 1024},
         [POOL_JETSTREAM_PULLS] = {"jetstream_pulls", 16384},
         [POOL_SHARE_SESSIONS] = {"share_sessions", 16384},
@@ -65,6 +67,7 @@ void pools_close(struct service *s)
     /* A listener waits for its requests, but the simulator calls the handlers itself and abandons them. */
     for (unsigned kind = POOL_HTTP_REQUESTS; kind <= POOL_SQS_RECEIVES; kind++)
         fair_pool_abandon_holds(&s->pools->items[kind]);
+    fair_pool_abandon_holds(&s->pools->items[POOL_HTTP_BODY_BYTES]);
     for (unsigned kind = 0; kind < POOL_KINDS; kind++)
         fair_pool_close(&s->pools->items[kind]);
     free(s->pools);
@@ -108,6 +111,12 @@ bool session_take(const struct session *session, enum pool_kind kind, uint64_t a
     /* The ACLs are consulted only if they make a difference. */
     bool needs_reserve = amount > fair_pool_room(service_pool(session->service, kind), user, false);
     return session_take_as(session, user, needs_reserve && session_is_admin(session), kind, amount, hold);
+}
+
+bool session_take_parsed(const struct session *session, const void *text, size_t size, struct fair_hold *hold)
+{
+    size_t bytes = json_text_memory(text, size) - size;
+    return bytes <= SMALL_PARSED_BYTES || session_take(session, POOL_HTTP_BODY_BYTES, bytes, hold);
 }
 
 /* ---- large output ---- */

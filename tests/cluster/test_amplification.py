@@ -61,9 +61,17 @@ def concurrently(count, action):
         return list(pool.map(action, range(count)))
 
 
+def wait_until(condition):
+    deadline = time.monotonic() + 15
+    while not condition():
+        assert time.monotonic() < deadline
+        time.sleep(0.05)
+
+
 class Node:
     def __init__(self, directory, cleanup):
         self.ports = json.loads((directory / "cluster.json").read_text())["nodes"][0]
+        self.ports.update(sqs_port=self.ports["client_port"] + 5, nats_port=self.ports["client_port"] + 6)
         self.process = pathlib.Path("/proc", (directory / "node-1/pid").read_text().split()[0])
         self.cleanup = cleanup
 
@@ -100,6 +108,11 @@ class Node:
         status, result = self.http(method, path, body)
         assert status < 300, f"{method} {path}: {result}"
         return result
+
+    def metric(self, series):
+        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.ports["http_port"])) as connection:
+            connection.request("GET", "/metrics")
+            return float(re.search(f"\n{re.escape(series)} (.*)", connection.getresponse().read().decode())[1])
 
     def create_topic(self, partitions=1, settings={}):
         self.call("POST", "/v1/topics", {"name": "t", "partitions": partitions, "settings": settings})
@@ -157,6 +170,56 @@ def test_contracts_with_large_schemas(node):
         node.call("POST", "/v1/topics", {"name": topic, "partitions": 1, "settings": {"value.schema.validation": "payload"}})
     assert set(concurrently(len(topics), lambda i: node.produce(topics[i], 0, batch([b"1"])))) == {0}
     node.check_peak(BUDGET)
+
+
+def test_compaction_and_registry_share_the_turn_of_large_jobs(node):
+    def large_jobs():
+        return node.metric("flotilla_decode_large_jobs_total")
+    for title in "ab":
+        before = large_jobs()
+        schema = '{"title": "' + title + '", "examples": [' + "{}," * 100000 + "{}]}"
+        node.call("POST", "/subjects/s/versions", {"schemaType": "JSON", "schema": schema})
+        assert large_jobs() == before + 1
+    node.create_topic(1, {"cleanup.policy": "compact", "segment.ms": "100", "min.cleanable.dirty.ratio": "0"})
+    for count in 9, 8:
+        assert node.produce("t", 0, batch([bytes(MIB // 2)] * count)) == 0
+    before, deadline = large_jobs(), time.monotonic() + 120
+    while node.call("GET", "/v1/topics/t/partitions/0/records?limit=1&offset=1")["records"][0]["offset"] != 8:
+        assert time.monotonic() < deadline and node.produce("t", 0, batch([b""])) == 0
+        time.sleep(0.2)
+    assert large_jobs() >= before + 2
+
+
+def test_pending_requests_count_as_their_parsed_arguments(node):
+    def used_bytes():
+        return node.metric('flotilla_pool_used{pool="http_body_bytes"}')
+    node.call("PUT", "/v1/queues/q", {})
+    names = dict.fromkeys(["AttributeNames", "MessageSystemAttributeNames", "MessageAttributeNames"], ["All"] * 128)
+    body = json.dumps({"QueueUrl": "q", "WaitTimeSeconds": 20, **names})
+    poll = node.send("sqs", ("POST / HTTP/1.1\r\nHost: localhost\r\nX-Amz-Target: AmazonSQS.ReceiveMessage\r\n"
+                             f"Content-Type: application/x-amz-json-1.0\r\nContent-Length: {len(body)}\r\n\r\n{body}").encode())
+    wait_until(lambda: used_bytes() > 10 * len(body))
+    node.call("POST", "/v1/queues/q/messages", {"value": "x"})
+    assert poll.recv(12).endswith(b"200")
+    wait_until(lambda: used_bytes() == 0)
+
+    node.create_topic()
+    body = json.dumps({"value": "", "headers": {str(i): "" for i in range(1000)}})
+    request = f"POST /v1/topics/t/records HTTP/1.1\r\nHost: localhost\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode()
+    connections = [node.send("http", request[:-1]) for _ in range(400)]
+    for connection in connections:
+        connection.sendall(request[-1:])
+    statuses = {int(connection.recv(12)[9:]) for connection in connections}
+    assert 201 in statuses and statuses <= {201, 429, 503}, statuses
+    wait_until(lambda: used_bytes() == 0)
+
+
+def test_subscriptions_follow_the_budget(node):
+    connection = node.send("nats", b'CONNECT {"verbose":false}\r\n')
+    with contextlib.suppress(ConnectionError):
+        connection.sendall(b"".join(b"SUB %d.%s %d\r\n" % (i, b"a." * 14 + b"a", i) for i in range(10000)) + b"PING\r\n")
+    lines = connection.makefile("rb")
+    assert lines.readline().startswith(b"INFO") and b"maximum subscriptions" in lines.readline()
 
 
 def test_http_body_with_many_values(node):

@@ -29,7 +29,7 @@ struct sqs_request {
     struct sqs_error error; /* Its type is NULL unless the request has failed. */
     json_t *output;
     bool awaits_login, is_canceled, is_done;
-    struct fair_hold slot, receive;
+    struct fair_hold slot, receive, input;
 };
 
 /* ---- metrics ---- */
@@ -220,6 +220,8 @@ static void on_parsed(struct env_work *work)
     sqs_connection_record_request(call->request, call->session);
     if (call->input == NULL)
         sqs_fail(call, &r->error);
+    else if (!session_take_parsed(&r->session, call->request->body.data, call->request->body.size, &r->input))
+        fail_with_status(r, ERR_OVERLOADED, "The user's requests in progress have too many JSON values.");
     else if (r->action->right == 0)
         run_action(r);
     else if (url == NULL || !sqs_url_queue_name(url, call->queue_name))
@@ -400,6 +402,7 @@ static void request_finish(struct sqs_request *r)
     sqs_connection_record_response(r->call.request, r->response->body.size);
     fair_hold_close(&r->slot);
     fair_hold_close(&r->receive);
+    fair_hold_close(&r->input);
     r->response->state = NULL;
     r->response->cancel = NULL;
     login_close(&r->login);

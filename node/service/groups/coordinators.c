@@ -1,6 +1,6 @@
 /* Configures the group coordinators and provides them with the list of topics. */
 #include "node/service/groups/coordinators.h"
-#include "node/config/config.h"
+#include "node/config/memory_budget.h"
 #include "node/service/access/authorize.h"
 #include "node/service/groups/group_op.h"
 #include "node/service/share/share_members.h"
@@ -20,7 +20,6 @@ enum {
     /* Higher than Kafka's limit of 1 MiB per group, because Kafka does not count the metadata of protocols
      * that were not chosen. */
     CLASSIC_BYTES_MAX = 4 * 1024 * 1024,
-    CLASSIC_NODE_BYTES_MAX = 64 * 1024 * 1024,
 };
 
 /* A copy of a topic's name and id. The metadata cannot be referenced, because it is freed and rebuilt when
@@ -178,7 +177,7 @@ struct coordinators *coordinators_create(struct service *s)
                                  .groups_max = config->max_groups,
                                  .bytes_max = CLASSIC_BYTES_MAX,
                                  .table_bytes_max = CLASSIC_TABLE_BYTES_MAX,
-                                 .node_bytes_max = CLASSIC_NODE_BYTES_MAX},
+                                 .node_bytes_max = memory_budget_table_bytes(config)},
                     .joined = classic_members_joined,
                     .synced = classic_members_synced},
         .data = c,

@@ -1,6 +1,6 @@
 /* Keeps the members of share groups, assigns partitions to them, and ends their sessions. */
 #include "node/service/share/share_members.h"
-#include "node/config/config.h"
+#include "node/config/memory_budget.h"
 #include "node/env/sabotage.h"
 #include "node/service/groups/group_op.h"
 #include "node/service/metadata_view.h"
@@ -13,7 +13,6 @@
 #include <string.h>
 
 enum {
-    TABLE_BYTES_MAX = 64 << 20,
     ALLOCATION_OVERHEAD = 32,
     SWEEP_MS = 1000,
     /* A member gets more partitions of a topic only if the topic has too few subscribers. */
@@ -28,6 +27,11 @@ struct share_members {
     struct env_timer sweep; /* Runs while there is a group. */
     struct metric count_metric, timeouts_metric;
 };
+
+static bool is_full(const struct share_members *t)
+{
+    return t->bytes >= memory_budget_table_bytes(t->service->config);
+}
 
 static int compare_group(const void *name, const void *group)
 {
@@ -221,7 +225,7 @@ int share_members_renew(struct share_members *t, const struct share_heartbeat_re
     /* A member with a higher epoch may have changed its subscription at another coordinator. */
     if (!req->has_topics && (is_new || req->epoch > m->epoch))
         return ERR_UNKNOWN_MEMBER;
-    if (t->bytes >= TABLE_BYTES_MAX && (is_new || adds_topic(m, req)))
+    if (is_full(t) && (is_new || adds_topic(m, req)))
         return ERR_GROUP_FULL;
     if (is_new && (g != NULL ? g->members.count >= s->config->group_max_members
                              : t->groups.count >= s->config->max_groups))
@@ -267,7 +271,7 @@ int share_members_assign(struct share_members *t, const char *group, struct shar
     for (size_t i = 0; i < m->topics.count; i++)
         if (share_queue(t->service, group, m->topics.items[i]) != NULL)
             assign_topic(g, m, metadata_topic(view_metadata(t->service), m->topics.items[i]), &assigned);
-    if (t->bytes >= TABLE_BYTES_MAX && assigned.count > m->assigned.count) {
+    if (is_full(t) && assigned.count > m->assigned.count) {
         partition_set_close(&assigned);
         return ERR_GROUP_FULL;
     }

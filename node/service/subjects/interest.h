@@ -7,7 +7,8 @@
 #include "node/service/subjects/subject_trie.h"
 #include "node/service/subjects/subjects.h"
 
-/* Limit on the memory of one node's interests, which every node holds. */
+/* Limit on the memory of one node's interests, which every node holds. A node with little memory keeps its
+ * own below that (memory_budget_table_bytes). */
 enum { INTEREST_BYTES_MAX = 64 << 20 };
 
 struct interest_key {

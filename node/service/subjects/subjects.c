@@ -82,7 +82,9 @@ int subject_subscribe(const struct session *session, const struct subject_subscr
                                            .deliver = options->deliver};
     /* With users, each subscription pays for its whole interest, which any one of them keeps alive. */
     size_t cost = key.user[0] != '\0' ? interest_cost(interest) : 0;
-    if (!session_take(session, POOL_SUBSCRIPTION_BYTES, cost, &added->hold)) {
+    bool is_full = interest->count == 0 &&
+                   subjects->local.bytes > service_pool(session->service, POOL_SUBSCRIPTION_BYTES)->capacity;
+    if (is_full || !session_take(session, POOL_SUBSCRIPTION_BYTES, cost, &added->hold)) {
         if (interest->count == 0)
             interest_remove(interest);
         overlaps_remove(&subjects->overlaps, &added->claim);

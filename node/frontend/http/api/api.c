@@ -23,6 +23,7 @@ struct api_request {
     struct http_login *login;
     struct api_call *call;       /* NULL unless the operation is running. */
     struct fair_hold slot, wait; /* The connection takes them over from the first part of a stream. */
+    struct fair_hold arguments;
     bool continues_stream;
     bool has_started, is_done;
     unsigned status; /* The operation's result, while it is converted to `text`. */
@@ -318,6 +319,8 @@ static const char *take_shares(struct api_request *r, const struct http_request 
         return "the user has its share of this node's long polls and streams" POOL_ADVICE;
     if (!session_take_as(session, user, is_admin, POOL_HTTP_REQUESTS, 1, &r->slot))
         return "the user has its share of this node's requests in progress" POOL_ADVICE;
+    if (!session_take_parsed(session, request->body.data, request->body.size, &r->arguments))
+        return "the user's requests in progress have too many JSON values" POOL_ADVICE;
     /* A response with leased messages cannot be dropped later. */
     return r->operation->messages != NULL && r->response->max_body_bytes == 0 ? UNREAD_RESPONSES : NULL;
 }
@@ -387,6 +390,7 @@ static void request_destroy(struct api_request *r, const struct http_request *re
         fair_hold_close(&r->slot);
         fair_hold_close(&r->wait);
     }
+    fair_hold_close(&r->arguments);
     http_login_destroy(r->login);
     free(r);
 }
