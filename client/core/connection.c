@@ -270,6 +270,25 @@ void core_endpoint_watch_liveness(struct core_endpoint *e)
     core_timer_set(&core->timers, &e->timer, core->now + liveness_timeout_ns(core) / 2);
 }
 
+/* Only another node can report that this one is frozen, so a second connection is kept open. */
+static void connect_to_witness(const struct core_endpoint *watched)
+{
+    struct core *core = watched->core;
+    struct core_endpoint *idle = NULL;
+
+    for (uint32_t i = 0; i < core->endpoint_count; i++) {
+        struct core_endpoint *e = core->endpoints[i];
+        if (e->node_id == 0 || e->node_id == watched->node_id)
+            continue;
+        if (e->state == ENDPOINT_READY)
+            return;
+        if (e->state == ENDPOINT_IDLE && e->listed && (idle == NULL || e->retry_ns < idle->retry_ns))
+            idle = e;
+    }
+    if (idle != NULL)
+        core_endpoint_want(idle);
+}
+
 /* Checks the liveness of a node while a response or push is expected from it. The node is pinged after half
  * of request.timeout.ms without data, and the connection is closed after the full timeout. A frozen process
  * keeps its connections open, so only a timeout can detect it. */
@@ -280,6 +299,7 @@ static void endpoint_check_liveness(struct core_endpoint *e, uint64_t due_ns)
 
     if (!endpoint_is_waiting(e))
         return;
+    connect_to_witness(e);
     /* A very late timer means that this process was suspended, so the node gets another half timeout. */
     if (core->now - due_ns > limit / 2)
         e->received_ns = core->now - limit / 2;

@@ -433,10 +433,29 @@ static void test_rapid_seeks_leave_only_one_subscription(void **state)
     consumer_stop(c);
 }
 
+static void test_consumer_with_one_connection_left_opens_another(void **state)
+{
+    static const char *const options[] = {"metadata.refresh.ms", "60000", NULL};
+    struct consumer *c = consumer_start(1, options);
+    unsigned ready = 0;
+
+    (void)state;
+    core_consumer_subscribe(c->n.consumer, "orders", 0, FLOTILLA_START_END, 0);
+    network_run(&c->n, 1000 * MS);
+    network_cut(&c->n, 2);
+    network_cut(&c->n, 3);
+    network_run(&c->n, 1000 * MS);
+    for (uint32_t i = 0; i < c->n.core->endpoint_count; i++)
+        ready += c->n.core->endpoints[i]->state == ENDPOINT_READY && c->n.core->endpoints[i]->node_id > 1;
+    assert_true(ready > 0);
+    consumer_stop(c);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_rapid_seeks_leave_only_one_subscription),
+        cmocka_unit_test(test_consumer_with_one_connection_left_opens_another),
         cmocka_unit_test(test_consumer_reads_every_partition_in_order),
         cmocka_unit_test(test_subscribe_wakes_thread_that_waits_for_offset_below_start_offset),
         cmocka_unit_test(test_consumer_ignores_unknown_fields_from_newer_node),
