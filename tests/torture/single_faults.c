@@ -111,12 +111,12 @@ static void start(void)
                   hosts_create();
     t.scenario = scenario_start_with(&options);
     t.began_ns = cli_now_ns();
-    probes_start(&probes, t.scenario);
     clients_choose_kafka(&t, java_class_path);
     clients_start(&t, &options);
     monitor_expect_outage(&t.monitor); /* The limit here is stricter than the monitor's. */
     queues_start(&queues, t.scenario, MINUTES, NULL);
     bank_start(&bank, t.scenario, MINUTES, false);
+    probes_start(&probes, t.scenario);
     list_kinds();
 }
 
