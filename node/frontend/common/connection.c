@@ -429,20 +429,33 @@ void connection_reject_slow_frame(struct connection *c)
     stop_parsing(c, ERR_OVERLOADED);
 }
 
+static void note_costly(struct connection *c)
+{
+    enum { COSTLY_MS = 5000 };
+    c->costly_until_ms = env_now_ms(c->server->env) + COSTLY_MS;
+}
+
 static void on_turn(struct pace *pace)
 {
     struct connection *c = container_of(pace, struct connection, pace);
+    note_costly(c);
     if (pace_spend(c->server->env, pace, c->unpaid_ns, on_turn))
         connection_resume_later(c);
 }
 
 /* A frame cannot be interrupted. Connections with costly frames therefore take turns, or the costs of many
- * would add up in one loop iteration. */
+ * would add up in one loop iteration. A single overrun may be the kernel's preemption of the process, and
+ * the wait would be that time multiplied by the number of waiting activities. */
 static void pay_for_overrun(struct connection *c, uint64_t overrun_ns)
 {
     c->unpaid_ns = overrun_ns;
-    if (overrun_ns > CONNECTION_TIME_SLICE_MS * NS_PER_MS && connection_is_open(c))
+    if (overrun_ns <= CONNECTION_TIME_SLICE_MS * NS_PER_MS || !connection_is_open(c))
+        return;
+    if (env_now_ms(c->server->env) < c->costly_until_ms)
         (void)pace_spend(c->server->env, &c->pace, overrun_ns, on_turn);
+    else
+        pace_charge(c->server->env, overrun_ns);
+    note_costly(c);
 }
 
 /* Handles the buffered frames. Returns false if the connection's time slice has expired and frames may

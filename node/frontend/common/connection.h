@@ -130,6 +130,7 @@ struct connection {
     struct env_task resume;
     struct pace pace; /* A connection that has exceeded its time slice waits for a turn. */
     uint64_t unpaid_ns;
+    uint64_t costly_until_ms;     /* Until then, a further overrun has to wait for a turn. */
     struct env_timer quota_timer; /* See connection_awaits_quota. */
     /* Link in the server's deferred_input, slow_senders or large_frames queue; otherwise unlinked. */
     struct list input_node;

@@ -373,6 +373,34 @@ static void test_small_frames_and_tcp_segments_are_not_rate_limited(void **state
     assert_int_equal(receive_in_chunks(c, 2, PAYLOAD, 536), 0); /* This is TCP's default segment size. */
 }
 
+static bool has_waited;
+
+static void receive_in_busy_iteration(struct env_task *task)
+{
+    (void)task;
+    size_t size;
+    unsigned char *bytes = frames(1, 0, &size);
+    pace_charge(server.env, PACE_ITERATION_COST);
+    receive(clients[0], bytes, size);
+    has_waited = pace_is_waiting(&clients[0]->base.pace);
+    free(bytes);
+}
+
+static void test_connection_waits_for_a_turn_only_after_repeated_overruns(void **state)
+{
+    (void)state;
+    struct client *c = connect_client();
+    struct env_task task = {0};
+    frame_ms = 5;
+    for (unsigned i = 0; i < 2; i++) {
+        env_run_once(server.env, false);
+        env_defer(server.env, &task, receive_in_busy_iteration);
+        env_run_once(server.env, false);
+        assert_int_equal(c->seen, i + 1);
+        assert_int_equal(has_waited, i == 1);
+    }
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -388,6 +416,7 @@ int main(void)
         TEST(test_slow_sender_is_rate_limited_but_served),
         TEST(test_paused_slow_senders_are_all_resumed),
         TEST(test_small_frames_and_tcp_segments_are_not_rate_limited),
+        TEST(test_connection_waits_for_a_turn_only_after_repeated_overruns),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
