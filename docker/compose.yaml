@@ -18,7 +18,7 @@ x-node: &node
   stop_grace_period: 60s
   depends_on: {init: {condition: service_completed_successfully}}
   # A container does not start if this exceeds the host's hard limit. For production, see docker/README.md.
-  ulimits: {nofile: {soft: 16384, hard: 16384}}
+  ulimits: {nofile: {soft: 20000, hard: 20000}}
 
 services:
   # The volume "operator" keeps the CA's key and the password. The nodes receive only their own files, in "node-keys".

@@ -129,6 +129,8 @@ static int listen_http(struct node *n, const struct listener_config *l, uint16_t
     options.security = l->advertised.security;
     options.keyring = n->keyring;
     options.responses = service_pool(&n->service, POOL_HTTP_RESPONSE_BYTES);
+    if (n->config.security.access_control == ACCESS_OFF) /* Otherwise an upload only uses its user's share. */
+        options.bodies = service_pool(&n->service, POOL_HTTP_BODY_BYTES);
     int rv = http_start(&options, &n->http[n->http_count]);
     if (rv == 0)
         *port = http_port(n->http[n->http_count++]);

@@ -105,7 +105,9 @@ static struct cluster *create(const struct cluster_options *options,
     reconciler_init(&c->reconciler);
     replica_mover_init(&c->mover);
     ids_init(&c->ids);
-    queue_batches_init(&c->queues);
+    queue_batches_init(c);
+    fair_pool_init(&c->placing_attempts, c->env, options->metrics, "controller_requests",
+                   PLACING_ATTEMPTS_MAX);
     catch_up_init(&c->catch_up);
     routing_lease_init(&c->lease);
     return c;
@@ -114,6 +116,8 @@ static struct cluster *create(const struct cluster_options *options,
 static void destroy(struct cluster *c)
 {
     peers_close(c);
+    fair_pool_close(&c->queues.waiting_bytes);
+    fair_pool_close(&c->placing_attempts);
     explicit_bzero(&c->secrets.keys, sizeof c->secrets.keys);
     free(c->self.peer_address);
     free(c->self.listeners);

@@ -20,6 +20,8 @@ struct cluster_op {
      * controller chooses. The lists are copied when the operation starts. */
     const struct replica_list *assignment;
     size_t assignment_count;
+    /* The user who asks, if shares apply to it (docs/reference/shares.md), or NULL. It is copied too. */
+    const char *requester;
     const char *owner; /* For create: see struct topic_meta. It is copied too. */
     int status;        /* This and the following result fields are set before `cb` is called. */
     char message[256];

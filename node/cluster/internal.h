@@ -19,6 +19,7 @@
 #include "node/cluster/nodes/peers.h"
 #include "node/cluster/retry.h"
 #include "node/cluster/upgrade.h"
+#include "node/security/fair_pool.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 
@@ -151,9 +152,13 @@ struct access_state {
     bool reported_ready;
 };
 
+/* Limit on concurrent placement requests from a node. The controller serves them one at a time, so sending
+ * more would only fill its queue with retries. */
+enum { PLACING_ATTEMPTS_MAX = 8 };
+
 struct queue_batches {
     struct list waiting; /* The changes that are not in a batch yet. */
-    size_t waiting_bytes;
+    struct fair_pool waiting_bytes;
     struct list rejected;      /* The changes that only await their callback. */
     struct queue_batch *batch; /* The batch in flight, or NULL. */
     uint64_t sequence;         /* The number of batches so far. */
@@ -284,7 +289,7 @@ struct cluster {
     struct list upgrades; /* Upgrades that this node coordinates (upgrade.c). */
     struct list requests; /* Pending requests to the controller (forward.c). */
     /* Number of placement requests sent to the controller that await a response. */
-    unsigned placing_attempts;
+    struct fair_pool placing_attempts;
     struct list operations; /* Pending administrative operations (operations.c). */
     struct env_task step_task;
     struct cluster_metrics *metrics;
@@ -341,7 +346,7 @@ void secrets_check(struct cluster *c, struct problem_list *list);
 
 /* Calls queues_changed, and then the two step functions below. */
 void queue_changes_step(struct cluster *c);
-void queue_batches_init(struct queue_batches *q);
+void queue_batches_init(struct cluster *c);
 /* Copies the change, and calls `cb` later. */
 void queue_batches_add(struct cluster *c, struct cluster_op *op, const Flotilla__QueueChange *record,
                        void (*cb)(struct cluster_op *op));

@@ -23,6 +23,7 @@ struct change {
     struct cluster_op *op;
     Flotilla__QueueChange *record; /* NULL if the change was rejected; op->status then holds the error. */
     size_t bytes;
+    struct fair_hold hold; /* Open while the change waits. */
     uint64_t deadline_ns;
 };
 
@@ -81,7 +82,7 @@ static struct change *take_waiting(struct cluster *c)
 {
     struct change *change = first_change(&c->queues.waiting);
     list_remove(&change->node);
-    c->queues.waiting_bytes -= change->bytes;
+    fair_hold_close(&change->hold);
     return change;
 }
 
@@ -214,9 +215,12 @@ void queue_batches_add(struct cluster *c, struct cluster_op *op, const Flotilla_
     change->op = op;
     op->cb = cb;
     op->queue_id = 0;
-    op->status = size > QUEUE_CHANGE_BYTES_MAX                  ? ERR_TOO_LARGE
-                 : c->queues.waiting_bytes >= WAITING_BYTES_MAX ? ERR_OVERLOADED
-                                                                : 0;
+    change->bytes = size + CHANGE_OVERHEAD_BYTES;
+    op->status = size > QUEUE_CHANGE_BYTES_MAX ? ERR_TOO_LARGE : 0;
+    if (op->status == 0 &&
+        !fair_pool_take(&c->queues.waiting_bytes, op->requester != NULL ? op->requester : FAIR_EVERYONE,
+                        false, change->bytes, &change->hold))
+        op->status = ERR_OVERLOADED;
     if (op->status == ERR_TOO_LARGE)
         snprintf(op->message, sizeof op->message, "the definition has %zu bytes, allowed: at most %d", size,
                  QUEUE_CHANGE_BYTES_MAX);
@@ -227,16 +231,16 @@ void queue_batches_add(struct cluster *c, struct cluster_op *op, const Flotilla_
         list_push(&c->queues.rejected, &change->node);
     } else {
         change->record = definition_copy(&record->base);
-        change->bytes = size + CHANGE_OVERHEAD_BYTES;
         change->deadline_ns = env_now_ns(c->env) + OPERATION_TIMEOUT_MS * NS_PER_MS;
-        c->queues.waiting_bytes += change->bytes;
         list_push(&c->queues.waiting, &change->node);
     }
     cluster_wake(c);
 }
 
-void queue_batches_init(struct queue_batches *q)
+void queue_batches_init(struct cluster *c)
 {
+    struct queue_batches *q = &c->queues;
+    fair_pool_init(&q->waiting_bytes, c->env, c->options.metrics, "definition_bytes", WAITING_BYTES_MAX);
     list_init(&q->waiting);
     list_init(&q->rejected);
 }

@@ -53,6 +53,7 @@ void cluster_create_queue(struct cluster *c, struct cluster_op *op, const struct
     Flotilla__CreateQueue create = FLOTILLA__CREATE_QUEUE__INIT;
     struct queue_settings settings;
     create.queue = &record;
+    create.has_share = op->requester != NULL;
     if (queue_settings_parse(&settings, spec->settings, spec->setting_count, NULL, 0) == 0 &&
         settings.topic == NULL && spec->owner.node_id == 0) {
         create.partitions = settings.partitions;
@@ -69,6 +70,7 @@ void cluster_add_inbox(struct cluster *c, struct cluster_op *op, const struct qu
     uint32_t replicas = partition_target(&topic->partitions[0]).count;
     Flotilla__CreateQueue create = FLOTILLA__CREATE_QUEUE__INIT;
     create.inbox_of = q->id;
+    create.has_share = q->user != NULL;
     create.partitions = 1;
     create.replicas = replicas > c->options.default_replicas ? replicas : 0;
     queue_batches_add(c, op, CHANGE(CREATE_QUEUE, create_queue, &create), cb);

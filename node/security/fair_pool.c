@@ -137,6 +137,16 @@ void fair_hold_close(struct fair_hold *hold)
     free(account);
 }
 
+uint64_t fair_hold_room(const struct fair_hold *hold)
+{
+    const struct fair_account *account = hold->account;
+    const struct fair_pool *pool = account->pool;
+    uint64_t others = pool->used - account->held;
+    return minus(account->is_everyone ? minus(pool->capacity, others)
+                                      : fair_share(pool->capacity, others, true),
+                 account->held);
+}
+
 /* ---- waiters ---- */
 
 void fair_hold_enqueue(const struct fair_hold *hold, struct list *node)

@@ -72,6 +72,9 @@ void fair_hold_copy(struct fair_hold *hold, const struct fair_hold *other);
 void fair_hold_set(struct fair_hold *hold, uint64_t amount);
 void fair_hold_close(struct fair_hold *hold);
 
+/* Returns what an open hold's user may still add, with the reserve. */
+uint64_t fair_hold_room(const struct fair_hold *hold);
+
 /* ---- pools that apply back-pressure ---- */
 
 /* Returns true if the user must wait before it adds `more`: if that exceeds its share, or if the owner finds

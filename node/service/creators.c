@@ -28,6 +28,7 @@ struct creator {
     UT_hash_handle hh;
     struct created *entries;
     uint64_t held, swept_ms;
+    uint64_t inherited; /* What the user owned beyond `held` at the last sweep. */
     size_t swept_count;
     char id[];
 };
@@ -39,7 +40,7 @@ static void remove_entry(struct creator *c, struct created *e)
     free(e);
 }
 
-static void sweep(struct creator *c, const struct creation *creation, uint64_t now_ms)
+static void sweep(struct creator *c, const char *user, const struct creation *creation, uint64_t now_ms)
 {
     for (struct created *e = c->entries, *next; e != NULL; e = next) {
         next = e->hh.next;
@@ -47,14 +48,18 @@ static void sweep(struct creator *c, const struct creation *creation, uint64_t n
             !creation->exists(creation->context, e->key, e->hh.keylen))
             remove_entry(c, e);
     }
+    uint64_t owned =
+        creation->owned != NULL ? (uint64_t)(creation->owned(creation->context, user) * SCALE) : 0;
+    c->inherited = owned > c->held ? owned - c->held : 0;
     c->swept_ms = now_ms;
     c->swept_count = HASH_COUNT(c->entries);
 }
 
-static struct creator *creator_of(const struct session *session, uint64_t table)
+static struct creator *creator_of(const struct session *session, const struct creation *creation)
 {
-    char id[sizeof(session->user) + 24];
-    size_t size = (size_t)snprintf(id, sizeof(id), "%" PRIu64 " %s", table, session->user);
+    char id[sizeof(session->user) + 40];
+    size_t size = (size_t)snprintf(id, sizeof(id), "%d %" PRIu64 " %s", (int)creation->kind, creation->table,
+                                   session->user);
     struct creator *c;
     HASH_FIND(hh, session->service->creators, id, size, c);
     if (c == NULL) {
@@ -67,8 +72,11 @@ static struct creator *creator_of(const struct session *session, uint64_t table)
 
 static bool is_within_share(const struct creator *c, const struct creation *creation)
 {
-    uint64_t used = (uint64_t)(creation->used * SCALE);
-    return c->held < fair_share(SCALE, used > c->held ? used - c->held : 0, false);
+    uint64_t used = (uint64_t)(creation->used * SCALE), own = c->held + c->inherited;
+    /* An entry that grows can be of any size, and is mostly part of `used` already. */
+    if (creation->kind >= CREATES_GROUP_BYTES)
+        own += (uint64_t)(creation->cost * SCALE);
+    return own < fair_share(SCALE, used > own ? used - own : 0, false);
 }
 
 bool creators_apply(const struct session *session)
@@ -77,28 +85,36 @@ bool creators_apply(const struct session *session)
            !env_sabotaged(session->service->env, SABOTAGE_SHARE_IGNORED);
 }
 
+const char *creators_requester(const struct session *session)
+{
+    return creators_apply(session) && !session_is_admin(session) ? session->user : NULL;
+}
+
 bool creators_admit(const struct session *session, const struct creation *creation)
 {
     if (!creators_apply(session) || creation->used >= 1 || session_is_admin(session))
         return true;
-    struct creator *c = creator_of(session, creation->table);
+    struct creator *c = creator_of(session, creation);
     uint64_t now_ms = env_now_ms(session->service->env);
     struct created *e;
     HASH_FIND(hh, c->entries, creation->key, creation->key_size, e);
+    uint64_t previous_cost = e != NULL ? e->cost : 0;
     if (e != NULL)
         remove_entry(c, e);
+    bool is_doubtful = !is_within_share(c, creation) || (creation->owned != NULL && creation->used > 0.5);
     if (HASH_COUNT(c->entries) > 2 * c->swept_count + SWEEP_MIN_ENTRIES ||
-        (!is_within_share(c, creation) && now_ms - c->swept_ms >= SWEEP_INTERVAL_MS))
-        sweep(c, creation, now_ms);
-    if (!is_within_share(c, creation))
+        (is_doubtful && now_ms - c->swept_ms >= SWEEP_INTERVAL_MS))
+        sweep(c, session->user, creation, now_ms);
+    bool is_admitted = is_within_share(c, creation);
+    if (!is_admitted && (previous_cost == 0 || creation->kind < CREATES_GROUP_BYTES))
         return false;
     e = memory_zalloc(sizeof(*e) + creation->key_size);
-    e->cost = (uint64_t)(creation->cost * SCALE);
+    e->cost = is_admitted ? (uint64_t)(creation->cost * SCALE) : previous_cost;
     e->admitted_ms = now_ms;
     memcpy(e->key, creation->key, creation->key_size);
     HASH_ADD_KEYPTR(hh, c->entries, e->key, creation->key_size, e);
     c->held += e->cost;
-    return true;
+    return is_admitted;
 }
 
 void creators_close(struct service *s)

@@ -1,17 +1,30 @@
-/* Shares of the replicated tables whose entries outlive their requests: groups, transactional ids, and the
- * definitions of queues, exchanges and bindings (docs/reference/shares.md).
+/* Shares of the replicated tables whose entries outlive their requests: groups, transactions, schemas, and
+ * the definitions of queues, exchanges and bindings (docs/reference/shares.md).
  *
- * These tables do not store who has created an entry. Each node therefore remembers the entries that it has
- * admitted for each user, and applies the rule of security/fair_pool.h to them. All other entries count as
- * those of other users, so after a restart, or through another node, a user gets three quarters of the
- * remainder again. Administrators are not limited, and nobody else can take the last sixteenth. */
+ * Most of these tables do not store who has created an entry. Each node therefore remembers the entries that
+ * it has admitted for each user, and applies the rule of security/fair_pool.h to them. All other entries
+ * count as those of other users, so after a restart, or through another node, a user gets three quarters of
+ * the remainder again. Administrators are not limited, and nobody else can take the last sixteenth. */
 #ifndef SERVICE_CREATORS_H
 #define SERVICE_CREATORS_H
 
 #include "node/service/session.h"
 
+enum creation_kind {
+    CREATES_DEFINITION,
+    CREATES_SCHEMA,
+    CREATES_GROUP,
+    CREATES_SHARE_GROUP,
+    CREATES_TRANSACTIONAL_ID,
+    CREATES_TRANSACTION,
+    /* An enum group_space is added to this. Such an entry is admitted again, at its full cost, when it grows.
+     */
+    CREATES_GROUP_BYTES,
+};
+
 /* An entry that a request would add to a table. */
 struct creation {
+    enum creation_kind kind;
     uint64_t table; /* The Raft group that replicates the table; 0 for the metadata log. */
     const void *key;
     size_t key_size;
@@ -19,6 +32,9 @@ struct creation {
     double cost, used;
     /* Returns true if an entry with the key of an earlier creation is in the table now. */
     bool (*exists)(const void *context, const void *key, size_t key_size);
+    /* Returns the fraction that the table itself attributes to the user, who may have created it before a
+     * restart or through another node. May be NULL. */
+    double (*owned)(const void *context, const char *user);
     const void *context;
 };
 
@@ -26,6 +42,8 @@ struct creation {
 void creators_close(struct service *s);
 /* Returns true if creators_admit can reject the session. It saves preparing a creation otherwise. */
 bool creators_apply(const struct session *session);
+/* Returns the value for cluster_op.requester: the session's user, or NULL if no share limits it. */
+const char *creators_requester(const struct session *session);
 /* Returns false if the entry exceeds the user's share. A table that is full must reject the entry itself. */
 bool creators_admit(const struct session *session, const struct creation *creation);
 

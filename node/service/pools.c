@@ -56,6 +56,11 @@ void pools_open(struct service *s)
         [POOL_PARTITION_QUERIES] = {"partition_queries", 4096},
         [POOL_SCHEMA_BYTES] = {"schema_bytes", 32 * MIB},
         [POOL_TRACES] = {"traces", 4},
+        [POOL_SHARE_MEMBER_BYTES] = {"share_member_bytes", memory_budget_table_bytes(c)},
+        [POOL_SETTLEMENT_BYTES] = {"settlement_bytes", 16 * MIB},
+        [POOL_JETSTREAM_ACKS] = {"jetstream_acks", 32768},
+        [POOL_DECODER_BYTES] = {"decoder_bytes", 64 * MIB},
+        [POOL_WEBHOOK_REQUESTS] = {"webhook_requests", 128}, /* Until webhooks_create sets it. */
     };
     s->pools = memory_zalloc(sizeof(*s->pools));
     for (unsigned kind = 0; kind < POOL_KINDS; kind++)

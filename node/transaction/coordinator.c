@@ -112,3 +112,8 @@ void transaction_coordinator_each(const struct transaction_coordinator *c,
         each(data, &view);
     }
 }
+
+size_t transaction_coordinator_open_count(const struct transaction_coordinator *c)
+{
+    return c->replica->table.usage.unfinished;
+}

@@ -55,5 +55,7 @@ void transaction_coordinator_each(const struct transaction_coordinator *c,
  */
 double transaction_coordinator_fullness(const struct transaction_coordinator *c);
 double transaction_coordinator_id_cost(const struct transaction_coordinator *c, const char *transactional_id);
+/* Returns the number of unfinished transactions. */
+size_t transaction_coordinator_open_count(const struct transaction_coordinator *c);
 
 #endif

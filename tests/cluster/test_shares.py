@@ -119,6 +119,37 @@ def test_default_limits():
             check(*clients)
 
 
+def test_stalled_uploads_without_access_control():
+    with cluster("--nodes", "1", "--node-option=--memory-bytes=64MiB") as c, contextlib.ExitStack() as stack:
+        api = Client(c.addresses[0])
+        c.tool("queue", "create", "q")
+        for _ in range(16):
+            stalled = stack.enter_context(contextlib.closing(api.connect()))
+            stalled.request("GET", "/livez")  # A used connection has 40 s for its next request.
+            stalled.getresponse().read()
+            stalled.request("POST", "/v1/topics", b" " * (2 * MIB - 1), {"Content-Length": 2 * MIB})
+        assert api.send("POST", "/v1/topics", b'{"name": "small"}')[0] == 201
+        eventually(lambda: publish(api) == 201)
+        assert used(api, "http_body_bytes") >= 20 * MIB  # Only the necessary uploads were closed, and none by its timeout.
+
+
+def test_webhooks_that_hang():
+    with secure_node("--node-option=--webhook-hosts=127.0.0.1:*") as (c, admin, ann, ben), socket.create_server(("127.0.0.1", 0), backlog=200) as silent:
+        def hang(api, user, queues, messages):
+            c.tool("acl", "grant", user, "--operation", "all", "--queue", "*")
+            for i in range(queues):
+                settings = {"webhook-url": f"http://127.0.0.1:{silent.getsockname()[1]}/", "webhook-timeout": "60s"}
+                assert (r := api.send("PUT", f"/v1/queues/{user}{i}", json.dumps({"settings": settings}).encode()))[0] == 200, r
+                for _ in range(messages):
+                    assert api.send("POST", f"/v1/queues/{user}{i}/messages", b'{"value": "x"}')[0] == 201
+
+        share = min(128, FILE_LIMIT // 64) * 3 // 4
+        hang(ann, "ann", 32, 6)
+        eventually(lambda: used(admin, "webhook_requests") == share)
+        hang(ben, "ben", 1, 1)
+        eventually(lambda: used(admin, "webhook_requests") == share + 1)
+
+
 def log_in_with_nats(stack, c, user):
     """Returns the node's first line after the login, apart from INFO."""
     plain = stack.enter_context(socket.create_connection(("127.0.0.1", c.node["nats_port"]), 30))

@@ -6,9 +6,6 @@
 
 enum {
     RETRY_PAUSE_MS = 25,
-    /* Limit on concurrent placement requests from this node. The controller serves them one at a time, so
-     * sending more would only fill its queue with retries. */
-    PLACING_ATTEMPTS_MAX = 8,
 };
 
 struct request {
@@ -20,6 +17,7 @@ struct request {
     struct env_timer timer; /* Fires at the next retry or at the deadline. */
     struct rpc_request forward;
     bool needs_placement;
+    struct fair_hold slot; /* In `placing_attempts`. */
     bool is_attempting;
     bool is_pausing; /* The request is waiting to retry after a failed attempt. */
     bool is_due;     /* True until the current run of requests_step has visited this request. */
@@ -40,7 +38,7 @@ static void request_free(struct request *r)
 static void release_placement_slot(struct request *r)
 {
     if (r->is_attempting && r->needs_placement) {
-        r->cluster->placing_attempts--;
+        fair_hold_set(&r->slot, 0);
         cluster_wake(r->cluster);
     }
 }
@@ -50,6 +48,7 @@ static void complete(struct request *r, int status, const Flotilla__ControllerRe
 {
     struct cluster *c = r->cluster;
     release_placement_slot(r);
+    fair_hold_close(&r->slot);
     list_remove(&r->node);
     env_timer_stop(c->env, &r->timer);
     r->cluster = NULL;
@@ -147,7 +146,7 @@ static void attempt(struct request *r, uint32_t controller)
 {
     struct cluster *c = r->cluster;
     r->is_attempting = true;
-    c->placing_attempts += r->needs_placement ? 1 : 0;
+    fair_hold_set(&r->slot, r->needs_placement ? 1 : 0);
     wait_ns(r, UINT64_MAX);
     if (controller == c->self.id) {
         controller_serve(c, r->packed.data, r->packed.size, on_response, r);
@@ -167,7 +166,7 @@ static void attempt(struct request *r, uint32_t controller)
 static void step(struct request *r, uint32_t controller)
 {
     bool is_pausing = r->is_pausing && r->tried_node == controller;
-    bool has_slot = !r->needs_placement || r->cluster->placing_attempts < PLACING_ATTEMPTS_MAX;
+    bool has_slot = !r->needs_placement || fair_hold_room(&r->slot) > 0;
     if (r->is_attempting || is_pausing || !has_slot) {
         return;
     }
@@ -208,6 +207,8 @@ void request_send(struct cluster *c, const Flotilla__ControllerRequest *request,
     flotilla__controller_request__pack(request, bytes_extend(&r->packed, size));
     r->cluster = c;
     r->needs_placement = controller_needs_placement(request);
+    fair_hold_open(&r->slot, &c->placing_attempts,
+                   request->requester[0] != '\0' ? request->requester : FAIR_EVERYONE);
     r->deadline_ns = env_now_ns(c->env) + timeout_ms * NS_PER_MS;
     r->done = done;
     r->data = data;

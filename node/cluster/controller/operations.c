@@ -356,7 +356,11 @@ static void begin(struct cluster *c, struct cluster_op *op, enum operation_kind 
         env_timer_start(c->env, &o->timer, 0, on_rejected);
         return;
     }
-    request_send(c, request, timeout_ms, on_response, o);
+    Flotilla__ControllerRequest sent = *request;
+    if (op->requester != NULL) {
+        sent.requester = (char *)op->requester;
+    }
+    request_send(c, &sent, timeout_ms, on_response, o);
 }
 
 /* The settings that a request sets and resets, as protobuf structs that point to the caller's strings. */

@@ -1,6 +1,7 @@
 /* Converts the requests that create or alter topics into metadata commands. It validates each request, with a
  * descriptive message for every rejection, and places the new partitions. */
 #include "node/cluster/controller/candidates.h"
+#include "node/cluster/metadata/metadata_access.h"
 #include "node/cluster/metadata/queues/queue_tables.h"
 #include "node/cluster/metadata/topic_subjects.h"
 #include "proto/error.h"
@@ -123,11 +124,120 @@ static int place_or_reject(struct controller_request *r, struct candidates *cand
     return rc == 0 ? 0 : reject_over_capacity(r, candidates, added->count, added->replicas);
 }
 
+/* ---- shares (docs/reference/shares.md) ---- */
+
+/* What the topics and queues of one user take. */
+struct holdings {
+    const char *owner; /* NULL stands for all topics without one. */
+    const struct candidates *candidates;
+    unsigned replicas[CLUSTER_NODES_MAX]; /* For each candidate. */
+    size_t partitions, bytes;
+};
+
+/* Follows the rule of fair_share, but leaves less: one application often needs most of a cluster. */
+static size_t owner_share(size_t capacity, size_t others)
+{
+    size_t usable = capacity - capacity / 32, left = usable > others ? usable - others : 0;
+    return left - left / 16;
+}
+
+static bool is_same_owner(const char *a, const char *b)
+{
+    return a == NULL || b == NULL ? a == b : strcmp(a, b) == 0;
+}
+
+static void add_holdings(void *data, const struct topic_meta *topic)
+{
+    enum { RECORD_BYTES = 32 };
+    struct holdings *h = data;
+    const struct metadata *m = h->candidates->cluster->metadata_log.metadata;
+    if (topic->internal || !is_same_owner(metadata_topic_owner(m, topic), h->owner)) {
+        return;
+    }
+    h->partitions += topic->partition_count;
+    h->bytes += strlen(topic->name) + RECORD_BYTES * (1 + (size_t)topic->partition_count);
+    for (size_t i = 0; i < topic->settings.count; i++) {
+        h->bytes += strlen(topic->settings.names[i]) + strlen(topic->settings.values[i]);
+    }
+    for (uint32_t i = 0; i < topic->partition_count; i++) {
+        struct node_set target = partition_target(&topic->partitions[i]);
+        for (unsigned k = 0; k < target.count; k++) {
+            const struct placement_node *node = candidates_find(h->candidates, target.ids[k]);
+            if (node != NULL) {
+                h->replicas[node - h->candidates->nodes]++;
+            }
+        }
+    }
+}
+
+static struct holdings holdings_of(const struct candidates *candidates, const char *owner)
+{
+    struct holdings h = {.owner = owner, .candidates = candidates};
+    metadata_each_stored_topic(candidates->cluster->metadata_log.metadata, add_holdings, &h);
+    return h;
+}
+
+static int check_metadata_share(struct controller_request *r, const struct holdings *h, uint32_t added)
+{
+    struct metadata_log *log = &r->cluster->metadata_log;
+    size_t total = metadata_partition_count(log->metadata);
+    size_t share = owner_share(CLUSTER_PARTITIONS_MAX, total > h->partitions ? total - h->partitions : 0);
+    if ((added == 0 || h->partitions + added <= share) &&
+        metadata_space_has_room(&log->space, log->metadata, h->bytes / 8, env_now_ns(r->cluster->env))) {
+        return 0;
+    }
+    return controller_reject(
+        r, added > 0 ? ERR_INVALID_PARTITIONS : ERR_TOO_LARGE,
+        "the user has its share of the cluster's partitions or metadata; delete unused topics or queues");
+}
+
+/* Places the partitions as if each node ended at the owner's share. A share of the cluster's total would not
+ * do, because one full node can block every new topic. `h` may be NULL, and is updated. */
+static int place_within_share(struct controller_request *r, struct candidates *candidates, struct plan *plan,
+                              const struct new_partitions *added, struct holdings *h)
+{
+    struct placement_node before[CLUSTER_NODES_MAX];
+    if (h == NULL) {
+        return place_or_reject(r, candidates, plan, added);
+    }
+    if (check_metadata_share(r, h, added->count) != 0) {
+        return r->reply.error;
+    }
+    for (unsigned i = 0; i < candidates->count; i++) {
+        struct placement_node *node = &candidates->nodes[i];
+        unsigned others = node->replicas - h->replicas[i];
+        before[i] = *node;
+        if (others < node->capacity) {
+            node->capacity = others + (unsigned)owner_share(node->capacity, others);
+        }
+    }
+    int rc = place_or_reject(r, candidates, plan, added);
+    for (unsigned i = 0; i < candidates->count; i++) {
+        h->replicas[i] += candidates->nodes[i].replicas - before[i].replicas;
+        candidates->nodes[i].capacity = before[i].capacity;
+    }
+    h->partitions += rc == 0 ? added->count : 0;
+    if (rc != ERR_INVALID_PARTITIONS) {
+        return rc;
+    }
+    char reason[sizeof r->message];
+    strcpy(reason, r->message);
+    return controller_reject(r, rc, "within the user's share, %s", reason);
+}
+
+/* Without new partitions, this only checks the owner's share. */
 static int place_requested(struct controller_request *r, struct plan *plan,
-                           const struct new_partitions *added)
+                           const struct new_partitions *added, const char *owner)
 {
     struct candidates candidates = list_candidates_for_client(r->cluster);
-    int rc = place_or_reject(r, &candidates, plan, added);
+    struct holdings h;
+    bool has_share = r->request->requester[0] != '\0';
+    if (has_share) {
+        h = holdings_of(&candidates, owner);
+    }
+    int rc = added->count > 0 ? place_within_share(r, &candidates, plan, added, has_share ? &h : NULL)
+             : has_share      ? check_metadata_share(r, &h, 0)
+                              : 0;
     candidates_free(&candidates);
     return rc;
 }
@@ -168,12 +278,19 @@ static size_t stored_label_bytes(const struct settings *s)
     return usage.bytes + usage.count * OVERHEAD_BYTES;
 }
 
-static void add_label_bytes(void *sum, const struct topic_meta *topic)
+struct label_sum {
+    const char *owner;
+    size_t own, others;
+};
+
+static void add_label_bytes(void *data, const struct topic_meta *topic)
 {
-    *(size_t *)sum += stored_label_bytes(&topic->settings);
+    struct label_sum *sum = data;
+    *(is_same_owner(topic->owner, sum->owner) ? &sum->own : &sum->others) +=
+        stored_label_bytes(&topic->settings);
 }
 
-static int check_label_space(struct controller_request *r, const struct settings *before,
+static int check_label_space(struct controller_request *r, const char *owner, const struct settings *before,
                              const struct settings *after)
 {
     const struct metadata *m = r->cluster->metadata_log.metadata;
@@ -186,8 +303,13 @@ static int check_label_space(struct controller_request *r, const struct settings
     if (bytes <= replaced) {
         return 0;
     }
-    metadata_each_topic(m, add_label_bytes, &bytes);
-    if (bytes - replaced > TOPIC_LABELS_BYTES_MAX) {
+    struct label_sum sum = {owner, bytes - replaced, 0};
+    metadata_each_topic(m, add_label_bytes, &sum);
+    if (r->request->requester[0] != '\0' && sum.own > owner_share(TOPIC_LABELS_BYTES_MAX, sum.others)) {
+        return controller_reject(r, ERR_INVALID_CONFIG,
+                                 "the user has its share of the space for labels; remove some first");
+    }
+    if (sum.own + sum.others > TOPIC_LABELS_BYTES_MAX) {
         return controller_reject(r, ERR_INVALID_CONFIG,
                                  "the labels of all topics would exceed %d bytes; remove some first",
                                  TOPIC_LABELS_BYTES_MAX);
@@ -210,7 +332,7 @@ static int check_labels(struct controller_request *r, const struct topic_meta *p
     for (size_t i = 0; i < set_count && fits; i++) {
         fits = label_key(set[i]->name) == NULL || settings_put(&after, set[i]->name, set[i]->value) == 0;
     }
-    int rc = fits ? check_label_space(r, before, &after)
+    int rc = fits ? check_label_space(r, planned->owner, before, &after)
                   : controller_reject(r, ERR_INVALID_CONFIG,
                                       "too many labels; allowed: %d; remove some first", LABELS_MAX);
     const char *subjects = settings_get(&after, LABEL_SUBJECTS);
@@ -329,6 +451,7 @@ static int check_create(struct controller_request *r, const Flotilla__CreateTopi
         planned.partition_count = requested_partitions(r->cluster, request->partitions);
     }
     strcpy(planned.name, request->name);
+    planned.owner = request->owner;
     return rc != 0 ? rc : check_labels(r, &planned, request->config, request->n_config, NULL, 0);
 }
 
@@ -435,7 +558,8 @@ enum plan_result plan_create(struct controller_request *r, struct plan *plan,
         added =
             (struct new_partitions){0, (uint32_t)request->n_assignment, factor.replicas, request->assignment};
     }
-    if (check_partition_count(r, added.count, added.count) != 0 || place_requested(r, plan, &added) != 0) {
+    if (check_partition_count(r, added.count, added.count) != 0 ||
+        place_requested(r, plan, &added, request->owner) != 0) {
         return PLAN_RESPOND;
     }
     fill_reply(r, request->id.data, added.count, added.replicas);
@@ -479,7 +603,7 @@ int plan_internal_topic(struct cluster *c, const char *name, uint32_t partitions
 /* ---- private topics ---- */
 
 static int place_private_topic(struct controller_request *r, struct candidates *candidates,
-                               Flotilla__CreateQueue *create)
+                               Flotilla__CreateQueue *create, struct holdings *h)
 {
     const struct cluster *c = r->cluster;
     struct factor factor = requested_factor(c, create->replicas);
@@ -488,7 +612,7 @@ static int place_private_topic(struct controller_request *r, struct candidates *
     if (check_partition_count(r, create->partitions, create->partitions) != 0) {
         return r->reply.error;
     }
-    int rc = place_or_reject(r, candidates, &plan, &added);
+    int rc = place_within_share(r, candidates, &plan, &added, h);
     if (rc == 0) {
         Flotilla__TopicRecord topic = FLOTILLA__TOPIC_RECORD__INIT;
         topic_id_generate(c->env, plan.topic_id);
@@ -502,18 +626,43 @@ static int place_private_topic(struct controller_request *r, struct candidates *
     return rc;
 }
 
+/* Returns the holdings of the queue's user, or NULL if it has no share. `known` keeps them for the batch. */
+static struct holdings *holdings_for(const struct candidates *candidates, const Flotilla__CreateQueue *create,
+                                     struct bytes *known)
+{
+    const struct queue_meta *q =
+        metadata_queue_by_id(candidates->cluster->metadata_log.metadata, create->inbox_of);
+    const char *user = create->queue != NULL ? create->queue->user : q != NULL ? q->user : NULL;
+    if (!create->has_share) {
+        return NULL;
+    }
+    for (size_t at = 0; at < known->size; at += sizeof(struct holdings)) {
+        struct holdings *h = (void *)(known->data + at);
+        if (is_same_owner(h->owner, user)) {
+            return h;
+        }
+    }
+    struct holdings *added = (void *)bytes_extend(known, sizeof *added);
+    *added = holdings_of(candidates, user);
+    return added;
+}
+
 void plan_private_topics(struct controller_request *r)
 {
     const Flotilla__ChangeQueues *batch = r->request->change_queues;
     struct candidates candidates = list_candidates_for_client(r->cluster);
+    struct bytes known = {0};
     for (size_t i = 0; i < batch->n_changes; i++) {
         Flotilla__QueueChange *change = batch->changes[i];
         if (change->change_case == FLOTILLA__QUEUE_CHANGE__CHANGE_CREATE_QUEUE &&
             change->create_queue->partitions > 0 && change->create_queue->topic == NULL) {
-            change->create_queue->placement_error = place_private_topic(r, &candidates, change->create_queue);
+            change->create_queue->placement_error =
+                place_private_topic(r, &candidates, change->create_queue,
+                                    holdings_for(&candidates, change->create_queue, &known));
         }
     }
     r->reply.error = 0; /* A failure affects only its own change. The response keeps the message. */
+    bytes_close(&known);
     candidates_free(&candidates);
 }
 
@@ -618,7 +767,8 @@ enum plan_result plan_alter(struct controller_request *r, struct plan *plan,
     uint32_t after = request->partitions != 0 ? request->partitions : before;
     const struct new_partitions added = {before, after - before, topic_factor(topic),
                                          request->n_assignment > 0 ? request->assignment : NULL};
-    if (added.count > 0 && place_requested(r, plan, &added) != 0) {
+    bool needs_space = added.count > 0 || (request->n_set > 0 && r->request->requester[0] != '\0');
+    if (needs_space && place_requested(r, plan, &added, topic->owner) != 0) {
         return PLAN_RESPOND;
     }
     fill_reply(r, topic->id, after, added.replicas);

@@ -107,14 +107,25 @@ static void measure_if_due(struct metadata_space *space, const struct metadata *
     bytes_close(&snapshot);
 }
 
-bool metadata_space_admits(struct metadata_space *space, const struct metadata *m,
-                           const Flotilla__MetadataCommand *command, size_t pending_bytes, uint64_t now_ns)
+static bool admits(struct metadata_space *space, const struct metadata *m, enum demand demand,
+                   size_t pending_bytes, uint64_t now_ns)
 {
-    enum demand demand = demand_of(m, command);
     if (demand == EXEMPT)
         return true;
     size_t limit = demand == ADDITION ? space->capacity_bytes / 4 * 3 : space->capacity_bytes / 6 * 5;
     if (space->measured_bytes + GROWTH_MAX * space->applied_bytes + pending_bytes > limit)
         measure_if_due(space, m, now_ns);
     return space->measured_bytes + space->applied_bytes + pending_bytes <= limit;
+}
+
+bool metadata_space_admits(struct metadata_space *space, const struct metadata *m,
+                           const Flotilla__MetadataCommand *command, size_t pending_bytes, uint64_t now_ns)
+{
+    return admits(space, m, demand_of(m, command), pending_bytes, now_ns);
+}
+
+bool metadata_space_has_room(struct metadata_space *space, const struct metadata *m, size_t bytes,
+                             uint64_t now_ns)
+{
+    return admits(space, m, ADDITION, bytes, now_ns);
 }

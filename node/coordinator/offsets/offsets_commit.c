@@ -11,9 +11,6 @@
 enum {
     /* Maximum size of one commit. The produce path also enforces the topic's max.message.bytes. */
     COMMIT_BYTES_MAX = 1024 * 1024,
-    /* Maximum size of all offsets in one partition, including pending ones. A snapshot is limited to 48 MiB
-     * and also holds the group tables. */
-    KEPT_BYTES_MAX = 32 * 1024 * 1024,
     /* Maximum size of the offsets that open transactions hold in one partition. */
     PENDING_BYTES_MAX = 4 * 1024 * 1024,
     /* This much is allowed even if the table is full, so transactions can still update existing offsets. */
@@ -91,9 +88,10 @@ static int check_bytes(const struct group_state *state, const char *group,
                        const struct offset_commit *commits, size_t count, char *message, size_t message_size)
 {
     size_t kept = offsets_table_bytes(state->offsets);
-    if (kept + unsettled_bytes(state) < KEPT_BYTES_MAX || !grows_table(state->offsets, group, commits, count))
+    if (kept + unsettled_bytes(state) < OFFSETS_KEPT_BYTES_MAX ||
+        !grows_table(state->offsets, group, commits, count))
         return 0;
-    if (kept < KEPT_BYTES_MAX) {
+    if (kept < OFFSETS_KEPT_BYTES_MAX) {
         snprintf(message, message_size, "too many offsets are being committed at the group's coordinator");
         return ERR_OVERLOADED;
     }
@@ -126,7 +124,7 @@ static int check_pending_bytes(const struct group_state *state, char *message, s
 {
     size_t bytes = unsettled_bytes(state);
     if (bytes < PENDING_BYTES_RESERVED ||
-        (bytes < PENDING_BYTES_MAX && offsets_table_bytes(state->offsets) + bytes < KEPT_BYTES_MAX))
+        (bytes < PENDING_BYTES_MAX && offsets_table_bytes(state->offsets) + bytes < OFFSETS_KEPT_BYTES_MAX))
         return 0;
     snprintf(message, message_size, "open transactions hold too many offsets at the group's coordinator");
     return ERR_OVERLOADED;

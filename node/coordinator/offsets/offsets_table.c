@@ -29,6 +29,7 @@ struct entry {
 
 struct group_offsets {
     struct entry *entries; /* Hash table with at least one entry. */
+    size_t metadata_bytes;
     UT_hash_handle hh;
     char name[];
 };
@@ -55,6 +56,7 @@ static void entry_remove(struct offsets_table *t, struct group_offsets *group, s
 {
     HASH_DEL(group->entries, entry);
     t->bytes -= ENTRY_BYTES + texts_length(group, entry);
+    group->metadata_bytes -= entry->metadata_size;
     free(entry->metadata);
     free(entry);
 }
@@ -158,6 +160,7 @@ int offsets_table_set(struct offsets_table *t, const Flotilla__GroupKey *key,
     entry->leader_epoch = value->leader_epoch;
     entry->commit_time_ms = value->commit_time_ms;
     t->bytes -= texts_length(group, entry);
+    group->metadata_bytes += value->metadata.len - entry->metadata_size;
     set_metadata(entry, value->metadata);
     t->bytes += texts_length(group, entry);
     return 0;
@@ -204,6 +207,13 @@ void offsets_table_each(const struct offsets_table *t, const char *group_name,
 size_t offsets_table_bytes(const struct offsets_table *t)
 {
     return t->bytes;
+}
+
+size_t offsets_table_group_bytes(const struct offsets_table *t, const char *name)
+{
+    const struct group_offsets *group = group_find(t, name);
+    return group != NULL ? HASH_COUNT(group->entries) * (ENTRY_BYTES + strlen(name)) + group->metadata_bytes
+                         : 0;
 }
 
 size_t offsets_table_group_count(const struct offsets_table *t)

@@ -11,6 +11,10 @@
 
 struct offsets_table;
 
+/* Maximum size of all offsets in one partition, including pending ones. A snapshot is limited to 48 MiB and
+ * also holds the group tables. */
+enum { OFFSETS_KEPT_BYTES_MAX = 32 * 1024 * 1024 };
+
 struct offsets_table *offsets_table_create(void);
 void offsets_table_destroy(struct offsets_table *t);
 void offsets_table_clear(struct offsets_table *t);
@@ -38,6 +42,7 @@ void offsets_table_each(const struct offsets_table *t, const char *group,
 
 /* Returns the maximum size of the table in a snapshot. */
 size_t offsets_table_bytes(const struct offsets_table *t);
+size_t offsets_table_group_bytes(const struct offsets_table *t, const char *group);
 size_t offsets_table_group_count(const struct offsets_table *t);
 bool offsets_table_has_group(const struct offsets_table *t, const char *group);
 void offsets_table_each_group(const struct offsets_table *t, void (*each)(void *data, const char *group),

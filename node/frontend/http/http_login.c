@@ -13,7 +13,8 @@ struct http_login {
     struct session session;
     struct login login;
     struct http_response *response;
-    int status; /* The result of the check. */
+    char name[32]; /* The start of the user name that a password is for. */
+    int status;    /* The result of the check. */
 };
 
 void http_logins_init(struct http_logins *logins, unsigned limit)
@@ -100,11 +101,12 @@ static bool is_exempt(const struct http_login *h)
     return h->response->continuation != NULL || login_is_proven(&h->login);
 }
 
-static bool may_wait(const struct http_logins *logins, const struct session *session)
+/* A flood from one address leaves room for other names there, and more for other addresses. */
+static bool may_wait(const struct http_logins *logins, const struct http_login *new)
 {
     char host[SESSION_PEER_SIZE], other[SESSION_PEER_SIZE];
-    unsigned all = 0, from_host = 0;
-    session_peer_host(session, host);
+    unsigned all = 0, from_host = 0, for_name = 0;
+    session_peer_host(&new->session, host);
     LIST_FOR_EACH (node, &logins->waiting) {
         const struct http_login *h = LIST_ITEM(node, struct http_login, node);
         if (is_exempt(h))
@@ -112,8 +114,10 @@ static bool may_wait(const struct http_logins *logins, const struct session *ses
         session_peer_host(&h->session, other);
         all++;
         from_host += strcmp(host, other) == 0;
+        for_name += strcmp(new->name, h->name) == 0;
     }
-    return all < logins->limit && (from_host == 0 || 2 * all < logins->limit);
+    return all < logins->limit &&
+           (from_host == 0 || 2 * all < logins->limit || (for_name == 0 && 4 * all < 3 * logins->limit));
 }
 
 /* A password that was correct a moment ago passes even at the limit, so a flood of wrong ones cannot lock out
@@ -121,8 +125,10 @@ static bool may_wait(const struct http_logins *logins, const struct session *ses
  */
 static int try_password(struct http_logins *logins, struct http_login *h, struct sasl_text message)
 {
+    if (message.size > 0)
+        snprintf(h->name, sizeof(h->name), "%s", message.data + 1); /* See translate_basic. */
     login_step(&h->login, message);
-    if (is_exempt(h) || may_wait(logins, &h->session))
+    if (is_exempt(h) || may_wait(logins, h))
         return 0;
     login_close(&h->login);
     http_add_header(h->response, "Connection", "close");
@@ -131,7 +137,7 @@ static int try_password(struct http_logins *logins, struct http_login *h, struct
 
 static int try_token(struct http_logins *logins, struct http_login *h, struct sasl_text message)
 {
-    if (!is_exempt(h) && !may_wait(logins, &h->session))
+    if (!is_exempt(h) && !may_wait(logins, h))
         return ERR_OVERLOADED;
     login_step(&h->login, message);
     return 0;

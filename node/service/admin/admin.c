@@ -12,6 +12,7 @@
 #include "node/rpc/rpc.h"
 #include "node/service/access/access.h"
 #include "node/service/access/authorize.h"
+#include "node/service/creators.h"
 #include "node/service/metadata_view.h"
 #include "node/service/router.h"
 #include "node/service/subjects/captures.h"
@@ -167,6 +168,7 @@ void admin_create_topic(const struct session *session, struct admin_req *req, co
     if (!begin(session, req, ACL_CREATE, ACL_TOPIC, spec->name, cb) || !require_subjects(session, req, spec))
         return;
     audit_spec(session, req, "create-topic", "topic", spec);
+    req->op.requester = creators_requester(session);
     req->op.owner = session->is_internal ? NULL : session->user;
     req->op.assignment = spec->assignment;
     req->op.assignment_count = spec->assignment_count;
@@ -177,9 +179,12 @@ void admin_create_topic(const struct session *session, struct admin_req *req, co
 void admin_probe_topic(const struct session *session, struct admin_req *req, const char *name, admin_cb cb)
 {
     req->validate_only = true;
-    if (begin(session, req, ACL_DESCRIBE, ACL_TOPIC, name, cb))
+    if (begin(session, req, ACL_DESCRIBE, ACL_TOPIC, name, cb)) {
+        req->op.requester = creators_requester(session);
+        req->op.owner = req->op.requester;
         cluster_create_topic(session->service->cluster, &req->op, name, 0, 0, NULL, 0,
                              admin_timeout_ms(req->timeout_ms), on_done);
+    }
 }
 
 void admin_create_events_topic(const struct session *session, struct admin_req *req, admin_cb cb)
@@ -236,6 +241,7 @@ void admin_alter_topic(const struct session *session, struct admin_req *req, con
         add_resets(req, &change, topic);
     change.reset_other_settings = false; /* The change names each of them. */
     audit_spec(session, req, "alter-topic", "topic", &change);
+    req->op.requester = creators_requester(session);
     req->op.assignment = spec->assignment;
     req->op.assignment_count = spec->assignment_count;
     cluster_alter_topic(s->cluster, &req->op, change.name, change.partitions, change.config,

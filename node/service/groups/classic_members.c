@@ -1,9 +1,10 @@
 /* Runs the join, sync, heartbeat and leave calls of classic groups on the coordinator. */
 #include "node/service/groups/classic_members.h"
-#include "node/service/groups/group_op.h"
+#include "node/service/groups/group_share.h"
 #include "proto/error.h"
 #include "proto/kafka/errors.h"
 #include "proto/util/memory.h"
+#include <string.h>
 
 static void abandon(struct group_req *req, struct coordinator *coordinator)
 {
@@ -25,7 +26,11 @@ static void run_join(struct group_req *base, struct partition *partition, struct
     /* Pass a copy, because the callback may run, and free the request, before the coordinator returns. */
     struct classic_join join = container_of(base, struct classic_join_req, base)->join;
     (void)partition;
-    classic_coordinator_join(coordinator_classic(coordinator), &join);
+    size_t bytes = 0;
+    for (size_t i = 0; i < join.protocol_count; i++)
+        bytes += strlen(join.protocols[i].name) + join.protocols[i].metadata.size;
+    if (group_req_may_grow(base, coordinator, SPACE_CLASSIC_MEMORY, bytes))
+        classic_coordinator_join(coordinator_classic(coordinator), &join);
 }
 
 void group_classic_join(const struct session *session, struct classic_join_req *req, group_cb cb)
@@ -58,7 +63,12 @@ static void run_sync(struct group_req *base, struct partition *partition, struct
     /* Pass a copy, for the same reason as in run_join. */
     struct classic_sync sync = container_of(base, struct classic_sync_req, base)->sync;
     (void)partition;
-    classic_coordinator_sync(coordinator_classic(coordinator), &sync);
+    size_t bytes = sync.assignment_count; /* Even empty assignments make the coordinator store the group. */
+    for (size_t i = 0; i < sync.assignment_count; i++)
+        bytes += sync.assignments[i].assignment.size;
+    if (group_req_may_grow(base, coordinator, SPACE_CLASSIC_MEMORY, bytes) &&
+        group_req_may_grow(base, coordinator, SPACE_CLASSIC_MEMBERS, bytes))
+        classic_coordinator_sync(coordinator_classic(coordinator), &sync);
 }
 
 void group_classic_sync(const struct session *session, struct classic_sync_req *req, group_cb cb)

@@ -2,7 +2,7 @@
  * here, so that committed.h does not expose those layers to the frontends. */
 #include "node/service/groups/committed.h"
 #include "node/partition/transactions/transactions.h"
-#include "node/service/groups/group_op.h"
+#include "node/service/groups/group_share.h"
 #include "node/service/metadata_view.h"
 #include "node/service/share/share_groups.h"
 #include "node/service/share/share_offsets.h"
@@ -148,7 +148,9 @@ static void on_transaction_joined(struct transaction_join_req *join, int status)
 static void run_commit(struct group_req *base, struct partition *partition, struct coordinator *coordinator)
 {
     const struct group_commit_req *req = container_of(base, struct group_commit_req, base);
-    (void)coordinator;
+    if (!group_req_may_grow(base, coordinator, SPACE_OFFSETS,
+                            coordinator_commit_growth(coordinator, base->group, req->offsets, req->count)))
+        return;
     if (!is_transactional(req) || req->count == 0) {
         check_and_commit(base, partition);
         return;

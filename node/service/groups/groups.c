@@ -146,7 +146,8 @@ static bool is_within_share(const struct group_req *req, const struct coordinato
 {
     if (!creators_apply(req->session) || coordinator_knows_group(coordinator, req->group))
         return true;
-    const struct creation creation = {.table = req->call.raft_group_id,
+    const struct creation creation = {.kind = CREATES_GROUP,
+                                      .table = req->call.raft_group_id,
                                       .key = req->group,
                                       .key_size = strlen(req->group) + 1,
                                       .cost = 1.0 / req->service->config->max_groups,

@@ -3,7 +3,7 @@
 #include "node/config/config.h"
 #include "node/coordinator/native/assignor.h"
 #include "node/service/groups/coordinators.h"
-#include "node/service/groups/group_op.h"
+#include "node/service/groups/group_share.h"
 #include "node/service/groups/member_rules.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
@@ -119,6 +119,10 @@ static Flotilla__MemberValue *create_member_value(const struct session *session,
 static void run_join(struct group_req *base, struct partition *partition, struct coordinator *coordinator)
 {
     struct member_req *req = container_of(base, struct member_req, base);
+    size_t growth = coordinator_member_growth(coordinator, base->group, req->member_id, req->spec.topics,
+                                              req->spec.topic_count);
+    if (!group_req_may_grow(base, coordinator, SPACE_NATIVE_MEMBERS, growth))
+        return;
     struct engine_join join = {.group = base->group,
                                .member_id = req->member_id,
                                .epoch = req->epoch,

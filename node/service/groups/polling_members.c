@@ -1,7 +1,7 @@
 /* Validates the polls of members and runs them on the coordinator. */
 #include "node/service/groups/polling_members.h"
 #include "node/coordinator/native/topic_regex.h"
-#include "node/service/groups/group_op.h"
+#include "node/service/groups/group_share.h"
 #include "node/service/groups/member_rules.h"
 #include "node/service/metadata_view.h"
 #include "proto/error.h"
@@ -88,6 +88,13 @@ static void run_poll(struct group_req *base, struct partition *partition, struct
 {
     struct group_poll_req *req = poll_req_of(base);
     (void)partition;
+    /* A member that leaves has a negative epoch. */
+    size_t growth = req->poll.epoch < 0
+                        ? 0
+                        : coordinator_member_growth(coordinator, base->group, req->poll.member_id,
+                                                    req->poll.topics, req->poll.topic_count);
+    if (!group_req_may_grow(base, coordinator, SPACE_NATIVE_MEMBERS, growth))
+        return;
     if (!check_regex(req)) {
         base->message = req->message;
         group_req_finish(base, ERR_INVALID_PATTERN);

@@ -66,6 +66,8 @@ struct receiver_options {
     int32_t priority;
     uint32_t prefetch;          /* Limit on a consumer's unsettled messages; 0 selects PREFETCH_MAX. */
     struct prefetch_pool *pool; /* May be NULL. */
+    /* If not NULL, this user's share of POOL_WEBHOOK_REQUESTS also limits the messages from `pool`. */
+    const char *webhook_user;
     bool settles_on_delivery; /* Each message is acknowledged when `deliver` returns, and no prefetch applies.
                                */
     enum receiver_lease lease;

@@ -9,6 +9,7 @@
 #include "node/service/access/authorize.h"
 #include "node/service/admin/admin.h"
 #include "node/service/metadata_view.h"
+#include "node/service/pools.h"
 #include "node/service/schemas/operation.h"
 #include "proto/arena.h"
 #include "proto/contract.h"
@@ -22,7 +23,6 @@
 #include <sys/param.h>
 
 enum {
-    INPUT_BYTES_MAX = 64 << 20, /* For all pages in progress. */
     PAGE_STEPS = 10 * 1000 * 1000,
     /* An item has its own limit, so that a small hostile one cannot use up the steps of its page. */
     ITEM_STEPS = 100 * 1000,
@@ -37,7 +37,7 @@ enum {
 
 struct decoder {
     struct service *service;
-    size_t pages, input_bytes;
+    size_t pages;
     struct list turns; /* The first page has the turn, and the others wait for it. */
     unsigned overdue_catch_ups;
     struct env_task task;
@@ -62,7 +62,7 @@ struct decoder_page {
     void *data;
     struct list node;
     uint64_t deadline_ms;
-    size_t input_bytes;
+    struct fair_hold input;
     bool is_canceled, has_caught_up;
 
     /* While the job runs, the following belongs to the worker thread. */
@@ -234,7 +234,7 @@ static void finish(struct decoder_page *p)
     p->done(p->data);
     list_remove(&p->node);
     d->pages--;
-    d->input_bytes -= p->input_bytes;
+    fair_hold_close(&p->input);
     arena_close(&p->strings);
     free(p);
     if (!list_empty(&d->turns))
@@ -333,7 +333,12 @@ struct decoder_page *decoder_start(const struct session *session, struct decoder
                                    void (*done)(void *data), void *data)
 {
     struct decoder *d = session->service->decoder;
-    bool is_full = d->pages >= DECODER_PAGES_MAX || d->input_bytes >= INPUT_BYTES_MAX;
+    struct fair_hold input = {0};
+    size_t bytes = 0, least = service_pool(d->service, POOL_DECODER_BYTES)->capacity / DECODER_PAGES_MAX;
+    for (size_t i = 0; i < count; i++)
+        bytes += items[i].size;
+    bool is_full =
+        d->stopped == NULL && !session_take(session, POOL_DECODER_BYTES, MAX(bytes, least), &input);
     const char *rejection = d->stopped != NULL ? REASON_STOPPING : is_full ? REASON_BUSY : NULL;
     for (size_t i = 0; i < count; i++) {
         items[i].id = schema_prefix_id(items[i].data, items[i].size);
@@ -346,19 +351,17 @@ struct decoder_page *decoder_start(const struct session *session, struct decoder
     struct decoder_page *p = memory_alloc(sizeof(*p) + count * sizeof(*p->items));
     *p = (struct decoder_page){.decoder = d,
                                .session = session,
+                               .input = input,
                                .done = done,
                                .data = data,
                                .deadline_ms = env_now_ms(d->service->env) + PAGE_TIMEOUT_MS,
                                .steps_left = PAGE_STEPS,
                                .count = count};
     arena_init(&p->strings, SIZE_MAX);
-    for (size_t i = 0; i < count; i++) {
+    for (size_t i = 0; i < count; i++)
         p->items[i] = &items[i];
-        p->input_bytes += items[i].size;
-    }
     qsort(p->items, count, sizeof(*p->items), compare_items);
     d->pages++;
-    d->input_bytes += p->input_bytes;
     /* Any binary data can resemble a prefix, so a missing controller must not delay every read of it. */
     if (d->overdue_catch_ups == 0 && has_unknown_id(p))
         catch_up(p);

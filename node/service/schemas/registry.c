@@ -3,7 +3,9 @@
  * One operation at a time uses a worker thread, so schemas cannot occupy the threads that storage needs, and
  * only one submitted schema is in memory in compiled form. */
 #include "node/base/assert.h"
+#include "node/cluster/metadata/metadata_tables.h"
 #include "node/service/access/access.h"
+#include "node/service/creators.h"
 #include "node/service/metadata_view.h"
 #include "node/service/schemas/operation.h"
 #include "proto/util/memory.h"
@@ -184,11 +186,58 @@ static void on_proposed(struct cluster_op *proposal)
     conclude(op, status);
 }
 
+/* The key of an entry in service/creators.h. The version 0 stands for a subject that has only settings. */
+struct version_key {
+    int32_t version;
+    char subject[SCHEMA_SUBJECT_MAX + 1];
+};
+
+static bool version_exists(const void *metadata, const void *key, size_t size)
+{
+    struct version_key k = {0};
+    memcpy(&k, key, size);
+    const struct schema_subject *subject = metadata_schema_subject(metadata, k.subject);
+    return subject != NULL && (k.version == 0 || schema_subject_version(subject, k.version, true) != NULL);
+}
+
+static bool is_within_share(const struct schema_op *op)
+{
+    const struct metadata *m = schema_op_metadata(op);
+    const struct schema_change *change = &op->attempt.change;
+    const struct schema_subject *subject = schema_op_subject(op);
+    bool registers = change->action == SCHEMA_REGISTER;
+    if (op->request.subject == NULL || (subject != NULL && !registers))
+        return true;
+    struct version_key key = {0};
+    snprintf(key.subject, sizeof(key.subject), "%s", op->request.subject);
+    size_t bytes = subject == NULL ? schema_subject_cost(key.subject) : 0;
+    if (registers) {
+        const struct schema_version *latest = schema_subject_latest(subject, true);
+        key.version = change->version > 0 ? change->version : latest != NULL ? latest->version + 1 : 1;
+        bytes += schema_version_cost(&change->schema);
+        /* Subjects share the text of equal schemas. */
+        bytes += schema_tables_find(&m->schemas, &change->schema) == NULL ? schema_cost(&change->schema) : 0;
+    }
+    const struct creation creation = {.kind = CREATES_SCHEMA,
+                                      .key = &key,
+                                      .key_size = sizeof(key.version) + strlen(key.subject),
+                                      .cost = (double)bytes / SCHEMA_REGISTRY_MAX_BYTES,
+                                      .used = (double)metadata_schema_bytes(m) / SCHEMA_REGISTRY_MAX_BYTES,
+                                      .exists = version_exists,
+                                      .context = m};
+    return creators_admit(&op->session, &creation);
+}
+
 int schema_op_propose(struct schema_op *op)
 {
+    if (!is_within_share(op))
+        return SCHEMA_OP_FAIL(
+            op, ERR_TOO_LARGE,
+            "user %s has its share of the schema registry: delete unused versions permanently",
+            op->session.user);
     end_turn(op);
     op->has_proposed = true;
-    op->proposal = (struct cluster_op){.data = op};
+    op->proposal = (struct cluster_op){.data = op, .requester = creators_requester(&op->session)};
     op->attempt.change.subject = op->request.subject;
     cluster_change_schemas(op->session.service->cluster, &op->proposal, &op->attempt.change, 0, on_proposed);
     return SCHEMA_OP_PENDING;

@@ -1,9 +1,11 @@
 /* Keeps the members of share groups, assigns partitions to them, and ends their sessions. */
 #include "node/service/share/share_members.h"
-#include "node/config/memory_budget.h"
+#include "node/config/config.h"
 #include "node/env/sabotage.h"
+#include "node/service/creators.h"
 #include "node/service/groups/group_op.h"
 #include "node/service/metadata_view.h"
+#include "node/service/pools.h"
 #include "node/service/share/share_queues.h"
 #include "node/service/share/share_settings.h"
 #include "proto/error.h"
@@ -22,16 +24,11 @@ enum {
 struct share_members {
     struct service *service;
     struct sorted_set groups; /* By name. */
-    size_t count, bytes;      /* Of all members. */
+    size_t count;             /* Of all members. */
     uint64_t timeouts;
     struct env_timer sweep; /* Runs while there is a group. */
     struct metric count_metric, timeouts_metric;
 };
-
-static bool is_full(const struct share_members *t)
-{
-    return t->bytes >= memory_budget_table_bytes(t->service->config);
-}
 
 static int compare_group(const void *name, const void *group)
 {
@@ -55,6 +52,7 @@ static void member_destroy(void *member)
     struct share_member *m = member;
     sorted_set_clear(&m->topics, free);
     partition_set_close(&m->assigned);
+    fair_hold_close(&m->memory);
     free(m->id);
     free(m->rack);
     free(m->client_id);
@@ -76,7 +74,6 @@ void share_members_remove(struct share_members *t, const char *group, const char
     if (m == NULL)
         return;
     t->count--;
-    t->bytes -= m->bytes;
     member_destroy(sorted_set_remove(&g->members, member_id, compare_member));
 }
 
@@ -177,14 +174,13 @@ void share_members_each_group(struct share_members *t, void (*each)(void *data, 
 
 /* ---- heartbeats ---- */
 
-static void count_bytes(struct share_members *t, struct share_member *m)
+static void count_bytes(struct share_member *m)
 {
-    t->bytes -= m->bytes;
-    m->bytes = sizeof(*m) + strlen(m->id) + strlen(m->rack) + strlen(m->client_id) +
-               m->assigned.capacity * sizeof(m->assigned.items[0]);
+    size_t bytes = sizeof(*m) + strlen(m->id) + strlen(m->rack) + strlen(m->client_id) +
+                   m->assigned.capacity * sizeof(m->assigned.items[0]);
     for (size_t i = 0; i < m->topics.count; i++)
-        m->bytes += strlen(m->topics.items[i]) + ALLOCATION_OVERHEAD;
-    t->bytes += m->bytes;
+        bytes += strlen(m->topics.items[i]) + ALLOCATION_OVERHEAD;
+    fair_hold_set(&m->memory, bytes);
 }
 
 static struct share_member *add_member(struct share_members *t, const struct share_heartbeat_req *req)
@@ -215,6 +211,25 @@ static bool adds_topic(const struct share_member *m, const struct share_heartbea
     return false;
 }
 
+static bool has_members(const void *service, const void *group, size_t size)
+{
+    (void)size;
+    return share_group_has_members(service, group);
+}
+
+static bool may_add_group(const struct share_members *t, const struct group_req *req)
+{
+    uint32_t groups_max = t->service->config->max_groups;
+    const struct creation creation = {.kind = CREATES_SHARE_GROUP,
+                                      .key = req->group,
+                                      .key_size = strlen(req->group) + 1,
+                                      .cost = 1.0 / groups_max,
+                                      .used = (double)t->groups.count / groups_max,
+                                      .exists = has_members,
+                                      .context = t->service};
+    return t->groups.count < groups_max && creators_admit(req->session, &creation);
+}
+
 int share_members_renew(struct share_members *t, const struct share_heartbeat_req *req,
                         struct share_member **member)
 {
@@ -225,16 +240,21 @@ int share_members_renew(struct share_members *t, const struct share_heartbeat_re
     /* A member with a higher epoch may have changed its subscription at another coordinator. */
     if (!req->has_topics && (is_new || req->epoch > m->epoch))
         return ERR_UNKNOWN_MEMBER;
-    if (is_full(t) && (is_new || adds_topic(m, req)))
+    if (!is_new && fair_hold_room(&m->memory) == 0 && adds_topic(m, req))
         return ERR_GROUP_FULL;
-    if (is_new && (g != NULL ? g->members.count >= s->config->group_max_members
-                             : t->groups.count >= s->config->max_groups))
+    if (is_new &&
+        (g != NULL ? g->members.count >= s->config->group_max_members : !may_add_group(t, &req->base)))
         return ERR_GROUP_FULL;
-    if (is_new)
+    if (is_new) {
+        struct fair_hold memory = {0};
+        if (!session_take(req->base.session, POOL_SHARE_MEMBER_BYTES, sizeof(*m), &memory))
+            return ERR_GROUP_FULL;
         m = add_member(t, req);
+        m->memory = memory;
+    }
     if (req->has_topics) {
         subscribe(m, req->topics, req->topic_count);
-        count_bytes(t, m);
+        count_bytes(m);
     }
     if (req->epoch > m->epoch)
         m->epoch = req->epoch;
@@ -271,7 +291,7 @@ int share_members_assign(struct share_members *t, const char *group, struct shar
     for (size_t i = 0; i < m->topics.count; i++)
         if (share_queue(t->service, group, m->topics.items[i]) != NULL)
             assign_topic(g, m, metadata_topic(view_metadata(t->service), m->topics.items[i]), &assigned);
-    if (is_full(t) && assigned.count > m->assigned.count) {
+    if (fair_hold_room(&m->memory) == 0 && assigned.count > m->assigned.count) {
         partition_set_close(&assigned);
         return ERR_GROUP_FULL;
     }
@@ -279,7 +299,7 @@ int share_members_assign(struct share_members *t, const char *group, struct shar
     if (m->epoch == SHARE_JOIN || !partition_set_equal(&assigned, &m->assigned)) {
         m->epoch = m->epoch % INT32_MAX + 1;
         partition_set_move(&m->assigned, &assigned);
-        count_bytes(t, m);
+        count_bytes(m);
     }
     if (m->epoch > g->epoch)
         g->epoch = m->epoch;

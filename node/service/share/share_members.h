@@ -6,6 +6,7 @@
 #define SERVICE_SHARE_SHARE_MEMBERS_H
 
 #include "node/base/sorted_set.h"
+#include "node/security/fair_pool.h"
 #include "node/service/share/share_groups.h"
 
 struct share_member {
@@ -15,7 +16,7 @@ struct share_member {
     struct partition_set assigned;
     int32_t epoch; /* Increases when `assigned` changes. */
     uint64_t heartbeat_ms, deadline_ms;
-    size_t bytes;
+    struct fair_hold memory;
 };
 
 /* An entry without members remains valid during the loop iteration. */

@@ -174,7 +174,8 @@ static bool is_within_share(const struct transaction_op *op, const struct transa
     const char *id = op->req->transactional_id;
     if (op->request.event.kind != TRANSACTION_EVENT_INIT || op->session == NULL || id_exists(c, id, 0))
         return true;
-    const struct creation creation = {.table = op->call.raft_group_id,
+    const struct creation creation = {.kind = CREATES_TRANSACTIONAL_ID,
+                                      .table = op->call.raft_group_id,
                                       .key = id,
                                       .key_size = strlen(id) + 1,
                                       .cost = transaction_coordinator_id_cost(c, id),
@@ -184,11 +185,34 @@ static bool is_within_share(const struct transaction_op *op, const struct transa
     return creators_admit(op->session, &creation);
 }
 
+static bool is_open(const void *coordinator, const void *id, size_t size)
+{
+    struct transaction_view view;
+    (void)size;
+    return transaction_coordinator_view(coordinator, id, &view) && view.state == TRANSACTION_ONGOING;
+}
+
+/* Transactions are frequent, so they are only attributed to users while many are open. */
+static bool may_begin(const struct transaction_op *op, const struct transaction_coordinator *c)
+{
+    const char *id = op->req->transactional_id;
+    double cost = 1.0 / op->service->config->max_open_transactions;
+    double used = cost * (double)transaction_coordinator_open_count(c);
+    if (used < 0.25 || op->request.event.kind != TRANSACTION_EVENT_ADD || op->session == NULL ||
+        is_open(c, id, 0))
+        return true;
+    const struct creation creation = {
+        CREATES_TRANSACTION, op->call.raft_group_id, id, strlen(id) + 1, cost, used, is_open, .context = c};
+    return creators_admit(op->session, &creation);
+}
+
 void transaction_op_submit(struct transaction_op *op, struct partition *partition)
 {
     struct transaction_coordinator *c = transaction_coordinator_of(partition);
-    if (c != NULL && !is_within_share(op, c)) {
-        op->req->message = "the user has its share of max-transactional-ids; reuse transactional ids";
+    if (c != NULL && !(is_within_share(op, c) && may_begin(op, c))) {
+        op->req->message = op->request.event.kind == TRANSACTION_EVENT_ADD
+                               ? "the user has its share of max-open-transactions; end some first"
+                               : "the user has its share of max-transactional-ids; reuse transactional ids";
         router_finish_later(&op->call, ERR_TOO_MANY_TRANSACTIONS);
         return;
     }

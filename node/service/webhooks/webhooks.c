@@ -6,6 +6,7 @@
 #include "node/config/webhook_hosts.h"
 #include "node/env/sabotage.h"
 #include "node/queue/host.h"
+#include "node/service/pools.h"
 #include "node/service/queues/receiver.h"
 #include "node/service/requests/result_address.h"
 #include "node/service/webhooks/mapping.h"
@@ -281,6 +282,11 @@ static void on_ended(void *data, int status, const char *message)
         env_timer_start(w->service->env, &w->review, REOPEN_DELAY_MS * NS_PER_MS, on_review);
 }
 
+static bool has_users(const struct service *s)
+{
+    return s->config->security.access_control != ACCESS_OFF;
+}
+
 static void hook_open(struct webhooks *w, const struct queue_meta *q)
 {
     struct hook *h = memory_alloc(sizeof(*h));
@@ -292,6 +298,9 @@ static void hook_open(struct webhooks *w, const struct queue_meta *q)
     list_init(&h->attempts);
     HASH_ADD(hh, w->hooks, queue_id, sizeof(h->queue_id), h);
     const struct receiver_options options = {.queue_id = q->id,
+                                             .webhook_user = !has_users(w->service) ? FAIR_EVERYONE
+                                                             : q->user != NULL      ? q->user
+                                                                                    : "",
                                              .is_consumer = true,
                                              .prefetch = h->concurrency,
                                              .pool = w->pool,
@@ -384,8 +393,10 @@ struct webhooks *webhooks_create(struct service *s, uint32_t requests_max,
     session_init_internal(&w->session, s);
     w->pool = prefetch_pool_create(s, NULL);
     prefetch_pool_set_limit(w->pool, requests_max);
-    /* A few endpoints that never respond must not stop all other webhooks. */
-    prefetch_pool_set_spare(w->pool, requests_max / 4);
+    /* A few endpoints that never respond must not stop all other webhooks. With users, each has this
+     * spare part within its share. */
+    prefetch_pool_set_spare(w->pool, requests_max / (has_users(s) ? 8 : 4));
+    service_pool(s, POOL_WEBHOOK_REQUESTS)->capacity = requests_max;
     for (size_t i = 0; i < RESULTS; i++)
         metrics_add_counter(
             s->metrics, &w->result_metrics[i], "flotilla_webhook_attempts_total",

@@ -150,8 +150,9 @@ static void test_output_of_a_page_is_limited(void **state)
 static void test_every_page_completes_after_cancellation_and_shutdown(void **state)
 {
     (void)state;
-    static struct page pages[DECODER_PAGES_MAX];
-    for (size_t i = 0; i < DECODER_PAGES_MAX; i++) {
+    enum { PAGES = DECODER_PAGES_MAX * 3 / 4 }; /* The user's share. */
+    static struct page pages[PAGES];
+    for (size_t i = 0; i < PAGES; i++) {
         pages[i].items[0] = i % 3 == 2 ? ITEM("\7", "") : ITEM("\1\2", "");
         struct decoder_page *page = start(&admin, &pages[i]);
         if (i == 0)
@@ -162,11 +163,11 @@ static void test_every_page_completes_after_cancellation_and_shutdown(void **sta
     assert_non_null(strstr(last.items[0].error, "too busy"));
     await(&pages[1].is_done);
     local_nodes_stop_node(&node.cluster, 0, false);
-    for (size_t i = 0; i < DECODER_PAGES_MAX; i++)
+    for (size_t i = 0; i < PAGES; i++)
         assert_true(pages[i].is_done);
     assert_non_null(strstr(pages[0].results[0], "canceled"));
     assert_string_equal(pages[1].results[0], "a/1 1");
-    assert_non_null(strstr(pages[DECODER_PAGES_MAX - 1].results[0], "stopping"));
+    assert_non_null(strstr(pages[PAGES - 1].results[0], "stopping"));
 }
 
 static void test_new_ids_are_found_and_known_ids_need_no_controller(void **state)

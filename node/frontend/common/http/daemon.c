@@ -16,6 +16,7 @@
 
 enum {
     CONNECTION_TIMEOUT_S = 30,
+    UPLOAD_PAUSE_MS = 400,
     NOTICES_MAX = 64,              /* Further notices are dropped until the event loop has logged these. */
     TLS_HANDSHAKE_RECORD = 0x16,   /* The first byte that a TLS client sends. */
     CONNECTION_MEMORY = 16 * 1024, /* Also limits the headers of a request. */
@@ -186,6 +187,7 @@ static bool set_busy(struct http *h, struct MHD_Connection *connection, bool bus
     bool is_linked = !list_empty(&client->node);
     if (is_linked) {
         client->busy = busy;
+        client->stalled_ns = 0;
         client->deadline_ns = request_deadline_ns(h, CONNECTION_TIMEOUT_S);
         list_remove(&client->node);
         list_push(&h->clients, &client->node);
@@ -362,6 +364,19 @@ static void discard_body(struct http_call *call, int status)
     call->request.body_status = status;
 }
 
+/* An upload is stalled after a short pause, or if it is too slow to end within the request timeout. */
+static void note_progress(struct http_call *call, size_t size)
+{
+    struct http *h = call->http;
+    struct http_client *client = client_of(call->connection);
+    uint64_t now_ns = env_clock_ns(h->options.env);
+    uint64_t earned_ns = size * (h->options.request_timeout_ms * NS_PER_MS / call->request.announced_bytes);
+    pthread_mutex_lock(&h->lock);
+    uint64_t wanted_ns = client->stalled_ns != 0 ? client->stalled_ns + earned_ns : UINT64_MAX;
+    client->stalled_ns = min_u64(wanted_ns, now_ns + UPLOAD_PAUSE_MS * NS_PER_MS);
+    pthread_mutex_unlock(&h->lock);
+}
+
 /* Returns false if the connection must be closed, because no response can be sent in the middle of a body. A
  * body that is only somewhat too large is read to its end, so that the client gets the reason. */
 static bool receive_body(struct http_call *call, const char *data, size_t size)
@@ -375,6 +390,8 @@ static bool receive_body(struct http_call *call, const char *data, size_t size)
     else if (call->received_bytes > HTTP_SMALL_BODY_BYTES && call->response.body_verdict != 0)
         discard_body(call, call->response.body_verdict);
     if (call->request.body_status == 0) {
+        if (call->request.announced_bytes > HTTP_SMALL_BODY_BYTES)
+            note_progress(call, size);
         /* A body with a password fits into this, so growing leaves no copy behind. */
         if (call->request.body.capacity == 0)
             bytes_reserve(&call->request.body,
@@ -411,6 +428,7 @@ static bool continue_with_body(struct http_call *call)
 {
     call->body_state = BODY_READING;
     note_resumed(call->http, client_of(call->connection));
+    note_progress(call, 0);
     if (call->response.body_verdict == 0 || is_chunked(call) ||
         header_of(call->connection, MHD_HTTP_HEADER_EXPECT) == NULL)
         return true;

@@ -4,6 +4,7 @@
 #include "node/frontend/common/http/server.h"
 #include "node/frontend/common/listener_metric.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include "proto/util/units.h"
 #include <poll.h>
 #include <stdio.h>
@@ -90,12 +91,33 @@ static bool hoards_memory(const struct http_client *client)
            fair_hold_must_wait(&client->response, 0, true);
 }
 
+/* Frees the memory of stalled uploads until the largest body fits. */
+static void evict_stalled_uploads(struct http *h)
+{
+    const struct fair_pool *pool = h->options.bodies;
+    uint64_t now_ns = env_clock_ns(h->options.env);
+    pthread_mutex_lock(&h->lock);
+    for (struct list *node = h->clients.next, *next; node != &h->clients; node = next) {
+        struct http_client *client = LIST_ITEM(node, struct http_client, node);
+        next = node->next;
+        if (pool == NULL ||
+            pool->used + max_size(h->options.body_max_bytes, DEFAULT_BODY_MAX_BYTES) <= pool->capacity)
+            break;
+        if (client->connection.body.amount > 0 && client->stalled_ns != 0 && now_ns > client->stalled_ns) {
+            http_client_evict(client);
+            fair_hold_close(&client->connection.body);
+        }
+    }
+    pthread_mutex_unlock(&h->lock);
+}
+
 /* libmicrohttpd's own timeout restarts with every byte, so it does not limit a client that sends slowly. */
 static void check_deadlines(struct env_timer *timer)
 {
     struct http *h = container_of(timer, struct http, deadline_timer);
     uint64_t now_ns = env_clock_ns(h->options.env);
     collect_ended_clients(h);
+    evict_stalled_uploads(h); /* Another listener may need the pool. */
     pthread_mutex_lock(&h->lock);
     for (struct list *node = h->clients.next, *next; node != &h->clients; node = next) {
         struct http_client *client = LIST_ITEM(node, struct http_client, node);
@@ -234,8 +256,10 @@ static bool run_handler(struct http_call *call)
 {
     const struct http_options *o = &call->http->options;
     struct http_client *client = client_of_call(call);
-    if (call->body_state == BODY_ASKING)
+    if (call->body_state == BODY_ASKING) {
+        evict_stalled_uploads(call->http);
         return o->admit_body(o->data, &call->request, &call->response);
+    }
     /* A chunked body was admitted with the largest size. */
     fair_hold_set(&client->connection.body, call->request.body.size);
     client->responded_ms = 0;

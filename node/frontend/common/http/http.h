@@ -109,6 +109,8 @@ struct http_options {
     unsigned connections_max;
     /* Counts the responses that are being built or sent, possibly to slow readers. NULL sets no limit. */
     struct fair_pool *responses;
+    /* If not NULL, stalled uploads lose their connections when this pool of http_connection.body runs out. */
+    const struct fair_pool *bodies;
     /* Time in which a new connection must complete its handshake and send a request. 0 selects 10 s. */
     unsigned request_timeout_ms;
     struct metrics *metrics; /* If not NULL, the connections count as client connections there. */

@@ -53,7 +53,9 @@ struct http_client {
     int fd;
     bool busy;            /* True from the end of a request until its response has been sent. */
     uint64_t deadline_ns; /* Unless it is busy, the connection must send a complete request by this time. */
-    bool is_suspended;    /* True while the event loop has its request. */
+    /* An admitted body counts as stalled after this time. 0 while none is read. The lock protects it. */
+    uint64_t stalled_ns;
+    bool is_suspended; /* True while the event loop has its request. */
     char peer[HTTP_PEER_SIZE];
     bool is_loopback;
     bool began_handshake;     /* The client's first byte was that of a TLS handshake. */

@@ -316,7 +316,8 @@ static const char *take_shares(struct api_request *r, const struct http_request 
     if (r->continues_stream)
         return NULL;
     if (waits && !session_take_as(session, user, is_admin, POOL_HTTP_WAITS, 1, &r->wait))
-        return "the user has its share of this node's long polls and streams" POOL_ADVICE;
+        return "the user has its share of this node's long polls and streams" POOL_ADVICE
+               "; for more, raise the node's hard limit of open files (ulimit -Hn) and max-connections";
     if (!session_take_as(session, user, is_admin, POOL_HTTP_REQUESTS, 1, &r->slot))
         return "the user has its share of this node's requests in progress" POOL_ADVICE;
     if (!session_take_parsed(session, request->body.data, request->body.size, &r->arguments))

@@ -1,5 +1,6 @@
 /* Runs the calls of definitions.h; see definition_op.h. */
 #include "node/service/queues/definitions/definition_op.h"
+#include "node/service/creators.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include <stdarg.h>
@@ -210,6 +211,8 @@ void op_begin_change(struct definition_op *op, const char *operation, const char
     if (op->vhost[0] != '\0')
         acl_scoped_name(op->vhost, op->name, scoped);
     op->changes++;
+    if (creators_requester(op->session) != NULL) /* `change` may outlive the session. */
+        op->change.requester = strcpy(op->requester, op->session->user);
     op->audit = access_change_begin(op->session, operation, op->kind,
                                     op->vhost[0] != '\0' ? scoped : op->name, detail);
 }

@@ -51,6 +51,7 @@ struct definition_op {
     definition_cb cb;
     bool has_caught_up, creates;
     unsigned changes;
+    char requester[USER_NAME_MAX + 1];
     struct audited_change *audit;
     struct env_task task;
 };

@@ -80,6 +80,24 @@ static size_t queue_bytes(const struct queue_declaration *d)
     return bytes;
 }
 
+struct user_queues {
+    const char *user;
+    size_t count;
+};
+
+static void count_queue(void *data, const struct queue_meta *q)
+{
+    struct user_queues *own = data;
+    own->count += q->user != NULL && strcmp(q->user, own->user) == 0;
+}
+
+static double owned(const void *metadata, const char *user)
+{
+    struct user_queues own = {user, 0};
+    metadata_each_queue(metadata, count_queue, &own);
+    return (double)own.count / QUEUES_MAX;
+}
+
 int op_require_share(struct definition_op *op, enum definition_kind kind)
 {
     if (!creators_apply(op->session))
@@ -102,11 +120,13 @@ int op_require_share(struct definition_op *op, enum definition_kind kind)
         put_binding(&key, &op->binding);
     }
     const struct creation creation = {
+        .kind = CREATES_DEFINITION,
         .key = key.data,
         .key_size = key.size,
         .cost = MAX(1.0 / (double)count_max, (double)(bytes + key.size) / DEFINITIONS_BYTES_MAX),
         .used = MAX((double)count / (double)count_max, (double)n.bytes / DEFINITIONS_BYTES_MAX),
         .exists = exists,
+        .owned = owned,
         .context = op_metadata(op)};
     bool is_admitted = creators_admit(op->session, &creation);
     bytes_close(&key);

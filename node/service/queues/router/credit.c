@@ -71,6 +71,7 @@ static void set_reserved(struct receiver *r, size_t reserved)
         return;
     r->pool->reserved = r->pool->reserved - r->pool_reserved + reserved;
     r->pool_reserved = reserved;
+    fair_hold_set(&r->pool_share, r->unsettled + reserved);
 }
 
 /* ---- unsettled messages ---- */
@@ -81,6 +82,9 @@ void credit_open(struct receiver *r)
     r->pool = options->is_consumer && !options->settles_on_delivery ? options->pool : NULL;
     if (r->pool != NULL)
         list_push(&r->pool->members, &r->pool_node);
+    if (r->pool != NULL && options->webhook_user != NULL)
+        fair_hold_open(&r->pool_share, service_pool(r->owner.router->service, POOL_WEBHOOK_REQUESTS),
+                       options->webhook_user);
     last_attempt_join(r);
 }
 
@@ -90,6 +94,7 @@ void credit_close(struct receiver *r)
         return;
     last_attempt_leave(r);
     set_reserved(r, 0);
+    fair_hold_close(&r->pool_share);
     r->pool->unsettled -= r->unsettled;
     list_remove(&r->pool_node);
     r->pool->has_more_room = true;
@@ -121,6 +126,7 @@ void credit_settled(struct receiver *r, uint32_t count)
     r->unsettled -= count;
     if (r->pool != NULL) {
         r->pool->unsettled -= count;
+        set_reserved(r, r->pool_reserved);
         r->pool->has_more_room = true;
     }
 }
@@ -228,6 +234,8 @@ static size_t ask(struct receiver *r, size_t limit)
 static size_t pool_room_for(const struct receiver *r)
 {
     size_t unused = room(r->pool->limit, r->pool->unsettled + r->pool->reserved);
+    if (r->pool_share.account != NULL)
+        unused = min_size(unused, (size_t)fair_hold_room(&r->pool_share));
     if (unused > r->pool->spare)
         return unused - r->pool->spare;
     return r->unsettled + r->pool_reserved == 0 ? min_size(unused, 1) : 0;

@@ -47,7 +47,8 @@ struct receiver {
     uint32_t unsettled;
     struct prefetch_pool *pool;
     struct list pool_node;
-    size_t pool_reserved; /* This receiver's part of the pool's `reserved`. */
+    size_t pool_reserved;        /* This receiver's part of the pool's `reserved`. */
+    struct fair_hold pool_share; /* Counts that and `unsettled` for options.webhook_user. */
     bool has_standing_credit;
 
     struct {

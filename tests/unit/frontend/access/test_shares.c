@@ -4,6 +4,7 @@
 #include "node/base/prng.h"
 #include "node/env/env_ops.h"
 #include "node/env/sabotage.h"
+#include "node/service/admin/admin.h"
 #include "node/service/pools.h"
 #include "node/service/queues/definitions.h"
 #include "proto/frame.h"
@@ -19,15 +20,20 @@
 
 #include <cmocka.h>
 
-enum { MIB = 1 << 20, CLIENTS_BYTES = 4 * MIB, SOON_MS = 1000, ENTRIES_MAX = 16 };
+enum { MIB = 1 << 20, CLIENTS_BYTES = 4 * MIB, SOON_MS = 1000, ENTRIES_MAX = 16, REPLICAS_MAX = 64 };
 
 static struct access_node node;
 static uint64_t seed;
+static uint32_t groups_max = ENTRIES_MAX;
 
 static void adjust(struct node_config *config)
 {
     config->clients_bytes = CLIENTS_BYTES;
-    config->max_groups = config->max_transactional_ids = ENTRIES_MAX;
+    config->max_groups = groups_max;
+    config->max_transactional_ids = ENTRIES_MAX;
+    config->max_open_transactions = ENTRIES_MAX / 2;
+    config->group_initial_delay_ms = 0;
+    config->max_replicas = REPLICAS_MAX;
     config->offsets_partitions = config->transaction_state_partitions = 1;
 }
 
@@ -80,6 +86,8 @@ static bool every_pool_leaves_room(void)
     for (enum pool_kind kind = 0; kind < POOL_KINDS; kind++) {
         uint64_t capacity = service_pool(&node.cluster.nodes[0]->service, kind)->capacity;
         struct fair_hold taken[USERS] = {0};
+        if (capacity == 0) /* The node has no webhooks. */
+            continue;
         holds &= take_all("alice", kind, &prng, &taken[0]) >= capacity * 2 / 3 && may_take("bob", kind);
         for (unsigned i = 1; i < USERS; i++) {
             char user[16];
@@ -196,6 +204,224 @@ static void test_user_cannot_take_all_groups_or_transactional_ids(void **state)
     assert_checker_works(transactional_ids_leave_room);
 }
 
+static bool create_share_group(struct kafka_client *c, unsigned number)
+{
+    const struct kafka_share_heartbeat_response *r = kafka_client_call_text(
+        c, KAFKA_API_SHARE_GROUP_HEARTBEAT, 1, "group_id=g%u member_id=m subscribed_topic_names=t", number);
+    return r->error_code == KAFKA_ERR_NONE;
+}
+
+static bool share_groups_leave_room(void)
+{
+    allow_all(ACL_GROUP);
+    allow_all(ACL_TOPIC);
+    return table_leaves_room(create_share_group);
+}
+
+static bool begin_transaction(struct kafka_client *c, unsigned number)
+{
+    const struct kafka_init_producer_id_response *id = kafka_client_call_text(
+        c, KAFKA_API_INIT_PRODUCER_ID, 2, "transactional_id=x%u transaction_timeout_ms=60000", number);
+    const struct kafka_add_offsets_to_txn_response *r = kafka_client_call_text(
+        c, KAFKA_API_ADD_OFFSETS_TO_TXN, 2, "transactional_id=x%u group_id=g producer_id=%lld", number,
+        (long long)id->producer_id);
+    return r->error_code == KAFKA_ERR_NONE;
+}
+
+/* Works like table_leaves_room for a limit that alice reaches after `least` or more calls. */
+static bool space_leaves_room(bool (*grow)(struct kafka_client *c, unsigned number), unsigned least)
+{
+    struct kafka_client alice, bob;
+    unsigned count = 0;
+    access_node_connect_kafka(&node, &alice, "alice");
+    access_node_connect_kafka(&node, &bob, "bob");
+    while (grow(&alice, count))
+        count++;
+    assert_true(count >= least);
+    bool holds = grow(&bob, count + 1);
+    kafka_client_close(&alice);
+    kafka_client_close(&bob);
+    return holds;
+}
+
+static bool open_transactions_leave_room(void)
+{
+    allow_all(ACL_TRANSACTIONAL_ID);
+    allow_all(ACL_GROUP);
+    return space_leaves_room(begin_transaction, 5);
+}
+
+static void test_user_cannot_take_all_share_groups_or_open_transactions(void **state)
+{
+    (void)state;
+    assert_checker_works(share_groups_leave_room);
+    assert_checker_works(open_transactions_leave_room);
+}
+
+static bool store_large_group(struct kafka_client *c, unsigned number)
+{
+    static const unsigned char assignment[MIB - 4096];
+    char group[16], member[320];
+    snprintf(group, sizeof(group), "g%u", number);
+    const struct kafka_join_group_response *joined = kafka_client_call_text(
+        c, KAFKA_API_JOIN_GROUP, 3,
+        "group_id=%s session_timeout_ms=600000 rebalance_timeout_ms=9000 protocol_type=x protocols.name=y",
+        group);
+    snprintf(member, sizeof(member), "%.*s", joined->member_id.size, joined->member_id.data);
+    struct kafka_sync_group_request sync = {0};
+    struct kafka_sync_group_response synced;
+    sync.group_id = kafka_string_of(group);
+    sync.member_id = kafka_string_of(member);
+    sync.generation_id = joined->generation_id;
+    __typeof__(*sync.assignments.items) item = {
+        .member_id = sync.member_id, .assignment = {.data = assignment, .size = sizeof(assignment)}};
+    sync.assignments.items = &item;
+    sync.assignments.count = 1;
+    kafka_client_call(c, KAFKA_API_SYNC_GROUP, 2, &sync, &synced);
+    return synced.error_code == KAFKA_ERR_NONE;
+}
+
+static bool members_leave_room(void)
+{
+    allow_all(ACL_GROUP);
+    return space_leaves_room(store_large_group, 4);
+}
+
+static bool commit_large_offsets(struct kafka_client *c, unsigned number)
+{
+    enum { PARTITIONS = REPLICAS_MAX / 2 };
+    static char metadata[4097];
+    char group[16];
+    memset(metadata, 'm', sizeof(metadata) - 1);
+    snprintf(group, sizeof(group), "g%u", number);
+    struct kafka_offset_commit_request commit = {
+        .group_id = kafka_string_of(group), .generation_id = -1, .member_id = kafka_string_of("")};
+    struct kafka_offset_commit_request_topic topic = {.name = kafka_string_of("t")};
+    struct kafka_offset_commit_request_partition partitions[PARTITIONS];
+    for (int32_t i = 0; i < PARTITIONS; i++)
+        partitions[i] = (struct kafka_offset_commit_request_partition){
+            .partition_index = i, .committed_metadata = kafka_string_of(metadata)};
+    topic.partitions.items = partitions;
+    topic.partitions.count = PARTITIONS;
+    commit.topics.items = &topic;
+    commit.topics.count = 1;
+    struct kafka_offset_commit_response r;
+    kafka_client_call(c, KAFKA_API_OFFSET_COMMIT, 5, &commit, &r);
+    return r.topics.items[0].partitions.items[0].error_code == KAFKA_ERR_NONE;
+}
+
+static bool offsets_leave_room(void)
+{
+    assert_int_equal(
+        client_run(&node.admin, NULL, "createTopic", "{'name': 't', 'partitions': %d}", REPLICAS_MAX / 2), 0);
+    allow_all(ACL_GROUP);
+    allow_all(ACL_TOPIC);
+    return space_leaves_room(commit_large_offsets, 170);
+}
+
+static void test_user_cannot_take_all_space_for_members_or_offsets(void **state)
+{
+    (void)state;
+    assert_checker_works(members_leave_room);
+    groups_max = 1000;
+    assert_checker_works(offsets_leave_room);
+    groups_max = ENTRIES_MAX;
+}
+
+static bool schemas_leave_room(void)
+{
+    static const char format[] =
+        "{'subject': 's%u', 'schema': '{\\'type\\': \\'int\\', \\'doc\\': \\'%0900000u\\'}'}";
+    struct client alice, bob;
+    unsigned count = 0;
+    allow_all(ACL_SCHEMA);
+    access_node_connect(&node, &alice, "alice");
+    access_node_connect(&node, &bob, "bob");
+    while (client_run(&alice, NULL, "registerSchema", format, count, count) == 0)
+        count++;
+    assert_true(count >= 12);
+    bool holds = client_run(&bob, NULL, "registerSchema", format, count, count) == 0;
+    client_close(&alice);
+    client_close(&bob);
+    return holds;
+}
+
+static void test_user_cannot_take_all_space_for_schemas(void **state)
+{
+    (void)state;
+    assert_checker_works(schemas_leave_room);
+}
+
+static bool replicas_leave_room(void)
+{
+    static const char topic[] = "{'name': '%s', 'partitions': %u}";
+    struct client alice, bob;
+    unsigned queues = 0;
+    allow_all(ACL_TOPIC);
+    allow_all(ACL_QUEUE);
+    access_node_connect(&node, &alice, "alice");
+    access_node_connect(&node, &bob, "bob");
+    assert_int_equal(client_run(&alice, NULL, "createTopic", topic, "a", REPLICAS_MAX * 7 / 8), 0);
+    while (client_run(&alice, NULL, "putQueue", "{'queue': 'q%u'}", queues) == 0)
+        queues++;
+    assert_int_equal(client_run(&alice, NULL, "createTopic", topic, "more", 1), ERR_INVALID_PARTITIONS);
+    assert_int_equal(
+        client_run(&alice, NULL, "alterTopic", "{'topic': 'a', 'partitions': %u}", REPLICAS_MAX * 7 / 8 + 1),
+        ERR_INVALID_PARTITIONS);
+    bool holds = client_run(&bob, NULL, "createTopic", topic, "b", 1) == 0;
+    while (client_run(&bob, NULL, "putQueue", "{'queue': 'q%u'}", queues) == 0)
+        queues++;
+    holds &= client_run(&node.admin, NULL, "createTopic", topic, "reserve", 1) == 0;
+    client_close(&alice);
+    client_close(&bob);
+    return holds;
+}
+
+static void test_user_cannot_take_all_replicas(void **state)
+{
+    (void)state;
+    assert_checker_works(replicas_leave_room);
+}
+
+struct creations {
+    struct admin_req reqs[REPLICAS_MAX / 2];
+    unsigned done, last_position; /* The latter is the rank at which the last request completed. */
+};
+
+static void on_topic_created(struct admin_req *req, int status)
+{
+    struct creations *c = req->data;
+    assert_int_equal(status, 0);
+    if (req == &c->reqs[REPLICAS_MAX / 2 - 1])
+        c->last_position = c->done;
+    c->done++;
+}
+
+static bool change_passes_a_burst(void)
+{
+    static struct creations c;
+    const struct session alice = access_node_session(&node, "alice", "10.0.0.7:1");
+    const struct session bob = access_node_session(&node, "bob", "10.0.0.7:1");
+    allow_all(ACL_TOPIC);
+    c.done = 0;
+    for (unsigned i = 0; i < REPLICAS_MAX / 2; i++) {
+        char name[16];
+        snprintf(name, sizeof(name), "t%u", i);
+        c.reqs[i] = (struct admin_req){.data = &c};
+        admin_create_topic(i + 1 < REPLICAS_MAX / 2 ? &alice : &bob, &c.reqs[i],
+                           &(struct topic_spec){.name = name, .partitions = 1}, on_topic_created);
+    }
+    run_loop_for(node.cluster.env, 10 * SOON_MS);
+    assert_int_equal(c.done, REPLICAS_MAX / 2);
+    return c.last_position < REPLICAS_MAX / 4;
+}
+
+static void test_burst_of_changes_does_not_delay_another_user(void **state)
+{
+    (void)state;
+    assert_checker_works(change_passes_a_burst);
+}
+
 static void on_defined(struct definition_req *req, int status)
 {
     *(int *)req->data = status;
@@ -288,6 +514,11 @@ int main(void)
         cmocka_unit_test(test_lone_user_gets_most_of_a_pool_and_administrator_keeps_a_reserve),
         cmocka_unit_test(test_half_sent_frames_do_not_delay_another_user),
         cmocka_unit_test(test_user_cannot_take_all_groups_or_transactional_ids),
+        cmocka_unit_test(test_user_cannot_take_all_share_groups_or_open_transactions),
+        cmocka_unit_test(test_user_cannot_take_all_space_for_members_or_offsets),
+        cmocka_unit_test(test_user_cannot_take_all_space_for_schemas),
+        cmocka_unit_test(test_user_cannot_take_all_replicas),
+        cmocka_unit_test(test_burst_of_changes_does_not_delay_another_user),
         cmocka_unit_test(test_user_cannot_take_all_space_for_definitions),
         cmocka_unit_test(test_login_again_while_large_frame_waits_keeps_connection),
     };

@@ -2,12 +2,13 @@
  * that status reports all failures. */
 #include "node/frontend/nats/jetstream/consumers/consumers.h"
 #include "node/frontend/nats/jetstream/consumers/wire.h"
+#include "node/service/pools.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { REPLIES_MAX = 32768 /* Per node. */, REJECTED = JS_ACK_KINDS, COUNTERS };
+enum { REJECTED = JS_ACK_KINDS, COUNTERS };
 
 static const struct {
     const char *labels;
@@ -24,7 +25,6 @@ static const struct {
 struct js_acks {
     struct service *service;
     struct list replies;
-    size_t reply_count;
     uint64_t counters[COUNTERS];
     struct metric metrics[COUNTERS];
 };
@@ -34,6 +34,7 @@ struct reply {
     struct js_acks *acks; /* NULL after js_acks_destroy. */
     struct list node;
     enum js_ack_kind kind;
+    struct fair_hold slot;
     char inbox[];
 };
 
@@ -64,7 +65,6 @@ static void on_settled(void *data, int status)
     struct js_acks *acks = reply->acks;
     if (acks != NULL) {
         list_remove(&reply->node);
-        acks->reply_count--;
         /* The end of the lease has already had the effect of a late -NAK. */
         if (status == 0 || (status == ERR_LEASE_LOST && reply->kind == JS_ACK_NEGATIVE))
             subject_respond(
@@ -73,6 +73,7 @@ static void on_settled(void *data, int status)
         else
             js_send_status(acks->service, reply->inbox, "503", "");
     }
+    fair_hold_close(&reply->slot);
     free(reply);
 }
 
@@ -94,13 +95,13 @@ static bool settle(struct jetstream_client *client, struct lease_ref ref, const 
     struct reply *reply = memory_alloc(sizeof *reply + strlen(inbox) + 1);
     *reply = (struct reply){.acks = acks, .kind = ack->kind};
     strcpy(reply->inbox, inbox);
-    if (acks->reply_count == REPLIES_MAX ||
+    if (!session_take(client->session, POOL_JETSTREAM_ACKS, 1, &reply->slot) ||
         lease_settle(client->session, &settlement, on_settled, reply) != 0) {
+        fair_hold_close(&reply->slot);
         free(reply);
         return false;
     }
     list_push(&acks->replies, &reply->node);
-    acks->reply_count++;
     return true;
 }
 

@@ -1,6 +1,7 @@
 /* Collects a partition's settlements in batches, and repeats each batch until a leader has committed it. */
 #include "node/env/sabotage.h"
 #include "node/service/metadata_view.h"
+#include "node/service/pools.h"
 #include "node/service/queues/router/leases/lease_client.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
@@ -10,7 +11,7 @@
 
 enum {
     BATCH_BYTES = 128 * 1024,
-    NODE_BYTES_MAX = 16 * 1024 * 1024,
+    NODE_BYTES_MAX = 32 * 1024 * 1024, /* The clients' pool, and a reserve for returns. */
     BATCH_OPEN_MS = 100, /* The settlements of a batch share a timeout, so they must be of similar age. */
 };
 
@@ -18,6 +19,7 @@ struct settlement {
     Flotilla__DetachedSettlement wire; /* Owns its error text, which may be NULL. */
     lease_cb done;                     /* May be NULL. */
     void *data;
+    struct fair_hold hold; /* Closed for a return. */
 };
 
 struct settle_batch {
@@ -44,8 +46,10 @@ static struct settlement *settlement_at(const struct settle_batch *b, size_t ind
 static void destroy_batch(struct settle_batch *b)
 {
     struct queue_router *r = b->partition->client->router;
-    for (size_t i = 0; i < b->count; i++)
+    for (size_t i = 0; i < b->count; i++) {
         free(settlement_at(b, i)->wire.error);
+        fair_hold_close(&settlement_at(b, i)->hold);
+    }
     r->settlement_bytes -= b->size_bytes;
     env_timer_stop(r->env, &b->timeout);
     list_remove(&b->node);
@@ -144,7 +148,7 @@ void settlements_send(struct lease_partition *p)
         send_batch(batch_of(node));
 }
 
-static void add(struct lease_partition *p, const struct settlement *s)
+static void add(struct lease_partition *p, struct settlement *s)
 {
     struct queue_router *r = p->client->router;
     size_t size = sizeof *s + (s->wire.error != NULL ? strlen(s->wire.error) : 0);
@@ -158,6 +162,7 @@ static void add(struct lease_partition *p, const struct settlement *s)
         env_timer_start(r->env, &b->timeout, LEASE_LEADER_TIMEOUT_MS * NS_PER_MS, on_timeout);
         lease_client_wake(p->client);
     }
+    fair_hold_set(&s->hold, size);
     bytes_append(&b->settlements, s, sizeof *s);
     b->count++;
     b->size_bytes += size;
@@ -175,7 +180,7 @@ void settlements_return(struct lease_partition *p, uint64_t take, const struct m
         s.wire.offset = message->offset - p->ref.first_offset;
         s.wire.delivery = message->delivery;
     }
-    if (p->client->router->settlement_bytes < 2 * NODE_BYTES_MAX)
+    if (p->client->router->settlement_bytes < NODE_BYTES_MAX)
         add(p, &s);
 }
 
@@ -206,13 +211,13 @@ int lease_settle(const struct session *session, const struct lease_settlement *s
         is_valid(settlement) ? lease_check_access(session, settlement->ref.queue_id) : ERR_INVALID_ARGUMENT;
     if (status != 0)
         return status;
-    if (r->settlement_bytes >= NODE_BYTES_MAX)
-        return ERR_OVERLOADED;
     struct lease_client *c = lease_client_of(r, settlement->ref.queue_id);
     uint32_t index;
     if (!queue_logs_find(&c->logs, message->partition, message->offset, &index))
         return view_missing_error(r->service, ERR_INVALID_ARGUMENT);
-    struct settlement s = {FLOTILLA__DETACHED_SETTLEMENT__INIT, done, data};
+    struct settlement s = {FLOTILLA__DETACHED_SETTLEMENT__INIT, done, data, {0}};
+    if (!session_take(session, POOL_SETTLEMENT_BYTES, sizeof s, &s.hold))
+        return ERR_OVERLOADED;
     s.wire.offset = message->offset - c->partitions[index]->ref.first_offset +
                     env_sabotaged(r->env, SABOTAGE_SETTLEMENT_MISDIRECTED);
     s.wire.delivery = message->delivery;

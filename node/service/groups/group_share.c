@@ -1,0 +1,45 @@
+/* Applies a user's share to the size of its groups; see group_share.h. */
+#include "node/service/groups/group_share.h"
+#include "node/service/creators.h"
+#include <string.h>
+
+struct table {
+    const struct service *service;
+    enum group_space space;
+};
+
+static bool takes_space(const void *context, const void *group, size_t size)
+{
+    const struct table *t = context;
+    const struct coordinator *c = group_local_coordinator(t->service, group);
+    (void)size;
+    return c != NULL && coordinator_group_bytes(c, t->space, group) > 0;
+}
+
+bool group_req_may_grow(struct group_req *req, const struct coordinator *coordinator, enum group_space space,
+                        size_t added_bytes)
+{
+    struct space_usage usage = coordinator_space(coordinator, space);
+    /* Measuring a group takes time, so groups are only attributed to users while space is getting short.
+     * A classic group is the exception, because it is stored all at once. */
+    if (added_bytes == 0 ||
+        (usage.used_bytes + added_bytes < usage.capacity_bytes / 4 && space != SPACE_CLASSIC_MEMBERS) ||
+        !creators_apply(req->session))
+        return true;
+    double capacity = (double)usage.capacity_bytes;
+    const struct creation creation = {
+        .kind = CREATES_GROUP_BYTES + space,
+        .table = space == SPACE_CLASSIC_MEMORY ? 0 : req->call.raft_group_id,
+        .key = req->group,
+        .key_size = strlen(req->group) + 1,
+        .cost = (double)(coordinator_group_bytes(coordinator, space, req->group) + added_bytes) / capacity,
+        .used = (double)usage.used_bytes / capacity,
+        .exists = takes_space,
+        .context = &(struct table){req->service, space}};
+    if (creators_admit(req->session, &creation))
+        return true;
+    req->message =
+        "the user has its share of the coordinator's space for members and offsets; delete unused groups";
+    group_req_finish(req, space == SPACE_OFFSETS ? ERR_TOO_LARGE : ERR_GROUP_FULL);
+    return false;
+}

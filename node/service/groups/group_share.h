@@ -1,0 +1,13 @@
+/* Divides a coordinator's space for members and offsets among users (service/creators.h). A group counts for
+ * each user who has made it grow. */
+#ifndef SERVICE_GROUPS_GROUP_SHARE_H
+#define SERVICE_GROUPS_GROUP_SHARE_H
+
+#include "node/coordinator/space.h"
+#include "node/service/groups/group_op.h"
+
+/* Returns true if the request's group may grow by `added_bytes`. Otherwise it has finished the request. */
+bool group_req_may_grow(struct group_req *req, const struct coordinator *coordinator, enum group_space space,
+                        size_t added_bytes);
+
+#endif
