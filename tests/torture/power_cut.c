@@ -32,9 +32,10 @@ static int images[NODES];
 static bool run_on_image(const char *program, int image, const char *argument)
 {
     char command[CORRUPTION_PATH_MAX + 128];
-    snprintf(command, sizeof(command), "PATH=$PATH:/usr/sbin:/sbin %s /proc/%d/fd/%d '%s' >/dev/null",
-             program, getpid(), image, argument);
-    return system(command) == 0;
+    int size =
+        snprintf(command, sizeof(command), "PATH=$PATH:/usr/sbin:/sbin %s /proc/%d/fd/%d '%s' >/dev/null",
+                 program, getpid(), image, argument);
+    return (size_t)size < sizeof(command) && system(command) == 0;
 }
 
 /* Returns a file descriptor, or -1. */
