@@ -17,6 +17,7 @@ assign_function *assignor_find(const char *name)
 struct named {
     const char *name;
     uint32_t member;
+    size_t passed; /* The number of its subscribed topics that precede the current one. */
 };
 
 static int compare_names(const void *a, const void *b)
@@ -30,21 +31,18 @@ static struct named *members_by_name(const struct assign_problem *p)
 {
     struct named *order = memory_alloc((p->member_count + 1) * sizeof(*order));
     for (uint32_t i = 0; i < p->member_count; i++)
-        order[i] = (struct named){p->members[i].name, i};
+        order[i] = (struct named){p->members[i].name, i, 0};
     qsort(order, p->member_count, sizeof(*order), compare_names);
     return order;
 }
 
-static int compare_numbers(const void *a, const void *b)
+/* Must be called with ascending topics. */
+static bool subscribes(const struct assign_problem *p, struct named *named, uint32_t topic)
 {
-    uint32_t x = *(const uint32_t *)a, y = *(const uint32_t *)b;
-    return (x > y) - (x < y);
-}
-
-static bool subscribes(const struct assign_member *m, uint32_t topic)
-{
-    return m->topic_count > 0 &&
-           bsearch(&topic, m->topics, m->topic_count, sizeof(topic), compare_numbers) != NULL;
+    const struct assign_member *m = &p->members[named->member];
+    while (named->passed < m->topic_count && m->topics[named->passed] < topic)
+        named->passed++;
+    return named->passed < m->topic_count && m->topics[named->passed] == topic;
 }
 
 static void assign_topic_ranges(struct assign_problem *p, const struct assign_topic *topic,
@@ -63,7 +61,7 @@ void assign_range(struct assign_problem *p)
     for (uint32_t t = 0; t < p->topic_count; t++) {
         uint32_t count = 0;
         for (size_t i = 0; i < p->member_count; i++)
-            if (subscribes(&p->members[order[i].member], t))
+            if (subscribes(p, &order[i], t))
                 subscribers[count++] = order[i].member;
         if (count > 0)
             assign_topic_ranges(p, &p->topics[t], subscribers, count);
@@ -83,9 +81,9 @@ void assign_round_robin(struct assign_problem *p)
             int32_t *owner = &p->owner[p->topics[t].first + i];
             *owner = ASSIGN_NONE;
             for (size_t tried = 0; tried < p->member_count && *owner == ASSIGN_NONE; tried++) {
-                uint32_t member = order[next++ % p->member_count].member;
-                if (subscribes(&p->members[member], t))
-                    *owner = (int32_t)member;
+                struct named *candidate = &order[next++ % p->member_count];
+                if (subscribes(p, candidate, t))
+                    *owner = (int32_t)candidate->member;
             }
         }
     }

@@ -10,6 +10,11 @@
 #include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
+
+/* Members with different subscriptions make the third phase cubic. It ends after this many comparisons, which
+ * take about 40 ms. */
+enum { COMPARISONS_MAX = 4 * 1000 * 1000 };
 
 struct sticky {
     struct assign_problem *problem;
@@ -17,8 +22,10 @@ struct sticky {
     uint32_t *load; /* Number of partitions per member, over all topics. */
     /* Per member, where to start searching: it owns no partitions of topics with a lower index. */
     uint32_t *least;
-    size_t *passed; /* Per member, the number of its subscribed topics already processed. */
+    uint32_t *last_gain; /* Per member, the topic of its last move, where the next search resumes. */
+    size_t *passed;      /* Per member, the number of its subscribed topics already processed. */
     bool all_subscribe_to_all;
+    size_t comparisons;
     /* The following fields describe the topic being processed. */
     uint32_t *subscribers;
     uint32_t subscriber_count;
@@ -237,7 +244,10 @@ static bool find_surplus(struct sticky *s, uint32_t from, uint32_t to, uint32_t 
     uint32_t *least = &s->least[from];
     while (*least < s->problem->topic_count && *held(s, from, *least) == 0)
         (*least)++;
-    for (size_t i = position_of(m, *least); i < m->topic_count; i++) {
+    size_t first = position_of(m, *least), count = m->topic_count - first;
+    size_t i = position_of(m, MAX(*least, s->last_gain[to]));
+    for (; count > 0 && s->comparisons++ < COMPARISONS_MAX; count--, i++) {
+        i = i < m->topic_count ? i : first;
         if (*held(s, from, m->topics[i]) > *held(s, to, m->topics[i])) {
             *topic = m->topics[i];
             return true;
@@ -263,6 +273,7 @@ static bool move_one_to(struct sticky *s, uint32_t to)
     uint32_t partition = choose(s, topic, (uint32_t)from, to);
     take(s, topic, partition);
     give(s, topic, partition, to);
+    s->last_gain[to] = topic;
     return true;
 }
 
@@ -281,7 +292,7 @@ static bool balance_pass(struct sticky *s)
     bool moved = false;
     int32_t to;
     memset(s->settled, 0, s->problem->member_count * sizeof(s->settled[0]));
-    while ((to = least_loaded_unsettled(s)) != ASSIGN_NONE) {
+    while (s->comparisons < COMPARISONS_MAX && (to = least_loaded_unsettled(s)) != ASSIGN_NONE) {
         if (move_one_to(s, (uint32_t)to))
             moved = true;
         else
@@ -306,6 +317,7 @@ void assign_sticky(struct assign_problem *p)
         .held = memory_zalloc(members * (p->topic_count + 1) * sizeof(uint32_t)),
         .load = memory_zalloc(members * sizeof(uint32_t)),
         .least = memory_zalloc(members * sizeof(uint32_t)),
+        .last_gain = memory_zalloc(members * sizeof(uint32_t)),
         .passed = memory_zalloc(members * sizeof(size_t)),
         .subscribers = memory_alloc(members * sizeof(uint32_t)),
         .quota = memory_zalloc(members * sizeof(uint32_t)),
@@ -320,6 +332,7 @@ void assign_sticky(struct assign_problem *p)
     free(s.held);
     free(s.load);
     free(s.least);
+    free(s.last_gain);
     free(s.passed);
     free(s.subscribers);
     free(s.quota);

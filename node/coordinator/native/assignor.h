@@ -4,7 +4,8 @@
  *
  * - sticky: Spreads each topic evenly over its subscribers (at most one partition apart) and places the
  *   remainders to even out the members' totals. Within those rules it keeps the current owners, and it breaks
- *   ties in favor of members whose rack has a replica.
+ *   ties in favor of members whose rack has a replica. The totals may stay uneven if hundreds of members
+ *   subscribe to different sets of thousands of topics.
  * - range: Splits each topic into contiguous ranges and assigns them in order of member name.
  * - round-robin: Assigns all partitions to the members in rotation. */
 #ifndef COORDINATOR_NATIVE_ASSIGNOR_H

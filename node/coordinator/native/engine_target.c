@@ -28,9 +28,12 @@ static uint32_t next_marked(const bool *marks, size_t from, size_t count)
     return (uint32_t)(mark != NULL ? (size_t)(mark - marks) : count);
 }
 
-/* Marks the topics that one member subscribes to and may describe. */
+enum right { RIGHT_UNKNOWN, RIGHT_DENIED, RIGHT_GRANTED };
+
+/* Marks the topics that one member subscribes to and may describe. `rights` caches an enum right per topic.
+ */
 static void mark_subscribed(const struct engine_group *g, const struct engine_topics *topics,
-                            const Flotilla__MemberValue *value, bool *subscribed)
+                            const Flotilla__MemberValue *value, bool *subscribed, uint8_t *rights)
 {
     const struct pattern *pattern = pattern_find(g, value);
     memset(subscribed, 0, topics->count * sizeof(subscribed[0]));
@@ -44,8 +47,12 @@ static void mark_subscribed(const struct engine_group *g, const struct engine_to
     if (topics->may_describe_topic == NULL)
         return;
     for (size_t i = next_marked(subscribed, 0, topics->count); i < topics->count;
-         i = next_marked(subscribed, i + 1, topics->count))
-        subscribed[i] = topics->may_describe_topic(topics->data, value, topics->items[i].name);
+         i = next_marked(subscribed, i + 1, topics->count)) {
+        if (rights[i] == RIGHT_UNKNOWN)
+            rights[i] = topics->may_describe_topic(topics->data, value, topics->items[i].name) ? RIGHT_GRANTED
+                                                                                               : RIGHT_DENIED;
+        subscribed[i] = rights[i] == RIGHT_GRANTED;
+    }
 }
 
 /* ---- assignor input ---- */
@@ -73,12 +80,15 @@ static int compare_with_id(const void *id, const void *topic)
     return memcmp(id, (*(const struct engine_topic *const *)topic)->id, TOPIC_ID_SIZE);
 }
 
-static bool same_subscriptions(const struct engine_topics *topics, const Flotilla__MemberValue *a,
-                               const Flotilla__MemberValue *b)
+static bool same_rights(const struct engine_topics *topics, const Flotilla__MemberValue *a,
+                        const Flotilla__MemberValue *b)
 {
-    if (topics->may_describe_topic != NULL &&
-        (strcmp(a->user, b->user) != 0 || strcmp(a->host, b->host) != 0))
-        return false;
+    return topics->may_describe_topic == NULL ||
+           (strcmp(a->user, b->user) == 0 && strcmp(a->host, b->host) == 0);
+}
+
+static bool same_subscriptions(const Flotilla__MemberValue *a, const Flotilla__MemberValue *b)
+{
     if (a->n_topics != b->n_topics || strcmp(a->pattern, b->pattern) != 0 || strcmp(a->regex, b->regex) != 0)
         return false;
     for (size_t i = 0; i < a->n_topics; i++)
@@ -88,10 +98,10 @@ static bool same_subscriptions(const struct engine_topics *topics, const Flotill
 }
 
 /* Converts one member's subscription into topic indexes. */
-static void find_subscriptions(struct target *t, size_t member, bool *subscribed, bool *used)
+static void find_subscriptions(struct target *t, size_t member, bool *subscribed, uint8_t *rights, bool *used)
 {
     struct assign_member *m = &t->members[member];
-    mark_subscribed(t->draft->group, t->topics, t->draft->members[member].value, subscribed);
+    mark_subscribed(t->draft->group, t->topics, t->draft->members[member].value, subscribed, rights);
     const size_t topics = t->topics->count;
     size_t count = 0;
     for (size_t j = next_marked(subscribed, 0, topics); j < topics;
@@ -111,18 +121,23 @@ static void find_subscriptions(struct target *t, size_t member, bool *subscribed
 static void collect_subscriptions(struct target *t, bool *used)
 {
     bool *subscribed = memory_zalloc(t->topics->count + 1);
+    uint8_t *rights = memory_alloc(t->topics->count + 1);
     const struct draft_member *members = t->draft->members;
     for (size_t i = 0; i < t->draft->count; i++) {
         struct assign_member *m = &t->members[i];
-        if (i > 0 && same_subscriptions(t->topics, members[i - 1].value, members[i].value))
+        bool has_same_rights = i > 0 && same_rights(t->topics, members[i - 1].value, members[i].value);
+        if (!has_same_rights)
+            memset(rights, RIGHT_UNKNOWN, t->topics->count);
+        if (has_same_rights && same_subscriptions(members[i - 1].value, members[i].value))
             *m = m[-1];
         else
-            find_subscriptions(t, i, subscribed, used);
+            find_subscriptions(t, i, subscribed, rights, used);
         /* A static member keeps its position in the order when it restarts with a new id. */
         m->name = members[i].value->instance_id[0] != '\0' ? members[i].value->instance_id : members[i].id;
         m->rack = members[i].value->rack;
     }
     free(subscribed);
+    free(rights);
 }
 
 /* Adds the topics that have a subscriber to the assignor's input. */

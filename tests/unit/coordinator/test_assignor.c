@@ -296,6 +296,25 @@ static void test_sticky_assignor_is_fast_for_disjoint_subscriptions(void **state
     free(g);
 }
 
+static void test_sticky_assignor_limits_a_futile_search_for_moves(void **state)
+{
+    (void)state;
+    static uint32_t counts[TOPICS];
+    for (size_t i = 0; i < TOPICS; i++)
+        counts[i] = i % 2 == 0 ? 7 : 1;
+    struct group *g = group_create(TOPICS, counts);
+    for (uint32_t i = 0; i < MANY_MEMBERS; i++) {
+        add_member(g, "");
+        g->members[i].topic_count = TOPICS / 2;
+        for (uint32_t t = 0; t < TOPICS / 2; t++)
+            g->subscriptions[i][t] = 2 * t + (i >= MANY_MEMBERS / 3);
+    }
+    assert_true(measure(g) < 2000); /* A complete search makes a billion comparisons. */
+    for (uint32_t t = 0; t < TOPICS; t++)
+        assert_in_range(g->owner[g->topics[t].first], t % 2 * MANY_MEMBERS / 3, MANY_MEMBERS - 1);
+    free(g);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -308,6 +327,7 @@ int main(void)
         cmocka_unit_test(test_assignors_are_found_by_name),
         cmocka_unit_test(test_sticky_assignor_is_fast_for_1000_partitions),
         cmocka_unit_test(test_sticky_assignor_is_fast_for_disjoint_subscriptions),
+        cmocka_unit_test(test_sticky_assignor_limits_a_futile_search_for_moves),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
