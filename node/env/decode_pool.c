@@ -1,19 +1,22 @@
 /* Implements the two queues of decode_pool.h. */
 #include "node/env/decode_pool.h"
 #include "node/base/assert.h"
+#include "node/base/hash.h"
 #include "node/env/compute.h"
 #include "node/env/env_ops.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include <sys/param.h>
 
-enum { DEFAULT_SHARE_BYTES = 16 * 1024 * 1024, SCALED_SMALL_BYTES = 256 };
+enum { DEFAULT_SHARE_BYTES = 16 * 1024 * 1024, SCALED_SMALL_BYTES = 256, RESERVED_SMALL_JOBS = 2 };
 
 void decode_pool_init(struct decode_pool *pool)
 {
     *pool = (struct decode_pool){.share_bytes = DEFAULT_SHARE_BYTES};
-    for (enum decode_size size = 0; size < DECODE_SIZES; size++)
+    for (enum decode_size size = 0; size < DECODE_SIZES; size++) {
         list_init(&pool->waiting[size]);
+        list_init(&pool->working[size]);
+    }
 }
 
 void decode_pool_set_share(struct env *env, uint64_t share_bytes)
@@ -53,12 +56,35 @@ static void run(struct env_work *base)
 
 static void on_run(struct env_work *base);
 
+static bool is_served(const struct decode_pool *pool, const struct decode_job *job)
+{
+    bool is_served = job->size == DECODE_LARGE && job->owner == pool->last_large_owner;
+    LIST_FOR_EACH (node, &pool->working[job->size])
+        is_served |= LIST_ITEM(node, struct decode_job, node)->owner == job->owner;
+    return is_served && job->owner != 0;
+}
+
+/* Returns the job that gets a free place, or NULL. */
+static struct decode_job *next_waiting(const struct decode_pool *pool, enum decode_size size)
+{
+    if (list_empty(&pool->waiting[size]) || pool->running[size] >= places(pool, size))
+        return NULL;
+    LIST_FOR_EACH (node, &pool->waiting[size]) {
+        if (!is_served(pool, LIST_ITEM(node, struct decode_job, node)))
+            return LIST_ITEM(node, struct decode_job, node);
+    }
+    bool is_reserved = size == DECODE_SMALL && pool->running[size] >= DECODE_SMALL_JOBS - RESERVED_SMALL_JOBS;
+    return is_reserved ? NULL : LIST_ITEM(list_first(&pool->waiting[size]), struct decode_job, node);
+}
+
 static void start_waiting(struct env *env, enum decode_size size)
 {
     struct decode_pool *pool = &env->decode_pool;
-    while (!list_empty(&pool->waiting[size]) && pool->running[size] < places(pool, size)) {
-        struct decode_job *job = LIST_ITEM(list_first(&pool->waiting[size]), struct decode_job, node);
+    for (struct decode_job *job; (job = next_waiting(pool, size)) != NULL;) {
         list_remove(&job->node);
+        list_push(&pool->working[size], &job->node);
+        if (size == DECODE_LARGE)
+            pool->last_large_owner = job->owner;
         pool->running[size]++;
         (job->reads_files ? env_work : env_compute)(env, &job->base, run, on_run);
     }
@@ -84,6 +110,8 @@ static void on_run(struct env_work *base)
     const enum decode_size size = job->size;
     const bool had_place = size == DECODE_LARGE || !job->reads_files;
     ASSERT(!job->needs_more || size == DECODE_SMALL);
+    if (had_place)
+        list_remove(&job->node);
     if (job->needs_more)
         enqueue(job, DECODE_LARGE);
     else
@@ -97,7 +125,18 @@ static void on_run(struct env_work *base)
 void decode_job_start(struct env *env, struct decode_job *job, void (*work)(struct decode_job *job),
                       void (*done)(struct decode_job *job))
 {
-    *job = (struct decode_job){.env = env, .work = work, .done = done};
+    decode_job_start_for(env, job, 0, work, done);
+}
+
+uint32_t decode_owner_of(const char *user)
+{
+    return hash_bytes(user, strlen(user)) | 1;
+}
+
+void decode_job_start_for(struct env *env, struct decode_job *job, uint32_t owner,
+                          void (*work)(struct decode_job *job), void (*done)(struct decode_job *job))
+{
+    *job = (struct decode_job){.env = env, .owner = owner, .work = work, .done = done};
     enqueue(job, DECODE_SMALL);
 }
 

@@ -4,7 +4,10 @@
  * The size of the expansion is known only afterwards. A job therefore first runs with a small limit, beside a
  * few others. If it reaches that limit, it waits for its turn among the large jobs and runs again without
  * one. Small and large jobs wait separately, so large ones do not delay ordinary ones. A job keeps its
- * place until its `done` has returned, which covers the memory of its result. Each `env` has one pool. */
+ * place until its `done` has returned, which covers the memory of its result. Each `env` has one pool.
+ *
+ * A job can take seconds. The jobs of one owner therefore alternate with those of others, and leave them the
+ * last small places. */
 #ifndef ENV_DECODE_POOL_H
 #define ENV_DECODE_POOL_H
 
@@ -24,6 +27,7 @@ struct decode_job {
     struct env_work base; /* The remaining fields are private. */
     struct env *env;
     struct list node;
+    uint32_t owner;
     enum decode_size size;
     bool reads_files;
     void (*work)(struct decode_job *job);
@@ -35,12 +39,19 @@ struct decode_pool {
     uint64_t share_bytes;
     unsigned running[DECODE_SIZES];
     struct list waiting[DECODE_SIZES];
+    struct list working[DECODE_SIZES];
+    uint32_t last_large_owner;
     uint64_t large_jobs;
 };
 
 /* Works like env_compute, except that `work` runs again after it has set `needs_more`. */
 void decode_job_start(struct env *env, struct decode_job *job, void (*work)(struct decode_job *job),
                       void (*done)(struct decode_job *job));
+/* Returns the owner of a user's jobs, which is not 0. */
+uint32_t decode_owner_of(const char *user);
+/* Works like decode_job_start, whose owner is 0 and has no limit. */
+void decode_job_start_for(struct env *env, struct decode_job *job, uint32_t owner,
+                          void (*work)(struct decode_job *job), void (*done)(struct decode_job *job));
 /* Does the same, like env_work, for a job that reads files and frees what it expands before `work` returns.
  * Its first run takes no place, so that a slow disk cannot delay the small jobs. */
 void decode_job_start_reading(struct env *env, struct decode_job *job, void (*work)(struct decode_job *job),

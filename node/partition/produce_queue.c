@@ -10,7 +10,7 @@
 #include <string.h>
 
 enum {
-    /* Limit on concurrent validation jobs. The pool's other threads stay available for disk I/O. */
+    /* Limit on concurrent validation jobs. One more is allowed for an owner that has none. */
     WORKERS_MAX = 4,
     /* Size of the largest batch that is validated on the event loop. It exceeds the default
      * max.message.bytes. */
@@ -279,6 +279,7 @@ static void job_done(struct decode_job *work)
     struct partition *p = job->partition;
     struct broker *b = p->broker;
     struct produce_req *req = pop(p);
+    list_remove(&p->produce_queue.node); /* Every running queue has a first request. */
     int status = produce_check_partition(p, req);
     enum need need = NEEDS_NOTHING;
     if (status == 0) {
@@ -288,7 +289,6 @@ static void job_done(struct decode_job *work)
         produce_reject(p, req, status);
     }
     free(job);
-    list_remove(&p->produce_queue.node);
     b->workers.busy--;
     if (need == NEEDS_NOTHING) {
         slice_unref(&req->batch);
@@ -315,7 +315,7 @@ static void start_job(struct partition *p)
     list_push(&b->workers.running, &p->produce_queue.node);
     b->workers.busy++;
     env_limit_exceeded(b->env, SCALED_LIMIT_INLINE_VALIDATION);
-    decode_job_start(b->env, &job->work, job_work, job_done);
+    decode_job_start_for(b->env, &job->work, req->owner, job_work, job_done);
 }
 
 static bool topic_has_worker(struct produce_workers *w, const char *topic)
@@ -326,13 +326,27 @@ static bool topic_has_worker(struct produce_workers *w, const char *topic)
     return false;
 }
 
+static bool owner_lacks_worker(struct produce_workers *w, uint32_t owner)
+{
+    for (struct list *node = list_first(&w->running); node != &w->running; node = node->next)
+        if (first(LIST_ITEM(node, struct produce_queue, node))->owner == owner)
+            return false;
+    return owner != 0;
+}
+
 /* Returns the partition that gets the next worker, or NULL. A record check can take seconds, so it gets the
  * last worker only if its topic has none. */
 static struct partition *next_waiting(struct produce_workers *w)
 {
-    if (w->busy == WORKERS_MAX)
+    if (w->busy > WORKERS_MAX)
         return NULL;
     for (struct list *node = list_first(&w->waiting); node != &w->waiting; node = node->next) {
+        struct partition *p = LIST_ITEM(node, struct partition, produce_queue.node);
+        if (w->busy == WORKERS_MAX && owner_lacks_worker(w, first(&p->produce_queue)->owner))
+            return p;
+    }
+    for (struct list *node = list_first(&w->waiting); node != &w->waiting && w->busy < WORKERS_MAX;
+         node = node->next) {
         struct partition *p = LIST_ITEM(node, struct partition, produce_queue.node);
         if (w->busy < WORKERS_MAX - 1 || first(&p->produce_queue)->check == NULL ||
             !topic_has_worker(w, p->topic))

@@ -282,7 +282,8 @@ static void on_fetched(struct fetch_call *fetch, int status)
     for (unsigned i = 0; i < fetch->chunk_count; i++)
         op->chunks[i] = fetch->chunks[i];
     op->stage = EXAMINING;
-    decode_job_start(op->session->service->env, &op->job, examine, on_examined);
+    decode_job_start_for(op->session->service->env, &op->job, decode_owner_of(op->session->user), examine,
+                         on_examined);
 }
 
 static void read_from(struct search_op *op, int64_t position)

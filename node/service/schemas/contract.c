@@ -16,7 +16,7 @@
 #include <stdlib.h>
 
 enum {
-    JOBS_MAX = 3,            /* For single messages. Batches use the workers of the partitions. */
+    JOBS_MAX = 3, /* For single messages, and one more for a user without a job. Batches use other workers. */
     CATCH_UP_WAIT_MS = 1000, /* Valid records wait behind an invalid one for about this long at most. */
     LOGGED_TEXT_SIZE = 384,
 };
@@ -421,15 +421,24 @@ static bool owner_has_job(struct contracts *c, const struct contract_owner *owne
     return false;
 }
 
+static bool user_has_job(struct contracts *c, const char *user)
+{
+    for (struct list *node = list_first(&c->running); node != &c->running; node = node->next)
+        if (strcmp(LIST_ITEM(node, struct item_group, node)->check.session.user, user) == 0)
+            return true;
+    return false;
+}
+
 /* Returns the group to start, or NULL. A job can take seconds, so the last one is for an owner that has none.
  */
 static struct item_group *next_runnable(struct contracts *c)
 {
-    if (c->jobs == JOBS_MAX)
+    if (c->jobs > JOBS_MAX)
         return NULL;
     for (struct list *node = list_first(&c->runnable); node != &c->runnable; node = node->next) {
         struct item_group *group = LIST_ITEM(node, struct item_group, node);
-        if (c->jobs < JOBS_MAX - 1 || !owner_has_job(c, &group->check.owner))
+        if (c->jobs < JOBS_MAX - 1 || !user_has_job(c, group->check.session.user) ||
+            (c->jobs < JOBS_MAX && !owner_has_job(c, &group->check.owner)))
             return group;
     }
     return NULL;
@@ -442,7 +451,8 @@ static void start_jobs(struct contracts *c)
         list_push(&c->running, &group->node);
         c->jobs++;
         begin_pass(&group->check.hook, true);
-        decode_job_start(c->service->env, &group->job, run_job, on_job_done);
+        decode_job_start_for(c->service->env, &group->job, decode_owner_of(group->check.session.user),
+                             run_job, on_job_done);
     }
 }
 

@@ -101,12 +101,33 @@ static void test_continued_large_job_keeps_its_turn(void **state)
     fake_env_close(&env);
 }
 
+static void test_jobs_of_one_owner_do_not_delay_another(void **state)
+{
+    (void)state;
+    for (size_t bytes = MIB; bytes <= 60 * MIB; bytes *= 60) {
+        struct fake_env env;
+        struct expansion jobs[JOBS];
+        unsigned finished = 0;
+        fake_env_init(&env);
+        for (unsigned i = 0; i < JOBS; i++) {
+            jobs[i] = (struct expansion){.env = &env, .bytes = bytes, .finished = &finished};
+            decode_job_start_for(&env.env, &jobs[i].job, i < JOBS - 1 ? 1 : 2, expand, on_expanded);
+        }
+        assert_int_equal(env.job_count, DECODE_SMALL_JOBS - 1);
+        fake_env_run(&env);
+        assert_int_equal(finished, JOBS);
+        assert_in_range(jobs[JOBS - 1].position, 1, bytes == MIB ? DECODE_SMALL_JOBS : 2);
+        fake_env_close(&env);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_large_jobs_take_turns_without_delaying_small_ones),
         cmocka_unit_test(test_reading_job_takes_a_place_only_when_its_data_expands),
         cmocka_unit_test(test_continued_large_job_keeps_its_turn),
+        cmocka_unit_test(test_jobs_of_one_owner_do_not_delay_another),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -381,6 +381,29 @@ static void test_invalid_settings_are_rejected(void **state)
     assert_int_equal(try_set("key.schema.subject", "a\nb"), ERR_INVALID_CONFIG);
 }
 
+static void test_batches_of_one_user_leave_a_worker_for_others(void **state)
+{
+    static struct outcome backlog[BACKLOG];
+    const struct contract_owner other = open_two_contracts(state), busy = topic;
+    const struct produce_workers *workers = &session.service->broker->workers;
+    for (unsigned i = 0; i < BACKLOG; i++) {
+        topic = i < BACKLOG - 1 ? busy : other;
+        partition = i < BACKLOG - 1 ? i : 0;
+        START(&backlog[i], ONE);
+    }
+    unsigned before = workers->busy;
+    session_set_user(&session, "another");
+    topic = busy;
+    partition = BACKLOG - 1;
+    START(&last, ONE);
+    unsigned started = workers->busy - before;
+    partition = 0;
+    assert_int_equal(await(&last), 0);
+    for (size_t i = 0; i < BACKLOG; i++)
+        assert_int_equal(await(&backlog[i]), 0);
+    assert_int_equal(started, 1);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_teardown(name, local_nodes_tear_down)
@@ -395,6 +418,7 @@ int main(void)
         TEST(test_without_controller_only_undecided_records_must_retry),
         cmocka_unit_test(test_shutdown_completes_running_and_waiting_checks),
         TEST(test_batches_of_one_topic_leave_a_worker_for_others),
+        TEST(test_batches_of_one_user_leave_a_worker_for_others),
         TEST(test_messages_of_one_owner_leave_a_worker_for_others),
         TEST(test_invalid_settings_are_rejected),
     };
