@@ -20,10 +20,14 @@ enum nats_failure {
 struct nats_frontend {
     struct server *server;
     struct jetstream *jetstream;
-    struct list informed;        /* The connections that accept further INFO operations. */
-    struct env_timer info_poll;  /* Runs while `informed` is not empty. */
-    uint32_t nodes_digest;       /* Checksum of the cluster's NATS addresses at the last poll. */
-    struct slice large_payload;  /* The last large payload that was delivered, which its subscribers share. */
+    struct list informed;       /* The connections that accept further INFO operations. */
+    struct env_timer info_poll; /* Runs while `informed` is not empty. */
+    uint32_t nodes_digest;      /* Checksum of the cluster's NATS addresses at the last poll. */
+    struct slice large_payload; /* The last large payload that was delivered, which its subscribers share. */
+    const void *last_payload;   /* Only compared, to count the consecutive deliveries of one message. */
+    uint64_t
+        last_payload_ns; /* Identifies the loop iteration, because a later message may have that address. */
+    size_t payload_repeats;
     bool has_lagging_subscriber; /* Set by a delivery, so that the publish that caused it can slow down. */
     bool is_cut_off;             /* The node has waited in vain for a routing lease, and still has none. */
 

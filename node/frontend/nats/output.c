@@ -10,6 +10,9 @@ enum {
     PULL_PAUSE_BYTES = 1024 * 1024,
     PULL_RESUME_BYTES = 256 * 1024,
     LARGE_PAYLOAD_BYTES = 4096,
+    /* From this many subscribers on, a smaller payload is shared too, as its copies would hold the loop. */
+    MANY_SUBSCRIBERS = 1024,
+    REPEATED_PAYLOAD_BYTES = 256,
     /* A subscriber is stalled if it has accepted no output for this long. */
     STALLED_SUBSCRIBER_MS = 250,
 };
@@ -130,7 +133,14 @@ void nats_send_message(struct nats_connection *c, const char *sid, const struct 
                                            .headers_size = message->headers_size - skipped,
                                            .payload_size = message->size - skipped};
     send_bytes(c, line, nats_delivery_line(&delivery, line));
-    if (delivery.payload_size >= LARGE_PAYLOAD_BYTES)
+    struct nats_frontend *f = c->frontend;
+    uint64_t now_ns = env_now_ns(c->base.server->env);
+    bool repeats = f->last_payload == message->data && f->last_payload_ns == now_ns;
+    f->payload_repeats = repeats ? f->payload_repeats + 1 : 0;
+    f->last_payload_ns = now_ns;
+    f->last_payload = message->data;
+    if (delivery.payload_size >=
+        (f->payload_repeats < MANY_SUBSCRIBERS ? LARGE_PAYLOAD_BYTES : REPEATED_PAYLOAD_BYTES))
         send_large_payload(c, message->data + skipped, delivery.payload_size);
     else if (delivery.payload_size > 0)
         send_bytes(c, message->data + skipped, delivery.payload_size);

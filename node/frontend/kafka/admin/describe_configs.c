@@ -17,13 +17,17 @@ enum { BROKER_SETTINGS_MAX = 32, VALUE_SIZE = 1100, SYNONYMS_MAX = 3 };
 /* Admin tools describe all topics in one request, and each topic takes about 4 KiB. */
 enum { DESCRIBE_ARENA_BYTES = 64 * 1024 * 1024 };
 
+/* A request may describe every topic, and this many other or repeated resources. */
+enum { EXTRA_RESOURCES_MAX = 4096 };
+
 /* The state for describing one resource. */
 struct description {
     struct request *request;
     const struct kafka_describe_configs_request *message;
     const struct kafka_describe_configs_request_resource *requested;
     struct kafka_describe_configs_response_result *result;
-    bool full; /* True once the arena's limit is reached. */
+    size_t resources_left;
+    bool full; /* True once that limit or the arena's is reached. */
 };
 
 static bool is_wanted(const struct description *d, const char *name)
@@ -44,7 +48,7 @@ static void reject(struct description *d, int16_t error, const char *message)
 static bool allocate_configs(struct description *d, size_t count)
 {
     d->result->configs.items = KAFKA_NEW(&d->request->arena, describe_configs_response_config, count);
-    d->full = d->result->configs.items == NULL;
+    d->full = d->result->configs.items == NULL || d->resources_left-- == 0;
     return !d->full;
 }
 
@@ -246,7 +250,10 @@ void kafka_describe_configs(struct request *r)
 {
     const struct kafka_describe_configs_request *m = r->message;
     struct kafka_describe_configs_response response = kafka_describe_configs_response_default;
-    struct description d = {.request = r, .message = m};
+    struct description d = {.request = r,
+                            .message = m,
+                            .resources_left = metadata_topic_count(view_metadata(r->server->service)) +
+                                              EXTRA_RESOURCES_MAX};
     arena_set_limit(&r->arena, DESCRIBE_ARENA_BYTES);
     response.results.items =
         KAFKA_NEW(&r->arena, describe_configs_response_result, (size_t)m->resources.count);

@@ -133,7 +133,7 @@ static void test_internal_topic_is_described_as_compacted(void **state)
 
 static void test_one_request_can_describe_many_topics(void **state)
 {
-    enum { COUNT = 15000 };
+    enum { ALLOWED = 4096, COUNT = ALLOWED + 100 };
     static struct kafka_describe_configs_request_resource resources[COUNT];
     struct kafka_node *n = *state;
     struct kafka_describe_configs_request request = kafka_describe_configs_request_default;
@@ -145,11 +145,16 @@ static void test_one_request_can_describe_many_topics(void **state)
         resources[i].resource_name = kafka_string_of("many");
         resources[i].configuration_keys.count = KAFKA_NULL;
     }
-    SET_ITEMS(request.resources, resources, COUNT);
+    SET_ITEMS(request.resources, resources, ALLOWED);
     arena_set_limit(&n->client.arena, SIZE_MAX);
     kafka_client_call(&n->client, KAFKA_API_DESCRIBE_CONFIGS, 4, &request, &response);
-    assert_int_equal(response.results.count, COUNT);
-    assert_true(response.results.items[COUNT - 1].configs.count > 30);
+    assert_int_equal(response.results.count, ALLOWED);
+    assert_true(response.results.items[ALLOWED - 1].configs.count > 30);
+    SET_ITEMS(request.resources, resources, COUNT);
+    kafka_client_send(&n->client, KAFKA_API_DESCRIBE_CONFIGS, 4, &request);
+    kafka_client_wait_end(&n->client);
+    kafka_client_close(&n->client);
+    kafka_client_open(&n->client, n->cluster.env, node_kafka_port(n->cluster.nodes[0]));
     assert_int_equal(kafka_client_delete_topic(&n->client, "many"), 0);
 }
 
