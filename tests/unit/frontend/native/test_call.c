@@ -1,6 +1,8 @@
 /* Tests CALL as a transport: validation, retries and disconnections. */
 #include "node/app/node_internal.h"
+#include "node/env/work/costly_job.h"
 #include "proto/error.h"
+#include "proto/record.h"
 #include "proto/util/units.h"
 #include "tests/unit/seed.h"
 #include "tests/unit/support/local_nodes.h"
@@ -13,6 +15,7 @@
 
 static struct local_nodes cluster;
 static struct client c;
+static bool is_congested;
 
 static int set_up(void **state)
 {
@@ -146,6 +149,58 @@ static void test_large_result_is_written_by_a_worker(void **state)
     free(arguments);
 }
 
+static void do_nothing(struct costly_job *job)
+{
+    (void)job;
+}
+
+static void repeat_job(struct costly_job *job)
+{
+    if (is_congested)
+        costly_job_start(local_nodes_env(&cluster, 0), job, NS_PER_S, do_nothing, repeat_job);
+}
+
+static void produce_large_record(const uint8_t id[16])
+{
+    static char value[4500 * 1000];
+    const struct batch_options options = {.producer_id = -1, .producer_epoch = -1, .base_sequence = -1};
+    Flotilla__ProduceRequest m = FLOTILLA__PRODUCE_REQUEST__INIT;
+    struct batch_builder builder;
+    struct bytes batch;
+    bytes_init(&batch);
+    batch_builder_init(&builder);
+    batch_builder_add(&builder, env_wall_ms(cluster.env), NULL, 0, memset(value, 'v', sizeof value),
+                      sizeof value, NULL, 0);
+    assert_int_equal(batch_builder_finish(&builder, &options, &batch), 0);
+    m.topic_id = topic_id_field(id);
+    m.acks = -1;
+    flotilla__produce_response__free_unpacked(client_call(&c, FRAME_PRODUCE, &m.base, batch.data, batch.size,
+                                                          &flotilla__produce_response__descriptor),
+                                              NULL);
+    batch_builder_close(&builder);
+    bytes_close(&batch);
+}
+
+static void test_large_read_is_rejected_while_workers_have_a_backlog(void **state)
+{
+    static struct costly_job jobs[3];
+    uint8_t id[16];
+    (void)state;
+    create_configured_topic(&c, "t", 1, 1, "'max.message.bytes': '8000000'", id);
+    produce_large_record(id);
+    assert_int_equal(produce(&c, id, 0, "small", 1, -1, NULL), 0);
+    is_congested = true;
+    for (unsigned i = 0; i < 3; i++)
+        repeat_job(&jobs[i]);
+    int large = client_run(&c, NULL, "readRecords", "{'topic': 't', 'partition': 0, 'offset': 0}");
+    int small = client_run(&c, NULL, "readRecords", "{'topic': 't', 'partition': 0, 'offset': 1}");
+    is_congested = false;
+    assert_int_equal(large, ERR_OVERLOADED);
+    assert_int_equal(small, 0);
+    sim_run_for(cluster.sim, NS_PER_S);
+    assert_int_equal(client_run(&c, NULL, "readRecords", "{'topic': 't', 'partition': 0, 'offset': 0}"), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -156,6 +211,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_node_stops_during_calls_whose_client_has_gone, set_up,
                                         tear_down),
         cmocka_unit_test_setup_teardown(test_large_result_is_written_by_a_worker, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_large_read_is_rejected_while_workers_have_a_backlog, set_up,
+                                        tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

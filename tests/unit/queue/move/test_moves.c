@@ -553,6 +553,32 @@ static void test_dead_letter_without_route_waits_for_current_metadata(void **sta
     assert_string_equal(world_ids(w, "late"), "0-2");
 }
 
+static void test_dead_letter_with_too_costly_routing_waits_for_simpler_bindings(void **state)
+{
+    struct world *w = *state;
+    char text[512],
+        *end = stpcpy(text, "max-length=0;dead-letter-exchange=amq.topic;dead-letter-routing-key=a");
+    for (unsigned word = 1; word < 125; word++)
+        end = stpcpy(end, ".a");
+    world_create_queue(w, "q", text);
+    create_bound(w, "amq.topic", "target", "#", "");
+    world_create_queue(w, "costly", "");
+    for (unsigned i = 0; i < 500; i++) {
+        end = stpcpy(text, "#");
+        for (unsigned word = 0; word < 124; word++)
+            end = stpcpy(end, word < 9 && (i >> word & 1) ? ".a" : word % 2 == 0 ? ".*" : ".#");
+        world_bind(w, "amq.topic", "costly", text);
+    }
+    world_publish(w, "q", 0, 2, false);
+    world_run(w, 100);
+    assert_int_equal(world_moving(w, "q"), 2);
+    assert_string_equal(world_ids(w, "target"), "");
+    world_delete_queue(w, "costly");
+    world_settle(w);
+    assert_string_equal(world_ids(w, "target"), "0-1");
+    assert_int_equal(stats_of(w, "q")->dropped, 0);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -586,6 +612,7 @@ int main(void)
         TEST(test_move_frame_malformed_is_rejected),
         TEST(test_operations_truncated_are_corrupt),
         TEST(test_dead_letter_without_route_waits_for_current_metadata),
+        TEST(test_dead_letter_with_too_costly_routing_waits_for_simpler_bindings),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
