@@ -2,11 +2,13 @@
 #include "node/api/conversion.h"
 #include "node/env/limits.h"
 #include "node/env/work/costly_job.h"
+#include "node/env/work/pace.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
 
 enum {
     VALUE_COST = 400,
+    TRIVIAL_COST = 100 * 1000, /* A job would not save the loop any time. */
     SCALED_INLINE_COST_MAX = 20 * VALUE_COST,
     WORST_CASE_FACTOR =
         8, /* The costs assume that every byte needs an escape. Other text is this much faster. */
@@ -52,7 +54,9 @@ static void on_converted(struct costly_job *job)
 void conversion_run(struct env *env, uint64_t cost, void (*work)(void *data), void (*done)(void *data),
                     void *data)
 {
-    if (cost <= env_limit(env, SCALED_LIMIT_LOOP_WORK, CONVERSION_INLINE_COST_MAX, SCALED_INLINE_COST_MAX)) {
+    if (cost <= env_limit(env, SCALED_LIMIT_LOOP_WORK, CONVERSION_INLINE_COST_MAX, SCALED_INLINE_COST_MAX) &&
+        (cost <= TRIVIAL_COST || !pace_is_used_up(env))) {
+        pace_charge(env, cost / WORST_CASE_FACTOR);
         work(data);
         done(data);
         return;

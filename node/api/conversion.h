@@ -5,7 +5,7 @@
 #include "node/env/env.h"
 #include <jansson.h>
 
-/* Costs as in pace.h. A conversion up to the first one runs on the loop. */
+/* Costs as in pace.h. A conversion up to the first one runs on the loop while its iteration has time. */
 enum { CONVERSION_INLINE_COST_MAX = 10 * 1000 * 1000, CONVERSION_BYTE_COST = 40 };
 
 /* Returns the cost of writing the value, which may be NULL, as text. */

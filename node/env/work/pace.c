@@ -30,6 +30,11 @@ void pace_charge(struct env *env, uint64_t cost)
     p->virtual_time += cost / (p->waiting.size + 1);
 }
 
+bool pace_is_used_up(struct env *env)
+{
+    return pacer_now(env)->used >= iteration_cost(env);
+}
+
 static void on_timer(struct env_timer *timer)
 {
     struct pacer *p = container_of(timer, struct pacer, timer);

@@ -24,6 +24,8 @@ struct pace {
 bool pace_spend(struct env *env, struct pace *pace, uint64_t cost, void (*cb)(struct pace *pace));
 /* Counts work that could not wait against this iteration's limit. */
 void pace_charge(struct env *env, uint64_t cost);
+/* Returns true if this iteration has reached its limit. */
+bool pace_is_used_up(struct env *env);
 static inline bool pace_is_waiting(const struct pace *pace)
 {
     return pace->slot.position != 0;

@@ -1,6 +1,6 @@
 /* Takes an HTTP request through its checks to an action, and writes the response; see server.h. */
 #include "node/frontend/sqs/server.h"
-#include "node/env/compute.h"
+#include "node/env/work/costly_job.h"
 #include "node/frontend/sqs/actions.h"
 #include "node/frontend/sqs/connections.h"
 #include "node/frontend/sqs/errors.h"
@@ -13,7 +13,7 @@
 #include <stdio.h>
 
 /* A worker thread hashes, parses or writes JSON above this size, which takes more than half a millisecond. */
-enum { INLINE_JSON_MAX_BYTES = 32 * 1024 };
+enum { INLINE_JSON_MAX_BYTES = 32 * 1024, JSON_BYTE_COST = 5 };
 
 /* A request in progress. */
 struct sqs_request {
@@ -25,10 +25,10 @@ struct sqs_request {
     struct login login;
     struct sigv4_claim claim;
     struct definition_req find;
-    struct env_work work;
+    struct costly_job work;
     struct sqs_error error; /* Its type is NULL unless the request has failed. */
     json_t *output;
-    bool awaits_login, is_canceled, is_done;
+    bool awaits_login, awaits_turn, is_canceled, is_done;
     struct fair_hold slot, receive, input;
 };
 
@@ -91,24 +91,24 @@ static size_t text_bytes(json_t *value)
     return bytes;
 }
 
-static void run_conversion(struct sqs_request *r, size_t bytes, void (*convert)(struct env_work *work),
-                           void (*done)(struct env_work *work))
+static void run_conversion(struct sqs_request *r, size_t bytes, void (*convert)(struct costly_job *work),
+                           void (*done)(struct costly_job *work))
 {
     if (bytes > INLINE_JSON_MAX_BYTES) {
-        env_compute(r->server->service->env, &r->work, convert, done);
+        costly_job_start(r->server->service->env, &r->work, bytes * JSON_BYTE_COST, convert, done);
     } else {
         convert(&r->work);
         done(&r->work);
     }
 }
 
-static void write_output(struct env_work *work)
+static void write_output(struct costly_job *work)
 {
     struct sqs_request *r = container_of(work, struct sqs_request, work);
     write_json(r->response, r->output);
 }
 
-static void on_written(struct env_work *work)
+static void on_written(struct costly_job *work)
 {
     struct sqs_request *r = container_of(work, struct sqs_request, work);
     r->is_done = true;
@@ -212,17 +212,11 @@ static void on_queue_found(struct definition_req *req, int status)
         run_action(r);
 }
 
-static void on_parsed(struct env_work *work)
+static void perform(struct sqs_request *r)
 {
-    struct sqs_request *r = container_of(work, struct sqs_request, work);
     struct sqs_call *call = &r->call;
     const char *url = json_string_value(json_object_get(call->input, "QueueUrl"));
-    sqs_connection_record_request(call->request, call->session);
-    if (call->input == NULL)
-        sqs_fail(call, &r->error);
-    else if (!session_take_parsed(&r->session, call->request->body.data, call->request->body.size, &r->input))
-        fail_with_status(r, ERR_OVERLOADED, "The user's requests in progress have too many JSON values.");
-    else if (r->action->right == 0)
+    if (r->action->right == 0)
         run_action(r);
     else if (url == NULL || !sqs_url_queue_name(url, call->queue_name))
         fail_with_status(r, ERR_UNKNOWN_QUEUE, NULL);
@@ -231,7 +225,22 @@ static void on_parsed(struct env_work *work)
                    on_queue_found);
 }
 
-static void parse_input(struct env_work *work)
+static void on_parsed(struct costly_job *work)
+{
+    struct sqs_request *r = container_of(work, struct sqs_request, work);
+    struct sqs_call *call = &r->call;
+    sqs_connection_record_request(call->request, call->session);
+    if (call->input == NULL)
+        sqs_fail(call, &r->error);
+    else if (!session_take_parsed(&r->session, call->request->body.data, call->request->body.size, &r->input))
+        fail_with_status(r, ERR_OVERLOADED, "The user's requests in progress have too many JSON values.");
+    else
+        r->awaits_turn = true;
+    if (r->awaits_turn && r->response->waits)
+        http_resume(r->response);
+}
+
+static void parse_input(struct costly_job *work)
 {
     struct sqs_request *r = container_of(work, struct sqs_request, work);
     r->call.input = sqs_input_parse(&r->call.request->body, r->action->parameters, &r->error);
@@ -301,7 +310,7 @@ static bool take_login_slot(struct sqs_request *r)
     return r->awaits_login;
 }
 
-static void on_signature_read(struct env_work *work)
+static void on_signature_read(struct costly_job *work)
 {
     struct sqs_request *r = container_of(work, struct sqs_request, work);
     int rv = set_channel(&r->login, r->call.request);
@@ -315,7 +324,7 @@ static void on_signature_read(struct env_work *work)
                          "Too many requests with unknown or wrong credentials are in progress.");
 }
 
-static void read_signature(struct env_work *work)
+static void read_signature(struct costly_job *work)
 {
     struct sqs_request *r = container_of(work, struct sqs_request, work);
     sqs_signature_read(r->call.request, &r->claim);
@@ -477,6 +486,10 @@ bool sqs_server_handle(void *data, const struct http_request *request, struct ht
         request_start(server, request, response);
     }
     struct sqs_request *r = response->state;
+    if (r->awaits_turn && http_take_turn(request, response)) {
+        r->awaits_turn = false;
+        perform(r);
+    }
     if (!r->is_done) {
         http_wait(response);
         return false;

@@ -314,6 +314,7 @@ static struct http_call *call_create(struct http *h, struct MHD_Connection *conn
     call->connection = connection;
     call->fd = client_of(connection)->fd;
     list_init(&call->node);
+    list_init(&call->turn_node);
     call->response.status = MHD_HTTP_OK;
     call->response.content_type = "text/plain; charset=utf-8";
     bytes_init(&call->response.body);

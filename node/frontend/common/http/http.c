@@ -126,6 +126,7 @@ static void check_deadlines(struct env_timer *timer)
             http_client_evict(client);
     }
     pthread_mutex_unlock(&h->lock);
+    http_turns_expire(h);
     env_timer_start(h->options.env, timer, DEADLINE_CHECK_MS * NS_PER_MS, check_deadlines);
 }
 
@@ -212,6 +213,7 @@ static void finish_stop(struct env_timer *timer)
     void (*stopped)(void *data) = h->stopped;
     void *data = h->stopped_data;
     env_timer_stop(h->options.env, &h->hangup_timer);
+    http_turns_expire(h);
     MHD_stop_daemon(h->daemon);
     collect_ended_clients(h);
     http_free(h);
@@ -264,7 +266,10 @@ static bool run_handler(struct http_call *call)
     fair_hold_set(&client->connection.body, call->request.body.size);
     client->responded_ms = 0;
     hold_response(call);
-    if (!o->handler(o->data, &call->request, &call->response))
+    uint64_t start_ns = env_clock_ns(o->env);
+    bool is_complete = o->handler(o->data, &call->request, &call->response);
+    http_turns_charge(call, env_clock_ns(o->env) - start_ns);
+    if (!is_complete)
         return false;
     hold_response(call);
     client->responded_ms = env_now_ms(o->env);
@@ -300,6 +305,7 @@ void http_call_run(struct env_post *post)
 void http_call_resume(struct http_response *response)
 {
     struct http_call *call = container_of(response, struct http_call, response);
+    list_remove(&call->turn_node);
     if (response->body.capacity > 0)
         hold_response(call); /* Many calls can finish before the first of them runs again. */
     env_post(call->http->options.env, &call->post, http_call_run);

@@ -22,6 +22,7 @@ struct http {
     struct env_timer deadline_timer;
     struct list waiting_calls; /* The calls that can be canceled. Only the event loop uses this. */
     struct env_timer hangup_timer;
+    struct http_user *users; /* Those with recent requests, by name; see turns.c. */
     unsigned flush_waited_ms;
     struct metric connections_metric;
     enum tls_name client_name_type;
@@ -82,6 +83,8 @@ struct http_call {
     bool responded;
     bool continues; /* True if another part follows the body; see http_continue. */
     bool is_canceled;
+    struct list turn_node; /* Link among the calls of its user that wait for a turn. */
+    bool has_turn;
     size_t sent_bytes;     /* The part of a stream's body that libmicrohttpd has taken. */
     bool is_writable;      /* See http_options.is_writable. */
     size_t received_bytes; /* The size of the body so far, including discarded bytes. */
@@ -109,5 +112,9 @@ void http_call_run(struct env_post *post);
 void http_notice_run(struct env_post *post);
 /* Implements http_response.resume. */
 void http_call_resume(struct http_response *response);
+/* Charges the time of a handler to the call's user. */
+void http_turns_charge(const struct http_call *call, uint64_t spent_ns);
+/* Drops the charges of the users without a waiting call. */
+void http_turns_expire(struct http *h);
 
 #endif

@@ -12,6 +12,7 @@
 #include <stdlib.h>
 
 #define EVENT_STREAM_TYPE "text/event-stream"
+#define TOO_MANY_REQUESTS "the user has its share of this node's requests in progress" POOL_ADVICE
 #define UNREAD_RESPONSES  "unread responses have used up the user's share of the node's memory" POOL_ADVICE
 
 /* A request in progress. */
@@ -298,6 +299,36 @@ static bool carries_messages(const struct api_operation *operation)
     return operation->messages != NULL || operation->takes_idempotency_key || operation->is_stream;
 }
 
+/* Selects and returns the user whose shares and turns apply. */
+static const char *select_user(struct api_request *r, const struct http_request *request, bool waits,
+                               bool *is_admin)
+{
+    const struct session *session = http_login_session(r->login);
+    const char *user = session->user;
+    *is_admin = session_is_admin(session);
+    if (r->api->service->config->security.access_control == ACCESS_OFF) {
+        /* Nothing identifies an administrator, so the kind of request decides. */
+        *is_admin = !waits && !carries_messages(r->operation);
+        user = *is_admin ? "(administration)" : user;
+    }
+    http_set_user(request, r->response, user, *is_admin);
+    return user;
+}
+
+/* Returns false if the request must wait for its user's turn. It counts as in progress meanwhile. Without a
+ * share, it continues to its rejection. */
+static bool take_turn(struct api_request *r, const struct http_request *request)
+{
+    bool is_admin;
+    if (http_login_status(r->login) != 0)
+        return true;
+    const char *user = select_user(r, request, false, &is_admin);
+    if (!r->continues_stream && r->slot.amount == 0 &&
+        !session_take_as(http_login_session(r->login), user, is_admin, POOL_HTTP_REQUESTS, 1, &r->slot))
+        return true;
+    return http_take_turn(request, r->response);
+}
+
 /* Returns NULL if the request is within its user's shares, and otherwise the reason. Waits have a smaller
  * pool than all requests, so they cannot block the publishers that they wait for. */
 static const char *take_shares(struct api_request *r, const struct http_request *request,
@@ -305,21 +336,16 @@ static const char *take_shares(struct api_request *r, const struct http_request 
 {
     const struct session *session = http_login_session(r->login);
     bool waits = r->operation->is_stream || json_integer_value(json_object_get(arguments, "wait_ms")) > 0;
-    bool is_admin = session_is_admin(session);
-    const char *user = session->user;
-    if (r->api->service->config->security.access_control == ACCESS_OFF) {
-        /* Nothing identifies an administrator, so the kind of request decides. */
-        is_admin = !waits && !carries_messages(r->operation);
-        user = is_admin ? "(administration)" : user;
-    }
-    http_set_user(request, r->response, user, is_admin);
+    bool is_admin;
+    const char *user = select_user(r, request, waits, &is_admin);
+    fair_hold_close(&r->slot); /* The arguments may have selected another user than take_turn. */
     if (r->continues_stream)
         return NULL;
     if (waits && !session_take_as(session, user, is_admin, POOL_HTTP_WAITS, 1, &r->wait))
         return "the user has its share of this node's long polls and streams" POOL_ADVICE
                "; for more, raise the node's hard limit of open files (ulimit -Hn) and max-connections";
     if (!session_take_as(session, user, is_admin, POOL_HTTP_REQUESTS, 1, &r->slot))
-        return "the user has its share of this node's requests in progress" POOL_ADVICE;
+        return TOO_MANY_REQUESTS;
     if (!session_take_parsed(session, request->body.data, request->body.size, &r->arguments))
         return "the user's requests in progress have too many JSON values" POOL_ADVICE;
     /* A response with leased messages cannot be dropped later. */
@@ -334,6 +360,10 @@ static bool start_operation(struct api_request *r, const struct http_request *re
     int rv = http_login_status(r->login);
     if (rv != 0) {
         reject_login(r->api, request, r->response, rv);
+        return false;
+    }
+    if (!r->continues_stream && r->slot.amount == 0) {
+        write_error(r->response, ERR_OVERLOADED, TOO_MANY_REQUESTS);
         return false;
     }
     const char *last_event_id = r->continues_stream ? r->response->continuation : request->last_event_id;
@@ -359,7 +389,7 @@ static bool start_operation(struct api_request *r, const struct http_request *re
 /* Returns true if the response is complete. */
 static bool advance(struct api_request *r, const struct http_request *request)
 {
-    if (!r->has_started && !http_login_is_pending(r->login)) {
+    if (!r->has_started && !http_login_is_pending(r->login) && take_turn(r, request)) {
         r->has_started = true;
         if (!start_operation(r, request))
             r->is_done = true;

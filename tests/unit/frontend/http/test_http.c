@@ -21,11 +21,26 @@ struct fixture {
     bool stopped;
     char path[HTTP_PATH_SIZE];
     size_t available_bytes;
+    char users[64]; /* The initials, in the order in which work_as_user has served them. */
     struct metrics metrics;
     struct fair_pool responses;
 };
 
 enum { LARGE = 40 * 1024 * 1024, TOTAL_BODY_BYTES = 64 * 1024 * 1024 };
+
+static bool work_as_user(struct fixture *f, const struct http_request *request, struct http_response *out)
+{
+    const char *user = request->path + strlen("/as/");
+    http_set_user(request, out, user, false);
+    if (!http_take_turn(request, out)) {
+        http_wait(out);
+        return false;
+    }
+    f->users[f->requests++] = user[0];
+    if (user[0] == 'h')
+        usleep(20 * 1000);
+    return true;
+}
 
 static bool handle_request(void *data, const struct http_request *request, struct http_response *out)
 {
@@ -34,6 +49,8 @@ static bool handle_request(void *data, const struct http_request *request, struc
     /* The watchdog must be able to name the request. */
     assert_non_null(f->env->activity);
     assert_string_equal(f->env->activity->name, path);
+    if (strncmp(path, "/as/", 4) == 0)
+        return work_as_user(f, request, out);
     f->requests++;
     f->available_bytes = out->max_body_bytes;
     if (strcmp(path, "/long") == 0 && f->requests < 3) {
@@ -448,6 +465,28 @@ static void test_connection_is_closed_if_its_request_never_ends(void **state)
     stop(&f);
 }
 
+static void test_user_with_many_costly_requests_does_not_delay_another(void **state)
+{
+    enum { COUNT = 16 };
+    static struct client clients[COUNT];
+    struct fixture f;
+    (void)state;
+    start(&f);
+    for (unsigned i = 0; i < COUNT - 1; i++)
+        client_open(&clients[i], &f, "GET /as/heavy HTTP/1.1\r\n" CLOSE);
+    while (f.requests == 0)
+        env_run_once(f.env, true);
+    client_open(&clients[COUNT - 1], &f, "GET /as/light HTTP/1.1\r\n" CLOSE);
+    for (unsigned i = 0; i < COUNT; i++) {
+        while (!clients[i].ended)
+            env_run_once(f.env, true);
+        assert_non_null(strstr(clients[i].input, "HTTP/1.1 200"));
+        env_stream_close(clients[i].stream, NULL, NULL);
+    }
+    assert_non_null(strstr(f.users, "lh"));
+    stop(&f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -463,6 +502,7 @@ int main(void)
         cmocka_unit_test(test_metrics_endpoint_returns_503_when_memory_limit_is_reached),
         cmocka_unit_test(test_start_fails_on_used_port_or_unknown_host),
         cmocka_unit_test(test_connection_is_closed_if_its_request_never_ends),
+        cmocka_unit_test(test_user_with_many_costly_requests_does_not_delay_another),
         cmocka_unit_test(test_stop_closes_open_connections),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
