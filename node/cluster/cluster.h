@@ -143,6 +143,8 @@ uint32_t cluster_controller(const struct cluster *c);
 uint32_t cluster_leader(const struct cluster *c, uint64_t raft_group_id, int32_t *leader_epoch);
 /* Returns true for this node and for connected peers. */
 bool cluster_node_alive(const struct cluster *c, uint32_t node_id);
+/* Returns true if this node reaches a majority of the nodes that vote in the metadata log. */
+bool cluster_reaches_majority(const struct cluster *c);
 /* Returns true if the node is known to have been down for at least `for_ns`. Returns false if this node is
  * cut off from the controller, or if its peers can still reach that node. */
 bool cluster_node_down_for(struct cluster *c, uint32_t node_id, uint64_t for_ns);

@@ -255,18 +255,28 @@ void readiness_step(struct cluster *c)
     }
 }
 
+static unsigned count_reached_voters(const struct cluster *c)
+{
+    unsigned reached = 0;
+    for (unsigned i = 0; i < c->tracking.voters.count; i++) {
+        reached += cluster_node_alive(c, c->tracking.voters.ids[i]) ? 1 : 0;
+    }
+    return reached;
+}
+
+bool cluster_reaches_majority(const struct cluster *c)
+{
+    return 2 * count_reached_voters(c) > c->tracking.voters.count;
+}
+
 static void report_no_controller(const struct cluster *c, struct problem_list *list)
 {
     char peers[256];
-    unsigned reached = 0;
     const struct node_set *voters = &c->tracking.voters;
-    for (unsigned i = 0; i < voters->count; i++) {
-        reached += cluster_node_alive(c, voters->ids[i]) ? 1 : 0;
-    }
     if (readiness_awaits_bootstrap(c, peers, sizeof peers)) {
         problem_add(list, PROBLEM_AWAITING_BOOTSTRAP, "this node is empty and waits for its peers: %s",
                     peers);
-    } else if (2 * reached <= voters->count) {
+    } else if (!cluster_reaches_majority(c)) {
         problem_add(list, PROBLEM_NO_MAJORITY, "no controller: a majority of the %s is unreachable",
                     voters->count < c->peer_count ? "voting nodes" : "nodes");
     } else if (!raft_group_joined(c->metadata_log.group) && raft_group_catching_up(c->metadata_log.group)) {
@@ -274,7 +284,7 @@ static void report_no_controller(const struct cluster *c, struct problem_list *l
                     "no controller: this node has lost its disk and waits for a majority of intact nodes");
     } else {
         problem_add(list, PROBLEM_NO_CONTROLLER, "no controller, although %u of %u nodes are reachable",
-                    reached, voters->count);
+                    count_reached_voters(c), voters->count);
     }
 }
 

@@ -270,6 +270,11 @@ uint32_t view_controller(const struct service *s)
     return view_node_is_alive(s, controller_id) ? controller_id : 0;
 }
 
+bool view_is_isolated(const struct service *s)
+{
+    return view_controller(s) == 0 && !cluster_reaches_majority(s->cluster);
+}
+
 bool view_node_is_alive(const struct service *s, uint32_t node_id)
 {
     return cluster_node_alive(s->cluster, node_id);

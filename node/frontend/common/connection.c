@@ -205,9 +205,10 @@ void connection_fail(struct connection *c, int error, const char *message)
 
 static void finish_when_drained(struct connection *c)
 {
-    if (!c->server->draining || !connection_is_open(c) || c->request_count > 0)
+    if (!(c->server->draining || c->ends_when_idle) || !connection_is_open(c) || c->request_count > 0)
         return;
-    c->protocol->send_error(c, ERR_SHUTTING_DOWN, "this node is stopping; connect to another one");
+    if (c->server->draining)
+        c->protocol->send_error(c, ERR_SHUTTING_DOWN, "this node is stopping; connect to another one");
     connection_finish(c);
 }
 

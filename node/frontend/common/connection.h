@@ -118,7 +118,8 @@ struct connection {
     size_t max_frame_size;         /* The protocol's limit, which applies in full after the login. */
 
     /* Input state. */
-    bool has_received; /* True after the first bytes, which also prove that a TLS handshake has finished. */
+    bool ends_when_idle; /* The connection finishes as soon as all its requests have responses. */
+    bool has_received;   /* True after the first bytes, which also prove that a TLS handshake has finished. */
     unsigned request_count; /* Number of requests that await a response. */
     size_t charged_bytes;   /* Memory charged for the pending requests. */
     unsigned small_reads;   /* Number of consecutive small reads that ended in the middle of a frame. */

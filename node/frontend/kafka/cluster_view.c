@@ -55,3 +55,9 @@ int32_t kafka_controller_id(const struct request *r)
     bool is_usable = controller_id != 0 && kafka_node_address(r, controller_id).port != 0;
     return (int32_t)(is_usable ? controller_id : r->server->config->node_id);
 }
+
+void kafka_end_if_isolated(struct request *r)
+{
+    if (r->connection != NULL && view_is_isolated(r->server->service))
+        r->connection->ends_when_idle = true;
+}

@@ -39,5 +39,9 @@ bool kafka_partition_view(struct request *r, const struct partition_meta *meta,
 /* Returns the id of a live node to report as the controller. Any node will do, because each one forwards
  * administrative requests to the real controller. */
 int32_t kafka_controller_id(const struct request *r);
+/* Call it before a response that reports a missing leader or coordinator. If this node is isolated, the
+ * connection then ends after its responses. Clients keep asking a node to which they are connected, and would
+ * otherwise never learn of the majority's leaders. */
+void kafka_end_if_isolated(struct request *r);
 
 #endif

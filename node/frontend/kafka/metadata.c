@@ -23,7 +23,9 @@ struct metadata_call {
     struct request *request;
     struct auto_create_req creation;
     struct discovery discovery;
-    bool full; /* True once the arena's limit is reached. */
+    bool full;         /* True once the arena's limit is reached. */
+    bool lacks_leader; /* The response has a partition without a leader, or a topic that may exist. */
+    bool has_leader;
 };
 
 /* ---- nodes ---- */
@@ -73,6 +75,8 @@ static bool fill_partition(struct metadata_call *call, const struct partition_me
     if (!kafka_partition_view(call->request, meta, &view))
         return false;
     KAFKA_FILL_PARTITION(p, meta, &view);
+    call->lacks_leader |= view.leader_id < 0;
+    call->has_leader |= view.leader_id >= 0;
     return true;
 }
 
@@ -130,6 +134,7 @@ static void fill_requested_topic(struct metadata_call *call,
     else
         t->error_code =
             by_id ? kafka_unknown_topic_id(call->request->server) : missing_error(call, requested->name);
+    call->lacks_leader |= denial == KAFKA_ERR_NONE;
 }
 
 static bool wants_all(const struct request *r, const struct kafka_metadata_request *m)
@@ -197,6 +202,9 @@ static void respond(struct request *r)
     else
         call->full = true;
     fill_authorized_operations(r, &response);
+    /* A partition with one replica works on an isolated node, and its clients must stay. */
+    if (call->lacks_leader && !call->has_leader)
+        kafka_end_if_isolated(r);
     if (call->full)
         kafka_reject_too_large(r);
     else

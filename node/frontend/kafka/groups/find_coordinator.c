@@ -1,5 +1,6 @@
 /* Handles FindCoordinator. The coordinator of a group is the leader of its __consumer_offsets partition, and
  * that of a transactional id is the leader of its __transaction_state partition. */
+#include "node/frontend/kafka/cluster_view.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/lookup.h"
 #include "node/frontend/kafka/transactions/transactions.h"
@@ -41,6 +42,8 @@ static void find(struct request *r, struct kafka_string key, int8_t key_type,
     if (status != 0 || address.port == 0) {
         const char *message = describe_error(status, key_type);
         c->error_code = kafka_transaction_error(r, status != 0 ? status : ERR_LEADER_NOT_AVAILABLE);
+        if (c->error_code == KAFKA_ERR_COORDINATOR_NOT_AVAILABLE)
+            kafka_end_if_isolated(r);
         if (message != NULL)
             c->error_message = kafka_string_of(message);
         return;

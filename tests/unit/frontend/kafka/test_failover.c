@@ -321,6 +321,35 @@ static void test_metadata_responds_within_probe_timeout_when_leader_is_frozen(vo
     stop(&c);
 }
 
+static void test_isolated_node_closes_connection_after_response_without_leader(void **state)
+{
+    (void)state;
+    struct kafka_client c;
+    struct kafka_metadata_response metadata;
+    struct kafka_find_coordinator_request find = kafka_find_coordinator_request_default;
+    struct kafka_find_coordinator_response found;
+    uint32_t leader = start(&c, 1);
+    kafka_client_close(&c);
+    for (unsigned i = 0; i < NODES; i++)
+        if (i != leader - 1)
+            sim_link_cut(cluster.hosts[i], cluster.hosts[leader - 1]);
+    sim_run_for(cluster.sim, (uint64_t)5 * 1000000000);
+
+    open_node(&c, leader);
+    request_metadata(&c, &metadata);
+    assert_int_equal(metadata.brokers.count, NODES);
+    assert_int_equal(metadata.topics.items[0].partitions.items[0].leader_id, -1);
+    kafka_client_wait_end(&c);
+    kafka_client_close(&c);
+
+    open_node(&c, leader);
+    find.key = kafka_string_of("members");
+    kafka_client_call(&c, KAFKA_API_FIND_COORDINATOR, 2, &find, &found);
+    assert_int_equal(found.error_code, KAFKA_ERR_COORDINATOR_NOT_AVAILABLE);
+    kafka_client_wait_end(&c);
+    stop(&c);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -334,6 +363,7 @@ int main(void)
         cmocka_unit_test(test_dead_broker_stays_in_metadata_for_a_grace_period),
         cmocka_unit_test(test_dead_broker_is_omitted_immediately_for_java_client),
         cmocka_unit_test(test_metadata_responds_within_probe_timeout_when_leader_is_frozen),
+        cmocka_unit_test(test_isolated_node_closes_connection_after_response_without_leader),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
