@@ -126,6 +126,7 @@ static int listen_http(struct node *n, const struct listener_config *l, uint16_t
     options.port = l->bind.port;
     options.logger = n->logger;
     options.listener = &l->advertised;
+    options.cluster_id = n->config.cluster_id;
     options.security = l->advertised.security;
     options.keyring = n->keyring;
     options.responses = service_pool(&n->service, POOL_HTTP_RESPONSE_BYTES);

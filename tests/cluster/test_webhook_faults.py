@@ -1,5 +1,7 @@
 #!/usr/bin/env python3
 """test_webhook_faults.py BUILD_DIR [CASE...]: tests webhooks and stored results against failures and attackers, and runs their guides."""
+import contextlib
+import http.client
 import os
 import re
 import signal
@@ -7,6 +9,7 @@ import ssl
 import subprocess
 import tempfile
 import threading
+import urllib.parse
 from unittest import mock
 
 from test_http_api import Client, cluster, eventually, run_cases
@@ -99,6 +102,24 @@ def test_certificates_are_verified():
             for queue, url in [("unknown", unknown.url), ("misnamed", trusted.url.replace("127.0.0.1", "localhost"))]:
                 create(api, queue, "x", webhook_url=url, max_attempts="1")
                 assert "certificate" in dead_letters(api, queue, 1)["x"]
+
+
+def test_listeners_reject_own_webhooks_at_any_address():
+    """The endpoint stands for a proxy, or for an address of a node that the others do not know."""
+    endpoint = Endpoint()
+    with cluster("--nodes", "1") as c:
+        api = Client(c.addresses[0])
+        create(api, "q", webhook_url=endpoint.url)
+        api("POST", "/queues/q/messages", {"value": "x", "headers": {"flotilla-cluster": "forged"}})
+        eventually(lambda: endpoint.requests)
+        (own,) = endpoint.attempts("x")[0].get_all("flotilla-cluster")
+        for path in "/livez", "/v1/queues/q/messages", "/subjects":
+            assert api.send("POST", path, "{}", {"flotilla-cluster": own})[0] == 403
+        sqs = urllib.parse.urlsplit(c.environment["SQS_ENDPOINT"])
+        with contextlib.closing(http.client.HTTPConnection(sqs.netloc, timeout=30)) as connection:
+            connection.request("POST", "/", "{}", {"flotilla-cluster": own})
+            assert b"own webhooks" in connection.getresponse().read()
+        api("POST", "/queues/q/messages", {"value": "y"}, headers={"flotilla-cluster": "another"})
 
 
 def test_rights():

@@ -112,6 +112,7 @@ void webhook_write_headers(const struct webhook_message *m, struct bytes *out)
         webhook_sign(m->secrets, m->id, timestamp, m->record->value, m->record->value_size, out);
         put_text(out, "\n");
     }
+    put_line(out, "flotilla-cluster", m->cluster_id);
     put_line(out, "flotilla-queue", m->queue);
     put_number(out, "flotilla-attempt", m->attempt);
     copy_headers(m->record, out);

@@ -21,6 +21,7 @@ struct webhook_message {
     int64_t now_ms;
     uint32_t attempt;
     const struct record *record;
+    const char *cluster_id; /* Lets the cluster's own listeners reject the request. */
 };
 /* Appends the text for http_post.headers, with a terminating zero. Whatever the record contains, it cannot
  * add a line, or set a header that controls the request. */

@@ -186,6 +186,7 @@ static void post(struct hook *h, struct message_ref ref, const char *url, struct
     list_cluster_hosts(h->owner, verdict.port, &cluster_hosts);
     message.now_ms = cluster_time_ms(s->cluster);
     message.attempt = ref.delivery;
+    message.cluster_id = s->config->cluster_id;
     webhook_write_headers(&message, &headers);
     struct attempt *a = memory_alloc(sizeof(*a));
     *a = (struct attempt){.hook = h, .ref = ref, .started_ns = env_now_ns(s->env)};

@@ -16,7 +16,7 @@ static struct bytes write_headers(const struct record_header *headers, size_t co
 {
     struct bytes out = {0};
     const struct record record = {.headers = headers, .header_count = count};
-    webhook_write_headers(&(struct webhook_message){"id", "q\n", NULL, 7999, 2, &record}, &out);
+    webhook_write_headers(&(struct webhook_message){"id", "q\n", NULL, 7999, 2, &record, "c"}, &out);
     return out;
 }
 
@@ -29,6 +29,7 @@ static void test_message_cannot_inject_headers(void **state)
     struct bytes out = write_headers(headers, 4);
     assert_string_equal((char *)out.data, "webhook-id: id\n"
                                           "webhook-timestamp: 7\n"
+                                          "flotilla-cluster: c\n"
                                           "flotilla-queue: q%0A\n"
                                           "flotilla-attempt: 2\n"
                                           "content-type: x%0D%0Awebhook-id: 1\n"

@@ -437,6 +437,16 @@ static bool continue_with_body(struct http_call *call)
     return false;
 }
 
+/* The sender of a webhook cannot know every address and proxy that leads to a node. */
+static bool is_own_webhook(const struct http_call *call)
+{
+    const char *own = call->http->options.cluster_id,
+               *sender = header_of(call->connection, "flotilla-cluster");
+    char decoded[256];
+    return own != NULL && sender != NULL && http_decode(sender, strlen(sender), decoded, sizeof(decoded)) &&
+           strcmp(decoded, own) == 0;
+}
+
 /* Checks a request before its body arrives. */
 static enum MHD_Result on_headers(struct http_call *call, const char *path)
 {
@@ -445,6 +455,8 @@ static enum MHD_Result on_headers(struct http_call *call, const char *path)
     size_t length_max = call->is_writable ? UPLOAD_MAX_BYTES : DISCARDED_BODY_MAX_BYTES;
     if (http_uses_tls(call->http) && !accept_https_request(call->http, client_of(connection), &call->request))
         return MHD_NO;
+    if (is_own_webhook(call))
+        return queue_text(connection, MHD_HTTP_FORBIDDEN, "a cluster does not accept its own webhooks\n");
     if (length != NULL && strtoull(length, NULL, 10) > length_max)
         return queue_text(connection, MHD_HTTP_CONTENT_TOO_LARGE, "the body is too large for this path\n");
     int count = MHD_get_connection_values(connection, MHD_GET_ARGUMENT_KIND, add_parameter, &call->request);

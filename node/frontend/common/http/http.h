@@ -116,6 +116,8 @@ struct http_options {
     struct metrics *metrics; /* If not NULL, the connections count as client connections there. */
     struct logger *logger;
     const struct endpoint *listener; /* Must outlive the `struct http`. */
+    /* If not NULL, requests of this cluster's webhooks are rejected. Must outlive the `struct http`. */
+    const char *cluster_id;
     enum listener_security security;
     const struct keyring *keyring; /* Required unless `security` is LISTENER_PLAINTEXT. */
 };
