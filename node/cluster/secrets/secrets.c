@@ -259,6 +259,11 @@ void secrets_check(struct cluster *c, struct problem_list *list)
         problem_add(list, PROBLEM_SECRETS_UNENCRYPTED,
                     "%zu secrets are stored in clear text, until all nodes have the same key",
                     s->census.clear);
+    else if (has_key(c, meta->key_id) && s->keys.ids.items[0] != meta->key_id)
+        problem_add(list, PROBLEM_SECRETS_UNENCRYPTED,
+                    "keep the key %08" PRIx32 ": the cluster uses it until all nodes have the key %08" PRIx32
+                    " first",
+                    meta->key_id, s->keys.ids.items[0]);
     else if (meta->needs_erasure || s->erased_below < meta->erase_below)
         problem_add(
             list, PROBLEM_SECRETS_UNENCRYPTED,

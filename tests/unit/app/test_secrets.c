@@ -203,6 +203,8 @@ static void test_rotation_keeps_secrets_readable_and_erases_former_ciphertext(vo
         run_for_s(5);
         for (unsigned i = 0; i < NODES; i++)
             assert_true(can_read(i, "q"));
+        /* The end of the problem is the operator's signal to remove the old key. */
+        assert_int_equal(has_problem(0, "secrets_"), step < NODES - 1);
     }
     assert_int_equal(disks_with(former), 0);
 }
