@@ -26,6 +26,8 @@ eval "$(flotilla local env --dir "$directory/c")"
 port=${FLOTILLA_BOOTSTRAP##*:}
 finds consider ports "client-port $port is in use" -- --client-port "$port"
 finds ok addresses "node 2 is reachable" -- --node-id 1 --peers "1@127.0.0.1:1,2@127.0.0.1:$port"
+# A node that runs needs its peers.
+finds change addresses "node 2 is not reachable" -- --node-id 1 --peer-port "$port" --peers "1@127.0.0.1:$port,2@127.0.0.1:1"
 data=$directory/c/node-1/data
 finds change disk 'belongs to node 1, not 2' -- --data-dir "$data" --node-id 2 --cluster-id "$(sed -n 's/^cluster=//p' "$data/identity")"
 finds change disk 'belongs to cluster' -- --data-dir "$data" --cluster-id another

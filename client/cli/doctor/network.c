@@ -223,7 +223,20 @@ static void check_own_peer(struct doctor_report *r, const struct config_peer *pe
     }
 }
 
-static void check_other_peer(struct doctor_report *r, const struct config_peer *peer)
+/* Returns true if a program listens on the node's peer port. */
+static bool is_running(const struct node_config *config)
+{
+    int error;
+    struct addrinfo *list = resolve(config_peer_bind_host(config), config->peer_port, &error);
+    if (list == NULL) {
+        return false;
+    }
+    error = try_bind(list);
+    freeaddrinfo(list);
+    return error == EADDRINUSE;
+}
+
+static void check_other_peer(struct doctor_report *r, const struct config_peer *peer, bool is_needed)
 {
     int error;
     struct addrinfo *list = resolve(peer->host, peer->port, &error);
@@ -240,6 +253,12 @@ static void check_other_peer(struct doctor_report *r, const struct config_peer *
     if (address != NULL) {
         doctor_add(r, DOCTOR_FINE, "addresses", "node %u is reachable at %s:%u", peer->id, peer->host,
                    peer->port);
+    } else if (is_needed) {
+        doctor_advise(
+            doctor_add(r, DOCTOR_CHANGE, "addresses", "node %u is not reachable at %s:%u", peer->id,
+                       peer->host, peer->port),
+            "start that node, or repair the link to its port %u; `flotilla cluster status` shows which",
+            peer->port);
     } else {
         doctor_advise(doctor_add(r, DOCTOR_CONSIDER, "addresses", "node %u is not reachable at %s:%u",
                                  peer->id, peer->host, peer->port),
@@ -267,7 +286,7 @@ static void check_other_peers(struct doctor_report *r, const struct node_config 
         struct config_peer peer = {.id = book.nodes[i].id, .port = book.nodes[i].port};
         snprintf(peer.host, sizeof(peer.host), "%s", book.nodes[i].host);
         if (peer.id != self.node_id) {
-            check_other_peer(r, &peer);
+            check_other_peer(r, &peer, is_running(config));
         }
     }
     address_book_close(&book);
