@@ -263,12 +263,13 @@ static int propose(struct partition *p, struct produce_req *req, const struct sl
         return reject_after_earlier(p, req);
     int status = check_admission(p, req, batch->size);
     const struct broker_options *options = &p->broker->options;
+    /* The extension comes first, because it finds duplicates, which need no space. */
+    if (status == 0 && p->extension != NULL)
+        status = p->extension->admit(p->extension_state, req, header, batch);
     if (status == 0 && options->admit != NULL)
         status = options->admit(options->admit_data, partition_group_id(p),
                                 req->only_deletes ? BATCH_DELETES : BATCH_ADDS, batch->size, req->message,
                                 sizeof req->message);
-    if (status == 0 && p->extension != NULL)
-        status = p->extension->admit(p->extension_state, req, header, batch);
     if (status == 0)
         status = start_in_flight(p, batch, header, gets_append_time(p, req), &f);
     if (status != 0)

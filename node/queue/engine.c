@@ -17,6 +17,7 @@ struct append {
     struct recipient from;
     uint64_t number;
     struct screening screening;
+    int64_t producer_id;       /* That of the screened batch. */
     struct topic_append topic; /* Zeroed unless a topic must screen the batch. */
 };
 
@@ -435,6 +436,7 @@ static int on_admit(void *data, struct produce_req *req, const struct batch_head
         return 0;
     struct append *a = container_of(req, struct append, req);
     screening_clear(&a->screening);
+    a->producer_id = header->producer_id;
     int status = 0;
     if (a->topic.batch.size > 0)
         status = admit_to_topic(e, a, header);
@@ -454,11 +456,12 @@ static void on_batch_proposed(void *data, const struct batch_header *header, con
     else if (header->base_offset > r->proposed_end) /* The term began with an open transaction. */
         r->undecided_end = header->base_offset;
     r->proposed_end = batch_next_offset(header);
-    /* If the proposal of the screened append has failed, this can be a tied batch or a marker. */
+    /* If the screened append was rejected afterwards, this can be a tied batch or a marker. */
     const struct append *a = e->screened;
     if (a != NULL && header->producer_id >= 0 && !batch_is_transactional(header))
         topic_screen_proposed(&e->topic_screen, &a->topic, header);
-    bool has_verdicts = a != NULL && a->screening.verdicts.size == (size_t)header->record_count;
+    bool has_verdicts = a != NULL && header->producer_id == a->producer_id && !batch_is_control(header) &&
+                        a->screening.verdicts.size == (size_t)header->record_count;
     if (e->leader != NULL)
         leader_batch_proposed(e->leader, header, batch, has_verdicts ? &a->screening.verdicts : NULL);
     e->screened = NULL;

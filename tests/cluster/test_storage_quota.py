@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """test_storage_quota.py BUILD_DIR [CASE...]: tests storage quotas through the tool and several protocols."""
 import json
+import os
 import socket
 import subprocess
 
@@ -54,6 +55,22 @@ def test_owner_is_charged_whoever_writes():
         eventually(lambda: used(api) == 0)
         c.tool("quota", "delete", "alice", "--storage")
         c.tool("produce", "t", input=(BODY + "\n") * 30)
+
+
+def test_user_sees_only_its_own_quotas():
+    with cluster("--nodes", "1", "--secure") as c:
+        api = connect(c)
+        api("PATCH", "/quotas", {"default_user": True, "storage_bytes": 2 ** 20})
+        api("PATCH", "/quotas", {"user": "bob", "storage_bytes": 2 ** 21})
+        create(api, "q", BODY)
+        with open(os.open(c.directory + "/password", os.O_WRONLY | os.O_CREAT, 0o600), "w") as file:
+            file.write("correct-horse")
+        for name, limit in ("alice", 2 ** 20), ("bob", 2 ** 21):
+            c.tool("user", "create", name, "--new-password-file", c.directory + "/password")
+            user = Client(api.address, api.tls, name + ":correct-horse")
+            assert [(q["storage_bytes"], q["storage_used_bytes"]) for q in user("GET", "/quotas?user=" + name)["items"]] == [(limit, 0)]
+            user("GET", "/quotas", status=403)
+            user("GET", "/quotas?user=admin", status=403)
 
 
 def test_tombstones_free_a_compacted_topic_at_the_limit():

@@ -380,11 +380,10 @@ static int append_new(struct memory_log *m, struct produce_req *req, const struc
         return status;
     }
     const struct memory_log_budget *budget = m->options.budget;
-    if (budget->admit != NULL)
+    status = m->log.listener->admit(m->log.listener_data, req, header, batch);
+    if (status == 0 && budget->admit != NULL)
         status = budget->admit(budget->admit_data, m->log.id, BATCH_ADDS, batch->size, req->message,
                                sizeof req->message);
-    if (status == 0)
-        status = m->log.listener->admit(m->log.listener_data, req, header, batch);
     if (status != 0)
         return status;
     struct batch_header stored = propose_batch(m, batch);

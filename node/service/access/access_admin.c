@@ -590,3 +590,33 @@ int admin_describe_quotas(const struct session *session,
         metadata_each_quota(view_metadata(session->service), each, data);
     return status;
 }
+
+struct own_quotas {
+    const struct session *session;
+    void (*each)(void *data, const struct quota_meta *quota);
+    void *data;
+};
+
+static void select_own_quota(void *data, const struct quota_meta *quota)
+{
+    const struct own_quotas *o = data;
+    const char *user = o->session->user;
+    if (quota->entity.user_scope == QUOTA_UNUSED ||
+        (quota->entity.user_scope == QUOTA_NAMED && strcmp(quota->entity.user, user) != 0))
+        return;
+    struct quota_meta own = *quota;
+    if (quota != metadata_quota_for(view_metadata(o->session->service), QUOTA_STORAGE, user, ""))
+        own.storage_bytes = 0;
+    if (own.storage_bytes != 0 || own.bytes_per_s[QUOTA_PRODUCE] != 0 || own.bytes_per_s[QUOTA_FETCH] != 0)
+        o->each(o->data, &own);
+}
+
+int admin_describe_own_quotas(const struct session *session,
+                              void (*each)(void *data, const struct quota_meta *quota), void *data)
+{
+    if (!access_is_ready(session->service))
+        return ERR_NOT_READY;
+    metadata_each_quota(view_metadata(session->service), select_own_quota,
+                        &(struct own_quotas){session, each, data});
+    return 0;
+}

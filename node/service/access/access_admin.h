@@ -109,5 +109,8 @@ void admin_assign_owner(const struct session *session, struct admin_req *req, co
                         const char *vhost, const char *queue, const char *user, admin_cb cb);
 int admin_describe_quotas(const struct session *session,
                           void (*each)(void *data, const struct quota_meta *quota), void *data);
+/* Describes the quotas that name the session's user or the default user, which needs no right. */
+int admin_describe_own_quotas(const struct session *session,
+                              void (*each)(void *data, const struct quota_meta *quota), void *data);
 
 #endif

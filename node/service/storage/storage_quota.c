@@ -22,6 +22,9 @@ enum {
         16, /* A report's payload has the id and the bytes of each log, as two big-endian numbers. */
 };
 
+/* Marks the bytes of a row whose sender does not lead the log. */
+#define SIZE_IS_RELAYED (UINT64_C(1) << 63)
+
 struct account {
     char *user;
     uint64_t used_bytes;
@@ -59,7 +62,7 @@ struct storage_quotas {
     bool is_hurried;
 
     uint64_t rejections, rejected_ms;
-    char rejection[176];
+    char rejection[192];
     struct log_limit rejection_log;
     struct metric rejections_metric, fullest_metric;
 };
@@ -232,9 +235,11 @@ static void report_to(struct storage_quotas *q, uint32_t node_id)
         r->sent = 0;
     r->session = rpc_peer_session(rpc, node_id);
     for (const struct sized_log *log = q->logs; log != NULL; log = log->hh.next) {
-        if (log->changed > r->sent) {
+        /* A node that has restarted would otherwise not count a log whose leader is down. */
+        bool is_relayed = r->sent == 0 && log->changed == 0 && log->is_known;
+        if (log->changed > r->sent || is_relayed) {
             bytes_put_u64(&rows, log->id);
-            bytes_put_u64(&rows, log->bytes);
+            bytes_put_u64(&rows, log->bytes | (is_relayed ? SIZE_IS_RELAYED : 0));
         }
     }
     if (rows.size == 0)
@@ -255,12 +260,15 @@ static void on_report(void *data, struct rpc_call *call, const struct rpc_receiv
     const struct slice *rows = &request->payload;
     int status = rows->size % REPORT_ROW_SIZE == 0 ? 0 : ERR_PROTOCOL;
     for (size_t at = 0; status != ERR_PROTOCOL && at < rows->size; at += REPORT_ROW_SIZE) {
-        uint64_t id = load_be64(rows->data + at);
+        uint64_t id = load_be64(rows->data + at), bytes = load_be64(rows->data + at + 8);
         struct log_facts facts = facts_of(metadata_of(q), id);
-        if (facts.limit_bytes == 0)
+        if (facts.limit_bytes == 0) {
             status = ERR_NOT_FOUND;
-        else if (measure(q->service, id) < 0) /* A former leader's report may arrive late. */
-            set_bytes(log_of(q, id, facts.owner), load_be64(rows->data + at + 8));
+        } else if (measure(q->service, id) < 0) { /* A former leader's report may arrive late. */
+            struct sized_log *log = log_of(q, id, facts.owner);
+            if ((bytes & SIZE_IS_RELAYED) == 0 || !log->is_known)
+                set_bytes(log, bytes & ~SIZE_IS_RELAYED);
+        }
     }
     rpc_respond(call, status, NULL);
 }
@@ -314,7 +322,7 @@ static int reject(struct storage_quotas *q, const struct account *a, uint64_t li
     char user[2 * USER_NAME_MAX];
     snprintf(q->rejection, sizeof q->rejection,
              "the storage quota of user '%.32s' is reached: %" PRIu64 " of %" PRIu64
-             " bytes in all replicas; consume or delete messages",
+             " bytes in all replicas; trim its topics or consume its queues",
              a->user, a->used_bytes, limit_bytes);
     snprintf(message, message_size, "%s", q->rejection);
     q->rejections++;

@@ -186,6 +186,54 @@ static void test_copied_dead_letters_wait_at_their_ceiling_and_none_is_lost(void
     }
 }
 
+static void test_restarted_node_learns_size_of_log_without_leader(void **state)
+{
+    (void)state;
+    uint64_t id = visitor_declare(&f->at[0], "q", "replicas=1");
+    unsigned lost = visitor_find_leader(&f->at[0], id), restarted = (lost + 1) % NODES;
+    flood("q", id);
+    router_fixture_run(f, 1000);
+    int64_t before = used_bytes(restarted);
+    assert_true(before > LIMIT_BYTES / 2);
+    local_nodes_kill_node(cluster, lost);
+    local_nodes_kill_node(cluster, restarted);
+    f->publishers[lost] = f->publishers[restarted] = (struct test_publisher){0};
+    sim_host_restart(cluster->hosts[restarted]);
+    local_nodes_start_node(cluster, restarted);
+    AWAIT(used_bytes(restarted) == before);
+}
+
+static void publish_with_id(struct test_publisher *p, const char *id)
+{
+    struct record_header h = {HEADER_DEDUP_ID, strlen(HEADER_DEDUP_ID), (const void *)id, strlen(id)};
+    test_publish_one(p,
+                     (struct publication){.routing_key = "q", .record = {.headers = &h, .header_count = 1}});
+}
+
+static void test_duplicate_is_confirmed_at_the_limit(void **state)
+{
+    (void)state;
+    uint64_t id = visitor_declare(&f->at[0], "q", "dedup-window=1h");
+    struct test_publisher *p = open_publisher(0);
+    publish_with_id(p, "stored");
+    do
+        test_publish(p, "q", 1);
+    while (test_publisher_await(p) == 0);
+    unsigned first = p->sent;
+    publish_with_id(p, "stored");
+    assert_int_equal(test_publisher_await(p), 0);
+
+    /* These share a batch. The repetition of a rejected message must not be confirmed. */
+    publish_with_id(p, "new");
+    publish_with_id(p, "stored");
+    publish_with_id(p, "new");
+    assert_int_equal(test_publisher_await(p), ERR_STORAGE_QUOTA_EXCEEDED);
+    assert_int_equal(p->status[first + 1], ERR_STORAGE_QUOTA_EXCEEDED);
+    assert_int_equal(p->status[first + 2], 0);
+    assert_true(p->is_duplicate[first] && p->is_duplicate[first + 2]);
+    assert_int_equal(visitor_describe(&f->at[0], id).ready, first - 1);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, router_fixture_tear_down)
 
 int main(void)
@@ -195,6 +243,8 @@ int main(void)
         TEST(test_checker_detects_ignored_quota),
         TEST(test_transient_queue_counts_once_it_spills),
         TEST(test_usage_survives_elections_and_restarts),
+        TEST(test_restarted_node_learns_size_of_log_without_leader),
+        TEST(test_duplicate_is_confirmed_at_the_limit),
         TEST(test_dead_letters_move_at_the_limit_and_count_for_the_same_owner),
         TEST(test_copied_dead_letters_wait_at_their_ceiling_and_none_is_lost),
     };

@@ -1,6 +1,7 @@
 /* The operations that list and change quotas. */
 #include "node/api/operations/access/access.h"
 #include "node/api/values.h"
+#include "node/service/access/authorize.h"
 #include "node/service/storage/storage_quota.h"
 #include "proto/queue/message.h"
 #include <string.h>
@@ -33,14 +34,15 @@ static json_t *describe_entity(const struct quota_entity *e)
                      e->client_id_scope == QUOTA_DEFAULT ? json_true() : NULL);
 }
 
-static json_t *describe_quota(const struct service *s, const struct quota_meta *quota)
+/* Includes the usage of `user`; see storage_quota_used_bytes. */
+static json_t *describe_quota(const struct service *s, const struct quota_meta *quota, const char *user)
 {
     json_t *item = describe_entity(&quota->entity);
     for (unsigned kind = 0; kind < QUOTA_KINDS; kind++)
         json_object_set_new(item, limit_names[kind], json_integer((json_int_t)quota->bytes_per_s[kind]));
     if (quota->storage_bytes == 0)
         return item;
-    int64_t used_bytes = storage_quota_used_bytes(s, quota->entity.user);
+    int64_t used_bytes = storage_quota_used_bytes(s, user);
     json_object_set_new(item, "storage_bytes", json_integer((json_int_t)quota->storage_bytes));
     if (used_bytes >= 0)
         json_object_set_new(item, "storage_used_bytes", json_integer(used_bytes));
@@ -62,7 +64,7 @@ static void add_quota(void *data, const struct quota_meta *quota)
 {
     const struct listing *l = data;
     if ((l->user == NULL || is_same_name(l->user, quota->entity.user)) && api_page_includes_next(l->page))
-        json_array_append_new(l->page->items, describe_quota(l->service, quota));
+        json_array_append_new(l->page->items, describe_quota(l->service, quota, quota->entity.user));
 }
 
 int api_add_quotas(struct api_call *call, const char *user, struct api_page *page)
@@ -70,10 +72,24 @@ int api_add_quotas(struct api_call *call, const char *user, struct api_page *pag
     return admin_describe_quotas(call->session, add_quota, &(struct listing){page, user, call->service});
 }
 
+static void add_own_quota(void *data, const struct quota_meta *quota)
+{
+    const struct listing *l = data;
+    if (api_page_includes_next(l->page))
+        json_array_append_new(l->page->items, describe_quota(l->service, quota, l->user));
+}
+
 static void list_quotas(struct api_call *call)
 {
     struct api_page page = api_page_start(call);
-    api_finish_page(call, &page, api_add_quotas(call, api_string(call, "user", NULL), &page), NULL);
+    const char *user = api_string(call, "user", NULL);
+    bool sees_only_own =
+        is_same_name(user, call->session->user) &&
+        !authorize_permits(call->session, ACL_DESCRIBE_CONFIGS, ACL_CLUSTER, ACL_CLUSTER_NAME);
+    int status = sees_only_own ? admin_describe_own_quotas(call->session, add_own_quota,
+                                                           &(struct listing){&page, user, call->service})
+                               : api_add_quotas(call, user, &page);
+    api_finish_page(call, &page, status, NULL);
 }
 
 static void copy_limits(void *data, const struct quota_meta *quota)
@@ -90,10 +106,12 @@ static void copy_limits(void *data, const struct quota_meta *quota)
 static void on_altered(struct admin_req *req, int status)
 {
     struct api_call *call = req->data;
+    const struct quota_meta *stored = call->state;
     bool is_known = status == 0 && admin_describe_quotas(call->session, copy_limits, call->state) == 0;
     api_finish_access(
         req, status,
-        json_pack("{so*}", "quota", is_known ? describe_quota(call->service, call->state) : NULL));
+        json_pack("{so*}", "quota",
+                  is_known ? describe_quota(call->service, stored, stored->entity.user) : NULL));
 }
 
 /* Returns false if the client has selected both a name and the default. */
@@ -138,7 +156,8 @@ static void assign_owner(struct api_call *call)
 }
 
 const struct api_operation quota_operations[] = {
-    {"listQuotas", "GET", "/v1/quotas", "List the quotas", "describe-configs on the cluster",
+    {"listQuotas", "GET", "/v1/quotas", "List the quotas",
+     "describe-configs on the cluster, unless user is the caller",
      .parameters = (const struct field[]){STRING("user", OPTIONAL, "Selects the quotas that name this user."),
                                           PAGE_PARAMETERS,
                                           {0}},

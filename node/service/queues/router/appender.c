@@ -112,9 +112,26 @@ static struct outgoing_batch *batch_of(struct list *node)
     return LIST_ITEM(node, struct outgoing_batch, node);
 }
 
+/* Completes the duplicates whose originals were stored by an earlier batch, and keeps the others. */
+static void confirm_stored_duplicates(struct req_array *array)
+{
+    size_t kept = 0;
+    for (size_t i = 0; i < array->count; i++) {
+        struct entry e = array->items[i];
+        if (original_is_in_batch(e.record) || e.record == ORIGINAL_NONE)
+            array->items[kept++] = e;
+        else
+            e.req->done(e.req,
+                        &(struct append_outcome){.text = "", .offset = e.record, .is_duplicate = true});
+    }
+    array->count = kept;
+}
+
 static void complete_batch(struct outgoing_batch *b, struct append_outcome outcome)
 {
     req_array_complete(&b->reqs, outcome);
+    if (outcome.status == ERR_STORAGE_QUOTA_EXCEEDED)
+        confirm_stored_duplicates(&b->duplicates);
     outcome.is_duplicate = outcome.status == 0;
     req_array_complete(&b->duplicates, outcome);
     log_client_cancel(&b->appender->client, &b->request);
