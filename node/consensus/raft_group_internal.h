@@ -9,7 +9,7 @@
 
 #include "node/consensus/admission.h"
 #include "node/consensus/consensus_internal.h"
-#include "node/consensus/election.h"
+#include "node/consensus/election/election.h"
 #include "node/consensus/follower_reads.h"
 #include "node/consensus/inbox.h"
 #include "node/consensus/leader/change.h"

@@ -208,6 +208,9 @@ void fair_pool_init(struct fair_pool *pool, struct env *env, struct metrics *met
     snprintf(labels, sizeof(labels), "pool=\"%s\"", name);
     *pool = (struct fair_pool){.capacity = capacity, .name = name, .env = env};
     list_init(&pool->waiting);
+    if (metrics == NULL)
+        return;
+    pool->has_metrics = true;
     metrics_add_gauge(metrics, &pool->metrics[0], "flotilla_pool_capacity",
                       "Size of a pool that users share, in its own unit.", labels, read_number,
                       &pool->capacity);
@@ -232,6 +235,6 @@ void fair_pool_abandon_holds(struct fair_pool *pool)
 void fair_pool_close(struct fair_pool *pool)
 {
     ASSERT(pool->accounts == NULL);
-    for (size_t i = 0; i < sizeof(pool->metrics) / sizeof(pool->metrics[0]); i++)
+    for (size_t i = 0; pool->has_metrics && i < sizeof(pool->metrics) / sizeof(pool->metrics[0]); i++)
         metrics_remove(&pool->metrics[i]);
 }

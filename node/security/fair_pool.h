@@ -32,6 +32,7 @@ struct fair_pool {
     struct env *env;
     struct fair_account *accounts;
     struct list waiting; /* The accounts that may have waiters. */
+    bool has_metrics;
     struct metric metrics[4];
 };
 
@@ -45,7 +46,7 @@ struct fair_hold {
  * stay usable. The last sixteenth of the capacity is reserved for administrators. */
 uint64_t fair_share(uint64_t capacity, uint64_t others, bool is_admin);
 
-/* `name` must be static. It labels the metrics. */
+/* `name` must be static. It labels the metrics. `metrics` may be NULL. */
 void fair_pool_init(struct fair_pool *pool, struct env *env, struct metrics *metrics, const char *name,
                     uint64_t capacity);
 /* All holds must be closed. */

@@ -82,6 +82,7 @@ def test_tombstones_free_a_compacted_topic_at_the_limit():
         for number in range(2 ** 20 // len(BODY)):
             api("POST", path, {"key": str(number), "value": BODY})
         api("PATCH", "/quotas", {"default_user": True, "storage_bytes": 10 ** 6})
+        eventually(lambda: used(api) >= 10 ** 6)  # A measurement may have missed the last record while it was in flight.
         api("POST", path, {"key": "0", "value": ""}, 507)
         api("POST", "/topics/plain/records", {"key": "0"}, 507)
         for number in range(2 ** 20 // len(BODY)):

@@ -16,7 +16,7 @@
 #define CONSENSUS_QUIESCENCE_PRESENCE_H
 
 #include "node/base/list.h"
-#include "node/consensus/suspicion.h"
+#include "node/consensus/election/suspicion.h"
 #include "node/consensus/wire/quiescence_message.h"
 
 struct consensus;

@@ -252,8 +252,7 @@ void kafka_describe_configs(struct request *r)
     struct kafka_describe_configs_response response = kafka_describe_configs_response_default;
     struct description d = {.request = r,
                             .message = m,
-                            .resources_left = metadata_topic_count(view_metadata(r->server->service)) +
-                                              EXTRA_RESOURCES_MAX};
+                            .resources_left = view_max_topics(r->server->service) + EXTRA_RESOURCES_MAX};
     arena_set_limit(&r->arena, DESCRIBE_ARENA_BYTES);
     response.results.items =
         KAFKA_NEW(&r->arena, describe_configs_response_result, (size_t)m->resources.count);

@@ -230,6 +230,7 @@ static void test_follower_with_stalled_disk_sends_waiting_reader_back_to_leader(
     sim_disk_latency(cluster.hosts[follower - 1], 12000 * NS_PER_MS, 12000 * NS_PER_MS);
     add_records(1);
     assert_int_equal(await_fetch(&to_follower, waiting)->error_code, KAFKA_ERR_NOT_LEADER_OR_FOLLOWER);
+    run_ms(600); /* The next ping brings the follower's verdict about its disk to the leader. */
     assert_records(fetch(&to_leader, (struct query){.rack_of = follower}), RECORDS + 1);
     sim_disk_latency(cluster.hosts[follower - 1], NS_PER_MS, NS_PER_MS);
     run_ms(12000);

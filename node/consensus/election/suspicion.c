@@ -1,5 +1,5 @@
 /* Measures the silence of peers, and combines the suspicions of all nodes. */
-#include "node/consensus/suspicion.h"
+#include "node/consensus/election/suspicion.h"
 #include "node/consensus/consensus_internal.h"
 #include "node/env/sabotage.h"
 #include "proto/util/minmax.h"

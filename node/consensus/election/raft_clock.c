@@ -1,5 +1,5 @@
 /* Keeps the time of the Raft groups, and chooses the slowdown. */
-#include "node/consensus/raft_clock.h"
+#include "node/consensus/election/raft_clock.h"
 #include "node/consensus/consensus_internal.h"
 #include "node/env/sabotage.h"
 #include "proto/util/minmax.h"

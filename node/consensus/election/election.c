@@ -13,7 +13,7 @@
  *
  * Each campaign needs one of the node's permits. Without that limit, thousands of elections would share the
  * CPU and the disk, and all of them would time out. */
-#include "node/consensus/election.h"
+#include "node/consensus/election/election.h"
 #include "node/consensus/raft_group_internal.h"
 #include "node/env/sabotage.h"
 #include "proto/util/minmax.h"
