@@ -95,6 +95,13 @@ void node_on_peer_silent(void *data, uint32_t node_id)
         server_announce_silent_node(&n->server, node_id);
 }
 
+void node_dismiss_clients(void *data, const char *reason)
+{
+    struct node *n = data;
+    if (n->server_open)
+        server_dismiss_clients(&n->server, reason);
+}
+
 /* Returns true if the user has a password, or if a certificate or a token could have this name. */
 static bool may_log_in(const struct node *n, const char *name)
 {

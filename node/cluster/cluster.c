@@ -41,6 +41,7 @@ static void run_steps(struct env_task *task)
         leadership_step(c);
         transfer_all_step(c);
         readiness_step(c);
+        outage_step(c);
     }
     reconciler_run(c);
     if (c->phase == CLUSTER_RUNNING) {
@@ -264,6 +265,7 @@ void cluster_close(struct cluster *c, bool clean, void (*closed)(void *data), vo
     c->phase = CLUSTER_CLOSING;
     clock_stop(c);
     slow_disk_stop(c);
+    outage_stop(c);
     leadership_stop(c);
     replica_mover_stop(c);
     prepared_level_stop(c);

@@ -91,6 +91,9 @@ struct cluster_options {
     /* Called after metadata_queues_version has changed, before the callback of the operation that changed it.
      * It is never called while a command is being applied. May be NULL. */
     void (*queues_changed)(void *data);
+    /* Called several times per second while cluster_dismisses_clients is true. `reason` is a text for the
+     * clients. May be NULL. */
+    void (*dismiss_clients)(void *data, const char *reason);
     /* Appends to a problem's message what uses the disk. May be NULL. */
     void (*describe_space)(void *data, char *text, size_t size);
     /* Called once if this node must stop for good: with ERR_NODE_RETIRED after that has been recorded in the
@@ -145,6 +148,9 @@ uint32_t cluster_leader(const struct cluster *c, uint64_t raft_group_id, int32_t
 bool cluster_node_alive(const struct cluster *c, uint32_t node_id);
 /* Returns true if this node reaches a majority of the nodes that vote in the metadata log. */
 bool cluster_reaches_majority(const struct cluster *c);
+/* Returns true if this node has been unable to serve queues for several seconds, while a majority may be
+ * working without it. The clients of queues and subjects must then be made to use another node. */
+bool cluster_dismisses_clients(const struct cluster *c);
 /* Returns true if the node is known to have been down for at least `for_ns`. Returns false if this node is
  * cut off from the controller, or if its peers can still reach that node. */
 bool cluster_node_down_for(struct cluster *c, uint32_t node_id, uint64_t for_ns);

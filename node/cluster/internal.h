@@ -209,6 +209,11 @@ struct readiness {
     uint64_t lost_ns; /* Time at which the controller was lost, or 0 if there is a controller. */
 };
 
+struct outage {
+    struct env_timer timer; /* Runs while this node cannot serve queues and other nodes may. */
+    const char *cause;      /* NULL until that has lasted long enough to dismiss the clients. */
+};
+
 struct cluster_clock {
     struct clock_check check;
     struct node_set others; /* The nodes whose samples `check` has, in its order. */
@@ -280,6 +285,7 @@ struct cluster {
     struct catch_up catch_up;
     struct routing_lease lease;
     struct readiness readiness;
+    struct outage outage;
     struct cluster_clock clock;
     struct slow_disk disk;
     struct id_range ids;
@@ -315,6 +321,8 @@ void readiness_check(struct cluster *c, struct problem_list *list);
 bool replica_is_learner(const struct cluster *c, const struct replica *r);
 /* Records the time at which this node lost contact with the controller. */
 void readiness_step(struct cluster *c);
+/* Returns true if a slow disk keeps this node from following the metadata. */
+bool readiness_disk_is_stalled(const struct cluster *c);
 /* Returns the number of local replicas that have failed or could not start. */
 unsigned readiness_failed(const struct cluster *c);
 /* Returns the number of local replicas that cannot write because the disk is full. */
@@ -388,6 +396,11 @@ void slow_disk_stop(struct cluster *c);
 bool cluster_node_disk_is_slow(const struct cluster *c, uint32_t node_id);
 /* Returns true if the peer's disk is far slower than this node's at the moment, with or without a verdict. */
 bool slow_disk_is_suspected(const struct cluster *c, uint32_t node_id);
+
+/* ---- outage.c ---- */
+
+void outage_step(struct cluster *c);
+void outage_stop(struct cluster *c);
 
 /* ---- reconciler.c ---- */
 

@@ -327,6 +327,11 @@ static bool check_metadata(struct cluster *c, struct problem_list *list)
     return false;
 }
 
+bool readiness_disk_is_stalled(const struct cluster *c)
+{
+    return c->disk.check.is_slow && c->catch_up.is_slow;
+}
+
 void readiness_check(struct cluster *c, struct problem_list *list)
 {
     if (c->phase != CLUSTER_RUNNING) {
@@ -334,7 +339,7 @@ void readiness_check(struct cluster *c, struct problem_list *list)
         return;
     }
     check_wal_losses(c, list);
-    if (c->disk.check.is_slow && c->catch_up.is_slow) {
+    if (readiness_disk_is_stalled(c)) {
         problem_add(list, PROBLEM_DISK_STALLED,
                     "the metadata waits for the slow disk, so this node cannot route messages to queues");
     }

@@ -275,6 +275,11 @@ bool view_is_isolated(const struct service *s)
     return view_controller(s) == 0 && !cluster_reaches_majority(s->cluster);
 }
 
+bool view_dismisses_clients(const struct service *s)
+{
+    return s->cluster != NULL && cluster_dismisses_clients(s->cluster);
+}
+
 bool view_node_is_alive(const struct service *s, uint32_t node_id)
 {
     return cluster_node_alive(s->cluster, node_id);

@@ -147,6 +147,8 @@ void view_each_node(const struct service *s, void (*each)(void *data, const stru
 int view_node_config(const struct session *session, const struct node_config **config);
 /* Returns true if this node reaches neither a controller nor a majority. The others may have new leaders. */
 bool view_is_isolated(const struct service *s);
+/* Returns true if the clients of queues and subjects must use another node; see cluster_dismisses_clients. */
+bool view_dismisses_clients(const struct service *s);
 /* Returns the node that leads the metadata log if this node can reach it, otherwise 0. */
 uint32_t view_controller(const struct service *s);
 /* Returns true for this node, and for a peer whose connection is up. */

@@ -361,6 +361,7 @@ static void open(struct connection *base)
 const struct connection_protocol amqp_protocol = {
     .name = "AMQP",
     .size = sizeof(struct amqp_connection),
+    .needs_routing = true,
     .unrequested_bytes = DELIVERY_PAUSE_BYTES + MESSAGE_BODY_MAX,
     .start = amqp_frontend_start,
     .stop = amqp_frontend_stop,

@@ -1,5 +1,6 @@
 /* Accepts, reclassifies and rejects client connections; see admission.h. */
 #include "node/frontend/common/admission.h"
+#include "node/service/metadata_view.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
@@ -71,7 +72,7 @@ void admission_accept(struct listener *listener, struct env_stream *stream)
     struct server *s = listener->server;
     if (!has_client_slot(s))
         prelogin_free_slot(s);
-    if (s->draining) {
+    if (s->draining || (listener->protocol->needs_routing && view_dismisses_clients(s->service))) {
         env_stream_close(stream, NULL, NULL);
     } else if (has_client_slot(s)) {
         s->counters.accepted++;

@@ -51,6 +51,8 @@ struct connection_protocol {
     size_t size;      /* Size of the struct that embeds struct connection. */
     /* True if the handshake identifies administrative clients. The frontend then calls admission_confirm. */
     bool has_admin_clients;
+    /* True if every connection is for queues or subjects. None is accepted while view_dismisses_clients. */
+    bool needs_routing;
     /* Output that the node can queue without a request. Unless the node is out of memory, this much does not
      * stop the reading, because a client may have to finish a write before it reads. */
     size_t unrequested_bytes;
@@ -82,6 +84,8 @@ struct connection_protocol {
     void (*announce_stop)(struct connection *c);
     /* Optional. Called when another node is considered frozen or cut off. Must not close `c`. */
     void (*announce_silent_node)(struct connection *c, uint32_t node_id);
+    /* Optional, for a protocol without `needs_routing`. Returns true if this connection needs it now. */
+    bool (*uses_queues)(struct connection *c);
     /* Called when the node stops. Ends subscriptions and other operations that would run indefinitely. */
     void (*end_streams)(struct connection *c, int error);
     /* Called when the input has ended or a write has failed. Completes the requests that wait for records or

@@ -150,6 +150,25 @@ void server_announce_silent_node(struct server *s, uint32_t node_id)
     }
 }
 
+static bool needs_routing(struct connection *c)
+{
+    return c->protocol->needs_routing || (c->protocol->uses_queues != NULL && c->protocol->uses_queues(c));
+}
+
+void server_dismiss_clients(struct server *s, const char *reason)
+{
+    for (struct list *node = list_first(&s->connections), *next; node != &s->connections; node = next) {
+        struct connection *c = LIST_ITEM(node, struct connection, node);
+        next = node->next; /* The end of its streams may close and unlink the connection. */
+        if (!connection_is_open(c) || !needs_routing(c))
+            continue;
+        c->protocol->end_streams(c, ERR_SHUTTING_DOWN);
+        if (connection_is_open(c))
+            c->protocol->send_error(c, ERR_SHUTTING_DOWN, reason);
+        connection_finish(c);
+    }
+}
+
 void server_connection_closed(struct server *s)
 {
     s->connection_count--;

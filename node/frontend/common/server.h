@@ -115,6 +115,8 @@ void server_stop_listening(struct server *s);
 void server_recheck_certificates(struct server *s);
 /* Notifies the clients whose protocol allows it that another node is frozen or cut off. */
 void server_announce_silent_node(struct server *s, uint32_t node_id);
+/* Ends the connections that need routing, as a stopping node does but without waiting for their requests. */
+void server_dismiss_clients(struct server *s, const char *reason);
 /* Stops accepting requests. Calls `drained` once every connection has sent its responses and closed.
  * Connections that are still open after `timeout_ms` are closed forcibly; 0 closes them without waiting. */
 void server_drain(struct server *s, uint64_t timeout_ms, void (*drained)(void *data), void *data);

@@ -71,6 +71,12 @@ static void announce_silent_node(struct connection *base, uint32_t node_id)
         native_send(c, FRAME_PING, 0, node_id, &ping.base, NULL, 0);
 }
 
+static bool uses_queues(struct connection *base)
+{
+    const struct native_connection *c = native_connection_of(base);
+    return c->sender_count > 0 || c->receiver_count > 0;
+}
+
 static int next_frame(struct connection *base)
 {
     struct frame frame;
@@ -137,6 +143,7 @@ const struct connection_protocol native_protocol = {
     .send_login_result = native_send_login_result,
     .output_ready = output_ready,
     .announce_silent_node = announce_silent_node,
+    .uses_queues = uses_queues,
     .end_streams = end_streams,
     .end_waits = end_waits,
     .detach = detach,

@@ -239,6 +239,7 @@ static void open(struct connection *base)
 const struct connection_protocol nats_protocol = {
     .name = "NATS",
     .size = sizeof(struct nats_connection),
+    .needs_routing = true,
     .unrequested_bytes = NATS_UNSENT_MAX_BYTES,
     .start = nats_frontend_start,
     .stop = nats_frontend_stop,
