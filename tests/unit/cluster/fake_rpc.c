@@ -74,6 +74,13 @@ bool rpc_peer_is_up(const struct rpc *rpc, uint32_t node_id)
     return c->is_up && fake_node(c->world, node_id)->is_up && fake_node(c->world, node_id)->cluster != NULL;
 }
 
+uint64_t rpc_peer_session(const struct rpc *rpc, uint32_t node_id)
+{
+    (void)rpc;
+    (void)node_id;
+    return 0;
+}
+
 uint32_t rpc_peer_relay(const struct rpc *rpc, uint32_t node_id)
 {
     (void)rpc;
