@@ -106,10 +106,10 @@ def check_bytes_that_are_not_utf8(c, api):
 
 
 def check_many_headers_are_limited(c, api):
-    record = {"value": "v", "headers": [{"name": "", "value": ""}] * 100000}
+    record = {"value": "v", "headers": [{"name": "", "value": ""}] * 16000}
     c.tool("produce", "t", "--from-json", input=json.dumps(record) + "\n")
     record = api("GET", "/topics/t/partitions/0/records?last=1")["records"][0]
-    assert (len(record["headers"]), record["omitted_headers"]) == (1000, 99000)
+    assert (len(record["headers"]), record["omitted_headers"]) == (1000, 15000)
 
 
 def check_browsing_limits_each_response(c, api):

@@ -9,6 +9,7 @@ import resource
 import socket
 import ssl
 import sys
+import time
 
 sys.dont_write_bytecode = True
 from test_http_api import Client, cluster, eventually, run_cases
@@ -100,10 +101,14 @@ def poll(stack, c, api):
 def check_long_polls_are_ordinary(c, admin, ann, ben):
     with contextlib.ExitStack() as stack:
         connections = [ann.connect() for _ in range(POLLS)]
-        for connection in connections:  # The handshakes could take longer than a poll waits.
+        refreshed = time.monotonic()
+        for number, connection in enumerate(connections):  # The handshakes could take longer than a poll waits.
             stack.callback(connection.close)
-            connection.request("GET", "/livez")
-            connection.getresponse().read()
+            is_due = time.monotonic() - refreshed > 10  # They could also outlast an idle connection.
+            refreshed = time.monotonic() if is_due else refreshed
+            for each in connections[0 if is_due else number:number + 1]:
+                each.request("GET", "/livez")
+                each.getresponse().read()
         assert publish(ann) == 201
         for connection in connections:
             connection.request("POST", "/v1/queues/idle/receive", b'{"wait_ms": 10000}', ann.headers)

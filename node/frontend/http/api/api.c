@@ -29,6 +29,7 @@ struct api_request {
     bool has_started, is_done;
     unsigned status; /* The operation's result, while it is converted to `text`. */
     json_t *result;
+    struct fair_hold result_bytes;
     struct bytes text;
 };
 
@@ -251,6 +252,7 @@ static void write_result(void *data)
 static void on_result_written(void *data)
 {
     struct api_request *r = data;
+    fair_hold_close(&r->result_bytes);
     if (r->status >= 400) {
         write_json(r->response, r->status, r->result);
     } else if (r->operation->is_stream && http_login_status(r->login) != 0) {
@@ -284,7 +286,17 @@ static void on_done(void *data, unsigned status, json_t *body)
     r->call = NULL;
     r->status = status;
     r->result = json_incref(body);
-    conversion_run(r->api->service->env, conversion_cost(body), write_result, on_result_written, r);
+    /* A lower layer that stops after the API may complete an abandoned call, so `api->service` may be NULL.
+     */
+    const struct session *session = http_login_session(r->login);
+    uint64_t cost = conversion_cost(body);
+    if (cost >
+        CONVERSION_INLINE_COST_MAX) { /* The result may wait behind others, and must count meanwhile. */
+        fair_hold_open(&r->result_bytes, service_pool(session->service, POOL_HTTP_RESPONSE_BYTES),
+                       session_pool_user(session));
+        fair_hold_set(&r->result_bytes, 2 * cost / CONVERSION_BYTE_COST); /* The tree and its text. */
+    }
+    conversion_run(session->service->env, cost, write_result, on_result_written, r);
 }
 
 static void on_abandoned(struct http_response *response)
