@@ -6,7 +6,8 @@
  *
  * No request to a frozen node can succeed. The Kafka clients therefore get timeouts of seconds in place of
  * their libraries' minutes, and the AMQP clients have heartbeats. A probe that cannot leave the frozen node
- * is not judged. */
+ * is not judged. Neither are changes of the metadata through the node with the slow disk, which that node
+ * confirms only when it has applied them (decision 118). */
 #include "tests/torture/bank/bank.h"
 #include "tests/torture/probes.h"
 #include "tests/torture/queues/queues.h"
@@ -50,6 +51,7 @@ static unsigned kind_count;
 static uint64_t began_ns[PHASES]; /* 0 if the phase was skipped. */
 static const char *java_class_path;
 static bool is_open;
+static unsigned slow_nodes; /* A set of node_bit(). */
 
 /* ---- clients ---- */
 
@@ -143,6 +145,7 @@ static void set_slow_disk(unsigned node, bool is_faulty)
 {
     char where[32];
     snprintf(where, sizeof(where), "node-%u/data/", node);
+    slow_nodes = is_faulty ? node_bit(node) : 0;
     if (is_faulty) {
         scenario_break_disk(t.scenario, "congested", where);
     } else {
@@ -172,8 +175,9 @@ static const struct {
 static void sample(struct measured_kind *k, enum phase phase)
 {
     uint64_t values[VERIFIER_PARTITIONS_MAX], now_ns = cli_now_ns();
+    unsigned exempt = t.frozen | (strcmp(k->name, "administrative changes") == 0 ? slow_nodes : 0);
     for (unsigned i = 0; i < k->count; i++) {
-        values[i] = (k->nodes[i] & t.frozen) != 0 ? now_ns : *k->counters[i];
+        values[i] = (k->nodes[i] & exempt) != 0 ? now_ns : *k->counters[i];
     }
     pause_sample(&k->meters[phase], values, now_ns, began_ns[phase]);
 }

@@ -26,10 +26,13 @@ static void expect(const struct scenario *s, const char *tool, const char *argum
         fail_msg("flotilla %s did not print %s", arguments, pattern);
 }
 
-/* The old version takes this variable for an unknown setting. The cluster has chosen its ports by now. */
-static void hide_port_range(struct scenario *s)
+/* The old version rejects these as unknown settings. The cluster has chosen its ports by now. */
+static void hide_new_settings(struct scenario *s)
 {
-    (void)s;
+    char command[sizeof(s->cluster.directory) + 128];
+    snprintf(command, sizeof(command), "sed -i /^secrets-key-file:/d '%s'/security/node-*/flotilla.yaml",
+             s->cluster.directory);
+    assert_int_equal(system(command), 0);
     unsetenv("FLOTILLA_LOCAL_PORTS");
 }
 
@@ -60,7 +63,7 @@ static void upgrade(bool kills)
                                                                         .count = SCENARIO_ENDLESS,
                                                                         .rate = RATE,
                                                                         .secure = true,
-                                                                        .prepare = hide_port_range,
+                                                                        .prepare = hide_new_settings,
                                                                         .administer = administer});
     setenv("FLOTILLA_LOCAL_PORTS", port_range, 1);
     expect(s, old_tool, "queue create jobs", "");
