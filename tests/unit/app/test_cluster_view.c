@@ -193,6 +193,9 @@ static void test_isolated_node_lists_all_brokers_and_does_not_report_topics_as_u
     kafka_client_call(&c, KAFKA_API_METADATA, 12, &request, &metadata);
     assert_int_equal(metadata.brokers.count, NODES);
     assert_int_equal(metadata.topics.items[0].error_code, KAFKA_ERR_LEADER_NOT_AVAILABLE);
+    kafka_client_wait_end(&c); /* The client should ask another node. */
+    kafka_client_close(&c);
+    open_kafka(&c, 1);
     kafka_client_call(&c, KAFKA_API_DESCRIBE_CLUSTER, 1, &kafka_describe_cluster_request_default,
                       &description);
     assert_int_equal(description.brokers.count, NODES);
