@@ -63,7 +63,7 @@ static void upgrade(bool kills)
                                                                         .count = SCENARIO_ENDLESS,
                                                                         .rate = RATE,
                                                                         .secure = true,
-                                                                        .prepare = hide_new_settings,
+                                                                        .configure = hide_new_settings,
                                                                         .administer = administer});
     setenv("FLOTILLA_LOCAL_PORTS", port_range, 1);
     expect(s, old_tool, "queue create jobs", "");

@@ -112,6 +112,9 @@ static void start_nodes(struct scenario *s, const struct scenario_options *o)
     if (o->secure && !(local_secure(&s->cluster) && local_admin_profile(&s->cluster, &s->admin))) {
         fail_msg("%s", s->cluster.error);
     }
+    if (o->configure != NULL) {
+        o->configure(s);
+    }
     for (unsigned node = 1; node <= NODES; node++) {
         scenario_start_node(s, node);
     }

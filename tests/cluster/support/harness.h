@@ -39,6 +39,8 @@ struct scenario_options {
     bool secure;
     /* Called after the directories are created and before any node starts. */
     void (*prepare)(struct scenario *s);
+    /* Optional. Called when the configuration files exist, before the nodes start. */
+    void (*configure)(struct scenario *s);
     /* Creates the topic, and sets `user` to one that may use it, in place of the harness. */
     void (*administer)(struct scenario *s);
 };
