@@ -208,6 +208,28 @@ uint32_t cli_parse_node(const struct cli_command *self, const char *text)
     return (uint32_t)id;
 }
 
+/* Parses the arguments of a command that takes one node's id. Returns -1 with `*id` set, or the exit status.
+ */
+static int parse_with_node(const struct cli_command *self, struct cli_session *s, struct cli_option *options,
+                           size_t option_count, int argc, char **argv, json_int_t *id)
+{
+    int rc = cli_parse(self, options, option_count, argc, argv, &s->rest, 1, &s->rest_count, 1);
+    return rc >= 0 ? rc : (*id = cli_parse_node(self, s->rest[0])) != 0 ? -1 : CLI_USAGE;
+}
+
+/* Calls an operation on a node, and prints the result for --json. Returns -1 with `*result` set, or the exit
+ * status. */
+static int call_for_node(const struct cli_command *self, struct cli_session *s, const char *operation,
+                         json_int_t id, json_t **result)
+{
+    int rc = cli_open(self, s);
+    if (rc < 0)
+        rc = cli_end(self, s, cli_call(s, operation, json_pack("{sI}", "node", id), result));
+    if (rc < 0 && s->target.json)
+        cli_print_json(json_incref(*result));
+    return rc;
+}
+
 static int drain(const struct cli_command *self, int argc, char **argv)
 {
     struct cli_session s = CLI_SESSION;
@@ -216,21 +238,14 @@ static int drain(const struct cli_command *self, int argc, char **argv)
         {"undo", 'u', CLI_FLAG, &undo, NULL, "allow the node to lead partitions again", 0, 0},
         CLI_TARGET_OPTIONS(s.target),
     };
-    json_t *result;
-    int rc = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 1, &s.rest_count, 1);
-    if (rc >= 0)
+    json_t *result = NULL;
+    json_int_t id = 0;
+    int rc = parse_with_node(self, &s, options, CLI_COUNT(options), argc, argv, &id);
+    if (rc >= 0 || (rc = call_for_node(self, &s, undo ? "undrainNode" : "drainNode", id, &result)) >= 0)
         return rc;
-    json_int_t id = cli_parse_node(self, s.rest[0]);
-    if ((rc = id != 0 ? cli_open(self, &s) : CLI_USAGE) >= 0)
-        return rc;
-    rc = cli_call(&s, undo ? "undrainNode" : "drainNode", json_pack("{sI}", "node", id), &result);
-    if ((rc = cli_end(self, &s, rc)) >= 0)
-        return rc;
-    if (s.target.json)
-        cli_print_json(json_incref(result));
-    else if (undo)
+    if (!s.target.json && undo)
         printf("node %lld may lead again\n", id);
-    else
+    else if (!s.target.json)
         printf("node %lld is draining and leads %" PRId64 " partitions\n", id,
                cli_member_integer(result, "leaders"));
     json_decref(result);
@@ -257,19 +272,12 @@ static int check_stop(const struct cli_command *self, int argc, char **argv)
 {
     struct cli_session s = CLI_SESSION;
     struct cli_option options[] = {CLI_TARGET_OPTIONS(s.target)};
-    json_t *check;
-    int rc = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 1, &s.rest_count, 1);
-    if (rc >= 0)
+    json_t *check = NULL;
+    json_int_t id = 0;
+    int rc = parse_with_node(self, &s, options, CLI_COUNT(options), argc, argv, &id);
+    if (rc >= 0 || (rc = call_for_node(self, &s, "checkStop", id, &check)) >= 0)
         return rc;
-    json_int_t id = cli_parse_node(self, s.rest[0]);
-    if ((rc = id != 0 ? cli_open(self, &s) : CLI_USAGE) >= 0)
-        return rc;
-    rc = cli_call(&s, "checkStop", json_pack("{sI}", "node", id), &check);
-    if ((rc = cli_end(self, &s, rc)) >= 0)
-        return rc;
-    if (s.target.json)
-        cli_print_json(json_incref(check));
-    else
+    if (!s.target.json)
         print_stop_check(id, check);
     rc = cli_member_is_true(check, "safe") ? CLI_OK : CLI_UNHEALTHY;
     json_decref(check);
