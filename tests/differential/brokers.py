@@ -104,10 +104,12 @@ def kafka_version(jars):
 
 
 def kafka(jars, directory, more_settings=None):
-    """Returns a context manager that runs Kafka and yields its Ports."""
+    """Returns a context manager that runs Kafka and yields its Ports. The setting `listeners` adds to those."""
     port, sasl_port, controller_port = free_ports(3)
-    settings = KAFKA_SETTINGS | (more_settings or {}) | {
-        "listeners": f"PLAINTEXT://{HOST}:{port},SASL_PLAINTEXT://{HOST}:{sasl_port},CONTROLLER://{HOST}:{controller_port}",
+    settings = KAFKA_SETTINGS | (more_settings or {})
+    listeners = f"PLAINTEXT://{HOST}:{port},SASL_PLAINTEXT://{HOST}:{sasl_port},CONTROLLER://{HOST}:{controller_port}"
+    settings |= {
+        "listeners": ",".join(filter(None, (listeners, settings.get("listeners")))),
         "controller.quorum.voters": f"1@{HOST}:{controller_port}",
         "log.dirs": directory / "kafka",
     }

@@ -2,6 +2,7 @@
 """Migrates a real Kafka node to three local nodes with `flotilla migrate`, under traffic and with kills.
 
     tests/compat/migrate/kafka.py [--build DIR]
+    tests/compat/migrate/kafka.py --logins            # instead tests SCRAM, with and without TLS
     tests/compat/migrate/kafka.py --speed MEGABYTES   # instead compares the speed of copying with that of kcat
 
 Exit status: 0 passed, 1 failed, 77 skipped because a dependency cannot be installed."""
@@ -38,13 +39,15 @@ except NotInstalled as error:
 site.addsitedir(str(next(Path(VENV).glob("lib/python*/site-packages"))))
 from confluent_kafka import OFFSET_BEGINNING, KafkaError, Producer, TopicPartition
 from confluent_kafka.admin import (AclBinding, AclBindingFilter, AclOperation, AclPermissionType, AlterConfigOpType, ConfigEntry, ConfigResource, NewPartitions,
-                                   ResourcePatternType, ResourceType)
+                                   ResourcePatternType, ResourceType, ScramCredentialInfo, ScramMechanism, UserScramCredentialUpsertion)
 from support import Clients, NotYet, Stage, expect, require
 
 JARS = Path(CACHE, "java", "jars")
 PASSWORD = os.urandom(12).hex()
 MONTH_AGO_MS = int(time.time() - 30 * 86400) * 1000
 EAGER = {"cleanup.policy": "compact", "segment.ms": "100", "min.cleanable.dirty.ratio": "0.01", "delete.retention.ms": "100"}
+SCRAM = {"SCRAM-SHA-256": ScramMechanism.SCRAM_SHA_256, "SCRAM-SHA-512": ScramMechanism.SCRAM_SHA_512}
+SESSION_S = 5
 RECORD = '{"type":"record","name":"%s","fields":[%s]}'
 
 
@@ -74,6 +77,11 @@ def latest_values(partition):
     return {key: record for key, record in {r[2]: r for r in partition[1:]}.items() if record[3] is not None}
 
 
+def certify(key, certificate):
+    subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=127.0.0.1",
+                    "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", key, "-out", certificate], check=True, capture_output=True)
+
+
 class Migration(Stage):
     """Holds both clusters. The source's listener for logins uses TLS."""
 
@@ -85,17 +93,16 @@ class Migration(Stage):
         super().__init__(self, directory, JARS)
         self.callback(self.target.destroy)
 
-    def start_kafka(self):
+    def start_kafka(self, more_settings):
         key, self.certificate, store = (self.directory / name for name in ("key.pem", "certificate.pem", "store.pem"))
-        subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=127.0.0.1",
-                        "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", key, "-out", self.certificate], check=True, capture_output=True)
+        certify(key, self.certificate)
         store.write_text(key.read_text() + self.certificate.read_text())
         self.ports = self.enter_context(brokers.kafka(JARS, self.directory, {
             "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_SSL,CONTROLLER:PLAINTEXT",
             "listener.name.sasl_plaintext.ssl.client.auth": "required", "ssl.truststore.type": "PEM", "ssl.truststore.location": self.certificate,
             "ssl.keystore.type": "PEM", "ssl.keystore.location": store, "super.users": "User:ANONYMOUS;User:mover", "log.retention.hours": -1,
             "sasl.enabled.mechanisms": "PLAIN", "listener.name.sasl_plaintext.plain.sasl.jaas.config":
-                'org.apache.kafka.common.security.plain.PlainLoginModule required user_mover="%s";' % PASSWORD}))
+                'org.apache.kafka.common.security.plain.PlainLoginModule required user_mover="%s";' % PASSWORD} | more_settings))
         self.source = Clients("127.0.0.1:%d" % self.ports.anonymous)
         self.options = ["kafka://127.0.0.1:%d" % self.ports.anonymous]
 
@@ -448,6 +455,51 @@ def check_consumers(m, seen):
     require(contents(m.clients, "payments")[0][-1][0] == end, "the next record does not follow the source's end")
 
 
+def start_kafka_with_scram(m):
+    """Returns the URLs of a listener without TLS, whose sessions are short, of one with TLS, and of one that offers only SHA-256."""
+    ports = brokers.free_ports(2)
+    m.start_kafka({"listeners": "SHORT://127.0.0.1:%d,NARROW://127.0.0.1:%d" % tuple(ports), "listener.name.short.connections.max.reauth.ms": SESSION_S * 1000,
+                   "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_SSL,SHORT:SASL_PLAINTEXT,NARROW:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT",
+                   "listener.name.sasl_plaintext.ssl.client.auth": "none", "sasl.enabled.mechanisms": ",".join(SCRAM),
+                   "listener.name.narrow.sasl.enabled.mechanisms": "SCRAM-SHA-256", "listener.name.narrow.scram-sha-256.sasl.jaas.config": brokers.SCRAM_LOGIN_MODULE,
+                   **{"listener.name.short.%s.sasl.jaas.config" % name.lower(): brokers.SCRAM_LOGIN_MODULE for name in SCRAM}})
+    for name, mechanism in SCRAM.items():  # The passwords differ, so that only the selected mechanism succeeds.
+        user = UserScramCredentialUpsertion("mover", ScramCredentialInfo(mechanism, 4096), (PASSWORD + name).encode())
+        m.source.admin.alter_user_scram_credentials([user])["mover"].result()
+    m.wait("Kafka knows the user", lambda: expect(len(
+        m.source.admin.describe_user_scram_credentials(["mover"])["mover"].result().scram_credential_infos), 2))
+    return "kafka://127.0.0.1:%d" % ports[0], "kafkas://127.0.0.1:%d" % m.ports.sasl, "kafka://127.0.0.1:%d" % ports[1]
+
+
+def test_logins(m):
+    plain, encrypted, narrow = start_kafka_with_scram(m)
+    trust, stranger, password = ["--source-ca-file", str(m.certificate)], m.directory / "stranger.pem", PASSWORD + "SCRAM-SHA-512"
+    certify(m.directory / "stranger.key", stranger)
+    m.source.create("orders", 3)
+    for source in ([plain], [encrypted, *trust]):
+        for name in SCRAM:
+            m.options = [*source, "--source-user", "mover", "--source-mechanism", name]
+            require(m.migrate("check", password=PASSWORD + name)["moves"]["partition"] == 3, "the user does not see the topic")
+            m.migrate("check", "--timeout", "2s", password="wrong", fails_with="invalid credentials with SASL mechanism " + name)
+    for source, reason in (([encrypted, "--source-ca-file", str(stranger)], "certificate verify failed"),
+                           ([encrypted.replace("127.0.0.1", "localhost"), *trust, "--property", "broker.address.family=v4"], "certificate verify failed"),
+                           (["kafka://127.0.0.1:%d" % m.ports.anonymous], "SASL state"), ([narrow], "SCRAM-SHA-256")):
+        m.options = [*source, "--source-user", "mover"]
+        m.migrate("check", "--timeout", "2s", password=password, fails_with=reason)
+
+    m.options = [plain, "--source-user", "mover"]
+    tool = m.start("migrate", m.command("run"), env=m.environment(password))
+    for sessions in range(1, 4):
+        for i in range(1000):
+            m.source.send("orders", str(i), "x" * 1000)
+        m.source.flush()
+        m.wait("the tool copies in session %d" % sessions, lambda: expect(m.end_offsets("orders"), sessions * 1000))
+        time.sleep(SESSION_S)
+    m.kill(tool)
+    m.options = [encrypted, *trust, "--source-user", "mover"]
+    require(m.migrate("cutover", "--yes", password=password)["moves"]["compared record"] == 3000, "records were not compared")
+
+
 def measure(m, megabytes):
     """Times each reader from its start to the last record, after a first reading has warmed Kafka."""
     count = megabytes * 1000
@@ -473,14 +525,18 @@ def measure(m, megabytes):
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--build", type=os.path.abspath, default=os.path.join(TREE, "build", "release"))
+    parser.add_argument("--logins", action="store_true")
     parser.add_argument("--speed", type=int, metavar="MEGABYTES")
     options = parser.parse_args()
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # Stops the clusters too.
     directory = Path(tempfile.mkdtemp(prefix="flotilla-migrate-"))
     print("The logs are in %s, which is kept after a failure." % directory, flush=True)
     with Migration(options.build, directory) as m:
-        m.start_kafka()
-        measure(m, options.speed) if options.speed else test(m)
+        if options.logins:
+            test_logins(m)
+        else:
+            m.start_kafka({})
+            measure(m, options.speed) if options.speed else test(m)
     shutil.rmtree(directory)
     print("Passed")
 

@@ -1,6 +1,7 @@
 /* Configures librdkafka for the source; see connection.h. */
 #include "client/cli/migrate/kafka/connection.h"
 
+#include "client/cli/migrate/kafka/scram_login.h"
 #include <errno.h>
 #include <stdarg.h>
 #include <stdlib.h>
@@ -124,6 +125,16 @@ static bool configure(rd_kafka_conf_t *conf, const struct migration *m, bool rea
 
 /* ---- the connection ---- */
 
+void kafka_note_failure(struct kafka_connection *c, const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    pthread_mutex_lock(&c->lock);
+    vsnprintf(c->last_failure, sizeof(c->last_failure), format, arguments);
+    pthread_mutex_unlock(&c->lock);
+    va_end(arguments);
+}
+
 static void on_log(const rd_kafka_t *handle, int level, const char *facility, const char *text)
 {
     static const char unknown_type[] = "unknown resource type ";
@@ -132,11 +143,9 @@ static void on_log(const rd_kafka_t *handle, int level, const char *facility, co
     (void)level;
     if (found != NULL)
         c->unknown_resource_types |= 1u << MIN((unsigned)atoi(found + strlen(unknown_type)), 31);
-    if (strcmp(facility, "FAIL") != 0)
-        return;
-    pthread_mutex_lock(&c->lock);
-    snprintf(c->last_failure, sizeof(c->last_failure), "%s", after_thread != NULL ? after_thread + 3 : text);
-    pthread_mutex_unlock(&c->lock);
+    /* After a failed login, librdkafka knows only that the connection has ended. */
+    if (strcmp(facility, "FAIL") == 0 && !scram_login_has_failed())
+        kafka_note_failure(c, "%s", after_thread != NULL ? after_thread + 3 : text);
 }
 
 bool kafka_connect(struct kafka_connection *c, const struct migration *m, bool reads_records,
@@ -148,7 +157,7 @@ bool kafka_connect(struct kafka_connection *c, const struct migration *m, bool r
     rd_kafka_conf_t *conf = rd_kafka_conf_new();
     rd_kafka_conf_set_opaque(conf, c);
     rd_kafka_conf_set_log_cb(conf, on_log);
-    if (configure(conf, m, reads_records, e) &&
+    if (configure(conf, m, reads_records, e) && scram_login_install(c, conf, e) &&
         (c->handle = rd_kafka_new(RD_KAFKA_CONSUMER, conf, reason, sizeof(reason))) == NULL)
         kafka_give_up(e, "cannot connect to %s: %s", m->source.url, reason);
     if (c->handle == NULL) {
@@ -161,11 +170,12 @@ bool kafka_connect(struct kafka_connection *c, const struct migration *m, bool r
 
 void kafka_disconnect(struct kafka_connection *c)
 {
-    if (c->handle == NULL)
-        return;
-    rd_kafka_queue_destroy(c->queue);
-    rd_kafka_destroy(c->handle);
-    c->handle = NULL;
+    if (c->handle != NULL) {
+        rd_kafka_queue_destroy(c->queue);
+        rd_kafka_destroy(c->handle);
+        c->handle = NULL;
+    }
+    scram_login_uninstall(c);
 }
 
 bool kafka_request_failed(struct kafka_connection *c, const char *action, rd_kafka_resp_err_t code,
@@ -174,13 +184,7 @@ bool kafka_request_failed(struct kafka_connection *c, const char *action, rd_kaf
     /* The library's own codes, such as a timeout, do not name the cause. */
     pthread_mutex_lock(&c->lock);
     bool has_cause = code < RD_KAFKA_RESP_ERR__END && c->last_failure[0] != 0;
-    /* Those versions repeat their nonce, which Kafka 4 no longer tolerates. */
-    bool may_be_nonce = has_cause && rd_kafka_version() < 0x020601ff &&
-                        strstr(c->last_failure, "invalid credentials with SASL mechanism SCRAM") != NULL;
-    kafka_fail(e, "cannot %s on Kafka: %s%s", action, has_cause ? c->last_failure : rd_kafka_err2str(code),
-               may_be_nonce ? "; Kafka 4 also rejects a correct SCRAM login of librdkafka before 2.6.1, so "
-                              "use another mechanism, a client certificate, or a host with a newer library"
-                            : "");
+    kafka_fail(e, "cannot %s on Kafka: %s", action, has_cause ? c->last_failure : rd_kafka_err2str(code));
     pthread_mutex_unlock(&c->lock);
     return false;
 }

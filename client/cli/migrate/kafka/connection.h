@@ -22,6 +22,7 @@ struct kafka_connection {
     rd_kafka_t *handle;
     rd_kafka_queue_t *queue;
     int timeout_ms;
+    struct client_security *scram; /* The credentials of scram_login.c, or NULL if librdkafka logs in. */
     _Atomic unsigned unknown_resource_types; /* A bit for each type of ACL resource that librdkafka has logged
                                                 as unknown. */
     pthread_mutex_t lock;
@@ -33,6 +34,9 @@ struct kafka_connection {
 bool kafka_connect(struct kafka_connection *c, const struct migration *m, bool reads_records,
                    struct kafka_error *e);
 void kafka_disconnect(struct kafka_connection *c);
+/* Records why a connection to a broker has failed, for kafka_request_failed. Any thread may call it. */
+void kafka_note_failure(struct kafka_connection *c, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
 /* Reports that `action`, such as "list the topics", has failed with `code`. Returns false. */
 bool kafka_request_failed(struct kafka_connection *c, const char *action, rd_kafka_resp_err_t code,
                           struct kafka_error *e);
