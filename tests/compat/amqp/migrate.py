@@ -427,6 +427,7 @@ def test_messages_that_target_would_reject_or_drop_stay_in_source(m):
     for queue, remaining, reason in ("sizes", 1, "16 MiB"), ("limited", 3, "length limit"), ("held", 1, "unacknowledged"):
         assert row(report, queue)["remaining"] == remaining and reason in row(report, queue)["difference"], row(report, queue)
     expect(m.received("sizes"), small)
+    assert "up to 899 messages are ahead" in texts(report, "differs", "sizes"), report
     expect(m.received("limited"), [b"1", b"2", b"3", b"4", b"5", *limited[:5]])
     expect(json.loads(m.cluster.flotilla("api", "getQueue", "queue=limited"))["effective_settings"]["overflow"], "drop-head")
     with m.old() as channel:
@@ -434,6 +435,44 @@ def test_messages_that_target_would_reject_or_drop_stay_in_source(m):
     m.run("cutover", "--yes")
     expect((m.received("limited"), len(m.received("held"))), (limited[5:], 2))
     expect(leftovers(m), [])
+
+
+def test_order_holds_when_max_bytes_rejects_a_message_within_a_batch(m):
+    """The first target is empty and has a lower limit. The second has the source's limit, and a message."""
+    bodies = [b"first", b"x" * 600, b"y" * 600, b"small", b"last"]
+    m.fill("lowered", bodies, QUORUM)
+    m.fill("occupied", bodies, {"x-max-length-bytes": 1500})
+    m.run("run")
+    m.cluster.flotilla("api", "alterQueue", "queue=lowered", 'settings={"max-bytes": "1000"}')
+    m.cluster.flotilla("queue", "send", "occupied", "z" * 500)
+    report = m.run("cutover", "--yes", status=1)
+    expect((m.received("lowered"), m.received("occupied")), (bodies[:2], [b"z" * 500, *bodies[:2]]))
+    assert all("length limit" in row(report, queue)["difference"] for queue in ("lowered", "occupied")), report
+    report = m.run("cutover", "--yes")
+    for queue in "lowered", "occupied":
+        expect((m.received(queue), "ahead" in texts(report, "differs", queue)), (bodies[2:], False))
+
+
+def test_default_queue_type_of_vhost_moves(m):
+    m.api("PUT", "vhosts/typed", {"default_queue_type": "quorum"})
+    for user in "guest", "mover", "alice":
+        m.api("PUT", "permissions/typed/" + user, {"configure": ".*", "write": ".*", "read": ".*"})
+    declarations = {"implied": None, "explicit": {"x-queue-type": "classic"}}
+    with m.old("typed") as channel:
+        channel.confirm_delivery()
+        for queue, arguments in declarations.items():
+            channel.queue_declare(queue, durable=True, arguments=arguments)
+            channel.basic_publish("", queue, queue.encode())
+    m.run("cutover", "--yes")
+    expect(row(m.run("status"), "")["remaining"], 0)
+    for side in m.old, m.new:  # The application declares its queues as before, and a new one.
+        with side("typed", ("alice", "secret")) as channel:
+            for queue, arguments in {**declarations, "later": None}.items():
+                expect(channel.queue_declare(queue, durable=True, arguments=arguments).method.message_count,
+                       int(side == m.new and queue in declarations))
+    for queue, kind in ("implied", "quorum"), ("explicit", "classic"), ("later", "quorum"):
+        ours = json.loads(m.cluster.flotilla("api", "getQueue", "vhost=typed", "queue=" + queue))["effective_settings"]
+        expect((m.api("GET", "queues/typed/%s?disable_stats=true" % queue)["type"], ours["amqp-type"]), (kind, kind))
 
 
 def run_all(source, build):

@@ -87,6 +87,7 @@ struct queue_progress cutover_journal_get(const struct cutover_journal *j, const
     struct queue_progress p = {.moved = json_integer_value(cli_member(value, "moved")),
                                .unsure = json_integer_value(cli_member(value, "unsure")),
                                .duplicates = json_integer_value(cli_member(value, "duplicates")),
+                               .reordered = json_integer_value(cli_member(value, "reordered")),
                                .next_offset = json_integer_value(cli_member(value, "next_offset")),
                                .skipped = json_integer_value(cli_member(value, "skipped"))};
     snprintf(p.overflow, sizeof(p.overflow), "%s", cli_member_text(value, "overflow"));
@@ -96,8 +97,8 @@ struct queue_progress cutover_journal_get(const struct cutover_journal *j, const
 int cutover_journal_put(struct cutover_journal *j, const char *key, const struct queue_progress *p)
 {
     return append(j, key,
-                  json_pack("{sI sI sI sI sI ss}", "moved", (json_int_t)p->moved, "unsure",
-                            (json_int_t)p->unsure, "duplicates", (json_int_t)p->duplicates, "next_offset",
-                            (json_int_t)p->next_offset, "skipped", (json_int_t)p->skipped, "overflow",
-                            p->overflow));
+                  json_pack("{sI sI sI sI sI sI ss}", "moved", (json_int_t)p->moved, "unsure",
+                            (json_int_t)p->unsure, "duplicates", (json_int_t)p->duplicates, "reordered",
+                            (json_int_t)p->reordered, "next_offset", (json_int_t)p->next_offset, "skipped",
+                            (json_int_t)p->skipped, "overflow", p->overflow));
 }

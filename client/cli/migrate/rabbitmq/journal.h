@@ -13,6 +13,7 @@ struct queue_progress {
     int64_t moved;
     int64_t unsure;      /* At most this many messages may be in the target, and still be the source's. */
     int64_t duplicates;  /* The upper limit on the messages that the target has got twice. */
+    int64_t reordered;   /* The upper limit on the messages that have passed one whose move had failed. */
     int64_t next_offset; /* In a stream of the source. */
     int64_t skipped;     /* The messages of a stream that the target has rejected. */
     /* While the cutover has changed the target's setting `overflow`: its own value, or "default". */

@@ -57,6 +57,8 @@ struct mover {
     int64_t held; /* The messages that stay in the source. They are unacknowledged until the queue is done. */
     int64_t first_offset; /* The first offset that a stream has delivered, or -1. */
     int64_t end_offset;   /* Where a stream ended when its copy began, or INT64_MAX unless it has grown. */
+    int64_t free_messages,
+        free_bytes; /* What is known to fit into the target. Negative once it is used up. */
     bool is_stopped;
     bool has_unknown; /* A message may have been stored without a confirmation. */
 
@@ -168,7 +170,27 @@ static int64_t next_offset(const struct mover *v)
     return v->count > 0 ? v->slots[v->count - 1].stream_offset + 1 : v->progress.next_offset;
 }
 
-/* Adds the latest delivery to the batch. Returns false if the sender accepts no more. */
+/* Sends the converted message. If a length limit may reject it, this awaits the result, because a later
+ * message that is smaller or finds new space would take its position. Returns the error that is known so far.
+ */
+static int send_converted(struct mover *v, struct slot *slot)
+{
+    const struct flotilla_outgoing *message = &v->converter.message;
+    char error[sizeof(slot->reason)];
+    int rc = flotilla_send_async(v->sender, v->name, message, slot, error, sizeof(error));
+    if (rc != 0) {
+        on_confirmed(NULL, &(struct flotilla_confirmation){rc, error, 0, slot});
+        return rc;
+    }
+    v->free_messages--;
+    v->free_bytes -= (int64_t)message->body_size;
+    if (v->free_messages >= 0 && v->free_bytes >= 0)
+        return 0;
+    flotilla_sender_flush(v->sender, -1, NULL, 0);
+    return slot->status;
+}
+
+/* Adds the latest delivery to the batch. Returns false if no further message may be sent. */
 static bool send_delivery(struct mover *v, enum delivery_origin origin)
 {
     struct converter *c = &v->converter;
@@ -185,13 +207,9 @@ static bool send_delivery(struct mover *v, enum delivery_origin origin)
     struct slot *slot = &v->slots[v->count++];
     *slot = (struct slot){v->source.delivery.tag, c->stream_offset >= 0 ? c->stream_offset : expected,
                           .is_discarded = result == CONVERSION_DISCARDED};
-    char error[sizeof(slot->reason)];
-    int rc = result == CONVERSION_REJECTED ? ERR_INVALID_ARGUMENT : 0;
-    if (result == CONVERTED)
-        rc = flotilla_send_async(v->sender, v->name, &c->message, slot, error, sizeof(error));
-    if (rc != 0)
-        on_confirmed(NULL,
-                     &(struct flotilla_confirmation){rc, result == CONVERTED ? error : c->reason, 0, slot});
+    if (result == CONVERSION_REJECTED)
+        on_confirmed(NULL, &(struct flotilla_confirmation){ERR_INVALID_ARGUMENT, c->reason, 0, slot});
+    int rc = result == CONVERTED ? send_converted(v, slot) : 0;
     return rc == 0 || concerns_one_message(rc);
 }
 
@@ -243,11 +261,12 @@ static size_t evaluate(struct mover *v, bool is_stream)
             v->is_stopped |= !concerns_one_message(slot->status);
             v->has_unknown |= error_class_of(slot->status) == ERROR_OUTCOME_UNKNOWN;
         }
+        bool is_moved = slot->status == 0 && !slot->is_discarded;
+        v->progress.reordered += is_moved && (is_stream ? v->is_stopped : v->held > 0);
         if (is_stream && v->is_stopped) { /* The next run sends the rest of the batch again. */
             v->has_unknown |= slot->status == 0;
             continue;
         }
-        bool is_moved = slot->status == 0 && !slot->is_discarded;
         v->progress.moved += is_moved;
         v->moved_total += is_moved;
         if (is_stream) {
@@ -368,6 +387,27 @@ static bool is_setting(const json_t *queue, const char *name, const char *value)
     return strcmp(cli_member_text(cli_member(queue, "effective_settings"), name), value) == 0;
 }
 
+/* Returns the value of a limit, INT64_MAX if there is none, or -1 if it is unknown. */
+static int64_t limit_of(const json_t *queue, const char *name)
+{
+    int64_t limit;
+    if (is_setting(queue, name, "none") || is_setting(queue, "stream", "true"))
+        return INT64_MAX;
+    return units_parse_size(cli_member_text(cli_member(queue, "effective_settings"), name), &limit) ? limit
+                                                                                                    : -1;
+}
+
+/* The target reports no size of its messages, so its free bytes are known only while it is empty. */
+static void measure_free_space(struct mover *v, const json_t *queue)
+{
+    int64_t ready = cli_member_integer(queue, "ready"), max_bytes = limit_of(queue, "max-bytes"),
+            max_length = limit_of(queue, "max-length");
+    int64_t stored = ready + max_i64(cli_member_integer(queue, "in_flight"), 0) +
+                     max_i64(cli_member_integer(queue, "delayed"), 0);
+    v->free_messages = max_length == INT64_MAX ? max_length : ready >= 0 ? max_length - stored : -1;
+    v->free_bytes = max_bytes == INT64_MAX || (ready == 0 && stored == 0) ? max_bytes : -1;
+}
+
 /* Makes sure that the target queue keeps every message that it confirms: while it is being filled, a length
  * limit rejects messages instead of dropping older ones. */
 static bool prepare_target(struct mover *v, bool may_alter)
@@ -386,6 +426,7 @@ static bool prepare_target(struct mover *v, bool may_alter)
     if (drops && may_alter && v->progress.overflow[0] == 0)
         snprintf(v->progress.overflow, sizeof(v->progress.overflow), "%s", own[0] != 0 ? own : "default");
     plan_renewal(v, queue);
+    measure_free_space(v, queue);
     json_decref(queue);
     if (expires_all)
         return note_problem(v, "the target's ttl of 0 would drop the messages");

@@ -213,6 +213,11 @@ static void compare_queue(struct sides *s, const json_t *queue)
         migrate_note(s->m, MIGRATE_DUPLICATES, c.kind, title,
                      "up to %" PRId64 " messages, because the tool or a node failed while they moved",
                      p.duplicates + p.unsure);
+    if (p.reordered > 0)
+        migrate_note(s->m, MIGRATE_DIFFERS, c.kind, title,
+                     "its order has changed: up to %" PRId64
+                     " messages are ahead of an earlier one, which the target did not confirm",
+                     p.reordered);
     if (queue_has_type(queue, "stream") && p.next_offset != p.moved)
         migrate_note(s->m, MIGRATE_ACTION, c.kind, title,
                      "consumers must not use their stored offsets: the source's end is %" PRId64
