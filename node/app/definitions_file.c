@@ -9,6 +9,7 @@
 #include "node/config/config.h"
 #include "node/service/access/access.h"
 #include "node/service/access/imported_users.h"
+#include "node/service/monitor/monitor.h"
 #include "node/storage/segment/segment.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
@@ -174,7 +175,10 @@ static void on_applied(void *data, unsigned status, json_t *body)
     char text[DEFINITION_TEXT_SIZE];
     const json_t *warning;
     f->call = NULL;
-    if (apply_describe_failure(status, body, text)) {
+    bool has_failed = apply_describe_failure(status, body, text);
+    if (!f->is_stopped)
+        monitor_set_definitions_failure(f->service->monitor, has_failed ? text : NULL);
+    if (has_failed) {
         end_attempt(f, text);
         return;
     }
@@ -194,6 +198,7 @@ static void on_caught_up(struct admin_req *req, int status)
     } else if (was_applied(f)) {
         LOG(f->service->logger, LOG_INFO, "definitions-file was applied before, and is skipped", "digest=%s",
             f->digest);
+        monitor_set_definitions_failure(f->service->monitor, NULL);
         end_attempt(f, NULL);
     } else {
         struct api_call *call = api_call_start(operation_by_id("applyDefinitions"), &f->session,

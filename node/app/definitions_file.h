@@ -2,7 +2,8 @@
  * (docs/decisions/0137-rabbitmq-definitions.md).
  *
  * The cluster remembers the digests of the last files that it has applied, so a restart or another node with
- * the same file changes nothing. The node serves clients meanwhile, and repeats an attempt that fails. */
+ * the same file changes nothing. The node serves clients meanwhile, and reports a problem while it repeats an
+ * attempt that fails. */
 #ifndef APP_DEFINITIONS_FILE_H
 #define APP_DEFINITIONS_FILE_H
 

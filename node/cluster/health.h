@@ -71,6 +71,9 @@ enum problem_severity {
       "Start all nodes with the new version, and run flotilla cluster upgrade again.")                       \
     X(RESTORE_STUCK, "restore_stuck", UNHEALTHY,                                                             \
       "Remove the cause that flotilla restore status shows. See docs/how-to/back-up.md.")                    \
+    X(DEFINITIONS_FAILED, "definitions_failed", UNHEALTHY,                                                   \
+      "Correct definitions-file and restart the node, or remove the cause. The node tries again every "      \
+      "minute.")                                                                                             \
     X(DISK_LOW, "disk_low", WARNING, "Enlarge the disk or shorten retention before it is full.")
 
 enum problem_kind {

@@ -12,6 +12,7 @@
 #include "node/service/access/authorize.h"
 #include "node/service/admin/restore.h"
 #include "node/service/backup/backup_state.h"
+#include "node/service/monitor/monitor.h"
 #include "node/service/topic_figures.h"
 #include "node/storage/log/log.h"
 #include "proto/error.h"
@@ -432,6 +433,7 @@ void view_problems(const struct service *s, struct problem_list *list)
     cluster_problems(s->cluster, list);
     backup_add_problems(s, list);
     restore_add_problems(s, list);
+    monitor_add_problems(s->monitor, list);
 }
 
 const struct queue_meta *view_stream_of_topic(const struct session *session, const struct topic_meta *topic)

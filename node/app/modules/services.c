@@ -134,6 +134,7 @@ static void stop_monitor(struct node *n)
 static void free_monitor(struct node *n)
 {
     monitor_destroy(n->service.monitor);
+    n->service.monitor = NULL;
 }
 
 static int start_copy_runner(struct module_start *s)

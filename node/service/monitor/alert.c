@@ -79,6 +79,8 @@ static const struct alert_rule rules[] = {
     {"backup_behind", ALERT_ON_CLUSTER, ERROR, 3000, 5000, "how-to/back-up.md#the-backup-is-behind", NULL},
     {"backup_conflict", ALERT_ON_CLUSTER, ERROR, 3000, 5000, "how-to/back-up.md#two-clusters-use-one-archive",
      NULL},
+    {"definitions_failed", ALERT_ON_NODE, ERROR, 3000, 5000,
+     "reference/rabbitmq-definitions.md#at-the-start-of-a-node", NULL},
     {"upgrade_incomplete", ALERT_ON_NODE, WARNING, 30000, 5000, UPGRADE_RUNBOOK, NULL},
 };
 

@@ -49,6 +49,7 @@ struct monitor {
     struct event_writer *events;
     unsigned firing[2]; /* Indexed by is_error. */
     struct metric firing_metrics[2];
+    char definitions_failure[ALERT_MESSAGE_SIZE - 40]; /* Empty if there is none. */
 };
 
 static uint64_t uptime_ms(const struct monitor *m)
@@ -399,6 +400,18 @@ void monitor_destroy(struct monitor *m)
     alert_table_close(&m->alerts);
     series_table_close(&m->series);
     free(m);
+}
+
+void monitor_set_definitions_failure(struct monitor *m, const char *reason)
+{
+    snprintf(m->definitions_failure, sizeof(m->definitions_failure), "%s", reason != NULL ? reason : "");
+}
+
+void monitor_add_problems(const struct monitor *m, struct problem_list *list)
+{
+    if (m != NULL && m->definitions_failure[0] != '\0')
+        problem_add(list, PROBLEM_DEFINITIONS_FAILED, "cannot apply definitions-file: %s",
+                    m->definitions_failure);
 }
 
 /* ---- queries ---- */

@@ -23,6 +23,11 @@ void monitor_stop(struct monitor *m);
 /* The lower layers must have closed, which completes the monitor's requests. */
 void monitor_destroy(struct monitor *m);
 
+/* Sets the reason why the node cannot apply its definitions-file, or clears it with NULL. */
+void monitor_set_definitions_failure(struct monitor *m, const char *reason);
+/* Adds the problem for that reason. `m` may be NULL. */
+void monitor_add_problems(const struct monitor *m, struct problem_list *list);
+
 /* Works like view_cluster_status, for clients that poll. The problems and the count of under-replicated
  * partitions may be half a millisecond per partition old. */
 int monitor_cluster_status(const struct session *session, struct cluster_status *status,
