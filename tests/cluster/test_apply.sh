@@ -264,6 +264,22 @@ applies 'keep user admin .*delete user bob|delete user bob .*keep user admin' 'u
 CARL=$(new_secret) applies 'delete user bob.*keep acl allow carl to all cluster it is your own access' \
     'users: {carl: {password: "${CARL}"}}\nacls: []' --prune --user carl --password-file carl.password
 prints '^USER[^a-z]*admin [^c]*carl [^a-z]*(no|iterations|[^a-z])*$' user list
+
+# Another run has created the user, but not set its tags, while this one waits to print its long plan.
+dan() { printf 'users: {dan: {password-hash: "md5:AAAAAAAAAAAAAAAAAAAAAAAAAAA="%s}}\n' "$1"; }
+dan '' >half.yaml
+{ dan ', tags: [monitoring]'; echo 'acls:'; printf -- '- {user: dan, group: g%0240d, allow: [read]}\n' $(seq 400); } >whole.yaml
+flotilla apply -f whole.yaml | { read -r _; prints '1 created' apply -f half.yaml; cat >/dev/null; } ||
+    fail "a run stopped because one of its steps was half done"
+prints '0 created, 0 changed' apply -f whole.yaml
+
+{ dan ', tags: [monitoring]' | sed s/dan/eve/; echo 'topics: {raced: {partitions: 1}}'; } >raced.yaml
+runs=()
+for i in $(seq 9); do
+    flotilla apply -f raced.yaml >"raced-$i.out" 2>&1 &
+    runs+=($!)
+done
+for run in "${runs[@]}"; do wait "$run" || fail "a concurrent run failed: $(cat raced-*.out)"; done
 flotilla local destroy --dir secure >/dev/null
 unset "${!FLOTILLA_@}"
 

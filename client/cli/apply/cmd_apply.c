@@ -253,16 +253,34 @@ static int execute_rest(struct run *r, const json_t *latest)
     return problem_error(cli_member(r->failed_step, "error"));
 }
 
-/* Returns true if a new plan is shorter than the rest of the one that was shown, and has only its steps. */
+/* Returns true if `step` is `shown` or its remainder, such as the permissions of a user who now exists. */
+static bool is_part_of(const json_t *step, const json_t *shown)
+{
+    static const char *const identity[] = {"kind", "vhost", "name"};
+    const json_t *changes = cli_member(step, "changes"), *shown_changes = cli_member(shown, "changes");
+    size_t found = 0;
+    if (strcmp(cli_member_text(step, "action"), "change") != 0)
+        return json_equal(step, shown);
+    for (size_t i = 0; i < CLI_COUNT(identity); i++)
+        if (strcmp(cli_member_text(step, identity[i]), cli_member_text(shown, identity[i])) != 0)
+            return false;
+    for (size_t i = 0; i < json_array_size(shown_changes); i++)
+        found += json_equal(json_array_get(shown_changes, i), json_array_get(changes, found)) != 0;
+    return found == json_array_size(changes);
+}
+
+/* Returns true if a new plan has less to do than the rest of the one that was shown, and has only its steps.
+ */
 static bool is_progress(const struct run *r, const json_t *plan)
 {
     const json_t *shown_steps = cli_member(r->plan, "steps"), *steps = cli_member(plan, "steps");
     size_t found = 0;
     for (size_t i = 0; i < json_array_size(shown_steps); i++)
-        found += json_equal(json_array_get(shown_steps, i), json_array_get(steps, found)) != 0;
+        found += is_part_of(json_array_get(steps, found), json_array_get(shown_steps, i));
     return found == json_array_size(steps) && json_array_size(cli_member(plan, "mistakes")) == 0 &&
            cli_member_integer(plan, "omitted_steps") == 0 &&
-           cli_member_integer(plan, "remaining") < cli_member_integer(r->plan, "remaining") - r->done;
+           cli_member_integer(plan, "remaining") <= cli_member_integer(r->plan, "remaining") - r->done &&
+           !json_equal(cli_member(plan, "digest"), cli_member(r->arguments, "digest"));
 }
 
 /* Executes the plan that was shown. Some of its steps may turn out to be done, by a call whose response was

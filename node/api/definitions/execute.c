@@ -134,7 +134,45 @@ static void on_step_done(struct apply_task *task, int error, json_t *body)
     end_step(task, error, member_text(body, "detail"));
 }
 
-/* ---- creating and changing ---- */
+/* An exchange can delete itself with its last binding, a queue when it is unused, and another run of the
+ * document can have deleted anything. */
+static void on_deleted(struct apply_task *task, int error, json_t *body)
+{
+    bool is_gone = error == ERR_UNKNOWN_EXCHANGE || error == ERR_UNKNOWN_QUEUE ||
+                   error == ERR_UNKNOWN_TOPIC || error == ERR_UNKNOWN_VHOST ||
+                   error == ERR_UNKNOWN_SCHEMA_SUBJECT || error == ERR_UNKNOWN_SCHEMA ||
+                   error == ERR_NOT_FOUND;
+    on_step_done(task, is_gone ? 0 : error, body);
+}
+
+/* ---- creating and changing ----
+ *
+ * Another run of the document may create a definition after this one has planned. The other operations accept
+ * an equivalent definition, but those for topics and users reject every existing one. Their steps then
+ * compare it themselves. */
+
+static void end_as_conflict(struct apply_task *task, int error)
+{
+    end_step(task, error,
+             "another client has just created it with other values; repeat the call to change it");
+}
+
+static void on_caught_up_with_topic(struct admin_req *req, int status)
+{
+    struct apply_task *task = req->data;
+    if (status != 0 || apply_has_topic(task->job, step_of(task)->definition))
+        end_step(task, status, req->message);
+    else
+        end_as_conflict(task, ERR_TOPIC_EXISTS);
+}
+
+static void on_created(struct apply_task *task, int error, json_t *body)
+{
+    if (error == ERR_TOPIC_EXISTS && step_of(task)->definition->kind == KIND_TOPIC)
+        admin_catch_up(task->job->session, &task->admin, on_caught_up_with_topic);
+    else
+        on_step_done(task, error, body);
+}
 
 static json_t *queue_arguments(const struct definition *d)
 {
@@ -187,7 +225,7 @@ static void store_topic_or_queue(struct apply_task *task, const struct definitio
     if (d->amqp.json != NULL)
         json_object_set_new(arguments, "amqp", json_string(d->amqp.json));
     if (is_new) {
-        apply_task_call(task, is_queue ? "putQueue" : "createTopic", arguments, on_step_done);
+        apply_task_call(task, is_queue ? "putQueue" : "createTopic", arguments, on_created);
     } else if (has_changes) {
         apply_task_call(task, is_queue ? "alterQueue" : "alterTopic", arguments, on_altered);
     } else {
@@ -233,14 +271,14 @@ static void change_binding(struct apply_task *task, const struct definition *d)
                     json_pack("{ss ss ss sb ss so}", "exchange", d->name, "vhost", d->vhost, "destination",
                               d->destination.name, "to_exchange", d->destination.kind == KIND_EXCHANGE,
                               "routing_key", d->destination.routing_key, "arguments", conditions),
-                    on_step_done);
+                    step_of(task)->action == STEP_DELETE ? on_deleted : on_step_done);
 }
 
 static void change_policy(struct apply_task *task, const struct definition *d)
 {
     bool deletes = step_of(task)->action == STEP_DELETE;
     apply_task_call(task, deletes ? "deletePolicy" : "putPolicy", policy_definition_arguments(d, !deletes),
-                    on_step_done);
+                    deletes ? on_deleted : on_step_done);
 }
 
 static void store_vhost(struct apply_task *task, const struct definition *d)
@@ -283,13 +321,13 @@ static json_t *password_arguments(const struct definition *d, const char *member
 }
 
 /* A new password must not be easier to crack than the one that it replaces. */
-static void set_password(struct apply_task *task, const struct definition *d, apply_task_cb cb)
+static void set_password(struct apply_task *task, const struct definition *d)
 {
     const struct definition *old = definitions_find(&task->job->current, d);
     json_t *arguments = password_arguments(d, "user");
     if (old != NULL && old->iterations > SCRAM_ITERATIONS_MIN && definition_get(d, "password") != NULL)
         row_set_integer(arguments, "iterations", old->iterations);
-    apply_task_call(task, "setPassword", arguments, cb);
+    apply_task_call(task, "setPassword", arguments, on_step_done);
 }
 
 /* Sets the permissions one by one, and then an existing user's password, which may end the session. */
@@ -315,15 +353,34 @@ static void continue_user(struct apply_task *task, int error, json_t *body)
     }
     if (error == 0 && step->action == STEP_CHANGE &&
         (apply_step_changes(step, "password") || apply_step_changes(step, "password-hash")))
-        set_password(task, d, on_step_done);
+        set_password(task, d);
     else
         on_step_done(task, error, body);
 }
 
+static void on_password_compared(struct apply_task *task, int error, bool matches)
+{
+    if (error != 0)
+        end_step(task, error, error_text(error));
+    else if (matches)
+        continue_user(task, 0, NULL);
+    else
+        end_as_conflict(task, ERR_EXISTS);
+}
+
+static void on_caught_up_with_user(struct admin_req *req, int status)
+{
+    struct apply_task *task = req->data;
+    if (status != 0)
+        end_step(task, status, req->message);
+    else
+        apply_compare_password(task, step_of(task)->definition, on_password_compared);
+}
+
 static void on_user_created(struct apply_task *task, int error, json_t *body)
 {
-    if (error == ERR_EXISTS && task->is_retry)
-        set_password(task, step_of(task)->definition, continue_user);
+    if (error == ERR_EXISTS)
+        admin_catch_up(task->job->session, &task->admin, on_caught_up_with_user);
     else
         continue_user(task, error, body);
 }
@@ -361,13 +418,6 @@ static void store_rules(struct apply_task *task, const struct definition *first)
 }
 
 /* ---- deleting. The cluster may have changed since the plan, so each deletion has a condition. ---- */
-
-/* An exchange can delete itself with its last binding, and a queue when it is unused. */
-static void on_deleted(struct apply_task *task, int error, json_t *body)
-{
-    bool is_gone = error == ERR_UNKNOWN_EXCHANGE || error == ERR_UNKNOWN_QUEUE || error == ERR_UNKNOWN_TOPIC;
-    on_step_done(task, is_gone ? 0 : error, body);
-}
 
 /* The registry rejects this while another schema refers to the subject. */
 static void delete_schema(struct apply_task *task, const struct definition *d)

@@ -71,7 +71,6 @@ typedef void (*apply_task_cb)(struct apply_task *task, int error, json_t *body);
 struct apply_task {
     struct apply_job *job;
     size_t index;
-    bool is_retry; /* True if an earlier attempt of the last call may have taken effect. */
 
     /* For the stage. */
     struct admin_req admin;
@@ -87,6 +86,7 @@ struct apply_task {
     apply_task_cb cb;
     struct api_call *call;
     uint64_t called_ms;
+    bool is_retry; /* True if an earlier attempt of the last call may have taken effect. */
     struct env_timer timer;
 };
 
@@ -126,6 +126,11 @@ bool apply_describe_failure(unsigned status, const json_t *body, char reason[DEF
 /* survey.c reads the cluster into `current`. */
 extern const struct apply_stage stage_catch_up, stage_read_cluster, stage_read_vhosts, stage_count_nodes,
     stage_compare_passwords;
+/* Returns true if this node knows the topic, and a plan would not change it. */
+bool apply_has_topic(const struct apply_job *job, const struct definition *wanted);
+/* Compares the password or hash of a user in the document with the cluster's. `cb` may run immediately. */
+typedef void (*apply_password_cb)(struct apply_task *task, int error, bool matches);
+void apply_compare_password(struct apply_task *task, const struct definition *wanted, apply_password_cb cb);
 /* subjects.c does so for the schemas, and has the registry test those that the plan would register. */
 extern const struct apply_stage stage_list_subjects, stage_read_subjects, stage_test_schemas;
 /* Returns new arguments for registerSchema. */

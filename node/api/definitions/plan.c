@@ -116,6 +116,20 @@ static void compare_topic(struct planner *p)
     }
 }
 
+static void ignore_mistake(const struct mistakes *m, size_t line, const char *text)
+{
+    (void)m, (void)line, (void)text;
+}
+
+bool apply_topics_agree(const struct definition *wanted, const struct definition *present)
+{
+    struct mistakes mistakes = {.report = ignore_mistake};
+    struct step step = {.definition = wanted};
+    compare_topic(&(struct planner){.mistakes = &mistakes, .step = &step, .old = present});
+    free(step.changes);
+    return step.change_count == 0 && mistakes.count == 0;
+}
+
 static void compare_labels(struct planner *p)
 {
     const struct definition *d = p->step->definition;
@@ -263,7 +277,7 @@ static void compare_schema(struct planner *p)
         add_change(p, "compatibility");
     if (matching == 0 || refers_to_change(p->wanted, d))
         add_schema_change(p);
-    else if (matching != latest)
+    else if (matching < latest) /* It is higher if another run has registered it meanwhile. */
         mistake(p->mistakes, d->line,
                 "%s: the file has version %d, which cannot replace version %d; update the file, or run "
                 "`flotilla schema delete` for the newer versions",

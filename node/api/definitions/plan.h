@@ -42,6 +42,8 @@ void apply_plan_make(struct plan *plan, struct definitions *wanted, struct defin
  * STEP_KEEP with `kept_because`. What the definitions in `hidden` use stays too. */
 void apply_plan_prune(struct plan *plan, const struct definitions *wanted, struct definitions *current,
                       const struct definitions *hidden);
+/* Returns true if a plan would leave the topic `present` as it is. */
+bool apply_topics_agree(const struct definition *wanted, const struct definition *present);
 /* Moves a change of the user's own password to the end, because it ends the session. */
 void apply_plan_defer_own_password(struct plan *plan, const char *user);
 /* Appends a step, and returns it. It is valid until the next call. */

@@ -87,6 +87,34 @@ const struct apply_stage stage_catch_up = {.start = catch_up};
 
 /* ---- topics, users and ACLs ---- */
 
+static struct definition *add_topic(const struct apply_job *job, struct definitions *set,
+                                    const struct topic_meta *topic)
+{
+    struct definition *d = definitions_add(set, KIND_TOPIC, DEFAULT_VHOST, topic->name, 0);
+    add_number(set, d, "partitions", topic->partition_count);
+    add_replicas(job, set, d, topic);
+    /* A migration's state is no definition, so a document neither exports nor ends it. */
+    for (size_t i = 0; i < topic->settings.count; i++) {
+        const char *name = topic->settings.names[i];
+        if (strcmp(name, MIGRATION_SETTING) != 0 &&
+            strncmp(name, MIGRATION_LABELS, strlen(MIGRATION_LABELS)) != 0)
+            add_text(set, d, name, topic->settings.values[i]);
+    }
+    return d;
+}
+
+bool apply_has_topic(const struct apply_job *job, const struct definition *wanted)
+{
+    const struct topic_meta *topic = view_visible_topic(job->session, wanted->name, strlen(wanted->name));
+    if (topic == NULL || !authorize_permits(job->session, ACL_DESCRIBE_CONFIGS, ACL_TOPIC, topic->name))
+        return false;
+    struct definitions set;
+    definitions_init(&set);
+    bool is_equal = apply_topics_agree(wanted, add_topic(job, &set, topic));
+    definitions_close(&set);
+    return is_equal;
+}
+
 static void read_topic(void *data, const struct topic_meta *topic)
 {
     struct apply_job *job = data;
@@ -99,19 +127,10 @@ static void read_topic(void *data, const struct topic_meta *topic)
         !authorize_permits(job->session, ACL_DESCRIBE_CONFIGS, ACL_TOPIC, topic->name))
         apply_job_fail(job, ERR_TOPIC_DENIED,
                        "reading the settings of topic %s needs the right describe-configs", topic->name);
-    struct definition *d = definitions_add(set, KIND_TOPIC, DEFAULT_VHOST, topic->name, 0);
+    struct definition *d = add_topic(job, set, topic);
     if (stream != NULL) {
         d->stream.vhost = definitions_copy(set, stream->vhost, strlen(stream->vhost));
         d->stream.name = definitions_copy(set, stream->name, strlen(stream->name));
-    }
-    add_number(set, d, "partitions", topic->partition_count);
-    add_replicas(job, set, d, topic);
-    /* A migration's state is no definition, so a document neither exports nor ends it. */
-    for (size_t i = 0; i < topic->settings.count; i++) {
-        const char *name = topic->settings.names[i];
-        if (strcmp(name, MIGRATION_SETTING) != 0 &&
-            strncmp(name, MIGRATION_LABELS, strlen(MIGRATION_LABELS)) != 0)
-            add_text(set, d, name, topic->settings.values[i]);
     }
 }
 
@@ -134,11 +153,29 @@ static void read_rule(void *data, const struct acl *rule)
 static void keep_rules_of_permissions(struct apply_job *job)
 {
     struct acl_table *rules = acl_table_create();
-    (void)admin_collect_note_rules(job->session, rules);
+    (void)admin_collect_note_rules(job->session, true, rules);
     for (size_t i = 0; i < job->current.count; i++) {
         struct definition *d = job->current.items[i];
         if (d->kind == KIND_ACL && acl_table_contains(rules, &d->rule))
             d->kept_because = "it belongs to a permission of the user";
+    }
+    acl_table_destroy(rules);
+}
+
+/* An export lists the rules of permissions too. A document must therefore not take them over, or applying an
+ * export would keep a later change of a permission from revoking them. */
+static void warn_of_rules_of_permissions(struct apply_job *job)
+{
+    struct acl_table *rules = acl_table_create();
+    char title[DEFINITION_TEXT_SIZE];
+    (void)admin_collect_note_rules(job->session, false, rules);
+    for (size_t i = 0; i < job->wanted.count; i++) {
+        const struct definition *d = job->wanted.items[i];
+        if (d->kind == KIND_ACL && acl_table_contains(rules, &d->rule))
+            apply_job_warn(job, definitions_format(&job->current,
+                                                   "%s belongs to a permission of the user, and ends with "
+                                                   "it; to keep it, create it with flotilla acl",
+                                                   definition_title(d, title)));
     }
     acl_table_destroy(rules);
 }
@@ -181,6 +218,8 @@ static int read_access(struct apply_job *job)
     bool has_users =
         api_boolean(job->call, "users") || definitions_cover(&job->wanted, KIND_USER, job->prunes);
     int rc = has_rules ? admin_describe_acls(job->session, &all, read_rule, job) : 0;
+    if (has_rules && rc == 0 && !job->is_export)
+        warn_of_rules_of_permissions(job);
     if (has_rules && rc == 0 && job->prunes)
         keep_rules_of_permissions(job);
     if (job->is_export && rc == ERR_CLUSTER_DENIED)
@@ -409,7 +448,8 @@ const struct apply_stage stage_count_nodes = {.start = count_nodes};
 struct comparison {
     struct costly_job work;
     struct apply_task *task;
-    const char *password;
+    const char *user, *password;
+    apply_password_cb cb;
     struct password_verdict verdict;
     struct credential_change credentials[SCRAM_MECHANISMS];
     size_t count;
@@ -422,20 +462,16 @@ static size_t count_current(const struct apply_job *job)
     return job->current.count;
 }
 
-/* `key` is "password" or "password-hash". */
-static const char *wanted_password(const struct apply_job *job, size_t index, const char *key)
+static const char *password_key(const struct definition *user)
 {
-    const struct definition *d = job->current.items[index];
-    const struct definition *wanted = d->kind == KIND_USER ? definitions_find(&job->wanted, d) : NULL;
-    return wanted != NULL ? definition_get(wanted, key) : NULL;
+    return definition_get(user, "password-hash") != NULL ? "password-hash" : "password";
 }
 
 static size_t password_window(const struct apply_job *job, size_t index)
 {
-    return wanted_password(job, index, "password") != NULL ||
-                   wanted_password(job, index, "password-hash") != NULL
-               ? PASSWORDS_IN_FLIGHT
-               : 0;
+    const struct definition *d = job->current.items[index];
+    const struct definition *wanted = d->kind == KIND_USER ? definitions_find(&job->wanted, d) : NULL;
+    return wanted != NULL && definition_get(wanted, password_key(wanted)) != NULL ? PASSWORDS_IN_FLIGHT : 0;
 }
 
 static void salt_password(struct costly_job *work)
@@ -452,33 +488,15 @@ static void salt_password(struct costly_job *work)
     }
 }
 
-/* A user of RabbitMQ who happens to have a super user's name must not take over that account. */
-static void conclude(struct comparison *c, const char *key)
-{
-    struct apply_job *job = c->task->job;
-    struct definition *d = job->current.items[c->task->index];
-    bool is_protected = job->wanted.findings != NULL && authorize_is_super_user(job->call->service, d->name);
-    if (is_protected && !c->verdict.matches)
-        apply_job_warn(
-            job, definitions_format(&job->current,
-                                    "differs: user \"%s\": it is a super user here, and keeps its password",
-                                    d->name));
-    if (is_protected || c->verdict.matches)
-        definitions_add_property(&job->current, d, (struct property){key, c->password, .is_secret = true});
-}
-
 static void on_salted(struct costly_job *work)
 {
     struct comparison *c = container_of(work, struct comparison, work);
     struct apply_job *job = c->task->job;
-    struct definition *d = job->current.items[c->task->index];
     int rc = job->call->service->is_stopped
                  ? ERR_SHUTTING_DOWN
-                 : admin_check_password(job->session, d->name, c->credentials, c->count, &c->verdict);
-    if (rc == 0)
-        conclude(c, "password");
+                 : admin_check_password(job->session, c->user, c->credentials, c->count, &c->verdict);
     explicit_bzero(c->salted, sizeof(c->salted));
-    apply_task_end(c->task, rc, NULL);
+    c->cb(c->task, rc, rc == 0 && c->verdict.matches);
 }
 
 /* The comparison is with the last import, so a password that was changed since then stays. */
@@ -496,30 +514,56 @@ static void compare_hash(struct costly_job *work)
 static void on_hash_compared(struct costly_job *work)
 {
     struct comparison *c = container_of(work, struct comparison, work);
-    conclude(c, "password-hash");
-    apply_task_end(c->task, 0, NULL);
+    c->cb(c->task, 0, c->verdict.matches);
+}
+
+void apply_compare_password(struct apply_task *task, const struct definition *wanted, apply_password_cb cb)
+{
+    struct apply_job *job = task->job;
+    struct comparison *c = apply_task_alloc(task, sizeof(*c));
+    *c = (struct comparison){.task = task,
+                             .user = wanted->name,
+                             .password = definition_get(wanted, password_key(wanted)),
+                             .cb = cb};
+    bool is_hash = definition_get(wanted, "password-hash") != NULL;
+    int rc = is_hash ? admin_read_imported(job->session, c->user, &c->imported)
+                     : admin_check_password(job->session, c->user, NULL, 0, &c->verdict);
+    uint64_t iterations = is_hash ? SCRAM_ITERATIONS_MIN : 0;
+    for (size_t i = 0; i < SCRAM_MECHANISMS; i++)
+        iterations += c->verdict.salts[i].iterations;
+    if (rc != 0)
+        cb(task, rc, false);
+    else
+        costly_job_start(job->env, &c->work, turn_owner_of(job->session->user),
+                         iterations * SCRAM_ITERATION_COST, is_hash ? compare_hash : salt_password,
+                         is_hash ? on_hash_compared : on_salted);
+}
+
+/* A user of RabbitMQ who happens to have a super user's name must not take over that account. */
+static void on_password_compared(struct apply_task *task, int error, bool matches)
+{
+    struct apply_job *job = task->job;
+    struct definition *d = job->current.items[task->index];
+    const struct definition *wanted = definitions_find(&job->wanted, d);
+    const char *key = password_key(wanted);
+    bool is_protected =
+        error == 0 && job->wanted.findings != NULL && authorize_is_super_user(job->call->service, d->name);
+    if (is_protected && !matches)
+        apply_job_warn(
+            job, definitions_format(&job->current,
+                                    "differs: user \"%s\": it is a super user here, and keeps its password",
+                                    d->name));
+    if (is_protected || matches)
+        definitions_add_property(&job->current, d,
+                                 (struct property){key, definition_get(wanted, key), .is_secret = true});
+    apply_task_end(task, error, NULL);
 }
 
 static void compare_password(struct apply_task *task)
 {
-    struct apply_job *job = task->job;
-    const struct definition *d = job->current.items[task->index];
-    struct comparison *c = apply_task_alloc(task, sizeof(*c));
-    c->task = task;
-    const char *hash = wanted_password(job, task->index, "password-hash");
-    c->password = hash != NULL ? hash : wanted_password(job, task->index, "password");
-    int rc = hash != NULL ? admin_read_imported(job->session, d->name, &c->imported)
-                          : admin_check_password(job->session, d->name, NULL, 0, &c->verdict);
-    if (rc != 0)
-        apply_task_end(task, rc, NULL);
-    else if (hash != NULL)
-        costly_job_start(job->env, &c->work, turn_owner_of(job->session->user),
-                         (uint64_t)SCRAM_ITERATIONS_MIN * SCRAM_ITERATION_COST, compare_hash,
-                         on_hash_compared);
-    else
-        costly_job_start(job->env, &c->work, turn_owner_of(job->session->user),
-                         (uint64_t)d->iterations * SCRAM_MECHANISMS * SCRAM_ITERATION_COST, salt_password,
-                         on_salted);
+    const struct apply_job *job = task->job;
+    apply_compare_password(task, definitions_find(&job->wanted, job->current.items[task->index]),
+                           on_password_compared);
 }
 
 const struct apply_stage stage_compare_passwords = {

@@ -605,11 +605,17 @@ static void collect_rules(void *rules, const Flotilla__NoteRecord *record)
     }
 }
 
-int admin_collect_note_rules(const struct session *session, struct acl_table *rules)
+static void collect_owned_rules(void *rules, const Flotilla__NoteRecord *record)
+{
+    note_add_owned_rules(record, rules);
+}
+
+int admin_collect_note_rules(const struct session *session, bool includes_borrowed, struct acl_table *rules)
 {
     int status = check_call(session, ACL_DESCRIBE);
     if (status == 0)
-        metadata_each_note(view_metadata(session->service), NULL, collect_rules, rules);
+        metadata_each_note(view_metadata(session->service), NULL,
+                           includes_borrowed ? collect_rules : collect_owned_rules, rules);
     return status;
 }
 

@@ -1,8 +1,10 @@
 /* Decides, records and explains access; see authorize.h. */
 #include "node/service/access/authorize.h"
 #include "node/base/hash.h"
+#include "node/cluster/metadata/access/notes.h"
 #include "node/env/sabotage.h"
 #include "node/service/access/access.h"
+#include "node/service/access/imported_users.h"
 #include "node/service/metadata_view.h"
 #include "node/service/requests/result_address.h"
 #include "proto/error.h"
@@ -56,6 +58,7 @@ enum cause {
     CAUSE_RULE,
     CAUSE_WRITES_A_TOPIC,
     CAUSE_INBOX,
+    CAUSE_MONITORS_VHOST,
     CAUSE_NO_RULE,
 };
 
@@ -139,6 +142,44 @@ static struct verdict decide_internal(const struct service *s, const struct acce
     return (struct verdict){false, CAUSE_INTERNAL, NULL};
 }
 
+bool imported_user_has_tag(const struct service *s, const char *user, const char *tag)
+{
+    char element[32];
+    const Flotilla__NoteRecord *tags = metadata_note(view_metadata(s), user, "tags");
+    snprintf(element, sizeof(element), "\"%s\"", tag);
+    for (const char *at = tags != NULL ? tags->text : ""; (at = strstr(at, element)) != NULL; at++)
+        if (at[-1] == '[' || at[-1] == ',') /* Otherwise it is the end of a tag with a quotation mark. */
+            return true;
+    return false;
+}
+
+/* Writes the virtual host of a name from acl_scoped_name. */
+static void vhost_of(const char *scoped, char vhost[ACL_NAME_MAX + 1])
+{
+    size_t size = 0;
+    for (const char *at = scoped + 1; scoped[0] == '@' && *at != '/' && *at != '\0' && size < ACL_NAME_MAX;
+         at++) {
+        bool is_slash = strncmp(at, "%2F", 3) == 0;
+        vhost[size++] = is_slash ? '/' : *at;
+        at += is_slash || strncmp(at, "%25", 3) == 0 ? 2 : 0;
+    }
+    strcpy(vhost + size, size == 0 ? "/" : "");
+}
+
+/* RabbitMQ's tag monitoring shows the virtual hosts in which the user has any permission. That depends on two
+ * notes, which change separately, so neither can own a rule for it. The tag's own rule restricts the host. */
+static bool monitors_vhost(const struct service *s, const struct access_request *r)
+{
+    char note[sizeof("vhost ") + ACL_NAME_MAX];
+    const struct access_request cluster = {r->user, r->host, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME};
+    if (r->operation != ACL_DESCRIBE || !acl_resource_is_scoped(r->resource) ||
+        !imported_user_has_tag(s, r->user, "monitoring"))
+        return false;
+    vhost_of(r->name, stpcpy(note, "vhost "));
+    return metadata_note(view_metadata(s), r->user, note) != NULL &&
+           acl_table_allows(metadata_acls(view_metadata(s)), &cluster, NULL);
+}
+
 /* Decides as if access control were enforced. The user is empty if the client has not logged in. */
 static struct verdict decide(const struct service *s, const struct access_request *r)
 {
@@ -151,6 +192,8 @@ static struct verdict decide(const struct service *s, const struct access_reques
     if (needs_super_user(r))
         return decide_internal(s, r);
     struct verdict verdict = ask_table(metadata_acls(view_metadata(s)), r);
+    if (verdict.cause == CAUSE_NO_RULE && monitors_vhost(s, r))
+        return (struct verdict){true, CAUSE_MONITORS_VHOST, NULL};
     if (!verdict.allowed && r->operation == ACL_WRITE)
         verdict.allowed = env_sabotaged(s->env, SABOTAGE_WRITE_UNCHECKED);
     return verdict;
@@ -398,6 +441,9 @@ static void append_cause(struct access_explanation *e, const struct access_reque
         break;
     case CAUSE_INBOX:
         append(e, "every user may publish to an inbox, and subscribe to one that no other user holds");
+        break;
+    case CAUSE_MONITORS_VHOST:
+        append(e, "%s has the tag monitoring, and a permission in this virtual host", r->user);
         break;
     case CAUSE_NO_RULE:
         append(e, "no rule allows ");

@@ -44,7 +44,10 @@ void admin_set_note(const struct session *session, struct admin_req *req, const 
 /* Describes the notes of a user, or of all users if it is NULL. A user's own notes need no right. */
 int admin_describe_notes(const struct session *session, const char *user,
                          void (*each)(void *data, const struct note *note), void *data);
-/* Adds the rules that any note owns or borrows to `rules`. It needs the right to describe ACLs. */
-int admin_collect_note_rules(const struct session *session, struct acl_table *rules);
+/* Adds the rules that any note owns, and optionally those that one borrows, to `rules`. It needs the right to
+ * describe ACLs. */
+int admin_collect_note_rules(const struct session *session, bool includes_borrowed, struct acl_table *rules);
+/* Returns true if the user's note "tags" lists one of RabbitMQ's predefined tags. It checks no right. */
+bool imported_user_has_tag(const struct service *s, const char *user, const char *tag);
 
 #endif

@@ -3,6 +3,7 @@
 #include "node/api/problem.h"
 #include "node/app/node_internal.h"
 #include "node/service/access/authorize.h"
+#include "node/service/metadata_view.h"
 #include "node/service/queues/definitions.h"
 #include "proto/util/units.h"
 #include "tests/unit/seed.h"
@@ -597,6 +598,157 @@ static void test_permission_leaves_an_identical_rule_that_existed_before(void **
     assert_int_equal(acl_table_count(metadata_acls(metadata())), 1);
 }
 
+static void test_permission_leaves_an_identical_rule_that_was_created_after_it(void **state)
+{
+    (void)state;
+    apply(&admin, quoted(RABBITMQ_FILE("^q$", "q")), false);
+    apply(&admin, "acls: [{user: app, queue: q, allow: [read]}]", false);
+    assert_true(result_has("ends with it"));
+    assert_int_equal(call(&admin, "createAcls",
+                          json_loads(quoted("{'rules': [{'resource': 'queue', 'name': 'q', 'principal': "
+                                            "'User:app', 'operation': 'read'}]}"),
+                                     0, NULL)),
+                     0);
+    apply(&admin, "acls: [{user: app, queue: q, allow: [read]}]", false);
+    assert_false(result_has("ends with it"));
+    apply(&admin, quoted(RABBITMQ_FILE("^(q|r)$", "q")), false);
+    assert_int_equal(call(&admin, "deletePermission", json_pack("{ss ss}", "user", "app", "vhost", "/")), 0);
+    assert_true(app_may(ACL_READ, ACL_QUEUE, "q"));
+    assert_false(app_may(ACL_READ, ACL_EXCHANGE, "q") || app_may(ACL_READ, ACL_QUEUE, "r"));
+}
+
+static void set_bobs_tags(const char *tag)
+{
+    assert_int_equal(call(&admin, "setPermission", json_pack("{ss s[s]}", "user", "bob", "tags", tag)), 0);
+}
+
+static void set_bobs_patterns(const char *vhost, const char *pattern)
+{
+    assert_int_equal(call(&admin, "setPermission",
+                          json_pack("{ss ss ss ss ss}", "user", "bob", "vhost", vhost, "configure", pattern,
+                                    "write", pattern, "read", pattern)),
+                     0);
+}
+
+static bool bob_sees(const char *vhost)
+{
+    assert_int_equal(call(&bob, "listQueues", json_pack("{ss}", "vhost", vhost)), 0);
+    return result_has("\"jobs\"");
+}
+
+/* These are the results of RabbitMQ 4.2. */
+static void test_tag_monitoring_shows_only_the_vhosts_with_a_permission(void **state)
+{
+    (void)state;
+    apply(&admin, "{queues: {jobs: }, vhosts: {a: {queues: {jobs: }}, a/%2F: {queues: {jobs: }}}}", false);
+    set_bobs_tags("monitoring");
+    assert_false(bob_sees("/") || bob_sees("a") || bob_sees("a/%2F"));
+    set_bobs_patterns("a/%2F", "^$");
+    assert_true(bob_sees("a/%2F") && !bob_sees("a") && !bob_sees("/"));
+    set_bobs_patterns("/", "^$");
+    assert_true(bob_sees("/") && !bob_sees("a") &&
+                authorize_permits(&bob, ACL_DESCRIBE, ACL_EXCHANGE, "@/@e"));
+    assert_false(authorize_permits(&bob, ACL_READ, ACL_QUEUE, "jobs") ||
+                 authorize_permits(&bob, ACL_DESCRIBE, ACL_TOPIC, "jobs"));
+    apply(&admin, "acls: [{user: bob, queue: jobs, deny: [describe]}]", false);
+    assert_false(bob_sees("/"));
+    set_bobs_tags("other");
+    assert_false(bob_sees("a/%2F"));
+}
+
+static int put_bobs_policy(const char *vhost, bool is_operator)
+{
+    return call(&bob, "putPolicy",
+                json_pack("{ss ss sb ss s{ss}}", "vhost", vhost, "policy", "p", "operator", is_operator,
+                          "pattern", "^q", "settings", "max-length", "5"));
+}
+
+static void test_tag_policymaker_allows_policies_where_the_user_has_all_rights(void **state)
+{
+    (void)state;
+    apply(&admin, "{vhosts: {a: {}, b: {}, c: {}}, acls: [{user: other, queue: '@a/q', deny: [all]}]}",
+          false);
+    set_bobs_patterns("/", ".*");
+    set_bobs_patterns("a", ".*");
+    set_bobs_patterns("b", "^q");
+    assert_int_equal(put_bobs_policy("a", false), ERR_CLUSTER_DENIED);
+    set_bobs_tags("policymaker");
+    assert_int_equal(put_bobs_policy("/", false), 0);
+    assert_int_equal(put_bobs_policy("a", false), 0);
+    assert_int_equal(call(&bob, "deletePolicy", json_pack("{ss ss}", "vhost", "a", "policy", "p")), 0);
+    assert_int_equal(put_bobs_policy("a", true), ERR_CLUSTER_DENIED);
+    assert_int_equal(put_bobs_policy("c", false), ERR_CLUSTER_DENIED);
+    assert_int_equal(put_bobs_policy("b", false), ERR_CLUSTER_DENIED);
+    assert_true(result_has("policymaker"));
+    assert_false(authorize_permits(&bob, ACL_ALTER, ACL_QUEUE, "@a/q"));
+    apply(&admin, "acls: [{user: bob, queue: '@a/q', deny: [alter]}]", false);
+    assert_int_equal(put_bobs_policy("a", false), ERR_CLUSTER_DENIED);
+}
+
+/* Starts the calls on all nodes, `gap_us` apart, and returns how many have failed. `texts` alternate. */
+static unsigned apply_concurrently(const char *const texts[2], bool prunes, uint64_t gap_us)
+{
+    enum { CALLS = 2 * NODES };
+    struct session sessions[CALLS];
+    struct pending calls[CALLS] = {0};
+    unsigned failures = 0;
+    for (unsigned i = 0; i < CALLS; i++) {
+        session_init_delegated(&sessions[i], &nodes.nodes[i % NODES]->service, LOCAL_NODES_ADMIN,
+                               "127.0.0.1:1");
+        start(&calls[i], &sessions[i], "applyDefinitions", document(texts[i % 2], prunes));
+        sim_run_for(cluster->sim, gap_us * 1000);
+    }
+    for (unsigned i = 0; i < CALLS; i++) {
+        bool has_failed = await_call(cluster, &calls[i].outcome) != 0 ||
+                          json_integer_value(json_object_get(calls[i].body, "remaining")) != 0;
+        if (has_failed && texts[0] == texts[1])
+            fail_msg("%s", json_dumps(calls[i].body, 0));
+        failures += has_failed;
+        json_decref(calls[i].body);
+    }
+    return failures;
+}
+
+static void test_concurrent_applies_of_one_document_all_succeed(void **state)
+{
+    static const char *const native =
+        "{topics: {t: {partitions: 2, replicas: 2, retention.ms: 60000}}, queues: {q: {topic: t}, s: "
+        "{stream: "
+        "true}}, exchanges: {e: {bindings: [{queue: q}]}}, vhosts: {v: {default-queue-type: quorum}},"
+        " policies: {p: {pattern: '^x', max-length: 5}}, schemas: {money: {" RECORD(
+            "Money", "long") "}},"
+                             " users: {u: {password-hash: 'sha256:" ZERO_HASH
+                             "'}}, acls: [{user: u, topic: t, allow: [read]}]}";
+    static const char *const empty =
+        "{topics: {}, queues: {}, exchanges: {}, vhosts: {}, policies: {}, schemas: {}, users: {}, acls: []}";
+    (void)state;
+    for (uint64_t gap_us = 0; gap_us <= 5000; gap_us += 5000) {
+        apply_concurrently((const char *[]){native, native}, false, gap_us);
+        apply(&admin, native, false);
+        assert_int_equal(number("done"), 0);
+        apply_concurrently((const char *[]){empty, empty}, true, gap_us);
+    }
+    const char *file = quoted(RABBITMQ_FILE(".*", "q"));
+    apply_concurrently((const char *[]){file, file}, false, 0);
+    assert_true(app_may(ACL_READ, ACL_QUEUE, "q"));
+}
+
+/* A call that plans after the creation changes the definition instead, so not every round has a conflict. */
+static void test_concurrent_creation_with_other_values_fails(void **state)
+{
+    static const char *const rivals[][2] = {
+        {"topics: {t: {retention.ms: 60000}}", "topics: {t: {retention.ms: 70000}}"},
+        {"users: {u: {password-hash: 'sha256:" ZERO_HASH "'}}",
+         "users: {u: {password-hash: 'md5:AAAAAAAAAAAAAAAAAAAAAAAAAAA='}}"}};
+    (void)state;
+    for (size_t i = 0; i < 2; i++) {
+        for (unsigned round = 0; apply_concurrently(rivals[i], false, 0) == 0; round++) {
+            assert_true(round < 10);
+            apply(&admin, "{topics: {}, users: {}}", true);
+        }
+    }
+}
+
 static void test_deleting_a_vhost_deletes_its_permissions(void **state)
 {
     (void)state;
@@ -689,6 +841,34 @@ static void test_definitions_file_is_applied_once_for_each_content(void **state)
     assert_false(app_may(ACL_READ, ACL_QUEUE, "q"));
 }
 
+static bool reports_failed_import(unsigned index)
+{
+    struct problem_list list;
+    view_problems(&nodes.nodes[index]->service, &list);
+    for (unsigned i = 0; i < list.count; i++)
+        if (strcmp(list.items[i].code, "definitions_failed") == 0)
+            return strstr(list.items[i].message, "x-message-ttl") != NULL;
+    return false;
+}
+
+static void test_failed_definitions_file_is_a_problem_until_it_is_applied(void **state)
+{
+    (void)state;
+    unsigned other = (at + 1) % NODES;
+    assert_int_equal(declare("/", "q", "{}"), 0);
+    restart_with_file(other, RABBITMQ_FILE(".*", "q"));
+    sim_run_for(cluster->sim, 10000 * NS_PER_MS);
+    assert_true(reports_failed_import(other));
+    assert_int_equal(call(&admin, "listAlerts", json_object()), 0);
+    assert_true(result_has("definitions_failed"));
+    assert_int_equal(call(&admin, "deleteQueue", json_pack("{ss}", "queue", "q")), 0);
+    for (unsigned seconds = 0; reports_failed_import(other); seconds++) {
+        assert_true(seconds < 70);
+        sim_run_for(cluster->sim, 1000 * NS_PER_MS);
+    }
+    assert_int_equal(declare("/", "q", "{}"), ERR_DEFINITION_DIFFERS);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
@@ -702,6 +882,12 @@ int main(void)
         TEST(test_changed_rabbitmq_file_revokes_rights_and_keeps_manual_changes),
         TEST(test_pruning_keeps_the_rules_of_permissions_and_an_import_restores_them),
         TEST(test_permission_leaves_an_identical_rule_that_existed_before),
+        TEST(test_permission_leaves_an_identical_rule_that_was_created_after_it),
+        TEST(test_tag_monitoring_shows_only_the_vhosts_with_a_permission),
+        TEST(test_tag_policymaker_allows_policies_where_the_user_has_all_rights),
+        TEST(test_concurrent_applies_of_one_document_all_succeed),
+        TEST(test_concurrent_creation_with_other_values_fails),
+        TEST(test_failed_definitions_file_is_a_problem_until_it_is_applied),
         TEST(test_deleting_a_vhost_deletes_its_permissions),
         TEST(test_import_never_changes_the_password_of_a_super_user),
         TEST(test_topic_permission_for_the_default_exchange_is_skipped),

@@ -261,18 +261,19 @@ static void allow(struct translation *t, enum acl_operation operation, enum acl_
 
 static void translate_tag(struct translation *t, const char *tag)
 {
-    bool is_administrator = strcmp(tag, "administrator") == 0, is_monitor = strcmp(tag, "monitoring") == 0;
-    if (is_administrator || is_monitor) {
-        allow(t, is_monitor ? ACL_DESCRIBE : ACL_ALL, ACL_CLUSTER);
+    if (strcmp(tag, "administrator") == 0) {
+        allow(t, ACL_ALL, ACL_CLUSTER);
         allow(t, ACL_DESCRIBE, ACL_QUEUE);
         allow(t, ACL_DESCRIBE, ACL_EXCHANGE);
-    }
-    if (is_monitor)
-        differ(t, "the tag monitoring also shows the names of users and their ACLs");
-    else if (strcmp(tag, "policymaker") == 0)
-        differ(t, "the tag policymaker grants nothing; see the rights that policies need");
-    else if (strcmp(tag, "impersonator") == 0)
+    } else if (strcmp(tag, "monitoring") == 0) {
+        allow(t, ACL_DESCRIBE, ACL_CLUSTER); /* The authorizer adds the user's virtual hosts. */
+        differ(t, "the tag monitoring also shows the users, their ACLs, and all policies and alerts");
+    } else if (strcmp(tag, "policymaker") == 0) {
+        differ(t, "the tag policymaker allows policies only in virtual hosts where the user may configure, "
+                  "write and read every name");
+    } else if (strcmp(tag, "impersonator") == 0) {
         differ(t, "the tag impersonator grants nothing; a message's user-id must be its publisher");
+    }
 }
 
 bool permission_translate(const char *user, const json_t *permission, struct acl_table *rules,

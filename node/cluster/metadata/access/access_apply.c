@@ -418,6 +418,7 @@ int access_apply(struct metadata *m, const Flotilla__MetadataCommand *command)
         break;
     case FLOTILLA__CHANGE_ACCESS__CHANGE_CREATE_ACLS:
         apply_acls(m, change->create_acls, acl_table_add);
+        notes_disown_rules(t, change->create_acls);
         break;
     case FLOTILLA__CHANGE_ACCESS__CHANGE_DELETE_ACLS:
         apply_acls(m, change->delete_acls, acl_table_remove);

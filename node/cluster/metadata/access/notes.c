@@ -86,6 +86,11 @@ static void change_owned_rules(struct acl_table *acls, const Flotilla__NoteRecor
     }
 }
 
+void note_add_owned_rules(const Flotilla__NoteRecord *note, struct acl_table *rules)
+{
+    change_owned_rules(rules, note, acl_table_add);
+}
+
 static void remove_rule(void *acls, const struct acl *rule)
 {
     (void)acl_table_remove(acls, rule);
@@ -121,13 +126,11 @@ static void insert_copy(struct access_tables *t, const Flotilla__NoteRecord *not
     t->note_bytes += size;
 }
 
-/* Stores a note, which borrows the rules that exist although no note owns them. */
-static void insert_borrowing(struct access_tables *t, const Flotilla__NoteRecord *note)
+/* Stores a note, which also borrows its rules that are in `existing`, but not in `owned`. That may be NULL.
+ */
+static void insert_marked(struct access_tables *t, const Flotilla__NoteRecord *note,
+                          const struct acl_table *existing, const struct acl_table *owned)
 {
-    struct acl_table *owned = acl_table_create();
-    const Flotilla__NoteRecord *other;
-    for (size_t i = first_of(t, note->user); (other = note_at(t, note->user, i)); i++)
-        change_owned_rules(owned, other, acl_table_add);
     Flotilla__NoteRecord marked = *note;
     marked.rules = memory_alloc((2 * note->n_rules + 1) * sizeof(*marked.rules));
     marked.n_rules = 0;
@@ -136,12 +139,51 @@ static void insert_borrowing(struct access_tables *t, const Flotilla__NoteRecord
         marked.rules[marked.n_rules++] = note->rules[i];
         if (is_borrowed(note, i))
             marked.rules[marked.n_rules++] = note->rules[++i];
-        else if (acl_table_contains(t->acls, &rule) && !acl_table_contains(owned, &rule))
+        else if (acl_table_contains(existing, &rule) && (owned == NULL || !acl_table_contains(owned, &rule)))
             marked.rules[marked.n_rules++] = note->rules[i];
     }
     insert_copy(t, &marked);
     free(marked.rules);
+}
+
+/* Stores a note, which borrows the rules that exist although no note owns them. */
+static void insert_borrowing(struct access_tables *t, const Flotilla__NoteRecord *note)
+{
+    struct acl_table *owned = acl_table_create();
+    const Flotilla__NoteRecord *other;
+    for (size_t i = first_of(t, note->user); (other = note_at(t, note->user, i)); i++)
+        note_add_owned_rules(other, owned);
+    insert_marked(t, note, t->acls, owned);
     acl_table_destroy(owned);
+}
+
+static int compare_name(const void *key, const void *item)
+{
+    return strcmp(key, item);
+}
+
+void notes_disown_rules(struct access_tables *t, const Flotilla__AclList *created)
+{
+    struct acl_table *rules = acl_table_create();
+    struct sorted_set users = {0};
+    for (size_t i = 0; i < created->n_rules; i++) {
+        const struct acl rule = acl_decode(created->rules[i]);
+        const char *user = rule.principal + strlen(ACL_USER_PREFIX);
+        (void)acl_table_add(rules, &rule);
+        if (sorted_set_find(&users, user, compare_name) == NULL)
+            sorted_set_insert(&users, user, compare_name, (char *)user);
+    }
+    for (size_t k = 0; k < users.count; k++) {
+        Flotilla__NoteRecord *note;
+        for (size_t i = first_of(t, users.items[k]); (note = note_at(t, users.items[k], i)) != NULL; i++) {
+            sorted_set_remove(&t->notes, note, compare_note);
+            t->note_bytes -= flotilla__note_record__get_packed_size(note);
+            insert_marked(t, note, rules, NULL);
+            free_note(note);
+        }
+    }
+    sorted_set_clear(&users, NULL);
+    acl_table_destroy(rules);
 }
 
 void notes_set_without_rules(struct access_tables *t, const Flotilla__NoteRecord *note)

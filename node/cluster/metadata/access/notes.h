@@ -4,8 +4,8 @@
  * cluster, and its note "vhost NAME" exists only with that virtual host. The functions implement parts of
  * access_apply.c and access_snapshot.c.
  *
- * A note only borrows a rule that was created by hand before it, and leaves that behind. The stored record
- * lists a borrowed rule twice in a row. */
+ * A note only borrows a rule that was also created by hand, before or after it, and leaves that behind. The
+ * stored record lists a borrowed rule twice in a row. */
 #ifndef CLUSTER_METADATA_ACCESS_NOTES_H
 #define CLUSTER_METADATA_ACCESS_NOTES_H
 
@@ -22,6 +22,7 @@ void metadata_each_note(const struct metadata *m, const char *user,
 const Flotilla__NoteRecord *metadata_note(const struct metadata *m, const char *user, const char *name);
 /* Returns NAME for the cluster's note "vhost NAME", and otherwise NULL. */
 const char *note_owning_vhost(const Flotilla__NoteRecord *note);
+void note_add_owned_rules(const Flotilla__NoteRecord *note, struct acl_table *rules);
 
 /* Returns NULL if the note can be stored, and otherwise a constant text that states the fault. */
 const char *notes_check(const struct access_tables *t, const Flotilla__NoteRecord *note);
@@ -29,6 +30,8 @@ const char *notes_check(const struct access_tables *t, const Flotilla__NoteRecor
 void notes_set(struct access_tables *t, const Flotilla__NoteRecord *note);
 /* Like notes_set, but the caller adds the new rules afterwards. The note may be one of another cluster. */
 void notes_set_without_rules(struct access_tables *t, const Flotilla__NoteRecord *note);
+/* Makes the notes borrow those of their rules that a client has now created by hand. */
+void notes_disown_rules(struct access_tables *t, const Flotilla__AclList *created);
 void notes_remove_user(struct access_tables *t, const char *user);
 /* Removes the notes "vhost NAME", and "exchange SCOPED-NAME" for the exchanges of a virtual host, which must
  * not be the default one. */

@@ -1,5 +1,6 @@
 /* Sets, deletes and shows policies; see policies.h. */
 #include "node/cluster/metadata/queues/policies.h"
+#include "node/service/access/imported_users.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queues/definitions/definition_op.h"
 #include "node/service/queues/policies.h"
@@ -18,8 +19,21 @@ enum { NEEDED = sizeof needed / sizeof needed[0] };
 struct denial_search {
     const struct session *session;
     char prefix[ACL_SCOPED_NAME_SIZE]; /* Of the virtual host's resource names. Empty for the default one. */
+    bool is_policymaker;
     bool is_denied;
 };
+
+/* RabbitMQ's permissions lack the right to alter. Its tag policymaker replaces that, unless a rule denies it.
+ */
+static bool has_right(const struct denial_search *s, enum acl_operation operation, enum acl_resource resource,
+                      const char *name)
+{
+    struct access_explanation explanation;
+    const struct access_request request = {NULL, NULL, operation, resource, name};
+    return authorize_permits(s->session, operation, resource, name) ||
+           (operation == ACL_ALTER && s->is_policymaker &&
+            authorize_explain(s->session, &request, &explanation) == 0 && !explanation.denied_by_rule);
+}
 
 static bool is_in_vhost(const char *prefix, const char *name)
 {
@@ -36,15 +50,17 @@ static void check_denial(void *data, const struct acl *rule)
         !is_in_vhost(s->prefix, rule->name))
         return;
     for (size_t i = 0; i < NEEDED && !s->is_denied; i++)
-        s->is_denied = !authorize_permits(s->session, needed[i], rule->resource, rule->name);
+        s->is_denied = !has_right(s, needed[i], rule->resource, rule->name);
 }
 
 static bool administers_vhost(const struct definition_op *op)
 {
-    struct denial_search s = {.session = op->session};
+    struct denial_search s = {
+        op->session, .is_policymaker = imported_user_has_tag(op->service, op->session->user, "policymaker")};
+    char all[ACL_SCOPED_NAME_SIZE];
+    acl_scoped_name(op->vhost, ACL_WILDCARD, all);
     for (size_t i = 0; i < NEEDED; i++)
-        if (!permits_in_vhost(op->session, needed[i], ACL_QUEUE, op->vhost, ACL_WILDCARD) ||
-            !permits_in_vhost(op->session, needed[i], ACL_EXCHANGE, op->vhost, ACL_WILDCARD))
+        if (!has_right(&s, needed[i], ACL_QUEUE, all) || !has_right(&s, needed[i], ACL_EXCHANGE, all))
             return false;
     acl_scoped_name(op->vhost, "", s.prefix);
     acl_table_each(metadata_acls(op_metadata(op)), NULL, check_denial, &s);
@@ -60,8 +76,12 @@ static int require_change(struct definition_op *op)
         return rc;
     return op_fail(op, rc,
                    "user %s lacks the right to alter on the cluster, or to alter, read, write and delete all "
-                   "queues and exchanges in vhost '%s'",
-                   op->session->user, op->vhost);
+                   "queues and exchanges in vhost '%s'%s",
+                   op->session->user, op->vhost,
+                   imported_user_has_tag(op->service, op->session->user, "policymaker")
+                       ? "; the tag policymaker needs a permission with the pattern .* for all three rights, "
+                         "and no topic permission"
+                       : "");
 }
 
 /* The rights on all names, and alter on the cluster, do not reach the cluster's own queues. */
