@@ -1,4 +1,4 @@
-/* The state of a request on the controller. It is shared by controller.c and plan.c, which converts topic
+/* The state of a request on the controller. It is shared by controller.c and plan_*.c, which convert topic
  * requests into metadata commands. */
 #ifndef CLUSTER_CONTROLLER_CONTROLLER_REQUEST_H
 #define CLUSTER_CONTROLLER_CONTROLLER_REQUEST_H
@@ -31,7 +31,7 @@ bool controller_propose(struct controller_request *r, const Flotilla__MetadataCo
 /* Sends r->reply without proposing a command, for a request that was rejected or changes nothing. */
 void controller_respond(struct controller_request *r);
 
-/* ---- plan.c ---- */
+/* ---- the plans of topics (plan_internal.h) ---- */
 
 /* Storage for the messages that a planned command points to. The caller zeroes it and later calls
  * plan_free. */

@@ -64,8 +64,9 @@ struct topic_spec {
     const char *name;
     uint32_t partitions; /* 0 selects the default when creating, and keeps the count when altering. */
     uint32_t replicas;   /* 0 selects the default. Ignored when altering. */
-    /* The nodes of each new partition, or none. When creating, it replaces the two numbers above. An invalid
-     * assignment fails with ERR_INVALID_ARGUMENT or ERR_UNSAFE. */
+    /* The nodes of each new partition, or none. When creating, it replaces the two numbers above, except that
+     * lists of two nodes get a third if `replicas` is 2 as well (decision 140). An invalid assignment fails
+     * with ERR_INVALID_ARGUMENT or ERR_UNSAFE. */
     const struct replica_list *assignment;
     size_t assignment_count;
     const struct topic_config_entry *config;

@@ -64,7 +64,7 @@ static void begin(struct admin_item *item, size_t index)
     const struct replica_list *assignment = fits ? decode_assignment(item, requested) : NULL;
     if (assignment == NULL)
         return;
-    const struct topic_spec spec = {
+    struct topic_spec spec = {
         .name = item->name,
         .partitions = requested->num_partitions == USE_DEFAULT ? 0 : (uint32_t)requested->num_partitions,
         .replicas =
@@ -73,6 +73,9 @@ static void begin(struct admin_item *item, size_t index)
         .assignment_count = (size_t)requested->assignments.count,
         .config = c.entries,
         .config_count = c.count};
+    /* On Kafka, two assigned replicas tolerate a failure, and the response has no field for a warning. */
+    if (spec.assignment_count > 0 && assignment[0].count == 2)
+        spec.replicas = 2;
     item->req.validate_only = m->validate_only;
     item->req.timeout_ms = admin_time_left_ms(call, m->timeout_ms);
     admin_create_topic(&call->session, &item->req, &spec, admin_item_assigned);

@@ -21,20 +21,37 @@ static void assert_ids(const int32_t *ids, int32_t count, const int32_t *expecte
     assert_memory_equal(ids, expected, (size_t)count * sizeof(*ids));
 }
 
-/* Creates a topic with one partition on nodes 1 and 2. */
+/* Creates a topic with one partition on nodes 1 and 2. Only the native protocol leaves it at those. */
 static void create_assigned(void)
 {
-    struct kafka_create_topics_request_assignment assignment = {0, {IDS(1, 2)}};
+    struct client c;
+    local_nodes_connect(&cluster, 0, &c);
+    assert_int_equal(
+        client_run(&c, NULL, "createTopic", "{'name': 't', 'assignment': [{'replicas': [1, 2]}]}"), 0);
+    client_close(&c);
+}
+
+static void test_assignment_of_two_nodes_gets_a_third(void **state)
+{
+    struct kafka_create_topics_request_assignment assignments[] = {{0, {IDS(2, 1)}}, {1, {IDS(3, 2)}}};
     struct kafka_create_topics_request_topic topic = {
-        .name = kafka_string_of("t"), .num_partitions = -1, .replication_factor = -1};
+        .name = kafka_string_of("pair"), .num_partitions = -1, .replication_factor = -1};
     struct kafka_create_topics_request request = kafka_create_topics_request_default;
     struct kafka_create_topics_response response;
+    struct kafka_metadata_request_topic name = {{{0}}, topic.name};
+    struct kafka_metadata_request lookup = kafka_metadata_request_default;
+    struct kafka_metadata_response found;
 
-    SET_ITEMS(topic.assignments, &assignment, 1);
+    (void)state;
+    SET_ITEMS(topic.assignments, assignments, 2);
     SET_ITEMS(request.topics, &topic, 1);
     kafka_client_call(&client, KAFKA_API_CREATE_TOPICS, 7, &request, &response);
     assert_int_equal(response.topics.items[0].error_code, 0);
-    assert_int_equal(response.topics.items[0].replication_factor, 2);
+    assert_int_equal(response.topics.items[0].replication_factor, 3);
+    SET_ITEMS(lookup.topics, &name, 1);
+    kafka_client_call(&client, KAFKA_API_METADATA, 12, &lookup, &found);
+    ASSERT_IDS(found.topics.items[0].partitions.items[0].replica_nodes, 2, 1, 3);
+    ASSERT_IDS(found.topics.items[0].partitions.items[1].replica_nodes, 3, 2, 1);
 }
 
 /* Returns the partition's error. */
@@ -147,6 +164,7 @@ static int teardown(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_assignment_of_two_nodes_gets_a_third),
         cmocka_unit_test(test_pending_move_is_listed_until_cancelled),
         cmocka_unit_test(test_broker_throttle_can_be_set_and_deleted),
     };

@@ -1,0 +1,139 @@
+/* Validates the settings, the labels and the size of a new or altered topic. */
+#include "node/cluster/controller/plan_internal.h"
+#include "node/cluster/metadata/queues/queue_tables.h"
+#include "node/cluster/metadata/topic_subjects.h"
+#include "proto/error.h"
+#include "proto/label.h"
+#include <inttypes.h>
+
+/* Limit on the labels of all topics, which every snapshot of the metadata contains. */
+enum { TOPIC_LABELS_BYTES_MAX = 4 << 20 };
+
+static int measure_labels(const struct settings *s, struct label_usage *usage, char *reason,
+                          size_t reason_size)
+{
+    int rc = 0;
+    *usage = (struct label_usage){0};
+    for (size_t i = 0; i < s->count && rc == 0; i++) {
+        if (label_key(s->names[i]) != NULL) {
+            rc = label_usage_add(usage, s->names[i], s->values[i], reason, reason_size);
+        }
+    }
+    return rc;
+}
+
+static size_t stored_label_bytes(const struct settings *s)
+{
+    enum { OVERHEAD_BYTES = 16 }; /* The prefix and the framing. */
+    struct label_usage usage;
+    (void)measure_labels(s, &usage, NULL, 0);
+    return usage.bytes + usage.count * OVERHEAD_BYTES;
+}
+
+struct label_sum {
+    const char *owner;
+    size_t own, others;
+};
+
+static void add_label_bytes(void *data, const struct topic_meta *topic)
+{
+    struct label_sum *sum = data;
+    *(plan_is_same_owner(topic->owner, sum->owner) ? &sum->own : &sum->others) +=
+        stored_label_bytes(&topic->settings);
+}
+
+static int check_label_space(struct controller_request *r, const char *owner, const struct settings *before,
+                             const struct settings *after)
+{
+    const struct metadata *m = r->cluster->metadata_log.metadata;
+    struct label_usage usage;
+    char reason[256];
+    if (measure_labels(after, &usage, reason, sizeof reason) != 0) {
+        return controller_reject(r, ERR_INVALID_CONFIG, "%s", reason);
+    }
+    size_t bytes = stored_label_bytes(after), replaced = stored_label_bytes(before);
+    if (bytes <= replaced) {
+        return 0;
+    }
+    struct label_sum sum = {owner, bytes - replaced, 0};
+    metadata_each_topic(m, add_label_bytes, &sum);
+    if (r->request->requester[0] != '\0' && sum.own > plan_owner_share(TOPIC_LABELS_BYTES_MAX, sum.others)) {
+        return controller_reject(r, ERR_INVALID_CONFIG,
+                                 "the user has its share of the space for labels; remove some first");
+    }
+    if (sum.own + sum.others > TOPIC_LABELS_BYTES_MAX) {
+        return controller_reject(r, ERR_INVALID_CONFIG,
+                                 "the labels of all topics would exceed %d bytes; remove some first",
+                                 TOPIC_LABELS_BYTES_MAX);
+    }
+    return 0;
+}
+
+/* Checks the settings that a topic has after a change against its stream. */
+static int check_stream(struct controller_request *r, const struct topic_meta *planned,
+                        struct settings *after, Flotilla__TopicConfigRecord *const *set, size_t set_count)
+{
+    char reason[256];
+    for (size_t i = 0; i < set_count; i++) {
+        (void)settings_put(after, set[i]->name, set[i]->value);
+    }
+    int rc = metadata_streams_permit(r->cluster->metadata_log.metadata, planned, planned->partition_count,
+                                     after, reason, sizeof reason);
+    return rc != 0 ? controller_reject(r, rc, "%s", reason) : 0;
+}
+
+int plan_check_labels(struct controller_request *r, const struct topic_meta *planned,
+                      Flotilla__TopicConfigRecord *const *set, size_t set_count, char *const *reset,
+                      size_t reset_count)
+{
+    const struct settings *before = &planned->settings;
+    struct settings after = settings_copy(before);
+    bool fits = true;
+    for (size_t i = 0; i < reset_count; i++) {
+        settings_remove(&after, reset[i]);
+    }
+    for (size_t i = 0; i < set_count && fits; i++) {
+        fits = label_key(set[i]->name) == NULL || settings_put(&after, set[i]->name, set[i]->value) == 0;
+    }
+    int rc = fits ? check_label_space(r, planned->owner, before, &after)
+                  : controller_reject(r, ERR_INVALID_CONFIG,
+                                      "too many labels; allowed: %d; remove some first", LABELS_MAX);
+    const char *subjects = settings_get(&after, LABEL_SUBJECTS);
+    if (rc == 0 && subjects != NULL) {
+        const char *reason;
+        rc = topic_subjects_check(r->cluster->metadata_log.metadata, planned, subjects, &reason);
+        rc = rc != 0 ? controller_reject(r, rc, LABEL_SUBJECTS ": %s", reason) : 0;
+    }
+    rc = rc != 0 ? rc : check_stream(r, planned, &after, set, set_count);
+    settings_clear(&after);
+    return rc;
+}
+
+int plan_check_settings(struct controller_request *r, struct topic_config *config,
+                        Flotilla__TopicConfigRecord *const *settings, size_t count)
+{
+    char reason[256];
+    int rc = 0;
+    for (size_t i = 0; i < count && rc == 0; i++) {
+        rc = topic_config_set(config, settings[i]->name, settings[i]->value, reason, sizeof reason);
+    }
+    if (rc == 0) {
+        rc = topic_config_check(config, reason, sizeof reason);
+    }
+    return rc != 0 ? controller_reject(r, rc, "%s", reason) : 0;
+}
+
+int plan_check_partition_count(struct controller_request *r, uint32_t partitions, uint32_t added)
+{
+    size_t total = metadata_partition_count(r->cluster->metadata_log.metadata);
+    if (partitions < 1 || partitions > TOPIC_PARTITIONS_MAX) {
+        return controller_reject(r, ERR_INVALID_PARTITIONS, "%" PRIu32 " partitions: a topic has 1 to %d",
+                                 partitions, TOPIC_PARTITIONS_MAX);
+    }
+    if (total + added > CLUSTER_PARTITIONS_MAX) {
+        return controller_reject(r, ERR_INVALID_PARTITIONS,
+                                 "the cluster has %zu partitions and holds at most %d", total,
+                                 CLUSTER_PARTITIONS_MAX);
+    }
+    return 0;
+}

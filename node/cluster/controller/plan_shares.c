@@ -1,0 +1,110 @@
+/* Keeps the partitions of each user within its share (docs/reference/shares.md). */
+#include "node/cluster/controller/plan_internal.h"
+#include "node/cluster/metadata/metadata_access.h"
+#include "proto/error.h"
+#include <string.h>
+
+enum { RECORD_BYTES = 32 }; /* The estimated size of a topic or a partition, without its texts. */
+
+size_t plan_owner_share(size_t capacity, size_t others)
+{
+    size_t usable = capacity - capacity / 32, left = usable > others ? usable - others : 0;
+    return left - left / 16;
+}
+
+bool plan_is_same_owner(const char *a, const char *b)
+{
+    return a == NULL || b == NULL ? a == b : strcmp(a, b) == 0;
+}
+
+static void add_holdings(void *data, const struct topic_meta *topic)
+{
+    struct holdings *h = data;
+    const struct metadata *m = h->candidates->cluster->metadata_log.metadata;
+    if (topic->internal || !plan_is_same_owner(metadata_topic_owner(m, topic), h->owner)) {
+        return;
+    }
+    h->partitions += topic->partition_count;
+    h->bytes += strlen(topic->name) + RECORD_BYTES * (1 + (size_t)topic->partition_count);
+    for (size_t i = 0; i < topic->settings.count; i++) {
+        h->bytes += strlen(topic->settings.names[i]) + strlen(topic->settings.values[i]);
+    }
+    for (uint32_t i = 0; i < topic->partition_count; i++) {
+        struct node_set target = partition_target(&topic->partitions[i]);
+        for (unsigned k = 0; k < target.count; k++) {
+            const struct placement_node *node = candidates_find(h->candidates, target.ids[k]);
+            if (node != NULL) {
+                h->replicas[node - h->candidates->nodes]++;
+            }
+        }
+    }
+}
+
+struct holdings plan_holdings_of(const struct candidates *candidates, const char *owner)
+{
+    struct holdings h = {.owner = owner, .candidates = candidates};
+    metadata_each_stored_topic(candidates->cluster->metadata_log.metadata, add_holdings, &h);
+    return h;
+}
+
+static int check_metadata_share(struct controller_request *r, const struct holdings *h, uint32_t added)
+{
+    size_t total = metadata_partition_count(r->cluster->metadata_log.metadata);
+    size_t share =
+        plan_owner_share(CLUSTER_PARTITIONS_MAX, total > h->partitions ? total - h->partitions : 0);
+    if ((added == 0 || h->partitions + added <= share) &&
+        cluster_metadata_has_room(r->cluster, h->bytes / 8 + (size_t)added * RECORD_BYTES)) {
+        return 0;
+    }
+    return controller_reject(
+        r, added > 0 ? ERR_INVALID_PARTITIONS : ERR_TOO_LARGE,
+        "the user has its share of the cluster's partitions or metadata; delete unused topics or queues");
+}
+
+int plan_place_within_share(struct controller_request *r, struct candidates *candidates, struct plan *plan,
+                            const struct new_partitions *added, struct holdings *h)
+{
+    struct placement_node before[CLUSTER_NODES_MAX];
+    if (h == NULL) {
+        return plan_place_or_reject(r, candidates, plan, added);
+    }
+    if (check_metadata_share(r, h, added->count) != 0) {
+        return r->reply.error;
+    }
+    for (unsigned i = 0; i < candidates->count; i++) {
+        struct placement_node *node = &candidates->nodes[i];
+        unsigned others = node->replicas - h->replicas[i];
+        before[i] = *node;
+        if (others < node->capacity) {
+            node->capacity = others + (unsigned)plan_owner_share(node->capacity, others);
+        }
+    }
+    int rc = plan_place_or_reject(r, candidates, plan, added);
+    for (unsigned i = 0; i < candidates->count; i++) {
+        h->replicas[i] += candidates->nodes[i].replicas - before[i].replicas;
+        candidates->nodes[i].capacity = before[i].capacity;
+    }
+    h->partitions += rc == 0 ? added->count : 0;
+    if (rc != ERR_INVALID_PARTITIONS) {
+        return rc;
+    }
+    char reason[sizeof r->message];
+    strcpy(reason, r->message);
+    return controller_reject(r, rc, "within the user's share, %s", reason);
+}
+
+int plan_place_requested(struct controller_request *r, struct plan *plan, const struct new_partitions *added,
+                         const char *owner)
+{
+    struct candidates candidates = plan_list_candidates(r->cluster);
+    struct holdings h;
+    bool has_share = r->request->requester[0] != '\0';
+    if (has_share) {
+        h = plan_holdings_of(&candidates, owner);
+    }
+    int rc = added->count > 0 ? plan_place_within_share(r, &candidates, plan, added, has_share ? &h : NULL)
+             : has_share      ? check_metadata_share(r, &h, 0)
+                              : 0;
+    candidates_free(&candidates);
+    return rc;
+}
