@@ -340,6 +340,20 @@ static void test_replicas_match_source_after_faults_and_compaction(void **state)
     }
 }
 
+static void test_replica_that_is_wiped_after_cutover_adopts_the_term_at_once(void **state)
+{
+    (void)state;
+    open_cluster(1, "'retention.ms': '-1'");
+    copy_until(offsets[10]);
+    cut_over();
+    const unsigned node = (leader() + 1) % NODES;
+    crash(node);
+    restart(node, true);
+    WAIT_UNTIL(replica(node) != NULL && raft_group_term(partition_group(replica(node))) > 1);
+    assert_true(raft_group_term(partition_group(replica(node))) > MIGRATION_FIRST_EPOCH);
+    local_nodes_close(cluster);
+}
+
 static void test_checker_detects_sabotages(void **state)
 {
     static const enum sabotage sabotages[] = {SABOTAGE_COPY_MISPLACED, SABOTAGE_MIGRATION_UNGUARDED};
@@ -536,6 +550,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_replicas_match_source_after_faults_and_compaction),
+        cmocka_unit_test(test_replica_that_is_wiped_after_cutover_adopts_the_term_at_once),
         cmocka_unit_test(test_checker_detects_sabotages),
         cmocka_unit_test(test_other_producers_and_retention_wait_for_cutover),
         cmocka_unit_test(test_consumer_of_source_is_never_sent_back),
