@@ -6,6 +6,7 @@
 #include "tests/sim/backup/phases.h"
 #include "tests/sim/compaction/compaction_workload.h"
 #include "tests/sim/faults/lost_majority.h"
+#include "tests/sim/migration/migration_workload.h"
 #include "tests/sim/protocols/protocol_workload.h"
 #include "tests/sim/queues/queue_workload.h"
 #include "tests/sim/run/choices.h"
@@ -59,6 +60,7 @@ bool run_step(struct run *r)
     checked_queues_step(r->checked_queues);
     subject_workload_step(r->subjects);
     schema_workload_step(r->schemas);
+    migration_workload_step(r->migration);
     txn_workload_step(r->transactions);
     compaction_workload_step(r->compaction);
     api_workload_step(r->api);

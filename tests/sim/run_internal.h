@@ -32,6 +32,7 @@ struct run {
     struct checked_queues *checked_queues;  /* NULL if the run has none. */
     struct subject_workload *subjects;      /* NULL if the run has no subjects. */
     struct schema_workload *schemas;        /* NULL if the run has no schemas. */
+    struct migration_workload *migration;   /* NULL if the run has none. */
     struct txn_workload *transactions;      /* NULL if the run has no transactions. */
     struct compaction_workload *compaction; /* NULL if the run has no compacted topic. */
     struct api_workload *api;               /* NULL if the run does not use the HTTP API. */

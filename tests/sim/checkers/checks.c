@@ -6,6 +6,7 @@
 #include "node/partition/internal.h"
 #include "proto/crc32c.h"
 #include "proto/error.h"
+#include "proto/kafka/migration.h"
 #include "proto/util/memory.h"
 #include "tests/sim/checkers/compacted_logs.h"
 #include "tests/sim/checkers/durability.h"
@@ -83,19 +84,20 @@ static struct checked_group *checked_get(struct checks *c, uint64_t id, const st
 
 static void check_leader(struct checks *c, struct checked_group *k, uint64_t term, uint32_t node)
 {
-    if (term >= k->terms) {
-        uint64_t terms = 2 * term + 16;
+    const uint64_t slot = term % MIGRATION_FIRST_EPOCH; /* The terms of a migrated topic begin there. */
+    if (slot >= k->terms) {
+        uint64_t terms = 2 * slot + 16;
         k->leaders = memory_realloc(k->leaders, terms * sizeof(*k->leaders));
         memset(k->leaders + k->terms, 0, (terms - k->terms) * sizeof(*k->leaders));
         k->terms = terms;
     }
-    if (k->leaders[term] == 0) {
+    if (k->leaders[slot] == 0) {
         counters_add(c->history->counters, "elections", 1);
         counters_add(c->history->counters, "coordinator_elections", k->is_coordinator);
-    } else if (k->leaders[term] != node)
+    } else if (k->leaders[slot] != node)
         history_fail(c->history, "%s has two leaders in term %" PRIu64 ": nodes %u and %u", k->name, term,
-                     k->leaders[term], node);
-    k->leaders[term] = node;
+                     k->leaders[slot], node);
+    k->leaders[slot] = node;
 }
 
 static void check_high_watermark(struct checks *c, struct checked_group *k, uint64_t term, uint32_t node,

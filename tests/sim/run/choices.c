@@ -136,6 +136,14 @@ bool run_has_schemas(const struct run_options *o)
                                                               : o->seed % 7 < 2 && takes_part(o, SCHEMAS);
 }
 
+/* Returns true if the run migrates a topic, as two sevenths of those without a deliberate bug do. */
+bool run_has_migration(const struct run_options *o)
+{
+    if (o->sabotage != SABOTAGE_NONE || o->guards_off != 0)
+        return is_between(o->sabotage, SABOTAGE_COPY_MISPLACED, SABOTAGE_MIGRATION_UNGUARDED);
+    return (o->seed % 7 == 2 || o->seed % 7 == 3) && !o->judges_pauses && !run_is_disaster(o);
+}
+
 /* Returns true if the run has transactions. By default, half of the runs without a deliberate bug do. */
 bool run_has_transactions(const struct run_options *o)
 {

@@ -16,6 +16,7 @@ bool run_has_webhooks(const struct run_options *o);
 bool run_has_checked_queues(const struct run_options *o);
 bool run_has_subjects(const struct run_options *o);
 bool run_has_schemas(const struct run_options *o);
+bool run_has_migration(const struct run_options *o);
 bool run_has_transactions(const struct run_options *o);
 bool run_has_compaction(const struct run_options *o);
 bool run_has_api(const struct run_options *o);

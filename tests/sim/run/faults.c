@@ -7,6 +7,7 @@
 #include "tests/sim/clients/steady_clients.h"
 #include "tests/sim/compaction/compaction_workload.h"
 #include "tests/sim/faults/single_fault.h"
+#include "tests/sim/migration/migration_workload.h"
 #include "tests/sim/queues/queue_workload.h"
 #include "tests/sim/run/choices.h"
 #include "tests/sim/schemas/checked_queues.h"
@@ -69,6 +70,8 @@ static void start_load(struct run *r)
         r->subjects = subject_workload_create(&r->cluster, &r->history);
     if (run_has_schemas(r->options))
         r->schemas = schema_workload_create(&r->cluster, &r->history);
+    if (run_has_migration(r->options))
+        r->migration = migration_workload_create(&r->cluster, &r->history);
     txn_workload_start(r->transactions);
     access_workload_start(&r->security);
     archive_workload_start(r->archive);

@@ -4,6 +4,7 @@
 #include "tests/sim/backup/relay.h"
 #include "tests/sim/clients/search_audit.h"
 #include "tests/sim/compaction/compaction_workload.h"
+#include "tests/sim/migration/migration_workload.h"
 #include "tests/sim/protocols/protocol_workload.h"
 #include "tests/sim/queues/queue_workload.h"
 #include "tests/sim/run/choices.h"
@@ -69,6 +70,7 @@ static void heal(struct run *r)
     checked_queues_end(r->checked_queues);
     subject_workload_end(r->subjects);
     schema_workload_end(r->schemas);
+    migration_workload_end(r->migration);
     txn_workload_end(r->transactions);
     relay_workload_end(r->relay);
 }
@@ -111,6 +113,7 @@ static void converge(struct run *r)
                  protocol_workload_is_settled(r->protocols, why, sizeof(why)) &&
                  subject_workload_is_settled(r->subjects, why, sizeof(why)) &&
                  relay_workload_is_settled(r->relay, why, sizeof(why)) &&
+                 migration_workload_is_settled(r->migration, why, sizeof(why)) &&
                  checks_converged(&r->checks, why, sizeof(why)) &&
                  schema_workload_is_settled(r->schemas, why, sizeof(why)) &&
                  placement_checks_settled(&r->placement_checks, why, sizeof(why)) &&
