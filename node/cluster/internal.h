@@ -163,10 +163,12 @@ enum { PLACING_ATTEMPTS_MAX = 8 };
 struct queue_batches {
     struct list waiting; /* The changes that are not in a batch yet. */
     struct fair_pool waiting_bytes;
-    struct list rejected;      /* The changes that only await their callback. */
-    struct queue_batch *batch; /* The batch in flight, or NULL. */
-    uint64_t sequence;         /* The number of batches so far. */
-    struct cluster_op cleanup; /* Deletes the transient queues of one process. */
+    struct list rejected;           /* The changes that only await their callback. */
+    struct list refreshing;         /* The committed changes of policies whose virtual host is still stale. */
+    struct env_timer refresh_timer; /* Runs between two slices of the refresh. */
+    struct queue_batch *batch;      /* The batch in flight, or NULL. */
+    uint64_t sequence;              /* The number of batches so far. */
+    struct cluster_op cleanup;      /* Deletes the transient queues of one process. */
     bool is_cleaning;
     uint64_t reported_version;  /* The metadata_queues_version at the last call of queues_changed. */
     uint64_t changed_version;   /* The metadata version at that time. */

@@ -3,8 +3,10 @@
  * commands.
  *
  * A batch is complete when the controller has committed it, this node has applied it and read its receipt
- * (metadata/queues/queue_apply.c), and no other node can route without it (peer_wait.h). */
+ * (metadata/queues/queue_apply.c), and no other node can route without it (peer_wait.h). A change of a policy
+ * then waits by itself until this node has refreshed its virtual host (metadata/queues/policies.h). */
 #include "node/cluster/internal.h"
+#include "node/cluster/metadata/queues/policies.h"
 #include "node/cluster/metadata/queues/queue_tables.h"
 #include "node/cluster/peer_wait.h"
 #include "node/cluster/role.h"
@@ -15,8 +17,9 @@
 
 enum {
     BATCH_BYTES_MAX = 1 << 20,
-    WAITING_BYTES_MAX = 32 << 20, /* Limit on the changes that wait for a batch. */
-    CHANGE_OVERHEAD_BYTES = 256,  /* The memory that a change needs in addition to its encoded size. */
+    WAITING_BYTES_MAX = 32 << 20,             /* Limit on the changes that wait for a batch. */
+    BATCH_STEPS_MAX = 4 * POLICY_SLICE_STEPS, /* Limit on matching the names of a batch with the policies. */
+    CHANGE_OVERHEAD_BYTES = 256, /* The memory that a change needs in addition to its encoded size. */
 };
 
 struct change {
@@ -113,12 +116,38 @@ static void set_status(struct queue_batch *b, int status)
         LIST_ITEM(node, struct change, node)->op->status = status;
 }
 
+static bool awaits_refresh(const struct cluster *c, const struct change *change)
+{
+    return change->op->status == 0 &&
+           change->record->change_case == FLOTILLA__QUEUE_CHANGE__CHANGE_PUT_POLICY &&
+           metadata_vhost_is_stale(c->metadata_log.metadata, change->record->put_policy->vhost);
+}
+
+/* A change has succeeded even if further ones keep its virtual host stale until the deadline. */
+static void complete_refreshed(struct cluster *c, uint64_t time_ns)
+{
+    struct list *list = &c->queues.refreshing; /* No callback changes it. */
+    for (struct list *node = list_first(list), *next; node != list; node = next) {
+        struct change *change = LIST_ITEM(node, struct change, node);
+        next = node->next;
+        if (change->deadline_ns <= time_ns || !awaits_refresh(c, change))
+            complete(c, change, NULL);
+    }
+}
+
 static void complete_batch(struct queue_batch *b)
 {
     struct cluster *c = b->cluster;
     c->queues.batch = NULL;
-    while (!list_empty(&b->changes))
-        complete(c, first_change(&b->changes), b);
+    while (!list_empty(&b->changes)) {
+        struct change *change = first_change(&b->changes);
+        if (awaits_refresh(c, change)) {
+            list_remove(&change->node);
+            list_push(&c->queues.refreshing, &change->node);
+        } else {
+            complete(c, change, b);
+        }
+    }
     peer_wait_release(b->peers);
     free(b);
 }
@@ -179,8 +208,9 @@ static void send_batch(struct cluster *c)
     b->sequence = ++c->queues.sequence;
     b->deadline_ns = env_now_ns(c->env) + OPERATION_TIMEOUT_MS * NS_PER_MS;
     list_init(&b->changes);
-    for (size_t bytes = 0;
-         !list_empty(&c->queues.waiting) && b->count < QUEUE_BATCH_CHANGES_MAX && bytes < BATCH_BYTES_MAX;) {
+    const uint64_t steps_per_change = metadata_steps_per_name(c->metadata_log.metadata);
+    for (size_t bytes = 0; !list_empty(&c->queues.waiting) && b->count < QUEUE_BATCH_CHANGES_MAX &&
+                           bytes < BATCH_BYTES_MAX && b->count * steps_per_change < BATCH_STEPS_MAX;) {
         struct change *change = take_waiting(c);
         list_push(&b->changes, &change->node);
         records[b->count++] = change->record;
@@ -200,6 +230,7 @@ static void send_batch(struct cluster *c)
 void queue_batches_step(struct cluster *c)
 {
     complete_rejected(c);
+    complete_refreshed(c, env_now_ns(c->env));
     if (c->queues.batch != NULL)
         check_batch(c->queues.batch);
     if (c->queues.batch != NULL || list_empty(&c->queues.waiting))
@@ -246,6 +277,7 @@ void queue_batches_init(struct cluster *c)
     fair_pool_init(&q->waiting_bytes, c->env, c->options.metrics, "definition_bytes", WAITING_BYTES_MAX);
     list_init(&q->waiting);
     list_init(&q->rejected);
+    list_init(&q->refreshing);
 }
 
 void queue_batches_close(struct cluster *c)
@@ -254,6 +286,8 @@ void queue_batches_close(struct cluster *c)
         set_status(c->queues.batch, ERR_SHUTTING_DOWN);
         complete_batch(c->queues.batch);
     }
+    env_timer_stop(c->env, &c->queues.refresh_timer);
+    complete_refreshed(c, UINT64_MAX);
     complete_rejected(c);
     fail_waiting(c, UINT64_MAX, ERR_SHUTTING_DOWN);
 }

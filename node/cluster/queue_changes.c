@@ -3,6 +3,7 @@
 #include "node/cluster/queue_changes.h"
 #include "node/base/assert.h"
 #include "node/cluster/internal.h"
+#include "node/cluster/metadata/queues/policies.h"
 #include "node/security/user_tag.h"
 #include "proto/error.h"
 #include "proto/queue/policy.h"
@@ -177,8 +178,24 @@ static void end_if_gone(void *data, const struct queue_owner *process)
     end_owner(c, &c->queues.cleanup, process, 0, on_process_ended);
 }
 
+static void on_refresh_due(struct env_timer *timer)
+{
+    cluster_wake(container_of(timer, struct cluster, queues.refresh_timer));
+}
+
+/* The pause after each slice lets the event loop serve the peers and the clients. */
+static void refresh_policies(struct cluster *c)
+{
+    enum { PAUSE_MS = 2 };
+    if (!metadata_needs_refresh(c->metadata_log.metadata) || env_timer_running(&c->queues.refresh_timer))
+        return;
+    metadata_refresh_policies(c->metadata_log.metadata);
+    env_timer_start(c->env, &c->queues.refresh_timer, PAUSE_MS * NS_PER_MS, on_refresh_due);
+}
+
 void queue_changes_step(struct cluster *c)
 {
+    refresh_policies(c);
     uint64_t version = metadata_queues_version(c->metadata_log.metadata);
     if (version != c->queues.reported_version) {
         c->queues.reported_version = version;

@@ -1,5 +1,6 @@
 #include "node/queue/leader/leader.h"
 #include "node/cluster/metadata/metadata_archive.h"
+#include "node/cluster/metadata/queues/policies.h"
 #include "node/env/activity.h"
 #include "node/env/limits.h"
 #include "node/queue/leader/backlog.h"
@@ -86,6 +87,16 @@ int64_t leader_limit_offset(const struct leader *l, const struct queue_settings 
     return max_i64(min_i64(offset, leader_end_for(l, s)), l->log->ops->start_offset(l->log));
 }
 
+/* A stale queue may still have the limits of a policy that is gone. */
+static bool has_stale_queue(const struct leader *l)
+{
+    const struct metadata *m = l->replica->host->metadata(l->replica->host->data);
+    for (size_t i = 0; metadata_needs_refresh(m) && i < l->queues.count; i++)
+        if (metadata_queue_is_stale(m, ((const struct served_queue *)l->queues.items[i])->id))
+            return true;
+    return false;
+}
+
 static void read_clock(struct leader *l)
 {
     enum { STEP_MIN_MS = 100 }; /* Ignores jitter, because each step visits every open range. */
@@ -99,7 +110,7 @@ static void read_clock(struct leader *l)
     for (size_t i = 0; !l->is_active && archive_is_active(archive) && i < l->queues.count; i++)
         unused_resume(l->queues.items[i]);
     l->is_active = archive_is_active(archive);
-    l->has_current_settings = l->replica->host->may_route(l->replica->host->data);
+    l->has_current_settings = l->replica->host->may_route(l->replica->host->data) && !has_stale_queue(l);
 }
 
 bool leader_may_discard(struct leader *l)

@@ -108,9 +108,11 @@ void terms_cache_clear(struct terms_cache *cache)
 struct contract_terms *terms_cache_get(struct terms_cache *cache, const struct metadata *m,
                                        const struct contract_owner *owner)
 {
-    if (cache->version != metadata_version(m) || cache->bytes > CACHE_BYTES_MAX)
+    if (cache->version != metadata_version(m) || cache->queues_version != metadata_queues_version(m) ||
+        cache->bytes > CACHE_BYTES_MAX)
         terms_cache_clear(cache);
     cache->version = metadata_version(m);
+    cache->queues_version = metadata_queues_version(m);
     struct contract_terms *terms;
     HASH_FIND(hh, cache->by_owner, owner, sizeof *owner, terms);
     if (terms == NULL) {

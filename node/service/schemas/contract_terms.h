@@ -38,7 +38,7 @@ struct contract_terms {
 /* Holds the terms for one version of the metadata. A zeroed struct is empty. */
 struct terms_cache {
     struct contract_terms *by_owner;
-    uint64_t version;
+    uint64_t version, queues_version; /* A policy can reach a queue after its command. */
     size_t bytes;
 };
 

@@ -2,6 +2,8 @@
 #include "node/api/operations.h"
 #include "node/api/problem.h"
 #include "node/app/node_internal.h"
+#include "node/cluster/internal.h"
+#include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/metadata/queues/policies.h"
 #include "proto/util/units.h"
 #include "tests/unit/proto/helper_cmocka.h"
@@ -265,7 +267,8 @@ static void test_apply_never_exposes_an_exempt_queue_to_a_broad_policy(void **st
     apply("policies: {all: {pattern: '', ttl: 0ms, dead-letter-queue: failed}, z: {pattern: ^keep, priority: "
           "1}}",
           false);
-    assert_int_equal(metadata_queue(metadata(), "/", "keep")->changed, version + 1);
+    /* The first policy advances the version, and so does the queue's only change. */
+    assert_int_equal(metadata_queue(metadata(), "/", "keep")->changed, version + 2);
     apply("queues: {keep: }", true);
     assert_non_null(metadata_queue(metadata(), "/", "failed"));
     apply("policies: {}", true);
@@ -406,12 +409,13 @@ static void test_matching_time_counts_the_real_names_of_queues(void **state)
                     VHOST_MATCHING_STEPS_MAX / 10, VHOST_MATCHING_STEPS_MAX / 3);
 }
 
-static void test_many_names_limit_the_cost_of_patterns(void **state)
+enum { EXCHANGES = 4400 };
+
+/* Adds exchanges, and as many costly policies for them as fit. Returns the number of those. */
+static int fill_vhost(void)
 {
-    enum { EXCHANGES = 4400 };
     char *document = malloc(16 * EXCHANGES), *end = stpcpy(document, "exchanges:\n");
     int count = 0;
-    (void)state;
     for (int i = 0; i < EXCHANGES; i++)
         end += sprintf(end, "  -%d:\n", i);
     while (metadata_exchange(metadata(), "/", "-999") == NULL ||
@@ -420,8 +424,73 @@ static void test_many_names_limit_the_cost_of_patterns(void **state)
     free(document);
     while (put_costly_policy(count, "exchanges") == 0)
         count++;
+    return count;
+}
+
+static void test_many_names_limit_the_cost_of_patterns(void **state)
+{
+    (void)state;
+    int count = fill_vhost();
     assert_int_equal(outcome.status, ERR_TOO_LARGE);
     assert_int_equal(put_costly_policy(count, "queues"), 0);
+}
+
+static void on_deleted(void *data, unsigned status, json_t *result)
+{
+    (void)result;
+    assert_true(status < 300);
+    ++*(int *)data;
+}
+
+static void on_pause_over(struct env_timer *timer)
+{
+    (void)timer;
+    cluster_wake(nodes.nodes[0]->cluster);
+}
+
+static void test_stale_queue_drops_nothing_and_the_response_awaits_its_refresh(void **state)
+{
+    int deleted = 0;
+    (void)state;
+    fill_vhost();
+    apply("queues: {q: }\n"
+          "policies: {all: {pattern: '', apply-to: exchanges, priority: 1}, ttl: {pattern: q, ttl: 1s}}",
+          false);
+    assert_int_equal(metadata_policy(metadata(), "/", "all", false)->exchange_count, EXCHANGES + 5);
+    expect("publishToQueue", "{'queue': 'q', 'value': 'v'}", "'duplicate'");
+
+    /* The refresh begins with the exchanges, and pauses after the slices of the commands. */
+    tables_vhost(&metadata()->queues, "/")->next_object = 0;
+    env_timer_start(nodes.env, &nodes.nodes[0]->cluster->queues.refresh_timer, 3000 * NS_PER_MS,
+                    on_pause_over);
+    for (int i = 0; i < 2; i++)
+        api_call_start(operation_by_id("deletePolicy"), &admin,
+                       json_pack("{ss}", "policy", i == 0 ? "all" : "ttl"), 0, on_deleted, &deleted);
+    sim_run_for(nodes.sim, 2000 * NS_PER_MS);
+    assert_int_equal(settings_of("q")->ttl_ms, 1000);
+    expect("putQueue", "{'queue': 'other'}", "'created':true");
+    assert_int_equal(deleted, 0);
+
+    sim_run_for(nodes.sim, 2000 * NS_PER_MS);
+    assert_int_equal(deleted, 2);
+    assert_int_equal(settings_of("q")->ttl_ms, QUEUE_NO_LIMIT);
+    expect("getQueue", "{'queue': 'q'}", "'ready':1");
+}
+
+static void test_streams_have_a_lower_limit_on_matching(void **state)
+{
+    int policies = 0, streams = 0;
+    (void)state;
+    while (put_costly_policy(policies, "streams") == 0)
+        policies++;
+    while (streams < 200 && run(&admin, "putQueue",
+                                json_pack("{so s{ss}}", "queue", json_sprintf("%0240d", streams), "settings",
+                                          "stream", "true")) == 0)
+        streams++;
+    assert_int_equal(outcome.status, ERR_TOO_LARGE);
+    assert_has("one more stream");
+    assert_in_range(streams, 50, 150);
+    expect("putQueue", "{'queue': 'q'}", "'created':true");
 }
 
 int main(void)
@@ -445,6 +514,8 @@ int main(void)
         TEST(test_retention_of_a_compacted_stream_is_a_conflict),
         TEST(test_matching_time_counts_the_real_names_of_queues),
         TEST(test_many_names_limit_the_cost_of_patterns),
+        TEST(test_stale_queue_drops_nothing_and_the_response_awaits_its_refresh),
+        TEST(test_streams_have_a_lower_limit_on_matching),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

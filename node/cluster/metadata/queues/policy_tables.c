@@ -9,6 +9,15 @@
 
 #define INTERNAL_PREFIX "amq.flotilla."
 
+/* The measured costs of everything but the patterns, in steps. */
+enum {
+    VISIT_STEPS = 4,
+    NAME_STEPS = 32,
+    RESOLVE_STEPS = 400,
+    SETTING_STEPS = 50,
+    STREAM_STEPS = 1000,
+};
+
 bool queue_name_is_internal(const char *name)
 {
     return strncmp(name, INTERNAL_PREFIX, strlen(INTERNAL_PREFIX)) == 0;
@@ -66,6 +75,7 @@ size_t metadata_policy_conflicts(const struct metadata *m)
 struct candidate {
     const char *name;
     unsigned target; /* 0 if no policy may select it. */
+    uint64_t steps;  /* What the candidate has cost so far. */
     bool is_prepared;
     struct pattern_name prepared;
 };
@@ -74,6 +84,7 @@ static void candidate_init(struct candidate *c, const char *name, unsigned targe
 {
     c->name = name;
     c->target = queue_name_is_internal(name) ? 0 : target; /* The cluster depends on their settings. */
+    c->steps = VISIT_STEPS;
     c->is_prepared = false;
 }
 
@@ -81,20 +92,34 @@ static bool selects(const struct policy_entry *p, struct candidate *c)
 {
     if ((p->meta.targets & c->target) == 0)
         return false;
-    if (!c->is_prepared)
+    if (!c->is_prepared) {
         pattern_name_init(&c->prepared, c->name);
+        c->steps += NAME_STEPS;
+    }
     c->is_prepared = true;
+    c->steps += pattern_steps_for_names(p->pattern, 1, strlen(c->name));
     return pattern_matches(p->pattern, &c->prepared);
+}
+
+/* `present`, which may be NULL, was the best match in `generation`. Unless it has been retired, only a newer
+ * policy can take its place. */
+static const struct policy *match_again(const struct vhost_entry *vhost, struct candidate *c,
+                                        bool is_operator, const struct policy *present, uint64_t generation)
+{
+    if (present != NULL && ((const struct policy_entry *)present)->is_retired)
+        generation = 0;
+    for (size_t i = 0; vhost != NULL && i < vhost->policies.count; i++, c->steps++) {
+        const struct policy_entry *p = vhost->policies.items[i];
+        if (&p->meta == present ||
+            (p->meta.is_operator == is_operator && p->generation > generation && selects(p, c)))
+            return &p->meta;
+    }
+    return NULL;
 }
 
 static const struct policy *best_match(const struct vhost_entry *vhost, struct candidate *c, bool is_operator)
 {
-    for (size_t i = 0; vhost != NULL && i < vhost->policies.count; i++) {
-        const struct policy_entry *p = vhost->policies.items[i];
-        if (p->meta.is_operator == is_operator && selects(p, c))
-            return &p->meta;
-    }
-    return NULL;
+    return match_again(vhost, c, is_operator, NULL, 0);
 }
 
 struct policy_subject queue_policy_subject(const struct queue_meta *q)
@@ -148,8 +173,14 @@ static void count_queue(struct queue_tables *t, const struct queue_entry *entry,
         count(&t->policy_conflicts, is_added);
 }
 
-static void link_queue(struct queue_tables *t, struct queue_entry *q, const struct policy *policy,
-                       const struct policy *operator_policy)
+static size_t setting_count(const struct policy *p)
+{
+    return p != NULL ? p->setting_count : 0;
+}
+
+/* Returns the number of steps. */
+static uint64_t link_queue(struct queue_tables *t, struct queue_entry *q, const struct policy *policy,
+                           const struct policy *operator_policy)
 {
     const struct policy_subject subject = subject_of(q);
     struct policy_outcome outcome;
@@ -163,6 +194,9 @@ static void link_queue(struct queue_tables *t, struct queue_entry *q, const stru
     q->meta.settings = outcome.settings;
     q->meta.changed = t->version;
     count_queue(t, q, true);
+    size_t settings = subject.set_count + setting_count(policy) + setting_count(operator_policy);
+    size_t parses = q->meta.has_policy_conflict ? 2 + outcome.count : 1;
+    return parses * (RESOLVE_STEPS + SETTING_STEPS * settings) + subject.declaration_size;
 }
 
 static void link_exchange(struct exchange_entry *e, const struct policy *policy)
@@ -174,74 +208,174 @@ static void link_exchange(struct exchange_entry *e, const struct policy *policy)
     e->alternate = e->meta.alternate != NULL ? e->meta.alternate : policy_value(policy, POLICY_ALTERNATE);
 }
 
+/* `generation` is the field of an object. */
+static void mark_current(struct vhost_entry *vhost, uint64_t *generation)
+{
+    vhost->current_count += *generation != vhost->generation;
+    *generation = vhost->generation;
+}
+
+static void mark_removed(struct vhost_entry *vhost, uint64_t generation)
+{
+    vhost->current_count -= generation != 0 && generation == vhost->generation;
+}
+
 void tables_match_queue(struct queue_tables *t, struct queue_entry *q)
 {
-    if (q->vhost->policies.count == 0)
+    mark_current(q->vhost, &q->generation);
+    if (q->vhost->policies.count == 0 && q->meta.policy == NULL && q->meta.operator_policy == NULL)
         return;
     const struct policy_subject subject = subject_of(q);
     struct candidate c;
     candidate_init(&c, subject.name, policy_target_of(&subject));
     const struct policy *policy = best_match(q->vhost, &c, false);
-    link_queue(t, q, policy, best_match(q->vhost, &c, true));
+    (void)link_queue(t, q, policy, best_match(q->vhost, &c, true));
 }
 
 void tables_unmatch_queue(struct queue_tables *t, const struct queue_entry *q)
 {
+    mark_removed(q->vhost, q->generation);
     count_queue(t, q, false);
 }
 
 void tables_match_exchange(struct exchange_entry *e)
 {
-    struct candidate c;
-    candidate_init(&c, e->meta.name, POLICY_EXCHANGES);
-    link_exchange(e, best_match(e->vhost, &c, false));
+    e->alternate = e->meta.alternate;
+    (void)tables_refresh_exchange(e); /* A new one has generation 0. */
 }
 
 void tables_unmatch_exchange(struct exchange_entry *e)
 {
+    mark_removed(e->vhost, e->generation);
     link_exchange(e, NULL);
 }
 
-/* One policy has taken the place of another. Either may be NULL. */
-struct replacement {
-    const struct vhost_entry *vhost;
-    const struct policy_entry *removed, *added;
-    bool is_operator;
-    bool selects_the_same; /* Both exist, and differ only in their values. */
-};
+/* ---- refreshing ---- */
 
-/* Only an object that loses its policy is tested against all patterns. */
-static const struct policy *match_again(const struct replacement *r, const struct policy *present,
-                                        const char *name, unsigned target)
+static void policy_entry_destroy(void *item)
 {
-    if (r->selects_the_same)
-        return present == &r->removed->meta ? &r->added->meta : present;
-    struct candidate c;
-    candidate_init(&c, name, target);
-    if (r->removed != NULL && present == &r->removed->meta)
-        return best_match(r->vhost, &c, r->is_operator);
-    bool outranks = r->added != NULL && (present == NULL || compare_rank(r->added, present) < 0);
-    return outranks && selects(r->added, &c) ? &r->added->meta : present;
+    struct policy_entry *p = item;
+    pattern_destroy(p->pattern);
+    flotilla__policy_record__free_unpacked(p->record, NULL);
+    free(p);
 }
 
-static void relink_all(struct metadata *m, const struct replacement *r)
+static void free_retired(struct vhost_entry *vhost, bool frees_all)
+{
+    for (struct policy_entry **at = &vhost->retired, *p; (p = *at) != NULL;) {
+        if (frees_all || p->meta.queue_count + p->meta.exchange_count == 0) {
+            *at = p->next_retired;
+            policy_entry_destroy(p);
+        } else {
+            at = &p->next_retired;
+        }
+    }
+}
+
+void tables_free_policies(struct vhost_entry *vhost)
+{
+    sorted_set_clear(&vhost->policies, policy_entry_destroy);
+    free_retired(vhost, true);
+}
+
+uint64_t tables_refresh_exchange(struct exchange_entry *e)
+{
+    if (e->generation == e->vhost->generation)
+        return 0;
+    struct candidate c;
+    candidate_init(&c, e->meta.name, POLICY_EXCHANGES);
+    link_exchange(e, match_again(e->vhost, &c, false, e->meta.policy, e->generation));
+    mark_current(e->vhost, &e->generation);
+    return c.steps;
+}
+
+/* Returns the number of steps. */
+static uint64_t refresh_queue(struct metadata *m, struct queue_entry *q)
 {
     struct queue_tables *t = &m->queues;
-    for (size_t i = 0; i < r->vhost->queues.count; i++) {
-        struct queue_entry *q = r->vhost->queues.items[i];
-        const struct policy_subject subject = subject_of(q);
-        const struct policy *present = r->is_operator ? q->meta.operator_policy : q->meta.policy;
-        const struct policy *best = match_again(r, present, subject.name, policy_target_of(&subject));
-        if (best == present || (present == NULL && t->skips_existing_queues))
-            continue;
-        link_queue(t, q, r->is_operator ? q->meta.policy : best,
-                   r->is_operator ? best : q->meta.operator_policy);
-        tables_sync_stream(m, q);
+    if (q->generation == q->vhost->generation)
+        return 0;
+    const struct policy_subject subject = subject_of(q);
+    const struct policy *const present[] = {q->meta.policy, q->meta.operator_policy}, *best[2];
+    struct candidate c;
+    candidate_init(&c, subject.name, policy_target_of(&subject));
+    c.steps += subject.set_count + subject.declaration_size / 8;
+    for (size_t i = 0; i < 2; i++)
+        best[i] = present[i] == NULL && t->skips_existing_queues
+                      ? NULL
+                      : match_again(q->vhost, &c, i == 1, present[i], q->generation);
+    mark_current(q->vhost, &q->generation);
+    if (best[0] == present[0] && best[1] == present[1])
+        return c.steps;
+    t->version++;
+    c.steps += link_queue(t, q, best[0], best[1]);
+    tables_sync_stream(m, q);
+    return c.steps;
+}
+
+static bool is_stale(const struct vhost_entry *vhost)
+{
+    return vhost->generation != 0 && vhost->current_count < vhost->exchanges.count + vhost->queues.count;
+}
+
+/* Goes round and round, so that neither new objects nor further changes keep it from any object. Returns the
+ * number of steps, which exceeds `limit` by one object's at most. */
+static uint64_t refresh_vhost(struct metadata *m, struct vhost_entry *vhost, uint64_t limit)
+{
+    const size_t exchanges = vhost->exchanges.count;
+    uint64_t steps = 0;
+    while (steps < limit && is_stale(vhost)) {
+        size_t i = vhost->next_object % (exchanges + vhost->queues.count);
+        vhost->next_object = i + 1;
+        steps += VISIT_STEPS + (i < exchanges ? tables_refresh_exchange(vhost->exchanges.items[i])
+                                              : refresh_queue(m, vhost->queues.items[i - exchanges]));
     }
-    for (size_t i = 0; !r->is_operator && i < r->vhost->exchanges.count; i++) {
-        struct exchange_entry *e = r->vhost->exchanges.items[i];
-        link_exchange(e, match_again(r, e->meta.policy, e->meta.name, POLICY_EXCHANGES));
+    free_retired(vhost, false);
+    return steps;
+}
+
+void metadata_refresh_policies(struct metadata *m)
+{
+    struct queue_tables *t = &m->queues;
+    uint64_t steps = 0;
+    for (size_t left = t->vhosts.count; left > 0 && steps < POLICY_SLICE_STEPS; left--) {
+        size_t i = t->next_vhost % t->vhosts.count;
+        t->next_vhost = i + 1;
+        steps += refresh_vhost(m, t->vhosts.items[i], POLICY_SLICE_STEPS - steps);
     }
+    t->may_have_stale = steps >= POLICY_SLICE_STEPS;
+}
+
+void tables_commit_policies(struct metadata *m)
+{
+    struct queue_tables *t = &m->queues;
+    if (!t->has_new_policy)
+        return;
+    t->has_new_policy = false;
+    for (size_t i = 0; i < t->vhosts.count; i++) {
+        struct vhost_entry *vhost = t->vhosts.items[i];
+        for (size_t k = 0; vhost->streams_generation != vhost->generation && k < vhost->streams.count; k++)
+            (void)refresh_queue(m, vhost->streams.items[k]);
+        vhost->streams_generation = vhost->generation;
+    }
+    metadata_refresh_policies(m);
+}
+
+bool metadata_needs_refresh(const struct metadata *m)
+{
+    return m->queues.may_have_stale;
+}
+
+bool metadata_vhost_is_stale(const struct metadata *m, const char *vhost)
+{
+    const struct vhost_entry *v = tables_vhost(&m->queues, vhost);
+    return v != NULL && is_stale(v);
+}
+
+bool metadata_queue_is_stale(const struct metadata *m, uint64_t queue_id)
+{
+    const struct queue_entry *q = tables_queue_by_id(&m->queues, queue_id);
+    return q != NULL && q->generation != q->vhost->generation;
 }
 
 /* ---- changes ---- */
@@ -249,13 +383,11 @@ static void relink_all(struct metadata *m, const struct replacement *r)
 static bool fits(const struct vhost_entry *vhost, const struct policy_entry *replaced,
                  const struct pattern *pattern)
 {
-    size_t others = 0, cost = pattern_steps(pattern);
-    for (size_t i = 0; vhost != NULL && i < vhost->policies.count; i++) {
-        const struct policy_entry *p = vhost->policies.items[i];
-        others += p != replaced;
-        cost += p != replaced ? pattern_steps(p->pattern) : 0;
-    }
-    return others < VHOST_POLICIES_MAX && cost <= VHOST_PATTERNS_COST_MAX;
+    if (vhost == NULL)
+        return true;
+    uint64_t others = vhost->patterns_cost - (replaced != NULL ? pattern_steps(replaced->pattern) : 0);
+    return vhost->policies.count - (replaced != NULL) < VHOST_POLICIES_MAX &&
+           others + pattern_steps(pattern) <= VHOST_PATTERNS_COST_MAX;
 }
 
 bool metadata_policy_fits(const struct metadata *m, const struct policy *p)
@@ -278,28 +410,49 @@ static uint64_t matching_steps(const struct vhost_entry *vhost, unsigned targets
     return steps;
 }
 
-uint64_t metadata_matching_steps(const struct metadata *m, const char *vhost, const struct policy *put)
+static uint64_t stream_steps(const struct vhost_entry *vhost, unsigned targets, const struct pattern *pattern)
 {
-    const struct vhost_entry *v = tables_vhost(&m->queues, vhost);
+    return (targets & POLICY_STREAMS) != 0
+               ? pattern_steps_for_names(pattern, vhost->streams.count, vhost->stream_name_bytes)
+               : 0;
+}
+
+static uint64_t sum_steps(const struct vhost_entry *v, const struct policy *put,
+                          uint64_t (*steps_of)(const struct vhost_entry *, unsigned, const struct pattern *))
+{
     if (v == NULL)
         return 0;
     const struct policy_entry *replaced = put != NULL ? find(v, put->name, put->is_operator) : NULL;
     struct pattern *pattern = put != NULL ? pattern_create(put->pattern, NULL, 0) : NULL;
-    uint64_t steps = pattern != NULL ? matching_steps(v, put->targets, pattern) : 0;
+    uint64_t steps = pattern != NULL ? steps_of(v, put->targets, pattern) : 0;
     pattern_destroy(pattern);
     for (size_t i = 0; i < v->policies.count; i++) {
         const struct policy_entry *p = v->policies.items[i];
-        steps += p != replaced ? matching_steps(v, p->meta.targets, p->pattern) : 0;
+        steps += p != replaced ? steps_of(v, p->meta.targets, p->pattern) : 0;
     }
     return steps;
 }
 
-void policy_entry_destroy(void *item)
+uint64_t metadata_matching_steps(const struct metadata *m, const char *vhost, const struct policy *put)
 {
-    struct policy_entry *p = item;
-    pattern_destroy(p->pattern);
-    flotilla__policy_record__free_unpacked(p->record, NULL);
-    free(p);
+    return sum_steps(tables_vhost(&m->queues, vhost), put, matching_steps);
+}
+
+uint64_t metadata_stream_steps(const struct metadata *m, const char *vhost, const struct policy *put)
+{
+    const struct vhost_entry *v = tables_vhost(&m->queues, vhost);
+    uint64_t steps = sum_steps(v, put, stream_steps);
+    return steps > 0 ? steps + v->streams.count * STREAM_STEPS : 0;
+}
+
+uint64_t metadata_steps_per_name(const struct metadata *m)
+{
+    uint64_t most = 0;
+    for (size_t i = 0; m->queues.policy_count > 0 && i < m->queues.vhosts.count; i++) {
+        const struct vhost_entry *v = m->queues.vhosts.items[i];
+        most = v->patterns_cost > most ? v->patterns_cost : most;
+    }
+    return most;
 }
 
 /* The result has no pattern if the record is invalid. */
@@ -321,24 +474,26 @@ static void replace(struct metadata *m, struct vhost_entry *vhost, struct policy
                     struct policy_entry *added)
 {
     struct queue_tables *t = &m->queues;
-    if (removed != NULL) {
+    vhost->generation++;
+    vhost->current_count = 0;
+    if (removed != NULL) { /* The settings of queues still point into it. */
         sorted_set_remove(&vhost->policies, removed, compare_rank);
+        vhost->patterns_cost -= pattern_steps(removed->pattern);
         t->bytes -= definition_size(&removed->record->base);
         t->policy_count--;
+        removed->is_retired = true;
+        removed->next_retired = vhost->retired;
+        vhost->retired = removed;
     }
     if (added != NULL) {
         sorted_set_insert(&vhost->policies, added, compare_rank, added);
+        vhost->patterns_cost += pattern_steps(added->pattern);
         t->bytes += definition_size(&added->record->base);
         t->policy_count++;
+        added->generation = vhost->generation;
     }
     t->version++;
-    bool is_operator = (added != NULL ? added : removed)->meta.is_operator;
-    bool selects_the_same = removed != NULL && added != NULL && compare_rank(removed, added) == 0 &&
-                            removed->meta.targets == added->meta.targets &&
-                            strcmp(removed->meta.pattern, added->meta.pattern) == 0;
-    relink_all(m, &(struct replacement){vhost, removed, added, is_operator, selects_the_same});
-    if (removed != NULL) /* Until now, the settings of queues have pointed into it. */
-        policy_entry_destroy(removed);
+    t->has_new_policy = true;
 }
 
 int tables_put_policy(struct metadata *m, const Flotilla__PolicyRecord *record)

@@ -381,6 +381,7 @@ int queues_apply(struct metadata *m, const Flotilla__MetadataCommand *command)
         errors[i] = archive_permits_queue_change(m, batch->changes[i])
                         ? apply_change(m, batch->changes[i], &queue_ids[i])
                         : ERR_NOT_PRIMARY;
+    tables_commit_policies(m);
     Flotilla__QueueReceipt receipt = FLOTILLA__QUEUE_RECEIPT__INIT;
     receipt.sender = batch->sender;
     receipt.sequence = batch->sequence;

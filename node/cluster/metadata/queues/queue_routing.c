@@ -554,6 +554,9 @@ int metadata_route(const struct metadata *m, const struct routing_input *input, 
         const struct exchange_entry *e = s->pending[--s->pending_count];
         s->has_match = false;
         match_bindings(routing, e, input);
+        /* A message must not miss an alternate exchange because the refresh has not come here yet. */
+        if (!s->has_match)
+            (void)spend(routing, POLICY_STEP_NS * tables_refresh_exchange((struct exchange_entry *)e));
         if (!s->has_match && e->alternate != NULL && spend(routing, EXCHANGE_COST))
             (void)enter(routing, vhost, e->alternate, input);
     }

@@ -73,5 +73,6 @@ int queue_tables_restore(struct metadata *m, const Flotilla__QueuesSnapshot *s)
     if (!is_valid || s->last_queue_id < t->last_queue_id || s->last_queue_id >= QUEUE_LOG_TRANSIENT / 2)
         return ERR_CORRUPT;
     t->last_queue_id = s->last_queue_id;
+    tables_commit_policies(m);
     return 0;
 }

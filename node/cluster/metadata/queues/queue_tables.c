@@ -452,6 +452,10 @@ int tables_add_queue(struct metadata *m, const Flotilla__QueueRecord *record)
         memcpy(q->meta.topic_id, topic->meta.id, TOPIC_ID_SIZE);
         sorted_set_insert(&topic->queues, &q->meta.id, compare_queue_id, q);
     }
+    if (stream_owns_topic(&q->meta)) {
+        sorted_set_insert(&q->vhost->streams, q->meta.name, compare_queue_name, q);
+        q->vhost->stream_name_bytes += strlen(q->meta.name);
+    }
     link_inbox(m, q);
     tables_sync_stream(m, q);
     return 0;
@@ -493,6 +497,8 @@ void tables_remove_queue(struct metadata *m, struct queue_entry *queue, const Fl
     remove_doomed(t, &removal);
     tables_unmatch_queue(t, queue);
     sorted_set_remove(&t->queues, &queue->meta.id, compare_queue_id);
+    if (sorted_set_remove(&queue->vhost->streams, queue->meta.name, compare_queue_name) != NULL)
+        queue->vhost->stream_name_bytes -= strlen(queue->meta.name);
     queue->vhost->queue_name_bytes -= strlen(queue->meta.name);
     sorted_set_remove(&queue->vhost->queues, queue->meta.name, compare_queue_name);
     if (queue->meta.storage == QUEUE_TRANSIENT) {
@@ -542,7 +548,8 @@ static void vhost_destroy(void *item)
     struct vhost_entry *vhost = item;
     sorted_set_clear(&vhost->exchanges, exchange_destroy);
     sorted_set_clear(&vhost->queues, NULL);
-    sorted_set_clear(&vhost->policies, policy_entry_destroy);
+    sorted_set_clear(&vhost->streams, NULL);
+    tables_free_policies(vhost);
     free(vhost);
 }
 

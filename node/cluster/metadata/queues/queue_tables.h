@@ -27,6 +27,16 @@ struct vhost_entry {
     size_t declared_exchanges;           /* The number of exchanges that are not predefined. */
     uint64_t queue_name_bytes;           /* The sum of the lengths of its queues' names. */
     uint64_t bindings_cost;              /* The sum of binding_cost. */
+
+    struct sorted_set streams; /* Those that own their topic, by name. */
+    uint64_t stream_name_bytes;
+    uint64_t patterns_cost; /* The sum of the pattern_steps of its policies. */
+    /* These fields track the stale queues and exchanges (policies.h), and are local to the node. */
+    uint64_t generation;          /* The number of changes of its policies. */
+    uint64_t streams_generation;  /* The generation that all `streams` have. */
+    size_t current_count;         /* The objects that have `generation`, unless that is 0. */
+    size_t next_object;           /* Counts through the exchanges and then the queues. */
+    struct policy_entry *retired; /* The replaced and deleted policies, while stale objects may have them. */
     char name[];
 };
 
@@ -36,6 +46,7 @@ enum { STREAM_LIMITS = 3 };
 struct queue_entry {
     struct queue_meta meta;
     Flotilla__QueueRecord *record;
+    uint64_t generation;    /* That of its virtual host when it was last matched. */
     bool is_in_conflict[2]; /* With its policy, and with its operator policy. */
     bool is_only_compacted; /* For a stream that owns its topic: cleanup.policy lacks delete. */
     struct vhost_entry *vhost;
@@ -46,6 +57,7 @@ struct queue_entry {
 struct exchange_entry {
     struct exchange_meta meta;
     Flotilla__ExchangeRecord *record; /* NULL for a predefined exchange. */
+    uint64_t generation;              /* That of its virtual host when it was last matched. */
     const char *alternate;            /* Its own one, that of its policy, or NULL. */
     struct vhost_entry *vhost;
     struct sorted_set bindings;
@@ -68,6 +80,9 @@ struct policy_entry {
     struct policy meta;
     Flotilla__PolicyRecord *record;
     struct pattern *pattern;
+    uint64_t generation; /* The one that its virtual host began with this policy. */
+    bool is_retired;
+    struct policy_entry *next_retired;
     struct queue_setting settings[];
 };
 
@@ -80,6 +95,9 @@ struct queue_tables {
     struct sorted_set groups;    /* Flotilla__GroupSettingsRecord, by name. */
     size_t exchange_count, binding_count;
     size_t policy_count, policy_conflicts; /* The second one counts queues. */
+    bool has_new_policy;                   /* The command that is being applied has changed a policy. */
+    bool may_have_stale;                   /* False if no virtual host has stale objects. */
+    size_t next_vhost;                     /* The index at which the next refresh begins. */
     bool skips_existing_queues;            /* Only for SABOTAGE_POLICY_ONLY_FOR_NEW. */
     size_t bytes;                          /* The total size of the records; see DEFINITIONS_BYTES_MAX. */
     Flotilla__QueueReceipt *receipts[RECEIPTS_MAX]; /* From oldest to newest. */
@@ -152,9 +170,14 @@ int queues_apply(struct metadata *m, const Flotilla__MetadataCommand *command);
 
 /* ---- policy_tables.c ---- */
 
-/* Adds, replaces or deletes a policy, and updates the objects of its virtual host. */
+/* Adds, replaces or deletes a policy, which makes the objects of its virtual host stale. */
 int tables_put_policy(struct metadata *m, const Flotilla__PolicyRecord *record);
-void policy_entry_destroy(void *entry);
+/* Refreshes the streams, and a first slice of the other objects. It must end each command that can put a
+ * policy. */
+void tables_commit_policies(struct metadata *m);
+/* Refreshes an exchange if it is stale, and returns the number of steps. */
+uint64_t tables_refresh_exchange(struct exchange_entry *exchange);
+void tables_free_policies(struct vhost_entry *vhost);
 /* These link an object to its policies after it has received a record, and unlink it before its removal. */
 void tables_match_queue(struct queue_tables *t, struct queue_entry *queue);
 void tables_unmatch_queue(struct queue_tables *t, const struct queue_entry *queue);

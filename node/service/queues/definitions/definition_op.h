@@ -111,9 +111,9 @@ bool declarations_equal(struct declaration a, struct declaration b);
 
 /* ---- policy_calls.c ---- */
 
-/* Returns 0 if the policies can match one more queue or exchange in time, and otherwise works like
+/* Returns 0 if the policies can match one more queue, stream or exchange in time, and otherwise works like
  * op_confirm. */
-int op_check_matching_time(struct definition_op *op);
+int op_check_matching_time(struct definition_op *op, bool is_stream);
 
 /* ---- queue_calls.c ---- */
 

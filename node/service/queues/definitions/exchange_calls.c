@@ -46,7 +46,7 @@ static int create_exchange(struct definition_op *op)
     if (rc == 0 && e->alternate != NULL)
         rc = op_require_exchange_target(op, e->alternate, NULL);
     if (rc == 0)
-        rc = op_check_matching_time(op);
+        rc = op_check_matching_time(op, false);
     if (rc == 0)
         rc = op_require_share(op, DEFINITION_EXCHANGE);
     if (rc != 0)

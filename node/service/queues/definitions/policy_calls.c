@@ -129,20 +129,24 @@ static void describe(const struct policy *p, char detail[AUDITED_DETAIL_SIZE])
 /* A virtual host that is above the limit can still simplify its policies. */
 static bool makes_matching_too_long(const struct definition_op *op)
 {
-    uint64_t steps = metadata_matching_steps(op_metadata(op), op->vhost, op->policy);
-    return steps > VHOST_MATCHING_STEPS_MAX &&
-           steps > metadata_matching_steps(op_metadata(op), op->vhost, NULL);
+    const struct metadata *m = op_metadata(op);
+    uint64_t all = metadata_matching_steps(m, op->vhost, op->policy);
+    uint64_t streams = metadata_stream_steps(m, op->vhost, op->policy);
+    return (all > VHOST_MATCHING_STEPS_MAX && all > metadata_matching_steps(m, op->vhost, NULL)) ||
+           (streams > VHOST_STREAM_STEPS_MAX && streams > metadata_stream_steps(m, op->vhost, NULL));
 }
 
-int op_check_matching_time(struct definition_op *op)
+int op_check_matching_time(struct definition_op *op, bool is_stream)
 {
+    const struct metadata *m = op_metadata(op);
     if (op->session->is_internal ||
-        metadata_matching_steps(op_metadata(op), op->vhost, NULL) <= VHOST_MATCHING_STEPS_MAX)
+        (metadata_matching_steps(m, op->vhost, NULL) <= VHOST_MATCHING_STEPS_MAX &&
+         (!is_stream || metadata_stream_steps(m, op->vhost, NULL) <= VHOST_STREAM_STEPS_MAX)))
         return 0;
     return op_confirm(op, op_fail(op, ERR_TOO_LARGE,
                                   "the policies of vhost '%s' would take too long to match one more %s; "
                                   "delete or simplify some",
-                                  op->vhost, op->kind));
+                                  op->vhost, is_stream ? "stream" : op->kind));
 }
 
 static int evaluate_put(struct definition_op *op)
@@ -166,7 +170,7 @@ static int evaluate_put(struct definition_op *op)
         return op_confirm(op,
                           op_fail(op, ERR_TOO_LARGE,
                                   "vhost '%s' would have more than %d policies, or patterns that take too "
-                                  "long to match its queues and exchanges; delete or simplify some",
+                                  "long to match its queues, streams and exchanges; delete or simplify some",
                                   op->vhost, VHOST_POLICIES_MAX));
     describe(p, detail);
     (former == NULL ? op_begin_creation : op_begin_change)(op, "set-policy", detail);

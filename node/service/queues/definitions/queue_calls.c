@@ -346,7 +346,7 @@ static int check_new_queue(struct definition_op *op, const struct queue_settings
     if (rc == 0)
         rc = require_dead_letters_of_new_queue(op, settings);
     if (rc == 0)
-        rc = op_check_matching_time(op);
+        rc = op_check_matching_time(op, settings->is_stream);
     if (rc == 0)
         rc = require_inherited_dead_letters(op);
     if (rc == 0)
