@@ -311,9 +311,10 @@ static void start_scan(struct scanning *s, enum acl_operation right)
 {
     struct api_call *call = s->call;
     size_t listed = json_array_size(json_object_get(call->arguments, "messages"));
-    s->scan.selector = selection_selector(call);
-    if (s->scan.selector == NULL)
+    const char *selector = selection_selector(call);
+    if (selector == NULL) /* The call has ended, which has freed `s`. */
         return;
+    s->scan.selector = selector;
     if (!parse_cursor(api_string(call, "cursor", "0-0-0"), &s->rest))
         api_fail(call, ERR_INVALID_ARGUMENT, "cursor must come from an earlier response");
     else if (listed > 0 && (api_string(call, "cursor", NULL) != NULL ||
