@@ -316,26 +316,123 @@ def miss_tombstone(m):
         expect([r for r in contents(m.source, "profiles")[0][1:] if r[2] == b"7"], [])
     m.wait("Kafka has removed a tombstone", purged)
     report = m.migrate("cutover", "--yes", fails_with="still rejects producers")
-    differences = [(row["name"], row["difference"]) for row in report["comparison"] if "difference" in row]
-    require(len(differences) == 1 and differences[0][0] == "profiles" and "Kafka has deleted" in differences[0][1], differences)
+    found = differences_of(report)
+    require(set(found) == {("topic", "profiles"), ("group", "streams")} and "Kafka has deleted" in found["topic", "profiles"], found)
     require(report["moves"]["compared record"] > 4000, report)
     m.clients.admin.delete_topics(["profiles"])["profiles"].result()
     m.wait("the copy is deleted", lambda: expect(m.end_offsets("profiles"), 0))
 
 
-def miss_new_topic(m):
-    """Replaces a topic with a longer one while no tool runs. The ends of both sides then match, and their starts do not."""
-    m.source.admin.delete_topics(["late"])["late"].result()
-    m.wait("Kafka has deleted the topic", lambda: expect("late" in m.source.admin.list_topics(timeout=30).topics, False))
-    m.source.create("late", 1)
+def replace_topic(m, topic, values, partitions=1):
+    """Creates a topic anew, with fixed timestamps. If it keeps its first values, the tool sees the same as after an unclean election."""
+    if topic in m.source.admin.list_topics(timeout=30).topics:
+        m.source.admin.delete_topics([topic])[topic].result()
+    m.wait("Kafka has created " + topic, lambda: m.source.create(topic, partitions))
     producer = Producer(m.source.settings)
-    for i in range(30):
-        producer.produce("late", str(i))
+    for i, value in enumerate(values):
+        producer.produce(topic, str(value), partition=0, timestamp=MONTH_AGO_MS + i)
     require(producer.flush(60) == 0, "the records were not sent")
-    found = differences_of(m.migrate("cutover", "--yes", "--compare-last", "10", fails_with="still rejects producers"))
-    require("offset 0: the records differ" in found.get(("topic", "late"), ""), found)
-    m.clients.admin.delete_topics(["late"])["late"].result()
-    m.wait("the copy is deleted", lambda: expect(m.end_offsets("late"), 0))
+
+
+def delete_topics(m, clients, topics):
+    for future in clients.admin.delete_topics(list(topics)).values():
+        future.result()
+    m.wait("the topics are deleted", lambda: expect(set(topics) & set(clients.admin.list_topics(timeout=30).topics), set()))
+
+
+def commit(m, group, topic, offset):
+    with m.source.consumer(group) as consumer:
+        consumer.commit(offsets=[TopicPartition(topic, 0, offset)], asynchronous=False)
+
+
+def change_history(m):
+    """Replaces topics while the tool runs, and while it does not. Their copies must stay as they are, and other topics must continue."""
+    old = list(range(50))
+    changes = {"longer": range(100, 200), "shorter": old[:40], "regrown": old[:49] + ["new"] * 30, "equal": old[:49] + ["new"],
+               "first": ["new"] + old[1:] + old, "narrower": old + old, "refilled": old + old}
+
+    def expect_stopped(tool, topics):
+        def has_reported():
+            log = m.log(m.running[tool]).read_text()
+            expect([topic for topic in topics if "stopped copying topic %s " % topic not in log], [])
+        m.wait("the tool has stopped " + ", ".join(topics), has_reported)
+        for topic in topics:
+            commit(m, "early", topic, 9)
+        for _ in range(2):  # The second round of the tool begins after the commits.
+            offset = m.clients.committed("early", "live-ok")[0] + 1
+            m.source.send("live-ok", None, "more")
+            m.source.flush()
+            commit(m, "early", "live-ok", offset)
+            m.wait("another topic continues", lambda: expect((m.clients.committed("early", "live-ok"), m.end_offsets("live-ok")), ([offset], offset)))
+        found = [(m.end_offsets(topic), m.clients.committed("early", topic)[0]) for topic in topics]
+        require(found == [(50, 5)] * len(topics), found)
+
+    for topic in (*changes, "live", "live-ok"):
+        replace_topic(m, topic, old, partitions=2 if topic == "narrower" else 1)
+        commit(m, "early", topic, 50 if topic == "live-ok" else 5)
+    for future in m.source.admin.delete_records([TopicPartition("refilled", 0, 50)]).values():
+        future.result()
+    tool = m.start("history", m.command("run"), env=m.environment())
+    m.wait("the topics are copied", m.expect_no_difference)
+    m.wait("the copy is trimmed", lambda: expect(contents(m.clients, "refilled")[0], [(50, 50)]))
+    replace_topic(m, "live", changes["regrown"])
+    expect_stopped(tool, ["live"])
+    m.kill(tool)
+
+    for topic, values in changes.items():
+        replace_topic(m, topic, values)
+    wrong = [*changes, "live"]
+    commit(m, "early", "equal", 5)
+    found = differences_of(m.migrate("status"))
+    require(set(found) == {("group", "early"), *(("topic", topic) for topic in wrong)} and all("created again" in found["topic", topic] for topic in wrong), found)
+    tool = m.start("history-again", m.command("run"), env=m.environment())
+    expect_stopped(tool, wrong)
+    delete_topics(m, m.source, ["narrower"])
+    m.clients.admin.delete_topics(["longer"])["longer"].result()
+    m.wait("a deleted copy starts again", lambda: expect((m.end_offsets("longer"), m.clients.committed("early", "longer")), (100, [9])))
+    del m.running[tool]
+    tool.send_signal(signal.SIGINT)
+    require(tool.wait(60) == 1, "the tool has ended without an error")
+    delete_topics(m, m.source, {*wrong, "live-ok"} - {"narrower"})
+    delete_topics(m, m.clients, [*wrong, "live-ok"])
+
+
+def miss_middle(m):
+    """Changes one record between the first and the last ones, which only the complete comparison finds."""
+    replace_topic(m, "middle", range(50))
+    tool = m.follow()
+    m.wait("the topic is copied", lambda: expect(m.end_offsets("middle"), 50))
+    m.kill(tool)
+    replace_topic(m, "middle", [*range(20), "new", *range(21, 50)])
+    found = differences_of(m.migrate("cutover", "--yes", fails_with="still rejects producers"))
+    require("offset 20: the records differ" in found.get(("topic", "middle"), ""), found)
+    delete_topics(m, m.clients, ["middle"])
+
+
+def produce_headers(m, topic, headers):
+    """Sends one short record, because the Python client cuts names at a zero byte too."""
+    def sized(data):
+        return b"\1" if data is None else bytes([2 * len(data)]) + data
+    record = bytes(3) + sized(None) * 2 + bytes([2 * len(headers)]) + b"".join(sized(name) + sized(value) for name, value in headers)
+    covered = struct.pack(">hiqqqhii", 0, 0, MONTH_AGO_MS, MONTH_AGO_MS, -1, -1, -1, 1) + sized(record)
+    crc = 0xffffffff
+    for byte in covered:
+        crc ^= byte
+        for _ in range(8):
+            crc = crc >> 1 ^ 0x82f63b78 * (crc & 1)
+    batch = struct.pack(">qiibI", 0, len(covered) + 9, -1, 2, crc ^ 0xffffffff) + covered
+    ask_kafka(m, 0, 9, struct.pack(">xhi", -1, 30000) + b"\2" + text(topic) + b"\2" + bytes(4) + bytes([len(batch) + 1]) + batch + bytes(3))
+    expect(contents(m.source, topic)[0][0], (0, 1))
+
+
+def reject_header_names(m):
+    for headers in ([(b"a\0b", b"1")], [(b"a\0", None), (b"a", b"1")]):
+        replace_topic(m, "cut", [])
+        m.wait("Kafka has stored the record", lambda: produce_headers(m, "cut", headers))
+        m.migrate("run", fails_with="cut/0 on Kafka at offset 0: a header's name contains a zero byte")
+        require(m.end_offsets("cut") == 0, "the record was copied")
+    for clients in (m.source, m.clients):
+        delete_topics(m, clients, ["cut"])
 
 
 def miss_schema_deletion(m):
@@ -402,16 +499,20 @@ def test(m):
     m.wait("the tool has followed every change", m.expect_no_difference)
 
     m.kill(tools.pop())
+    change_history(m)
+    reject_header_names(m)
     miss_deletions(m)
     hide_members(m)
     miss_schema_deletion(m)
-    miss_new_topic(m)
+    miss_middle(m)
     miss_tombstone(m)
     follower = m.follow()
     m.wait("the deleted copy is made again", m.expect_no_difference)
     del m.running[follower]
     report = m.migrate("cutover", "--yes", "--compare-last", "10")
-    require(30 <= report["moves"]["compared record"] <= 143 and follower.wait(60) == 0, report)
+    require(30 <= report["moves"]["compared record"] <= 154 and follower.wait(60) == 0, report)
+    require("--compare-last has omitted" in report["conclusion"], report)
+    require(any(row["name"] == "middle" and row["text"].startswith("39 offsets were not compared") for row in report["differs"]), report)
     for topic in ("orders", "payments", "trimmed", "stamped", "odd", "empty", "late"):
         require(contents(m.clients, topic) == contents(m.source, topic), topic + " differs")
     copied, original = contents(m.clients, "profiles")[0], contents(m.source, "profiles")[0]
@@ -500,8 +601,43 @@ def test_logins(m):
     require(m.migrate("cutover", "--yes", password=password)["moves"]["compared record"] == 3000, "records were not compared")
 
 
+def cpu_seconds(pid):
+    return sum(map(int, Path("/proc/%d/stat" % pid).read_text().rsplit(")", 1)[1].split()[11:13])) / os.sysconf("SC_CLK_TCK")
+
+
+def servers_cpu(m):
+    """Returns the CPU seconds of Kafka and of all nodes, whose command lines name their directories."""
+    seconds = [0, 0]
+    for path in Path("/proc").glob("[0-9]*/cmdline"):
+        with contextlib.suppress(OSError):
+            for i, name in enumerate((m.directory / "kafka.properties", m.target.directory)):
+                if os.fsencode(name) in path.read_bytes():
+                    seconds[i] += cpu_seconds(int(path.parent.name))
+    return seconds
+
+
+def time_reader(m, name, megabytes, start, is_done):
+    """Prints a reader's speed from its start to the last record, and the CPU time of each program. Returns the speed."""
+    before, begin = servers_cpu(m), time.monotonic()
+    reader = start()
+    while not is_done(reader):
+        time.sleep(0.05)
+    speed = megabytes / (time.monotonic() - begin)
+    seconds = [cpu_seconds(reader.pid)] + [now - then for now, then in zip(servers_cpu(m), before)]
+    print("%s: %.0f MB/s; CPU seconds per GB: itself %.1f, Kafka %.1f, the nodes %.1f" % (name, speed, *(s * 1000 / megabytes for s in seconds)))
+    m.kill(reader)
+    return speed
+
+
+def has_exited(process):
+    """Leaves the process in /proc, with its CPU time."""
+    result = os.waitid(os.P_PID, process.pid, os.WEXITED | os.WNOHANG | os.WNOWAIT)
+    require(result is None or result.si_status == 0, "%s has failed" % process.args[0])
+    return result is not None
+
+
 def measure(m, megabytes):
-    """Times each reader from its start to the last record, after a first reading has warmed Kafka."""
+    """Compares the tool with kcat, after a first reading has warmed Kafka."""
     count = megabytes * 1000
     m.source.create("bulk", 12)
     kcat = ["kcat", "-b", m.source.settings["bootstrap.servers"], "-t", "bulk"]
@@ -509,17 +645,11 @@ def measure(m, megabytes):
     with subprocess.Popen([*kcat, "-P", "-X", "sticky.partitioning.linger.ms=1"], stdin=subprocess.PIPE) as writer:
         for _ in range(megabytes):
             writer.stdin.write(lines)
+    kcat += ["-C", "-q", "-o", "beginning", "-c", str(count)]
     for _ in range(2):
-        begin = time.monotonic()
-        subprocess.run([*kcat, "-C", "-q", "-o", "beginning", "-c", str(count)], stdout=subprocess.DEVNULL, check=True)
-        reading_s = time.monotonic() - begin
-    begin = time.monotonic()
-    tool = m.follow()
-    while m.end_offsets("bulk") < count:
-        require(tool.poll() is None, "the tool has ended")
-        time.sleep(0.05)
-    copying_s = time.monotonic() - begin
-    print("kcat reads %.0f MB/s, and flotilla migrate copies %.0f MB/s to three nodes: %.2f" % (megabytes / reading_s, megabytes / copying_s, reading_s / copying_s))
+        reading = time_reader(m, "kcat", megabytes, lambda: subprocess.Popen(kcat, stdout=subprocess.DEVNULL), has_exited)
+    copying = time_reader(m, "flotilla migrate", megabytes, m.follow, lambda tool: has_exited(tool) or m.end_offsets("bulk") >= count)
+    print("The ratio of the speeds is %.2f." % (copying / reading))
 
 
 def main():

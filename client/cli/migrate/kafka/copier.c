@@ -18,16 +18,17 @@ enum {
     SPAN_MAX = INT32_MAX, /* The offsets of one batch. */
 };
 
-struct stream {
-    struct stream *next;
+struct copier_stream {
+    struct copier_stream *next;
     struct copier *copier;
     struct copier_job job;
-    bool is_reading, is_cut_over;
+    bool is_reading;
     int64_t sent_end; /* Where the next batch begins. */
     int64_t read_end; /* The offset after the last record that was read, or a later one without records. */
-    /* The lock protects these two. */
+    /* The lock protects these three. */
+    bool has_job; /* Only the copier's thread may then change the fields above. */
     size_t in_flight;
-    int status; /* The first failure since the stream has started to read. */
+    int status; /* The first failure of the job. */
 };
 
 struct copier {
@@ -35,14 +36,14 @@ struct copier {
     pthread_t thread;
     struct kafka_reader *reader;
     /* librdkafka delivers long runs from one partition, so one open batch suffices. */
-    struct stream *open;
+    struct copier_stream *open;
     struct batch_builder builder;
     bool is_append_time;
     int64_t append_time_ms;
 
     pthread_mutex_t lock; /* Protects the remaining fields. */
     pthread_cond_t completed;
-    struct stream *streams; /* A stream is only ever added, at the head. */
+    struct copier_stream *streams; /* A stream is only ever added, at the head. */
     size_t window_bytes;
     uint64_t stored_bytes;
     bool is_stopping, has_failed;
@@ -69,7 +70,7 @@ static void report(struct copier *c, const struct kafka_error *e)
 
 static void on_copied(void *data, size_t size, int status, const char *message)
 {
-    struct stream *s = data;
+    struct copier_stream *s = data;
     struct copier *c = s->copier;
     pthread_mutex_lock(&c->lock);
     if (status == 0) {
@@ -77,7 +78,8 @@ static void on_copied(void *data, size_t size, int status, const char *message)
     } else if (s->status == 0 && (s->status = status) != ERR_CONFLICT && status != ERR_INVALID_CONFIG) {
         struct kafka_error e;
         kafka_fail(&e, "cannot copy to %s/%u: %s", s->job.partition.topic, s->job.partition.index, message);
-        e.is_permanent = error_class_of(status) == ERROR_BAD_ARGUMENT;
+        /* A node may not have learned of a new partition yet. */
+        e.is_permanent = error_class_of(status) == ERROR_BAD_ARGUMENT && status != ERR_UNKNOWN_PARTITION;
         note_failure(c, &e);
     }
     s->in_flight--;
@@ -87,7 +89,7 @@ static void on_copied(void *data, size_t size, int status, const char *message)
 }
 
 /* Sends the builder's records, if any, as the batch of the offsets up to `end`. */
-static void send_batch(struct copier *c, struct stream *s, int64_t end)
+static void send_batch(struct copier *c, struct copier_stream *s, int64_t end)
 {
     struct bytes batch = {0};
     int rc = batch_builder_finish_copy(&c->builder, s->sent_end, (int32_t)(end - s->sent_end), s->job.codec,
@@ -118,13 +120,14 @@ static void flush(struct copier *c)
 }
 
 /* Sends batches without records until at most `left` offsets remain before `offset`. */
-static void skip(struct copier *c, struct stream *s, int64_t offset, int64_t left)
+static void skip(struct copier *c, struct copier_stream *s, int64_t offset, int64_t left)
 {
     while (offset - s->sent_end > left)
         send_batch(c, s, MIN(offset, s->sent_end + SPAN_MAX));
 }
 
-static bool fits_open_batch(const struct copier *c, const struct stream *s, const struct kafka_read *read)
+static bool fits_open_batch(const struct copier *c, const struct copier_stream *s,
+                            const struct kafka_read *read)
 {
     const struct record *r = &read->record;
     size_t size = batch_record_size_bound(r->key_size, r->value_size, r->headers, r->header_count);
@@ -134,21 +137,20 @@ static bool fits_open_batch(const struct copier *c, const struct stream *s, cons
            batch_builder_size(&c->builder) + size <= MIN(s->job.batch_bytes_max, BATCH_BYTES);
 }
 
-/* A gap before a record becomes part of the record's batch, because some clients mishandle empty batches. */
-static bool accept_read(struct copier *c, const struct kafka_read *read, struct kafka_error *e)
+static void end_job(struct copier *c, struct copier_stream *s)
 {
-    struct stream *s = read->data;
+    flush(c);
+    kafka_reader_stop(c->reader, s->job.partition.topic, s->job.partition.index);
+    s->is_reading = false;
+    pthread_mutex_lock(&c->lock);
+    s->has_job = false;
+    pthread_mutex_unlock(&c->lock);
+}
+
+/* A gap before a record becomes part of the record's batch, because some clients mishandle empty batches. */
+static void add_record(struct copier *c, struct copier_stream *s, const struct kafka_read *read)
+{
     const int64_t offset = read->record.offset;
-    if (offset < s->read_end)
-        return kafka_give_up(e,
-                             "%s/%u on Kafka no longer reaches offset %lld, so it was truncated or created "
-                             "again; delete the topic on Flotilla, and run the migration again",
-                             s->job.partition.topic, s->job.partition.index, (long long)s->read_end);
-    if (read->is_end) {
-        flush(c);
-        skip(c, s, s->read_end = offset, 0);
-        return true;
-    }
     if (!fits_open_batch(c, s, read)) {
         flush(c);
         skip(c, s, offset, SPAN_MAX - 1);
@@ -158,46 +160,53 @@ static bool accept_read(struct copier *c, const struct kafka_read *read, struct 
     }
     batch_builder_add_at(&c->builder, (int32_t)(offset - s->sent_end), &read->record);
     s->read_end = offset + 1;
-    return true;
+}
+
+static void accept_read(struct copier *c, const struct kafka_read *read)
+{
+    struct copier_stream *s = read->data;
+    if (s->job.broker < 0)
+        s->job.broker = read->broker;
+    /* The source has gone back, or has a new leader, which an unclean election leaves with another log. */
+    if (read->record.offset < s->read_end || (!read->is_end && read->broker != s->job.broker)) {
+        copier_cancel(s);
+        end_job(c, s);
+        return;
+    }
+    if (read->is_end) {
+        flush(c);
+        skip(c, s, s->read_end = read->record.offset, 0);
+    } else {
+        add_record(c, s, read);
+    }
+    if (s->read_end >= s->job.source_end)
+        end_job(c, s);
 }
 
 /* ---- the thread ---- */
 
-static bool start_reading(struct copier *c, struct stream *s)
+static void start_reading(struct copier *c, struct copier_stream *s)
 {
-    struct kafka_error e;
-    int rc = target_end_offset(c->migration, s->job.partition, &s->sent_end, &e);
-    if (rc != 0) {
-        e.is_permanent = error_class_of(rc) == ERROR_BAD_ARGUMENT && rc != ERR_UNKNOWN_PARTITION;
-        report(c, &e);
-        return false;
-    }
-    s->read_end = s->sent_end;
+    s->read_end = s->sent_end = s->job.target_end;
     s->is_reading = true;
     kafka_reader_start(c->reader, s->job.partition.topic, s->job.partition.index,
                        MAX(s->sent_end, s->job.source_start), s);
-    return true;
 }
 
-/* Starts new streams, and restarts those that have failed. Returns false if the thread must end. */
+/* Starts new jobs, and ends those that have failed. Returns false if the thread must end. */
 static bool tend(struct copier *c)
 {
-    bool may_start = true; /* One unreachable leader must not cost a timeout for each of its partitions. */
     pthread_mutex_lock(&c->lock);
-    for (struct stream *s = c->streams; s != NULL && !c->is_stopping; s = s->next) {
-        const bool has_failed = s->status != 0, is_idle = s->in_flight == 0;
-        if ((s->is_reading && !has_failed) || s->is_cut_over)
+    for (struct copier_stream *s = c->streams; s != NULL && !c->is_stopping; s = s->next) {
+        const bool has_failed = s->status != 0;
+        if (!s->has_job || (s->is_reading && !has_failed))
             continue;
-        s->is_cut_over = s->status == ERR_INVALID_CONFIG;
         pthread_mutex_unlock(&c->lock);
-        flush(c);
-        kafka_reader_stop(c->reader, s->job.partition.topic, s->job.partition.index);
-        s->is_reading = false;
-        if (is_idle && !s->is_cut_over && may_start)
-            may_start = start_reading(c, s);
+        if (has_failed)
+            end_job(c, s);
+        else
+            start_reading(c, s);
         pthread_mutex_lock(&c->lock);
-        if (s->is_reading)
-            s->status = 0;
     }
     bool continues = !c->is_stopping;
     pthread_mutex_unlock(&c->lock);
@@ -213,10 +222,10 @@ static void *copy_records(void *data)
         for (int got = 0; got >= 0 && cli_now_ns() < until_ns;) {
             struct kafka_read read;
             got = kafka_reader_poll(c->reader, c->open != NULL ? 0 : TEND_INTERVAL_MS, &read, &e);
-            if (got == 0)
+            if (got > 0)
+                accept_read(c, &read);
+            else
                 flush(c);
-            else if (got > 0 && !accept_read(c, &read, &e))
-                got = -1;
             if (got < 0)
                 report(c, &e);
         }
@@ -228,7 +237,7 @@ static void *copy_records(void *data)
 
 struct copier *copier_create(const struct migration *m, struct kafka_error *e)
 {
-    struct kafka_reader *reader = kafka_reader_create(m, e);
+    struct kafka_reader *reader = kafka_reader_create(m, false, e);
     if (reader == NULL)
         return NULL;
     struct copier *c = memory_alloc(sizeof(*c));
@@ -264,18 +273,49 @@ void copier_destroy(struct copier *c)
     pthread_mutex_unlock(&c->lock);
     kafka_reader_destroy(c->reader);
     batch_builder_close(&c->builder);
-    for (struct stream *s; (s = c->streams) != NULL; free(s))
+    for (struct copier_stream *s; (s = c->streams) != NULL; free(s))
         c->streams = s->next;
     free(c);
 }
 
-void copier_add(struct copier *c, const struct copier_job *job)
+struct copier_stream *copier_add(struct copier *c)
 {
-    struct stream *s = memory_alloc(sizeof(*s));
+    struct copier_stream *s = memory_alloc(sizeof(*s));
     pthread_mutex_lock(&c->lock);
-    *s = (struct stream){.next = c->streams, .copier = c, .job = *job};
+    *s = (struct copier_stream){.next = c->streams, .copier = c};
     c->streams = s;
     pthread_mutex_unlock(&c->lock);
+    return s;
+}
+
+void copier_start(struct copier_stream *s, const struct copier_job *job)
+{
+    pthread_mutex_lock(&s->copier->lock);
+    s->job = *job;
+    s->has_job = job->target_end < job->source_end;
+    s->status = 0;
+    pthread_mutex_unlock(&s->copier->lock);
+}
+
+void copier_cancel(struct copier_stream *s)
+{
+    if (s == NULL)
+        return;
+    pthread_mutex_lock(&s->copier->lock);
+    s->status = ERR_CANCELED;
+    pthread_mutex_unlock(&s->copier->lock);
+}
+
+enum copier_state copier_state(struct copier_stream *s)
+{
+    if (s == NULL)
+        return COPIER_DONE;
+    pthread_mutex_lock(&s->copier->lock);
+    const enum copier_state state = s->has_job || s->in_flight > 0 ? COPIER_BUSY
+                                    : s->status != 0               ? COPIER_FAILED
+                                                                   : COPIER_DONE;
+    pthread_mutex_unlock(&s->copier->lock);
+    return state;
 }
 
 uint64_t copier_bytes(struct copier *c)

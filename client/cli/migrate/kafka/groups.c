@@ -116,6 +116,7 @@ struct group_plan {
     size_t write_count;
     int64_t source_sum, target_sum, differing, stale;
     bool has_moved; /* A consumer has committed on the target. */
+    bool has_wrong_topic;
 };
 
 static const char *offset_key(const uint8_t *topic_id, uint32_t partition, char key[OFFSET_KEY_SIZE])
@@ -166,9 +167,10 @@ static void plan_offset(struct group_plan *plan, const struct moving_topic *t,
         json_object_del(plan->unmatched, key);
     plan->source_sum += p->offset;
     plan->target_sum += offset;
-    plan->differing += !matches;
+    plan->differing += !matches || t->difference[0] != 0;
+    plan->has_wrong_topic |= t->difference[0] != 0;
     plan->has_moved |= has_moved && t->phase == TOPIC_COPYING;
-    if (matches || has_moved || !exists || t->phase != TOPIC_COPYING)
+    if (matches || has_moved || !exists || !topic_is_followed(t))
         return;
     struct target_offset *write = &plan->writes[plan->write_count++];
     *write = (struct target_offset){
@@ -198,7 +200,7 @@ static bool find_stale(struct kafka_migration *k, const char *group, struct grou
         return true;
     for (const struct moving_topic *t = k->topics; t != NULL; t = t->next) {
         const int64_t before = plan->stale;
-        for (uint32_t i = 0; t->phase == TOPIC_COPYING && i < t->count; i++)
+        for (uint32_t i = 0; topic_is_followed(t) && i < t->count; i++)
             plan->stale += json_object_get(plan->unmatched, offset_key(t->id, i, key)) != NULL;
         if (deletes && plan->stale > before &&
             kafka_call(k, "deleteGroup",
@@ -214,9 +216,10 @@ static void report(struct kafka_migration *k, const char *group, const struct gr
     char text[160];
     const int64_t count = plan->differing + plan->stale;
     snprintf(text, sizeof(text), "%lld of its offsets differ%s", (long long)count,
-             plan->has_moved   ? ", and it has committed on both sides"
-             : plan->stale > 0 ? "; the cutover deletes those that Kafka has deleted"
-                               : "");
+             plan->has_wrong_topic ? ", because the copy of a topic is wrong"
+             : plan->has_moved     ? ", and it has committed on both sides"
+             : plan->stale > 0     ? "; the cutover deletes those that Kafka has deleted"
+                                   : "");
     migrate_compare(k->m, &(struct migrate_comparison){"group", group, plan->source_sum, plan->target_sum,
                                                        count, count > 0 ? text : NULL});
 }

@@ -22,11 +22,25 @@ struct kafka_reader {
     size_t header_capacity;
 };
 
-struct kafka_reader *kafka_reader_create(const struct migration *m, struct kafka_error *e)
+static bool connect_for_samples(struct kafka_reader *r, const struct migration *m, struct kafka_error *e)
+{
+    struct migration sampling = *m;
+    struct cli_list *properties = &sampling.kafka.properties;
+    properties->items = memory_alloc((properties->count + 1) * sizeof(*properties->items));
+    for (size_t i = 0; i < properties->count; i++)
+        properties->items[i] = m->kafka.properties.items[i];
+    properties->items[properties->count++] = "max.partition.fetch.bytes=65536";
+    const bool ok = kafka_connect(&r->connection, &sampling, true, e);
+    free(properties->items);
+    explicit_bzero(&sampling, sizeof(sampling)); /* It holds passwords. */
+    return ok;
+}
+
+struct kafka_reader *kafka_reader_create(const struct migration *m, bool takes_samples, struct kafka_error *e)
 {
     struct kafka_reader *r = memory_zalloc(sizeof(*r));
     r->indexes = json_object();
-    if (kafka_connect(&r->connection, m, true, e))
+    if (takes_samples ? connect_for_samples(r, m, e) : kafka_connect(&r->connection, m, true, e))
         return r;
     kafka_reader_destroy(r);
     return NULL;
@@ -49,6 +63,8 @@ static void stop(struct read_topic *t, size_t partition)
 
 void kafka_reader_destroy(struct kafka_reader *r)
 {
+    if (r == NULL)
+        return;
     release_message(r);
     for (size_t i = 0; i < r->topic_count; i++) {
         for (size_t partition = 0; partition < r->topics[i].count; partition++)
@@ -113,12 +129,31 @@ static bool is_transient(rd_kafka_resp_err_t code)
     }
 }
 
-static rd_kafka_resp_err_t decode_headers(struct kafka_reader *r, struct record *record)
+/* Returns false if a name continues after a zero byte. librdkafka returns names without their size, but its
+ * search by name does compare the size, and so misses such a header. */
+static bool has_complete_names(const rd_kafka_headers_t *headers, const struct record *record)
+{
+    for (size_t i = 0; i < record->header_count; i++) {
+        const struct record_header *h = &record->headers[i];
+        const void *value;
+        size_t namesakes = 0, size;
+        if ((const void *)h->value == h->key + h->key_size + 1) /* No room is left for more of the name. */
+            continue;
+        for (size_t j = 0; j < record->header_count; j++)
+            namesakes += strcmp(record->headers[j].key, h->key) == 0;
+        if (rd_kafka_header_get(headers, namesakes - 1, h->key, &value, &size) != 0)
+            return false;
+    }
+    return true;
+}
+
+/* This function and the next return NULL, or the reason for a failure. */
+static const char *decode_headers(struct kafka_reader *r, struct record *record)
 {
     rd_kafka_headers_t *headers;
     rd_kafka_resp_err_t code = rd_kafka_message_headers(r->message, &headers);
     if (code != 0)
-        return code == RD_KAFKA_RESP_ERR__NOENT ? 0 : code;
+        return code == RD_KAFKA_RESP_ERR__NOENT ? NULL : rd_kafka_err2str(code);
     record->header_count = rd_kafka_header_cnt(headers);
     if (record->header_count > r->header_capacity) {
         r->header_capacity = 2 * record->header_count;
@@ -132,17 +167,21 @@ static rd_kafka_resp_err_t decode_headers(struct kafka_reader *r, struct record 
         h->value = value;
     }
     record->headers = r->headers;
-    return 0;
+    return has_complete_names(headers, record)
+               ? NULL
+               : "a header's name contains a zero byte, at which librdkafka cuts it; once the record has "
+                 "been consumed, remove it with kafka-delete-records";
 }
 
-static rd_kafka_resp_err_t decode(struct kafka_reader *r, struct kafka_read *read)
+static const char *decode(struct kafka_reader *r, struct kafka_read *read)
 {
     const rd_kafka_message_t *m = r->message;
     rd_kafka_timestamp_type_t type;
     read->record.offset = m->offset;
     read->is_end = m->err == RD_KAFKA_RESP_ERR__PARTITION_EOF;
     if (m->err != 0)
-        return read->is_end ? 0 : m->err;
+        return read->is_end ? NULL : rd_kafka_message_errstr(m);
+    read->broker = rd_kafka_message_broker_id(m);
     read->record.timestamp_ms = rd_kafka_message_timestamp(m, &type);
     if (type == RD_KAFKA_TIMESTAMP_NOT_AVAILABLE)
         read->record.timestamp_ms = BATCH_NO_TIMESTAMP;
@@ -160,13 +199,12 @@ int kafka_reader_poll(struct kafka_reader *r, int timeout_ms, struct kafka_read 
     const rd_kafka_message_t *m = r->message = rd_kafka_consume_queue(r->connection.queue, timeout_ms);
     if (m == NULL || is_transient(m->err))
         return 0;
-    *read = (struct kafka_read){0};
-    rd_kafka_resp_err_t code = decode(r, read);
-    if (code != 0 || m->rkt == NULL) {
+    *read = (struct kafka_read){.broker = -1};
+    const char *problem = decode(r, read);
+    if (problem != NULL || m->rkt == NULL) {
         kafka_give_up(e, "cannot read %s/%d on Kafka at offset %lld: %s",
                       m->rkt != NULL ? rd_kafka_topic_name(m->rkt) : "a topic", (int)m->partition,
-                      (long long)m->offset,
-                      m->err != 0 ? rd_kafka_message_errstr(m) : rd_kafka_err2str(code));
+                      (long long)m->offset, problem != NULL ? problem : rd_kafka_message_errstr(m));
         return -1;
     }
     if (r->topics[r->last_topic].handle != m->rkt)

@@ -12,12 +12,14 @@ struct kafka_read {
     void *data;  /* As passed to kafka_reader_start. */
     bool is_end; /* Only `record.offset` is set. No unread record precedes it. */
     bool is_append_time;
+    int32_t broker; /* The id of the broker that has sent the record; -1 at the end. */
     struct record record;
 };
 
-struct kafka_reader *kafka_reader_create(const struct migration *m,
-                                         struct kafka_error *e); /* NULL on failure. */
-void kafka_reader_destroy(struct kafka_reader *r);
+/* Returns NULL on failure. A reader that `takes_samples` fetches little at a time. */
+struct kafka_reader *kafka_reader_create(const struct migration *m, bool takes_samples,
+                                         struct kafka_error *e);
+void kafka_reader_destroy(struct kafka_reader *r); /* Accepts NULL. */
 /* Starts a partition that is not being read. If the partition lacks `offset`, it is read from its start.
  * `data` must not be NULL. */
 void kafka_reader_start(struct kafka_reader *r, const char *topic, uint32_t partition, int64_t offset,

@@ -24,11 +24,13 @@ bool kafka_open(struct kafka_migration *k, struct migration *m)
 void kafka_close(struct kafka_migration *k)
 {
     copier_destroy(k->copier);
+    kafka_reader_destroy(k->sampler);
     for (struct moving_topic *t; (t = k->topics) != NULL; free(t)) {
         k->topics = t->next;
         json_decref(t->settings);
         json_decref(t->applied_settings);
         free(t->ranges);
+        free(t->partitions);
         free(t->name);
     }
     if (k->cluster_id != NULL)
@@ -93,6 +95,11 @@ size_t kafka_count_topics(const struct kafka_migration *k, enum topic_phase phas
     for (const struct moving_topic *t = k->topics; t != NULL; t = t->next)
         count += t->phase == phase;
     return count;
+}
+
+bool topic_is_followed(const struct moving_topic *t)
+{
+    return t->phase == TOPIC_COPYING && t->difference[0] == 0;
 }
 
 struct offset_range topic_sums(const struct moving_topic *t)

@@ -6,6 +6,7 @@
 #define CLI_MIGRATE_KAFKA_STATE_H
 
 #include "client/cli/migrate/kafka/copier.h"
+#include "client/cli/migrate/kafka/reader.h"
 #include "client/cli/migrate/report.h"
 
 enum topic_phase {
@@ -17,6 +18,15 @@ enum topic_phase {
 
 struct offset_range {
     int64_t start, end;
+};
+
+/* What records_check knows about a partition. */
+struct moving_partition {
+    struct copier_stream *stream; /* NULL before the first job. */
+    int64_t followed_end;         /* The source's end offset at the start of the last job, or -1. */
+    bool is_due;                  /* It needs a job. The last check has then set the remaining fields. */
+    struct offset_range copy;
+    int32_t broker; /* The source's broker that has passed the check, or -1. */
 };
 
 struct moving_topic {
@@ -37,9 +47,10 @@ struct moving_topic {
 
     /* What this process has done. */
     json_t *applied_settings;
-    uint32_t followed_count;
+    struct moving_partition *partitions;
+    uint32_t partition_count;
     int64_t trimmed_starts; /* The sum of the start offsets that the target has been given. */
-    char difference[320];   /* The result of records_compare, or "". */
+    char difference[320];   /* Why the copy is wrong, or "". Nothing more is copied to such a topic. */
 };
 
 struct kafka_migration {
@@ -47,10 +58,12 @@ struct kafka_migration {
     struct kafka_connection source;
     char *cluster_id;
     struct moving_topic *topics, **topics_end;
-    json_t *topics_by_name; /* The values are the addresses. */
-    struct copier *copier;  /* NULL unless the step copies. */
-    json_t *known_rules;    /* The ACLs that the source had at the last reading. */
-    int64_t lost_denials;   /* The rules of that reading that deny, and have no translation. */
+    json_t *topics_by_name;       /* The values are the addresses. */
+    struct copier *copier;        /* NULL unless the step copies. */
+    struct kafka_reader *sampler; /* NULL before records_check needs it. */
+    int64_t uncompared;           /* The offsets that records_compare has omitted. */
+    json_t *known_rules;          /* The ACLs that the source had at the last reading. */
+    int64_t lost_denials;         /* The rules of that reading that deny, and have no translation. */
     bool has_begun_import;
     json_t *noted; /* The findings that have been reported. */
     struct kafka_error error;
@@ -78,6 +91,8 @@ int kafka_call_all(struct kafka_migration *k, const char *operation, json_t *arg
 struct moving_topic *kafka_find_topic(const struct kafka_migration *k, const char *name); /* May be NULL. */
 struct moving_topic *kafka_add_topic(struct kafka_migration *k, const char *name);        /* Or finds it. */
 size_t kafka_count_topics(const struct kafka_migration *k, enum topic_phase phase);
+/* Returns true if the topic is being copied, and its copy is not known to be wrong. */
+bool topic_is_followed(const struct moving_topic *t);
 /* Returns the sums of the source's offsets. */
 struct offset_range topic_sums(const struct moving_topic *t);
 
@@ -88,7 +103,7 @@ bool topics_read_source(struct kafka_migration *k);
 bool topics_read_target(struct kafka_migration *k);
 /* Fails permanently if the target holds data that did not come from this source. */
 bool topics_check_target(struct kafka_migration *k);
-/* Creates and alters topics, and hands new partitions to the copier. */
+/* Creates and alters topics, and hands the partitions that pass records_check to the copier. */
 bool topics_copy(struct kafka_migration *k);
 /* Deletes the records that the source has deleted. */
 bool topics_trim(struct kafka_migration *k);
@@ -105,6 +120,9 @@ json_t *settings_of_brokers(struct kafka_migration *k);
 
 /* ---- records.c ---- */
 
+/* Checks that the source's logs still continue their copies, in the partitions that need a job. Otherwise it
+ * sets the topic's `difference`, and cancels its jobs. The settings must have been read. */
+bool records_check(struct kafka_migration *k);
 /* Reads the topics that are being copied on both sides, and sets their `difference`. */
 bool records_compare(struct kafka_migration *k);
 

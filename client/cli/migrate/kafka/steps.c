@@ -94,7 +94,8 @@ static bool compare_all(struct kafka_migration *k)
 static int status(struct migration *m)
 {
     struct kafka_migration k;
-    bool ok = kafka_open(&k, m) && read_both(&k) && compare_all(&k);
+    bool ok = kafka_open(&k, m) && read_both(&k) && settings_read(&k, false) && records_check(&k) &&
+              compare_all(&k);
     if (ok)
         migrate_conclude(m, "%s The figures of topics and groups are sums of offsets.",
                          is_cut_over(&k) ? "The cutover is complete."
@@ -125,7 +126,7 @@ static bool start_copier(struct kafka_migration *k)
 static int64_t lag_of(const struct moving_topic *t)
 {
     const struct offset_range sums = topic_sums(t);
-    if (t->count == 0 || t->phase == TOPIC_COMPLETE)
+    if (t->count == 0 || t->phase == TOPIC_COMPLETE || t->difference[0] != 0)
         return 0;
     return t->target_ends < 0 ? -1
                               : MAX(sums.end - MAX(t->target_ends, sums.start), sums.end > t->target_ends);
@@ -136,8 +137,11 @@ static size_t show_lag(struct kafka_migration *k)
 {
     const struct moving_topic *worst[LAGGING_SHOWN + 1] = {0};
     char names[1024] = "", count[32];
-    size_t lagging = 0;
+    size_t lagging = 0, topics = 0, stopped = 0;
     for (const struct moving_topic *t = k->topics; t != NULL; t = t->next) {
+        topics += t->phase == TOPIC_COPYING;
+        if (t->difference[0] != 0 && stopped++ == 0)
+            snprintf(names, sizeof(names), "; STOPPED: %s", t->name);
         if (lag_of(t) == 0)
             continue;
         size_t at = MIN(lagging, LAGGING_SHOWN);
@@ -151,10 +155,9 @@ static size_t show_lag(struct kafka_migration *k)
                  i > 0 ? "," : "; lag:", worst[i]->name,
                  lag_of(worst[i]) < 0 ? "unknown"
                                       : cli_count(count, sizeof(count), (uint64_t)lag_of(worst[i])));
-    const size_t topics = kafka_count_topics(k, TOPIC_COPYING);
     migrate_progress(k->m, "copied %s MiB; %zu of %zu topics are up to date%s",
                      cli_count(count, sizeof(count), copier_bytes(k->copier) >> 20),
-                     topics - MIN(lagging, topics), topics, names);
+                     topics - MIN(lagging + stopped, topics), topics, names);
     return lagging;
 }
 
@@ -171,6 +174,23 @@ static bool survives(struct kafka_migration *k, bool ok)
     return ok || !k->error.is_permanent;
 }
 
+/* Prints an error once for each topic that is no longer followed. Returns false if there is one. */
+static bool report_stopped(struct kafka_migration *k)
+{
+    bool ok = true;
+    for (const struct moving_topic *t = k->topics; t != NULL; t = t->next) {
+        const size_t noted = json_object_size(k->noted);
+        if (t->difference[0] == 0)
+            continue;
+        kafka_note(k, MIGRATE_ACTION, "topic", t->name, "%s", t->difference);
+        if (json_object_size(k->noted) > noted)
+            migrate_fail(k->m, "stopped copying topic %s and its groups' offsets: %s", t->name,
+                         t->difference);
+        ok = kafka_give_up(&k->error, "the copy of topic %s is wrong: %s", t->name, t->difference);
+    }
+    return ok;
+}
+
 static bool follow(struct kafka_migration *k)
 {
     size_t noted = json_object_size(k->noted);
@@ -178,20 +198,24 @@ static bool follow(struct kafka_migration *k)
         for (int waited_ms = 0; waited_ms < ROUND_MS && interrupt_count() == 0; waited_ms += POLL_MS)
             cli_sleep_ms(POLL_MS);
         if (interrupt_count() > 0)
-            return true;
+            break;
         bool ok = read_both(k);
         /* A cutover opens the topics one by one, and the copying must not outlast it. */
         if (ok && is_cut_over(k))
             return true;
         ok = ok && copy_round(k, round % THOROUGH_ROUNDS == 0 && kafka_count_topics(k, TOPIC_COMPLETE) == 0);
+        if (interrupt_count() > 0)
+            break;
         if (!survives(k, ok))
             return false;
+        report_stopped(k);
         if (ok)
             show_lag(k);
         if (json_object_size(k->noted) > noted)
             migrate_flush(k->m);
         noted = json_object_size(k->noted);
     }
+    return report_stopped(k);
 }
 
 static int run(struct migration *m)
@@ -300,7 +324,15 @@ static int cutover(struct migration *m)
     }
     bool ok = read_both(&k) && (was_cut_over ? compare_all(&k) : move_rest(&k) && schemas_cut_over(&k)) &&
               topics_cut_over(&k);
-    if (ok && migrate_differences(m) == 0)
+    if (ok && migrate_differences(m) == 0 && k.uncompared > 0)
+        migrate_conclude(
+            m,
+            "The compared records match, but --compare-last has omitted %lld offsets, which may differ. "
+            "Flotilla accepts producers. Start the applications with its bootstrap address.",
+            (long long)k.uncompared);
+    else if (ok && migrate_differences(m) == 0 && was_cut_over)
+        migrate_conclude(m, "The cutover was already complete. The offsets match; no records were compared.");
+    else if (ok && migrate_differences(m) == 0)
         migrate_conclude(m, "Both sides match, and Flotilla accepts producers. Start the applications with "
                             "its bootstrap address.");
     return finish(&k, ok);

@@ -114,14 +114,14 @@ int target_probe(const struct migration *m, struct target_partition p, bool *is_
     return *is_open || rc == ERR_CONFLICT ? 0 : rc;
 }
 
-int target_end_offset(const struct migration *m, struct target_partition p, int64_t *offset,
-                      struct kafka_error *e)
+int target_list_offset(const struct migration *m, struct target_partition p, int64_t which, int64_t *offset,
+                       struct kafka_error *e)
 {
     Flotilla__ListOffsetRequest message = FLOTILLA__LIST_OFFSET_REQUEST__INIT;
     Flotilla__ListOffsetResponse *response;
     struct arena arena;
     message.partition = p.index;
-    message.timestamp_ms = -1;
+    message.timestamp_ms = which;
     message.read_uncommitted = true;
     const struct client_request request = {to_leader(m, p, FRAME_LIST_OFFSET), &message.base,
                                            &message.topic_id, NULL};

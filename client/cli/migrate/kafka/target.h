@@ -19,8 +19,9 @@ void target_copy(const struct migration *m, struct target_partition p, struct by
                  void (*cb)(void *data, size_t size, int status, const char *message), void *data);
 /* Sets `is_open` if the partition's leader has learned of the cutover. */
 int target_probe(const struct migration *m, struct target_partition p, bool *is_open, struct kafka_error *e);
-int target_end_offset(const struct migration *m, struct target_partition p, int64_t *offset,
-                      struct kafka_error *e);
+/* `which` is RD_KAFKA_OFFSET_BEGINNING or RD_KAFKA_OFFSET_END, which are also the protocol's timestamps. */
+int target_list_offset(const struct migration *m, struct target_partition p, int64_t which, int64_t *offset,
+                       struct kafka_error *e);
 /* Replaces the contents of `batches` with those from `*offset` on, and advances it. */
 int target_fetch(const struct migration *m, struct target_partition p, int64_t *offset, struct bytes *batches,
                  struct kafka_error *e);

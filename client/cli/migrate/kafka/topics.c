@@ -79,6 +79,17 @@ bool topics_read_source(struct kafka_migration *k)
 
 /* ---- the target ---- */
 
+/* The user has deleted the copy, or has opened it. */
+static void clear_difference(struct moving_topic *t)
+{
+    if (t->difference[0] == 0)
+        return;
+    t->difference[0] = 0;
+    t->trimmed_starts = 0;
+    json_decref(t->applied_settings);
+    t->applied_settings = NULL;
+}
+
 static void read_summary(struct kafka_migration *k, const json_t *summary)
 {
     struct moving_topic *t = kafka_add_topic(k, cli_member_text(summary, "name"));
@@ -86,7 +97,11 @@ static void read_summary(struct kafka_migration *k, const json_t *summary)
     t->phase = strcmp(cli_member_text(summary, "migration.source"), k->cluster_id) != 0 ? TOPIC_FOREIGN
                : strcmp(cli_member_text(summary, "migration.state"), "copying") == 0    ? TOPIC_COPYING
                                                                                         : TOPIC_COMPLETE;
-    (void)!sodium_hex2bin(t->id, sizeof(t->id), id, strlen(id), NULL, NULL, NULL);
+    uint8_t decoded[sizeof(t->id)] = {0};
+    (void)!sodium_hex2bin(decoded, sizeof(decoded), id, strlen(id), NULL, NULL, NULL);
+    if (memcmp(decoded, t->id, sizeof(t->id)) != 0) /* Another tool may have created it again already. */
+        clear_difference(t);
+    memcpy(t->id, decoded, sizeof(t->id));
     t->target_count = (uint32_t)cli_member_integer(summary, "partitions");
     t->target_ends = cli_member_integer(summary, "end_offsets");
     t->cutover_ends = cli_member_integer(summary, "migration.end_offsets");
@@ -106,6 +121,9 @@ bool topics_read_target(struct kafka_migration *k)
     for (size_t i = 0; (summary = json_array_get(cli_member(list, "items"), i)) != NULL; i++)
         read_summary(k, summary);
     json_decref(list);
+    for (struct moving_topic *t = k->topics; t != NULL; t = t->next)
+        if (t->phase != TOPIC_COPYING)
+            clear_difference(t);
     return true;
 }
 
@@ -173,11 +191,23 @@ static void follow(struct kafka_migration *k, struct moving_topic *t)
                               ? json_string_value(json_object_get(t->settings, "compression.type"))
                               : "");
     const char *limit = json_string_value(json_object_get(t->settings, "max.message.bytes"));
-    for (; t->followed_count < t->count; t->followed_count++)
-        copier_add(k->copier, &(struct copier_job){{t->name, t->followed_count},
-                                                   t->ranges[t->followed_count].start,
-                                                   codec < 0 ? BATCH_NONE : (enum batch_codec)codec,
-                                                   limit != NULL ? strtoull(limit, NULL, 10) : SIZE_MAX});
+    for (uint32_t i = 0; i < MIN(t->count, t->partition_count); i++) {
+        struct moving_partition *p = &t->partitions[i];
+        if (!p->is_due)
+            continue;
+        if (p->stream == NULL)
+            p->stream = copier_add(k->copier);
+        p->is_due = false;
+        p->followed_end = t->ranges[i].end;
+        copier_start(p->stream, &(struct copier_job){
+                                    .partition = {t->name, i},
+                                    .source_start = t->ranges[i].start,
+                                    .target_end = p->copy.end,
+                                    .source_end = p->followed_end,
+                                    .broker = p->broker,
+                                    .codec = codec < 0 ? BATCH_NONE : (enum batch_codec)codec,
+                                    .batch_bytes_max = limit != NULL ? strtoull(limit, NULL, 10) : SIZE_MAX});
+    }
 }
 
 bool topics_copy(struct kafka_migration *k)
@@ -191,10 +221,10 @@ bool topics_copy(struct kafka_migration *k)
             return false;
         created++;
     }
-    if (created > 0 && !topics_read_target(k))
+    if ((created > 0 && !topics_read_target(k)) || !records_check(k))
         return false;
     for (struct moving_topic *t = k->topics; t != NULL; t = t->next) {
-        if (t->count == 0 || t->phase != TOPIC_COPYING)
+        if (t->count == 0 || !topic_is_followed(t))
             continue;
         if (!alter(k, t))
             return false;
@@ -240,7 +270,7 @@ static bool trim(struct kafka_migration *k, struct moving_topic *t)
 bool topics_trim(struct kafka_migration *k)
 {
     for (struct moving_topic *t = k->topics; t != NULL; t = t->next)
-        if (t->phase == TOPIC_COPYING && topic_sums(t).start > t->trimmed_starts && !trim(k, t))
+        if (topic_is_followed(t) && topic_sums(t).start > t->trimmed_starts && !trim(k, t))
             return false;
     return true;
 }
@@ -283,10 +313,10 @@ static bool compare(struct kafka_migration *k, const struct moving_topic *t)
                                           : "the target has another topic of this name");
     else if (t->phase == TOPIC_COMPLETE && ends > target)
         snprintf(text, sizeof(text), "Kafka has received records after the cutover");
-    else if (t->phase == TOPIC_COPYING && t->count != t->target_count)
-        snprintf(text, sizeof(text), "the target has %u partitions instead of %u", t->target_count, t->count);
     else if (t->difference[0] != 0)
         snprintf(text, sizeof(text), "%s", t->difference);
+    else if (t->phase == TOPIC_COPYING && t->count != t->target_count)
+        snprintf(text, sizeof(text), "the target has %u partitions instead of %u", t->target_count, t->count);
     else if (t->phase == TOPIC_COPYING && !find_difference(k, t, text, sizeof(text)))
         return false;
     migrate_compare(k->m, &(struct migrate_comparison){"topic", t->name, ends, target,
