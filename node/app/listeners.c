@@ -12,6 +12,9 @@
 #include "proto/error.h"
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
+
+enum { MANAGEMENT_CONNECTIONS_MIN = 32 };
 
 /* The frontends that run on frontend/common. The others use common/http instead. */
 static const struct connection_protocol *const protocols[LISTENER_PROTOCOLS] = {
@@ -78,12 +81,21 @@ static void on_keys_changed(void *data)
     server_recheck_certificates(&n->server);
 }
 
-/* Each HTTP listener counts its own connections on its own thread, so they split the limit evenly. */
+/* Each HTTP listener counts its own connections on its own thread, so they divide the limit. A management
+ * listener has no long polls, and gets only a small part. */
+static unsigned management_connections_max(const struct node *n)
+{
+    unsigned http = listener_list_count(&n->listeners, LISTENER_HTTP);
+    unsigned count = http + listener_list_count(&n->listeners, LISTENER_MANAGEMENT);
+    unsigned equal_part = count > 0 ? n->files.http_connections / count : 0;
+    return http == 0 ? equal_part : MAX(equal_part / 8, MIN(equal_part, MANAGEMENT_CONNECTIONS_MIN));
+}
+
 static unsigned http_connections_max(const struct node *n)
 {
-    unsigned count = listener_list_count(&n->listeners, LISTENER_HTTP) +
-                     listener_list_count(&n->listeners, LISTENER_MANAGEMENT);
-    return count > 0 ? n->files.http_connections / count : 0;
+    unsigned count = listener_list_count(&n->listeners, LISTENER_HTTP);
+    unsigned taken = listener_list_count(&n->listeners, LISTENER_MANAGEMENT) * management_connections_max(n);
+    return count > 0 ? (n->files.http_connections - taken) / count : management_connections_max(n);
 }
 
 static unsigned sqs_connections_max(const struct node *n)
@@ -127,7 +139,7 @@ static struct http_options management_options(struct node *n)
                                  .normalize_path = management_normalize_path,
                                  .body_max_bytes = DOCUMENT_BYTES_MAX,
                                  .admit_body = management_admit_body,
-                                 .connections_max = http_connections_max(n)};
+                                 .connections_max = management_connections_max(n)};
 }
 
 static int listen_http(struct node *n, const struct listener_config *l, uint16_t *port)
