@@ -132,6 +132,7 @@
     X(HIGH_PRIORITIES_EQUAL, "a queue treats all priorities above 31 as 31")                                 \
     X(EDIT_IGNORED, "an edited dead letter is redriven in its original form")                                \
     X(LAST_ATTEMPT_SHARED, "a message's last attempt is delivered together with other messages")             \
+    X(PUSHED_UNHEARD, "a push consumer continues its batch after its subscriber has left")                   \
     X(TRANSIENT_OVERFLOW_DROPPED, "a transient queue rejects messages when its memory is used up")           \
     X(CLEANUP_UNFENCED, "a declaration accepts an object whose automatic deletion is under way")             \
     X(SCHEMA_REVISION_IGNORED, "a schema is registered although its subject has changed since the check")    \

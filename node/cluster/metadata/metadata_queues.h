@@ -12,8 +12,8 @@
 enum {
     VHOSTS_MAX = 1000,
     QUEUES_MAX = 50000,
-    TOPIC_QUEUES_MAX = 256, /* Limit on the queues that are attached to one topic. */
-    EXCHANGES_MAX = 50000,  /* The predefined exchanges do not count. */
+    TOPIC_QUEUES_MAX = 8192, /* Limit on the queues that are attached to one topic. */
+    EXCHANGES_MAX = 50000,   /* The predefined exchanges do not count. */
     BINDINGS_MAX = 200000,
     BINDING_ARGUMENTS_MAX = 256,
     DEFINITIONS_BYTES_MAX = 16 << 20, /* Limit on the encoded size of all queues, exchanges and bindings. */

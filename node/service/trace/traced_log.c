@@ -27,7 +27,9 @@ bool traced_log_find(struct traced_log *log, const struct session *session, uint
     const struct metadata *m = view_metadata(session->service);
     const struct partition_meta *partition;
     const struct topic_meta *topic;
-    *log = (struct traced_log){.session = session, .id = log_id};
+    memset(log, 0, offsetof(struct traced_log, queues)); /* The array is large, and mostly unused. */
+    log->session = session;
+    log->id = log_id;
     if (log_id & QUEUE_LOG_TRANSIENT) {
         add_if_readable(log, metadata_queue_by_id(m, log_id & ~QUEUE_LOG_TRANSIENT));
     } else if ((topic = metadata_topic_by_group(m, log_id, &partition)) != NULL) {

@@ -12,10 +12,10 @@ struct traced_log {
     const struct session *session;
     uint64_t id; /* As in queue_log_id. */
     uint32_t partition;
-    int64_t first_offset;                              /* Not 0 for an inbox. */
-    const struct topic_meta *topic;                    /* NULL unless the user may read it. */
-    const struct queue_meta *queues[TOPIC_QUEUES_MAX]; /* Those that the user may read. */
+    int64_t first_offset;           /* Not 0 for an inbox. */
+    const struct topic_meta *topic; /* NULL unless the user may read it. */
     size_t queue_count;
+    const struct queue_meta *queues[TOPIC_QUEUES_MAX]; /* Those that the user may read. */
 };
 
 /* Returns false if the log does not exist, or the user may see nothing of it. */
