@@ -8,6 +8,11 @@ const char *label_key(const char *name)
     return strncmp(name, LABEL_PREFIX, strlen(LABEL_PREFIX)) == 0 ? name + strlen(LABEL_PREFIX) : NULL;
 }
 
+size_t label_value_max(const char *name)
+{
+    return strcmp(name, LABEL_SUBJECTS) == 0 ? LABEL_SUBJECTS_MAX : LABEL_VALUE_MAX;
+}
+
 bool label_is_reserved(const char *name)
 {
     const char *key = label_key(name);
@@ -20,10 +25,10 @@ int label_usage_add(struct label_usage *usage, const char *name, const char *val
     size_t key_size = strlen(label_key(name)), value_size = strlen(value);
     usage->count++;
     usage->bytes += key_size + value_size;
-    if (key_size == 0 || key_size > LABEL_KEY_MAX || value_size > LABEL_VALUE_MAX)
+    if (key_size == 0 || key_size > LABEL_KEY_MAX || value_size > label_value_max(name))
         snprintf(reason, reason_size,
-                 "%.64s is invalid; allowed: a key of 1 to %d bytes and a value of up to %d", name,
-                 LABEL_KEY_MAX, LABEL_VALUE_MAX);
+                 "%.64s is invalid; allowed: a key of 1 to %d bytes and a value of up to %zu", name,
+                 LABEL_KEY_MAX, label_value_max(name));
     else if (usage->count > LABELS_MAX || usage->bytes > LABELS_BYTES_MAX)
         snprintf(reason, reason_size,
                  "too many labels; allowed: %d, with %d bytes in total; remove some first", LABELS_MAX,

@@ -9,17 +9,21 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#define LABEL_PREFIX "label."
+#define LABEL_PREFIX   "label."
+#define LABEL_SUBJECTS "label.nats.subjects" /* Patterns, separated by single spaces. */
 
 enum {
     LABEL_KEY_MAX = 200, /* In bytes, without the prefix. A key is not empty, but a value may be. */
     LABEL_VALUE_MAX = 4096,
-    LABELS_MAX = 64,             /* Limit on the labels of one queue or topic. */
-    LABELS_BYTES_MAX = 64 << 10, /* Limit on the sum of their keys and values. */
+    LABEL_SUBJECTS_MAX = 16 << 10, /* Replaces the former for LABEL_SUBJECTS. */
+    LABELS_MAX = 64,               /* Limit on the labels of one queue or topic. */
+    LABELS_BYTES_MAX = 64 << 10,   /* Limit on the sum of their keys and values. */
 };
 
 /* Returns the KEY of a setting named "label.KEY", or NULL for any other name. */
 const char *label_key(const char *name);
+/* Returns the limit on the value of the label with this setting name, in bytes. */
+size_t label_value_max(const char *name);
 /* Returns true for a label in which a frontend keeps attributes: its key begins with "sqs." or "nats.". */
 bool label_is_reserved(const char *name);
 

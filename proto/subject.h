@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <string.h>
 
-enum { SUBJECT_MAX = 1024 };
+enum { SUBJECT_MAX = 4088 }; /* The longest one that fits into the control line of a publish. */
 
 bool subject_is_valid(const char *subject); /* False if it has a wildcard. */
 bool subject_pattern_is_valid(const char *pattern);

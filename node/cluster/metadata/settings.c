@@ -64,7 +64,7 @@ int settings_put(struct settings *s, const char *name, const char *value)
     size_t at = position(s, name, &found), name_size = strlen(name);
     bool is_label = label_key(name) != NULL;
     if (name_size == 0 || name_size > TOPIC_NAME_MAX ||
-        strlen(value) > (is_label ? LABEL_VALUE_MAX : TOPIC_CONFIG_VALUE_MAX) ||
+        strlen(value) > (is_label ? label_value_max(name) : TOPIC_CONFIG_VALUE_MAX) ||
         (!found && !has_capacity(s, name))) {
         return ERR_INVALID_CONFIG;
     }

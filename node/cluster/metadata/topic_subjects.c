@@ -68,7 +68,7 @@ static const char *check_alone(const struct topic_meta *topic, const char *label
         return "a stream's topic must have one partition, no compaction and no dot in its name, and cannot "
                "be internal";
     if (!subject_list_parse(list, label))
-        return "expected 1 to 64 valid subjects, separated by single spaces";
+        return "expected 1 to 256 valid subjects, separated by single spaces";
     for (size_t i = 1; i < list->count; i++)
         if (any_overlaps(list->patterns, i, list->patterns[i]))
             return "two of the subjects overlap";

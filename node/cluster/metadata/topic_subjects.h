@@ -6,14 +6,12 @@
 #include "node/cluster/metadata/metadata.h"
 #include "proto/label.h"
 
-#define LABEL_SUBJECTS "label.nats.subjects" /* Patterns, separated by single spaces. */
-
-enum { TOPIC_SUBJECTS_MAX = 64 };
+enum { TOPIC_SUBJECTS_MAX = 256 };
 
 struct subject_list {
     const char *patterns[TOPIC_SUBJECTS_MAX]; /* They point into `text`. */
     size_t count;
-    char text[LABEL_VALUE_MAX + 1];
+    char text[LABEL_SUBJECTS_MAX + 1];
 };
 
 /* Returns false if the label is invalid or exceeds a limit. The list then has the patterns before the fault.
