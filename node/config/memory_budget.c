@@ -26,7 +26,7 @@ void memory_budget_divide(struct node_config *c, uint64_t host_bytes)
     const uint64_t total = c->memory_bytes;
     const uint64_t shared = total - memory_budget_large_jobs(c) * memory_budget_large_job_bytes(c);
 
-    /* These shares add up to 59/64. The rest is for the state of replicas and connections, and for malloc. */
+    /* These shares add up to 59/64. The rest is for indexes, replicas, connections and malloc. */
     derive(&c->log_cache_bytes, shared / 16 * 3);
     derive(&c->entry_memory_total_bytes, shared / 8);
     derive(&c->clients_bytes, shared / 8);
@@ -64,6 +64,11 @@ uint64_t memory_budget_table_bytes(const struct node_config *c)
 uint64_t memory_budget_transaction_bytes(const struct node_config *c)
 {
     return c->memory_bytes / 32 > 16 * MIB ? c->memory_bytes / 32 : 16 * MIB;
+}
+
+uint64_t memory_budget_index_bytes(const struct node_config *c)
+{
+    return at_most(c->memory_bytes / 32, 64 * MIB);
 }
 
 uint64_t memory_budget_large_job_bytes(const struct node_config *c)

@@ -21,6 +21,8 @@ void memory_budget_divide(struct node_config *config, uint64_t host_bytes);
 uint64_t memory_budget_table_bytes(const struct node_config *config);
 /* Returns the limit on the tables of all partitions of __transaction_state together. */
 uint64_t memory_budget_transaction_bytes(const struct node_config *config);
+/* Returns the memory for the indexes by subject of all topics. */
+uint64_t memory_budget_index_bytes(const struct node_config *config);
 /* Return the memory of one large job of the decode pool, and the number of such jobs. That memory is set
  * aside before the rest is divided. */
 uint64_t memory_budget_large_job_bytes(const struct node_config *config);

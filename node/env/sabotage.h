@@ -159,6 +159,8 @@
     X(SHARES_UNCOUNTED, "a point of a history is reported although a partition's share is missing")          \
     X(LAGGARD_COUNTED, "the stop check counts a live voter that lacks committed entries")                    \
     X(RETURN_UNDELAYED, "a returned node gets its leaderships before leader-return-delay has passed")        \
+    X(STREAM_READ_UNCONFIRMED, "a stream's leader responds before its state is confirmed and committed")     \
+    X(STREAM_CONDITION_STALE, "the condition on a subject ignores the earlier records of its batch")         \
     X(COMPLETED_SYNCHRONOUSLY, "an append completes inside the submitting call")                             \
     X(COMPLETED_OUT_OF_ORDER, "appends are reported to libraft out of order")                                \
     X(APPEND_FAILS, "an append is reported to libraft as failed")                                            \

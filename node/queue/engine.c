@@ -16,7 +16,7 @@ struct append {
     uint64_t number;
     struct screening screening;
     int64_t producer_id;       /* That of the screened batch. */
-    struct topic_append topic; /* Zeroed unless a topic must screen the batch. */
+    struct topic_append topic; /* Zeroed in a private log. */
 };
 
 struct queue_engine {
@@ -350,8 +350,8 @@ static void complete_append(struct queue_engine *e, struct append *a, int status
     result.base_offset = a->req.base_offset;
     if (a->req.duplicate && env_sabotaged(e->replica.log->env, SABOTAGE_RESENT_OFFSET_WRONG))
         result.base_offset = e->replica.proposed_end;
-    if (status == ERR_CONFLICT)
-        result.end_offset = a->topic.offset;
+    if (status == ERR_QUEUE_FULL && a->topic.is_rejected)
+        result.message = a->topic.screen.last_id;
     if (status == 0 || status == ERR_QUEUE_FULL) {
         const struct screening *s = &a->screening;
         result.verdicts = (ProtobufCBinaryData){s->verdicts.size, s->verdicts.data};
@@ -375,6 +375,7 @@ static void on_appended(struct produce_req *req, int status)
     if (a->engine != NULL)
         complete_append(a->engine, a, status);
     screening_close(&a->screening);
+    append_screen_close(&a->topic.screen);
     slice_unref(&a->topic.batch);
     free(a);
 }
@@ -383,11 +384,12 @@ static void append(struct queue_engine *e, const struct recipient *from, const F
                    const struct slice *batch)
 {
     struct append *a = memory_zalloc(sizeof(*a));
-    if (!e->replica.log->is_private && (request->dedup_window_ms > 0 || request->has_expected_offset))
-        a->topic = (struct topic_append){.dedup_window_ms = request->dedup_window_ms,
-                                         .has_expected_offset = request->has_expected_offset,
-                                         .expected_offset = request->expected_offset,
-                                         .batch = slice_ref(*batch)};
+    if (!e->replica.log->is_private) {
+        a->topic =
+            (struct topic_append){.dedup_window_ms = request->dedup_window_ms, .batch = slice_ref(*batch)};
+        bytes_append(&a->topic.screen.conditions, request->conditions.data, request->conditions.len);
+        a->req.screen = &a->topic.screen;
+    }
     a->req.data = e;
     a->engine = e;
     a->from = *from;
@@ -415,7 +417,7 @@ static int on_admit(void *data, struct produce_req *req, const struct batch_head
     screening_clear(&a->screening);
     a->producer_id = header->producer_id;
     int status = 0;
-    if (a->topic.batch.size > 0)
+    if (a->topic.dedup_window_ms > 0 || a->topic.screen.conditions.size > 0 || a->topic.screen.is_done)
         status = admit_to_topic(e, a, header);
     else if (e->leader != NULL)
         status = leader_admit(e->leader, header, batch, &a->screening);

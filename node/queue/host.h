@@ -26,6 +26,7 @@ struct queue_host_options {
     const char *data_dir;
     uint32_t node_id;
     size_t cache_bytes;     /* Memory for parsed records. */
+    size_t index_bytes;     /* Memory for the indexes by subject. */
     size_t transient_bytes; /* Memory for the messages of transient queues. */
     batch_admit_fn *admit;  /* For transient queues and for moves. May be NULL. */
     void *admit_data;

@@ -40,7 +40,38 @@ static struct batch_header without_codec(struct batch_header header)
     return header;
 }
 
-int topic_screen_admit(struct topic_screen *t, struct queue_log *log, const struct topic_append *append,
+/* A repeated id is a duplicate only if its original is stored, which a condition or a limit may prevent. */
+static void defer_repeated_ids(struct screening *s)
+{
+    const int64_t *originals = (const int64_t *)s->originals.data;
+    size_t i = 0;
+    while (i < s->verdicts.size && !original_is_in_batch(originals[i]))
+        i++;
+    memset(s->verdicts.data + i, FLOTILLA__APPEND_VERDICT__VERDICT_DEFERRED, s->verdicts.size - i);
+}
+
+static int check_conditions(struct topic_append *append, struct screening *s)
+{
+    struct append_screen *result = &append->screen;
+    if (!result->is_done && append_screen_needs_index(result, NULL))
+        return ERR_QUEUE_LOADING; /* This node does not know yet that the topic is indexed. */
+    if (!result->is_done && result->conditions.size > 0) {
+        struct screen *screen = screen_create(append->batch.data, append->batch.size, BATCH_MAX_SIZE, result);
+        if (screen == NULL)
+            return ERR_CORRUPT;
+        while (!result->is_done)
+            screen_step(screen, &(struct screen_view){.end = append->offset});
+        screen_destroy(screen);
+    }
+    if (result->verdicts.size == 0)
+        return 0;
+    bytes_append(&s->verdicts, result->verdicts.data, result->verdicts.size);
+    bytes_append(&s->originals, result->ends.data, result->ends.size);
+    append->is_rejected = true;
+    return ERR_QUEUE_FULL;
+}
+
+int topic_screen_admit(struct topic_screen *t, struct queue_log *log, struct topic_append *append,
                        const struct batch_header *header, struct screening *s)
 {
     if (append->dedup_window_ms > 0) {
@@ -49,10 +80,12 @@ int topic_screen_admit(struct topic_screen *t, struct queue_log *log, const stru
             t->ids = recent_ids_create_for_topic(log, append->dedup_window_ms, append->offset);
         recent_ids_set_window(t->ids, append->dedup_window_ms);
         int duplicates = screening_find_duplicates(s, t->ids, &sent, &append->batch);
+        if (duplicates > 0 && (append->screen.is_done || append->screen.conditions.size > 0))
+            defer_repeated_ids(s);
         if (duplicates != 0)
             return duplicates < 0 ? duplicates : ERR_QUEUE_FULL;
     }
-    return append->has_expected_offset && append->expected_offset != append->offset ? ERR_CONFLICT : 0;
+    return check_conditions(append, s);
 }
 
 void topic_screen_proposed(struct topic_screen *t, const struct topic_append *append,

@@ -21,6 +21,9 @@ enum {
 /* The items of cleanup.policy. */
 enum topic_cleanup { TOPIC_CLEANUP_DELETE = 1 << 0, TOPIC_CLEANUP_COMPACT = 1 << 1 };
 
+/* The values of retention.discard. */
+enum topic_discard { TOPIC_DISCARD_OLD, TOPIC_DISCARD_NEW, TOPIC_DISCARD_NEW_PER_SUBJECT };
+
 /* The effective configuration of a topic: the built-in defaults, overridden by the cluster-wide ones
  * (defaults.h) and then by the topic's own settings. */
 struct topic_config {
@@ -44,6 +47,12 @@ struct topic_config {
     uint32_t min_dirty_ratio; /* From 0 to TOPIC_RATIO_ONE. */
     int64_t dedup_window_ms;  /* 0 if publishers' duplicates are stored. */
     bool is_migrating;        /* Only `flotilla migrate` may append (proto/kafka/migration.h). */
+    /* These need the index by subject (topic_config_is_indexed). A negative limit means none. */
+    bool captures_subjects; /* Derived from LABEL_SUBJECTS. */
+    bool allows_rollup;
+    enum topic_discard discard;
+    int64_t retention_messages;
+    int64_t retention_subject_messages;
     /* The contract. Its subjects are text, which only the topic's settings hold. */
     enum contract_level key_validation;
     enum contract_level value_validation;
@@ -63,6 +72,9 @@ static inline bool topic_config_compacts(const struct topic_config *config)
 {
     return (config->cleanup & TOPIC_CLEANUP_COMPACT) != 0;
 }
+
+/* Returns true if each replica keeps an index by subject, and the leader enforces all limits exactly. */
+bool topic_config_is_indexed(const struct topic_config *config);
 
 enum topic_config_type {
     TOPIC_CONFIG_BOOLEAN,

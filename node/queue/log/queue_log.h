@@ -131,6 +131,7 @@ struct queue_log {
     /* The owner (env/work/turn_queue.h) of the work for all of the log's queues: that of the first one that
      * the leader has served, or 0. */
     uint32_t turn_owner;
+    struct stream_index *index; /* NULL unless the log is a topic's partition. */
     /* The creator of the log sets these two before the log reports anything. */
     const struct queue_log_listener *listener;
     void *listener_data;

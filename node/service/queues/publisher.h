@@ -9,6 +9,7 @@
 
 #include "node/service/service.h"
 #include "proto/queue/message.h"
+#include "proto/queue/stream_record.h"
 
 struct publisher;
 
@@ -18,10 +19,14 @@ enum { PUBLISH_ANY_PARTITION = -1 };
 struct topic_destination {
     const char *name;
     int32_t partition; /* Or PUBLISH_ANY_PARTITION. */
-    /* If true, the message is stored only at `expected_offset`. It needs a batch of its own. A duplicate is
-     * reported as such regardless of the condition. */
+    /* If true, the message is stored only at `expected_offset`. A duplicate is reported as such
+     * regardless of the conditions. */
     bool has_expected_offset;
     int64_t expected_offset;
+    /* These two conditions need an indexed topic. See struct stream_conditions. */
+    bool has_expected_subject_end;
+    int64_t expected_subject_end;
+    const char *expected_last_id; /* May be NULL. */
     /* If true, the topic was chosen without a routing lease, and must still capture the routing key. */
     bool may_be_stale;
 };
@@ -48,10 +53,10 @@ struct publish_result {
     uint64_t sequence; /* Counts the publisher's messages from 1. */
     /* 0 once every queue has committed the message, or:
      *   ERR_NO_ROUTE          `returned` is the message
-     *   ERR_QUEUE_FULL        at least one queue rejected it
+     *   ERR_QUEUE_FULL        at least one queue, or the topic, rejected it
      *   ERR_UNKNOWN_EXCHANGE, ERR_UNKNOWN_VHOST, ERR_TOO_LARGE, a denial
      *   ERR_UNKNOWN_TOPIC, ERR_UNKNOWN_PARTITION, ERR_INVALID_TOPIC for an internal topic
-     *   ERR_CONFLICT          the message would have had `offset` instead of `expected_offset`
+     *   ERR_CONFLICT          a condition does not hold; `offset` is the actual end, or `message` the id
      *   ERR_RESERVED_NAME     the exchange is internal
      *   ERR_INVALID_ARGUMENT  HEADER_USER is not the session's user, or a queue excludes the message
      *   ERR_CONTRACT_VIOLATED a target's contract rejects the message, so no target gets it
@@ -69,6 +74,7 @@ struct publish_result {
     uint32_t partition;
     int64_t offset;
     const struct publication *returned;
+    enum stream_rejection rejection; /* Explains ERR_CONFLICT, and ERR_QUEUE_FULL from a topic. */
 };
 
 struct publisher_options {

@@ -40,6 +40,8 @@ struct outgoing_batch {
     size_t blocked_count;         /* The first so many of `reqs` have been reported as blocked. */
     struct batch_builder builder; /* Holds the records until the batch is sealed. */
     struct slice sealed;
+    struct bytes conditions; /* Those of the first `condition_count` records. */
+    size_t condition_count;
     int32_t sequence; /* -1 until one is assigned. */
     Flotilla__QueueAppend append;
     bool is_for_all_queues;
@@ -138,6 +140,7 @@ static void complete_batch(struct outgoing_batch *b, struct append_outcome outco
     list_remove(&b->node);
     batch_builder_close(&b->builder);
     slice_unref(&b->sealed);
+    bytes_close(&b->conditions);
     free(b->reqs.items);
     free(b->duplicates.items);
     free(b);
@@ -149,8 +152,27 @@ static void finish_batch(struct outgoing_batch *b, int status, const char *text)
     complete_batch(b, (struct append_outcome){.status = status, .text = text, .offset = -1});
 }
 
-static void add_record(struct outgoing_batch *b, const struct record *record)
+/* Inserts an empty batch after `previous`. */
+static struct outgoing_batch *add_batch(struct appender *a, struct list *previous, bool waits_for_disk)
 {
+    struct outgoing_batch *b = memory_zalloc(sizeof *b);
+    b->appender = a;
+    b->sequence = -1;
+    flotilla__queue_append__init(&b->append);
+    b->waits_for_disk = waits_for_disk;
+    list_push_front(previous, &b->node);
+    return b;
+}
+
+static void add_record(struct outgoing_batch *b, const struct record *record,
+                       const struct stream_conditions *conditions)
+{
+    if (!stream_conditions_are_empty(conditions)) {
+        for (; b->condition_count < (size_t)b->builder.count; b->condition_count++)
+            stream_conditions_put(&b->conditions, &(struct stream_conditions){0});
+        stream_conditions_put(&b->conditions, conditions);
+        b->condition_count++;
+    }
     batch_builder_add(&b->builder, record->timestamp_ms, record->key, record->key_size, record->value,
                       record->value_size, record->headers, record->header_count);
 }
@@ -254,7 +276,35 @@ static int64_t original_of(const Flotilla__QueueResult *result, size_t index)
     return original_is_in_batch(original) && original_index(original) >= index ? ORIGINAL_NONE : original;
 }
 
-/* Completes the messages that a queue has no room for, and moves the duplicates aside. Returns false if the
+static struct append_outcome rejection_of(const Flotilla__QueueResult *result, size_t index)
+{
+    static const char *const texts[] = {
+        [REJECTED_END] = "the partition does not end at the expected offset",
+        [REJECTED_SUBJECT_END] = "the subject does not end at the expected offset",
+        [REJECTED_MESSAGES] = "the topic has reached retention.messages, and discards new messages",
+        [REJECTED_BYTES] = "the topic has reached retention.bytes, and discards new messages",
+        [REJECTED_SUBJECT_LIMIT] =
+            "the subject has reached retention.subject.messages, and discards new messages"};
+    enum stream_rejection rejection = result->verdicts.data[index];
+    if (rejection < REJECTED_END || rejection > REJECTED_SUBJECT_LIMIT)
+        return queue_full;
+    return (struct append_outcome){.status = rejection <= REJECTED_LAST_ID ? ERR_CONFLICT : ERR_QUEUE_FULL,
+                                   .text = rejection == REJECTED_LAST_ID ? result->message : texts[rejection],
+                                   .rejection = rejection,
+                                   .offset = original_of(result, index)};
+}
+
+/* Moves the deferred messages to a new batch behind `b`. Their records follow in keep_accepted_records. */
+static void defer(struct outgoing_batch *b, size_t first, size_t end)
+{
+    struct outgoing_batch *later = add_batch(b->appender, &b->node, b->waits_for_disk);
+    later->append.dedup_window_ms = b->append.dedup_window_ms;
+    later->is_for_all_queues = b->is_for_all_queues;
+    for (size_t i = first; i < end; i++)
+        req_array_push(&later->reqs, b->reqs.items[i].req, original_in_batch(i - first));
+}
+
+/* Completes the rejected messages, and moves the duplicates and the deferred ones aside. Returns false if the
  * result has no verdict for each record, or if it accepts all of them. */
 static bool apply_verdicts(struct outgoing_batch *b, const Flotilla__QueueResult *result)
 {
@@ -270,17 +320,26 @@ static bool apply_verdicts(struct outgoing_batch *b, const Flotilla__QueueResult
             *record = original_of(result, original_index(*record));
     }
     b->reqs.count = b->blocked_count = 0;
+    bool may_lose_original = false;
     for (size_t i = 0; i < count; i++) {
         struct append_req *req = b->reqs.items[i].req;
+        may_lose_original |= verdicts[i] >= FLOTILLA__APPEND_VERDICT__VERDICT_DEFERRED;
+        if (verdicts[i] == FLOTILLA__APPEND_VERDICT__VERDICT_DEFERRED) {
+            defer(b, i, count);
+            break;
+        }
+        struct append_outcome rejection = rejection_of(result, i);
         if (verdicts[i] == FLOTILLA__APPEND_VERDICT__VERDICT_ACCEPTED)
             req_array_push(&b->reqs, req, original_in_batch(i));
         else if (verdicts[i] == FLOTILLA__APPEND_VERDICT__VERDICT_DUPLICATE)
             req_array_push(&b->duplicates, req, original_of(result, i));
         else
-            req->done(req, &queue_full);
+            req->done(req, &rejection);
     }
+    if (may_lose_original)
+        confirm_stored_duplicates(&b->duplicates);
     /* A duplicate may repeat a record of this batch that is rejected, so it must not be confirmed. */
-    if (memchr(verdicts, FLOTILLA__APPEND_VERDICT__VERDICT_FULL, count) != NULL)
+    if (may_lose_original || memchr(verdicts, FLOTILLA__APPEND_VERDICT__VERDICT_FULL, count) != NULL)
         req_array_complete(&b->duplicates, queue_full);
     return b->reqs.count < count;
 }
@@ -308,11 +367,20 @@ static void keep_accepted_records(struct outgoing_batch *b, const Flotilla__Queu
     const uint8_t *verdicts = result->verdicts.data;
     move_entries(b, result->verdicts.len);
     struct batch_reader reader;
-    struct record record;
+    struct bytes screened = b->conditions;
+    struct reader conditions;
+    reader_init(&conditions, screened.data, screened.size);
+    b->conditions = (struct bytes){0};
+    b->condition_count = 0;
     batch_reader_init(&reader, b->sealed.data, b->sealed.size, b->sealed.size);
-    while (batch_reader_next(&reader, &record) == 1)
-        if (*verdicts++ == FLOTILLA__APPEND_VERDICT__VERDICT_ACCEPTED)
-            add_record(b, &record);
+    bool is_deferred = false;
+    for (struct record record; batch_reader_next(&reader, &record) == 1; verdicts++) {
+        struct stream_conditions own = stream_conditions_next(&conditions);
+        is_deferred |= *verdicts == FLOTILLA__APPEND_VERDICT__VERDICT_DEFERRED;
+        if (is_deferred || *verdicts == FLOTILLA__APPEND_VERDICT__VERDICT_ACCEPTED)
+            add_record(is_deferred ? batch_of(b->node.next) : b, &record, &own);
+    }
+    bytes_close(&screened);
     batch_reader_close(&reader);
     slice_unref(&b->sealed);
     b->was_sent = false;
@@ -322,12 +390,13 @@ static void keep_accepted_records(struct outgoing_batch *b, const Flotilla__Queu
 static void handle_screened(struct appender *a, struct outgoing_batch *b, const Flotilla__QueueResult *result)
 {
     renumber(a, b->sequence);
-    if (!apply_verdicts(b, result))
+    if (!apply_verdicts(b, result)) {
         finish_batch(b, ERR_QUEUE_FULL, log_result_text(result));
-    else if (b->reqs.count == 0)
+        return;
+    }
+    keep_accepted_records(b, result);
+    if (b->reqs.count == 0)
         finish_batch(b, 0, "");
-    else
-        keep_accepted_records(b, result);
 }
 
 static void report_blocked(struct appender *a)
@@ -348,11 +417,6 @@ static void handle_error(struct appender *a, struct outgoing_batch *b, const Flo
         log_client_retry(&a->client);
     } else if (status == ERR_QUEUE_FULL) {
         handle_screened(a, b, result);
-    } else if (status == ERR_CONFLICT) {
-        renumber(a, b->sequence); /* The rejection is certain, as in handle_screened. */
-        complete_batch(b, (struct append_outcome){.status = status,
-                                                  .text = "the partition does not end at the expected offset",
-                                                  .offset = result->end_offset});
     } else if (is_disk_full && !b->waits_for_disk) {
         finish_batch(b, ERR_READ_ONLY, log_result_text(result));
     } else if (log_error_is_temporary(status) || status == ERR_UNKNOWN_QUEUE) {
@@ -413,6 +477,7 @@ static void send_batch(struct appender *a, struct outgoing_batch *b)
         note_all_queues(a);
     Flotilla__QueueFrame frame = FLOTILLA__QUEUE_FRAME__INIT;
     frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_APPEND;
+    b->append.conditions = (ProtobufCBinaryData){b->conditions.size, b->conditions.data};
     frame.append = &b->append;
     frame.queue_id = a->attached_queue_id;
     log_client_request(&a->client, &b->request, &frame, &b->sealed, on_result);
@@ -481,8 +546,8 @@ static struct appender *find_or_create(struct queue_router *r, uint64_t log_id)
 static bool has_room(const struct outgoing_batch *b, const struct append_target *target, size_t size)
 {
     size_t total = batch_builder_size(&b->builder) + size;
-    return !b->is_closed && !target->has_expected_offset && b->reqs.count < BATCH_RECORDS_MAX &&
-           total <= BATCH_TARGET_BYTES && total <= target->max_batch_bytes;
+    return !b->is_closed && b->reqs.count < BATCH_RECORDS_MAX &&
+           total + b->conditions.size <= BATCH_TARGET_BYTES && total <= target->max_batch_bytes;
 }
 
 void appender_add(struct queue_router *r, const struct append_target *target, const struct record *record,
@@ -493,14 +558,7 @@ void appender_add(struct queue_router *r, const struct append_target *target, co
     struct outgoing_batch *b = list_empty(&a->batches) ? NULL : batch_of(list_last(&a->batches));
     /* A batch waits for disk space or fails as a whole, so its messages must agree. */
     if (b == NULL || b->waits_for_disk != req->waits_for_disk || !has_room(b, target, size)) {
-        b = memory_zalloc(sizeof *b);
-        b->appender = a;
-        b->sequence = -1;
-        flotilla__queue_append__init(&b->append);
-        b->append.has_expected_offset = b->is_closed = target->has_expected_offset;
-        b->append.expected_offset = target->expected_offset;
-        b->waits_for_disk = req->waits_for_disk;
-        list_push(&a->batches, &b->node);
+        b = add_batch(a, list_last(&a->batches), req->waits_for_disk);
         send_soon(a);
         if (!env_timer_running(&a->sweep))
             env_timer_start(r->env, &a->sweep, SWEEP_NS, on_sweep);
@@ -508,7 +566,7 @@ void appender_add(struct queue_router *r, const struct append_target *target, co
     if (target->dedup_window_ms > 0)
         b->append.dedup_window_ms = target->dedup_window_ms;
     b->is_for_all_queues |= target->is_for_all_queues;
-    add_record(b, record);
+    add_record(b, record, &target->conditions);
     req_array_push(&b->reqs, req, original_in_batch(b->reqs.count));
 }
 

@@ -7,10 +7,12 @@
 #define SERVICE_QUEUES_ROUTER_APPENDER_H
 
 #include "node/service/queues/router/log_client.h"
+#include "proto/queue/stream_record.h"
 
 struct append_outcome {
     int status;
     const char *text; /* Explains an error. */
+    enum stream_rejection rejection;
     bool is_duplicate;
     bool is_log_deleted; /* The message succeeded only in the sense of appenders_check_logs. */
     int64_t offset;      /* As in struct publish_result. */
@@ -36,8 +38,7 @@ struct append_target {
     /* These fields apply only to a topic. */
     bool is_for_all_queues;  /* Every attached queue that this node knows must get the message. */
     int64_t dedup_window_ms; /* 0 unless the topic must check the message's id. */
-    bool has_expected_offset;
-    int64_t expected_offset;
+    struct stream_conditions conditions;
     int64_t delay_ms; /* The queue's `delay`, if it applies to the message; see placer_copy_for. */
 };
 

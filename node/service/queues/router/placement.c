@@ -470,9 +470,14 @@ static int place_in_topic(struct attempt *a)
     struct append_target *target = (struct append_target *)bytes_extend(&p->targets, sizeof *target);
     *target = (struct append_target){.log_id = topic->partitions[partition].raft_group_id,
                                      .partition = partition,
-                                     .is_for_all_queues = true,
-                                     .has_expected_offset = to->has_expected_offset,
-                                     .expected_offset = to->expected_offset};
+                                     .is_for_all_queues = true};
+    target->conditions = (struct stream_conditions){
+        .has_end = to->has_expected_offset,
+        .has_subject_end = to->has_expected_subject_end,
+        .end = to->expected_offset,
+        .subject_end = to->expected_subject_end,
+        .last_id = to->expected_last_id,
+        .last_id_size = to->expected_last_id != NULL ? strlen(to->expected_last_id) : 0};
     a->placement->targets = target;
     a->placement->target_count = 1;
     struct contract_owner owner;

@@ -48,6 +48,7 @@ struct message {
     uint32_t open_appends; /* The number of appenders that are not done with it. */
     int status;
     char *error;
+    enum stream_rejection rejection;
     int64_t offset, first_offset; /* See struct append_target. */
     uint32_t partition;
     bool has_one_log;
@@ -127,6 +128,8 @@ static size_t publication_size(const struct publication *pub)
                   record->value_size;
     if (pub->topic.name != NULL)
         size += strlen(pub->topic.name) + 1;
+    if (pub->topic.expected_last_id != NULL)
+        size += strlen(pub->topic.expected_last_id) + 1;
     for (size_t i = 0; i < record->header_count; i++)
         size += sizeof record->headers[i] + record->headers[i].key_size + record->headers[i].value_size;
     for (size_t i = 0; i < pub->hidden_key_count; i++)
@@ -154,6 +157,9 @@ static struct publication *publication_copy(const struct publication *pub)
     copy->routing_key = copy_to(&at, pub->routing_key, strlen(pub->routing_key) + 1);
     if (pub->topic.name != NULL)
         copy->topic.name = copy_to(&at, pub->topic.name, strlen(pub->topic.name) + 1);
+    const char *last_id = pub->topic.expected_last_id;
+    if (last_id != NULL)
+        copy->topic.expected_last_id = copy_to(&at, last_id, strlen(last_id) + 1);
     copy->record.key = copy_to(&at, record->key, record->key_size);
     copy->record.value = copy_to(&at, record->value, record->value_size);
     return copy;
@@ -223,6 +229,7 @@ static void on_appended(struct append_req *req, const struct append_outcome *out
         set_error(m, ERR_UNKNOWN_TOPIC, "the topic has been deleted");
     if (m->has_one_log && !outcome->is_log_deleted)
         m->offset = outcome->offset >= 0 ? m->first_offset + outcome->offset : -1;
+    m->rejection = outcome->rejection;
     m->is_duplicate |= outcome->is_duplicate;
     if (--m->open_appends > 0)
         return;
@@ -252,6 +259,7 @@ static struct publish_result result_of(const struct message *m)
     if (m->status == ERR_NO_ROUTE && (m->copy == NULL || !m->copy->is_mandatory))
         return result;
     result.status = m->status;
+    result.rejection = m->rejection;
     result.message = m->error != NULL ? m->error : "";
     result.returned = m->status == ERR_NO_ROUTE ? m->copy : NULL;
     return result;

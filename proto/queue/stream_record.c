@@ -1,0 +1,75 @@
+#include "proto/queue/stream_record.h"
+
+#include "proto/queue/message.h"
+#include <strings.h>
+
+/* NATS stores a length, a sequence, a time, the subject's length and a checksum. A header block adds its own
+ * length, the line "NATS/1.0" and an empty line. */
+enum { MESSAGE_OVERHEAD = 30, LENGTH_SIZE = 4, BLOCK_OVERHEAD = LENGTH_SIZE + 10 + 2, LINE_OVERHEAD = 4 };
+
+static bool take_subject(const struct record_header *h, struct stream_record *out)
+{
+    if (h == NULL || h->value_size == 0 || h->value_size > SUBJECT_MAX ||
+        memchr(h->value, 0, h->value_size) != NULL)
+        return false;
+    memcpy(out->subject, h->value, h->value_size);
+    out->subject[out->subject_size = h->value_size] = '\0';
+    return subject_is_valid(out->subject);
+}
+
+static enum stream_rollup rollup_of(const struct record_header *h)
+{
+    if (h == NULL || h->value_size != 3)
+        return ROLLUP_NONE;
+    const char *value = (const char *)h->value;
+    if (strncasecmp(value, "sub", 3) == 0)
+        return ROLLUP_SUBJECT;
+    return strncasecmp(value, "all", 3) == 0 ? ROLLUP_ALL : ROLLUP_NONE;
+}
+
+void stream_record_of(const struct record *record, const char *topic, struct stream_record *out)
+{
+    if (!take_subject(message_header(record, HEADER_ROUTING_KEY), out))
+        out->subject_size = (size_t)(stpcpy(out->subject, topic) - out->subject);
+    size_t lines = record->key != NULL ? strlen(HEADER_KEY) + record->key_size + LINE_OVERHEAD : 0;
+    for (size_t i = 0; i < record->header_count; i++)
+        if (!message_header_is_reserved(&record->headers[i]))
+            lines += record->headers[i].key_size + record->headers[i].value_size + LINE_OVERHEAD;
+    out->rollup = lines > 0 ? rollup_of(message_header(record, HEADER_ROLLUP)) : ROLLUP_NONE;
+    const struct record_header *raw = message_header(record, HEADER_NATS_BLOCK);
+    size_t block = raw != NULL ? LENGTH_SIZE + raw->value_size : lines > 0 ? BLOCK_OVERHEAD + lines : 0;
+    out->size = (uint32_t)(MESSAGE_OVERHEAD + out->subject_size + record->value_size + block);
+}
+
+/* ---- conditions ---- */
+
+enum { HAS_END = 1, HAS_SUBJECT_END = 2, HAS_LAST_ID = 4 };
+
+void stream_conditions_put(struct bytes *out, const struct stream_conditions *c)
+{
+    bytes_put_u8(out, (uint8_t)((c->has_end ? HAS_END : 0) | (c->has_subject_end ? HAS_SUBJECT_END : 0) |
+                                (c->last_id != NULL ? HAS_LAST_ID : 0)));
+    if (c->has_end)
+        bytes_put_u64(out, (uint64_t)c->end);
+    if (c->has_subject_end)
+        bytes_put_u64(out, (uint64_t)c->subject_end);
+    if (c->last_id != NULL) {
+        bytes_put_u32(out, (uint32_t)c->last_id_size);
+        bytes_append(out, c->last_id, c->last_id_size);
+    }
+}
+
+struct stream_conditions stream_conditions_next(struct reader *r)
+{
+    unsigned flags = reader_u8(r);
+    struct stream_conditions c = {.has_end = flags & HAS_END, .has_subject_end = flags & HAS_SUBJECT_END};
+    if (c.has_end)
+        c.end = (int64_t)reader_u64(r);
+    if (c.has_subject_end)
+        c.subject_end = (int64_t)reader_u64(r);
+    if (flags & HAS_LAST_ID) {
+        c.last_id_size = reader_u32(r);
+        c.last_id = reader_bytes(r, c.last_id_size);
+    }
+    return c;
+}

@@ -1,0 +1,52 @@
+/* What the index of a topic derives from a record, and the conditions of a publish.
+ * All functions are pure. */
+#ifndef PROTO_QUEUE_STREAM_RECORD_H
+#define PROTO_QUEUE_STREAM_RECORD_H
+
+#include "proto/batch.h"
+#include "proto/subject.h"
+
+#define HEADER_ROLLUP "Nats-Rollup" /* "sub" or "all", in any case. */
+/* The header block of NATS, if it cannot be rebuilt from the other headers. */
+#define HEADER_NATS_BLOCK "flotilla-nats-headers"
+
+enum stream_rollup { ROLLUP_NONE, ROLLUP_SUBJECT, ROLLUP_ALL };
+
+struct stream_record {
+    /* HEADER_ROUTING_KEY if that is a valid subject, and otherwise the topic's name. */
+    char subject[SUBJECT_MAX + 1];
+    size_t subject_size;
+    uint32_t size; /* As the file store of NATS counts the message. */
+    enum stream_rollup rollup;
+};
+void stream_record_of(const struct record *record, const char *topic, struct stream_record *out);
+
+/* The conditions under which a message is stored. An end is the offset after the last message, or 0, and so
+ * equals the last sequence of JetStream. */
+struct stream_conditions {
+    bool has_end, has_subject_end;
+    int64_t end, subject_end;
+    const void *last_id; /* NULL, or the message_dedup_id of the partition's last record. */
+    size_t last_id_size;
+};
+static inline bool stream_conditions_are_empty(const struct stream_conditions *c)
+{
+    return !c->has_end && !c->has_subject_end && c->last_id == NULL;
+}
+/* Appends the conditions of one record. Empty ones are a zero byte. */
+void stream_conditions_put(struct bytes *out, const struct stream_conditions *c);
+/* Reads the conditions of the next record, which are empty at the end of the bytes. */
+struct stream_conditions stream_conditions_next(struct reader *r);
+
+/* The reason for which a topic has rejected one message. The values are those of AppendVerdict. */
+enum stream_rejection {
+    REJECTED_NOT = 0,
+    REJECTED_END = 4,       /* The partition does not end at the expected offset. */
+    REJECTED_SUBJECT_END,   /* The subject's last message is not the expected one. */
+    REJECTED_LAST_ID,       /* The partition's last message does not have the expected id. */
+    REJECTED_MESSAGES,      /* retention.discard is not "old", and retention.messages is reached. */
+    REJECTED_BYTES,         /* The same for retention.bytes. */
+    REJECTED_SUBJECT_LIMIT, /* The same for retention.subject.messages. */
+};
+
+#endif
