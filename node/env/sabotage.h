@@ -98,6 +98,7 @@
     X(WAL_STALE_FRAME, "a frame from a WAL file's previous use is taken for a current one")                  \
     X(WAL_LOSS_IGNORED, "the replicas that lost records in a corrupt WAL keep voting")                       \
     X(WEBHOOK_UNCONFIRMED, "a webhook's message is acknowledged without a response")                         \
+    X(SUBSCRIPTION_SKIPPED, "a message for an SNS topic misses the last of its subscriptions")               \
     X(RESULT_SKIPPED, "the search for a request's result starts too late")                                   \
     X(QUIET_FOREVER, "a quiescent follower does not notice that its leader's node is silent")                \
     X(QUIET_TOO_EARLY, "a leader becomes quiescent while a follower lacks the commit index")                 \

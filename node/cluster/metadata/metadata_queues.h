@@ -147,9 +147,10 @@ enum exchange_type {
     EXCHANGE_TOPIC,
     EXCHANGE_HEADERS,
     EXCHANGE_JMS_TOPIC,
-    EXCHANGE_CONSISTENT_HASH /* Selects one binding. The routing key of a binding is its weight. */
+    EXCHANGE_CONSISTENT_HASH, /* Selects one binding. The routing key of a binding is its weight. */
+    EXCHANGE_SNS              /* A topic of Amazon SNS. Its bindings are subscriptions. */
 };
-#define EXCHANGE_TYPE_NAMES "direct, fanout, topic, headers, x-jms-topic or x-consistent-hash"
+#define EXCHANGE_TYPE_NAMES "direct, fanout, topic, headers, x-jms-topic, x-consistent-hash or x-sns"
 /* Returns one of EXCHANGE_TYPE_NAMES; NULL for an invalid value. */
 const char *exchange_type_name(enum exchange_type type);
 enum exchange_type exchange_type_parse(const char *name); /* Returns 0 for an unknown name. */
@@ -168,6 +169,8 @@ struct exchange_meta {
     const char *hash_header;
     const char *hash_property;   /* correlation_id, message_id or timestamp. */
     const struct policy *policy; /* May be NULL. Its alternate exchange applies if `alternate` is NULL. */
+    const struct queue_setting *labels; /* In name order. Only an x-sns exchange has any. */
+    size_t label_count;
 };
 /* Returns the reason why `hash_header` or `hash_property` is invalid, or NULL. */
 const char *exchange_check_hash(const struct exchange_meta *e);
@@ -226,11 +229,19 @@ struct routing_input {
     const struct record *record; /* Headers and x-jms-topic exchanges match its headers. */
 };
 
+struct subscription;
+
 /* The result of routing, and the memory that routing needs. Start with a zeroed struct, and reuse it. */
 struct routing {
     const struct queue_meta **queues; /* In id order, each one once. */
     size_t count;
-    uint64_t cost;                   /* Estimated nanoseconds. */
+    uint64_t cost; /* Estimated nanoseconds. */
+    /* If the caller sets this, the subscriptions that select the message are listed, and their queues are
+     * not. */
+    bool lists_subscriptions;
+    const struct subscription **subscriptions;
+    size_t subscription_count;
+    size_t filtered_count;           /* The subscriptions whose filter policies have rejected the message. */
     struct routing_scratch *scratch; /* Private. */
 };
 /* Follows bindings and alternate exchanges, through cycles too. Returns 0, possibly without a queue;

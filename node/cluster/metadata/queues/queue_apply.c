@@ -344,8 +344,10 @@ static int apply_change(struct metadata *m, const Flotilla__QueueChange *change,
         return put_policy(m, change->put_policy);
     case FLOTILLA__QUEUE_CHANGE__CHANGE_CREATE_VHOST:
         return create_vhost(t, change->create_vhost);
-    default:
+    case FLOTILLA__QUEUE_CHANGE__CHANGE_DELETE_VHOST:
         return delete_vhost(m, change->delete_vhost);
+    default:
+        return ERR_UNSUPPORTED;
     }
 }
 
