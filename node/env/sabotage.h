@@ -134,6 +134,8 @@
     X(EDIT_IGNORED, "an edited dead letter is redriven in its original form")                                \
     X(LAST_ATTEMPT_SHARED, "a message's last attempt is delivered together with other messages")             \
     X(PUSHED_UNHEARD, "a push consumer continues its batch after its subscriber has left")                   \
+    X(WAITING_NOT_PENDING, "a message that waits for its retry does not count against max_ack_pending")      \
+    X(ADVISORY_UNSTORED, "a new leader drops the messages whose advisories are not stored yet")              \
     X(TRANSIENT_OVERFLOW_DROPPED, "a transient queue rejects messages when its memory is used up")           \
     X(CLEANUP_UNFENCED, "a declaration accepts an object whose automatic deletion is under way")             \
     X(SCHEMA_REVISION_IGNORED, "a schema is registered although its subject has changed since the check")    \

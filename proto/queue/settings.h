@@ -15,7 +15,7 @@ enum {
     QUEUE_NO_LIMIT = -1,
     /* Limit on the settings in one declaration or change, which can replace all labels. */
     QUEUE_SETTINGS_MAX = 64 + 2 * LABELS_MAX,
-    QUEUE_SETTING_VALUE_MAX = 1024, /* Limit in bytes on a value, except that of a label. */
+    QUEUE_SETTING_VALUE_MAX = 1024, /* Limit in bytes on a value, except that of a label or of `subjects`. */
 };
 
 enum queue_start { QUEUE_START_LATEST, QUEUE_START_EARLIEST };
@@ -92,6 +92,12 @@ struct queue_settings {
     enum queue_dead_letter_on dead_letter_on; /* dead-letter-on [all] */
     bool reads_uncommitted;                   /* read-uncommitted: only for attached queues [false] */
 
+    /* These are only for attached queues. See proto/queue/subjects.h. */
+    const char *subjects;  /* subjects: patterns, separated by spaces [all subjects] */
+    int64_t latest_before; /* latest-before: fixed; below this offset, one record for each subject [none] */
+    /* True if the queue has a label of NATS. It then follows the rules of a consumer (decision 145). */
+    bool is_jetstream;
+
     /* These settings are only for own storage. */
     enum contract_level schema_validation; /* schema-validation: none, id, payload [none] */
     const char *schema_subject;            /* schema-subject [NAME-value] */
@@ -130,6 +136,7 @@ void queue_setting_allowed(const struct queue_setting_key *key, char *text, size
 bool queue_setting_fits(const char *name, bool is_stream);
 /* These accept any name. */
 bool queue_setting_is_secret(const char *name);
+bool queue_setting_marks_jetstream(const char *name);
 /* Returns true for a secret, and for a webhook's URL that may hold a token: one with a query, or with a long
  * path segment. */
 bool queue_setting_needs_encryption(const char *name, const char *value);

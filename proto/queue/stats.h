@@ -25,6 +25,11 @@ struct queue_stats {
     uint64_t returned;    /* Ready again after a delivery. */
     uint64_t attempted;   /* Delivered at least once, and not moving. */
     uint64_t redelivered; /* Delivered more than once, and not moving. */
+    /* Only a describe sets these. They are exact for a JetStream consumer, and zero in a sum over partitions.
+     */
+    int64_t delivered_end;       /* The offset after the highest delivered message, or else the start. */
+    int64_t settled_end;         /* No delivered message below this offset awaits its acknowledgement. */
+    uint64_t settled_deliveries; /* The deliveries before the first one of the message at that offset. */
 
     /* Totals since the queue was created. They survive a change of leader. Each settled message is in one of
      * `acknowledged` (or redriven), `dead_lettered`, `dropped` (a dead letter that no queue received),

@@ -16,7 +16,8 @@
 
 enum {
     LEASE_RECEIVE_MAX = 1024,
-    LEASE_MAX_MS = 12 * 3600 * 1000,
+    LEASE_MAX_MS =
+        12 * 3600 * 1000, /* It does not limit the setting or an extension of a JetStream consumer. */
     LEASE_FROM_SETTINGS = -1,
     LEASE_RECEIPT_SIZE = 56,
 };
@@ -58,6 +59,7 @@ struct lease_receive {
      * ones that remain according to the last response of each partition to this node. */
     uint32_t count;
     uint64_t remaining;
+    uint64_t undelivered; /* Those of both that have never been delivered before. */
     /* In a queue of one partition, and without `attempt`: its total of deliveries, including these. */
     uint64_t delivered;
 
@@ -95,6 +97,12 @@ struct lease_settlement {
     /* If true, OUTCOME_DONE and OUTCOME_EXTEND also apply after further deliveries, unless a consumer holds
      * the message or the queue is ordered by key. */
     bool covers_later_deliveries;
+    /* If true, OUTCOME_RETRY and OUTCOME_DEAD do so too, and also apply after the lease's end. */
+    bool covers_ended_leases;
+    /* If true, OUTCOME_DONE and OUTCOME_DEAD also acknowledge all delivered messages with lower offsets,
+     * except those that a consumer holds. */
+    bool covers_earlier_messages;
+    uint64_t sequence; /* For the advisory of OUTCOME_DEAD: the consumer sequence of the delivery, or 0. */
 };
 
 /* Copies the settlement. A node's settlements for one partition take effect in the order of the calls, and

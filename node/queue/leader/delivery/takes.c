@@ -87,7 +87,7 @@ static int on_take(struct served_queue *q, const struct recipient *from, const F
     if (q->take_count >= TAKES_MAX)
         return ERR_OVERLOADED;
     struct take *t = add_take(q, &q->takes, from);
-    t->terms = (struct lease_terms){{0, from->peer.boot, from->request_id}, true, request->lease_ms};
+    t->terms = (struct lease_terms){{0, from->peer.boot, from->request_id}, true, (int64_t)request->lease_ms};
     t->credit = (struct credit){.messages = request->messages,
                                 .bytes = request->bytes < INT64_MAX ? (int64_t)request->bytes : INT64_MAX,
                                 .is_used = request->has_others};
