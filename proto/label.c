@@ -10,6 +10,8 @@ const char *label_key(const char *name)
 
 size_t label_value_max(const char *name)
 {
+    if (strcmp(name, LABEL_POLICY) == 0)
+        return LABEL_POLICY_MAX;
     return strcmp(name, LABEL_SUBJECTS) == 0 ? LABEL_SUBJECTS_MAX : LABEL_VALUE_MAX;
 }
 

@@ -12,10 +12,16 @@
 #define LABEL_PREFIX   "label."
 #define LABEL_SUBJECTS "label.nats.subjects" /* Patterns, separated by single spaces. */
 
+/* The attributes of SQS that apply to every protocol. */
+#define LABEL_POLICY        LABEL_PREFIX "sqs.Policy"
+#define LABEL_REDRIVE_ALLOW LABEL_PREFIX "sqs.RedriveAllowPolicy"
+#define LABEL_ENCRYPTED     LABEL_PREFIX "sqs.SqsManagedSseEnabled"
+
 enum {
     LABEL_KEY_MAX = 200, /* In bytes, without the prefix. A key is not empty, but a value may be. */
     LABEL_VALUE_MAX = 4096,
     LABEL_SUBJECTS_MAX = 16 << 10, /* Replaces the former for LABEL_SUBJECTS. */
+    LABEL_POLICY_MAX = 20 << 10,   /* Likewise for LABEL_POLICY. */
     LABELS_MAX = 64,               /* Limit on the labels of one queue or topic. */
     LABELS_BYTES_MAX = 64 << 10,   /* Limit on the sum of their keys and values. */
 };

@@ -56,6 +56,8 @@ enum problem_severity {
       "Copy secrets-key-file from another node, and restart this one.")                                      \
     X(SECRETS_UNENCRYPTED, "secrets_unencrypted", WARNING,                                                   \
       "Start every node with the same secrets-key-file. See docs/how-to/secrets-key.md.")                    \
+    X(DISKS_UNENCRYPTED, "disks_unencrypted", WARNING,                                                       \
+      "Encrypt the node's disks and set disks-encrypted, or turn SqsManagedSseEnabled off.")                 \
     X(SUPERSEDED, "superseded", UNHEALTHY,                                                                   \
       "Send all clients to the promoted standby. Topics stay readable. See docs/how-to/back-up.md.")         \
     X(DEMOTED, "demoted", WARNING,                                                                           \

@@ -131,6 +131,7 @@ struct node_config {
     struct security_config security;
     struct archive_config archive;
     char rack[64];
+    bool disks_encrypted; /* The operator declares it, and the node cannot verify it. */
     enum log_level log_level;
     uint32_t default_partitions;
     uint32_t default_replicas;

@@ -88,6 +88,7 @@ struct service {
     struct list relayed;          /* See relay.h. */
     struct list access_observers; /* See access/access.h. */
     struct authorizer *authorizer;
+    struct policy_cache *policy_cache;           /* See access/policy_access.h. */
     struct list clients;                         /* See monitor/clients.h. */
     struct monitor *monitor;                     /* See monitor/monitor.h. */
     uint64_t sessions;                           /* Number of sessions so far. */

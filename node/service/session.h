@@ -31,6 +31,7 @@ struct session {
     const char *frontend; /* Name of the listener's protocol, such as "kafka". */
     const char *listener; /* Name of the listener that accepted the connection. */
     char peer[SESSION_PEER_SIZE]; /* The client's address, as host:port. */
+    bool is_plaintext;            /* True if the client uses a listener without TLS. */
     bool is_local;                /* True if the client runs on this node's machine. */
     /* If not empty, this host is reported for this node instead of the advertised one; see
      * session_set_local_host. */

@@ -157,6 +157,7 @@ struct node_meta {
     /* The feature levels that the node supports. `max` is 0 until the node has registered. */
     struct feature_range feature_levels;
     struct secret_key_ids secret_keys; /* Those in its secrets-key-file. */
+    bool disks_encrypted;              /* Its setting disks-encrypted. */
 };
 
 struct metadata;

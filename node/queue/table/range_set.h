@@ -23,13 +23,17 @@ struct range {
     enum message_state state;
     uint8_t level;  /* The priority level. */
     uint8_t reason; /* Moving: an enum death_reason, or 0 for a redrive. */
+    /* Leased: the lease is a visibility timeout of SQS (docs/internals/queues.md#detached-leases). Ready or
+     * delayed: such a lease has ended without success. */
+    bool is_visibility;
     uint32_t deliveries, failures;
     /* After a carry, the records are this many offsets later in the log. The messages keep their offsets. */
     int64_t carried_by;
     uint32_t body_size; /* Of each message. Only queues with `max-bytes` record it. */
     uint64_t key_hash;  /* Only queues with order by key record it. */
     /* Leased: the deadline. Delayed: the end of the wait. Moving: the time of the departure. Ready: the due
-     * time of a delayed message that has not been delivered yet. */
+     * time of a delayed message that has not been delivered yet, or with `is_visibility`, the time at which a
+     * message without further attempts departs. */
     int64_t time_ms;
     /* The original length of the lease or the back-off. Moving: the wait that remained at the departure. */
     int64_t duration_ms;
@@ -58,10 +62,11 @@ enum range_order {
     RANGES_BY_OFFSET,     /* All ranges. */
     RANGES_BY_KEY,        /* Those with a key hash. */
     RANGES_LEASED_BY_KEY, /* Those of them that are leased. */
-    RANGES_BY_TIME,       /* Delayed ones, and leases with a deadline. */
+    RANGES_BY_TIME,       /* Delayed ones, leases with a deadline, and ready ones that will depart. */
     RANGES_CARRIED,       /* Carried ones, by the offset of their records. */
     RANGES_BY_HOLDER,     /* Leased ones. */
-    RANGES_READY, /* Ready ones that no earlier or leased range of their key blocks, by level and time. */
+    RANGES_READY,    /* Ready ones that no earlier or leased range of their key blocks, by level and time. */
+    RANGES_RETURNED, /* Ready ones that only the visibility timeouts of later ranges of their key block. */
     RANGES_MOVING,
     RANGE_ORDERS,
 };
@@ -104,5 +109,7 @@ const struct range *range_set_previous(const struct range_set *set, enum range_o
 
 /* Returns true if a leased range or one below `offset` has the key hash, and the hash is not 0. */
 bool range_set_blocks_key(const struct range_set *set, uint64_t key_hash, int64_t offset);
+/* Returns true if the key hash has a lease that is not a visibility timeout. */
+bool range_set_has_strict_lease(const struct range_set *set, uint64_t key_hash);
 
 #endif

@@ -41,6 +41,9 @@ struct lease_receive {
     /* With order by key, the result may have consecutive messages of one key. No message of that key is
      * leased again until all of these leases have ended. */
     bool takes_key_runs;
+    /* The leases are visibility timeouts of SQS. Such a lease can be extended after its end, and does not
+     * keep another such receive from the earlier messages of its key. */
+    bool is_visibility;
     /* If not 0, a client's unique id for this request and its retries at any node. A partition renews and
      * delivers the attempt's unchanged leases again, if it has any. These leases never return uncounted,
      * because a retry may have delivered them. */

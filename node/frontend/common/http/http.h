@@ -22,7 +22,7 @@ enum {
     HTTP_HEADERS_SIZE = 1536,
     /* A body up to this size needs no admission, because a connection may buffer as much for its headers. */
     HTTP_SMALL_BODY_BYTES = 16 * 1024,
-    HTTP_QUERY_MAX = 16, /* Limit on the number of query parameters. */
+    HTTP_QUERY_MAX = 128, /* Limit on the number of query parameters. */
 };
 
 struct http_parameter {

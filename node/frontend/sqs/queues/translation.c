@@ -7,7 +7,6 @@
 #include <string.h>
 
 #define LABEL_THROUGHPUT_LIMIT LABEL_PREFIX "sqs.FifoThroughputLimit"
-#define LABEL_REDRIVE_ALLOW    LABEL_PREFIX "sqs.RedriveAllowPolicy"
 #define TAG_PREFIX             LABEL_PREFIX "sqs.tag."
 
 enum {
