@@ -91,6 +91,17 @@ def go(module, version="latest", directory="go", sources="go"):
     return install
 
 
+def go_program(package, path):
+    """Returns an installer that builds PACKAGE@VERSION, whose program must have the file name of `path`."""
+    @exclusive
+    def install():
+        if not os.path.exists(path):
+            needs("go", "golang-go")
+            shell(["env", "GOBIN=" + os.path.dirname(path), "go", "install", package])
+        return package.split("@v")[1]
+    return install
+
+
 def maven(project, directory, artifact):
     """Returns an installer that copies the project's jars to `directory` and returns the version of
     `artifact`."""

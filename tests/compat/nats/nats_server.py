@@ -1,4 +1,4 @@
-"""Installs the NATS server with Go, and runs three nodes of it on the loopback interface."""
+"""Installs the NATS server with Go, and runs it on the loopback interface."""
 import contextlib
 import json
 import os
@@ -9,31 +9,33 @@ import time
 import urllib.request
 
 from harness import free_port
-from install import CACHE, exclusive, needs, shell
+from install import CACHE, go_program
 from program import until_timeout
 
-VERSION = "2.15.2"
-SERVER = os.path.join(CACHE, "nats-server-" + VERSION, "nats-server")
+NEWEST = "2.15.2"
+ANNOUNCED = "2.10.29"  # The last release of the version that Flotilla reports.
 
 
-@exclusive
-def install():
-    if not os.path.exists(SERVER):
-        needs("go", "golang-go")
-        shell(["env", "GOBIN=" + os.path.dirname(SERVER), "go", "install", "github.com/nats-io/nats-server/v2@v" + VERSION])
-    return VERSION
+def program(version):
+    return os.path.join(CACHE, "nats-server-" + version, "nats-server")
+
+
+def install(version=NEWEST):
+    go_program("github.com/nats-io/nats-server/v2@v" + version, program(version))()
+    return version
 
 
 class Node:
-    def __init__(self, number, directory):
+    def __init__(self, number, directory, version):
+        self.program = program(version)
         self.name, self.store, self.process = str(number), os.path.join(directory, str(number)), None
         self.port, self.http_port, self.route = free_port(), free_port(), "nats://127.0.0.1:%d" % free_port()
 
     def start(self, nodes):
+        cluster = ["--cluster_name", "compat", "--cluster", self.route, "--routes", ",".join(node.route for node in nodes)]
         self.process = self.process or subprocess.Popen(
-            [SERVER, "--name", self.name, "--addr", "127.0.0.1", "--port", str(self.port), "--http_port", str(self.http_port),
-             "--jetstream", "--store_dir", self.store, "--log", self.store + ".log",
-             "--cluster_name", "compat", "--cluster", self.route, "--routes", ",".join(node.route for node in nodes)])
+            [self.program, "--name", self.name, "--addr", "127.0.0.1", "--port", str(self.port), "--http_port", str(self.http_port),
+             "--jetstream", "--store_dir", self.store, "--log", self.store + ".log", *(cluster if len(nodes) > 1 else [])])
 
     def get(self, path):
         """Returns a monitoring page, or an empty map after an error."""
@@ -49,11 +51,11 @@ class Node:
 
 
 class NatsCluster:
-    """Nodes 1 to 3, with JetStream and default settings. `environment` has NATS_URL."""
+    """Nodes 1 to `count`, with JetStream and default settings. `environment` has NATS_URL."""
 
-    def __init__(self):
+    def __init__(self, version=NEWEST, count=3):
         self.directory = tempfile.mkdtemp(prefix="flotilla-nats-")
-        self.nodes = [Node(number, self.directory) for number in (1, 2, 3)]
+        self.nodes = [Node(number + 1, self.directory, version) for number in range(count)]
         self.environment = dict(os.environ, NATS_URL=",".join("nats://127.0.0.1:%d" % node.port for node in self.nodes))
         try:
             self.start()
