@@ -33,7 +33,8 @@
  *                                      first record kept. EXPIRE_PRODUCERS: an offset (8); producers whose
  *                                      last batch begins below it expire. Both are at most nextOffset.
  *                                      EXPIRE_KEYS: like EXPIRE_PRODUCERS, for idempotency keys.
- *                                      STATE: a state entry, which only the queue engine interprets.
+ *                                      RECLAIM: an offset (8), below which replicas free removed records.
+ *                                      STATE: a state entry of the queue engine, or a removal.
  *                                      COMPACT: the first four numbers (8 each) of struct batch_compact.
  *
  * Compaction leaves two kinds of batches behind. A thinned batch has lost some or all of its records but
@@ -82,6 +83,7 @@ enum batch_control_type {
     BATCH_CONTROL_GAP = 6,
     BATCH_CONTROL_COMPACT = 7,
     BATCH_CONTROL_EXPIRE_KEYS = 8,
+    BATCH_CONTROL_RECLAIM = 9,
 };
 
 struct batch_header {
@@ -207,7 +209,7 @@ struct batch_control {
     int64_t next_offset;
     const unsigned char *payload; /* Points into the batch. */
     size_t payload_size;
-    int64_t offset;               /* The argument of START or EXPIRE_*; set by batch_control_decode. */
+    int64_t offset;               /* Of START, EXPIRE_* or RECLAIM; set by batch_control_decode. */
     struct batch_compact compact; /* The arguments of COMPACT; set by batch_control_decode. */
 };
 /* Returns true for the types that a leader proposes and the state machine applies. The other types store
@@ -215,11 +217,11 @@ struct batch_control {
 static inline bool batch_control_is_command(enum batch_control_type type)
 {
     return type == BATCH_CONTROL_START || type == BATCH_CONTROL_EXPIRE_PRODUCERS ||
-           type == BATCH_CONTROL_EXPIRE_KEYS || type == BATCH_CONTROL_STATE || type == BATCH_CONTROL_COMPACT;
+           type == BATCH_CONTROL_EXPIRE_KEYS || type == BATCH_CONTROL_STATE || type == BATCH_CONTROL_COMPACT || type == BATCH_CONTROL_RECLAIM;
 }
 /* Appends a complete control batch to `out`. */
 void batch_control_encode(struct bytes *out, const struct batch_control *control);
-/* Appends a START or EXPIRE_* command, of BATCH_COMMAND_SIZE bytes, with its argument `offset`. */
+/* Appends a START, EXPIRE_* or RECLAIM command, of BATCH_COMMAND_SIZE bytes, with its argument `offset`. */
 void batch_command_encode(struct bytes *out, enum batch_control_type type, uint64_t index, uint64_t term,
                           int64_t next_offset, int64_t offset);
 /* Appends a COMPACT command, of BATCH_COMPACT_SIZE bytes. */

@@ -101,6 +101,23 @@ static int check_role(const struct fetch_req *req)
     return partition_check_leader(req->partition, &leader_id, &leader_epoch);
 }
 
+static void on_thinned(struct fetch_req *req, int status)
+{
+    struct partition *p = req->partition;
+    set_held_bytes(req, req->read.size);
+    finish(req, partition_is_running(p) ? status : ERR_NOT_LEADER);
+    partition_unref(p);
+}
+
+static void filter(struct fetch_req *req)
+{
+    int status = isolation_apply(req);
+    if (status == 0 && thinning_start(req, on_thinned))
+        partition_ref(req->partition);
+    else
+        finish(req, status);
+}
+
 static void after_read(struct fetch_req *req, int status)
 {
     set_held_bytes(req, req->read.size);
@@ -109,8 +126,10 @@ static void after_read(struct fetch_req *req, int status)
         read_disk(req);
     else if (req->canceled)
         finish(req, ERR_CANCELED);
+    else if (status == 0)
+        filter(req);
     else
-        finish(req, status == 0 ? isolation_apply(req) : status);
+        finish(req, status);
 }
 
 static void on_read(struct log_read_req *read, int status)
@@ -226,6 +245,7 @@ static void read_more(struct fetch_req *req)
         finish(req, 0);
         return;
     }
+    req->offset = thinning_first_offset(req);
     start_read(req, log_is_cached(log, req->offset) ? req->max_bytes : file_read_bytes(req));
 }
 

@@ -10,6 +10,7 @@
 #include "node/partition/partition.h"
 #include "node/partition/produce_queue.h"
 #include "node/partition/producer_state.h"
+#include "node/partition/removal/replica.h"
 #include "node/partition/scrub.h"
 #include "node/partition/transactions/verification.h"
 #include "node/partition/validation.h"
@@ -82,6 +83,7 @@ struct partition {
     uint64_t trim_checked_index; /* The applied index at the last check of a private partition. */
     uint64_t trim_delayed_until_ms; /* For an internal topic; see trim_delay.h. */
     struct cleaner_replica cleaner;
+    struct removals removals;
     int64_t high_watermark;
     /* The high watermark at the time this replica last became the ready leader. */
     int64_t leader_start_offset;

@@ -17,6 +17,7 @@ static void on_done(struct env_task *task)
 static void finish(struct list_offset_req *req, int status)
 {
     req->status = status;
+    bytes_close(&req->ranges);
     env_defer(req->partition->broker->env, &req->task, on_done);
 }
 
@@ -38,17 +39,28 @@ static void on_end_confirmed(struct read_index_req *read_index, int status)
     partition_unref(p);
 }
 
-/* Stores the search result, adjusted for records that were deleted while the search ran. */
+static void push_range(struct list_offset_req *req, int64_t first, int64_t end)
+{
+    if (first < end)
+        bytes_append(&req->ranges, &(struct offset_run){first, end}, sizeof(struct offset_run));
+}
+
+/* Stores the result of a search. If that record is removed, the offsets on both sides of it remain to be
+ * searched, the lower ones first. Only the greatest timestamp can be among those. */
 static void store_result(const struct partition *p, struct list_offset_req *req,
                          const struct log_find_req *find)
 {
-    int64_t start = partition_start_offset(p);
-    bool deleted = find->offset >= 0 && find->offset < start;
-    req->offset = deleted ? start : find->offset;
-    req->timestamp_ms = find->timestamp_ms;
-    if (deleted &&
-        (start >= partition_readable_end(p, req->isolation) || find->target_ms == OFFSET_MAX_TIMESTAMP))
-        req->offset = req->timestamp_ms = -1;
+    if (find->offset < 0 || (req->offset >= 0 && find->timestamp_ms <= req->timestamp_ms))
+        return;
+    if (!partition_is_removed(p, REMOVALS_COMMITTED, find->offset)) {
+        req->offset = find->offset;
+        req->timestamp_ms = find->timestamp_ms;
+        return;
+    }
+    struct offset_run run = offset_set_from(&p->removals.state.removed, find->offset);
+    push_range(req, partition_next_kept(p, REMOVALS_COMMITTED, find->offset), find->limit_offset);
+    if (req->target_ms == OFFSET_MAX_TIMESTAMP && run.first <= find->offset)
+        push_range(req, partition_next_kept(p, REMOVALS_COMMITTED, find->from_offset), run.first);
 }
 
 static void on_found_confirmed(struct read_index_req *read_index, int status)
@@ -74,10 +86,15 @@ static void on_found(struct log_find_req *find, int status)
     struct list_offset_req *req = container_of(find, struct list_offset_req, find);
     struct partition *p = req->partition;
     p->broker->searching--;
-    search_next(p->broker);
     status = translate(p, status);
     if (status == 0)
         store_result(p, req, find);
+    bool continues = status == 0 && req->ranges.size > 0;
+    if (continues)
+        list_push(&p->broker->searches, &req->node);
+    search_next(p->broker);
+    if (continues)
+        return;
     if (status == 0 && must_be_confirmed(req)) {
         status = raft_group_read_index(p->group, &req->read_index, on_found_confirmed);
         if (status == 0)
@@ -92,11 +109,17 @@ static int search(struct list_offset_req *req)
     struct partition *p = req->partition;
     if (!partition_is_running(p))
         return ERR_NOT_LEADER;
-    req->end_offset = partition_readable_end(p, req->isolation);
-    /* Search from the start offset, because deleted records stay in the log until their segment is
-     * removed. */
-    int status = log_find_timestamp(raft_group_log(p->group), &req->find, req->target_ms,
-                                    partition_start_offset(p), req->end_offset, on_found);
+    struct offset_run range;
+    if (req->ranges.size > 0) {
+        req->ranges.size -= sizeof range;
+        memcpy(&range, req->ranges.data + req->ranges.size, sizeof range);
+    } else {
+        /* Deleted records stay in the log until their segment is removed. */
+        req->end_offset = partition_readable_end(p, req->isolation);
+        range = (struct offset_run){partition_first_offset(p), req->end_offset};
+    }
+    int status = log_find_timestamp(raft_group_log(p->group), &req->find, req->target_ms, range.first,
+                                    range.end, on_found);
     p->broker->searching += status == 0;
     return status;
 }
@@ -123,7 +146,7 @@ static int start_lookup(struct partition *p, struct list_offset_req *req, int64_
         return ERR_INVALID_ARGUMENT;
     switch (timestamp_ms) {
     case OFFSET_START:
-        req->offset = partition_start_offset(p);
+        req->offset = partition_first_offset(p);
         req->end_offset = partition_readable_end(p, req->isolation);
         return 1;
     case OFFSET_END:
@@ -144,6 +167,7 @@ void partition_list_offset(struct partition *p, struct list_offset_req *req, int
     req->timestamp_ms = -1;
     req->end_offset = -1;
     req->cb = cb;
+    bytes_init(&req->ranges);
     memset(&req->task, 0, sizeof req->task);
     req->partition = p;
 

@@ -102,6 +102,7 @@ static void on_apply(void *data, uint64_t index, const struct batch_header *head
     if (p->machine != NULL)
         p->machine->apply(p->state, header, bytes);
     p->high_watermark = batch_next_offset(header);
+    removals_apply_batch(p, header, bytes);
     if (p->extension != NULL)
         p->extension->apply_batch(p->extension_state, index, header, bytes);
     wake_later(p);
@@ -110,7 +111,9 @@ static void on_apply(void *data, uint64_t index, const struct batch_header *head
 static void on_state(void *data, uint64_t index, const void *entry, size_t size)
 {
     struct partition *p = data;
-    if (p->extension != NULL)
+    if (removal_is_entry(entry, size))
+        removals_apply_entry(p, index, entry, size);
+    else if (p->extension != NULL)
         p->extension->apply_state(p->extension_state, index, entry, size);
     retention_note_change(p);
 }
@@ -118,13 +121,16 @@ static void on_state(void *data, uint64_t index, const void *entry, size_t size)
 static void on_before_append(void *data)
 {
     struct partition *p = data;
+    removals_before_append(p);
     if (p->extension != NULL)
         p->extension->before_append(p->extension_state);
+    (void)removals_propose(p);
 }
 
 static void report_role(struct partition *p)
 {
     verification_note_role(p);
+    removals_note_role(p);
     if (p->extension != NULL)
         p->extension->role_changed(p->extension_state);
 }
@@ -136,8 +142,11 @@ static void on_command(void *data, enum batch_control_type type, int64_t offset)
         p->broker->metrics.producers_expired += producer_table_expire(p->producers, offset);
     else if (type == BATCH_CONTROL_EXPIRE_KEYS)
         (void)producer_table_expire(p->keys, offset);
+    else if (type == BATCH_CONTROL_RECLAIM)
+        removals_apply_reclaim(p, offset);
     else if (offset > p->start_offset)
         p->start_offset = offset;
+    removal_state_apply_start(&p->removals.state, p->start_offset);
     retention_note_change(p);
     wake_later(p);
 }
@@ -182,6 +191,7 @@ static int on_restore(void *data, const void *state, size_t size, int64_t next_o
         p->start_offset = next_offset;
     compaction_truncate(&p->cleaner.state, next_offset);
     cleaner_replica_cancel(&p->cleaner);
+    removals_note_restore(p);
     wake_later(p);
     return 0;
 }
@@ -247,6 +257,7 @@ struct partition *partition_create(struct broker *b, const struct topic_meta *to
     produce_queue_init(&p->produce_queue);
     list_init(&p->throttled);
     list_init(&p->watchers);
+    removals_init(p);
     p->machine = topic->internal ? broker_state_machine(b, topic->name) : NULL;
     p->is_internal = topic->internal;
     if (p->machine != NULL) {
@@ -281,6 +292,7 @@ void partition_destroy(struct partition *p)
         p->machine->destroy(p->state);
     if (p->extension != NULL)
         p->extension->destroy(p->extension_state);
+    removals_close(p);
     producer_table_destroy(p->producers);
     producer_table_destroy(p->keys);
     free(p->topic);

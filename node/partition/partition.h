@@ -161,6 +161,7 @@ struct fetch_req {
     void *data;
     struct isolation isolation; /* Set by the caller. */
     bool is_probe; /* Set by the caller if no client gets the records, which then do not count as fetched. */
+    bool shows_removed; /* Set by the caller if it needs the batches as they are stored. */
     /* Set by the caller with read_committed and no filter. If the result has transactional batches, the fetch
      * adds the aborted transactions that overlap it. It fails with ERR_OFFSET_NOT_AVAILABLE if compaction has
      * removed the marker of a transaction that is listed already: the response must then end. */
@@ -196,6 +197,8 @@ struct fetch_req {
  * above the log end offset fails with ERR_OFFSET_OUT_OF_RANGE. In the second case the leader first confirms
  * its leadership with ReadIndex, because a deposed leader's log may be shorter than its successor's.
  *
+ * The batches lack the removed records (removal/removal.h).
+ *
  * A read from a file may start much later than this call. `available_bytes` is called at that point and
  * returns how many of the `wanted` bytes fit into memory. It may be NULL. */
 void partition_fetch(struct partition *p, struct fetch_req *req, int64_t offset, size_t max_bytes,
@@ -228,6 +231,7 @@ struct list_offset_req {
     /* The remaining fields are private. */
     struct list node; /* Link in broker.searches. */
     int64_t target_ms;
+    struct bytes ranges; /* A stack of the struct offset_run that remain to be searched. */
     struct log_find_req find;
     struct read_index_req read_index;
     struct env_task task;
@@ -235,7 +239,7 @@ struct list_offset_req {
     int status;
 };
 /* Finds the offset of the first committed record with a timestamp at or after `timestamp_ms`. The special
- * values OFFSET_END, OFFSET_START and OFFSET_MAX_TIMESTAMP select the readable end, the log start offset
+ * values OFFSET_END, OFFSET_START and OFFSET_MAX_TIMESTAMP select the readable end, partition_first_offset
  * and the record with the highest timestamp.
  *
  * The result is linearizable. Results that a deposed leader could get wrong (the end offset, the highest

@@ -249,11 +249,11 @@ static void record_rejection(struct partition *p, int status)
 void produce_report_proposed(struct partition *p, const struct slice *batch)
 {
     struct batch_header header;
-    if (p->extension == NULL)
-        return;
     int status = batch_header_decode(batch->data, batch->size, batch->size, &header);
     ASSERT(status == 0);
-    p->extension->proposed(p->extension_state, &header, batch);
+    if (p->extension != NULL)
+        p->extension->proposed(p->extension_state, &header, batch);
+    removals_note_proposed(p, &header, batch);
 }
 
 /* Proposes the batch to the Raft group. Returns 0 and stores its record in `out`, or returns an error. */
@@ -302,6 +302,8 @@ static int propose(struct partition *p, struct produce_req *req, const struct sl
         status = check_migration(p, req, header);
     if (status == 0)
         status = check_admission(p, req, batch->size);
+    if (status == 0)
+        status = removals_admit(p, req);
     const struct broker_options *options = &p->broker->options;
     /* The extension comes first, because it finds duplicates, which need no space. */
     if (status == 0 && p->extension != NULL)
@@ -331,8 +333,11 @@ int partition_propose_state(struct partition *p, const void *entry, size_t size)
 {
     if (!partition_is_running(p))
         return ERR_NOT_LEADER;
+    int status = removals_propose(p); /* The entry may depend on them. */
+    if (status != 0)
+        return status;
     struct proposal *proposal = memory_zalloc(sizeof *proposal);
-    int status = raft_group_propose_state(p->group, proposal, entry, size, on_state_done);
+    status = raft_group_propose_state(p->group, proposal, entry, size, on_state_done);
     if (status != 0)
         free(proposal);
     return status;

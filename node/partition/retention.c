@@ -20,6 +20,7 @@
 #include "node/env/sabotage.h"
 #include "node/partition/internal_topic.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include <inttypes.h>
 
 /* Every trim costs a log entry and a snapshot, so a private partition waits until it frees this much. */
@@ -125,7 +126,7 @@ static void apply_limits(struct partition *p)
         return;
     int64_t oldest_ms = oldest_allowed_ms(p);
     int64_t from = partition_start_offset(p);
-    int64_t to = wanted_start(p, oldest_ms);
+    int64_t to = max_i64(wanted_start(p, oldest_ms), removals_wanted_start(p));
     /* The same decision recurs until it is committed, so log it only the first time. */
     if (to > from && to > p->retention_logged_offset) {
         p->retention_logged_offset = to;

@@ -8,6 +8,7 @@
 #include "node/config/config.h"
 #include "node/partition/cleaner/cleaner.h"
 #include "node/partition/partition.h"
+#include "node/partition/removal/removal.h"
 #include "node/partition/transactions/transactions.h"
 #include "node/service/access/authorize.h"
 #include "node/service/admin/restore.h"
@@ -221,7 +222,7 @@ bool view_local_replica(const struct service *s, const struct partition_meta *pa
     const struct raft_group *raft_group = p != NULL ? partition_group(p) : NULL;
     if (raft_group == NULL || raft_group_log(raft_group) == NULL)
         return false;
-    *view = (struct replica_view){.start_offset = partition_start_offset(p),
+    *view = (struct replica_view){.start_offset = partition_first_offset(p),
                                   .last_stable_offset = partition_last_stable_offset(p),
                                   .high_watermark = partition_high_watermark(p),
                                   .end_offset = partition_end_offset(p),

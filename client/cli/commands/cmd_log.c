@@ -71,6 +71,8 @@ static const char *control_name(const struct inspect_batch *b)
         return "expire-producers";
     case BATCH_CONTROL_EXPIRE_KEYS:
         return "expire-keys";
+    case BATCH_CONTROL_RECLAIM:
+        return "reclaim";
     case BATCH_CONTROL_GAP:
         return "gap";
     case BATCH_CONTROL_COMPACT:

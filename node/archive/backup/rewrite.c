@@ -105,6 +105,27 @@ static struct run choose_least_cleaned(const struct rewrite_policy *p, const str
     return run;
 }
 
+/* A log that frees removed records has no cleaned offset, and shows it only by its size. The extents that were
+ * uploaded first have had the most time to lose records. The first extent does not count, because the log may
+ * start inside it. */
+static struct run choose_oldest(const struct rewrite_policy *p, const struct catalog_group *g, size_t first,
+                                const Flotilla__Archive__Image *leader)
+{
+    size_t from = first;
+    uint64_t bytes = 0;
+    for (size_t i = first + 1; i < g->extent_count; i++) {
+        bytes += g->extents[i].size;
+        if (g->extents[i].object_ms < g->extents[from].object_ms)
+            from = i;
+    }
+    struct run run = {from, from, 0};
+    if (bytes <= 2 * leader->size_bytes)
+        return run;
+    for (bytes = 0; run.to < g->extent_count && bytes < REFRESH_FINAL_EXTENTS * p->final_bytes;)
+        bytes += g->extents[run.to++].size;
+    return run;
+}
+
 /* ---- choosing ---- */
 
 /* Returns the first run of small extents that is long or large enough. */
@@ -163,7 +184,7 @@ static struct run choose_run(const struct rewrite_policy *p, const struct catalo
         return run;
     if (run.from == run.to && catalog_group_bytes(g) <= 2 * leader->size_bytes + g->snapshot.size)
         return run;
-    run = choose_least_cleaned(p, g, first, leader);
+    run = leader->cleaned_offset > 0 ? choose_least_cleaned(p, g, first, leader) : choose_oldest(p, g, first, leader);
     return is_usable(g, run, leader) ? run : (struct run){0};
 }
 

@@ -12,6 +12,7 @@ void replay_close(struct replay *r)
     id_table_clear(&r->ids);
     queue_table_clear(&r->queues);
     bytes_close(&r->tied);
+    removal_state_clear(&r->removals);
 }
 
 /* ---- transactions ---- */
@@ -125,6 +126,8 @@ static int restore_state(struct replay *r, const Flotilla__PartitionState *state
         return id_table_restore(&r->ids, state->application.data, state->application.len, 0);
     if (r->queue_id != 0 && state->queues.len > 0 && restore_queues(r, state->queues) != 0)
         return ERR_CORRUPT;
+    if (removal_state_decode(&r->removals, state->removals.data, state->removals.len) != 0)
+        return ERR_CORRUPT;
     return compaction_decode(&r->compaction, state->compaction);
 }
 
@@ -151,6 +154,8 @@ static int apply_command(struct replay *r, const struct slice *batch)
         r->start_offset = max_i64(r->start_offset, control.offset);
     if (control.type == BATCH_CONTROL_COMPACT)
         compaction_apply(&r->compaction, &control.compact);
+    if (control.type == BATCH_CONTROL_STATE && removal_is_entry(control.payload, control.payload_size))
+        return removal_state_apply(&r->removals, control.payload, control.payload_size, r->start_offset, NULL, NULL);
     return control.type == BATCH_CONTROL_STATE && r->queue_id != 0 ? apply_state(r, &control) : 0;
 }
 
@@ -185,7 +190,9 @@ void replay_encode_copy(const struct replay *r, int64_t start_offset, uint64_t q
 {
     Flotilla__PartitionState state = FLOTILLA__PARTITION_STATE__INIT;
     struct compaction_encoder compaction;
-    struct bytes queues = {0};
+    struct bytes queues = {0}, removals = {0};
+    removal_state_encode(&r->removals, &removals);
+    state.removals = (ProtobufCBinaryData){removals.size, removals.data};
     if (queue_table_find(&r->queues, r->queue_id) != NULL)
         encode_queue(r, queue_id, &queues);
     state.log_start_offset = start_offset;
@@ -197,5 +204,6 @@ void replay_encode_copy(const struct replay *r, int64_t start_offset, uint64_t q
     state.queues = (ProtobufCBinaryData){queues.size, queues.data};
     size_t size = flotilla__partition_state__get_packed_size(&state);
     flotilla__partition_state__pack(&state, bytes_extend(out, size));
+    bytes_close(&removals);
     bytes_close(&queues);
 }

@@ -4,6 +4,7 @@
 #define ARCHIVE_COPY_REPLAY_H
 
 #include "node/partition/cleaner/compaction.h"
+#include "node/partition/removal/removal_state.h"
 #include "node/queue/table/table.h"
 #include "node/storage/log/log.h"
 #include "node/transaction/id_table.h"
@@ -27,6 +28,7 @@ struct replay {
     /* Private. */
     uint64_t snapshot_index;
     struct compaction compaction;
+    struct removal_state removals;
     struct queue_table queues;
     struct bytes tied;
     uint64_t tied_index;

@@ -24,6 +24,9 @@ enum topic_cleanup { TOPIC_CLEANUP_DELETE = 1 << 0, TOPIC_CLEANUP_COMPACT = 1 <<
 /* The values of retention.discard. */
 enum topic_discard { TOPIC_DISCARD_OLD, TOPIC_DISCARD_NEW, TOPIC_DISCARD_NEW_PER_SUBJECT };
 
+/* The values of retention.policy: when the topic's queues remove a record. */
+enum topic_retention { TOPIC_RETAIN_LIMITS, TOPIC_RETAIN_INTEREST, TOPIC_RETAIN_WORK_QUEUE };
+
 /* The effective configuration of a topic: the built-in defaults, overridden by the cluster-wide ones
  * (defaults.h) and then by the topic's own settings. */
 struct topic_config {
@@ -32,6 +35,7 @@ struct topic_config {
     int64_t retention_bytes; /* Limit per partition; a negative value means no limit. */
     uint64_t segment_bytes;
     uint64_t segment_ms;
+    enum topic_retention retention_policy;
     uint32_t max_message_bytes;
     uint32_t min_insync_replicas;
     int32_t compression; /* An enum batch_codec value, or TOPIC_COMPRESSION_PRODUCER. */

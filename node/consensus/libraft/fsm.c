@@ -18,7 +18,7 @@ static void limit_memory(struct libraft *lr, size_t size)
         raft_set_snapshot_threshold(&lr->raft, 1);
 }
 
-/* Applies a command. START, EXPIRE_* and COMPACT also request a snapshot: they free disk space only
+/* Applies a command. Most commands also request a snapshot: they free disk space only
  * once a snapshot covers them, and an idle Raft group would otherwise never take one. State entries are as
  * frequent as data batches, and only count towards the next snapshot. */
 static void apply_command(struct libraft *lr, const struct slice *bytes)

@@ -134,6 +134,8 @@ static void note_success(struct cleaner *c, struct partition *p)
     c->undecodable_batches += pass->filter.undecodable_batches;
     p->cleaner.status = 0;
     p->cleaner.failures = 0;
+    if (pass->reclaims)
+        return;
     LOG(c->logger, LOG_INFO, "compaction pass completed",
         "group=%s cleaned=%" PRId64 " target=%" PRId64 " horizon=%" PRId64 " keys=%zu read_bytes=%" PRIu64
         " size_bytes=%" PRIu64 " took_ms=%" PRIu64,

@@ -4,6 +4,7 @@
 #include "node/cluster/role.h"
 #include "node/env/sabotage.h"
 #include "node/partition/cleaner/policy.h"
+#include "node/partition/cleaner/reclaim.h"
 #include "node/partition/internal.h"
 #include "node/partition/transactions/transactions.h"
 #include "node/storage/log/log_rewrite.h"
@@ -45,7 +46,7 @@ static struct cleaner_report report_of(const struct partition *p)
     int64_t rewritable = log_rewritable_offset(raft_group_log(p->group), raft_group_snapshot_index(p->group));
     return (struct cleaner_report){
         .cleaned_offset = cleaned < in_memory ? cleaned : in_memory,
-        .lacks_snapshot = in_memory < cleaned || rewritable < p->cleaner.state.target_offset,
+        .lacks_snapshot = in_memory < cleaned || rewritable < p->cleaner.state.target_offset || reclaim_lacks_snapshot(p),
     };
 }
 
@@ -81,6 +82,11 @@ static bool leads_compacted(const struct partition *p)
 {
     return topic_config_compacts(&p->config) && !p->config.is_migrating &&
            raft_group_is_ready_leader(p->group);
+}
+
+static bool leads_with_removals(const struct partition *p)
+{
+    return partition_has_removals(p) && raft_group_is_ready_leader(p->group);
 }
 
 static void merge_report(struct cleaner_report *least, struct cleaner_report report)
@@ -140,9 +146,14 @@ static void decide(void *data, struct partition *p)
     struct cleaner_replica *r = &p->cleaner;
     struct batch_compact command;
     (void)data;
-    if (leads_compacted(p) && cluster_metadata_current(p->broker->cluster) &&
-        cluster_is_active(p->broker->cluster) && !r->is_proposed && next_command(p, &command))
+    if (r->is_proposed || !(leads_compacted(p) || leads_with_removals(p)) ||
+        !cluster_metadata_current(p->broker->cluster) || !cluster_is_active(p->broker->cluster))
+        return;
+    if (leads_compacted(p) && next_command(p, &command))
         r->is_proposed = raft_group_propose_compact(p->group, &r->proposal, &command, on_proposed) == 0;
+    else if (leads_with_removals(p) && (r->least.lacks_snapshot || reclaim_is_wanted(p)))
+        r->is_proposed = raft_group_propose_command(p->group, &r->proposal, BATCH_CONTROL_RECLAIM,
+                                                    p->high_watermark, on_proposed) == 0;
 }
 
 /* ---- collecting ---- */
@@ -243,7 +254,7 @@ static void query_add(struct query *q, uint64_t raft_group_id)
 static void add_to_queries(void *data, struct partition *p)
 {
     struct cleaner_leader *l = data;
-    bool is_queried = leads_compacted(p) && p->cleaner.state.target_offset > 0;
+    bool is_queried = (leads_compacted(p) && p->cleaner.state.target_offset > 0) || leads_with_removals(p);
     p->cleaner.least = report_of(is_queried ? p : NULL);
     unsigned count;
     const uint32_t *replicas = raft_group_replicas(p->group, &count);

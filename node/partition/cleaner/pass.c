@@ -4,6 +4,7 @@
 #include "node/base/assert.h"
 #include "node/env/limits.h"
 #include "node/env/sabotage.h"
+#include "node/partition/cleaner/reclaim.h"
 #include "node/partition/internal.h"
 #include "proto/util/memory.h"
 
@@ -25,7 +26,7 @@ static bool may_clean(const struct partition *p, int64_t target_offset)
                target_offset;
 }
 
-bool pass_is_due(const struct partition *p)
+static bool compaction_is_due(const struct partition *p)
 {
     int64_t target = p->cleaner.state.target_offset;
     if (target == 0)
@@ -35,6 +36,11 @@ bool pass_is_due(const struct partition *p)
     bool lags = progress.cleaned_offset < target ||
                 (progress.cleaned_offset == target && progress.purged_offset < local_horizon(p, &progress));
     return lags && may_clean(p, target);
+}
+
+bool pass_is_due(const struct partition *p)
+{
+    return compaction_is_due(p) || reclaim_is_due(p);
 }
 
 static struct env *env_of(const struct pass *pass)
@@ -99,16 +105,21 @@ static int64_t merge_span_ms(const struct topic_config *config)
     return topic_config_deletes(config) && config->retention_ms >= 0 ? config->retention_ms / 4 + 1 : 0;
 }
 
-static void rewrite(struct pass *pass)
+struct log_rewrite_req pass_rewrite_request(struct pass *pass, int64_t below_offset)
 {
     struct partition *p = pass->partition;
+    return (struct log_rewrite_req){.data = pass,
+                                    .below_offset = below_offset,
+                                    .limit_index = raft_group_durable_snapshot_index(p->group),
+                                    .throttle = partition_throttle(p),
+                                    .merge_span_ms = merge_span_ms(&p->config)};
+}
+
+static void rewrite(struct pass *pass)
+{
     pass->phase = PASS_REWRITING;
-    pass->rewrite = (struct log_rewrite_req){.data = pass,
-                                             .below_offset = pass->filter.end_offset,
-                                             .limit_index = raft_group_durable_snapshot_index(p->group),
-                                             .throttle = partition_throttle(p),
-                                             .merge_span_ms = merge_span_ms(&p->config),
-                                             .filter = judge};
+    pass->rewrite = pass_rewrite_request(pass, pass->filter.end_offset);
+    pass->rewrite.filter = judge;
     log_rewrite(log_of(pass), &pass->rewrite, on_rewritten);
 }
 
@@ -256,6 +267,14 @@ void pass_start(struct pass *pass, struct partition *p, size_t map_limit_bytes,
     struct env *env = p->broker->env;
     struct log *log = raft_group_log(p->group);
     *pass = (struct pass){.data = pass->data, .partition = p, .progress = log_cleaning(log), .cb = cb};
+    partition_ref(p);
+    p->cleaner.pass = pass;
+    p->cleaner.cancel = cancel;
+    if ((pass->reclaims = !compaction_is_due(p))) {
+        filter_init(&pass->filter, &(struct filter_options){.map_limit_bytes = SMALL_MAP_BYTES});
+        reclaim_start(pass);
+        return;
+    }
     struct filter_options options = {
         .dirty_offset = pass->progress.cleaned_offset,
         .target_offset = p->cleaner.state.target_offset,
@@ -269,9 +288,6 @@ void pass_start(struct pass *pass, struct partition *p, size_t map_limit_bytes,
     filter_init(&pass->filter, &options);
     log_each_abort(log, options.dirty_offset, options.target_offset, add_abort, &pass->filter);
     pass->next_offset = options.dirty_offset;
-    partition_ref(p);
-    p->cleaner.pass = pass;
-    p->cleaner.cancel = cancel;
     env_defer(env, &pass->task, on_task);
 }
 

@@ -21,6 +21,8 @@ struct pass {
     size_t map_bytes;
     struct log_rewrite_req rewrite;
     struct filter filter; /* Belongs to a worker until the callback. */
+    bool reclaims; /* The pass frees removed records instead of compacting (reclaim.h). */
+    struct offset_set removed; /* Their offsets. */
 
     void (*cb)(struct pass *pass, int status); /* private from here */
     enum { PASS_WORKING, PASS_THROTTLED, PASS_JOURNALING, PASS_REWRITING } phase;
@@ -35,7 +37,7 @@ struct pass {
     struct env_task task;
 };
 
-/* Returns true if the replica lags behind its partition's target or horizon, and a pass can start. */
+/* Returns true if the replica lags behind its partition's target or horizon, or has removed records, and a pass can start. */
 bool pass_is_due(const struct partition *p);
 /* Starts a pass that is due, and holds a reference to the partition. `cb` runs exactly once, never from
  * inside this call, with 0, ERR_CANCELED if the replica has closed or changed, or another error. It must call
@@ -43,5 +45,7 @@ bool pass_is_due(const struct partition *p);
 void pass_start(struct pass *pass, struct partition *p, size_t map_limit_bytes,
                 void (*cb)(struct pass *pass, int status));
 void pass_close(struct pass *pass);
+/* Returns the request for the pass's rewrite, without a filter. */
+struct log_rewrite_req pass_rewrite_request(struct pass *pass, int64_t below_offset);
 
 #endif

@@ -121,6 +121,32 @@ void thinner_encode_empty(const struct batch_header *header, struct bytes *out)
     batch_seal(bytes_extend(out, BATCH_HEADER_SIZE), &empty);
 }
 
+int thinner_remove(struct thinner *t, const struct batch_header *header, const void *batch,
+                   const struct offset_set *removed, size_t max_bytes, enum log_verdict *verdict,
+                   struct bytes *out)
+{
+    const struct offset_run run = offset_set_from(removed, header->base_offset);
+    *verdict = LOG_KEEP;
+    if (batch_is_marker(header) || run.first >= batch_next_offset(header))
+        return 0;
+    if (run.first <= header->base_offset && run.end >= batch_next_offset(header)) {
+        *verdict = LOG_DROP;
+        return 0;
+    }
+    int status = thinner_start(t, header, batch, max_bytes);
+    if (status != 0)
+        return status == ERR_CORRUPT ? 0 : status;
+    struct record record;
+    while (thinner_next(t, &record))
+        if (!offset_set_has(removed, record.offset))
+            thinner_keep(t);
+    if (t->kept_count == 0)
+        *verdict = LOG_DROP;
+    else if (t->kept_count < header->record_count && (status = thinner_finish(t, 0, out)) == 0)
+        *verdict = LOG_REPLACE;
+    return status;
+}
+
 void thinner_close(struct thinner *t)
 {
     bytes_close(&t->uncompressed);

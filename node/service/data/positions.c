@@ -6,6 +6,7 @@
 #include "proto/error.h"
 #include "proto/kafka/migration.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include <stdlib.h>
 
 _Static_assert((int)POSITION_END == (int)OFFSET_END && (int)POSITION_START == (int)OFFSET_START &&
@@ -54,19 +55,26 @@ void service_list_offset(const struct session *session, struct list_offset_call 
 enum { ONE_BATCH = 1 }; /* A read returns at least one batch, regardless of the size limit. */
 
 /* The state of a binary search over batch headers. Epochs never decrease along a log. Batches before `from`
- * have at most the wanted epoch, and batches at or after `to` have a higher one. */
+ * have at most the wanted epoch. The first batch at or after `to` has a higher one, and begins at `end`. The two
+ * differ if the cleaner has left a gap. */
 struct epoch_search {
     struct epoch_end_call *call;
     struct fetch_req fetch;
     int64_t from;
     int64_t to;
+    int64_t end;
 };
 
 static void end_search(struct epoch_search *search, int status)
 {
-    search->call->end_offset = search->from;
+    search->call->end_offset = max_i64(search->from, search->end);
     router_finish_later(&search->call->partition, status);
     free(search);
+}
+
+static int64_t middle_of(const struct epoch_search *search)
+{
+    return search->from + (search->to - search->from) / 2;
 }
 
 static int narrow(struct epoch_search *search, const struct log_read_req *read)
@@ -79,7 +87,8 @@ static int narrow(struct epoch_search *search, const struct log_read_req *read)
         search->call->epoch = header.leader_epoch;
         search->from = batch_next_offset(&header);
     } else {
-        search->to = header.base_offset > search->from ? header.base_offset : search->from;
+        search->end = header.base_offset;
+        search->to = min_i64(header.base_offset, middle_of(search));
     }
     return 0;
 }
@@ -89,13 +98,12 @@ static void on_batch_read(struct fetch_req *fetch, int status);
 static void continue_search(struct epoch_search *search)
 {
     struct partition *partition = router_replica(&search->call->partition);
-    int64_t middle = search->from + (search->to - search->from) / 2;
     if (search->from >= search->to)
         end_search(search, 0);
     else if (partition == NULL)
         end_search(search, ERR_NOT_LEADER);
     else
-        partition_fetch(partition, &search->fetch, middle, ONE_BATCH, NULL, on_batch_read);
+        partition_fetch(partition, &search->fetch, middle_of(search), ONE_BATCH, NULL, on_batch_read);
 }
 
 static void on_batch_read(struct fetch_req *fetch, int status)
@@ -148,7 +156,8 @@ static void run_epoch(struct partition_call *base, struct partition *partition)
     }
     struct epoch_search *search = memory_zalloc(sizeof(*search));
     search->call = call;
-    search->to = partition_high_watermark(partition);
+    search->fetch.shows_removed = true;
+    search->to = search->end = partition_high_watermark(partition);
     search->from = partition_start_offset(partition);
     /* An epoch that is older than every retained batch ends at the log start offset. */
     call->epoch = call->wanted_epoch;

@@ -1,6 +1,7 @@
 /* Measures the lag in one partition; see lag.h. */
 #include "node/service/groups/lag.h"
 #include "node/partition/partition.h"
+#include "node/partition/removal/removal.h"
 #include "node/service/router.h"
 #include "node/service/service.h"
 #include "proto/batch.h"
@@ -56,7 +57,7 @@ static void on_read(struct fetch_req *fetch, int status)
 static void run(struct partition_call *base, struct partition *partition)
 {
     struct lag_call *call = container_of(base, struct lag_call, partition);
-    call->start_offset = partition_start_offset(partition);
+    call->start_offset = partition_first_offset(partition);
     call->end_offset = partition_high_watermark(partition);
     call->size_bytes = log_size_bytes(raft_group_log(partition_group(partition)));
     call->lag = lag_offsets(call->committed_offset, call->start_offset, call->end_offset);

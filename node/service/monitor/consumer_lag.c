@@ -78,7 +78,7 @@ static const struct lag_watermark *need_watermark(struct consumer_lag *lag,
     w->source = view_live_leader(s, partition);
     if (w->source == 0 || w->source == cluster_self(s->cluster)) {
         const struct partition *p = find_led_replica(s, w->raft_group_id);
-        w->start = p != NULL ? partition_start_offset(p) : -1;
+        w->start = p != NULL ? partition_first_offset(p) : -1;
         w->end = p != NULL ? partition_high_watermark(p) : -1;
     }
     return w;
@@ -155,7 +155,7 @@ static void on_request(void *data, struct rpc_call *call, const struct rpc_recei
             continue;
         response.group_ids[response.n_group_ids++] = m->group_ids[i];
         response.high_watermarks[response.n_high_watermarks++] = partition_high_watermark(p);
-        response.start_offsets[response.n_start_offsets++] = partition_start_offset(p);
+        response.start_offsets[response.n_start_offsets++] = partition_first_offset(p);
     }
     rpc_respond(call, 0, &(struct rpc_body){.header = &response.base});
     free(response.high_watermarks);

@@ -2,6 +2,7 @@
 #include "node/service/trace/log_search.h"
 #include "node/env/decode_pool.h"
 #include "node/partition/partition.h"
+#include "node/partition/removal/removal.h"
 #include "node/queue/host.h"
 #include "node/queue/log/batch_walk.h"
 #include "node/service/trace/tracer.h"
@@ -77,7 +78,7 @@ static bool find_bounds(const struct service *service, uint64_t log_id, struct o
         *bounds = (struct offset_range){transient->ops->start_offset(transient),
                                         transient->ops->stable_offset(transient)};
     else if (p != NULL && raft_group_is_ready_leader(partition_group(p)))
-        *bounds = (struct offset_range){partition_start_offset(p), partition_high_watermark(p)};
+        *bounds = (struct offset_range){partition_first_offset(p), partition_high_watermark(p)};
     else
         return false;
     return true;
@@ -166,9 +167,11 @@ static void on_matched(struct decode_job *job)
         return;
     }
     bool continues = s->job_status == 0;
+    const struct partition *p = broker_partition(s->service->broker, s->log_id);
     /* A record that was deleted meanwhile may have lost its transaction's marker. */
     for (unsigned i = 0; continues && i < s->match_count; i++)
-        if (s->matches[i]->record.offset >= bounds.first)
+        if (s->matches[i]->record.offset >= bounds.first &&
+            (p == NULL || !partition_is_removed(p, REMOVALS_COMMITTED, s->matches[i]->record.offset)))
             continues = s->callbacks->found(s->data, &s->matches[i]->batch, &s->matches[i]->record);
     release_results(s);
     if (continues)

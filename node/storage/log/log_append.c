@@ -55,9 +55,12 @@ static bool log_batch_compacts(const struct segment *s, const struct slice *batc
 {
     struct batch_control control;
 
-    return batch->size == BATCH_COMPACT_SIZE &&
-           batch_control_decode(batch->data, batch->size, &control) == 0 &&
-           control.type == BATCH_CONTROL_COMPACT && control.compact.target_offset > s->header.base_offset;
+    if ((batch->size != BATCH_COMPACT_SIZE && batch->size != BATCH_COMMAND_SIZE) ||
+        batch_control_decode(batch->data, batch->size, &control) != 0)
+        return false;
+    if (control.type == BATCH_CONTROL_RECLAIM)
+        return control.offset > s->header.base_offset;
+    return control.type == BATCH_CONTROL_COMPACT && control.compact.target_offset > s->header.base_offset;
 }
 
 static bool log_must_roll(const struct log *log, const struct segment *s, const struct slice *batch)

@@ -75,8 +75,8 @@ static void find_note(struct find *f, int64_t timestamp_ms)
         f->greatest_ms = timestamp_ms;
 }
 
-/* Finds the greatest timestamp in a batch whose first records are deleted. The maximum in the header may
- * belong to a deleted record. */
+/* Finds the greatest timestamp in a batch that is partly outside the range. The maximum in the header may
+ * belong to a record there. */
 static int find_measure_batch(struct find *f, const unsigned char *bytes, const struct batch_header *header)
 {
     struct batch_reader reader;
@@ -86,7 +86,7 @@ static int find_measure_batch(struct find *f, const unsigned char *bytes, const 
     if (decode_job_exceeded(&f->job, result))
         return 1;
     while (result >= 0 && (result = batch_reader_next(&reader, &record)) == 1)
-        if (record.offset >= f->from_offset && record.timestamp_ms <= header->max_timestamp_ms)
+        if (record.offset >= f->from_offset && record.offset < f->req->limit_offset && record.timestamp_ms <= header->max_timestamp_ms)
             find_note(f, record.timestamp_ms);
     if (result < 0)
         find_note(f, header->max_timestamp_ms);
@@ -115,9 +115,9 @@ static int find_visit(struct find *f, const struct batch_header *header, const s
         return 1;
     if (batch_is_control(header) || header->record_count == 0 || after->offset <= f->from_offset)
         return 0;
-    if (f->measuring ? after->offset > f->req->limit_offset : header->max_timestamp_ms < f->target_ms)
+    if (!f->measuring && header->max_timestamp_ms < f->target_ms)
         return 0;
-    if (f->measuring && header->base_offset >= f->from_offset) {
+    if (f->measuring && header->base_offset >= f->from_offset && after->offset <= f->req->limit_offset) {
         find_note(f, header->max_timestamp_ms);
         return 0;
     }

@@ -279,10 +279,24 @@ static void request_step(struct rewrite *r)
         on_admitted(&r->permit);
 }
 
+static void skip_unaffected(struct rewrite *r)
+{
+    const struct log_rewrite_req *req = r->req;
+
+    while (req->is_unaffected != NULL && stop_reason(r) == 0 && r->next_index < r->end_index) {
+        const struct segment *s = log_segment_of_index(r->log, r->next_index);
+        if (s->end.position <= MERGE_SMALL_BYTES ||
+            !req->is_unaffected(req->data, s->header.base_offset, s->end.offset))
+            return;
+        r->next_index = s->end.index;
+    }
+}
+
 static void begin_run(struct rewrite *r)
 {
     struct log *log = r->log;
 
+    skip_unaffected(r);
     if (stop_reason(r) != 0 || r->next_index == r->end_index) {
         finish(r, stop_reason(r));
         return;

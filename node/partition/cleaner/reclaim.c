@@ -1,0 +1,109 @@
+#include "node/partition/cleaner/reclaim.h"
+
+#include "node/partition/internal.h"
+#include "proto/util/minmax.h"
+#include "proto/util/units.h"
+
+enum {
+    LOG_BYTES_MIN = 1 << 20, /* A smaller log is not worth a command, unless its segments are smaller. */
+    INTERVAL_MAX_MS = 60 * 60 * 1000,
+};
+
+/* ---- the command ---- */
+
+bool reclaim_lacks_snapshot(const struct partition *p)
+{
+    const struct removals *r = &p->removals;
+    uint64_t index = raft_group_snapshot_index(p->group);
+    return r->reclaimable.runs > 0 &&
+           (index < r->reclaim_index ||
+            log_rewritable_offset(raft_group_log(p->group), index) < r->reclaim_offset);
+}
+
+/* A pass copies the records that remain, so it waits until at least as many have been removed. */
+static bool is_mostly_removed(const struct partition *p)
+{
+    uint64_t kept = (uint64_t)p->high_watermark - partition_count_removed(p, REMOVALS_COMMITTED, 0, p->high_watermark);
+    uint64_t size = log_size_bytes(raft_group_log(p->group));
+    return p->removals.state.unreclaimed >= kept && (size >= LOG_BYTES_MIN || size >= p->config.segment_bytes);
+}
+
+bool reclaim_is_wanted(const struct partition *p)
+{
+    const struct removals *r = &p->removals;
+    /* A further command would make the replicas wait for its snapshot too. */
+    if (raft_group_durable_snapshot_index(p->group) < r->reclaim_index)
+        return false;
+    if (r->state.has_erasure)
+        return true;
+    return r->state.unreclaimed > 0 && p->cleaner.pass == NULL &&
+           (env_now_ns(p->broker->env) - r->reclaim_ns >= INTERVAL_MAX_MS * NS_PER_MS || is_mostly_removed(p));
+}
+
+/* ---- a pass ---- */
+
+static int64_t below_offset(const struct partition *p)
+{
+    return min_i64(removals_reclaim_limit(p), log_rewritable_offset(raft_group_log(p->group),
+                                                                    raft_group_durable_snapshot_index(p->group)));
+}
+
+/* The snapshot must have the removals. A backup could otherwise lack both a record and its removal. */
+bool reclaim_is_due(const struct partition *p)
+{
+    const struct removals *r = &p->removals;
+    if (r->reclaimable.runs == 0 || !partition_is_running(p) || raft_group_failure(p->group, NULL) != 0 ||
+        raft_group_catching_up(p->group) || raft_group_durable_snapshot_index(p->group) < r->reclaim_index)
+        return false;
+    return offset_set_from(&r->reclaimable, 0).first < below_offset(p);
+}
+
+static enum log_verdict judge(void *data, const struct batch_header *header, const void *batch,
+                              struct bytes *replacement)
+{
+    struct pass *pass = data;
+    struct filter *f = &pass->filter;
+    enum log_verdict verdict = LOG_KEEP;
+    int status =
+        thinner_remove(&f->thinner, header, batch, &pass->removed, pass->rewrite.max_bytes, &verdict, replacement);
+    if (pass->rewrite.max_bytes == SIZE_MAX)
+        thinner_close(&f->thinner);
+    if (status == ERR_OUT_OF_MEMORY)
+        f->status = status;
+    return status == ERR_TOO_LARGE ? LOG_TOO_LARGE : verdict;
+}
+
+/* Retention deletes the segments at the start of the log without reading them, but later than an erasure
+ * should take. */
+static bool is_unaffected(void *data, int64_t first, int64_t end)
+{
+    const struct pass *pass = data;
+    const struct partition *p = pass->partition;
+    return offset_set_from(&pass->removed, first).first >= end ||
+           (end <= partition_first_offset(p) && first >= p->removals.state.erased_end);
+}
+
+static void on_rewritten(struct log_rewrite_req *req, int status)
+{
+    struct pass *pass = container_of(req, struct pass, rewrite);
+    struct partition *p = pass->partition;
+    if (status == 0)
+        status = pass->is_canceled ? ERR_CANCELED : pass->filter.status;
+    if (status == 0)
+        offset_set_remove(&pass->removed, 0, req->below_offset);
+    offset_set_move(&p->removals.reclaimable, &pass->removed);
+    if (req->written_bytes > 0 && p->extension != NULL)
+        p->extension->compacted(p->extension_state);
+    pass->cb(pass, status);
+}
+
+void reclaim_start(struct pass *pass)
+{
+    struct partition *p = pass->partition;
+    offset_set_move(&pass->removed, &p->removals.reclaimable);
+    pass->rewrite = pass_rewrite_request(pass, below_offset(p));
+    pass->rewrite.filter = judge;
+    pass->rewrite.is_unaffected = is_unaffected;
+    pass->phase = PASS_REWRITING;
+    log_rewrite(raft_group_log(p->group), &pass->rewrite, on_rewritten);
+}

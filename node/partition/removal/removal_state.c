@@ -1,0 +1,136 @@
+#include "node/partition/removal/removal_state.h"
+
+#include "proto/error.h"
+#include "proto/util/minmax.h"
+#include <string.h>
+
+enum { ENTRY_RUNS_MAX = 8192 };
+
+void removal_state_clear(struct removal_state *s)
+{
+    offset_set_clear(&s->removed);
+    *s = (struct removal_state){0};
+}
+
+/* ---- the parts that entries and snapshots share ---- */
+
+static void put_number(struct bytes *out, int64_t value)
+{
+    varint_store(bytes_extend(out, varint_size(value)), value);
+}
+
+/* Fails the reader unless the number is between 0 and `highest`. */
+static int64_t get_number(struct reader *r, int64_t highest)
+{
+    int64_t value = reader_varint(r);
+    r->failed |= value < 0 || value > highest;
+    return r->failed ? 0 : value;
+}
+
+static void put_body(struct bytes *out, int64_t erased_end, const struct removal_mark *mark,
+                     const struct offset_set *runs, int64_t end)
+{
+    put_number(out, erased_end);
+    put_number(out, (int64_t)mark->size);
+    bytes_append(out, mark->bytes, mark->size);
+    int64_t previous = 0;
+    OFFSET_SET_FOR_EACH (run, runs, 0, end) {
+        put_number(out, run.first - previous);
+        put_number(out, run.end - run.first);
+        previous = run.end;
+    }
+}
+
+/* Returns true if the body erases. */
+static bool get_head(struct reader *r, struct removal_state *s)
+{
+    int64_t erased_end = get_number(r, INT64_MAX);
+    size_t size = (size_t)get_number(r, REMOVAL_MARK_MAX);
+    const void *mark = reader_bytes(r, size);
+    s->erased_end = max_i64(s->erased_end, erased_end);
+    if (size > 0 && !r->failed) {
+        s->mark = (struct removal_mark){.size = size};
+        memcpy(s->mark.bytes, mark, size);
+    }
+    return erased_end > 0;
+}
+
+/* Replaces the preceding run with the next one. Returns false at the end, or after an error. */
+static bool get_run(struct reader *r, struct offset_run *run)
+{
+    if (r->failed || reader_left(r) == 0)
+        return false;
+    run->first = run->end + get_number(r, INT64_MAX - run->end);
+    run->end = run->first + get_number(r, INT64_MAX - run->first);
+    return !r->failed;
+}
+
+/* ---- entries ---- */
+
+int64_t removal_entry_encode(const struct offset_set *runs, const struct removal_mark *mark,
+                             int64_t erased_end, struct bytes *out)
+{
+    static const struct removal_mark no_mark;
+    int64_t end = runs->runs > ENTRY_RUNS_MAX ? 0 : INT64_MAX;
+    for (unsigned i = 0; i < ENTRY_RUNS_MAX && end < INT64_MAX; i++)
+        end = offset_set_from(runs, end).end;
+    bytes_put_u8(out, REMOVAL_ENTRY_FORMAT);
+    put_body(out, erased_end, end == INT64_MAX ? mark : &no_mark, runs, end);
+    return end;
+}
+
+int removal_state_apply(struct removal_state *s, const void *entry, size_t size, int64_t start_offset,
+                        void (*added)(void *data, struct offset_run run), void *data)
+{
+    struct reader r;
+    reader_init(&r, entry, size);
+    (void)reader_u8(&r);
+    s->has_erasure |= get_head(&r, s);
+    for (struct offset_run run = {0}; get_run(&r, &run);) {
+        for (int64_t at = max_i64(run.first, start_offset); (at = offset_set_skip(&s->removed, at)) < run.end;) {
+            struct offset_run part = {at, offset_set_within(&s->removed, at, run.end).first};
+            offset_set_add(&s->removed, part.first, part.end);
+            s->unreclaimed += (uint64_t)(part.end - part.first);
+            if (added != NULL)
+                added(data, part);
+        }
+    }
+    return r.failed ? ERR_CORRUPT : 0;
+}
+
+void removal_state_apply_reclaim(struct removal_state *s)
+{
+    s->unreclaimed = 0;
+    s->has_erasure = false;
+}
+
+void removal_state_apply_start(struct removal_state *s, int64_t start_offset)
+{
+    offset_set_remove(&s->removed, 0, min_i64(start_offset, offset_set_from(&s->removed, start_offset - 1).first));
+}
+
+/* ---- snapshots ---- */
+
+void removal_state_encode(const struct removal_state *s, struct bytes *out)
+{
+    if (s->removed.runs == 0 && s->mark.size == 0 && s->erased_end == 0 && s->unreclaimed == 0)
+        return;
+    put_number(out, (int64_t)s->unreclaimed);
+    put_number(out, s->has_erasure);
+    put_body(out, s->erased_end, &s->mark, &s->removed, INT64_MAX);
+}
+
+int removal_state_decode(struct removal_state *s, const void *data, size_t size)
+{
+    removal_state_clear(s);
+    if (size == 0)
+        return 0;
+    struct reader r;
+    reader_init(&r, data, size);
+    s->unreclaimed = (uint64_t)get_number(&r, INT64_MAX);
+    s->has_erasure = get_number(&r, true) != 0;
+    (void)get_head(&r, s);
+    for (struct offset_run run = {0}; get_run(&r, &run);)
+        offset_set_add(&s->removed, run.first, run.end);
+    return r.failed ? ERR_CORRUPT : 0;
+}

@@ -1,0 +1,45 @@
+/* The replicated state of a partition's removals, and its encodings in state entries and in the snapshot
+ * (docs/reference/disk-format.md). All functions are pure. */
+#ifndef PARTITION_REMOVAL_REMOVAL_STATE_H
+#define PARTITION_REMOVAL_REMOVAL_STATE_H
+
+#include "node/partition/removal/offset_set.h"
+#include "node/partition/removal/removal.h"
+
+/* A zeroed state belongs to a partition without removals. */
+struct removal_state {
+    struct offset_set removed;
+    struct removal_mark mark;
+    int64_t erased_end; /* The offset after the highest erased one, or 0. */
+    /* Both describe the removals since the last RECLAIM command. */
+    uint64_t unreclaimed;
+    bool has_erasure;
+};
+
+void removal_state_clear(struct removal_state *s);
+
+/* The first byte of a state entry is the queue engine's (node/queue/table/state_entry.h), or this one. */
+enum { REMOVAL_ENTRY_FORMAT = 3 };
+static inline bool removal_is_entry(const void *entry, size_t size)
+{
+    return size > 0 && *(const unsigned char *)entry == REMOVAL_ENTRY_FORMAT;
+}
+
+/* Appends an entry with the first runs of `runs`, and returns the end of the last one, or INT64_MAX if the entry
+ * has all of them. Only then does it have `mark` too, unless that is empty. */
+int64_t removal_entry_encode(const struct offset_set *runs, const struct removal_mark *mark,
+                             int64_t erased_end, struct bytes *out);
+/* Applies an entry, without its offsets below `start_offset`. Calls `added`, unless it is NULL, for each run
+ * of offsets that it has just added. Returns 0 or ERR_CORRUPT. */
+int removal_state_apply(struct removal_state *s, const void *entry, size_t size, int64_t start_offset,
+                        void (*added)(void *data, struct offset_run run), void *data);
+void removal_state_apply_reclaim(struct removal_state *s);
+/* Evicts the runs below a new log start offset. One that reaches it stays, because a batch can span it. */
+void removal_state_apply_start(struct removal_state *s, int64_t start_offset);
+
+/* Appends nothing for a zeroed state. */
+void removal_state_encode(const struct removal_state *s, struct bytes *out);
+/* Replaces the state. Returns 0 or ERR_CORRUPT. */
+int removal_state_decode(struct removal_state *s, const void *data, size_t size);
+
+#endif

@@ -1,0 +1,70 @@
+#include "node/queue/leader/removals.h"
+#include "node/queue/leader/limits.h"
+#include "node/queue/leader/retention.h"
+
+static void settle(struct served_queue *q, int64_t first, int64_t end)
+{
+    PLAN(q, OPERATION_SETTLE, .settle = {first, end, TOTAL_PURGED});
+    plan_checkpoint(&q->leader->plan);
+}
+
+/* The mover decides about the messages that are moving. */
+static void settle_open(struct served_queue *q, const struct offset_set *removed)
+{
+    const struct range *r;
+    for (int64_t offset = offset_set_from(removed, 0).first;
+         (r = range_set_from(&q->state->open, offset)) != NULL;) {
+        struct offset_run run = offset_set_within(removed, max_i64(offset, r->first), INT64_MAX);
+        int64_t end = min_i64(run.end, r->end);
+        offset = max_i64(run.first, end);
+        if (run.first < end && r->state != MESSAGE_MOVING)
+            settle(q, run.first, end);
+    }
+}
+
+/* Only a queue that has counted its backlog knows which of the records its filter matched. */
+static void count_backlog(struct served_queue *q, const struct offset_set *removed)
+{
+    const struct queue_state *s = q->state;
+    if (offset_set_from(removed, queue_state_lowest_cursor(s)).first == INT64_MAX)
+        return;
+    uint64_t count = limits_note_removed(q, removed);
+    if (q->filter == NULL)
+        count = offset_set_count(removed, queue_state_highest_cursor(s), INT64_MAX);
+    if (count > 0)
+        PLAN(q, OPERATION_COUNT, .count = {TOTAL_PURGED, (int64_t)count});
+    for (unsigned level = 0; level < s->levels; level++)
+        if (offset_set_has(removed, q->heads[level].cursor.offset))
+            q->heads[level].cursor.offset = -1;
+}
+
+void removals_plan(struct leader *l)
+{
+    if (l->removed.runs == 0)
+        return;
+    struct offset_set removed = {0};
+    offset_set_move(&removed, &l->removed);
+    for (size_t i = 0; i < l->queues.count; i++) {
+        settle_open(l->queues.items[i], &removed);
+        count_backlog(l->queues.items[i], &removed);
+        retention_note_removed(l->queues.items[i], &removed);
+    }
+    offset_set_clear(&removed);
+}
+
+void removals_inherit(struct served_queue *q)
+{
+    const struct queue_log *log = q->leader->log;
+    struct offset_set removed = {0};
+    const struct range *r;
+    for (int64_t offset = 0; log->has_removals && (r = range_set_from(&q->state->open, offset)) != NULL;) {
+        for (offset = r->first; offset < r->end; offset++) {
+            int64_t end = min_i64(log->ops->skip_removed(log, offset), r->end);
+            offset_set_add(&removed, offset, end);
+            offset = end;
+        }
+        offset = r->end;
+    }
+    settle_open(q, &removed);
+    offset_set_clear(&removed);
+}

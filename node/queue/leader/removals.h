@@ -1,0 +1,15 @@
+/* Takes the records that the log has removed out of the queues. The record cache shows them as holes from the
+ * moment of their removal, so none is leased afterwards. The log proposes a removal before any later entry of
+ * the plan, so an election cannot leave a queue without a message that still exists. */
+#ifndef QUEUE_LEADER_REMOVALS_H
+#define QUEUE_LEADER_REMOVALS_H
+
+#include "node/queue/leader/served_queue.h"
+
+/* Settles the open messages among leader.removed, corrects the counts, and empties that set. A queue that has
+ * passed all of them costs a few comparisons. */
+void removals_plan(struct leader *l);
+/* Settles the open messages whose removal was committed in an earlier term. */
+void removals_inherit(struct served_queue *q);
+
+#endif

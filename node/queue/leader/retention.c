@@ -1,0 +1,183 @@
+#include "node/queue/leader/retention.h"
+#include "node/queue/leader/backlog.h"
+
+enum {
+    RETAINED_RUNS_MAX = 65536, /* Beyond it, a new run joins the preceding one, which retains too much. */
+    CHECKS_PER_PASS = 16384,   /* One check concerns one queue and one run of offsets. */
+};
+
+static enum topic_retention policy_of(const struct leader *l)
+{
+    return l->log->retention;
+}
+
+/* ---- settlements ---- */
+
+static void release(struct leader *l, const struct queue_state *s, int64_t first, int64_t end)
+{
+    if (offset_set_from(&s->retained, first).first < end)
+        plan_add(&l->plan, &(struct operation){OPERATION_RETAIN, s->id, .retain = {first, end, false}});
+}
+
+static void note_done(struct leader *l, const struct queue_state *s, int64_t first, int64_t end)
+{
+    release(l, s, first, end);
+    if (policy_of(l) == TOPIC_RETAIN_WORK_QUEUE)
+        l->log->ops->remove(l->log, first, end);
+    else if (policy_of(l) == TOPIC_RETAIN_INTEREST)
+        offset_set_add(&l->unchecked, first, end);
+}
+
+static void note_dead(struct leader *l, const struct queue_state *s, int64_t first, int64_t end, unsigned reason)
+{
+    if (reason == DEATH_REJECTED)
+        note_done(l, s, first, end);
+    if (reason != DEATH_DELIVERY_LIMIT || l->log->ops->skip_removed(l->log, first) >= end)
+        return;
+    if (s->retained.runs >= RETAINED_RUNS_MAX) {
+        struct offset_run next = offset_set_from(&s->retained, first);
+        if (next.first == INT64_MAX)
+            first = offset_set_end(&s->retained);
+        else
+            end = max_i64(end, next.first);
+    }
+    plan_add(&l->plan, &(struct operation){OPERATION_RETAIN, s->id, .retain = {first, end, true}});
+}
+
+void retention_note_operation(void *data, const struct operation *op)
+{
+    struct leader *l = data;
+    if (policy_of(l) == TOPIC_RETAIN_LIMITS)
+        return;
+    if (op->type == OPERATION_DROP || op->type == OPERATION_PURGE || op->type == OPERATION_SEEK)
+        retention_check_all(l);
+    if (op->type != OPERATION_SETTLE)
+        return;
+    const struct queue_state *s = queue_table_find(&l->plan.ahead, op->queue_id);
+    const struct range *r = range_set_at(&s->open, op->settle.first);
+    if (op->settle.total == TOTAL_ACKNOWLEDGED)
+        note_done(l, s, op->settle.first, op->settle.end);
+    else if (r != NULL && r->state == MESSAGE_MOVING)
+        note_dead(l, s, op->settle.first, op->settle.end, r->reason);
+    if (policy_of(l) == TOPIC_RETAIN_INTEREST) {
+        offset_set_add(&l->unchecked, op->settle.first, op->settle.end);
+        leader_wake(l); /* The mover plans after this module. */
+    }
+}
+
+void retention_note_dead(struct served_queue *q, const struct range *range, enum death_reason reason)
+{
+    if (policy_of(q->leader) != TOPIC_RETAIN_LIMITS)
+        note_dead(q->leader, q->state, range->first, range->end, reason);
+}
+
+void retention_note_late_acknowledgement(struct served_queue *q, int64_t offset)
+{
+    if (offset_set_has(&q->state->retained, offset))
+        note_done(q->leader, q->state, offset, offset + 1);
+}
+
+void retention_note_removed(struct served_queue *q, const struct offset_set *removed)
+{
+    if (q->state->retained.runs == 0)
+        return;
+    OFFSET_SET_FOR_EACH (run, removed, 0, INT64_MAX) {
+        release(q->leader, q->state, run.first, run.end);
+        plan_checkpoint(&q->leader->plan);
+    }
+}
+
+/* ---- interest ---- */
+
+void retention_check_all(struct leader *l)
+{
+    l->checked_end = 0;
+}
+
+enum interest { UNNEEDED, NEEDED, UNKNOWN };
+
+/* Returns whether the queue needs the record at the start of `run`, and shortens the run to the offsets for which
+ * the same is known. */
+static enum interest find_interest(struct served_queue *q, struct offset_run *run)
+{
+    const struct queue_state *s = q->state;
+    const struct range *open = range_set_at(&s->open, run->first);
+    struct offset_run retained = offset_set_within(&s->retained, run->first, run->end);
+    if (open != NULL || retained.first == run->first) {
+        run->end = open != NULL ? min_i64(run->end, open->end) : retained.end;
+        return NEEDED;
+    }
+    int64_t unsettled = queue_state_next_unsettled(s, run->first);
+    if (unsettled > run->first) {
+        run->end = min_i64(retained.first, unsettled);
+        return UNNEEDED;
+    }
+    if (q->filter == NULL && s->skipped.count == 0 && run->first >= queue_state_highest_cursor(s))
+        return NEEDED;
+    struct cached_record record;
+    enum read_result result = served_queue_examine(q, run->first, NULL, &record);
+    run->end = run->first + 1;
+    if (result == READ_LATER)
+        return UNKNOWN;
+    return result == READ_DONE && backlog_contains(q, &record) ? NEEDED : UNNEEDED;
+}
+
+static enum interest find_any_interest(struct leader *l, struct offset_run *run)
+{
+    for (size_t i = 0; i < l->queues.count; i++) {
+        struct offset_run part = *run;
+        enum interest interest = find_interest(l->queues.items[i], &part);
+        run->end = part.end;
+        if (interest != UNNEEDED)
+            return interest;
+    }
+    return UNNEEDED;
+}
+
+static void count_queue(void *count, const struct queue_meta *meta, uint32_t partitions)
+{
+    (void)meta;
+    (void)partitions;
+    ++*(size_t *)count;
+}
+
+/* A queue that is still starting, or that only an earlier leader has heard of, may need any record. The leader
+ * runs a pass when that changes. */
+static bool knows_all_queues(struct leader *l)
+{
+    const struct queue_engine_host *host = l->replica->host;
+    size_t defined = 0;
+    host->each_queue(host->data, l->log->id, count_queue, &defined);
+    return defined == l->queues.count && defined == l->plan.ahead.queues.count;
+}
+
+void retention_plan(struct leader *l, unsigned records)
+{
+    if (policy_of(l) != TOPIC_RETAIN_INTEREST) {
+        offset_set_clear(&l->unchecked);
+        l->checked_end = 0;
+        return;
+    }
+    offset_set_add(&l->unchecked, l->checked_end, l->end);
+    offset_set_remove(&l->unchecked, 0, l->log->ops->start_offset(l->log));
+    l->checked_end = l->end;
+    if (l->unchecked.runs == 0 || !leader_may_discard(l) || !knows_all_queues(l))
+        return;
+    for (size_t i = 0; i < l->queues.count; i++)
+        served_queue_begin_step(l->queues.items[i], records);
+    struct offset_run run;
+    for (size_t checks = 0; (run = offset_set_within(&l->unchecked, 0, l->end)).first < run.end;
+         checks += l->queues.count + 1) {
+        if (checks >= CHECKS_PER_PASS) {
+            leader_wake_in(l, 0);
+            return;
+        }
+        int64_t kept = l->log->ops->skip_removed(l->log, run.first);
+        enum interest interest = kept > run.first ? NEEDED : find_any_interest(l, &run);
+        if (interest == UNKNOWN)
+            return;
+        if (interest == UNNEEDED)
+            l->log->ops->remove(l->log, run.first, run.end);
+        offset_set_remove(&l->unchecked, run.first, kept > run.first ? kept : run.end);
+    }
+}

@@ -1,0 +1,27 @@
+/* Removes a topic's records once its queues are done with them, as retention.policy requires.
+ *
+ * With `workqueue`, a record is removed when a queue acknowledges or rejects it. The removal precedes that
+ * settlement in the log. With `interest`, a record is removed when no queue needs it. That depends only on the
+ * replicated state, so a new leader checks all records again.
+ *
+ * A message that has used up its attempts is *retained*: it stays in the topic until its queue is deleted, a late
+ * acknowledgement arrives, or something else removes it. */
+#ifndef QUEUE_LEADER_RETENTION_H
+#define QUEUE_LEADER_RETENTION_H
+
+#include "node/queue/leader/served_queue.h"
+
+/* The plan's observer. `data` is the leader. */
+void retention_note_operation(void *data, const struct operation *op);
+/* Reports messages that are dropped instead of becoming dead letters. */
+void retention_note_dead(struct served_queue *q, const struct range *range, enum death_reason reason);
+/* Reports the acknowledgement of a message that is not open. */
+void retention_note_late_acknowledgement(struct served_queue *q, int64_t offset);
+void retention_note_removed(struct served_queue *q, const struct offset_set *removed);
+/* Reports that the queues may have lost interest in any record. */
+void retention_check_all(struct leader *l);
+
+/* Removes the records without interest. Each queue reads at most `records` of them. */
+void retention_plan(struct leader *l, unsigned records);
+
+#endif
