@@ -217,7 +217,8 @@ struct batch_control {
 static inline bool batch_control_is_command(enum batch_control_type type)
 {
     return type == BATCH_CONTROL_START || type == BATCH_CONTROL_EXPIRE_PRODUCERS ||
-           type == BATCH_CONTROL_EXPIRE_KEYS || type == BATCH_CONTROL_STATE || type == BATCH_CONTROL_COMPACT || type == BATCH_CONTROL_RECLAIM;
+           type == BATCH_CONTROL_EXPIRE_KEYS || type == BATCH_CONTROL_STATE ||
+           type == BATCH_CONTROL_COMPACT || type == BATCH_CONTROL_RECLAIM;
 }
 /* Appends a complete control batch to `out`. */
 void batch_control_encode(struct bytes *out, const struct batch_control *control);

@@ -77,8 +77,8 @@
     X(SWAP_BEFORE_SYNC, "a cleaned segment replaces the old one before it is synced")                        \
     X(ABORTED_SUPERSEDES, "the cleaner lets an aborted record supersede a committed one")                    \
     X(TOMBSTONE_REMOVED_EARLY, "a tombstone is removed before delete.retention.ms has passed")               \
-    X(REMOVALS_FORGOTTEN, "a snapshot omits the removed offsets") \
-    X(REMOVED_SERVED, "a fetch returns removed records") \
+    X(REMOVALS_FORGOTTEN, "a snapshot omits the removed offsets")                                            \
+    X(REMOVED_SERVED, "a fetch returns removed records")                                                     \
     X(BATCH_UNVERIFIED, "a transactional batch is accepted without asking the coordinator")                  \
     X(UNSTABLE_SERVED, "a read_committed fetch goes beyond the last stable offset")                          \
     X(ABORT_UNLISTED, "an aborted transaction is missing from a fetch")                                      \

@@ -49,7 +49,8 @@ void partition_directory(const struct partition *p, char *out, size_t out_size);
 struct throttle *partition_throttle(const struct partition *p);
 
 int64_t partition_paused_ms(const struct partition *p); /* Returns cluster_paused_ms. */
-/* Proposes a state entry, which is copied, after the staged removals. Returns 0 or an error of raft_group_propose_state. */
+/* Proposes a state entry, which is copied, after the staged removals. Returns 0 or an error of
+ * raft_group_propose_state. */
 int partition_propose_state(struct partition *p, const void *entry, size_t size);
 /* Proposes a state entry and, at the next index, a valid batch without a producer id, or neither. Returns 0
  * or an error of raft_group_propose. `proposed` runs inside this call. The batch may use half of the disk's

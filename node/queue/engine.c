@@ -303,7 +303,8 @@ static void stop_leader(struct queue_engine *e)
 
 void queue_engine_definitions_changed(struct queue_engine *e)
 {
-    if (e->leads && e->leader == NULL && has_queues(&e->replica))
+    if (e->leads && e->leader == NULL &&
+        (e->replica.log->retention == TOPIC_RETAIN_INTEREST || has_queues(&e->replica)))
         start_leader(e);
     if (e->leader != NULL)
         leader_read_definitions(e->leader);
@@ -452,6 +453,17 @@ static void on_plan(void *data)
         leader_plan(leader_of(data));
 }
 
+static void on_removing(void *data, int64_t first, int64_t end)
+{
+    if (leader_of(data) != NULL)
+        leader_removing(leader_of(data), first, end);
+}
+
+static void on_retention_changed(void *data)
+{
+    queue_engine_definitions_changed(data);
+}
+
 /* ---- the interface ---- */
 
 static const struct queue_log_listener listener = {
@@ -466,6 +478,8 @@ static const struct queue_log_listener listener = {
     .admit = on_admit,
     .batch_proposed = on_batch_proposed,
     .plan = on_plan,
+    .removing = on_removing,
+    .retention_changed = on_retention_changed,
 };
 
 struct queue_engine *queue_engine_create(struct queue_log *log, const struct queue_engine_host *host)

@@ -40,10 +40,11 @@ void rewrite_select_objects(struct rewrite_policy *p, const struct catalog *c, i
                             int64_t expired_ms)
 {
     size_t extent_count = 1;
-    LIST_FOR_EACH (node, &c->groups)
-        extent_count += LIST_ITEM(node, struct catalog_group, node)->extent_count + 1;
+    LIST_FOR_EACH(node, &c->groups)
+    extent_count += LIST_ITEM(node, struct catalog_group, node)->extent_count + 1;
     struct usage_table t = {.items = memory_alloc(extent_count * sizeof *t.items)};
-    LIST_FOR_EACH (node, &c->groups) {
+    LIST_FOR_EACH(node, &c->groups)
+    {
         const struct catalog_group *g = LIST_ITEM(node, struct catalog_group, node);
         if (g->snapshot.size > 0)
             count_use(&t, &g->snapshot);
@@ -105,9 +106,9 @@ static struct run choose_least_cleaned(const struct rewrite_policy *p, const str
     return run;
 }
 
-/* A log that frees removed records has no cleaned offset, and shows it only by its size. The extents that were
- * uploaded first have had the most time to lose records. The first extent does not count, because the log may
- * start inside it. */
+/* A log that frees removed records has no cleaned offset, and shows it only by its size. The extents that
+ * were uploaded first have had the most time to lose records. The first extent does not count, because the
+ * log may start inside it. */
 static struct run choose_oldest(const struct rewrite_policy *p, const struct catalog_group *g, size_t first,
                                 const Flotilla__Archive__Image *leader)
 {
@@ -184,7 +185,8 @@ static struct run choose_run(const struct rewrite_policy *p, const struct catalo
         return run;
     if (run.from == run.to && catalog_group_bytes(g) <= 2 * leader->size_bytes + g->snapshot.size)
         return run;
-    run = leader->cleaned_offset > 0 ? choose_least_cleaned(p, g, first, leader) : choose_oldest(p, g, first, leader);
+    run = leader->cleaned_offset > 0 ? choose_least_cleaned(p, g, first, leader)
+                                     : choose_oldest(p, g, first, leader);
     return is_usable(g, run, leader) ? run : (struct run){0};
 }
 

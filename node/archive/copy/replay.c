@@ -155,7 +155,8 @@ static int apply_command(struct replay *r, const struct slice *batch)
     if (control.type == BATCH_CONTROL_COMPACT)
         compaction_apply(&r->compaction, &control.compact);
     if (control.type == BATCH_CONTROL_STATE && removal_is_entry(control.payload, control.payload_size))
-        return removal_state_apply(&r->removals, control.payload, control.payload_size, r->start_offset, NULL, NULL);
+        return removal_state_apply(&r->removals, control.payload, control.payload_size, r->start_offset, NULL,
+                                   NULL);
     return control.type == BATCH_CONTROL_STATE && r->queue_id != 0 ? apply_state(r, &control) : 0;
 }
 

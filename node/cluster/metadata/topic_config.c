@@ -168,6 +168,19 @@ static const char *parse_validation(const char *text, int64_t *level)
     return "allowed: none, id, payload";
 }
 
+static const char *parse_retention_policy(const char *text, int64_t *policy)
+{
+    static const char *const names[] = {[TOPIC_RETAIN_LIMITS] = "limits",
+                                        [TOPIC_RETAIN_INTEREST] = "interest",
+                                        [TOPIC_RETAIN_WORK_QUEUE] = "workqueue"};
+    for (*policy = TOPIC_RETAIN_LIMITS; *policy <= TOPIC_RETAIN_WORK_QUEUE; ++*policy) {
+        if (token_is(token_of(text), names[*policy])) {
+            return NULL;
+        }
+    }
+    return "allowed: limits, interest, workqueue";
+}
+
 static const char *parse_subject(const char *text, int64_t *value)
 {
     *value = 0;
@@ -308,6 +321,9 @@ static const struct topic_config_key keys[] = {
                "Size of a partition above which its oldest segments are deleted; -1: no limit")},
     {"retention.ms", "log.retention.ms", LONG("604800000", -1),
      SUPPORTED(retention_ms, "Age at which records are deleted; -1: no limit")},
+    {"retention.policy", NULL, PARSED(STRING, "limits", parse_retention_policy), FIELD(retention_policy),
+     OWN("limits; interest: a record is removed once no attached queue needs it; workqueue: once one "
+         "acknowledges it")},
     {"segment.bytes", "log.segment.bytes", INT("268435456", 65536, INT32_MAX),
      SUPPORTED(segment_bytes, "Size at which a new segment file is started; at least 65536")},
     {"segment.index.bytes", "log.index.size.max.bytes", INT("10485760", 4, INT32_MAX), NO_EFFECT(OWN_INDEX)},
@@ -434,6 +450,12 @@ void topic_config_defaults(struct topic_config *config)
 
 int topic_config_check(const struct topic_config *config, char *reason, size_t reason_size)
 {
+    if (config->retention_policy != TOPIC_RETAIN_LIMITS &&
+        (topic_config_compacts(config) || config->is_migrating)) {
+        (void)snprintf(reason, reason_size,
+                       "a topic that is compacted or being migrated needs retention.policy=limits");
+        return ERR_INVALID_CONFIG;
+    }
     if (config->min_compaction_lag_ms <= config->max_compaction_lag_ms) {
         return 0;
     }

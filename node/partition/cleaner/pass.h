@@ -20,8 +20,8 @@ struct pass {
     uint64_t scanned_bytes;
     size_t map_bytes;
     struct log_rewrite_req rewrite;
-    struct filter filter; /* Belongs to a worker until the callback. */
-    bool reclaims; /* The pass frees removed records instead of compacting (reclaim.h). */
+    struct filter filter;      /* Belongs to a worker until the callback. */
+    bool reclaims;             /* The pass frees removed records instead of compacting (reclaim.h). */
     struct offset_set removed; /* Their offsets. */
 
     void (*cb)(struct pass *pass, int status); /* private from here */
@@ -37,7 +37,8 @@ struct pass {
     struct env_task task;
 };
 
-/* Returns true if the replica lags behind its partition's target or horizon, or has removed records, and a pass can start. */
+/* Returns true if the replica lags behind its partition's target or horizon, or has removed records, and a
+ * pass can start. */
 bool pass_is_due(const struct partition *p);
 /* Starts a pass that is due, and holds a reference to the partition. `cb` runs exactly once, never from
  * inside this call, with 0, ERR_CANCELED if the replica has closed or changed, or another error. It must call

@@ -1,6 +1,7 @@
 #include "node/partition/cleaner/reclaim.h"
 
 #include "node/partition/internal.h"
+#include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include "proto/util/units.h"
 
@@ -23,9 +24,11 @@ bool reclaim_lacks_snapshot(const struct partition *p)
 /* A pass copies the records that remain, so it waits until at least as many have been removed. */
 static bool is_mostly_removed(const struct partition *p)
 {
-    uint64_t kept = (uint64_t)p->high_watermark - partition_count_removed(p, REMOVALS_COMMITTED, 0, p->high_watermark);
+    uint64_t kept =
+        (uint64_t)p->high_watermark - partition_count_removed(p, REMOVALS_COMMITTED, 0, p->high_watermark);
     uint64_t size = log_size_bytes(raft_group_log(p->group));
-    return p->removals.state.unreclaimed >= kept && (size >= LOG_BYTES_MIN || size >= p->config.segment_bytes);
+    return p->removals.state.unreclaimed >= kept &&
+           (size >= LOG_BYTES_MIN || size >= p->config.segment_bytes);
 }
 
 bool reclaim_is_wanted(const struct partition *p)
@@ -37,15 +40,17 @@ bool reclaim_is_wanted(const struct partition *p)
     if (r->state.has_erasure)
         return true;
     return r->state.unreclaimed > 0 && p->cleaner.pass == NULL &&
-           (env_now_ns(p->broker->env) - r->reclaim_ns >= INTERVAL_MAX_MS * NS_PER_MS || is_mostly_removed(p));
+           (env_now_ns(p->broker->env) - r->reclaim_ns >= INTERVAL_MAX_MS * NS_PER_MS ||
+            is_mostly_removed(p));
 }
 
 /* ---- a pass ---- */
 
 static int64_t below_offset(const struct partition *p)
 {
-    return min_i64(removals_reclaim_limit(p), log_rewritable_offset(raft_group_log(p->group),
-                                                                    raft_group_durable_snapshot_index(p->group)));
+    return min_i64(
+        removals_reclaim_limit(p),
+        log_rewritable_offset(raft_group_log(p->group), raft_group_durable_snapshot_index(p->group)));
 }
 
 /* The snapshot must have the removals. A backup could otherwise lack both a record and its removal. */
@@ -64,8 +69,8 @@ static enum log_verdict judge(void *data, const struct batch_header *header, con
     struct pass *pass = data;
     struct filter *f = &pass->filter;
     enum log_verdict verdict = LOG_KEEP;
-    int status =
-        thinner_remove(&f->thinner, header, batch, &pass->removed, pass->rewrite.max_bytes, &verdict, replacement);
+    int status = thinner_remove(&f->thinner, header, batch, &pass->removed, pass->rewrite.max_bytes, &verdict,
+                                replacement);
     if (pass->rewrite.max_bytes == SIZE_MAX)
         thinner_close(&f->thinner);
     if (status == ERR_OUT_OF_MEMORY)

@@ -40,8 +40,8 @@ int thinner_finish(struct thinner *t, int level, struct bytes *out);
 /* Appends a sealed copy without any records to the empty `out`. */
 void thinner_encode_empty(const struct batch_header *header, struct bytes *out);
 /* Decides about a batch that must lose its records in `removed`, and appends the copy of LOG_REPLACE to the
- * empty `out`. A marker stays, and so does a batch that cannot be decoded, unless all its offsets are removed.
- * Returns 0, or ERR_TOO_LARGE or ERR_OUT_OF_MEMORY with LOG_KEEP. */
+ * empty `out`. A marker stays, and so does a batch that cannot be decoded, unless all its offsets are
+ * removed. Returns 0, or ERR_TOO_LARGE or ERR_OUT_OF_MEMORY with LOG_KEEP. */
 int thinner_remove(struct thinner *t, const struct batch_header *header, const void *batch,
                    const struct offset_set *removed, size_t max_bytes, enum log_verdict *verdict,
                    struct bytes *out);

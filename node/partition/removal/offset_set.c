@@ -75,6 +75,11 @@ int64_t offset_set_skip(const struct offset_set *s, int64_t offset)
     return run.first <= offset ? run.end : offset;
 }
 
+int64_t offset_set_end(const struct offset_set *s)
+{
+    return s->chunk_count > 0 ? end_of(s->chunks[s->chunk_count - 1]) : 0;
+}
+
 uint64_t offset_set_count(const struct offset_set *s, int64_t first, int64_t end)
 {
     uint64_t count = 0;
@@ -159,8 +164,8 @@ static void insert_run(struct offset_set *s, struct offset_run run)
     s->runs++;
 }
 
-/* Deletes each run that overlaps the range, entirely. Returns the smallest range that contains all of them and
- * the given one. */
+/* Deletes each run that overlaps the range, entirely. Returns the smallest range that contains all of them
+ * and the given one. */
 static struct offset_run delete_runs(struct offset_set *s, int64_t first, int64_t end)
 {
     struct offset_run span = {first, end};
@@ -238,7 +243,7 @@ void offset_set_move(struct offset_set *to, struct offset_set *from)
         *to = *from;
         *from = smaller;
     }
-    OFFSET_SET_FOR_EACH (run, from, 0, INT64_MAX)
-        offset_set_add(to, run.first, run.end);
+    OFFSET_SET_FOR_EACH(run, from, 0, INT64_MAX)
+    offset_set_add(to, run.first, run.end);
     offset_set_clear(from);
 }

@@ -15,8 +15,8 @@ struct offset_run {
 };
 
 struct offset_set {
-    uint64_t runs;    /* Read-only. */
-    uint64_t offsets; /* Read-only. */
+    uint64_t runs;                /* Read-only. */
+    uint64_t offsets;             /* Read-only. */
     struct offset_chunk **chunks; /* private from here */
     size_t chunk_count, chunk_capacity;
 };
@@ -31,11 +31,12 @@ void offset_set_move(struct offset_set *to, struct offset_set *from);
 
 /* Returns the first run that ends after `offset`. Both of its fields are INT64_MAX if there is none. */
 struct offset_run offset_set_from(const struct offset_set *s, int64_t offset);
-/* Returns the first run of offsets from `first` to before `end` that the set has. Both of its fields are `end`
- * if there is none. */
+/* Returns the first run of offsets from `first` to before `end` that the set has. Both of its fields are
+ * `end` if there is none. */
 struct offset_run offset_set_within(const struct offset_set *s, int64_t first, int64_t end);
 /* Returns the first offset at or after `offset` that the set lacks. */
 int64_t offset_set_skip(const struct offset_set *s, int64_t offset);
+int64_t offset_set_end(const struct offset_set *s); /* Returns the end of the last run, or 0. */
 uint64_t offset_set_count(const struct offset_set *s, int64_t first, int64_t end);
 
 static inline bool offset_set_has(const struct offset_set *s, int64_t offset)

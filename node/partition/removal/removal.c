@@ -17,7 +17,8 @@ enum {
 };
 
 #define OBSERVERS_CALL(p, callback, ...)                                                                     \
-    LIST_FOR_EACH (node_, &(p)->removals.observers) {                                                        \
+    LIST_FOR_EACH(node_, &(p)->removals.observers)                                                           \
+    {                                                                                                        \
         struct partition_observer *o = LIST_ITEM(node_, struct partition_observer, node);                    \
         if (o->callback != NULL)                                                                             \
             o->callback(__VA_ARGS__);                                                                        \
@@ -169,8 +170,8 @@ static int propose_entry(struct partition *p)
     static const struct removal_mark no_mark;
     struct removals *r = &p->removals;
     struct bytes bytes = {0};
-    int64_t end =
-        removal_entry_encode(&r->staged, r->is_mark_staged ? &r->mark : &no_mark, r->staged_erased_end, &bytes);
+    int64_t end = removal_entry_encode(&r->staged, r->is_mark_staged ? &r->mark : &no_mark,
+                                       r->staged_erased_end, &bytes);
     struct proposed_entry *entry = memory_zalloc(sizeof *entry);
     entry->proposal.data = p;
     list_init(&entry->waits);
@@ -366,6 +367,11 @@ void removals_note_role(struct partition *p)
 {
     (void)follow_term(p);
     OBSERVERS_CALL(p, role_changed, o)
+}
+
+void removals_note_config(struct partition *p)
+{
+    OBSERVERS_CALL(p, configured, o, &p->config)
 }
 
 void removals_note_proposed(struct partition *p, const struct batch_header *header, const struct slice *batch)

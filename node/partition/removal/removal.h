@@ -14,6 +14,7 @@
 #include "proto/batch.h"
 
 struct partition;
+struct topic_config;
 
 enum removal_view {
     REMOVALS_COMMITTED, /* What readers see. */
@@ -24,8 +25,8 @@ enum removal_view {
 
 /* Returns false if no offset is removed in either view, apart from those below the log start offset. */
 bool partition_has_removals(const struct partition *p);
-/* Returns the end of the run of removed offsets at `offset`, or else `offset`. It knows the run that reaches the
- * log start offset, and no earlier ones. */
+/* Returns the end of the run of removed offsets at `offset`, or else `offset`. It knows the run that reaches
+ * the log start offset, and no earlier ones. */
 int64_t partition_skip_removed(const struct partition *p, enum removal_view view, int64_t offset);
 
 /* For these functions, all offsets below the log start offset count as removed. */
@@ -59,15 +60,15 @@ const struct removal_mark *partition_removal_mark(const struct partition *p, enu
  * of the proposed batches. Returns 0, or ERR_NOT_LEADER or ERR_NOT_PRIMARY without an effect.
  *
  * REMOVALS_AHEAD changes immediately. All removals of a loop iteration are proposed together, after that
- * iteration's batches and in the same append. They are repeated until they commit or the term ends. A failover
- * can keep a batch and lose the removals that it caused, but then it loses their mark too.
+ * iteration's batches and in the same append. They are repeated until they commit or the term ends. A
+ * failover can keep a batch and lose the removals that it caused, but then it loses their mark too.
  *
  * It may be called from any callback except an observer's `removing`. */
 int partition_remove(struct partition *p, int64_t first, int64_t end);
 /* Works like partition_remove, and makes every replica rewrite its files at the cleaner's next check. */
 int partition_erase(struct partition *p, int64_t first, int64_t end);
-/* Sets the mark, which never commits before the earlier removals. It causes no entry of its own, but waits for
- * the next removal or partition_await_removals. */
+/* Sets the mark, which never commits before the earlier removals. It causes no entry of its own, but waits
+ * for the next removal or partition_await_removals. */
 void partition_set_removal_mark(struct partition *p, const void *bytes, size_t size);
 
 struct removal_wait {
@@ -97,6 +98,8 @@ struct partition_observer {
     void (*restored)(struct partition_observer *o);
     /* partition_leader_term may have changed. A deposed leader can apply entries before this call. */
     void (*role_changed)(struct partition_observer *o);
+    /* The topic's settings may have changed. */
+    void (*configured)(struct partition_observer *o, const struct topic_config *config);
 
     /* On the leader. `header` has the final offset and timestamp. */
     void (*proposed)(struct partition_observer *o, const struct batch_header *header,

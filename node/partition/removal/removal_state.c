@@ -34,7 +34,8 @@ static void put_body(struct bytes *out, int64_t erased_end, const struct removal
     put_number(out, (int64_t)mark->size);
     bytes_append(out, mark->bytes, mark->size);
     int64_t previous = 0;
-    OFFSET_SET_FOR_EACH (run, runs, 0, end) {
+    OFFSET_SET_FOR_EACH(run, runs, 0, end)
+    {
         put_number(out, run.first - previous);
         put_number(out, run.end - run.first);
         previous = run.end;
@@ -87,7 +88,8 @@ int removal_state_apply(struct removal_state *s, const void *entry, size_t size,
     (void)reader_u8(&r);
     s->has_erasure |= get_head(&r, s);
     for (struct offset_run run = {0}; get_run(&r, &run);) {
-        for (int64_t at = max_i64(run.first, start_offset); (at = offset_set_skip(&s->removed, at)) < run.end;) {
+        for (int64_t at = max_i64(run.first, start_offset);
+             (at = offset_set_skip(&s->removed, at)) < run.end;) {
             struct offset_run part = {at, offset_set_within(&s->removed, at, run.end).first};
             offset_set_add(&s->removed, part.first, part.end);
             s->unreclaimed += (uint64_t)(part.end - part.first);
@@ -106,7 +108,8 @@ void removal_state_apply_reclaim(struct removal_state *s)
 
 void removal_state_apply_start(struct removal_state *s, int64_t start_offset)
 {
-    offset_set_remove(&s->removed, 0, min_i64(start_offset, offset_set_from(&s->removed, start_offset - 1).first));
+    offset_set_remove(&s->removed, 0,
+                      min_i64(start_offset, offset_set_from(&s->removed, start_offset - 1).first));
 }
 
 /* ---- snapshots ---- */

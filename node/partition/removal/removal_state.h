@@ -25,8 +25,8 @@ static inline bool removal_is_entry(const void *entry, size_t size)
     return size > 0 && *(const unsigned char *)entry == REMOVAL_ENTRY_FORMAT;
 }
 
-/* Appends an entry with the first runs of `runs`, and returns the end of the last one, or INT64_MAX if the entry
- * has all of them. Only then does it have `mark` too, unless that is empty. */
+/* Appends an entry with the first runs of `runs`, and returns the end of the last one, or INT64_MAX if the
+ * entry has all of them. Only then does it have `mark` too, unless that is empty. */
 int64_t removal_entry_encode(const struct offset_set *runs, const struct removal_mark *mark,
                              int64_t erased_end, struct bytes *out);
 /* Applies an entry, without its offsets below `start_offset`. Calls `added`, unless it is NULL, for each run

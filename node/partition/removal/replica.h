@@ -41,7 +41,9 @@ void removals_apply_batch(struct partition *p, const struct batch_header *header
 void removals_apply_entry(struct partition *p, uint64_t index, const void *entry, size_t size);
 void removals_note_restore(struct partition *p);
 void removals_note_role(struct partition *p);
-void removals_note_proposed(struct partition *p, const struct batch_header *header, const struct slice *batch);
+void removals_note_config(struct partition *p);
+void removals_note_proposed(struct partition *p, const struct batch_header *header,
+                            const struct slice *batch);
 void removals_before_append(struct partition *p);
 
 void removals_apply_reclaim(struct partition *p, int64_t offset);

@@ -25,9 +25,9 @@ static bool hides_removed(const struct fetch_req *req)
            !env_sabotaged(p->broker->env, SABOTAGE_REMOVED_SERVED);
 }
 
-/* The last batch is always read, because a Kafka consumer advances only by the batches that it receives. So is
- * the marker of a transaction that the response lists as aborted, without which the consumer would also skip
- * that producer's later batches. */
+/* The last batch is always read, because a Kafka consumer advances only by the batches that it receives. So
+ * is the marker of a transaction that the response lists as aborted, without which the consumer would also
+ * skip that producer's later batches. */
 int64_t thinning_first_offset(const struct fetch_req *req)
 {
     if (!hides_removed(req))
@@ -120,8 +120,8 @@ bool thinning_start(struct fetch_req *req, void (*done)(struct fetch_req *req, i
     struct thinning *t = memory_zalloc(sizeof *t);
     t->req = req;
     t->done = done;
-    OFFSET_SET_FOR_EACH (run, removed, first.base_offset, read->next_offset)
-        offset_set_add(&t->removed, run.first, run.end);
+    OFFSET_SET_FOR_EACH(run, removed, first.base_offset, read->next_offset)
+    offset_set_add(&t->removed, run.first, run.end);
     decode_job_start(req->broker->env, &t->job, thin, on_thinned);
     return true;
 }

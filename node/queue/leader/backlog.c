@@ -255,7 +255,8 @@ static bool move_cursor(struct served_queue *q, unsigned level, struct survey *s
 void backlog_note_losses(struct served_queue *q)
 {
     const struct queue_state *s = q->state;
-    int64_t start = q->leader->log->ops->start_offset(q->leader->log);
+    const struct queue_log *log = q->leader->log;
+    int64_t start = log->ops->start_offset(log);
     const struct range *skipped = range_set_from(&s->skipped, 0);
     /* A mark stays behind the backlog if compaction has removed its record. */
     int64_t needed = max_i64(start, queue_state_backlog_offset(s));
@@ -263,7 +264,10 @@ void backlog_note_losses(struct served_queue *q)
         PLAN(q, OPERATION_UNSKIP, .unskip = {0, needed});
     for (unsigned level = 0; level < s->levels; level++)
         if (s->next[level] < start) {
-            PLAN(q, OPERATION_ADVANCE, .advance = {level, start, 0});
+            bool is_removed =
+                level == 0 && log->has_removals && log->ops->skip_removed(log, s->next[0]) >= start;
+            PLAN(q, OPERATION_ADVANCE,
+                 .advance = {level, start, is_removed ? max_i64(0, start - s->passed) : 0});
             limits_recount(q);
         }
     /* A holder can still settle a deleted message, and the mover decides about those that are moving. */

@@ -9,7 +9,9 @@
 #include "node/queue/leader/delivery/takes.h"
 #include "node/queue/leader/delivery/unused.h"
 #include "node/queue/leader/limits.h"
+#include "node/queue/leader/removals.h"
 #include "node/queue/leader/requests.h"
+#include "node/queue/leader/retention.h"
 #include "node/queue/leader/stats.h"
 #include "node/queue/log/time_search.h"
 #include "proto/util/memory.h"
@@ -172,15 +174,21 @@ void leader_wake_at(struct leader *l, int64_t time_ms)
     leader_wake_in(l, (uint64_t)(is_soon ? time_ms - l->now_ms : CLOCK_CHECK_MS) * NS_PER_MS);
 }
 
+static unsigned records_per_step(const struct leader *l)
+{
+    unsigned share = l->queues.count > 0 ? STEP_RECORDS / (unsigned)l->queues.count : 0;
+    return share > STEP_RECORDS_PER_QUEUE ? share : STEP_RECORDS_PER_QUEUE;
+}
+
 static void plan_queues(struct leader *l, const struct served_queue *only)
 {
     int64_t needed = l->end;
     bool is_complete = true;
     for (size_t i = 0; i < l->queues.count; i++) {
         struct served_queue *q = l->queues.items[i];
-        unsigned share = STEP_RECORDS / (unsigned)l->queues.count;
+        removals_plan(l); /* The preceding queue may have removed records. */
         if (only == NULL || q == only)
-            served_queue_plan(q, share > STEP_RECORDS_PER_QUEUE ? share : STEP_RECORDS_PER_QUEUE);
+            served_queue_plan(q, records_per_step(l));
         is_complete &= !q->is_dispatching;
         const struct range *oldest = range_set_from_record(&q->state->open, 0);
         needed = min_i64(needed, queue_state_lowest_cursor(q->state));
@@ -246,6 +254,7 @@ static void run_pass(struct leader *l, const struct served_queue *only)
         inspect_queues(l);
     } else if (status == 0) {
         plan_queues(l, only);
+        retention_plan(l, records_per_step(l));
         plan_checkpoint(&l->plan);
         mover_plan(l->replica->mover);
         status = propose(l);
@@ -318,6 +327,8 @@ struct leader *leader_create(struct queue_replica *replica, uint64_t term, const
         l->end = max_i64(l->end, queue_state_highest_cursor(table->queues.items[i]));
     l->fresh_end = l->end;
     plan_init(&l->plan, l->log, table);
+    l->plan.observer = retention_note_operation;
+    l->plan.observer_data = l;
     outputs_init(&l->outputs, &l->plan, l->log, replica->host);
     l->records = record_cache_create(l->log, replica->host->records, on_records_loaded, l);
     l->start_search = time_search_create(l->log, on_start_searched, l);
@@ -338,6 +349,8 @@ void leader_destroy(struct leader *l)
         record_cache_destroy(l->uncommitted);
     time_search_destroy(l->start_search);
     plan_close(&l->plan);
+    offset_set_clear(&l->removed);
+    offset_set_clear(&l->unchecked);
     env_task_cancel(l->log->env, &l->task);
     env_timer_stop(l->log->env, &l->timer);
     pace_cancel(l->log->env, &l->pace);
@@ -493,6 +506,14 @@ void leader_compacted(struct leader *l)
     record_cache_invalidate(l->records);
     if (l->uncommitted != NULL)
         record_cache_invalidate(l->uncommitted);
+}
+
+void leader_removing(struct leader *l, int64_t first, int64_t end)
+{
+    if (l->queues.count == 0)
+        return;
+    offset_set_add(&l->removed, first, end);
+    leader_wake(l);
 }
 
 void leader_entry_committed(struct leader *l)

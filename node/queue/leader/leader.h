@@ -34,6 +34,9 @@ struct leader {
     struct record_cache *records;
     struct record_cache *uncommitted; /* For the queues with `read-uncommitted`; NULL before the first one. */
     struct sorted_set queues;         /* struct served_queue, by id. */
+    struct offset_set removed;        /* The offsets whose removal the queues have not seen yet. */
+    struct offset_set unchecked;      /* Private to retention.c, like the next field. */
+    int64_t checked_end;
     struct time_search *start_search; /* For the queues with `start-time`. */
 
     struct pace pace; /* For the passes of a log that has many queues. */
@@ -81,6 +84,7 @@ void leader_batch_proposed(struct leader *l, const struct batch_header *header, 
 void leader_batch_committed(struct leader *l);
 void leader_entry_committed(struct leader *l);
 void leader_compacted(struct leader *l);
+void leader_removing(struct leader *l, int64_t first, int64_t end);
 
 /* Runs a pass now, unless the log has many queues and must wait for a turn. */
 void leader_plan(struct leader *l);

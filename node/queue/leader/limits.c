@@ -9,6 +9,7 @@
 #include <stdlib.h>
 
 enum {
+    COUNTED_RUNS_MAX = 256 * 1024,
     KEEP_INTERVAL_MS = 1000, /* Time between two moves of the start of the window of duplicate detection. */
     REJECTED_DEAD_LETTERS_MAX = 4096, /* Per batch. The operations for them must fit into one state entry. */
 };
@@ -21,6 +22,9 @@ struct limits {
     int64_t counted_end;    /* The backlog below this offset is counted. */
     struct length backlog;  /* Its records without a due time. */
     int64_t recount_offset; /* A log with holes is counted again when the cursors have passed it. */
+    /* In a log with removals: the offsets of the counted records, and some that were removed before. */
+    struct offset_set counted;
+    struct offset_run untracked; /* It contains the counted records that `counted` lacks. */
     struct recent_ids *ids;
     uint64_t next_keep_ns;
 };
@@ -34,6 +38,7 @@ void limits_destroy(struct limits *limits)
 {
     if (limits->ids != NULL)
         recent_ids_destroy(limits->ids);
+    offset_set_clear(&limits->counted);
     free(limits);
 }
 
@@ -80,6 +85,45 @@ void limits_recount(struct served_queue *q)
 {
     q->limits->counted_end = 0;
     q->limits->backlog = (struct length){0};
+    offset_set_clear(&q->limits->counted);
+    q->limits->untracked = (struct offset_run){0};
+}
+
+/* Remembers that a record is counted, because it may not be readable after its removal. */
+static void track(struct served_queue *q, int64_t offset)
+{
+    struct limits *limits = q->limits;
+    const struct queue_log *log = q->leader->log;
+    if (!log->has_removals || limits->counted.runs >= COUNTED_RUNS_MAX) {
+        if (limits->untracked.end <= q->state->next[0])
+            limits->untracked.first = offset;
+        limits->untracked.end = offset + 1;
+        return;
+    }
+    /* A run can span the offsets whose removal will not be reported any more. */
+    int64_t end = offset_set_end(&limits->counted);
+    bool joins = end < offset && q->leader->removed.runs == 0 && log->ops->skip_removed(log, end) == offset;
+    offset_set_add(&limits->counted, joins ? end : offset, offset + 1);
+}
+
+uint64_t limits_note_removed(struct served_queue *q, const struct offset_set *removed)
+{
+    struct limits *limits = q->limits;
+    const struct queue_state *s = q->state;
+    const int64_t cursor = queue_state_lowest_cursor(s);
+    if (offset_set_within(removed, cursor, limits->counted_end).first == limits->counted_end)
+        return 0;
+    uint64_t count = 0;
+    OFFSET_SET_FOR_EACH(run, removed, queue_state_highest_cursor(s), limits->counted_end)
+    count += offset_set_count(&limits->counted, run.first, run.end);
+    limits->backlog.messages -= (int64_t)count;
+    struct offset_run untracked =
+        offset_set_within(removed, max_i64(cursor, limits->untracked.first), limits->untracked.end);
+    /* The set has no sizes, and does not show which records were taken up out of order. */
+    if (untracked.first < untracked.end || q->settings.max_bytes != QUEUE_NO_LIMIT || s->levels > 1 ||
+        s->skipped.count > 0)
+        limits_recount(q);
+    return count;
 }
 
 void limits_note_taken(struct served_queue *q, int64_t offset, const struct message_facts *facts)
@@ -110,20 +154,25 @@ static bool count_backlog(struct served_queue *q)
 {
     struct limits *limits = q->limits;
     /* Compaction may remove counted records. One more count per turnover of the backlog corrects that. */
-    if (q->leader->log->has_holes && queue_state_lowest_cursor(q->state) >= limits->recount_offset) {
+    const struct queue_log *log = q->leader->log;
+    if (log->has_holes && !log->has_removals &&
+        queue_state_lowest_cursor(q->state) >= limits->recount_offset) {
         limits_recount(q);
         limits->recount_offset = served_queue_end(q);
     }
     if (limits->counted_end == 0)
         count_from_index(q);
     limits->counted_end = max_i64(limits->counted_end, queue_state_lowest_cursor(q->state));
+    offset_set_remove(&limits->counted, 0, queue_state_lowest_cursor(q->state));
     while (limits->counted_end < served_queue_end(q)) {
         struct cached_record record;
         enum read_result result = served_queue_examine(q, limits->counted_end, NULL, &record);
         if (result == READ_LATER || result == READ_DELETED)
             return false;
-        if (result == READ_DONE && record.facts.due_ms == 0 && backlog_contains(q, &record))
+        if (result == READ_DONE && record.facts.due_ms == 0 && backlog_contains(q, &record)) {
             add(&limits->backlog, &record.facts, 1);
+            track(q, limits->counted_end);
+        }
         limits->counted_end = result == READ_HOLE ? record.hole_end : limits->counted_end + 1;
     }
     return true;

@@ -24,6 +24,8 @@ int64_t limits_counted_end(const struct served_queue *q);
 uint64_t limits_counted_ready(const struct served_queue *q);
 /* Reports that a record has left the backlog. */
 void limits_note_taken(struct served_queue *q, int64_t offset, const struct message_facts *facts);
+/* Reports offsets that the log has just removed. Returns how many of them are known to have been counted. */
+uint64_t limits_note_removed(struct served_queue *q, const struct offset_set *removed);
 /* Reports that an unknown part of the backlog is gone. */
 void limits_recount(struct served_queue *q);
 

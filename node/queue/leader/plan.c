@@ -40,6 +40,8 @@ void plan_close(struct queue_plan *p)
 
 void plan_add(struct queue_plan *p, const struct operation *op)
 {
+    if (p->observer != NULL)
+        p->observer(p->observer_data, op);
     operation_encode(op, &p->table_operations);
     int status = queue_table_execute(&p->ahead, op);
     ASSERT(status == 0);

@@ -14,6 +14,9 @@ struct queue_plan {
     struct queue_table ahead; /* Read-only. */
     uint64_t committed;       /* Public: number of the last committed entry. */
     bool is_urgent;           /* Public: set by every operation, and cleared by plan_propose. */
+    /* Public: unless it is NULL, it sees each operation before that takes effect, and may add others. */
+    void (*observer)(void *data, const struct operation *op);
+    void *observer_data;
 
     struct queue_log *log; /* This field and the following ones are private. */
     struct bytes table_operations, mover_operations;

@@ -28,7 +28,8 @@ static void note_done(struct leader *l, const struct queue_state *s, int64_t fir
         offset_set_add(&l->unchecked, first, end);
 }
 
-static void note_dead(struct leader *l, const struct queue_state *s, int64_t first, int64_t end, unsigned reason)
+static void note_dead(struct leader *l, const struct queue_state *s, int64_t first, int64_t end,
+                      unsigned reason)
 {
     if (reason == DEATH_REJECTED)
         note_done(l, s, first, end);
@@ -51,9 +52,11 @@ void retention_note_operation(void *data, const struct operation *op)
         return;
     if (op->type == OPERATION_DROP || op->type == OPERATION_PURGE || op->type == OPERATION_SEEK)
         retention_check_all(l);
+    const struct queue_state *s = queue_table_find(&l->plan.ahead, op->queue_id);
+    if (op->type == OPERATION_ADVANCE && policy_of(l) == TOPIC_RETAIN_INTEREST) /* It may pass holes. */
+        offset_set_add(&l->unchecked, s->next[op->advance.level], op->advance.next);
     if (op->type != OPERATION_SETTLE)
         return;
-    const struct queue_state *s = queue_table_find(&l->plan.ahead, op->queue_id);
     const struct range *r = range_set_at(&s->open, op->settle.first);
     if (op->settle.total == TOTAL_ACKNOWLEDGED)
         note_done(l, s, op->settle.first, op->settle.end);
@@ -81,7 +84,8 @@ void retention_note_removed(struct served_queue *q, const struct offset_set *rem
 {
     if (q->state->retained.runs == 0)
         return;
-    OFFSET_SET_FOR_EACH (run, removed, 0, INT64_MAX) {
+    OFFSET_SET_FOR_EACH(run, removed, 0, INT64_MAX)
+    {
         release(q->leader, q->state, run.first, run.end);
         plan_checkpoint(&q->leader->plan);
     }
@@ -96,8 +100,8 @@ void retention_check_all(struct leader *l)
 
 enum interest { UNNEEDED, NEEDED, UNKNOWN };
 
-/* Returns whether the queue needs the record at the start of `run`, and shortens the run to the offsets for which
- * the same is known. */
+/* Returns whether the queue needs the record at the start of `run`, and shortens the run to the offsets for
+ * which the same is known. */
 static enum interest find_interest(struct served_queue *q, struct offset_run *run)
 {
     const struct queue_state *s = q->state;
@@ -141,8 +145,8 @@ static void count_queue(void *count, const struct queue_meta *meta, uint32_t par
     ++*(size_t *)count;
 }
 
-/* A queue that is still starting, or that only an earlier leader has heard of, may need any record. The leader
- * runs a pass when that changes. */
+/* A queue that is still starting, or that only an earlier leader has heard of, may need any record. The
+ * leader runs a pass when that changes. */
 static bool knows_all_queues(struct leader *l)
 {
     const struct queue_engine_host *host = l->replica->host;
@@ -165,9 +169,8 @@ void retention_plan(struct leader *l, unsigned records)
         return;
     for (size_t i = 0; i < l->queues.count; i++)
         served_queue_begin_step(l->queues.items[i], records);
-    struct offset_run run;
-    for (size_t checks = 0; (run = offset_set_within(&l->unchecked, 0, l->end)).first < run.end;
-         checks += l->queues.count + 1) {
+    for (size_t checks = 0; offset_set_from(&l->unchecked, 0).first < l->end; checks += l->queues.count + 1) {
+        struct offset_run run = offset_set_within(&l->unchecked, 0, l->end);
         if (checks >= CHECKS_PER_PASS) {
             leader_wake_in(l, 0);
             return;

@@ -1,11 +1,11 @@
 /* Removes a topic's records once its queues are done with them, as retention.policy requires.
  *
  * With `workqueue`, a record is removed when a queue acknowledges or rejects it. The removal precedes that
- * settlement in the log. With `interest`, a record is removed when no queue needs it. That depends only on the
- * replicated state, so a new leader checks all records again.
+ * settlement in the log. With `interest`, a record is removed when no queue needs it. That depends only on
+ * the replicated state, so a new leader checks all records again.
  *
- * A message that has used up its attempts is *retained*: it stays in the topic until its queue is deleted, a late
- * acknowledgement arrives, or something else removes it. */
+ * A message that has used up its attempts is *retained*: it stays in the topic until its queue is deleted, a
+ * late acknowledgement arrives, or something else removes it. */
 #ifndef QUEUE_LEADER_RETENTION_H
 #define QUEUE_LEADER_RETENTION_H
 

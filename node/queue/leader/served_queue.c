@@ -10,7 +10,9 @@
 #include "node/queue/leader/delivery/unused.h"
 #include "node/queue/leader/filter.h"
 #include "node/queue/leader/limits.h"
+#include "node/queue/leader/removals.h"
 #include "node/queue/leader/requests.h"
+#include "node/queue/leader/retention.h"
 #include "node/queue/leader/timer.h"
 #include "node/queue/log/time_search.h"
 #include "proto/util/memory.h"
@@ -108,6 +110,7 @@ struct served_queue *served_queue_create(struct leader *l, const struct queue_me
     leases_limit_waits(q);
     apply_settings(q, meta);
     holders_inherit_trip(q);
+    removals_inherit(q);
     return q;
 }
 
@@ -122,6 +125,7 @@ void served_queue_configure(struct served_queue *q, const struct queue_meta *met
         (q->settings.expires_ms == QUEUE_NO_LIMIT || meta->settings.expires_ms < q->settings.expires_ms))
         unused_note_use(q);
     apply_settings(q, meta);
+    retention_check_all(q->leader);
     /* The pause and the resume can arrive as one change. */
     if (q->settings.paused == QUEUE_RUNNING)
         served_queue_set_flag(q, QUEUE_TRIPPED, false);
@@ -230,6 +234,8 @@ static enum read_result read_record(struct served_queue *q, int64_t offset, stru
     }
     if (status == ERR_NOT_FOUND) {
         record->hole_end = carried_by != 0 ? offset + 1 : record->hole_end;
+        if (l->log->has_removals) /* Removed offsets can reach into an open transaction. */
+            record->hole_end = min_i64(record->hole_end, max_i64(offset + 1, served_queue_end(q)));
         return READ_HOLE;
     }
     if (status == ERR_OFFSET_OUT_OF_RANGE && offset + carried_by < l->log->ops->start_offset(l->log))

@@ -4,12 +4,23 @@
 #include "node/queue/leader/limits.h"
 #include "node/queue/leader/timer.h"
 
+static uint64_t count_removed_from(const struct served_queue *q, int64_t offset)
+{
+    const struct queue_log *log = q->leader->log;
+    return log->has_removals && offset < served_queue_end(q)
+               ? log->ops->count_removed(log, offset, served_queue_end(q))
+               : 0;
+}
+
 static uint64_t count_ready(const struct served_queue *q, uint64_t delayed_backlog)
 {
     const struct queue_state *s = q->state;
     if (q->settings.counts_backlog)
-        return limits_counted_ready(q) + (uint64_t)max_i64(0, served_queue_end(q) - limits_counted_end(q));
-    return queue_state_backlog(s, served_queue_end(q)) - delayed_backlog + s->open.messages_in[MESSAGE_READY];
+        return limits_counted_ready(q) + (uint64_t)max_i64(0, served_queue_end(q) - limits_counted_end(q)) -
+               count_removed_from(q, limits_counted_end(q));
+    uint64_t backlog = queue_state_backlog(s, served_queue_end(q)) - delayed_backlog;
+    return backlog - min_u64(backlog, count_removed_from(q, queue_state_highest_cursor(s))) +
+           s->open.messages_in[MESSAGE_READY];
 }
 
 uint64_t stats_ready(struct served_queue *q)

@@ -7,6 +7,7 @@
 #include "node/base/assert.h"
 #include "node/env/sabotage.h"
 #include "node/partition/extension.h"
+#include "node/partition/removal/removal.h"
 #include "node/partition/transactions/abort_set.h"
 #include "node/partition/transactions/transactions.h"
 #include "node/queue/log/holes.h"
@@ -18,6 +19,7 @@ struct partition_log {
     struct queue_log log;
     struct partition *partition;
     struct partition_log_owner *owner;
+    struct partition_observer observer;
     uint64_t leader_term; /* The term that the listener knows this replica to lead, or 0. */
     bool needs_plan;      /* A batch was proposed since the last `plan`. */
     bool is_corrupt;      /* The listener has rejected a state entry, so later entries are ignored. */
@@ -262,6 +264,22 @@ static int64_t op_offset_before(const struct queue_log *log, int64_t time_ms)
     return storage != NULL ? log_retention_offset(storage, -1, time_ms, op_stable_offset(log)) : 0;
 }
 
+/* An error means that the entry with the cause of the removal cannot be proposed either. */
+static void op_remove(struct queue_log *log, int64_t first, int64_t end)
+{
+    (void)partition_remove(partition_of(log), first, end);
+}
+
+static int64_t op_skip_removed(const struct queue_log *log, int64_t offset)
+{
+    return partition_skip_removed(partition_of(log), REMOVALS_AHEAD, offset);
+}
+
+static uint64_t op_count_removed(const struct queue_log *log, int64_t first, int64_t end)
+{
+    return partition_count_removed(partition_of(log), REMOVALS_AHEAD, first, end);
+}
+
 static const struct queue_log_ops ops = {
     .propose = op_propose,
     .propose_tied = op_propose_tied,
@@ -277,9 +295,18 @@ static const struct queue_log_ops ops = {
     .paused_ms = op_paused_ms,
     .high_watermark = op_high_watermark,
     .offset_before = op_offset_before,
+    .remove = op_remove,
+    .skip_removed = op_skip_removed,
+    .count_removed = op_count_removed,
 };
 
 /* ---- leadership ---- */
+
+static void note_removals(struct partition_log *l)
+{
+    if (partition_has_removals(l->partition))
+        l->log.has_removals = l->log.has_holes = true;
+}
 
 static void report_stop_if_deposed(struct partition_log *l)
 {
@@ -299,6 +326,7 @@ static void on_role_changed(void *state)
     if (term == l->leader_term)
         return;
     l->leader_term = term;
+    note_removals(l);
     l->log.listener->leading(l->log.listener_data, true, term);
 }
 
@@ -379,6 +407,22 @@ static void on_before_append(void *state)
     }
 }
 
+static void on_removing(struct partition_observer *o, int64_t first, int64_t end)
+{
+    struct partition_log *l = container_of(o, struct partition_log, observer);
+    note_removals(l);
+    l->log.listener->removing(l->log.listener_data, first, end);
+}
+
+static void on_settings(struct partition_observer *o, const struct topic_config *config)
+{
+    struct partition_log *l = container_of(o, struct partition_log, observer);
+    if (l->log.retention == config->retention_policy)
+        return;
+    l->log.retention = config->retention_policy;
+    l->log.listener->retention_changed(l->log.listener_data);
+}
+
 /* ---- lifecycle ---- */
 
 static void *on_create(void *data, struct partition *p, const struct topic_meta *topic)
@@ -399,7 +443,10 @@ static void *on_create(void *data, struct partition *p, const struct topic_meta 
         .directory = l->directory,
         .is_private = topic->queue_id != 0,
         .has_holes = topic_config_compacts(&topic->config),
+        .retention = topic->config.retention_policy,
     };
+    l->observer = (struct partition_observer){.removing = on_removing, .configured = on_settings};
+    partition_observe(p, &l->observer);
     l->owner->opened(l->owner->data, &l->log);
     ASSERT(l->log.listener != NULL);
     return l;
@@ -409,6 +456,7 @@ static void on_destroy(void *state)
 {
     struct partition_log *l = state;
     ASSERT(l->leader_term == 0);
+    partition_unobserve(&l->observer);
     l->owner->closed(l->owner->data, &l->log);
     free(l);
 }

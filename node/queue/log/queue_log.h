@@ -12,6 +12,7 @@
 #ifndef QUEUE_LOG_QUEUE_LOG_H
 #define QUEUE_LOG_QUEUE_LOG_H
 
+#include "node/cluster/metadata/topic_config.h"
 #include "node/env/env.h"
 #include "node/partition/produce_req.h"
 #include "proto/batch.h"
@@ -54,6 +55,10 @@ struct queue_log_listener {
     /* Called after one or more batch_proposed, before those batches are written and sent. A state entry that
      * is proposed here commits together with them. */
     void (*plan)(void *data);
+    /* Reports offsets that the leader has just removed, each of them once. */
+    void (*removing)(void *data, int64_t first, int64_t end);
+    /* Reports that `retention` has changed. It may call back into the log like `plan`. */
+    void (*retention_changed)(void *data);
 };
 
 /* The caller owns the request and keeps it in place until the callback. */
@@ -114,6 +119,11 @@ struct queue_log_ops {
      * the leader of a log that is not private may call it. The rules of `read` and `cancel_read` apply. */
     void (*search)(struct queue_log *log, struct queue_search *search, int64_t time_ms);
     void (*cancel_search)(struct queue_log *log, struct queue_search *search);
+    /* These three work like partition_remove, partition_skip_removed and partition_count_removed, and include
+     * the uncommitted removals. A read can still return a removed record. */
+    void (*remove)(struct queue_log *log, int64_t first, int64_t end);
+    int64_t (*skip_removed)(const struct queue_log *log, int64_t offset);
+    uint64_t (*count_removed)(const struct queue_log *log, int64_t first, int64_t end);
 };
 
 /* All fields are read-only for the engine. */
@@ -124,10 +134,12 @@ struct queue_log {
     uint32_t partition; /* The index within its topic. */
     const char *name;   /* For log messages. */
     const char
-        *directory;  /* Where derived files may be kept. They are erased with the replica. May be NULL. */
-    bool is_private; /* True if the log belongs to one queue, and uses log append time. */
-    bool has_gaps;   /* True if the log also deletes batches behind its start, once they are not held. */
-    bool has_holes;  /* Becomes true once the log is known to be compacted or to have transactions. */
+        *directory;    /* Where derived files may be kept. They are erased with the replica. May be NULL. */
+    bool is_private;   /* True if the log belongs to one queue, and uses log append time. */
+    bool has_gaps;     /* True if the log also deletes batches behind its start, once they are not held. */
+    bool has_holes;    /* Becomes true once the log is known to be compacted or to have transactions. */
+    bool has_removals; /* Becomes true, like `has_holes`, with the first removed record. */
+    enum topic_retention retention;
     /* The owner (env/work/turn_queue.h) of the work for all of the log's queues: that of the first one that
      * the leader has served, or 0. */
     uint32_t turn_owner;

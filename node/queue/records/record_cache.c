@@ -436,6 +436,9 @@ static int get_slowly(struct record_cache *cache, int64_t offset, struct cached_
 
 int record_cache_get(struct record_cache *cache, int64_t offset, struct cached_record *record)
 {
+    const struct queue_log *log = cache->log;
+    if (log->has_removals && (record->hole_end = log->ops->skip_removed(log, offset)) > offset)
+        return ERR_NOT_FOUND;
     if (cache->current != NULL && batch_view_get(&cache->current->view, offset, record))
         return 0;
     return get_slowly(cache, offset, record);

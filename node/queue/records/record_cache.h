@@ -48,9 +48,9 @@ struct cached_record {
 enum { RECORD_LOADING = 1 };
 
 /* Finds a record that has been proposed. Returns 0; RECORD_LOADING; ERR_OFFSET_OUT_OF_RANGE if it has been
- * deleted; ERR_NOT_FOUND if the offsets from it to before `hole_end` have no record; or ERR_CORRUPT if its
- * batch cannot be parsed. A batch that was loaded stays cached until `loaded` has returned, whatever the
- * budget, so a caller that retries there always makes progress. */
+ * deleted; ERR_NOT_FOUND if the offsets from it to before `hole_end` have no record or are removed; or
+ * ERR_CORRUPT if its batch cannot be parsed. A batch that was loaded stays cached until `loaded` has
+ * returned, whatever the budget, so a caller that retries there always makes progress. */
 int record_cache_get(struct record_cache *cache, int64_t offset, struct cached_record *record);
 /* Decodes a cached record. The header array is valid like the record, but at most until the next call
  * for this cache. */

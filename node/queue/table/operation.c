@@ -7,7 +7,7 @@ static const uint8_t argument_counts[OPERATION_TYPES] = {
     [OPERATION_CREATE] = 2, [OPERATION_FLAGS] = 1,  [OPERATION_ADVANCE] = 3, [OPERATION_DEFER] = 4,
     [OPERATION_TIMER] = 3,  [OPERATION_SETTLE] = 3, [OPERATION_UNSKIP] = 2,  [OPERATION_COUNT] = 2,
     [OPERATION_PURGE] = 1,  [OPERATION_KEEP] = 1,   [OPERATION_CARRY] = 2,   [OPERATION_OWNER] = 4,
-    [OPERATION_SEEK] = 1,
+    [OPERATION_SEEK] = 1,   [OPERATION_RETAIN] = 3,
 };
 
 /* X(bit in the mask, field, type, highest value). A field is stored only if it is not 0. */

@@ -23,6 +23,7 @@ enum operation_type {
     OPERATION_CARRY,  /* Voids the records below an offset, including `count` deferred ones. */
     OPERATION_OWNER,  /* Names the exclusive or the single active consumer. */
     OPERATION_SEEK,   /* Restarts the queue at an offset, without open messages. */
+    OPERATION_RETAIN, /* Adds a range to the retained offsets, or takes it out. */
     OPERATION_TYPES,
 };
 
@@ -50,6 +51,9 @@ struct operation {
         struct {
             int64_t first, end;
         } unskip;
+        struct {
+            int64_t first, end, adds;
+        } retain;
         struct {
             int64_t total, count;
         } count;

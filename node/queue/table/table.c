@@ -5,6 +5,8 @@
 
 enum { RANGE_BYTES = 48 /* The encoded size of a typical lease, which has the most fields. */ };
 
+enum { RETAINED_RUN_BYTES = 16 };
+
 static int compare_id(const void *key, const void *item)
 {
     uint64_t a = *(const uint64_t *)key, b = ((const struct queue_state *)item)->id;
@@ -16,6 +18,7 @@ static void destroy_queue(void *item)
     struct queue_state *q = item;
     range_set_clear(&q->open);
     range_set_clear(&q->skipped);
+    offset_set_clear(&q->retained);
     free(q->spans);
     free(q);
 }
@@ -49,7 +52,8 @@ uint64_t queue_table_size_bytes(const struct queue_table *t)
         const struct queue_state *q = t->queues.items[i];
         uint64_t ranges = q->open.messages / MESSAGES_PER_RANGE;
         ranges = q->open.count > ranges ? q->open.count : ranges;
-        size += (ranges + q->skipped.count) * RANGE_BYTES + q->open.detail_bytes;
+        size += (ranges + q->skipped.count) * RANGE_BYTES + q->open.detail_bytes +
+                q->retained.runs * RETAINED_RUN_BYTES;
     }
     return size;
 }
@@ -326,6 +330,10 @@ int queue_table_execute(struct queue_table *t, const struct operation *op)
     case OPERATION_UNSKIP:
         range_set_remove(&q->skipped, op->unskip.first, op->unskip.end);
         return 0;
+    case OPERATION_RETAIN:
+        (op->retain.adds ? offset_set_add : offset_set_remove)(&q->retained, op->retain.first,
+                                                               op->retain.end);
+        return 0;
     case OPERATION_COUNT:
         return add_to_total(q, op->count.total, op->count.count);
     case OPERATION_PURGE:
@@ -388,6 +396,8 @@ static void snapshot_queue(const struct queue_state *q, struct bytes *out)
     for (unsigned total = 0; total < QUEUE_TOTALS; total++)
         if (total < TOTAL_LEASED || q->totals[total] > 0)
             ENCODE(OPERATION_COUNT, .count = {total, (int64_t)q->totals[total]});
+    OFFSET_SET_FOR_EACH(run, &q->retained, 0, INT64_MAX)
+    ENCODE(OPERATION_RETAIN, .retain = {run.first, run.end, true});
 #undef ENCODE
     struct operation owner = queue_owner_operation(q->id, q->owner, q->owner_is_exclusive);
     if (q->owner.node_id != 0)

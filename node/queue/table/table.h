@@ -10,6 +10,7 @@
 #define QUEUE_TABLE_TABLE_H
 
 #include "node/base/sorted_set.h"
+#include "node/partition/removal/offset_set.h"
 #include "node/queue/records/side_index.h"
 #include "node/queue/table/operation.h"
 
@@ -64,6 +65,7 @@ struct queue_state {
     struct range_set open;    /* The messages that are taken up and not settled. */
     struct range_set skipped; /* Records that were taken up out of order, and that the cursors must skip. */
     uint64_t totals[QUEUE_TOTALS];
+    struct offset_set retained; /* Settled messages that stay in the topic (leader/retention.h). */
 
     struct holder_id owner; /* The exclusive or the single active consumer, if there is one. */
     bool owner_is_exclusive;

@@ -55,8 +55,8 @@ void service_list_offset(const struct session *session, struct list_offset_call 
 enum { ONE_BATCH = 1 }; /* A read returns at least one batch, regardless of the size limit. */
 
 /* The state of a binary search over batch headers. Epochs never decrease along a log. Batches before `from`
- * have at most the wanted epoch. The first batch at or after `to` has a higher one, and begins at `end`. The two
- * differ if the cleaner has left a gap. */
+ * have at most the wanted epoch. The first batch at or after `to` has a higher one, and begins at `end`. The
+ * two differ if the cleaner has left a gap. */
 struct epoch_search {
     struct epoch_end_call *call;
     struct fetch_req fetch;

@@ -2,6 +2,7 @@
 #include "node/service/monitor/consumer_lag.h"
 #include "node/coordinator/coordinator.h"
 #include "node/coordinator/native/group_table.h"
+#include "node/partition/removal/removal.h"
 #include "node/service/groups/inspect.h"
 #include "node/service/groups/lag.h"
 #include "node/service/metadata_view.h"

@@ -86,7 +86,8 @@ static int find_measure_batch(struct find *f, const unsigned char *bytes, const 
     if (decode_job_exceeded(&f->job, result))
         return 1;
     while (result >= 0 && (result = batch_reader_next(&reader, &record)) == 1)
-        if (record.offset >= f->from_offset && record.offset < f->req->limit_offset && record.timestamp_ms <= header->max_timestamp_ms)
+        if (record.offset >= f->from_offset && record.offset < f->req->limit_offset &&
+            record.timestamp_ms <= header->max_timestamp_ms)
             find_note(f, record.timestamp_ms);
     if (result < 0)
         find_note(f, header->max_timestamp_ms);
@@ -198,7 +199,8 @@ static void find_search(struct find *f)
 {
     struct log *log = f->req->log;
 
-    LIST_FOR_EACH (node, &log->segments) {
+    LIST_FOR_EACH(node, &log->segments)
+    {
         struct segment *s = LIST_ITEM(node, struct segment, node);
         if (find_candidate(f, s)) {
             const struct log_position *index_entry = segment_index_by_timestamp(&s->index, f->target_ms);
@@ -218,7 +220,8 @@ static bool find_is_inside(const struct find *f, const struct segment *s)
  * those at its ends are scanned. */
 static void find_measure(struct find *f)
 {
-    LIST_FOR_EACH (node, &f->req->log->segments) {
+    LIST_FOR_EACH(node, &f->req->log->segments)
+    {
         struct segment *s = LIST_ITEM(node, struct segment, node);
         if (s->end.offset <= f->next_offset || s->header.base_offset >= f->req->limit_offset)
             continue;

@@ -34,8 +34,8 @@ struct log_rewrite_req {
      * than `max_bytes`. Runs on a worker thread, never concurrently with itself. */
     enum log_verdict (*filter)(void *data, const struct batch_header *header, const void *batch,
                                struct bytes *replacement);
-    /* Returns true if `filter` need not see a segment with these offsets. A large one is then left alone without
-     * being read, unless it joins its predecessor. Runs on the event loop. May be NULL. */
+    /* Returns true if `filter` need not see a segment with these offsets. A large one is then left alone
+     * without being read, unless it joins its predecessor. Runs on the event loop. May be NULL. */
     bool (*is_unaffected)(void *data, int64_t first_offset, int64_t end_offset);
 
     size_t max_bytes; /* Only for `filter` to read: the limit of its job (decode_pool.h). */

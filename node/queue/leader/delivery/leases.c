@@ -1,6 +1,7 @@
 #include "node/queue/leader/delivery/leases.h"
 #include "node/env/sabotage.h"
 #include "node/queue/leader/delivery/holders.h"
+#include "node/queue/leader/retention.h"
 
 enum { DELAY_FROM_SETTINGS = -1 };
 /* In a queue with this many ranges, groups of adjacent messages share their jitter and thus one range. */
@@ -31,6 +32,7 @@ void leases_dead_letter(struct served_queue *q, const struct range *range, enum 
     if (leases_drops_dead(q, reason)) {
         const struct queue_engine_host *host = q->leader->replica->host;
         host->dropped(host->data, q->id, reason, range_count(range));
+        retention_note_dead(q, range, reason);
         PLAN(q, OPERATION_SETTLE, .settle = {range->first, range->end, TOTAL_DROPPED});
         return;
     }
@@ -351,6 +353,8 @@ bool leases_settle_detached(struct served_queue *q, const struct holder_id *take
     int64_t offset = settlement->offset;
     bool is_done = settlement->outcome == OUTCOME_DONE;
     const struct range *r = range_set_at(&q->state->open, offset);
+    if (r == NULL && is_done)
+        retention_note_late_acknowledgement(q, offset);
     if (r == NULL)
         return is_done && has_left_queue(q->state, offset);
     if (!covers_delivery(q, settlement, r->deliveries) || (!is_done && !is_detached(r)) ||
