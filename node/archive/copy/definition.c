@@ -92,6 +92,9 @@ static int define_topic_settings(struct definition *d, const struct topic_meta *
     if (topic_setting(source, LABEL_SUBJECTS) != NULL)
         rc |= settings_put(&omitted, LABEL_SUBJECTS, topic_setting(source, LABEL_SUBJECTS));
     settings_remove(&kept, LABEL_SUBJECTS);
+    if (config->retention_policy != TOPIC_RETAIN_LIMITS)
+        rc |= settings_put(&omitted, "retention.policy", topic_setting(source, "retention.policy"));
+    settings_remove(&kept, "retention.policy");
     settings_remove(&kept, MIGRATION_SETTING);
     settings_remove(&kept, MIGRATION_SOURCE);
     settings_remove(&kept, MIGRATION_END);
