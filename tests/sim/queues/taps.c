@@ -215,7 +215,21 @@ static void on_plan(void *data)
     t->listener->plan(t->engine);
 }
 
+static void on_removing(void *data, int64_t first, int64_t end)
+{
+    const struct log_tap *t = data;
+    t->listener->removing(t->engine, first, end);
+}
+
+static void on_retention_changed(void *data)
+{
+    const struct log_tap *t = data;
+    t->listener->retention_changed(t->engine);
+}
+
 static const struct queue_log_listener listener = {
+    .removing = on_removing,
+    .retention_changed = on_retention_changed,
     .batch_applied = on_batch_applied,
     .state_applied = on_state_applied,
     .snapshot = on_snapshot,
