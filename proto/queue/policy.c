@@ -96,7 +96,7 @@ static bool is_lower(const struct limit *limit, const char *a, const char *b)
 static const char *objection(const char *name, bool is_operator)
 {
     /* A webhook would read queues that its author could not name yet, and its secrets belong to one queue. */
-    static const char *const individual[] = {"paused",      "hold",           "amqp-type",
+    static const char *const individual[] = {"paused",      "subjects",       "hold",           "amqp-type",
                                              "webhook-url", "webhook-secret", "callback-secret"};
     const struct queue_setting_key *key = queue_setting_find(name);
     bool is_individual = label_key(name) != NULL;
@@ -385,7 +385,7 @@ static bool parse_combined(const struct policy_subject *q, struct policy_outcome
     struct queue_setting *set = memory_alloc((q->set_count + o->count + 1) * sizeof *set);
     size_t count = 0;
     for (size_t i = 0; i < q->set_count; i++)
-        if (label_key(q->set[i].name) == NULL)
+        if (label_key(q->set[i].name) == NULL || queue_setting_marks_jetstream(q->set[i].name))
             set[count++] = q->set[i];
     for (size_t i = 0; i < o->count; i++)
         if (!o->items[i].is_in_conflict)

@@ -3,6 +3,7 @@
 #include "proto/queue/settings.h"
 #include "proto/crc32c.h"
 #include "proto/error.h"
+#include "proto/queue/subjects.h"
 #include "proto/security/encrypted_text.h"
 #include "proto/security/webhook_signature.h"
 #include "proto/util/nearest.h"
@@ -25,7 +26,7 @@ struct key {
     size_t offset, size; /* Of the field in struct queue_settings. */
     int64_t min, max;    /* The range of the value, or of a text's length. */
     bool allows_none;
-    bool is_secret, lists_offsets;
+    bool is_secret, lists_offsets, lists_subjects;
     enum { FOR_QUEUES, FOR_STREAMS, FOR_BOTH } scope;
     const char *choices[5]; /* In the order of the field's enum, followed by NULL. */
 };
@@ -64,6 +65,8 @@ static const struct key keys[] = {
     {{"stream", "false", "Makes the queue a stream: a topic to which exchanges route, and which consumers read from any offset.", true},
      CHOICE, FIELD(is_stream), BOOLEAN, .scope = FOR_BOTH},
 
+    {{"subjects", "", "Limits an attached queue to the records with these subjects. A change applies from the last delivery on.", false},
+     TEXT, FIELD(subjects), RANGE(1, QUEUE_SUBJECTS_BYTES_MAX), .lists_subjects = true},
     {{"hold", "true", "Unsettled messages of an attached queue suspend the topic's retention by age and its compaction.", false},
      CHOICE, FIELD(hold), BOOLEAN},
     {{"read-uncommitted", "false", "An attached queue also delivers the records of open and aborted transactions.", false},
@@ -189,6 +192,11 @@ bool queue_setting_is_secret(const char *name)
     return key != NULL && key->is_secret;
 }
 
+bool queue_setting_marks_jetstream(const char *name)
+{
+    return strncmp(name, LABEL_PREFIX "nats.", strlen(LABEL_PREFIX "nats.")) == 0;
+}
+
 static bool url_may_hold_token(const char *url)
 {
     enum { TOKEN_LENGTH_MIN = 16 };
@@ -294,6 +302,12 @@ static bool parse_value(const struct key *key, const char *text, int64_t *value)
     return is_valid && *value >= key->min && *value <= key->max;
 }
 
+static bool subjects_are_valid(const char *text)
+{
+    struct queue_subjects subjects;
+    return queue_subjects_parse(&subjects, text);
+}
+
 /* Stores the value in the key's field. Returns false if the key does not allow it. */
 static bool assign(struct queue_settings *settings, const struct key *key, const char *text)
 {
@@ -305,6 +319,7 @@ static bool assign(struct queue_settings *settings, const struct key *key, const
             return value <= ENCRYPTED_TEXT_LENGTH(key->max);
         return value >= key->min && value <= key->max &&
                (!key->is_secret || webhook_secrets_are_valid(text)) &&
+               (!key->lists_subjects || subjects_are_valid(text)) &&
                (!key->lists_offsets || find_offset(text, 0, &value));
     }
     if (value > QUEUE_NAME_MAX || !parse_value(key, text, &value))
@@ -326,6 +341,9 @@ void queue_setting_allowed(const struct queue_setting_key *public, char *text, s
     case TEXT:
         if (key->is_secret)
             snprintf(text, size, "whsec_ and 24 to 64 bytes in base64");
+        else if (key->lists_subjects)
+            snprintf(text, size, "up to %d patterns such as orders.* eu.>, in %" PRId64 " bytes",
+                     QUEUE_SUBJECTS_MAX, key->max);
         else if (key->lists_offsets)
             snprintf(text, size, "a list such as 0:120,3:77, of up to %" PRId64 " bytes", key->max);
         else
@@ -384,6 +402,8 @@ static const char *check_storage(const struct queue_settings *s)
     if (s->topic == NULL) {
         if (s->start_offsets != NULL || s->start_time_ms != QUEUE_NO_LIMIT)
             return "start-time and start-offsets apply only to an attached queue; set topic too";
+        if (s->subjects != NULL)
+            return "subjects applies only to an attached queue; set topic too";
         if (s->reads_uncommitted)
             return "read-uncommitted applies only to an attached queue; set topic too";
         bool is_misplaced = s->filter != NULL || s->start != QUEUE_START_LATEST || !s->hold;
@@ -438,6 +458,8 @@ static const char *check_delivery(const struct queue_settings *s)
 {
     if (s->ordered_by_key && s->priorities > 1)
         return "order=key excludes priorities; remove one of them";
+    if (s->subjects != NULL && s->priorities > 1)
+        return "subjects excludes priorities; use filter instead";
     if (s->default_priority >= s->priorities)
         return "default-priority must be below priorities";
     if (s->backoff_min_ms > s->backoff_max_ms)
@@ -484,6 +506,7 @@ int queue_settings_parse(struct queue_settings *settings, const struct queue_set
     const char *values[KEY_COUNT] = {NULL};
     *settings = (struct queue_settings){0};
     for (size_t i = 0; i < count; i++) {
+        settings->is_jetstream |= set[i].value != NULL && queue_setting_marks_jetstream(set[i].name);
         if (label_key(set[i].name) != NULL)
             continue;
         const struct key *key = find_key(set[i].name);
@@ -497,6 +520,7 @@ int queue_settings_parse(struct queue_settings *settings, const struct queue_set
         if (value != NULL && !assign(settings, &keys[i], value))
             return reject_value(&keys[i], value, reason, reason_size);
     }
+    settings->is_jetstream &= settings->topic != NULL && !settings->is_stream;
     if (settings->dead_letter_exchange != NULL && values[find_key("dead-letter") - keys] == NULL)
         settings->dead_letter = DEAD_LETTER_EXCHANGE;
 

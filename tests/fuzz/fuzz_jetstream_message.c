@@ -5,7 +5,6 @@
 #include "node/frontend/nats/jetstream/consumers/config.h"
 #include "node/frontend/nats/jetstream/consumers/wire.h"
 #include "node/frontend/nats/jetstream/message.h"
-#include "node/selector/selector.h"
 #include "proto/util/memory.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -55,23 +54,16 @@ static void check_as_record(const uint8_t *data, size_t size)
     check_export(&record);
 }
 
-/* Any accepted subject filters must become a valid selector with the same meaning. */
+/* Any accepted configuration must become valid settings of a consumer's queue. */
 static void check_as_consumer_config(json_t *config)
 {
-    static const struct record_header subject = {HEADER_ROUTING_KEY, sizeof HEADER_ROUTING_KEY - 1,
-                                                 (const uint8_t *)"a.b", 3};
     struct js_consumer_settings settings = {0};
+    struct queue_settings parsed;
     struct js_error error;
-    if (js_consumer_config_check(config, &error) &&
-        js_consumer_settings_for_creation(&settings, config, "S", (struct js_consumer_start){0}, &error)) {
-        const char *filter = queue_setting_value(settings.items, settings.count, "filter");
-        struct selector *selector;
-        ASSERT(selector_compile(filter != NULL ? filter : "", &selector, error.description,
-                                sizeof error.description) == 0);
-        ASSERT(selector_matches(selector, &(struct record){0}) == js_consumer_config_selects(config, "S"));
-        ASSERT(selector_matches(selector, &(struct record){.headers = &subject, .header_count = 1}) ==
-               js_consumer_config_selects(config, "a.b"));
-        selector_destroy(selector);
+    if (js_consumer_config_check(config, &(struct js_consumer_rules){0}, &error)) {
+        js_consumer_settings_for_creation(&settings, config, "S", (struct js_consumer_start){0});
+        ASSERT(queue_settings_parse(&parsed, settings.items, settings.count, NULL, 0) == 0 &&
+               parsed.is_jetstream);
     }
     js_consumer_settings_close(&settings);
 }

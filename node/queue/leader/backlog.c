@@ -86,7 +86,8 @@ struct message_fate backlog_fate(const struct served_queue *q, const struct reco
     const struct selector *selector = filter_selector(q->filter);
     if (selector != NULL && !can_evaluate_now(log->env, selector_cost(selector, record_sizes_of(record))))
         return (struct message_fate){.kind = MESSAGE_FATE_TOO_COSTLY};
-    if (selector != NULL && !selector_matches(selector, record))
+    if (!filter_admits_subject(q->filter, record) ||
+        (selector != NULL && !selector_matches(selector, record)))
         return (struct message_fate){.kind = MESSAGE_FATE_FILTERED};
     if (!log->is_private && record->offset < q->state->floor)
         return (struct message_fate){.kind = MESSAGE_FATE_SKIPPED};

@@ -4,11 +4,13 @@
 #include "node/env/sabotage.h"
 #include "node/env/work/costly_job.h"
 #include "node/selector/selector.h"
+#include "proto/queue/stream_record.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
 
 enum {
     INLINE_COST_MAX = 2 * 1000 * 1000,
+    PATTERN_COST = 20,
     /* Each pass examines the records at the cursors again, which must not use up the queue's turns. */
     REMEMBERED_COST_MIN = 5000,
     /* Each cursor and step of a pass waits at one record, and none may displace another's verdict. */
@@ -32,7 +34,9 @@ struct evaluator {
 };
 
 struct filter {
-    struct selector *selector;
+    struct selector *selector;       /* NULL if the filter has only subjects. */
+    struct queue_subjects *subjects; /* May be NULL. */
+    char *topic;                     /* Set together with `subjects`. */
     struct evaluator *evaluator;
 };
 
@@ -57,8 +61,41 @@ void filter_destroy(struct filter *f)
     if (e != NULL)
         slice_unref(&e->encoded);
     selector_destroy(f->selector);
+    free(f->subjects);
+    free(f->topic);
     free(e);
     free(f);
+}
+
+void filter_set_subjects(struct filter **filter, const char *subjects, const char *topic)
+{
+    if (*filter == NULL)
+        *filter = memory_zalloc(sizeof(**filter));
+    struct filter *f = *filter;
+    free(f->subjects);
+    free(f->topic);
+    f->subjects = subjects != NULL ? memory_alloc(sizeof(*f->subjects)) : NULL;
+    f->topic = subjects != NULL ? memory_strdup(topic) : NULL;
+    if (subjects != NULL) {
+        queue_subjects_parse(f->subjects, subjects);
+    } else if (f->selector == NULL) {
+        filter_destroy(f);
+        *filter = NULL;
+    }
+}
+
+const struct queue_subjects *filter_subjects(const struct filter *f)
+{
+    return f != NULL ? f->subjects : NULL;
+}
+
+bool filter_admits_subject(const struct filter *f, const struct record *record)
+{
+    if (filter_subjects(f) == NULL)
+        return true;
+    struct stream_record stored;
+    stream_record_of(record, f->topic, &stored);
+    return queue_subjects_match(f->subjects, stored.subject);
 }
 
 const struct selector *filter_selector(const struct filter *f)
@@ -120,8 +157,11 @@ bool filter_prepare(struct filter *f, struct leader *l, uint32_t owner, const st
                     uint64_t *cost)
 {
     struct env *env = l->log->env;
-    uint64_t needed = f != NULL ? cost_of(f, record) : 0;
-    if (f == NULL || (needed > remembered_cost_min(env) && find_verdict(f, record) != NULL))
+    if (filter_subjects(f) != NULL) /* Each pattern may have to find the end of the subject. */
+        *cost += f->subjects->size +
+                 f->subjects->count * (PATTERN_COST + (record->encoded.size - record->facts.body_size) / 16);
+    uint64_t needed = filter_selector(f) != NULL ? cost_of(f, record) : 0;
+    if (filter_selector(f) == NULL || (needed > remembered_cost_min(env) && find_verdict(f, record) != NULL))
         return true;
     /* The simulator sends some of its records, which are all cheap, to the workers. */
     if (needed <= env_limit(env, SCALED_LIMIT_LOOP_WORK, INLINE_COST_MAX,
@@ -144,13 +184,18 @@ bool filter_prepare(struct filter *f, struct leader *l, uint32_t owner, const st
 
 bool filter_matches(struct filter *f, struct leader *l, const struct cached_record *record)
 {
-    if (f == NULL)
+    struct record decoded;
+    if (filter_subjects(f) != NULL) {
+        record_cache_decode(l->records, record, &decoded);
+        if (!filter_admits_subject(f, &decoded))
+            return false;
+    }
+    if (filter_selector(f) == NULL)
         return true;
     bool is_remembered = cost_of(f, record) > remembered_cost_min(l->log->env);
     const struct verdict *verdict = is_remembered ? find_verdict(f, record) : NULL;
     if (verdict != NULL)
         return verdict->matches;
-    struct record decoded;
     record_cache_decode(l->records, record, &decoded);
     bool matches = selector_matches(f->selector, &decoded);
     if (is_remembered)

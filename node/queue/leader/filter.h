@@ -4,6 +4,7 @@
 #define QUEUE_LEADER_FILTER_H
 
 #include "node/queue/leader/leader.h"
+#include "proto/queue/subjects.h"
 
 struct filter;
 
@@ -12,13 +13,18 @@ struct filter;
 int filter_create(const char *text, struct filter **filter, char *message, size_t message_size);
 /* May be called while a worker is busy for the filter. */
 void filter_destroy(struct filter *f);
+/* Replaces the filter's second condition with a valid value of the setting `subjects`, or removes it with
+ * NULL. This may create or destroy the filter. */
+void filter_set_subjects(struct filter **filter, const char *subjects, const char *topic);
 
 /* Adds the cost of filter_matches to `*cost`. Returns false if a worker must evaluate the record first, in a
  * turn of `owner`, which then wakes the leader. */
 bool filter_prepare(struct filter *f, struct leader *l, uint32_t owner, const struct cached_record *record,
                     uint64_t *cost);
 bool filter_matches(struct filter *f, struct leader *l, const struct cached_record *record);
-/* Returns NULL for the filter NULL. */
+/* These return NULL if the filter lacks that condition. */
 const struct selector *filter_selector(const struct filter *f);
+const struct queue_subjects *filter_subjects(const struct filter *f);
+bool filter_admits_subject(const struct filter *f, const struct record *record);
 
 #endif

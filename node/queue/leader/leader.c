@@ -545,6 +545,7 @@ bool leader_next_departure(struct leader *l, uint64_t queue_id, int64_t offset, 
                                         .time_ms = r->time_ms,
                                         .deliveries = r->deliveries,
                                         .failures = r->failures,
+                                        .sequence = r->sequence_base + (uint64_t)max_i64(from, r->first),
                                         .error = r->reason != 0 && r->detail != NULL ? r->detail : "",
                                         .edited = r->detail,
                                         .edited_size = r->reason == 0 ? r->detail_size : 0};
@@ -567,6 +568,26 @@ static struct range returned_range(struct leader *l, const struct range *moving,
     return range;
 }
 
+/* Returns the frame that passes a departure's advisory to the subscribers, or NULL if it has none. */
+static struct output *create_announcement(struct leader *l, uint64_t queue_id, int64_t offset)
+{
+    const struct queue_engine_host *host = l->replica->host;
+    const struct queue_meta *q = metadata_queue_by_id(host->metadata(host->data), queue_id);
+    struct departure departure;
+    struct advisory advisory;
+    char subject[ADVISORY_SUBJECT_SIZE];
+    if (q == NULL || l->log->is_private || !leader_next_departure(l, queue_id, offset, &departure) ||
+        !departure_advisory(&departure, q, &advisory, subject))
+        return NULL;
+    struct recipient to = {.peer.node_id = host->leader(host->data, l->log->id).node_id};
+    if (to.peer.node_id == 0)
+        return NULL;
+    struct output *o = output_create(&to, FLOTILLA__QUEUE_FRAME__BODY_ADVISORY);
+    o->message = memory_strdup(subject);
+    advisory_encode(&advisory, &o->verdicts);
+    return o;
+}
+
 void leader_finish_move(struct leader *l, uint64_t queue_id, int64_t offset, enum move_result result)
 {
     const struct queue_state *q = queue_table_find(&l->plan.ahead, queue_id);
@@ -584,7 +605,10 @@ void leader_finish_move(struct leader *l, uint64_t queue_id, int64_t offset, enu
         op.range = returned_range(l, r, offset);
     }
     bool is_undeliverable = r->reason == 0 && r->detail_size == 0 && result != MOVE_COMPLETED;
+    struct output *announcement = result != MOVE_RETURNED ? create_announcement(l, queue_id, offset) : NULL;
     plan_add(&l->plan, &op);
+    if (announcement != NULL)
+        outputs_push(&l->outputs, announcement);
     if (is_undeliverable)
         plan_add(&l->plan, &(struct operation){OPERATION_COUNT, queue_id, .count = {TOTAL_UNDELIVERABLE, 1}});
 }

@@ -156,6 +156,9 @@ static void encode_stats(struct queue_stats *stats, Flotilla__QueueStats *out)
     out->redelivered = stats->redelivered;
     out->redriven = stats->redriven;
     out->delivered = stats->delivered;
+    out->delivered_end = stats->delivered_end;
+    out->settled_end = stats->settled_end;
+    out->settled_deliveries = stats->settled_deliveries;
     out->ack_floor = stats->position.ack_floor;
     out->next_offset = stats->position.next_offset;
     out->end_offset = stats->position.end_offset;
@@ -177,6 +180,7 @@ void outputs_send_now(struct outputs *outputs, struct output *o)
     Flotilla__QueueLeasesLost lost = FLOTILLA__QUEUE_LEASES_LOST__INIT;
     Flotilla__QueueAvailable available = FLOTILLA__QUEUE_AVAILABLE__INIT;
     Flotilla__QueueDetached detached = FLOTILLA__QUEUE_DETACHED__INIT;
+    Flotilla__QueueAdvisory advisory = FLOTILLA__QUEUE_ADVISORY__INIT;
     frame.body_case = o->kind;
     switch (o->kind) {
     case FLOTILLA__QUEUE_FRAME__BODY_DELIVER:
@@ -196,6 +200,11 @@ void outputs_send_now(struct outputs *outputs, struct output *o)
     case FLOTILLA__QUEUE_FRAME__BODY_DETACHED:
         detached.error = result->error;
         frame.detached = &detached;
+        break;
+    case FLOTILLA__QUEUE_FRAME__BODY_ADVISORY:
+        advisory.subject = o->message;
+        advisory.body = (ProtobufCBinaryData){o->verdicts.size, o->verdicts.data};
+        frame.advisory = &advisory;
         break;
     default:
         if (o->message != NULL)

@@ -27,9 +27,9 @@ struct output {
     struct recipient to;
     Flotilla__QueueFrame__BodyCase kind;
     Flotilla__QueueResult result; /* Its scalar fields. `result.error` also serves a `detached` frame. */
-    char *message;                /* Owned; may be NULL. */
+    char *message;                /* Owned; may be NULL. The subject of an advisory. */
     struct queue_stats *stats;    /* Owned; may be NULL. */
-    struct bytes verdicts;
+    struct bytes verdicts;        /* Or the body of an advisory. */
     bool is_repeated;
     size_t payload_bytes; /* Read-only. */
 

@@ -6,6 +6,7 @@
 #include "node/queue/leader/delivery/dispatch.h"
 #include "node/queue/leader/delivery/holders.h"
 #include "node/queue/leader/delivery/leases.h"
+#include "node/queue/leader/delivery/marks.h"
 #include "node/queue/leader/delivery/takes.h"
 #include "node/queue/leader/delivery/unused.h"
 #include "node/queue/leader/filter.h"
@@ -39,6 +40,8 @@ static const struct queue_state *create_state(struct leader *l, const struct que
     int64_t offset = find_start(l, &meta->settings);
     if (offset < 0)
         return NULL;
+    if (meta->settings.is_jetstream && l->log->has_removals) /* Its clients see the start as a sequence. */
+        offset = max_i64(offset, l->log->ops->skip_removed(l->log, 0));
     offset = leader_limit_offset(l, &meta->settings, offset);
     plan_add(&l->plan,
              &(struct operation){OPERATION_CREATE, meta->id, .create = {meta->settings.priorities, offset}});
@@ -56,7 +59,12 @@ static void apply_settings(struct served_queue *q, const struct queue_meta *meta
     q->settings.topic = q->settings.filter = q->settings.start_offsets = q->settings.dead_letter_queue = NULL;
     q->settings.dead_letter_exchange = q->settings.dead_letter_routing_key = NULL;
     q->settings.webhook_url = q->settings.webhook_secret = q->settings.callback_secret = NULL;
+    q->settings.subjects = NULL;
     q->records = leader_records_for(q->leader, &q->settings);
+    if (!q->leader->log->is_private) {
+        filter_set_subjects(&q->filter, meta->settings.subjects, meta->settings.topic);
+        marks_apply_subjects(q, meta->settings.subjects);
+    }
     q->min_end = queue_state_highest_cursor(q->state);
     served_queue_set_flag(q, QUEUE_HOLDS_LOG, q->settings.hold || q->leader->log->is_private);
     limits_configure(q);

@@ -92,7 +92,8 @@ struct served_queue {
     struct list requests;
     size_t request_count;
     struct list takes, watches;
-    size_t take_count; /* In both lists. */
+    size_t take_count;        /* In both lists. */
+    int64_t acknowledged_end; /* A cumulative acknowledgement would find nothing below this offset. */
 
     struct head oldest_open;
     struct level_heads {
@@ -123,6 +124,7 @@ static inline struct range range_in_state(const struct range *r, int64_t first, 
                           .level = r->level,
                           .deliveries = r->deliveries,
                           .failures = r->failures,
+                          .sequence_base = r->sequence_base,
                           .carried_by = r->carried_by,
                           .body_size = r->body_size,
                           .key_hash = r->key_hash};

@@ -41,16 +41,37 @@ uint64_t stats_delivered(const struct served_queue *q)
     return leased > unsent ? leased - unsent : 0;
 }
 
+/* `pending` is the first delivered message that is not settled, and `unsent_from` the first of the
+ * undelivered ones at the end of the open ranges. */
+static void set_sequences(const struct served_queue *q, const struct range *pending, int64_t unsent_from,
+                          struct queue_stats *stats)
+{
+    const struct queue_state *s = q->state;
+    bool has_mark = s->marks.delivered_end > 0 || stats->delivered == 0;
+    stats->delivered_end = min_i64(unsent_from, has_mark ? max_i64(s->floor, s->marks.delivered_end)
+                                                         : queue_state_lowest_cursor(s));
+    stats->settled_end = pending != NULL ? pending->first : stats->delivered_end;
+    stats->settled_deliveries = stats->delivered;
+    if (pending != NULL)
+        stats->settled_deliveries =
+            max_u64(1, min_u64(stats->delivered, pending->sequence_base + (uint64_t)pending->first)) - 1;
+}
+
 void stats_count_attempts(const struct served_queue *q, struct queue_stats *stats)
 {
     const struct range_set *open = &q->state->open;
+    const struct range *pending = NULL;
+    int64_t unsent_from = INT64_MAX;
     for (const struct range *r = range_set_from(open, 0); r != NULL; r = range_set_from(open, r->end)) {
+        unsent_from = r->deliveries == 0 ? min_i64(unsent_from, r->first) : INT64_MAX;
         if (r->deliveries == 0 || r->state == MESSAGE_MOVING)
             continue;
+        pending = pending != NULL ? pending : r;
         stats->attempted += range_count(r);
         stats->returned += r->state == MESSAGE_READY ? range_count(r) : 0;
         stats->redelivered += r->deliveries > 1 ? range_count(r) : 0;
     }
+    set_sequences(q, pending, unsent_from, stats);
 }
 
 /* Returns the time since which the oldest message is ready or in flight, or INT64_MAX. */

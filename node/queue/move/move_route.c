@@ -51,6 +51,7 @@ struct routed {
     const struct queue_meta *source;
     const struct move *move; /* Not NULL if the message is routed again. */
     struct slice envelope;
+    bool is_dropped; /* The queue keeps no such dead letter. */
 };
 
 /* ---- choosing the targets ---- */
@@ -83,10 +84,10 @@ static uint64_t choose_log(const struct mover *m, const struct queue_meta *q)
 }
 
 /* Returns true if a leg from an earlier routing reaches the log. */
-static bool has_leg_to(const struct routed *r, uint64_t log_id)
+static bool has_leg_to(const struct routed *r, uint64_t log_id, bool is_advisory)
 {
     for (const struct leg *leg = r->move != NULL ? r->move->legs : NULL; leg != NULL; leg = leg->next)
-        if (leg->target->log_id == log_id)
+        if (leg->target->log_id == log_id && leg->is_advisory == is_advisory)
             return true;
     return false;
 }
@@ -127,7 +128,7 @@ static enum visit choose_queue(struct mover *m, const struct routed *r, const st
     struct leg_assignment leg = {.log_id = choose_log(m, q)};
     if (leg.log_id == 0)
         m->host->create_inbox(m->host->data, q->id);
-    else if (!has_leg_to(r, leg.log_id))
+    else if (!has_leg_to(r, leg.log_id, false))
         bytes_append(&m->legs, &leg, sizeof(leg));
     return leg.log_id != 0 ? VISIT_ROUTED : VISIT_WAIT;
 }
@@ -161,6 +162,14 @@ static enum visit choose_by_exchange(struct mover *m, const struct routed *r)
         result = visit != VISIT_ROUTED ? visit : result;
     }
     return result;
+}
+
+/* Adds the last leg. */
+static void choose_advisory(struct mover *m, const struct routed *r)
+{
+    struct leg_assignment leg = {move_advisory_target(m, r->departure, r->source), .is_advisory = true};
+    if (leg.log_id != 0 && !has_leg_to(r, leg.log_id, true))
+        bytes_append(&m->legs, &leg, sizeof(leg));
 }
 
 /* ---- assigning sequence numbers ---- */
@@ -199,6 +208,8 @@ static void assign(struct mover *m, const struct routed *r, struct move_key key)
             legs[i].sequence = target->last_sequence + 1;
         else
             legs[i].sequence = m->sequence_base + 1;
+        for (size_t k = 0; legs[i].is_advisory && k < i; k++) /* That log may get the message too. */
+            legs[i].sequence += legs[k].log_id == legs[i].log_id;
     }
     move_put_assign(&m->operations, key, &r->envelope, legs, count);
     mover_apply_ahead(m);
@@ -217,26 +228,29 @@ static enum visit finish(struct mover *m, const struct departure *departure, enu
     return VISIT_ROUTED;
 }
 
-/* Routes the message to `target`, or by its envelope if that is NULL. */
-static enum visit route(struct mover *m, const struct routed *r, const struct queue_meta *target)
+/* Chooses `target`, or the queues of the envelope if that is NULL. It chooses none if the record is gone. */
+static enum visit choose_queues(struct mover *m, const struct routed *r, const struct queue_meta *target)
 {
     int status = mover_compose(
         m,
         (struct letter_input){.departure = r->departure, .queue = r->source->name, .envelope = &r->envelope});
-    if (status == RECORD_LOADING)
-        return VISIT_WAIT;
     if (status != 0)
-        return finish(m, r->departure, MOVE_DROPPED);
-
-    bytes_clear(&m->legs);
+        return status == RECORD_LOADING ? VISIT_WAIT : VISIT_ROUTED;
     m->unpaid_cost += m->letter.record.header_count * 100;
-    enum visit visit = target != NULL         ? choose_queue(m, r, target)
-                       : r->envelope.size > 0 ? choose_by_exchange(m, r)
-                                              : VISIT_ROUTED;
+    return target != NULL         ? choose_queue(m, r, target)
+           : r->envelope.size > 0 ? choose_by_exchange(m, r)
+                                  : VISIT_ROUTED;
+}
+
+static enum visit route(struct mover *m, const struct routed *r, const struct queue_meta *target)
+{
+    bytes_clear(&m->legs);
+    enum visit visit = r->is_dropped ? VISIT_ROUTED : choose_queues(m, r, target);
     if (visit != VISIT_ROUTED)
         return visit;
+    choose_advisory(m, r);
     if (chosen_count(m) == 0 && r->move == NULL)
-        return finish(m, r->departure, MOVE_DROPPED);
+        return finish(m, r->departure, r->is_dropped ? MOVE_DISCARDED : MOVE_DROPPED);
     visit = check_capacity(m);
     if (visit == VISIT_ROUTED)
         assign(m, r, (struct move_key){r->departure->queue_id, r->departure->offset});
@@ -280,8 +294,9 @@ static enum visit route_dead_letter(struct mover *m, struct sweep *sweep, struct
     unsigned char envelope[ENVELOPE_MAX];
     const struct queue_settings *s = &r.source->settings;
     /* The leader leaves a drop to the mover while its settings may be outdated. */
-    if (queue_drops_dead(s, r.departure->reason))
-        return finish(m, r.departure, has_attempts_left(r.departure, s) ? MOVE_RETURNED : MOVE_DISCARDED);
+    r.is_dropped = queue_drops_dead(s, r.departure->reason);
+    if (r.is_dropped)
+        return has_attempts_left(r.departure, s) ? finish(m, r.departure, MOVE_RETURNED) : route(m, &r, NULL);
     r.envelope = envelope_of(s, envelope);
     if (s->dead_letter != DEAD_LETTER_QUEUE)
         return route(m, &r, NULL);
@@ -303,6 +318,8 @@ static enum visit visit_departure(struct mover *m, struct sweep *sweep, const st
         return departure->reason == 0 ? route_redrive(m, &r) : route_dead_letter(m, sweep, r);
     if (!r.move->needs_route)
         return VISIT_PASSED_OVER;
+    if (r.move->envelope.size == 0) /* It had an advisory and one more leg. */
+        return route_dead_letter(m, sweep, r);
     r.envelope = r.move->envelope;
     return route(m, &r, NULL);
 }

@@ -40,6 +40,8 @@ static int compose(struct mover *m, const struct leg *leg)
         return ERR_NOT_FOUND;
     if (source == NULL)
         return RECORD_LOADING; /* The metadata is behind, or the engine is about to drop the queue. */
+    if (leg->is_advisory)
+        return move_advisory_compose(m, &departure, source);
     return mover_compose(m, (struct letter_input){.departure = &departure,
                                                   .queue = source->name,
                                                   .envelope = &move->envelope,

@@ -8,7 +8,7 @@
 
 /* The values are stored in state entries and snapshots, and must not change. */
 enum move_operation {
-    OP_ASSIGN = 1,    /* queue, offset, envelope, count, and for each leg: log, sequence, only queue */
+    OP_ASSIGN = 1,    /* queue, offset, envelope, count, and for each leg: log, sequence, kind */
     OP_REMOVE,        /* queue, offset */
     OP_NEEDS_ROUTE,   /* queue, offset; only in snapshots */
     OP_TARGET,        /* log, last sequence; only in snapshots */
@@ -16,6 +16,9 @@ enum move_operation {
     OP_SOURCE,        /* log, sequence */
     OP_REMOVE_SOURCE, /* log */
 };
+
+/* Earlier formats have 0 or the id of a queue in this place. */
+#define LEG_ADVISORY UINT64_MAX
 
 /* ---- the table ---- */
 
@@ -96,7 +99,11 @@ static void add_leg(struct move_table *t, struct move *move, const struct leg_as
 {
     struct move_target *target = ensure_target(t, assignment->log_id);
     struct leg *leg = memory_alloc(sizeof(*leg));
-    *leg = (struct leg){.move = move, .target = target, .sequence = assignment->sequence, .next = move->legs};
+    *leg = (struct leg){.move = move,
+                        .target = target,
+                        .sequence = assignment->sequence,
+                        .is_advisory = assignment->is_advisory,
+                        .next = move->legs};
     move->legs = leg;
     move->unconfirmed++;
 
@@ -245,7 +252,7 @@ void move_put_assign(struct bytes *out, struct move_key key, const struct slice 
     for (size_t i = 0; i < count; i++) {
         put_log(out, legs[i].log_id);
         put_number(out, legs[i].sequence);
-        put_number(out, 0); /* Reserved. */
+        put_number(out, legs[i].is_advisory ? LEG_ADVISORY : 0);
     }
 }
 
@@ -278,7 +285,7 @@ static void snapshot_move(const struct move *move, struct bytes *out)
         count++;
     struct leg_assignment *legs = memory_alloc(count * sizeof(*legs)), *at = legs + count;
     for (const struct leg *leg = move->legs; leg != NULL; leg = leg->next)
-        *--at = (struct leg_assignment){leg->target->log_id, leg->sequence};
+        *--at = (struct leg_assignment){leg->target->log_id, leg->sequence, leg->is_advisory};
     const struct move *previous = move->hh.prev;
     bool is_repeated = previous != NULL && envelope_equals(&previous->envelope, &move->envelope);
     move_put_assign(out, move->key, is_repeated ? NULL : &move->envelope, legs, count);
@@ -343,7 +350,7 @@ static bool apply_assign(struct move_table *t, struct reader *r, struct slice *e
         struct leg_assignment leg;
         leg.log_id = read_log(r);
         leg.sequence = read_number(r);
-        (void)read_number(r);
+        leg.is_advisory = read_number(r) == LEG_ADVISORY;
         add_leg(t, move, &leg);
     }
     move->needs_route = false;

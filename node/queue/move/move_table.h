@@ -38,6 +38,7 @@ struct leg {
     struct leg *next; /* Of the same move. */
     struct move_target *target;
     uint64_t sequence;
+    bool is_advisory; /* The target gets the message's advisory instead of a copy. */
     struct list node; /* In target->unconfirmed, or unlinked. */
 };
 
@@ -103,6 +104,7 @@ void move_table_confirm(struct move_table *t, struct move_target *target, uint64
 struct leg_assignment {
     uint64_t log_id;
     uint64_t sequence;
+    bool is_advisory;
 };
 
 /* Creates the move if necessary, adds the legs and clears `needs_route`. */

@@ -86,6 +86,14 @@ static void clear_operations(struct mover *m)
     m->operations_applied = 0;
 }
 
+static enum move_result result_of(const struct move *move)
+{
+    for (const struct leg *leg = move->legs; leg != NULL; leg = leg->next)
+        if (!leg->is_advisory)
+            return MOVE_COMPLETED;
+    return MOVE_DISCARDED;
+}
+
 void mover_start(struct mover *m, uint64_t term, struct record_cache *records)
 {
     m->sequence_base = ((term < BASE_TERM_MAX ? term : BASE_TERM_MAX) - 1) << SEQUENCE_BITS_PER_TERM;
@@ -95,6 +103,9 @@ void mover_start(struct mover *m, uint64_t term, struct record_cache *records)
     clear_operations(m);
     for (struct move_target *target = m->ahead.targets; target != NULL; target = target->hh.next)
         target->progress.progress_ms = mover_now_ms(m);
+    for (struct move *move = m->ahead.moves; move != NULL; move = move->hh.next)
+        if (result_of(move) == MOVE_DISCARDED && env_sabotaged(m->log->env, SABOTAGE_ADVISORY_UNSTORED))
+            move_table_confirm(&m->ahead, move->legs->target, move->legs->sequence);
     m->cleanup_ms = 0;
 }
 
@@ -106,6 +117,7 @@ void mover_stop(struct mover *m)
     move_table_clear(&m->ahead);
     env_task_cancel(m->log->env, &m->release_letter);
     letter_close(&m->letter);
+    bytes_close(&m->advised.text);
 }
 
 bool mover_has_capacity(const struct mover *m)
@@ -165,8 +177,10 @@ int mover_compose(struct mover *m, struct letter_input input)
 
 static void finish_ended_moves(struct mover *m)
 {
-    for (unsigned i = 0; i < FINISHES_PER_PLAN && !list_empty(&m->ahead.ended); i++)
-        mover_finish(m, LIST_ITEM(list_first(&m->ahead.ended), struct move, node)->key, MOVE_COMPLETED);
+    for (unsigned i = 0; i < FINISHES_PER_PLAN && !list_empty(&m->ahead.ended); i++) {
+        const struct move *move = LIST_ITEM(list_first(&m->ahead.ended), struct move, node);
+        mover_finish(m, move->key, result_of(move));
+    }
     if (!list_empty(&m->ahead.ended))
         mover_wake(m);
 }

@@ -12,6 +12,7 @@
 #define QUEUE_MOVE_MOVER_H
 
 #include "node/queue/engine.h"
+#include "proto/nats/advisory.h"
 #include "proto/queue/death.h"
 
 struct mover;
@@ -26,6 +27,7 @@ struct departure {
     uint64_t target_queue_id; /* Only for a redrive. */
     int64_t time_ms;
     uint32_t deliveries, failures;
+    uint64_t sequence;  /* The consumer sequence, for an advisory. */
     const char *error;  /* The consumer's error text; never NULL. */
     const void *edited; /* The result of edited_encode, which a redrive sends in place of the record. */
     size_t edited_size; /* 0 without an edit. */
@@ -34,6 +36,14 @@ struct departure {
 
 /* Returns true if the settings drop the messages that end for this reason. */
 bool queue_drops_dead(const struct queue_settings *s, enum death_reason reason);
+/* Returns true if such a message causes an advisory, which makes it a departure even if it is dropped. */
+static inline bool queue_advises_dead(const struct queue_settings *s, enum death_reason reason)
+{
+    return s->is_jetstream && (reason == DEATH_DELIVERY_LIMIT || reason == DEATH_REJECTED);
+}
+/* Returns false if the departure from this queue has no advisory. The result points into both. */
+bool departure_advisory(const struct departure *d, const struct queue_meta *q, struct advisory *advisory,
+                        char subject[ADVISORY_SUBJECT_SIZE]);
 
 enum move_result {
     MOVE_COMPLETED,

@@ -2,6 +2,7 @@
  *
  *      mover.c          the life cycle, and the steps of a plan
  *      move_route.c     the source chooses the targets of a departure, and assigns sequence numbers
+ *      move_advisory.c  the target and the letter of a JetStream advisory
  *      move_send.c      the source sends the committed legs
  *      move_receive.c   the target stores them
  */
@@ -48,6 +49,13 @@ struct mover {
     uint64_t next_warning_ms;
     struct bytes legs; /* An array of struct leg_assignment. */
 
+    struct {
+        char subject[ADVISORY_SUBJECT_SIZE]; /* The last search for a target, and its result. */
+        uint64_t version, log_id;
+        struct bytes text; /* The memory of the last letter. */
+        struct record_header header;
+    } advised; /* Private to move_advisory.c. */
+
     struct list waiting_sources; /* The sources in `ahead` that get a response after a commit. */
 };
 
@@ -83,6 +91,13 @@ void move_route_plan(struct mover *m);
 /* Makes routing visit every departure again, because one that it has passed can now be routed. */
 void move_route_restart(struct mover *m);
 void move_route_stop(struct mover *m);
+
+/* ---- move_advisory.c ---- */
+
+/* Returns the log of the stream that captures the departure's advisory, or 0. */
+uint64_t move_advisory_target(struct mover *m, const struct departure *d, const struct queue_meta *q);
+/* Sets `m->letter.record`. Returns 0, or ERR_NOT_FOUND if the queue cannot have advisories. */
+int move_advisory_compose(struct mover *m, const struct departure *d, const struct queue_meta *q);
 
 /* ---- move_send.c ---- */
 

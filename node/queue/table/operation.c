@@ -7,7 +7,7 @@ static const uint8_t argument_counts[OPERATION_TYPES] = {
     [OPERATION_CREATE] = 2, [OPERATION_FLAGS] = 1,  [OPERATION_ADVANCE] = 3, [OPERATION_DEFER] = 4,
     [OPERATION_TIMER] = 3,  [OPERATION_SETTLE] = 3, [OPERATION_UNSKIP] = 2,  [OPERATION_COUNT] = 2,
     [OPERATION_PURGE] = 1,  [OPERATION_KEEP] = 1,   [OPERATION_CARRY] = 2,   [OPERATION_OWNER] = 4,
-    [OPERATION_SEEK] = 1,   [OPERATION_RETAIN] = 3,
+    [OPERATION_SEEK] = 1,   [OPERATION_RETAIN] = 3, [OPERATION_MARK] = 3,    [OPERATION_REWIND] = 1,
 };
 
 /* X(bit in the mask, field, type, highest value). A field is stored only if it is not 0. */
@@ -25,8 +25,9 @@ static const uint8_t argument_counts[OPERATION_TYPES] = {
     X(10, reason, uint8_t, DEATH_DELIVERY_LIMIT)                                                             \
     X(11, target_queue_id, uint64_t, UINT64_MAX)                                                             \
     X(12, detail_size, uint32_t, EDITED_BYTES_MAX)                                                           \
-    X(13, carried_by, int64_t, (uint64_t)(INT64_MAX - range->end))
-enum { RANGE_FIELD_COUNT = 14 };
+    X(13, carried_by, int64_t, (uint64_t)(INT64_MAX - range->end))                                           \
+    X(14, sequence_base, uint64_t, UINT64_MAX)
+enum { RANGE_FIELD_COUNT = 15 };
 
 static bool has_range(enum operation_type type)
 {

@@ -24,7 +24,17 @@ enum operation_type {
     OPERATION_OWNER,  /* Names the exclusive or the single active consumer. */
     OPERATION_SEEK,   /* Restarts the queue at an offset, without open messages. */
     OPERATION_RETAIN, /* Adds a range to the retained offsets, or takes it out. */
+    OPERATION_MARK,   /* Replaces the queue's marks. */
+    OPERATION_REWIND, /* Moves the only cursor back over records that the filter has excluded. */
     OPERATION_TYPES,
+};
+
+/* How far the consumers of a queue have come. A cursor does not show that, because it passes the excluded
+ * records without them. Only JetStream consumers and queues with `subjects` have marks. */
+struct queue_marks {
+    int64_t delivered_end; /* The offset after the highest message that was ever leased. */
+    int64_t polled_end;    /* The last end of the log at which a take has found no further message. */
+    int64_t subjects_hash; /* Of the `subjects` under which the cursor moves; 0 without any. */
 };
 
 /* No number is negative, except that those of an owner are unsigned. */
@@ -63,7 +73,8 @@ struct operation {
         struct {
             int64_t node_id, boot, number, is_exclusive;
         } owner;
-        int64_t offset;       /* PURGE, KEEP and SEEK. */
+        struct queue_marks marks;
+        int64_t offset;       /* PURGE, KEEP, SEEK and REWIND. */
         int64_t arguments[4]; /* Private: the encoding's view of the members above. */
         struct range range;   /* PUT and SKIP. */
     };

@@ -222,6 +222,8 @@ static bool belongs(const struct range_set *set, enum range_order order, const s
         return r->state == MESSAGE_LEASED;
     case RANGES_READY:
         return r->state == MESSAGE_READY && !range_set_blocks_key(set, r->key_hash, r->first);
+    case RANGES_RETURNED:
+        return false;
     case RANGES_MOVING:
         return r->state == MESSAGE_MOVING;
     default:
@@ -260,6 +262,8 @@ static void account(struct range_set *set, const struct range *r, int sign)
     set->detail_bytes += (uint64_t)sign * r->detail_size;
     if (r->state == MESSAGE_READY)
         set->ready_bytes += messages * r->body_size;
+    if (r->state == MESSAGE_READY && r->deliveries > 0)
+        set->returned += messages;
 }
 
 /* Adds the part [first, end) with the fields of `r`. The detail is stored behind the node. */
@@ -315,8 +319,8 @@ static bool can_merge(const struct range *a, const struct range *b)
 {
     return a->state == b->state && a->level == b->level && a->reason == b->reason &&
            a->deliveries == b->deliveries && a->failures == b->failures && a->body_size == b->body_size &&
-           a->carried_by == b->carried_by && a->key_hash == 0 && b->key_hash == 0 &&
-           a->time_ms == b->time_ms && a->duration_ms == b->duration_ms &&
+           a->sequence_base == b->sequence_base && a->carried_by == b->carried_by && a->key_hash == 0 &&
+           b->key_hash == 0 && a->time_ms == b->time_ms && a->duration_ms == b->duration_ms &&
            holder_id_compare(&a->holder, &b->holder) == 0 && a->target_queue_id == b->target_queue_id &&
            a->detail_size == b->detail_size &&
            (a->detail_size == 0 || memcmp(a->detail, b->detail, a->detail_size) == 0);

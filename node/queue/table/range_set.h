@@ -27,13 +27,16 @@ struct range {
      * delayed: such a lease has ended without success. */
     bool is_visibility;
     uint32_t deliveries, failures;
+    /* Only JetStream consumers record it. Adding a message's offset, modulo 2^64, gives the queue's total of
+     * deliveries after its first one. Moving: after the one that the consumer has rejected. */
+    uint64_t sequence_base;
     /* After a carry, the records are this many offsets later in the log. The messages keep their offsets. */
     int64_t carried_by;
     uint32_t body_size; /* Of each message. Only queues with `max-bytes` record it. */
     uint64_t key_hash;  /* Only queues with order by key record it. */
     /* Leased: the deadline. Delayed: the end of the wait. Moving: the time of the departure. Ready: the due
      * time of a delayed message that has not been delivered yet, or with `is_visibility`, the time at which a
-     * message without further attempts departs. */
+     * message without further attempts departs. In a JetStream consumer, the rank of a returned message. */
     int64_t time_ms;
     /* The original length of the lease or the back-off. Moving: the wait that remained at the departure. */
     int64_t duration_ms;
@@ -76,6 +79,7 @@ struct range_set {
     uint64_t count;                         /* Number of ranges. */
     uint64_t messages;
     uint64_t messages_in[MESSAGE_MOVING + 1]; /* By state. */
+    uint64_t returned;                        /* The ready messages that have been delivered before. */
     uint64_t ready_bytes;                     /* Sum of the recorded body sizes of the ready messages. */
     uint64_t detail_bytes;
 };

@@ -239,8 +239,15 @@ static int seek(struct queue_state *q, int64_t offset)
         return ERR_CORRUPT;
     range_set_clear(&q->open);
     q->timer = (struct due_position){0};
+    q->marks.delivered_end = q->marks.polled_end = 0;
     restart_backlog(q, offset);
     return 0;
+}
+
+bool queue_state_may_rewind(const struct queue_state *q, int64_t offset)
+{
+    return q->levels == 1 && q->span_count == 0 && q->skipped.count == 0 && offset >= q->floor &&
+           offset < q->next[0] && range_set_from(&q->open, offset) == NULL;
 }
 
 static int purge(struct queue_state *q, int64_t end)
@@ -340,6 +347,14 @@ int queue_table_execute(struct queue_table *t, const struct operation *op)
         return purge(q, op->offset);
     case OPERATION_SEEK:
         return seek(q, op->offset);
+    case OPERATION_MARK:
+        q->marks = op->marks;
+        return 0;
+    case OPERATION_REWIND:
+        if (!queue_state_may_rewind(q, op->offset))
+            return ERR_CORRUPT;
+        q->next[0] = q->passed = op->offset;
+        return 0;
     case OPERATION_KEEP:
         q->keep_from = op->offset;
         return 0;
@@ -398,6 +413,8 @@ static void snapshot_queue(const struct queue_state *q, struct bytes *out)
             ENCODE(OPERATION_COUNT, .count = {total, (int64_t)q->totals[total]});
     OFFSET_SET_FOR_EACH(run, &q->retained, 0, INT64_MAX)
     ENCODE(OPERATION_RETAIN, .retain = {run.first, run.end, true});
+    if (q->marks.delivered_end > 0 || q->marks.polled_end > 0 || q->marks.subjects_hash > 0)
+        ENCODE(OPERATION_MARK, .marks = q->marks);
 #undef ENCODE
     struct operation owner = queue_owner_operation(q->id, q->owner, q->owner_is_exclusive);
     if (q->owner.node_id != 0)

@@ -66,6 +66,7 @@ struct queue_state {
     struct range_set skipped; /* Records that were taken up out of order, and that the cursors must skip. */
     uint64_t totals[QUEUE_TOTALS];
     struct offset_set retained; /* Settled messages that stay in the topic (leader/retention.h). */
+    struct queue_marks marks;
 
     struct holder_id owner; /* The exclusive or the single active consumer, if there is one. */
     bool owner_is_exclusive;
@@ -114,6 +115,8 @@ int64_t queue_state_next_unsettled(const struct queue_state *q, int64_t offset);
 /* Returns the first offset from `offset` on whose record the queue can need. It differs for carried messages.
  */
 int64_t queue_state_next_needed(const struct queue_state *q, int64_t offset);
+/* Returns true if OPERATION_REWIND to this offset is valid. */
+bool queue_state_may_rewind(const struct queue_state *q, int64_t offset);
 /* Returns the number of records that are not taken up, in a log that ends at `end`. */
 uint64_t queue_state_backlog(const struct queue_state *q, int64_t end);
 

@@ -262,7 +262,7 @@ def rejections(case):
     js = case.stream()
     for name, value in {"max_msgs_per_subject": 1, "sources": [{"name": case.name}], "allow_rollup_hdrs": True}.items():
         fails(lambda: js("add-stream", case.config(name="rejected", subjects=["rejected"], **{name: value})), name)
-    for name, value in {"deliver_subject": "push", "deliver_policy": "last_per_subject", "replay_policy": "original"}.items():
+    for name, value in {"deliver_subject": "push", "replay_policy": "original"}.items():
         fails(lambda: js("add-consumer", case.name, durable("rejected", **{name: value})), name)
     fails(lambda: js("store", case / "a", "Nats-Rollup=all", "rejected"), "(?i)rollup")
     same((js("stream", case.name)[0], js("consumers", case.name), "rejected" in js("streams")), ("0", [], False))

@@ -5,6 +5,7 @@
 #include "node/cluster/metadata/access/notes.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/metadata/move_tasks.h"
+#include "node/cluster/metadata/queues/consumer_rules.h"
 #include "node/cluster/metadata/queues/streams.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
@@ -106,6 +107,8 @@ static int create_queue(struct metadata *m, const Flotilla__CreateQueue *change,
             return topic == NULL ? ERR_UNKNOWN_TOPIC : ERR_INVALID_TOPIC;
         if (tables_topic_by_id(m, topic->id, TOPIC_ID_SIZE)->queues.count >= TOPIC_QUEUES_MAX)
             return ERR_TOO_LARGE;
+        if ((rc = consumer_rules_check(m, topic, NULL, &settings)) != 0)
+            return rc;
         record.topic_id = (ProtobufCBinaryData){TOPIC_ID_SIZE, (uint8_t *)topic->id};
     } else if (settings.is_stream) {
         record.topic_id = change->queue->topic_id;
@@ -116,6 +119,17 @@ static int create_queue(struct metadata *m, const Flotilla__CreateQueue *change,
     }
     *queue_id = record.id;
     return tables_add_queue(m, &record);
+}
+
+static int check_consumer_change(const struct metadata *m, const struct queue_meta *q,
+                                 const struct setting_list *set)
+{
+    struct queue_setting plain[QUEUE_SETTINGS_MAX];
+    struct queue_settings settings;
+    for (size_t i = 0; i < set->count; i++)
+        plain[i] = (struct queue_setting){set->items[i]->name, set->items[i]->value};
+    int rc = queue_settings_parse(&settings, plain, set->count, NULL, 0);
+    return rc != 0 ? rc : consumer_rules_check(m, metadata_topic_by_id(m, q->topic_id), q, &settings);
 }
 
 static int alter_queue(struct metadata *m, const Flotilla__AlterQueue *change)
@@ -136,6 +150,9 @@ static int alter_queue(struct metadata *m, const Flotilla__AlterQueue *change)
     if (!merge_settings(&set, q->record->settings, q->record->n_settings) ||
         !merge_settings(&set, change->settings, change->n_settings))
         return ERR_INVALID_CONFIG;
+    int rc = q->meta.storage == QUEUE_ATTACHED ? check_consumer_change(m, &q->meta, &set) : 0;
+    if (rc != 0)
+        return rc;
     Flotilla__QueueRecord record = *q->record;
     record.settings = set.items;
     record.n_settings = set.count;

@@ -3,6 +3,7 @@
 #include "node/queue/leader/backlog.h"
 #include "node/queue/leader/delivery/holders.h"
 #include "node/queue/leader/delivery/leases.h"
+#include "node/queue/leader/delivery/marks.h"
 #include "node/queue/leader/delivery/suspects.h"
 #include "node/queue/leader/delivery/takes.h"
 #include "node/queue/leader/stats.h"
@@ -123,6 +124,18 @@ static uint64_t in_flight_allowance(const struct served_queue *q)
                              q->settings.max_in_flight - (int64_t)q->state->open.messages_in[MESSAGE_LEASED]);
 }
 
+/* In a JetStream consumer, a message keeps its place under max-in-flight until it is settled. Only the
+ * records at a cursor need a new place, so the limit never prevents a redelivery. */
+static uint64_t pending_allowance(const struct served_queue *q, const struct run *run)
+{
+    const struct range_set *open = &q->state->open;
+    if (run->is_open || !q->settings.is_jetstream || q->settings.max_in_flight == QUEUE_NO_LIMIT ||
+        env_sabotaged(q->leader->log->env, SABOTAGE_WAITING_NOT_PENDING))
+        return UINT32_MAX;
+    return (uint64_t)max_i64(0, q->settings.max_in_flight -
+                                    (int64_t)(open->messages - open->messages_in[MESSAGE_MOVING]));
+}
+
 static uint64_t allowance(const struct served_queue *q)
 {
     uint64_t by_rate = rate_allowance(q), by_leases = in_flight_allowance(q);
@@ -137,7 +150,7 @@ static bool is_paused(const struct served_queue *q)
 bool dispatch_find(struct served_queue *q, const struct range *after, struct run *run)
 {
     if (is_paused(q) || holders_await_predecessor(q) || in_flight_allowance(q) == 0 ||
-        !backlog_find(q, after, run))
+        !backlog_find(q, after, run) || pending_allowance(q, run) == 0)
         return false;
     if (rate_allowance(q) > 0)
         return true;
@@ -160,9 +173,10 @@ struct range dispatch_lease(struct served_queue *q, const struct lease_terms *te
     lease.holder = terms->holder;
     lease.duration_ms = terms->duration_ms;
     lease.time_ms = terms->has_deadline ? time_after(q->leader->now_ms, terms->duration_ms) : 0;
+    if (q->settings.is_jetstream && lease.deliveries == 1)
+        lease.sequence_base = stats_delivered(q) + 1 - (uint64_t)lease.first;
 
-    if (limit > allowance(q))
-        limit = allowance(q);
+    limit = min_u64(limit, min_u64(allowance(q), pending_allowance(q, run)));
     do {
         output_add_record(delivery, &run->record, &lease);
         credit->messages--;
@@ -174,6 +188,7 @@ struct range dispatch_lease(struct served_queue *q, const struct lease_terms *te
     lease.end = run->range.end;
     PLAN(q, OPERATION_PUT, .range = lease);
     served_queue_count_deliveries(q, TOTAL_LEASED, range_count(&lease));
+    marks_note_lease(q, &lease);
 
     if (q->settings.rate != QUEUE_NO_LIMIT)
         q->holders->tokens -= (double)range_count(&lease);

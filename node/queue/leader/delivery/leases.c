@@ -23,7 +23,8 @@ static uint32_t error_size(const char *error)
 
 bool leases_drops_dead(const struct served_queue *q, enum death_reason reason)
 {
-    return q->leader->has_current_settings && queue_drops_dead(&q->settings, reason);
+    return q->leader->has_current_settings && queue_drops_dead(&q->settings, reason) &&
+           !queue_advises_dead(&q->settings, reason);
 }
 
 void leases_dead_letter(struct served_queue *q, const struct range *range, enum death_reason reason,
@@ -60,9 +61,37 @@ static int64_t backoff_ms(const struct queue_settings *s, uint32_t attempt)
     return min_i64(delay_ms, s->backoff_max_ms);
 }
 
+/* A JetStream consumer redelivers in the order in which its messages have become ready again. Ready ranges
+ * sort by time and then by offset, so the rank takes the place of the time, and rises only if it must. */
+static int64_t ready_rank(const struct served_queue *q, const struct range *range)
+{
+    if (!q->settings.is_jetstream || range->deliveries == 0)
+        return 0;
+    const struct range *last = range_set_previous(
+        &q->state->open, RANGES_READY, &(struct range){.level = range->level, .time_ms = INT64_MAX});
+    return last != NULL && last->level == range->level ? last->time_ms + (range->first < last->first) : 1;
+}
+
+/* Takes back the delivery of a ready range. It keeps its turn, which for a new message follows the
+ * redeliveries. */
+static void put_back_unsent(struct served_queue *q, struct range range)
+{
+    range.deliveries--;
+    if (q->settings.is_jetstream && range.deliveries == 0) {
+        range.time_ms = INT64_MAX;
+        range.sequence_base = 0;
+    }
+    served_queue_count_deliveries(q, TOTAL_UNSENT, range_count(&range));
+    if (env_sabotaged(q->leader->log->env, SABOTAGE_KEY_FREED_ON_RETRY))
+        range.key_hash = 0;
+    PLAN(q, OPERATION_PUT, .range = range);
+}
+
 static void put_back(struct served_queue *q, struct range range, int64_t delay_ms)
 {
-    if (delay_ms > 0) {
+    if (delay_ms <= 0) {
+        range.time_ms = ready_rank(q, &range);
+    } else {
         range.state = MESSAGE_DELAYED;
         range.duration_ms = delay_ms;
         range.time_ms = time_after(q->leader->now_ms, delay_ms);
@@ -195,6 +224,7 @@ void leases_expire(struct served_queue *q)
             holders_report_expiry(q, &holder, &ready);
         } else {
             ready.holder = holder;
+            ready.time_ms = ready_rank(q, &ready);
             PLAN(q, OPERATION_PUT, .range = ready);
         }
         plan_checkpoint(&q->leader->plan);
@@ -255,9 +285,7 @@ static void end_lease(struct served_queue *q, const struct settling *s, const st
         give_up(q, range, DEATH_REJECTED, s->settlement->error);
         break;
     default:
-        range.deliveries--;
-        served_queue_count_deliveries(q, TOTAL_UNSENT, range_count(&range));
-        put_back(q, range, 0);
+        put_back_unsent(q, range);
     }
 }
 
@@ -336,34 +364,78 @@ static bool has_left_queue(const struct queue_state *s, int64_t offset)
     return offset < queue_state_highest_cursor(s) || range_set_at(&s->skipped, offset) != NULL;
 }
 
-/* A router may repeat a settlement, so only an idempotent outcome can apply to a later delivery. With order
- * by key, an earlier receiver could unblock a key on which a later one is working. */
+/* A router may repeat a settlement, so it decides whether an outcome that is not idempotent applies to a
+ * later delivery. With order by key, an earlier receiver could unblock a key on which a later one is working.
+ */
 static bool covers_delivery(const struct served_queue *q, const Flotilla__DetachedSettlement *s,
                             uint32_t delivery)
 {
     bool is_idempotent = s->outcome == OUTCOME_DONE || s->outcome == OUTCOME_EXTEND;
-    if (s->covers_later_deliveries && is_idempotent && !q->settings.ordered_by_key)
-        return s->delivery <= delivery;
-    return s->delivery == delivery;
+    bool covers_later = is_idempotent ? s->covers_later_deliveries : s->covers_ended_leases;
+    return covers_later && !q->settings.ordered_by_key ? s->delivery <= delivery : s->delivery == delivery;
 }
 
-bool leases_settle_detached(struct served_queue *q, const struct holder_id *take,
-                            const Flotilla__DetachedSettlement *settlement)
+static bool is_waiting(const struct range *r)
+{
+    return r->state == MESSAGE_READY || r->state == MESSAGE_DELAYED;
+}
+
+/* Acknowledges the delivered messages below `end`. */
+static void acknowledge_below(struct served_queue *q, int64_t end)
+{
+    const struct range *r;
+    for (int64_t offset = q->acknowledged_end;
+         offset < end && (r = range_set_from(&q->state->open, offset)) != NULL && r->first < end;) {
+        int64_t first = r->first;
+        offset = min_i64(r->end, end);
+        if (r->deliveries == 0 || !(is_detached(r) || is_waiting(r)))
+            continue;
+        PLAN(q, OPERATION_SETTLE, .settle = {first, offset, TOTAL_ACKNOWLEDGED});
+        holders_note_done(q, (uint64_t)(offset - first));
+        plan_checkpoint(&q->leader->plan);
+    }
+    q->acknowledged_end = max_i64(q->acknowledged_end, end);
+}
+
+/* Retries or rejects a message whose lease has ended, and has been counted as a failure. */
+static void settle_waiting(struct served_queue *q, const Flotilla__DetachedSettlement *s,
+                           const struct range *part)
+{
+    struct range range = range_in_state(part, part->first, part->end, MESSAGE_READY);
+    if (s->outcome == OUTCOME_DEAD)
+        give_up(q, range, DEATH_REJECTED, s->error);
+    else if (part->state == MESSAGE_DELAYED || s->delay_ms > 0)
+        requeue(q, range, s->delay_ms, BACKOFF_ON_FAILED);
+}
+
+static bool settle_message(struct served_queue *q, const struct holder_id *take,
+                           const Flotilla__DetachedSettlement *settlement)
 {
     int64_t offset = settlement->offset;
-    bool is_done = settlement->outcome == OUTCOME_DONE;
+    bool is_done = settlement->outcome == OUTCOME_DONE, is_dead = settlement->outcome == OUTCOME_DEAD;
+    bool may_be_late =
+        settlement->covers_ended_leases && (is_done || is_dead || settlement->outcome == OUTCOME_RETRY);
     const struct range *r = range_set_at(&q->state->open, offset);
     if (r == NULL && is_done)
         retention_note_late_acknowledgement(q, offset);
     if (r == NULL)
-        return is_done && has_left_queue(q->state, offset);
-    if (!covers_delivery(q, settlement, r->deliveries) || (!is_done && !is_detached(r)) ||
+        return (is_done || (is_dead && may_be_late)) && has_left_queue(q->state, offset);
+    if (r->state == MESSAGE_MOVING)
+        return (is_done || is_dead) && may_be_late && r->reason != 0;
+    bool is_late = may_be_late && !is_done && is_waiting(r) && r->deliveries > 0;
+    if (!covers_delivery(q, settlement, r->deliveries) || (!is_done && !is_late && !is_detached(r)) ||
         (settlement->outcome == OUTCOME_UNSENT && holder_id_compare(&r->holder, take) != 0))
         return false;
 
     struct range part = *r;
     part.first = offset;
     part.end = offset + 1;
+    if (is_dead && settlement->sequence != 0)
+        part.sequence_base = settlement->sequence - (uint64_t)offset;
+    if (is_late) {
+        settle_waiting(q, settlement, &part);
+        return true;
+    }
     /* The take matters only until a client has the receipt. Without it, the settled ranges can merge. */
     const struct holder_id none = {0};
     if (is_detached(r))
@@ -375,14 +447,21 @@ bool leases_settle_detached(struct served_queue *q, const struct holder_id *take
     return settle_part(q, &(struct settling){&none, part.duration_ms, &outcome, part.deliveries}, &part);
 }
 
+bool leases_settle_detached(struct served_queue *q, const struct holder_id *take,
+                            const Flotilla__DetachedSettlement *settlement)
+{
+    bool counts = settle_message(q, take, settlement);
+    if (counts && settlement->covers_earlier_messages &&
+        (settlement->outcome == OUTCOME_DONE || settlement->outcome == OUTCOME_DEAD))
+        acknowledge_below(q, settlement->offset);
+    return counts;
+}
+
 void leases_return_take(struct served_queue *q, const struct holder_id *take)
 {
     const struct range *r;
     while ((r = leases_of(q, take, 0)) != NULL) {
-        struct range range = range_in_state(r, r->first, r->end, MESSAGE_READY);
-        range.deliveries--;
-        served_queue_count_deliveries(q, TOTAL_UNSENT, range_count(&range));
-        put_back(q, range, 0);
+        put_back_unsent(q, range_in_state(r, r->first, r->end, MESSAGE_READY));
         plan_checkpoint(&q->leader->plan);
     }
 }

@@ -2,6 +2,7 @@
 #include "node/env/sabotage.h"
 #include "node/queue/leader/delivery/dispatch.h"
 #include "node/queue/leader/delivery/leases.h"
+#include "node/queue/leader/delivery/marks.h"
 #include "node/queue/leader/delivery/suspects.h"
 #include "node/queue/leader/delivery/unused.h"
 #include "node/queue/leader/limits.h"
@@ -18,8 +19,8 @@ struct take {
     struct output *result; /* Set in the pass that responds. The outputs send it after takes_finish. */
     struct lease_terms terms;
     struct credit credit;
-    int64_t log_end; /* When the take arrived. */
-    uint64_t leased;
+    int64_t log_end;               /* When the take arrived. */
+    uint64_t leased, leased_first; /* The second counts first deliveries. */
     bool takes_key_runs, lists_takes;
     bool is_attempt; /* The client has named the take, so an earlier one may have the same holder. */
     /* The earlier take's messages below `repeat_from`. Reading them can need several passes. */
@@ -82,7 +83,7 @@ void takes_fail(struct served_queue *q, int error)
 
 static int on_take(struct served_queue *q, const struct recipient *from, const Flotilla__QueueTake *request)
 {
-    if (request->messages == 0 || request->bytes == 0)
+    if (request->messages == 0 || request->bytes == 0 || request->lease_ms > INT64_MAX)
         return ERR_INVALID_ARGUMENT;
     if (q->take_count >= TAKES_MAX)
         return ERR_OVERLOADED;
@@ -194,6 +195,7 @@ static bool serve(struct served_queue *q, struct take *t)
         lease = dispatch_lease(q, &t->terms, &t->credit, t->result, &run, allowed);
         suspects_add_to_pull(q, &t->credit, &lease);
         t->leased += range_count(&lease);
+        t->leased_first += lease.deliveries == 1 ? range_count(&lease) : 0;
         plan_checkpoint(&q->leader->plan);
     } while (credit_is_left(&t->credit) && !output_is_full(t->result) &&
              dispatch_find(q, t->takes_key_runs ? &lease : NULL, &run));
@@ -306,14 +308,21 @@ static void complete_responses(struct served_queue *q, struct list *list)
     if (!has_response(list))
         return;
     uint64_t ready = q->settings.counts_backlog ? limits_counted_ready(q) : stats_ready(q);
+    uint64_t undelivered = ready - min_u64(ready, q->state->open.returned);
     /* Only the last take of a pass may report that nothing remains. */
     for (struct list *node = list_first(list); node != list && take_of(node)->result != NULL;
-         node = node->next)
+         node = node->next) {
         ready += take_of(node)->leased;
+        undelivered += take_of(node)->leased_first;
+    }
     while (has_response(list)) {
         struct take *t = take_of(list_first(list));
         ready -= t->leased;
+        undelivered -= t->leased_first;
         t->result->result.count = ready;
+        t->result->result.undelivered = undelivered;
+        if (credit_is_left(&t->credit))
+            marks_note_short_take(q);
         if (t->lists_takes) {
             list_takes(&q->state->open, 0, t->result);
             list_takes(&q->state->open, t->from.peer.boot, t->result);

@@ -215,10 +215,14 @@ static void store_partition(struct inspect_op *op, struct queue_log_ref log, con
 {
     struct queue_stats *stats = &op->partitions[log.partition];
     add_stats(stats, part);
-    if (log.first_offset == 0)
+    if (log.first_offset == 0) {
         stats->position = (struct queue_position){part->ack_floor, part->next_offset, part->end_offset};
-    else if (part->end_offset > 0)
+        stats->delivered_end = part->delivered_end;
+        stats->settled_end = part->settled_end;
+        stats->settled_deliveries = part->settled_deliveries;
+    } else if (part->end_offset > 0) {
         op->req->end_offset = log.first_offset + part->end_offset;
+    }
 }
 
 static struct queue_hold decode_hold(struct queue_log_ref log, const Flotilla__QueueHolder *h)

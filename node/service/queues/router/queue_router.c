@@ -5,8 +5,16 @@
 #include "node/service/queues/router/consumers/takers.h"
 #include "node/service/queues/router/holder.h"
 #include "node/service/queues/router/placement.h"
+#include "node/service/subjects/subjects.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
+
+static void publish_advisory(struct queue_router *r, const Flotilla__QueueAdvisory *advisory)
+{
+    subject_respond(r->service, advisory->subject,
+                    &(struct subject_message){advisory->subject, .data = advisory->body.data,
+                                              .size = advisory->body.len});
+}
 
 static void on_frame(void *data, struct queue_peer from, const Flotilla__QueueFrame *frame,
                      const struct slice *payload)
@@ -21,6 +29,9 @@ static void on_frame(void *data, struct queue_peer from, const Flotilla__QueueFr
         break;
     case FLOTILLA__QUEUE_FRAME__BODY_REPLY_RECEIVED:
         replies_received(r, from.node_id, frame->reply_received->bytes);
+        break;
+    case FLOTILLA__QUEUE_FRAME__BODY_ADVISORY:
+        publish_advisory(r, frame->advisory);
         break;
     default:
         holders_dispatch(r, frame, payload);

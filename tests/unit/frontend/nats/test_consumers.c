@@ -141,7 +141,7 @@ static void test_filtered_consumer_counts_down_to_zero(void **state)
     assert_int_equal(number(NULL, "num_pending"), 3);
     send_pull("in", "");
     assert_string_equal(receive(1), "a:1.1.1.2");
-    assert_pull(ALL, "b:1.3.2.1 a:1.5.3.0 404");
+    assert_pull(ALL, "b:1.3.2.1 a:1.5.3.0 408");
 }
 
 static void test_concurrent_pulls_report_zero_pending_only_once(void **state)
@@ -159,15 +159,15 @@ static void test_last_attempt_waits_for_the_client_and_ends_its_batch(void **sta
     (void)state;
     publish("abc");
     CREATE(DURABLE ",'max_deliver':2");
-    assert_pull(ALL, "a:1.1.1.2 b:1.2.2.1 c:1.3.3.0 404");
+    assert_pull(ALL, "a:1.1.1.2 b:1.2.2.1 c:1.3.3.0 408");
     nats_client_publish(&puller, acks[1], NULL, NULL, "-NAK");
     nats_client_publish(&puller, acks[2], NULL, NULL, "-NAK");
     assert_pull("{'batch':9,'expires':20" SECONDS "}", "408");
     nats_client_publish(&puller, acks[3], NULL, NULL, "");
-    assert_pull("{'batch':9,'expires':20" SECONDS "}", "a:2.1.4.1 408");
+    assert_pull("{'batch':9,'expires':20" SECONDS "}", "a:2.1.4.0 408");
     assert_pull(ALL, "404");
     nats_client_publish(&puller, acks[1], NULL, NULL, "");
-    assert_pull(ALL, "b:2.2.5.0 404");
+    assert_pull(ALL, "b:2.2.5.0 408");
 }
 
 static void test_acknowledgements_settle_at_another_node(void **state)
@@ -175,14 +175,14 @@ static void test_acknowledgements_settle_at_another_node(void **state)
     (void)state;
     publish("abcde");
     CREATE(DURABLE ",'ack_wait':4" SECONDS ",'max_ack_pending':4");
-    assert_pull(ALL, "a:1.1.1.4 b:1.2.2.3 c:1.3.3.2 d:1.4.4.1 404");
+    assert_pull("{'batch':9,'expires':100000000}", "a:1.1.1.4 b:1.2.2.3 c:1.3.3.2 d:1.4.4.1 408");
     assert_false(ack(acks[1], "+ACKS"));
     assert_true(ack(acks[1], "") && ack(acks[2], "-NAK") && ack(acks[3], "-NAK {'delay':2" SECONDS "}"));
     call("INFO");
     assert_true(number(NULL, "num_pending") == 1 && number(NULL, "num_ack_pending") == 3);
     assert_true(number("ack_floor", "stream_seq") == 1 && number("ack_floor", "consumer_seq") == 1);
     assert_true(number("delivered", "stream_seq") == 4 && number("delivered", "consumer_seq") == 4);
-    assert_pull(ALL, "b:2.2.5.1 e:1.5.6.0 404");
+    assert_pull(ALL, "b:2.2.5.1 e:1.5.6.0 408");
     assert_true(ack(acks[2], "+TERM bad"));
     nats_client_publish(&puller, acks[5], "in", NULL, "+NXT");
     assert_string_equal(receive(1), "c:2.3.7.0");
@@ -232,7 +232,7 @@ static void test_pull_without_subscriber_takes_no_message(void **state)
     nats_client_flush(&puller);
     publish("a");
     pass_seconds(1);
-    assert_pull(ALL, "a:1.1.1.0 404");
+    assert_pull(ALL, "a:1.1.1.0 408");
 }
 
 static void test_recreated_consumer_rejects_old_acknowledgements(void **state)
@@ -249,7 +249,7 @@ static void test_recreated_consumer_rejects_old_acknowledgements(void **state)
     assert_headers("409 Consumer Deleted");
     assert_pull(ALL, "503");
     CREATE(DURABLE);
-    assert_pull(ALL, "a:1.1.1.0 404");
+    assert_pull(ALL, "a:1.1.1.0 408");
     assert_false(ack(old, "+ACK"));
     assert_int_equal(request(text("$JS.API.CONSUMER.LIST.%s", stream), ""), 0);
     assert_int_equal(js_integer(json_array_get(json_object_get(response, "consumers"), 0), "num_ack_pending"),
@@ -260,13 +260,13 @@ static void test_deliver_policy_selects_the_first_message(void **state)
 {
     (void)state;
     static const char *const cases[][2] = {
-        {"'by_start_sequence','opt_start_seq':5", "y:1.5.1.0"},
+        {"'by_start_sequence','opt_start_seq':5", "x:1.4.1.1"},
         {"'by_start_sequence','opt_start_seq':2", "a:1.2.1.5"},
         {"'new'", "x:1.8.1.1"},
         {"'last'", "y:1.9.1.2"},
         {"'last','filter_subject':'*.a'", "a:1.2.1.0"},
         {"'by_start_time','opt_start_time':'1980-01-01T00:00:00Z'", "a:1.1.1.14"},
-        {"'by_start_time','opt_start_time':'2200-01-01T00:00:00Z'", "404"},
+        {"'by_start_time','opt_start_time':'2200-01-01T00:00:00Z'", "x:1.16.1.1"},
     };
     publish("aab");
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
@@ -293,23 +293,108 @@ static void test_ephemeral_consumer_lives_while_a_pull_waits(void **state)
     assert_int_equal(call("INFO"), 10014);
 }
 
-static void test_invalid_configuration_is_rejected_by_name(void **state)
+static void test_invalid_configuration_gets_the_error_of_nats(void **state)
 {
     (void)state;
-    static const char *const cases[][2] = {
-        {"deliver_subject", "'x'"}, {"ack_policy", "'all'"}, {"deliver_policy", "'last_per_subject'"},
-        {"headers_only", "true"},   {"mem_storage", "true"}, {"replay_policy", "'original'"},
-        {"opt_start_seq", "1"},     {"num_replicas", "1"},   {"ack_wait", "-1"},
-        {"backoff", "[0]"}};
-    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
-        assert_int_not_equal(configure("", text("'%s':%s", cases[i][0], cases[i][1])), 0);
-        assert_non_null(strstr(api.body, cases[i][0]));
-    }
+    static const struct {
+        const char *config;
+        int64_t error;
+    } cases[] = {{"'replay_policy':'original'", 10012},
+                 {"'sample_freq':'10%'", 10012},
+                 {"'priority_groups':['a']", 10012},
+                 {"'ack_policy':'some'", 10025},
+                 {"'opt_start_seq':1", 10094},
+                 {"'num_replicas':5", 10126},
+                 {"'num_replicas':-1", 10133},
+                 {"'ack_wait':-1", 10183},
+                 {"'backoff':[0]", 10184},
+                 {"'max_waiting':-1", 10087},
+                 {"'max_batch':-1", 10114},
+                 {"'max_expires':5", 10115},
+                 {"'idle_heartbeat':1" SECONDS, 10088},
+                 {"'flow_control':true", 10089},
+                 {"'rate_limit_bps':8", 10086},
+                 {"'deliver_subject':'x.*'", 10079},
+                 {"'deliver_subject':'x','max_waiting':1", 10080},
+                 {"'filter_subjects':['a.*','*.b']", 10138},
+                 {"'durable_name':'d'", 10017}};
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++)
+        assert_int_equal(configure("", cases[i].config), cases[i].error);
     assert_int_equal(configure("update", DURABLE), 10149);
     CREATE(DURABLE);
     assert_int_equal(configure("create", DURABLE ",'max_deliver':-1,'max_waiting':512"), 0);
     assert_int_equal(configure("create", DURABLE ",'max_deliver':2"), 10148);
-    assert_int_equal(configure("update", DURABLE ",'filter_subject':'x'"), 10012);
+    assert_int_equal(configure("update", DURABLE ",'max_waiting':1"), 10012);
+    CREATE(DURABLE ",'num_replicas':1,'mem_storage':true,'ack_wait':86400000000001");
+    assert_true(number("config", "num_replicas") == 1 && number("config", "ack_wait") == 86400000000001);
+}
+
+static void test_delayed_nak_keeps_its_place_under_max_ack_pending(void **state)
+{
+    (void)state;
+    publish("ab");
+    CREATE(DURABLE ",'max_ack_pending':1");
+    send_pull("in", "");
+    assert_string_equal(receive(1), "a:1.1.1.1");
+    assert_true(ack(acks[1], "-NAK 1s500ms"));
+    assert_pull("{'expires':1" SECONDS "}", "408");
+    send_pull("in", ALL);
+    assert_string_equal(receive(1), "a:2.1.2.1");
+    assert_true(ack(acks[1], ""));
+    assert_string_equal(receive(9), "b:1.2.3.0 408");
+}
+
+static void test_ack_policy_all_settles_the_earlier_messages(void **state)
+{
+    (void)state;
+    publish("axaaxx");
+    CREATE("'durable_name':'c','ack_policy':'all','filter_subject':'*.a','headers_only':true");
+    send_pull("in", "3");
+    assert_string_equal(receive(3), ":1.1.1.2 :1.3.2.1 :1.4.3.0");
+    assert_string_equal(puller.headers, "NATS/1.0\r\nNats-Msg-Size: 1\r\n\r\n");
+    assert_true(ack(acks[3], ""));
+    call("INFO");
+    assert_true(number(NULL, "num_ack_pending") == 1 && number("delivered", "stream_seq") == 4);
+    assert_true(number("ack_floor", "stream_seq") == 3 && number("ack_floor", "consumer_seq") == 2);
+}
+
+static void test_changed_filter_applies_from_the_last_delivery_on(void **state)
+{
+    (void)state;
+    publish("babb");
+    CREATE(DURABLE ",'filter_subject':'*.a'");
+    send_pull("in", "");
+    assert_string_equal(receive(1), "a:1.2.1.0");
+    CREATE(DURABLE ",'filter_subject':'*.b'");
+    assert_int_equal(number(NULL, "num_pending"), 2);
+    assert_pull(ALL, "b:1.3.2.1 b:1.4.3.0 408");
+}
+
+static void test_advisories_reach_a_subscriber_and_a_stream(void **state)
+{
+    (void)state;
+    const char *advisories = "$JS.EVENT.ADVISORY.CONSUMER";
+    assert_int_equal(request("$JS.API.STREAM.CREATE.dead",
+                             text("{'name':'dead','subjects':['%s.*.%s.c']}", advisories, stream)),
+                     0);
+    publish("ab");
+    CREATE(DURABLE ",'max_deliver':2,'ack_wait':1" SECONDS);
+    assert_pull(ALL, "a:1.1.1.1 b:1.2.2.0 408");
+    nats_client_send(&puller, "SUB %s.*.%s.c events\r\n", advisories, stream);
+    pass_seconds(2);
+    assert_true(ack(acks[2], "+TERM too 'late'"));
+    assert_non_null(strstr(
+        nats_client_message(&puller),
+        text("'consumer':'c','consumer_seq':2,'stream_seq':2,'deliveries':1,'reason':'too \\u0022late")));
+    assert_string_equal(puller.subject, text("%s.MSG_TERMINATED.%s.c", advisories, stream));
+    send_pull("in", "");
+    assert_string_equal(receive(1), "a:2.1.3.0");
+    assert_non_null(strstr(nats_client_message(&puller), text("'stream_seq':1,'deliveries':2}")));
+    assert_int_equal(request("$JS.API.STREAM.MSG.GET.dead", text("{'seq':2}")), 0);
+    assert_string_equal(js_string(json_object_get(response, "message"), "subject"),
+                        text("%s.MAX_DELIVERIES.%s.c", advisories, stream));
+    assert_int_equal(request(text("$JS.API.STREAM.MSG.GET.%s", stream), text("{'seq':1}")), 0);
+    assert_pull(ALL, "404");
 }
 
 static void on_altered(struct definition_req *req, int status)
@@ -333,10 +418,10 @@ static void test_queue_settings_survive_an_update_that_omits_them(void **state)
     assert_true(number("config", "max_deliver") == 2 && number("config", "max_ack_pending") == 1000);
 
     publish("a");
-    assert_pull(ALL, "a:1.1.1.0 404");
+    assert_pull(ALL, "a:1.1.1.0 408");
     assert_true(ack(acks[1], "-NAK"));
     assert_pull(ALL, "404");
-    assert_pull("{'batch':9,'no_wait':true,'expires':9" SECONDS "}", "a:2.1.2.0 404");
+    assert_pull("{'batch':9,'no_wait':true,'expires':9" SECONDS "}", "a:2.1.2.0 408");
     assert_true(ack(acks[1], "-NAK"));
     pass_seconds(2);
     assert_non_null(metadata_queue(view_metadata(session.service), VHOST_DEFAULT, text("%s:c.dead", stream)));
@@ -381,7 +466,11 @@ int main(void)
         TEST(test_recreated_consumer_rejects_old_acknowledgements),
         TEST(test_deliver_policy_selects_the_first_message),
         TEST(test_ephemeral_consumer_lives_while_a_pull_waits),
-        TEST(test_invalid_configuration_is_rejected_by_name),
+        TEST(test_invalid_configuration_gets_the_error_of_nats),
+        TEST(test_delayed_nak_keeps_its_place_under_max_ack_pending),
+        TEST(test_ack_policy_all_settles_the_earlier_messages),
+        TEST(test_changed_filter_applies_from_the_last_delivery_on),
+        TEST(test_advisories_reach_a_subscriber_and_a_stream),
         TEST(test_queue_settings_survive_an_update_that_omits_them),
         TEST(test_pull_and_acknowledgement_survive_an_election),
     };

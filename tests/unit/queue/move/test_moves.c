@@ -524,7 +524,7 @@ static void test_operations_truncated_are_corrupt(void **state)
 {
     (void)state;
     struct bytes operation = {0};
-    struct leg_assignment legs[] = {{QUEUE_LOG_TRANSIENT | 300, 1}, {4, 1000}};
+    struct leg_assignment legs[] = {{QUEUE_LOG_TRANSIENT | 300, 1, false}, {4, 1000, true}};
     move_put_assign(&operation, (struct move_key){1, 2}, &(struct slice){NULL, (unsigned char *)"x", 2}, legs,
                     2);
     struct move_table table;

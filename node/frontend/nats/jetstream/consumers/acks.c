@@ -1,5 +1,6 @@
 /* Turns acknowledgements into settlements. Clients take every reply except the status 503 for a success, so
  * that status reports all failures. */
+#include "node/frontend/nats/jetstream/consumers/config.h"
 #include "node/frontend/nats/jetstream/consumers/consumers.h"
 #include "node/frontend/nats/jetstream/consumers/wire.h"
 #include "node/service/pools.h"
@@ -65,8 +66,9 @@ static void on_settled(void *data, int status)
     struct js_acks *acks = reply->acks;
     if (acks != NULL) {
         list_remove(&reply->node);
-        /* The end of the lease has already had the effect of a late -NAK. */
-        if (status == 0 || (status == ERR_LEASE_LOST && reply->kind == JS_ACK_NEGATIVE))
+        /* As in NATS, these two succeed without an effect if they come too late. */
+        bool may_be_late = reply->kind == JS_ACK_NEGATIVE || reply->kind == JS_ACK_PROGRESS;
+        if (status == 0 || (status == ERR_LEASE_LOST && may_be_late))
             subject_respond(
                 acks->service, reply->inbox,
                 &(struct subject_message){.subject = reply->inbox, .data = (const unsigned char *)""});
@@ -78,12 +80,18 @@ static void on_settled(void *data, int status)
 }
 
 /* Returns false if the settlement is rejected. `inbox` may be NULL. */
-static bool settle(struct jetstream_client *client, struct lease_ref ref, const struct js_ack *ack,
-                   const char *inbox)
+static bool settle(struct jetstream_client *client, const struct js_ack_subject *subject,
+                   const struct js_ack *ack, bool covers_earlier, const char *inbox)
 {
     struct js_acks *acks = client->js->acks;
-    struct lease_settlement settlement = {ref, kinds[ack->kind].outcome, ack->delay_ms,
-                                          .covers_later_deliveries = true};
+    struct lease_settlement settlement = {subject->ref,
+                                          kinds[ack->kind].outcome,
+                                          ack->delay_ms,
+                                          .covers_later_deliveries = true,
+                                          .covers_ended_leases = true,
+                                          .covers_earlier_messages = covers_earlier,
+                                          .sequence =
+                                              ack->kind == JS_ACK_TERMINATE ? subject->consumer_sequence : 0};
     char reason[MESSAGE_ERROR_MAX + 2]; /* The service truncates it between two characters. */
     if (ack->kind == JS_ACK_TERMINATE && ack->argument_size > 0) {
         snprintf(reason, sizeof reason, "%.*s", (int)ack->argument_size, ack->argument);
@@ -110,18 +118,24 @@ void js_ack_execute(struct jetstream_client *client, const struct subject_messag
     struct js_acks *acks = client->js->acks;
     struct js_ack_subject subject;
     struct js_ack ack;
-    bool is_valid = js_ack_subject_parse(message->subject, &subject);
+    bool is_valid =
+        js_ack_subject_parse(message->subject, &subject) &&
+        js_ack_parse(message->data + message->headers_size, message->size - message->headers_size, &ack);
     if (is_valid)
         subject.ref.queue_id = lease_scramble_queue_id(acks->service, subject.ref.queue_id);
+    const struct queue_meta *q = is_valid ? view_queue(client->session, subject.ref.queue_id) : NULL;
+    bool covers_earlier =
+        q != NULL && ack.kind != JS_ACK_NEGATIVE && ack.kind != JS_ACK_PROGRESS && js_consumer_acks_all(q);
     if (!is_valid ||
-        !js_ack_parse(message->data + message->headers_size, message->size - message->headers_size, &ack) ||
-        !settle(client, subject.ref, &ack, ack.kind != JS_ACK_NEXT ? message->reply : NULL)) {
+        !settle(client, &subject, &ack, covers_earlier, ack.kind != JS_ACK_NEXT ? message->reply : NULL)) {
         acks->counters[REJECTED]++;
         if (message->reply != NULL)
             js_send_status(acks->service, message->reply, "503", "");
         return;
     }
     acks->counters[ack.kind]++;
+    if (covers_earlier)
+        js_unacked_remove_below(client, subject.ref.queue_id, subject.ref.message.offset);
     if (ack.kind != JS_ACK_PROGRESS)
         js_unacked_remove(client, subject.ref.queue_id, subject.ref.message.offset);
     if (ack.kind == JS_ACK_NEXT)

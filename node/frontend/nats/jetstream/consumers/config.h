@@ -1,7 +1,7 @@
 /* Translates between the configuration of a consumer and the settings of its queue. The label `nats.FIELD`
  * holds the JSON value of each field that the client has set to something other than its default. A field
- * with a queue setting is reported from that setting, which an operator may have changed. All functions are
- * pure. */
+ * with a queue setting is reported from that setting, which an operator may have changed. config_check.c
+ * validates, and config.c does the rest. All functions are pure. */
 #ifndef FRONTEND_NATS_JETSTREAM_CONSUMERS_CONFIG_H
 #define FRONTEND_NATS_JETSTREAM_CONSUMERS_CONFIG_H
 
@@ -15,16 +15,32 @@ const char *js_consumer_name(const struct queue_meta *q);
 
 /* ---- from a request ---- */
 
+/* What a stream requires of its consumers. A zeroed struct requires nothing but the default replicas. */
+struct js_consumer_rules {
+    int64_t replicas;
+    bool removes_acknowledged, is_work_queue;
+    int64_t max_ack_pending, inactive_threshold_ns; /* Both defaults and limits, unless they are 0. */
+};
+struct js_consumer_rules js_consumer_rules_of(const struct topic_meta *stream);
+
 /* Validates a client's object, and adds the defaults that depend on other fields. The functions below take
  * only such an object. */
-bool js_consumer_config_check(json_t *config, struct js_error *error);
-bool js_consumer_config_selects(const json_t *config, const char *subject);
-/* Returns the name of a field in which the request differs from the last accepted one, or NULL. */
-const char *js_consumer_config_difference(const json_t *config, const struct queue_meta *q, bool only_fixed);
+bool js_consumer_config_check(json_t *config, const struct js_consumer_rules *rules, struct js_error *error);
+/* These check the further rules for a new consumer and for a change. */
+bool js_consumer_config_check_new(const json_t *config, const struct js_consumer_rules *rules,
+                                  struct js_error *error);
+bool js_consumer_config_check_update(const json_t *config, const struct queue_meta *q,
+                                     struct js_error *error);
+/* Returns NULL after the last filter. */
+const char *js_consumer_config_filter(const json_t *config, size_t index);
+/* Returns false if a field is too long for its label. */
+bool js_consumer_config_fits(const json_t *config, struct js_error *error);
+/* Returns true if the request equals the last accepted one. */
+bool js_consumer_config_equals(const json_t *config, const struct queue_meta *q);
 
 /* A zeroed struct is an empty list. It owns its values. */
 struct js_consumer_settings {
-    struct queue_setting items[32];
+    struct queue_setting items[48];
     size_t count;
 };
 void js_consumer_settings_close(struct js_consumer_settings *s);
@@ -32,11 +48,9 @@ void js_consumer_settings_close(struct js_consumer_settings *s);
 /* The position of a new consumer. With neither an offset nor a time, it is the end of the stream. */
 struct js_consumer_start {
     int64_t offset, time_ms; /* -1 if not set. */
-    bool is_ahead;           /* The stream has not reached the position yet. */
 };
-bool js_consumer_settings_for_creation(struct js_consumer_settings *s, const json_t *config,
-                                       const char *stream, struct js_consumer_start start,
-                                       struct js_error *error);
+void js_consumer_settings_for_creation(struct js_consumer_settings *s, const json_t *config,
+                                       const char *stream, struct js_consumer_start start);
 /* Adds only what changes. It keeps a setting that neither this request nor the previous one names. */
 void js_consumer_settings_for_update(struct js_consumer_settings *s, const json_t *config,
                                      const struct queue_meta *q);
@@ -44,7 +58,11 @@ void js_consumer_settings_for_update(struct js_consumer_settings *s, const json_
 /* ---- from a queue ---- */
 
 json_t *js_consumer_config_of(const struct queue_meta *q); /* Returns a new object. */
+/* Returns a new value, or NULL if the client has left the field at its default. It may have any type. */
+json_t *js_consumer_label(const struct queue_meta *q, const char *field);
 bool js_consumer_needs_acks(const struct queue_meta *q);
+bool js_consumer_acks_all(const struct queue_meta *q);
+bool js_consumer_has_headers_only(const struct queue_meta *q);
 /* Returns the time to acknowledge this delivery according to `backoff`, or 0 if that is not set. */
 int64_t js_consumer_backoff_ms(const struct queue_meta *q, uint32_t delivery);
 

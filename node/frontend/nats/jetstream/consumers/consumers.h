@@ -36,6 +36,7 @@ bool js_unacked_blocks(struct jetstream_client *client, uint64_t queue_id);
 void js_unacked_add(struct jetstream_client *client, uint64_t queue_id, const struct delivery *d,
                     int64_t lease_ms);
 void js_unacked_remove(struct jetstream_client *client, uint64_t queue_id, int64_t offset);
+void js_unacked_remove_below(struct jetstream_client *client, uint64_t queue_id, int64_t end);
 void js_unacked_clear(struct jetstream_client *client);
 
 /* ---- acks.c ---- */

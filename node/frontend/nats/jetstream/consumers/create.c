@@ -5,9 +5,9 @@
 #include "node/frontend/nats/jetstream/consumers/wire.h"
 #include "node/frontend/nats/jetstream/message.h"
 #include "node/frontend/nats/jetstream/stream.h"
-#include "node/frontend/nats/jetstream/stream_config.h"
 #include "node/service/data/partition_query.h"
 #include "proto/error.h"
+#include "proto/util/minmax.h"
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -16,6 +16,7 @@ enum { LAST_SEARCH_MAX = 1000 }; /* Records that deliver_policy "last" examines 
 struct creation {
     json_t *config; /* Belongs to the request's body. */
     char queue[QUEUE_NAME_MAX + 1];
+    struct js_consumer_rules rules;
     struct js_consumer_start start;
     struct partition_summary stream;
     struct js_consumer_settings settings;
@@ -37,28 +38,35 @@ static bool has_action(const struct js_request *r, const char *action)
 
 static void on_changed(struct definition_req *req, int status)
 {
+    struct js_request *r = req->data;
+    bool has_filter = js_consumer_config_filter(((struct creation *)r->state)->config, 0) != NULL;
     if (status == ERR_TOO_LARGE)
-        js_request_fail(req->data, JS_CONSUMER_LIMIT, "maximum consumers limit reached: %s", req->message);
+        js_request_fail(r, JS_CONSUMER_LIMIT, "maximum consumers limit reached");
+    else if (status == ERR_IN_USE && has_filter)
+        js_request_fail(r, JS_WORK_QUEUE_OVERLAP, "filtered consumer not unique on workqueue stream");
+    else if (status == ERR_IN_USE)
+        js_request_fail(r, JS_WORK_QUEUE_UNFILTERED,
+                        "multiple non-filtered consumers not allowed on workqueue stream");
     else if (status == ERR_INVALID_CONFIG)
-        js_request_fail(req->data, JS_CONSUMER_INVALID, "%s", req->message);
-    else if (!js_request_failed(req->data, status, req->message))
-        js_consumer_respond_with_info(req->data, req->queue_id);
+        js_request_fail(r, JS_CONSUMER_INVALID, "%s", req->message);
+    else if (!js_request_failed(r, status, req->message))
+        js_consumer_respond_with_info(r, req->queue_id);
 }
 
 static void update(struct js_request *r, const struct queue_meta *q)
 {
     struct creation *c = r->state;
     bool must_be_equal = has_action(r, "create");
-    const char *field = js_consumer_config_difference(c->config, q, !must_be_equal);
+    struct js_error error;
     js_consumer_settings_close(&c->settings);
     js_consumer_settings_for_update(&c->settings, c->config, q);
     if (js_consumer_name(q) == NULL)
         js_request_fail(r, JS_CONSUMER_NAME_IN_USE, "the queue %s exists and does not read this stream",
                         q->name);
-    else if (field != NULL && must_be_equal)
+    else if (must_be_equal && !js_consumer_config_equals(c->config, q))
         js_request_fail(r, JS_CONSUMER_EXISTS, "consumer already exists");
-    else if (field != NULL)
-        js_request_fail(r, JS_CONSUMER_INVALID, "%s can not be updated; create another consumer", field);
+    else if (!js_consumer_config_check_update(c->config, q, &error))
+        js_request_reject(r, &error);
     else if (must_be_equal || c->settings.count == 0)
         js_consumer_respond_with_info(r, q->id);
     else
@@ -84,11 +92,7 @@ static void on_declared(struct definition_req *req, int status)
 static void declare(struct js_request *r)
 {
     struct creation *c = r->state;
-    struct js_error error;
-    if (!js_consumer_settings_for_creation(&c->settings, c->config, r->stream, c->start, &error)) {
-        js_request_reject(r, &error);
-        return;
-    }
+    js_consumer_settings_for_creation(&c->settings, c->config, r->stream, c->start);
     const struct queue_declaration declaration = {VHOST_DEFAULT, c->queue, c->settings.items,
                                                   c->settings.count, .must_be_new = true};
     queue_declare(&r->session, &c->definition, &declaration, on_declared);
@@ -118,9 +122,12 @@ static void on_record(struct partition_query *query, int status)
     if (js_request_failed(r, status == ERR_NOT_FOUND ? 0 : status, NULL))
         return;
     struct bytes buffer = {0};
-    bool is_match =
-        status == 0 && js_consumer_config_selects(
-                           c->config, js_message_from_record(&query->record, r->stream, &buffer).subject);
+    const char *subject =
+                   status == 0 ? js_message_from_record(&query->record, r->stream, &buffer).subject : NULL,
+               *filter;
+    bool is_match = status == 0 && js_consumer_config_filter(c->config, 0) == NULL;
+    for (size_t i = 0; status == 0 && (filter = js_consumer_config_filter(c->config, i)) != NULL; i++)
+        is_match |= subject_matches(filter, subject);
     bytes_close(&buffer);
     if (is_match)
         declare(r);
@@ -134,27 +141,26 @@ static void on_stream_described(struct partition_query *query, int status)
     struct creation *c = r->state;
     if (js_request_failed(r, status, NULL))
         return;
-    int64_t sequence = js_integer(c->config, "opt_start_seq");
     c->stream = query->summary;
-    c->start.offset = sequence > 0 ? sequence - 1 : c->stream.end_offset;
-    c->start.is_ahead = c->start.offset > c->stream.end_offset;
-    if (sequence > 0)
-        declare(r);
-    else
-        search_last(r);
+    c->start.offset = c->stream.end_offset;
+    search_last(r);
 }
 
+/* As in NATS, a start beyond the end of the stream selects that end. */
 static void create(struct js_request *r)
 {
     struct creation *c = r->state;
     const char *policy = js_string(c->config, "deliver_policy");
+    struct js_error error;
     int64_t time_ms;
     c->start = (struct js_consumer_start){.offset = strcmp(policy, "all") == 0 ? 0 : -1, .time_ms = -1};
-    if (js_time_parse(js_string(c->config, "opt_start_time"), &time_ms)) {
-        c->start.time_ms = time_ms > 0 ? time_ms : 0;
-        c->start.is_ahead = time_ms > env_wall_ms(r->js->service->env);
-    }
-    if (strcmp(policy, "last") == 0 || strcmp(policy, "by_start_sequence") == 0)
+    if (js_integer(c->config, "opt_start_seq") > 0)
+        c->start.offset = min_i64(js_integer(c->config, "opt_start_seq") - 1, INBOX_FIRST_OFFSET);
+    if (js_time_parse(js_string(c->config, "opt_start_time"), &time_ms))
+        c->start.time_ms = max_i64(time_ms, 0);
+    if (!js_consumer_config_check_new(c->config, &c->rules, &error))
+        js_request_reject(r, &error);
+    else if (strcmp(policy, "last") == 0)
         partition_query_describe(&r->session, &c->query, on_stream_described);
     else
         declare(r);
@@ -167,14 +173,21 @@ static bool choose_name(struct js_request *r, struct js_error *error)
 {
     struct creation *c = r->state;
     const char *durable = js_string(c->config, "durable_name"), *name = js_string(c->config, "name");
-    if (*durable != '\0' && *name != '\0' && strcmp(durable, name) != 0)
-        return js_error_set(error, JS_CONSUMER_TWO_NAMES,
-                            "Consumer Durable and Name have to be equal if both are provided");
-    if (*name == '\0')
-        name = *durable != '\0' ? durable : r->consumer;
-    if (*r->consumer != '\0' && strcmp(name, r->consumer) != 0)
+    bool is_legacy_durable = strcmp(r->operation->name, "CONSUMER.DURABLE.CREATE") == 0;
+    if (strpbrk(r->consumer, "/\\") != NULL)
+        return js_error_set(error, JS_CONSUMER_NAME_HAS_SLASH,
+                            "Consumer name can not contain path separators");
+    if (*durable != '\0' && *r->consumer == '\0')
+        return js_error_set(error, JS_CONSUMER_UNEXPECTED_DURABLE,
+                            "consumer expected to be ephemeral but a durable name was set in request");
+    if (*durable != '\0' && strcmp(durable, r->consumer) != 0)
         return js_error_set(error, JS_CONSUMER_NAME_MISMATCH,
                             "consumer name in subject does not match durable name in request");
+    if (is_legacy_durable && *name != '\0' && strcmp(durable, name) != 0)
+        return js_error_set(error, JS_CONSUMER_TWO_NAMES,
+                            "Consumer Durable and Name have to be equal if both are provided");
+    if (*r->consumer != '\0')
+        name = r->consumer;
     char generated[17];
     snprintf(generated, sizeof generated, "%016" PRIx64, env_random(r->js->service->env));
     return js_consumer_queue_name(r->stream, *name != '\0' ? name : generated, c->queue) ||
@@ -184,27 +197,28 @@ static bool choose_name(struct js_request *r, struct js_error *error)
                         QUEUE_NAME_MAX);
 }
 
-static bool check_request(struct js_request *r, const struct topic_meta *stream, struct js_error *error)
+static bool check_request(struct js_request *r, struct js_error *error)
 {
-    json_t *config = ((struct creation *)r->state)->config;
+    struct creation *c = r->state;
+    json_t *config = c->config;
     if (strcmp(js_string(r->body, "stream_name"), r->stream) != 0)
         return js_error_set(error, JS_STREAM_NAME_MISMATCH, "stream name in subject does not match request");
     if (!has_action(r, "") && !has_action(r, "create") && !has_action(r, "update"))
         return js_error_set(error, JS_INVALID_JSON, "action must be create, update or empty");
-    int64_t ack_wait_ns = js_integer(config, "ack_wait");
-    if (!js_consumer_config_check(config, error))
+    if (!choose_name(r, error))
         return false;
-    if (js_boolean(r->body, "pedantic") && ack_wait_ns != js_integer(config, "ack_wait"))
-        return js_error_set(error, JS_CONSUMER_INVALID,
-                            "pedantic mode: the first backoff value must equal ack_wait");
+    if (*r->filter != '\0' && json_array_size(json_object_get(config, "filter_subjects")) > 0)
+        return js_error_set(error, JS_CONSUMER_FILTERS_IN_SUBJECT,
+                            "consumer with multiple subject filters cannot use subject based API");
     if (*r->filter != '\0' && strcmp(r->filter, js_string(config, "filter_subject")) != 0)
         return js_error_set(error, JS_CONSUMER_FILTER_MISMATCH,
                             "Consumer create request did not match filtered subject from create subject");
-    if (!stream_has_replicas(stream, js_integer(config, "num_replicas")))
-        return js_error_set(
-            error, JS_CONSUMER_REPLICAS,
-            "num_replicas must be 0 or that of the stream, whose log holds the consumer's state");
-    return choose_name(r, error);
+    int64_t ack_wait_ns = js_integer(config, "ack_wait");
+    if (!js_consumer_config_check(config, &c->rules, error))
+        return false;
+    return !js_boolean(r->body, "pedantic") || ack_wait_ns == js_integer(config, "ack_wait") ||
+           js_error_set(error, JS_CONSUMER_INVALID,
+                        "pedantic mode: the first backoff value must equal ack_wait");
 }
 
 void js_handle_consumer_create(struct js_request *r)
@@ -216,9 +230,10 @@ void js_handle_consumer_create(struct js_request *r)
     c->config = json_object_get(r->body, "config");
     c->definition.data = c->query.data = r;
     c->query.topic = r->stream;
+    c->rules = js_consumer_rules_of(stream);
     struct js_error error;
     const struct queue_meta *q;
-    if (!check_request(r, stream, &error))
+    if (!check_request(r, &error))
         js_request_reject(r, &error);
     else if (!view_queue_by_name(&r->session, VHOST_DEFAULT, c->queue, &q))
         js_request_fail(r, JS_DENIED, "the user may not describe the queue %s", c->queue);

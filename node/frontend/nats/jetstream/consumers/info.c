@@ -5,9 +5,10 @@
 #include "node/frontend/nats/jetstream/stream.h"
 #include "node/service/queues/inspect.h"
 #include "proto/error.h"
+#include "proto/util/minmax.h"
 #include <stdlib.h>
 
-enum { LEADER_TIMEOUT_MS = 10000, PAGE_BYTES = 512 * 1024 };
+enum { LEADER_TIMEOUT_MS = 10000, PAGE_BYTES = 512 * 1024, PAGE_NAMES = 1024, PAGE_CONSUMERS = 256 };
 
 /* ---- one consumer ---- */
 
@@ -16,16 +17,16 @@ static json_t *sequences(uint64_t consumer, int64_t stream)
     return json_pack("{s:I, s:I}", "consumer_seq", (json_int_t)consumer, "stream_seq", (json_int_t)stream);
 }
 
-/* The queue does not keep the consumer sequence of an open message. The result is exact if nothing awaits an
- * acknowledgement, or if each record above the floor was delivered once. */
-static json_t *ack_floor(const struct queue_stats *stats)
+/* Without acknowledgements, a message counts as settled as soon as it is delivered. */
+static void add_progress(json_t *info, const struct queue_stats *stats, bool has_acks)
 {
-    uint64_t settled = stats->acknowledged + stats->dropped + stats->dead_lettered;
-    uint64_t above =
-        stats->attempted > 0 ? (uint64_t)(stats->position.next_offset - stats->position.ack_floor) : 0;
-    if (settled == 0)
-        return sequences(0, 0);
-    return sequences(stats->delivered > above ? stats->delivered - above : 0, stats->position.ack_floor);
+    uint64_t floor = has_acks ? stats->settled_deliveries : stats->delivered;
+    int64_t floor_end = has_acks ? stats->settled_end : stats->delivered_end;
+    json_object_set_new(info, "delivered", sequences(stats->delivered, stats->delivered_end));
+    json_object_set_new(info, "ack_floor", sequences(floor, floor > 0 ? floor_end : 0));
+    json_object_set_new(info, "num_ack_pending", json_integer(has_acks ? (json_int_t)stats->attempted : 0));
+    json_object_set_new(info, "num_redelivered", json_integer((json_int_t)stats->redelivered));
+    json_object_set_new(info, "num_pending", json_integer((json_int_t)(stats->ready - stats->returned)));
 }
 
 /* Returns a new object, or NULL if the consumer has been deleted. */
@@ -39,12 +40,8 @@ static json_t *describe(const struct js_request *r, uint64_t queue_id, const str
     json_t *info = json_pack("{s:s, s:o, s:o}", "stream_name", q->settings.topic, "name",
                              value_of_text(js_consumer_name(q)), "config", js_consumer_config_of(q));
     json_object_set_new(info, "created", js_time(q->created_ms));
-    json_object_set_new(info, "delivered", sequences(stats->delivered, stats->position.next_offset));
-    json_object_set_new(info, "ack_floor", ack_floor(stats));
-    json_object_set_new(info, "num_ack_pending", json_integer((json_int_t)stats->attempted));
-    json_object_set_new(info, "num_redelivered", json_integer((json_int_t)stats->redelivered));
+    add_progress(info, stats, js_consumer_needs_acks(q));
     json_object_set_new(info, "num_waiting", json_integer((json_int_t)js_pulls_waiting(r->js->pulls, q->id)));
-    json_object_set_new(info, "num_pending", json_integer((json_int_t)(stats->ready - stats->returned)));
     json_object_set_new(info, "cluster", js_stream_cluster(s, stream));
     json_object_set_new(info, "ts", js_time(env_wall_ms(s->env)));
     if (q->settings.paused != QUEUE_RUNNING)
@@ -128,10 +125,11 @@ void js_handle_consumer_delete(struct js_request *r)
 
 struct listing {
     struct inspect_req inspection;
-    uint64_t queue_ids[TOPIC_QUEUES_MAX]; /* In name order. */
-    size_t total, offset, next;
+    size_t total, offset, limit;
+    size_t count, next; /* Of `queue_ids`. */
     json_t *page;
     size_t page_bytes;
+    uint64_t queue_ids[]; /* Those of the page, in name order. */
 };
 
 static void close_listing(void *state)
@@ -139,16 +137,10 @@ static void close_listing(void *state)
     json_decref(((struct listing *)state)->page);
 }
 
-struct found_queues {
-    const struct queue_meta *items[TOPIC_QUEUES_MAX];
-    size_t count;
-};
-
-static void collect(void *data, const struct queue_meta *q)
+static void collect(void *found, const struct queue_meta *q)
 {
-    struct found_queues *found = data;
-    if (js_consumer_name(q) != NULL && found->count < TOPIC_QUEUES_MAX)
-        found->items[found->count++] = q;
+    if (js_consumer_name(q) != NULL)
+        bytes_append(found, &q, sizeof q);
 }
 
 static int compare_names(const void *a, const void *b)
@@ -157,20 +149,25 @@ static int compare_names(const void *a, const void *b)
 }
 
 /* Returns NULL after ending the request. */
-static struct listing *begin_listing(struct js_request *r)
+static struct listing *begin_listing(struct js_request *r, size_t limit)
 {
     const struct topic_meta *stream = js_stream_require(r, ACL_DESCRIBE);
     if (stream == NULL)
         return NULL;
-    struct found_queues found = {0};
+    struct bytes found = {0};
     view_each_queue_of_topic(&r->session, stream->id, collect, &found);
-    qsort(found.items, found.count, sizeof *found.items, compare_names);
-    struct listing *l = js_request_state(r, sizeof *l, close_listing);
-    for (; l->total < found.count; l->total++)
-        l->queue_ids[l->total] = found.items[l->total]->id;
-    uint64_t offset = (uint64_t)js_integer(r->body, "offset");
-    l->offset = l->next = offset < l->total ? offset : l->total;
-    l->page = json_array();
+    const struct queue_meta **queues = (const struct queue_meta **)(void *)found.data;
+    size_t total = found.size / sizeof *queues;
+    if (total > 1)
+        qsort(queues, total, sizeof *queues, compare_names);
+    size_t offset = min_u64((uint64_t)js_integer(r->body, "offset"), total),
+           count = min_u64(total - offset, limit);
+    struct listing *l = js_request_state(r, sizeof *l + count * sizeof *l->queue_ids, close_listing);
+    *l = (struct listing){
+        .total = total, .offset = offset, .limit = limit, .count = count, .page = json_array()};
+    for (size_t i = 0; i < count; i++)
+        l->queue_ids[i] = queues[offset + i]->id;
+    bytes_close(&found);
     return l;
 }
 
@@ -178,18 +175,18 @@ static struct listing *begin_listing(struct js_request *r)
 static void respond_with_page(struct js_request *r)
 {
     const struct listing *l = r->state;
-    size_t count = json_array_size(l->page), rest = l->total - l->next;
+    size_t count = json_array_size(l->page), rest = l->total - l->offset - l->next;
     js_request_respond(r, json_pack("{s:i, s:i, s:i, s:O}", "total", (int)(l->offset + count + rest),
-                                    "offset", (int)l->offset, "limit",
-                                    rest > 0 ? (int)count : TOPIC_QUEUES_MAX, "consumers", l->page));
+                                    "offset", (int)l->offset, "limit", (int)(rest > 0 ? count : l->limit),
+                                    "consumers", l->page));
 }
 
 void js_handle_consumer_names(struct js_request *r)
 {
-    struct listing *l = begin_listing(r);
+    struct listing *l = begin_listing(r, PAGE_NAMES);
     if (l == NULL)
         return;
-    for (; l->next < l->total; l->next++)
+    for (; l->next < l->count; l->next++)
         json_array_append_new(
             l->page, value_of_text(js_consumer_name(view_queue(&r->session, l->queue_ids[l->next]))));
     respond_with_page(r);
@@ -201,7 +198,7 @@ static void list_next(struct js_request *r)
 {
     struct listing *l = r->state;
     l->inspection = (struct inspect_req){.data = r, .timeout_ms = LEADER_TIMEOUT_MS};
-    if (l->next < l->total && l->page_bytes < PAGE_BYTES)
+    if (l->next < l->count && l->page_bytes < PAGE_BYTES)
         queue_describe(&r->session, &l->inspection, l->queue_ids[l->next], false, on_listed);
     else
         respond_with_page(r);
@@ -224,7 +221,7 @@ static void on_listed(struct inspect_req *req, int status)
 
 void js_handle_consumer_list(struct js_request *r)
 {
-    if (begin_listing(r) != NULL)
+    if (begin_listing(r, PAGE_CONSUMERS) != NULL)
         list_next(r);
 }
 

@@ -3,8 +3,7 @@
 #include "node/base/id_map.h"
 #include "node/frontend/nats/jetstream/consumers/config.h"
 #include "node/frontend/nats/jetstream/consumers/consumers.h"
-#include "node/frontend/nats/jetstream/consumers/wire.h"
-#include "node/frontend/nats/jetstream/message.h"
+#include "node/frontend/nats/jetstream/consumers/delivery.h"
 #include "node/service/pools.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
@@ -52,15 +51,14 @@ struct pull {
     int64_t messages_left, bytes_left;
     uint64_t expiry_ns, heartbeat_ns; /* UINT64_MAX if there is none. */
     uint64_t retry_ns;
-    int64_t ack_wait_ms;
-    bool needs_acks;
     bool was_blocked;
+    bool is_held_back; /* The last result was empty, although the consumer has messages. */
     bool is_receiving;
     uint32_t accepted; /* Messages of the current result. */
     bool has_met_byte_limit;
 
-    struct js_ack_subject ack;
-    char stream[QUEUE_NAME_MAX + 1], queue[QUEUE_NAME_MAX + 1];
+    struct js_delivery delivery;
+    char queue[QUEUE_NAME_MAX + 1];
     char inbox[];
 };
 
@@ -193,10 +191,12 @@ static bool awaits_turn(const struct pull *p)
     return false;
 }
 
-/* A pull with both no_wait and an expiry waits for its first message. */
+/* A pull with no_wait waits for its first message if it has an expiry, and for those that max_ack_pending
+ * holds back. */
 static bool may_wait(const struct pull *p)
 {
-    return !p->request.no_wait || (p->request.expires_ns > 0 && p->messages_left == p->request.batch);
+    return !p->request.no_wait || p->is_held_back ||
+           (p->request.expires_ns > 0 && p->messages_left == p->request.batch);
 }
 
 static int receive(struct pull *p, uint64_t now_ns)
@@ -205,6 +205,8 @@ static int receive(struct pull *p, uint64_t now_ns)
     uint64_t wait_ms = min_u64(RECEIVE_WAIT_MS, (p->expiry_ns - now_ns) / NS_PER_MS + 1);
     if (q != NULL && q->settings.expires_ms != QUEUE_NO_LIMIT) /* The start of a receive counts as a use. */
         wait_ms = min_u64(wait_ms, (uint64_t)q->settings.expires_ms / 10 + 1);
+    if (q != NULL)
+        js_delivery_configure(&p->delivery, q);
     p->receive.wait_ms = may_wait(p) ? wait_ms : 0;
     p->receive.max_messages = (uint32_t)min_u64((uint64_t)p->messages_left, LEASE_RECEIVE_MAX);
     p->receive.max_bytes =
@@ -234,11 +236,11 @@ static uint64_t end_ns(const struct pull *p)
 static bool wait_for_acks(struct pull *p)
 {
     bool is_due = p->was_blocked || p->messages_left < p->request.batch;
-    if (p->request.no_wait && p->request.expires_ns == 0) {
+    if (p->request.no_wait && p->request.expires_ns == 0 && p->messages_left == p->request.batch) {
         end_with(p, "404 No Messages");
         return false;
     }
-    if (is_due && p->request.expires_ns > 0) {
+    if (is_due && (p->request.expires_ns > 0 || p->request.no_wait)) {
         end_with_rest(p, "408 Request Timeout");
         return false;
     }
@@ -279,58 +281,29 @@ static void on_timer(struct env_timer *timer)
 
 /* ---- delivering ---- */
 
-/* If this settlement fails, the message is delivered again after `ack_wait`. */
-static void apply_ack_policy(const struct pull *p)
-{
-    struct lease_settlement settlement = {p->ack.ref, OUTCOME_DONE, .delay_ms = LEASE_FROM_SETTINGS};
-    if (p->needs_acks) {
-        uint32_t delivery = p->ack.ref.message.delivery;
-        const struct queue_meta *q = delivery > 1 ? queue_of(p) : NULL;
-        settlement.outcome = OUTCOME_EXTEND;
-        settlement.delay_ms = q != NULL ? js_consumer_backoff_ms(q, delivery) : 0;
-    }
-    if (settlement.delay_ms != 0)
-        lease_settle(p->client->session, &settlement, NULL, NULL);
-}
-
-static void describe_delivery(struct pull *p, const struct delivery *d)
-{
-    uint32_t following = p->receive.count - p->accepted - 1;
-    p->ack.ref = (struct lease_ref){p->receive.queue_id, d->ref};
-    p->ack.consumer_sequence = p->receive.delivered - following;
-    p->ack.pending = p->receive.remaining + following;
-    p->ack.time_ns = d->record.timestamp_ms > 0
-                         ? min_u64((uint64_t)d->record.timestamp_ms, INT64_MAX / NS_PER_MS) * NS_PER_MS
-                         : 0;
-}
-
 static bool on_delivery(void *data, const struct delivery *d)
 {
     struct pull *p = data;
     if ((p->accepted == 0 && p->client->is_paused) || !js_unacked_admit(p->client, p->receive.queue_id, d))
         return false;
-    char reply[SUBJECT_MAX + 1];
-    describe_delivery(p, d);
-    struct js_ack_subject ack = p->ack;
-    ack.ref.queue_id = lease_scramble_queue_id(p->pulls->service, ack.ref.queue_id);
-    js_ack_subject_format(&ack, reply);
-    struct subject_message message = js_message_from_record(&d->record, p->stream, &p->pulls->buffer);
-    message.reply = reply;
+    struct subject_message message =
+        js_delivery_message(&p->delivery, p->pulls->service, &p->receive, p->accepted, d, &p->pulls->buffer);
     /* Clients calculate the same size. */
-    int64_t size =
-        p->request.max_bytes > 0 ? (int64_t)(strlen(message.subject) + strlen(reply) + message.size) : 0;
+    int64_t size = p->request.max_bytes > 0
+                       ? (int64_t)(strlen(message.subject) + strlen(message.reply) + message.size)
+                       : 0;
     p->has_met_byte_limit = size > p->bytes_left;
     if (p->has_met_byte_limit || !subject_respond(p->pulls->service, p->inbox, &message))
         return false;
     p->accepted++;
     p->messages_left--;
     p->bytes_left -= size;
-    p->consumer->last_consumer_sequence = p->ack.consumer_sequence;
+    p->consumer->last_consumer_sequence = p->delivery.ack.consumer_sequence;
     if (d->ref.offset < INBOX_FIRST_OFFSET)
         p->consumer->last_stream_sequence = (uint64_t)d->ref.offset + 1;
-    if (p->needs_acks)
-        js_unacked_add(p->client, p->receive.queue_id, d, p->ack_wait_ms);
-    apply_ack_policy(p);
+    if (p->delivery.needs_acks)
+        js_unacked_add(p->client, p->receive.queue_id, d, p->delivery.ack_wait_ms);
+    js_delivery_sent(&p->delivery, p->client->session);
     return true;
 }
 
@@ -356,6 +329,8 @@ static void on_received(void *data, int status)
     bool has_returned = p->accepted < p->receive.count;
     if (has_returned)
         restart_siblings(p);
+    p->is_held_back = p->receive.count == 0 && p->receive.remaining > 0;
+    bool is_drained = !may_wait(p) && !has_returned && p->receive.remaining == 0;
 
     if (status != 0)
         retry_or_end(p, status);
@@ -365,7 +340,9 @@ static void on_received(void *data, int status)
         end(p);
     else if (p->has_met_byte_limit)
         end_with_rest(p, "409 Message Size Exceeds MaxBytes");
-    else if (!may_wait(p) && !has_returned && (p->accepted == 0 || p->receive.remaining == 0))
+    else if (is_drained && p->messages_left < p->request.batch)
+        end_with_rest(p, "408 Request Timeout");
+    else if (is_drained)
         end_with(p, "404 No Messages");
     else
         advance(p, env_now_ns(env_of(p)));
@@ -394,7 +371,8 @@ static bool check_limits(const struct pull *p, const struct queue_meta *q, char 
     if (p->request.batch > limits.batch)
         snprintf(status, size, "409 Exceeded MaxRequestBatch of %" PRId64, limits.batch);
     else if (p->request.expires_ns > limits.expires_ns)
-        snprintf(status, size, "409 Exceeded MaxRequestExpires of %gs", (double)limits.expires_ns / NS_PER_S);
+        snprintf(status, size, "409 Exceeded MaxRequestExpires of %s",
+                 js_duration_format(limits.expires_ns, (char[JS_DURATION_SIZE]){0}));
     else if (p->request.max_bytes > limits.bytes)
         snprintf(status, size, "409 Exceeded MaxRequestMaxBytes of %" PRId64, limits.bytes);
     else if ((int64_t)js_pulls_waiting(p->pulls, q->id) >= limits.waiting)
@@ -416,8 +394,7 @@ static void begin(struct pull *p, const struct queue_meta *q)
     p->consumer->count++;
 
     uint64_t now_ns = env_now_ns(env_of(p));
-    p->needs_acks = js_consumer_needs_acks(q);
-    p->ack_wait_ms = q->settings.lease_ms;
+    js_delivery_configure(&p->delivery, q);
     p->messages_left = p->request.batch;
     p->bytes_left = p->request.max_bytes;
     p->expiry_ns = deadline_after(p, p->request.expires_ns);
@@ -452,9 +429,9 @@ static bool set_names(struct pull *p, const char *target)
     const char *dot = strchr(target, '.');
     if (dot == NULL || strlen(target) > QUEUE_NAME_MAX)
         return false;
-    strcpy(p->ack.target, target);
-    memcpy(p->stream, target, (size_t)(dot - target));
-    return js_consumer_queue_name(p->stream, dot + 1, p->queue);
+    char stream[QUEUE_NAME_MAX + 1] = "";
+    memcpy(stream, target, (size_t)(dot - target));
+    return js_consumer_queue_name(stream, dot + 1, p->queue);
 }
 
 void js_pull_start(struct jetstream_client *client, const char *target, const char *inbox, const void *body,

@@ -103,6 +103,21 @@ void js_unacked_remove(struct jetstream_client *client, uint64_t queue_id, int64
         remove_entry(client, u);
 }
 
+void js_unacked_remove_below(struct jetstream_client *client, uint64_t queue_id, int64_t end)
+{
+    struct unacked *u = find_entry(client, queue_id);
+    if (u == NULL)
+        return;
+    while (u->offsets.size > 0 && u->offsets.ranges[0].first < end) {
+        struct lease_range range = u->offsets.ranges[0];
+        if (range.count > end - range.first)
+            range.count = (uint32_t)(end - range.first);
+        lease_set_remove(&u->offsets, range);
+    }
+    if (u->offsets.size == 0)
+        remove_entry(client, u);
+}
+
 void js_unacked_clear(struct jetstream_client *client)
 {
     for (struct unacked *u; (u = oldest_entry(client)) != NULL;)

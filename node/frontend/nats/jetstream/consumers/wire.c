@@ -4,6 +4,7 @@
 #include <ctype.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <time.h>
 
 enum { JSON_BYTES_MAX = 4096, STATUS_MAX = 256 };
@@ -22,8 +23,6 @@ static json_t *load_json(const void *text, size_t size)
 
 static bool read_pull_request(json_t *json, struct js_pull_request *request, struct js_error *error)
 {
-    if (!json_is_integer(json) && !json_is_object(json))
-        return js_error_set(error, JS_INVALID_JSON, "expected a number or a JSON object");
     if (json_is_object(json) && !js_fields_check(json, pull_fields, JS_BAD_REQUEST, error))
         return false;
     int64_t batch = json_is_integer(json) ? json_integer_value(json) : js_integer(json, "batch");
@@ -42,17 +41,22 @@ static bool read_pull_request(json_t *json, struct js_pull_request *request, str
 bool js_pull_request_parse(const void *body, size_t size, struct js_pull_request *request,
                            struct js_error *error)
 {
-    json_t *json = size > 0 ? load_json(body, size) : json_object();
-    bool is_valid = read_pull_request(json, request, error);
+    const char *text = body;
+    for (; size > 0 && isspace((unsigned char)*text); size--)
+        text++;
+    json_t *json = size > 0 ? load_json(text, size) : NULL;
+    bool is_valid = json == NULL && size > 0 && *text == '{'
+                        ? js_error_set(error, JS_INVALID_JSON, "invalid JSON")
+                        : read_pull_request(json, request, error);
     json_decref(json);
     return is_valid;
 }
 
 /* ---- acknowledgements ---- */
 
-void js_ack_subject_format(const struct js_ack_subject *ack, char subject[SUBJECT_MAX + 1])
+void js_ack_subject_format(const struct js_ack_subject *ack, char subject[JS_ACK_SUBJECT_SIZE])
 {
-    snprintf(subject, SUBJECT_MAX + 1,
+    snprintf(subject, JS_ACK_SUBJECT_SIZE,
              JS_ACK_PREFIX "_.%" PRIu64 ".%s.%" PRIu32 ".%" PRId64 ".%" PRIu64 ".%" PRIu64 ".%" PRIu64,
              ack->ref.queue_id, ack->target, ack->ref.message.delivery, ack->ref.message.offset + 1,
              ack->consumer_sequence, ack->time_ns, ack->pending);
@@ -98,20 +102,40 @@ bool js_ack_subject_parse(const char *subject, struct js_ack_subject *ack)
     return true;
 }
 
-/* The delay is {"delay": NANOSECONDS}, or a duration such as 5s. */
-static bool parse_delay(struct js_ack *ack)
+/* Parses a duration of Go, such as 1m30s. Returns 0 if it is malformed. */
+static int64_t parse_duration_ns(const char *text)
 {
-    if (ack->argument[0] != '{') {
-        char text[32] = "";
-        return ack->argument_size < sizeof text &&
-               units_parse_duration(memcpy(text, ack->argument, ack->argument_size), &ack->delay_ms);
+    static const struct {
+        const char *name;
+        double ns;
+    } units[] = {{"ns", 1},  {"us", 1e3}, {"\xc2\xb5s", 1e3}, {"ms", 1e6},
+                 {"s", 1e9}, {"m", 6e10}, {"h", 36e11},       {0}};
+    double sum_ns = 0;
+    while (*text != '\0' && !isspace((unsigned char)*text)) {
+        char *end;
+        double number = strtod(text, &end);
+        size_t i = 0;
+        while (units[i].name != NULL && strncmp(end, units[i].name, strlen(units[i].name)) != 0)
+            i++;
+        if (end == text || units[i].name == NULL)
+            return 0;
+        sum_ns += number * units[i].ns;
+        text = end + strlen(units[i].name);
     }
-    json_t *json = load_json(ack->argument, ack->argument_size);
-    bool is_valid = json_is_integer(json_object_get(json, "delay"));
-    if (js_integer(json, "delay") > 0)
-        ack->delay_ms = js_duration_ms(js_integer(json, "delay"));
+    return sum_ns > 0 && sum_ns < 9e18 ? (int64_t)sum_ns : 0;
+}
+
+/* The delay is {"delay": NANOSECONDS}, or a duration. As in NATS, a malformed one is ignored. */
+static void parse_delay(struct js_ack *ack)
+{
+    char text[64] = "";
+    json_t *json = ack->argument[0] == '{' ? load_json(ack->argument, ack->argument_size) : NULL;
+    if (json == NULL && ack->argument_size < sizeof text)
+        memcpy(text, ack->argument, ack->argument_size);
+    int64_t delay_ns = json != NULL ? js_integer(json, "delay") : parse_duration_ns(text);
+    if (delay_ns > 0)
+        ack->delay_ms = js_duration_ms(delay_ns);
     json_decref(json);
-    return is_valid;
 }
 
 bool js_ack_parse(const void *body, size_t size, struct js_ack *ack)
@@ -131,8 +155,12 @@ bool js_ack_parse(const void *body, size_t size, struct js_ack *ack)
             continue;
         while (at < size && text[at] == ' ')
             at++;
+        while (at < size && isspace((unsigned char)text[size - 1]))
+            size--;
         *ack = (struct js_ack){forms[i].kind, LEASE_FROM_SETTINGS, text + at, size - at};
-        return at == size || (ack->kind == JS_ACK_NEGATIVE ? parse_delay(ack) : forms[i].has_argument);
+        if (at < size && ack->kind == JS_ACK_NEGATIVE)
+            parse_delay(ack);
+        return at == size || forms[i].has_argument;
     }
     return size == 0;
 }
@@ -159,6 +187,21 @@ bool js_time_parse(const char *text, int64_t *time_ms)
 int64_t js_duration_ms(int64_t duration_ns)
 {
     return duration_ns > 0 ? (duration_ns - 1) / (int64_t)NS_PER_MS + 1 : 0;
+}
+
+const char *js_duration_format(int64_t duration_ns, char text[JS_DURATION_SIZE])
+{
+    const int64_t minute_ns = 60 * (int64_t)NS_PER_S;
+    int minutes = (int)(duration_ns / minute_ns);
+    double seconds = (double)(duration_ns % minute_ns) / NS_PER_S;
+    if (minutes >= 60)
+        snprintf(text, JS_DURATION_SIZE, "%dh%dm%.11gs", minutes / 60, minutes % 60, seconds);
+    else if (minutes > 0)
+        snprintf(text, JS_DURATION_SIZE, "%dm%.11gs", minutes, seconds);
+    else
+        snprintf(text, JS_DURATION_SIZE, "%.11g%s", seconds < 1 ? seconds * 1000 : seconds,
+                 seconds < 1 ? "ms" : "s");
+    return text;
 }
 
 /* ---- status messages ---- */

@@ -11,7 +11,7 @@ struct js_pull_request {
     int64_t batch, max_bytes, expires_ns, heartbeat_ns;
     bool no_wait;
 };
-/* Accepts an empty body, a number of messages, or a JSON object. */
+/* Accepts a JSON object or a number of messages. As in NATS, any other body asks for one message. */
 bool js_pull_request_parse(const void *body, size_t size, struct js_pull_request *request,
                            struct js_error *error);
 
@@ -25,7 +25,8 @@ struct js_ack_subject {
     char target[QUEUE_NAME_MAX + 1]; /* "STREAM.CONSUMER" */
     uint64_t consumer_sequence, time_ns, pending;
 };
-void js_ack_subject_format(const struct js_ack_subject *ack, char subject[SUBJECT_MAX + 1]);
+enum { JS_ACK_SUBJECT_SIZE = 400 };
+void js_ack_subject_format(const struct js_ack_subject *ack, char subject[JS_ACK_SUBJECT_SIZE]);
 bool js_ack_subject_parse(const char *subject, struct js_ack_subject *ack);
 
 enum js_ack_kind { JS_ACK, JS_ACK_NEGATIVE, JS_ACK_PROGRESS, JS_ACK_TERMINATE, JS_ACK_NEXT, JS_ACK_KINDS };
@@ -43,6 +44,9 @@ bool js_ack_parse(const void *body, size_t size, struct js_ack *ack);
 bool js_time_parse(const char *text, int64_t *time_ms);
 /* Rounds up, so that a positive duration stays positive. */
 int64_t js_duration_ms(int64_t duration_ns);
+/* Writes a positive duration as Go does, such as 1m30s, and returns `text`. */
+enum { JS_DURATION_SIZE = 40 };
+const char *js_duration_format(int64_t duration_ns, char text[JS_DURATION_SIZE]);
 
 /* Sends a message without a body. `status` is such as "404 No Messages", and may quote a client's text.
  * `headers` is empty, or consists of complete lines. */

@@ -19,9 +19,9 @@ struct lease_partition {
     struct queue_log_ref ref;
     struct log_client log;
     struct log_request watch;
-    uint64_t ready, delivered; /* According to the last response. */
-    struct list takers;        /* The polls with a pending take. */
-    struct list batches;       /* Of uncommitted settlements, oldest first. */
+    uint64_t ready, undelivered, delivered; /* According to the last response. */
+    struct list takers;                     /* The polls with a pending take. */
+    struct list batches;                    /* Of uncommitted settlements, oldest first. */
 };
 
 struct lease_client {

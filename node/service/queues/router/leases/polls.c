@@ -38,7 +38,7 @@ struct lease_poll {
     uint64_t start_ns;          /* The end of the quota's delay. */
     uint64_t quota_deadline_ns; /* The poll fails if the quota delays it beyond this. */
     uint64_t wait_until_ns, gather_until_ns;
-    uint32_t lease_ms;
+    uint64_t lease_ms;
     size_t max_bytes;
     bool is_alone; /* The poll's message is at its last attempt. */
     int status;    /* Not 0 once the poll must fail. */
@@ -151,6 +151,10 @@ static void deliver(struct lease_poll *poll)
 {
     const struct lease_client *c = poll->client;
     poll->req->count = poll->messages;
+    LIST_FOR_EACH (node, &poll->runs) {
+        const struct taken_run *run = LIST_ITEM(node, struct taken_run, node);
+        poll->req->undelivered += run->delivery == 1 ? run->run.count : 0;
+    }
     size_t bytes = 0;
     for (bool is_wanted = true; !list_empty(&poll->runs);) {
         struct taken_run *run = LIST_ITEM(list_first(&poll->runs), struct taken_run, node);
@@ -261,14 +265,16 @@ static void on_taken(struct log_request *request, const Flotilla__QueueResult *r
     }
     remember_taker(poll, result);
     p->ready = result->count;
+    p->undelivered = result->undelivered;
     if (result->delivered > p->delivered)
         p->delivered = result->delivered;
     poll->req->delivered = result->delivered;
     /* The results of other polls can change these counts before this one delivers. */
-    poll->req->remaining = 0;
+    poll->req->remaining = poll->req->undelivered = 0;
     for (uint32_t i = 0; i < p->client->logs.count; i++) {
         const struct lease_partition *other = p->client->partitions[i];
         poll->req->remaining += other->ready;
+        poll->req->undelivered += other->undelivered;
         poll->req->delivered += other != p || result->n_runs == 0 ? other->delivered : 0;
     }
     if (p->index < poll->partition_count)
@@ -472,12 +478,13 @@ void polls_each(struct queue_router *r, uint64_t queue_id,
 /* ---- the interface ---- */
 
 /* Only its deadline ends a lease whose client has disappeared, so every lease has one. */
-static uint32_t lease_ms_of(const struct queue_router *r, const struct lease_receive *req)
+static uint64_t lease_ms_of(const struct queue_router *r, const struct lease_receive *req)
 {
     if (req->lease_ms != LEASE_FROM_SETTINGS)
-        return (uint32_t)req->lease_ms;
-    int64_t lease_ms = metadata_queue_by_id(router_metadata(r), req->queue_id)->settings.lease_ms;
-    return lease_ms > 0 && lease_ms < LEASE_MAX_MS ? (uint32_t)lease_ms : LEASE_MAX_MS;
+        return (uint64_t)req->lease_ms;
+    const struct queue_settings *s = &metadata_queue_by_id(router_metadata(r), req->queue_id)->settings;
+    return s->lease_ms > 0 && (s->lease_ms < LEASE_MAX_MS || s->is_jetstream) ? (uint64_t)s->lease_ms
+                                                                              : LEASE_MAX_MS;
 }
 
 static size_t max_bytes_of(const struct session *session, const struct lease_receive *req)
@@ -521,7 +528,7 @@ int lease_receive(const struct session *session, struct lease_receive *req)
     r->poll_count++;
     req->poll = poll;
     req->count = 0;
-    req->remaining = 0;
+    req->remaining = req->undelivered = 0;
     wake(poll);
     return 0;
 }

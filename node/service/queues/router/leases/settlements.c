@@ -126,6 +126,9 @@ static void send_batch(struct settle_batch *b)
     settle.settlements = memory_alloc(b->count * sizeof *settle.settlements);
     for (size_t i = 0; i < b->count; i++) {
         settle.settlements[i] = &settlement_at(b, i)->wire;
+        /* The first attempt may have caused a redelivery, which a repetition must not fail too. */
+        if (b->attempts > 0 && settle.settlements[i]->outcome == OUTCOME_RETRY)
+            settle.settlements[i]->covers_ended_leases = false;
         settle.is_awaited |= settlement_at(b, i)->done != NULL;
     }
     Flotilla__QueueFrame frame = FLOTILLA__QUEUE_FRAME__INIT;
@@ -195,10 +198,14 @@ static char *copy_error(const char *error)
     return copy;
 }
 
-static bool is_valid(const struct lease_settlement *s)
+static bool is_valid(const struct queue_router *r, const struct lease_settlement *s)
 {
+    const struct queue_meta *q = !r->is_stopped && s->delay_ms > LEASE_MAX_MS
+                                     ? metadata_queue_by_id(router_metadata(r), s->ref.queue_id)
+                                     : NULL;
+    bool is_too_long = s->delay_ms > LEASE_MAX_MS && (q == NULL || !q->settings.is_jetstream);
     return s->outcome >= OUTCOME_DONE && s->outcome < OUTCOME_UNSENT && s->delay_ms >= LEASE_FROM_SETTINGS &&
-           (s->outcome != OUTCOME_EXTEND || s->delay_ms <= LEASE_MAX_MS) && s->ref.message.offset >= 0 &&
+           (s->outcome != OUTCOME_EXTEND || !is_too_long) && s->ref.message.offset >= 0 &&
            s->ref.message.delivery > 0;
 }
 
@@ -207,8 +214,8 @@ int lease_settle(const struct session *session, const struct lease_settlement *s
 {
     struct queue_router *r = session->service->queue_router;
     const struct message_ref *message = &settlement->ref.message;
-    int status =
-        is_valid(settlement) ? lease_check_access(session, settlement->ref.queue_id) : ERR_INVALID_ARGUMENT;
+    int status = is_valid(r, settlement) ? lease_check_access(session, settlement->ref.queue_id)
+                                         : ERR_INVALID_ARGUMENT;
     if (status != 0)
         return status;
     struct lease_client *c = lease_client_of(r, settlement->ref.queue_id);
@@ -224,6 +231,9 @@ int lease_settle(const struct session *session, const struct lease_settlement *s
     s.wire.outcome = settlement->outcome;
     s.wire.delay_ms = settlement->delay_ms;
     s.wire.covers_later_deliveries = settlement->covers_later_deliveries;
+    s.wire.covers_ended_leases = settlement->covers_ended_leases;
+    s.wire.covers_earlier_messages = settlement->covers_earlier_messages;
+    s.wire.sequence = settlement->sequence;
     s.wire.error = copy_error(settlement->error);
     add(c->partitions[index], &s);
     return 0;

@@ -1,0 +1,68 @@
+#include "node/frontend/nats/jetstream/consumers/delivery.h"
+#include "node/frontend/nats/jetstream/consumers/config.h"
+#include "node/frontend/nats/jetstream/message.h"
+#include "proto/util/minmax.h"
+#include "proto/util/units.h"
+#include <stdio.h>
+
+void js_delivery_configure(struct js_delivery *delivery, const struct queue_meta *q)
+{
+    delivery->needs_acks = js_consumer_needs_acks(q);
+    delivery->headers_only = js_consumer_has_headers_only(q);
+    delivery->ack_wait_ms = q->settings.lease_ms;
+    strcpy(delivery->stream, q->settings.topic);
+    strcpy(delivery->ack.target, q->name);
+    delivery->ack.target[strlen(delivery->stream)] = '.';
+}
+
+/* Replaces the body, with which `buffer` ends, by a header that has its size. */
+static void remove_body(struct subject_message *m, struct bytes *buffer)
+{
+    size_t start = (size_t)(m->data - buffer->data);
+    char line[48];
+    snprintf(line, sizeof line, "Nats-Msg-Size: %zu\r\n\r\n", m->size - m->headers_size);
+    buffer->size = start + (m->headers_size >= 2 ? m->headers_size - 2 : 0);
+    if (buffer->size == start)
+        bytes_append(buffer, JS_VERSION_LINE, strlen(JS_VERSION_LINE));
+    bytes_append(buffer, line, strlen(line));
+    m->subject = (const char *)buffer->data;
+    m->data = buffer->data + start;
+    m->size = m->headers_size = buffer->size - start;
+}
+
+struct subject_message js_delivery_message(struct js_delivery *delivery, const struct service *s,
+                                           const struct lease_receive *receive, uint32_t index,
+                                           const struct delivery *d, struct bytes *buffer)
+{
+    struct js_ack_subject *ack = &delivery->ack;
+    if (index == 0)
+        ack->pending = receive->undelivered;
+    ack->pending -= d->ref.delivery == 1 && ack->pending > 0;
+    ack->consumer_sequence = receive->delivered - (receive->count - index - 1);
+    ack->time_ns = d->record.timestamp_ms > 0
+                       ? min_u64((uint64_t)d->record.timestamp_ms, INT64_MAX / NS_PER_MS) * NS_PER_MS
+                       : 0;
+    ack->ref = (struct lease_ref){lease_scramble_queue_id(s, receive->queue_id), d->ref};
+    js_ack_subject_format(ack, delivery->reply);
+    ack->ref.queue_id = receive->queue_id;
+
+    struct subject_message message = js_message_from_record(&d->record, delivery->stream, buffer);
+    message.reply = delivery->reply;
+    if (delivery->headers_only)
+        remove_body(&message, buffer);
+    return message;
+}
+
+/* If this settlement fails, the message is delivered again after the queue's lease. */
+void js_delivery_sent(const struct js_delivery *delivery, const struct session *session)
+{
+    struct lease_settlement settlement = {delivery->ack.ref, OUTCOME_DONE, .delay_ms = LEASE_FROM_SETTINGS};
+    if (delivery->needs_acks) {
+        uint32_t number = settlement.ref.message.delivery;
+        const struct queue_meta *q = number > 1 ? view_queue(session, settlement.ref.queue_id) : NULL;
+        settlement.outcome = OUTCOME_EXTEND;
+        settlement.delay_ms = q != NULL ? js_consumer_backoff_ms(q, number) : 0;
+    }
+    if (settlement.delay_ms != 0)
+        lease_settle(session, &settlement, NULL, NULL);
+}

@@ -1,0 +1,81 @@
+/* The advisories of JetStream consumers. A stream that captures one is a further target of the move, and its
+ * letter is the advisory instead of the message. It needs no record, which the source may have removed. */
+#include "node/queue/move/mover_internal.h"
+
+#include "node/cluster/metadata/topic_subjects.h"
+#include "proto/error.h"
+
+enum { TOPIC_COST = 100, CAPTURING_TOPIC_COST = 2000 }; /* As in pace.h. */
+
+static struct advisory advisory_of(const struct departure *d, const struct queue_meta *q)
+{
+    return (struct advisory){.kind =
+                                 d->reason == DEATH_REJECTED ? ADVISORY_TERMINATED : ADVISORY_MAX_DELIVERIES,
+                             .stream = q->settings.topic,
+                             .queue = q->name,
+                             .queue_id = q->id,
+                             .time_ms = d->time_ms,
+                             .stream_sequence = (uint64_t)d->offset + 1,
+                             .consumer_sequence = d->sequence,
+                             .deliveries = d->deliveries,
+                             .reason = d->error};
+}
+
+bool departure_advisory(const struct departure *d, const struct queue_meta *q, struct advisory *advisory,
+                        char subject[ADVISORY_SUBJECT_SIZE])
+{
+    *advisory = advisory_of(d, q);
+    return queue_advises_dead(&q->settings, d->reason) && strcmp(q->vhost, VHOST_DEFAULT) == 0 &&
+           advisory_subject(advisory, subject);
+}
+
+static void search_topic(void *data, const struct topic_meta *topic)
+{
+    struct mover *m = data;
+    m->unpaid_cost += TOPIC_COST;
+    if (!topic_captures(topic))
+        return;
+    struct subject_list list;
+    m->unpaid_cost += CAPTURING_TOPIC_COST;
+    subject_list_parse(&list, topic_setting(topic, LABEL_SUBJECTS));
+    if (subject_list_overlaps(&list, m->advised.subject))
+        m->advised.log_id = topic->partitions[0].raft_group_id;
+}
+
+uint64_t move_advisory_target(struct mover *m, const struct departure *d, const struct queue_meta *q)
+{
+    struct advisory advisory;
+    char subject[ADVISORY_SUBJECT_SIZE];
+    /* The messages of an inbox have no sequence in the stream. */
+    if (m->log->is_private || !departure_advisory(d, q, &advisory, subject))
+        return 0;
+    if (m->advised.version != metadata_version(mover_metadata(m)) ||
+        strcmp(m->advised.subject, subject) != 0) {
+        m->advised.version = metadata_version(mover_metadata(m));
+        m->advised.log_id = 0;
+        strcpy(m->advised.subject, subject);
+        metadata_each_topic(mover_metadata(m), search_topic, m);
+    }
+    return m->advised.log_id;
+}
+
+int move_advisory_compose(struct mover *m, const struct departure *d, const struct queue_meta *q)
+{
+    struct advisory advisory = advisory_of(d, q);
+    char subject[ADVISORY_SUBJECT_SIZE];
+    if (q->settings.topic == NULL || !advisory_subject(&advisory, subject))
+        return ERR_NOT_FOUND;
+    struct bytes *text = &m->advised.text;
+    size_t subject_size = strlen(subject);
+    bytes_clear(text);
+    bytes_append(text, subject, subject_size);
+    advisory_encode(&advisory, text);
+    m->advised.header =
+        (struct record_header){HEADER_ROUTING_KEY, strlen(HEADER_ROUTING_KEY), text->data, subject_size};
+    m->letter.record = (struct record){.timestamp_ms = d->time_ms,
+                                       .value = text->data + subject_size,
+                                       .value_size = text->size - subject_size,
+                                       .headers = &m->advised.header,
+                                       .header_count = 1};
+    return 0;
+}
