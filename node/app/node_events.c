@@ -9,6 +9,7 @@
 #include "node/service/queues/queue_router.h"
 #include "node/service/session.h"
 #include "node/service/storage/storage_quota.h"
+#include "node/service/subjects/audiences.h"
 #include "node/service/webhooks/webhooks.h"
 #include "node/transaction/host.h"
 #include "proto/error.h"
@@ -148,6 +149,7 @@ void node_on_queues_changed(void *data)
         return;
     queue_host_definitions_changed(n->service.queue_host);
     queue_router_definitions_changed(n->service.queue_router);
+    audiences_review(&n->service);
     if (n->webhooks != NULL)
         webhooks_review(n->webhooks);
     if (n->move_tasks != NULL)

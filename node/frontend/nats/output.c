@@ -68,6 +68,8 @@ void nats_update_flow(struct connection *base)
         return;
     c->pulls_paused = paused;
     jetstream_client_pause(c->jetstream, paused);
+    if (!paused)
+        subject_resume(&base->session);
 }
 
 static void on_close_slow(struct env_task *task)

@@ -42,6 +42,11 @@ static void deliver(void *data, const struct subject_message *message)
         destroy(s->connection, s);
 }
 
+static bool is_full(void *data)
+{
+    return ((const struct nats_subscription *)data)->connection->pulls_paused;
+}
+
 /* Returns the same results as subject_subscribe. */
 static int create(struct nats_connection *c, const struct nats_operation *op)
 {
@@ -62,7 +67,8 @@ static int create(struct nats_connection *c, const struct nats_operation *op)
                                                          .group = op->group,
                                                          .skips_own_session = !c->options.echo,
                                                          .data = s,
-                                                         .deliver = deliver};
+                                                         .deliver = deliver,
+                                                         .is_full = is_full};
     int rv = subject_subscribe(&c->base.session, &options, &s->subscription);
     if (rv != 0) {
         fair_hold_close(&s->memory);

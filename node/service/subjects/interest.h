@@ -21,7 +21,8 @@ struct interest_key {
 struct interest {
     struct interest_key key;
     struct interest_set *set;
-    uint32_t count; /* The number of subscriptions. For a peer, it is exact only in a queue group. */
+    uint32_t count;      /* The number of subscriptions. For a peer, it is exact only in a queue group. */
+    uint32_t full_count; /* Those that can take no pushed message. For a peer, it is 0 or `count`. */
     struct list subscriptions; /* Empty for a peer. In a queue group, the next receiver comes first. */
     struct subject_trie_entry entry;
     UT_hash_handle hh;
@@ -36,6 +37,11 @@ struct interest_set {
     struct interest *table;
     size_t bytes;
 };
+
+static inline bool interest_is_full(const struct interest *interest)
+{
+    return interest->full_count == interest->count;
+}
 
 bool interest_key_is_valid(const struct interest_key *key);
 /* Finds the interest with a valid key, or adds it with a count of 0. Returns NULL if the set is full. */

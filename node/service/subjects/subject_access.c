@@ -93,6 +93,12 @@ bool subject_is_readable(const struct service *s, const struct interest_key *key
     return may_read(s, key, subject) && (!is_unnamed_inbox || may_read(s, key, ALL_INBOXES));
 }
 
+bool subject_queue_is_readable(const struct service *s, const struct interest_key *key, const char *queue)
+{
+    return key->user[0] == '\0' ||
+           authorize_permits_user(s, key->user, key->host, ACL_READ, ACL_QUEUE, queue);
+}
+
 int subject_authorize_publish(const struct session *session, const char *subject, const char *reply)
 {
     int rv = subject != NULL ? authorize(session, ACL_WRITE, ACL_SUBJECT, subject) : 0;

@@ -9,6 +9,8 @@ int subject_authorize_subscribe(const struct session *session, const struct inte
                                 const char *pattern);
 /* Returns true if the interest's reader may now receive `subject`, which matches its pattern. */
 bool subject_is_readable(const struct service *s, const struct interest_key *key, const char *subject);
+/* Returns true if the interest's reader may now read the queue, which is named as in ACLs. */
+bool subject_queue_is_readable(const struct service *s, const struct interest_key *key, const char *queue);
 /* Returns 0 if the session may read every subject that matches the pattern, or ERR_SUBJECT_DENIED. */
 int subject_authorize_read_all(const struct session *session, const char *pattern);
 

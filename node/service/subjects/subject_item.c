@@ -1,5 +1,6 @@
 /* Encodes and decodes items; see subject_item.h. */
 #include "node/service/subjects/subject_item.h"
+#include "node/security/acl_table.h"
 
 bool subject_envelope_is_valid(const struct subject_envelope *e)
 {
@@ -7,6 +8,7 @@ bool subject_envelope_is_valid(const struct subject_envelope *e)
     return subject_is_valid(e->address) &&
            (m->subject == e->address || subject_pattern_is_valid(m->subject)) &&
            (m->reply == NULL || subject_pattern_is_valid(m->reply)) && m->headers_size <= m->size &&
+           (e->queue == NULL || strlen(e->queue) < ACL_SCOPED_NAME_SIZE) &&
            (e->groups_size == 0 || e->groups[e->groups_size - 1] == '\0');
 }
 
@@ -38,6 +40,7 @@ void subject_item_encode(struct bytes *out, const struct subject_item *item)
     bytes_put_u8(out, (uint8_t)item->type);
     switch (item->type) {
     case SUBJECT_ITEM_INTEREST:
+    case SUBJECT_ITEM_FULL_INTEREST:
         put_string(out, item->interest.key.pattern);
         put_string(out, item->interest.key.group);
         put_string(out, item->interest.key.user);
@@ -45,7 +48,10 @@ void subject_item_encode(struct bytes *out, const struct subject_item *item)
         bytes_put_u32(out, item->interest.count);
         break;
     case SUBJECT_ITEM_MESSAGE:
+    case SUBJECT_ITEM_PUSHED_MESSAGE:
         put_envelope(out, &item->envelope);
+        if (item->type == SUBJECT_ITEM_PUSHED_MESSAGE)
+            put_string(out, item->envelope.queue);
         break;
     case SUBJECT_ITEM_SYNC:
     case SUBJECT_ITEM_SYNCED:
@@ -82,6 +88,7 @@ bool subject_item_decode(struct reader *r, struct subject_item *item)
     item->type = reader_u8(r);
     switch (item->type) {
     case SUBJECT_ITEM_INTEREST:
+    case SUBJECT_ITEM_FULL_INTEREST:
         item->interest.key.pattern = read_string(r, "");
         item->interest.key.group = read_string(r, "");
         item->interest.key.user = read_string(r, "");
@@ -89,7 +96,9 @@ bool subject_item_decode(struct reader *r, struct subject_item *item)
         item->interest.count = reader_u32(r);
         return !r->failed && interest_key_is_valid(&item->interest.key);
     case SUBJECT_ITEM_MESSAGE:
+    case SUBJECT_ITEM_PUSHED_MESSAGE:
         read_envelope(r, &item->envelope);
+        item->envelope.queue = item->type == SUBJECT_ITEM_PUSHED_MESSAGE ? read_string(r, "") : NULL;
         return !r->failed && subject_envelope_is_valid(&item->envelope);
     case SUBJECT_ITEM_SYNC:
     case SUBJECT_ITEM_SYNCED:

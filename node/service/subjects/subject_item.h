@@ -15,6 +15,8 @@ struct subject_envelope {
      * strcmp. */
     const char *groups;
     size_t groups_size;
+    const char
+        *queue; /* For a pushed message, the queue that a receiver must be allowed to read; else NULL. */
 };
 
 /* These numbers are part of the wire format. */
@@ -22,7 +24,9 @@ enum subject_item_type {
     SUBJECT_ITEM_INTEREST = 1,
     SUBJECT_ITEM_MESSAGE,
     SUBJECT_ITEM_SYNC,
-    SUBJECT_ITEM_SYNCED
+    SUBJECT_ITEM_SYNCED,
+    SUBJECT_ITEM_FULL_INTEREST, /* An interest whose subscriptions are all full. */
+    SUBJECT_ITEM_PUSHED_MESSAGE /* A message with a `queue`. */
 };
 
 struct subject_item {

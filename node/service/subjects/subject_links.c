@@ -4,6 +4,7 @@
 #include "node/env/sabotage.h"
 #include "node/rpc/channel.h"
 #include "node/service/metadata_view.h"
+#include "node/service/subjects/subjects_internal.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
@@ -50,9 +51,9 @@ struct subject_links {
 
 static struct subject_link *find_link(const struct subject_links *links, uint32_t node_id)
 {
-    LIST_FOR_EACH (node, &links->all)
-        if (LIST_ITEM(node, struct subject_link, node)->node_id == node_id)
-            return LIST_ITEM(node, struct subject_link, node);
+    LIST_FOR_EACH(node, &links->all)
+    if (LIST_ITEM(node, struct subject_link, node)->node_id == node_id)
+        return LIST_ITEM(node, struct subject_link, node);
     return NULL;
 }
 
@@ -91,8 +92,9 @@ static void send_item(struct subject_link *link, const struct subject_item *item
 
 static void send_interest(struct subject_link *link, const struct interest *interest)
 {
-    send_item(link,
-              &(struct subject_item){SUBJECT_ITEM_INTEREST, .interest = {interest->key, interest->count}});
+    bool is_full = interest->count > 0 && interest_is_full(interest);
+    send_item(link, &(struct subject_item){is_full ? SUBJECT_ITEM_FULL_INTEREST : SUBJECT_ITEM_INTEREST,
+                                           .interest = {interest->key, interest->count}});
 }
 
 static void request_sync(struct subject_link *link)
@@ -113,8 +115,8 @@ static void send_all_interests(struct subject_link *link)
 void subject_links_announce(struct subject_links *links, const struct interest *interest)
 {
     links->version++;
-    LIST_FOR_EACH (node, &links->all)
-        send_interest(LIST_ITEM(node, struct subject_link, node), interest);
+    LIST_FOR_EACH(node, &links->all)
+    send_interest(LIST_ITEM(node, struct subject_link, node), interest);
 }
 
 void subject_link_select(struct subject_link *link, const char *group)
@@ -136,8 +138,10 @@ static void forward(struct subject_link *link, const struct subject_envelope *e)
     }
     links->forwarded++;
     const struct subject_envelope copy = {e->address, e->message, (const char *)link->groups.data,
-                                          link->groups.size};
-    send_item(link, &(struct subject_item){SUBJECT_ITEM_MESSAGE, .envelope = copy});
+                                          link->groups.size, e->queue};
+    send_item(link,
+              &(struct subject_item){e->queue != NULL ? SUBJECT_ITEM_PUSHED_MESSAGE : SUBJECT_ITEM_MESSAGE,
+                                     .envelope = copy});
 }
 
 bool subject_links_forward(struct subject_links *links, const struct subject_envelope *e)
@@ -160,11 +164,22 @@ bool subject_link_is_stalled(const struct subject_link *link)
     return link->is_stalled;
 }
 
+bool subject_link_is_congested(const struct subject_link *link)
+{
+    return link->is_stalled || backlog_bytes(link) >= BACKLOG_PAUSE_BYTES;
+}
+
+uint32_t subject_link_node_id(const struct subject_link *link)
+{
+    return link->node_id;
+}
+
 /* Returns a link that keeps the wait from ending, or NULL. */
 static struct subject_link *find_blocker(const struct subject_links *links, enum wait_kind kind,
                                          const struct subject_wait *wait)
 {
-    LIST_FOR_EACH (node, &links->all) {
+    LIST_FOR_EACH(node, &links->all)
+    {
         struct subject_link *link = LIST_ITEM(node, struct subject_link, node);
         bool is_behind = kind == WAIT_INTEREST ? link->synced_version < wait->version
                                                : backlog_bytes(link) >= BACKLOG_PAUSE_BYTES;
@@ -236,8 +251,8 @@ static bool start_wait(struct subject_links *links, enum wait_kind kind, struct 
 
 bool subject_links_wait_for_interest(struct subject_links *links, struct subject_wait *wait)
 {
-    LIST_FOR_EACH (node, &links->all)
-        request_sync(LIST_ITEM(node, struct subject_link, node));
+    LIST_FOR_EACH(node, &links->all)
+    request_sync(LIST_ITEM(node, struct subject_link, node));
     return start_wait(links, WAIT_INTEREST, wait);
 }
 
@@ -264,12 +279,15 @@ static void on_acknowledged(void *data, uint32_t node_id)
         note_progress(link);
 }
 
-static void set_interest(struct subject_link *link, const struct interest_key *key, uint32_t count)
+static void set_interest(struct subject_link *link, const struct interest_key *key, uint32_t count,
+                         bool is_full)
 {
     struct interest *interest = interest_obtain(&link->interests, key);
     if (interest == NULL)
         return; /* A correct peer applies the same limit to itself. */
+    audiences_note_interest(link->links->service->subjects, interest, count < interest->count);
     interest->count = count;
+    interest->full_count = is_full ? count : 0;
     if (count == 0)
         interest_remove(interest);
 }
@@ -278,9 +296,12 @@ static void on_item(struct subject_link *link, const struct subject_item *item)
 {
     switch (item->type) {
     case SUBJECT_ITEM_INTEREST:
-        set_interest(link, &item->interest.key, item->interest.count);
+    case SUBJECT_ITEM_FULL_INTEREST:
+        set_interest(link, &item->interest.key, item->interest.count,
+                     item->type == SUBJECT_ITEM_FULL_INTEREST);
         break;
     case SUBJECT_ITEM_MESSAGE:
+    case SUBJECT_ITEM_PUSHED_MESSAGE:
         link->links->received(link->links->data, &item->envelope);
         break;
     case SUBJECT_ITEM_SYNC:
@@ -328,6 +349,8 @@ static void open_link(struct subject_links *links, uint32_t node_id)
 static void close_link(struct subject_link *link)
 {
     env_task_cancel(link->links->service->env, &link->flush);
+    for (const struct interest *i = link->interests.table; i != NULL; i = i->hh.next)
+        audiences_note_interest(link->links->service->subjects, i, true);
     interest_set_clear(&link->interests);
     bytes_close(&link->batch);
     bytes_close(&link->groups);
@@ -350,8 +373,8 @@ static double read_peer_interests(void *data)
 {
     const struct subject_links *links = data;
     double count = 0;
-    LIST_FOR_EACH (node, &links->all)
-        count += HASH_COUNT(LIST_ITEM(node, struct subject_link, node)->interests.table);
+    LIST_FOR_EACH(node, &links->all)
+    count += HASH_COUNT(LIST_ITEM(node, struct subject_link, node)->interests.table);
     return count;
 }
 

@@ -26,6 +26,9 @@ void subject_link_select(struct subject_link *link, const char *group);
 bool subject_links_forward(struct subject_links *links, const struct subject_envelope *e);
 /* Returns true if a wait for the peer has timed out, and the peer has not responded since. */
 bool subject_link_is_stalled(const struct subject_link *link);
+/* Returns true if the peer is stalled, or so far behind that publishers pause. */
+bool subject_link_is_congested(const struct subject_link *link);
+uint32_t subject_link_node_id(const struct subject_link *link);
 
 /* See subject_wait_for_interest and subject_wait_for_space. */
 bool subject_links_wait_for_interest(struct subject_links *links, struct subject_wait *wait);

@@ -5,46 +5,67 @@
 #include "node/env/env.h"
 #include "node/env/sabotage.h"
 #include "node/service/access/authorize.h"
-#include "node/service/pools.h"
-#include "node/service/subjects/overlaps.h"
+#include "node/service/subjects/audiences.h"
 #include "node/service/subjects/subject_access.h"
-#include "node/service/subjects/subject_links.h"
+#include "node/service/subjects/subjects_internal.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
 
 enum { SUBSCRIPTIONS_MAX = 1000000 };
 
-struct subject_subscription {
-    struct list node;      /* Link in interest.subscriptions. */
-    struct list selection; /* Link in route.receivers. */
-    struct interest *interest;
-    struct fair_hold hold;
-    const struct session *session;
-    struct overlap_claim claim;
-    bool skips_own_session;
-    void *data;
-    void (*deliver)(void *data, const struct subject_message *message);
-};
-
-struct subjects {
-    struct service *service;
-    struct subject_trie trie; /* The interests of all nodes. */
-    struct interest_set local;
-    struct subject_links *links;
-    unsigned subscriptions;
-    struct overlaps overlaps;
-    bool is_delivering;
-    struct interest **candidates; /* The interests in queue groups that match the current message. */
-    size_t candidates_capacity;
-    struct traffic published;
-    uint64_t delivered, unrouted, over_quota;
-    struct metric metrics[6];
-};
-
 static bool is_in_group(const struct interest *interest)
 {
     return interest->key.group[0] != '\0';
+}
+
+/* ---- subscriptions that are full ---- */
+
+static void change_full_count(struct subjects *subjects, struct interest *interest, int change)
+{
+    bool was_full = interest_is_full(interest);
+    interest->full_count += (uint32_t)change;
+    if (was_full == interest_is_full(interest))
+        return;
+    subject_links_announce(subjects->links, interest);
+    audiences_note_interest(subjects, interest, false);
+}
+
+/* Only pushed messages ask, so the other subscriptions of a slow connection cause no announcements. */
+static bool is_full(struct subject_subscription *subscription)
+{
+    struct subjects *subjects = subscription->session->service->subjects;
+    if (list_empty(&subscription->full_node) && subscription->is_full != NULL &&
+        subscription->is_full(subscription->data)) {
+        list_push(&subjects->full, &subscription->full_node);
+        change_full_count(subjects, subscription->interest, 1);
+    }
+    return !list_empty(&subscription->full_node);
+}
+
+bool subjects_interest_is_full(struct interest *interest)
+{
+    if (interest->set->link != NULL)
+        return interest_is_full(interest) || subject_link_is_congested(interest->set->link);
+    LIST_FOR_EACH(node, &interest->subscriptions)
+    if (!is_full(LIST_ITEM(node, struct subject_subscription, node)))
+        return false;
+    return true;
+}
+
+void subject_resume(const struct session *session)
+{
+    struct subjects *subjects = session->service->subjects;
+    if (subjects == NULL)
+        return;
+    for (struct list *node = list_first(&subjects->full), *next; node != &subjects->full; node = next) {
+        next = node->next;
+        struct subject_subscription *subscription = LIST_ITEM(node, struct subject_subscription, full_node);
+        if (subscription->session == session) {
+            list_remove(node);
+            change_full_count(subjects, subscription->interest, -1);
+        }
+    }
 }
 
 /* ---- subscriptions ---- */
@@ -79,12 +100,13 @@ int subject_subscribe(const struct session *session, const struct subject_subscr
                                            .claim = claim,
                                            .skips_own_session = options->skips_own_session,
                                            .data = options->data,
-                                           .deliver = options->deliver};
+                                           .deliver = options->deliver,
+                                           .is_full = options->is_full};
     /* With users, each subscription pays for its whole interest, which any one of them keeps alive. */
     size_t cost = key.user[0] != '\0' ? interest_cost(interest) : 0;
-    bool is_full = interest->count == 0 &&
+    bool is_over = interest->count == 0 &&
                    subjects->local.bytes > service_pool(session->service, POOL_SUBSCRIPTION_BYTES)->capacity;
-    if (is_full || !session_take(session, POOL_SUBSCRIPTION_BYTES, cost, &added->hold)) {
+    if (is_over || !session_take(session, POOL_SUBSCRIPTION_BYTES, cost, &added->hold)) {
         if (interest->count == 0)
             interest_remove(interest);
         overlaps_remove(&subjects->overlaps, &added->claim);
@@ -92,10 +114,12 @@ int subject_subscribe(const struct session *session, const struct subject_subscr
         return ERR_OVERLOADED;
     }
     list_init(&added->selection);
+    list_init(&added->full_node);
     list_push(&interest->subscriptions, &added->node);
     subjects->subscriptions++;
-    if (++interest->count == 1 || is_in_group(interest))
+    if (interest->count++ == interest->full_count || is_in_group(interest))
         subject_links_announce(subjects->links, interest);
+    audiences_note_interest(subjects, interest, false);
     *subscription = added;
     return 0;
 }
@@ -106,12 +130,15 @@ void subject_unsubscribe(struct subject_subscription *subscription)
     struct interest *interest = subscription->interest;
     list_remove(&subscription->node);
     list_remove(&subscription->selection);
+    interest->full_count -= !list_empty(&subscription->full_node);
+    list_remove(&subscription->full_node);
     overlaps_remove(&subjects->overlaps, &subscription->claim);
     fair_hold_close(&subscription->hold);
     free(subscription);
     subjects->subscriptions--;
-    if (--interest->count == 0 || is_in_group(interest))
+    if (--interest->count == interest->full_count || is_in_group(interest))
         subject_links_announce(subjects->links, interest);
+    audiences_note_interest(subjects, interest, true);
     if (interest->count == 0)
         interest_remove(interest);
 }
@@ -126,6 +153,11 @@ struct route {
     size_t candidate_count;
     struct list receivers;
 };
+
+static bool is_pushed(const struct route *r)
+{
+    return r->envelope.queue != NULL;
+}
 
 static bool accepts(const struct route *r, const struct subject_subscription *subscription)
 {
@@ -149,14 +181,16 @@ static void on_match(void *data, struct subject_trie_entry *entry)
     struct interest *interest = container_of(entry, struct interest, entry);
     struct subject_link *link = interest->set->link;
     if ((link != NULL && r->is_from_peer) ||
-        !subject_is_readable(r->subjects->service, &interest->key, r->envelope.address))
+        !subject_is_readable(r->subjects->service, &interest->key, r->envelope.address) ||
+        (is_pushed(r) && !subject_queue_is_readable(r->subjects->service, &interest->key, r->envelope.queue)))
         return;
     if (is_in_group(interest)) {
         add_candidate(r, interest);
     } else if (link != NULL) {
         subject_link_select(link, "");
     } else {
-        LIST_FOR_EACH (node, &interest->subscriptions) {
+        LIST_FOR_EACH(node, &interest->subscriptions)
+        {
             struct subject_subscription *subscription = LIST_ITEM(node, struct subject_subscription, node);
             if (accepts(r, subscription))
                 list_push(&r->receivers, &subscription->selection);
@@ -166,16 +200,23 @@ static void on_match(void *data, struct subject_trie_entry *entry)
 
 static struct subject_subscription *next_member(const struct route *r, const struct interest *interest)
 {
-    LIST_FOR_EACH (node, &interest->subscriptions)
-        if (accepts(r, LIST_ITEM(node, struct subject_subscription, node)))
-            return LIST_ITEM(node, struct subject_subscription, node);
+    if (is_pushed(r))
+        LIST_FOR_EACH(node, &interest->subscriptions)
+    if (!is_full(LIST_ITEM(node, struct subject_subscription, node)))
+        return LIST_ITEM(node, struct subject_subscription, node);
+    LIST_FOR_EACH(node, &interest->subscriptions)
+    if (accepts(r, LIST_ITEM(node, struct subject_subscription, node)))
+        return LIST_ITEM(node, struct subject_subscription, node);
     return NULL;
 }
 
 enum rank { RANK_NONE, RANK_STALLED_PEER, RANK_PEER, RANK_LOCAL };
 
-static enum rank rank_of(const struct route *r, const struct interest *interest)
+/* One node sends all messages of a push consumer, so it must not prefer its own members. */
+static enum rank rank_of(const struct route *r, struct interest *interest)
 {
+    if (is_pushed(r))
+        return subjects_interest_is_full(interest) ? RANK_STALLED_PEER : RANK_PEER;
     if (interest->set->link != NULL)
         return subject_link_is_stalled(interest->set->link) ? RANK_STALLED_PEER : RANK_PEER;
     return next_member(r, interest) != NULL ? RANK_LOCAL : RANK_NONE;
@@ -197,7 +238,7 @@ static void select_member(struct route *r, struct interest *const *candidates, s
         if (env_random(r->subjects->service->env) % members < candidates[i]->count)
             chosen = candidates[i];
     }
-    if (best == RANK_LOCAL) {
+    if (best != RANK_NONE && chosen->set->link == NULL) {
         struct subject_subscription *member = next_member(r, chosen);
         list_remove(&member->node);
         list_push(&chosen->subscriptions, &member->node);
@@ -246,6 +287,8 @@ static void select_members(struct route *r)
 static bool admit_delivery(const struct route *r, const struct session *receiver)
 {
     const struct subject_message *m = &r->envelope.message;
+    if (is_pushed(r))
+        return true;
     if (r->is_from_peer ? strcmp(m->subject, r->envelope.address) != 0 : r->publisher == NULL)
         return true;
     if (session_fetch_limit(receiver) == SIZE_MAX)
@@ -275,6 +318,8 @@ static bool route_message(struct route *r)
             subjects->over_quota++;
             continue;
         }
+        if (is_pushed(r))
+            is_full(receiver); /* Reports it to the node that delivers. */
         subjects->delivered++;
         receiver->deliver(receiver->data, &r->envelope.message);
     }
@@ -302,10 +347,16 @@ int subject_publish(const struct session *session, const struct subject_message 
     return route_message(&r) ? 0 : ERR_NO_ROUTE;
 }
 
+bool subjects_route(struct subjects *subjects, const struct subject_envelope *e)
+{
+    return subject_envelope_is_valid(e) &&
+           route_message(&(struct route){.subjects = subjects, .envelope = *e});
+}
+
 bool subject_respond(struct service *s, const char *inbox, const struct subject_message *message)
 {
-    struct route r = {.subjects = s->subjects, .envelope = {.address = inbox, .message = *message}};
-    return s->subjects != NULL && subject_envelope_is_valid(&r.envelope) && route_message(&r);
+    return s->subjects != NULL &&
+           subjects_route(s->subjects, &(struct subject_envelope){.address = inbox, .message = *message});
 }
 
 struct reader_search {
@@ -361,6 +412,7 @@ void subjects_open(struct service *s)
     struct subjects *subjects = s->subjects = memory_zalloc(sizeof *subjects);
     struct metric *m = subjects->metrics;
     subjects->service = s;
+    list_init(&subjects->full);
     subjects->local.trie = &subjects->trie;
     subjects->local.reservations = inbox_reservations_create(s->env);
     subjects->links = subject_links_create(s, &subjects->local, on_received, subjects);
@@ -384,6 +436,7 @@ void subjects_close(struct service *s)
     struct subjects *subjects = s->subjects;
     if (subjects == NULL)
         return;
+    audiences_observe(s, NULL, NULL);
     ASSERT(subjects->subscriptions == 0);
     subject_links_destroy(subjects->links);
     inbox_reservations_destroy(subjects->local.reservations);

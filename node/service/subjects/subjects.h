@@ -38,6 +38,9 @@ struct subject_subscription_options {
     /* May run from inside subject_publish and subject_respond. It may end any subscription, but must not
      * publish or subscribe. */
     void (*deliver)(void *data, const struct subject_message *message);
+    /* Returns true while the messages of push consumers must wait (audiences.h). The subscription then counts
+     * as full until subject_resume. May be NULL. */
+    bool (*is_full)(void *data);
 };
 
 /* Returns 0, ERR_INVALID_ARGUMENT, ERR_SUBJECT_DENIED, ERR_OVERLOADED at the limit on subscriptions, or
@@ -46,6 +49,8 @@ struct subject_subscription_options {
 int subject_subscribe(const struct session *session, const struct subject_subscription_options *options,
                       struct subject_subscription **subscription);
 void subject_unsubscribe(struct subject_subscription *subscription);
+/* Reports that the session's subscriptions are no longer full. */
+void subject_resume(const struct session *session);
 
 /* Returns 0 or ERR_SUBJECT_DENIED. The session must also be allowed to publish to `reply`, because the
  * responder does so on its behalf. Either may be NULL. */

@@ -4,6 +4,9 @@
 //	delete URL STREAM
 //	publish URL STREAM DURATION SIZE      prints confirmed messages per second
 //	consume URL STREAM DURATION           prints acknowledged messages per second; stops early at the stream's end
+//	push URL STREAM DURATION KIND         the same for a push consumer, which is "acknowledged" or "ordered"
+//	bucket URL BUCKET DURATION            prints key-value puts and then gets per second
+//	subjects URL STREAM COUNT             stores one message on each of COUNT subjects
 //	request URL RESPONDER_URL DURATION    prints the median and the 99th percentile, in microseconds
 
 package main
@@ -16,6 +19,8 @@ import (
 	"os"
 	"slices"
 	"strconv"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -26,6 +31,8 @@ const (
 	timeout     = 30 * time.Second
 	window      = 4000 // Unconfirmed messages; this is the client's default limit.
 	requestSize = 100
+	callers     = 64 // Concurrent key-value calls.
+	keys        = 1024
 )
 
 var ctx = context.Background()
@@ -87,6 +94,64 @@ func consume(stream jetstream.Stream, duration time.Duration) {
 	}
 }
 
+func push(nc *nats.Conn, stream jetstream.Stream, duration time.Duration, isOrdered bool) {
+	info, kind := stream.CachedInfo(), nats.ManualAck()
+	if isOrdered {
+		kind = nats.OrderedConsumer()
+	}
+	start := time.Now()
+	subscription := must(must(nc.JetStream(nats.MaxWait(timeout))).SubscribeSync("", nats.BindStream(info.Config.Name), kind))
+	for count := uint64(1); ; count++ {
+		m := must(subscription.NextMsg(timeout))
+		checkSequence(must(m.Metadata()).Sequence.Stream, count)
+		if !isOrdered {
+			check(m.Ack())
+		}
+		if count == info.State.LastSeq || time.Since(start) >= duration {
+			fmt.Println(float64(count) / time.Since(start).Seconds())
+			check(subscription.Unsubscribe())
+			return
+		}
+	}
+}
+
+// repeat calls the function concurrently, for at least the duration and once for each key, and returns the calls per second.
+func repeat(duration time.Duration, call func(key string)) float64 {
+	var count atomic.Int64
+	var group sync.WaitGroup
+	start := time.Now()
+	for i := 0; i < callers; i++ {
+		group.Add(1)
+		go func() {
+			defer group.Done()
+			for time.Since(start) < duration || count.Load() < keys {
+				call(fmt.Sprint("key", count.Add(1)%keys))
+			}
+		}()
+	}
+	group.Wait()
+	return float64(count.Load()) / time.Since(start).Seconds()
+}
+
+func bucket(js jetstream.JetStream, name string, duration time.Duration) {
+	kv, value := must(js.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: name, Replicas: 3})), make([]byte, requestSize)
+	fmt.Println(repeat(duration, func(key string) { must(kv.Put(ctx, key, value)) }))
+	time.Sleep(time.Second / 2) // Any replica of NATS may respond, even if it lacks the last puts.
+	fmt.Println(repeat(duration, func(key string) { must(kv.Get(ctx, key)) }))
+	check(js.DeleteKeyValue(ctx, name))
+}
+
+func subjects(js jetstream.JetStream, name string, count int) {
+	stream := must(js.CreateStream(ctx, jetstream.StreamConfig{Name: name, Subjects: []string{name + ".>"}, Replicas: 3, MaxMsgsPerSubject: 1}))
+	for sent := 0; sent < count; {
+		for end := min(sent+window/2, count); sent < end; sent++ {
+			must(js.PublishAsync(fmt.Sprintf("%s.device.%08d", name, sent), make([]byte, requestSize)))
+		}
+		<-js.PublishAsyncComplete()
+	}
+	checkSequence(must(stream.Info(ctx)).State.NumSubjects, uint64(count))
+}
+
 func request(requester, responder *nats.Conn, duration time.Duration) {
 	subject, body := nats.NewInbox(), make([]byte, requestSize)
 	must(responder.Subscribe(subject, func(m *nats.Msg) { check(m.Respond(m.Data)) }))
@@ -118,6 +183,12 @@ func main() {
 		publish(js, w[0], must(time.ParseDuration(w[1])), must(strconv.Atoi(w[2])))
 	case "consume":
 		consume(must(js.Stream(ctx, w[0])), must(time.ParseDuration(w[1])))
+	case "push":
+		push(nc, must(js.Stream(ctx, w[0])), must(time.ParseDuration(w[1])), w[2] == "ordered")
+	case "bucket":
+		bucket(js, w[0], must(time.ParseDuration(w[1])))
+	case "subjects":
+		subjects(js, w[0], must(strconv.Atoi(w[1])))
 	case "request":
 		request(nc, must(nats.Connect(w[0])), must(time.ParseDuration(w[1])))
 	default:

@@ -141,6 +141,17 @@ public class Client implements ErrorListener {
                     }
                 }
             }
+            case "push" -> js.subscribe(w[1], w[3].equals("-") ? null : w[3], nc.createDispatcher(), this::onMessage, false,
+                                        PushSubscribeOptions.builder().stream(w[0]).durable(w[2].equals("-") ? null : w[2]).build());
+            case "ordered" -> {
+                MessageHandler handler = m -> received.add(describe(m));
+                if (w[2].equals("push"))
+                    js.subscribe(w[1], nc.createDispatcher(), handler, false, PushSubscribeOptions.builder().stream(w[0]).ordered(true)
+                        .configuration(ConsumerConfiguration.builder().idleHeartbeat(1000).build()).build());
+                else
+                    js.getStreamContext(w[0]).createOrderedConsumer(new OrderedConsumerConfiguration().filterSubject(w[1]))
+                        .consume(ConsumeOptions.builder().expiresIn(2000).build(), handler);
+            }
             case "consume" -> consumer.consume(ConsumeOptions.builder().expiresIn(4000).build(), this::onMessage);
             case "ack" -> fetched.get(w[0]).ackSync(TIMEOUT);
             case "nak" -> fetched.get(w[0]).nak();

@@ -93,6 +93,12 @@ func (c *connection) onMessage(m *nats.Msg) {
 	}
 }
 
+func (c *connection) onPushed(m *nats.Msg) {
+	d := must(m.Metadata())
+	c.collect("received", fmt.Sprintf("%s|%s|%s|%d|%d|%d|%d|%d", describe(m.Subject, m.Data, m.Header), d.Stream, d.Consumer,
+		d.Sequence.Stream, d.Sequence.Consumer, d.NumDelivered, d.NumPending, d.Timestamp.Unix()))
+}
+
 func (c *connection) run(command string, w []string) []any {
 	switch command {
 	case "connect":
@@ -189,6 +195,19 @@ func (c *connection) runJetStream(ctx context.Context, command string, w []strin
 			result = append(result, describeStored(m))
 		}
 		check(batch.Error())
+	case "push":
+		options := []nats.SubOpt{nats.BindStream(w[0])}
+		if w[2] != "-" {
+			options = append(options, nats.Durable(w[2]))
+		}
+		must(must(c.nc.JetStream(nats.MaxWait(timeout))).QueueSubscribe(w[1], strings.Trim(w[3], "-"), c.onPushed, options...))
+	case "ordered":
+		if w[2] == "push" {
+			must(must(c.nc.JetStream()).Subscribe(w[1], c.onPushed, nats.BindStream(w[0]), nats.OrderedConsumer(), nats.IdleHeartbeat(time.Second)))
+			break
+		}
+		consumer := must(c.js.OrderedConsumer(ctx, w[0], jetstream.OrderedConsumerConfig{FilterSubjects: w[1:2]}))
+		must(consumer.Consume(func(m jetstream.Msg) { c.collect("received", describeStored(m)) }, jetstream.PullExpiry(2*time.Second)))
 	case "consume":
 		must(c.consumer.Consume(func(m jetstream.Msg) {
 			c.collect("received", describeStored(m))

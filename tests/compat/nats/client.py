@@ -36,6 +36,9 @@ class Connection:
         if message.reply:
             await self.nc.publish(message.reply, message.data, headers=message.headers)
 
+    async def on_stored(self, message):
+        self.received.append(describe(message))
+
     async def fetch(self, count):
         try:
             return await self.consumer.fetch(count, timeout=1)
@@ -125,6 +128,10 @@ class Connection:
                 messages = await self.fetch(int(count))
                 self.fetched.update((message.data.decode(), message) for message in messages)
                 return map(describe, messages)
+            case "push", stream, subject, name, group:
+                await js.subscribe(subject, group.strip("-") or None, self.on_stored, name.strip("-") or None, stream)
+            case "ordered", stream, subject, _:  # This client has no ordered pull consumer.
+                await js.subscribe(subject, cb=self.on_stored, stream=stream, ordered_consumer=True, idle_heartbeat=1, manual_ack=True)
             case ["consume"]:
                 self.task = asyncio.create_task(self.consume())
             case kind, body:

@@ -21,7 +21,9 @@ A message is SUBJECT|BODY|HEADERS. That of a consumer continues with |STREAM|CON
     bind STREAM CONSUMER                 selects the consumer for the following commands
     fetch COUNT                          waits for at most a second, and returns messages
     ack|nak|delay|term|progress BODY     settles a fetched message; ack waits for its confirmation, and delay lasts an hour
-    consume                              collects and acknowledges messages continuously"""
+    consume                              collects and acknowledges messages continuously
+    push STREAM SUBJECT DURABLE|- GROUP|-  the same, with a push consumer
+    ordered STREAM SUBJECT push|pull     collects messages with an ordered consumer, whose heartbeat is a second"""
 import collections
 import contextlib
 import json
@@ -71,6 +73,9 @@ class FlotillaCluster(Cluster):
 
     def kill(self, number):
         self.local("kill", str(number))
+
+    def pids(self):
+        return [node["pid"] for node in json.loads(self.local("status", "--json"))["nodes"]]
 
     def leader(self, stream):
         return json.loads(self.flotilla("topic", "describe", stream, "--json"))["partition_details"][0]["leader"]

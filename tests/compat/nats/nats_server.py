@@ -74,6 +74,9 @@ class NatsCluster:
     def kill(self, number):
         self.nodes[number - 1].kill()
 
+    def pids(self):
+        return [node.process.pid for node in self.nodes]
+
     def leader(self, stream):
         for _ in until_timeout(lambda: stream + " has no leader"):
             for account in self.nodes[0].get("/jsz?streams=true").get("account_details", []):

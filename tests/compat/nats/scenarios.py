@@ -256,14 +256,47 @@ def max_ack_pending(case):
     same(deliveries(worker.fetch(1)), [("c", 1)])
 
 
+def push(case):
+    js, first, second = case.stream("a", "b"), case.connect(2), case.connect(3)
+    first("push", case.name, case / ">", "worker", "-")
+    same([(m.subject, m.consumer_sequence, m.pending) for m in first.receive(2)], [(case / "a", 1, 1), (case / "b", 2, 0)])
+    case.await_counts(js, 0, 0)
+    fails(lambda: second("push", case.name, case / ">", "worker", "-"), "(?i)already bound")
+    first("close")
+    js("store", case / "c", "-", "c")
+    eventually(lambda: second("push", case.name, case / ">", "worker", "-"))
+    same(deliveries(second.receive(1)), [("c", 1)])
+
+
+def push_group(case):
+    js, members, sent = case.stream(), [case.connect(node) for node in NODES], []
+    for member in members:
+        member("push", case.name, case / ">", "worker", "worker")
+    while not all(member.bodies() for member in members):
+        check(len(sent) < 500, "a member got none of %d messages" % len(sent))
+        sent += series(10)
+        js("store-async", case / "a", *sent[-10:])
+    eventually(lambda: sorted(body for member in members for body in member.bodies()), sorted(sent).__eq__)
+
+
+def ordered(case):
+    """The messages exceed the first window of flow control."""
+    js, bodies = case.stream(), [body.ljust(50000, "x") for body in series(60)]
+    for start in range(0, len(bodies), 10):
+        js("store-async", case / "a", *bodies[start:start + 10])
+    for node, kind in (2, "push"), (3, "pull"):
+        reader = case.connect(node)
+        reader("ordered", case.name, case / "a", kind)
+        same([(m.sequence, m.consumer_sequence) for m in reader.receive(len(bodies))], [(n + 1, n + 1) for n in range(len(bodies))])
+
+
 # ---- only Flotilla ----
 
 def rejections(case):
     js = case.stream()
     for name, value in {"max_msgs_per_subject": 1, "sources": [{"name": case.name}], "allow_rollup_hdrs": True}.items():
         fails(lambda: js("add-stream", case.config(name="rejected", subjects=["rejected"], **{name: value})), name)
-    for name, value in {"deliver_subject": "push", "replay_policy": "original"}.items():
-        fails(lambda: js("add-consumer", case.name, durable("rejected", **{name: value})), name)
+    fails(lambda: js("add-consumer", case.name, durable("rejected", replay_policy="original")), "replay_policy")
     fails(lambda: js("store", case / "a", "Nats-Rollup=all", "rejected"), "(?i)rollup")
     same((js("stream", case.name)[0], js("consumers", case.name), "rejected" in js("streams")), ("0", [], False))
 
@@ -314,6 +347,9 @@ class Traffic:
         self.confirmed["abandoned"] = int(self.js("store", self.subject, "-", "abandoned")[1])
         self.js.fetch(1)  # It is not acknowledged, so it must be delivered again.
         self.js("consume")
+        self.readers = [case.connect(node), case.connect(node)]
+        for reader, kind in zip(self.readers, ("push", "pull")):
+            reader("ordered", stream, self.subject, kind)
 
     def run(self, stopping):
         while not stopping.wait(0.02):
@@ -326,7 +362,13 @@ class Traffic:
         eventually(lambda: len(self.confirmed), lambda count: count >= wanted)
 
     def missing(self):
-        return self.confirmed.items() - {(message.body, message.sequence) for message in self.js.messages("received")}
+        return [self.confirmed.items() - {(message.body, message.sequence) for message in connection.messages("received")}
+                for connection in (self.js, *self.readers)]
+
+    def check_order(self):
+        for reader in self.readers:
+            sequences = [message.sequence for message in reader.messages("received")]
+            same(sequences, sorted(set(sequences)))
 
 
 def survive_kill(cases, kills_leader):
@@ -348,7 +390,8 @@ def survive_kill(cases, kills_leader):
             stopping.set()
     for client, run in zip(clients, runs):
         run.result()
-        eventually(lambda: (client.subject, client.missing()), lambda result: not result[1])
+        eventually(lambda: (client.subject, client.missing()), lambda result: not any(result[1]))
+        client.check_order()
         same(client.js("port") == client.first_port, kills_leader)
     print("  all %d confirmed messages were received" % sum(len(client.confirmed) for client in clients), flush=True)
 
@@ -362,5 +405,6 @@ def kill_connected(*cases):
 
 
 CORE = [wildcards, queue_groups, request_reply, no_responders, auto_unsubscribe, drain]
-JETSTREAM = [in_progress, streams, consumers, duplicates, consume, metadata, filters, acknowledgements, max_deliver, max_ack_pending]
+JETSTREAM = [in_progress, streams, consumers, duplicates, consume, metadata, filters, acknowledgements, max_deliver, max_ack_pending,
+             push, push_group, ordered]
 KILLS = [kill_leader, kill_connected]

@@ -12,7 +12,8 @@ struct amqp_clients *amqp_clients_create(struct message_history *h, struct env *
 /* Returns true once the lasting queues exist. Messages are published only with `has_started`. */
 bool amqp_clients_step(struct amqp_clients *c, bool has_started);
 
-/* Creates the stream and its pull consumer, publishes to it, and fetches batches. */
+/* Creates the stream and its pull consumer, publishes to it, fetches batches, and reads it with push
+ * consumers. */
 struct nats_client *nats_client_create(struct message_history *h, struct env *env, unsigned replicas);
 bool nats_client_step(struct nats_client *c, bool has_started); /* Returns true once both exist. */
 

@@ -15,7 +15,8 @@ static const char *const names[DESTINATIONS] = {"the work queue",
                                                 "the topic",
                                                 "the attached queue of SQS",
                                                 "the attached queue of HTTP",
-                                                "the JetStream consumer"};
+                                                "the JetStream pull consumer",
+                                                "the JetStream push consumer"};
 
 uint64_t message_history_now_ms(const struct message_history *h)
 {

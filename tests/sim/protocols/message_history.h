@@ -3,11 +3,12 @@
  * - A confirmed message reaches each destination that the definitions selected while it was being published.
  * - It appears at no other destination, and is new to each only once.
  * - A stream's consumers get consecutive offsets, and agree on the message at each.
+ * - A push consumer's sequences have no gap on one connection, and its heartbeats have the last one.
  * - No publish is rejected, because no queue has a limit.
  * - A last attempt shares its consumer with no other message.
  * - What a client has declared again stays for that client.
  *
- * The clients report the last four themselves, through message_history_fail. */
+ * The clients report the last five themselves, through message_history_fail. */
 #ifndef SIM_PROTOCOLS_MESSAGE_HISTORY_H
 #define SIM_PROTOCOLS_MESSAGE_HISTORY_H
 
@@ -26,6 +27,7 @@ enum destination {
     TO_BILLING,
     TO_SHIPPING,
     TO_PULL_CONSUMER,
+    TO_PUSH_CONSUMER,
     DESTINATIONS
 };
 #define TO(destination) (1u << (destination))

@@ -1,9 +1,11 @@
 /* A JetStream application on one connection. It publishes with a reply subject, and fetches batches as
- * nats.py does: it acknowledges nothing until its pull has ended. */
+ * nats.py does: it acknowledges nothing until its pull has ended. It also reads the stream with an ordered
+ * push consumer, whose subscription it interrupts. */
 #include "node/frontend/nats/jetstream/consumers/wire.h"
 #include "proto/util/memory.h"
 #include "tests/sim/protocols/client_socket.h"
 #include "tests/sim/protocols/clients.h"
+#include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -11,6 +13,15 @@
 enum { BATCH = 6, PING_MS = 500, RESPONSE_MS = 2000, SET_UP_MS = 100, SET_UP_REQUESTS = 2 };
 /* The node forgets a client's unacknowledged messages after ack_wait, which is a second. */
 enum { SAME_BATCH_MS = 800 };
+
+/* As in the real clients, a new consumer continues after the last message that has arrived. */
+struct ordered_reader {
+    unsigned number;    /* Names the consumer and its subject, and is the subscription's id. */
+    bool is_current;    /* The consumer was requested on this connection. */
+    unsigned remaining; /* The subscription ends after this many messages. */
+    uint64_t subscribe_ms, heard_ms;
+    uint64_t consumer_sequence, stream_sequence;
+};
 
 struct nats_client {
     struct client_socket socket;
@@ -25,13 +36,16 @@ struct nats_client {
     unsigned held, numbers[BATCH];
     char acks[BATCH][SUBJECT_MAX + 1];
     bool holds_last_attempt;
+
+    struct ordered_reader reader;
 };
 
 /* An operation of the server. */
 struct operation {
     char subject[SUBJECT_MAX + 1], reply[SUBJECT_MAX + 1];
-    const char *body;
+    const char *headers, *body;
     size_t body_size;
+    unsigned sid;
     bool has_status;
 };
 
@@ -60,7 +74,7 @@ static void request(struct nats_client *c, const char *subject, const char *inbo
 static void disconnect(struct nats_client *c)
 {
     client_socket_close(&c->socket);
-    c->has_greeted = false;
+    c->has_greeted = c->reader.is_current = false;
     c->held = 0;
     c->pulled_ms = 0;
 }
@@ -109,6 +123,71 @@ static void on_delivery(struct nats_client *c, const struct operation *op, const
         end_batch(c);
 }
 
+/* ---- the ordered consumer ---- */
+
+static void read_in_order(struct nats_client *c)
+{
+    struct ordered_reader *r = &c->reader;
+    struct message_history *h = c->socket.history;
+    char subject[64], body[512];
+    if (!r->is_current || now_ms(c) - r->heard_ms > RESPONSE_MS) {
+        if (r->is_current)
+            send_text(c, "UNSUB %u\r\n", r->number);
+        r->is_current = !message_history_is_done(h, TO_PUSH_CONSUMER);
+        if (!r->is_current)
+            return;
+        *r = (struct ordered_reader){r->number + 1, true, .heard_ms = now_ms(c),
+                                     .stream_sequence = r->stream_sequence};
+        snprintf(subject, sizeof subject, "$JS.API.CONSUMER.CREATE." STREAM ".o%u", r->number);
+        snprintf(body, sizeof body,
+                 "{\"stream_name\":\"" STREAM
+                 "\",\"config\":{\"deliver_subject\":\"push.%u\",\"ack_policy\":\"none\","
+                 "\"max_deliver\":1,\"ack_wait\":43200000000000,\"idle_heartbeat\":100000000,"
+                 "\"deliver_policy\":\"by_start_sequence\",\"opt_start_seq\":%" PRIu64 "}}",
+                 r->number, r->stream_sequence + 1);
+        request(c, subject, "ordered", r->number, body);
+    }
+    if (r->remaining == 0 && now_ms(c) >= r->subscribe_ms) {
+        r->remaining = 1 + (unsigned)message_history_draw(h, 20);
+        send_text(c, "SUB push.%u %u\r\nUNSUB %u %u\r\n", r->number, r->number, r->number, r->remaining);
+    }
+}
+
+/* A clock that jumps can end the lease of a message that is about to return, which then counts as sent. */
+static bool check_sequence(struct nats_client *c, const char *kind, uint64_t actual, uint64_t expected)
+{
+    struct message_history *h = c->socket.history;
+    if (actual > expected && counters_get(h->cluster->counters, "clock_jumps") > 0)
+        disconnect(c);
+    else if (actual != expected)
+        message_history_fail(h,
+                             "a push consumer's %s has the consumer sequence %" PRIu64 " instead of %" PRIu64,
+                             kind, actual, expected);
+    return actual == expected;
+}
+
+static void on_pushed(struct nats_client *c, const struct operation *op)
+{
+    struct ordered_reader *r = &c->reader;
+    struct message_history *h = c->socket.history;
+    struct js_ack_subject ack;
+    r->heard_ms = now_ms(c);
+    if (--r->remaining == 0)
+        r->subscribe_ms = now_ms(c) + message_history_draw(h, 400);
+    if (!js_ack_subject_parse(op->reply, &ack)) {
+        const char *value = op->headers + strlen("NATS/1.0 100 Idle Heartbeat\r\nNats-Last-Consumer: ");
+        message_history_count(h, "protocol_push_heartbeats");
+        check_sequence(c, "heartbeat", strtoull(value, NULL, 10), r->consumer_sequence);
+    } else if (check_sequence(c, "message", ack.consumer_sequence, ++r->consumer_sequence)) {
+        if ((uint64_t)ack.ref.message.offset < r->stream_sequence)
+            message_history_fail(h, "a push consumer has gone back to offset %" PRId64,
+                                 ack.ref.message.offset);
+        r->stream_sequence = (uint64_t)ack.ref.message.offset + 1;
+        message_history_process(h, TO_PUSH_CONSUMER,
+                                message_history_receive(h, TO_PUSH_CONSUMER, op->body, op->body_size, true));
+    }
+}
+
 /* ---- input ---- */
 
 static void on_confirmed(struct nats_client *c, unsigned number)
@@ -122,7 +201,11 @@ static void on_message(struct nats_client *c, const struct operation *op)
     struct js_ack_subject ack;
     unsigned number;
     bool is_success = !op->has_status && memmem(op->body, op->body_size, "\"error\"", 7) == NULL;
-    if (js_ack_subject_parse(op->reply, &ack))
+    if (op->sid != 0 && op->sid != c->reader.number)
+        return;
+    if (op->sid != 0)
+        on_pushed(c, op);
+    else if (js_ack_subject_parse(op->reply, &ack))
         on_delivery(c, op, &ack);
     else if (sscanf(op->subject, "in.pull.%u", &number) == 1 && number == c->pull)
         end_batch(c);
@@ -153,7 +236,9 @@ static size_t read_operation(struct nats_client *c)
     size_t size = (size_t)atoi(words[count - 1]), headers = has_headers ? (size_t)atoi(words[count - 2]) : 0;
     if (c->socket.input.size < line_size + size + 2)
         return 0;
-    struct operation op = {.body = input + line_size + headers,
+    struct operation op = {.headers = input + line_size,
+                           .sid = (unsigned)atoi(words[2]),
+                           .body = input + line_size + headers,
                            .body_size = size - headers,
                            .has_status = has_headers && input[line_size + strlen("NATS/1.0")] == ' '};
     snprintf(op.subject, sizeof op.subject, "%s", words[1]);
@@ -185,7 +270,8 @@ static void publish(struct nats_client *c)
     char body[SENT_BODY_MAX];
     c->request_ms = now_ms(c) + message_history_draw(h, 80);
     if (message_history_may_send(h, TOPIC_DESTINATIONS))
-        request(c, STREAM ".new", "sent", message_history_send(h, TOPIC_DESTINATIONS, 0, body), body);
+        request(c, STREAM ".new", "sent",
+                message_history_send(h, TOPIC_DESTINATIONS | TO(TO_PUSH_CONSUMER), 0, body), body);
 }
 
 /* A pull without a response is given up together with its connection, so that pulls do not overlap. */
@@ -211,7 +297,7 @@ bool nats_client_step(struct nats_client *c, bool has_started)
         return c->set_up == SET_UP_REQUESTS;
     if (!c->has_greeted)
         send_text(
-            c, "CONNECT {\"verbose\":false,\"headers\":true,\"no_responders\":true}\r\nSUB in.*.*.%u 1\r\n",
+            c, "CONNECT {\"verbose\":false,\"headers\":true,\"no_responders\":true}\r\nSUB in.*.*.%u 0\r\n",
             ++c->connections);
     c->has_greeted = true;
     if (now_ms(c) >= c->ping_ms) {
@@ -224,6 +310,8 @@ bool nats_client_step(struct nats_client *c, bool has_started)
         publish(c);
     if (has_started)
         fetch(c);
+    if (has_started && c->socket.is_open)
+        read_in_order(c);
     return c->set_up == SET_UP_REQUESTS;
 }
 

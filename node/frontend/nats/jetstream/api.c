@@ -1,5 +1,6 @@
 /* Dispatches the messages whose subjects begin with "$JS.". */
 #include "node/frontend/nats/jetstream/consumers/consumers.h"
+#include "node/frontend/nats/jetstream/consumers/push/push.h"
 #include "node/frontend/nats/jetstream/stream_api.h"
 
 static const struct js_field no_fields[] = {{0}};
@@ -70,6 +71,8 @@ bool jetstream_execute(struct jetstream_client *client, const struct subject_mes
                       message->size - message->headers_size);
     else if (strncmp(message->subject, JS_ACK_PREFIX, strlen(JS_ACK_PREFIX)) == 0)
         js_ack_execute(client, message);
+    else if (strncmp(message->subject, JS_FLOW_PREFIX, strlen(JS_FLOW_PREFIX)) == 0)
+        js_push_confirm(client->js->service, message->subject);
     else
         dispatch_request(client, message);
     return true;

@@ -15,6 +15,7 @@ struct jetstream {
     struct service *service;
     struct captures *captures;
     struct js_pulls *pulls;
+    struct js_pushers *pushers;
     struct js_acks *acks;
     struct bytes record_headers; /* The buffer for js_message_to_record. */
     struct list requests;

@@ -1,6 +1,7 @@
 #include "node/frontend/nats/jetstream/jetstream.h"
 
 #include "node/frontend/nats/jetstream/consumers/consumers.h"
+#include "node/frontend/nats/jetstream/consumers/push/push.h"
 #include "node/frontend/nats/jetstream/publish.h"
 #include "node/frontend/nats/jetstream/request.h"
 #include "node/service/subjects/captures.h"
@@ -25,6 +26,7 @@ struct jetstream *jetstream_create(struct service *s)
     js->service = s;
     js->captures = captures_create(s);
     js->pulls = js_pulls_create(s);
+    js->pushers = js_pushers_create(s);
     js->acks = js_acks_create(s);
     list_init(&js->requests);
     for (unsigned i = 0; i < JS_COUNTERS; i++)
@@ -39,6 +41,7 @@ void jetstream_destroy(struct jetstream *js)
         metrics_remove(&js->metrics[i]);
     js_requests_leave_node(js);
     js_acks_destroy(js->acks);
+    js_pushers_destroy(js->pushers);
     js_pulls_destroy(js->pulls);
     captures_destroy(js->captures);
     bytes_close(&js->record_headers);
@@ -52,6 +55,7 @@ struct jetstream_client *jetstream_client_create(struct jetstream *js, const str
     *client = (struct jetstream_client){.js = js, .session = session, .writable = writable, .data = data};
     list_init(&client->pulls);
     list_init(&client->unacked);
+    js_pushers_start(js->pushers);
     return client;
 }
 

@@ -1,6 +1,7 @@
 /* Runs the calls of definitions.h; see definition_op.h. */
 #include "node/service/queues/definitions/definition_op.h"
 #include "node/service/creators.h"
+#include "node/service/subjects/audiences.h"
 #include "proto/amqp/arguments.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
@@ -177,11 +178,21 @@ int op_require(struct definition_op *op, enum acl_operation operation, enum acl_
     const char *verb = acl_operation_name(operation), *type = acl_resource_name(resource);
     if (resource == ACL_CLUSTER)
         return op_fail(op, denial, "user %s lacks the right to %s on the cluster", session->user, verb);
-    if (resource == ACL_TOPIC || resource == ACL_GROUP)
+    if (resource == ACL_TOPIC || resource == ACL_GROUP || resource == ACL_SUBJECT)
         return op_fail(op, denial, "user %s lacks the right to %s on %s '%s'", session->user, verb, type,
                        name);
     return op_fail(op, denial, "user %s lacks the right to %s on %s '%s' in vhost '%s'", session->user, verb,
                    type, name, op->vhost);
+}
+
+int op_require_deliver_subject(struct definition_op *op, const struct queue_setting *set, size_t count)
+{
+    char subject[SUBJECT_MAX + 1];
+    int rc = 0;
+    for (size_t i = 0; i < count && rc == 0; i++)
+        if (strcmp(set[i].name, LABEL_DELIVER_SUBJECT) == 0 && audience_label_parse(set[i].value, subject))
+            rc = op_require(op, ACL_WRITE, ACL_SUBJECT, subject);
+    return rc;
 }
 
 int op_require_declare(struct definition_op *op, enum acl_resource resource, bool exists)

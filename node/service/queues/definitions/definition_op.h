@@ -86,6 +86,8 @@ int op_check_new_name(struct definition_op *op);
 /* These return 0, or the denial with a message. Queues and exchanges are in the call's virtual host. */
 int op_require(struct definition_op *op, enum acl_operation operation, enum acl_resource resource,
                const char *name);
+/* A push consumer publishes on behalf of the user who sets its deliver subject, through any protocol. */
+int op_require_deliver_subject(struct definition_op *op, const struct queue_setting *set, size_t count);
 /* Requires the right to declare the call's object: create, or describe if it exists. May return OP_PENDING.
  */
 int op_require_declare(struct definition_op *op, enum acl_resource resource, bool exists);

@@ -44,7 +44,8 @@ static int check_list(struct definition_op *op, const struct queue_setting *set,
         if (set[i].value != NULL && queue_setting_is_encrypted(set[i].name, set[i].value))
             return op_fail(op, ERR_INVALID_CONFIG,
                            "%s is invalid; send its clear value, which the node encrypts", set[i].name);
-    return check_count(op, count);
+    int rc = check_count(op, count);
+    return rc != 0 ? rc : op_require_deliver_subject(op, set, count);
 }
 
 /* A client's settings in the form that the metadata stores. */

@@ -136,6 +136,40 @@ static void test_jetstream_request_needs_exactly_its_rights(void **state)
     nats_client_close(&c);
 }
 
+static void test_deliver_subject_gives_no_right(void **state)
+{
+    struct access_node *node = *state;
+    const char *config =
+        "{\"stream_name\":\"t\",\"config\":{\"durable_name\":\"c\",\"deliver_subject\":\"d\"}}";
+    struct nats_client admin, alice;
+    nats_client_open(&admin, &node->cluster, 0, LOCAL_NODES_ADMIN);
+    nats_client_open(&alice, &node->cluster, 0, "alice");
+    nats_client_request(&admin, "$JS.API.STREAM.CREATE.t", NULL, "{\"name\":\"t\"}");
+    const struct acl rules[] = {alice_may(ACL_READ, ACL_TOPIC, "t"), alice_may(ACL_CREATE, ACL_QUEUE, "t:c"),
+                                alice_may(ACL_DESCRIBE, ACL_QUEUE, "t:c"),
+                                alice_may(ACL_READ, ACL_SUBJECT, "d")};
+    access_node_add_rules(node, rules, COUNT(rules));
+    assert_non_null(strstr(nats_client_request(&alice, "$JS.API.CONSUMER.CREATE.t.c", NULL, config),
+                           "write on subject 'd'"));
+    access_node_add_rule(node, alice_may(ACL_WRITE, ACL_SUBJECT, "d"));
+    assert_non_null(
+        strstr(nats_client_request(&alice, "$JS.API.CONSUMER.CREATE.t.c", NULL, config), "created"));
+
+    /* Without the right to read the queue, alice neither starts the delivery nor gets a copy of another's. */
+    nats_client_send(&alice, "SUB d 1\r\n");
+    nats_client_flush(&alice);
+    nats_client_request(&admin, "t", NULL, "secret");
+    run_loop_for(node->cluster.env, 100);
+    nats_client_send(&admin, "SUB d 1\r\nUNSUB 1 1\r\n");
+    assert_string_equal(nats_client_message(&admin), "secret");
+    nats_client_flush(&alice);
+    nats_client_request(&admin, "t", NULL, "allowed");
+    access_node_add_rule(node, alice_may(ACL_READ, ACL_QUEUE, "t:c"));
+    assert_string_equal(nats_client_message(&alice), "allowed");
+    nats_client_close(&admin);
+    nats_client_close(&alice);
+}
+
 static void check_jetstream_has_row(const char *name)
 {
     char prefix[64];
@@ -163,6 +197,7 @@ int main(void)
         cmocka_unit_test(test_every_request_type_has_a_documented_rule),
         RIGHTS_TEST(test_nats_operation_needs_exactly_its_right),
         RIGHTS_TEST(test_jetstream_request_needs_exactly_its_rights),
+        RIGHTS_TEST(test_deliver_subject_gives_no_right),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

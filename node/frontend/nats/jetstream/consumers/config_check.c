@@ -268,12 +268,6 @@ static bool check_start(const json_t *config, struct js_error *error)
     return true;
 }
 
-static bool reject_push(const json_t *config, struct js_error *error)
-{
-    return !is_push(config) || js_error_set(error, JS_CONSUMER_INVALID,
-                                            "deliver_subject is not supported; only pull consumers are");
-}
-
 bool js_consumer_config_check(json_t *config, const struct js_consumer_rules *rules, struct js_error *error)
 {
     if (!json_is_object(config))
@@ -286,9 +280,8 @@ bool js_consumer_config_check(json_t *config, const struct js_consumer_rules *ru
     return check_values(config, error) && check_replicas(config, rules, error) &&
            check_waits(config, error) && check_description(config, error) &&
            (is_push(config) ? check_push(config, error) : check_pull(config, rules, error)) &&
-           reject_push(config, error) && check_limits(config, rules, error) &&
-           js_consumer_config_fits(config, error) && check_filters(config, error) &&
-           check_start(config, error);
+           check_limits(config, rules, error) && js_consumer_config_fits(config, error) &&
+           check_filters(config, error) && check_start(config, error);
 }
 
 bool js_consumer_config_check_new(const json_t *config, const struct js_consumer_rules *rules,

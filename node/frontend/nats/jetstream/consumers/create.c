@@ -2,6 +2,7 @@
 #include "node/frontend/nats/jetstream/consumers/config.h"
 #include "node/frontend/nats/jetstream/consumers/consumers.h"
 #include "node/frontend/nats/jetstream/consumers/info.h"
+#include "node/frontend/nats/jetstream/consumers/push/push.h"
 #include "node/frontend/nats/jetstream/consumers/wire.h"
 #include "node/frontend/nats/jetstream/message.h"
 #include "node/frontend/nats/jetstream/stream.h"
@@ -50,7 +51,14 @@ static void on_changed(struct definition_req *req, int status)
     else if (status == ERR_INVALID_CONFIG)
         js_request_fail(r, JS_CONSUMER_INVALID, "%s", req->message);
     else if (!js_request_failed(r, status, req->message))
-        js_consumer_respond_with_info(r, req->queue_id);
+        js_consumer_respond_with_info(r, req->queue_id, req->created);
+}
+
+static void alter(struct js_request *r)
+{
+    struct creation *c = r->state;
+    queue_alter(&r->session, &c->definition, VHOST_DEFAULT, c->queue, c->settings.items, c->settings.count,
+                on_changed);
 }
 
 static void update(struct js_request *r, const struct queue_meta *q)
@@ -65,13 +73,13 @@ static void update(struct js_request *r, const struct queue_meta *q)
                         q->name);
     else if (must_be_equal && !js_consumer_config_equals(c->config, q))
         js_request_fail(r, JS_CONSUMER_EXISTS, "consumer already exists");
-    else if (!js_consumer_config_check_update(c->config, q, &error))
+    else if (!js_consumer_config_check_update(c->config, q, &error) ||
+             !js_push_check(r, c->config, q, &error))
         js_request_reject(r, &error);
     else if (must_be_equal || c->settings.count == 0)
-        js_consumer_respond_with_info(r, q->id);
+        js_consumer_respond_with_info(r, q->id, false);
     else
-        queue_alter(&r->session, &c->definition, VHOST_DEFAULT, c->queue, c->settings.items,
-                    c->settings.count, on_changed);
+        js_push_prepare_update(r, c->config, q, alter);
 }
 
 /* ---- a new consumer ---- */
@@ -158,7 +166,8 @@ static void create(struct js_request *r)
         c->start.offset = min_i64(js_integer(c->config, "opt_start_seq") - 1, INBOX_FIRST_OFFSET);
     if (js_time_parse(js_string(c->config, "opt_start_time"), &time_ms))
         c->start.time_ms = max_i64(time_ms, 0);
-    if (!js_consumer_config_check_new(c->config, &c->rules, &error))
+    if (!js_consumer_config_check_new(c->config, &c->rules, &error) ||
+        !js_push_check(r, c->config, NULL, &error))
         js_request_reject(r, &error);
     else if (strcmp(policy, "last") == 0)
         partition_query_describe(&r->session, &c->query, on_stream_described);

@@ -2,6 +2,7 @@
 #include "node/api/values.h"
 #include "node/frontend/nats/jetstream/consumers/config.h"
 #include "node/frontend/nats/jetstream/consumers/consumers.h"
+#include "node/frontend/nats/jetstream/consumers/push/push.h"
 #include "node/frontend/nats/jetstream/stream.h"
 #include "node/service/queues/inspect.h"
 #include "proto/error.h"
@@ -30,7 +31,7 @@ static void add_progress(json_t *info, const struct queue_stats *stats, bool has
 }
 
 /* Returns a new object, or NULL if the consumer has been deleted. */
-static json_t *describe(const struct js_request *r, uint64_t queue_id, const struct queue_stats *stats)
+static json_t *describe(const struct js_request *r, uint64_t queue_id, struct queue_stats stats, bool is_new)
 {
     const struct service *s = r->js->service;
     const struct queue_meta *q = view_queue(&r->session, queue_id);
@@ -40,7 +41,9 @@ static json_t *describe(const struct js_request *r, uint64_t queue_id, const str
     json_t *info = json_pack("{s:s, s:o, s:o}", "stream_name", q->settings.topic, "name",
                              value_of_text(js_consumer_name(q)), "config", js_consumer_config_of(q));
     json_object_set_new(info, "created", js_time(q->created_ms));
-    add_progress(info, stats, js_consumer_needs_acks(q));
+    if (js_consumer_is_push(q) && js_push_adjust_stats(r->js->pushers, queue_id, is_new, &stats))
+        json_object_set_new(info, "push_bound", json_true());
+    add_progress(info, &stats, js_consumer_needs_acks(q));
     json_object_set_new(info, "num_waiting", json_integer((json_int_t)js_pulls_waiting(r->js->pulls, q->id)));
     json_object_set_new(info, "cluster", js_stream_cluster(s, stream));
     json_object_set_new(info, "ts", js_time(env_wall_ms(s->env)));
@@ -52,6 +55,7 @@ static json_t *describe(const struct js_request *r, uint64_t queue_id, const str
 struct description {
     struct inspect_req inspection;
     uint64_t queue_id;
+    bool is_new;
 };
 
 static void on_described(struct inspect_req *req, int status)
@@ -59,15 +63,16 @@ static void on_described(struct inspect_req *req, int status)
     struct js_request *r = req->data;
     if (js_request_failed(r, status, req->message))
         return;
-    json_t *info = describe(r, ((struct description *)r->state)->queue_id, &req->partitions[0]);
+    const struct description *d = r->state;
+    json_t *info = describe(r, d->queue_id, req->partitions[0], d->is_new);
     if (!js_request_failed(r, info != NULL ? 0 : ERR_UNKNOWN_QUEUE, NULL))
         js_request_respond(r, info);
 }
 
-void js_consumer_respond_with_info(struct js_request *r, uint64_t queue_id)
+void js_consumer_respond_with_info(struct js_request *r, uint64_t queue_id, bool is_new)
 {
     struct description *d = js_request_state(r, sizeof *d, NULL);
-    *d = (struct description){{.data = r, .timeout_ms = LEADER_TIMEOUT_MS}, queue_id};
+    *d = (struct description){{.data = r, .timeout_ms = LEADER_TIMEOUT_MS}, queue_id, is_new};
     queue_describe(&r->session, &d->inspection, queue_id, false, on_described);
 }
 
@@ -95,7 +100,7 @@ static void on_found(struct definition_req *req, int status)
     else if (l->operation == ACL_DELETE)
         queue_delete(&r->session, req, VHOST_DEFAULT, l->queue, on_deleted);
     else
-        js_consumer_respond_with_info(r, q->id);
+        js_consumer_respond_with_info(r, q->id, false);
 }
 
 static void find_consumer(struct js_request *r, enum acl_operation operation)
@@ -210,7 +215,7 @@ static void on_listed(struct inspect_req *req, int status)
     struct listing *l = r->state;
     if (js_request_failed(r, status == ERR_UNKNOWN_QUEUE ? 0 : status, req->message))
         return;
-    json_t *info = status == 0 ? describe(r, l->queue_ids[l->next], &req->partitions[0]) : NULL;
+    json_t *info = status == 0 ? describe(r, l->queue_ids[l->next], req->partitions[0], false) : NULL;
     if (info != NULL) {
         l->page_bytes += json_dumpb(info, NULL, 0, JSON_COMPACT);
         json_array_append_new(l->page, info);

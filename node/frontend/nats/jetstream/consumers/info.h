@@ -4,7 +4,8 @@
 
 #include "node/frontend/nats/jetstream/request.h"
 
-/* Replaces the request's state, and ends it with the description of this consumer. */
-void js_consumer_respond_with_info(struct js_request *r, uint64_t queue_id);
+/* Replaces the request's state, and ends it with the description of this consumer. `is_new` is true if the
+ * request has created it. */
+void js_consumer_respond_with_info(struct js_request *r, uint64_t queue_id, bool is_new);
 
 #endif

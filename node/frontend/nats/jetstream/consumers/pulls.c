@@ -4,6 +4,7 @@
 #include "node/frontend/nats/jetstream/consumers/config.h"
 #include "node/frontend/nats/jetstream/consumers/consumers.h"
 #include "node/frontend/nats/jetstream/consumers/delivery.h"
+#include "node/frontend/nats/jetstream/consumers/push/push.h"
 #include "node/service/pools.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
@@ -112,8 +113,8 @@ static void leave_consumer(struct pull *p)
         id_map_remove(&p->pulls->consumers, p->receive.queue_id);
         free(c);
     } else if (p->request.max_bytes > 0) { /* See awaits_turn. */
-        LIST_FOR_EACH (node, &c->pulls)
-            wake(LIST_ITEM(node, struct pull, consumer_node));
+        LIST_FOR_EACH(node, &c->pulls)
+        wake(LIST_ITEM(node, struct pull, consumer_node));
     }
 }
 
@@ -310,7 +311,8 @@ static bool on_delivery(void *data, const struct delivery *d)
 /* The client's other pulls may have leased messages that follow those which this pull has returned. */
 static void restart_siblings(const struct pull *p)
 {
-    LIST_FOR_EACH (node, &p->consumer->pulls) {
+    LIST_FOR_EACH(node, &p->consumer->pulls)
+    {
         struct pull *other = LIST_ITEM(node, struct pull, consumer_node);
         if (other->client == p->client && other->is_receiving) {
             stop_receiving(other);
@@ -418,6 +420,8 @@ static void on_found(struct definition_req *req, int status)
     char rejection[80];
     if (q == NULL || js_consumer_name(q) == NULL)
         end_with(p, final_status(p, status != 0 ? status : ERR_UNKNOWN_QUEUE));
+    else if (js_consumer_is_push(q))
+        end_with(p, "409 Consumer is push based");
     else if (!check_limits(p, q, rejection, sizeof rejection))
         end_with(p, rejection);
     else
@@ -470,8 +474,8 @@ void jetstream_client_pause(struct jetstream_client *client, bool paused)
     bool resumes = client->is_paused && !paused;
     client->is_paused = paused;
     if (resumes)
-        LIST_FOR_EACH (node, &client->pulls)
-            wake(LIST_ITEM(node, struct pull, client_node));
+        LIST_FOR_EACH(node, &client->pulls)
+    wake(LIST_ITEM(node, struct pull, client_node));
 }
 
 void js_pulls_end(struct jetstream_client *client)
@@ -489,7 +493,8 @@ void js_pulls_end(struct jetstream_client *client)
 
 void jetstream_client_announce_stop(struct jetstream_client *client)
 {
-    LIST_FOR_EACH (node, &client->pulls) {
+    LIST_FOR_EACH(node, &client->pulls)
+    {
         const struct pull *p = LIST_ITEM(node, struct pull, client_node);
         js_send_status(p->pulls->service, p->inbox, final_status(p, ERR_SHUTTING_DOWN), "");
     }
