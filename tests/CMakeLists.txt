@@ -345,6 +345,7 @@ fuzz_target(management fuzz/corpus/management 15 test_support HEAP_MIB 64 WORK 2
 fuzz_target(jetstream fuzz/corpus/jetstream 15 test_support HEAP_MIB 64 WORK 20)
 fuzz_target(jetstream_message fuzz/corpus/jetstream_message 10000 test_support)
 fuzz_target(sqs fuzz/corpus/sqs 20 test_support HEAP_MIB 64 WORK 20)
+fuzz_target(sqs_query fuzz/corpus/sqs_query 5000 test_support HEAP_MIB 4 WORK 2)
 fuzz_target(sqs_message fuzz/corpus/sqs_message 3000 test_support)
 fuzz_target(amqp fuzz/corpus/amqp 20000 proto)
 fuzz_target(amqp_connection fuzz/corpus/amqp_connection 500 test_support HEAP_MIB 64 WORK 20)

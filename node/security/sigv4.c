@@ -5,11 +5,13 @@
 #include "node/security/sigv4.h"
 #include "node/base/assert.h"
 #include "proto/bytes.h"
+#include "proto/util/memory.h"
 #include <ctype.h>
 #include <openssl/crypto.h>
 #include <openssl/hmac.h>
 #include <openssl/sha.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <time.h>
 
 #define ALGORITHM   "AWS4-HMAC-SHA256"
@@ -142,6 +144,55 @@ static void append_path(struct bytes *out, const char *path)
     }
 }
 
+/* Appends the only encoding of a name or a value that a signature may use, and a zero. */
+static void append_reencoded(struct bytes *out, const char *text)
+{
+    for (const unsigned char *at = (const unsigned char *)text; *at != '\0'; at++) {
+        char encoded[sizeof("%FF")];
+        unsigned char c = *at == '+' ? ' ' : *at;
+        if (c == '%' && isxdigit(at[1]) && isxdigit(at[2])) {
+            c = (unsigned char)strtoul((const char[]){(char)at[1], (char)at[2], 0}, NULL, 16);
+            at += 2;
+        }
+        snprintf(encoded, sizeof(encoded), isalnum(c) || memchr("-._~", c, 4) != NULL ? "%c" : "%%%02X", c);
+        append(out, encoded);
+    }
+    bytes_put_u8(out, 0);
+}
+
+/* A pair is a name and a value, each with a terminating zero. */
+static const char *value_of(const struct bytes *pair)
+{
+    return strchr((const char *)pair->data, '\0') + 1;
+}
+
+static int compare_pairs(const void *a, const void *b)
+{
+    const struct bytes *x = a, *y = b;
+    int order = strcmp((const char *)x->data, (const char *)y->data);
+    return order != 0 ? order : strcmp(value_of(x), value_of(y));
+}
+
+static void append_query(struct bytes *out, const struct sigv4_request *request)
+{
+    if (request->query_count == 0)
+        return;
+    struct bytes *pairs = memory_zalloc(request->query_count * sizeof(*pairs));
+    for (size_t i = 0; i < request->query_count; i++) {
+        append_reencoded(&pairs[i], request->query[i].name);
+        append_reencoded(&pairs[i], request->query[i].value);
+    }
+    qsort(pairs, request->query_count, sizeof(*pairs), compare_pairs);
+    for (size_t i = 0; i < request->query_count; i++) {
+        append(out, i > 0 ? "&" : "");
+        append(out, (const char *)pairs[i].data);
+        append(out, "=");
+        append(out, value_of(&pairs[i]));
+        bytes_close(&pairs[i]);
+    }
+    free(pairs);
+}
+
 /* Appends the words of `value`, separated by single spaces. */
 static void append_value(struct bytes *out, const char *value)
 {
@@ -173,7 +224,8 @@ static bool append_header(struct bytes *out, const struct sigv4_request *request
 static bool append_headers(struct bytes *out, const struct sigv4_request *request, const char *signed_headers,
                            struct sigv4_claim *claim)
 {
-    static const char *const required[] = {"host", "x-amz-date", "x-amz-target", NULL};
+    const char *const required[] = {
+        "host", "x-amz-date", first_header(request, "x-amz-target") != NULL ? "x-amz-target" : NULL, NULL};
     const char *const *missing = required;
     unsigned count = 0;
     char names[SIGV4_AUTHORIZATION_MAX + 1], *rest = strcpy(names, signed_headers);
@@ -191,7 +243,7 @@ static bool append_headers(struct bytes *out, const struct sigv4_request *reques
     }
     if (*missing != NULL)
         return sigv4_reject(claim, SIGV4_INCOMPLETE,
-                            "SignedHeaders must list host, x-amz-date and x-amz-target");
+                            "SignedHeaders must list host, x-amz-date and any x-amz-target");
     append(out, "\n");
     append(out, signed_headers);
     append(out, "\n");
@@ -220,7 +272,9 @@ static bool hash_request(const struct sigv4_request *request, const char *signed
     append(&out, request->method);
     append(&out, "\n");
     append_path(&out, request->path);
-    append(&out, "\n\n"); /* The query is empty. */
+    append(&out, "\n");
+    append_query(&out, request);
+    append(&out, "\n");
     bool is_complete =
         append_headers(&out, request, signed_headers, claim) && append_body_hash(&out, request, claim);
     if (is_complete)
@@ -231,10 +285,10 @@ static bool hash_request(const struct sigv4_request *request, const char *signed
 
 static bool check_supported(const struct sigv4_request *request, struct sigv4_claim *claim)
 {
-    if (request->has_query)
-        return sigv4_reject(
-            claim, SIGV4_INCOMPLETE,
-            "presigned URLs and other query strings are not supported; use the Authorization header");
+    for (size_t i = 0; i < request->query_count; i++)
+        if (strcmp(request->query[i].name, "X-Amz-Signature") == 0)
+            return sigv4_reject(claim, SIGV4_INCOMPLETE,
+                                "presigned URLs are not supported; use the Authorization header");
     if (first_header(request, "x-amz-security-token") != NULL)
         return sigv4_reject(
             claim, SIGV4_UNKNOWN_KEY,

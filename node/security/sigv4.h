@@ -18,11 +18,17 @@ enum {
     SIGV4_HEX_SIZE = 65, /* A SHA-256 digest as a string. */
 };
 
+/* Both parts are percent-encoded, as received. */
+struct sigv4_parameter {
+    const char *name, *value;
+};
+
 struct sigv4_request {
     const char *service; /* The static name that the signature must be scoped to, such as "sqs". */
     const char *method;
     const char *path; /* As received, without the query. */
-    bool has_query;
+    const struct sigv4_parameter *query;
+    size_t query_count;
     /* Returns the value of the next header with this lowercase name, or NULL, and advances `position`, which
      * starts at 0. */
     const char *(*next_header)(const void *headers, const char *name, size_t *position);
@@ -57,7 +63,7 @@ struct sigv4_claim {
 
 /* These three return false after they have stored a fault in the claim. */
 
-/* Accepts any region. The signature must cover the body, Host, X-Amz-Date and X-Amz-Target. */
+/* Accepts any region. The signature must cover the body, Host, X-Amz-Date and any X-Amz-Target. */
 bool sigv4_parse(const struct sigv4_request *request, struct sigv4_claim *claim);
 /* Checks the signature in constant time, and then its age. Requires a claim without a fault. */
 bool sigv4_verify(struct sigv4_claim *claim, const char *secret, int64_t now_ms);

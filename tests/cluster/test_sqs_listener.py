@@ -62,9 +62,17 @@ def poll(queue, **more):
     return send("ReceiveMessage", QueueUrl=queue, WaitTimeSeconds=20, **more)
 
 
-def test_query_protocol_and_web_pages_are_rejected(queue):
-    response = send(None, "Action=ListQueues").getresponse()
-    assert response.status == 400 and response.getheader("x-amzn-RequestId") and b"<Message>This port serves the JSON" in response.read()
+def test_query_protocol_is_served_but_not_to_web_pages(queue):
+    def get_queue(query, **headers):
+        connection = http.client.HTTPConnection("127.0.0.1", node["sqs_port"], timeout=60)
+        connection.request("GET", "/000000000000/%s?%s" % (queue.split("/")[-1], query), headers=headers)
+        return connection.getresponse().read()
+
+    assert b"<MessageId>" in get_queue("Action=SendMessage&MessageBody=a+%2B%26")
+    assert b"<Code>AccessDenied</Code>" in get_queue("Action=DeleteQueue", **{"User-Agent": "Mozilla/5.0"})
+    assert b"<Body>a +&amp;</Body>" in get_queue("Action=ReceiveMessage&WaitTimeSeconds=20")
+    response = send(None, "Action=GetQueueUrl&QueueName=%").getresponse()
+    assert response.status == 400 and response.getheader("x-amzn-RequestId") and b"<Code>MalformedQueryString</Code>" in response.read()
     assert call("PurgeQueue", headers={"Origin": "http://example.org"}, QueueUrl=queue)[0] == "AccessDenied;Sender"
     assert 'flotilla_sqs_responses_total{action="PurgeQueue",error="AccessDenied"} 1\n' in get("/metrics")
 

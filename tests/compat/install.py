@@ -60,7 +60,7 @@ def pip(package, module, *more, version=None, venv=VENV):
     return install
 
 
-def npm(package, *options):
+def npm(package, *options, version=None):
     @exclusive
     def install():
         needs("npm", "npm")
@@ -68,7 +68,7 @@ def npm(package, *options):
         os.makedirs(workdir, exist_ok=True)
         manifest = os.path.join(workdir, "node_modules", package, "package.json")
         if not os.path.exists(manifest):
-            shell(["npm", "install", "--no-audit", "--no-fund", "--prefix", workdir, *options, package])
+            shell(["npm", "install", "--no-audit", "--no-fund", "--prefix", workdir, *options, package + "@" + version if version else package])
         return shell(["node", "-p", "require(process.argv[1]).version", manifest]).strip()
     return install
 

@@ -29,9 +29,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     input.authorization = strsep(&rest, "\n");
     input.date = strsep(&rest, "\n");
     input.text = rest;
+    const struct sigv4_parameter query[] = {{rest != NULL ? rest : "", input.authorization}, {"a", "%"}};
     const struct sigv4_request request = {.service = "sqs",
                                           .method = "POST",
                                           .path = rest != NULL ? rest : "/",
+                                          .query = query,
+                                          .query_count = size % 3,
                                           .next_header = next_header,
                                           .headers = &input,
                                           .body = data,

@@ -1,4 +1,4 @@
-/* One request of Amazon SQS's JSON protocol, after its login. An action reads the input, calls the service,
+/* One request to a service of service.h, after its login. An action reads the input, calls the service,
  * and ends the call exactly once with sqs_respond or sqs_fail, immediately or later. Actions use no sockets,
  * so tests can run them on simulated nodes.
  *
@@ -10,11 +10,13 @@
 #include <jansson.h>
 
 struct http_request;
+struct sqs_service;
 
 /* All pointers are valid until the call ends. */
 struct sqs_call {
     const struct session *session;
     const struct http_request *request;
+    const struct sqs_service *service;
     json_t *input; /* An object whose members match the action's parameters. */
     void *state;   /* The action's own memory, initially zeroed. */
     /* The queue of the parameter QueueUrl, if the action has a `right`. */
@@ -28,7 +30,7 @@ struct sqs_call {
 /* A list of parameters ends with a NULL name. */
 struct sqs_parameter {
     const char *name;
-    json_type type;
+    json_type type; /* JSON_TRUE stands for both booleans. */
     bool is_required;
 };
 
@@ -39,10 +41,13 @@ struct sqs_action {
     enum acl_operation right;
     size_t state_size;
     void (*run)(struct sqs_call *call);
+    /* The parameters prove the right, so a link to the action works without a signature, also in a browser.
+     */
+    bool needs_no_login;
 };
 
 struct sqs_error {
-    /* A static name, such as "QueueDoesNotExist". errors.c has its status and query code. */
+    /* A static name, such as "QueueDoesNotExist". service.h gives its status and query code. */
     const char *type;
     char message[512];
 };
@@ -54,7 +59,7 @@ bool sqs_error_from_status(struct sqs_error *error, int status, const char *mess
 /* Returns true if SDKs retry a request that fails with this error. */
 bool sqs_error_is_retriable(const struct sqs_error *error);
 /* Returns a new element for the list Failed of a batch. */
-json_t *sqs_error_entry(const struct sqs_error *error, const char *id);
+json_t *sqs_error_entry(const struct sqs_service *service, const struct sqs_error *error, const char *id);
 /* Returns false unless `object` is an object without unknown, missing or mistyped members. */
 bool sqs_check_parameters(json_t *object, const struct sqs_parameter *parameters, struct sqs_error *error);
 

@@ -5,48 +5,34 @@
 #include <stdio.h>
 #include <string.h>
 
-#define LEGACY_PREFIX "AWS.SimpleQueueService."
-
-/* Applications compare the codes of the older query protocol, so SDKs read them from a header. */
-struct error_kind {
-    const char *type;
-    unsigned status;
-    const char *query_code;
-};
-
-/* Every other type has the status 400, and is its own query code. */
-static const struct error_kind kinds[] = {
+static const struct sqs_error_kind shared_kinds[] = {
     {"AccessDenied", 403, "AccessDenied"},
     {"AccessDeniedException", 403, "AccessDenied"},
-    {"BatchEntryIdsNotDistinct", 400, LEGACY_PREFIX "BatchEntryIdsNotDistinct"},
-    {"BatchRequestTooLong", 400, LEGACY_PREFIX "BatchRequestTooLong"},
-    {"EmptyBatchRequest", 400, LEGACY_PREFIX "EmptyBatchRequest"},
     {"InternalFailure", 500, "InternalFailure"},
     {"InvalidAddress", 404, "InvalidAddress"},
-    {"InvalidBatchEntryId", 400, LEGACY_PREFIX "InvalidBatchEntryId"},
     {"InvalidClientTokenId", 403, "InvalidClientTokenId"},
     {"InvalidSecurity", 403, "InvalidSecurity"},
-    {"MessageNotInflight", 400, LEGACY_PREFIX "MessageNotInflight"},
     {"MissingAuthenticationToken", 403, "MissingAuthenticationToken"},
     {"OverLimit", 403, "OverLimit"},
-    {"PurgeQueueInProgress", 403, LEGACY_PREFIX "PurgeQueueInProgress"},
-    {"QueueDoesNotExist", 400, LEGACY_PREFIX "NonExistentQueue"},
-    {"QueueNameExists", 400, "QueueAlreadyExists"},
-    {"ReceiptHandleIsInvalid", 404, "ReceiptHandleIsInvalid"},
     {"ResourceNotFoundException", 404, "ResourceNotFoundException"},
     {"ServiceUnavailable", 503, "ServiceUnavailable"},
     {"SignatureDoesNotMatch", 403, "SignatureDoesNotMatch"},
-    {"TooManyEntriesInBatchRequest", 400, LEGACY_PREFIX "TooManyEntriesInBatchRequest"},
-    {"UnsupportedOperation", 400, LEGACY_PREFIX "UnsupportedOperation"},
+    {0},
 };
 
-static struct error_kind kind_of(const struct sqs_error *error)
+static const struct sqs_error_kind *find_kind(const struct sqs_error_kind *kinds, const char *type)
 {
-    for (size_t i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++) {
-        if (strcmp(kinds[i].type, error->type) == 0)
-            return kinds[i];
-    }
-    return (struct error_kind){error->type, 400, error->type};
+    while (kinds->type != NULL && strcmp(kinds->type, type) != 0)
+        kinds++;
+    return kinds->type != NULL ? kinds : NULL;
+}
+
+static struct sqs_error_kind kind_of(const struct sqs_service *service, const struct sqs_error *error)
+{
+    const struct sqs_error_kind *kind = find_kind(service->errors, error->type);
+    if (kind == NULL)
+        kind = find_kind(shared_kinds, error->type);
+    return kind != NULL ? *kind : (struct sqs_error_kind){error->type, 400, error->type};
 }
 
 bool sqs_error_set(struct sqs_error *error, const char *type, const char *format, ...)
@@ -129,12 +115,12 @@ static json_t *message_of(const struct sqs_error *error)
 
 bool sqs_error_is_retriable(const struct sqs_error *error)
 {
-    return kind_of(error).status >= 500 || strcmp(error->type, "RequestThrottled") == 0;
+    return kind_of(&sqs_service, error).status >= 500 || strcmp(error->type, "RequestThrottled") == 0;
 }
 
-json_t *sqs_error_entry(const struct sqs_error *error, const char *id)
+json_t *sqs_error_entry(const struct sqs_service *service, const struct sqs_error *error, const char *id)
 {
-    const struct error_kind kind = kind_of(error);
+    const struct sqs_error_kind kind = kind_of(service, error);
     /* Applications retry the entries that are not the sender's fault. */
     bool is_sender_fault = !sqs_error_is_retriable(error);
     return json_pack("{ss sb ss so}", "Id", id, "SenderFault", is_sender_fault, "Code", kind.query_code,
@@ -143,10 +129,19 @@ json_t *sqs_error_entry(const struct sqs_error *error, const char *id)
 
 json_t *sqs_error_describe(const struct sqs_error *error, struct http_response *response)
 {
-    const struct error_kind kind = kind_of(error);
+    const struct sqs_error_kind kind = kind_of(&sqs_service, error);
     char header[128];
     snprintf(header, sizeof(header), "%s;%s", kind.query_code, kind.status < 500 ? "Sender" : "Receiver");
     http_add_header(response, "x-amzn-query-error", header);
     response->status = kind.status;
     return json_pack("{ss+ so}", "__type", "com.amazonaws.sqs#", kind.type, "message", message_of(error));
+}
+
+json_t *sqs_error_describe_query(const struct sqs_service *service, const struct sqs_error *error,
+                                 struct http_response *response)
+{
+    const struct sqs_error_kind kind = kind_of(service, error);
+    response->status = kind.status;
+    return json_pack("{ss ss so}", "Type", kind.status < 500 ? "Sender" : "Receiver", "Code", kind.query_code,
+                     "Message", message_of(error));
 }

@@ -3,10 +3,6 @@
 #include "node/frontend/common/json_count.h"
 #include <string.h>
 
-/* A parsed value takes up to 80 times the memory of its text. The largest valid batch has about 700 values.
- */
-enum { VALUES_MAX = 2048 };
-
 static const char *type_name(json_type type)
 {
     switch (type) {
@@ -18,6 +14,8 @@ static const char *type_name(json_type type)
         return "a string";
     case JSON_INTEGER:
         return "an integer";
+    case JSON_TRUE:
+        return "true or false";
     default:
         return "of another type";
     }
@@ -39,7 +37,7 @@ bool sqs_check_parameters(json_t *object, const struct sqs_parameter *parameters
         else if (p->name == NULL)
             return sqs_error_set(error, "InvalidParameterValue", "The parameter %.128s is not supported.",
                                  name);
-        else if (json_typeof(value) != p->type)
+        else if ((json_is_boolean(value) ? JSON_TRUE : json_typeof(value)) != p->type)
             return sqs_error_set(error, "InvalidParameterValue", "The parameter %s must be %s.", name,
                                  type_name(p->type));
     }
@@ -54,9 +52,9 @@ bool sqs_check_parameters(json_t *object, const struct sqs_parameter *parameters
 json_t *sqs_input_parse(const struct bytes *body, const struct sqs_parameter *parameters,
                         struct sqs_error *error)
 {
-    if (body->size > VALUES_MAX && json_count_values(body->data, body->size) > VALUES_MAX) {
+    if (body->size > SQS_VALUES_MAX && json_count_values(body->data, body->size) > SQS_VALUES_MAX) {
         sqs_error_set(error, "InvalidParameterValue", "A request may contain at most %d JSON values.",
-                      VALUES_MAX);
+                      SQS_VALUES_MAX);
         return NULL;
     }
     json_error_t cause;

@@ -1,11 +1,11 @@
 /* Takes an HTTP request through its checks to an action, and writes the response; see server.h. */
 #include "node/frontend/sqs/server.h"
 #include "node/env/work/costly_job.h"
-#include "node/frontend/sqs/actions.h"
 #include "node/frontend/sqs/connections.h"
 #include "node/frontend/sqs/errors.h"
 #include "node/frontend/sqs/input.h"
 #include "node/frontend/sqs/names.h"
+#include "node/frontend/sqs/query/codec.h"
 #include "node/frontend/sqs/signature.h"
 #include "node/service/access/login.h"
 #include "node/service/pools.h"
@@ -14,6 +14,10 @@
 
 /* A worker thread hashes, parses or writes JSON above this size, which takes more than half a millisecond. */
 enum { INLINE_JSON_MAX_BYTES = 32 * 1024, JSON_BYTE_COST = 5 };
+
+enum { FORM_VALUE_BYTES = 128 }; /* The memory of a parsed value, without its text. */
+
+#define TARGET_PREFIX "AmazonSQS."
 
 /* A request in progress. */
 struct sqs_request {
@@ -28,6 +32,9 @@ struct sqs_request {
     struct costly_job work;
     struct sqs_error error; /* Its type is NULL unless the request has failed. */
     json_t *output;
+    char id[40];
+    bool is_query; /* The request uses the query protocol, and so names its action in its parameters. */
+    bool skips_login;
     bool awaits_login, awaits_turn, is_canceled, is_done;
     struct fair_hold slot, receive, input;
 };
@@ -42,12 +49,14 @@ struct sqs_counter {
 };
 
 /* Both labels are static names, so a client cannot create more series than there are pairs of them. */
-static struct sqs_counter *counter_of(struct sqs_server *server, const struct sqs_action *action,
-                                      const char *error)
+static struct sqs_counter *counter_of(struct sqs_server *server, const struct sqs_service *service,
+                                      const struct sqs_action *action, const char *error)
 {
     struct sqs_counter *counter;
     char labels[sizeof(counter->labels)];
-    snprintf(labels, sizeof(labels), "action=\"%s\",error=\"%s\"", action != NULL ? action->name : "unknown",
+    bool has_prefix = action != NULL && service != &sqs_service;
+    snprintf(labels, sizeof(labels), "action=\"%s%s%s\",error=\"%s\"", has_prefix ? service->name : "",
+             has_prefix ? ":" : "", action != NULL ? action->name : "unknown",
              error != NULL ? error : "none");
     HASH_FIND_STR(server->counters, labels, counter);
     if (counter == NULL) {
@@ -71,13 +80,6 @@ static int append_text(const char *text, size_t size, void *data)
 {
     bytes_append(data, text, size);
     return 0;
-}
-
-/* Takes over the reference of `body`. */
-static void write_json(struct http_response *response, json_t *body)
-{
-    json_dump_callback(body, append_text, &response->body, JSON_COMPACT);
-    json_decref(body);
 }
 
 /* Returns the total size of the strings within `value`. */
@@ -106,7 +108,14 @@ static void run_conversion(struct sqs_request *r, size_t bytes, void (*convert)(
 static void write_output(struct costly_job *work)
 {
     struct sqs_request *r = container_of(work, struct sqs_request, work);
-    write_json(r->response, r->output);
+    if (!r->is_query)
+        json_dump_callback(r->output, append_text, &r->response->body, JSON_COMPACT);
+    else if (r->error.type != NULL)
+        query_encode_error(r->call.service, r->output, r->id, &r->response->body);
+    else
+        query_encode_result(&(struct query_call){r->call.service, r->action}, r->output, r->id,
+                            &r->response->body);
+    json_decref(r->output);
 }
 
 static void on_written(struct costly_job *work)
@@ -129,7 +138,8 @@ void sqs_fail(struct sqs_call *call, const struct sqs_error *error)
 {
     struct sqs_request *r = container_of(call, struct sqs_request, call);
     r->error.type = error->type;
-    sqs_respond(call, sqs_error_describe(error, r->response));
+    sqs_respond(call, r->is_query ? sqs_error_describe_query(call->service, error, r->response)
+                                  : sqs_error_describe(error, r->response));
 }
 
 static void fail_with_status(struct sqs_request *r, int status, const char *message)
@@ -138,29 +148,13 @@ static void fail_with_status(struct sqs_request *r, int status, const char *mess
     sqs_fail(&r->call, &r->error);
 }
 
-/* A client of the query protocol can show an error only if it is XML. */
-static void reject_query_protocol(struct sqs_request *r)
-{
-    static const char body[] =
-        "<?xml version=\"1.0\"?><ErrorResponse><Error><Type>Sender</Type>"
-        "<Code>AWS.SimpleQueueService.UnsupportedOperation</Code>"
-        "<Message>This port serves the JSON protocol of SQS (POST with X-Amz-Target), not the query "
-        "protocol. Upgrade to an AWS SDK from 2024 or later.</Message></Error></ErrorResponse>\n";
-    r->response->status = 400;
-    r->response->content_type = "text/xml";
-    bytes_append(&r->response->body, body, strlen(body));
-    r->error.type = "UnsupportedOperation";
-    r->is_done = true;
-}
-
-static void add_request_id(struct env *env, struct http_response *response)
+static void add_request_id(struct sqs_request *r)
 {
     uint16_t n[8];
-    char id[40];
-    env_random_bytes(env, n, sizeof(n));
-    snprintf(id, sizeof(id), "%04x%04x-%04x-%04x-%04x-%04x%04x%04x", n[0], n[1], n[2], n[3], n[4], n[5], n[6],
-             n[7]);
-    http_add_header(response, "x-amzn-RequestId", id);
+    env_random_bytes(r->server->service->env, n, sizeof(n));
+    snprintf(r->id, sizeof(r->id), "%04x%04x-%04x-%04x-%04x-%04x%04x%04x", n[0], n[1], n[2], n[3], n[4], n[5],
+             n[6], n[7]);
+    http_add_header(r->response, "x-amzn-RequestId", r->id);
 }
 
 /* ---- the steps of a request, from the last to the first ---- */
@@ -226,14 +220,45 @@ static void perform(struct sqs_request *r)
                    on_queue_found);
 }
 
+static size_t count_values(json_t *value)
+{
+    size_t count = 1;
+    for (size_t i = 0; i < json_array_size(value); i++)
+        count += count_values(json_array_get(value, i));
+    for (void *i = json_object_iter(value); i != NULL; i = json_object_iter_next(value, i))
+        count += count_values(json_object_iter_value(i));
+    return count;
+}
+
+/* Returns false if the parsed input exceeds its user's share of memory. */
+static bool take_input(struct sqs_request *r)
+{
+    const struct bytes *body = &r->call.request->body;
+    if (!r->is_query)
+        return session_take_parsed(&r->session, body->data, body->size, &r->input);
+    size_t bytes = count_values(r->call.input) * FORM_VALUE_BYTES;
+    return bytes <= HTTP_SMALL_BODY_BYTES ||
+           session_take(&r->session, POOL_HTTP_BODY_BYTES, bytes, &r->input);
+}
+
+static bool check_login_covers_action(struct sqs_request *r)
+{
+    if (r->skips_login && !r->action->needs_no_login)
+        return sqs_error_from_status(&r->error, ERR_LOGIN_REQUIRED, NULL);
+    bool is_signed = r->claim.service != NULL && r->claim.fault == SIGV4_OK;
+    return !is_signed || strcmp(r->claim.service, r->call.service->name) == 0 ||
+           sqs_error_set(&r->error, "SignatureDoesNotMatch",
+                         "The credential must be scoped to the service %s.", r->call.service->name);
+}
+
 static void on_parsed(struct costly_job *work)
 {
     struct sqs_request *r = container_of(work, struct sqs_request, work);
     struct sqs_call *call = &r->call;
     sqs_connection_record_request(call->request, call->session);
-    if (call->input == NULL)
+    if (call->input == NULL || !check_login_covers_action(r))
         sqs_fail(call, &r->error);
-    else if (!session_take_parsed(&r->session, call->request->body.data, call->request->body.size, &r->input))
+    else if (!take_input(r))
         fail_with_status(r, ERR_OVERLOADED, "The user's requests in progress have too many JSON values.");
     else
         r->awaits_turn = true;
@@ -244,7 +269,11 @@ static void on_parsed(struct costly_job *work)
 static void parse_input(struct costly_job *work)
 {
     struct sqs_request *r = container_of(work, struct sqs_request, work);
-    r->call.input = sqs_input_parse(&r->call.request->body, r->action->parameters, &r->error);
+    struct query_call named = {r->call.service, r->action};
+    r->call.input = r->is_query ? query_decode(r->call.request, &named, &r->error)
+                                : sqs_input_parse(&r->call.request->body, r->action->parameters, &r->error);
+    r->call.service = named.service;
+    r->action = named.action;
 }
 
 /* Returns false if the request exceeds a share of its user. The body now counts as that user's. */
@@ -335,18 +364,47 @@ static void log_in(struct sqs_request *r)
 {
     if (r->server->service->config->security.access_control == ACCESS_OFF)
         on_logged_in(r, login_admit(&r->login));
+    else if (r->skips_login)
+        on_logged_in(r, 0);
     else
         run_conversion(r, r->call.request->body.size, read_signature, on_signature_read);
+}
+
+/* Returns true for an unsigned GET of an action that needs no login. */
+static bool is_public_link(const struct http_request *request)
+{
+    if (request->authorization != NULL || strcmp(request->method, "GET") != 0)
+        return false;
+    for (unsigned i = 0; i < request->query_count; i++) {
+        for (size_t s = 0; strcmp(request->query[i].name, "Action") == 0 && sqs_services[s] != NULL; s++) {
+            const struct sqs_action *action = sqs_action_find(sqs_services[s], request->query[i].value);
+            if (action != NULL && action->needs_no_login)
+                return true;
+        }
+    }
+    return false;
+}
+
+/* A web page could reach an open cluster with an image, a form or DNS rebinding. A browser adds Origin to
+ * every POST, but a GET may have only its User-Agent. */
+static bool is_from_browser(const struct http_request *request)
+{
+    const char *agent = http_header(request, "User-Agent");
+    return request->origin != NULL ||
+           (http_is_read(request) &&
+            (request->fetch_site != NULL ||
+             (agent != NULL && strncmp(agent, "Mozilla/", strlen("Mozilla/")) == 0)));
 }
 
 static bool check_headers(struct sqs_request *r, const char *target)
 {
     const struct http_request *request = r->call.request;
-    /* A browser adds Origin to every POST. A web page could otherwise reach an open cluster by DNS rebinding.
-     */
-    if (request->origin != NULL)
+    if (is_from_browser(request) && !r->skips_login)
         return sqs_error_set(&r->error, "AccessDenied", "Requests from web pages are not allowed.");
-    if (r->action == NULL)
+    if (strcmp(request->method, "POST") != 0 && (!r->is_query || strcmp(request->method, "GET") != 0))
+        return sqs_error_set(&r->error, "InvalidAction", "The method %.16s is not supported.",
+                             request->method);
+    if (!r->is_query && r->action == NULL)
         return sqs_error_set(&r->error, "InvalidAction", "The action %.128s is not supported.", target);
     if (request->body_status == ERR_TOO_LARGE)
         return sqs_error_set(&r->error, "InvalidParameterValue",
@@ -389,18 +447,20 @@ static void request_start(struct sqs_server *server, const struct http_request *
     static const struct login_callbacks callbacks = {on_login_step, on_login_ended};
     const char *target = http_header(request, "X-Amz-Target");
     struct sqs_request *r = memory_zalloc(sizeof(*r));
-    r->call = (struct sqs_call){.session = &r->session, .request = request};
+    r->call = (struct sqs_call){
+        .session = &r->session, .request = request, .service = sqs_signature_service(request)};
     r->server = server;
-    r->action = target != NULL ? sqs_action_find(target) : NULL;
+    r->is_query = target == NULL;
+    r->skips_login = r->is_query && is_public_link(request);
+    if (target != NULL && strncmp(target, TARGET_PREFIX, strlen(TARGET_PREFIX)) == 0)
+        r->action = sqs_action_find(&sqs_service, target + strlen(TARGET_PREFIX));
     r->response = response;
     response->state = r;
     response->cancel = on_abandoned;
     session_init(&r->session, server->service, request->listener, request->peer);
     login_init(&r->login, &r->session, &callbacks);
-    add_request_id(server->service->env, response);
-    if (target == NULL || strcmp(request->method, "POST") != 0)
-        reject_query_protocol(r);
-    else if (!check_headers(r, target))
+    add_request_id(r);
+    if (!check_headers(r, target))
         sqs_fail(&r->call, &r->error);
     else
         log_in(r);
@@ -408,7 +468,7 @@ static void request_start(struct sqs_server *server, const struct http_request *
 
 static void request_finish(struct sqs_request *r)
 {
-    counter_of(r->server, r->action, r->error.type)->count++;
+    counter_of(r->server, r->call.service, r->action, r->error.type)->count++;
     sqs_connection_record_response(r->call.request, r->response->body.size);
     fair_hold_close(&r->slot);
     fair_hold_close(&r->receive);
@@ -468,20 +528,27 @@ bool sqs_server_admit_body(void *data, const struct http_request *request, struc
 
 /* ---- the server ---- */
 
-static void reject_unavailable(struct http_response *response)
+static void reject_unavailable(bool is_query, struct http_response *response)
 {
     const struct sqs_error error = {"ServiceUnavailable", "The node is starting or stopping."};
     http_add_header(response, "Connection", "close"); /* A load balancer can then choose another node. */
-    write_json(response, sqs_error_describe(&error, response));
+    json_t *body = is_query ? sqs_error_describe_query(&sqs_service, &error, response)
+                            : sqs_error_describe(&error, response);
+    if (is_query)
+        query_encode_error(&sqs_service, body, "", &response->body);
+    else
+        json_dump_callback(body, append_text, &response->body, JSON_COMPACT);
+    json_decref(body);
 }
 
 bool sqs_server_handle(void *data, const struct http_request *request, struct http_response *response)
 {
     struct sqs_server *server = data;
     if (response->state == NULL) {
-        response->content_type = "application/x-amz-json-1.0";
+        bool is_query = http_header(request, "X-Amz-Target") == NULL;
+        response->content_type = is_query ? "text/xml; charset=utf-8" : "application/x-amz-json-1.0";
         if (server->service == NULL || server->service->draining) {
-            reject_unavailable(response);
+            reject_unavailable(is_query, response);
             return true;
         }
         request_start(server, request, response);
@@ -504,8 +571,9 @@ void sqs_server_start(struct sqs_server *server, struct service *service)
     server->service = service;
     if (!server->has_listener)
         return;
-    for (const struct sqs_action *const *action = sqs_actions; *action != NULL; action++)
-        (void)counter_of(server, *action, NULL);
+    for (const struct sqs_service *const *s = sqs_services; *s != NULL; s++)
+        for (const struct sqs_action *const *action = (*s)->actions; *action != NULL; action++)
+            (void)counter_of(server, *s, *action, NULL);
     metrics_add_gauge(service->metrics, &server->receives_metric, "flotilla_sqs_receives",
                       "ReceiveMessage requests in progress, including long polls.", NULL, read_receives,
                       server);

@@ -1,6 +1,7 @@
 /* Connects HTTP requests and SQS's errors to security/sigv4.h. */
 #include "node/frontend/sqs/signature.h"
 #include "node/base/assert.h"
+#include <stdio.h>
 #include <strings.h>
 
 static const char *next_header(const void *data, const char *name, size_t *position)
@@ -14,12 +15,29 @@ static const char *next_header(const void *data, const char *name, size_t *posit
     return NULL;
 }
 
+const struct sqs_service *sqs_signature_service(const struct http_request *request)
+{
+    char name[8] = "";
+    if (request->authorization != NULL && http_header(request, "X-Amz-Target") == NULL) {
+        const char *scope = strstr(request->authorization, "Credential=");
+        (void)sscanf(scope != NULL ? scope : "", "%*[^/]/%*[^/]/%*[^/]/%7[a-z]", name);
+    }
+    for (const struct sqs_service *const *s = sqs_services; *s != NULL; s++)
+        if (strcmp((*s)->name, name) == 0)
+            return *s;
+    return &sqs_service;
+}
+
 void sqs_signature_read(const struct http_request *request, struct sigv4_claim *claim)
 {
-    const struct sigv4_request input = {.service = "sqs",
+    struct sigv4_parameter query[HTTP_QUERY_MAX];
+    for (unsigned i = 0; i < request->query_count; i++)
+        query[i] = (struct sigv4_parameter){request->query[i].name, request->query[i].value};
+    const struct sigv4_request input = {.service = sqs_signature_service(request)->name,
                                         .method = request->method,
                                         .path = request->path,
-                                        .has_query = request->query_count > 0,
+                                        .query = query,
+                                        .query_count = request->query_count,
                                         .next_header = next_header,
                                         .headers = request,
                                         .body = request->body.data,

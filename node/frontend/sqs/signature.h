@@ -3,9 +3,11 @@
 #define FRONTEND_SQS_SIGNATURE_H
 
 #include "node/frontend/common/http/http.h"
-#include "node/frontend/sqs/call.h"
+#include "node/frontend/sqs/service.h"
 #include "node/security/sigv4.h"
 
+/* Returns the service that the unverified signature of a request in the query protocol names, or else SQS. */
+const struct sqs_service *sqs_signature_service(const struct http_request *request);
 /* Hashes the request into `claim`, which may get a fault. Any thread may call it. */
 void sqs_signature_read(const struct http_request *request, struct sigv4_claim *claim);
 /* Requires a claim with a fault. */

@@ -15,7 +15,10 @@ import install
 
 try:
     import boto3
+    import botocore.auth
+    import botocore.awsrequest
     import botocore.config
+    import botocore.credentials
 except ImportError:
     try:
         install.pip("boto3", "boto3")()
@@ -72,6 +75,11 @@ def failures_have_the_codes_of_aws(cluster, admin):
     assert error_of(connect(cluster, key, token="t").list_queues) == "InvalidClientTokenId"
     assert error_of(connect(cluster, key, signature_version=botocore.UNSIGNED).list_queues) == "MissingAuthenticationToken"
     assert error_of(connect(cluster, key, signature_version="v4-query").list_queues) == "IncompleteSignature"
+    for service, expected in ("sqs", b"<ListQueuesResult>"), ("sns", b"SignatureDoesNotMatch"):
+        request = botocore.awsrequest.AWSRequest("GET", connect(cluster, key).meta.endpoint_url + "/",
+                                                 params={"QueueNamePrefix": "a b+é~", "Action": "ListQueues"})
+        botocore.auth.SigV4Auth(botocore.credentials.Credentials(*key), service, "local").add_auth(request)
+        assert expected in connect(cluster, key)._endpoint.http_session.send(request.prepare()).content, service
     sqs = connect(cluster, key)
     sqs.meta.events.register("before-send", lambda request, **_: setattr(request, "body", request.body.replace(b"A", b"B")))
     assert error_of(sqs.list_queues, QueueNamePrefix="A") == "SignatureDoesNotMatch"

@@ -13,9 +13,13 @@ from install import CACHE, NODE_MODULES, PYTHON, javac, maven, npm, pip
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 CLI_VENV = os.path.join(CACHE, "venv-awscli")  # The command line requires its own version of botocore.
+QUERY_VENV = os.path.join(CACHE, "venv-boto3-query")
+# The clients named *-query are from before the JSON protocol.
 INSTALLERS = {"boto3": pip("boto3", "boto3"),
               "java": javac(maven("sqs/pom.xml", "jars-sqs", "sqs"), "sqs/*.java", "jars-sqs", "sqs"),
               "javascript": npm("@aws-sdk/client-sqs"),
+              "boto3-query": pip("boto3", "boto3", version="1.26.165", venv=QUERY_VENV),
+              "javascript-query": npm("aws-sdk", "--ignore-scripts", version="2.1400.0"),
               "cli": pip("awscli", "awscli", venv=CLI_VENV)}
 
 
@@ -47,7 +51,9 @@ class Client:
 
     def __enter__(self):
         command = java_command(self.environment) if self.name == "java" else {
-            "boto3": [PYTHON, HERE + "/boto3_client.py"], "javascript": ["node", "--no-warnings", HERE + "/client.js"]}.get(self.name)
+            "boto3": [PYTHON, HERE + "/boto3_client.py"], "javascript": ["node", "--no-warnings", HERE + "/client.js"],
+            "boto3-query": [QUERY_VENV + "/bin/python", "-W", "ignore", HERE + "/boto3_client.py"],
+            "javascript-query": ["node", "--no-warnings", HERE + "/client_query.js"]}.get(self.name)
         if command:
             self.process = subprocess.Popen(command, env=self.environment, stdin=subprocess.PIPE, stdout=subprocess.PIPE, encoding="utf-8")
         return self

@@ -42,14 +42,14 @@ def messages(sqs):
     assert {name: {k: v for k, v in a.items() if v} for name, a in first["MessageAttributes"].items()} == attributes
     sqs.node = 1  # A URL and a receipt handle are valid at every node.
     sqs("ChangeMessageVisibility", QueueUrl=url, ReceiptHandle=first["ReceiptHandle"], VisibilityTimeout=0)
-    [second] = receive(sqs, url, MessageSystemAttributeNames=["All"])
+    [second] = receive(sqs, url, **{"AttributeNames" if sqs.name.endswith("-query") else "MessageSystemAttributeNames": ["All"]})
     assert second["Attributes"]["ApproximateReceiveCount"] == "2"
     sqs("DeleteMessage", QueueUrl=url, ReceiptHandle=second["ReceiptHandle"])
     left = sqs("GetQueueAttributes", QueueUrl=url, AttributeNames=["All"])["Attributes"]
     assert left["ApproximateNumberOfMessages"] == left["ApproximateNumberOfMessagesNotVisible"] == "0", left
     sqs("DeleteQueue", QueueUrl=url)
     error = error_of(sqs, "SendMessage", QueueUrl=url, MessageBody="late")
-    assert "AWS.SimpleQueueService.NonExistentQueue" in error and (sqs.name == "cli" or "QueueDoesNotExist" in error), error
+    assert "AWS.SimpleQueueService.NonExistentQueue" in error and (sqs.name in ("cli", "javascript-query") or "QueueDoesNotExist" in error), error
 
 
 def fifo(sqs):
@@ -75,6 +75,17 @@ def redrive(sqs):
     sqs("ChangeMessageVisibility", QueueUrl=dead, ReceiptHandle=letter["ReceiptHandle"], VisibilityTimeout=0)
     sqs("StartMessageMoveTask", SourceArn=arn)
     assert [m["Body"] for m in receive(sqs, url)] == ["poison"]
+
+
+def administration(sqs):
+    url = sqs("CreateQueue", QueueName=sqs.name + "-tagged", tags={"a": "<&>", "b": ""})["QueueUrl"]
+    sqs("TagQueue", QueueUrl=url, Tags={"c": "é +"})
+    sqs("UntagQueue", QueueUrl=url, TagKeys=["b"])
+    assert sqs("ListQueueTags", QueueUrl=url)["Tags"] == {"a": "<&>", "c": "é +"}
+    assert sqs("ListQueues", QueueNamePrefix=sqs.name + "-tagged", MaxResults=5)["QueueUrls"] == [url]
+    assert not receive(sqs, url, 0)
+    sqs("SendMessage", QueueUrl=url, MessageBody=" a\r\n]]> ")
+    assert [m["Body"] for m in receive(sqs, url)] == [" a\r\n]]> "]
 
 
 def wrong_secret(sqs):

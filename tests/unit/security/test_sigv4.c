@@ -37,10 +37,19 @@ static enum sigv4_fault check(const char *text, const char *secret, int64_t now_
     struct sigv4_claim claim;
     for (size_t i = 0; rest != NULL; i++)
         lines[i] = strsep(&rest, "\n");
+    struct sigv4_parameter query[4];
+    size_t query_count = 0;
+    char *pairs = lines[1];
+    strsep(&pairs, "?");
+    for (char *value; (value = strsep(&pairs, "&")) != NULL; query_count++) {
+        query[query_count].name = strsep(&value, "=");
+        query[query_count].value = value;
+    }
     const struct sigv4_request request = {.service = "sqs",
                                           .method = lines[0],
                                           .path = lines[1],
-                                          .has_query = strchr(lines[1], '?') != NULL,
+                                          .query = query,
+                                          .query_count = query_count,
                                           .next_header = next_header,
                                           .headers = lines + 3,
                                           .body = lines[2],
@@ -108,6 +117,7 @@ static void test_each_change_has_its_fault(void **state)
         {"FLOT", "AKIA", SIGV4_UNKNOWN_KEY},
         {"authorization", "other", SIGV4_MISSING},
         {"/\n", "/?X-Amz-Signature=0\n", SIGV4_INCOMPLETE},
+        {"/\n", "/?Action=DeleteQueue\n", SIGV4_MISMATCH},
         {"HMAC", "ECDSA-P256", SIGV4_INCOMPLETE},
         {"host;", "", SIGV4_INCOMPLETE},
         {";x-amz-date", "", SIGV4_INCOMPLETE},

@@ -173,13 +173,25 @@ static void inherit_header(void *data, const char *name, const char *value)
     add_header(data, name, NULL, value);
 }
 
+const char *sqs_trace_header(const struct http_request *request)
+{
+    const char *trace = http_header(request, "X-Amzn-Trace-Id");
+    return trace != NULL && sqs_is_text(trace, strlen(trace)) ? trace : NULL;
+}
+
 /* These headers are last, so they never displace the sender's attributes from a response. */
 static void inherit_trace_context(struct sqs_message *m, const struct http_request *request)
 {
     const struct record_header *headers = (const struct record_header *)m->headers.data;
     unsigned own_kinds = 0;
-    for (size_t i = 0; i < m->headers.size / sizeof *headers; i++)
+    const char *trace = sqs_trace_header(request);
+    for (size_t i = 0; i < m->headers.size / sizeof *headers; i++) {
         own_kinds |= trace_context_kind_of(headers[i].key, headers[i].key_size);
+        if (message_header_has_name(&headers[i], SQS_HEADER_TRACE))
+            trace = NULL;
+    }
+    if (trace != NULL)
+        add_header(m, SQS_HEADER_TRACE, NULL, trace);
     trace_context_inherit(request, own_kinds, inherit_header, m);
 }
 

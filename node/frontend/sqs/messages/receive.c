@@ -188,4 +188,4 @@ static const struct sqs_parameter parameters[] = {
 };
 
 const struct sqs_action sqs_receive_message = {"ReceiveMessage", parameters, ACL_READ, sizeof(struct receive),
-                                               receive};
+                                               .run = receive};

@@ -138,7 +138,8 @@ static json_t *take_results(struct sqs_batch *batch)
             json_object_set(output, "Id", id);
             json_array_append_new(successful, output);
         } else {
-            json_array_append_new(failed, sqs_error_entry(&entry->error, json_string_value(id)));
+            json_array_append_new(
+                failed, sqs_error_entry(batch->call->service, &entry->error, json_string_value(id)));
         }
     }
     return json_pack("{soso}", "Successful", successful, "Failed", failed);

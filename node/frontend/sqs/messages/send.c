@@ -225,6 +225,6 @@ static void send_batch(struct sqs_call *call)
 }
 
 const struct sqs_action sqs_send_message = {"SendMessage", single_parameters, ACL_WRITE, sizeof(struct send),
-                                            send_single};
+                                            .run = send_single};
 const struct sqs_action sqs_send_message_batch = {"SendMessageBatch", sqs_batch_parameters, ACL_WRITE,
-                                                  sizeof(struct send), send_batch};
+                                                  sizeof(struct send), .run = send_batch};

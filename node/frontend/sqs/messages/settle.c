@@ -133,10 +133,11 @@ static void change_batch(struct sqs_call *call)
 }
 
 const struct sqs_action sqs_delete_message = {"DeleteMessage", delete_parameters, ACL_READ,
-                                              sizeof(struct settle), delete_single};
+                                              sizeof(struct settle), .run = delete_single};
 const struct sqs_action sqs_delete_message_batch = {"DeleteMessageBatch", sqs_batch_parameters, ACL_READ,
-                                                    sizeof(struct settle), delete_batch};
-const struct sqs_action sqs_change_message_visibility = {"ChangeMessageVisibility", change_parameters,
-                                                         ACL_READ, sizeof(struct settle), change_single};
-const struct sqs_action sqs_change_message_visibility_batch = {
-    "ChangeMessageVisibilityBatch", sqs_batch_parameters, ACL_READ, sizeof(struct settle), change_batch};
+                                                    sizeof(struct settle), .run = delete_batch};
+const struct sqs_action sqs_change_message_visibility = {
+    "ChangeMessageVisibility", change_parameters, ACL_READ, sizeof(struct settle), .run = change_single};
+const struct sqs_action sqs_change_message_visibility_batch = {"ChangeMessageVisibilityBatch",
+                                                               sqs_batch_parameters, ACL_READ,
+                                                               sizeof(struct settle), .run = change_batch};

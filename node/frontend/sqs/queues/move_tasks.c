@@ -175,8 +175,8 @@ static const struct sqs_parameter list_parameters[] = {
     {"SourceArn", JSON_STRING, true}, {"MaxResults", JSON_INTEGER, false}, {0}};
 
 const struct sqs_action sqs_start_message_move_task = {"StartMessageMoveTask", start_parameters, 0,
-                                                       sizeof(struct move_task_req), start_task};
+                                                       sizeof(struct move_task_req), .run = start_task};
 const struct sqs_action sqs_cancel_message_move_task = {"CancelMessageMoveTask", cancel_parameters, 0,
-                                                        sizeof(struct move_task_req), cancel_task};
+                                                        sizeof(struct move_task_req), .run = cancel_task};
 const struct sqs_action sqs_list_message_move_tasks = {"ListMessageMoveTasks", list_parameters, 0,
-                                                       sizeof(struct move_task_req), list_tasks};
+                                                       sizeof(struct move_task_req), .run = list_tasks};

@@ -227,20 +227,20 @@ static const struct sqs_parameter untag_parameters[] = {
     {"QueueUrl", JSON_STRING, true}, {"TagKeys", JSON_ARRAY, true}, {0}};
 
 const struct sqs_action sqs_create_queue = {"CreateQueue", create_parameters, 0, sizeof(struct state),
-                                            create_queue};
+                                            .run = create_queue};
 const struct sqs_action sqs_get_queue_url = {"GetQueueUrl", name_parameters, 0, sizeof(struct state),
-                                             get_queue_url};
+                                             .run = get_queue_url};
 const struct sqs_action sqs_delete_queue = {"DeleteQueue", url_parameters, ACL_DELETE, sizeof(struct state),
-                                            delete_queue};
+                                            .run = delete_queue};
 const struct sqs_action sqs_purge_queue = {"PurgeQueue", url_parameters, ACL_DELETE, sizeof(struct state),
-                                           purge_queue};
+                                           .run = purge_queue};
 const struct sqs_action sqs_get_queue_attributes = {"GetQueueAttributes", get_parameters, ACL_DESCRIBE,
-                                                    sizeof(struct state), get_queue_attributes};
+                                                    sizeof(struct state), .run = get_queue_attributes};
 const struct sqs_action sqs_set_queue_attributes = {"SetQueueAttributes", set_parameters, ACL_ALTER,
-                                                    sizeof(struct state), set_queue_attributes};
+                                                    sizeof(struct state), .run = set_queue_attributes};
 const struct sqs_action sqs_tag_queue = {"TagQueue", tag_parameters, ACL_ALTER, sizeof(struct state),
-                                         tag_queue};
+                                         .run = tag_queue};
 const struct sqs_action sqs_untag_queue = {"UntagQueue", untag_parameters, ACL_ALTER, sizeof(struct state),
-                                           untag_queue};
+                                           .run = untag_queue};
 const struct sqs_action sqs_list_queue_tags = {"ListQueueTags", url_parameters, ACL_DESCRIBE,
-                                               sizeof(struct state), list_queue_tags};
+                                               sizeof(struct state), .run = list_queue_tags};

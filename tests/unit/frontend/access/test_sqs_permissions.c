@@ -1,5 +1,5 @@
 /* Tests the rights of every action of SQS; see support/permissions/rights.h. */
-#include "node/frontend/sqs/actions.h"
+#include "node/frontend/sqs/service.h"
 #include "tests/unit/support/permissions/rights.h"
 #include "tests/unit/support/sqs_client.h"
 #include <setjmp.h>
@@ -102,8 +102,8 @@ static void check_action_has_rule(const char *action)
 static void test_every_request_type_has_a_documented_rule(void **state)
 {
     (void)state;
-    for (size_t i = 0; sqs_actions[i] != NULL; i++)
-        check_action_has_rule(sqs_actions[i]->name);
+    for (size_t i = 0; sqs_service.actions[i] != NULL; i++)
+        check_action_has_rule(sqs_service.actions[i]->name);
 }
 
 int main(void)

@@ -1,0 +1,46 @@
+/* The resource policies of AWS ("IAM JSON policy reference") on a queue or an SNS topic. A policy never
+ * grants a right, because only ACLs do. It can take rights away, and access_policy_check rejects a policy
+ * with a restriction that access_policy_denied would not apply.
+ *
+ * A cluster is one account in no region, so only the service and the name within an ARN count. All functions
+ * are pure. */
+#ifndef SECURITY_ACCESS_POLICY_H
+#define SECURITY_ACCESS_POLICY_H
+
+#include "proto/security/acl.h"
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+enum { ACCESS_POLICY_BYTES_MAX = 20 * 1024 };
+
+enum access_policy_kind { ACCESS_POLICY_QUEUE, ACCESS_POLICY_TOPIC };
+
+struct access_policy {
+    enum access_policy_kind kind;
+    const char *name; /* That of the queue or the topic. */
+    const char *text; /* NULL if it has no policy. */
+};
+
+struct access_policy_caller {
+    bool is_encrypted;        /* aws:SecureTransport. */
+    const char *source_topic; /* The SNS topic that delivers to the queue, or NULL for a client. */
+};
+
+/* Returns false, with the reason, if the policy is malformed or cannot be enforced. */
+bool access_policy_check(const struct access_policy *policy, char *reason, size_t reason_size);
+/* Returns the rights that the policy takes from the caller, as the bits `1 << operation`. On a topic, Publish
+ * is ACL_WRITE and Subscribe is ACL_READ. A topic also loses ACL_WRITE on a queue whose policy allows only
+ * other sources to send. A text that is not a policy denies nothing. */
+uint32_t access_policy_denied(const struct access_policy *policy, const struct access_policy_caller *caller);
+
+/* AddPermission and RemovePermission. They return the new text, which the caller frees and which is empty if
+ * no statement remains, or NULL with the reason. The arrays end with NULL. An action has no prefix such as
+ * "sqs:". */
+char *access_policy_add_permission(const struct access_policy *policy, const char *arn, const char *label,
+                                   const char *const *accounts, const char *const *actions, char *reason,
+                                   size_t reason_size);
+char *access_policy_remove_permission(const struct access_policy *policy, const char *label, char *reason,
+                                      size_t reason_size);
+
+#endif
