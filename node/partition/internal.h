@@ -6,6 +6,7 @@
 #include "node/base/log_limit.h"
 #include "node/partition/cleaner/replica.h"
 #include "node/partition/extension.h"
+#include "node/partition/gate.h"
 #include "node/partition/metrics.h"
 #include "node/partition/partition.h"
 #include "node/partition/produce_queue.h"
@@ -105,6 +106,8 @@ struct partition {
     void *state;
     const struct partition_extension *extension; /* NULL if the topic is internal. */
     void *extension_state;
+    struct partition_gate *gate; /* May be NULL. */
+    struct list held_responses;  /* Those that the gate delays, in order. */
 
     struct list watchers;  /* Watchers, sorted by the last high watermark that each was notified of. */
     struct list throttled; /* Fetches that are waiting for the background I/O throttle. */
@@ -135,8 +138,6 @@ void partition_close(struct partition *p, void (*closed)(struct partition *p));
 void partition_configure(struct partition *p, const struct topic_config *config);
 /* Hides the records below `offset` from readers. Their segments are deleted once the snapshot covers them. */
 void partition_delete_below(struct partition *p, int64_t offset);
-void partition_ref(struct partition *p);
-void partition_unref(struct partition *p);
 /* Translates a storage error into the error that the client receives. Corruption or a disk failure stops this
  * replica, so the client should retry on another one. */
 static inline int partition_read_error(int status)
@@ -172,8 +173,16 @@ bool fetch_fail_throttled(struct partition *p, unsigned limit);
  * ERR_OFFSET_OUT_OF_RANGE. */
 int isolation_apply(struct fetch_req *req);
 
+/* ---- gate.c ---- */
+
+/* Completes a request whose records end at `end_offset` and are durable enough, once the gate allows it. */
+void gate_acknowledge(struct partition *p, struct produce_req *req, int64_t end_offset);
+
 /* ---- produce.c ---- */
 
+/* Queues the request's callback. Callbacks run together at the end of the loop iteration, outside the Raft
+ * group's callbacks, so they may safely propose, close partitions and write to connections. */
+void produce_complete(struct broker *b, struct produce_req *req, int status);
 /* Calls the callbacks of all finished produce requests. */
 void produce_complete_due(struct broker *b);
 /* Returns 0 if the request's acks are valid and this node has led the partition since the request arrived. */

@@ -130,6 +130,7 @@ static void on_before_append(void *data)
 static void report_role(struct partition *p)
 {
     verification_note_role(p);
+    partition_release_responses(p);
     removals_note_role(p);
     if (p->extension != NULL)
         p->extension->role_changed(p->extension_state);
@@ -257,6 +258,7 @@ struct partition *partition_create(struct broker *b, const struct topic_meta *to
     produce_queue_init(&p->produce_queue);
     list_init(&p->throttled);
     list_init(&p->watchers);
+    list_init(&p->held_responses);
     removals_init(p);
     p->machine = topic->internal ? broker_state_machine(b, topic->name) : NULL;
     p->is_internal = topic->internal;

@@ -63,9 +63,7 @@ static void on_complete(struct env_task *task)
     produce_complete_due(container_of(task, struct broker, complete));
 }
 
-/* Queues the request's callback. Callbacks run together at the end of the loop iteration, outside the Raft
- * group's callbacks, so they may safely propose, close partitions and write to connections. */
-static void complete(struct broker *b, struct produce_req *req, int status)
+void produce_complete(struct broker *b, struct produce_req *req, int status)
 {
     req->status = status;
     if (status != 0)
@@ -87,12 +85,14 @@ int produce_fail(struct produce_req *req, int status, const char *format, ...)
 
 /* ---- outcome of a proposal ---- */
 
-static void complete_waiting(struct in_flight *f, struct list *node, int status, int durability)
+static void respond(struct in_flight *f, struct produce_req *req, int status, int durability)
 {
-    struct produce_req *req = LIST_ITEM(node, struct produce_req, node);
     list_remove(&req->node);
     req->durability = durability;
-    complete(f->partition->broker, req, status);
+    if (status == 0 && durability != ACKS_NONE)
+        gate_acknowledge(f->partition, req, f->proposal.base_offset + f->record_count);
+    else
+        produce_complete(f->partition->broker, req, status);
 }
 
 static void on_stored(struct proposal *proposal)
@@ -107,7 +107,7 @@ static void on_stored(struct proposal *proposal)
         next = node->next;
         if (LIST_ITEM(node, struct produce_req, node)->acks == ACKS_LEADER ||
             env_sabotaged(b->env, SABOTAGE_ACK_BEFORE_QUORUM))
-            complete_waiting(f, node, 0, ACKS_LEADER);
+            respond(f, LIST_ITEM(node, struct produce_req, node), 0, ACKS_LEADER);
     }
 }
 
@@ -131,7 +131,7 @@ static void on_committed(struct proposal *proposal, int status)
     ASSERT(b->in_flight_bytes >= f->size);
     b->in_flight_bytes -= f->size;
     while (!list_empty(&f->waiting))
-        complete_waiting(f, list_first(&f->waiting), status, ACKS_ALL);
+        respond(f, LIST_ITEM(list_first(&f->waiting), struct produce_req, node), status, ACKS_ALL);
     free(f);
     partition_unref(p);
 }
@@ -206,12 +206,10 @@ static void await_durability(struct in_flight *f, struct produce_req *req)
 {
     req->base_offset = f->proposal.base_offset;
     req->log_append_time_ms = f->log_append_time_ms;
-    if (req->acks == ACKS_NONE || (req->acks == ACKS_LEADER && f->stored)) {
-        req->durability = req->acks;
-        complete(f->partition->broker, req, 0);
-    } else {
+    if (req->acks == ACKS_NONE || (req->acks == ACKS_LEADER && f->stored))
+        respond(f, req, 0, req->acks);
+    else
         list_push(&f->waiting, &req->node);
-    }
 }
 
 /* Returns true if the batch gets the log append time. This includes batches without timestamps, which
@@ -387,7 +385,7 @@ static void complete_duplicate(struct partition *p, struct produce_req *req,
     req->base_offset = batch->base_offset;
     req->log_append_time_ms = p->config.log_append_time ? batch->timestamp_ms : -1;
     req->durability = ACKS_ALL; /* The batch is committed, regardless of the requested acks. */
-    complete(p->broker, req, 0);
+    gate_acknowledge(p, req, p->high_watermark);
 }
 
 static int reject_sequence(struct produce_req *req, int status, const struct batch_header *header,
@@ -438,7 +436,8 @@ static void on_gap_checked(struct read_index_req *read_index, int status)
     struct gap_check *check = container_of(read_index, struct gap_check, read_index);
     if (status != 0)
         check->req->message[0] = '\0';
-    complete(check->partition->broker, check->req, status == 0 ? ERR_OUT_OF_ORDER_SEQUENCE : ERR_NOT_LEADER);
+    produce_complete(check->partition->broker, check->req,
+                     status == 0 ? ERR_OUT_OF_ORDER_SEQUENCE : ERR_NOT_LEADER);
     partition_unref(check->partition);
     free(check);
 }
@@ -565,7 +564,7 @@ int produce_check_order(const struct partition *p, struct produce_req *req)
 
 void produce_reject(struct partition *p, struct produce_req *req, int status)
 {
-    complete(p->broker, req, status);
+    produce_complete(p->broker, req, status);
     record_rejection(p, status);
 }
 

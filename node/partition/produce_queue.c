@@ -147,18 +147,37 @@ static bool check_is_pending(struct partition *p, struct produce_req *req)
     return req->check_status == RECORD_CHECK_PENDING;
 }
 
-/* Rejects the request if validation failed. Otherwise submits it, unless its check is pending. */
+/* Returns true if the gate delays the batch. Its validation then moves to the queue. */
+static bool is_gated(struct partition *p, struct produce_req *req, const struct slice *batch,
+                     struct validation *v)
+{
+    if (p->gate == NULL || req->check_status != 0 || produce_check_order(p, req) != 0 ||
+        p->gate->prepare(p->gate, req, batch))
+        return false;
+    p->produce_queue.gated = memory_dup(v, sizeof *v);
+    v->recompressed = slice_none();
+    return true;
+}
+
+static void submit(struct partition *p, struct produce_req *req, const struct slice *batch,
+                   const struct validation *v)
+{
+    bool recompressed = v->recompressed.size > 0;
+    p->broker->metrics.headers_repaired += v->header_repaired;
+    p->broker->metrics.recompressed += recompressed;
+    produce_submit(p, req, recompressed ? &v->recompressed : batch, v);
+}
+
+/* Rejects the request if validation failed. Otherwise submits it, unless it waits for its check or the gate.
+ */
 static enum need submit_or_reject(struct partition *p, struct produce_req *req, const struct slice *batch,
                                   struct validation *v, int status)
 {
     enum need need = NEEDS_NOTHING;
-    if (status == 0 && check_is_pending(p, req)) {
+    if (status == 0 && (check_is_pending(p, req) || is_gated(p, req, batch, v))) {
         need = NEEDS_RESUMPTION;
     } else if (status == 0) {
-        bool recompressed = v->recompressed.size > 0;
-        p->broker->metrics.headers_repaired += v->header_repaired;
-        p->broker->metrics.recompressed += recompressed;
-        produce_submit(p, req, recompressed ? &v->recompressed : batch, v);
+        submit(p, req, batch, v);
     } else {
         snprintf(req->message, sizeof req->message, "%s", v->reason);
         req->record_errors = v->record_errors;
@@ -267,6 +286,22 @@ static void resume(void *data)
     struct broker *b = p->broker;
     advance(p);
     start_workers(b);
+}
+
+void partition_resume_produce(struct partition *p)
+{
+    struct validation *v = p->produce_queue.gated;
+    struct produce_req *req = pop(p);
+    p->produce_queue.gated = NULL;
+    int status = produce_check_partition(p, req);
+    if (status == 0)
+        submit(p, req, &req->batch, v);
+    else
+        produce_reject(p, req, status);
+    slice_unref(&req->batch);
+    slice_unref(&v->recompressed);
+    free(v);
+    resume(p);
 }
 
 static void job_work(struct decode_job *work)

@@ -14,7 +14,8 @@
 enum produce_queue_state {
     PRODUCE_QUEUE_IDLE,    /* The queue is empty. */
     PRODUCE_QUEUE_WAITING, /* The first batch is waiting for a worker. */
-    PRODUCE_QUEUE_WORKING, /* A worker is validating the first batch, or its check is pending. */
+    PRODUCE_QUEUE_WORKING, /* A worker is validating the first batch, or it waits for its check or the gate.
+                            */
 };
 
 /* A partition's queue of batches that await validation. It holds a reference to the partition unless it is
@@ -26,7 +27,8 @@ struct produce_queue {
     /* True if the queue exceeded its limit while it was working. When that work ends, all remaining
      * batches are rejected. */
     bool overflowed;
-    struct list node; /* Link in produce_workers.waiting or produce_workers.running. */
+    struct validation *gated; /* That of the first batch while it waits for the gate (gate.h), or NULL. */
+    struct list node;         /* Link in produce_workers.waiting or produce_workers.running. */
 };
 
 /* The node-wide state of the validation workers. */

@@ -65,10 +65,12 @@ static int64_t wanted_start(const struct partition *p, int64_t oldest_ms)
     if (env_sabotaged(p->broker->env, SABOTAGE_RETENTION_TOO_EARLY))
         return p->high_watermark;
     const struct log *log = raft_group_log(p->group);
+    /* The limit of an indexed topic is on its messages, and the segments also have removed ones. */
+    int64_t max_bytes = topic_config_is_indexed(&p->config) ? -1 : p->config.retention_bytes;
     int64_t held = retention_held_offset(p);
-    int64_t limit = log_retention_offset(log, p->config.retention_bytes, oldest_ms, held);
-    if (held < p->high_watermark && p->config.retention_bytes >= 0) {
-        int64_t by_size = log_retention_offset(log, p->config.retention_bytes, -1, p->high_watermark);
+    int64_t limit = log_retention_offset(log, max_bytes, oldest_ms, held);
+    if (held < p->high_watermark && max_bytes >= 0) {
+        int64_t by_size = log_retention_offset(log, max_bytes, -1, p->high_watermark);
         limit = by_size > limit ? by_size : limit;
     }
     return limit > wanted ? limit : wanted;

@@ -2,6 +2,7 @@
 #include "node/env/sabotage.h"
 #include "node/queue/engine_probe.h"
 #include "node/queue/leader/leader.h"
+#include "node/queue/stream/stream_index.h"
 #include "node/queue/table/state_entry.h"
 #include "proto/crc32c.h"
 #include "proto/util/memory.h"
@@ -17,6 +18,7 @@ struct append {
     struct screening screening;
     int64_t producer_id;       /* That of the screened batch. */
     struct topic_append topic; /* Zeroed in a private log. */
+    struct stream_call confirmation;
 };
 
 struct queue_engine {
@@ -370,15 +372,37 @@ static void complete_append(struct queue_engine *e, struct append *a, int status
     wake(e);
 }
 
-static void on_appended(struct produce_req *req, int status)
+static void finish_append(struct append *a, int status)
 {
-    struct append *a = container_of(req, struct append, req);
     if (a->engine != NULL)
         complete_append(a->engine, a, status);
     screening_close(&a->screening);
     append_screen_close(&a->topic.screen);
     slice_unref(&a->topic.batch);
     free(a);
+}
+
+static void on_rejection_confirmed(struct stream_call *call, int status, const struct stream_result *result)
+{
+    (void)result;
+    finish_append(container_of(call, struct append, confirmation),
+                  status == 0 ? ERR_QUEUE_FULL : ERR_NOT_LEADER);
+}
+
+/* A rejection by an indexed topic reveals its state, so it waits like a query. */
+static void on_appended(struct produce_req *req, int status)
+{
+    struct append *a = container_of(req, struct append, req);
+    struct stream_index *index = a->engine != NULL ? a->engine->replica.log->index : NULL;
+    if (status == ERR_QUEUE_FULL && a->topic.is_rejected && index != NULL) {
+        int error =
+            stream_index_call(index, &a->confirmation, &(struct stream_request){.action = STREAM_STATE},
+                              on_rejection_confirmed);
+        if (error == 0)
+            return;
+        status = error == ERR_UNKNOWN_TOPIC ? status : ERR_NOT_LEADER;
+    }
+    finish_append(a, status);
 }
 
 static void append(struct queue_engine *e, const struct recipient *from, const Flotilla__QueueAppend *request,

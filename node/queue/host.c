@@ -5,6 +5,7 @@
 #include "node/cluster/metadata/metadata_archive.h"
 #include "node/cluster/routing_lease.h"
 #include "node/queue/records/record_cache.h"
+#include "node/queue/stream/stream_index.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -421,6 +422,8 @@ struct queue_host *queue_host_create(const struct queue_host_options *options)
     rpc_add_observer(options->rpc, &host->observer);
     host->log_owner =
         (struct partition_log_owner){.opened = add_engine, .closed = remove_engine, .data = host};
+    host->log_owner.indexes =
+        stream_indexes_create(options->env, options->logger, options->metrics, options->index_bytes);
     partition_logs_register(options->broker, &host->log_owner);
     host_metrics_start(host);
     return host;
@@ -446,6 +449,7 @@ void queue_host_stop(struct queue_host *host)
 void queue_host_destroy(struct queue_host *host)
 {
     ASSERT(host->engines == NULL && host->requests == NULL);
+    stream_indexes_destroy(host->log_owner.indexes);
     queue_link_destroy(host->link);
     record_budget_destroy(host->services.records);
     metadata_destroy(host->no_metadata);

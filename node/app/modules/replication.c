@@ -192,6 +192,7 @@ static int create_queue_host(struct module_start *s)
                                                .data_dir = n->config.data_dir,
                                                .node_id = n->config.node_id,
                                                .cache_bytes = n->config.queue_cache_bytes,
+                                               .index_bytes = memory_budget_index_bytes(&n->config),
                                                .transient_bytes = n->config.queue_transient_bytes,
                                                .admit = storage_quota_admit,
                                                .admit_data = &n->service,

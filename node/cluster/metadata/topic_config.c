@@ -181,6 +181,19 @@ static const char *parse_retention_policy(const char *text, int64_t *policy)
     return "allowed: limits, interest, workqueue";
 }
 
+static const char *parse_discard(const char *text, int64_t *discard)
+{
+    static const char *const names[] = {[TOPIC_DISCARD_OLD] = "old",
+                                        [TOPIC_DISCARD_NEW] = "new",
+                                        [TOPIC_DISCARD_NEW_PER_SUBJECT] = "new-per-subject"};
+    for (*discard = TOPIC_DISCARD_OLD; *discard <= TOPIC_DISCARD_NEW_PER_SUBJECT; ++*discard) {
+        if (token_is(token_of(text), names[*discard])) {
+            return NULL;
+        }
+    }
+    return "allowed: old, new, new-per-subject";
+}
+
 static const char *parse_subject(const char *text, int64_t *value)
 {
     *value = 0;
@@ -319,11 +332,19 @@ static const struct topic_config_key keys[] = {
     {"retention.bytes", "log.retention.bytes", LONG("-1", INT64_MIN),
      SUPPORTED(retention_bytes,
                "Size of a partition above which its oldest segments are deleted; -1: no limit")},
+    {"retention.discard", NULL, PARSED(STRING, "old", parse_discard), FIELD(discard),
+     OWN("At a limit on messages or bytes: old (delete the oldest), new (reject), or new-per-subject")},
+    {"retention.messages", NULL, LONG("-1", -1), FIELD(retention_messages),
+     OWN("Messages that a partition keeps; -1: no limit")},
     {"retention.ms", "log.retention.ms", LONG("604800000", -1),
      SUPPORTED(retention_ms, "Age at which records are deleted; -1: no limit")},
     {"retention.policy", NULL, PARSED(STRING, "limits", parse_retention_policy), FIELD(retention_policy),
      OWN("limits; interest: a record is removed once no attached queue needs it; workqueue: once one "
          "acknowledges it")},
+    {"retention.rollup", NULL, BOOLEAN("false"), FIELD(allows_rollup),
+     OWN("true: the header Nats-Rollup deletes the earlier messages of its subject or partition")},
+    {"retention.subject.messages", NULL, LONG("-1", -1), FIELD(retention_subject_messages),
+     OWN("Messages that a partition keeps of each subject (routing key); -1: no limit")},
     {"segment.bytes", "log.segment.bytes", INT("268435456", 65536, INT32_MAX),
      SUPPORTED(segment_bytes, "Size at which a new segment file is started; at least 65536")},
     {"segment.index.bytes", "log.index.size.max.bytes", INT("10485760", 4, INT32_MAX), NO_EFFECT(OWN_INDEX)},
@@ -448,8 +469,26 @@ void topic_config_defaults(struct topic_config *config)
     }
 }
 
+static bool has_indexed_setting(const struct topic_config *config)
+{
+    return config->retention_messages >= 0 || config->retention_subject_messages >= 0 ||
+           config->discard != TOPIC_DISCARD_OLD || config->allows_rollup;
+}
+
+bool topic_config_is_indexed(const struct topic_config *config)
+{
+    return (config->captures_subjects || has_indexed_setting(config)) && !topic_config_compacts(config);
+}
+
 int topic_config_check(const struct topic_config *config, char *reason, size_t reason_size)
 {
+    if (has_indexed_setting(config) && config->cleanup != TOPIC_CLEANUP_DELETE) {
+        (void)snprintf(
+            reason, reason_size,
+            "retention.messages, retention.subject.messages, retention.discard and retention.rollup need "
+            "cleanup.policy=delete");
+        return ERR_INVALID_CONFIG;
+    }
     if (config->retention_policy != TOPIC_RETAIN_LIMITS &&
         (topic_config_compacts(config) || config->is_migrating)) {
         (void)snprintf(reason, reason_size,
@@ -473,7 +512,7 @@ bool topic_config_equal(const struct topic_config *a, const struct topic_config 
             return false;
         }
     }
-    return true;
+    return a->captures_subjects == b->captures_subjects;
 }
 
 int topic_config_compression_level(const struct topic_config *config)

@@ -1,5 +1,6 @@
 /* Derives a topic's configuration from its own settings and the cluster-wide defaults. */
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/cluster/metadata/topic_subjects.h"
 #include "proto/error.h"
 #include <string.h>
 
@@ -52,6 +53,7 @@ struct topic_config topic_effective_config(const struct topic_meta *topic, const
         /* This fails only for keys from a newer version, which this binary ignores. */
         (void)topic_config_set(&config, settings->names[i], settings->values[i], reason, sizeof reason);
     }
+    config.captures_subjects = settings_get(settings, LABEL_SUBJECTS) != NULL;
     if (topic->queue_id != 0) {
         configure_private(&config);
     }

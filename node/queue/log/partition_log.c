@@ -11,6 +11,7 @@
 #include "node/partition/transactions/abort_set.h"
 #include "node/partition/transactions/transactions.h"
 #include "node/queue/log/holes.h"
+#include "node/queue/stream/stream_index.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
@@ -219,6 +220,8 @@ static int op_propose(struct queue_log *log, const void *entry, size_t size)
 static int op_propose_tied(struct queue_log *log, const void *entry, size_t size, const struct slice *batch)
 {
     ASSERT(size <= QUEUE_STATE_ENTRY_MAX);
+    if (log->index != NULL && !stream_index_has_room(log->index, batch))
+        return ERR_OVERLOADED;
     return partition_propose_tied(partition_of(log), entry, size, batch);
 }
 
@@ -447,6 +450,8 @@ static void *on_create(void *data, struct partition *p, const struct topic_meta 
     };
     l->observer = (struct partition_observer){.removing = on_removing, .configured = on_settings};
     partition_observe(p, &l->observer);
+    if (l->owner->indexes != NULL && !l->log.is_private)
+        l->log.index = stream_index_create(l->owner->indexes, p, &l->log);
     l->owner->opened(l->owner->data, &l->log);
     ASSERT(l->log.listener != NULL);
     return l;
@@ -457,6 +462,9 @@ static void on_destroy(void *state)
     struct partition_log *l = state;
     ASSERT(l->leader_term == 0);
     partition_unobserve(&l->observer);
+    if (l->log.index != NULL)
+        stream_index_destroy(l->log.index);
+    l->log.index = NULL;
     l->owner->closed(l->owner->data, &l->log);
     free(l);
 }

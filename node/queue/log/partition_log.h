@@ -14,6 +14,7 @@ struct partition_log_owner {
      */
     void (*closed)(void *data, struct queue_log *log);
     void *data;
+    struct stream_indexes *indexes; /* Gives the log of each topic an index. May be NULL. */
 };
 
 /* Gives every replica that the broker opens from now on a queue log. `owner` must outlive the broker. */

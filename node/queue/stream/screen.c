@@ -120,8 +120,10 @@ static int check_subject_end(const struct screen *s, const struct screen_view *v
         return NOT_IN_MEMORY;
     if (facts.count > 0 && may_displace(s, v))
         return DEFERRED;
+    if (facts.end == s->wanted.subject_end)
+        return ACCEPTED;
     *end = facts.end;
-    return facts.end == s->wanted.subject_end ? ACCEPTED : REJECTED_SUBJECT_END;
+    return REJECTED_SUBJECT_END;
 }
 
 static int check_last_id(struct screen *s, const struct screen_view *v)

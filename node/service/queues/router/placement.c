@@ -158,7 +158,9 @@ static int check_message(struct attempt *a)
         MESSAGE_HEADER_BYTES_MAX)
         return reject(a, ERR_TOO_LARGE, "the message's key and headers exceed the limit of %d bytes",
                       MESSAGE_HEADER_BYTES_MAX);
-    bool is_too_long = strlen(pub->exchange) > QUEUE_NAME_MAX || strlen(pub->routing_key) > QUEUE_NAME_MAX;
+    size_t key_max =
+        pub->topic.name != NULL ? SUBJECT_MAX : QUEUE_NAME_MAX; /* A topic only stores the key. */
+    bool is_too_long = strlen(pub->exchange) > QUEUE_NAME_MAX || strlen(pub->routing_key) > key_max;
     for (size_t i = 0; i < pub->hidden_key_count; i++)
         is_too_long |= strlen(pub->hidden_keys[i]) > QUEUE_NAME_MAX;
     if (is_too_long)
@@ -461,6 +463,10 @@ static int place_in_topic(struct attempt *a)
     int status = find_topic(a, &topic);
     if (status != 0)
         return status;
+    if ((to->has_expected_subject_end || to->expected_last_id != NULL) &&
+        !topic_config_is_indexed(&topic->config))
+        return reject(a, ERR_INVALID_ARGUMENT,
+                      "topic '%s' has no index by subject, which the condition needs", to->name);
     build_record(a);
     uint32_t partition = to->partition != PUBLISH_ANY_PARTITION
                              ? (uint32_t)to->partition

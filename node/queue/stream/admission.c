@@ -1,0 +1,224 @@
+/* A batch with conditions, or for a topic that discards new messages, waits until the catalog has all earlier
+ * ones, and is then screened. A response waits until the removals that its batch causes are committed.
+ * Normally neither waits: the pages are in memory, and the removals commit with the batch. */
+#include "node/queue/stream/index_internal.h"
+
+#include "node/env/sabotage.h"
+#include "proto/util/memory.h"
+#include <stdio.h>
+
+enum { WAIT_MS_MAX = 2000, POLL_MS = 100, DECOMPRESSED_BYTES_MAX = 2 << 20 };
+
+/* ---- screening ---- */
+
+static void drop_screen(struct admission *a)
+{
+    if (a->screen != NULL)
+        screen_destroy(a->screen);
+    a->screen = NULL;
+}
+
+static enum step decide(struct stream_index *x, int status, const char *message)
+{
+    struct admission *a = &x->admission;
+    drop_screen(a);
+    a->is_decided = true;
+    a->req->check_status = status;
+    snprintf(a->req->message, sizeof a->req->message, "%s", message);
+    return STEP_TAKEN;
+}
+
+static enum step give_up(struct stream_index *x, const char *message)
+{
+    return decide(x, x->admission.req->screen != NULL ? ERR_QUEUE_LOADING : ERR_OVERLOADED, message);
+}
+
+static bool look_up(void *data, const char *name, bool needs_size, struct subject_facts *facts)
+{
+    struct stream_index *x = data;
+    struct indexed_subject s;
+    struct indexed_message first = {0};
+    enum lookup lookup = stream_catalog_subject(&x->catalog, name, &s);
+    if (lookup == LOOKUP_FOUND && needs_size)
+        lookup = stream_catalog_message_from(&x->catalog, s.first, &first);
+    if (lookup == LOOKUP_FOUND)
+        *facts = (struct subject_facts){s.count, s.last + 1, first.size};
+    return lookup != LOOKUP_PENDING;
+}
+
+enum step admission_step(struct stream_index *x)
+{
+    struct admission *a = &x->admission;
+    if (a->req == NULL)
+        return STEP_IDLE;
+    struct append_screen *result = a->req->screen != NULL ? a->req->screen : &a->own;
+    int64_t offset = raft_group_next_offset(partition_group(x->partition));
+    if (index_reachable(x, offset) < offset)
+        return give_up(x, "the topic's limits cannot be checked while a transaction is open");
+    bool is_ready = index_has_reached(x, offset);
+    if (a->screen != NULL &&
+        (!is_ready || offset != a->screened_offset)) { /* Dead letters bypass the gate. */
+        drop_screen(a);
+        return STEP_TAKEN;
+    }
+    if (!is_ready)
+        return STEP_IDLE;
+    if (a->screen == NULL) {
+        result->is_done = false;
+        a->screened_offset = offset;
+        a->screen = screen_create(a->batch.data, a->batch.size, DECOMPRESSED_BYTES_MAX, result);
+    }
+    if (a->screen == NULL)
+        return decide(x, ERR_TOO_LARGE,
+                      "a topic that discards new messages accepts compressed batches of up to 2 MiB");
+    const struct screen_view view = {.end = offset,
+                                     .config = x->config,
+                                     .topic = partition_topic(x->partition),
+                                     .messages = x->catalog.messages,
+                                     .bytes = x->catalog.bytes,
+                                     .last_id = &x->intake.last_id,
+                                     .lookup = look_up,
+                                     .data = x,
+                                     .ignores_batch =
+                                         env_sabotaged(x->log->env, SABOTAGE_STREAM_CONDITION_STALE)};
+    if (!screen_step(a->screen, &view))
+        return STEP_BLOCKED;
+    if (!result->is_done)
+        return STEP_TAKEN;
+    if (result == &a->own && result->verdicts.size > 0)
+        return decide(x, ERR_STORAGE_QUOTA_EXCEEDED,
+                      "the batch does not fit the topic's limits, and retention.discard keeps old records");
+    return decide(x, 0, "");
+}
+
+static void release_request(struct admission *a)
+{
+    a->req = NULL;
+    a->is_decided = false;
+    append_screen_close(&a->own);
+    a->own = (struct append_screen){0};
+}
+
+static bool prepare(struct partition_gate *gate, struct produce_req *req, const struct slice *batch)
+{
+    struct stream_index *x = container_of(gate, struct stream_index, gate);
+    struct admission *a = &x->admission;
+    struct batch_header header;
+    if (!x->is_open || req->is_copy || !append_screen_needs_index(req->screen, x->config) ||
+        !index_follow_term(x))
+        return true;
+    a->req = req;
+    a->batch = *batch;
+    a->deadline_ms = env_now_ms(x->log->env) + WAIT_MS_MAX;
+    if (batch_header_decode(batch->data, batch->size, batch->size, &header) == 0 &&
+        batch_is_transactional(&header))
+        decide(x, ERR_INVALID_ARGUMENT,
+               "a topic that discards new messages at a limit accepts no transactions");
+    else
+        index_work(x, true);
+    index_wake(x);
+    if (!a->is_decided)
+        return false;
+    release_request(a);
+    return true;
+}
+
+bool stream_index_has_room(struct stream_index *x, const struct slice *batch)
+{
+    if (!x->is_open || !append_screen_needs_index(NULL, x->config))
+        return true;
+    if (!x->is_loaded || x->pager.is_damaged || !index_follow_term(x) ||
+        !index_has_reached(x, raft_group_next_offset(partition_group(x->partition))))
+        return false;
+    struct append_screen result = {0};
+    struct screen *screen = screen_create(batch->data, batch->size, DECOMPRESSED_BYTES_MAX, &result);
+    const struct screen_view view = {.config = x->config,
+                                     .topic = partition_topic(x->partition),
+                                     .messages = x->catalog.messages,
+                                     .bytes = x->catalog.bytes,
+                                     .lookup = look_up,
+                                     .data = x};
+    while (screen != NULL && !result.is_done && screen_step(screen, &view))
+        continue;
+    bool has_room = result.is_done && result.verdicts.size == 0;
+    if (screen != NULL)
+        screen_destroy(screen);
+    append_screen_close(&result);
+    return has_room;
+}
+
+/* ---- responses ---- */
+
+static void drop_committed_versions(struct stream_index *x)
+{
+    struct admission *a = &x->admission;
+    for (const struct index_version *v; (v = fifo_first(&a->versions)) != NULL;
+         fifo_pop(&a->versions, sizeof *v)) {
+        if (!index_is_committed(x, (struct index_version){.removals = v->removals}))
+            return;
+        a->settled_offset = v->end_offset;
+    }
+}
+
+void admission_note_enforcement(struct stream_index *x)
+{
+    struct admission *a = &x->admission;
+    const struct index_version version = {x->enforcement.enforced_offset, x->removals};
+    if (x->term == 0 || version.end_offset <= a->queued_offset)
+        return;
+    a->queued_offset = version.end_offset;
+    bytes_append(&a->versions.bytes, &version, sizeof version);
+}
+
+static bool may_acknowledge(struct partition_gate *gate, int64_t end_offset)
+{
+    struct stream_index *x = container_of(gate, struct stream_index, gate);
+    if (!x->is_open || !enforcement_displaces(x))
+        return true;
+    drop_committed_versions(x);
+    if (x->admission.settled_offset >= index_reachable(x, end_offset))
+        return true;
+    index_wake_within(x, POLL_MS); /* A removal below the start of the log commits without an event. */
+    return false;
+}
+
+void admission_continue(struct stream_index *x)
+{
+    struct admission *a = &x->admission;
+    drop_committed_versions(x);
+    partition_release_responses(x->partition);
+    if (a->req == NULL)
+        return;
+    if (!a->is_decided && env_now_ms(x->log->env) >= a->deadline_ms)
+        give_up(x, "the topic's index by subject is being rebuilt");
+    if (!a->is_decided) {
+        index_wake_within(x, POLL_MS);
+        return;
+    }
+    release_request(a);
+    index_wake(x);
+    partition_resume_produce(x->partition);
+}
+
+/* ---- lifecycle ---- */
+
+void admission_end_term(struct stream_index *x)
+{
+    struct admission *a = &x->admission;
+    if (a->req != NULL && !a->is_decided)
+        give_up(x, "");
+    fifo_pop(&a->versions, fifo_size(&a->versions));
+    a->queued_offset = a->settled_offset = 0;
+}
+
+void admission_init(struct stream_index *x)
+{
+    x->gate = (struct partition_gate){prepare, may_acknowledge};
+    partition_set_gate(x->partition, &x->gate);
+}
+
+void admission_close(struct stream_index *x)
+{
+    bytes_close(&x->admission.versions.bytes);
+    partition_set_gate(x->partition, NULL);
+}

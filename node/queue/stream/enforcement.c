@@ -1,0 +1,156 @@
+/* Every replica checks each message against its rollup and the limit on its subject. The leader removes what
+ * is due, and a follower waits at that message until the removal arrives. A new leader thus continues exactly
+ * where its predecessor's removals end. The other limits need only the totals and the first message. */
+#include "node/queue/stream/index_internal.h"
+
+#include "node/cluster/role.h"
+#include "proto/util/minmax.h"
+
+enum { POLL_MS = 100, PAUSED_POLL_MS = 1000, EXPIRY_CHECK_MAX_MS = 60000 };
+
+static bool exceeds(uint64_t amount, int64_t limit)
+{
+    return limit >= 0 && amount > (uint64_t)limit;
+}
+
+static int64_t byte_limit(const struct topic_config *c)
+{
+    return topic_config_deletes(c) ? c->retention_bytes : -1;
+}
+
+static bool is_paused(const struct stream_index *x)
+{
+    const struct cluster *cluster = partition_cluster(x->partition);
+    return x->config->is_migrating || !cluster_is_active(cluster) || cluster_write_rejection(cluster) != NULL;
+}
+
+bool enforcement_displaces(const struct stream_index *x)
+{
+    const struct topic_config *c = x->config;
+    return (c->allows_rollup || c->retention_subject_messages >= 0 || c->retention_messages >= 0 ||
+            byte_limit(c) >= 0) &&
+           !is_paused(x);
+}
+
+/* Returns STEP_TAKEN if this replica may remove messages now. A node that has just started may not know that
+ * a limit has been raised. */
+static enum step check_permission(struct stream_index *x)
+{
+    if (x->term == 0)
+        return STEP_IDLE;
+    if (is_paused(x)) {
+        index_wake_within(x, PAUSED_POLL_MS);
+        return STEP_IDLE;
+    }
+    x->enforcement.knows_limits |= cluster_metadata_current(partition_cluster(x->partition));
+    if (!x->enforcement.knows_limits)
+        index_wake_within(x, POLL_MS);
+    return x->enforcement.knows_limits ? STEP_TAKEN : STEP_BLOCKED;
+}
+
+static enum step remove_message(struct stream_index *x, int64_t offset, uint64_t *counter)
+{
+    enum step step = check_permission(x);
+    if (step == STEP_TAKEN && !index_remove(x, offset))
+        return STEP_BLOCKED;
+    *counter += step == STEP_TAKEN;
+    return step;
+}
+
+/* ---- subjects ---- */
+
+void enforcement_note_message(struct stream_index *x, const struct indexed_message *m, uint64_t count)
+{
+    struct enforcement *e = &x->enforcement;
+    if (e->checked_offset >= x->end_offset && m->rollup == ROLLUP_NONE && !exceeds(count, e->checked_limit))
+        e->checked_offset = m->offset + 1;
+}
+
+static void follow_limit(struct enforcement *e, int64_t limit)
+{
+    if (limit >= 0 && (e->checked_limit < 0 || limit < e->checked_limit))
+        e->checked_offset = 0;
+    e->checked_limit = limit;
+}
+
+static enum step roll_up_all(struct stream_index *x, int64_t offset)
+{
+    enum step step = check_permission(x);
+    if (step == STEP_TAKEN)
+        index_remove_below(x, offset);
+    return step;
+}
+
+static enum step check_next_message(struct stream_index *x)
+{
+    struct enforcement *e = &x->enforcement;
+    struct indexed_message m;
+    struct indexed_subject s = {0};
+    enum lookup lookup = stream_catalog_message_from(&x->catalog, e->checked_offset, &m);
+    if (lookup == LOOKUP_FOUND && e->checked_limit >= 0)
+        lookup = stream_catalog_subject(&x->catalog, m.subject, &s);
+    if (lookup == LOOKUP_PENDING)
+        return STEP_BLOCKED;
+    enum stream_rollup rollup = lookup == LOOKUP_FOUND && x->config->allows_rollup ? m.rollup : ROLLUP_NONE;
+    if (rollup == ROLLUP_ALL && x->catalog.first_offset < m.offset)
+        return roll_up_all(x, m.offset);
+    if (rollup == ROLLUP_SUBJECT && m.previous >= 0)
+        return remove_message(x, m.previous, &x->shared->displaced);
+    if (exceeds(s.count, e->checked_limit))
+        return remove_message(x, s.first, &x->shared->displaced);
+    e->checked_offset = lookup == LOOKUP_FOUND ? m.offset + 1 : x->end_offset;
+    return STEP_TAKEN;
+}
+
+static enum step check_subjects(struct stream_index *x)
+{
+    struct enforcement *e = &x->enforcement;
+    follow_limit(e, x->config->retention_subject_messages);
+    if (e->checked_limit < 0 && !x->config->allows_rollup)
+        e->checked_offset = x->end_offset;
+    if (e->checked_offset >= x->end_offset || e->awaits_removal)
+        return STEP_IDLE;
+    enum step step = check_next_message(x);
+    e->awaits_removal = step == STEP_IDLE && x->term == 0;
+    return step;
+}
+
+/* ---- the partition ---- */
+
+static enum step expire(struct stream_index *x)
+{
+    const struct topic_config *c = x->config;
+    if (c->retention_ms < 0 || !topic_config_deletes(c) || x->admission.screen != NULL)
+        return STEP_IDLE;
+    /* The time is read first, so that the check of the clock detects a step between the two. */
+    int64_t age_ms = partition_time_ms(x->partition) - max_i64(x->catalog.first_timestamp_ms, 0);
+    if (age_ms < c->retention_ms)
+        index_wake_within(
+            x, (uint64_t)min_i64(c->retention_ms - max_i64(age_ms, 0), EXPIRY_CHECK_MAX_MS - 1) + 1);
+    else if (!partition_clock_trusted(x->partition))
+        index_wake_within(x, POLL_MS);
+    else
+        return remove_message(x, x->catalog.first_offset, &x->shared->expired);
+    return STEP_IDLE;
+}
+
+static enum step check_totals(struct stream_index *x)
+{
+    const struct stream_catalog *c = &x->catalog;
+    if (exceeds(c->messages, x->config->retention_messages) || exceeds(c->bytes, byte_limit(x->config)))
+        return remove_message(x, c->first_offset, &x->shared->displaced);
+    return expire(x);
+}
+
+enum step enforcement_step(struct stream_index *x)
+{
+    /* Until then, the catalog counts messages that are removed already. */
+    if (!index_has_reached(x, 0))
+        return STEP_IDLE;
+    enum step step = check_subjects(x);
+    if (step == STEP_IDLE && x->term != 0 && x->catalog.messages > 0)
+        step = check_totals(x);
+    if (step == STEP_IDLE && x->term != 0 && x->enforcement.checked_offset >= x->end_offset)
+        x->enforcement.enforced_offset = x->end_offset;
+    return step;
+}

@@ -1,0 +1,197 @@
+#include "node/queue/stream/pager_file.h"
+
+#include "proto/crc32c.h"
+#include "proto/util/memory.h"
+#include <limits.h>
+#include <stdio.h>
+
+#define PAGES_NAME      "subjects.pages"
+#define CHECKPOINT_NAME "subjects.checkpoint"
+#define TEMPORARY_NAME  "subjects.checkpoint.new"
+#define MAGIC           "FLSUBJ01"
+
+enum { MAGIC_SIZE = 8, CRC_SIZE = 4, CHECKPOINT_SIZE_MAX = 1 << 30 };
+
+static const char *path_of(const struct pager_job *job, const char *name, char path[PATH_MAX])
+{
+    snprintf(path, PATH_MAX, "%s/%s", job->directory, name);
+    return path;
+}
+
+static int open_file(const struct pager_job *job, const char *name, int flags, struct env_file **file)
+{
+    char path[PATH_MAX];
+    return env_file_open(job->env, path_of(job, name, path), flags, file);
+}
+
+/* ---- pages ---- */
+
+uint64_t job_page_position(const struct job_page *page, size_t page_size)
+{
+    return (2 * (uint64_t)page->number + (page->place & PLACE_SLOT)) * page_size;
+}
+
+static uint32_t page_crc(const struct job_page *page, size_t page_size)
+{
+    const uint32_t identity[] = {htobe32(page->number), htobe32(page->place >> PLACE_STAMP_SHIFT)};
+    return crc32c(crc32c(0, identity, sizeof identity), page->buf->data + CRC_SIZE, page_size - CRC_SIZE);
+}
+
+int job_page_read(struct env_file *file, const struct job_page *page, size_t page_size)
+{
+    ssize_t n = env_file_read(file, page->buf->data, page_size, job_page_position(page, page_size));
+    if (n < 0)
+        return (int)n;
+    return (size_t)n == page_size && load_be32(page->buf->data) == page_crc(page, page_size) ? 0
+                                                                                             : ERR_CORRUPT;
+}
+
+static int read_page(struct pager_job *job)
+{
+    struct env_file *file;
+    int status = open_file(job, PAGES_NAME, ENV_READ, &file);
+    if (status != 0)
+        return status;
+    job->file = file;
+    return job_page_read(file, (const struct job_page *)job->pages.data, job->page_size);
+}
+
+/* A new log is only in the write-ahead log at first. Its recovery takes an existing directory to be durable.
+ */
+static int create_directory(const struct pager_job *job)
+{
+    char parent[PATH_MAX];
+    int status = env_dir_create(job->env, job->directory);
+    snprintf(parent, sizeof parent, "%s", job->directory);
+    *strrchr(parent, '/') = '\0';
+    return status == 0 ? env_dir_sync(job->env, parent) : status;
+}
+
+static int write_pages(const struct pager_job *job)
+{
+    const struct job_page *pages = (const struct job_page *)job->pages.data;
+    struct env_file *file;
+    int status = open_file(job, PAGES_NAME, ENV_WRITE | ENV_CREATE, &file);
+    if (status == ERR_NOT_FOUND && (status = create_directory(job)) == 0)
+        status = open_file(job, PAGES_NAME, ENV_WRITE | ENV_CREATE, &file);
+    if (status != 0)
+        return status;
+    for (size_t i = 0; i < job->pages.size / sizeof *pages && status == 0; i++) {
+        uint32_t crc = htobe32(page_crc(&pages[i], job->page_size));
+        const struct env_iovec parts[] = {{&crc, CRC_SIZE},
+                                          {pages[i].buf->data + CRC_SIZE, job->page_size - CRC_SIZE}};
+        status = env_file_write(file, parts, 2, job_page_position(&pages[i], job->page_size));
+    }
+    env_file_close(job->env, file);
+    return status;
+}
+
+/* ---- the checkpoint ---- */
+
+static void put_numbers(struct bytes *out, const struct bytes *array)
+{
+    const uint32_t *numbers = (const uint32_t *)array->data;
+    bytes_put_u32(out, (uint32_t)(array->size / sizeof *numbers));
+    for (size_t i = 0; i < array->size / sizeof *numbers; i++)
+        bytes_put_u32(out, numbers[i]);
+}
+
+static void get_numbers(struct reader *r, struct bytes *array)
+{
+    for (uint32_t count = reader_u32(r); count > 0 && !r->failed; count--) {
+        uint32_t number = reader_u32(r);
+        bytes_append(array, &number, sizeof number);
+    }
+}
+
+static int write_checkpoint(const struct pager_job *job)
+{
+    char temporary[PATH_MAX], path[PATH_MAX];
+    struct env_file *file;
+    int status = write_pages(job);
+    if (status == 0)
+        status = open_file(job, TEMPORARY_NAME, ENV_WRITE | ENV_CREATE | ENV_TRUNCATE, &file);
+    if (status != 0)
+        return status;
+    struct bytes out = {0};
+    bytes_append(&out, MAGIC, MAGIC_SIZE);
+    bytes_put_u64(&out, job->id);
+    bytes_put_u32(&out, (uint32_t)job->page_size);
+    put_numbers(&out, &job->places);
+    put_numbers(&out, &job->free_pages);
+    bytes_append(&out, job->root.data, job->root.size);
+    bytes_put_u32(&out, crc32c(0, out.data, out.size));
+    status = env_file_write(file, &(struct env_iovec){out.data, out.size}, 1, 0);
+    env_file_close(job->env, file);
+    bytes_close(&out);
+    if (status != 0)
+        return status;
+    return env_rename(job->env, path_of(job, TEMPORARY_NAME, temporary), path_of(job, CHECKPOINT_NAME, path));
+}
+
+static int decode_checkpoint(struct pager_job *job, const unsigned char *bytes, size_t size)
+{
+    if (size < MAGIC_SIZE + CRC_SIZE || memcmp(bytes, MAGIC, MAGIC_SIZE) != 0 ||
+        load_be32(bytes + size - CRC_SIZE) != crc32c(0, bytes, size - CRC_SIZE))
+        return ERR_CORRUPT;
+    struct reader r;
+    reader_init(&r, bytes + MAGIC_SIZE, size - MAGIC_SIZE - CRC_SIZE);
+    uint64_t id = reader_u64(&r);
+    job->page_size = reader_u32(&r);
+    get_numbers(&r, &job->places);
+    get_numbers(&r, &job->free_pages);
+    bytes_append(&job->root, r.at, reader_left(&r));
+    bool has_page_size = job->page_size == PAGE_SIZE_SMALL || job->page_size == PAGE_SIZE_LARGE;
+    return !r.failed && id == job->id && has_page_size ? 0 : ERR_CORRUPT;
+}
+
+static int read_checkpoint(struct pager_job *job)
+{
+    struct env_file *file;
+    uint64_t size;
+    int status = open_file(job, CHECKPOINT_NAME, ENV_READ, &file);
+    if (status != 0)
+        return status;
+    status = env_file_size(file, &size);
+    if (status == 0 && (size == 0 || size > CHECKPOINT_SIZE_MAX))
+        status = ERR_CORRUPT;
+    if (status == 0) {
+        struct bytes in = {0};
+        ssize_t n = env_file_read(file, bytes_extend(&in, size), size, 0);
+        status = n < 0 ? (int)n : decode_checkpoint(job, in.data, (size_t)n);
+        bytes_close(&in);
+    }
+    env_file_close(job->env, file);
+    return status;
+}
+
+/* A file that survives is harmless, because its stamps match no later page. */
+static int remove_files(const struct pager_job *job)
+{
+    char path[PATH_MAX];
+    env_remove(job->env, path_of(job, CHECKPOINT_NAME, path));
+    env_remove(job->env, path_of(job, PAGES_NAME, path));
+    return 0;
+}
+
+void pager_job_run(struct env_work *work)
+{
+    struct pager_job *job = container_of(work, struct pager_job, work);
+    switch (job->kind) {
+    case JOB_READ:
+        job->status = read_page(job);
+        break;
+    case JOB_WRITE:
+        job->status = write_pages(job);
+        break;
+    case JOB_CHECKPOINT:
+        job->status = write_checkpoint(job);
+        break;
+    case JOB_LOAD:
+        job->status = read_checkpoint(job);
+        break;
+    case JOB_REMOVE:
+        job->status = remove_files(job);
+        break;
+    }
+}

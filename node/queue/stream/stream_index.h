@@ -1,0 +1,37 @@
+/* The index by subject of a topic's partition, and the leader's work on it: limits, rollups, the conditions
+ * of publishes, and the calls of stream_call.h. See docs/internals/streams.md.
+ *
+ * The index is derived from the log and its removals. Every replica of an indexed topic maintains one, so a
+ * new leader has it already. The leader's index includes its uncommitted batches and removals, and nothing
+ * that depends on them is reported before they commit. A leader that loses them returns to its last
+ * checkpoint. */
+#ifndef QUEUE_STREAM_STREAM_INDEX_H
+#define QUEUE_STREAM_STREAM_INDEX_H
+
+#include "node/base/logger.h"
+#include "node/base/metrics.h"
+#include "node/queue/log/queue_log.h"
+#include "node/queue/stream/stream_call.h"
+
+struct stream_indexes; /* What the indexes of a node share. */
+
+struct stream_indexes *stream_indexes_create(struct env *env, struct logger *logger, struct metrics *metrics,
+                                             size_t memory_bytes);
+void stream_indexes_destroy(struct stream_indexes *shared);
+
+/* Attaches an index to a replica that has not opened yet. It is small and idle unless the topic is indexed.
+ */
+struct stream_index *stream_index_create(struct stream_indexes *shared, struct partition *p,
+                                         struct queue_log *log);
+/* The replica must have closed. The callbacks of the remaining calls run inside this function. */
+void stream_index_destroy(struct stream_index *index);
+
+/* Works like stream_call_start. */
+int stream_index_call(struct stream_index *index, struct stream_call *call,
+                      const struct stream_request *request,
+                      void (*cb)(struct stream_call *call, int status, const struct stream_result *result));
+/* Returns false if the topic discards new messages, and has no room for a valid batch that bypasses its
+ * screening. */
+bool stream_index_has_room(struct stream_index *index, const struct slice *batch);
+
+#endif
