@@ -50,6 +50,8 @@ static const struct key keys[] = {
      NUMBER, FIELD(start_time_ms), LIMIT(0, INT64_MAX)},
     {{"start-offsets", "", "The offsets at which an attached queue starts in the listed partitions.", true},
      TEXT, FIELD(start_offsets), RANGE(1, QUEUE_SETTING_VALUE_MAX), .lists_offsets = true},
+    {{"latest-before", "none", "Below this offset of a JetStream stream, an attached queue takes only the last record of each subject.", true},
+     NUMBER, FIELD(latest_before), LIMIT(0, INT64_MAX)},
     {{"partitions", "1", "The number of partitions of the queue's own storage.", true},
      NUMBER, FIELD(partitions), RANGE(1, 256)},
     {{"replicas", "0", "The initial number of replicas of the queue's own storage; 0 is the cluster's default.", true},
@@ -402,8 +404,8 @@ static const char *check_storage(const struct queue_settings *s)
     if (s->topic == NULL) {
         if (s->start_offsets != NULL || s->start_time_ms != QUEUE_NO_LIMIT)
             return "start-time and start-offsets apply only to an attached queue; set topic too";
-        if (s->subjects != NULL)
-            return "subjects applies only to an attached queue; set topic too";
+        if (s->subjects != NULL || s->latest_before != QUEUE_NO_LIMIT)
+            return "subjects and latest-before apply only to an attached queue; set topic too";
         if (s->reads_uncommitted)
             return "read-uncommitted applies only to an attached queue; set topic too";
         bool is_misplaced = s->filter != NULL || s->start != QUEUE_START_LATEST || !s->hold;
@@ -458,8 +460,8 @@ static const char *check_delivery(const struct queue_settings *s)
 {
     if (s->ordered_by_key && s->priorities > 1)
         return "order=key excludes priorities; remove one of them";
-    if (s->subjects != NULL && s->priorities > 1)
-        return "subjects excludes priorities; use filter instead";
+    if ((s->subjects != NULL || s->latest_before != QUEUE_NO_LIMIT) && s->priorities > 1)
+        return "subjects and latest-before exclude priorities; remove one of them";
     if (s->default_priority >= s->priorities)
         return "default-priority must be below priorities";
     if (s->backoff_min_ms > s->backoff_max_ms)

@@ -198,7 +198,8 @@ int64_t limits_counted_end(const struct served_queue *q)
 
 uint64_t limits_counted_ready(const struct served_queue *q)
 {
-    return (uint64_t)ready_length(q).messages;
+    return (uint64_t)(max_i64(q->limits->backlog.messages, 0) +
+                      (int64_t)q->state->open.messages_in[MESSAGE_READY]);
 }
 
 static bool exceeds(const struct served_queue *q, struct length length)

@@ -10,6 +10,7 @@
 #include "node/queue/leader/delivery/takes.h"
 #include "node/queue/leader/delivery/unused.h"
 #include "node/queue/leader/filter.h"
+#include "node/queue/leader/latest.h"
 #include "node/queue/leader/limits.h"
 #include "node/queue/leader/removals.h"
 #include "node/queue/leader/requests.h"
@@ -63,6 +64,7 @@ static void apply_settings(struct served_queue *q, const struct queue_meta *meta
     q->records = leader_records_for(q->leader, &q->settings);
     if (!q->leader->log->is_private) {
         filter_set_subjects(&q->filter, meta->settings.subjects, meta->settings.topic);
+        latest_reset(q);
         marks_apply_subjects(q, meta->settings.subjects);
     }
     q->min_end = queue_state_highest_cursor(q->state);
@@ -145,6 +147,7 @@ void served_queue_destroy(struct served_queue *q, int error)
     takes_fail(q, error);
     holders_destroy(q, error);
     limits_destroy(q->limits);
+    latest_reset(q);
     filter_destroy(q->filter);
     pace_cancel(q->leader->log->env, &q->pace);
     free(q);
@@ -185,6 +188,7 @@ void served_queue_plan(struct served_queue *q, unsigned records)
     if (q->leader->clock_stepped_back)
         leases_limit_waits(q);
     holders_end_grace(q);
+    latest_finish(q);
     bool is_waiting = run_step(q, records, backlog_note_losses);
     is_waiting |= run_step(q, records, leases_expire);
     is_waiting |= run_step(q, records, timer_advance);
@@ -288,8 +292,10 @@ enum read_result served_queue_read(struct served_queue *q, int64_t offset, struc
 enum read_result served_queue_examine(struct served_queue *q, int64_t offset, struct filter *extra,
                                       struct cached_record *record)
 {
-    enum read_result result = read_record(q, offset, record);
+    enum read_result result = latest_check(q, offset, &record->hole_end);
     uint64_t cost = 0;
+    if (result == READ_DONE)
+        result = read_record(q, offset, record);
     if (result != READ_DONE)
         return result;
     if (timer_prepare(q, offset, &record->facts) &&

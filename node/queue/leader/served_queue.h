@@ -22,6 +22,7 @@ enum {
 
 struct filter;
 struct holders;
+struct latest;
 struct limits;
 struct recent_ids;
 
@@ -89,6 +90,7 @@ struct served_queue {
     struct carry carry;
     struct holders *holders;
     struct limits *limits;
+    struct latest *latest; /* Private to latest.c. */
     struct list requests;
     size_t request_count;
     struct list takes, watches;

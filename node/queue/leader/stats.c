@@ -32,7 +32,8 @@ static bool is_estimate(const struct served_queue *q)
 {
     if (q->settings.counts_backlog)
         return limits_counted_end(q) < served_queue_end(q);
-    return (q->filter != NULL || q->leader->log->has_holes) && q->state->passed < served_queue_end(q);
+    return (q->filter != NULL || q->leader->log->has_holes || q->state->passed < q->settings.latest_before) &&
+           q->state->passed < served_queue_end(q);
 }
 
 uint64_t stats_delivered(const struct served_queue *q)

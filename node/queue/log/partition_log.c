@@ -11,6 +11,7 @@
 #include "node/partition/transactions/abort_set.h"
 #include "node/partition/transactions/transactions.h"
 #include "node/queue/log/holes.h"
+#include "node/queue/stream/stream_call.h"
 #include "node/queue/stream/stream_index.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
@@ -209,6 +210,37 @@ static void op_cancel_search(struct queue_log *log, struct queue_search *search)
     ((struct list_offset_req *)search->private_)->data = NULL;
 }
 
+static void on_listed(struct stream_call *call, int status, const struct stream_result *result)
+{
+    struct queue_listing *listing = call->data;
+    free(call);
+    if (status != 0)
+        listing->cb(listing, status, NULL, 0);
+    else
+        listing->cb(listing, 0, &result->items,
+                    result->next_offset >= 0 ? result->next_offset : listing->end);
+}
+
+static int op_list_latest(struct queue_log *log, struct queue_listing *listing)
+{
+    const struct stream_request request = {STREAM_LAST_OFFSETS,        listing->patterns,
+                                           listing->patterns_size,     .offset = listing->first,
+                                           .end_offset = listing->end, .limit = listing->limit};
+    struct stream_call *call = listing->private_ = memory_zalloc(sizeof *call);
+    call->data = listing;
+    int status = stream_call_start(partition_of(log), call, &request, on_listed);
+    if (status != 0)
+        free(call);
+    return status;
+}
+
+static void op_cancel_listing(struct queue_log *log, struct queue_listing *listing)
+{
+    (void)log;
+    stream_call_cancel(listing->private_);
+    free(listing->private_);
+}
+
 /* ---- the other operations ---- */
 
 static int op_propose(struct queue_log *log, const void *entry, size_t size)
@@ -291,6 +323,8 @@ static const struct queue_log_ops ops = {
     .cancel_read = op_cancel_read,
     .search = op_search,
     .cancel_search = op_cancel_search,
+    .list_latest = op_list_latest,
+    .cancel_listing = op_cancel_listing,
     .start_offset = op_start_offset,
     .stable_offset = op_stable_offset,
     .time_ms = op_time_ms,

@@ -80,6 +80,17 @@ struct queue_search {
     void *private_;
 };
 
+/* The caller owns the request and keeps it in place until the callback. */
+struct queue_listing {
+    const char *patterns; /* Each is followed by a zero byte. They are needed only during the call. */
+    size_t patterns_size;
+    int64_t first, end;
+    uint32_t limit;
+    /* `offsets` has 8 bytes for each, big-endian and ascending, and is complete up to `listed_end`. */
+    void (*cb)(struct queue_listing *listing, int status, const struct bytes *offsets, int64_t listed_end);
+    void *private_;
+};
+
 struct queue_log_ops {
     /* Proposes a state entry of at most QUEUE_STATE_ENTRY_MAX bytes, which is copied. The limits on bytes in
      * flight and the disk's reserve do not apply. Returns 0, after which the entry is applied in the order of
@@ -119,6 +130,10 @@ struct queue_log_ops {
      * the leader of a log that is not private may call it. The rules of `read` and `cancel_read` apply. */
     void (*search)(struct queue_log *log, struct queue_search *search, int64_t time_ms);
     void (*cancel_search)(struct queue_log *log, struct queue_search *search);
+    /* Lists the offsets from `first` on that are the last below `end` of a matching subject. The results are
+     * those of stream_call_start. Only the leader may call it. */
+    int (*list_latest)(struct queue_log *log, struct queue_listing *listing);
+    void (*cancel_listing)(struct queue_log *log, struct queue_listing *listing);
     /* These three work like partition_remove, partition_skip_removed and partition_count_removed, and include
      * the uncommitted removals. A read can still return a removed record. */
     void (*remove)(struct queue_log *log, int64_t first, int64_t end);

@@ -370,6 +370,17 @@ static void test_changed_filter_applies_from_the_last_delivery_on(void **state)
     assert_pull(ALL, "b:1.3.2.1 b:1.4.3.0 408");
 }
 
+static void test_last_per_subject_starts_with_each_subject_once(void **state)
+{
+    (void)state;
+    publish("abacbx");
+    assert_int_equal(configure("", "'deliver_policy':'last_per_subject'"), 10094);
+    CREATE(DURABLE ",'deliver_policy':'last_per_subject','filter_subjects':['*.a','*.b','*.c']");
+    assert_int_equal(number(NULL, "num_pending"), 3);
+    publish("aa");
+    assert_pull(ALL, "a:1.3.1.4 c:1.4.2.3 b:1.5.3.2 a:1.7.4.1 a:1.8.5.0 408");
+}
+
 static void test_advisories_reach_a_subscriber_and_a_stream(void **state)
 {
     (void)state;
@@ -470,6 +481,7 @@ int main(void)
         TEST(test_delayed_nak_keeps_its_place_under_max_ack_pending),
         TEST(test_ack_policy_all_settles_the_earlier_messages),
         TEST(test_changed_filter_applies_from_the_last_delivery_on),
+        TEST(test_last_per_subject_starts_with_each_subject_once),
         TEST(test_advisories_reach_a_subscriber_and_a_stream),
         TEST(test_queue_settings_survive_an_update_that_omits_them),
         TEST(test_pull_and_acknowledgement_survive_an_election),

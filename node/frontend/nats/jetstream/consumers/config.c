@@ -249,6 +249,11 @@ void js_consumer_settings_for_creation(struct js_consumer_settings *s, const jso
         snprintf(text, sizeof text, "%" PRId64, start.time_ms);
         add(s, "start-time", text);
     }
+    if (start.latest_before > 0) {
+        snprintf(text, sizeof text, "%" PRId64, start.latest_before);
+        add(s, "latest-before", text);
+        add(s, "count-backlog", "true");
+    }
     /* These give a queue the behavior of NATS. No update changes them, so an operator can. */
     add(s, "hold", "false");
     add(s, "backoff-min", "0ms");

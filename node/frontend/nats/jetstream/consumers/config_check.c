@@ -263,8 +263,9 @@ static bool check_start(const json_t *config, struct js_error *error)
     if (by_time == has_text(config, "opt_start_time", ""))
         return js_error_set(error, JS_CONSUMER_INVALID_POLICY, "deliver_policy %s %s opt_start_time", policy,
                             by_time ? "needs" : "excludes");
-    if (strcmp(policy, "last_per_subject") == 0)
-        return js_error_set(error, JS_CONSUMER_INVALID, "deliver_policy %s is not supported", policy);
+    if (strcmp(policy, "last_per_subject") == 0 && js_consumer_config_filter(config, 0) == NULL)
+        return js_error_set(error, JS_CONSUMER_INVALID_POLICY, "deliver_policy %s needs a filter subject",
+                            policy);
     return true;
 }
 

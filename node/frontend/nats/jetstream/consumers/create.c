@@ -150,8 +150,13 @@ static void on_stream_described(struct partition_query *query, int status)
     if (js_request_failed(r, status, NULL))
         return;
     c->stream = query->summary;
-    c->start.offset = c->stream.end_offset;
-    search_last(r);
+    if (strcmp(js_string(c->config, "deliver_policy"), "last") == 0) {
+        c->start.offset = c->stream.end_offset;
+        search_last(r);
+    } else {
+        c->start = (struct js_consumer_start){.time_ms = -1, .latest_before = c->stream.end_offset};
+        declare(r);
+    }
 }
 
 /* As in NATS, a start beyond the end of the stream selects that end. */
@@ -169,7 +174,7 @@ static void create(struct js_request *r)
     if (!js_consumer_config_check_new(c->config, &c->rules, &error) ||
         !js_push_check(r, c->config, NULL, &error))
         js_request_reject(r, &error);
-    else if (strcmp(policy, "last") == 0)
+    else if (strcmp(policy, "last") == 0 || strcmp(policy, "last_per_subject") == 0)
         partition_query_describe(&r->session, &c->query, on_stream_described);
     else
         declare(r);
