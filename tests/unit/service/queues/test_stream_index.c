@@ -544,6 +544,27 @@ static void test_uncommitted_purge_is_undone(void **state)
     AWAIT(index_at(old)->is_loaded && index_at(old)->term == 0 && index_at(old)->catalog.messages == 200);
 }
 
+/* Such a purge starts the index again, instead of removing each message from it. */
+static void test_purge_of_most_messages_keeps_the_rest(void **state)
+{
+    (void)state;
+    struct client c;
+    uint8_t id[16];
+    memcpy(id, view_visible_topic(&f.at[0].session, "t", 1)->id, sizeof id);
+    local_nodes_connect(cluster, f.leader, &c);
+    for (uint64_t keep = 0; keep <= 10; keep += 10) {
+        assert_int_equal(produce(&c, id, 0, "value", 5000, ACKS_ALL, NULL), 0);
+        assert_int_equal(
+            call((struct stream_request){STREAM_PURGE, .end_offset = INT64_MAX, .keep = keep}, NULL), 0);
+        assert_int_equal(result.count, 5000 - keep);
+        assert_true(result.state.messages == keep && result.state.last_timestamp_ms > 0);
+        assert_int_equal(result.state.first_offset, partition_first_offset(replica(f.leader)));
+        AWAIT(index_at(f.follower)->end_offset == result.state.end_offset &&
+              index_at(f.follower)->catalog.messages == keep);
+    }
+    client_close(&c);
+}
+
 static void test_messages_expire_without_a_call(void **state)
 {
     (void)state;
@@ -571,7 +592,7 @@ static void test_limits_apply_to_compressed_batches_of_producers(void **state)
     configure("compression.type", "gzip");
     set_limit("retention.subject.messages", &model.subject_messages, 30);
     local_nodes_connect(cluster, f.leader, &c);
-    assert_int_equal(produce(&c, id, 0, "value", 100, ACKS_LEADER, &offset), 0);
+    assert_int_equal(produce(&c, id, 0, "value", 100, ACKS_ALL, &offset), 0);
     assert_int_equal(partition_first_offset(replica(f.leader)), 70);
     configure("retention.discard", "new-per-subject");
     assert_int_equal(produce(&c, id, 0, "value", 1, ACKS_ALL, &offset), ERR_STORAGE_QUOTA_EXCEEDED);
@@ -612,6 +633,7 @@ int main(void)
         TEST(test_put_shares_batch_and_commit_with_its_removal),
         TEST(test_deposed_leader_answers_no_query),
         TEST(test_uncommitted_purge_is_undone),
+        TEST(test_purge_of_most_messages_keeps_the_rest),
         TEST(test_messages_expire_without_a_call),
         TEST(test_limits_apply_to_compressed_batches_of_producers),
         TEST(test_restart_uses_checkpoint_and_damage_causes_rebuild),
