@@ -540,6 +540,17 @@ bool backlog_find(struct served_queue *q, const struct range *after, struct run 
     return false;
 }
 
+bool backlog_find_returned(struct served_queue *q, struct run *run)
+{
+    const struct range *r;
+    while ((r = range_set_first(&q->state->open, RANGES_RETURNED)) != NULL && find_in_range(q, r, run)) {
+        if (!backlog_is_stale(q, &run->record))
+            return true;
+        expire_run(q, run, backlog_is_stale);
+    }
+    return false;
+}
+
 bool backlog_find_oldest(struct served_queue *q, int64_t from, struct run *run)
 {
     const struct range_set *open = &q->state->open;

@@ -26,6 +26,8 @@ struct run {
  * `after` is NULL, or the lease that a take has just got. That take's leases then do not block their keys,
  * and the key of `after` comes first. */
 bool backlog_find(struct served_queue *q, const struct range *after, struct run *run);
+/* Works like backlog_find for the messages that only later visibility timeouts of their key block. */
+bool backlog_find_returned(struct served_queue *q, struct run *run);
 /* Finds the message that `drop-head` removes next. `from` is 0, or the end of the run that the same step
  * removed before. */
 bool backlog_find_oldest(struct served_queue *q, int64_t from, struct run *run);

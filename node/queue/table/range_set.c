@@ -205,6 +205,21 @@ bool range_set_blocks_key(const struct range_set *set, uint64_t key_hash, int64_
            (oldest->range.first < offset || first_of_key(set, RANGES_LEASED_BY_KEY, key_hash) != NULL);
 }
 
+bool range_set_has_strict_lease(const struct range_set *set, uint64_t key_hash)
+{
+    /* The leases of a key are all of one kind. */
+    const struct range_node *lease = first_of_key(set, RANGES_LEASED_BY_KEY, key_hash);
+    return lease != NULL && !lease->range.is_visibility;
+}
+
+static bool has_returned(const struct range_set *set, const struct range *r)
+{
+    const struct range_node *lease =
+        r->key_hash != 0 ? first_of_key(set, RANGES_LEASED_BY_KEY, r->key_hash) : NULL;
+    return lease != NULL && lease->range.is_visibility &&
+           first_of_key(set, RANGES_BY_KEY, r->key_hash)->range.first >= r->first;
+}
+
 /* ---- changes ---- */
 
 static bool belongs(const struct range_set *set, enum range_order order, const struct range *r)
@@ -215,7 +230,8 @@ static bool belongs(const struct range_set *set, enum range_order order, const s
     case RANGES_LEASED_BY_KEY:
         return r->key_hash != 0 && r->state == MESSAGE_LEASED;
     case RANGES_BY_TIME:
-        return r->state == MESSAGE_DELAYED || (r->state == MESSAGE_LEASED && r->time_ms != 0);
+        return r->state == MESSAGE_DELAYED || (r->state == MESSAGE_LEASED && r->time_ms != 0) ||
+               (r->state == MESSAGE_READY && r->is_visibility && r->duration_ms != 0);
     case RANGES_CARRIED:
         return r->carried_by != 0;
     case RANGES_BY_HOLDER:
@@ -223,7 +239,7 @@ static bool belongs(const struct range_set *set, enum range_order order, const s
     case RANGES_READY:
         return r->state == MESSAGE_READY && !range_set_blocks_key(set, r->key_hash, r->first);
     case RANGES_RETURNED:
-        return false;
+        return r->state == MESSAGE_READY && has_returned(set, r);
     case RANGES_MOVING:
         return r->state == MESSAGE_MOVING;
     default:
@@ -236,8 +252,11 @@ static void update_readiness(struct range_set *set, struct range_node *node)
     if (node == NULL || node->range.state != MESSAGE_READY)
         return;
     tree_remove(set, RANGES_READY, node);
+    tree_remove(set, RANGES_RETURNED, node);
     if (belongs(set, RANGES_READY, &node->range))
         tree_insert(set, RANGES_READY, node);
+    else if (belongs(set, RANGES_RETURNED, &node->range))
+        tree_insert(set, RANGES_RETURNED, node);
 }
 
 /* Blocks or unblocks the other ranges of the same key, after `r` has been added or removed. */
@@ -318,7 +337,8 @@ void range_set_clear(struct range_set *set)
 static bool can_merge(const struct range *a, const struct range *b)
 {
     return a->state == b->state && a->level == b->level && a->reason == b->reason &&
-           a->deliveries == b->deliveries && a->failures == b->failures && a->body_size == b->body_size &&
+           a->is_visibility == b->is_visibility && a->deliveries == b->deliveries &&
+           a->failures == b->failures && a->body_size == b->body_size &&
            a->sequence_base == b->sequence_base && a->carried_by == b->carried_by && a->key_hash == 0 &&
            b->key_hash == 0 && a->time_ms == b->time_ms && a->duration_ms == b->duration_ms &&
            holder_id_compare(&a->holder, &b->holder) == 0 && a->target_queue_id == b->target_queue_id &&

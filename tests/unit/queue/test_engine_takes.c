@@ -41,6 +41,9 @@ struct message {
     uint64_t key, take, ticks_left;
     uint32_t deliveries, failures;
     uint64_t attempt; /* Of the lease, or 0. */
+    /* The lease is a visibility timeout, or such a lease has failed. A lost take may have erased the latter.
+     */
+    bool is_visibility, is_uncertain;
 };
 
 struct model {
@@ -62,12 +65,16 @@ static uint64_t draw(struct model *m, uint64_t limit)
     return sim_random(m->rig->sim, limit);
 }
 
-/* The leases of the take `own` block no key. */
-static bool is_leasable(const struct model *m, const struct message *message, uint64_t own)
+/* The leases of the take `own` block no key. A visibility timeout does not keep another from earlier
+ * messages. */
+static bool is_leasable(const struct model *m, const struct message *message, uint64_t own,
+                        bool is_visibility)
 {
     for (const struct message *other = m->messages; m->is_ordered && other < m->messages + m->count; other++)
         if (other->key == message->key &&
-            (other->state == LEASED ? other->take != own : other->state == READY && other < message))
+            (other->state == LEASED
+                 ? other->take != own && (other < message || !is_visibility || !other->is_visibility)
+                 : other->state == READY && other < message))
             return false;
     return message->state == READY;
 }
@@ -108,10 +115,10 @@ static void check_retry(struct model *m, const Flotilla__QueueResult *result, ui
 static void take_some(struct model *m)
 {
     uint32_t wanted = 1 + (uint32_t)draw(m, 6), ticks = 1 + (uint32_t)draw(m, 3), taken = 0;
-    bool takes_runs = draw(m, 2);
+    bool takes_runs = draw(m, 2), is_visibility = draw(m, 3) > 0;
     uint64_t attempt = draw(m, 2) ? 0 : 1 + draw(m, 2);
     send_take(m->rig, TAKE(.messages = wanted, .lease_ms = ticks * TICK_MS - TICK_MS / 2,
-                           .takes_key_runs = takes_runs, .attempt = attempt));
+                           .takes_key_runs = takes_runs, .attempt = attempt, .is_visibility = is_visibility));
     const Flotilla__QueueResult *result = rig_await(m->rig);
     if (attempt != 0 && next_of_attempt(m, attempt, 0) < m->count) {
         check_retry(m, result, attempt, wanted, ticks);
@@ -122,15 +129,23 @@ static void take_some(struct model *m)
         const Flotilla__RecordRun *run = result->runs[i];
         for (uint32_t k = 0; k < run->count; k++, taken++) {
             struct message *message = &m->messages[run->first + k];
-            check(m, is_leasable(m, message, own), "a message is leased, settled or blocked by its key");
+            check(m, is_leasable(m, message, own, is_visibility),
+                  "a message is leased, settled or blocked by its key");
             check(m, run->deliveries == message->deliveries + 1 && run->failures == message->failures,
                   "the counts of a delivery are wrong");
-            *message = (struct message){
-                LEASED, message->key, m->rig->request_id, ticks, run->deliveries, run->failures, attempt};
+            *message = (struct message){LEASED,
+                                        message->key,
+                                        m->rig->request_id,
+                                        ticks,
+                                        run->deliveries,
+                                        run->failures,
+                                        attempt,
+                                        .is_visibility = is_visibility};
         }
     }
     for (size_t i = 0; i < m->count; i++) {
-        check(m, taken > 0 || !is_leasable(m, &m->messages[i], own), "an empty take leaves a message");
+        check(m, taken > 0 || !is_leasable(m, &m->messages[i], own, is_visibility),
+              "an empty take leaves a message");
         ready += m->messages[i].state == READY;
     }
     check(m, taken <= wanted && result->count == ready, "the counts of a take are wrong");
@@ -145,6 +160,8 @@ static void lose_take(struct model *m)
     r->holds_commits = draw(m, 2);
     send_take(r, TAKE(.messages = 4, .lease_ms = TICK_MS, .takes_key_runs = true));
     uint64_t take = r->request_id;
+    for (size_t i = 0; i < m->count; i++)
+        m->messages[i].is_uncertain |= m->messages[i].state == READY;
     if (draw(m, 3) > 0)
         rig_run(r, 5);
     r->holds_commits = false;
@@ -155,10 +172,18 @@ static void lose_take(struct model *m)
     settle(r, DETACHED(.outcome = OUTCOME_UNSENT, .take = take));
 }
 
+static bool has_strict_lease(const struct model *m, uint64_t key)
+{
+    for (const struct message *other = m->messages; m->is_ordered && other < m->messages + m->count; other++)
+        if (other->key == key && other->state == LEASED && !other->is_visibility)
+            return true;
+    return false;
+}
+
 static void settle_one(struct model *m)
 {
     size_t offset = draw(m, m->count);
-    for (int i = 0; i < 8 && m->messages[offset].state != LEASED; i++)
+    for (int i = 0; i < 8 && m->messages[offset].state != LEASED && !m->messages[offset].is_visibility; i++)
         offset = draw(m, m->count);
     struct message *message = &m->messages[offset];
     if (message->deliveries == 0)
@@ -168,8 +193,10 @@ static void settle_one(struct model *m)
     bool is_foreign =
         outcome == OUTCOME_UNSENT && (message->take == 0 || message->attempt != 0 || draw(m, 2));
     bool covers_later = draw(m, 2);
-    bool is_void =
-        is_old && (!covers_later || m->is_ordered || (outcome != OUTCOME_DONE && outcome != OUTCOME_EXTEND));
+    bool may_cover = outcome == OUTCOME_DONE || outcome == OUTCOME_EXTEND;
+    bool is_void = is_old && (!covers_later || m->is_ordered || !may_cover);
+    bool is_late = message->state == READY && message->is_visibility && covers_later && !is_void &&
+                   outcome == OUTCOME_EXTEND && !has_strict_lease(m, message->key);
     bool counts = outcome == OUTCOME_DONE ? !is_void || message->state == GONE
                                           : !is_void && !is_foreign && message->state == LEASED;
     bool has_counted =
@@ -177,10 +204,19 @@ static void settle_one(struct model *m)
                                 .outcome = outcome, .take = message->take + is_foreign,
                                 .covers_later_deliveries = covers_later,
                                 .delay_ms = outcome == OUTCOME_EXTEND ? 4 * TICK_MS - TICK_MS / 2 : 0));
-    check(m, has_counted == counts, "a settlement has the wrong verdict");
+    check(m, has_counted == (counts || is_late) || (is_late && message->is_uncertain),
+          "a settlement has the wrong verdict");
+    if (is_late && has_counted)
+        *message = (struct message){LEASED,
+                                    message->key,
+                                    .ticks_left = 4,
+                                    message->deliveries,
+                                    message->failures - 1,
+                                    .is_visibility = true};
     if (!counts)
         return;
     message->take = message->attempt = 0;
+    message->is_visibility &= outcome == OUTCOME_RETRY || outcome == OUTCOME_EXTEND;
     message->failures += outcome == OUTCOME_RETRY;
     message->deliveries -= outcome == OUTCOME_UNSENT;
     if (outcome == OUTCOME_EXTEND)

@@ -146,6 +146,7 @@ static bool decode_request(struct sqs_call *call, const struct queue_meta *q, st
                                     .wait_ms = (uint64_t)wait_ms,
                                     .lease_ms = lease_ms,
                                     .takes_key_runs = r->options.is_fifo,
+                                    .is_visibility = true,
                                     .attempt = r->options.is_fifo ? attempt_of(attempt_id) : 0,
                                     .data = call,
                                     .deliver = on_delivery,

@@ -41,8 +41,10 @@ static bool decode_settlement(struct sqs_entry *entry, struct lease_settlement *
                          &entry->error))
         return false;
     /* A retry counts towards maxReceiveCount, and a release would not. */
-    if (settlement->delay_ms == 0)
+    if (settlement->delay_ms == 0) {
         settlement->outcome = OUTCOME_RETRY;
+        settlement->covers_ended_leases = true;
+    }
     return true;
 }
 

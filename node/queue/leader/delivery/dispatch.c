@@ -147,14 +147,34 @@ static bool is_paused(const struct served_queue *q)
     return q->settings.paused != QUEUE_RUNNING || (q->state->flags & QUEUE_TRIPPED) != 0;
 }
 
-bool dispatch_find(struct served_queue *q, const struct range *after, struct run *run)
+bool dispatch_may_add_lease(const struct served_queue *q)
+{
+    return in_flight_allowance(q) > 0;
+}
+
+/* Returned messages precede the backlog, but do not interrupt the run of a key. */
+static bool find_run(struct served_queue *q, const struct range *after, bool is_visibility, struct run *run)
+{
+    return (is_visibility && after == NULL && backlog_find_returned(q, run)) || backlog_find(q, after, run) ||
+           (is_visibility && after != NULL && backlog_find_returned(q, run));
+}
+
+bool dispatch_peek(struct served_queue *q, const struct range *after, bool is_visibility, struct run *run)
 {
     if (is_paused(q) || holders_await_predecessor(q) || in_flight_allowance(q) == 0 ||
-        !backlog_find(q, after, run) || pending_allowance(q, run) == 0)
+        !find_run(q, after, is_visibility, run) || pending_allowance(q, run) == 0)
         return false;
     if (rate_allowance(q) > 0)
         return true;
     wait_for_token(q);
+    return false;
+}
+
+bool dispatch_find(struct served_queue *q, const struct range *after, bool is_visibility, struct run *run)
+{
+    while (dispatch_peek(q, after, is_visibility, run))
+        if (!run->is_open || !leases_end_grace(q, run->range.first))
+            return true;
     return false;
 }
 
@@ -171,6 +191,7 @@ struct range dispatch_lease(struct served_queue *q, const struct lease_terms *te
     struct range lease = range_in_state(&run->range, run->range.first, run->range.end, MESSAGE_LEASED);
     lease.deliveries += lease.deliveries < UINT32_MAX;
     lease.holder = terms->holder;
+    lease.is_visibility = terms->is_visibility;
     lease.duration_ms = terms->duration_ms;
     lease.time_ms = terms->has_deadline ? time_after(q->leader->now_ms, terms->duration_ms) : 0;
     if (q->settings.is_jetstream && lease.deliveries == 1)
@@ -200,7 +221,7 @@ struct range dispatch_lease(struct served_queue *q, const struct lease_terms *te
 /* Leases at most `limit` messages of the run, and returns their number. */
 static uint64_t lease_run(struct served_queue *q, struct holder *h, struct run *run, uint64_t limit)
 {
-    const struct lease_terms terms = {h->id, h->lease_ms > 0, h->lease_ms};
+    const struct lease_terms terms = {h->id, h->lease_ms > 0, .duration_ms = h->lease_ms};
     struct credit *credit = usable_credit(h);
     bool is_pull = credit == &h->poll.credit && !h->poll.is_prefetch;
     uint64_t allowed = is_pull ? suspects_pull_allowance(q, credit, &run->range)
@@ -251,7 +272,7 @@ static void lease_messages(struct served_queue *q)
     struct holders *hs = q->holders;
     uint64_t share = share_per_turn(q), taken = 0;
     struct run run;
-    while (hs->eligible.count > 0 && dispatch_has_capacity(q) && dispatch_find(q, NULL, &run)) {
+    while (hs->eligible.count > 0 && dispatch_has_capacity(q) && dispatch_find(q, NULL, false, &run)) {
         struct holder *h = next_holder(q, &run);
         taken += lease_run(q, h, &run, share - taken);
         plan_checkpoint(&q->leader->plan);
@@ -270,7 +291,7 @@ static void announce_messages(struct served_queue *q)
 {
     struct list *awaiting = &q->holders->awaiting;
     struct run run;
-    if (list_empty(awaiting) || !dispatch_find(q, NULL, &run))
+    if (list_empty(awaiting) || !dispatch_find(q, NULL, false, &run))
         return;
     for (struct list *node = list_first(awaiting), *next; node != awaiting; node = next) {
         next = node->next;

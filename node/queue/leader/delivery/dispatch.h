@@ -18,12 +18,17 @@ struct lease_terms {
     struct holder_id holder;
     bool has_deadline;
     int64_t duration_ms;
+    bool is_visibility;
 };
 
 /* Returns false, and schedules another pass, if too many deliveries wait for a commit. */
 bool dispatch_has_capacity(struct served_queue *q);
 /* Works like backlog_find, but returns false unless the queue may lease a message now. */
-bool dispatch_find(struct served_queue *q, const struct range *after, struct run *run);
+bool dispatch_find(struct served_queue *q, const struct range *after, bool is_visibility, struct run *run);
+/* Works like dispatch_find, but may also find a message that the next consumer would make a dead letter. */
+bool dispatch_peek(struct served_queue *q, const struct range *after, bool is_visibility, struct run *run);
+/* Returns true if max-in-flight allows another lease. */
+bool dispatch_may_add_lease(const struct served_queue *q);
 /* Leases 1 to `limit` messages of the run, charges the credit, and adds them to `delivery`. Returns the
  * lease. */
 struct range dispatch_lease(struct served_queue *q, const struct lease_terms *terms, struct credit *credit,

@@ -1,9 +1,12 @@
 #include "node/queue/leader/delivery/leases.h"
 #include "node/env/sabotage.h"
+#include "node/queue/leader/delivery/dispatch.h"
 #include "node/queue/leader/delivery/holders.h"
 #include "node/queue/leader/retention.h"
 
 enum { DELAY_FROM_SETTINGS = -1 };
+/* After its last visibility timeout, a message departs when a consumer reaches it, or after this time. */
+enum { GRACE_MS = 10000 };
 /* In a queue with this many ranges, groups of adjacent messages share their jitter and thus one range. */
 enum { CROWDED_RANGES = 8192, JITTER_GROUP = 64 };
 
@@ -160,10 +163,15 @@ static void give_up(struct served_queue *q, struct range range, enum death_reaso
     }
 }
 
+static bool is_exhausted(const struct served_queue *q, int64_t failures)
+{
+    return q->settings.max_attempts != QUEUE_NO_LIMIT && failures >= q->settings.max_attempts;
+}
+
 static void fail(struct served_queue *q, struct range range, int64_t delay_ms, const char *error)
 {
     range.failures += range.failures < UINT32_MAX;
-    if (q->settings.max_attempts != QUEUE_NO_LIMIT && range.failures >= q->settings.max_attempts) {
+    if (is_exhausted(q, range.failures)) {
         give_up(q, range, DEATH_DELIVERY_LIMIT, error);
         return;
     }
@@ -207,6 +215,28 @@ void leases_limit_waits(struct served_queue *q)
     }
 }
 
+static void begin_grace(struct served_queue *q, struct range ready)
+{
+    ready.failures += ready.failures < UINT32_MAX;
+    ready.duration_ms = GRACE_MS;
+    ready.time_ms = time_after(q->leader->now_ms, GRACE_MS);
+    PLAN(q, OPERATION_PUT, .range = ready);
+}
+
+bool leases_end_grace(struct served_queue *q, int64_t offset)
+{
+    const struct range *r = range_set_at(&q->state->open, offset);
+    if (r == NULL || r->state != MESSAGE_READY || !r->is_visibility || r->duration_ms == 0)
+        return false;
+    struct range ready = range_in_state(r, r->first, r->end, MESSAGE_READY);
+    if (is_exhausted(q, ready.failures))
+        give_up(q, ready, DEATH_DELIVERY_LIMIT, "the lease expired");
+    else
+        put_back(q, ready, 0);
+    plan_checkpoint(&q->leader->plan);
+    return true;
+}
+
 void leases_expire(struct served_queue *q)
 {
     const struct range *r;
@@ -219,7 +249,12 @@ void leases_expire(struct served_queue *q)
             return;
         struct range ready = range_in_state(r, r->first, r->end, MESSAGE_READY);
         struct holder_id holder = r->holder;
-        if (r->state == MESSAGE_LEASED) {
+        ready.is_visibility = r->is_visibility;
+        if (r->state == MESSAGE_READY) {
+            leases_end_grace(q, r->first);
+        } else if (is_detached(r) && r->is_visibility && is_exhausted(q, (int64_t)r->failures + 1)) {
+            begin_grace(q, ready);
+        } else if (r->state == MESSAGE_LEASED) {
             fail(q, ready, DELAY_FROM_SETTINGS, "the lease expired");
             holders_report_expiry(q, &holder, &ready);
         } else {
@@ -276,6 +311,7 @@ static void end_lease(struct served_queue *q, const struct settling *s, const st
     range.holder = *s->holder;
     switch (s->settlement->outcome) {
     case OUTCOME_RETRY:
+        range.is_visibility = lease->is_visibility;
         fail(q, range, s->settlement->delay_ms, s->settlement->error);
         break;
     case OUTCOME_RELEASE:
@@ -408,6 +444,24 @@ static void settle_waiting(struct served_queue *q, const Flotilla__DetachedSettl
         requeue(q, range, s->delay_ms, BACKOFF_ON_FAILED);
 }
 
+/* Extends a visibility timeout that has ended, while no consumer has the message. The lease continues, so its
+ * end no longer counts as a failure. */
+static bool resume_visibility(struct served_queue *q, const Flotilla__DetachedSettlement *s,
+                              const struct range *r)
+{
+    if (s->delay_ms <= 0 || !dispatch_may_add_lease(q) ||
+        range_set_has_strict_lease(&q->state->open, r->key_hash))
+        return false;
+    struct range lease = range_in_state(r, s->offset, s->offset + 1, MESSAGE_LEASED);
+    lease.is_visibility = true;
+    lease.failures -= lease.failures > 0;
+    lease.duration_ms = s->delay_ms;
+    lease.time_ms = time_after(q->leader->now_ms, s->delay_ms);
+    PLAN(q, OPERATION_PUT, .range = lease);
+    leader_wake_at(q->leader, lease.time_ms);
+    return true;
+}
+
 static bool settle_message(struct served_queue *q, const struct holder_id *take,
                            const Flotilla__DetachedSettlement *settlement)
 {
@@ -423,6 +477,9 @@ static bool settle_message(struct served_queue *q, const struct holder_id *take,
     if (r->state == MESSAGE_MOVING)
         return (is_done || is_dead) && may_be_late && r->reason != 0;
     bool is_late = may_be_late && !is_done && is_waiting(r) && r->deliveries > 0;
+    if (settlement->outcome == OUTCOME_EXTEND && settlement->covers_later_deliveries && r->is_visibility &&
+        is_waiting(r))
+        return covers_delivery(q, settlement, r->deliveries) && resume_visibility(q, settlement, r);
     if (!covers_delivery(q, settlement, r->deliveries) || (!is_done && !is_late && !is_detached(r)) ||
         (settlement->outcome == OUTCOME_UNSENT && holder_id_compare(&r->holder, take) != 0))
         return false;

@@ -12,7 +12,7 @@
 
 enum { TAKES_MAX = 65536 /* Per queue. */ };
 
-/* A take, or a watch, which uses only the first three fields. */
+/* A take, or a watch, which uses only the first three fields and `terms.is_visibility`. */
 struct take {
     struct list node;
     struct recipient from;
@@ -88,7 +88,10 @@ static int on_take(struct served_queue *q, const struct recipient *from, const F
     if (q->take_count >= TAKES_MAX)
         return ERR_OVERLOADED;
     struct take *t = add_take(q, &q->takes, from);
-    t->terms = (struct lease_terms){{0, from->peer.boot, from->request_id}, true, (int64_t)request->lease_ms};
+    t->terms = (struct lease_terms){{0, from->peer.boot, from->request_id},
+                                    true,
+                                    (int64_t)request->lease_ms,
+                                    .is_visibility = request->is_visibility};
     t->credit = (struct credit){.messages = request->messages,
                                 .bytes = request->bytes < INT64_MAX ? (int64_t)request->bytes : INT64_MAX,
                                 .is_used = request->has_others};
@@ -102,16 +105,17 @@ static int on_take(struct served_queue *q, const struct recipient *from, const F
     return 0;
 }
 
-static int on_watch(struct served_queue *q, const struct recipient *from)
+static int on_watch(struct served_queue *q, const struct recipient *from, const Flotilla__QueueWatch *request)
 {
     drop_from_node(q, &q->watches, from->peer.node_id);
-    add_take(q, &q->watches, from);
+    add_take(q, &q->watches, from)->terms.is_visibility = request->is_visibility;
     return 0;
 }
 
 static void return_take(struct served_queue *q, const struct holder_id *id)
 {
-    LIST_FOR_EACH (node, &q->takes) {
+    LIST_FOR_EACH(node, &q->takes)
+    {
         const struct recipient *from = &take_of(node)->from;
         if (from->peer.boot == id->boot && from->request_id == id->number) {
             destroy_take(q, take_of(node));
@@ -158,7 +162,7 @@ void takes_receive(struct served_queue *q, const struct recipient *from, const F
     if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_TAKE)
         status = on_take(q, from, frame->take);
     else if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_WATCH)
-        status = on_watch(q, from);
+        status = on_watch(q, from, frame->watch);
     else
         status = on_settle(q, from, frame->settle_detached);
     if (status != 0)
@@ -180,11 +184,17 @@ static bool awaits_count(const struct served_queue *q, const struct take *t)
            limits_counted_ready(q) <= (uint64_t)t->credit.messages;
 }
 
+static bool has_returned_messages(const struct served_queue *q)
+{
+    return range_set_first(&q->state->open, RANGES_RETURNED) != NULL;
+}
+
 /* Returns false if no message can be leased. */
 static bool serve(struct served_queue *q, struct take *t)
 {
     struct run run;
-    if (awaits_count(q, t) || !dispatch_has_capacity(q) || !dispatch_find(q, NULL, &run))
+    if (awaits_count(q, t) || !dispatch_has_capacity(q) ||
+        !dispatch_find(q, NULL, t->terms.is_visibility, &run))
         return false;
     t->result = output_create(&t->from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
     struct range lease;
@@ -198,7 +208,7 @@ static bool serve(struct served_queue *q, struct take *t)
         t->leased_first += lease.deliveries == 1 ? range_count(&lease) : 0;
         plan_checkpoint(&q->leader->plan);
     } while (credit_is_left(&t->credit) && !output_is_full(t->result) &&
-             dispatch_find(q, t->takes_key_runs ? &lease : NULL, &run));
+             dispatch_find(q, t->takes_key_runs ? &lease : NULL, t->terms.is_visibility, &run));
     t->result->result.delivered = stats_delivered(q);
     outputs_push(&q->leader->outputs, t->result);
     return true;
@@ -262,18 +272,36 @@ static bool serve_retries(struct served_queue *q)
     return true;
 }
 
+/* Serves the visibility timeouts that wait behind a take for which there is no message. */
+static void serve_returned(struct served_queue *q)
+{
+    for (struct list *node = list_first(&q->takes), *next; node != &q->takes && has_returned_messages(q);
+         node = next) {
+        next = node->next;
+        if (take_of(node)->result != NULL || !take_of(node)->terms.is_visibility)
+            continue;
+        if (!serve(q, take_of(node)))
+            return;
+        list_remove(node);
+        list_push_front(&q->takes, node); /* See has_response. */
+    }
+}
+
 void takes_serve(struct served_queue *q)
 {
     if (!serve_retries(q))
         return;
-    LIST_FOR_EACH (node, &q->takes)
-        if (take_of(node)->result == NULL && (has_active_consumer(q) || !serve(q, take_of(node))))
-            return;
+    LIST_FOR_EACH(node, &q->takes)
+    if (take_of(node)->result == NULL && (has_active_consumer(q) || !serve(q, take_of(node))))
+        break;
+    if (!has_active_consumer(q))
+        serve_returned(q);
 }
 
 static void respond_without_messages(struct served_queue *q, struct list *list)
 {
-    LIST_FOR_EACH (node, list) {
+    LIST_FOR_EACH(node, list)
+    {
         struct take *t = take_of(node);
         if (t->result == NULL) {
             t->result = output_create(&t->from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
@@ -282,11 +310,29 @@ static void respond_without_messages(struct served_queue *q, struct list *list)
     }
 }
 
+static void announce_returned(struct served_queue *q)
+{
+    for (struct list *node = list_first(&q->watches), *next; node != &q->watches; node = next) {
+        next = node->next;
+        struct take *t = take_of(node);
+        if (t->result != NULL || !t->terms.is_visibility)
+            continue;
+        t->result = output_create(&t->from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
+        outputs_push(&q->leader->outputs, t->result);
+        list_remove(node);
+        list_push_front(&q->watches, node);
+    }
+}
+
 void takes_announce(struct served_queue *q)
 {
     struct run run;
-    if (!list_empty(&q->watches) && !has_active_consumer(q) && dispatch_find(q, NULL, &run))
+    if (list_empty(&q->watches) || has_active_consumer(q))
+        return;
+    if (dispatch_peek(q, NULL, false, &run))
         respond_without_messages(q, &q->watches);
+    else if (has_returned_messages(q) && dispatch_peek(q, NULL, true, &run))
+        announce_returned(q);
 }
 
 /* The requests with a response are at the start of their list. */

@@ -119,16 +119,10 @@ static void remove_message(struct queue *q, unsigned index)
 /* Returns the message of the group that the current receive may get next, or NULL. */
 static struct message *next_in_group(struct queue *q, unsigned group)
 {
-    struct message *next = NULL;
-    for (struct message *m = q->messages; m < q->messages + q->count; m++) {
-        if (m->group != group || m->attempt == h.step)
-            continue;
-        if (m->attempt != 0)
-            return NULL;
-        if (next == NULL)
-            next = m;
-    }
-    return next;
+    for (struct message *m = q->messages; m < q->messages + q->count; m++)
+        if (m->group == group && m->attempt != h.step)
+            return m->attempt == 0 ? m : NULL;
+    return NULL;
 }
 
 static void check_counts(const struct queue *q, const char *violation)

@@ -152,7 +152,7 @@ static void test_message_delay_replaces_the_queue_delay(void **state)
     assert_string_equal(receive(3, ""), "c");
 }
 
-static void test_earlier_handle_deletes_but_does_not_return_a_message(void **state)
+static void test_earlier_handle_returns_and_deletes_a_message(void **state)
 {
     (void)state;
     create("handles", "'VisibilityTimeout':'1'");
@@ -162,8 +162,8 @@ static void test_earlier_handle_deletes_but_does_not_return_a_message(void **sta
     assert_string_equal(change_visibility(old, 3), "");
     assert_string_equal(receive(2, ""), "");
     assert_string_equal(receive(2, ""), "a");
-    assert_string_equal(change_visibility(old, 0), "InvalidParameterValue");
-    assert_string_equal(receive(2, ""), "a");
+    assert_string_equal(change_visibility(old, 0), "");
+    assert_string_equal(receive(0, ""), "a");
     assert_text(system_attributes(), "ApproximateReceiveCount", "3");
     assert_string_equal(delete_message(old), "");
     assert_string_equal(receive(2, ""), "");
@@ -245,6 +245,72 @@ static void test_fifo_queue_drops_duplicates_and_blocks_a_leased_group(void **st
         OK("SendMessage", "'MessageGroupId':'%d','MessageBody':'%d','MessageDeduplicationId':'id'", i / 2, i);
     assert_string_equal(receive(0, ""), "02");
     assert_text(system_attributes(), "MessageDeduplicationId", "id");
+}
+
+static void run_s(unsigned seconds)
+{
+    sim_run_for(cluster.sim, seconds * UINT64_C(1000000000));
+}
+
+static void test_first_message_of_a_group_returns_by_itself(void **state)
+{
+    (void)state;
+    create("batch.fifo", FIFO ",'VisibilityTimeout':'2'");
+    send_to_group("g", "a");
+    send_to_group("g", "b");
+    assert_string_equal(receive(0, ""), "ab");
+    send_to_group("g", "c");
+    assert_string_equal(change_visibility(message(1), 600), "");
+    assert_string_equal(receive(8, ""), "a");
+    assert_string_equal(delete_message(message(0)), "");
+    assert_string_equal(receive(3, ""), "");
+}
+
+static void test_last_timeout_can_be_changed_until_the_next_receive(void **state)
+{
+    (void)state;
+    create("late-dead", "");
+    create("late", "'VisibilityTimeout':'1','RedrivePolicy':'{\\'maxReceiveCount\\':1,"
+                   "\\'deadLetterTargetArn\\':\\'arn:aws:sqs:r:0:late-dead\\'}'");
+    OK("SendMessage", "'MessageBody':'a'");
+    assert_string_equal(receive(0, ""), "a");
+    json_t *first = json_incref(message(0));
+    run_s(3);
+    assert_string_equal(change_visibility(first, 5), "");
+    assert_string_equal(receive(3, ""), "");
+    run_s(4);
+    assert_string_equal(delete_message(first), "");
+    json_decref(first);
+
+    OK("SendMessage", "'MessageBody':'b'");
+    assert_string_equal(receive(0, ""), "b");
+    run_s(2);
+    assert_string_equal(receive(0, ""), "");
+    OK("SendMessage", "'MessageBody':'c'");
+    assert_string_equal(receive(0, ""), "c");
+    queue = "late-dead";
+    assert_string_equal(receive(2, ""), "b");
+    assert_string_equal(receive(20, ""), "c");
+}
+
+static void add_trace_id(struct sqs_client *client)
+{
+    client->headers[client->request.header_count++] = (struct http_parameter){"x-amzn-trace-id", "Root=1"};
+}
+
+static void test_trace_id_of_the_request_is_the_default_trace_header(void **state)
+{
+    (void)state;
+    create("traced", "");
+    c.adjust = add_trace_id;
+    OK("SendMessage", "'MessageBody':'a'");
+    receive(0, "");
+    assert_text(system_attributes(), "AWSTraceHeader", "Root=1");
+    OK("SendMessage", "'MessageBody':'b','MessageSystemAttributes':{'AWSTraceHeader':{'DataType':'String','"
+                      "StringValue':'own'}}");
+    c.adjust = NULL;
+    receive(0, "");
+    assert_text(system_attributes(), "AWSTraceHeader", "own");
 }
 
 static void test_retried_attempt_gets_the_same_handles_and_a_new_timeout(void **state)
@@ -360,11 +426,14 @@ int main(void)
         cmocka_unit_test(test_attributes_keep_their_types_and_digests),
         cmocka_unit_test(test_invalid_messages_are_rejected_and_not_stored),
         cmocka_unit_test(test_message_delay_replaces_the_queue_delay),
-        cmocka_unit_test(test_earlier_handle_deletes_but_does_not_return_a_message),
+        cmocka_unit_test(test_earlier_handle_returns_and_deletes_a_message),
         cmocka_unit_test(test_batch_entry_needs_a_visibility_timeout),
         cmocka_unit_test(test_receive_accepts_what_sqs_accepts_without_an_effect),
         cmocka_unit_test(test_visibility_zero_counts_towards_the_dead_letter_queue),
         cmocka_unit_test(test_fifo_queue_drops_duplicates_and_blocks_a_leased_group),
+        cmocka_unit_test(test_first_message_of_a_group_returns_by_itself),
+        cmocka_unit_test(test_last_timeout_can_be_changed_until_the_next_receive),
+        cmocka_unit_test(test_trace_id_of_the_request_is_the_default_trace_header),
         cmocka_unit_test(test_retried_attempt_gets_the_same_handles_and_a_new_timeout),
         cmocka_unit_test(test_canceled_poll_takes_no_message),
         cmocka_unit_test(test_quota_delays_a_sender_and_then_throttles),

@@ -19,6 +19,7 @@ struct lease_partition {
     struct queue_log_ref ref;
     struct log_client log;
     struct log_request watch;
+    bool watches_visibility;                /* The flag of the latest watch. */
     uint64_t ready, undelivered, delivered; /* According to the last response. */
     struct list takers;                     /* The polls with a pending take. */
     struct list batches;                    /* Of uncommitted settlements, oldest first. */
@@ -32,7 +33,8 @@ struct lease_client {
     struct lease_partition **partitions; /* One for each log. */
     uint32_t next_partition;             /* The partitions take turns in being polled first. */
     struct list polls;
-    struct list waiters; /* The polls that wait for a message or a leader, oldest first. */
+    size_t visibility_polls; /* Those with lease_receive.is_visibility. */
+    struct list waiters;     /* The polls that wait for a message or a leader, oldest first. */
     struct env_task flush;
     struct env_timer idle_check;
 };

@@ -120,6 +120,7 @@ static void destroy_poll(struct lease_poll *poll)
     list_remove(&poll->place);
     list_remove(&poll->node);
     poll->client->router->poll_count--;
+    poll->client->visibility_polls -= poll->req->is_visibility;
     poll->req->poll = NULL;
     free(poll);
 }
@@ -151,7 +152,8 @@ static void deliver(struct lease_poll *poll)
 {
     const struct lease_client *c = poll->client;
     poll->req->count = poll->messages;
-    LIST_FOR_EACH (node, &poll->runs) {
+    LIST_FOR_EACH(node, &poll->runs)
+    {
         const struct taken_run *run = LIST_ITEM(node, struct taken_run, node);
         poll->req->undelivered += run->delivery == 1 ? run->run.count : 0;
     }
@@ -296,6 +298,7 @@ static void send_take(struct lease_poll *poll, struct lease_partition *p, uint64
     take.bytes = poll->max_bytes - poll->bytes;
     take.lease_ms = poll->lease_ms;
     take.takes_key_runs = poll->req->takes_key_runs;
+    take.is_visibility = poll->req->is_visibility;
     take.attempt = poll->req->attempt;
     take.has_others = poll->messages > 0;
     poll->lists_takes = takers_claim_list(p->client->router->takers, p->client->queue_id, p->ref.id,
@@ -414,9 +417,13 @@ static void on_watched(struct log_request *request, const Flotilla__QueueResult 
 
 void polls_watch(struct lease_partition *p)
 {
+    bool wants_visibility = p->client->visibility_polls > 0;
+    if (log_request_is_pending(&p->watch) && wants_visibility && !p->watches_visibility)
+        log_client_cancel(&p->log, &p->watch);
     if (list_empty(&p->client->waiters) || log_request_is_pending(&p->watch))
         return;
     Flotilla__QueueWatch watch = FLOTILLA__QUEUE_WATCH__INIT;
+    watch.is_visibility = p->watches_visibility = wants_visibility;
     Flotilla__QueueFrame frame = FLOTILLA__QUEUE_FRAME__INIT;
     frame.queue_id = p->client->queue_id;
     frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_WATCH;
@@ -448,7 +455,8 @@ void polls_disconnected(struct lease_partition *p)
 
 void polls_check_access(struct lease_client *c)
 {
-    LIST_FOR_EACH (node, &c->polls) {
+    LIST_FOR_EACH(node, &c->polls)
+    {
         struct lease_poll *poll = LIST_ITEM(node, struct lease_poll, node);
         int status = lease_check_access(&poll->session, c->queue_id);
         if (status != 0)
@@ -469,7 +477,8 @@ void polls_each(struct queue_router *r, uint64_t queue_id,
     HASH_FIND(hh, r->lease_clients, &queue_id, sizeof queue_id, c);
     if (c == NULL)
         return;
-    LIST_FOR_EACH (node, &c->polls) {
+    LIST_FOR_EACH(node, &c->polls)
+    {
         const struct taker taker = taker_of(LIST_ITEM(node, struct lease_poll, node));
         each(data, &taker);
     }
@@ -526,6 +535,7 @@ int lease_receive(const struct session *session, struct lease_receive *req)
     list_init(&poll->runs);
     list_push(&c->polls, &poll->node);
     r->poll_count++;
+    c->visibility_polls += req->is_visibility;
     req->poll = poll;
     req->count = 0;
     req->remaining = req->undelivered = 0;
