@@ -254,6 +254,7 @@ static void describe_self(struct node_join *j)
     j->header.cluster_id = c->cluster_id;
     j->header.peer_address = j->peer_address;
     j->header.replaces = c->replaces;
+    j->header.disks_encrypted = c->disks_encrypted;
     j->header.min_feature_level = FEATURE_LEVEL_MIN;
     j->header.max_feature_level = env_max_feature_level(j->env);
 }

@@ -1,6 +1,7 @@
 /* Builds a node's problem list from the readiness checks and the disk, clock, in-sync, listener and upgrade
  * checks. */
 #include "node/cluster/internal.h"
+#include "node/cluster/nodes/encrypted_disks.h"
 #include "proto/error.h"
 #include <inttypes.h>
 #include <stdarg.h>
@@ -176,6 +177,14 @@ static void check_listeners(const struct cluster *c, struct problem_list *list)
     }
 }
 
+static void check_encryption(const struct cluster *c, struct problem_list *list)
+{
+    if (!c->self.disks_encrypted && encrypted_disks_user(c->metadata_log.metadata) != NULL) {
+        problem_add(list, PROBLEM_DISKS_UNENCRYPTED,
+                    "a queue has SqsManagedSseEnabled, but this node lacks the setting disks-encrypted");
+    }
+}
+
 void cluster_problems(struct cluster *c, struct problem_list *list)
 {
     list->count = 0;
@@ -200,6 +209,7 @@ void cluster_problems(struct cluster *c, struct problem_list *list)
     if (c->membership.is_loaded) {
         check_listeners(c, list);
         secrets_check(c, list);
+        check_encryption(c, list);
     }
     if (upgrade_is_incomplete(c)) {
         problem_add(list, PROBLEM_UPGRADE_INCOMPLETE,

@@ -24,6 +24,7 @@ static bool is_registered(const struct cluster *c, const struct node_meta *self)
            node->kafka_port == self->kafka_port && node->http_port == self->http_port &&
            (!publishes_listeners(c) || node_listeners_equal(node, self)) &&
            node->replica_capacity == self->replica_capacity &&
+           node->disks_encrypted == self->disks_encrypted &&
            node->feature_levels.min == self->feature_levels.min &&
            node->feature_levels.max == self->feature_levels.max &&
            memcmp(&node->secret_keys, &self->secret_keys, sizeof self->secret_keys) == 0 &&
@@ -113,6 +114,7 @@ void membership_step(struct cluster *c)
     node.kafka_port = c->self.kafka_port;
     node.http_port = c->self.http_port;
     node.rack = c->self.rack;
+    node.disks_encrypted = c->self.disks_encrypted;
     node.software = c->self.software;
     node.replica_capacity = c->self.replica_capacity;
     node.secret_key_ids = c->self.secret_keys.items;

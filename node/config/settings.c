@@ -173,6 +173,9 @@ static const struct setting table[] = {
      "Size at which the audit log is rotated."},
     {"rack", SETTING_TEXT, FIELD(rack), 0, 0, "", "no rack",
      "Rack or zone of this node; replicas are spread over racks first."},
+    {"disks-encrypted", SETTING_SWITCH, FIELD(disks_encrypted), 0, 1, "false", NULL,
+     "Declares that this node's disks, and the bucket of the backup, are encrypted. SqsManagedSseEnabled "
+     "needs it on every node."},
     {"log-level", SETTING_LEVEL, FIELD(log_level), 0, 0, "info", NULL,
      "Minimum severity of the messages to log. It can also be changed at run time."},
     {"default-partitions", SETTING_NUMBER, FIELD(default_partitions), 1, 10000, "6", NULL,

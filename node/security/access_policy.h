@@ -43,4 +43,9 @@ char *access_policy_add_permission(const struct access_policy *policy, const cha
 char *access_policy_remove_permission(const struct access_policy *policy, const char *label, char *reason,
                                       size_t reason_size);
 
+/* A queue's RedriveAllowPolicy. The first returns false, with the reason, if it is malformed. The second
+ * returns true if the queue `source` may send its dead letters there; `text` may be NULL. */
+bool redrive_policy_check(const char *text, char *reason, size_t reason_size);
+bool redrive_policy_allows(const char *text, const char *source);
+
 #endif

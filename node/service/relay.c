@@ -85,6 +85,7 @@ int relay_send(const struct session *session, enum relay_channel channel, uint32
     }
     if (session->is_authenticated)
         client.user = (char *)(uintptr_t)session->user;
+    client.is_encrypted = !session->is_plaintext;
     client.peer = (char *)(uintptr_t)session->peer;
     env_random_bytes(session->service->env, &client.request_id, sizeof(client.request_id));
     *ticket = (struct relay_ticket){channel, node_id, client.request_id};
@@ -126,7 +127,8 @@ void relay_on_cancel(struct relayed_request *r, void (*cancel)(void *data), void
 /* Cancels the request with this id, or all requests if `id` is NULL. */
 static void cancel_requests(struct relay_server *server, const uint64_t *id)
 {
-    LIST_FOR_EACH (node, &server->requests) {
+    LIST_FOR_EACH(node, &server->requests)
+    {
         struct relayed_request *r = LIST_ITEM(node, struct relayed_request, node);
         if (r->cancel != NULL && (id == NULL || r->id == *id))
             r->cancel(r->cancel_data);
@@ -160,6 +162,7 @@ static void on_request(void *data, struct rpc_call *call, const struct rpc_recei
         r->id = client->request_id;
         list_push(&server->requests, &r->node);
         session_init(&r->session, server->service, &listener, client->peer);
+        r->session.is_plaintext = !client->is_encrypted;
         if (client->user[0] != '\0')
             session_set_user(&r->session, client->user);
         server->handler(server->data, r, &r->session, request->payload);

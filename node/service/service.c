@@ -6,6 +6,7 @@
 #include "node/queue/host.h"
 #include "node/service/access/authorize.h"
 #include "node/service/access/login.h"
+#include "node/service/access/policy_access.h"
 #include "node/service/creators.h"
 #include "node/service/pools.h"
 #include "node/service/queues/definitions.h"
@@ -36,6 +37,7 @@ void service_init(struct service *s)
     list_init(&s->relayed);
     pools_open(s);
     s->authorizer = authorizer_create(s);
+    s->policy_cache = policy_cache_create();
     logins_open(s);
     s->queue_definitions = queue_definitions_create();
     s->schema_compiler = schema_compiler_create(s->metrics, s->config->schema_cache_bytes);
@@ -89,6 +91,7 @@ void service_close(struct service *s)
 {
     ASSERT(s->fetched_bytes == 0);
     authorizer_destroy(s->authorizer);
+    policy_cache_destroy(s->policy_cache);
     logins_close(s);
     queue_definitions_destroy(s->queue_definitions);
     contracts_destroy(s->contracts);

@@ -16,7 +16,8 @@ void session_init(struct session *session, struct service *service, const struct
                                 .id = ++service->sessions,
                                 .user = SESSION_ANONYMOUS,
                                 .frontend = listener_protocol_name(listener->protocol),
-                                .listener = listener->name};
+                                .listener = listener->name,
+                                .is_plaintext = listener->security == LISTENER_PLAINTEXT};
     snprintf(session->peer, sizeof(session->peer), "%s", peer);
 }
 

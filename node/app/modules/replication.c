@@ -219,6 +219,7 @@ static void describe_self(struct node *n)
     n->self = (struct node_meta){.id = n->config.node_id,
                                  .peer_address = n->peer_address,
                                  .rack = n->config.rack,
+                                 .disks_encrypted = n->config.disks_encrypted,
                                  .replica_capacity = n->config.max_replicas,
                                  .feature_levels = {FEATURE_LEVEL_MIN, env_max_feature_level(n->env)},
                                  .software = (char *)(uintptr_t)SOFTWARE};

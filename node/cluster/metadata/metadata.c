@@ -102,6 +102,7 @@ int tables_put_node(struct metadata *m, const Flotilla__NodeRecord *record, bool
         .software = memory_strdup(record->software),
         .replica_capacity = record->replica_capacity,
         .secret_keys = key_ids_of(record),
+        .disks_encrypted = record->disks_encrypted,
         .draining = kept.draining,
         .feature_levels = {tables_level(record->min_feature_level), record->max_feature_level},
         .state = kept.state,

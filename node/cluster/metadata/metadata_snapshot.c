@@ -22,6 +22,7 @@ static void fill_node(Flotilla__NodeRecord *record, const struct node_meta *node
     record->replica_capacity = node->replica_capacity;
     record->secret_key_ids = (uint32_t *)node->secret_keys.items;
     record->n_secret_key_ids = node->secret_keys.count;
+    record->disks_encrypted = node->disks_encrypted;
     record->draining = node->draining;
     record->state = node->state;
     record->may_shrink = node->may_shrink;

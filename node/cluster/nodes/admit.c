@@ -1,4 +1,5 @@
 /* The controller's decisions about nodes that join. */
+#include "node/cluster/nodes/encrypted_disks.h"
 #include "node/cluster/nodes/join.h"
 #include "node/env/sabotage.h"
 #include "proto/error.h"
@@ -52,6 +53,17 @@ static int check_feature_level(struct controller_request *r, const Flotilla__Joi
                              ", and this flotillad supports levels "
                              "%" PRIu32 " to %" PRIu32 ": install the version that the other nodes run",
                              level, join->min_feature_level, join->max_feature_level);
+}
+
+static int check_encryption(struct controller_request *r, const Flotilla__JoinRequest *join)
+{
+    const char *queue =
+        join->disks_encrypted ? NULL : encrypted_disks_user(r->cluster->metadata_log.metadata);
+    if (queue == NULL)
+        return 0;
+    return controller_reject(
+        r, ERR_INVALID_CONFIG,
+        "queue '%.80s' has SqsManagedSseEnabled: encrypt this node's disks, and set disks-encrypted", queue);
 }
 
 static int check_lost(struct controller_request *r, uint32_t id, const char *advice)
@@ -149,6 +161,7 @@ static bool add_node(struct controller_request *r, const struct matches *found)
     node.peer_address = join->peer_address;
     node.address_version = 1;
     node.replaces = join->replaces;
+    node.disks_encrypted = join->disks_encrypted;
     node.min_feature_level = join->min_feature_level;
     node.max_feature_level = join->max_feature_level;
     body.node = &node;
@@ -234,7 +247,7 @@ bool admit_propose(struct controller_request *r)
 {
     const struct metadata *m = r->cluster->metadata_log.metadata;
     struct matches found = {.cluster = r->cluster, .join = r->request->join};
-    if (check_feature_level(r, found.join) != 0)
+    if (check_feature_level(r, found.join) != 0 || check_encryption(r, found.join) != 0)
         return respond(r);
     metadata_each_node(m, match_node, &found);
     const struct node_meta *node = find_sender(m, &found);

@@ -13,6 +13,8 @@ static const struct sqs_action *const actions[] = {
     &sqs_list_queues,
     &sqs_get_queue_attributes,
     &sqs_set_queue_attributes,
+    &sqs_add_permission,
+    &sqs_remove_permission,
     &sqs_tag_queue,
     &sqs_untag_queue,
     &sqs_list_queue_tags,

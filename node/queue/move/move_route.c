@@ -12,6 +12,7 @@
 
 #include "node/cluster/metadata/queues/policies.h"
 #include "node/env/sabotage.h"
+#include "node/security/access_policy.h"
 #include "proto/partitioner.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
@@ -114,6 +115,25 @@ static bool lacks_key_for(struct mover *m, const struct routed *r, const struct 
     return true;
 }
 
+/* A definition that names the queue is rejected, but the policy may be newer, or an exchange may lead there.
+ */
+static bool is_rejected_by(struct mover *m, const struct routed *r, const struct queue_meta *q)
+{
+    enum { PARSE_BYTE_COST = 20 };
+    char queue[2 * QUEUE_NAME_MAX], target[2 * QUEUE_NAME_MAX];
+    const char *policy = queue_setting_value(q->set, q->set_count, LABEL_REDRIVE_ALLOW);
+    if (policy == NULL || r->departure->reason == 0)
+        return false;
+    m->unpaid_cost += strlen(policy) * PARSE_BYTE_COST;
+    if (redrive_policy_allows(policy, r->source->name))
+        return false;
+    if (may_warn(m))
+        LOG(m->host->logger, LOG_WARN, "a dead letter waits because its target does not allow the source",
+            "queue=%s offset=%lld target=%s", logger_quote(queue, sizeof(queue), r->source->name),
+            (long long)r->departure->offset, logger_quote(target, sizeof(target), q->name));
+    return true;
+}
+
 /* Returns VISIT_ROUTED, unless the queue cannot take the message yet. */
 static enum visit choose_queue(struct mover *m, const struct routed *r, const struct queue_meta *q)
 {
@@ -123,7 +143,7 @@ static enum visit choose_queue(struct mover *m, const struct routed *r, const st
     if (r->departure->reason != 0 && queue_name_is_internal(q->name) &&
         !queue_name_is_internal(r->source->name))
         return VISIT_ROUTED;
-    if (lacks_key_for(m, r, q))
+    if (lacks_key_for(m, r, q) || is_rejected_by(m, r, q))
         return VISIT_POSTPONED;
     struct leg_assignment leg = {.log_id = choose_log(m, q)};
     if (leg.log_id == 0)

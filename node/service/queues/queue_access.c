@@ -1,6 +1,8 @@
 /* Authorizes operations on queues and exchanges; see queue_access.h. */
 #include "node/service/queues/queue_access.h"
 #include "node/cluster/cluster.h"
+#include "node/service/access/policy_access.h"
+#include "node/service/queues/protection.h"
 #include "node/service/service.h"
 #include "proto/error.h"
 #include <string.h>
@@ -13,9 +15,43 @@ static bool is_own_generated_queue(const struct session *session, const char *vh
     return q != NULL && q->owner.session_id != 0 && queue_check_owner(session, q) == 0;
 }
 
-static int authorize_in_vhost(const struct session *session, struct access_decision *last,
-                              enum acl_operation operation, enum acl_resource resource, const char *vhost,
-                              const char *name)
+static struct access_policy policy_of(const struct session *session, enum acl_resource resource,
+                                      const char *vhost, const char *name)
+{
+    const struct metadata *m = cluster_metadata(session->service->cluster);
+    if (resource == ACL_QUEUE) {
+        const struct queue_meta *q = metadata_queue(m, vhost, name);
+        return q != NULL ? queue_access_policy(q) : (struct access_policy){0};
+    }
+    const struct exchange_meta *e = metadata_exchange(m, vhost, name);
+    return (struct access_policy){
+        ACCESS_POLICY_TOPIC, name,
+        e != NULL ? queue_setting_value(e->labels, e->label_count, LABEL_PREFIX "sns.Policy") : NULL};
+}
+
+static bool permitted_by_policy(const struct session *session, enum acl_operation operation,
+                                enum acl_resource resource, const char *vhost, const char *name)
+{
+    const struct access_policy policy = policy_of(session, resource, vhost, name);
+    return policy_permits(session, &policy, operation);
+}
+
+bool queue_policy_permits(const struct session *session, const struct queue_meta *q,
+                          enum acl_operation operation)
+{
+    const struct access_policy policy = queue_access_policy(q);
+    return policy_permits(session, &policy, operation);
+}
+
+bool queue_admits_topic(const struct service *s, const struct queue_meta *q, const char *topic)
+{
+    const struct access_policy policy = queue_access_policy(q);
+    return policy_admits_topic(s, &policy, topic);
+}
+
+static int authorize_by_acls(const struct session *session, struct access_decision *last,
+                             enum acl_operation operation, enum acl_resource resource, const char *vhost,
+                             const char *name)
 {
     char scoped[ACL_SCOPED_NAME_SIZE];
     if (last != NULL && authorize_is_current(session, last))
@@ -23,6 +59,16 @@ static int authorize_in_vhost(const struct session *session, struct access_decis
     acl_scoped_name(vhost, name, scoped);
     return authorize_again(session, last != NULL ? last : &(struct access_decision){0}, operation, resource,
                            scoped);
+}
+
+static int authorize_in_vhost(const struct session *session, struct access_decision *last,
+                              enum acl_operation operation, enum acl_resource resource, const char *vhost,
+                              const char *name)
+{
+    int status = authorize_by_acls(session, last, operation, resource, vhost, name);
+    if (status != 0 || permitted_by_policy(session, operation, resource, vhost, name))
+        return status;
+    return resource == ACL_QUEUE ? ERR_QUEUE_DENIED : ERR_EXCHANGE_DENIED;
 }
 
 int authorize_queue(const struct session *session, struct access_decision *last, enum acl_operation operation,
@@ -39,13 +85,27 @@ int authorize_exchange(const struct session *session, struct access_decision *la
     return authorize_in_vhost(session, last, operation, ACL_EXCHANGE, vhost, name);
 }
 
-bool permits_in_vhost(const struct session *session, enum acl_operation operation, enum acl_resource resource,
-                      const char *vhost, const char *name)
+static bool permitted_by_acls(const struct session *session, enum acl_operation operation,
+                              enum acl_resource resource, const char *vhost, const char *name)
 {
     char scoped[ACL_SCOPED_NAME_SIZE];
     acl_scoped_name(vhost, name, scoped);
     return authorize_permits(session, operation, resource, scoped) ||
            (resource == ACL_QUEUE && is_own_generated_queue(session, vhost, name));
+}
+
+bool permits_in_vhost(const struct session *session, enum acl_operation operation, enum acl_resource resource,
+                      const char *vhost, const char *name)
+{
+    return permitted_by_acls(session, operation, resource, vhost, name) &&
+           permitted_by_policy(session, operation, resource, vhost, name);
+}
+
+bool denied_by_policy(const struct session *session, enum acl_operation operation, enum acl_resource resource,
+                      const char *vhost, const char *name)
+{
+    return !permitted_by_policy(session, operation, resource, vhost, name) &&
+           permitted_by_acls(session, operation, resource, vhost, name);
 }
 
 int queue_check_owner(const struct session *session, const struct queue_meta *q)

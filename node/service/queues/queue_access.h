@@ -18,6 +18,14 @@ int authorize_exchange(const struct session *session, struct access_decision *la
 /* Works like authorize_permits for ACL_QUEUE or ACL_EXCHANGE. */
 bool permits_in_vhost(const struct session *session, enum acl_operation operation, enum acl_resource resource,
                       const char *vhost, const char *name);
+/* Returns true if the ACLs allow the operation, but the resource's policy does not. The functions above
+ * include that denial. */
+bool denied_by_policy(const struct session *session, enum acl_operation operation, enum acl_resource resource,
+                      const char *vhost, const char *name);
+/* These apply only the queue's policy: to a session, and to an SNS topic that sends to the queue. */
+bool queue_policy_permits(const struct session *session, const struct queue_meta *q,
+                          enum acl_operation operation);
+bool queue_admits_topic(const struct service *s, const struct queue_meta *q, const char *topic);
 /* Returns ERR_QUEUE_LOCKED if the queue is exclusive to another session, otherwise 0. */
 int queue_check_owner(const struct session *session, const struct queue_meta *q);
 

@@ -83,6 +83,10 @@ def administration(sqs):
     sqs("UntagQueue", QueueUrl=url, TagKeys=["b"])
     assert sqs("ListQueueTags", QueueUrl=url)["Tags"] == {"a": "<&>", "c": "é +"}
     assert sqs("ListQueues", QueueNamePrefix=sqs.name + "-tagged", MaxResults=5)["QueueUrls"] == [url]
+    sqs("AddPermission", QueueUrl=url, Label="a", AWSAccountIds=["111111111111"], Actions=["SendMessage", "GetQueueUrl"])
+    policy = json.loads(sqs("GetQueueAttributes", QueueUrl=url, AttributeNames=["Policy"])["Attributes"]["Policy"])
+    assert policy["Statement"][0]["Action"] == ["SQS:SendMessage", "SQS:GetQueueUrl"], policy
+    sqs("RemovePermission", QueueUrl=url, Label="a")
     assert not receive(sqs, url, 0)
     sqs("SendMessage", QueueUrl=url, MessageBody=" a\r\n]]> ")
     assert [m["Body"] for m in receive(sqs, url)] == [" a\r\n]]> "]

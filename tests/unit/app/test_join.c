@@ -5,6 +5,7 @@
 #include "node/cluster/internal.h"
 #include "node/env/env_ops.h"
 #include "node/env/sabotage.h"
+#include "node/service/queues/definitions.h"
 #include "proto/error.h"
 #include "proto/util/units.h"
 #include "tests/sim/env/env_sim.h"
@@ -409,6 +410,42 @@ static void test_conflicting_settings_are_rejected(void **state)
     assert_int_equal(join(w, joiner(w, 4, 1)), 4);
 }
 
+static void on_declared(struct definition_req *req, int status)
+{
+    *(int *)req->data = status;
+}
+
+static int declare_encrypted_queue(struct world *w)
+{
+    static const struct queue_setting setting = {LABEL_ENCRYPTED, "true"};
+    static const struct queue_declaration queue = {VHOST_DEFAULT, "q", &setting, .setting_count = 1};
+    struct session session;
+    int status = PENDING;
+    struct definition_req req = {.data = &status};
+    session_init_internal(&session, &w->hosts[1].node->service);
+    queue_declare(&session, &req, &queue, on_declared);
+    RUN_UNTIL(w, status != PENDING);
+    return status;
+}
+
+static void test_encrypted_queue_needs_the_setting_on_every_node(void **state)
+{
+    struct world *w = *state;
+    for (unsigned i = 1; i <= 3; i++) {
+        assert_int_equal(declare_encrypted_queue(w), ERR_UNSUPPORTED);
+        crash(&w->hosts[i]);
+        w->hosts[i].config.disks_encrypted = true;
+        assert_int_equal(start(&w->hosts[i]), 0);
+        run_for(w, 5 * NS_PER_S);
+        RUN_UNTIL(w, metadata_node(metadata_of(w, 1), i)->disks_encrypted);
+    }
+    assert_int_equal(declare_encrypted_queue(w), 0);
+    struct host *h = joiner(w, 4, 1);
+    assert_rejected(w, h, ERR_INVALID_CONFIG, "set disks-encrypted");
+    h->config.disks_encrypted = true;
+    assert_int_equal(join(w, h), 4);
+}
+
 static void test_node_must_support_the_level_that_an_upgrade_prepares(void **state)
 {
     struct world *w = *state;
@@ -588,6 +625,7 @@ int main(void)
         TEST(test_retired_id_is_skipped),
         TEST(test_retired_id_is_reused_with_sabotage),
         TEST(test_conflicting_settings_are_rejected),
+        TEST(test_encrypted_queue_needs_the_setting_on_every_node),
         TEST(test_node_must_support_the_level_that_an_upgrade_prepares),
         TEST(test_level_is_not_raised_above_a_node_that_has_joined),
         TEST_EMPTY(test_full_cluster_rejects_a_node),

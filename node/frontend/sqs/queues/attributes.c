@@ -33,7 +33,8 @@ bool sqs_queue_deduplicates_by_content(const struct queue_meta *q)
 
 bool sqs_queue_deduplicates_per_group(const struct queue_meta *q)
 {
-    return strcmp(label_of(q, SQS_LABEL_DEDUPLICATION_SCOPE), "messageGroup") == 0;
+    return strcmp(label_of(q, SQS_LABEL_DEDUPLICATION_SCOPE), "messageGroup") == 0 ||
+           q->settings.partitions > 1;
 }
 
 int64_t sqs_queue_receive_wait_ms(const struct queue_meta *q)

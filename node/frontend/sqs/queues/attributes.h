@@ -20,7 +20,8 @@ bool sqs_name_is_fifo(const char *name);
 /* Returns true if the queue has order=key and a name that ends with ".fifo". */
 bool sqs_queue_is_fifo(const struct queue_meta *q);
 bool sqs_queue_deduplicates_by_content(const struct queue_meta *q);
-/* Returns true if DeduplicationScope is messageGroup. */
+/* Returns true if DeduplicationScope is messageGroup. Partitions detect their duplicates separately, so
+ * several of them imply that. */
 bool sqs_queue_deduplicates_per_group(const struct queue_meta *q);
 int64_t sqs_queue_receive_wait_ms(const struct queue_meta *q);
 int64_t sqs_queue_visibility_timeout_ms(const struct queue_meta *q); /* May be 0. */

@@ -3,7 +3,9 @@
 #include "node/frontend/sqs/queues/attributes.h"
 #include "node/frontend/sqs/queues/translation.h"
 #include "node/service/queues/inspect.h"
+#include "node/service/queues/protection.h"
 #include "proto/error.h"
+#include <stdlib.h>
 #include <string.h>
 
 enum { NAME_LENGTH_MAX = 80 };
@@ -97,7 +99,6 @@ static void create_queue(struct sqs_call *call)
     bool is_valid =
         check_new_name(name, attributes, &s->error) &&
         sqs_settings_add_attributes(&s->settings, call->session, name, NULL, attributes, &s->error);
-    size_t compared_count = s->settings.count;
     if (!is_valid ||
         !sqs_settings_add_tags(&s->settings, name, NULL, json_object_get(call->input, "tags"), &s->error)) {
         end(call, NULL);
@@ -105,7 +106,7 @@ static void create_queue(struct sqs_call *call)
     }
     sqs_settings_add_defaults(&s->settings, name);
     const struct queue_declaration declaration = {VHOST_DEFAULT, name, s->settings.items, s->settings.count,
-                                                  .compared_count = compared_count};
+                                                  .compared_count = s->settings.compared_count};
     queue_declare(call->session, &s->definition, &declaration, on_found);
 }
 
@@ -210,6 +211,64 @@ static void list_queue_tags(struct sqs_call *call)
         end_with_map(call, "Tags", sqs_queue_tags(q));
 }
 
+/* ---- permissions, which are statements of the policy ---- */
+
+enum { PERMISSION_ITEMS_MAX = 7 };
+
+/* Frees `text`. If that is NULL, the message of the state's error has the reason. */
+static void change_policy(struct sqs_call *call, char *text)
+{
+    struct state *s = call->state;
+    s->error.type = "InvalidParameterValue";
+    if (text != NULL)
+        sqs_settings_add_policy(&s->settings, text);
+    free(text);
+    alter_if_valid(call, s->settings.count > 0);
+}
+
+static bool read_list(struct sqs_call *call, const char *name, const char *texts[PERMISSION_ITEMS_MAX + 1])
+{
+    struct sqs_error *error = &((struct state *)call->state)->error;
+    json_t *list = json_object_get(call->input, name);
+    if (json_array_size(list) > PERMISSION_ITEMS_MAX)
+        return sqs_error_set(error, "OverLimit", "%zu %s were found, maximum allowed is %d.",
+                             json_array_size(list), name, PERMISSION_ITEMS_MAX);
+    for (size_t i = 0; i < json_array_size(list); i++)
+        if ((texts[i] = json_string_value(json_array_get(list, i))) == NULL)
+            return sqs_error_set(error, "InvalidParameterValue", "%s must be a list of strings.", name);
+    return true;
+}
+
+static void add_permission(struct sqs_call *call)
+{
+    struct state *s = begin(call);
+    const char *accounts[PERMISSION_ITEMS_MAX + 1] = {NULL}, *actions[PERMISSION_ITEMS_MAX + 1] = {NULL};
+    const struct queue_meta *q;
+    if (!read_list(call, "AWSAccountIds", accounts) || !read_list(call, "Actions", actions)) {
+        end(call, NULL);
+    } else if ((q = queue_or_end(call)) != NULL) {
+        const struct access_policy policy = queue_access_policy(q);
+        json_t *arn = sqs_queue_arn(call, q->name);
+        char *text = access_policy_add_permission(
+            &policy, json_string_value(arn), json_string_value(json_object_get(call->input, "Label")),
+            accounts, actions, s->error.message, sizeof(s->error.message));
+        json_decref(arn);
+        change_policy(call, text);
+    }
+}
+
+static void remove_permission(struct sqs_call *call)
+{
+    struct state *s = begin(call);
+    const struct queue_meta *q = queue_or_end(call);
+    if (q == NULL)
+        return;
+    const struct access_policy policy = queue_access_policy(q);
+    change_policy(call, access_policy_remove_permission(
+                            &policy, json_string_value(json_object_get(call->input, "Label")),
+                            s->error.message, sizeof(s->error.message)));
+}
+
 /* ---- the actions ---- */
 
 static const struct sqs_parameter create_parameters[] = {
@@ -225,6 +284,13 @@ static const struct sqs_parameter tag_parameters[] = {
     {"QueueUrl", JSON_STRING, true}, {"Tags", JSON_OBJECT, true}, {0}};
 static const struct sqs_parameter untag_parameters[] = {
     {"QueueUrl", JSON_STRING, true}, {"TagKeys", JSON_ARRAY, true}, {0}};
+static const struct sqs_parameter grant_parameters[] = {{"QueueUrl", JSON_STRING, true},
+                                                        {"Label", JSON_STRING, true},
+                                                        {"AWSAccountIds", JSON_ARRAY, true},
+                                                        {"Actions", JSON_ARRAY, true},
+                                                        {0}};
+static const struct sqs_parameter label_parameters[] = {
+    {"QueueUrl", JSON_STRING, true}, {"Label", JSON_STRING, true}, {0}};
 
 const struct sqs_action sqs_create_queue = {"CreateQueue", create_parameters, 0, sizeof(struct state),
                                             .run = create_queue};
@@ -244,3 +310,7 @@ const struct sqs_action sqs_untag_queue = {"UntagQueue", untag_parameters, ACL_A
                                            .run = untag_queue};
 const struct sqs_action sqs_list_queue_tags = {"ListQueueTags", url_parameters, ACL_DESCRIBE,
                                                sizeof(struct state), .run = list_queue_tags};
+const struct sqs_action sqs_add_permission = {"AddPermission", grant_parameters, ACL_ALTER,
+                                              sizeof(struct state), .run = add_permission};
+const struct sqs_action sqs_remove_permission = {"RemovePermission", label_parameters, ACL_ALTER,
+                                                 sizeof(struct state), .run = remove_permission};

@@ -6,7 +6,8 @@
 
 /* queues.c */
 extern const struct sqs_action sqs_create_queue, sqs_delete_queue, sqs_purge_queue, sqs_get_queue_url,
-    sqs_get_queue_attributes, sqs_set_queue_attributes, sqs_tag_queue, sqs_untag_queue, sqs_list_queue_tags;
+    sqs_get_queue_attributes, sqs_set_queue_attributes, sqs_tag_queue, sqs_untag_queue, sqs_list_queue_tags,
+    sqs_add_permission, sqs_remove_permission;
 /* lists.c */
 extern const struct sqs_action sqs_list_queues, sqs_list_dead_letter_source_queues;
 /* move_tasks.c */

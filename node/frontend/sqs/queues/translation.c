@@ -1,5 +1,6 @@
 #include "node/frontend/sqs/queues/translation.h"
 #include "node/frontend/sqs/queues/attributes.h"
+#include "node/service/queues/protection.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -7,6 +8,7 @@
 #include <string.h>
 
 #define LABEL_THROUGHPUT_LIMIT LABEL_PREFIX "sqs.FifoThroughputLimit"
+#define LABEL_KEY_REUSE        LABEL_PREFIX "sqs.KmsDataKeyReusePeriodSeconds"
 #define TAG_PREFIX             LABEL_PREFIX "sqs.tag."
 
 enum {
@@ -68,7 +70,7 @@ void sqs_settings_close(struct sqs_settings *s)
 struct translation {
     struct sqs_settings *settings;
     const struct session *session;
-    bool is_new, is_fifo;
+    bool is_new, is_fifo, is_partitioned;
     struct sqs_error *error;
 };
 
@@ -79,7 +81,7 @@ struct attribute {
     const char *setting, *unit;
     int64_t min, max;
     const char *standard, *alternative; /* The default and the other valid value. */
-    const char *advice;                 /* For a feature that is not supported. */
+    bool is_hint;                       /* It has no effect, so an existing queue may have another value. */
     bool is_count;
 };
 
@@ -121,12 +123,10 @@ static bool set_fifo(const struct translation *t, const struct attribute *a, con
     return true;
 }
 
-static bool set_fifo_option(const struct translation *t, const struct attribute *a, const char *value)
+static bool set_option(const struct translation *t, const struct attribute *a, const char *value)
 {
     char reason[96];
-    bool is_default = strcasecmp(value, a->standard) == 0;
-    if (!t->is_fifo)
-        return is_default || reject_name(t->error, a->name);
+    bool is_default = value[0] == '\0' || strcasecmp(value, a->standard) == 0;
     if (!is_default && strcasecmp(value, a->alternative) != 0) {
         snprintf(reason, sizeof(reason), "Must be %s or %s", a->standard, a->alternative);
         return reject_value(t, a, reason);
@@ -135,25 +135,35 @@ static bool set_fifo_option(const struct translation *t, const struct attribute 
     return true;
 }
 
-/* Accepts only the values that leave the feature off. */
-static bool set_unsupported(const struct translation *t, const struct attribute *a, const char *value)
+static bool set_fifo_option(const struct translation *t, const struct attribute *a, const char *value)
 {
-    return value[0] == '\0' || (a->standard != NULL && strcasecmp(value, a->standard) == 0) ||
-           sqs_error_set(t->error, "UnsupportedOperation", "The attribute %s is not supported; %s.", a->name,
-                         a->advice);
+    if (!t->is_fifo)
+        return strcasecmp(value, a->standard) == 0 || reject_name(t->error, a->name);
+    if (t->is_partitioned && strcmp(a->setting, SQS_LABEL_DEDUPLICATION_SCOPE) == 0 &&
+        strcasecmp(value, a->alternative) != 0)
+        return reject_value(t, a, "Must be messageGroup, because the queue has several partitions");
+    return set_option(t, a, value);
 }
 
-/* allowAll has no effect. It is stored because Terraform waits until it reads the value back. */
-static bool set_redrive_allow_policy(const struct translation *t, const struct attribute *a,
-                                     const char *value)
+static bool set_kms_key(const struct translation *t, const struct attribute *a, const char *value)
 {
-    json_t *policy = json_loads(value, 0, NULL);
-    const char *permission;
-    bool allows_all = json_unpack(policy, "{s:s!}", "redrivePermission", &permission) == 0 &&
-                      strcmp(permission, "allowAll") == 0;
-    json_decref(policy);
-    add(t->settings, a->setting, allows_all ? "{\"redrivePermission\":\"allowAll\"}" : NULL);
-    return allows_all || set_unsupported(t, a, value);
+    return value[0] == '\0' ||
+           sqs_error_set(t->error, "UnsupportedOperation",
+                         "The attribute %s is not supported; use SqsManagedSseEnabled instead.", a->name);
+}
+
+static bool set_key_reuse(const struct translation *t, const struct attribute *a, const char *value)
+{
+    if (value[0] == '\0')
+        add(t->settings, a->setting, NULL);
+    return value[0] == '\0' || set_number(t, a, value);
+}
+
+/* The service checks the document. It is stored verbatim, because deployment tools compare what they read. */
+static bool set_document(const struct translation *t, const struct attribute *a, const char *value)
+{
+    add(t->settings, a->setting, value[0] == '\0' || strcmp(value, "{}") == 0 ? NULL : value);
+    return true;
 }
 
 /* Returns NULL, or the reason why the policy is invalid. */
@@ -197,9 +207,6 @@ static bool set_redrive_policy(const struct translation *t, const struct attribu
                          "Value %.300s for parameter %s is invalid. Reason: %s.", value, a->name, reason);
 }
 
-static const char use_acls[] = "grant rights with `flotilla acl`";
-static const char use_encrypted_disks[] = "encrypt the disks of the nodes instead";
-
 static const struct attribute attributes[] = {
     {"VisibilityTimeout", set_number, "lease", "s", .max = SQS_VISIBILITY_MAX_S},
     {"DelaySeconds", set_number, "delay", "s", .max = SQS_DELAY_MAX_S},
@@ -214,11 +221,12 @@ static const struct attribute attributes[] = {
      .alternative = "messageGroup"},
     {"FifoThroughputLimit", set_fifo_option, LABEL_THROUGHPUT_LIMIT, .standard = "perQueue",
      .alternative = "perMessageGroupId"},
-    {"RedriveAllowPolicy", set_redrive_allow_policy, LABEL_REDRIVE_ALLOW, .advice = use_acls},
-    {"Policy", set_unsupported, .standard = "{}", .advice = use_acls},
-    {"SqsManagedSseEnabled", set_unsupported, .standard = "false", .advice = use_encrypted_disks},
-    {"KmsMasterKeyId", set_unsupported, .advice = use_encrypted_disks},
-    {"KmsDataKeyReusePeriodSeconds", set_unsupported, .standard = "300", .advice = use_encrypted_disks},
+    {"RedriveAllowPolicy", set_document, .setting = LABEL_REDRIVE_ALLOW},
+    {"Policy", set_document, .setting = LABEL_POLICY},
+    {"SqsManagedSseEnabled", set_option, LABEL_ENCRYPTED, .standard = "false", .alternative = "true"},
+    {"KmsMasterKeyId", .set = set_kms_key},
+    {"KmsDataKeyReusePeriodSeconds", set_key_reuse, LABEL_KEY_REUSE, "", .min = 60, .max = 86400,
+     .is_hint = true},
     {.name = "QueueArn"},
     {.name = "CreatedTimestamp"},
     {.name = "LastModifiedTimestamp"},
@@ -237,25 +245,40 @@ static const struct attribute *find_attribute(const char *name)
     return NULL;
 }
 
-bool sqs_settings_add_attributes(struct sqs_settings *settings, const struct session *session,
-                                 const char *name, const struct queue_meta *q, json_t *values,
-                                 struct sqs_error *error)
+static bool add_attributes(const struct translation *t, json_t *values, bool wants_hints)
 {
-    const struct translation t = {settings, session, .is_new = q == NULL,
-                                  .is_fifo = q != NULL ? sqs_queue_is_fifo(q) : sqs_name_is_fifo(name),
-                                  .error = error};
     const char *key;
     json_t *value;
     json_object_foreach (values, key, value) {
         const struct attribute *a = find_attribute(key);
         if (a == NULL || a->set == NULL)
-            return reject_name(error, key);
+            return reject_name(t->error, key);
         if (json_string_value(value) == NULL)
-            return reject_value(&t, a, "Must be a string");
-        if (!a->set(&t, a, json_string_value(value)))
+            return reject_value(t, a, "Must be a string");
+        if (a->is_hint == wants_hints && !a->set(t, a, json_string_value(value)))
             return false;
     }
     return true;
+}
+
+bool sqs_settings_add_attributes(struct sqs_settings *settings, const struct session *session,
+                                 const char *name, const struct queue_meta *q, json_t *values,
+                                 struct sqs_error *error)
+{
+    const struct translation t = {settings,
+                                  session,
+                                  .is_new = q == NULL,
+                                  .is_fifo = q != NULL ? sqs_queue_is_fifo(q) : sqs_name_is_fifo(name),
+                                  .is_partitioned = q != NULL && q->settings.partitions > 1,
+                                  .error = error};
+    bool is_valid = add_attributes(&t, values, false);
+    settings->compared_count = settings->count;
+    return is_valid && add_attributes(&t, values, true);
+}
+
+void sqs_settings_add_policy(struct sqs_settings *settings, const char *text)
+{
+    add(settings, LABEL_POLICY, text[0] != '\0' ? text : NULL);
 }
 
 /* ---- reading attributes ---- */
@@ -292,12 +315,17 @@ static void put_duration(json_t *all, const char *name, int64_t duration_ms)
         put_number(all, name, (duration_ms + 999) / 1000);
 }
 
-static void put_redrive_policies(json_t *all, const struct sqs_call *call, const struct queue_meta *q)
+static void put_verbatim_attributes(json_t *all, const struct queue_meta *q)
+{
+    for (const struct attribute *a = attributes; a->name != NULL; a++)
+        if (a->set == set_document || a->is_hint)
+            json_object_set_new(all, a->name,
+                                json_string(queue_setting_value(q->set, q->set_count, a->setting)));
+}
+
+static void put_redrive_policy(json_t *all, const struct sqs_call *call, const struct queue_meta *q)
 {
     char target[QUEUE_NAME_MAX + 1];
-    const char *allow_policy = queue_setting_value(q->set, q->set_count, LABEL_REDRIVE_ALLOW);
-    if (allow_policy != NULL)
-        json_object_set_new(all, "RedriveAllowPolicy", json_string(allow_policy));
     if (!sqs_redrive_target(q, target))
         return;
     json_t *policy = json_pack("{s:o,s:I}", "deadLetterTargetArn", sqs_queue_arn(call, target),
@@ -318,6 +346,8 @@ static void put_fifo_options(json_t *all, const struct queue_meta *q)
         bool is_set = value != NULL && strcmp(value, a->alternative) == 0;
         json_object_set_new(all, a->name, json_string(is_set ? a->alternative : a->standard));
     }
+    if (sqs_queue_deduplicates_per_group(q))
+        json_object_set_new(all, "DeduplicationScope", json_string("messageGroup"));
 }
 
 static json_t *all_attributes(const struct sqs_call *call, const struct queue_meta *q,
@@ -337,8 +367,10 @@ static json_t *all_attributes(const struct sqs_call *call, const struct queue_me
     put_duration(all, "MessageRetentionPeriod", q->settings.ttl_ms);
     put_duration(all, "DelaySeconds", q->settings.delay_ms);
     put_duration(all, "ReceiveMessageWaitTimeSeconds", sqs_queue_receive_wait_ms(q));
-    json_object_set_new(all, "SqsManagedSseEnabled", json_string("false"));
-    put_redrive_policies(all, call, q);
+    json_object_set_new(all, "SqsManagedSseEnabled",
+                        json_string(queue_is_encrypted(call->session->service, q) ? "true" : "false"));
+    put_verbatim_attributes(all, q);
+    put_redrive_policy(all, call, q);
     if (sqs_queue_is_fifo(q))
         put_fifo_options(all, q);
     return all;

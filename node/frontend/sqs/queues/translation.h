@@ -10,6 +10,7 @@
 struct sqs_settings {
     struct queue_setting items[QUEUE_SETTINGS_MAX];
     size_t count;
+    size_t compared_count; /* An existing queue must agree with the first so many. */
 };
 void sqs_settings_close(struct sqs_settings *settings);
 
@@ -20,6 +21,7 @@ bool sqs_settings_add_attributes(struct sqs_settings *settings, const struct ses
 bool sqs_settings_add_tags(struct sqs_settings *settings, const char *name, const struct queue_meta *q,
                            json_t *tags, struct sqs_error *error);
 bool sqs_settings_remove_tags(struct sqs_settings *settings, json_t *keys, struct sqs_error *error);
+void sqs_settings_add_policy(struct sqs_settings *settings, const char *text); /* Empty to remove it. */
 /* Adds the defaults of SQS for the settings that a new queue does not have yet. */
 void sqs_settings_add_defaults(struct sqs_settings *settings, const char *name);
 

@@ -176,6 +176,11 @@ int op_require(struct definition_op *op, enum acl_operation operation, enum acl_
     if (denial == 0)
         return 0;
     const char *verb = acl_operation_name(operation), *type = acl_resource_name(resource);
+    if (acl_resource_is_scoped(resource) && denied_by_policy(session, operation, resource, op->vhost, name))
+        /* A binding or a subscription sends nothing by itself. The policy applies to each of its messages. */
+        return operation == ACL_WRITE && resource == ACL_QUEUE
+                   ? 0
+                   : op_fail(op, denial, "the Policy of %s '%s' denies the right to %s", type, name, verb);
     if (resource == ACL_CLUSTER)
         return op_fail(op, denial, "user %s lacks the right to %s on the cluster", session->user, verb);
     if (resource == ACL_TOPIC || resource == ACL_GROUP || resource == ACL_SUBJECT)

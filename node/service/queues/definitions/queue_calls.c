@@ -353,6 +353,8 @@ static int check_new_queue(struct definition_op *op, const struct queue_settings
     if (rc == 0)
         rc = require_inherited_dead_letters(op);
     if (rc == 0)
+        rc = op_check_protection(op, op->queue.settings, op->queue.setting_count, settings);
+    if (rc == 0)
         rc = check_webhook(op, settings->webhook_url, is_transient(&op->queue));
     return rc == 0 && settings->topic != NULL ? check_attachment(op, settings) : rc;
 }
@@ -453,6 +455,8 @@ static int find_queue(struct definition_op *op, enum acl_operation operation, co
         return rc;
     if (*q == NULL)
         return op_missing(op, ERR_UNKNOWN_QUEUE, op->name);
+    if (!queue_policy_permits(op->session, *q, operation))
+        return op_fail(op, ERR_QUEUE_DENIED, "the Policy of queue '%s' denies the right to write", op->name);
     op->req->queue_id = (*q)->id;
     return op_check_owner(op, *q);
 }
@@ -512,7 +516,7 @@ static int check_changes(struct definition_op *op, const struct queue_meta *q)
     if (rc == 0 && !queue_settings_agree(&q->settings, &settings, "webhook-url") &&
         !has_value(op, q, &(struct queue_setting){"webhook-url", settings.webhook_url}))
         rc = check_webhook(op, settings.webhook_url, q->storage == QUEUE_TRANSIENT);
-    if (rc != 0)
+    if (rc != 0 || (rc = op_check_protection(op, op->alter.changes, op->alter.count, &settings)) != 0)
         return rc;
     struct policy_subject changed = queue_policy_subject(q);
     struct policy_outcome after;

@@ -401,6 +401,14 @@ static int add_target(struct attempt *a, const struct queue_meta *q)
     return 0;
 }
 
+/* The right to write to an exchange covers its queues, but does not override their policies. */
+static int add_routed_target(struct attempt *a, const struct queue_meta *q)
+{
+    if (a->input.exchange[0] != '\0' && !queue_policy_permits(a->session, q, ACL_WRITE))
+        return reject(a, ERR_QUEUE_DENIED, "the Policy of queue '%s' denies the right to write", q->name);
+    return add_target(a, q);
+}
+
 static int place_in_queues(struct attempt *a)
 {
     struct placer *p = a->placer;
@@ -413,7 +421,7 @@ static int place_in_queues(struct attempt *a)
     build_record(a);
     bytes_clear(&p->targets);
     for (size_t i = 0; i < p->routing.count && status == 0; i++)
-        status = add_target(a, p->routing.queues[i]);
+        status = add_routed_target(a, p->routing.queues[i]);
     p->sticky_bytes += a->placement->size;
     a->placement->targets = (const struct append_target *)p->targets.data;
     a->placement->target_count = p->targets.size / sizeof(struct append_target);

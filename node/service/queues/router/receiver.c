@@ -477,10 +477,13 @@ static void check_role(struct receiver *r)
 
 void receivers_check_queues(struct queue_router *router)
 {
-    LIST_FOR_EACH (node, &router->receivers) {
+    LIST_FOR_EACH(node, &router->receivers)
+    {
         struct receiver *r = LIST_ITEM(node, struct receiver, node);
         const struct queue_meta *q = find_queue(r);
         check_role(r);
+        if (q != NULL && r->goal != HOLDER_LEAVE && !queue_policy_permits(r->session, q, ACL_READ))
+            check_access(r, q);
         if (q != NULL && r->goal == HOLDER_STAY)
             follow_queue(r, q);
     }
@@ -490,7 +493,8 @@ void receivers_check_access(struct queue_router *router)
 {
     if (env_sabotaged(router->env, SABOTAGE_REVOCATION_IGNORED))
         return;
-    LIST_FOR_EACH (node, &router->receivers) {
+    LIST_FOR_EACH(node, &router->receivers)
+    {
         struct receiver *r = LIST_ITEM(node, struct receiver, node);
         const struct queue_meta *q = r->goal != HOLDER_LEAVE ? find_queue(r) : NULL;
         if (q != NULL)
@@ -500,7 +504,8 @@ void receivers_check_access(struct queue_router *router)
 
 void receivers_stop(struct queue_router *router)
 {
-    LIST_FOR_EACH (node, &router->receivers) {
+    LIST_FOR_EACH(node, &router->receivers)
+    {
         struct receiver *r = LIST_ITEM(node, struct receiver, node);
         end(r, ERR_SHUTTING_DOWN, "%s", error_text(ERR_SHUTTING_DOWN));
         end_holders(r, ERR_SHUTTING_DOWN);

@@ -28,6 +28,8 @@ static const struct sqs_row {
     {"PurgeQueue", ACL_DELETE, SQS_URL, ""},
     {"GetQueueAttributes", ACL_DESCRIBE, SQS_URL, ", 'AttributeNames': ['All']"},
     {"SetQueueAttributes", ACL_ALTER, SQS_URL, ", 'Attributes': {'DelaySeconds': '1'}"},
+    {"AddPermission", ACL_ALTER, SQS_URL, ", 'Label': 'a', 'AWSAccountIds': ['1'], 'Actions': ['*']"},
+    {"RemovePermission", ACL_ALTER, SQS_URL, ", 'Label': 'a'", "InvalidParameterValue"},
     {"TagQueue", ACL_ALTER, SQS_URL, ", 'Tags': {'a': 'b'}"},
     {"UntagQueue", ACL_ALTER, SQS_URL, ", 'TagKeys': ['a']"},
     {"ListQueueTags", ACL_DESCRIBE, SQS_URL, ""},

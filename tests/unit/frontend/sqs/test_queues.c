@@ -84,9 +84,9 @@ static void test_attributes_are_checked_and_visible_on_every_node(void **state)
         {"'QueueArn': 'x'", "InvalidAttributeName"},
         {"'ContentBasedDeduplication': 'true'", "InvalidAttributeName"},
         {"'RedrivePolicy': '['", "InvalidParameterValue"},
-        {"'Policy': 'x'", "UnsupportedOperation"},
-        {"'RedriveAllowPolicy': '{\\'redrivePermission\\': \\'denyAll\\'}'", "UnsupportedOperation"},
-        {"'SqsManagedSseEnabled': 'true'", "UnsupportedOperation"},
+        {"'Policy': 'x'", "QueueNameExists"},
+        {"'RedriveAllowPolicy': '{\\'redrivePermission\\': \\'denyAll\\'}'", "QueueNameExists"},
+        {"'SqsManagedSseEnabled': 'true'", "QueueNameExists"},
         {"'KmsMasterKeyId': 'key'", "UnsupportedOperation"},
     };
     (void)state;

@@ -13,7 +13,7 @@ static struct sqs_client client;
 static void test_invalid_request_gets_its_error(void **state)
 {
     static const char *const cases[][3] = {
-        {"AddPermission", "{}", "InvalidAction"},
+        {"Nothing", "{}", "InvalidAction"},
         {"\xff", "{}", "InvalidAction"},
         {"GetQueueUrl", "", "MissingParameter"},
         {"GetQueueUrl", "{'QueueName': null}", "MissingParameter"},

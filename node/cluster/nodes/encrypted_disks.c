@@ -1,0 +1,15 @@
+#include "node/cluster/nodes/encrypted_disks.h"
+
+static void visit(void *data, const struct queue_meta *q)
+{
+    const char **name = data;
+    if (*name == NULL && queue_setting_value(q->set, q->set_count, LABEL_ENCRYPTED) != NULL)
+        *name = q->name;
+}
+
+const char *encrypted_disks_user(const struct metadata *m)
+{
+    const char *name = NULL;
+    metadata_each_queue(m, visit, &name);
+    return name;
+}

@@ -1,0 +1,516 @@
+/* Checks and evaluates policies directly on their JSON; see access_policy.h. */
+#include "node/security/access_policy.h"
+#include <ctype.h>
+#include <jansson.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+enum { ARN_PARTS = 6, PERMISSION_LABEL_MAX = 80, REDRIVE_SOURCES_MAX = 10 };
+
+/* Other protocols have rights and no actions, so a statement can deny only entire rights. */
+struct action {
+    const char *name;
+    enum acl_operation right;
+    bool is_implied; /* A statement that denies the right need not name it. */
+};
+
+static const struct action queue_actions[] = {
+    {"sqs:SendMessage", ACL_WRITE, false},
+    {"sqs:SendMessageBatch", ACL_WRITE, true},
+    {"sqs:ReceiveMessage", ACL_READ, false},
+    {"sqs:DeleteMessage", ACL_READ, false},
+    {"sqs:DeleteMessageBatch", ACL_READ, true},
+    {"sqs:ChangeMessageVisibility", ACL_READ, true},
+    {"sqs:ChangeMessageVisibilityBatch", ACL_READ, true},
+    {"sqs:StartMessageMoveTask", ACL_READ, true},
+    {"sqs:CancelMessageMoveTask", ACL_READ, true},
+    {"sqs:DeleteQueue", ACL_DELETE, false},
+    {"sqs:PurgeQueue", ACL_DELETE, false},
+    {"sqs:SetQueueAttributes", ACL_ALTER, false},
+    {"sqs:AddPermission", ACL_ALTER, false},
+    {"sqs:RemovePermission", ACL_ALTER, false},
+    {"sqs:TagQueue", ACL_ALTER, false},
+    {"sqs:UntagQueue", ACL_ALTER, false},
+    {"sqs:GetQueueAttributes", ACL_DESCRIBE, false},
+    {"sqs:GetQueueUrl", ACL_DESCRIBE, false},
+    {"sqs:ListQueueTags", ACL_DESCRIBE, false},
+    {"sqs:ListDeadLetterSourceQueues", ACL_DESCRIBE, false},
+    {"sqs:ListMessageMoveTasks", ACL_DESCRIBE, true},
+    {0},
+};
+
+static const struct action topic_actions[] = {
+    {"sns:Publish", ACL_WRITE, false},
+    {"sns:Subscribe", ACL_READ, false},
+    {"sns:Receive", ACL_READ, true},
+    {"sns:DeleteTopic", ACL_DELETE, false},
+    {"sns:SetTopicAttributes", ACL_ALTER, false},
+    {"sns:AddPermission", ACL_ALTER, false},
+    {"sns:RemovePermission", ACL_ALTER, false},
+    {"sns:TagResource", ACL_ALTER, true},
+    {"sns:UntagResource", ACL_ALTER, true},
+    {"sns:GetTopicAttributes", ACL_DESCRIBE, false},
+    {"sns:ListSubscriptionsByTopic", ACL_DESCRIBE, false},
+    {"sns:ListTagsForResource", ACL_DESCRIBE, true},
+    {0},
+};
+
+static const struct action *actions_of(const struct access_policy *policy)
+{
+    return policy->kind == ACCESS_POLICY_QUEUE ? queue_actions : topic_actions;
+}
+
+__attribute__((format(printf, 3, 4))) static bool reject(char *reason, size_t reason_size, const char *format,
+                                                         ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(reason, reason_size, format, arguments);
+    va_end(arguments);
+    return false;
+}
+
+static bool is_listed(const char *const *list, const char *name)
+{
+    while (*list != NULL && strcasecmp(*list, name) != 0)
+        list++;
+    return *list != NULL;
+}
+
+/* ---- values and patterns. Wherever a list may stand, a single value may too. ---- */
+
+static size_t count_of(json_t *values)
+{
+    return json_is_array(values) ? json_array_size(values) : values != NULL;
+}
+
+static json_t *item_at(json_t *values, size_t index)
+{
+    return json_is_array(values) ? json_array_get(values, index) : values;
+}
+
+static const char *text_at(json_t *values, size_t index)
+{
+    json_t *item = item_at(values, index);
+    return json_is_string(item)  ? json_string_value(item)
+           : json_is_true(item)  ? "true"
+           : json_is_false(item) ? "false"
+                                 : "";
+}
+
+static bool has_text(json_t *values, const char *text)
+{
+    for (size_t i = 0; i < count_of(values); i++)
+        if (strcasecmp(text_at(values, i), text) == 0)
+            return true;
+    return false;
+}
+
+/* Matches the wildcards * and ?. Returning only to the last star keeps the time quadratic in the text. */
+static bool matches(const char *pattern, size_t size, const char *text, bool ignores_case)
+{
+    const char *end = pattern + size, *after_star = NULL, *retry = NULL;
+    while (*text != '\0') {
+        if (pattern < end && *pattern == '*') {
+            after_star = ++pattern;
+            retry = text;
+        } else if (pattern < end &&
+                   (*pattern == '?' || *pattern == *text ||
+                    (ignores_case && tolower((unsigned char)*pattern) == tolower((unsigned char)*text)))) {
+            pattern++;
+            text++;
+        } else if (after_star != NULL) {
+            pattern = after_star;
+            text = ++retry;
+        } else {
+            return false;
+        }
+    }
+    while (pattern < end && *pattern == '*')
+        pattern++;
+    return pattern == end;
+}
+
+/* An ARN has the form arn:PARTITION:SERVICE:REGION:ACCOUNT:NAME, and a star at its end covers missing parts.
+ */
+static bool arn_matches(const char *arn, const char *service, const char *name)
+{
+    for (unsigned part = 0; part < ARN_PARTS - 1; part++) {
+        size_t size = strcspn(arn, ":");
+        if ((part == 0 && !matches(arn, size, "arn", false)) ||
+            (part == 2 && !matches(arn, size, service, false)))
+            return false;
+        if (arn[size] == '\0')
+            return size > 0 && arn[size - 1] == '*';
+        arn += size + 1;
+    }
+    return matches(arn, strlen(arn), name, false);
+}
+
+static bool has_arn(json_t *arns, const char *service, const char *name)
+{
+    for (size_t i = 0; i < count_of(arns); i++)
+        if (arn_matches(text_at(arns, i), service, name))
+            return true;
+    return false;
+}
+
+/* ---- conditions ---- */
+
+enum condition_key { KEY_SECURE_TRANSPORT, KEY_IS_SERVICE, KEY_SOURCE_ARN, KEY_OTHER };
+
+static enum condition_key key_of(const char *name)
+{
+    static const char *const names[] = {"aws:SecureTransport", "aws:PrincipalIsAWSService", "aws:SourceArn"};
+    enum condition_key key = 0;
+    while (key < KEY_OTHER && strcasecmp(names[key], name) != 0)
+        key++;
+    return key;
+}
+
+struct comparison {
+    enum { COMPARE_UNKNOWN, COMPARE_BOOL, COMPARE_NULL, COMPARE_ARN } kind;
+    bool is_negated;
+    bool if_absent; /* The result for a request without the key. */
+};
+
+static bool skip(const char **text, const char *prefix)
+{
+    bool has_prefix = strncmp(*text, prefix, strlen(prefix)) == 0;
+    *text += has_prefix ? strlen(prefix) : 0;
+    return has_prefix;
+}
+
+static struct comparison comparison_of(const char *name)
+{
+    struct comparison c = {COMPARE_UNKNOWN, false, false};
+    bool is_for_all = skip(&name, "ForAllValues:"), is_for_any = skip(&name, "ForAnyValue:");
+    if (skip(&name, "Bool")) {
+        c.kind = COMPARE_BOOL;
+    } else if (skip(&name, "Null")) {
+        c.kind = COMPARE_NULL;
+    } else if (skip(&name, "Arn") || skip(&name, "String")) {
+        c.is_negated = skip(&name, "Not");
+        c.kind = skip(&name, "Equals") || skip(&name, "Like") ? COMPARE_ARN : COMPARE_UNKNOWN;
+    }
+    c.if_absent = skip(&name, "IfExists") || is_for_all || (c.is_negated && !is_for_any);
+    c.kind = *name == '\0' ? c.kind : COMPARE_UNKNOWN;
+    return c;
+}
+
+static bool is_evaluated(struct comparison c, enum condition_key key)
+{
+    return key == KEY_SOURCE_ARN ? c.kind == COMPARE_ARN || c.kind == COMPARE_NULL
+                                 : key != KEY_OTHER && c.kind == COMPARE_BOOL;
+}
+
+static bool holds(struct comparison c, enum condition_key key, json_t *values,
+                  const struct access_policy_caller *caller)
+{
+    bool is_topic = caller->source_topic != NULL;
+    if (c.kind == COMPARE_BOOL)
+        return has_text(values, (key == KEY_IS_SERVICE ? is_topic : caller->is_encrypted) ? "true" : "false");
+    if (c.kind == COMPARE_NULL)
+        return has_text(values, is_topic ? "false" : "true");
+    return is_topic ? has_arn(values, "sns", caller->source_topic) != c.is_negated : c.if_absent;
+}
+
+/* The conditions that are not evaluated name an account, and a cluster is every account. */
+static bool conditions_hold(json_t *statement, const struct access_policy_caller *caller, bool *names_source)
+{
+    const char *operation, *name;
+    json_t *tests, *values;
+    bool all_hold = true;
+    json_object_foreach (json_object_get(statement, "Condition"), operation, tests) {
+        struct comparison c = comparison_of(operation);
+        json_object_foreach (tests, name, values) {
+            *names_source |= key_of(name) == KEY_SOURCE_ARN;
+            all_hold &= !is_evaluated(c, key_of(name)) || holds(c, key_of(name), values, caller);
+        }
+    }
+    return all_hold;
+}
+
+/* ---- statements ---- */
+
+static bool is_denial(json_t *statement)
+{
+    return has_text(json_object_get(statement, "Effect"), "Deny");
+}
+
+static bool is_for_everyone(json_t *statement)
+{
+    json_t *principal = json_object_get(statement, "Principal");
+    return has_text(principal, "*") || has_text(json_object_get(principal, "AWS"), "*");
+}
+
+static bool action_matches(const char *pattern, const struct action *action)
+{
+    return matches(pattern, strlen(pattern), action->name, true);
+}
+
+static bool covers(json_t *statement, const struct action *action)
+{
+    json_t *excluded = json_object_get(statement, "NotAction");
+    json_t *patterns = excluded != NULL ? excluded : json_object_get(statement, "Action");
+    bool is_named = false;
+    for (size_t i = 0; i < count_of(patterns) && !is_named; i++)
+        is_named = action_matches(text_at(patterns, i), action);
+    return is_named == (excluded == NULL);
+}
+
+/* Returns the rights on the policy's resource of which the statement covers an action. */
+static uint32_t rights_of(const struct access_policy *policy, json_t *statement)
+{
+    json_t *resources = json_object_get(statement, "Resource");
+    uint32_t rights = 0;
+    if (resources != NULL &&
+        !has_arn(resources, policy->kind == ACCESS_POLICY_QUEUE ? "sqs" : "sns", policy->name))
+        return 0;
+    for (const struct action *a = actions_of(policy); a->name != NULL; a++)
+        rights |= covers(statement, a) ? 1u << a->right : 0;
+    return rights;
+}
+
+uint32_t access_policy_denied(const struct access_policy *policy, const struct access_policy_caller *caller)
+{
+    json_t *document = policy->text != NULL ? json_loads(policy->text, 0, NULL) : NULL;
+    json_t *statements = json_object_get(document, "Statement");
+    uint32_t denied = 0;
+    bool selects_sources = false, is_selected = false;
+    for (size_t i = 0; i < count_of(statements); i++) {
+        json_t *s = item_at(statements, i);
+        uint32_t rights = rights_of(policy, s);
+        bool names_source = false, applies = conditions_hold(s, caller, &names_source);
+        if (is_denial(s)) {
+            denied |= applies ? rights : 0;
+        } else if (rights & 1u << ACL_WRITE) {
+            json_t *services = json_object_get(json_object_get(s, "Principal"), "Service");
+            selects_sources |= names_source;
+            is_selected |= applies && (is_for_everyone(s) || has_text(services, "sns.amazonaws.com"));
+        }
+    }
+    json_decref(document);
+    return caller->source_topic != NULL && selects_sources && !is_selected ? denied | 1u << ACL_WRITE
+                                                                           : denied;
+}
+
+/* ---- checking ---- */
+
+static bool is_text_list(json_t *values)
+{
+    for (size_t i = 0; i < count_of(values); i++)
+        if (!json_is_string(item_at(values, i)) && !json_is_boolean(item_at(values, i)))
+            return false;
+    return count_of(values) > 0;
+}
+
+/* An Allow may name the accounts and callers that it is for, because it grants them nothing. With any other
+ * condition, its author expects a protection. */
+static bool check_conditions(json_t *statement, char *reason, size_t size)
+{
+    static const char *const identities[] = {
+        "aws:SourceAccount",  "aws:SourceOwner",  "aws:SourceOrgID",     "aws:PrincipalAccount",
+        "aws:PrincipalOrgID", "aws:PrincipalArn", "aws:ResourceAccount", NULL};
+    const char *operation, *name;
+    json_t *conditions = json_object_get(statement, "Condition"), *tests, *values;
+    if (conditions != NULL && !json_is_object(conditions))
+        return reject(reason, size, "Condition must be an object");
+    json_object_foreach (conditions, operation, tests) {
+        if (!json_is_object(tests))
+            return reject(reason, size, "the operator %.40s must have an object", operation);
+        json_object_foreach (tests, name, values) {
+            if (!is_denial(statement) && is_listed(identities, name))
+                continue;
+            if (!is_evaluated(comparison_of(operation), key_of(name)) || !is_text_list(values))
+                return reject(reason, size,
+                              "the condition %.40s on %.40s cannot be enforced; use `flotilla acl`",
+                              operation, name);
+            if (!is_denial(statement) && key_of(name) == KEY_SECURE_TRANSPORT)
+                return reject(reason, size, "an Allow does not restrict clients; use a Deny for %s false",
+                              name);
+        }
+    }
+    return true;
+}
+
+static bool check_denial(const struct access_policy *policy, json_t *statement, char *reason, size_t size)
+{
+    if (!is_for_everyone(statement) || json_object_get(statement, "NotPrincipal") != NULL)
+        return reject(reason, size,
+                      "a Deny needs the Principal \"*\"; deny rights to users with `flotilla acl`");
+    if (json_object_get(statement, "NotResource") != NULL || strstr(policy->text, "${") != NULL)
+        return reject(reason, size, "a Deny cannot be enforced with NotResource or variables");
+    json_t *patterns = json_object_get(statement, "Action");
+    for (size_t i = 0; i < count_of(patterns); i++) {
+        const struct action *a = actions_of(policy);
+        while (a->name != NULL && !action_matches(text_at(patterns, i), a))
+            a++;
+        if (a->name == NULL)
+            return reject(reason, size, "the action %.64s cannot be denied", text_at(patterns, i));
+    }
+    uint32_t rights = rights_of(policy, statement);
+    for (const struct action *a = actions_of(policy); a->name != NULL; a++)
+        if ((rights & 1u << a->right) && !a->is_implied && !covers(statement, a))
+            return reject(reason, size, "a Deny takes away the whole right to %s, so it must also name %s",
+                          acl_operation_name(a->right), a->name);
+    return true;
+}
+
+static bool check_statement(const struct access_policy *policy, json_t *statement, char *reason, size_t size)
+{
+    static const char *const members[] = {"Sid",       "Effect",   "Principal",   "NotPrincipal", "Action",
+                                          "NotAction", "Resource", "NotResource", "Condition",    NULL};
+    const char *name;
+    json_t *value;
+    json_object_foreach (statement, name, value) {
+        const char *const *member = members;
+        while (*member != NULL && strcmp(*member, name) != 0)
+            member++;
+        if (*member == NULL)
+            return reject(reason, size, "a statement has the unknown element %.40s", name);
+        if ((strstr(name, "Action") != NULL || strstr(name, "Resource") != NULL) && !is_text_list(value))
+            return reject(reason, size, "%s must be a string or a list of strings", name);
+    }
+    if (!is_denial(statement) && !has_text(json_object_get(statement, "Effect"), "Allow"))
+        return reject(reason, size, "a statement needs the Effect Allow or Deny");
+    if ((json_object_get(statement, "Action") == NULL) == (json_object_get(statement, "NotAction") == NULL))
+        return reject(reason, size, "a statement needs either Action or NotAction");
+    return check_conditions(statement, reason, size) &&
+           (!is_denial(statement) || check_denial(policy, statement, reason, size));
+}
+
+bool access_policy_check(const struct access_policy *policy, char *reason, size_t reason_size)
+{
+    if (policy->text == NULL)
+        return true;
+    if (strlen(policy->text) > ACCESS_POLICY_BYTES_MAX)
+        return reject(reason, reason_size, "a policy may have at most %d bytes", ACCESS_POLICY_BYTES_MAX);
+    json_t *document = json_loads(policy->text, JSON_REJECT_DUPLICATES, NULL);
+    json_t *statements = json_object_get(document, "Statement");
+    bool is_valid =
+        statements != NULL || reject(reason, reason_size, "it must be a JSON object with a Statement");
+    for (size_t i = 0; is_valid && i < count_of(statements); i++)
+        is_valid = check_statement(policy, item_at(statements, i), reason, reason_size);
+    json_decref(document);
+    return is_valid;
+}
+
+/* ---- permissions ---- */
+
+/* Returns a new document whose Statement is a list. `arn` may be NULL. */
+static json_t *load_for_change(const struct access_policy *policy, const char *arn)
+{
+    json_t *document = policy->text != NULL ? json_loads(policy->text, 0, NULL) : NULL;
+    json_t *statements = json_object_get(document, "Statement");
+    if (statements == NULL) {
+        json_decref(document);
+        return json_pack("{ss ss+ s[]}", "Version", "2012-10-17", "Id", arn != NULL ? arn : "",
+                         policy->kind == ACCESS_POLICY_QUEUE ? "/SQSDefaultPolicy" : "/SNSDefaultPolicy",
+                         "Statement");
+    }
+    if (!json_is_array(statements))
+        json_object_set_new(document, "Statement", json_pack("[O]", statements));
+    return document;
+}
+
+/* Returns the number of statements if none has the label. */
+static size_t find_label(json_t *statements, const char *label)
+{
+    size_t i = 0;
+    while (i < json_array_size(statements) &&
+           strcmp(text_at(json_object_get(json_array_get(statements, i), "Sid"), 0), label) != 0)
+        i++;
+    return i;
+}
+
+/* Returns one string, or a list of several. */
+static json_t *affixed(const char *prefix, const char *const *texts, const char *suffix)
+{
+    json_t *list = json_array();
+    for (; *texts != NULL; texts++)
+        json_array_append_new(list, json_sprintf("%s%s%s", prefix, *texts, suffix));
+    json_t *result = json_incref(json_array_size(list) == 1 ? json_array_get(list, 0) : list);
+    json_decref(list);
+    return result;
+}
+
+static bool check_permission(json_t *statements, const char *label, const char *const *accounts,
+                             const char *const *actions, char *reason, size_t size)
+{
+    size_t length = strspn(label, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_");
+    if (length == 0 || length > PERMISSION_LABEL_MAX || label[length] != '\0')
+        return reject(reason, size, "A label has 1 to %d letters, digits, hyphens and underscores.",
+                      PERMISSION_LABEL_MAX);
+    if (find_label(statements, label) < json_array_size(statements))
+        return reject(reason, size, "Value %s for parameter Label is invalid. Reason: Already exists.",
+                      label);
+    return (accounts[0] != NULL && actions[0] != NULL) ||
+           reject(reason, size, "A permission needs at least one account and one action.");
+}
+
+char *access_policy_add_permission(const struct access_policy *policy, const char *arn, const char *label,
+                                   const char *const *accounts, const char *const *actions, char *reason,
+                                   size_t reason_size)
+{
+    json_t *document = load_for_change(policy, arn), *statements = json_object_get(document, "Statement");
+    char *text = NULL;
+    if (check_permission(statements, label, accounts, actions, reason, reason_size)) {
+        json_array_append_new(
+            statements, json_pack("{ss ss s{so} so ss}", "Sid", label, "Effect", "Allow", "Principal", "AWS",
+                                  affixed("arn:aws:iam::", accounts, ":root"), "Action",
+                                  affixed(policy->kind == ACCESS_POLICY_QUEUE ? "SQS:" : "SNS:", actions, ""),
+                                  "Resource", arn));
+        text = json_dumps(document, JSON_COMPACT);
+    }
+    json_decref(document);
+    return text;
+}
+
+char *access_policy_remove_permission(const struct access_policy *policy, const char *label, char *reason,
+                                      size_t reason_size)
+{
+    json_t *document = load_for_change(policy, NULL), *statements = json_object_get(document, "Statement");
+    char *text = NULL;
+    if (json_array_remove(statements, find_label(statements, label)) != 0)
+        reject(reason, reason_size,
+               "Value %.80s for parameter Label is invalid. Reason: can't find label on existing policy.",
+               label);
+    else if ((text = json_dumps(document, JSON_COMPACT)) != NULL && json_array_size(statements) == 0)
+        text[0] = '\0';
+    json_decref(document);
+    return text;
+}
+
+/* ---- the sources of dead letters ---- */
+
+bool redrive_policy_check(const char *text, char *reason, size_t reason_size)
+{
+    const char *permission = "";
+    json_t *policy = json_loads(text, JSON_REJECT_DUPLICATES, NULL), *sources = NULL;
+    bool is_valid =
+        json_unpack(policy, "{ss s?o !}", "redrivePermission", &permission, "sourceQueueArns", &sources) == 0;
+    if (strcmp(permission, "byQueue") == 0)
+        is_valid &=
+            json_is_array(sources) && is_text_list(sources) && count_of(sources) <= REDRIVE_SOURCES_MAX;
+    else
+        is_valid &= (strcmp(permission, "allowAll") == 0 || strcmp(permission, "denyAll") == 0) &&
+                    (json_is_null(sources) || count_of(sources) == 0);
+    json_decref(policy);
+    return is_valid ||
+           reject(reason, reason_size,
+                  "redrivePermission must be allowAll, denyAll, or byQueue with 1 to %d sourceQueueArns",
+                  REDRIVE_SOURCES_MAX);
+}
+
+bool redrive_policy_allows(const char *text, const char *source)
+{
+    json_t *policy = text != NULL ? json_loads(text, 0, NULL) : NULL;
+    json_t *permission = json_object_get(policy, "redrivePermission");
+    bool is_allowed = has_text(permission, "byQueue")
+                          ? has_arn(json_object_get(policy, "sourceQueueArns"), "sqs", source)
+                          : !has_text(permission, "denyAll");
+    json_decref(policy);
+    return is_allowed;
+}
