@@ -5,6 +5,7 @@
 #include "node/partition/internal.h"
 #include "node/service/access/access_admin.h"
 #include "node/service/admin/copy.h"
+#include "node/partition/removal/removal.h"
 #include "node/storage/log/log_cleaning.h"
 #include "tests/sim/env/sim_bucket.h"
 #include "tests/unit/seed.h"
@@ -258,6 +259,27 @@ static void test_compacted_topic_keeps_its_offsets_and_is_compacted_further(void
     json_decref(found);
 }
 
+/* The first removal is in the snapshot, and the second in an entry after it. Without its queue, the copy of a
+ * topic with interest retention would be emptied. */
+static void test_removed_records_stay_removed_and_the_others_stay(void **state)
+{
+    (void)state;
+    RUN("createTopic", "{'name': 't', 'partitions': 1, 'settings': {'retention.policy': 'interest'}}");
+    RUN("putQueue", "{'queue': 'q', 'settings': {'topic': 't'}}");
+    write_records("t", 1, 20);
+    assert_int_equal(partition_erase(leading_replica("t", 0), 3, 6), 0);
+    AWAIT(raft_group_durable_snapshot_index(partition_group(leading_replica("t", 0))) > 20);
+    assert_int_equal(partition_remove(leading_replica("t", 0), 10, 12), 0);
+    AWAIT(partition_is_removed(leading_replica("t", 0), REMOVALS_COMMITTED, 10));
+    json_t *expected = read_topic("t");
+    assert_int_equal(json_array_size(json_array_get(expected, 0)), 15);
+    restore(NULL, "t", "copy", await_moment());
+    sim_run_for(cluster->sim, 3000 * MS);
+    assert_topic("copy", expected);
+    assert_true(partition_is_removed(leading_replica("copy", 0), REMOVALS_COMMITTED, 3));
+    json_decref(expected);
+}
+
 /* ---- queues ---- */
 
 static struct test_publisher publisher;
@@ -509,6 +531,7 @@ int main(void)
         TEST(test_deleted_topic_returns_without_its_retention_and_is_archived),
         TEST(test_open_transactions_end_as_their_coordinators_had_decided),
         TEST(test_compacted_topic_keeps_its_offsets_and_is_compacted_further),
+        TEST(test_removed_records_stay_removed_and_the_others_stay),
         TEST(test_purged_queue_has_its_unsettled_messages_also_on_a_new_replica),
         TEST(test_attached_and_dead_letter_queues_are_restored),
         TEST(test_job_resumes_after_power_failures),

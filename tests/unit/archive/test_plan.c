@@ -226,6 +226,22 @@ static void test_compacted_log_is_refreshed_from_its_start(void **state)
     }
 }
 
+static void test_log_with_removals_is_refreshed_from_its_oldest_upload(void **state)
+{
+    (void)state;
+    for (int64_t i = 0; i < 3; i++) {
+        set_end(&m.partition, 20000 * (uint64_t)(i + 1));
+        take_cut(ALL);
+    }
+    archived()->extents[0].object_ms = archived()->extents[2].object_ms = 1;
+    take_cut(ALL);
+    assert_int_equal(archived()->extents[1].object_cut, 2);
+    m.partition.size_bytes = ENTRY_BYTES;
+    take_cut(ALL);
+    assert_int_equal(archived()->extents[0].object_cut, 1);
+    assert_int_equal(archived()->extents[1].object_cut, catalog_number(&m.catalog));
+}
+
 static void test_small_extents_are_merged_at_limited_cost(void **state)
 {
     enum { CUTS = 3000, LEVELS = 5 }; /* 4^5 entries exceed FINAL_BYTES. */
@@ -283,6 +299,7 @@ int main(void)
         TEST(test_diverged_log_is_not_appended_to_archive),
         TEST(test_archive_that_would_miss_tombstone_starts_over),
         TEST(test_compacted_log_is_refreshed_from_its_start),
+        TEST(test_log_with_removals_is_refreshed_from_its_oldest_upload),
         TEST(test_small_extents_are_merged_at_limited_cost),
         TEST(test_extents_leave_object_that_is_mostly_unused_or_old),
         TEST(test_cut_with_hole_is_rejected),

@@ -543,6 +543,42 @@ static void test_read_of_many_overlapping_aborts_searches_them_once(void **state
     assert_int_equal(f->group->abort_searches, 1);
 }
 
+/* A consumer skips the batches of a listed producer until it receives the marker. */
+static void test_removed_range_keeps_the_marker_of_a_listed_transaction(void **state)
+{
+    struct fixture *f = *state;
+    struct aborted_list aborted = {0};
+    assert_int_equal(write_batch(f, spec_of(PRODUCER, 0, 0)), 0);
+    append_committed(f, 1);
+    assert_int_equal(write_marker(f, marker_of(PRODUCER, 0, false, 1)), 0);
+    append_committed(f, 1);
+    append_committed(f, 1);
+    assert_int_equal(partition_remove(f->partition, 1, 4), 0);
+    fixture_run(f);
+    commit_all(f);
+    /* A new response lists nothing and skips the marker. One that has begun at offset 0 must not. */
+    static const struct {
+        int64_t offset, found;
+        size_t listed;
+    } reads[] = {{1, 4, 0}, {0, 0, 1}, {1, 2, 1}};
+    for (size_t i = 0; i < sizeof reads / sizeof *reads; i++) {
+        int status = 1;
+        struct batch_header header;
+        struct fetch_req req = {.data = &status, .isolation.read_committed = true, .aborted = &aborted};
+        partition_fetch(f->partition, &req, reads[i].offset, 1, NULL, on_fetched);
+        fixture_run(f);
+        assert_int_equal(status, 0);
+        assert_int_equal(req.read.n, 1);
+        assert_int_equal(batch_header_decode(req.read.slices[0].data, req.read.size, req.read.size, &header), 0);
+        assert_int_equal(header.base_offset, reads[i].found);
+        assert_int_equal(header.record_count, 1);
+        aborted_list_finish(&aborted, req.read.next_offset);
+        assert_int_equal(aborted.count, reads[i].listed);
+        slice_unref(&req.read.slices[0]);
+    }
+    free(aborted.items);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -575,6 +611,7 @@ int main(void)
         TEST(test_last_stable_offset_is_not_below_log_start_offset),
         TEST(test_read_overtaken_by_retention_is_not_served_without_its_aborts),
         TEST(test_read_of_many_overlapping_aborts_searches_them_once),
+        TEST(test_removed_range_keeps_the_marker_of_a_listed_transaction),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,107 @@
+/* Compares the set of offsets and the encodings of removals with an array of booleans. */
+#include "node/partition/removal/removal_state.h"
+#include "proto/error.h"
+#include "tests/unit/seed.h"
+#include <setjmp.h>
+#include <stdarg.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+enum { OFFSETS = 6000 };
+
+static void assert_matches(const struct offset_set *s, const bool model[OFFSETS], int64_t first, int64_t end)
+{
+    uint64_t runs = 0, offsets = 0, between = 0;
+    for (int64_t i = 0; i < OFFSETS; i++) {
+        assert_int_equal(offset_set_has(s, i), model[i]);
+        runs += model[i] && (i == 0 || !model[i - 1]);
+        offsets += model[i];
+        between += model[i] && i >= first && i < end;
+    }
+    assert_int_equal(s->runs, runs);
+    assert_int_equal(s->offsets, offsets);
+    assert_int_equal(offset_set_count(s, first, end), between);
+}
+
+static void test_random_changes_match_the_model(void **state)
+{
+    static bool model[OFFSETS];
+    struct removal_state s = {0}, restored = {0};
+    unsigned seed = (unsigned)unit_seed();
+    (void)state;
+    for (unsigned step = 1; step <= 20000; step++) {
+        int64_t first = rand_r(&seed) % OFFSETS, end = first + rand_r(&seed) % (step % 500 == 0 ? 2000 : 3);
+        bool adds = rand_r(&seed) % 2 == 0;
+        end = end < OFFSETS ? end : OFFSETS;
+        (adds ? offset_set_add : offset_set_remove)(&s.removed, first, end);
+        memset(model + first, adds, (size_t)(end - first));
+        if (step % 250 != 0)
+            continue;
+        struct bytes snapshot = {0};
+        struct offset_set copy = {0};
+        assert_matches(&s.removed, model, first, rand_r(&seed) % OFFSETS);
+        removal_state_encode(&s, &snapshot);
+        assert_int_equal(removal_state_decode(&restored, snapshot.data, snapshot.size), 0);
+        assert_matches(&restored.removed, model, 0, first);
+        offset_set_copy(&copy, &s.removed);
+        offset_set_remove(&s.removed, 0, first);
+        offset_set_move(&s.removed, &copy);
+        bytes_close(&snapshot);
+    }
+    removal_state_clear(&s);
+    removal_state_clear(&restored);
+}
+
+static void count_added(void *count, struct offset_run run)
+{
+    *(int64_t *)count += run.end - run.first;
+}
+
+static void test_large_removal_has_its_mark_in_the_last_entry(void **state)
+{
+    enum { RUNS = 20000 };
+    const struct removal_mark mark = {1, {7}};
+    struct offset_set staged = {0};
+    struct removal_state s = {0};
+    int64_t added = 0, entries = 0;
+    (void)state;
+    offset_set_add(&s.removed, 1, 4);
+    for (int64_t i = 0; i < RUNS; i++)
+        offset_set_add(&staged, 3 * i, 3 * i + 2);
+    for (; staged.runs > 0; entries++) {
+        struct bytes entry = {0};
+        assert_int_equal(s.mark.size, 0);
+        offset_set_remove(&staged, 0, removal_entry_encode(&staged, &mark, 0, &entry));
+        assert_int_equal(removal_state_apply(&s, entry.data, entry.size, 0, count_added, &added), 0);
+        bytes_close(&entry);
+    }
+    assert_int_equal(entries, 3);
+    assert_int_equal(added, 2 * RUNS - 2);
+    assert_int_equal(s.mark.bytes[0], 7);
+    removal_state_apply_start(&s, 11);
+    assert_int_equal(offset_set_from(&s.removed, 0).first, 9);
+    offset_set_clear(&staged);
+    removal_state_clear(&s);
+}
+
+static void test_malformed_entries_are_rejected(void **state)
+{
+    static const unsigned char negative[] = {3, 0, 0, 1, 2}, truncated[] = {3, 0, 0, 2}, long_mark[] = {3, 0, 8, 1};
+    struct removal_state s = {0};
+    (void)state;
+    assert_int_equal(removal_state_apply(&s, negative, sizeof negative, 0, NULL, NULL), ERR_CORRUPT);
+    assert_int_equal(removal_state_apply(&s, truncated, sizeof truncated, 0, NULL, NULL), ERR_CORRUPT);
+    assert_int_equal(removal_state_apply(&s, long_mark, sizeof long_mark, 0, NULL, NULL), ERR_CORRUPT);
+    assert_int_equal(s.removed.runs, 0);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_random_changes_match_the_model),
+        cmocka_unit_test(test_large_removal_has_its_mark_in_the_last_entry),
+        cmocka_unit_test(test_malformed_entries_are_rejected),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
