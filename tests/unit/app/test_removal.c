@@ -381,7 +381,6 @@ static void test_removed_records_stay_on_disk_for_the_dedup_window(void **state)
     run(15000);
     assert_int_equal(count_differences(leader(), true), 600);
     run(12000);
-    assert_int_equal(partition_start_offset(replica(leader())), 600);
     assert_in_range(log_size_bytes(partition_storage(replica(leader()))), 0, 4096);
     close_cluster();
 }
@@ -502,6 +501,7 @@ static void test_queues_count_and_deliver_only_what_remains(void **state)
             assert_int_equal(receive("all"), offset);
     remove_range(0, 300);
     run(4000);
+    assert_int_equal(partition_start_offset(replica(leader())), 300);
     assert_int_equal(figure("all", "in_flight") + figure("all", "lost") + figure("even", "lost"), 0);
     assert_int_equal(figure("all", "purged"), 300);
     assert_int_equal(receive("even"), -1);
