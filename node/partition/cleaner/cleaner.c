@@ -12,7 +12,7 @@
 #include <stdlib.h>
 
 /* The wait after a failed pass doubles up to this many times. */
-enum { BACKOFF_DOUBLINGS_MAX = 5, CLEANER_METRICS = 8 };
+enum { BACKOFF_DOUBLINGS_MAX = 5, CLEANER_METRICS = 9 };
 
 struct cleaner {
     struct cleaner_options options;
@@ -41,6 +41,7 @@ struct cleaner {
     /* These two are sums over all replicas at the last check. */
     uint64_t dirty_bytes;
     uint64_t held_partitions;
+    uint64_t removed_runs; /* The maximum among the replicas. */
     struct metric metrics[CLEANER_METRICS];
 };
 
@@ -73,6 +74,8 @@ static void add_to_gauges(void *data, struct partition *p)
 {
     struct cleaner *c = data;
     struct cleaner_view view;
+    if (p->removals.state.removed.runs > c->removed_runs)
+        c->removed_runs = p->removals.state.removed.runs;
     if (!cleaner_describe(p, &view))
         return;
     c->dirty_bytes += view.dirty_bytes;
@@ -122,6 +125,9 @@ static void add_metrics(struct cleaner *c, struct metrics *registry)
                       "", read_count, &c->held_partitions);
     metrics_add_gauge(registry, next++, "flotilla_cleaner_key_map_bytes",
                       "Memory of the running compaction pass's key map", "", read_map_bytes, c);
+    metrics_add_gauge(registry, next++, "flotilla_cleaner_removed_runs",
+                      "The most separate runs of removed records in one of this node's replicas", "",
+                      read_count, &c->removed_runs);
     ASSERT(next == c->metrics + CLEANER_METRICS);
 }
 
@@ -231,7 +237,7 @@ static void on_timer(struct env_timer *timer)
     cleaner_leader_check(&c->leader);
     start_next(&c->next_task);
     count_bytes(c);
-    c->dirty_bytes = c->held_partitions = 0;
+    c->dirty_bytes = c->held_partitions = c->removed_runs = 0;
     broker_each_partition(c->options.broker, add_to_gauges, c);
     env_timer_start(c->env, &c->timer, c->options.check_ms * NS_PER_MS, on_timer);
 }

@@ -15,13 +15,14 @@
 
 #include <cmocka.h>
 
-enum { NODES = 3, OFFSETS = 20000, BATCH_RECORDS = 10, VALUE_SIZE = 300, WAIT_MS = 120000, PENDING = 1 };
+enum { NODES = 3, OFFSETS = 20000, BATCH_RECORDS = 10, LARGE_VALUE = 90000, WAIT_MS = 120000, PENDING = 1 };
 
 static struct local_nodes cluster;
 static uint64_t group_id;
 static uint8_t topic_id[16];
 static bool removed[OFFSETS]; /* Every other offset below the high watermark has a record. */
 static int64_t first_ms;
+static size_t value_size;
 static json_t *result; /* Of the last CALL. */
 
 #define WAIT_UNTIL(condition)                                                                                \
@@ -115,6 +116,7 @@ static void open_topic(uint64_t seed, const char *settings)
     client_close(&c);
     group_id = metadata_topic(cluster_metadata(cluster.nodes[0]->cluster), "t")->partitions[0].raft_group_id;
     first_ms = partition_time_ms(replica(leader()));
+    value_size = 300;
     memset(removed, 0, sizeof removed);
 }
 
@@ -149,9 +151,9 @@ static void write_batches(unsigned count)
                                               .base_sequence = -1};
         batch_builder_init(&builder);
         for (int64_t offset = base; offset < base + BATCH_RECORDS; offset++) {
-            static const char value[VALUE_SIZE];
+            static const char value[LARGE_VALUE];
             const struct record_header header = {"n", 1, (const unsigned char *)"01" + offset % 2, 1};
-            batch_builder_add(&builder, first_ms + offset, NULL, 0, value, sizeof value, &header, 1);
+            batch_builder_add(&builder, first_ms + offset, NULL, 0, value, value_size, &header, 1);
         }
         assert_int_equal(batch_builder_finish(&builder, &options, &bytes), 0);
         int status = PENDING;
@@ -297,6 +299,7 @@ static void test_readers_skip_removed_start_middle_and_end(void **state)
     for (unsigned node = 0; node < NODES; node++)
         assert_int_equal(count_differences(node, true), 0);
     assert_readers_match();
+    assert_int_equal(local_nodes_metric(&cluster, leader(), "flotilla_cleaner_removed_runs"), 5);
     fail_over();
     int64_t mark;
     memcpy(&mark, partition_removal_mark(replica(leader()), REMOVALS_COMMITTED)->bytes, sizeof mark);
@@ -369,6 +372,20 @@ static void test_overwritten_bucket_stays_small_while_a_replica_is_down(void **s
     assert_readers_match();
     run(3000);
     assert_in_range(log_size_bytes(partition_storage(replica(away))), 0, 100000);
+    close_cluster();
+}
+
+static void test_erasure_does_not_read_other_large_segments(void **state)
+{
+    (void)state;
+    open_topic(9, "'segment.bytes': '5000000'");
+    value_size = LARGE_VALUE;
+    write_batches(15);
+    remove_with(partition_erase, 121, 122);
+    run(5000);
+    assert_int_equal(count_differences(leader(), true), 0);
+    assert_in_range(local_nodes_metric(&cluster, leader(), "flotilla_cleaner_read_bytes_total"), 4000000,
+                    5000000);
     close_cluster();
 }
 
@@ -590,6 +607,7 @@ int main(void)
         cmocka_unit_test(test_sabotages_reveal_removed_records),
         cmocka_unit_test(test_replicas_match_model_after_crashes_and_wipes),
         cmocka_unit_test(test_overwritten_bucket_stays_small_while_a_replica_is_down),
+        cmocka_unit_test(test_erasure_does_not_read_other_large_segments),
         cmocka_unit_test(test_removed_records_stay_on_disk_for_the_dedup_window),
         cmocka_unit_test(test_epoch_ends_after_the_gap_of_its_removed_records),
         cmocka_unit_test(test_queues_count_and_deliver_only_what_remains),
