@@ -1,33 +1,56 @@
 /* Fuzzes the conversions between NATS messages and records. The input serves as a block of headers, and as a
  * record whose key, subject, header names and header values are separated by '|'. The parsers of consumers
- * get it too. */
+ * and of subject transforms get it too. */
 #include "node/base/assert.h"
 #include "node/frontend/nats/jetstream/consumers/config.h"
 #include "node/frontend/nats/jetstream/consumers/wire.h"
 #include "node/frontend/nats/jetstream/message.h"
+#include "node/frontend/nats/jetstream/transform.h"
+#include "proto/queue/stream_record.h"
 #include "proto/util/memory.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 enum { HEADERS_MAX = 32 };
 
-/* The message must have well-formed headers, and no more than the record, its key and the count of omissions.
- */
+/* Unless the record has a publisher's block, the message must have no more headers than the record, its key
+ * and the count of omissions. */
 static void check_export(const struct record *record)
 {
-    struct bytes text = {0}, headers = {0};
-    struct js_incoming incoming;
-    struct js_error error;
+    struct bytes text = {0};
     struct subject_message message = js_message_from_record(record, "S", &text);
     ASSERT(subject_is_valid(message.subject) && message.size - message.headers_size == record->value_size);
     size_t lines = 0;
     for (size_t i = 0; i < message.headers_size; i++)
         lines += message.data[i] == '\n';
-    ASSERT(lines <= record->header_count + (record->key != NULL) + 2);
-    ASSERT(js_message_to_record(&message, "S", &headers, &incoming, &error) ||
-           strstr(error.description, "malformed headers") == NULL);
+    ASSERT(lines <= record->header_count + (record->key != NULL) + 2 ||
+           message_header(record, HEADER_NATS_BLOCK) != NULL);
+    bytes_close(&text);
+}
+
+static void check_as_headers(const uint8_t *data, size_t size)
+{
+    const struct subject_message sent = {.subject = "s", .data = data, .headers_size = size, .size = size};
+    struct bytes headers = {0}, text = {0};
+    struct js_incoming incoming;
+    struct js_error error;
+    if (js_message_to_record(&sent, "S", &headers, &incoming, &error)) {
+        struct subject_message read = js_message_from_record(&incoming.record, "S", &text);
+        ASSERT(read.headers_size == size && memcmp(read.data, data, size) == 0);
+    }
+    bytes_clear(&text);
+    js_message_extend_headers(&sent, "A: 1\r\n", &text);
+    ASSERT(memmem(text.data, text.size, "\r\n\r\n", 4) == text.data + text.size - 4);
     bytes_close(&text);
     bytes_close(&headers);
+}
+
+static void check_as_transform(const uint8_t *data, size_t size)
+{
+    char *text = memcpy(memory_zalloc(size + 1), data, size), buffer[SUBJECT_MAX + 1];
+    const char *subject = js_transform_apply(text, "a.b.c", buffer);
+    ASSERT(subject != NULL ? subject_is_valid(subject) : !js_transform_is_valid(text));
+    free(text);
 }
 
 static const uint8_t *next_part(struct reader *r, size_t *size)
@@ -91,13 +114,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     if (size == 0)
         return 0;
-    const struct subject_message message = {.subject = "s", .data = data, .headers_size = size, .size = size};
-    struct bytes headers = {0};
-    struct js_incoming incoming;
-    struct js_error error;
-    if (js_message_to_record(&message, "S", &headers, &incoming, &error))
-        check_export(&incoming.record);
-    bytes_close(&headers);
+    check_as_headers(data, size);
+    check_as_transform(data, size);
     check_as_record(data, size);
     check_consumer_parsers(data, size);
     return 0;

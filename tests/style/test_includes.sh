@@ -37,6 +37,7 @@ frontend_headers=(
     node/partition/transactions/claim.h
     node/partition/transactions/isolation.h
     node/partition/transactions/producer_view.h
+    node/queue/stream/stream_call.h
     node/transaction/transaction_view.h
 )
 max_files_per_folder=30

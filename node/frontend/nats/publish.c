@@ -104,8 +104,11 @@ static void report_no_responders(struct nats_connection *c, const struct subject
 static int route(struct nats_connection *c, const struct subject_message *message)
 {
     /* JetStream comes first, because the subject of its requests can end in a filter with wildcards. */
-    if (strlen(message->subject) <= SUBJECT_MAX && jetstream_execute(c->jetstream, message))
-        return 0;
+    if (jetstream_owns_subject(message->subject) && strlen(message->subject) <= SUBJECT_MAX) {
+        jetstream_show(c->jetstream, message, c->frontend->is_cut_off);
+        if (jetstream_execute(c->jetstream, message))
+            return 0;
+    }
     int rv = subject_publish(&c->base.session, message);
     if ((rv == 0 || rv == ERR_NO_ROUTE) && jetstream_capture(c->jetstream, message, c->frontend->is_cut_off))
         return 0;

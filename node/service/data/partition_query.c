@@ -4,6 +4,7 @@
 
 #include "node/env/sabotage.h"
 #include "node/service/data/query_execution.h"
+#include "node/service/data/stream_execution.h"
 #include "node/service/metadata_view.h"
 #include "node/service/pools.h"
 #include "node/service/relay.h"
@@ -12,9 +13,11 @@
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
+#include <sys/param.h>
 
 enum {
-    RETRY_MS = 50,
+    RETRY_MAX_MS = 50,
+    SCAN_TIMEOUT_MS = 60000, /* Replaces both timeouts if the work grows with the topic. */
     RELAY_TIMEOUT_MS = 3000, /* Leaves time to ask the successor of a leader that does not respond. */
     EXECUTIONS_MAX = 64,     /* Each may hold a batch in memory. Further queries are repeated later. */
 };
@@ -34,6 +37,10 @@ struct pending_query {
     enum acl_operation operation;
     Flotilla__Query__Request request; /* Its topic id is empty until the name is resolved. */
     uint8_t topic_id[PARTITION_ID_TOPIC_SIZE];
+    Flotilla__Query__StreamRequest stream; /* It owns its filters. */
+    enum stream_action change; /* What follows the lookup of the partition's end, or STREAM_STATE. */
+    bool may_have_run;         /* True after an attempt of the change with an unknown outcome. */
+    uint64_t relay_timeout_ms, retry_ms;
     struct env_timer retry, deadline;
     int deadline_status;
     struct query_execution *execution; /* Not NULL while this node runs the query. */
@@ -78,6 +85,7 @@ void partition_query_cancel(struct partition_query *query)
     query->pending = NULL;
     p->query = NULL;
     free(p->topic);
+    free(p->stream.filters.data);
     if (!p->is_relayed)
         free(p);
 }
@@ -90,7 +98,7 @@ static void finish(struct pending_query *p, int status)
     cb(query, status);
 }
 
-static void finish_read(struct pending_query *p, ProtobufCBinaryData batch)
+static void finish_read(struct pending_query *p, ProtobufCBinaryData batch, int64_t offset)
 {
     struct batch_reader reader;
     if (batch_reader_init(&reader, batch.data, batch.len, batch.len) != 0) {
@@ -98,7 +106,7 @@ static void finish_read(struct pending_query *p, ProtobufCBinaryData batch)
         return;
     }
     int status = batch_reader_next(&reader, &p->query->record) == 1 ? 0 : ERR_PROTOCOL;
-    p->query->record.offset = p->request.offset;
+    p->query->record.offset = offset;
     finish(p, status);
     batch_reader_close(&reader);
 }
@@ -109,22 +117,72 @@ static void retry_or_fail(struct pending_query *p, int status)
 {
     const struct service *s = p->session->service;
     enum error_class class = error_class_of(status);
+    p->retry_ms = MIN(2 * p->retry_ms + 1, RETRY_MAX_MS);
     if (class != ERROR_RETRIABLE && class != ERROR_OUTCOME_UNKNOWN)
         finish(p, status);
     else if (s->draining)
         finish(p, ERR_SHUTTING_DOWN);
     else
-        env_timer_start(s->env, &p->retry, RETRY_MS * NS_PER_MS, on_retry);
+        env_timer_start(s->env, &p->retry, p->retry_ms * NS_PER_MS, on_retry);
+}
+
+/* The end makes the change safe to repeat, and harmless if an attempt arrives after the response. */
+static void begin_change(struct pending_query *p)
+{
+    const struct stream_state *state = &p->query->state;
+    p->stream.action = p->change;
+    p->stream.end_offset = MIN(p->stream.end_offset, state->end_offset);
+    p->change = STREAM_STATE;
+    p->may_have_run = false;
+    if (p->stream.action == STREAM_DELETE &&
+        (p->stream.offset < state->first_offset || p->stream.offset >= state->end_offset))
+        finish(p, ERR_OFFSET_OUT_OF_RANGE);
+    else
+        env_timer_start(p->session->service->env, &p->retry, 0, on_retry);
+}
+
+static void handle_stream_response(struct pending_query *p, int status, const Flotilla__Query__Response *r)
+{
+    struct partition_query *query = p->query;
+    if (status == ERR_NOT_FOUND && p->stream.action == STREAM_DELETE && p->may_have_run) {
+        finish(p, 0);
+        return;
+    }
+    if (status != 0 || r->stream == NULL) {
+        p->may_have_run |=
+            status != ERR_NOT_LEADER && status != ERR_LEADER_NOT_AVAILABLE && status != ERR_OVERLOADED;
+        retry_or_fail(p, status != 0 ? status : ERR_PROTOCOL);
+        return;
+    }
+    query->state = (struct stream_state){.messages = r->stream->messages,
+                                         .bytes = r->size_bytes,
+                                         .subjects = r->stream->subjects,
+                                         .deleted = r->stream->deleted,
+                                         .first_offset = r->start_offset,
+                                         .end_offset = r->end_offset,
+                                         .first_timestamp_ms = r->first_timestamp_ms,
+                                         .last_timestamp_ms = r->last_timestamp_ms};
+    query->count = r->stream->count;
+    query->items = (struct slice){NULL, r->stream->items.data, r->stream->items.len};
+    query->next_offset = r->next_offset;
+    if (p->change != STREAM_STATE)
+        begin_change(p);
+    else if (r->batch.len > 0)
+        finish_read(p, r->batch, r->stream->offset);
+    else
+        finish(p, 0);
 }
 
 static void handle_response(struct pending_query *p, int status, const Flotilla__Query__Response *r)
 {
-    if (status != 0) {
+    if (p->request.stream != NULL) {
+        handle_stream_response(p, status, r);
+    } else if (status != 0) {
         p->request.offset += p->request.action == FLOTILLA__QUERY__ACTION__FETCH &&
                              env_sabotaged(p->session->service->env, SABOTAGE_STREAM_SKIPS);
         retry_or_fail(p, status);
     } else if (p->request.action == FLOTILLA__QUERY__ACTION__READ) {
-        finish_read(p, r->batch);
+        finish_read(p, r->batch, p->request.offset);
     } else {
         p->query->summary = (struct partition_summary){r->start_offset, r->end_offset, r->size_bytes,
                                                        r->first_timestamp_ms, r->last_timestamp_ms};
@@ -169,6 +227,8 @@ static int find_route(struct pending_query *p, struct route *route)
         return status;
     if (topic == NULL || p->request.partition >= topic->partition_count)
         return view_missing_error(s, topic == NULL ? ERR_UNKNOWN_TOPIC : ERR_UNKNOWN_PARTITION);
+    if (p->request.stream != NULL && !topic_config_is_indexed(&topic->config))
+        return view_missing_error(s, ERR_UNKNOWN_TOPIC);
     memcpy(p->topic_id, topic->id, sizeof p->topic_id);
     p->request.topic_id = (ProtobufCBinaryData){sizeof p->topic_id, p->topic_id};
     *route = router_route(s, topic->partitions[p->request.partition].raft_group_id);
@@ -186,7 +246,7 @@ static int attempt(struct pending_query *p)
     p->query->leader_id = route.leader_id;
     if (route.kind == ROUTE_REMOTE) {
         status = relay_send(p->session, RELAY_PARTITION, route.leader_id, pack(&p->request.base),
-                            RELAY_TIMEOUT_MS, &ticket, on_relayed, p);
+                            p->relay_timeout_ms, &ticket, on_relayed, p);
         p->is_relayed = status == 0;
         return status;
     }
@@ -225,6 +285,7 @@ static void start(const struct session *session, struct partition_query *query,
                                 .session = session,
                                 .topic = memory_strdup(query->topic_id == NULL ? query->topic : ""),
                                 .operation = operation,
+                                .relay_timeout_ms = RELAY_TIMEOUT_MS,
                                 .request = FLOTILLA__QUERY__REQUEST__INIT,
                                 .deadline_status = is_admitted ? ERR_TIMED_OUT : ERR_OVERLOADED};
     if (query->topic_id != NULL)
@@ -253,12 +314,6 @@ void partition_query_read(const struct session *session, struct partition_query 
     start(session, query, FLOTILLA__QUERY__ACTION__READ, ACL_READ, offset, cb);
 }
 
-void partition_query_delete(const struct session *session, struct partition_query *query, int64_t offset,
-                            partition_query_cb cb)
-{
-    start(session, query, FLOTILLA__QUERY__ACTION__DELETE, ACL_DELETE, offset, cb);
-}
-
 void partition_query_locate(const struct session *session, struct partition_query *query, int64_t target,
                             partition_query_cb cb)
 {
@@ -270,6 +325,54 @@ void partition_query_fetch(const struct session *session, struct partition_query
 {
     start(session, query, FLOTILLA__QUERY__ACTION__FETCH, ACL_READ, offset, cb);
     query->pending->request.waits = waits;
+}
+
+void partition_query_stream(const struct session *session, struct partition_query *query,
+                            const struct stream_request *request, partition_query_cb cb)
+{
+    enum stream_action action = request->action;
+    enum acl_operation right = stream_action_right(action);
+    start(session, query, FLOTILLA__QUERY__ACTION__STREAM, right, 0, cb);
+    struct pending_query *p = query->pending;
+    Flotilla__Query__StreamRequest *r = p->request.stream = &p->stream;
+    flotilla__query__stream_request__init(r);
+    p->change = right == ACL_DELETE ? action : STREAM_STATE;
+    r->action = right == ACL_DELETE ? STREAM_STATE : action;
+    if (request->filters_size > 0)
+        r->filters =
+            (ProtobufCBinaryData){request->filters_size, memory_dup(request->filters, request->filters_size)};
+    r->offset = request->offset;
+    r->end_offset = request->end_offset;
+    r->keep = request->keep;
+    r->skip = request->skip;
+    r->limit = request->limit;
+    r->erases = request->erases;
+    bool scans = action == STREAM_PURGE || action == STREAM_SUBJECTS || action == STREAM_LAST_OFFSETS;
+    if (scans && p->deadline_status == ERR_TIMED_OUT) {
+        p->relay_timeout_ms = SCAN_TIMEOUT_MS;
+        env_timer_start(session->service->env, &p->deadline, SCAN_TIMEOUT_MS * NS_PER_MS, on_deadline);
+    }
+}
+
+struct stream_request stream_request_of(enum stream_action action, const char *filter)
+{
+    bool has_filter = filter != NULL && filter[0] != '\0';
+    return (struct stream_request){.action = action,
+                                   .filters = filter,
+                                   .filters_size = has_filter ? strlen(filter) + 1 : 0,
+                                   .end_offset = INT64_MAX};
+}
+
+const char *stream_next_subject(struct slice *items, uint64_t *messages)
+{
+    const char *subject = (const char *)items->data;
+    size_t size = items->size > 0 ? strnlen(subject, items->size) + 1 + sizeof *messages : SIZE_MAX;
+    if (size > items->size)
+        return NULL;
+    *messages = load_be64(subject + size - sizeof *messages);
+    items->data += size;
+    items->size -= size;
+    return subject;
 }
 
 /* ---- the queries of other nodes ---- */
@@ -288,7 +391,9 @@ static void serve(void *data, struct relayed_request *r, const struct session *s
     struct partition_queries *all = data;
     Flotilla__Query__Request *request = flotilla__query__request__unpack(NULL, packed.size, packed.data);
     if (request == NULL || request->topic_id.len != PARTITION_ID_TOPIC_SIZE ||
-        (unsigned)request->action > FLOTILLA__QUERY__ACTION__FETCH) {
+        (unsigned)request->action > FLOTILLA__QUERY__ACTION__STREAM ||
+        (request->action == FLOTILLA__QUERY__ACTION__STREAM &&
+         (request->stream == NULL || request->stream->action > STREAM_PURGE))) {
         relay_respond(r, ERR_PROTOCOL, slice_none());
     } else if (all->execution_count == EXECUTIONS_MAX && !request->waits) {
         relay_respond(r, ERR_OVERLOADED, slice_none());

@@ -5,11 +5,12 @@
  * The callback runs exactly once unless the query is canceled, and never from inside a call to this module.
  * Any query can fail with ERR_TOPIC_DENIED, ERR_UNKNOWN_TOPIC, ERR_UNKNOWN_PARTITION, ERR_SHUTTING_DOWN,
  * ERR_OVERLOADED above the user's share of the pending ones, and ERR_TIMED_OUT after
- * PARTITION_QUERY_TIMEOUT_MS. */
+ * PARTITION_QUERY_TIMEOUT_MS, or a minute if its work grows with the topic. */
 #ifndef SERVICE_DATA_PARTITION_QUERY_H
 #define SERVICE_DATA_PARTITION_QUERY_H
 
 #include "node/base/buf.h"
+#include "node/queue/stream/stream_call.h"
 #include "node/service/service.h"
 #include "proto/batch.h"
 
@@ -36,7 +37,10 @@ struct partition_query {
     struct record record; /* Valid during the callback. */
     struct slice batches; /* Likewise. It has no owner. */
     int64_t next_offset;
-    uint32_t leader_id; /* The node that has responded. */
+    uint32_t leader_id;        /* The node that has responded. */
+    struct stream_state state; /* This field and the next two are those of struct stream_result. */
+    uint64_t count;
+    struct slice items; /* Valid during the callback. It has no owner. */
 
     struct pending_query *pending; /* Private. */
 };
@@ -49,10 +53,23 @@ void partition_query_describe(const struct session *session, struct partition_qu
  * Needs the right to read the topic. The size limit of search.h applies. */
 void partition_query_read(const struct session *session, struct partition_query *query, int64_t offset,
                           partition_query_cb cb);
-/* Deletes the records below `offset`, or all with -1, and sets `summary.start_offset`. The right and the
- * errors are those of admin_delete_records. */
-void partition_query_delete(const struct session *session, struct partition_query *query, int64_t offset,
-                            partition_query_cb cb);
+
+/* Executes a call on the index of a topic (stream_call.h), and copies the request. Sets `state`, `count`,
+ * `items`, `next_offset` and, for the actions that find a message, `record`. A topic without an index is
+ * unknown.
+ *
+ * A change needs the right to delete the topic. Messages and the names of subjects need the right to read it,
+ * and are charged to the fetch quota. The other actions need the right to describe it.
+ *
+ * A change first looks up the partition's end, and never affects a later message, however often it is
+ * repeated. The `count` of a purge omits what an attempt with an unknown outcome has removed. STREAM_DELETE
+ * fails with ERR_OFFSET_OUT_OF_RANGE outside the offsets of `state`, which is then valid. */
+void partition_query_stream(const struct session *session, struct partition_query *query,
+                            const struct stream_request *request, partition_query_cb cb);
+/* Returns a request for the whole partition. `filter` is one pattern, or NULL or "" for all subjects. */
+struct stream_request stream_request_of(enum stream_action action, const char *filter);
+/* Consumes one of the `items` of STREAM_SUBJECTS. Returns its subject, or NULL at the end. */
+const char *stream_next_subject(struct slice *items, uint64_t *messages);
 
 enum { LOCATE_END = -1, LOCATE_LAST = -2 };
 /* Sets the two offsets of `summary`, and `next_offset` to the target: the high watermark, the last record

@@ -1,12 +1,12 @@
-/* An execution starts with a linearizable lookup, so a deposed leader reports nothing, and deletes nothing by
- * its old high watermark. A fetch needs none, because committed records are the same on every leader. */
+/* An execution starts with a linearizable lookup, so a deposed leader reports nothing. A fetch needs none,
+ * because committed records are the same on every leader. */
 #include "node/service/data/query_execution.h"
 
-#include "node/service/admin/admin.h"
 #include "node/service/data/fetch.h"
 #include "node/service/data/partition_query.h"
 #include "node/service/data/positions.h"
 #include "node/service/data/search.h"
+#include "node/service/data/stream_execution.h"
 #include "node/service/metadata_view.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
@@ -23,14 +23,12 @@ struct query_execution {
     query_execution_cb cb; /* NULL after a cancellation. The pending call then frees the execution. */
     void *data;
 
-    enum { LOOKING_UP, SEARCHING, DELETING, FETCHING } stage;
+    enum { LOOKING_UP, SEARCHING, FETCHING, IN_INDEX } stage;
     struct list_offset_call lookup;
     struct search_step search;
     struct fetch_call fetch;
     struct fetch_partition fetched;
-    struct admin_req admin;
-    struct record_deletion deletion;
-    char *topic_name;
+    struct stream_execution *stream;
     struct bytes batch;
     Flotilla__Query__Response response;
 };
@@ -40,7 +38,6 @@ static void finish(struct query_execution *e, int status)
     if (e->cb != NULL)
         e->cb(e->data, status, &e->response);
     bytes_close(&e->batch);
-    free(e->topic_name);
     free(e);
 }
 
@@ -220,22 +217,13 @@ static void fetch(struct query_execution *e, bool waits)
     service_fetch(&e->session, &e->fetch, on_fetched);
 }
 
-/* ---- deleting ---- */
+/* ---- the index ---- */
 
-static void on_deleted(struct admin_req *req, int status)
+static void on_stream_executed(void *data, int status, const Flotilla__Query__Response *response)
 {
-    struct query_execution *e = container_of(req, struct query_execution, admin);
-    e->response.start_offset = e->deletion.start_offset;
-    finish(e, e->deletion.status != 0 ? e->deletion.status : status);
-}
-
-static void delete_records(struct query_execution *e, const struct topic_meta *topic)
-{
-    e->stage = DELETING;
-    e->topic_name = memory_strdup(topic->name);
-    e->admin.timeout_ms = PARTITION_QUERY_TIMEOUT_MS;
-    e->deletion = (struct record_deletion){.partition = (int32_t)e->id.index, .offset = e->offset};
-    admin_delete_records(&e->session, &e->admin, e->topic_name, &e->deletion, 1, on_deleted);
+    struct query_execution *e = data;
+    e->response = *response;
+    finish(e, status);
 }
 
 /* ---- the interface ---- */
@@ -250,10 +238,8 @@ static void on_leadership_confirmed(struct list_offset_call *lookup, int status)
         describe(e);
     else if (e->action == FLOTILLA__QUERY__ACTION__READ)
         read_record(e);
-    else if (e->action == FLOTILLA__QUERY__ACTION__LOCATE)
-        locate(e, topic);
     else
-        delete_records(e, topic);
+        locate(e, topic);
 }
 
 struct query_execution *query_execute(const struct session *session, const Flotilla__Query__Request *request,
@@ -269,11 +255,15 @@ struct query_execution *query_execute(const struct session *session, const Floti
                                   .response = FLOTILLA__QUERY__RESPONSE__INIT};
     if (request->is_internal)
         session_init_internal(&e->session, session->service);
-    if (e->action == FLOTILLA__QUERY__ACTION__FETCH)
+    if (e->action == FLOTILLA__QUERY__ACTION__FETCH) {
         fetch(e, request->waits);
-    else
+    } else if (e->action == FLOTILLA__QUERY__ACTION__STREAM) {
+        e->stage = IN_INDEX;
+        e->stream = stream_execute(&e->session, &e->id, request->stream, on_stream_executed, e);
+    } else {
         look_up(e, e->action == FLOTILLA__QUERY__ACTION__DESCRIBE ? POSITION_MAX_TIMESTAMP : POSITION_END,
                 on_leadership_confirmed);
+    }
     return e;
 }
 
@@ -286,4 +276,6 @@ void query_execution_cancel(struct query_execution *e)
         service_search_cancel(&e->search);
     else if (e->stage == FETCHING)
         service_fetch_cancel(&e->fetch);
+    else if (stream_execution_cancel(e->stream))
+        finish(e, ERR_CANCELED);
 }

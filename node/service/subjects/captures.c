@@ -40,6 +40,10 @@ static void add_topic(struct captures *c, const struct topic_meta *topic)
     strcpy(t->capture.topic, topic->name);
     t->capture.max_message_bytes = limit_bytes > 0 ? (size_t)limit_bytes : SIZE_MAX;
     t->capture.acknowledges = !topic_has_flag(topic, LABEL_NO_ACK);
+    t->capture.is_sealed = topic_has_flag(topic, LABEL_SEALED);
+    t->capture.allows_rollup = topic->config.allows_rollup;
+    const char *transform = topic_setting(topic, LABEL_TRANSFORM);
+    t->capture.transform = transform != NULL ? memory_strdup(transform) : NULL;
     t->pattern_count = list.count;
     for (size_t i = 0; i < list.count; i++) {
         t->patterns[i].capture = &t->capture;
@@ -53,6 +57,7 @@ static void remove_topic(struct captures *c, struct indexed_topic *t)
     for (size_t i = 0; i < t->pattern_count; i++)
         subject_trie_remove(&c->trie, &t->patterns[i].entry);
     HASH_DEL(c->topics, t);
+    free(t->capture.transform);
     free(t);
 }
 

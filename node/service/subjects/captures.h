@@ -9,12 +9,15 @@
 
 #define LABEL_NO_ACK            "label.nats.no_ack"
 #define LABEL_MAX_MESSAGE_BYTES "label.nats.max_msg_size"
+#define LABEL_SEALED            "label.nats.sealed"
+#define LABEL_TRANSFORM         "label.nats.subject_transform"
 
 /* The properties of a topic that every captured message needs. */
 struct capture {
     char topic[TOPIC_NAME_MAX + 1];
     size_t max_message_bytes; /* SIZE_MAX if there is no limit. */
-    bool acknowledges;
+    char *transform;          /* The value of LABEL_TRANSFORM, or NULL. */
+    bool acknowledges, is_sealed, allows_rollup;
 };
 
 struct captures *captures_create(struct service *s);

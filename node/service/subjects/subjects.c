@@ -47,9 +47,9 @@ bool subjects_interest_is_full(struct interest *interest)
 {
     if (interest->set->link != NULL)
         return interest_is_full(interest) || subject_link_is_congested(interest->set->link);
-    LIST_FOR_EACH(node, &interest->subscriptions)
-    if (!is_full(LIST_ITEM(node, struct subject_subscription, node)))
-        return false;
+    LIST_FOR_EACH (node, &interest->subscriptions)
+        if (!is_full(LIST_ITEM(node, struct subject_subscription, node)))
+            return false;
     return true;
 }
 
@@ -189,8 +189,7 @@ static void on_match(void *data, struct subject_trie_entry *entry)
     } else if (link != NULL) {
         subject_link_select(link, "");
     } else {
-        LIST_FOR_EACH(node, &interest->subscriptions)
-        {
+        LIST_FOR_EACH (node, &interest->subscriptions) {
             struct subject_subscription *subscription = LIST_ITEM(node, struct subject_subscription, node);
             if (accepts(r, subscription))
                 list_push(&r->receivers, &subscription->selection);
@@ -201,12 +200,12 @@ static void on_match(void *data, struct subject_trie_entry *entry)
 static struct subject_subscription *next_member(const struct route *r, const struct interest *interest)
 {
     if (is_pushed(r))
-        LIST_FOR_EACH(node, &interest->subscriptions)
-    if (!is_full(LIST_ITEM(node, struct subject_subscription, node)))
-        return LIST_ITEM(node, struct subject_subscription, node);
-    LIST_FOR_EACH(node, &interest->subscriptions)
-    if (accepts(r, LIST_ITEM(node, struct subject_subscription, node)))
-        return LIST_ITEM(node, struct subject_subscription, node);
+        LIST_FOR_EACH (node, &interest->subscriptions)
+            if (!is_full(LIST_ITEM(node, struct subject_subscription, node)))
+                return LIST_ITEM(node, struct subject_subscription, node);
+    LIST_FOR_EACH (node, &interest->subscriptions)
+        if (accepts(r, LIST_ITEM(node, struct subject_subscription, node)))
+            return LIST_ITEM(node, struct subject_subscription, node);
     return NULL;
 }
 
@@ -357,6 +356,17 @@ bool subject_respond(struct service *s, const char *inbox, const struct subject_
 {
     return s->subjects != NULL &&
            subjects_route(s->subjects, &(struct subject_envelope){.address = inbox, .message = *message});
+}
+
+void subject_show(const struct session *session, const char *address, const struct subject_message *request)
+{
+    struct route r = {.subjects = session->service->subjects,
+                      .envelope = {.address = address, .message = *request},
+                      .publisher = session};
+    if (!subject_has_subscribers(session->service, address) || !subject_envelope_is_valid(&r.envelope))
+        return;
+    session_charge(session, QUOTA_PRODUCE, strlen(address) + request->size);
+    route_message(&r);
 }
 
 struct reader_search {

@@ -61,6 +61,9 @@ int subject_publish(const struct session *session, const struct subject_message 
 /* Sends the node's own message to the subscribers of `inbox`, who see it under its own subject. Returns false
  * if none is known. */
 bool subject_respond(struct service *s, const char *inbox, const struct subject_message *message);
+/* Sends a client's request, which the node executes itself, to the subscribers of `address` too. They need
+ * the right to read it, but the client needs none to write it. */
+void subject_show(const struct session *session, const char *address, const struct subject_message *request);
 bool subject_has_subscribers(const struct service *s, const char *subject);
 
 /* The caller keeps this in place until the callback or subject_wait_cancel. The callback never runs from

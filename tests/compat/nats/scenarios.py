@@ -294,7 +294,7 @@ def ordered(case):
 
 def rejections(case):
     js = case.stream()
-    for name, value in {"max_msgs_per_subject": 1, "sources": [{"name": case.name}], "allow_rollup_hdrs": True}.items():
+    for name, value in {"first_seq": 5, "sources": [{"name": case.name}]}.items():
         fails(lambda: js("add-stream", case.config(name="rejected", subjects=["rejected"], **{name: value})), name)
     fails(lambda: js("add-consumer", case.name, durable("rejected", replay_policy="original")), "replay_policy")
     fails(lambda: js("store", case / "a", "Nats-Rollup=all", "rejected"), "(?i)rollup")

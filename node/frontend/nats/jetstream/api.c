@@ -15,6 +15,7 @@ static const struct js_operation operations[] = {
     {"STREAM.NAMES", 0, 0, "stream_names", js_stream_list_fields, js_handle_stream_names},
     {"STREAM.LIST", 0, 0, "stream_list", js_stream_list_fields, js_handle_stream_list},
     {"STREAM.MSG.GET", 1, 1, "stream_msg_get", js_message_get_fields, js_handle_message_get},
+    {"STREAM.MSG.DELETE", 1, 1, "stream_msg_delete", js_message_delete_fields, js_handle_message_delete},
     {"DIRECT.GET", 1, 3, NULL, js_message_get_fields, js_handle_direct_get},
     {"CONSUMER.CREATE", 1, 3, "consumer_create", js_consumer_create_fields, js_handle_consumer_create},
     {"CONSUMER.DURABLE.CREATE", 2, 2, "consumer_create", js_consumer_create_fields,
@@ -58,7 +59,7 @@ static void dispatch_request(struct jetstream_client *client, const struct subje
 
 bool jetstream_owns_subject(const char *subject)
 {
-    return strncmp(subject, "$JS.", strlen("$JS.")) == 0;
+    return strncmp(subject, "$JS.", strlen("$JS.")) == 0 && after_tokens(subject, "$JS.EVENT") == NULL;
 }
 
 bool jetstream_execute(struct jetstream_client *client, const struct subject_message *message)

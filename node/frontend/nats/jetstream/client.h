@@ -19,6 +19,8 @@ struct jetstream {
     struct js_acks *acks;
     struct bytes record_headers; /* The buffer for js_message_to_record. */
     struct list requests;
+    struct session session; /* The node's own. */
+    struct jetstream_client *announcer;
     uint64_t counters[JS_COUNTERS];
     struct metric metrics[JS_COUNTERS];
 };

@@ -20,6 +20,11 @@ static const struct {
     [JS_REJECTED] = {PUBLISHES, "outcome=\"failed\""},
 };
 
+static void on_announcer_writable(void *data)
+{
+    (void)data;
+}
+
 struct jetstream *jetstream_create(struct service *s)
 {
     struct jetstream *js = memory_zalloc(sizeof *js);
@@ -29,6 +34,8 @@ struct jetstream *jetstream_create(struct service *s)
     js->pushers = js_pushers_create(s);
     js->acks = js_acks_create(s);
     list_init(&js->requests);
+    session_init_internal(&js->session, s);
+    js->announcer = jetstream_client_create(js, &js->session, on_announcer_writable, NULL);
     for (unsigned i = 0; i < JS_COUNTERS; i++)
         metrics_add_counter(s->metrics, &js->metrics[i], counters[i].name, counters[i].help,
                             counters[i].labels, &js->counters[i]);
@@ -39,6 +46,7 @@ void jetstream_destroy(struct jetstream *js)
 {
     for (unsigned i = 0; i < JS_COUNTERS; i++)
         metrics_remove(&js->metrics[i]);
+    jetstream_client_destroy(js->announcer);
     js_requests_leave_node(js);
     js_acks_destroy(js->acks);
     js_pushers_destroy(js->pushers);

@@ -22,9 +22,9 @@ void jetstream_client_pause(struct jetstream_client *client, bool paused);
 /* Ends the pull requests with a status that reports the node's stop, while their inboxes still exist. */
 void jetstream_client_announce_stop(struct jetstream_client *client);
 
-/* Executes the message and returns true if its subject begins with "$JS.". Such a message goes to no
- * subscriber, and needs the rights on its stream or consumer instead of its subject. The caller has
- * authorized the reply subject. */
+/* Executes the message and returns true if its subject begins with "$JS.", but not with "$JS.EVENT.". Such a
+ * message needs the rights on its stream or consumer instead of its subject. The caller has authorized the
+ * reply subject. */
 bool jetstream_execute(struct jetstream_client *client, const struct subject_message *message);
 /* Returns true for the subjects that jetstream_execute handles. */
 bool jetstream_owns_subject(const char *subject);
@@ -33,6 +33,13 @@ bool jetstream_owns_subject(const char *subject);
  * no routing lease. The message is then stored only once a lease has confirmed its stream. */
 bool jetstream_capture(struct jetstream_client *client, const struct subject_message *message,
                        bool may_be_stale);
+/* Passes a message that jetstream_execute is about to handle to the subscribers and the stream of its
+ * subject. */
+void jetstream_show(struct jetstream_client *client, const struct subject_message *request,
+                    bool may_be_stale);
+/* Sends the node's own message, which has no reply subject, to the subscribers and the stream of its subject.
+ * The stream misses it while too many are pending. */
+void jetstream_announce(struct jetstream *js, const struct subject_message *message);
 /* Returns true if the message is an acknowledgement or is for a stream, and no response can report a failure.
  */
 bool jetstream_is_unconfirmed_write(struct jetstream_client *client, const struct subject_message *message);

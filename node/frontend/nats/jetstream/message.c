@@ -1,5 +1,8 @@
 #include "node/frontend/nats/jetstream/message.h"
 
+#include "proto/queue/stream_record.h"
+#include <strings.h>
+
 #define HEADER_OMITTED "flotilla-omitted-headers"
 
 enum { HEADERS_BYTES_MAX = 65535 }; /* The limit of NATS' streams. */
@@ -39,7 +42,8 @@ static struct record_header header_of(const char *name, const void *value, size_
 static void put_subject(struct bytes *out, const struct record *record, const char *stream)
 {
     const struct record_header *key = message_header(record, HEADER_ROUTING_KEY);
-    if (key != NULL && key->value_size <= SUBJECT_MAX && is_line(key->value, key->value_size)) {
+    if (key != NULL && key->value_size <= SUBJECT_MAX && key->value_size > 0 &&
+        memchr(key->value, 0, key->value_size) == NULL) {
         bytes_append(out, key->value, key->value_size);
         bytes_put_u8(out, 0);
         if (subject_is_valid((const char *)out->data))
@@ -78,6 +82,11 @@ static void put_header(struct header_writer *w, struct record_header h)
 static void put_headers(struct bytes *out, const struct record *record)
 {
     struct header_writer w = {.out = out, .start = out->size};
+    const struct record_header *block = message_header(record, HEADER_NATS_BLOCK);
+    if (block != NULL && block->value_size <= HEADERS_BYTES_MAX) {
+        bytes_append(out, block->value, block->value_size);
+        return;
+    }
     for (size_t i = 0; i < record->header_count; i++) {
         const struct record_header *h = &record->headers[i];
         if (record->value_size == 0 && message_header_has_name(h, "Status"))
@@ -111,73 +120,141 @@ struct subject_message js_message_from_record(const struct record *record, const
                                     .size = buffer->size - start};
 }
 
+/* ---- blocks of headers ---- */
+
+/* Reads up to the next "\r\n" or the end, and splits the line at its first colon. Without one, the line is
+ * the name, and the value is NULL. */
+static struct record_header read_line(struct reader *r)
+{
+    const unsigned char *start = r->at, *found = memmem(start, reader_left(r), "\r\n", 2);
+    const unsigned char *end = found != NULL ? found : r->end;
+    const unsigned char *colon = memchr(start, ':', (size_t)(end - start));
+    r->at = found != NULL ? end + 2 : end;
+    if (colon == NULL)
+        return (struct record_header){(const char *)start, (size_t)(end - start), NULL, 0};
+    const unsigned char *value = colon + 1;
+    while (value < end && (*value == ' ' || *value == '\t'))
+        value++;
+    return (struct record_header){(const char *)start, (size_t)(colon - start), value, (size_t)(end - value)};
+}
+
+static bool has_line(const char *lines, const struct record_header *h)
+{
+    for (; *lines != '\0'; lines = strchr(lines, '\n') + 1)
+        if (strcspn(lines, ":") == h->key_size && memcmp(lines, h->key, h->key_size) == 0)
+            return true;
+    return false;
+}
+
+void js_message_extend_headers(const struct subject_message *message, const char *lines, struct bytes *out)
+{
+    struct reader r;
+    reader_init(&r, message->data, message->headers_size);
+    if (message->headers_size < strlen("NATS/1.0") || memcmp(r.at, "NATS/1.0", strlen("NATS/1.0")) != 0)
+        bytes_append(out, JS_VERSION_LINE, strlen(JS_VERSION_LINE));
+    while (reader_left(&r) > 0) {
+        struct record_header h = read_line(&r);
+        size_t size = h.value != NULL ? (size_t)((const char *)h.value - h.key) + h.value_size : h.key_size;
+        if (size > 0 && !has_line(lines, &h)) {
+            bytes_append(out, h.key, size);
+            bytes_append(out, "\r\n", 2);
+        }
+    }
+    bytes_append(out, lines, strlen(lines));
+    bytes_append(out, "\r\n", 2);
+}
+
 /* ---- to records ---- */
 
-/* Reads "NAME: VALUE\r\n". Returns false if the line is malformed. */
-static bool read_header(struct reader *r, struct record_header *h)
+/* Returns true if put_headers writes the header as the same line. */
+static bool is_reproduced(const struct record_header *h, const struct record *record)
 {
-    const unsigned char *end = memmem(r->at, reader_left(r), "\r\n", 2);
-    const unsigned char *colon = end != NULL ? memchr(r->at, ':', (size_t)(end - r->at)) : NULL;
-    if (colon == NULL)
-        return false;
-    const unsigned char *value = colon + 1;
-    while (*value == ' ' || *value == '\t')
-        value++;
-    *h = (struct record_header){(const char *)r->at, (size_t)(colon - r->at), value, (size_t)(end - value)};
-    r->at = end + 2;
-    return is_header_name(h->key, h->key_size) && is_line(h->value, h->value_size);
+    return h->value != NULL && (const char *)h->value == h->key + h->key_size + 2 && h->value[-1] == ' ' &&
+           is_header_name(h->key, h->key_size) && is_line(h->value, h->value_size) &&
+           !message_header_is_reserved(h) &&
+           (record->value_size > 0 || !message_header_has_name(h, "Status"));
 }
 
-/* Appends the headers to `out`, an array of struct record_header. Returns false if they are malformed. */
-static bool parse_headers(const unsigned char *text, size_t size, struct bytes *out)
+/* Appends the headers to `out`, an array of struct record_header. The reserved ones would instruct the
+ * broker, so they stay in the block, which is appended too unless the headers reproduce it. */
+static void parse_headers(const unsigned char *text, size_t size, const struct record *record,
+                          struct bytes *out)
 {
     size_t start = strlen(JS_VERSION_LINE);
-    if (size < start + 2 || memcmp(text, JS_VERSION_LINE, start) != 0 ||
-        memcmp(text + size - 2, "\r\n", 2) != 0)
-        return false;
+    bool is_ended = size >= 4 && memcmp(text + size - 4, "\r\n\r\n", 4) == 0;
+    bool is_regular = is_ended && size > start + 2 && memcmp(text, JS_VERSION_LINE, start) == 0;
     struct reader r;
-    reader_init(&r, text + start, size - start - 2);
+    reader_init(&r, text, is_ended ? size - 2 : size);
+    read_line(&r);
     while (reader_left(&r) > 0) {
-        struct record_header h;
-        if (!read_header(&r, &h))
-            return false;
-        bytes_append(out, &h, sizeof h);
+        struct record_header h = read_line(&r);
+        bool is_plain = is_reproduced(&h, record);
+        is_regular &= is_plain;
+        if (is_plain ||
+            (h.value != NULL && h.key_size > 0 && is_line((const unsigned char *)h.key, h.key_size) &&
+             (!message_header_is_reserved(&h) || message_header_has_name(&h, HEADER_KEY))))
+            bytes_append(out, &h, sizeof h);
     }
-    return true;
+    struct record_header block = header_of(HEADER_NATS_BLOCK, text, size);
+    if (!is_regular)
+        bytes_append(out, &block, sizeof block);
 }
 
-static bool is_unsupported_instruction(const struct record_header *h)
+/* An instruction with an empty value is absent. */
+static const struct record_header *instruction(const struct record *record, const char *name)
 {
-    /* Those after the first two only describe a message, which an application may publish again. */
-    static const char *const allowed[] = {"Nats-Msg-Id",        HEADER_KEY,
-                                          HEADER_OMITTED,       "Nats-Stream",
-                                          "Nats-Subject",       "Nats-Sequence",
-                                          "Nats-Last-Sequence", "Nats-Time-Stamp",
-                                          "Nats-Service-Error", "Nats-Service-Error-Code"};
-    bool is_for_nats = h->key_size >= strlen("Nats-") && memcmp(h->key, "Nats-", strlen("Nats-")) == 0;
-    if (!is_for_nats && !message_header_is_reserved(h))
-        return false;
-    for (size_t i = 0; i < sizeof allowed / sizeof *allowed; i++)
-        if (message_header_has_name(h, allowed[i]))
-            return false;
-    return true;
+    const struct record_header *h = message_header(record, name);
+    return h != NULL && h->value_size > 0 ? h : NULL;
 }
 
-static bool apply_header(const struct record_header *h, const char *stream, struct js_incoming *incoming,
-                         struct js_error *error)
+/* As in NATS, a malformed number is a condition that never holds. */
+static int64_t expected_sequence(const struct record *record, const char *name)
 {
-    if (message_header_has_name(h, "Nats-Expected-Stream")) {
-        if (h->value_size > 0 &&
-            (h->value_size != strlen(stream) || memcmp(h->value, stream, h->value_size) != 0))
-            return js_error_set(error, JS_WRONG_STREAM, "expected stream does not match");
-    } else if (message_header_has_name(h, "Nats-Expected-Last-Sequence")) {
-        if (incoming->has_last_sequence || !message_header_number(h, &incoming->last_sequence))
-            return js_error_set(error, JS_BAD_REQUEST, "Nats-Expected-Last-Sequence must be one number");
-        incoming->has_last_sequence = true;
-    } else if (is_unsupported_instruction(h)) {
-        return js_error_set(error, JS_BAD_REQUEST, "the header %.*s is not supported", (int)h->key_size,
-                            h->key);
-    }
+    const struct record_header *h = instruction(record, name);
+    int64_t sequence;
+    return h == NULL ? -1 : message_header_number(h, &sequence) ? sequence : INT64_MAX;
+}
+
+static bool has_value(const struct record_header *h, const char *value,
+                      int (*compare)(const char *, const char *, size_t))
+{
+    return h->value_size == strlen(value) && compare((const char *)h->value, value, h->value_size) == 0;
+}
+
+static const struct record_header *newer_instruction(const struct record *record)
+{
+    static const char *const names[] = {"Nats-TTL",
+                                        "Nats-Expected-Last-Subject-Sequence-Subject",
+                                        "Nats-Incr",
+                                        "Nats-Batch-Id",
+                                        "Nats-Batch-Sequence",
+                                        "Nats-Batch-Commit",
+                                        "Nats-Schedule",
+                                        "Nats-Schedule-Target",
+                                        "Nats-Schedule-TTL",
+                                        "Nats-Schedule-Source",
+                                        "Nats-Required-Api-Level"};
+    const struct record_header *found = NULL;
+    for (size_t i = 0; i < sizeof names / sizeof *names && found == NULL; i++)
+        found = instruction(record, names[i]);
+    return found;
+}
+
+static bool read_instructions(struct js_incoming *incoming, const char *stream, struct js_error *error)
+{
+    const struct record *record = &incoming->record;
+    const struct record_header *expected = instruction(record, "Nats-Expected-Stream");
+    const struct record_header *rollup = instruction(record, HEADER_ROLLUP);
+    if (expected != NULL && !has_value(expected, stream, strncmp))
+        return js_error_set(error, JS_WRONG_STREAM, "expected stream does not match");
+    if (rollup != NULL && !has_value(rollup, "sub", strncasecmp) && !has_value(rollup, "all", strncasecmp))
+        return js_error_set(error, JS_ROLLUP_FAILED, "rollup value invalid: \"%.*s\"",
+                            (int)rollup->value_size, rollup->value);
+    incoming->is_rollup = rollup != NULL;
+    incoming->last_sequence = expected_sequence(record, "Nats-Expected-Last-Sequence");
+    incoming->last_subject_sequence = expected_sequence(record, "Nats-Expected-Last-Subject-Sequence");
+    incoming->last_id = instruction(record, "Nats-Expected-Last-Msg-Id");
+    incoming->newer = newer_instruction(record);
     return true;
 }
 
@@ -203,23 +280,16 @@ bool js_message_to_record(const struct subject_message *message, const char *str
                           struct js_incoming *incoming, struct js_error *error)
 {
     *incoming = (struct js_incoming){.record = {.value = message->data + message->headers_size,
-                                                .value_size = message->size - message->headers_size}};
-    size_t subject_size = strlen(message->subject);
-    if (subject_size > QUEUE_NAME_MAX || !is_line((const unsigned char *)message->subject, subject_size))
-        return js_error_set(error, JS_BAD_REQUEST, "a stored subject must be UTF-8 of at most %d bytes",
-                            QUEUE_NAME_MAX);
+                                                .value_size = message->size - message->headers_size},
+                                     .last_sequence = -1,
+                                     .last_subject_sequence = -1};
     if (message->headers_size == 0)
         return true;
     if (message->headers_size > HEADERS_BYTES_MAX)
         return js_error_set(error, JS_HEADERS_TOO_LARGE, "header size exceeds maximum allowed of 64k");
     bytes_clear(buffer);
-    if (!parse_headers(message->data, message->headers_size, buffer))
-        return js_error_set(error, JS_BAD_REQUEST,
-                            "malformed headers: expected NATS/1.0 and lines of 'Name: value' in UTF-8");
+    parse_headers(message->data, message->headers_size, &incoming->record, buffer);
     set_headers(&incoming->record, buffer);
-    for (size_t i = 0; i < incoming->record.header_count; i++)
-        if (!apply_header(&incoming->record.headers[i], stream, incoming, error))
-            return false;
     add_dedup_id(&incoming->record, buffer);
-    return true;
+    return read_instructions(incoming, stream, error);
 }

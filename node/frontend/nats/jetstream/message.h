@@ -6,21 +6,27 @@
 #include "node/service/subjects/subjects.h"
 #include "proto/queue/message.h"
 
-#define JS_VERSION_LINE "NATS/1.0\r\n" /* Begins the headers of every stored message. */
+#define JS_VERSION_LINE "NATS/1.0\r\n" /* Begins well-formed headers. A stream stores others too. */
 
-/* Converts any record to a valid message without a reply subject. The subject is the record's routing key, or
+/* Converts any record to a message without a reply subject. The subject is the record's routing key, or
  * `stream` if that is missing or not a subject. The result points into `buffer`, which is cleared first. */
 struct subject_message js_message_from_record(const struct record *record, const char *stream,
                                               struct bytes *buffer);
 
-/* A message as a stream stores it, and the conditions that its headers state. */
+/* Appends the message's headers and then `lines`, which replace the headers of the same names, and the empty
+ * line. Each of `lines` is "Name: value\r\n". */
+void js_message_extend_headers(const struct subject_message *message, const char *lines, struct bytes *out);
+
+/* A message as a stream stores it, and the instructions in its headers. */
 struct js_incoming {
     struct record record;
-    bool has_last_sequence;
-    int64_t last_sequence;
+    int64_t last_sequence, last_subject_sequence; /* The expected ones, or -1. */
+    const struct record_header *last_id;          /* The expected one, or NULL. */
+    bool is_rollup;
+    const struct record_header *newer; /* An instruction for a server after NATS 2.10, or NULL. */
 };
-/* Returns false if the headers are malformed, expect another stream, or have an unsupported instruction. The
- * result points into `message` and into `buffer`, which is cleared first. */
+/* Accepts any bytes as headers. Returns false if they are too long, expect another stream, or have an invalid
+ * rollup. The result points into `message` and into `buffer`, which is cleared first. */
 bool js_message_to_record(const struct subject_message *message, const char *stream, struct bytes *buffer,
                           struct js_incoming *incoming, struct js_error *error);
 

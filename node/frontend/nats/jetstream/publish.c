@@ -3,6 +3,7 @@
 #include "node/frontend/nats/jetstream/consumers/consumers.h"
 #include "node/frontend/nats/jetstream/message.h"
 #include "node/frontend/nats/jetstream/request.h"
+#include "node/frontend/nats/jetstream/transform.h"
 #include "node/service/queues/publisher.h"
 #include "node/service/subjects/captures.h"
 #include "proto/error.h"
@@ -44,7 +45,15 @@ static void send_failure(struct service *s, const struct pending_ack *ack,
                          const struct publish_result *result)
 {
     struct js_error error;
-    if (result->status == ERR_CONFLICT)
+    if (result->rejection == REJECTED_LAST_ID)
+        js_error_set(&error, JS_WRONG_LAST_ID, "wrong last msg ID: %s", result->message);
+    else if (result->rejection == REJECTED_MESSAGES)
+        js_error_set(&error, JS_STORE_FAILED, "maximum messages exceeded");
+    else if (result->rejection == REJECTED_BYTES)
+        js_error_set(&error, JS_STORE_FAILED, "maximum bytes exceeded");
+    else if (result->rejection == REJECTED_SUBJECT_LIMIT)
+        js_error_set(&error, JS_STORE_FAILED, "maximum messages per subject exceeded");
+    else if (result->status == ERR_CONFLICT)
         js_error_set(&error, JS_WRONG_LAST_SEQUENCE, "wrong last sequence: %" PRId64, result->offset);
     else if (result->status == ERR_TOO_LARGE)
         js_error_set(&error, JS_MESSAGE_TOO_LARGE, "%s", result->message);
@@ -141,25 +150,54 @@ void js_publisher_destroy(struct js_publisher *p)
 
 /* ---- capturing ---- */
 
+static bool admit(const struct capture *stream, const struct subject_message *message, bool can_respond,
+                  const struct js_incoming *incoming, struct js_error *error)
+{
+    if (incoming->is_rollup && !stream->allows_rollup)
+        return js_error_set(error, JS_ROLLUP_FAILED, "rollup not permitted");
+    if (message->size > stream->max_message_bytes)
+        return js_error_set(error, JS_MESSAGE_TOO_LARGE, "message size exceeds maximum allowed");
+    /* Without a response, a rejection would lose a message that NATS 2.10 stores. */
+    if (incoming->newer != NULL && can_respond)
+        return js_error_set(error, JS_BAD_REQUEST,
+                            "the header %.*s is not supported: it is newer than NATS 2.10",
+                            (int)incoming->newer->key_size, incoming->newer->key);
+    return true;
+}
+
 static bool store(struct jetstream_client *client, const struct capture *stream,
                   const struct subject_message *message, const char *inbox, bool may_be_stale,
                   struct js_error *error)
 {
     struct js_incoming incoming;
-    if (message->size > stream->max_message_bytes)
-        return js_error_set(error, JS_MESSAGE_TOO_LARGE, "message size exceeds maximum allowed");
-    if (!js_message_to_record(message, stream->topic, &client->js->record_headers, &incoming, error))
+    char transformed[SUBJECT_MAX + 1];
+    if (stream->is_sealed)
+        return js_error_set(error, JS_STREAM_SEALED, "invalid operation on sealed stream");
+    if (!js_message_to_record(message, stream->topic, &client->js->record_headers, &incoming, error) ||
+        !admit(stream, message, inbox != NULL, &incoming, error))
         return false;
-    /* The last sequence equals the next offset. */
-    const struct publication publication = {.exchange = "",
-                                            .routing_key = message->subject,
-                                            .record = incoming.record,
-                                            .topic = {.name = stream->topic,
-                                                      .has_expected_offset = incoming.has_last_sequence,
-                                                      .expected_offset = incoming.last_sequence,
-                                                      .may_be_stale = may_be_stale}};
+    const char *subject = stream->transform != NULL
+                              ? js_transform_apply(stream->transform, message->subject, transformed)
+                              : message->subject;
+    if (subject == NULL)
+        return js_error_set(error, JS_BAD_REQUEST, "the stream's subject_transform yields no valid subject");
+    const struct record_header *id = incoming.last_id;
+    char *last_id = id != NULL ? memcpy(memory_zalloc(id->value_size + 1), id->value, id->value_size) : NULL;
+    /* A last sequence equals the next offset. */
+    const struct publication publication = {
+        .exchange = "",
+        .routing_key = subject,
+        .record = incoming.record,
+        .topic = {.name = stream->topic,
+                  .has_expected_offset = incoming.last_sequence >= 0,
+                  .expected_offset = incoming.last_sequence,
+                  .has_expected_subject_end = incoming.last_subject_sequence >= 0,
+                  .expected_subject_end = incoming.last_subject_sequence,
+                  .expected_last_id = last_id,
+                  .may_be_stale = may_be_stale}};
     struct js_publisher *p = publisher_of(client);
     uint64_t sequence = publisher_send(p->publisher, &publication);
+    free(last_id);
     if (inbox != NULL)
         expect_ack(p, sequence, inbox, stream->topic);
     return true;
@@ -179,6 +217,27 @@ bool jetstream_capture(struct jetstream_client *client, const struct subject_mes
         send_error(js->service, inbox, stream->topic, &error);
     }
     return true;
+}
+
+void jetstream_show(struct jetstream_client *client, const struct subject_message *request, bool may_be_stale)
+{
+    char address[SUBJECT_MAX + 1];
+    js_subject_without_wildcards(strcpy(address, request->subject));
+    if (!subject_is_valid(address))
+        return;
+    subject_show(client->session, address, request);
+    struct subject_message stored = *request;
+    stored.subject = address;
+    stored.reply = NULL;
+    jetstream_capture(client, &stored, may_be_stale);
+}
+
+void jetstream_announce(struct jetstream *js, const struct subject_message *message)
+{
+    if (subject_has_subscribers(js->service, message->subject))
+        subject_respond(js->service, message->subject, message);
+    if (!jetstream_client_is_full(js->announcer))
+        jetstream_capture(js->announcer, message, !captures_are_current(js->service));
 }
 
 bool jetstream_is_unconfirmed_write(struct jetstream_client *client, const struct subject_message *message)

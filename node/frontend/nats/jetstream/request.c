@@ -2,6 +2,8 @@
 
 #include "node/frontend/common/json_count.h"
 #include "node/service/admin/admin.h"
+#include "node/service/metadata_view.h"
+#include "node/service/subjects/captures.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 
@@ -59,11 +61,18 @@ void js_request_respond_message(struct js_request *r, struct subject_message mes
 static void respond_with_status(struct js_request *r, struct js_error error)
 {
     char text[sizeof error.description + 32];
+    int status = (int)error.code / JS_ERROR_NUMBERS;
+    if (error.code == JS_INVALID_JSON)
+        strcpy(error.description, "Malformed Request");
+    if (error.code == JS_INVALID_JSON || error.code == JS_BAD_REQUEST)
+        status = 408;
+    if (error.code ==
+        JS_STREAM_NOT_FOUND) /* NATS has no responders then, and 404 denotes a missing message. */
+        status = 503;
     for (char *c = error.description; *c != '\0'; c++)
         if (*c < ' ' || *c > '~')
             *c = '?';
-    size_t size = (size_t)snprintf(text, sizeof text, "NATS/1.0 %d %s\r\n\r\n",
-                                   (int)error.code / JS_ERROR_NUMBERS, error.description);
+    size_t size = (size_t)snprintf(text, sizeof text, "NATS/1.0 %d %s\r\n\r\n", status, error.description);
     js_request_respond_message(
         r, (struct subject_message){.data = (unsigned char *)text, .headers_size = size, .size = size});
 }
@@ -140,6 +149,17 @@ void js_request_restart(struct js_request *r)
     admin_catch_up(&r->session, req, on_caught_up);
 }
 
+/* Under a routing lease, this node knows every completed change of a stream, so a read of a message can spare
+ * the round trip to the controller. */
+static void run(struct js_request *r)
+{
+    if (strstr(r->operation->name, ".GET") != NULL && captures_are_current(r->session.service) &&
+        topic_captures(view_visible_topic(&r->session, r->stream, strlen(r->stream))))
+        r->operation->handle(r);
+    else
+        js_request_restart(r);
+}
+
 static bool split_arguments(struct js_request *r, struct js_error *error)
 {
     char *rest = r->arguments;
@@ -189,7 +209,7 @@ void js_request_start(struct jetstream_client *client, const struct js_operation
     if (!session_take(&r->session, POOL_JETSTREAM_REQUESTS, 1, &r->slot))
         js_request_fail(r, JS_TOO_MANY_REQUESTS, "too many requests: the user has its share of this node's");
     else if (split_arguments(r, &error) && parse_body(r, message, &error))
-        js_request_restart(r);
+        run(r);
     else
         js_request_reject(r, &error);
 }

@@ -1,8 +1,9 @@
 /* One request to $JS.API, from its dispatch (api.c) to its JSON response.
  *
  * A handler runs after this node has caught up with the metadata log, so whatever it does not find does not
- * exist. It ends the request exactly once, which frees it. A request has its own copy of the session and
- * outlives its connection, so a handler never cancels a call. Its callbacks begin with js_request_failed. */
+ * exist. One that reads a message may run earlier, if its stream is known. It ends the request exactly once,
+ * which frees it. A request has its own copy of the session and outlives its connection, so a handler never
+ * cancels a call. Its callbacks begin with js_request_failed. */
 #ifndef FRONTEND_NATS_JETSTREAM_REQUEST_H
 #define FRONTEND_NATS_JETSTREAM_REQUEST_H
 

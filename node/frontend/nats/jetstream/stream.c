@@ -61,17 +61,26 @@ int js_stream_consumer_count(const struct session *session, const struct topic_m
     return count;
 }
 
-void js_stream_info_set_state(json_t *info, const struct partition_summary *summary)
+void js_stream_info_set_state(json_t *info, const struct stream_state *s)
 {
     json_t *state = json_object_get(info, "state");
-    int64_t count = summary->end_offset - summary->start_offset;
-    json_object_set_new(state, "messages", json_integer(count));
-    json_object_set_new(state, "bytes", json_integer(count > 0 ? (json_int_t)summary->size_bytes : 0));
-    json_object_set_new(state, "first_seq",
-                        json_integer(summary->end_offset > 0 ? summary->start_offset + 1 : 0));
-    json_object_set_new(state, "first_ts", js_time(summary->first_timestamp_ms));
-    json_object_set_new(state, "last_seq", json_integer(summary->end_offset));
-    json_object_set_new(state, "last_ts", js_time(summary->last_timestamp_ms));
+    json_object_set_new(state, "messages", json_integer((json_int_t)s->messages));
+    json_object_set_new(state, "bytes", json_integer((json_int_t)s->bytes));
+    json_object_set_new(state, "first_seq", json_integer(s->end_offset > 0 ? s->first_offset + 1 : 0));
+    json_object_set_new(state, "first_ts", js_time(s->first_timestamp_ms));
+    json_object_set_new(state, "last_seq", json_integer(s->end_offset));
+    json_object_set_new(state, "last_ts", js_time(s->last_timestamp_ms));
+    if (s->subjects > 0)
+        json_object_set_new(state, "num_subjects", json_integer((json_int_t)s->subjects));
+    if (s->deleted > 0)
+        json_object_set_new(state, "num_deleted", json_integer((json_int_t)s->deleted));
+}
+
+void js_stream_query(struct js_request *r, struct partition_query *query, struct stream_request request,
+                     partition_query_cb cb)
+{
+    *query = (struct partition_query){.data = r, .topic = r->stream};
+    partition_query_stream(&r->session, query, &request, cb);
 }
 
 json_t *js_stream_info(const struct session *session, const struct topic_meta *stream)
@@ -82,7 +91,6 @@ json_t *js_stream_info(const struct session *session, const struct topic_meta *s
                              "created", js_time(created != NULL ? strtoll(created, NULL, 10) : 0), "state",
                              "consumer_count", js_stream_consumer_count(session, stream), "cluster",
                              js_stream_cluster(s, stream), "ts", js_time(env_wall_ms(s->env)));
-    js_stream_info_set_state(info,
-                             &(struct partition_summary){.first_timestamp_ms = -1, .last_timestamp_ms = -1});
+    js_stream_info_set_state(info, &(struct stream_state){.first_timestamp_ms = -1, .last_timestamp_ms = -1});
     return info;
 }

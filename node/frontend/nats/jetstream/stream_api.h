@@ -9,7 +9,8 @@ void js_handle_stream_create(struct js_request *r);
 void js_handle_stream_update(struct js_request *r);
 void js_handle_stream_delete(struct js_request *r);
 void js_handle_stream_purge(struct js_request *r);
-extern const struct js_field js_stream_purge_fields[];
+void js_handle_message_delete(struct js_request *r);
+extern const struct js_field js_stream_purge_fields[], js_message_delete_fields[];
 
 /* stream_queries.c */
 void js_handle_account_info(struct js_request *r);

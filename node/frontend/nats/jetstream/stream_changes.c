@@ -1,10 +1,11 @@
-/* Creates, updates, deletes and purges streams. */
+/* Creates, updates, deletes and purges streams, and deletes messages. */
 #include "node/frontend/nats/jetstream/stream.h"
 #include "node/frontend/nats/jetstream/stream_api.h"
 #include "node/frontend/nats/jetstream/stream_config.h"
 #include "node/service/admin/admin.h"
 #include "node/service/subjects/captures.h"
 #include "proto/error.h"
+#include <inttypes.h>
 
 /* ---- create and update ---- */
 
@@ -21,12 +22,12 @@ static void close_change(void *state)
 }
 
 /* Returns NULL after it has ended the request. */
-static struct change *parse_change(struct js_request *r)
+static struct change *parse_change(struct js_request *r, bool is_update)
 {
     struct change *change = js_request_state(r, sizeof *change, close_change);
     struct js_error error;
     change->req.data = r;
-    if (stream_config_parse(&change->config, r->stream, r->body, &error))
+    if (stream_config_parse(&change->config, r->stream, r->body, is_update, &error))
         return change;
     js_request_reject(r, &error);
     return NULL;
@@ -48,7 +49,7 @@ static void submit_change(struct js_request *r, struct change *change, const str
 {
     struct stream_config *config = &change->config;
     struct js_error error;
-    if (topic != NULL && !stream_config_check_change(config, topic, &error)) {
+    if (topic != NULL && !stream_config_check_change(config, &r->session, topic, &error)) {
         js_request_reject(r, &error);
         return;
     }
@@ -66,7 +67,7 @@ static void submit_change(struct js_request *r, struct change *change, const str
 
 void js_handle_stream_create(struct js_request *r)
 {
-    struct change *change = parse_change(r);
+    struct change *change = parse_change(r, false);
     if (change == NULL)
         return;
     const struct topic_meta *topic;
@@ -83,7 +84,7 @@ void js_handle_stream_create(struct js_request *r)
 
 void js_handle_stream_update(struct js_request *r)
 {
-    struct change *change = parse_change(r);
+    struct change *change = parse_change(r, true);
     const struct topic_meta *stream = change != NULL ? js_stream_require(r, ACL_DESCRIBE) : NULL;
     if (stream != NULL)
         submit_change(r, change, stream);
@@ -106,57 +107,77 @@ void js_handle_stream_delete(struct js_request *r)
     admin_delete_topic(&r->session, req, r->stream, on_deleted);
 }
 
-/* ---- purge ---- */
+/* ---- removing messages ---- */
+
+/* Returns false after it has ended the request. `denial` is the label that forbids it. */
+static bool may_remove(struct js_request *r, const char *denial, enum js_error_code code, const char *text)
+{
+    const struct topic_meta *stream = js_stream_require(r, ACL_DELETE);
+    if (stream == NULL)
+        return false;
+    if (js_integer(r->body, "seq") < 0 || js_integer(r->body, "keep") < 0)
+        js_request_fail(r, JS_INVALID_JSON, "invalid JSON: a number is negative");
+    else if (js_integer(r->body, "seq") > 0 && js_integer(r->body, "keep") > 0)
+        js_request_fail(r, JS_BAD_REQUEST, "bad request: a purge may have either seq or keep");
+    else if (topic_has_flag(stream, LABEL_SEALED))
+        js_request_fail(r, JS_STREAM_SEALED, "invalid operation on sealed stream");
+    else if (topic_has_flag(stream, denial))
+        js_request_fail(r, code, "%s", text);
+    else
+        return true;
+    return false;
+}
 
 const struct js_field js_stream_purge_fields[] = {
-    {"seq", .type = JS_INTEGER},
-    {"keep", .type = JS_INTEGER},
-    {"filter", .accepted = ">", .hint = "a purge removes the oldest messages of all subjects"},
-    {0},
-};
-
-struct purge {
-    struct partition_query query;
-    json_int_t count;
-};
+    {"seq", .type = JS_INTEGER}, {"keep", .type = JS_INTEGER}, {"filter", .type = JS_STRING}, {0}};
 
 static void on_purged(struct partition_query *query, int status)
 {
     struct js_request *r = query->data;
-    const struct purge *purge = r->state;
     if (!js_request_failed(r, status, NULL))
-        js_request_respond(r, json_pack("{s:b,s:I}", "success", true, "purged", purge->count));
-}
-
-static void on_purge_range(struct partition_query *query, int status)
-{
-    struct js_request *r = query->data;
-    struct purge *purge = r->state;
-    if (js_request_failed(r, status, NULL))
-        return;
-    int64_t sequence = js_integer(r->body, "seq"), end = query->summary.end_offset;
-    int64_t new_start = sequence > 0 && sequence <= end ? sequence - 1 : end - js_integer(r->body, "keep");
-    if (new_start <= query->summary.start_offset) {
-        on_purged(query, 0);
-        return;
-    }
-    purge->count = new_start - query->summary.start_offset;
-    partition_query_delete(&r->session, query, new_start, on_purged);
+        js_request_respond(r, json_pack("{s:b,s:I}", "success", true, "purged", (json_int_t)query->count));
 }
 
 void js_handle_stream_purge(struct js_request *r)
 {
-    const struct topic_meta *stream = js_stream_require(r, ACL_DELETE);
-    if (stream == NULL)
+    if (!may_remove(r, LABEL_DENY_PURGE, JS_PURGE_FAILED, "stream purge not permitted"))
         return;
-    int64_t sequence = js_integer(r->body, "seq"), keep = js_integer(r->body, "keep");
-    if (sequence < 0 || keep < 0 || (sequence > 0 && keep > 0)) {
-        js_request_fail(r, JS_BAD_REQUEST, "a purge may have either a positive seq or a positive keep");
-    } else if (topic_has_flag(stream, LABEL_DENY_PURGE)) {
-        js_request_fail(r, JS_PURGE_FAILED, "stream purge not permitted");
-    } else {
-        struct purge *purge = js_request_state(r, sizeof *purge, NULL);
-        purge->query = (struct partition_query){.data = r, .topic = r->stream};
-        partition_query_describe(&r->session, &purge->query, on_purge_range);
+    const char *filter = js_string(r->body, "filter");
+    struct stream_request request = stream_request_of(STREAM_PURGE, filter);
+    if (js_integer(r->body, "seq") > 0)
+        request.end_offset = js_integer(r->body, "seq") - 1;
+    request.keep = (uint64_t)js_integer(r->body, "keep");
+    if (filter[0] != '\0' && !subject_pattern_is_valid(filter))
+        on_purged(&(struct partition_query){.data = r}, 0);
+    else
+        js_stream_query(r, js_request_state(r, sizeof(struct partition_query), NULL), request, on_purged);
+}
+
+const struct js_field js_message_delete_fields[] = {
+    {"seq", .type = JS_INTEGER}, {"no_erase", .type = JS_BOOLEAN}, {0}};
+
+static void on_message_deleted(struct partition_query *query, int status)
+{
+    struct js_request *r = query->data;
+    int64_t sequence = js_integer(r->body, "seq");
+    if (status == ERR_NOT_FOUND)
+        js_request_fail(r, JS_SEQUENCE_NOT_FOUND, "sequence %" PRId64 " not found", sequence);
+    else if (status == ERR_OFFSET_OUT_OF_RANGE)
+        js_request_fail(r, JS_DELETE_FAILED,
+                        sequence > query->state.end_offset ? "stream store EOF" : "no message found");
+    else if (!js_request_failed(r, status, NULL))
+        js_request_respond(r, json_pack("{s:b}", "success", true));
+}
+
+void js_handle_message_delete(struct js_request *r)
+{
+    if (json_object_size(r->body) == 0) {
+        js_request_fail(r, JS_BAD_REQUEST, "bad request: no seq");
+    } else if (may_remove(r, LABEL_DENY_DELETE, JS_DELETE_FAILED, "message delete not permitted")) {
+        struct stream_request request = stream_request_of(STREAM_DELETE, NULL);
+        request.offset = js_integer(r->body, "seq") - 1;
+        request.erases = !js_boolean(r->body, "no_erase");
+        js_stream_query(r, js_request_state(r, sizeof(struct partition_query), NULL), request,
+                        on_message_deleted);
     }
 }

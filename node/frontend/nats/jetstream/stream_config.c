@@ -2,6 +2,8 @@
 
 #include "node/api/values.h"
 #include "node/base/assert.h"
+#include "node/frontend/nats/jetstream/transform.h"
+#include "node/service/queues/definitions.h"
 #include "node/service/subjects/captures.h"
 #include "node/service/subjects/subjects.h"
 #include "proto/util/memory.h"
@@ -9,8 +11,8 @@
 
 static const int64_t ns_per_ms = 1000000;
 
-#define NO_STORES  "key-value and object stores are not available"
-#define USE_LIMITS "limit the stream with max_age or max_bytes"
+#define NO_COPIES         "a stream cannot copy another one; let a consumer or `flotilla pipe` do that"
+#define LABEL_COMPRESSION "label.nats.compression"
 
 static const struct js_field fields[] = {
     {"name", .type = JS_STRING},
@@ -20,56 +22,99 @@ static const struct js_field fields[] = {
     {"num_replicas", .type = JS_INTEGER},
     {"max_age", .type = JS_INTEGER},
     {"max_bytes", .type = JS_INTEGER},
+    {"max_msgs", .type = JS_INTEGER},
+    {"max_msgs_per_subject", .type = JS_INTEGER},
     {"max_msg_size", .type = JS_INTEGER},
+    {"max_consumers", .type = JS_INTEGER},
     {"duplicate_window", .type = JS_INTEGER},
     {"no_ack", .type = JS_BOOLEAN},
+    {"sealed", .type = JS_BOOLEAN},
     {"deny_delete", .type = JS_BOOLEAN},
     {"deny_purge", .type = JS_BOOLEAN},
     {"allow_direct", .type = JS_BOOLEAN},
-    {"retention", .accepted = "limits", .hint = USE_LIMITS},
-    {"max_msgs", .accepted = "-1", .hint = USE_LIMITS},
-    {"max_msgs_per_subject", .accepted = "-1", .hint = NO_STORES},
-    {"allow_rollup_hdrs", .hint = NO_STORES},
-    {"discard", .accepted = "old", .hint = "a stream discards its oldest messages, and " NO_STORES},
-    {"storage", .accepted = "file", .hint = "use file storage"},
-    {"max_consumers", .accepted = "-1"},
-    {"compression", .accepted = "none"},
-    {"first_seq", .accepted = "1"},
+    {"allow_rollup_hdrs", .type = JS_BOOLEAN},
+    {"discard_new_per_subject", .type = JS_BOOLEAN},
+    {"retention", .type = JS_STRING},
+    {"discard", .type = JS_STRING},
+    {"storage", .type = JS_STRING},
+    {"compression", .type = JS_STRING},
+    {"consumer_limits", .type = JS_OBJECT},
+    {"subject_transform", .type = JS_OBJECT},
+    {"mirror", .hint = NO_COPIES},
+    {"mirror_direct", .hint = NO_COPIES},
+    {"sources", .hint = NO_COPIES},
+    {"republish", .hint = "subscribe to the stream's subjects, or use a push consumer"},
+    {"placement", .hint = "the cluster places the replicas, and `flotilla partition` moves them"},
+    {"first_seq", .accepted = "1", .hint = "sequences start at 1"},
     {"persist_mode", .accepted = "default"},
     {0},
 };
+static const struct js_field consumer_limit_fields[] = {
+    {"inactive_threshold", .type = JS_INTEGER}, {"max_ack_pending", .type = JS_INTEGER}, {0}};
+static const struct js_field transform_fields[] = {
+    {"src", .type = JS_STRING}, {"dest", .type = JS_STRING}, {0}};
 
 /* The form in which a setting stores a field. */
 enum form {
     FORM_TEXT,
-    FORM_FLAG,       /* "true", or not set. */
-    FORM_FINAL_FLAG, /* The same, but an update cannot clear it. */
-    FORM_LIMIT,      /* -1 means none. */
-    FORM_DURATION,   /* Milliseconds instead of nanoseconds, rounded up, and -1 instead of 0. */
+    FORM_FLAG,      /* "true", or not set. */
+    FORM_RARE_FLAG, /* The same, but the field is left out if it is false. */
+    FORM_CHOICE,    /* One of `choices`. It is not set for the first, which is the default. */
+    FORM_DISCARD,   /* A choice, which includes discard_new_per_subject. */
+    FORM_LIMIT,     /* -1 means none. */
+    FORM_DURATION,  /* Milliseconds instead of nanoseconds, rounded up, and -1 instead of 0. */
     FORM_SUBJECTS,
     FORM_JSON,
+    FORM_CONSUMER_LIMITS,
+    FORM_TRANSFORM,
 };
 
 /* The first settings of a stream_config have this order. The limits are always set, so that no default of the
  * cluster deletes messages. */
-enum { MAX_AGE, MAX_BYTES };
+enum {
+    MAX_AGE,
+    MAX_BYTES,
+    MAX_MESSAGES,
+    MAX_PER_SUBJECT,
+    RETENTION,
+    STORAGE,
+    MAX_CONSUMERS,
+    CONSUMER_LIMITS,
+    COMPRESSION
+};
 static const struct mapping {
     const char *field, *setting;
     enum form form;
+    bool is_final; /* An update cannot clear the flag. */
+    const char *choices[3];
 } mappings[] = {
-    [MAX_AGE] = {"max_age", "retention.ms", FORM_DURATION},
-    [MAX_BYTES] = {"max_bytes", "retention.bytes", FORM_LIMIT},
-    {"duplicate_window", TOPIC_CONFIG_DEDUP_WINDOW, FORM_DURATION},
-    {"subjects", LABEL_SUBJECTS, FORM_SUBJECTS},
-    {"max_msg_size", LABEL_MAX_MESSAGE_BYTES, FORM_LIMIT},
-    {"no_ack", LABEL_NO_ACK, FORM_FLAG},
-    {"allow_direct", LABEL_ALLOW_DIRECT, FORM_FLAG},
-    {"deny_delete", "label.nats.deny_delete", FORM_FINAL_FLAG},
-    {"deny_purge", LABEL_DENY_PURGE, FORM_FINAL_FLAG},
-    {"description", "label.nats.description", FORM_TEXT},
-    {"metadata", "label.nats.metadata", FORM_JSON},
+    [MAX_AGE] = {"max_age", "retention.ms", .form = FORM_DURATION},
+    [MAX_BYTES] = {"max_bytes", "retention.bytes", .form = FORM_LIMIT},
+    [MAX_MESSAGES] = {"max_msgs", "retention.messages", .form = FORM_LIMIT},
+    [MAX_PER_SUBJECT] = {"max_msgs_per_subject", "retention.subject.messages", .form = FORM_LIMIT},
+    [RETENTION] = {"retention", "retention.policy", FORM_CHOICE,
+                   .choices = {"limits", "interest", "workqueue"}},
+    [STORAGE] = {"storage", LABEL_STORAGE, FORM_CHOICE, .choices = {"file", "memory"}},
+    [MAX_CONSUMERS] = {"max_consumers", LABEL_MAX_CONSUMERS, .form = FORM_LIMIT},
+    [CONSUMER_LIMITS] = {"consumer_limits", LABEL_CONSUMER_LIMITS, .form = FORM_CONSUMER_LIMITS},
+    [COMPRESSION] = {"compression", LABEL_COMPRESSION, FORM_CHOICE, .choices = {"none", "s2"}},
+    {"discard", "retention.discard", FORM_DISCARD, .choices = {"old", "new"}},
+    {"allow_rollup_hdrs", "retention.rollup", .form = FORM_FLAG},
+    {"duplicate_window", TOPIC_CONFIG_DEDUP_WINDOW, .form = FORM_DURATION},
+    {"subjects", LABEL_SUBJECTS, .form = FORM_SUBJECTS},
+    {"subject_transform", LABEL_TRANSFORM, .form = FORM_TRANSFORM},
+    {"max_msg_size", LABEL_MAX_MESSAGE_BYTES, .form = FORM_LIMIT},
+    {"no_ack", LABEL_NO_ACK, .form = FORM_RARE_FLAG},
+    {"allow_direct", LABEL_ALLOW_DIRECT, .form = FORM_FLAG},
+    {"sealed", LABEL_SEALED, FORM_FLAG, .is_final = true},
+    {"deny_delete", LABEL_DENY_DELETE, FORM_FLAG, .is_final = true},
+    {"deny_purge", LABEL_DENY_PURGE, FORM_FLAG, .is_final = true},
+    {"description", "label.nats.description", .form = FORM_TEXT},
+    {"metadata", "label.nats.metadata", .form = FORM_JSON},
 };
 enum { MAPPINGS = sizeof mappings / sizeof *mappings };
+
+#define DISCARD_PER_SUBJECT "new-per-subject"
 
 /* ---- values ---- */
 
@@ -122,16 +167,70 @@ static json_t *decode_map(const char *text)
     return map;
 }
 
-/* Returns the setting's value, which the caller frees, or NULL if it is not set. */
-static char *encode(enum form form, const json_t *value)
+/* Returns a new object with the positive limits. */
+static json_t *consumer_limits_of(const json_t *object)
 {
+    json_t *limits = json_object();
+    for (const struct js_field *f = consumer_limit_fields; f->name != NULL; f++)
+        if (js_integer(object, f->name) > 0)
+            json_object_set_new(limits, f->name, json_integer(js_integer(object, f->name)));
+    return limits;
+}
+
+static json_t *decode_consumer_limits(const char *text)
+{
+    json_t *stored = text != NULL ? json_loads(text, 0, NULL) : NULL, *limits = consumer_limits_of(stored);
+    json_decref(stored);
+    return limits;
+}
+
+static char *encode_object(const json_t *object)
+{
+    return json_object_size(object) > 0 ? json_dumps(object, JSON_COMPACT) : NULL;
+}
+
+static char *encode_transform(const json_t *transform)
+{
+    const char *source = js_string(transform, "src"), *destination = js_string(transform, "dest");
+    if (destination[0] == '\0')
+        return NULL;
+    char *text = memory_alloc(strlen(source) + strlen(destination) + 2);
+    strcpy(stpcpy(stpcpy(text, source), " "), destination);
+    return text;
+}
+
+static json_t *decode_transform(const char *text)
+{
+    const char *space = text != NULL ? strchr(text, ' ') : NULL;
+    return space != NULL ? json_pack("{s:s%,s:s}", "src", text, (size_t)(space - text), "dest", space + 1)
+                         : NULL;
+}
+
+/* Returns the index of `text`, which may be NULL, in the choices, or -1. */
+static int find_choice(const struct mapping *m, const char *text)
+{
+    for (int i = 0; text != NULL && i < (int)(sizeof m->choices / sizeof *m->choices); i++)
+        if (m->choices[i] != NULL && strcmp(m->choices[i], text) == 0)
+            return i;
+    return -1;
+}
+
+/* Returns the setting's value, which the caller frees, or NULL if it is not set. */
+static char *encode(const struct mapping *m, const json_t *config)
+{
+    const json_t *value = json_object_get(config, m->field);
     int64_t number = json_integer_value(value);
-    switch (form) {
+    if (m->form == FORM_DISCARD && js_boolean(config, "discard_new_per_subject"))
+        return memory_strdup(DISCARD_PER_SUBJECT);
+    switch (m->form) {
     case FORM_TEXT:
         return json_string_length(value) > 0 ? memory_strdup(json_string_value(value)) : NULL;
     case FORM_FLAG:
-    case FORM_FINAL_FLAG:
+    case FORM_RARE_FLAG:
         return json_is_true(value) ? memory_strdup("true") : NULL;
+    case FORM_CHOICE:
+    case FORM_DISCARD:
+        return find_choice(m, json_string_value(value)) > 0 ? memory_strdup(json_string_value(value)) : NULL;
     case FORM_LIMIT:
         return encode_number(number > 0 ? number : -1);
     case FORM_DURATION:
@@ -139,34 +238,71 @@ static char *encode(enum form form, const json_t *value)
     case FORM_SUBJECTS:
         return encode_subjects(value);
     case FORM_JSON:
-        return json_object_size(value) > 0 ? json_dumps(value, JSON_COMPACT) : NULL;
+    case FORM_CONSUMER_LIMITS:
+        return encode_object(value);
+    case FORM_TRANSFORM:
+        return encode_transform(value);
     }
     return NULL;
 }
 
 /* Returns the field's value, or NULL if the field is left out. */
-static json_t *decode(enum form form, const char *text)
+static json_t *decode(const struct mapping *m, const char *text)
 {
     int64_t number = decode_number(text);
-    switch (form) {
+    bool is_true = text != NULL && strcmp(text, "true") == 0;
+    switch (m->form) {
     case FORM_TEXT:
         return text != NULL ? value_of_text(text) : NULL;
     case FORM_FLAG:
-    case FORM_FINAL_FLAG:
-        return json_boolean(text != NULL && strcmp(text, "true") == 0);
+        return json_boolean(is_true);
+    case FORM_RARE_FLAG:
+        return is_true ? json_true() : NULL;
+    case FORM_CHOICE:
+    case FORM_DISCARD:
+        return json_string(find_choice(m, text) > 0 ? text : m->choices[0]);
     case FORM_LIMIT:
         return json_integer(number > 0 ? number : -1);
     case FORM_DURATION:
         return json_integer(clamp(number, 0, INT64_MAX / ns_per_ms) * ns_per_ms);
     case FORM_SUBJECTS:
-        return decode_subjects(text);
+        return text != NULL ? decode_subjects(text) : NULL;
     case FORM_JSON:
         return text != NULL ? decode_map(text) : NULL;
+    case FORM_CONSUMER_LIMITS:
+        return decode_consumer_limits(text);
+    case FORM_TRANSFORM:
+        return decode_transform(text);
     }
     return NULL;
 }
 
+static void set_field(json_t *config, const struct mapping *m, const char *text)
+{
+    if (m->form == FORM_DISCARD && text != NULL && strcmp(text, DISCARD_PER_SUBJECT) == 0) {
+        json_object_set_new(config, "discard_new_per_subject", json_true());
+        text = "new";
+    }
+    json_t *value = decode(m, text);
+    if (value != NULL)
+        json_object_set_new(config, m->field, value);
+}
+
 /* ---- requests ---- */
+
+/* Returns true if a stream would acknowledge requests that are meant for a server. */
+static bool captures_requests(const char *pattern)
+{
+    static const char *const events[] = {"$JS.EVENT.", "$SYS.ACCOUNT."};
+    static const char *const requests[] = {"$JS.>", "$JSC.>", "$NRG.>", "$SYS.>"};
+    for (size_t i = 0; i < sizeof events / sizeof *events; i++)
+        if (strncmp(pattern, events[i], strlen(events[i])) == 0)
+            return false;
+    for (size_t i = 0; i < sizeof requests / sizeof *requests; i++)
+        if (subject_patterns_overlap(pattern, requests[i]))
+            return true;
+    return false;
+}
 
 static bool check_subjects(const char *name, json_t *body, struct js_error *error)
 {
@@ -177,9 +313,9 @@ static bool check_subjects(const char *name, json_t *body, struct js_error *erro
         const char *pattern = json_string_value(json_array_get(subjects, i));
         if (!subject_pattern_is_valid(pattern))
             return js_error_set(error, JS_STREAM_INVALID_CONFIG, "invalid subject '%.200s'", pattern);
-        if (subject_patterns_overlap(pattern, "$JS.API.>") && !js_boolean(body, "no_ack"))
+        if (captures_requests(pattern) && !js_boolean(body, "no_ack"))
             return js_error_set(error, JS_STREAM_INVALID_CONFIG,
-                                "subjects that overlap with the JetStream API require no_ack");
+                                "subjects that overlap with the JetStream or system API require no_ack");
     }
     return true;
 }
@@ -192,12 +328,60 @@ static bool check_durations(json_t *body, struct js_error *error)
     if (longest < AGE_MIN_MS * ns_per_ms)
         return js_error_set(error, JS_STREAM_INVALID_CONFIG, "max_age must be 0 or at least %d ms",
                             AGE_MIN_MS);
-    if (window < 0 || window > longest)
+    if (window != 0 && (window < AGE_MIN_MS * ns_per_ms || window > longest))
         return js_error_set(error, JS_STREAM_INVALID_CONFIG,
-                            "duplicate_window must be between 0 and max_age");
+                            "duplicate_window must be 0, or between %d ms and max_age", AGE_MIN_MS);
     if (window == 0)
         json_object_set_new(body, "duplicate_window",
                             json_integer(clamp(WINDOW_DEFAULT_MS * ns_per_ms, 0, longest)));
+    return true;
+}
+
+static bool check_choices(const json_t *body, struct js_error *error)
+{
+    for (const struct mapping *m = mappings; m < mappings + MAPPINGS; m++) {
+        const char *text = js_string(body, m->field);
+        if (m->choices[0] != NULL && text[0] != '\0' && find_choice(m, text) < 0)
+            return js_error_set(error, JS_INVALID_JSON, "invalid JSON: %s cannot be '%.100s'", m->field,
+                                text);
+    }
+    if (js_boolean(body, "deny_purge") && js_boolean(body, "allow_rollup_hdrs"))
+        return js_error_set(error, JS_STREAM_INVALID_CONFIG, "roll-ups require the purge permission");
+    if (!js_boolean(body, "discard_new_per_subject"))
+        return true;
+    if (strcmp(js_string(body, "discard"), "new") != 0)
+        return js_error_set(error, JS_STREAM_INVALID_CONFIG,
+                            "discard new per subject requires discard new policy to be set");
+    return js_integer(body, "max_msgs_per_subject") > 0 ||
+           js_error_set(error, JS_STREAM_INVALID_CONFIG,
+                        "discard new per subject requires max msgs per subject > 0");
+}
+
+static bool check_transform(json_t *transform, bool is_update, struct js_error *error)
+{
+    if (!js_fields_check(transform, transform_fields, JS_STREAM_INVALID_CONFIG, error))
+        return false;
+    char *text = encode_transform(transform);
+    bool is_valid =
+        text == NULL || (strchr(js_string(transform, "src"), ' ') == NULL && js_transform_is_valid(text));
+    free(text);
+    return is_valid ||
+           js_error_set(error, is_update ? JS_STREAM_UPDATE_FAILED : JS_STREAM_CREATE_FAILED,
+                        "subject_transform is invalid, or uses a function other than wildcard and partition");
+}
+
+static bool check_identity(const char *name, const json_t *body, struct js_error *error)
+{
+    int64_t replicas = js_integer(body, "num_replicas");
+    if (strcmp(js_string(body, "name"), name) != 0)
+        return js_error_set(error, JS_STREAM_NAME_MISMATCH, "stream name in subject does not match request");
+    if (topic_name_check(name) != 0)
+        return js_error_set(error,
+                            strpbrk(name, "/\\") != NULL ? JS_STREAM_NAME_HAS_PATH : JS_STREAM_INVALID_CONFIG,
+                            "a stream's name has 1 to %d of a-z A-Z 0-9 _ -", TOPIC_NAME_MAX);
+    if (replicas < 0 || replicas > PARTITION_REPLICAS_MAX)
+        return js_error_set(error, replicas < 0 ? JS_NEGATIVE_REPLICAS : JS_STREAM_INVALID_CONFIG,
+                            "num_replicas must be between 0 and %d", PARTITION_REPLICAS_MAX);
     return true;
 }
 
@@ -207,28 +391,32 @@ static void add_setting(struct stream_config *config, const char *name, char *va
     config->settings[config->count++] = (struct topic_config_entry){.name = name, .value = value};
 }
 
-bool stream_config_parse(struct stream_config *config, const char *name, json_t *body, struct js_error *error)
+bool stream_config_parse(struct stream_config *config, const char *name, json_t *body, bool is_update,
+                         struct js_error *error)
 {
-    if (!js_fields_check(body, fields, JS_STREAM_INVALID_CONFIG, error))
+    json_t *limits = json_object_get(body, "consumer_limits");
+    if (!js_fields_check(body, fields, JS_STREAM_INVALID_CONFIG, error) ||
+        !js_fields_check(limits, consumer_limit_fields, JS_STREAM_INVALID_CONFIG, error) ||
+        !check_choices(body, error) || !check_identity(name, body, error))
         return false;
-    if (strcmp(js_string(body, "name"), name) != 0)
-        return js_error_set(error, JS_STREAM_NAME_MISMATCH, "stream name in subject does not match request");
-    if (topic_name_check(name) != 0)
-        return js_error_set(error, JS_STREAM_INVALID_CONFIG, "a stream's name has 1 to %d of a-z A-Z 0-9 _ -",
-                            TOPIC_NAME_MAX);
-    int64_t replicas = js_integer(body, "num_replicas");
-    if (replicas < 0 || replicas > PARTITION_REPLICAS_MAX)
-        return js_error_set(error, JS_STREAM_INVALID_CONFIG, "num_replicas must be between 0 and %d",
-                            PARTITION_REPLICAS_MAX);
+    if (js_boolean(body, "sealed") && !is_update)
+        return js_error_set(error, JS_STREAM_INVALID_CONFIG,
+                            "stream configuration for create can not be sealed");
     if (js_integer(body, "max_msg_size") > INT32_MAX)
         return js_error_set(error, JS_STREAM_INVALID_CONFIG, "max_msg_size must be at most %d", INT32_MAX);
-    if (!check_subjects(name, body, error) || !check_durations(body, error))
+    if (!check_subjects(name, body, error) || !check_durations(body, error) ||
+        !check_transform(json_object_get(body, "subject_transform"), is_update, error))
         return false;
+    json_object_set_new(body, "consumer_limits", consumer_limits_of(limits));
+    if (js_boolean(body, "sealed"))
+        json_object_update_new(body, json_pack("{s:i,s:s,s:b,s:b,s:b}", "max_age", 0, "discard", "new",
+                                               "deny_delete", true, "deny_purge", true, "allow_rollup_hdrs",
+                                               false));
     /* Clients send 1 when the application has made no choice. */
+    int64_t replicas = js_integer(body, "num_replicas");
     config->replicas = replicas > 1 ? (uint32_t)replicas : 0;
     for (size_t i = 0; i < MAPPINGS; i++)
-        add_setting(config, mappings[i].setting,
-                    encode(mappings[i].form, json_object_get(body, mappings[i].field)));
+        add_setting(config, mappings[i].setting, encode(&mappings[i], body));
     return true;
 }
 
@@ -238,7 +426,7 @@ void stream_config_close(struct stream_config *config)
         free((char *)config->settings[--config->count].value);
 }
 
-/* Retention deletes entire segments, so a limit needs segments that are a fraction of it. */
+/* The disk is freed by entire segments, so a limit needs segments that are a fraction of it. */
 static char *segment_limit(int64_t limit, int64_t min, int64_t max)
 {
     enum { SEGMENTS = 8 };
@@ -261,6 +449,10 @@ void stream_config_complete(struct stream_config *config, const struct topic_met
         add_setting(config, "segment.ms", segment_limit(age_ms, SEGMENT_MS_MIN, SEGMENT_MS_MAX));
     if (topic == NULL || topic->config.retention_bytes != bytes)
         add_setting(config, "segment.bytes", segment_limit(bytes, SEGMENT_BYTES_MIN, SEGMENT_BYTES_MAX));
+    /* S2 is an extension of Snappy. */
+    bool compresses = config->settings[COMPRESSION].value != NULL;
+    if (compresses != (topic != NULL && topic_setting(topic, LABEL_COMPRESSION) != NULL))
+        add_setting(config, "compression.type", compresses ? memory_strdup("snappy") : NULL);
     if (topic_captures(topic))
         return;
     add_setting(config, LABEL_CREATED, encode_number(now_ms));
@@ -275,55 +467,105 @@ static uint32_t replicas_of(const struct topic_meta *topic)
     return partition_target(&topic->partitions[0]).count;
 }
 
-static json_t *current_value(const struct service *s, const struct topic_meta *topic, const struct mapping *m)
+/* Returns a new object with the fields that the topic's settings store. */
+static json_t *current_fields(const struct service *s, const struct topic_meta *topic)
 {
-    const struct topic_config_key *key = topic_config_key(m->setting);
-    if (key == NULL)
-        return decode(m->form, topic_setting(topic, m->setting));
-    struct setting_view view = view_setting(s, topic, key);
-    return decode(m->form, setting_view_value(&view));
+    json_t *config = json_object();
+    for (const struct mapping *m = mappings; m < mappings + MAPPINGS; m++) {
+        const struct topic_config_key *key = topic_config_key(m->setting);
+        struct setting_view view = key != NULL ? view_setting(s, topic, key) : (struct setting_view){0};
+        set_field(config, m, key != NULL ? setting_view_value(&view) : topic_setting(topic, m->setting));
+    }
+    return config;
+}
+
+static json_t *wanted_fields(const struct stream_config *config)
+{
+    json_t *wanted = json_object();
+    for (size_t i = 0; i < MAPPINGS; i++)
+        set_field(wanted, &mappings[i], config->settings[i].value);
+    return wanted;
 }
 
 bool stream_has_replicas(const struct topic_meta *stream, int64_t requested)
 {
-    return requested == 0 || requested == replicas_of(stream) || (requested == 2 && replicas_of(stream) == 3);
+    return requested == 0 || requested == 1 || requested == replicas_of(stream) ||
+           (requested == 2 && replicas_of(stream) == 3);
 }
 
 bool stream_config_equals(const struct stream_config *config, const struct service *s,
                           const struct topic_meta *stream)
 {
-    bool is_equal = stream_has_replicas(stream, config->replicas);
-    for (size_t i = 0; i < MAPPINGS && is_equal; i++) {
-        json_t *wanted = decode(mappings[i].form, config->settings[i].value);
-        json_t *current = current_value(s, stream, &mappings[i]);
-        is_equal = wanted == current || json_equal(wanted, current);
-        json_decref(wanted);
-        json_decref(current);
-    }
+    json_t *wanted = wanted_fields(config), *current = current_fields(s, stream);
+    bool is_equal = stream_has_replicas(stream, config->replicas) && json_equal(wanted, current);
+    json_decref(wanted);
+    json_decref(current);
     return is_equal;
+}
+
+static bool differs(const json_t *a, const json_t *b, size_t mapping)
+{
+    return !json_equal(json_object_get(a, mappings[mapping].field),
+                       json_object_get(b, mappings[mapping].field));
 }
 
 /* A client that creates a stream may not know that the topic exists. It must neither delete the topic's
  * records nor undo a limit that was set for it. */
-static bool check_adopted_limits(const struct stream_config *config, const struct topic_meta *topic,
-                                 struct js_error *error)
+static bool check_adoption(const json_t *wanted, const json_t *current, const struct topic_meta *topic,
+                           struct js_error *error)
 {
-    const int64_t limits[] = {
-        [MAX_AGE] = topic->config.retention_ms, [MAX_BYTES] = topic->config.retention_bytes};
-    for (size_t i = 0; i < sizeof limits / sizeof *limits; i++) {
-        int64_t wanted = decode_number(config->settings[i].value);
-        bool is_lower = wanted >= 0 && (limits[i] < 0 || wanted < limits[i]);
-        if (is_lower || (wanted != limits[i] && topic_setting(topic, mappings[i].setting) != NULL))
+    for (size_t i = MAX_AGE; i <= RETENTION; i++) {
+        const struct mapping *m = &mappings[i];
+        int64_t limit = js_integer(wanted, m->field), before = js_integer(current, m->field);
+        bool is_lower = limit > 0 && (before <= 0 || limit < before);
+        if (differs(wanted, current, i) &&
+            (is_lower || i == RETENTION || topic_setting(topic, m->setting) != NULL))
             return js_error_set(error, JS_STREAM_EXISTS,
-                                "stream name already in use by a topic with %s=%" PRId64
-                                "; create the stream with the same %s, and then update it",
-                                mappings[i].setting, limits[i], mappings[i].field);
+                                "stream name already in use by a topic with another %s; create the stream "
+                                "with the same %s, and then update it",
+                                m->setting, m->field);
     }
     return true;
 }
 
-bool stream_config_check_change(const struct stream_config *config, const struct topic_meta *topic,
-                                struct js_error *error)
+struct limit_check {
+    const json_t *limits;
+    const char *violator;
+};
+
+static void check_consumer(void *data, const struct queue_meta *q)
+{
+    struct limit_check *check = data;
+    int64_t idle_ns = js_integer(check->limits, "inactive_threshold");
+    int64_t pending = js_integer(check->limits, "max_ack_pending");
+    if ((idle_ns > 0 && q->settings.expires_ms > (idle_ns - 1) / ns_per_ms + 1) ||
+        (pending > 0 && q->settings.max_in_flight > pending))
+        check->violator = q->name;
+}
+
+static bool check_update(const json_t *wanted, const json_t *current, const struct session *session,
+                         const struct topic_meta *stream, struct js_error *error)
+{
+    for (size_t i = STORAGE; i <= MAX_CONSUMERS; i++)
+        if (differs(wanted, current, i))
+            return js_error_set(error, JS_STREAM_INVALID_CONFIG, "an update cannot change %s",
+                                mappings[i].field);
+    if (differs(wanted, current, RETENTION) && (strcmp(js_string(wanted, "retention"), "workqueue") == 0 ||
+                                                strcmp(js_string(current, "retention"), "workqueue") == 0))
+        return js_error_set(error, JS_STREAM_INVALID_CONFIG,
+                            "an update cannot change retention to or from workqueue");
+    for (const struct mapping *m = mappings; m < mappings + MAPPINGS; m++)
+        if (m->is_final && js_boolean(current, m->field) && !js_boolean(wanted, m->field))
+            return js_error_set(error, JS_STREAM_INVALID_CONFIG, "an update cannot cancel %s", m->field);
+    struct limit_check check = {.limits = json_object_get(wanted, "consumer_limits")};
+    if (differs(wanted, current, CONSUMER_LIMITS))
+        view_each_queue_of_topic(session, stream->id, check_consumer, &check);
+    return check.violator == NULL || js_error_set(error, JS_STREAM_UPDATE_FAILED,
+                                                  "change to limits violates consumers: %s", check.violator);
+}
+
+bool stream_config_check_change(const struct stream_config *config, const struct session *session,
+                                const struct topic_meta *topic, struct js_error *error)
 {
     if (topic->partition_count > 1 || topic_config_compacts(&topic->config))
         return js_error_set(
@@ -334,25 +576,18 @@ bool stream_config_check_change(const struct stream_config *config, const struct
             error, JS_STREAM_INVALID_CONFIG,
             "a change of num_replicas is not supported; run `flotilla topic alter %s --replicas %" PRIu32 "`",
             topic->name, config->replicas);
-    for (size_t i = 0; i < MAPPINGS; i++)
-        if (mappings[i].form == FORM_FINAL_FLAG && config->settings[i].value == NULL &&
-            topic_has_flag(topic, mappings[i].setting))
-            return js_error_set(error, JS_STREAM_INVALID_CONFIG, "an update cannot cancel %s",
-                                mappings[i].field);
-    return topic_captures(topic) || check_adopted_limits(config, topic, error);
+    json_t *wanted = wanted_fields(config), *current = current_fields(session->service, topic);
+    bool is_allowed = topic_captures(topic) ? check_update(wanted, current, session, topic, error)
+                                            : check_adoption(wanted, current, topic, error);
+    json_decref(wanted);
+    json_decref(current);
+    return is_allowed;
 }
 
 json_t *stream_config_to_json(const struct service *s, const struct topic_meta *stream)
 {
-    json_t *config = json_pack("{s:s,s:i, s:s,s:s,s:s,s:s, s:i,s:i,s:i, s:b,s:b,s:b}", "name", stream->name,
-                               "num_replicas", (int)replicas_of(stream), "retention", "limits", "discard",
-                               "old", "storage", "file", "compression", "none", "max_consumers", -1,
-                               "max_msgs", -1, "max_msgs_per_subject", -1, "sealed", false,
-                               "allow_rollup_hdrs", false, "mirror_direct", false);
-    for (size_t i = 0; i < MAPPINGS; i++) {
-        json_t *value = current_value(s, stream, &mappings[i]);
-        if (value != NULL)
-            json_object_set_new(config, mappings[i].field, value);
-    }
+    json_t *config = json_pack("{s:s,s:i,s:b}", "name", stream->name, "num_replicas",
+                               (int)replicas_of(stream), "mirror_direct", false);
+    json_object_update_new(config, current_fields(s, stream));
     return config;
 }

@@ -6,11 +6,15 @@
 #include "node/frontend/nats/jetstream/fields.h"
 #include "node/service/metadata_view.h"
 
-#define LABEL_CREATED      "label.nats.created" /* In ms since the epoch. */
-#define LABEL_DENY_PURGE   "label.nats.deny_purge"
-#define LABEL_ALLOW_DIRECT "label.nats.allow_direct"
+#define LABEL_CREATED         "label.nats.created" /* In ms since the epoch. */
+#define LABEL_DENY_PURGE      "label.nats.deny_purge"
+#define LABEL_DENY_DELETE     "label.nats.deny_delete"
+#define LABEL_STORAGE         "label.nats.storage" /* "memory", or not set. */
+#define LABEL_MAX_CONSUMERS   "label.nats.max_consumers"
+#define LABEL_CONSUMER_LIMITS "label.nats.consumer_limits" /* The field's JSON object. */
+#define LABEL_ALLOW_DIRECT    "label.nats.allow_direct"
 
-enum { STREAM_SETTINGS_MAX = 16 };
+enum { STREAM_SETTINGS_MAX = 32 };
 
 /* It starts out zeroed, and owns the values of its settings. */
 struct stream_config {
@@ -20,20 +24,20 @@ struct stream_config {
 };
 
 /* Checks the configuration in `body`, and writes its defaults into `body`. */
-bool stream_config_parse(struct stream_config *config, const char *name, json_t *body,
+bool stream_config_parse(struct stream_config *config, const char *name, json_t *body, bool is_update,
                          struct js_error *error);
 void stream_config_close(struct stream_config *config);
 bool stream_config_equals(const struct stream_config *config, const struct service *s,
                           const struct topic_meta *stream);
 /* Returns false if the existing topic, which need not be a stream yet, cannot get this configuration. */
-bool stream_config_check_change(const struct stream_config *config, const struct topic_meta *topic,
-                                struct js_error *error);
+bool stream_config_check_change(const struct stream_config *config, const struct session *session,
+                                const struct topic_meta *topic, struct js_error *error);
 /* Adds the settings that have no field, but that a stream depends on. `topic` is NULL for a new one. */
 void stream_config_complete(struct stream_config *config, const struct topic_meta *topic, int64_t now_ms);
 
 json_t *stream_config_to_json(const struct service *s, const struct topic_meta *stream);
 
-/* Returns true if the stream satisfies `num_replicas`, in which 0 means any number. */
+/* Returns true if the stream satisfies `num_replicas`, in which 0 and 1 mean any number. */
 bool stream_has_replicas(const struct topic_meta *stream, int64_t requested);
 
 #endif

@@ -1,4 +1,5 @@
 /* Describes and lists streams, and reads single messages. */
+#include "node/api/values.h"
 #include "node/frontend/nats/jetstream/message.h"
 #include "node/frontend/nats/jetstream/stream.h"
 #include "node/frontend/nats/jetstream/stream_api.h"
@@ -8,12 +9,11 @@
 #include "proto/security/base64.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
+#include <sys/param.h>
 
 static struct partition_query *new_query(struct js_request *r)
 {
-    struct partition_query *query = js_request_state(r, sizeof *query, NULL);
-    *query = (struct partition_query){.data = r, .topic = r->stream};
-    return query;
+    return js_request_state(r, sizeof(struct partition_query), NULL);
 }
 
 /* ---- the account ---- */
@@ -21,7 +21,7 @@ static struct partition_query *new_query(struct js_request *r)
 struct usage {
     const struct session *session;
     int streams, consumers;
-    json_int_t local_bytes;
+    json_int_t local_bytes[2]; /* Of the streams with file storage, and with memory storage. */
 };
 
 static void add_usage(void *data, const struct topic_meta *topic)
@@ -33,7 +33,7 @@ static void add_usage(void *data, const struct topic_meta *topic)
     usage->streams++;
     usage->consumers += js_stream_consumer_count(usage->session, topic);
     if (view_local_replica(usage->session->service, &topic->partitions[0], &replica))
-        usage->local_bytes += (json_int_t)replica.size_bytes;
+        usage->local_bytes[topic_setting(topic, LABEL_STORAGE) != NULL] += (json_int_t)replica.size_bytes;
 }
 
 void js_handle_account_info(struct js_request *r)
@@ -41,41 +41,118 @@ void js_handle_account_info(struct js_request *r)
     struct usage usage = {.session = &r->session};
     view_each_topic(&r->session, add_usage, &usage);
     json_t *limits =
-        json_pack("{s:i,s:i,s:i,s:i,s:i,s:i,s:i,s:b}", "max_memory", 0, "max_storage", -1, "max_streams", -1,
+        json_pack("{s:i,s:i,s:i,s:i,s:i,s:i,s:i,s:b}", "max_memory", -1, "max_storage", -1, "max_streams", -1,
                   "max_consumers", -1, "max_ack_pending", -1, "memory_max_stream_bytes", -1,
                   "storage_max_stream_bytes", -1, "max_bytes_required", false);
     json_t *api = json_pack("{s:I,s:I}", "total", (json_int_t)r->js->counters[JS_REQUESTS], "errors",
                             (json_int_t)r->js->counters[JS_REQUEST_ERRORS]);
-    js_request_respond(r, json_pack("{s:i,s:I,s:i,s:i,s:o,s:o}", "memory", 0, "storage", usage.local_bytes,
-                                    "streams", usage.streams, "consumers", usage.consumers, "limits", limits,
-                                    "api", api));
+    js_request_respond(r, json_pack("{s:I,s:I,s:i,s:i,s:i,s:i,s:o,s:o}", "memory", usage.local_bytes[1],
+                                    "storage", usage.local_bytes[0], "reserved_memory", 0, "reserved_storage",
+                                    0, "streams", usage.streams, "consumers", usage.consumers, "limits",
+                                    limits, "api", api));
 }
 
 /* ---- one stream ---- */
 
+enum { DETAILS_MAX = 100000 }; /* On the subjects of a page, as in NATS, and on the deleted sequences. */
+
 const struct js_field js_stream_info_fields[] = {
-    {"deleted_details", .type = JS_BOOLEAN}, /* Single messages are never deleted, so that list is empty. */
-    {"subjects_filter", .hint = "a stream has no index of subjects"},
+    {"deleted_details", .type = JS_BOOLEAN},
+    {"subjects_filter", .type = JS_STRING},
+    {"offset", .type = JS_INTEGER},
     {0},
 };
+
+struct description {
+    struct partition_query query;
+    json_t *deleted;
+};
+
+static void close_description(void *state)
+{
+    struct description *d = state;
+    json_decref(d->deleted);
+}
+
+static void add_subjects(json_t *info, const struct js_request *r, const struct partition_query *query)
+{
+    json_t *subjects = json_object();
+    struct slice items = query->items;
+    json_int_t offset = js_integer(r->body, "offset"), total = (json_int_t)query->count, listed = 0;
+    uint64_t messages;
+    for (const char *subject; (subject = stream_next_subject(&items, &messages)) != NULL; listed++) {
+        json_t *name = value_of_text(subject);
+        json_object_set_new_nocheck(subjects, json_string_value(name), json_integer((json_int_t)messages));
+        json_decref(name);
+    }
+    if (listed > 0)
+        json_object_set(json_object_get(info, "state"), "subjects", subjects);
+    json_decref(subjects);
+    /* Some clients add the limit to the offset, and a page of long subjects ends early. */
+    json_object_update_new(info, json_pack("{s:I,s:I,s:I}", "total", total, "offset", offset, "limit",
+                                           listed < total - offset ? listed : (json_int_t)DETAILS_MAX));
+}
 
 static void on_described(struct partition_query *query, int status)
 {
     struct js_request *r = query->data;
+    const struct description *d = r->state;
     if (js_request_failed(r, status, NULL))
         return;
     const struct topic_meta *stream = js_stream_require(r, ACL_DESCRIBE);
     if (stream == NULL)
         return;
     json_t *info = js_stream_info(&r->session, stream);
-    js_stream_info_set_state(info, &query->summary);
+    js_stream_info_set_state(info, &query->state);
+    if (strcmp(r->operation->name, "STREAM.CREATE") == 0)
+        json_object_set_new(info, "did_create", json_true());
+    if (strcmp(r->operation->name, "STREAM.INFO") == 0)
+        json_object_update_new(info, json_pack("{s:i,s:i,s:i}", "total", 0, "offset", 0, "limit", 0));
+    if (json_array_size(d->deleted) > 0)
+        json_object_set(json_object_get(info, "state"), "deleted", d->deleted);
+    if (js_string(r->body, "subjects_filter")[0] != '\0' && query->count > 0)
+        add_subjects(info, r, query);
     js_request_respond(r, info);
+}
+
+static void describe(struct js_request *r, struct description *d)
+{
+    const char *filter = js_string(r->body, "subjects_filter");
+    struct stream_request request =
+        stream_request_of(filter[0] != '\0' ? STREAM_SUBJECTS : STREAM_STATE, filter);
+    request.skip = (uint64_t)js_integer(r->body, "offset");
+    request.limit = DETAILS_MAX;
+    js_stream_query(r, &d->query, request, on_described);
+}
+
+static void on_deleted_listed(struct partition_query *query, int status)
+{
+    struct js_request *r = query->data;
+    struct description *d = r->state;
+    if (js_request_failed(r, status, NULL))
+        return;
+    d->deleted = json_array();
+    for (size_t at = 0; at + sizeof(uint64_t) <= query->items.size; at += sizeof(uint64_t))
+        json_array_append_new(d->deleted, json_integer((json_int_t)load_be64(query->items.data + at) + 1));
+    describe(r, d);
 }
 
 void js_handle_stream_info(struct js_request *r)
 {
-    if (js_stream_require(r, ACL_DESCRIBE) != NULL)
-        partition_query_describe(&r->session, new_query(r), on_described);
+    const char *filter = js_string(r->body, "subjects_filter");
+    if (js_stream_require(r, filter[0] != '\0' ? ACL_READ : ACL_DESCRIBE) == NULL)
+        return;
+    struct description *d = js_request_state(r, sizeof *d, close_description);
+    struct stream_request deleted = stream_request_of(STREAM_DELETED, NULL);
+    deleted.limit = DETAILS_MAX;
+    if (filter[0] != '\0' && !subject_pattern_is_valid(filter)) /* It matches no subject. */
+        json_object_del(r->body, "subjects_filter");
+    if (js_integer(r->body, "offset") < 0)
+        js_request_fail(r, JS_BAD_REQUEST, "the offset is negative");
+    else if (js_boolean(r->body, "deleted_details"))
+        js_stream_query(r, &d->query, deleted, on_deleted_listed);
+    else
+        describe(r, d);
 }
 
 /* ---- lists ---- */
@@ -104,8 +181,9 @@ static void close_page(void *state)
 
 static void send_page(struct page *page)
 {
-    json_t *response = json_pack("{s:I,s:I,s:i,s:O}", "total", page->total, "offset", page->offset, "limit",
-                                 (int)page->limit, "streams", page->streams);
+    json_t *response =
+        json_pack("{s:I,s:I,s:i,s:O}", "total", page->total, "offset", MIN(page->offset, page->total),
+                  "limit", (int)page->limit, "streams", page->streams);
     js_request_respond(page->request, response);
 }
 
@@ -114,7 +192,7 @@ static void on_listed(struct partition_query *query, int status)
     struct page *page = query->data;
     if (status == 0)
         js_stream_info_set_state(json_array_get(page->streams, (size_t)(query - page->queries)),
-                                 &query->summary);
+                                 &query->state);
     else if (status != ERR_UNKNOWN_TOPIC) /* A stream that was deleted meanwhile is listed as empty. */
         page->status = status;
     if (--page->pending == 0 && !js_request_failed(page->request, page->status, NULL))
@@ -130,7 +208,8 @@ static void add_info(struct page *page, const struct topic_meta *stream)
         page->limit = json_array_size(page->streams);
     struct partition_query *query = &page->queries[page->pending++];
     *query = (struct partition_query){.data = page, .topic = stream->name};
-    partition_query_describe(&page->request->session, query, on_listed);
+    const struct stream_request request = stream_request_of(STREAM_STATE, NULL);
+    partition_query_stream(&page->request->session, query, &request, on_listed);
 }
 
 static void add_to_page(void *data, const struct topic_meta *topic)
@@ -182,12 +261,10 @@ void js_handle_stream_list(struct js_request *r)
 
 /* ---- single messages ---- */
 
-#define BY_SEQUENCE "get the message by its sequence"
-
 const struct js_field js_message_get_fields[] = {
     {"seq", .type = JS_INTEGER},
-    {"last_by_subj", .hint = BY_SEQUENCE},
-    {"next_by_subj", .hint = BY_SEQUENCE},
+    {"last_by_subj", .type = JS_STRING},
+    {"next_by_subj", .type = JS_STRING},
     {0},
 };
 
@@ -207,76 +284,98 @@ static void respond_as_json(struct js_request *r, const struct record *record,
                             const struct subject_message *m)
 {
     json_t *message =
-        json_pack("{s:s,s:I,s:o*,s:o*,s:o}", "subject", m->subject, "seq", (json_int_t)record->offset + 1,
-                  "hdrs", base64_string(m->data, m->headers_size), "data",
+        json_pack("{s:o,s:I,s:o*,s:o*,s:o}", "subject", value_of_text(m->subject), "seq",
+                  (json_int_t)record->offset + 1, "hdrs", base64_string(m->data, m->headers_size), "data",
                   base64_string(record->value, record->value_size), "time", js_time(record->timestamp_ms));
     js_request_respond(r, json_pack("{s:o}", "message", message));
 }
 
-/* The server's headers come first, because clients read the first header of a name. */
 static void respond_directly(struct js_request *r, const struct record *record,
                              const struct subject_message *m)
 {
-    char head[TOPIC_NAME_MAX + SUBJECT_MAX + 160];
+    char lines[TOPIC_NAME_MAX + SUBJECT_MAX + 160];
     json_t *time = js_time(record->timestamp_ms);
-    snprintf(head, sizeof head,
-             JS_VERSION_LINE "Nats-Stream: %s\r\nNats-Subject: %s\r\nNats-Sequence: %" PRId64
-                             "\r\nNats-Time-Stamp: %s\r\n%s",
-             r->stream, m->subject, record->offset + 1, json_string_value(time),
-             m->headers_size == 0 ? "\r\n" : "");
+    snprintf(lines, sizeof lines,
+             "Nats-Stream: %s\r\nNats-Subject: %s\r\nNats-Sequence: %" PRId64 "\r\nNats-Time-Stamp: %s\r\n",
+             r->stream, m->subject, record->offset + 1, json_string_value(time));
     json_decref(time);
-    size_t skipped = m->headers_size > 0 ? strlen(JS_VERSION_LINE) : 0;
     struct bytes out = {0};
-    bytes_append(&out, head, strlen(head));
-    bytes_append(&out, m->data + skipped, m->size - skipped);
+    js_message_extend_headers(m, lines, &out);
+    bytes_append(&out, record->value, record->value_size);
     js_request_respond_message(r, (struct subject_message){.data = out.data,
                                                            .headers_size = out.size - record->value_size,
                                                            .size = out.size});
     bytes_close(&out);
 }
 
+static bool is_direct(const struct js_request *r)
+{
+    return r->operation->response_type == NULL;
+}
+
+static void report_no_message(struct js_request *r)
+{
+    js_request_fail(r, JS_NO_MESSAGE, is_direct(r) ? "Message Not Found" : "no message found");
+}
+
 static void on_read(struct partition_query *query, int status)
 {
     struct js_request *r = query->data;
     if (status == ERR_NOT_FOUND) {
-        js_request_fail(r, JS_NO_MESSAGE, "no message found");
+        report_no_message(r);
         return;
     }
     if (js_request_failed(r, status, NULL))
         return;
     struct bytes buffer = {0};
     struct subject_message message = js_message_from_record(&query->record, r->stream, &buffer);
-    if (r->operation->response_type != NULL)
-        respond_as_json(r, &query->record, &message);
-    else
+    if (is_direct(r))
         respond_directly(r, &query->record, &message);
+    else
+        respond_as_json(r, &query->record, &message);
     bytes_close(&buffer);
 }
 
-static void read_message(struct js_request *r)
+static void read_message(struct js_request *r, const char *last)
 {
     int64_t sequence = js_integer(r->body, "seq");
-    if (sequence > 0)
-        partition_query_read(&r->session, new_query(r), sequence - 1, on_read);
-    else
-        js_request_fail(r, JS_BAD_REQUEST, "seq must be positive");
+    const char *next = js_string(r->body, "next_by_subj"), *filter = last[0] != '\0' ? last : next;
+    if (sequence < 0) {
+        js_request_fail(r, JS_INVALID_JSON, "invalid JSON: seq must not be negative");
+    } else if (sequence == 0 && filter[0] == '\0') {
+        js_request_fail(r, JS_BAD_REQUEST, is_direct(r) ? "Empty Request" : "bad request: no seq or subject");
+    } else if (last[0] != '\0' && (sequence > 0 || next[0] != '\0')) {
+        js_request_fail(r, JS_BAD_REQUEST,
+                        is_direct(r) ? "Bad Request" : "bad request: last_by_subj must be alone");
+    } else if (filter[0] != '\0' && !subject_pattern_is_valid(filter)) {
+        report_no_message(r);
+    } else {
+        enum stream_action action = last[0] != '\0'   ? STREAM_LAST
+                                    : next[0] != '\0' ? STREAM_NEXT
+                                                      : STREAM_GET;
+        struct stream_request request = stream_request_of(action, filter);
+        request.offset = MAX(sequence - 1, 0);
+        js_stream_query(r, new_query(r), request, on_read);
+    }
 }
 
 void js_handle_message_get(struct js_request *r)
 {
     if (js_stream_require(r, ACL_READ) != NULL)
-        read_message(r);
+        read_message(r, js_string(r->body, "last_by_subj"));
 }
 
 void js_handle_direct_get(struct js_request *r)
 {
     const struct topic_meta *stream = js_stream_require(r, ACL_READ);
+    char subject[SUBJECT_MAX + 1]; /* The tokens after the stream. */
     if (stream == NULL)
         return;
+    snprintf(subject, sizeof subject, "%s%s%s", r->consumer, r->filter[0] != '\0' ? "." : "", r->filter);
     if (!topic_has_flag(stream, LABEL_ALLOW_DIRECT))
-        js_request_fail(r, JS_BAD_REQUEST, "the stream does not have allow_direct");
-    else if (r->consumer[0] != '\0') /* The tokens after the stream are a subject. */
-        js_request_fail(r, JS_BAD_REQUEST, "last_by_subj is not supported; " BY_SEQUENCE);
+        js_request_fail(r, JS_UNAVAILABLE, "the stream does not have allow_direct");
+    else if (subject[0] != '\0' && json_object_size(r->body) > 0)
+        js_request_fail(r, JS_BAD_REQUEST, "Bad Request");
     else
-        read_message(r);
+        read_message(r, subject[0] != '\0' ? subject : js_string(r->body, "last_by_subj"));
 }

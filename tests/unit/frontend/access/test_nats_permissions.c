@@ -86,6 +86,7 @@ static const struct jetstream_row {
     {"$JS.API.STREAM.NAMES", "", {TOPIC(DESCRIBE)}, "\"total\":1"},
     {"$JS.API.STREAM.LIST", "", {TOPIC(DESCRIBE)}, "\"total\":1"},
     {"$JS.API.STREAM.INFO.t", "", {TOPIC(DESCRIBE)}, "created"},
+    {"$JS.API.STREAM.INFO.t", "{\"subjects_filter\":\">\"}", {TOPIC(READ)}, "\"t\":1"},
     {"$JS.API.STREAM.MSG.GET.t", "{\"seq\":1}", {TOPIC(READ)}, "data"},
     {"$JS.API.DIRECT.GET.t", "{\"seq\":1}", {TOPIC(READ)}, "secret"},
     {"$JS.API.CONSUMER.CREATE.t.c", CONSUMER_CONFIG, {TOPIC(READ), QUEUE(CREATE), QUEUE(DESCRIBE)}, "created"},
@@ -98,6 +99,8 @@ static const struct jetstream_row {
     {"$JS.ACK._.1.t.c.1.1.1.0.0", "+ACK", {QUEUE(READ)}, ""},
     {"$JS.API.CONSUMER.DELETE.t.c", "", {TOPIC(DESCRIBE), QUEUE(DELETE)}, "success"},
     {"$JS.API.CONSUMER.DURABLE.CREATE.t.c", CONSUMER_CONFIG, {TOPIC(READ), QUEUE(CREATE), QUEUE(DESCRIBE)}, "created"},
+    {"t", "second", {TOPIC(WRITE)}, "\"seq\":2"},
+    {"$JS.API.STREAM.MSG.DELETE.t", "{\"seq\":2}", {TOPIC(DELETE)}, "success"},
     {"$JS.API.STREAM.PURGE.t", "", {TOPIC(DELETE)}, "\"purged\":1"},
     {"$JS.API.STREAM.DELETE.t", "", {TOPIC(DELETE)}, "success"},
 };

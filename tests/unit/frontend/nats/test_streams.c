@@ -2,7 +2,6 @@
 #include "node/app/node_internal.h"
 #include "node/env/env_ops.h"
 #include "node/frontend/nats/jetstream/client.h"
-#include "node/frontend/nats/jetstream/message.h"
 #include "node/service/admin/admin.h"
 #include "node/service/metadata_view.h"
 #include "node/service/subjects/captures.h"
@@ -127,8 +126,14 @@ static void test_bad_request_is_rejected_by_name(void **state)
     (void)state;
     start(1);
     EXPECT(CREATE("S", ",'mirror':{'name':'T'}"), "mirror is not supported");
-    EXPECT(CREATE("S", ",'storage':'memory'"), "storage=memory is not");
-    EXPECT(CREATE("S", ",'max_msgs_per_subject':1"), "key-value");
+    EXPECT(CREATE("S", ",'allow_msg_ttl':true"), "allow_msg_ttl is not supported");
+    EXPECT(CREATE("S", ",'consumer_limits':{'other':1}"), "other=1 is not supported");
+    EXPECT(CREATE("S", ",'storage':'tape'"), "10025");
+    EXPECT(CREATE("S", ",'sealed':true"), "can not be sealed");
+    EXPECT(CREATE("S", ",'deny_purge':true,'allow_rollup_hdrs':true"), "10052");
+    EXPECT(CREATE("S", ",'discard':'new','discard_new_per_subject':true"), "max msgs per subject");
+    EXPECT(CREATE("S", ",'subject_transform':{'src':'*','dest':'$2'}"), "10049");
+    EXPECT(CREATE("S", ",'subjects':['$SYS.>']"), "no_ack");
     EXPECT(CREATE("S", ",'max_age':'1h'"), "max_age must be an integer");
     EXPECT(CREATE("S", ",'max_age':-1"), "max_age must be 0");
     EXPECT(CREATE("S", ",'subjects':['a b']"), "invalid subject");
@@ -139,7 +144,7 @@ static void test_bad_request_is_rejected_by_name(void **state)
     EXPECT(api("STREAM.CREATE.S", "{"), "10025");
     EXPECT(api("STREAM.CREATE.S", memset(nested, '[', sizeof nested - 1)), "JSON values");
     EXPECT(api("STREAM.INFO", ""), "too few");
-    EXPECT(api("STREAM.MSG.DELETE.S", ""), "STREAM.MSG.DELETE.S is not supported");
+    EXPECT(api("STREAM.SNAPSHOT.S", ""), "STREAM.SNAPSHOT.S is not supported");
     EXPECT(api("STREAM.NAMES", ""), "'total':0");
 }
 
@@ -244,6 +249,8 @@ static void test_creation_does_not_override_the_retention_of_a_topic(void **stat
     create_topic(&node.admin, "t", 1, 1, id);
     EXPECT(CREATE("t", ",'max_age':1000000000"), "retention.ms");
     EXPECT(CREATE("t", ",'max_bytes':1000000"), "retention.bytes");
+    EXPECT(CREATE("t", ",'max_msgs_per_subject':1"), "retention.subject.messages");
+    EXPECT(CREATE("t", ",'retention':'interest'"), "10058");
     assert_int_equal(set("t", "retention.ms", "5000", 0), 0);
     EXPECT(CREATE("t", ""), "10058");
     EXPECT(CREATE("t", ",'max_age':5000000000"), OK);
@@ -330,11 +337,12 @@ static void test_publish_follows_its_headers(void **state)
     EXPECT(publish("S", "message-id: x\r\n"), "'seq':3}");
     EXPECT(publish("S", "Nats-Msg-Id:x\r\n"), "'seq':2,'duplicate':true}");
     EXPECT(publish("S", "Nats-Expected-Stream: T\r\n"), "10060");
-    EXPECT(publish("S", "Nats-Rollup: all\r\n"), "Nats-Rollup is not supported");
-    EXPECT(publish("S", "flotilla-user: root\r\n"), "flotilla-user is not supported");
-    EXPECT(publish("S", "no colon\r\n"), "malformed");
+    EXPECT(publish("S", "Nats-Rollup: all\r\n"), "10111");
+    EXPECT(publish("S", "Nats-Expected-Last-Sequence: x\r\n"), "wrong last sequence: 3");
+    EXPECT(publish("S", "Nats-Expected-Last-Msg-Id: x\r\n"), "10070");
+    EXPECT(publish("S", "Nats-TTL: 1s\r\n"), "Nats-TTL is not supported");
     EXPECT(publish("S", "Long: 01234567890123456789012345678901234567890123456789\r\n"), "10054");
-    nats_client_publish(&b, "S", NULL, NULL, "without a reply");
+    nats_client_publish(&b, "S", NULL, "Nats-TTL: 1s\r\n", "without a reply");
     EXPECT(publish("S", NULL), "'seq':5}");
 
     EXPECT(UPDATE("S", ",'no_ack':true"), OK);
@@ -353,8 +361,8 @@ static void test_messages_are_read_and_purged(void **state)
         publish("s.x", i == 0 ? NULL : "flotilla-key: k\r\nA: 1\r\nA: 2\r\n");
     EXPECT(api("STREAM.MSG.GET.S", "{'seq':1}"), "{'subject':'s.x','seq':1,'data':'aGk='");
     assert_string_equal(api("DIRECT.GET.S", "{'seq':2}"), "hi");
-    EXPECT(a.headers, "Z\r\nA: 1\r\nA: 2\r\nflotilla-key: k\r\n\r\n");
-    EXPECT(api("STREAM.PURGE.S", "{'filter':'s.y'}"), "filter=s.y is not");
+    EXPECT(a.headers, "NATS/1.0\r\nflotilla-key: k\r\nA: 1\r\nA: 2\r\nNats-Stream: S\r\n");
+    EXPECT(api("STREAM.PURGE.S", "{'filter':'s.y'}"), "'purged':0");
     EXPECT(api("STREAM.PURGE.S", "{'keep':9}"), "'purged':0");
     EXPECT(api("STREAM.PURGE.S", "{'seq':3}"), "'purged':2");
     EXPECT(api("STREAM.MSG.GET.S", "{'seq':2}"), "10037");
@@ -368,6 +376,113 @@ static void test_messages_are_read_and_purged(void **state)
                      SUBJECT_MESSAGE_MAX_BYTES, 0);
     EXPECT(nats_client_message(&b), "'seq':7}");
     EXPECT(api("STREAM.MSG.GET.S", "{'seq':7}"), "'data':'ICAg");
+}
+
+static void test_update_follows_the_rules_of_nats(void **state)
+{
+#define FIELDS ",'storage':'memory','max_consumers':2,'max_msgs_per_subject':1,'discard':'new'"
+    (void)state;
+    start(1);
+    EXPECT(CREATE("S", FIELDS ",'discard_new_per_subject':true"), "'discard_new_per_subject':true");
+    EXPECT(CREATE("S", FIELDS ",'discard_new_per_subject':true"), "'storage':'memory'");
+    EXPECT(CREATE("S", FIELDS), "10058");
+    EXPECT(publish("S", NULL), "'seq':1}");
+    EXPECT(publish("S", NULL), "10077,'description':'maximum messages per subject exceeded'");
+    EXPECT(UPDATE("S", ",'max_consumers':2"), "cannot change storage");
+    EXPECT(UPDATE("S", ",'storage':'memory'"), "cannot change max_consumers");
+    EXPECT(UPDATE("S", FIELDS ",'retention':'workqueue'"), "workqueue");
+    EXPECT(UPDATE("S", FIELDS ",'max_age':60000000000000,'sealed':true"), "'max_age':0");
+    EXPECT(publish("S", NULL), "10109");
+    EXPECT(api("STREAM.PURGE.S", ""), "10109");
+    EXPECT(api("STREAM.MSG.DELETE.S", "{'seq':1}"), "10109");
+    EXPECT(UPDATE("S", FIELDS), "cannot cancel sealed");
+}
+
+static void test_subject_is_read_counted_and_removed_from_any_node(void **state)
+{
+    (void)state;
+    start(3);
+    EXPECT(CREATE("S", ",'subjects':['s.>'],'allow_direct':true,'allow_rollup_hdrs':true,'compression':'s2'"),
+           OK);
+    for (int i = 0; i < 6; i++)
+        publish(i % 2 == 0 ? "s.a" : "s.b.c", NULL);
+    for (unsigned i = 0; i < 3; i++) {
+        nats_client_close(&a);
+        nats_client_open(&a, cluster, i, NULL);
+        EXPECT(api("STREAM.MSG.GET.S", "{'last_by_subj':'s.*'}"), "'seq':5");
+        EXPECT(api("STREAM.MSG.GET.S", "{'seq':3,'next_by_subj':'s.b.>'}"), "'seq':4");
+        assert_string_equal(api("DIRECT.GET.S.s.b.c", ""), "hi");
+        EXPECT(a.headers, "Nats-Sequence: 6");
+        EXPECT(api("STREAM.INFO.S", "{'subjects_filter':'>','offset':1}"), "'subjects':{'s.b.c':3}");
+    }
+    api("DIRECT.GET.S", "");
+    EXPECT(a.headers, "408 Empty Request");
+    EXPECT(api("STREAM.MSG.DELETE.S", "{'seq':3}"), "'success':true");
+    EXPECT(api("STREAM.MSG.DELETE.S", "{'seq':3}"), "10043");
+    EXPECT(api("STREAM.MSG.DELETE.S", "{'seq':7}"), "10057");
+    EXPECT(api("STREAM.PURGE.S", "{'filter':'s.b.c','keep':1}"), "'purged':2");
+    EXPECT(api("STREAM.INFO.S", "{'deleted_details':true}"), "'deleted':[2,3,4]");
+    EXPECT(publish("s.a", "Nats-Expected-Last-Subject-Sequence: 1\r\n"), "wrong last sequence: 5");
+    EXPECT(publish("s.a", "Nats-Expected-Last-Subject-Sequence: 5\r\nNats-Rollup: sub\r\n"), "'seq':7}");
+    EXPECT(api("STREAM.INFO.S", ""), "'messages':2,");
+
+    char large[2001] = "";
+    nats_client_request(&b, "s.a", NULL, memset(large, 'x', sizeof large - 1));
+    assert_string_equal(api("DIRECT.GET.S.s.a", ""), large); /* Its batch is compressed. */
+}
+
+/* The leader stops at any stage of the request, which is then repeated. */
+static void test_removal_spares_later_messages_when_the_leader_stops(void **state)
+{
+    enum { STEP_NS = 100000, STEPS = 40 };
+    (void)state;
+    start(3);
+    EXPECT(CREATE("S", ""), OK);
+    unsigned leader = find_leader(&node.admin, "S", 0, 0) - 1;
+    struct nats_client *c = leader == 0 ? &b : &a;
+    for (int i = 0; i < 4; i++)
+        publish("S", NULL);
+    nats_client_send(c, "SUB r r\r\n");
+    nats_client_publish(c, "$JS.API.STREAM.MSG.DELETE.S", "r", NULL, quoted("{'seq':4}"));
+    nats_client_publish(c, "$JS.API.STREAM.PURGE.S", "r", NULL, quoted("{'seq':3}"));
+    sim_run_for(cluster->sim, unit_seed() % STEPS * STEP_NS);
+    local_nodes_stop_node(cluster, leader, false);
+    for (int i = 0; i < 2; i++)
+        EXPECT(nats_client_message(c), "'success':true");
+    EXPECT(nats_client_request(c, "S", NULL, ""), "'seq':5}");
+    EXPECT(nats_client_request(c, "$JS.API.STREAM.INFO.S", NULL, ""), "'messages':2,");
+}
+
+static void test_long_subject_is_stored_and_transformed(void **state)
+{
+    char subject[3000] = "s.", expected[sizeof subject + 16];
+    (void)state;
+    start(3);
+    EXPECT(CREATE("S", ",'subjects':['s.>'],'subject_transform':{'src':'s.*','dest':'t.{{wildcard(1)}}'}"),
+           "'dest':'t.{{wildcard(1)}}'");
+    memset(subject + 2, 'x', sizeof subject - 3);
+    EXPECT(publish(subject, NULL), "'seq':1}");
+    snprintf(expected, sizeof expected, "'subject':'t.%s'", subject + 2);
+    EXPECT(api("STREAM.MSG.GET.S", "{'last_by_subj':'t.*'}"), expected);
+}
+
+static void test_requests_and_events_reach_subscribers_and_streams(void **state)
+{
+    (void)state;
+    start(3);
+    EXPECT(CREATE("E", ",'subjects':['$JS.EVENT.>']"), OK);
+    EXPECT(publish("$JS.EVENT.x", NULL), "'seq':1}");
+    EXPECT(CREATE("A", ",'subjects':['$JS.API.INFO'],'no_ack':true"), OK);
+    nats_client_send(&b, "SUB $JS.API.> 9\r\n");
+    nats_client_flush(&b);
+    EXPECT(api("INFO", "{}"), "'streams':2");
+    assert_string_equal(nats_client_message(&b), "{}");
+    assert_string_equal(b.subject, "$JS.API.INFO");
+    api("CONSUMER.CREATE.E.c.x.>", "");
+    nats_client_message(&b);
+    assert_string_equal(b.subject, "$JS.API.CONSUMER.CREATE.E.c.x.>");
+    sim_run_for(cluster->sim, 5 * NS_PER_S);
+    EXPECT(api("STREAM.INFO.A", ""), "'messages':1,");
 }
 
 static void test_pipelined_publishes_keep_their_order_when_the_leader_stops(void **state)
@@ -416,26 +531,6 @@ static void test_connection_stops_reading_while_too_much_is_pending(void **state
     EXPECT(api("INFO", ""), "'errors':0");
 }
 
-static void test_foreign_record_cannot_inject_headers(void **state)
-{
-#define HEADER(name, value)                                                                                  \
-    {                                                                                                        \
-        name, sizeof name - 1, (const unsigned char *)value, sizeof value - 1                                \
-    }
-    const struct record_header headers[] = {HEADER("a", "1\r\nb: 2"),   HEADER("c: d", "3"),
-                                            HEADER("e", "\xff"),        HEADER("Status", "404"),
-                                            HEADER("kept", "\xc3\xa4"), HEADER(HEADER_ROUTING_KEY, "x 1 2")};
-    const struct record record = {.headers = headers, .header_count = sizeof headers / sizeof *headers};
-    const char expected[] = "NATS/1.0\r\nkept: \xc3\xa4\r\nflotilla-omitted-headers: 4\r\n\r\n";
-    struct bytes buffer = {0};
-    (void)state;
-    struct subject_message message = js_message_from_record(&record, "S", &buffer);
-    assert_string_equal(message.subject, "S");
-    assert_int_equal(message.headers_size, strlen(expected));
-    assert_memory_equal(message.data, expected, strlen(expected));
-    bytes_close(&buffer);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -456,7 +551,11 @@ int main(void)
         cmocka_unit_test_teardown(test_messages_are_read_and_purged, tear_down),
         cmocka_unit_test_teardown(test_pipelined_publishes_keep_their_order_when_the_leader_stops, tear_down),
         cmocka_unit_test_teardown(test_connection_stops_reading_while_too_much_is_pending, tear_down),
-        cmocka_unit_test(test_foreign_record_cannot_inject_headers),
+        cmocka_unit_test_teardown(test_update_follows_the_rules_of_nats, tear_down),
+        cmocka_unit_test_teardown(test_subject_is_read_counted_and_removed_from_any_node, tear_down),
+        cmocka_unit_test_teardown(test_removal_spares_later_messages_when_the_leader_stops, tear_down),
+        cmocka_unit_test_teardown(test_long_subject_is_stored_and_transformed, tear_down),
+        cmocka_unit_test_teardown(test_requests_and_events_reach_subscribers_and_streams, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

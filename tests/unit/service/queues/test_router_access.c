@@ -150,7 +150,10 @@ static void test_topic_publish_and_queries_need_their_rights(void **state)
     struct partition_query query = {.topic = "t"};
     struct admin_req req = {0};
     declare_for_alice("");
-    admin_create_topic(&f.at[f.follower].session, &req, &(struct topic_spec){.name = "t"}, on_changed);
+    const struct topic_config_entry limit = {.name = "retention.messages", .value = "100"};
+    const struct stream_request purge = stream_request_of(STREAM_PURGE, NULL);
+    admin_create_topic(&f.at[f.follower].session, &req,
+                       &(struct topic_spec){.name = "t", .config = &limit, .config_count = 1}, on_changed);
     assert_int_equal(await_call(cluster, &outcome), 0);
     for (unsigned granted = 0; granted <= 4; granted++) {
         if (granted > 0)
@@ -162,7 +165,7 @@ static void test_topic_publish_and_queries_need_their_rights(void **state)
         assert_int_equal(test_publisher_await(p), granted > 1 ? 0 : ERR_TOPIC_DENIED);
         partition_query_read(&alice.session, &query, 0, on_queried);
         assert_int_equal(await_call(cluster, &outcome), granted > 2 ? 0 : ERR_TOPIC_DENIED);
-        partition_query_delete(&alice.session, &query, 1, on_queried);
+        partition_query_stream(&alice.session, &query, &purge, on_queried);
         assert_int_equal(await_call(cluster, &outcome), granted > 3 ? 0 : ERR_TOPIC_DENIED);
     }
     for (unsigned node = 0; node < LOCAL_NODES_MAX; node++) {

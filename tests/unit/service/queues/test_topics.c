@@ -118,12 +118,6 @@ static int describe(unsigned node)
     return await_call(cluster, &outcome);
 }
 
-static int delete_before(int64_t offset)
-{
-    partition_query_delete(&f.at[f.follower].session, &query, offset, on_queried);
-    return await_call(cluster, &outcome);
-}
-
 /* ---- queues ---- */
 
 static void test_queue_reports_offset_of_original_across_an_election(void **state)
@@ -291,14 +285,9 @@ static void test_queries_work_on_any_node_and_across_an_election(void **state)
         assert_int_equal(read_at(node, 5), ERR_NOT_FOUND);
     }
     sim_host_isolate(cluster->hosts[f.leader]);
-    assert_int_equal(delete_before(6), ERR_OFFSET_OUT_OF_RANGE);
-    assert_int_equal(delete_before(3), 0);
-    assert_int_equal(read_at(f.follower, 2), ERR_NOT_FOUND);
+    assert_int_equal(read_at(f.follower, 2), 0);
     assert_int_equal(describe(f.other_follower), 0);
-    assert_true(s->start_offset == 3 && s->first_timestamp_ms == s->last_timestamp_ms);
-    assert_int_equal(delete_before(-1), 0);
-    assert_int_equal(describe(f.follower), 0);
-    assert_true(s->start_offset == 5 && s->end_offset == 5 && s->last_timestamp_ms == -1);
+    assert_true(s->start_offset == 0 && s->end_offset == 5);
     assert_int_equal(describe(f.leader), ERR_TIMED_OUT);
     sim_heal_all(cluster->sim);
 }

@@ -1,0 +1,110 @@
+/* Tests the conversions between NATS messages and records, and subject transforms. */
+#include "node/frontend/nats/jetstream/message.h"
+#include "node/frontend/nats/jetstream/transform.h"
+#include "proto/queue/stream_record.h"
+#include <setjmp.h>
+
+#include <cmocka.h>
+
+static void test_foreign_record_cannot_inject_headers(void **state)
+{
+#define HEADER(name, value)                                                                                  \
+    {                                                                                                        \
+        name, sizeof name - 1, (const unsigned char *)value, sizeof value - 1                                \
+    }
+    const struct record_header headers[] = {HEADER("a", "1\r\nb: 2"),   HEADER("c: d", "3"),
+                                            HEADER("e", "\xff"),        HEADER("Status", "404"),
+                                            HEADER("kept", "\xc3\xa4"), HEADER(HEADER_ROUTING_KEY, "x 1 2")};
+    const struct record record = {.headers = headers, .header_count = sizeof headers / sizeof *headers};
+    const char expected[] = "NATS/1.0\r\nkept: \xc3\xa4\r\nflotilla-omitted-headers: 4\r\n\r\n";
+    struct bytes buffer = {0};
+    (void)state;
+    struct subject_message message = js_message_from_record(&record, "S", &buffer);
+    assert_string_equal(message.subject, "S");
+    assert_int_equal(message.headers_size, strlen(expected));
+    assert_memory_equal(message.data, expected, strlen(expected));
+    bytes_close(&buffer);
+}
+
+static void test_any_headers_come_back_unchanged(void **state)
+{
+    static const struct {
+        const char *text;
+        size_t headers; /* Of the record, including the block if that is needed. */
+    } blocks[] = {
+        {"NATS/1.0\r\nA: 1\r\nNats-Origin: \r\n\r\n", 2},
+        {"NATS/1.0\r\n\r\n", 1},
+        {"NATS/1.0 503\r\n\r\n", 1},
+        {"NATS/1.0\r\nA:1\r\nOrder Id:  7\r\n\r\n", 3},
+        {"NATS/1.0\r\nA: \xff\r\n\xff: 1\r\n\r\n", 2},
+        {"NATS/1.0\r\nStatus: 404\r\n\r\n", 2},
+        {"NATS/1.0\r\nflotilla-due: 1\r\n" HEADER_NATS_BLOCK ": x\r\n\r\n", 1},
+        {"NATS/1.0\r\nno colon\r\n\r\nA: 1", 2},
+        {"x", 1},
+    };
+    struct bytes headers = {0}, buffer = {0};
+    (void)state;
+    for (size_t i = 0; i < sizeof blocks / sizeof *blocks; i++) {
+        size_t size = strlen(blocks[i].text);
+        const struct subject_message sent = {.subject = "s",
+                                             .data = (const unsigned char *)blocks[i].text,
+                                             .headers_size = size,
+                                             .size = size};
+        struct js_incoming incoming;
+        struct js_error error;
+        assert_true(js_message_to_record(&sent, "S", &headers, &incoming, &error));
+        assert_int_equal(incoming.record.header_count, blocks[i].headers);
+        struct subject_message read = js_message_from_record(&incoming.record, "S", &buffer);
+        assert_int_equal(read.headers_size, size);
+        assert_memory_equal(read.data, sent.data, size);
+    }
+    bytes_close(&headers);
+    bytes_close(&buffer);
+}
+
+static void test_added_headers_replace_stored_ones(void **state)
+{
+    const char stored[] = "NATS/1.0\r\nNats-Sequence: 1\r\nA:2\r\n\r\n";
+    const char expected[] = "NATS/1.0\r\nA:2\r\nNats-Sequence: 9\r\n\r\n";
+    struct bytes out = {0};
+    (void)state;
+    js_message_extend_headers(
+        &(struct subject_message){.data = (const unsigned char *)stored, .headers_size = strlen(stored)},
+        "Nats-Sequence: 9\r\n", &out);
+    assert_int_equal(out.size, strlen(expected));
+    assert_memory_equal(out.data, expected, out.size);
+    bytes_close(&out);
+}
+
+static void test_transform_maps_subjects_or_is_invalid(void **state)
+{
+    static const char *const invalid[] = {"a.* b.*",
+                                          "a.> b",
+                                          "a b.>",
+                                          "a.* $2",
+                                          "a.* {{split(1,-)}}",
+                                          "a.* {{wildcard(1)",
+                                          "a.* {{partition(0,1)}}",
+                                          "a..b c",
+                                          "a b..c",
+                                          "a"};
+    char out[SUBJECT_MAX + 1];
+    (void)state;
+    assert_string_equal(js_transform_apply("a.*.*.> $2.{{ Wildcard (1) }}.>", "a.b.c.d.e", out), "c.b.d.e");
+    assert_string_equal(js_transform_apply(" all.>", "a.b", out), "all.a.b");
+    assert_string_equal(js_transform_apply("a.* b", "c.d", out), "c.d");
+    assert_string_equal(js_transform_apply("*.* {{partition(1000, 1, 2)}}", "foo.bar", out), "720");
+    for (size_t i = 0; i < sizeof invalid / sizeof *invalid; i++)
+        assert_false(js_transform_is_valid(invalid[i]));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_foreign_record_cannot_inject_headers),
+        cmocka_unit_test(test_any_headers_come_back_unchanged),
+        cmocka_unit_test(test_added_headers_replace_stored_ones),
+        cmocka_unit_test(test_transform_maps_subjects_or_is_invalid),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
