@@ -11,6 +11,7 @@ static const struct {
     {"Cluster", cluster_operations},
     {"Topics", topic_operations},
     {"Records", record_operations},
+    {"Records", subject_operations},
     {"Queues", queue_operations},
     {"Queues", consumer_operations},
     {"Exchanges", exchange_operations},

@@ -9,7 +9,7 @@ enum { IDEMPOTENCY_KEY_MAX = 255 };
 extern const struct api_operation cluster_operations[], topic_operations[], record_operations[],
     queue_operations[], exchange_operations[], message_operations[], lease_operations[];
 extern const struct api_operation trace_operations[], catalog_operations[];
-extern const struct api_operation follow_operations[];
+extern const struct api_operation follow_operations[], subject_operations[];
 extern const struct api_operation schema_operations[], definition_operations[];
 extern const struct api_operation backup_operations[];
 extern const struct api_operation monitor_operations[];

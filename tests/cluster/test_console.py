@@ -291,6 +291,22 @@ def check_change_and_delete(c, tab, api):
     api("GET", "/topics/t", status=404)
 
 
+def check_subjects_of_a_stream(c, tab, api):
+    api("POST", "/topics", {"name": "stream", "partitions": 1, "settings": {"label.nats.subjects": "s.>"}})
+    for value in "first", "second", "third":
+        api("POST", "/topics/stream/records", {"value": value, "headers": {"flotilla-routing-key": "s.a"}})
+    tab.open("topics/stream")
+    tab.page.get_by_text("third").click()
+    tab.click("Delete record")
+    tab.submit("Delete record")
+    tab.click("Subjects")
+    tab.click("Last record")
+    tab.shows("second")
+    tab.click("Purge")
+    tab.submit("Delete records", {"Keep": "1"})
+    assert [row["records"] for row in api("GET", "/topics/stream/subjects")["items"]] == [1]
+
+
 def check_redrive_of_one_and_some(c, tab, api):
     api("PUT", "/queues/q", {"settings": {"max-attempts": "1"}})
     for value, error in zip("abcdef", ["timeout"] * 4 + ["it's invalid"] * 2):
@@ -547,7 +563,8 @@ def test_pages():
                       check_browser, check_reset_has_preview, check_change_and_delete, check_redrive_of_one_and_some,
                       check_hostile_text_stays_text, check_connection_can_be_closed, check_holder_is_found_and_closed,
                       check_edit_and_history, check_edit_of_encoded_message, check_manual_has_its_pictures, check_keyboard, check_narrow_screen,
-                      check_tombstone_and_binary_id, check_virtual_hosts, check_charts_and_flows, check_other_site_cannot_attack):
+                      check_tombstone_and_binary_id, check_virtual_hosts, check_charts_and_flows, check_subjects_of_a_stream,
+                      check_other_site_cannot_attack):
             check(c, tab, Client(c.addresses[0]))
 
 

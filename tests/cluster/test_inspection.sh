@@ -99,6 +99,18 @@ flotilla topic create keys --partitions 1 --config cleanup.policy=compact >/dev/
 flotilla produce keys x --key k
 expect 1 'set it to compact,delete' topic trim keys --before end
 
+# ---- the subjects of a stream. A record without a routing key has the topic's name. ----
+
+expect 1 'not a JetStream stream' topic subjects notes
+flotilla topic create stream --partitions 1 --config 'label.nats.subjects=s.>' >/dev/null
+flotilla produce stream a b c d
+expect 0 'RECORDS stream 4 ' topic subjects stream
+expect 0 'no such records' topic subjects stream 's.>'
+expect 0 'deleted 1 record of stream' topic erase stream --offset 3
+expect 1 'no such record' topic erase stream --offset 3
+expect 0 '^c $' topic last stream '*'
+expect 0 'deleted 2 records' topic purge stream stream --keep 1
+
 # ---- top ----
 
 flotilla queue create jobs >/dev/null

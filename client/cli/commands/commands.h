@@ -6,7 +6,7 @@
 
 extern const struct cli_command migrate_commands[];
 extern const struct cli_command backup_commands[], policy_commands[];
-extern const struct cli_command dev_commands[];
+extern const struct cli_command dev_commands[], topic_subject_commands[];
 extern const struct cli_command demo_commands[], top_commands[], trace_commands[], topic_commands[],
     topic_trim_commands[], partition_commands[], produce_commands[], consume_commands[], pipe_commands[],
     group_commands[], transaction_commands[], queue_commands[], queue_describe_commands[], send_commands[],

@@ -8,6 +8,7 @@ import { askToPublish, MessageList, textField } from '../components/messages.js'
 import { PartitionTable } from '../components/partitions.js';
 import { askForPosition } from '../components/positions.js';
 import { settingsTable } from '../components/settings.js';
+import { deleteRecordButton, isStream, SubjectTable } from '../components/subjects.js';
 import { dataTable, emptyState, pageHeader, pageTabs, SearchBox, whenLoaded } from '../components/widgets.js';
 import { change, compact, path, request, withQuery } from '../core/api.js';
 import * as fmt from '../core/format.js';
@@ -102,7 +103,8 @@ const RecordBrowser = component(props => {
       <label class="field wide">Filter<input type="search" class="mono" ${bind(form, 'filter')} placeholder="body.total > 100"></label>
       <button>Search</button>
     </form>
-    ${MessageList({ search: [currentSearch(), submissions], step, source: source(), empty: empty() })}`;
+    ${MessageList({ search: [currentSearch(), submissions], step, source: source(), empty: empty(),
+      actions: props.isStream ? record => deleteRecordButton(props.url, record, () => { submissions++; }) : undefined })}`;
 });
 
 const CHARTS = [
@@ -148,7 +150,8 @@ export const Topic = component(({ name }) => {
     if (route.query.tab === 'readers') return ReaderTable({ url });
     if (route.query.tab === 'partitions') return PartitionTable({ owner: { topic: name } });
     if (route.query.tab === 'settings' && settings) return settingsTable({ url, settings, overridden, manual: 'reference/kafka.md#settings' });
-    return RecordBrowser({ url });
+    if (route.query.tab === 'subjects' && isStream(settings)) return SubjectTable({ url });
+    return RecordBrowser({ url, isStream: isStream(settings) });
   }
 
   const summary = ({ partitions, replicas, owner }) =>
@@ -164,6 +167,7 @@ export const Topic = component(({ name }) => {
         cutover. <code>flotilla migrate status</code> shows its lag.</p>`}
       ${contractNote(topicContract(name, data.settings))}
       ${HistoryCharts({ url: `${url}/history`, charts: CHARTS, compact: true })}
-      ${pageTabs({ '': 'Messages', readers: 'Groups and queues', partitions: 'Partitions', ...data.settings && { settings: 'Settings' } })}
+      ${pageTabs({ '': 'Messages', ...isStream(data.settings) && { subjects: 'Subjects' },
+        readers: 'Groups and queues', partitions: 'Partitions', ...data.settings && { settings: 'Settings' } })}
       ${currentTab(data)}`)}`;
 });
