@@ -160,7 +160,7 @@ func (c *connection) runManagement(ctx context.Context, command string, w []stri
 	case "consumers":
 		return names(must(c.js.Stream(ctx, w[0])).ConsumerNames(ctx))
 	case "consumer":
-		info := must(c.js.Consumer(ctx, w[0], w[1])).CachedInfo()
+		info := must(must(c.nc.JetStream(nats.MaxWait(timeout))).ConsumerInfo(w[0], w[1])) // The newer API accepts only pull consumers.
 		return []any{info.NumPending, info.NumAckPending, info.Config.MaxDeliver}
 	default:
 		return c.runJetStream(ctx, command, w)

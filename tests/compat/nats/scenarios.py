@@ -263,8 +263,8 @@ def push(case):
     case.await_counts(js, 0, 0)
     fails(lambda: second("push", case.name, case / ">", "worker", "-"), "(?i)already bound")
     first("close")
-    js("store", case / "c", "-", "c")
     eventually(lambda: second("push", case.name, case / ">", "worker", "-"))
+    js("store", case / "c", "-", "c")
     same(deliveries(second.receive(1)), [("c", 1)])
 
 
