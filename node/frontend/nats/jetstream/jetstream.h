@@ -1,4 +1,4 @@
-/* JetStream: streams and pull consumers. Its requests are ordinary NATS messages. The node that holds the
+/* JetStream: streams and their consumers. Its requests are ordinary NATS messages. The node that holds the
  * client's connection executes them with the client's session, and responds on their reply subjects. */
 #ifndef FRONTEND_NATS_JETSTREAM_JETSTREAM_H
 #define FRONTEND_NATS_JETSTREAM_JETSTREAM_H
