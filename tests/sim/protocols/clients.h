@@ -17,6 +17,11 @@ bool amqp_clients_step(struct amqp_clients *c, bool has_started);
 struct nats_client *nats_client_create(struct message_history *h, struct env *env, unsigned replicas);
 bool nats_client_step(struct nats_client *c, bool has_started); /* Returns true once both exist. */
 
+/* Needs strict order from a consumer, and reads the advisories of the messages that it terminates. */
+struct ordering_client *ordering_client_create(struct message_history *h, struct env *env, unsigned replicas);
+bool ordering_client_step(struct ordering_client *c, bool has_started); /* Returns true once it is set up. */
+bool ordering_client_is_settled(const struct ordering_client *c, char *why, size_t why_size);
+
 /* Attach queues to the stream's topic. They then use those through SQS and the HTTP API, redrive dead
  * letters, and read the topic. */
 struct http_clients *http_clients_create(struct message_history *h);

@@ -8,6 +8,7 @@ struct protocol_workload {
     struct cluster_observer next_observer;
     struct amqp_clients *amqp;
     struct nats_client *nats;
+    struct ordering_client *ordering;
     struct http_clients *http;
     bool has_started;
 };
@@ -41,6 +42,7 @@ struct protocol_workload *protocol_workload_create(struct sim_cluster *cluster,
     w->history.history = workload->history;
     w->amqp = amqp_clients_create(&w->history, env);
     w->nats = nats_client_create(&w->history, env, workload->replicas);
+    w->ordering = ordering_client_create(&w->history, env, workload->replicas);
     w->http = http_clients_create(&w->history);
     w->next_observer = cluster->observer;
     cluster->observer = (struct cluster_observer){w, on_node_started, on_node_stopping};
@@ -52,6 +54,7 @@ bool protocol_workload_set_up(struct protocol_workload *w)
     if (w == NULL || w->has_started)
         return true;
     bool has_queues = amqp_clients_step(w->amqp, false);
+    has_queues &= ordering_client_step(w->ordering, false);
     w->has_started = nats_client_step(w->nats, false) && http_clients_step(w->http, false) && has_queues;
     return w->has_started;
 }
@@ -62,6 +65,7 @@ void protocol_workload_step(struct protocol_workload *w)
         return;
     amqp_clients_step(w->amqp, true);
     nats_client_step(w->nats, true);
+    ordering_client_step(w->ordering, true);
     http_clients_step(w->http, true);
 }
 
@@ -73,5 +77,6 @@ void protocol_workload_end(struct protocol_workload *w)
 
 bool protocol_workload_is_settled(struct protocol_workload *w, char *why, size_t why_size)
 {
-    return w == NULL || message_history_is_complete(&w->history, why, why_size);
+    return w == NULL || (message_history_is_complete(&w->history, why, why_size) &&
+                         ordering_client_is_settled(w->ordering, why, why_size));
 }
