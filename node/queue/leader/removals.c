@@ -1,10 +1,16 @@
 #include "node/queue/leader/removals.h"
+#include "node/queue/leader/delivery/leases.h"
 #include "node/queue/leader/limits.h"
 #include "node/queue/leader/retention.h"
 
-static void settle(struct served_queue *q, int64_t first, int64_t end)
+/* As in NATS, a consumer's message that awaits its acknowledgement ends like a terminated one. */
+static void settle(struct served_queue *q, const struct range *r, int64_t first, int64_t end)
 {
-    PLAN(q, OPERATION_SETTLE, .settle = {first, end, TOTAL_PURGED});
+    struct range part = range_in_state(r, first, end, MESSAGE_READY);
+    if (q->advises_removals && r->deliveries > 0)
+        leases_dead_letter(q, &part, DEATH_REJECTED, "Unacknowledged message was deleted");
+    else
+        PLAN(q, OPERATION_SETTLE, .settle = {first, end, TOTAL_PURGED});
     plan_checkpoint(&q->leader->plan);
 }
 
@@ -18,7 +24,7 @@ static void settle_open(struct served_queue *q, const struct offset_set *removed
         int64_t end = min_i64(run.end, r->end);
         offset = max_i64(run.first, end);
         if (run.first < end && r->state != MESSAGE_MOVING)
-            settle(q, run.first, end);
+            settle(q, r, run.first, end);
     }
 }
 

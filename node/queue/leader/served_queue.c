@@ -61,6 +61,8 @@ static void apply_settings(struct served_queue *q, const struct queue_meta *meta
     q->settings.dead_letter_exchange = q->settings.dead_letter_routing_key = NULL;
     q->settings.webhook_url = q->settings.webhook_secret = q->settings.callback_secret = NULL;
     q->settings.subjects = NULL;
+    const char *ack_policy = queue_setting_value(meta->set, meta->set_count, LABEL_PREFIX "nats.ack_policy");
+    q->advises_removals = q->settings.is_jetstream && (ack_policy == NULL || strcmp(ack_policy, "\"none\"") != 0);
     q->records = leader_records_for(q->leader, &q->settings);
     if (!q->leader->log->is_private) {
         filter_set_subjects(&q->filter, meta->settings.subjects, meta->settings.topic);
