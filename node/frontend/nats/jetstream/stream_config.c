@@ -6,6 +6,7 @@
 #include "node/service/queues/definitions.h"
 #include "node/service/subjects/captures.h"
 #include "node/service/subjects/subjects.h"
+#include "proto/nats/advisory.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
 
@@ -313,6 +314,11 @@ static bool check_subjects(const char *name, json_t *body, struct js_error *erro
         const char *pattern = json_string_value(json_array_get(subjects, i));
         if (!subject_pattern_is_valid(pattern))
             return js_error_set(error, JS_STREAM_INVALID_CONFIG, "invalid subject '%.200s'", pattern);
+        if (advisory_pattern_is_futile(pattern))
+            return js_error_set(error, JS_STREAM_INVALID_CONFIG,
+                                "no event has the subject '%.200s'; only the consumer advisories "
+                                "MAX_DELIVERIES, MSG_TERMINATED and MSG_NAKED are sent",
+                                pattern);
         if (captures_requests(pattern) && !js_boolean(body, "no_ack"))
             return js_error_set(error, JS_STREAM_INVALID_CONFIG,
                                 "subjects that overlap with the JetStream or system API require no_ack");

@@ -381,6 +381,41 @@ static void test_last_per_subject_starts_with_each_subject_once(void **state)
     assert_pull(ALL, "a:1.3.1.4 c:1.4.2.3 b:1.5.3.2 a:1.7.4.1 a:1.8.5.0 408");
 }
 
+/* Returns the result of a creation at the first node, and stores that of a concurrent one at another. */
+static int64_t create_two(const char *config, int64_t *other)
+{
+    const char *body = text("{'stream_name':'%s','config':{'ack_policy':'explicit'%s}}", stream, config);
+    nats_client_publish(&puller, text("$JS.API.CONSUMER.CREATE.%s", stream), "in", NULL, body);
+    int64_t own = request(text("$JS.API.CONSUMER.CREATE.%s", stream), body);
+    json_t *json = json_loads(nats_client_message(&puller), 0, NULL);
+    *other = js_integer(json_object_get(json, "error"), "err_code");
+    json_decref(json);
+    return own;
+}
+
+static void test_work_queue_accepts_one_of_two_conflicting_consumers(void **state)
+{
+    (void)state;
+    int64_t other, own;
+    strcat(stream, "w");
+    assert_int_equal(request(text("$JS.API.STREAM.CREATE.%s", stream),
+                             text("{'name':'%s','retention':'workqueue','max_consumers':3,'consumer_limits':{"
+                                  "'max_ack_pending':5}}",
+                                  stream)),
+                     0);
+    assert_int_equal(configure("", "'ack_policy':'all'"), 10098);
+    assert_int_equal(configure("", DURABLE ",'deliver_policy':'new'"), 10101);
+    assert_int_equal(configure("", DURABLE ",'max_ack_pending':6"), 10121);
+    own = create_two(",'filter_subject':'a.*'", &other);
+    assert_int_equal(own + other, 10100);
+    assert_int_equal(configure("", DURABLE), 10099);
+    CREATE(DURABLE ",'filter_subject':'b'");
+    assert_int_equal(number("config", "max_ack_pending"), 5);
+    assert_int_equal(configure("", DURABLE ",'filter_subject':'*.x'"), 10100);
+    own = create_two(",'filter_subject':'c'", &other);
+    assert_int_equal(own + other, 10026);
+}
+
 static void test_advisories_reach_a_subscriber_and_a_stream(void **state)
 {
     (void)state;
@@ -406,6 +441,20 @@ static void test_advisories_reach_a_subscriber_and_a_stream(void **state)
                         text("%s.MAX_DELIVERIES.%s.c", advisories, stream));
     assert_int_equal(request(text("$JS.API.STREAM.MSG.GET.%s", stream), text("{'seq':1}")), 0);
     assert_pull(ALL, "404");
+
+    publish("c");
+    assert_pull(ALL, "c:1.3.4.0 408");
+    nats_client_publish(&api, acks[3], NULL, NULL, "-NAK");
+    assert_non_null(
+        strstr(nats_client_message(&puller), text("'consumer_seq':4,'stream_seq':3,'deliveries':1}")));
+    assert_string_equal(puller.subject, text("%s.MSG_NAKED.%s.c", advisories, stream));
+    assert_int_equal(request(text("$JS.API.STREAM.MSG.DELETE.%s", stream), text("{'seq':3,'no_erase':true}")),
+                     0);
+    assert_non_null(
+        strstr(nats_client_message(&puller), text("'stream_seq':3,'deliveries':1,'reason':'Unacknowledged")));
+    assert_int_equal(request("$JS.API.STREAM.CREATE.futile",
+                             text("{'name':'futile','subjects':['%s.CREATED.>']}", advisories)),
+                     10052);
 }
 
 static void on_altered(struct definition_req *req, int status)
@@ -482,6 +531,7 @@ int main(void)
         TEST(test_ack_policy_all_settles_the_earlier_messages),
         TEST(test_changed_filter_applies_from_the_last_delivery_on),
         TEST(test_last_per_subject_starts_with_each_subject_once),
+        TEST(test_work_queue_accepts_one_of_two_conflicting_consumers),
         TEST(test_advisories_reach_a_subscriber_and_a_stream),
         TEST(test_queue_settings_survive_an_update_that_omits_them),
         TEST(test_pull_and_acknowledgement_survive_an_election),

@@ -5,6 +5,7 @@
 #include "node/frontend/nats/jetstream/consumers/wire.h"
 #include "node/service/pools.h"
 #include "proto/error.h"
+#include "proto/nats/advisory.h"
 #include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -30,13 +31,16 @@ struct js_acks {
     struct metric metrics[COUNTERS];
 };
 
-/* A reply that waits for the commit. */
+/* A reply, or the advisory of a -NAK, that waits for the commit. */
 struct reply {
     struct js_acks *acks; /* NULL after js_acks_destroy. */
     struct list node;
     enum js_ack_kind kind;
     struct fair_hold slot;
-    char inbox[];
+    struct jetstream *js;
+    struct advisory advisory; /* Its `queue` is NULL if there is none. */
+    char stream[QUEUE_NAME_MAX + 1], queue[QUEUE_NAME_MAX + 1];
+    char inbox[]; /* May be empty. */
 };
 
 struct js_acks *js_acks_create(struct service *s)
@@ -60,23 +64,57 @@ void js_acks_destroy(struct js_acks *acks)
     free(acks);
 }
 
+static void announce_nak(struct reply *reply)
+{
+    char subject[ADVISORY_SUBJECT_SIZE];
+    struct bytes body = {0};
+    if (!advisory_subject(&reply->advisory, subject))
+        return;
+    reply->advisory.time_ms = env_wall_ms(reply->js->service->env);
+    advisory_encode(&reply->advisory, &body);
+    jetstream_announce(reply->js, &(struct subject_message){subject, .data = body.data, .size = body.size});
+    bytes_close(&body);
+}
+
+static void send_reply(const struct reply *reply, int status)
+{
+    /* As in NATS, these two succeed without an effect if they come too late. */
+    bool may_be_late = reply->kind == JS_ACK_NEGATIVE || reply->kind == JS_ACK_PROGRESS;
+    if (status == 0 || (status == ERR_LEASE_LOST && may_be_late))
+        subject_respond(
+            reply->js->service, reply->inbox,
+            &(struct subject_message){.subject = reply->inbox, .data = (const unsigned char *)""});
+    else
+        js_send_status(reply->js->service, reply->inbox, "503", "");
+}
+
 static void on_settled(void *data, int status)
 {
     struct reply *reply = data;
-    struct js_acks *acks = reply->acks;
-    if (acks != NULL) {
+    if (reply->acks != NULL) {
         list_remove(&reply->node);
-        /* As in NATS, these two succeed without an effect if they come too late. */
-        bool may_be_late = reply->kind == JS_ACK_NEGATIVE || reply->kind == JS_ACK_PROGRESS;
-        if (status == 0 || (status == ERR_LEASE_LOST && may_be_late))
-            subject_respond(
-                acks->service, reply->inbox,
-                &(struct subject_message){.subject = reply->inbox, .data = (const unsigned char *)""});
-        else
-            js_send_status(acks->service, reply->inbox, "503", "");
+        if (status == 0 && reply->advisory.queue != NULL)
+            announce_nak(reply);
+        if (reply->inbox[0] != '\0')
+            send_reply(reply, status);
     }
     fair_hold_close(&reply->slot);
     free(reply);
+}
+
+/* The names are the queue's, because the client has written those in the subject. */
+static void prepare_advisory(struct reply *reply, const struct js_ack_subject *subject,
+                             const struct queue_meta *q)
+{
+    if (q == NULL || js_consumer_name(q) == NULL)
+        return;
+    reply->advisory = (struct advisory){ADVISORY_NAKED,
+                                        strcpy(reply->stream, q->settings.topic),
+                                        strcpy(reply->queue, q->name),
+                                        q->id,
+                                        .stream_sequence = (uint64_t)subject->ref.message.offset + 1,
+                                        .consumer_sequence = subject->consumer_sequence,
+                                        .deliveries = subject->ref.message.delivery};
 }
 
 /* Returns false if the settlement is rejected. `inbox` may be NULL. */
@@ -97,14 +135,18 @@ static bool settle(struct jetstream_client *client, const struct js_ack_subject 
         snprintf(reason, sizeof reason, "%.*s", (int)ack->argument_size, ack->argument);
         settlement.error = reason;
     }
-    if (inbox == NULL)
-        return lease_settle(client->session, &settlement, NULL, NULL) == 0;
+    struct fair_hold slot = {0};
+    bool awaits = inbox != NULL || ack->kind == JS_ACK_NEGATIVE;
+    if (!awaits || !session_take(client->session, POOL_JETSTREAM_ACKS, 1, &slot))
+        return inbox == NULL && lease_settle(client->session, &settlement, NULL, NULL) == 0;
 
+    inbox = inbox != NULL ? inbox : "";
     struct reply *reply = memory_alloc(sizeof *reply + strlen(inbox) + 1);
-    *reply = (struct reply){.acks = acks, .kind = ack->kind};
+    *reply = (struct reply){.acks = acks, .kind = ack->kind, .slot = slot, .js = client->js};
     strcpy(reply->inbox, inbox);
-    if (!session_take(client->session, POOL_JETSTREAM_ACKS, 1, &reply->slot) ||
-        lease_settle(client->session, &settlement, on_settled, reply) != 0) {
+    if (ack->kind == JS_ACK_NEGATIVE)
+        prepare_advisory(reply, subject, view_queue(client->session, subject->ref.queue_id));
+    if (lease_settle(client->session, &settlement, on_settled, reply) != 0) {
         fair_hold_close(&reply->slot);
         free(reply);
         return false;

@@ -4,7 +4,6 @@
 #include "node/frontend/nats/jetstream/consumers/info.h"
 #include "node/frontend/nats/jetstream/consumers/push/push.h"
 #include "node/frontend/nats/jetstream/consumers/wire.h"
-#include "node/frontend/nats/jetstream/message.h"
 #include "node/frontend/nats/jetstream/stream.h"
 #include "node/service/data/partition_query.h"
 #include "proto/error.h"
@@ -12,14 +11,11 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-enum { LAST_SEARCH_MAX = 1000 }; /* Records that deliver_policy "last" examines for a filter. */
-
 struct creation {
     json_t *config; /* Belongs to the request's body. */
     char queue[QUEUE_NAME_MAX + 1];
     struct js_consumer_rules rules;
     struct js_consumer_start start;
-    struct partition_summary stream;
     struct js_consumer_settings settings;
     struct partition_query query;
     struct definition_req definition;
@@ -106,41 +102,29 @@ static void declare(struct js_request *r)
     queue_declare(&r->session, &c->definition, &declaration, on_declared);
 }
 
-static void on_record(struct partition_query *query, int status);
-
-/* Moves the start back to the last message that the filters select. */
-static void search_last(struct js_request *r)
-{
-    struct creation *c = r->state;
-    if (c->start.offset <= c->stream.start_offset)
-        declare(r);
-    else if (c->stream.end_offset - c->start.offset == LAST_SEARCH_MAX)
-        js_request_fail(
-            r, JS_CONSUMER_INVALID,
-            "deliver_policy last found no match among the last %d messages; use by_start_sequence",
-            LAST_SEARCH_MAX);
-    else
-        partition_query_read(&r->session, &c->query, --c->start.offset, on_record);
-}
-
-static void on_record(struct partition_query *query, int status)
+static void on_last_found(struct partition_query *query, int status)
 {
     struct js_request *r = query->data;
-    struct creation *c = r->state;
     if (js_request_failed(r, status == ERR_NOT_FOUND ? 0 : status, NULL))
         return;
-    struct bytes buffer = {0};
-    const char *subject =
-                   status == 0 ? js_message_from_record(&query->record, r->stream, &buffer).subject : NULL,
-               *filter;
-    bool is_match = status == 0 && js_consumer_config_filter(c->config, 0) == NULL;
-    for (size_t i = 0; status == 0 && (filter = js_consumer_config_filter(c->config, i)) != NULL; i++)
-        is_match |= subject_matches(filter, subject);
-    bytes_close(&buffer);
-    if (is_match)
-        declare(r);
-    else
-        search_last(r);
+    if (status == 0)
+        ((struct creation *)r->state)->start.offset = query->record.offset;
+    declare(r);
+}
+
+/* Without a match, the consumer starts where the stream ended before this search. */
+static void find_last(struct js_request *r)
+{
+    struct creation *c = r->state;
+    struct bytes filters = {0};
+    const char *filter;
+    for (size_t i = 0; (filter = js_consumer_config_filter(c->config, i)) != NULL; i++)
+        bytes_append(&filters, filter, strlen(filter) + 1);
+    struct stream_request request = stream_request_of(STREAM_LAST, NULL);
+    request.filters = (const char *)filters.data;
+    request.filters_size = filters.size;
+    partition_query_stream(&r->session, &c->query, &request, on_last_found);
+    bytes_close(&filters);
 }
 
 static void on_stream_described(struct partition_query *query, int status)
@@ -149,12 +133,11 @@ static void on_stream_described(struct partition_query *query, int status)
     struct creation *c = r->state;
     if (js_request_failed(r, status, NULL))
         return;
-    c->stream = query->summary;
     if (strcmp(js_string(c->config, "deliver_policy"), "last") == 0) {
-        c->start.offset = c->stream.end_offset;
-        search_last(r);
+        c->start.offset = query->summary.end_offset;
+        find_last(r);
     } else {
-        c->start = (struct js_consumer_start){.time_ms = -1, .latest_before = c->stream.end_offset};
+        c->start = (struct js_consumer_start){.time_ms = -1, .latest_before = query->summary.end_offset};
         declare(r);
     }
 }

@@ -6,6 +6,7 @@
 #include "node/frontend/nats/jetstream/stream.h"
 #include "node/service/queues/inspect.h"
 #include "proto/error.h"
+#include "proto/queue/subjects.h"
 #include "proto/util/minmax.h"
 #include <stdlib.h>
 
@@ -56,23 +57,57 @@ struct description {
     struct inspect_req inspection;
     uint64_t queue_id;
     bool is_new;
+    struct queue_stats stats;
+    struct partition_query count;
 };
 
+static void respond_with_description(struct js_request *r)
+{
+    const struct description *d = r->state;
+    json_t *info = describe(r, d->queue_id, d->stats, d->is_new);
+    if (!js_request_failed(r, info != NULL ? 0 : ERR_UNKNOWN_QUEUE, NULL))
+        js_request_respond(r, info);
+}
+
+static void on_counted(struct partition_query *query, int status)
+{
+    struct js_request *r = query->data;
+    struct description *d = r->state;
+    if (js_request_failed(r, status, NULL))
+        return;
+    d->stats.ready = d->stats.returned + query->count;
+    respond_with_description(r);
+}
+
+/* The queue reads a long backlog to count it, which takes a while. A watcher would wait for the messages of
+ * its estimate forever, so the index counts them instead. */
 static void on_described(struct inspect_req *req, int status)
 {
     struct js_request *r = req->data;
+    struct description *d = r->state;
     if (js_request_failed(r, status, req->message))
         return;
-    const struct description *d = r->state;
-    json_t *info = describe(r, d->queue_id, req->partitions[0], d->is_new);
-    if (!js_request_failed(r, info != NULL ? 0 : ERR_UNKNOWN_QUEUE, NULL))
-        js_request_respond(r, info);
+    d->stats = req->partitions[0];
+    const struct queue_meta *q = view_queue(&r->session, d->queue_id);
+    if (!d->stats.is_estimate || q == NULL || q->settings.subjects == NULL || q->settings.filter != NULL ||
+        d->stats.position.next_offset < q->settings.latest_before) {
+        respond_with_description(r);
+        return;
+    }
+    struct queue_subjects subjects;
+    queue_subjects_parse(&subjects, q->settings.subjects);
+    struct stream_request request = stream_request_of(STREAM_COUNT, NULL);
+    request.filters = subjects.patterns;
+    request.filters_size = subjects.size;
+    request.offset = d->stats.position.next_offset;
+    d->count = (struct partition_query){.data = r, .topic = r->stream};
+    partition_query_stream(&r->session, &d->count, &request, on_counted);
 }
 
 void js_consumer_respond_with_info(struct js_request *r, uint64_t queue_id, bool is_new)
 {
     struct description *d = js_request_state(r, sizeof *d, NULL);
-    *d = (struct description){{.data = r, .timeout_ms = LEADER_TIMEOUT_MS}, queue_id, is_new};
+    *d = (struct description){{.data = r, .timeout_ms = LEADER_TIMEOUT_MS}, queue_id, .is_new = is_new};
     queue_describe(&r->session, &d->inspection, queue_id, false, on_described);
 }
 
