@@ -132,6 +132,33 @@ public class Client implements ErrorListener {
             }
             case "store-async" -> Arrays.stream(w).skip(1).map(body -> js.publishAsync(w[0], body.getBytes())).toList()
                 .forEach(future -> result.add(future.handle((ack, error) -> error == null ? ack.getSeqno() : 0).join()));
+            case "bucket" -> {
+                nc.keyValueManagement().create(KeyValueConfiguration.builder().name(w[0]).maxHistoryPerKey(2).build());
+                var kv = nc.keyValue(w[0]);
+                kv.update("a", "2".getBytes(), kv.create("a", "1".getBytes()));
+                kv.put("a", "3");
+                try {
+                    kv.update("a", "stale".getBytes(), 2);
+                } catch (JetStreamApiException expected) {
+                }
+                kv.put("b", "1");
+                kv.purge("b");
+                Collections.addAll(result, kv.get("a").getValueAsString(), kv.get("a").getRevision());
+                kv.history("a").forEach(entry -> result.add(entry.getValueAsString()));
+                result.addAll(kv.keys());
+            }
+            case "objects" -> {
+                nc.objectStoreManagement().create(ObjectStoreConfiguration.builder(w[0]).build());
+                var store = nc.objectStore(w[0]);
+                for (var key : List.of("a", "a", "b"))
+                    store.put(key, new byte[Integer.parseInt(w[1])]);
+                store.delete("b");
+                store.seal();
+                var out = new ByteArrayOutputStream();
+                store.get("a", out);
+                result.add(out.size());
+                store.getList().forEach(info -> result.add(info.getObjectName()));
+            }
             case "bind" -> consumer = js.getConsumerContext(w[0], w[1]);
             case "fetch" -> {
                 try (var batch = consumer.fetch(FetchConsumeOptions.builder().maxMessages(Integer.parseInt(w[0])).expiresIn(1000).build())) {

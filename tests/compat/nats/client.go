@@ -186,6 +186,11 @@ func (c *connection) runJetStream(ctx context.Context, command string, w []strin
 				result = append(result, 0)
 			}
 		}
+	case "bucket":
+		return append(c.bucket(w[0]), c.olderBucket(w[0]+"-older")...)
+	case "objects":
+		data := make([]byte, must(strconv.Atoi(w[1])))
+		return append(c.objects(w[0], data), c.olderObjects(w[0]+"-older", data)...)
 	case "bind":
 		c.consumer = must(c.js.Consumer(ctx, w[0], w[1]))
 	case "fetch":

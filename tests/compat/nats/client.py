@@ -1,6 +1,7 @@
 """nats-py's connections; driver.py defines the commands."""
 import asyncio
 import collections
+import contextlib
 import json
 import os
 import ssl
@@ -122,6 +123,23 @@ class Connection:
                 acks = [await js.publish_async(subject, body.encode()) for body in bodies]
                 await asyncio.wait(acks, timeout=TIMEOUT_S)
                 return [ack.result().seq if ack.done() and not ack.exception() else 0 for ack in acks]
+            case "bucket", name:
+                kv = await js.create_key_value(bucket=name, history=2, direct=True)
+                await kv.update("a", b"2", await kv.create("a", b"1"))
+                await kv.put("a", b"3")
+                with contextlib.suppress(nats.js.errors.KeyWrongLastSequenceError):
+                    await kv.update("a", b"stale", 2)
+                await kv.put("b", b"1")
+                await kv.purge("b")
+                entry = await kv.get("a")
+                return [entry.value.decode(), entry.revision, *(e.value.decode() for e in await kv.history("a")), *await kv.keys()]
+            case "objects", name, size:
+                store = await js.create_object_store(name)
+                for key in "a", "a", "b":
+                    await store.put(key, bytes(int(size)))
+                await store.delete("b")
+                await store.seal()
+                return [len((await store.get("a")).data), *(info.name for info in await store.list(ignore_deletes=True))]
             case "bind", stream, name:
                 self.consumer = await js.pull_subscribe_bind(name, stream)
             case "fetch", count:

@@ -18,6 +18,9 @@ A message is SUBJECT|BODY|HEADERS. That of a consumer continues with |STREAM|CON
     consumer STREAM CONSUMER             returns PENDING ACK_PENDING MAX_DELIVER
     store SUBJECT HEADERS BODY           returns STREAM SEQUENCE IS_DUPLICATE
     store-async SUBJECT BODY...          returns each sequence, or 0 for a message that was not confirmed
+    bucket NAME                          with a history of 2, writes a=1,2,3, fails an update, and purges b. Returns VALUE REVISION,
+                                         the history of a, and the keys; once for each API of the client
+    objects NAME SIZE                    writes an object twice, and deletes another. Returns SIZE and the names, likewise
     bind STREAM CONSUMER                 selects the consumer for the following commands
     fetch COUNT                          waits for at most a second, and returns messages
     ack|nak|delay|term|progress BODY     settles a fetched message; ack waits for its confirmation, and delay lasts an hour

@@ -290,6 +290,17 @@ def ordered(case):
         same([(m.sequence, m.consumer_sequence) for m in reader.receive(len(bodies))], [(n + 1, n + 1) for n in range(len(bodies))])
 
 
+def key_value(case):
+    same(case.connect(2)("bucket", case.name), ["3", "3", "2", "3", "a"] * (2 if case.program.name == "go" else 1))
+
+
+def object_store(case):
+    js = case.connect(2)
+    same(js("objects", case.name, 300000), ["300000", "a"] * (2 if case.program.name == "go" else 1))
+    same(js("stream", "OBJ_" + case.name)[0], "5")  # Three chunks and two names.
+    fails(lambda: js("store", "$O.%s.M.x" % case.name, "-", "late"), "sealed")
+
+
 # ---- only Flotilla ----
 
 def rejections(case):
@@ -406,5 +417,5 @@ def kill_connected(*cases):
 
 CORE = [wildcards, queue_groups, request_reply, no_responders, auto_unsubscribe, drain]
 JETSTREAM = [in_progress, streams, consumers, duplicates, consume, metadata, filters, acknowledgements, max_deliver, max_ack_pending,
-             push, push_group, ordered]
+             push, push_group, ordered, key_value, object_store]
 KILLS = [kill_leader, kill_connected]

@@ -185,11 +185,6 @@ static json_t *decode_consumer_limits(const char *text)
     return limits;
 }
 
-static char *encode_object(const json_t *object)
-{
-    return json_object_size(object) > 0 ? json_dumps(object, JSON_COMPACT) : NULL;
-}
-
 static char *encode_transform(const json_t *transform)
 {
     const char *source = js_string(transform, "src"), *destination = js_string(transform, "dest");
@@ -240,7 +235,7 @@ static char *encode(const struct mapping *m, const json_t *config)
         return encode_subjects(value);
     case FORM_JSON:
     case FORM_CONSUMER_LIMITS:
-        return encode_object(value);
+        return json_object_size(value) > 0 ? json_dumps(value, JSON_COMPACT) : NULL;
     case FORM_TRANSFORM:
         return encode_transform(value);
     }
@@ -401,6 +396,9 @@ bool stream_config_parse(struct stream_config *config, const char *name, json_t 
                          struct js_error *error)
 {
     json_t *limits = json_object_get(body, "consumer_limits");
+    /* nats-py sets this for every bucket. It only permits the header Nats-TTL, which is still rejected. */
+    if (strncmp(name, "KV_", strlen("KV_")) == 0)
+        json_object_del(body, "allow_msg_ttl");
     if (!js_fields_check(body, fields, JS_STREAM_INVALID_CONFIG, error) ||
         !js_fields_check(limits, consumer_limit_fields, JS_STREAM_INVALID_CONFIG, error) ||
         !check_choices(body, error) || !check_identity(name, body, error))

@@ -146,6 +146,8 @@ static void test_bad_request_is_rejected_by_name(void **state)
     EXPECT(api("STREAM.INFO", ""), "too few");
     EXPECT(api("STREAM.SNAPSHOT.S", ""), "STREAM.SNAPSHOT.S is not supported");
     EXPECT(api("STREAM.NAMES", ""), "'total':0");
+    EXPECT(CREATE("KV_b", ",'allow_msg_ttl':true"), OK);
+    EXPECT(publish("KV_b", "Nats-TTL: 1s\r\n"), "Nats-TTL is not supported");
 }
 
 /* Creates two streams concurrently through different nodes, and returns the number of successes. */
