@@ -119,7 +119,10 @@ static char *label_value(const json_t *config, const struct property *p)
 static bool differs(const json_t *config, const struct queue_meta *q, const struct property *p)
 {
     char *value = label_value(config, p);
-    bool is_equal = texts_equal(value, stored(q, p->label));
+    /* Earlier versions stored this default for consumers without acknowledgements. */
+    bool is_old_default = value == NULL && p->needs_acks && has_text(config, "ack_policy", "none") &&
+                          texts_equal(stored(q, p->label), "-1");
+    bool is_equal = is_old_default || texts_equal(value, stored(q, p->label));
     free(value);
     return !is_equal;
 }
@@ -223,7 +226,7 @@ void js_consumer_settings_for_update(struct js_consumer_settings *s, const json_
     bool has_acks = !has_text(config, "ack_policy", "none");
     for (const struct property *p = properties; p->name != NULL; p++) {
         char *value = label_value(config, p);
-        if (!texts_equal(value, stored(q, p->label)))
+        if (differs(config, q, p))
             add(s, p->label, value);
         free(value);
         int64_t number = js_integer(config, p->name);
@@ -330,8 +333,6 @@ json_t *js_consumer_config_of(const struct queue_meta *q)
     }
     if (!has_text(config, "deliver_subject", ""))
         json_object_del(config, "max_waiting");
-    if (!js_consumer_needs_acks(q) && js_integer(config, "max_ack_pending") < 0)
-        json_object_del(config, "max_ack_pending");
     correct_filters(config, q);
     return config;
 }

@@ -82,8 +82,6 @@ static void add_defaults(json_t *config, const struct js_consumer_rules *rules)
         json_object_set_new(config, "ack_policy", json_string("none"));
     set_default(config, "max_ack_pending", rules->max_ack_pending);
     set_default(config, "inactive_threshold", rules->inactive_threshold_ns);
-    if (has_text(config, "ack_policy", "none"))
-        set_default(config, "max_ack_pending", -1);
     if (has_text(config, "durable_name", "") && js_integer(config, "inactive_threshold") <= 0)
         json_object_set_new(config, "inactive_threshold", json_integer(EPHEMERAL_INACTIVE_MS * NS_PER_MS));
     json_t *first_wait = json_array_get(json_object_get(config, "backoff"), 0);
