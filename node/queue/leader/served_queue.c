@@ -17,6 +17,7 @@
 #include "node/queue/leader/retention.h"
 #include "node/queue/leader/timer.h"
 #include "node/queue/log/time_search.h"
+#include "node/queue/stream/stream_index.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdlib.h>
@@ -242,6 +243,13 @@ static enum read_result read_record(struct served_queue *q, int64_t offset, stru
     const struct range *open = offset < q->state->floor ? range_set_at(&q->state->open, offset) : NULL;
     int64_t carried_by = open != NULL ? open->carried_by : 0;
     int status = record_cache_get(records_at(q, offset), offset + carried_by, record);
+    if (status == 0 && l->log->index != NULL &&
+        stream_index_may_expire(l->log->index, offset, l->now_ms - max_i64(record->facts.timestamp_ms, 0))) {
+        enum { RECHECK_MS = 10 };
+        q->is_waiting = true;
+        leader_wake_at(l, l->now_ms + RECHECK_MS);
+        return READ_LATER;
+    }
     if (status == 0) {
         record->run.first_offset = offset;
         return READ_DONE;

@@ -7,7 +7,7 @@
 #include "proto/util/memory.h"
 #include <stdio.h>
 
-enum { WAIT_MS_MAX = 2000, POLL_MS = 100, DECOMPRESSED_BYTES_MAX = 2 << 20 };
+enum { WAIT_MS_MAX = 2000, HOLD_MS_MAX = 3000, POLL_MS = 100, DECOMPRESSED_BYTES_MAX = 2 << 20 };
 
 /* ---- screening ---- */
 
@@ -176,7 +176,18 @@ static bool may_acknowledge(struct partition_gate *gate, int64_t end_offset)
     if (!x->is_open || !enforcement_displaces(x))
         return true;
     drop_committed_versions(x);
-    if (x->admission.settled_offset >= index_reachable(x, end_offset))
+    struct admission *a = &x->admission;
+    uint64_t now_ms = env_now_ms(x->log->env);
+    end_offset = index_reachable(x, end_offset);
+    if (a->settled_offset >= end_offset)
+        return true;
+    if (a->settled_offset >= a->held_offset) {
+        a->held_offset = end_offset;
+        a->held_since_ms = now_ms;
+    }
+    /* The records are stored, and a rebuild or a failing file must not stop the producers. Calls still wait.
+     */
+    if (now_ms - a->held_since_ms >= HOLD_MS_MAX)
         return true;
     index_wake_within(x, POLL_MS); /* A removal below the start of the log commits without an event. */
     return false;
@@ -208,7 +219,7 @@ void admission_end_term(struct stream_index *x)
     if (a->req != NULL && !a->is_decided)
         give_up(x, "");
     fifo_pop(&a->versions, fifo_size(&a->versions));
-    a->queued_offset = a->settled_offset = 0;
+    a->queued_offset = a->settled_offset = a->held_offset = 0;
 }
 
 void admission_init(struct stream_index *x)

@@ -6,6 +6,7 @@
 #include "node/cluster/role.h"
 #include "node/env/sabotage.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include <stdlib.h>
 
 enum { POLL_MS = 100, STEPS_PER_TURN = 256 };
@@ -16,6 +17,8 @@ struct operation {
     struct stream_call *call; /* NULL after the callback or the cancellation. */
     struct index_search search;
     int64_t awaited_offset; /* The end of the proposed batches when the call began. */
+    int64_t needed_offset;  /* The catalog must reach it, even if a transaction has to end for that. */
+    bool is_parked;         /* It waits for that end among the finishing calls. */
     struct index_version version;
     int failure;
     unsigned steps;
@@ -78,6 +81,10 @@ enum step calls_step(struct stream_index *x)
     }
     if (!index_has_reached(x, op->awaited_offset))
         return STEP_IDLE;
+    if ((op->is_parked = x->end_offset < op->needed_offset)) {
+        move_to(&x->finishing, op);
+        return STEP_TAKEN;
+    }
     enum step step = index_search_step(x, s);
     if (step == STEP_IDLE) {
         op->version = index_version(x);
@@ -142,7 +149,11 @@ static void start_read(struct operation *op, int64_t end_offset)
 static bool is_finished(struct stream_index *x, struct operation *op)
 {
     bool skips_waits = env_sabotaged(x->log->env, SABOTAGE_STREAM_READ_UNCONFIRMED);
-    if (op->is_reading || (op->is_confirming && !skips_waits))
+    if (op->is_parked && x->end_offset >= op->needed_offset) {
+        move_to(&x->working, op);
+        index_wake(x);
+    }
+    if (op->is_parked || op->is_reading || (op->is_confirming && !skips_waits))
         return false;
     if (!skips_waits && !index_is_committed(x, op->version)) {
         index_wake_within(x, POLL_MS);
@@ -196,6 +207,17 @@ static bool has_valid_filters(const struct stream_request *r)
     return true;
 }
 
+/* A publish behind an open transaction is acknowledged before the catalog has it. These calls would deny that
+ * it has happened. */
+static int64_t needed_offset(const struct stream_index *x, const struct stream_request *r)
+{
+    if (r->action == STREAM_GET || r->action == STREAM_DELETE)
+        return r->offset < x->plain_end_offset ? r->offset + 1 : 0;
+    if (r->action == STREAM_PURGE)
+        return min_i64(r->end_offset, x->plain_end_offset);
+    return r->action == STREAM_LAST ? x->plain_end_offset : 0;
+}
+
 int stream_index_call(struct stream_index *x, struct stream_call *call, const struct stream_request *request,
                       void (*cb)(struct stream_call *call, int status, const struct stream_result *result))
 {
@@ -223,6 +245,7 @@ int stream_index_call(struct stream_index *x, struct stream_call *call, const st
     op->search.request = *request;
     op->search.request.filters = op->filters;
     op->awaited_offset = raft_group_next_offset(partition_group(x->partition));
+    op->needed_offset = needed_offset(x, request);
     op->is_confirming = true;
     call->cb = cb;
     call->private_ = op;

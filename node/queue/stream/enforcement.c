@@ -64,6 +64,14 @@ void enforcement_note_message(struct stream_index *x, const struct indexed_messa
     struct enforcement *e = &x->enforcement;
     if (e->checked_offset >= x->end_offset && m->rollup == ROLLUP_NONE && !exceeds(count, e->checked_limit))
         e->checked_offset = m->offset + 1;
+    /* The log must record this. An index that is rebuilt after rollups were allowed would obey the message.
+     */
+    if (m->rollup != ROLLUP_NONE && !x->config->allows_rollup && x->term != 0 && !is_paused(x) &&
+        m->offset >= index_ignored_offset(x)) {
+        e->ignored_offset = m->offset + 1;
+        x->removals++;
+        x->needs_entry = true;
+    }
 }
 
 static void follow_limit(struct enforcement *e, int64_t limit)
@@ -91,7 +99,9 @@ static enum step check_next_message(struct stream_index *x)
         lookup = stream_catalog_subject(&x->catalog, m.subject, &s);
     if (lookup == LOOKUP_PENDING)
         return STEP_BLOCKED;
-    enum stream_rollup rollup = lookup == LOOKUP_FOUND && x->config->allows_rollup ? m.rollup : ROLLUP_NONE;
+    bool may_roll_up =
+        lookup == LOOKUP_FOUND && x->config->allows_rollup && m.offset >= index_ignored_offset(x);
+    enum stream_rollup rollup = may_roll_up ? m.rollup : ROLLUP_NONE;
     if (rollup == ROLLUP_ALL && x->catalog.first_offset < m.offset)
         return roll_up_all(x, m.offset);
     if (rollup == ROLLUP_SUBJECT && m.previous >= 0)
@@ -132,6 +142,20 @@ static enum step expire(struct stream_index *x)
     else
         return remove_message(x, x->catalog.first_offset, &x->shared->expired);
     return STEP_IDLE;
+}
+
+bool stream_index_may_expire(const struct stream_index *x, int64_t offset, int64_t age_ms)
+{
+    const struct topic_config *c = x->config;
+    if (!x->is_open || c->retention_ms < 0 || age_ms < c->retention_ms || !topic_config_deletes(c) ||
+        is_paused(x) || !partition_clock_trusted(x->partition))
+        return false;
+    if (!x->is_loaded || offset >= x->end_offset)
+        return true;
+    if (!x->catalog.knows_first)
+        return x->catalog.messages > 0;
+    /* An earlier message with a later time keeps this one. */
+    return partition_time_ms(x->partition) - max_i64(x->catalog.first_timestamp_ms, 0) >= c->retention_ms;
 }
 
 static enum step check_totals(struct stream_index *x)

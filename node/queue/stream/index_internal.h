@@ -72,6 +72,7 @@ struct enforcement {
     bool awaits_removal;     /* This replica may not make the removal that is due at `checked_offset`. */
     bool knows_limits;       /* This node's metadata has been current. */
     int64_t enforced_offset; /* The leader has made all removals that the records below it cause. */
+    int64_t ignored_offset;  /* See index_ignored_offset. It is set by this term's leader. */
 };
 
 struct admission {
@@ -84,6 +85,9 @@ struct admission {
     struct append_screen own;              /* For a request that is not a router's. */
     struct fifo versions;                  /* The enforced versions that are not committed yet. */
     int64_t queued_offset, settled_offset; /* The ends of the last of them, and of the last committed one. */
+    /* Responses have waited since that time for `settled_offset` to reach this offset. */
+    int64_t held_offset;
+    uint64_t held_since_ms;
 };
 
 struct stream_index {
@@ -110,6 +114,7 @@ struct stream_index {
 
     uint64_t term; /* In which this replica leads, or 0. */
     int64_t term_start_offset, committed_offset;
+    int64_t plain_end_offset; /* The records from here on belong to transactions. */
     uint64_t removals, marked_removals, committed_removals;
     uint64_t rebuilt_removals; /* A rebuilt catalog has the messages of these removals until they commit. */
     bool needs_entry;          /* The removals must be proposed now, or may cause no entry by themselves. */
@@ -128,6 +133,8 @@ bool index_follow_term(struct stream_index *x);
 void index_work(struct stream_index *x, bool may_screen);
 struct index_version index_version(const struct stream_index *x);
 bool index_is_committed(struct stream_index *x, struct index_version version);
+/* Rollups below this offset have no effect, because one has arrived while the topic did not allow them. */
+int64_t index_ignored_offset(const struct stream_index *x);
 /* Lowers `offset` to the start of an open transaction. */
 int64_t index_reachable(const struct stream_index *x, int64_t offset);
 /* Returns true if the catalog has the records below `offset`, and so may be shown. */

@@ -16,6 +16,7 @@ enum {
     STEPS_PER_SLICE = 64,
     SMALL_CACHE_BYTES = 16 * PAGE_SIZE_SMALL,
     FIFO_KEPT_BYTES = 4096,
+    MARK_SIZE = 24,
 };
 
 void fifo_pop(struct fifo *f, size_t size)
@@ -38,14 +39,22 @@ struct index_version index_version(const struct stream_index *x)
     return (struct index_version){x->end_offset, x->removals};
 }
 
-/* The mark of the partition's removals has the term and the count of the index that has set it. */
+/* The mark of the partition's removals has the term, the count and the ignored offset of the index that has
+ * set it. */
 bool index_is_committed(struct stream_index *x, struct index_version version)
 {
     const struct removal_mark *mark = partition_removal_mark(x->partition, REMOVALS_COMMITTED);
-    if (x->term != 0 && mark->size == 16 && load_be64(mark->bytes) == x->term)
+    if (x->term != 0 && mark->size == MARK_SIZE && load_be64(mark->bytes) == x->term)
         x->committed_removals = load_be64(mark->bytes + 8);
     return x->term == 0 ||
            (version.end_offset <= x->committed_offset && version.removals <= x->committed_removals);
+}
+
+int64_t index_ignored_offset(const struct stream_index *x)
+{
+    const struct removal_mark *mark = partition_removal_mark(x->partition, REMOVALS_COMMITTED);
+    return max_i64(x->enforcement.ignored_offset,
+                   mark->size == MARK_SIZE ? (int64_t)load_be64(mark->bytes + 16) : 0);
 }
 
 int64_t index_reachable(const struct stream_index *x, int64_t offset)
@@ -97,12 +106,13 @@ static void on_entry_done(struct removal_wait *wait, int status)
 
 static void mark_removals(struct stream_index *x)
 {
-    unsigned char mark[16];
+    unsigned char mark[MARK_SIZE];
     if (x->removals == x->marked_removals)
         return;
     x->marked_removals = x->removals;
     store_be64(mark, x->term);
     store_be64(mark + 8, x->removals);
+    store_be64(mark + 16, (uint64_t)index_ignored_offset(x));
     partition_set_removal_mark(x->partition, mark, sizeof mark);
     if (x->needs_entry) {
         struct removal_wait *wait = memory_zalloc(sizeof *wait);
@@ -149,9 +159,9 @@ bool index_follow_term(struct stream_index *x)
     if (x->term != 0)
         end_term(x);
     x->term = term;
-    x->term_start_offset = x->committed_offset = partition_high_watermark(x->partition);
+    x->term_start_offset = x->committed_offset = x->plain_end_offset = partition_high_watermark(x->partition);
     x->enforcement.awaits_removal = false;
-    x->enforcement.enforced_offset = 0;
+    x->enforcement.enforced_offset = x->enforcement.ignored_offset = 0;
     check_against_log(x);
     index_wake(x);
     return term != 0;
@@ -287,8 +297,11 @@ static void on_applied(struct partition_observer *o, const struct batch_header *
 static void on_proposed(struct partition_observer *o, const struct batch_header *header,
                         const struct slice *batch)
 {
-    if (note_event(index_of(o)))
-        intake_offer(index_of(o), header, batch);
+    struct stream_index *x = index_of(o);
+    if (note_event(x))
+        intake_offer(x, header, batch);
+    if (!batch_is_transactional(header))
+        x->plain_end_offset = batch_next_offset(header);
 }
 
 static void on_removed(struct partition_observer *o, int64_t first, int64_t end)

@@ -33,5 +33,8 @@ int stream_index_call(struct stream_index *index, struct stream_call *call,
 /* Returns false if the topic discards new messages, and has no room for a valid batch that bypasses its
  * screening. */
 bool stream_index_has_room(struct stream_index *index, const struct slice *batch);
+/* Returns true if the leader must not deliver the message yet, because its age has passed and the index may
+ * be about to remove it. */
+bool stream_index_may_expire(const struct stream_index *index, int64_t offset, int64_t age_ms);
 
 #endif

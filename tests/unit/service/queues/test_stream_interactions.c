@@ -1,0 +1,285 @@
+/* Tests where the index by subject meets transactions, dead letters, consumers and failing disks, on three
+ * simulated nodes. Set SEED to vary the run. */
+#include "node/partition/transactions/transactions.h"
+#include "node/queue/stream/index_internal.h"
+#include "node/service/admin/admin.h"
+#include "node/service/metadata_view.h"
+#include "proto/util/memory.h"
+#include "tests/unit/support/router_fixture.h"
+#include "tests/unit/support/transaction_producer.h"
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include <cmocka.h>
+
+static struct router_fixture f;
+static struct local_nodes *const cluster = &f.cluster;
+static struct test_publisher *const p = &f.publishers[0];
+static struct test_receiver *const r = &f.receivers[0];
+static struct test_producer producer;
+static struct call_outcome outcome, answer;
+static struct stream_result result;
+static uint64_t seed = 144;
+
+static const struct topic_meta *topic(void)
+{
+    return view_visible_topic(&f.at[0].session, "t", 1);
+}
+
+static struct partition *replica(unsigned node)
+{
+    return broker_partition(f.at[node].session.service->broker, topic()->partitions[0].raft_group_id);
+}
+
+static struct partition *leader(void)
+{
+    return replica(await_partition_leader(cluster, "t", 0));
+}
+
+static struct stream_index *index_of(struct partition *partition)
+{
+    return container_of(partition_gate_of(partition), struct stream_index, gate);
+}
+
+static void on_changed(struct admin_req *req, int status)
+{
+    (void)req;
+    outcome = (struct call_outcome){true, status};
+}
+
+static void configure(const char *name, const char *value)
+{
+    const struct topic_config_entry entry = {.name = name, .value = value};
+    struct admin_req req = {0};
+    admin_alter_topic(&f.at[0].session, &req,
+                      &(struct topic_spec){.name = "t", .config = &entry, .config_count = 1}, on_changed);
+    assert_int_equal(await_call(cluster, &outcome), 0);
+    for (unsigned i = 0; i < LOCAL_NODES_MAX; i++)
+        AWAIT(replica(i) != NULL && topic_config_equal(partition_config(replica(i)), &topic()->config));
+}
+
+/* Dead letters can reach a topic only as that of a stream queue. */
+static int set_up(void **state)
+{
+    router_fixture_open(&f, seed++, false);
+    *state = &f;
+    visitor_declare(&f.at[0], "t", "stream=true");
+    configure("retention.messages", "1000");
+    test_publisher_open(p, &f.at[0], (struct publisher_options){0});
+    return 0;
+}
+
+static void put(const char *subject, bool rolls_up)
+{
+    const struct record_header header = {HEADER_ROLLUP, strlen(HEADER_ROLLUP), (const void *)"all", 3};
+    test_publish_one(p, (struct publication){.routing_key = subject,
+                                             .record = {.headers = &header, .header_count = rolls_up},
+                                             .topic = {.name = "t"}});
+}
+
+static void on_result(struct stream_call *call, int status, const struct stream_result *found)
+{
+    (void)call;
+    answer = (struct call_outcome){true, status};
+    result = *found;
+}
+
+static void start_call(struct stream_request request)
+{
+    static struct stream_call calls[2];
+    static unsigned count;
+    answer.is_done = false;
+    assert_int_equal(stream_call_start(leader(), &calls[count++ % 2], &request, on_result), 0);
+}
+
+static uint64_t count_messages(void)
+{
+    start_call((struct stream_request){.action = STREAM_STATE});
+    assert_int_equal(await_call(cluster, &answer), 0);
+    return result.state.messages;
+}
+
+/* The cache then looks as it does after the writes of an index have failed for long. */
+static void stall_leader(bool stalls)
+{
+    struct stream_index *x = index_of(leader());
+    x->shared->cache.writing_bytes = stalls ? x->shared->cache.limit_bytes : 0;
+    index_wake(x);
+}
+
+/* ---- transactions ---- */
+
+static void send_in_transaction(unsigned count)
+{
+    test_producer_open(&producer, cluster, "shop", TRANSACTION_V2);
+    assert_int_equal(test_producer_init(&producer, 600000), 0);
+    while (count-- > 0)
+        assert_int_equal(test_producer_send(&producer, "t", 0), 0);
+}
+
+static void end_transaction(bool commits)
+{
+    assert_int_equal(test_producer_end(&producer, commits), 0);
+    AWAIT(partition_last_stable_offset(leader()) == partition_high_watermark(leader()));
+}
+
+static void test_only_committed_transactions_displace_messages(void **state)
+{
+    (void)state;
+    configure("retention.messages", "2");
+    put("a", false);
+    test_publisher_confirm(p);
+    send_in_transaction(3);
+    assert_int_equal(count_messages(), 1);
+    end_transaction(false);
+    assert_true(count_messages() == 1 && result.state.first_offset == 0);
+    send_in_transaction(3);
+    end_transaction(true);
+    assert_true(count_messages() == 2 && result.state.first_offset == 6);
+    assert_int_equal(partition_first_offset(leader()), 6);
+}
+
+static void test_read_behind_open_transaction_is_not_stale(void **state)
+{
+    (void)state;
+    const struct stream_request last = {STREAM_LAST, .filters = "key", .filters_size = 4};
+    put("key", false);
+    test_publisher_confirm(p);
+    send_in_transaction(1);
+    start_call(last);
+    assert_true(await_call(cluster, &answer) == 0 && result.offset == 0);
+
+    put("key", false);
+    test_publisher_confirm(p);
+    start_call(last);
+    router_fixture_run(&f, 500);
+    assert_false(answer.is_done && result.offset == 0);
+    assert_int_equal(count_messages(), 1); /* Other calls pass the waiting one. */
+    end_transaction(false);
+    AWAIT(result.offset == 2);
+}
+
+/* ---- dead letters ---- */
+
+static void test_dead_letters_enter_as_far_as_they_fit(void **state)
+{
+    (void)state;
+    configure("retention.messages", "3");
+    configure("retention.discard", "new");
+    uint64_t id = visitor_declare(&f.at[0], "q", "dead-letter-queue=t");
+    test_publish(p, "q", 8);
+    test_publisher_confirm(p);
+    test_consume(r, &f.at[0], id, 0);
+    test_receiver_expect(r, 8);
+    test_settle(r, 8, OUTCOME_DEAD);
+    for (int64_t end = 3; end <= 9; end += 3) {
+        AWAIT(partition_high_watermark(leader()) >= (end < 8 ? end : 8));
+        router_fixture_run(&f, 2000);
+        assert_int_equal(count_messages(), end < 8 ? 3 : 2);
+        start_call((struct stream_request){STREAM_PURGE, .end_offset = INT64_MAX});
+        assert_int_equal(await_call(cluster, &answer), 0);
+    }
+    assert_int_equal(partition_high_watermark(leader()), 8);
+}
+
+/* ---- an index that is behind ---- */
+
+static void test_stalled_index_delays_responses_only_briefly(void **state)
+{
+    (void)state;
+    configure("retention.messages", "1");
+    stall_leader(true);
+    put("a", false);
+    put("a", false);
+    router_fixture_run(&f, 4000);
+    unsigned completed = p->completed;
+    stall_leader(false);
+    assert_int_equal(completed, 2);
+    assert_int_equal(count_messages(), 1);
+    test_publisher_confirm(p);
+}
+
+static void test_consumer_gets_no_expired_message_while_index_is_behind(void **state)
+{
+    (void)state;
+    uint64_t id = visitor_declare(&f.at[0], "q", "topic=t");
+    configure("retention.ms", "2000");
+    put("a", false);
+    test_publisher_confirm(p);
+    stall_leader(true);
+    router_fixture_run(&f, 2500);
+    test_consume(r, &f.at[0], id, 0);
+    router_fixture_run(&f, 500);
+    stall_leader(false);
+    put("a", false);
+    test_receiver_expect(r, 1);
+    assert_int_equal(r->messages[0].ref.offset, 1);
+}
+
+static void test_ignored_rollup_stays_ignored_after_a_rebuild(void **state)
+{
+    (void)state;
+    put("a", false);
+    put("b", true);
+    test_publisher_confirm(p);
+    configure("retention.rollup", "true");
+    assert_int_equal(count_messages(), 2);
+    unsigned old = await_partition_leader(cluster, "t", 0);
+    for (unsigned i = 0; i < LOCAL_NODES_MAX; i++)
+        intake_rebuild(index_of(replica(i)), PAGE_SIZE_SMALL, NULL);
+    assert_int_equal(count_messages(), 2);
+    sim_host_isolate(cluster->hosts[old]);
+    AWAIT(await_partition_leader(cluster, "t", 0) != old);
+    assert_int_equal(count_messages(), 2);
+    sim_heal_all(cluster->sim);
+    put("c", true);
+    test_publisher_confirm(p);
+    assert_int_equal(count_messages(), 1);
+}
+
+static void test_index_recovers_from_full_disks(void **state)
+{
+    (void)state;
+    char subject[200];
+    configure("retention.messages", "300");
+    for (unsigned i = 0; i < LOCAL_NODES_MAX; i++)
+        index_of(replica(i))->shared->cache.limit_bytes = 12 * PAGE_SIZE_SMALL;
+    for (unsigned i = 0; i < 600; i++) {
+        snprintf(subject, sizeof subject, "%0150u", i);
+        put(subject, false);
+        sim_run_for(cluster->sim, 20000);
+        for (unsigned node = 0; i == 400 && node < LOCAL_NODES_MAX; node++)
+            sim_disk_capacity(cluster->hosts[node], 1);
+    }
+    router_fixture_run(&f, 5000);
+    for (unsigned node = 0; node < LOCAL_NODES_MAX; node++)
+        sim_disk_capacity(cluster->hosts[node], UINT64_C(1) << 40);
+    test_publisher_await(p);
+    router_fixture_run(&f, 10000);
+    int64_t end = partition_high_watermark(leader()), kept = end < 300 ? end : 300;
+    assert_int_equal(count_messages(), kept);
+    assert_int_equal(partition_first_offset(leader()), end - kept);
+    for (unsigned i = 0; i < LOCAL_NODES_MAX; i++)
+        AWAIT(index_of(replica(i))->catalog.messages == (uint64_t)kept);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, router_fixture_tear_down)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_only_committed_transactions_displace_messages),
+        TEST(test_dead_letters_enter_as_far_as_they_fit),
+        TEST(test_stalled_index_delays_responses_only_briefly),
+        TEST(test_consumer_gets_no_expired_message_while_index_is_behind),
+        TEST(test_ignored_rollup_stays_ignored_after_a_rebuild),
+        TEST(test_index_recovers_from_full_disks),
+        TEST(test_read_behind_open_transaction_is_not_stale),
+    };
+    if (getenv("SEED") != NULL)
+        seed = strtoull(getenv("SEED"), NULL, 0);
+    printf("seed %llu\n", (unsigned long long)seed);
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
