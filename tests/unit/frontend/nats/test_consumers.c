@@ -230,6 +230,8 @@ static void test_pull_without_subscriber_takes_no_message(void **state)
     assert_headers("MaxWaiting");
     nats_client_send(&puller, "UNSUB gone\r\n");
     nats_client_flush(&puller);
+    nats_client_request(&puller, text("$JS.API.CONSUMER.INFO.%s.c", stream), NULL, "");
+    assert_non_null(strstr(puller.body, "\"num_waiting\":0"));
     publish("a");
     pass_seconds(1);
     assert_pull(ALL, "a:1.1.1.0 408");

@@ -24,6 +24,8 @@ void js_pulls_destroy(struct js_pulls *pulls); /* Every client's pulls must have
 void js_pull_start(struct jetstream_client *client, const char *target, const char *inbox, const void *body,
                    size_t size);
 void js_pulls_end(struct jetstream_client *client);
+/* Ends the consumer's pulls whose inbox has no subscriber. */
+void js_pulls_end_abandoned(struct js_pulls *pulls, uint64_t queue_id);
 /* Returns the number of the consumer's pulls at this node. */
 size_t js_pulls_waiting(const struct js_pulls *pulls, uint64_t queue_id);
 

@@ -63,6 +63,7 @@ void js_delivery_sent(const struct js_delivery *delivery, const struct session *
         settlement.outcome = OUTCOME_EXTEND;
         settlement.delay_ms = q != NULL ? js_consumer_backoff_ms(q, number) : 0;
     }
-    if (settlement.delay_ms != 0)
+    /* An unchanged lease ends together with those of its batch, which keeps their order. */
+    if (settlement.delay_ms != 0 && settlement.delay_ms != delivery->ack_wait_ms)
         lease_settle(session, &settlement, NULL, NULL);
 }

@@ -45,6 +45,7 @@ static json_t *describe(const struct js_request *r, uint64_t queue_id, struct qu
     if (js_consumer_is_push(q) && js_push_adjust_stats(r->js->pushers, queue_id, is_new, &stats))
         json_object_set_new(info, "push_bound", json_true());
     add_progress(info, &stats, js_consumer_needs_acks(q));
+    js_pulls_end_abandoned(r->js->pulls, q->id);
     json_object_set_new(info, "num_waiting", json_integer((json_int_t)js_pulls_waiting(r->js->pulls, q->id)));
     json_object_set_new(info, "cluster", js_stream_cluster(s, stream));
     json_object_set_new(info, "ts", js_time(env_wall_ms(s->env)));

@@ -113,8 +113,8 @@ static void leave_consumer(struct pull *p)
         id_map_remove(&p->pulls->consumers, p->receive.queue_id);
         free(c);
     } else if (p->request.max_bytes > 0) { /* See awaits_turn. */
-        LIST_FOR_EACH(node, &c->pulls)
-        wake(LIST_ITEM(node, struct pull, consumer_node));
+        LIST_FOR_EACH (node, &c->pulls)
+            wake(LIST_ITEM(node, struct pull, consumer_node));
     }
 }
 
@@ -311,8 +311,7 @@ static bool on_delivery(void *data, const struct delivery *d)
 /* The client's other pulls may have leased messages that follow those which this pull has returned. */
 static void restart_siblings(const struct pull *p)
 {
-    LIST_FOR_EACH(node, &p->consumer->pulls)
-    {
+    LIST_FOR_EACH (node, &p->consumer->pulls) {
         struct pull *other = LIST_ITEM(node, struct pull, consumer_node);
         if (other->client == p->client && other->is_receiving) {
             stop_receiving(other);
@@ -474,8 +473,8 @@ void jetstream_client_pause(struct jetstream_client *client, bool paused)
     bool resumes = client->is_paused && !paused;
     client->is_paused = paused;
     if (resumes)
-        LIST_FOR_EACH(node, &client->pulls)
-    wake(LIST_ITEM(node, struct pull, client_node));
+        LIST_FOR_EACH (node, &client->pulls)
+            wake(LIST_ITEM(node, struct pull, client_node));
 }
 
 void js_pulls_end(struct jetstream_client *client)
@@ -493,12 +492,16 @@ void js_pulls_end(struct jetstream_client *client)
 
 void jetstream_client_announce_stop(struct jetstream_client *client)
 {
-    LIST_FOR_EACH(node, &client->pulls)
-    {
+    LIST_FOR_EACH (node, &client->pulls) {
         const struct pull *p = LIST_ITEM(node, struct pull, client_node);
         js_send_status(p->pulls->service, p->inbox, final_status(p, ERR_SHUTTING_DOWN), "");
     }
     js_pulls_end(client);
+}
+
+void js_pulls_end_abandoned(struct js_pulls *pulls, uint64_t queue_id)
+{
+    end_abandoned(id_map_find(&pulls->consumers, queue_id), NULL);
 }
 
 size_t js_pulls_waiting(const struct js_pulls *pulls, uint64_t queue_id)
