@@ -101,6 +101,14 @@ uint64_t offset_set_count(const struct offset_set *s, int64_t first, int64_t end
 
 /* ---- chunks ---- */
 
+const struct offset_run *offset_set_chunk(const struct offset_set *s, size_t index, unsigned *count)
+{
+    if (index >= s->chunk_count)
+        return NULL;
+    *count = s->chunks[index]->count;
+    return s->chunks[index]->runs;
+}
+
 static size_t chunk_bytes(unsigned capacity)
 {
     return sizeof(struct offset_chunk) + capacity * sizeof(struct offset_run);
@@ -204,6 +212,10 @@ void offset_set_add(struct offset_set *s, int64_t first, int64_t end)
 {
     if (first >= end)
         return;
+    if (first > offset_set_end(s)) { /* As for each run of a snapshot. */
+        insert_run(s, (struct offset_run){first, end});
+        return;
+    }
     /* The runs that only touch the range join it too. */
     first = min_i64(first, offset_set_from(s, first - 1).first);
     insert_run(s, delete_runs(s, first, offset_set_skip(s, end)));
@@ -243,7 +255,7 @@ void offset_set_move(struct offset_set *to, struct offset_set *from)
         *to = *from;
         *from = smaller;
     }
-    OFFSET_SET_FOR_EACH(run, from, 0, INT64_MAX)
-    offset_set_add(to, run.first, run.end);
+    OFFSET_SET_FOR_EACH (run, from, 0, INT64_MAX)
+        offset_set_add(to, run.first, run.end);
     offset_set_clear(from);
 }

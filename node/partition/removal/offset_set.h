@@ -39,6 +39,9 @@ int64_t offset_set_skip(const struct offset_set *s, int64_t offset);
 int64_t offset_set_end(const struct offset_set *s); /* Returns the end of the last run, or 0. */
 uint64_t offset_set_count(const struct offset_set *s, int64_t first, int64_t end);
 
+/* Returns the runs of one chunk, or NULL after the last. It visits a whole set without a search. */
+const struct offset_run *offset_set_chunk(const struct offset_set *s, size_t index, unsigned *count);
+
 static inline bool offset_set_has(const struct offset_set *s, int64_t offset)
 {
     return offset_set_from(s, offset).first <= offset;

@@ -27,6 +27,7 @@ static int64_t get_number(struct reader *r, int64_t highest)
     return r->failed ? 0 : value;
 }
 
+/* No run may contain both `end` and the offset before it. */
 static void put_body(struct bytes *out, int64_t erased_end, const struct removal_mark *mark,
                      const struct offset_set *runs, int64_t end)
 {
@@ -34,11 +35,16 @@ static void put_body(struct bytes *out, int64_t erased_end, const struct removal
     put_number(out, (int64_t)mark->size);
     bytes_append(out, mark->bytes, mark->size);
     int64_t previous = 0;
-    OFFSET_SET_FOR_EACH(run, runs, 0, end)
-    {
-        put_number(out, run.first - previous);
-        put_number(out, run.end - run.first);
-        previous = run.end;
+    /* A snapshot encodes millions of runs on the event loop. */
+    const struct offset_run *run;
+    unsigned count;
+    for (size_t chunk = 0; (run = offset_set_chunk(runs, chunk, &count)) != NULL && run->first < end;
+         chunk++) {
+        const size_t reserved = 2 * (size_t)count * VARINT_MAX_SIZE;
+        unsigned char *const start = bytes_extend(out, reserved), *at = start;
+        for (; count > 0 && run->first < end; count--, previous = run++->end)
+            at = varint_store(varint_store(at, run->first - previous), run->end - run->first);
+        out->size -= reserved - (size_t)(at - start);
     }
 }
 
