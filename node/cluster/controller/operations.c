@@ -41,7 +41,7 @@ struct operation {
     uint32_t node_id;
     uint64_t version;    /* The metadata version that contains the change. */
     uint32_t leaderless; /* Index of the partition that had no leader at the last check. */
-    bool had_subjects;   /* True if the topic captured subjects before the change. */
+    bool needed_lease;   /* The result of needs_lease before the change. */
     struct peer_wait *peers;
     uint64_t deadline_ns;
     struct env_timer timer;
@@ -167,15 +167,17 @@ static void check_leaders(struct operation *o, bool is_late)
     }
 }
 
-static bool has_subjects(const struct operation *o)
+/* The subjects that a topic captures route messages, like bindings. A leader that still followed a former
+ * retention.policy would remove new records. */
+static bool needs_lease(const struct operation *o)
 {
-    return topic_captures(metadata_topic(o->cluster->metadata_log.metadata, o->name));
+    const struct topic_meta *topic = metadata_topic(o->cluster->metadata_log.metadata, o->name);
+    return topic_captures(topic) || (topic != NULL && topic->config.retention_policy != TOPIC_RETAIN_LIMITS);
 }
 
-/* The subjects that a topic captures route messages, like bindings. */
 static bool awaits_peers(struct operation *o)
 {
-    if (o->peers == NULL && (o->had_subjects || has_subjects(o))) {
+    if (o->peers == NULL && (o->needed_lease || needs_lease(o))) {
         o->peers = peer_wait_start(o->cluster, o->version);
     }
     return o->peers != NULL && !peer_wait_is_done(o->peers);
@@ -345,7 +347,7 @@ static void begin(struct cluster *c, struct cluster_op *op, enum operation_kind 
     o->op = op;
     o->kind = kind;
     (void)snprintf(o->name, sizeof o->name, "%s", name);
-    o->had_subjects = has_subjects(o);
+    o->needed_lease = needs_lease(o);
     o->deadline_ns = env_now_ns(c->env) + timeout_ms * NS_PER_MS;
     list_push(&c->operations, &o->node);
     op->status = request_check_size(request, op->message, sizeof op->message);

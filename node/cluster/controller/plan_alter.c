@@ -57,6 +57,11 @@ static int plan_settings(struct controller_request *r, const struct topic_meta *
         return controller_reject(r, rc, "%s", reason);
     }
     rc = plan_check_settings(r, &config, plan->setting_list, request->n_set);
+    if (rc == 0 && config.retention_policy != TOPIC_RETAIN_LIMITS &&
+        (topic->internal || topic->queue_id != 0)) {
+        return controller_reject(r, ERR_INVALID_CONFIG, "%s is internal, so it needs retention.policy=limits",
+                                 topic->name);
+    }
     struct topic_meta planned = *topic;
     planned.config = config;
     planned.partition_count = request->partitions != 0 ? request->partitions : topic->partition_count;

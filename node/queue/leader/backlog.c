@@ -2,6 +2,7 @@
 #include "node/queue/leader/delivery/leases.h"
 #include "node/queue/leader/filter.h"
 #include "node/queue/leader/limits.h"
+#include "node/queue/leader/retention.h"
 #include "node/queue/leader/timer.h"
 #include "node/selector/selector.h"
 
@@ -229,6 +230,7 @@ static bool move_cursor(struct served_queue *q, unsigned level, struct survey *s
         if (result == READ_HOLE) { /* The lowest level counts it, as the side index expects. */
             p.count += level == 0 ? record->hole_end - p.offset : 0;
             survey_add(survey, p.offset, record->hole_end, 0);
+            retention_note_hole(q, p.offset, record->hole_end);
             p.offset = record->hole_end;
             continue;
         }

@@ -80,12 +80,22 @@ void retention_note_late_acknowledgement(struct served_queue *q, int64_t offset)
         note_done(q->leader, q->state, offset, offset + 1);
 }
 
+/* Nobody acknowledges a marker or an aborted record. Each would keep its segment, and the removed runs around
+ * it from merging. */
+void retention_note_hole(struct served_queue *q, int64_t first, int64_t end)
+{
+    struct leader *l = q->leader;
+    bool may_have_records = first < q->settings.latest_before;
+    bool may_be_wanted = l->uncommitted != NULL && q->records != l->uncommitted; /* By `read-uncommitted`. */
+    if (policy_of(l) == TOPIC_RETAIN_WORK_QUEUE && !may_have_records && !may_be_wanted)
+        l->log->ops->remove(l->log, first, min_i64(end, l->end));
+}
+
 void retention_note_removed(struct served_queue *q, const struct offset_set *removed)
 {
     if (q->state->retained.runs == 0)
         return;
-    OFFSET_SET_FOR_EACH(run, removed, 0, INT64_MAX)
-    {
+    OFFSET_SET_FOR_EACH (run, removed, 0, INT64_MAX) {
         release(q->leader, q->state, run.first, run.end);
         plan_checkpoint(&q->leader->plan);
     }
@@ -138,21 +148,40 @@ static enum interest find_any_interest(struct leader *l, struct offset_run *run)
     return UNNEEDED;
 }
 
-static void count_queue(void *count, const struct queue_meta *meta, uint32_t partitions)
+struct comparison {
+    const struct leader *leader;
+    size_t defined, served;
+};
+
+static int compare_id(const void *key, const void *item)
 {
-    (void)meta;
-    (void)partitions;
-    ++*(size_t *)count;
+    uint64_t a = *(const uint64_t *)key, b = ((const struct served_queue *)item)->id;
+    return (a > b) - (a < b);
 }
 
-/* A queue that is still starting, or that only an earlier leader has heard of, may need any record. The
- * leader runs a pass when that changes. */
-static bool knows_all_queues(struct leader *l)
+static void compare_queue(void *data, const struct queue_meta *meta, uint32_t partitions)
+{
+    struct comparison *c = data;
+    const struct served_queue *q = sorted_set_find(&c->leader->queues, &meta->id, compare_id);
+    (void)partitions;
+    c->defined++;
+    c->served += q != NULL && q->changed == meta->changed;
+}
+
+/* A queue that is still starting, or that only an earlier leader has heard of, may need any record. A pass
+ * can also run between a change of the metadata and its report to the engine. The leader runs a pass when any
+ * of that ends. */
+static bool follows_metadata(struct leader *l)
 {
     const struct queue_engine_host *host = l->replica->host;
-    size_t defined = 0;
-    host->each_queue(host->data, l->log->id, count_queue, &defined);
-    return defined == l->queues.count && defined == l->plan.ahead.queues.count;
+    const struct partition_meta *partition;
+    const struct topic_meta *topic =
+        metadata_topic_by_group(host->metadata(host->data), l->log->id, &partition);
+    if (topic != NULL && topic->config.retention_policy != policy_of(l))
+        return false;
+    struct comparison c = {.leader = l};
+    host->each_queue(host->data, l->log->id, compare_queue, &c);
+    return c.served == c.defined && c.defined == l->queues.count && c.defined == l->plan.ahead.queues.count;
 }
 
 void retention_plan(struct leader *l, unsigned records)
@@ -165,7 +194,7 @@ void retention_plan(struct leader *l, unsigned records)
     offset_set_add(&l->unchecked, l->checked_end, l->end);
     offset_set_remove(&l->unchecked, 0, l->log->ops->start_offset(l->log));
     l->checked_end = l->end;
-    if (l->unchecked.runs == 0 || !leader_may_discard(l) || !knows_all_queues(l))
+    if (l->unchecked.runs == 0 || !leader_may_discard(l) || !follows_metadata(l))
         return;
     for (size_t i = 0; i < l->queues.count; i++)
         served_queue_begin_step(l->queues.items[i], records);

@@ -4,6 +4,7 @@
 #include "tests/unit/support/transaction_producer.h"
 
 #include "node/app/node_internal.h"
+#include "node/partition/removal/removal.h"
 #include "node/service/queues/leases.h"
 #include <setjmp.h>
 #include <stdarg.h>
@@ -140,6 +141,28 @@ static void alter_topic(const char *name, const char *value)
     assert_int_equal(
         client_run(&c, NULL, "alterTopic", "{'topic': 't', 'settings': {'%s': '%s'}}", name, value), 0);
     client_close(&c);
+}
+
+/* Each marker would otherwise leave a run in the set of removed offsets, and keep its segment. */
+static void test_drained_work_queue_keeps_no_markers_or_aborted_records(void **state)
+{
+    (void)state;
+    alter_topic("retention.policy", "workqueue");
+    router_fixture_declare(&f, "topic=t");
+    for (unsigned i = 0; i < 4; i++) {
+        send_records(2);
+        end_transaction(i % 2 == 1);
+    }
+    consume(f.queue_id);
+    expect_offsets((int64_t[]){3, 4, 9, 10}, 4);
+    const struct node *n = cluster->nodes[f.leader];
+    const struct partition *replica = broker_partition(
+        n->broker, metadata_topic(cluster_metadata(n->cluster), "t")->partitions[0].raft_group_id);
+    router_fixture_run(&f, 1000);
+    assert_int_equal(partition_count_removed(replica, REMOVALS_COMMITTED, 0, 12), 8);
+    assert_drained(f.queue_id, 4);
+    assert_int_equal(visitor_describe(&f.at[f.follower], f.queue_id).purged, 0);
+    AWAIT(partition_first_offset(replica) == 12);
 }
 
 static void compact_topic(void)
@@ -353,6 +376,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_waiting_consumer_gets_only_committed_records_across_a_failover),
         TEST(test_backlog_after_a_restart_has_only_committed_records),
+        TEST(test_drained_work_queue_keeps_no_markers_or_aborted_records),
         TEST(test_compaction_waits_for_a_backlog_and_a_later_queue_gets_the_rest),
         TEST(test_queue_without_hold_does_not_deliver_compacted_records_from_its_cache),
         TEST(test_publish_without_key_to_a_compacted_topic_fails_alone),
