@@ -111,7 +111,9 @@ static void on_thinned(struct fetch_req *req, int status)
 
 static void filter(struct fetch_req *req)
 {
-    int status = isolation_apply(req);
+    /* The log start offset can overtake a read, and the set then no longer shows what it must hide. */
+    int status =
+        req->offset < req->partition->removals.dropped_end ? ERR_OFFSET_OUT_OF_RANGE : isolation_apply(req);
     if (status == 0 && thinning_start(req, on_thinned))
         partition_ref(req->partition);
     else

@@ -147,7 +147,7 @@ static void on_command(void *data, enum batch_control_type type, int64_t offset)
         removals_apply_reclaim(p, offset);
     else if (offset > p->start_offset)
         p->start_offset = offset;
-    removal_state_apply_start(&p->removals.state, p->start_offset);
+    removals_apply_start(p);
     retention_note_change(p);
     wake_later(p);
 }

@@ -10,15 +10,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum {
-    RETRY_MS = 50,
-    /* The snapshot must fit into one message, even if removals then double the number of runs. */
-    RUNS_MAX = 4 * 1024 * 1024,
-};
+enum { RETRY_MS = 50 };
 
 #define OBSERVERS_CALL(p, callback, ...)                                                                     \
-    LIST_FOR_EACH(node_, &(p)->removals.observers)                                                           \
-    {                                                                                                        \
+    LIST_FOR_EACH (node_, &(p)->removals.observers) {                                                        \
         struct partition_observer *o = LIST_ITEM(node_, struct partition_observer, node);                    \
         if (o->callback != NULL)                                                                             \
             o->callback(__VA_ARGS__);                                                                        \
@@ -56,6 +51,11 @@ static int64_t start_of(const struct partition *p)
 bool partition_has_removals(const struct partition *p)
 {
     return p->removals.state.removed.runs + p->removals.ahead.runs > 0;
+}
+
+uint64_t partition_removed_runs(const struct partition *p)
+{
+    return p->removals.state.removed.runs;
 }
 
 int64_t partition_skip_removed(const struct partition *p, enum removal_view view, int64_t offset)
@@ -280,11 +280,11 @@ int removals_admit(struct partition *p, struct produce_req *req)
     const struct removals *r = &p->removals;
     /* The batch must not overtake removals that the Raft group has rejected. */
     int status = env_timer_running(&r->retry) ? removals_propose(p) : 0;
-    if (status != 0 || r->state.removed.runs < RUNS_MAX)
+    if (status != 0 || r->state.removed.runs < REMOVED_RUNS_MAX)
         return status;
     return produce_fail(req, ERR_OVERLOADED,
                         "the topic has %d gaps between its messages, which is the limit; delete old messages",
-                        RUNS_MAX);
+                        REMOVED_RUNS_MAX);
 }
 
 /* ---- freeing the disk ---- */
@@ -343,6 +343,15 @@ void removals_apply_entry(struct partition *p, uint64_t index, const void *entry
     offset_set_remove(&r->ahead, 0, p->start_offset);
 }
 
+void removals_apply_start(struct partition *p)
+{
+    struct removals *r = &p->removals;
+    uint64_t runs = r->state.removed.runs;
+    removal_state_apply_start(&r->state, p->start_offset);
+    if (r->state.removed.runs < runs)
+        r->dropped_end = p->start_offset;
+}
+
 void removals_apply_batch(struct partition *p, const struct batch_header *header, const struct slice *batch)
 {
     OBSERVERS_CALL(p, applied, o, header, batch)
@@ -360,6 +369,7 @@ void removals_note_restore(struct partition *p)
     offset_set_copy(&r->reclaimable, &r->state.removed);
     r->applied_index = r->reclaim_index = 0;
     r->reclaim_offset = 0;
+    r->dropped_end = min_i64(r->dropped_end, p->start_offset);
     OBSERVERS_CALL(p, restored, o)
 }
 

@@ -46,6 +46,11 @@ static inline int64_t partition_first_offset(const struct partition *p)
     return partition_next_kept(p, REMOVALS_COMMITTED, 0);
 }
 
+/* A partition with this many separate runs of removed offsets rejects new batches. The snapshot must fit into
+ * one message, even if removals then double the number. */
+enum { REMOVED_RUNS_MAX = 4 * 1024 * 1024 };
+uint64_t partition_removed_runs(const struct partition *p);
+
 /* A value that the leader stores with its removals, such as the offset up to which it has enforced limits. */
 enum { REMOVAL_MARK_MAX = 64 };
 struct removal_mark {

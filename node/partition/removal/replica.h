@@ -8,6 +8,8 @@
 struct removals {
     struct removal_state state;
     struct list observers;
+    int64_t
+        dropped_end; /* The set has dropped runs below this offset, which is at most the log start offset. */
 
     /* For the cleaner (cleaner/reclaim.c). Each set has runs that this replica's files may still contain. */
     struct offset_set recent;      /* Those that were applied after the last RECLAIM command. */
@@ -39,6 +41,7 @@ void removals_close(struct partition *p);
 /* Events of the Raft group. Each also calls the observers. */
 void removals_apply_batch(struct partition *p, const struct batch_header *header, const struct slice *batch);
 void removals_apply_entry(struct partition *p, uint64_t index, const void *entry, size_t size);
+void removals_apply_start(struct partition *p);
 void removals_note_restore(struct partition *p);
 void removals_note_role(struct partition *p);
 void removals_note_config(struct partition *p);

@@ -1,8 +1,10 @@
 /* Tests removed records on three simulated nodes: what readers and queues see, and what stays on the disks.
  */
+#include "node/app/node_events.h"
 #include "node/app/node_internal.h"
 #include "node/env/env_ops.h"
 #include "node/partition/extension.h"
+#include "node/partition/internal.h"
 #include "node/partition/removal/removal.h"
 #include "node/queue/log/batch_walk.h"
 #include "node/service/data/positions.h"
@@ -600,6 +602,97 @@ static void test_change_to_interest_removes_earlier_records(void **state)
     close_cluster();
 }
 
+/* The slow node applies the metadata late, and takes new records meanwhile. */
+static void test_change_from_interest_keeps_later_records(void **state)
+{
+    (void)state;
+    struct client c;
+    open_topic(10, "'retention.policy': 'interest'");
+    while (cluster_controller(cluster.nodes[leader()]->cluster) == leader() + 1)
+        fail_over();
+    write_batches(1);
+    run(2000);
+    sim_disk_latency(cluster.hosts[leader()], 100 * NS_PER_MS, 100 * NS_PER_MS);
+    local_nodes_connect(&cluster, (leader() + 1) % NODES, &c);
+    assert_int_equal(
+        client_run(&c, NULL, "alterTopic", "{'topic': 't', 'settings': {'retention.policy': 'limits'}}"), 0);
+    write_batches(1);
+    client_close(&c);
+    run(2000);
+    assert_kept("..........xxxxxxxxxx");
+    close_cluster();
+}
+
+/* A pass can run after the metadata has changed, and before the engine is notified. */
+static void test_interest_waits_until_the_engine_has_the_current_queues(void **state)
+{
+    (void)state;
+    open_topic(11, "'retention.policy': 'interest'");
+    attach("even", EVEN);
+    struct node *n = cluster.nodes[leader()];
+    n->serves_queues = false;
+    CALL("deleteQueue", "{'queue': 'even'}");
+    struct client c;
+    local_nodes_connect(&cluster, leader(), &c);
+    /* The queue is created, but its figures are missing for the response. */
+    (void)client_run(&c, NULL, "putQueue",
+                     "{'queue': 'odd', 'settings': {'topic': 't', 'start': 'earliest', " ODD "}}");
+    client_close(&c);
+    write_batches(1);
+    n->serves_queues = true;
+    node_on_queues_changed(n);
+    run(1000);
+    assert_kept(".x.x.x.x.x");
+    close_cluster();
+}
+
+static void test_internal_topic_rejects_retention_by_queues(void **state)
+{
+    (void)state;
+    struct client c;
+    open_topic(12, SMALL_SEGMENTS);
+    WAIT_UNTIL(metadata_topic(cluster_metadata(cluster.nodes[0]->cluster), OFFSETS_TOPIC) != NULL);
+    local_nodes_connect(&cluster, 0, &c);
+    assert_int_equal(client_run(&c, NULL, "alterTopic",
+                                "{'topic': '%s', 'settings': {'retention.policy': 'interest'}}",
+                                OFFSETS_TOPIC),
+                     ERR_INVALID_CONFIG);
+    client_close(&c);
+    close_cluster();
+}
+
+static bool alerts_name_the_partition(void)
+{
+    CALL("listAlerts", "{}");
+    char *text = json_dumps(result, 0);
+    bool is_named = strstr(text, "topic_fragmented") != NULL && strstr(text, "t/0") != NULL;
+    free(text);
+    return is_named;
+}
+
+/* The test raises only the count, because millions of runs would take long. */
+static void test_alert_precedes_the_limit_of_runs(void **state)
+{
+    (void)state;
+    enum { HALF = 2 * 1024 * 1024 };
+    open_topic(13, SMALL_SEGMENTS);
+    write_batches(1);
+    struct partition *p = replica(leader());
+    p->removals.state.removed.runs = HALF - 1;
+    run(7000);
+    assert_false(alerts_name_the_partition());
+    p->removals.state.removed.runs = HALF;
+    run(7000);
+    assert_true(alerts_name_the_partition());
+    assert_int_equal(removals_admit(p, &(struct produce_req){0}), 0);
+    p->removals.state.removed.runs = 2 * HALF;
+    assert_int_equal(removals_admit(p, &(struct produce_req){0}), ERR_OVERLOADED);
+    p->removals.state.removed.runs = 0;
+    run(20000);
+    assert_false(alerts_name_the_partition());
+    close_cluster();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -614,6 +707,10 @@ int main(void)
         cmocka_unit_test(test_work_queue_removes_acknowledged_and_rejected_messages),
         cmocka_unit_test(test_interest_removes_what_no_queue_needs),
         cmocka_unit_test(test_change_to_interest_removes_earlier_records),
+        cmocka_unit_test(test_change_from_interest_keeps_later_records),
+        cmocka_unit_test(test_interest_waits_until_the_engine_has_the_current_queues),
+        cmocka_unit_test(test_internal_topic_rejects_retention_by_queues),
+        cmocka_unit_test(test_alert_precedes_the_limit_of_runs),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -569,7 +569,8 @@ static void test_removed_range_keeps_the_marker_of_a_listed_transaction(void **s
         fixture_run(f);
         assert_int_equal(status, 0);
         assert_int_equal(req.read.n, 1);
-        assert_int_equal(batch_header_decode(req.read.slices[0].data, req.read.size, req.read.size, &header), 0);
+        assert_int_equal(batch_header_decode(req.read.slices[0].data, req.read.size, req.read.size, &header),
+                         0);
         assert_int_equal(header.base_offset, reads[i].found);
         assert_int_equal(header.record_count, 1);
         aborted_list_finish(&aborted, req.read.next_offset);
@@ -577,6 +578,26 @@ static void test_removed_range_keeps_the_marker_of_a_listed_transaction(void **s
         slice_unref(&req.read.slices[0]);
     }
     free(aborted.items);
+}
+
+/* The set drops its runs below the log start offset. */
+static void test_read_overtaken_by_a_deletion_does_not_return_removed_records(void **state)
+{
+    struct fixture *f = *state;
+    int status = 1;
+    struct fetch_req req = {.data = &status};
+    for (unsigned i = 0; i < 4; i++)
+        append_committed(f, 1);
+    assert_int_equal(partition_remove(f->partition, 1, 2), 0);
+    fixture_run(f);
+    commit_all(f);
+    f->group->async_reads = f->group->hold_reads = true;
+    partition_fetch(f->partition, &req, 0, 1 << 20, NULL, on_fetched);
+    partition_delete_below(f->partition, 3);
+    commit_all(f);
+    fake_group_release_reads(f->group);
+    fixture_run(f);
+    assert_int_equal(status, ERR_OFFSET_OUT_OF_RANGE);
 }
 
 int main(void)
@@ -611,6 +632,7 @@ int main(void)
         TEST(test_last_stable_offset_is_not_below_log_start_offset),
         TEST(test_read_overtaken_by_retention_is_not_served_without_its_aborts),
         TEST(test_read_of_many_overlapping_aborts_searches_them_once),
+        TEST(test_read_overtaken_by_a_deletion_does_not_return_removed_records),
         TEST(test_removed_range_keeps_the_marker_of_a_listed_transaction),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
