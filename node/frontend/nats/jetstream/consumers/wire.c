@@ -57,7 +57,7 @@ bool js_pull_request_parse(const void *body, size_t size, struct js_pull_request
 void js_ack_subject_format(const struct js_ack_subject *ack, char subject[JS_ACK_SUBJECT_SIZE])
 {
     snprintf(subject, JS_ACK_SUBJECT_SIZE,
-             JS_ACK_PREFIX "_.%" PRIu64 ".%s.%" PRIu32 ".%" PRId64 ".%" PRIu64 ".%" PRIu64 ".%" PRIu64,
+             JS_ACK_PREFIX "_.%" PRIu64 ".%s.%" PRIu32 ".%" PRId64 ".%" PRIu64 ".%" PRIu64 ".%" PRIu64 "._",
              ack->ref.queue_id, ack->target, ack->ref.message.delivery, ack->ref.message.offset + 1,
              ack->consumer_sequence, ack->time_ns, ack->pending);
 }
@@ -94,7 +94,7 @@ bool js_ack_subject_parse(const char *subject, struct js_ack_subject *ack)
     if (!take_number(&at, '.', &ack->ref.queue_id) || !take_target(&at, ack->target) ||
         !take_number(&at, '.', &delivery) || !take_number(&at, '.', &sequence) ||
         !take_number(&at, '.', &ack->consumer_sequence) || !take_number(&at, '.', &ack->time_ns) ||
-        !take_number(&at, '\0', &ack->pending))
+        !take_number(&at, strchr(at, '.') != NULL ? '.' : '\0', &ack->pending))
         return false;
     if (delivery == 0 || delivery > UINT32_MAX || sequence == 0 || sequence > INT64_MAX)
         return false;

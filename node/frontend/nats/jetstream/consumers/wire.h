@@ -17,9 +17,10 @@ bool js_pull_request_parse(const void *body, size_t size, struct js_pull_request
 
 /* The reply subject of a delivery, from which clients read its metadata:
  *
- *      $JS.ACK._.QUEUE_ID.STREAM.CONSUMER.DELIVERIES.STREAM_SEQUENCE.CONSUMER_SEQUENCE.TIME_NS.PENDING
+ *      $JS.ACK._.QUEUE_ID.STREAM.CONSUMER.DELIVERIES.STREAM_SEQUENCE.CONSUMER_SEQUENCE.TIME_NS.PENDING._
  *
- * NATS has the hash of an account in the place of the queue's id, and clients ignore it. */
+ * NATS has the hash of an account in the place of the queue's id, and clients ignore it. They ignore the
+ * last token too, but the `nats` command misreads a subject without it. Earlier versions have left it out. */
 struct js_ack_subject {
     struct lease_ref ref;
     char target[QUEUE_NAME_MAX + 1]; /* "STREAM.CONSUMER" */
