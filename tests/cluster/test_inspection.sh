@@ -110,6 +110,7 @@ expect 0 'deleted 1 record of stream' topic erase stream --offset 3
 expect 1 'no such record' topic erase stream --offset 3
 expect 0 '^c $' topic last stream '*'
 expect 0 'deleted 2 records' topic purge stream stream --keep 1
+flotilla topic delete stream >/dev/null
 
 # ---- top ----
 
