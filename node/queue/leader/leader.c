@@ -37,7 +37,7 @@ static int compare_id(const void *key, const void *item)
     return (a > b) - (a < b);
 }
 
-static struct served_queue *find_queue(const struct leader *l, uint64_t id)
+struct served_queue *leader_find_queue(const struct leader *l, uint64_t id)
 {
     return sorted_set_find(&l->queues, &id, compare_id);
 }
@@ -55,12 +55,12 @@ bool leader_has_queues(const struct leader *l)
 
 bool leader_serves(const struct leader *l, uint64_t queue_id)
 {
-    return find_queue(l, queue_id) != NULL;
+    return leader_find_queue(l, queue_id) != NULL;
 }
 
 struct message_fate leader_fate(const struct leader *l, uint64_t queue_id, const struct record *record)
 {
-    const struct served_queue *q = find_queue(l, queue_id);
+    const struct served_queue *q = leader_find_queue(l, queue_id);
     return q != NULL ? backlog_fate(q, record) : (struct message_fate){0};
 }
 
@@ -370,7 +370,7 @@ static void define_queue(void *data, const struct queue_meta *meta, uint32_t par
      * messages again. */
     if (queue_table_has_deleted(&l->plan.ahead, meta->id))
         return;
-    struct served_queue *q = find_queue(l, meta->id);
+    struct served_queue *q = leader_find_queue(l, meta->id);
     if (q != NULL)
         served_queue_configure(q, meta, partitions);
     else if ((q = served_queue_create(l, meta, partitions)) != NULL)
@@ -417,7 +417,7 @@ void leader_define_queue(struct leader *l, const struct queue_meta *meta, uint32
 
 void leader_receive(struct leader *l, struct queue_peer from, const Flotilla__QueueFrame *frame)
 {
-    struct served_queue *q = find_queue(l, frame->queue_id);
+    struct served_queue *q = leader_find_queue(l, frame->queue_id);
     struct recipient sender = recipient_of(from, frame);
     read_clock(l);
     switch (frame->body_case) {
@@ -524,94 +524,6 @@ void leader_entry_committed(struct leader *l)
 }
 
 /* ---- the mover's calls ---- */
-
-bool leader_next_departure(struct leader *l, uint64_t queue_id, int64_t offset, struct departure *departure)
-{
-    const struct queue_state *q = queue_table_from(&l->plan.ahead, queue_id);
-    for (; q != NULL; q = queue_table_from(&l->plan.ahead, q->id + 1)) {
-        int64_t from = q->id == queue_id ? offset : 0;
-        const struct range *r = range_set_at(&q->open, from);
-        if (r == NULL || r->state != MESSAGE_MOVING)
-            r = range_set_seek(&q->open, RANGES_MOVING, &(struct range){.first = from});
-        if (r == NULL)
-            continue;
-        const struct served_queue *served = find_queue(l, q->id);
-        *departure = (struct departure){.queue_id = q->id,
-                                        .records = served != NULL ? served->records : NULL,
-                                        .offset = max_i64(from, r->first),
-                                        .carried_by = r->carried_by,
-                                        .reason = r->reason,
-                                        .target_queue_id = r->target_queue_id,
-                                        .time_ms = r->time_ms,
-                                        .deliveries = r->deliveries,
-                                        .failures = r->failures,
-                                        .sequence = r->sequence_base + (uint64_t)max_i64(from, r->first),
-                                        .error = r->reason != 0 && r->detail != NULL ? r->detail : "",
-                                        .edited = r->detail,
-                                        .edited_size = r->reason == 0 ? r->detail_size : 0};
-        return true;
-    }
-    return false;
-}
-
-/* A message that returns from a redrive continues the wait that the redrive interrupted. */
-static struct range returned_range(struct leader *l, const struct range *moving, int64_t offset)
-{
-    struct range range = range_in_state(moving, offset, offset + 1, MESSAGE_READY);
-    if (moving->duration_ms == 0)
-        return range;
-    range.state = MESSAGE_DELAYED;
-    range.time_ms = time_after(moving->time_ms, moving->duration_ms);
-    if (moving->deliveries > 0) /* A successor may shorten a back-off, but not the wait for a due time. */
-        range.duration_ms = moving->duration_ms;
-    leader_wake_at(l, range.time_ms);
-    return range;
-}
-
-/* Returns the frame that passes a departure's advisory to the subscribers, or NULL if it has none. */
-static struct output *create_announcement(struct leader *l, uint64_t queue_id, int64_t offset)
-{
-    const struct queue_engine_host *host = l->replica->host;
-    const struct queue_meta *q = metadata_queue_by_id(host->metadata(host->data), queue_id);
-    struct departure departure;
-    struct advisory advisory;
-    char subject[ADVISORY_SUBJECT_SIZE];
-    if (q == NULL || l->log->is_private || !leader_next_departure(l, queue_id, offset, &departure) ||
-        !departure_advisory(&departure, q, &advisory, subject))
-        return NULL;
-    struct recipient to = {.peer.node_id = host->leader(host->data, l->log->id).node_id};
-    if (to.peer.node_id == 0)
-        return NULL;
-    struct output *o = output_create(&to, FLOTILLA__QUEUE_FRAME__BODY_ADVISORY);
-    o->message = memory_strdup(subject);
-    advisory_encode(&advisory, &o->verdicts);
-    return o;
-}
-
-void leader_finish_move(struct leader *l, uint64_t queue_id, int64_t offset, enum move_result result)
-{
-    const struct queue_state *q = queue_table_find(&l->plan.ahead, queue_id);
-    const struct range *r = q != NULL ? range_set_at(&q->open, offset) : NULL;
-    if (r == NULL || r->state != MESSAGE_MOVING)
-        return;
-    struct operation op = {OPERATION_SETTLE, queue_id, .settle = {offset, offset + 1, TOTAL_DROPPED}};
-    if (result == MOVE_DROPPED || result == MOVE_DISCARDED)
-        l->replica->host->dropped(l->replica->host->data, queue_id, result == MOVE_DISCARDED ? r->reason : 0,
-                                  1);
-    if (result == MOVE_COMPLETED)
-        op.settle.total = r->reason != 0 ? TOTAL_DEAD_LETTERED : TOTAL_ACKNOWLEDGED;
-    if (result == MOVE_RETURNED) {
-        op.type = OPERATION_PUT;
-        op.range = returned_range(l, r, offset);
-    }
-    bool is_undeliverable = r->reason == 0 && r->detail_size == 0 && result != MOVE_COMPLETED;
-    struct output *announcement = result != MOVE_RETURNED ? create_announcement(l, queue_id, offset) : NULL;
-    plan_add(&l->plan, &op);
-    if (announcement != NULL)
-        outputs_push(&l->outputs, announcement);
-    if (is_undeliverable)
-        plan_add(&l->plan, &(struct operation){OPERATION_COUNT, queue_id, .count = {TOTAL_UNDELIVERABLE, 1}});
-}
 
 void leader_record_move(struct leader *l, const void *operations, size_t size)
 {

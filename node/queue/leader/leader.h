@@ -66,6 +66,7 @@ int64_t leader_end_for(const struct leader *l, const struct queue_settings *s);
 struct record_cache *leader_records_for(struct leader *l, const struct queue_settings *s);
 /* Returns the nearest offset between the log's start and that end. */
 int64_t leader_limit_offset(const struct leader *l, const struct queue_settings *s, int64_t offset);
+struct served_queue *leader_find_queue(const struct leader *l, uint64_t queue_id); /* NULL if unknown. */
 bool leader_serves(const struct leader *l, uint64_t queue_id);
 struct message_fate leader_fate(const struct leader *l, uint64_t queue_id, const struct record *record);
 void leader_link_reset(struct leader *l, uint32_t node_id);

@@ -5,12 +5,12 @@
 #include "node/queue/leader/carry.h"
 #include "node/queue/leader/delivery/dispatch.h"
 #include "node/queue/leader/delivery/holders.h"
+#include "node/queue/leader/delivery/latest.h"
 #include "node/queue/leader/delivery/leases.h"
 #include "node/queue/leader/delivery/marks.h"
 #include "node/queue/leader/delivery/takes.h"
 #include "node/queue/leader/delivery/unused.h"
 #include "node/queue/leader/filter.h"
-#include "node/queue/leader/latest.h"
 #include "node/queue/leader/limits.h"
 #include "node/queue/leader/removals.h"
 #include "node/queue/leader/requests.h"
@@ -63,7 +63,8 @@ static void apply_settings(struct served_queue *q, const struct queue_meta *meta
     q->settings.webhook_url = q->settings.webhook_secret = q->settings.callback_secret = NULL;
     q->settings.subjects = NULL;
     const char *ack_policy = queue_setting_value(meta->set, meta->set_count, LABEL_PREFIX "nats.ack_policy");
-    q->advises_removals = q->settings.is_jetstream && (ack_policy == NULL || strcmp(ack_policy, "\"none\"") != 0);
+    q->advises_removals =
+        q->settings.is_jetstream && (ack_policy == NULL || strcmp(ack_policy, "\"none\"") != 0);
     q->records = leader_records_for(q->leader, &q->settings);
     if (!q->leader->log->is_private) {
         filter_set_subjects(&q->filter, meta->settings.subjects, meta->settings.topic);

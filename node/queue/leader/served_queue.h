@@ -63,7 +63,7 @@ struct served_queue {
     int64_t created_ms;             /* Likewise. */
     uint32_t partitions;            /* The number of the queue's logs. */
     bool is_inbox;
-    bool advises_removals; /* True for a JetStream consumer whose client acknowledges. */
+    bool advises_removals;        /* True for a JetStream consumer whose client acknowledges. */
     struct record_cache *records; /* One of the leader's. */
     /* The highest cursor when the settings were applied. It can be beyond the stable offset if the queue has
      * read uncommitted records, or if retention has deleted the start of an open transaction. */
@@ -91,7 +91,7 @@ struct served_queue {
     struct carry carry;
     struct holders *holders;
     struct limits *limits;
-    struct latest *latest; /* Private to latest.c. */
+    struct latest *latest; /* Private to delivery/latest.c. */
     struct list requests;
     size_t request_count;
     struct list takes, watches;

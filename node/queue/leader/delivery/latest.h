@@ -1,7 +1,7 @@
 /* Implements `latest-before`. Below that offset, a record that is not the last of its subject counts as a
  * hole. The topic's index lists the others in pages, so the queue reads only the records that it takes. */
-#ifndef QUEUE_LEADER_LATEST_H
-#define QUEUE_LEADER_LATEST_H
+#ifndef QUEUE_LEADER_DELIVERY_LATEST_H
+#define QUEUE_LEADER_DELIVERY_LATEST_H
 
 #include "node/queue/leader/served_queue.h"
 

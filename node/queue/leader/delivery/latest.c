@@ -1,4 +1,4 @@
-#include "node/queue/leader/latest.h"
+#include "node/queue/leader/delivery/latest.h"
 #include "node/queue/leader/filter.h"
 #include "node/queue/leader/limits.h"
 #include "proto/util/memory.h"
