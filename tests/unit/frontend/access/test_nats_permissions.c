@@ -95,6 +95,8 @@ static const struct jetstream_row {
     {"$JS.API.CONSUMER.LIST.t", "", {TOPIC(DESCRIBE), QUEUE(DESCRIBE)}, "\"total\":1"},
     {"$JS.API.CONSUMER.CREATE.t.c", "{\"stream_name\":\"t\",\"config\":{\"durable_name\":\"c\",\"ack_policy\":\"explicit\",\"max_batch\":9}}",
      {TOPIC(DESCRIBE), QUEUE(ALTER)}, "created"},
+    {"$JS.API.CONSUMER.CREATE.t.c", "{\"stream_name\":\"t\",\"config\":{\"durable_name\":\"c\",\"ack_policy\":\"explicit\",\"filter_subject\":\"t\"}}",
+     {TOPIC(READ), QUEUE(ALTER)}, "created"},
     {"$JS.API.CONSUMER.MSG.NEXT.t.c", "", {QUEUE(READ)}, "secret"},
     {"$JS.ACK._.1.t.c.1.1.1.0.0", "+ACK", {QUEUE(READ)}, ""},
     {"$JS.API.CONSUMER.DELETE.t.c", "", {TOPIC(DESCRIBE), QUEUE(DELETE)}, "success"},
