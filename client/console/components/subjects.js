@@ -57,7 +57,7 @@ export const SubjectTable = component(({ url }) => {
     </div></td>`;
   return () => html`
     <div class="stack">
-      <div class="actions">${SearchBox({ label: 'Subject, such as orders.>' })}</div>
+      <div class="actions">${SearchBox({ label: 'Subject or pattern' })}</div>
       ${route.query.subject && LastRecord({ key: route.query.subject, url, subject: route.query.subject })}
       ${whenLoaded(subjects, ({ items, total }) => dataTable({
         columns: 'Subject, #Records, Actions', rows: items, total, cells,
