@@ -10,7 +10,7 @@ const char *label_key(const char *name)
 
 size_t label_value_max(const char *name)
 {
-    if (strcmp(name, LABEL_POLICY) == 0)
+    if (strcmp(name, LABEL_POLICY) == 0 || strcmp(name, LABEL_PREFIX "sns.Policy") == 0)
         return LABEL_POLICY_MAX;
     return strcmp(name, LABEL_SUBJECTS) == 0 ? LABEL_SUBJECTS_MAX : LABEL_VALUE_MAX;
 }
@@ -18,7 +18,8 @@ size_t label_value_max(const char *name)
 bool label_is_reserved(const char *name)
 {
     const char *key = label_key(name);
-    return key != NULL && (strncmp(key, "sqs.", 4) == 0 || strncmp(key, "nats.", 5) == 0);
+    return key != NULL &&
+           (strncmp(key, "sqs.", 4) == 0 || strncmp(key, "sns.", 4) == 0 || strncmp(key, "nats.", 5) == 0);
 }
 
 int label_usage_add(struct label_usage *usage, const char *name, const char *value, char *reason,

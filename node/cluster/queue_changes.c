@@ -230,7 +230,23 @@ void cluster_create_exchange(struct cluster *c, struct cluster_op *op, const str
     record.hash_property = (char *)(exchange->hash_property != NULL ? exchange->hash_property : "");
     record.declaration = binary(exchange->declaration.data, exchange->declaration.size);
     record.creator = creator_of(op);
+    record.labels = encode_settings(exchange->labels, exchange->label_count);
+    record.n_labels = exchange->label_count;
     queue_batches_add(c, op, CHANGE(CREATE_EXCHANGE, create_exchange, &record), cb);
+    free(record.labels);
+}
+
+void cluster_alter_exchange(struct cluster *c, struct cluster_op *op, const char *vhost, const char *name,
+                            const struct queue_setting *changes, size_t count,
+                            void (*cb)(struct cluster_op *op))
+{
+    Flotilla__ExchangeRecord record = FLOTILLA__EXCHANGE_RECORD__INIT;
+    record.vhost = (char *)vhost;
+    record.name = (char *)name;
+    record.labels = encode_settings(changes, count);
+    record.n_labels = count;
+    queue_batches_add(c, op, CHANGE(ALTER_EXCHANGE, alter_exchange, &record), cb);
+    free(record.labels);
 }
 
 void cluster_renew_exchange(struct cluster *c, struct cluster_op *op, const char *vhost, const char *name,
@@ -283,6 +299,14 @@ void cluster_add_binding(struct cluster *c, struct cluster_op *op, const char *v
     Flotilla__BindingRecord record = encode_binding(vhost, binding);
     record.creator = creator_of(op);
     queue_batches_add(c, op, CHANGE(ADD_BINDING, add_binding, &record), cb);
+    free(record.arguments);
+}
+
+void cluster_alter_subscription(struct cluster *c, struct cluster_op *op, const char *vhost,
+                                const struct binding_meta *changes, void (*cb)(struct cluster_op *op))
+{
+    Flotilla__BindingRecord record = encode_binding(vhost, changes);
+    queue_batches_add(c, op, CHANGE(ALTER_SUBSCRIPTION, alter_subscription, &record), cb);
     free(record.arguments);
 }
 

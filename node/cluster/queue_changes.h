@@ -57,6 +57,10 @@ void cluster_delete_session_queues(struct cluster *c, struct cluster_op *op, uin
 /* Fails with ERR_EXISTS or ERR_UNKNOWN_VHOST. */
 void cluster_create_exchange(struct cluster *c, struct cluster_op *op, const struct exchange_meta *exchange,
                              void (*cb)(struct cluster_op *op));
+/* Changes the labels of an x-sns exchange. Fails with ERR_UNKNOWN_EXCHANGE or ERR_INVALID_CONFIG. */
+void cluster_alter_exchange(struct cluster *c, struct cluster_op *op, const char *vhost, const char *name,
+                            const struct queue_setting *changes, size_t count,
+                            void (*cb)(struct cluster_op *op));
 /* Records that an auto-delete exchange has been declared again. Fails with ERR_UNKNOWN_EXCHANGE. */
 void cluster_renew_exchange(struct cluster *c, struct cluster_op *op, const char *vhost, const char *name,
                             void (*cb)(struct cluster_op *op));
@@ -67,6 +71,10 @@ void cluster_delete_exchange(struct cluster *c, struct cluster_op *op, const cha
 /* Succeeds if the binding exists. Fails with ERR_UNKNOWN_EXCHANGE or ERR_UNKNOWN_QUEUE. */
 void cluster_add_binding(struct cluster *c, struct cluster_op *op, const char *vhost,
                          const struct binding_meta *binding, void (*cb)(struct cluster_op *op));
+/* Changes the arguments of a binding of an x-sns exchange. A NULL value removes one. Fails with ERR_NOT_FOUND
+ * or ERR_INVALID_ARGUMENT. */
+void cluster_alter_subscription(struct cluster *c, struct cluster_op *op, const char *vhost,
+                                const struct binding_meta *changes, void (*cb)(struct cluster_op *op));
 /* Succeeds if the binding does not exist. */
 void cluster_remove_binding(struct cluster *c, struct cluster_op *op, const char *vhost,
                             const struct binding_meta *binding, void (*cb)(struct cluster_op *op));

@@ -1,7 +1,10 @@
 /* Fuzzes selectors. The input's first line is the selector, and the rest serves as the record's key, header
- * and body. A selector and its negation must never both match. The line is also compiled as an Erlang term.
+ * and body. A selector and its negation must never both match. The line is also compiled as an Erlang term,
+ * and as a filter policy of SNS.
  */
 #include "node/base/assert.h"
+#include "node/selector/attributes.h"
+#include "node/selector/filter_policy.h"
 #include "node/selector/selector.h"
 #include "proto/error.h"
 #include "proto/queue/message.h"
@@ -40,6 +43,46 @@ static void evaluate_term(const uint8_t *term, size_t size, const uint8_t *value
     selector_destroy(selector);
 }
 
+#define TYPE(text)                                                                                           \
+    {                                                                                                        \
+        HEADER_DATA_TYPE, strlen(HEADER_DATA_TYPE), (const uint8_t *)text, strlen(text)                      \
+    }
+
+/* A limit on the cost may end the evaluation, but must not change a complete one. */
+static void evaluate_policy(const struct filter_policy *policy, const struct record *record)
+{
+    struct filter_input full = {record, .cost_max = UINT32_MAX};
+    bool matches = filter_policy_matches(policy, &full);
+    struct filter_input exact = {record, .cost_max = full.cost}, half = {record, .cost_max = full.cost / 2};
+    ASSERT(filter_policy_matches(policy, &exact) == matches && exact.cost == full.cost);
+    (void)filter_policy_matches(policy, &half);
+    ASSERT(full.cost == 0 || half.cost > half.cost_max);
+    filter_input_close(&full);
+    filter_input_close(&exact);
+    filter_input_close(&half);
+}
+
+/* `value` is the record's body, and its attributes of several types. */
+static void compile_policy(const uint8_t *text, size_t size, const uint8_t *value, size_t value_size)
+{
+    const struct record_header headers[] = {{"s", 1, value, value_size},
+                                            {"n", 1, value, value_size},
+                                            {"a", 1, value, value_size},
+                                            TYPE("n Number"),
+                                            TYPE("a String.Array")};
+    const struct record record = {
+        .value = value, .value_size = value_size, .headers = headers, .header_count = 5};
+    for (enum filter_scope scope = FILTER_ATTRIBUTES; scope <= FILTER_BODY; scope++) {
+        char reason[160] = "";
+        struct filter_policy *policy =
+            filter_policy_compile((const char *)text, size, scope, reason, sizeof reason);
+        ASSERT((policy == NULL) == (reason[0] != '\0'));
+        if (policy != NULL)
+            evaluate_policy(policy, &record);
+        filter_policy_destroy(policy);
+    }
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     const uint8_t *rest = size > 0 ? memchr(data, '\n', size) : NULL;
@@ -56,6 +99,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     if (text[0] != '\0' && rest_size > 0)
         evaluate_term(data, size - rest_size - 1, rest, rest_size);
+    compile_policy(data, size - rest_size - 1, rest, rest_size);
     free(text);
     return 0;
 }

@@ -18,6 +18,7 @@ frontend_headers=(
     node/cluster/metadata/metadata_archive.h
     node/cluster/metadata/metadata_queues.h
     node/cluster/metadata/move_tasks.h
+    node/cluster/metadata/queues/subscription.h
     node/cluster/nodes/departure.h
     node/cluster/nodes/stop_check.h
     node/cluster/recovery/report.h

@@ -13,7 +13,7 @@ static int create(const struct cli_command *self, int argc, char **argv)
     bool is_internal = false, auto_delete = false, if_not_exists = false;
     struct cli_option options[] = {
         {"type", 0, CLI_TEXT, &type, "TYPE",
-         "direct, topic, fanout, headers, x-jms-topic or x-consistent-hash", 0, 0},
+         "direct, topic, fanout, headers, x-jms-topic, x-consistent-hash or x-sns", 0, 0},
         {"hash-header", 0, CLI_TEXT, &hash_header, "NAME", "hash this header instead of the routing key", 0,
          0},
         {"hash-property", 0, CLI_TEXT, &hash_property, "NAME",
@@ -75,6 +75,10 @@ static void print_description(const json_t *e)
         display_field("Hashes", "the property %s", cli_member_text(e, "hash_property"));
     if (flags_of(e)[0] != 0)
         display_field("Flags", "%s", flags_of(e));
+    json_t *labels = json_object_get(e, "labels"), *value;
+    const char *name;
+    json_object_foreach (labels, name, value)
+        display_field("Label", "%s=%s", name + strlen("label."), json_string_value(value));
     if (cli_member_integer(e, "binding_count") == 0)
         display_field("Bindings", "none; add one with `flotilla exchange bind %s QUEUE`",
                       cli_member_text(e, "name"));

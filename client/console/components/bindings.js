@@ -13,7 +13,7 @@ export function askToBind(exchange) {
       { name: 'kind', label: 'Route to', options: { queue: 'A queue', exchange: 'An exchange' } },
       { name: 'destination', label: 'Name', required: true },
       { name: 'routing_key', label: 'Routing key', hint: 'In a topic exchange, * matches one word and # any number of words. For x-consistent-hash, it is a weight such as 1.' },
-      { name: 'arguments', label: 'Arguments', type: 'pairs', hint: 'For a headers or x-jms-topic exchange: one NAME=VALUE per line.' },
+      { name: 'arguments', label: 'Arguments', type: 'pairs', hint: 'For a headers, x-jms-topic or x-sns exchange: one NAME=VALUE per line.' },
     ],
     async submit({ kind, ...binding }) {
       await change('POST', inVhost(path`exchanges/${exchange}/bind`), { ...binding, to_exchange: kind === 'exchange' });

@@ -16,6 +16,7 @@ const TYPES = {
   headers: 'headers: by the values of headers',
   'x-jms-topic': 'x-jms-topic: by a JMS selector',
   'x-consistent-hash': 'x-consistent-hash: to one binding, by a hash',
+  'x-sns': 'x-sns: an SNS topic, by filter policies',
 };
 
 const askToCreate = () => ask({
@@ -76,6 +77,8 @@ export const Exchange = component(({ name }) => {
         ${!name.startsWith('amq.') && html`<button class="danger" onclick=${remove}>Delete</button>`}
         <button class="primary" onclick=${publish}>Publish</button>`)}
       ${(exchange?.policy || exchange?.alternate) && html`<p>${badges(exchange)}</p>`}
+      ${exchange?.labels && html`<p>${Object.entries(exchange.labels).map(([key, value]) => html`
+        <span class="badge" title=${value}>${key.slice('label.'.length)}: ${value.length > 40 ? `${value.slice(0, 40)}…` : value}</span>`)}</p>`}
       ${whenLoaded(matches, () => (exchange ? BindingTable({ exchange: name }) : errorNote({ message: 'There is no such exchange.' })))}`;
   };
 });

@@ -7,6 +7,7 @@
 #include "node/security/names.h"
 #include "node/selector/selector.h"
 #include "node/service/queues/definitions.h"
+#include "node/service/sns/topics.h"
 #include "proto/amqp/default_type.h"
 #include "proto/security/imported_password.h"
 #include "proto/util/memory.h"
@@ -140,14 +141,20 @@ static void check_queue(struct mistakes *m, const struct definition *d)
     selector_destroy(selector);
 }
 
+static bool has_type(const struct definition *exchange, enum exchange_type type)
+{
+    const char *name = definition_get(exchange, "type");
+    return name != NULL && exchange_type_parse(name) == type;
+}
+
 static void check_exchange_property(struct mistakes *m, const struct property *p)
 {
     if (strcmp(p->name, "type") == 0) {
         if (exchange_type_parse(p->value) == 0)
-            mistake(
-                m, p->line,
-                "type=%s is invalid; allowed: direct, fanout, topic, headers, x-jms-topic, x-consistent-hash",
-                p->value);
+            mistake(m, p->line,
+                    "type=%s is invalid; allowed: direct, fanout, topic, headers, x-jms-topic, "
+                    "x-consistent-hash, x-sns",
+                    p->value);
     } else if (strcmp(p->name, "alternate") == 0) {
         if (strlen(p->value) > QUEUE_NAME_MAX)
             mistake(m, p->line, "alternate is too long; allowed: %d bytes", QUEUE_NAME_MAX);
@@ -170,7 +177,7 @@ static void check_exchange(struct mistakes *m, const struct definition *d)
         if (definition_is_predefined(d))
             mistake(m, d->properties[i].line, "%s is predefined and takes only bindings; remove %s", d->name,
                     d->properties[i].name);
-        else
+        else if (label_key(d->properties[i].name) == NULL || !has_type(d, EXCHANGE_SNS))
             check_exchange_property(m, &d->properties[i]);
     }
     const char *type = definition_get(d, "type");
@@ -180,12 +187,6 @@ static void check_exchange(struct mistakes *m, const struct definition *d)
                                 .hash_property = definition_get(d, "hash-property")});
     if (fault != NULL)
         mistake(m, d->line, "%s", fault);
-}
-
-static bool has_type(const struct definition *exchange, enum exchange_type type)
-{
-    const char *name = definition_get(exchange, "type");
-    return name != NULL && exchange_type_parse(name) == type;
 }
 
 static bool is_headers_exchange(const struct definition *d)
@@ -206,6 +207,27 @@ static void check_selector(struct mistakes *m, const struct definition *binding)
     selector_destroy(selector);
 }
 
+static void check_subscription(struct mistakes *m, const struct definition *d)
+{
+    char reason[384];
+    struct record_header arguments[PROPERTIES_MAX];
+    struct binding_meta binding = {d->name,
+                                   d->destination.name,
+                                   d->destination.kind == KIND_EXCHANGE,
+                                   d->destination.routing_key,
+                                   arguments,
+                                   0};
+    for (const struct property *p = d->properties;
+         binding.argument_count < d->property_count && binding.argument_count < PROPERTIES_MAX; p++)
+        arguments[binding.argument_count++] =
+            (struct record_header){p->name, strlen(p->name), (const unsigned char *)p->value,
+                                   p->value != NULL ? strlen(p->value) : 0};
+    struct subscription *s = subscription_check(d->vhost, &binding, reason, sizeof(reason));
+    if (s == NULL)
+        mistake(m, d->line, "%s", reason);
+    subscription_destroy(s);
+}
+
 static void check_binding(struct mistakes *m, const struct definitions *set, const struct definition *d)
 {
     if (strlen(d->destination.routing_key) > QUEUE_NAME_MAX)
@@ -213,6 +235,8 @@ static void check_binding(struct mistakes *m, const struct definitions *set, con
     const struct definition *source = definitions_find_name(set, KIND_EXCHANGE, d->vhost, d->name);
     if (has_type(source, EXCHANGE_JMS_TOPIC))
         check_selector(m, d);
+    if (has_type(source, EXCHANGE_SNS))
+        check_subscription(m, d);
     if (has_type(source, EXCHANGE_CONSISTENT_HASH) && binding_weight(d->destination.routing_key) == 0)
         mistake(m, d->line, "routing-key is the binding's weight; allowed: 1 to %d", BINDING_WEIGHT_MAX);
     if (!is_headers_exchange(source))

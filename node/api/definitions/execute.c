@@ -250,9 +250,15 @@ static void store_exchange(struct apply_task *task, const struct definition *d)
                         on_step_done);
         return;
     }
+    const struct step *step = step_of(task);
+    json_t *labels = json_object();
+    for (const struct change *c = step->changes; c != NULL && c < step->changes + step->change_count; c++)
+        if (label_key(c->name) != NULL)
+            json_object_set_new(labels, c->name,
+                                c->new_value != NULL ? json_string(c->new_value) : json_null());
     apply_task_call(task, "putExchange",
-                    json_pack("{ss ss ss ss* sb sb ss* ss*}", "exchange", d->name, "vhost", d->vhost, "type",
-                              type != NULL ? type : "direct", "alternate",
+                    json_pack("{so ss ss ss ss* sb sb ss* ss*}", "labels", labels, "exchange", d->name,
+                              "vhost", d->vhost, "type", type != NULL ? type : "direct", "alternate",
                               alternate != NULL && alternate[0] != 0 ? alternate : NULL, "internal",
                               is_true(d, "internal"), "auto_delete", is_true(d, "auto-delete"), "hash_header",
                               definition_get(d, "hash-header"), "hash_property",

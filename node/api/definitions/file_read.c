@@ -86,7 +86,11 @@ static void add_property(struct file_reader *r, struct definition *d, struct pro
 static void read_property(struct file_reader *r, struct definition *d, const struct document_entry *e)
 {
     bool is_bare_condition = d->kind == KIND_BINDING && document_is_null(e->value);
+    /* The policies of SQS and SNS are longer than other values. The operations check their limits. */
+    if (d->kind == KIND_BINDING || label_key(e->key) != NULL)
+        r->file.text_bytes_max = LABELS_BYTES_MAX;
     const char *value = is_bare_condition ? NULL : document_value(&r->file, e);
+    r->file.text_bytes_max = TEXT_BYTES_MAX;
     bool may_be_secret = value != NULL && takes_variables(d, e->key);
     bool is_literal = r->set->findings != NULL; /* RabbitMQ's format has no variables. */
     bool has_variables = may_be_secret && !is_literal && strstr(value, "${") != NULL;

@@ -210,6 +210,7 @@ static void compare_exchange(struct planner *p)
         if (strcmp(value_or(p->step->definition, keys[i].name, keys[i].default_value),
                    value_or(p->old, keys[i].name, keys[i].default_value)) != 0)
             reject_fixed(p, keys[i].name, keys[i].default_value);
+    compare_labels(p);
 }
 
 static void compare_policy(struct planner *p)
@@ -302,6 +303,9 @@ static void check_dependencies(struct planner *p)
 {
     const struct definition *d = p->step->definition;
     if (d->kind == KIND_BINDING) {
+        const struct definition *source = definitions_find_name(p->wanted, KIND_EXCHANGE, d->vhost, d->name);
+        if (source != NULL && strcmp(value_or(source, "type", ""), "x-sns") == 0)
+            return; /* A subscription outlives its queue. */
         require(
             p, d->line,
             (struct definition){.kind = d->destination.kind, .vhost = d->vhost, .name = d->destination.name});

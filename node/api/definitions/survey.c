@@ -329,6 +329,8 @@ static void read_exchange(void *data, const struct exchange_meta *e)
         add_text(set, d, "hash-header", e->hash_header);
     if (e->hash_property != NULL)
         add_text(set, d, "hash-property", e->hash_property);
+    for (size_t i = 0; i < e->label_count; i++)
+        add_text(set, d, e->labels[i].name, e->labels[i].value);
     if (e->is_internal)
         add_text(set, d, "internal", "true");
     if (e->auto_delete)

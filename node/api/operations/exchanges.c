@@ -2,6 +2,7 @@
 #include "node/api/operations/queues.h"
 #include "node/api/values.h"
 #include "node/service/queues/policies.h"
+#include "node/service/sns/topics.h"
 #include "proto/amqp/json.h"
 #include <string.h>
 
@@ -18,7 +19,10 @@ const struct field exchange_parameters[] = {EXCHANGE_PARAMETER, VHOST_PARAMETER,
         STRING_IN("hash_header", OPTIONAL, 1, QUEUE_NAME_MAX,                                                \
                   "For x-consistent-hash: the header to hash instead of the routing key."),                  \
         STRING("hash_property", OPTIONAL,                                                                    \
-               "Or the property to hash: correlation_id, message_id or timestamp.")
+               "Or the property to hash: correlation_id, message_id or timestamp."),                         \
+        MAP("labels", OPTIONAL,                                                                              \
+            "For x-sns: values by label.KEY. A PUT also changes those of an existing exchange; null "        \
+            "removes one.")
 
 #define POLICY_FIELDS                                                                                        \
     STRING("policy", OPTIONAL, "The policy that selects it."),                                               \
@@ -52,6 +56,11 @@ static json_t *summarize(const struct exchange_meta *e)
         json_object_set_new(item, "hash_header", value_of_text(e->hash_header));
     if (e->hash_property != NULL)
         json_object_set_new(item, "hash_property", value_of_text(e->hash_property));
+    if (e->label_count > 0)
+        json_object_set_new(item, "labels", json_object());
+    for (size_t i = 0; i < e->label_count; i++)
+        json_object_set_new(json_object_get(item, "labels"), e->labels[i].name,
+                            value_of_text(e->labels[i].value));
     api_note_inexact(item, e->name);
     api_note_inexact(item, e->hash_header);
     api_note_inexact(item, e->alternate);
@@ -148,6 +157,29 @@ static bool declare_like_amqp(struct api_call *call, struct exchange_meta *e)
     return is_valid;
 }
 
+static const struct queue_setting *decode_labels(struct api_call *call, size_t *count)
+{
+    json_t *map = json_object_get(call->arguments, "labels"), *value;
+    struct queue_setting *labels = api_allocate(call, json_object_size(map) * sizeof(*labels) + 1);
+    const char *name;
+    *count = 0;
+    json_object_foreach (map, name, value)
+        labels[(*count)++] = (struct queue_setting){name, json_string_value(value)};
+    return labels;
+}
+
+static void on_exchange_declared(struct definition_req *req, int status)
+{
+    struct api_call *call = req->data;
+    size_t count;
+    const struct queue_setting *labels = decode_labels(call, &count);
+    if (status != 0 || req->created || count == 0)
+        api_finish_creation(req, status);
+    else
+        sns_topic_alter(call->session, req, api_vhost(call), api_string(call, "exchange", NULL), labels,
+                        count, api_finish_creation);
+}
+
 static void put_exchange(struct api_call *call)
 {
     struct exchange_meta *e = api_allocate(call, sizeof(*e));
@@ -159,10 +191,11 @@ static void put_exchange(struct api_call *call)
                                 .alternate = api_string(call, "alternate", NULL),
                                 .hash_header = api_string(call, "hash_header", NULL),
                                 .hash_property = api_string(call, "hash_property", NULL)};
+    e->labels = decode_labels(call, &e->label_count);
     if (e->type == 0)
         api_fail(call, ERR_INVALID_ARGUMENT, "type must be " EXCHANGE_TYPE_NAMES);
     else if (api_string(call, "amqp", NULL) == NULL || declare_like_amqp(call, e))
-        exchange_declare(call->session, api_definition_req(call), e, api_finish_creation);
+        exchange_declare(call->session, api_definition_req(call), e, on_exchange_declared);
 }
 
 static void delete_exchange(struct api_call *call)
@@ -182,7 +215,7 @@ static void delete_exchange(struct api_call *call)
                   "The routing key or pattern to match. For x-consistent-hash: the weight."),                \
         MAP("arguments", OPTIONAL,                                                                           \
             "The headers to match, and x-match. A null value matches any value. For "                        \
-            "x-jms-topic: " BINDING_SELECTOR ".")
+            "x-jms-topic: " BINDING_SELECTOR ". For x-sns: the subscription's attributes.")
 
 static const struct field binding_body[] = {BINDING_FIELDS, {0}};
 const struct field binding_fields[] = {

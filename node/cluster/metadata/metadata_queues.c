@@ -201,14 +201,14 @@ bool metadata_queue_log_was_deleted(const struct metadata *m, uint64_t log_id)
 
 const char *exchange_type_name(enum exchange_type type)
 {
-    static const char *const names[] = {NULL,      "direct",      "fanout",           "topic",
-                                        "headers", "x-jms-topic", "x-consistent-hash"};
-    return (unsigned)type <= EXCHANGE_CONSISTENT_HASH ? names[type] : NULL;
+    static const char *const names[] = {
+        NULL, "direct", "fanout", "topic", "headers", "x-jms-topic", "x-consistent-hash", "x-sns"};
+    return (unsigned)type <= EXCHANGE_SNS ? names[type] : NULL;
 }
 
 enum exchange_type exchange_type_parse(const char *name)
 {
-    for (enum exchange_type type = EXCHANGE_DIRECT; type <= EXCHANGE_CONSISTENT_HASH; type++)
+    for (enum exchange_type type = EXCHANGE_DIRECT; type <= EXCHANGE_SNS; type++)
         if (strcmp(name, exchange_type_name(type)) == 0)
             return type;
     return 0;

@@ -86,7 +86,7 @@ static const struct sqs_error_kind errors[] = {
 const struct sqs_service sqs_service = {"sqs",   "2012-11-05", "http://queue.amazonaws.com/doc/2012-11-05/",
                                         actions, members,      errors};
 
-const struct sqs_service *const sqs_services[] = {&sqs_service, NULL};
+const struct sqs_service *const sqs_services[] = {&sqs_service, &sns_service, NULL};
 
 const struct sqs_action *sqs_action_find(const struct sqs_service *service, const char *name)
 {

@@ -4,11 +4,10 @@
 #include <stdio.h>
 #include <string.h>
 
-#define ACCOUNT        "000000000000"
 #define DEFAULT_REGION "us-east-1"
 #define UNRESERVED     "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-._~" /* RFC 3986, 2.3. */
 
-enum { ENCODED_NAME_SIZE = 3 * QUEUE_NAME_MAX + 1, REGION_SIZE = 33 };
+enum { ENCODED_NAME_SIZE = 3 * QUEUE_NAME_MAX + 1 };
 
 /* Other protocols allow more characters in a name than SQS does. */
 static const char *encode(const char *name, char out[ENCODED_NAME_SIZE])
@@ -24,16 +23,24 @@ static const char *encode(const char *name, char out[ENCODED_NAME_SIZE])
     return out;
 }
 
-json_t *sqs_queue_url(const struct sqs_call *call, const char *name)
+json_t *sqs_base_url(const struct sqs_call *call)
 {
     const struct http_request *request = call->request;
-    char advertised[ADDRESS_TEXT_SIZE], encoded[ENCODED_NAME_SIZE];
+    char advertised[ADDRESS_TEXT_SIZE];
     const char *host = request->host != NULL ? request->host : "";
     size_t size = strspn(host, UNRESERVED ":[]");
     if (size == 0 || size >= ADDRESS_TEXT_SIZE || host[size] != '\0')
         host = address_format(request->listener->address.host, request->listener->address.port, advertised);
-    return json_sprintf("%s://%s/" ACCOUNT "/%s", request->is_encrypted ? "https" : "http", host,
-                        encode(name, encoded));
+    return json_sprintf("%s://%s", request->is_encrypted ? "https" : "http", host);
+}
+
+json_t *sqs_queue_url(const struct sqs_call *call, const char *name)
+{
+    char encoded[ENCODED_NAME_SIZE];
+    json_t *base = sqs_base_url(call);
+    json_t *url = json_sprintf("%s/" SQS_ACCOUNT "/%s", json_string_value(base), encode(name, encoded));
+    json_decref(base);
+    return url;
 }
 
 bool sqs_url_queue_name(const char *url, char name[QUEUE_NAME_MAX + 1])
@@ -49,15 +56,22 @@ bool sqs_url_queue_name(const char *url, char name[QUEUE_NAME_MAX + 1])
     return true;
 }
 
-/* A cluster has no region, so an ARN names the one for which the client has signed. */
-json_t *sqs_queue_arn(const struct sqs_call *call, const char *name)
+const char *sqs_region(const struct sqs_call *call, char region[SQS_REGION_SIZE])
 {
-    char region[REGION_SIZE] = DEFAULT_REGION, encoded[ENCODED_NAME_SIZE];
+    strcpy(region, DEFAULT_REGION);
     if (call->request->authorization != NULL)
         (void)sscanf(call->request->authorization, "%*s Credential=%*[^/]/%*[0-9]/%32[a-z0-9-]", region);
-    json_t *arn = json_sprintf("arn:aws:sqs:%s:" ACCOUNT ":%s", region, name);
+    return region;
+}
+
+json_t *sqs_queue_arn(const struct sqs_call *call, const char *name)
+{
+    char region[SQS_REGION_SIZE], encoded[ENCODED_NAME_SIZE];
+    sqs_region(call, region);
+    json_t *arn = json_sprintf("arn:aws:sqs:%s:" SQS_ACCOUNT ":%s", region, name);
     /* JSON cannot carry a name that is not UTF-8. */
-    return arn != NULL ? arn : json_sprintf("arn:aws:sqs:%s:" ACCOUNT ":%s", region, encode(name, encoded));
+    return arn != NULL ? arn
+                       : json_sprintf("arn:aws:sqs:%s:" SQS_ACCOUNT ":%s", region, encode(name, encoded));
 }
 
 const char *sqs_arn_queue_name(const char *arn)

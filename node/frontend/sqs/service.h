@@ -35,7 +35,7 @@ struct sqs_service {
     const struct sqs_error_kind *errors;
 };
 
-extern const struct sqs_service sqs_service;
+extern const struct sqs_service sqs_service, sns_service;
 extern const struct sqs_service *const sqs_services[];
 
 /* Returns the service's action with this name, or NULL. */

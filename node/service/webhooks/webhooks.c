@@ -10,6 +10,8 @@
 #include "node/service/pools.h"
 #include "node/service/queues/receiver.h"
 #include "node/service/requests/callback_queues.h"
+#include "node/service/sns/delivery_policy.h"
+#include "node/service/sns/topics.h"
 #include "node/service/webhooks/mapping.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
@@ -54,6 +56,13 @@ struct hook {
     char queue[QUEUE_NAME_MAX + 1];
 };
 
+/* The delivery policy of an SNS subscription replaces the queue's attempts and back-off. */
+struct retry_rule {
+    bool applies;
+    int64_t delay_ms;     /* -1 after the last attempt. */
+    bool is_confirmation; /* It is no message of the topic, so it does not become a dead letter. */
+};
+
 /* A request in flight. */
 struct attempt {
     struct hook *hook;
@@ -61,6 +70,7 @@ struct attempt {
     struct message_ref ref;
     struct http_transfer *transfer;
     uint64_t started_ns;
+    struct retry_rule retry;
 };
 
 static void on_review(struct env_timer *timer);
@@ -92,7 +102,8 @@ static bool read_target(const struct webhooks *w, const struct queue_meta *q, st
 
 /* ---- attempts ---- */
 
-static void settle(struct hook *h, struct message_ref ref, const struct webhook_settlement *s)
+static void settle(struct hook *h, struct message_ref ref, struct webhook_settlement *s,
+                   struct retry_rule retry)
 {
     struct webhooks *w = h->owner;
     char queue[QUEUE_NAME_MAX + 3], reason[sizeof(s->error) + 2];
@@ -102,7 +113,14 @@ static void settle(struct hook *h, struct message_ref ref, const struct webhook_
         return;
     }
     w->results[s->outcome == OUTCOME_RETRY ? RESULT_FAILED : RESULT_REJECTED]++;
-    receiver_settle(h->receiver, ref, s->outcome, s->delay_ms, s->error);
+    if (retry.applies && s->outcome == OUTCOME_RETRY) {
+        s->outcome = retry.delay_ms >= 0 ? OUTCOME_RETRY : OUTCOME_DEAD;
+        s->delay_ms = retry.delay_ms;
+    }
+    if (retry.is_confirmation && s->outcome == OUTCOME_DEAD)
+        receiver_settle(h->receiver, ref, OUTCOME_DONE, -1, NULL);
+    else
+        receiver_settle(h->receiver, ref, s->outcome, s->delay_ms, s->error);
     LOG_LIMITED(&w->failure_log, env_now_ms(w->service->env), h->queue, w->service->logger, LOG_WARN,
                 "a webhook has failed", "queue=%s reason=%s", logger_quote(queue, sizeof(queue), h->queue),
                 logger_quote(reason, sizeof(reason), s->error));
@@ -112,7 +130,7 @@ static void fail(struct hook *h, struct message_ref ref, enum message_outcome ou
 {
     struct webhook_settlement s = {outcome, -1, ""};
     snprintf(s.error, sizeof(s.error), "%s", reason);
-    settle(h, ref, &s);
+    settle(h, ref, &s, (struct retry_rule){0});
 }
 
 static void attempt_destroy(struct attempt *a)
@@ -131,7 +149,7 @@ static void on_response(void *data, const struct http_outcome *response)
     if (response->status == 0 && env_sabotaged(env, SABOTAGE_WEBHOOK_UNCONFIRMED))
         settlement.outcome = OUTCOME_DONE;
     histogram_record(&h->owner->durations_ns, env_now_ns(env) - a->started_ns);
-    settle(h, a->ref, &settlement);
+    settle(h, a->ref, &settlement, a->retry);
     attempt_destroy(a);
     if (h->is_retiring)
         webhooks_review(h->owner);
@@ -169,13 +187,16 @@ static void list_cluster_hosts(const struct webhooks *w, uint16_t port, struct b
     bytes_put_u8(hosts, '\0');
 }
 
-static void post(struct hook *h, struct message_ref ref, const char *url, struct webhook_message message)
+static void post(struct hook *h, struct message_ref ref, const char *url, struct webhook_message message,
+                 struct retry_rule retry)
 {
     struct service *s = h->owner->service;
     struct url_verdict verdict;
     /* The node that accepted the URL may have had another list. */
     if (!webhook_hosts_allow(s->config->webhook_hosts, url, &verdict)) {
-        fail(h, ref, OUTCOME_RETRY, verdict.reason);
+        struct webhook_settlement rejection = {OUTCOME_RETRY, -1, ""};
+        snprintf(rejection.error, sizeof(rejection.error), "%s", verdict.reason);
+        settle(h, ref, &rejection, retry);
         return;
     }
     struct bytes headers = {0}, cluster_hosts = {0};
@@ -185,7 +206,7 @@ static void post(struct hook *h, struct message_ref ref, const char *url, struct
     message.cluster_id = s->config->cluster_id;
     webhook_write_headers(&message, &headers);
     struct attempt *a = memory_alloc(sizeof(*a));
-    *a = (struct attempt){.hook = h, .ref = ref, .started_ns = env_now_ns(s->env)};
+    *a = (struct attempt){.hook = h, .ref = ref, .started_ns = env_now_ns(s->env), .retry = retry};
     const struct http_outbound request = {.method = "POST",
                                           .url = url,
                                           .headers = (const char *)headers.data,
@@ -213,7 +234,19 @@ static void post_message(struct hook *h, const struct queue_meta *q, const struc
     snprintf(id, sizeof(id), "msg_%s_%" PRIu64 "_%" PRIu32 "_%" PRId64 "_%" PRId64,
              sodium_bin2hex(topic, sizeof(topic), q->topic_id, TOPIC_ID_SIZE), q->id, d->ref.partition,
              d->ref.offset, d->record.timestamp_ms);
-    post(h, d->ref, t->url, (struct webhook_message){id, q->name, t->secrets, .record = &d->record});
+    struct webhook_message message = {id, q->name, t->secrets, .record = &d->record};
+    struct retry_rule retry = {0};
+    struct delivery_policy policy;
+    const struct metadata *m = cluster_metadata(h->owner->service->cluster);
+    const char *sns_topic = queue_setting_value(q->set, q->set_count, SNS_LABEL_TOPIC);
+    message.subscription = sns_topic != NULL ? metadata_subscription(m, q->vhost, sns_topic, q->name) : NULL;
+    if (message.subscription != NULL) {
+        policy = delivery_policy_in_effect(metadata_exchange(m, q->vhost, sns_topic), message.subscription);
+        message.content_type = policy.content_type;
+        retry = (struct retry_rule){true, delivery_policy_delay_ms(&policy, d->ref.delivery),
+                                    webhook_is_confirmation(&d->record)};
+    }
+    post(h, d->ref, t->url, message, retry);
 }
 
 static void post_callback(struct hook *h, const struct delivery *d)
@@ -236,7 +269,8 @@ static void post_callback(struct hook *h, const struct delivery *d)
         receiver_settle(h->receiver, d->ref, OUTCOME_RELEASE, KEY_WAIT_MS, NULL);
     else
         post(h, d->ref, address.callback_url,
-             (struct webhook_message){address.id, q->name, secrets, .record = &reply});
+             (struct webhook_message){address.id, q->name, secrets, .record = &reply},
+             (struct retry_rule){0});
     bytes_close(&headers);
 }
 

@@ -15,6 +15,7 @@ import software.amazon.awssdk.core.traits.ListTrait;
 import software.amazon.awssdk.core.traits.MapTrait;
 import software.amazon.awssdk.protocols.jsoncore.JsonNode;
 import software.amazon.awssdk.protocols.jsoncore.JsonWriter;
+import software.amazon.awssdk.services.sns.SnsClient;
 import software.amazon.awssdk.services.sqs.SqsClient;
 import software.amazon.awssdk.utils.builder.Buildable;
 
@@ -39,6 +40,8 @@ public class Client {
         }
         if (type == MarshallingType.SDK_BYTES)
             return SdkBytes.fromByteArray(Base64.getDecoder().decode(value.asString()));
+        if (type == MarshallingType.BOOLEAN)
+            return value.asBoolean();
         return type == MarshallingType.INTEGER ? Integer.valueOf(value.asNumber()) : value.asString();
     }
 
@@ -64,12 +67,13 @@ public class Client {
         }
     }
 
-    static Object call(SqsClient client, String action, JsonNode input) throws ReflectiveOperationException {
-        Class<?> type = Class.forName("software.amazon.awssdk.services.sqs.model." + action + "Request");
+    static Object call(Object client, String action, JsonNode input) throws ReflectiveOperationException {
+        Class<?> api = client instanceof SnsClient ? SnsClient.class : SqsClient.class;
+        Class<?> type = Class.forName(api.getPackageName() + ".model." + action + "Request");
         Object request = build((SdkPojo) type.getMethod("builder").invoke(null), input);
         String method = Character.toLowerCase(action.charAt(0)) + action.substring(1);
         try {
-            return SqsClient.class.getMethod(method, type).invoke(client, request);
+            return api.getMethod(method, type).invoke(client, request);
         } catch (InvocationTargetException e) {
             String code = e.getCause() instanceof AwsServiceException cause ? cause.awsErrorDetails().errorCode() : "";
             return Map.of("error", e.getCause() + " " + code);
@@ -77,14 +81,17 @@ public class Client {
     }
 
     public static void main(String[] arguments) throws Exception {
-        Map<String, SqsClient> clients = new HashMap<>();
+        Map<String, Object> clients = new HashMap<>();
         BufferedReader in = new BufferedReader(new InputStreamReader(System.in));
         for (String line; (line = in.readLine()) != null;) {
             Map<String, JsonNode> request = JsonNode.parser().parse(line).asObject();
-            SqsClient client = clients.computeIfAbsent(request.get("endpoint").asString(),
-                    endpoint -> SqsClient.builder().endpointOverride(URI.create(endpoint)).build());
+            String action = request.get("action").asString();
+            URI endpoint = URI.create(request.get("endpoint").asString());
+            boolean isSns = action.startsWith("sns:");
+            Object client = clients.computeIfAbsent(isSns + " " + endpoint, key -> isSns
+                    ? SnsClient.builder().endpointOverride(endpoint).build() : SqsClient.builder().endpointOverride(endpoint).build());
             JsonWriter out = JsonWriter.create();
-            write(out, call(client, request.get("action").asString(), request.get("input")));
+            write(out, call(client, action.replace("sns:", ""), request.get("input")));
             System.out.write(out.getBytes());
             System.out.println();
         }

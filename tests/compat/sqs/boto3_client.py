@@ -9,8 +9,8 @@ from botocore.exceptions import BotoCoreError, ClientError
 
 
 @functools.cache
-def client(endpoint):
-    return boto3.client("sqs", endpoint_url=endpoint)
+def client(service, endpoint):
+    return boto3.client(service, endpoint_url=endpoint)
 
 
 def decode(members):
@@ -19,10 +19,11 @@ def decode(members):
 
 for line in sys.stdin:
     request = json.loads(line, object_hook=decode)
-    sqs = client(request["endpoint"])
+    service, _, name = request["action"].rpartition(":")
+    sqs = client(service or "sqs", request["endpoint"])
     methods = {action: method for method, action in sqs.meta.method_to_api_mapping.items()}
     try:
-        result = getattr(sqs, methods[request["action"]])(**request["input"])
+        result = getattr(sqs, methods[name])(**request["input"])
     except (BotoCoreError, ClientError) as e:
         result = {"error": "%s %s" % (type(e).__name__, e)}
     print(json.dumps(result, default=lambda value: base64.b64encode(value).decode()), flush=True)

@@ -16,27 +16,34 @@ CLI_VENV = os.path.join(CACHE, "venv-awscli")  # The command line requires its o
 QUERY_VENV = os.path.join(CACHE, "venv-boto3-query")
 # The clients named *-query are from before the JSON protocol.
 INSTALLERS = {"boto3": pip("boto3", "boto3"),
-              "java": javac(maven("sqs/pom.xml", "jars-sqs", "sqs"), "sqs/*.java", "jars-sqs", "sqs"),
-              "javascript": npm("@aws-sdk/client-sqs"),
+              "java": javac(maven("sqs/pom.xml", "jars-aws", "sqs"), "sqs/*.java", "jars-aws", "aws"),
+              "javascript": lambda: npm("@aws-sdk/client-sns")() and npm("@aws-sdk/client-sqs")(),
               "boto3-query": pip("boto3", "boto3", version="1.26.165", venv=QUERY_VENV),
               "javascript-query": npm("aws-sdk", "--ignore-scripts", version="2.1400.0"),
               "cli": pip("awscli", "awscli", venv=CLI_VENV)}
+
+SPRING_INSTALLER = javac(maven("sqs/spring/pom.xml", "jars-spring-aws", "spring-cloud-aws-sns"), "sqs/spring/*.java", "jars-spring-aws", "notifications")
 
 
 class SqsError(Exception):
     pass
 
 
-def java_command(environment):
+def java_command(environment, jars="jars-aws", classes="aws", main="Client"):
     command = ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC",
-               "-cp", "{0}/jars-sqs/*:{0}/sqs".format(os.path.join(CACHE, "java"))]
+               "-cp", "{0}/{1}/*:{0}/{2}".format(os.path.join(CACHE, "java"), jars, classes)]
     if environment["SQS_ENDPOINT"].startswith("https:"):
         store = environment["COMPAT_CLUSTER"] + "-trust.p12"
         if not os.path.exists(store):
             subprocess.run(["keytool", "-importcert", "-noprompt", "-file", environment["AWS_CA_BUNDLE"], "-keystore", store,
                             "-storepass", "public"], check=True, capture_output=True)
         command += ["-Djavax.net.ssl.trustStore=" + store, "-Djavax.net.ssl.trustStorePassword=public"]
-    return command + ["Client"]
+    return command + [main]
+
+
+def spring_command(environment):
+    return java_command(environment, "jars-spring-aws", "notifications", "notifications.Notifications") + [
+        "--spring.cloud.aws.endpoint=" + environment["SQS_ENDPOINT"].split(",")[0], "--logging.level.root=WARN"]
 
 
 class Client:

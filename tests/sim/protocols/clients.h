@@ -23,7 +23,7 @@ bool ordering_client_step(struct ordering_client *c, bool has_started); /* Retur
 bool ordering_client_is_settled(const struct ordering_client *c, char *why, size_t why_size);
 
 /* Attach queues to the stream's topic. They then use those through SQS and the HTTP API, redrive dead
- * letters, and read the topic. */
+ * letters, and read the topic. They also fan messages out through a FIFO topic of SNS. */
 struct http_clients *http_clients_create(struct message_history *h);
 bool http_clients_step(struct http_clients *c, bool has_started); /* Returns true once the queues exist. */
 /* Does what a stopping HTTP listener does. */

@@ -1,10 +1,11 @@
-/* The clients of SQS and of the HTTP API. They call the handlers that the HTTP library would, on random
- * nodes. */
+/* The clients of SQS, of SNS and of the HTTP API. They call the handlers that the HTTP library would, on
+ * random nodes. */
 #include "node/api/gather.h"
 #include "proto/util/memory.h"
 #include "tests/sim/protocols/clients.h"
 #include "tests/sim/queues/sessions.h"
 #include <inttypes.h>
+#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -37,9 +38,21 @@ struct http_client {
     uint64_t due_ms;             /* Of the next call, or of the cancellation of this one. */
     int64_t position;            /* Its meaning depends on the client. */
     json_t *receipts;            /* Of the messages that it must acknowledge. */
+    bool repeats;                /* The next call repeats the last one. */
 };
 
-enum { ADMINISTRATOR, SQS_SENDER, SQS_WORKER, API_WORKER, REDRIVER, READER, CLIENTS };
+enum {
+    ADMINISTRATOR,
+    SQS_SENDER,
+    SQS_WORKER,
+    API_WORKER,
+    REDRIVER,
+    READER,
+    SNS_PUBLISHER,
+    RAW_SUBSCRIBER,
+    FILTERED_SUBSCRIBER,
+    CLIENTS
+};
 
 struct http_clients {
     struct message_history *history;
@@ -75,10 +88,27 @@ static struct call *call(struct http_client *c, const char *method, const char *
 
 static void call_sqs(struct http_client *c, const char *action, json_t *body, response_cb cb)
 {
-    json_object_set_new(body, "QueueUrl", json_string("billing"));
+    if (json_object_get(body, "QueueUrl") == NULL)
+        json_object_set_new(body, "QueueUrl", json_string("billing"));
     struct call *k = call(c, "POST", "/", body, cb);
     snprintf(k->text, sizeof k->text, "AmazonSQS.%s", action);
     k->target = (struct http_parameter){"X-Amz-Target", k->text};
+    k->request.headers = &k->target;
+    k->request.header_count = 1;
+}
+
+/* The callback gets no body. */
+__attribute__((format(printf, 3, 4))) static void call_with_form(struct http_client *c, response_cb cb,
+                                                                 const char *format, ...)
+{
+    char form[SENT_BODY_MAX + 512];
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(form, sizeof form, format, arguments);
+    va_end(arguments);
+    struct call *k = call(c, "POST", "/", NULL, cb);
+    bytes_append(&k->request.body, form, strlen(form));
+    k->target = (struct http_parameter){"Content-Type", "application/x-www-form-urlencoded"};
     k->request.headers = &k->target;
     k->request.header_count = 1;
 }
@@ -147,7 +177,21 @@ static bool is_success(unsigned status)
 
 /* ---- the administrator, whose position counts its steps ---- */
 
-enum { SET_UP_STEPS = 3 };
+#define SNS_TOPIC    "&TopicArn=arn:aws:sns:r:0:events.fifo"
+#define CREATE_QUEUE "Action=CreateQueue&Attribute.1.Name=FifoQueue&Attribute.1.Value=true&QueueName="
+#define SUBSCRIBE(queue, attribute, value)                                                                   \
+    "Action=Subscribe" SNS_TOPIC "&Protocol=sqs&Endpoint=arn:aws:sqs:r:0:" queue                             \
+    "&Attributes.entry.1.key=" attribute "&Attributes.entry.1.value=" value
+
+static const char *const sns_set_up[] = {
+    CREATE_QUEUE "raw.fifo",
+    CREATE_QUEUE "filtered.fifo",
+    "Action=CreateTopic&Name=events.fifo&Attributes.entry.1.key=FifoTopic&Attributes.entry.1.value=true",
+    SUBSCRIBE("raw.fifo", "RawMessageDelivery", "true"),
+    SUBSCRIBE("filtered.fifo", "FilterPolicy", "{\"rest\":[{\"numeric\":[\">\",0]}]}"),
+};
+
+enum { API_SET_UP_STEPS = 3, SET_UP_STEPS = API_SET_UP_STEPS + sizeof sns_set_up / sizeof sns_set_up[0] };
 
 static void on_set_up(struct http_client *c, unsigned status, json_t *body)
 {
@@ -159,7 +203,9 @@ static void set_up(struct http_client *c)
 {
     if (c->position == SET_UP_STEPS)
         return;
-    if (c->position == 0)
+    if (c->position >= API_SET_UP_STEPS)
+        call_with_form(c, on_set_up, "%s", sns_set_up[c->position - API_SET_UP_STEPS]);
+    else if (c->position == 0)
         call(c, "PATCH", "/v1/queues/" PULL_CONSUMER,
              json_pack("{s{ss}}", "settings", "dead-letter", "queue"), on_set_up);
     else
@@ -271,6 +317,75 @@ static void work_through_sqs(struct http_client *c)
     json_array_clear(c->receipts);
 }
 
+/* ---- SNS. The publisher's position is the number of its message. It repeats a failed request once, which
+ * must complete the fan-out without a duplicate. ---- */
+
+static void publish_to_topic(struct http_client *c, response_cb cb)
+{
+    unsigned number = (unsigned)c->position;
+    call_with_form(c, cb,
+                   "Action=Publish" SNS_TOPIC "&Message=%u&MessageDeduplicationId=%u&MessageGroupId=%u"
+                   "&MessageAttributes.entry.1.Name=rest&MessageAttributes.entry.1.Value.DataType=Number"
+                   "&MessageAttributes.entry.1.Value.StringValue=%u",
+                   number, number, number % 8, number % 3);
+}
+
+static void on_published(struct http_client *c, unsigned status, json_t *body)
+{
+    (void)body;
+    c->repeats = !c->repeats && !is_success(status);
+    if (!is_success(status))
+        return;
+    message_history_confirm(c->all->history, (unsigned)c->position);
+    message_history_count(c->all->history, "protocol_sns_publishes");
+}
+
+static void publish(struct http_client *c)
+{
+    struct message_history *h = c->all->history;
+    char body[SENT_BODY_MAX];
+    const unsigned both = TO(TO_RAW_SUBSCRIPTION) | TO(TO_FILTERED_SUBSCRIPTION);
+    if (h->has_ended || (!c->repeats && !message_history_may_send(h, both)))
+        return;
+    if (!c->repeats)
+        c->position = message_history_send(h, h->count % 3 > 0 ? both : TO(TO_RAW_SUBSCRIPTION), 0, body);
+    publish_to_topic(c, on_published);
+}
+
+/* A subscriber's position is its destination. */
+static void on_notified(struct http_client *c, unsigned status, json_t *body)
+{
+    json_t *messages = is_success(status) ? json_object_get(body, "Messages") : NULL, *m;
+    enum destination d = (enum destination)c->position;
+    size_t i;
+    json_array_foreach(messages, i, m)
+    {
+        json_t *count = json_object_get(json_object_get(m, "Attributes"), "ApproximateReceiveCount");
+        bool is_raw = d == TO_RAW_SUBSCRIPTION, is_new = strcmp(json_string_value(count), "1") == 0;
+        json_t *envelope = is_raw ? NULL : json_loads(json_string_value(json_object_get(m, "Body")), 0, NULL);
+        message_history_process(c->all->history, d,
+                                receive(c, d, is_raw ? m : envelope, is_raw ? "Body" : "Message", is_new));
+        json_array_append_new(c->receipts, json_pack("{so sO}", "Id", json_sprintf("%zu", i), "ReceiptHandle",
+                                                     json_object_get(m, "ReceiptHandle")));
+        json_decref(envelope);
+    }
+}
+
+static void receive_notifications(struct http_client *c)
+{
+    const char *queue = c->position == TO_RAW_SUBSCRIPTION ? "raw.fifo" : "filtered.fifo";
+    if (json_array_size(c->receipts) > 0)
+        call_sqs(c, "DeleteMessageBatch", json_pack("{ss sO}", "QueueUrl", queue, "Entries", c->receipts),
+                 NULL);
+    else if (!message_history_is_done(c->all->history, (enum destination)c->position))
+        call_sqs(c, "ReceiveMessage",
+                 json_pack("{ss si si si s[s]}", "QueueUrl", queue, "MaxNumberOfMessages", BATCH,
+                           "VisibilityTimeout", 1, "WaitTimeSeconds", 1, "AttributeNames",
+                           "ApproximateReceiveCount"),
+                 on_notified);
+    json_array_clear(c->receipts);
+}
+
 /* ---- the HTTP API. The reader's position is its offset. ---- */
 
 static void on_api_received(struct http_client *c, unsigned status, json_t *body)
@@ -332,7 +447,12 @@ struct http_clients *http_clients_create(struct message_history *h)
          [SQS_WORKER] = {all, work_through_sqs, .pause_max_ms = 100, .receipts = json_array()},
          [API_WORKER] = {all, work_through_api, .pause_max_ms = 5, .receipts = json_array()},
          [REDRIVER] = {all, redrive, .pause_max_ms = 400},
-         [READER] = {all, read_topic, .pause_max_ms = 200}}};
+         [READER] = {all, read_topic, .pause_max_ms = 200},
+         [SNS_PUBLISHER] = {all, publish, .pause_max_ms = 400},
+         [RAW_SUBSCRIBER] = {all, receive_notifications, 300, .position = TO_RAW_SUBSCRIPTION,
+                             .receipts = json_array()},
+         [FILTERED_SUBSCRIBER] = {all, receive_notifications, 300, .position = TO_FILTERED_SUBSCRIPTION,
+                                  .receipts = json_array()}}};
     return all;
 }
 

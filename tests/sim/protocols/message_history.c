@@ -16,7 +16,9 @@ static const char *const names[DESTINATIONS] = {"the work queue",
                                                 "the attached queue of SQS",
                                                 "the attached queue of HTTP",
                                                 "the JetStream pull consumer",
-                                                "the JetStream push consumer"};
+                                                "the JetStream push consumer",
+                                                "the raw subscription of SNS",
+                                                "the filtered subscription of SNS"};
 
 uint64_t message_history_now_ms(const struct message_history *h)
 {

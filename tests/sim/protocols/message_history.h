@@ -28,6 +28,8 @@ enum destination {
     TO_SHIPPING,
     TO_PULL_CONSUMER,
     TO_PUSH_CONSUMER,
+    TO_RAW_SUBSCRIPTION, /* The queues of the SNS topic. */
+    TO_FILTERED_SUBSCRIPTION,
     DESTINATIONS
 };
 #define TO(destination) (1u << (destination))

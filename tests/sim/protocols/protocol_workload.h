@@ -1,5 +1,5 @@
-/* Applications that use the same exchange and the same topic through AMQP, JetStream, SQS and the HTTP API.
- * message_history.h lists what is checked. A NULL workload stands for a run without them. */
+/* Applications that use the same exchange and the same topic through AMQP, JetStream, SQS, SNS and the HTTP
+ * API. message_history.h lists what is checked. A NULL workload stands for a run without them. */
 #ifndef SIM_PROTOCOLS_PROTOCOL_WORKLOAD_H
 #define SIM_PROTOCOLS_PROTOCOL_WORKLOAD_H
 

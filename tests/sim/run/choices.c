@@ -215,8 +215,9 @@ bool run_has_protocols(const struct run_options *o)
     if (o->protocols != RUN_PROTOCOLS_OF_SEED)
         return o->protocols == RUN_PROTOCOLS_ON;
     if (o->sabotage != SABOTAGE_NONE || o->guards_off != 0)
-        return is_between(o->sabotage, SABOTAGE_ROUTING_UNLEASED, SABOTAGE_CLEANUP_UNFENCED) &&
-               !is_between(o->sabotage, SABOTAGE_HIGH_PRIORITIES_EQUAL, SABOTAGE_EDIT_IGNORED);
+        return o->sabotage == SABOTAGE_SUBSCRIPTION_SKIPPED ||
+               (is_between(o->sabotage, SABOTAGE_ROUTING_UNLEASED, SABOTAGE_CLEANUP_UNFENCED) &&
+                !is_between(o->sabotage, SABOTAGE_HIGH_PRIORITIES_EQUAL, SABOTAGE_EDIT_IGNORED));
     return !run_has_queues(o) && !run_has_subjects(o) && !run_is_secure(o) && o->seed / 3 % 3 != 0 &&
            takes_part(o, PROTOCOLS);
 }

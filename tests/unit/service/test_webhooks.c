@@ -16,7 +16,8 @@ static struct bytes write_headers(const struct record_header *headers, size_t co
 {
     struct bytes out = {0};
     const struct record record = {.headers = headers, .header_count = count};
-    webhook_write_headers(&(struct webhook_message){"id", "q\n", NULL, 7999, 2, &record, "c"}, &out);
+    webhook_write_headers(&(struct webhook_message){"id", "q\n", NULL, 7999, 2, &record, .cluster_id = "c"},
+                          &out);
     return out;
 }
 

@@ -28,12 +28,12 @@ void sqs_client_send_bytes(struct sqs_client *c, const char *action, const void 
     static const struct endpoint listener = {
         .name = "default", .protocol = LISTENER_SQS, .address = {.host = "node", .port = 9324}};
     sqs_client_close(c);
-    snprintf(c->target, sizeof(c->target), "AmazonSQS.%s", action);
+    snprintf(c->target, sizeof(c->target), "AmazonSQS.%s", action != NULL ? action : "");
     c->headers[0] = (struct http_parameter){"X-Amz-Target", c->target};
     c->request = (struct http_request){.method = "POST",
                                        .path = "/",
                                        .headers = c->headers,
-                                       .header_count = 1,
+                                       .header_count = action != NULL,
                                        .host = "sqs.test",
                                        .peer = "10.0.0.7:4000",
                                        .listener = &listener};
@@ -49,18 +49,24 @@ void sqs_client_send_bytes(struct sqs_client *c, const char *action, const void 
     run_handler(&c->task);
 }
 
-void sqs_client_send(struct sqs_client *c, const char *action, const char *format, ...)
+__attribute__((format(printf, 3, 0))) static void send_formatted(struct sqs_client *c, const char *action,
+                                                                 const char *format, va_list arguments)
 {
     char *body;
-    va_list arguments;
-    va_start(arguments, format);
     int size = vasprintf(&body, format, arguments);
-    va_end(arguments);
     ASSERT(size >= 0);
     for (char *quote = body; (quote = strchr(quote, '\'')) != NULL;)
         *quote = '"';
     sqs_client_send_bytes(c, action, body, (size_t)size);
     free(body);
+}
+
+void sqs_client_send(struct sqs_client *c, const char *action, const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    send_formatted(c, action, format, arguments);
+    va_end(arguments);
 }
 
 static bool is_done(void *data)
@@ -74,6 +80,30 @@ const char *sqs_client_wait(struct sqs_client *c)
     const char *type = json_string_value(json_object_get(c->output, "__type"));
     ASSERT(c->output != NULL && (type == NULL) == (c->response.status == 200));
     return type != NULL ? strchr(type, '#') + 1 : "";
+}
+
+const char *sqs_client_call_form(struct sqs_client *c, const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    send_formatted(c, NULL, format, arguments);
+    va_end(arguments);
+    ASSERT(sim_run_until(c->cluster->sim, TIMEOUT_S * NS_PER_S, is_done, c));
+    return c->response.status == 200 ? "" : sqs_client_element(c, "Code");
+}
+
+const char *sqs_client_element(struct sqs_client *c, const char *name)
+{
+    char tag[96];
+    free(c->element);
+    c->element = strndup((const char *)c->response.body.data, c->response.body.size);
+    snprintf(tag, sizeof(tag), "<%s>", name);
+    char *text = strstr(c->element, tag);
+    if (text == NULL)
+        return name[0] == '\0' ? c->element : "";
+    text += strlen(tag);
+    text[strcspn(text, "<")] = '\0';
+    return text;
 }
 
 void sqs_client_cancel(struct sqs_client *c)
@@ -93,4 +123,6 @@ void sqs_client_close(struct sqs_client *c)
     bytes_close(&c->response.body);
     json_decref(c->output);
     c->output = NULL;
+    free(c->element);
+    c->element = NULL;
 }

@@ -28,6 +28,7 @@ struct sqs_client {
 
     /* Private. */
     char target[96];
+    char *element;
     struct env_task task;
 };
 
@@ -39,6 +40,13 @@ void sqs_client_send_bytes(struct sqs_client *c, const char *action, const void 
  */
 const char *sqs_client_wait(struct sqs_client *c);
 #define sqs_client_call(c, ...) (sqs_client_send(c, __VA_ARGS__), sqs_client_wait(c))
+/* Sends a form of the query protocol, in which ' stands for ", and waits. Returns the code of its error, or
+ * "". */
+const char *sqs_client_call_form(struct sqs_client *c, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+/* Returns the text of the response's first XML element with this name, or "". An empty name selects the
+ * entire response. The text is valid until the next call. */
+const char *sqs_client_element(struct sqs_client *c, const char *name);
 /* Acts as if the connection had closed. The response still follows. */
 void sqs_client_cancel(struct sqs_client *c);
 /* Cancels and awaits a pending request, and frees the response. The client can be used again. */

@@ -7,6 +7,7 @@
 #include "node/cluster/metadata/move_tasks.h"
 #include "node/cluster/metadata/queues/consumer_rules.h"
 #include "node/cluster/metadata/queues/streams.h"
+#include "node/cluster/metadata/queues/subscription.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
@@ -236,7 +237,30 @@ static int create_exchange(struct metadata *m, const Flotilla__ExchangeRecord *r
     bool is_new = tables_exchange(tables_vhost(t, record->vhost), record->name) == NULL;
     if (is_new && (t->exchange_count >= EXCHANGES_MAX || !has_space(t, &record->base)))
         return ERR_TOO_LARGE;
-    return tables_add_exchange(t, record);
+    struct setting_list labels = {.count = 0};
+    if (!merge_settings(&labels, record->labels, record->n_labels))
+        return ERR_INVALID_CONFIG;
+    Flotilla__ExchangeRecord sorted = *record;
+    sorted.labels = labels.items;
+    sorted.n_labels = labels.count;
+    return tables_add_exchange(t, &sorted);
+}
+
+static int alter_exchange(struct queue_tables *t, const Flotilla__ExchangeRecord *change)
+{
+    struct exchange_entry *e = tables_exchange(tables_vhost(t, change->vhost), change->name);
+    struct setting_list labels = {.count = 0};
+    if (e == NULL || e->record == NULL)
+        return ERR_UNKNOWN_EXCHANGE;
+    if (!merge_settings(&labels, e->record->labels, e->record->n_labels) ||
+        !merge_settings(&labels, change->labels, change->n_labels))
+        return ERR_INVALID_CONFIG;
+    Flotilla__ExchangeRecord record = *e->record;
+    record.labels = labels.items;
+    record.n_labels = labels.count;
+    if (t->bytes + definition_size(&record.base) > DEFINITIONS_BYTES_MAX + definition_size(&e->record->base))
+        return ERR_TOO_LARGE;
+    return tables_update_exchange(t, e, &record);
 }
 
 static int renew_exchange(struct metadata *m, const Flotilla__ExchangeRecord *change)
@@ -265,11 +289,40 @@ static int add_binding(struct queue_tables *t, const Flotilla__BindingRecord *re
         return 0;
     if (t->binding_count >= BINDINGS_MAX || !has_space(t, &record->base))
         return ERR_TOO_LARGE;
-    int rc = tables_add_binding(t, record);
     struct exchange_entry *source = tables_exchange(tables_vhost(t, record->vhost), record->source);
+    int rc = tables_add_binding(t, record); /* It frees a subscription into which `record` may point. */
     if (rc == 0 && source->meta.auto_delete)
         tables_renew_exchange(t, source, 0, 0);
     return rc;
+}
+
+static bool names_argument(const Flotilla__BindingRecord *record, ProtobufCBinaryData name)
+{
+    for (size_t i = 0; i < record->n_arguments; i++)
+        if (record->arguments[i]->name.len == name.len &&
+            memcmp(record->arguments[i]->name.data, name.data, name.len) == 0)
+            return true;
+    return false;
+}
+
+/* The merge happens here, so that a confirmation and a concurrent change of an attribute both take effect. */
+static int alter_subscription(struct queue_tables *t, const Flotilla__BindingRecord *change)
+{
+    Flotilla__BindingArgument *arguments[2 * SUBSCRIPTION_ARGUMENTS];
+    const struct binding_entry *b = tables_subscription(
+        tables_exchange(tables_vhost(t, change->vhost), change->source), change->destination);
+    if (b == NULL || change->n_arguments > SUBSCRIPTION_ARGUMENTS)
+        return b == NULL ? ERR_NOT_FOUND : ERR_INVALID_ARGUMENT;
+    Flotilla__BindingRecord record = *b->record;
+    record.arguments = arguments;
+    record.n_arguments = 0;
+    for (size_t i = 0; i < b->record->n_arguments; i++)
+        if (!names_argument(change, b->record->arguments[i]->name))
+            arguments[record.n_arguments++] = b->record->arguments[i];
+    for (size_t i = 0; i < change->n_arguments; i++)
+        if (change->arguments[i]->has_value)
+            arguments[record.n_arguments++] = change->arguments[i];
+    return add_binding(t, &record);
 }
 
 static int remove_binding(struct queue_tables *t, const Flotilla__BindingRecord *record)
@@ -361,10 +414,12 @@ static int apply_change(struct metadata *m, const Flotilla__QueueChange *change,
         return put_policy(m, change->put_policy);
     case FLOTILLA__QUEUE_CHANGE__CHANGE_CREATE_VHOST:
         return create_vhost(t, change->create_vhost);
-    case FLOTILLA__QUEUE_CHANGE__CHANGE_DELETE_VHOST:
-        return delete_vhost(m, change->delete_vhost);
+    case FLOTILLA__QUEUE_CHANGE__CHANGE_ALTER_EXCHANGE:
+        return alter_exchange(t, change->alter_exchange);
+    case FLOTILLA__QUEUE_CHANGE__CHANGE_ALTER_SUBSCRIPTION:
+        return alter_subscription(t, change->alter_subscription);
     default:
-        return ERR_UNSUPPORTED;
+        return delete_vhost(m, change->delete_vhost);
     }
 }
 

@@ -1,6 +1,7 @@
 /* Finds the queues for a message. The rules are those of AMQP 0-9-1 with RabbitMQ's extensions. */
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/metadata/queues/policies.h"
+#include "node/cluster/metadata/queues/subscription.h"
 #include "node/selector/selector.h"
 #include "proto/crc32c.h"
 #include "proto/error.h"
@@ -21,7 +22,7 @@ enum {
 };
 
 struct routing_scratch {
-    size_t queue_capacity;
+    size_t queue_capacity, subscription_capacity;
     struct sorted_set reached;             /* The exchanges that the message has reached, by address. */
     const struct exchange_entry **pending; /* Those of them whose bindings have not been followed yet. */
     size_t pending_count, pending_capacity;
@@ -96,6 +97,26 @@ static void follow(struct routing *r, const struct binding_entry *b)
         add_queue(r, b->queue);
     else
         add_exchange(r->scratch, b->exchange);
+}
+
+static void follow_subscription(struct routing *r, const struct binding_entry *b)
+{
+    struct routing_scratch *s = r->scratch;
+    s->has_match = true;
+    if (!r->lists_subscriptions) {
+        const struct queue_entry *q = tables_queue(b->source->vhost, b->subscription->queue);
+        if (q == NULL && b->subscription->dead_letter_queue != NULL)
+            q = tables_queue(b->source->vhost, b->subscription->dead_letter_queue);
+        if (q != NULL)
+            add_queue(r, q);
+        return;
+    }
+    if (r->subscription_count == s->subscription_capacity) {
+        s->subscription_capacity = 2 * s->subscription_capacity + 8;
+        r->subscriptions =
+            memory_realloc(r->subscriptions, s->subscription_capacity * sizeof r->subscriptions[0]);
+    }
+    r->subscriptions[r->subscription_count++] = b->subscription;
 }
 
 /* ---- searching by routing key ---- */
@@ -476,6 +497,8 @@ uint64_t binding_cost(enum exchange_type source, const struct binding_meta *bind
     uint64_t cost = binding->to_exchange ? EXCHANGE_COST : 0;
     if (source == EXCHANGE_HEADERS || source == EXCHANGE_JMS_TOPIC)
         return cost + test_cost(binding, selector, ordinary);
+    if (source == EXCHANGE_SNS)
+        return subscription_cost(binding);
     if (source == EXCHANGE_CONSISTENT_HASH)
         return cost + HASH_BINDING_COST;
     return source == EXCHANGE_TOPIC ? cost + pattern_cost(binding->routing_key) : cost;
@@ -514,6 +537,8 @@ static void match_bindings(struct routing *r, const struct exchange_entry *e,
         test_bindings(r, all, input->record);
     } else if (e->meta.type == EXCHANGE_CONSISTENT_HASH) {
         follow_by_hash(r, e, input);
+    } else if (e->meta.type == EXCHANGE_SNS) {
+        tables_select_subscriptions(e, input->record, r, follow_subscription);
     } else {
         for (size_t i = 0; all.count > 0 && i < input->routing_key_count && r->cost <= ROUTING_COST_MAX; i++)
             match_key(r, e->meta.type, all, input->routing_keys[i]);
@@ -546,6 +571,7 @@ int metadata_route(const struct metadata *m, const struct routing_input *input, 
         routing->scratch = memory_zalloc(sizeof *routing->scratch);
     struct routing_scratch *s = routing->scratch;
     routing->count = routing->cost = s->pending_count = 0;
+    routing->subscription_count = routing->filtered_count = 0;
     s->has_sizes = false;
     sorted_set_reset(&s->reached);
     if (!enter(routing, vhost, input->exchange, input))
@@ -561,7 +587,7 @@ int metadata_route(const struct metadata *m, const struct routing_input *input, 
             (void)enter(routing, vhost, e->alternate, input);
     }
     if (routing->cost > ROUTING_COST_MAX) {
-        routing->count = 0;
+        routing->count = routing->subscription_count = 0;
         return ERR_TOO_LARGE;
     }
     remove_repeats(routing);
@@ -576,5 +602,6 @@ void routing_close(struct routing *routing)
         free(routing->scratch);
     }
     free(routing->queues);
+    free(routing->subscriptions);
     *routing = (struct routing){0};
 }

@@ -2,6 +2,7 @@
 #include "node/base/assert.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/metadata/queues/streams.h"
+#include "node/cluster/metadata/queues/subscription.h"
 #include "node/selector/selector.h"
 #include "proto/crc32c.h"
 #include "proto/error.h"
@@ -156,10 +157,42 @@ static struct selector *selector_of(const Flotilla__BindingRecord *record)
     return selector;
 }
 
+static void insert_binding(struct queue_tables *t, struct binding_entry *b)
+{
+    sorted_set_insert(&b->source->bindings, &b->meta, compare_binding, b);
+    t->binding_count++;
+    b->source->vhost->bindings_cost += binding_cost(b->source->meta.type, &b->meta, b->selector);
+}
+
+static void binding_destroy(void *item);
+
+static int put_subscription(struct queue_tables *t, struct exchange_entry *topic,
+                            const Flotilla__BindingRecord *record)
+{
+    struct binding_entry *former = tables_subscription(topic, record->destination),
+                         *b = memory_zalloc(sizeof *b);
+    b->source = topic;
+    b->record = retain(t, &record->base);
+    b->meta = binding_decode(b->record);
+    b->subscription = subscription_compile(topic->meta.vhost, &b->meta, NULL, 0);
+    if (b->subscription == NULL) {
+        release(t, &b->record->base);
+        binding_destroy(b);
+        return ERR_INVALID_ARGUMENT;
+    }
+    list_init(&b->inbound);
+    insert_binding(t, b);
+    if (former != NULL)
+        tables_remove_binding(t, former);
+    return 0;
+}
+
 int tables_add_binding(struct queue_tables *t, const Flotilla__BindingRecord *record)
 {
     const struct vhost_entry *vhost = tables_vhost(t, record->vhost);
     struct binding_entry ends = {.source = tables_exchange(vhost, record->source)};
+    if (ends.source != NULL && ends.source->meta.type == EXCHANGE_SNS)
+        return tables_binding_of(t, record) != NULL ? ERR_EXISTS : put_subscription(t, ends.source, record);
     if (record->to_exchange)
         ends.exchange = tables_exchange(vhost, record->destination);
     else
@@ -184,10 +217,8 @@ int tables_add_binding(struct queue_tables *t, const Flotilla__BindingRecord *re
     struct binding_entry *b = memory_dup(&ends, sizeof ends);
     b->record = retain(t, &record->base);
     b->meta = binding_decode(b->record);
-    sorted_set_insert(&b->source->bindings, &b->meta, compare_binding, b);
     list_push(b->queue != NULL ? &b->queue->inbound : &b->exchange->inbound, &b->inbound);
-    t->binding_count++;
-    b->source->vhost->bindings_cost += binding_cost(b->source->meta.type, &b->meta, b->selector);
+    insert_binding(t, b);
     return 0;
 }
 
@@ -196,6 +227,7 @@ static void binding_destroy(void *item)
     struct binding_entry *b = item;
     flotilla__binding_record__free_unpacked(b->record, NULL);
     selector_destroy(b->selector);
+    subscription_destroy(b->subscription);
     free((void *)b->meta.arguments);
     free(b);
 }
@@ -259,7 +291,55 @@ static void exchange_destroy(void *item)
     struct exchange_entry *e = item;
     sorted_set_clear(&e->bindings, binding_destroy);
     flotilla__exchange_record__free_unpacked(e->record, NULL);
+    free((void *)e->meta.labels);
     free(e);
+}
+
+static bool has_valid_labels(const Flotilla__ExchangeRecord *record)
+{
+    struct label_usage usage = {0};
+    for (size_t i = 0; i < record->n_labels; i++) {
+        const Flotilla__QueueSettingRecord *label = record->labels[i];
+        if (record->type != EXCHANGE_SNS || label_key(label->name) == NULL ||
+            label_usage_add(&usage, label->name, label->value, NULL, 0) != 0)
+            return false;
+    }
+    return true;
+}
+
+/* Points the exchange's public struct to a copy of the record. */
+static void adopt_exchange_record(struct queue_tables *t, struct exchange_entry *e,
+                                  const Flotilla__ExchangeRecord *record)
+{
+    Flotilla__ExchangeRecord *copy = e->record = retain(t, &record->base);
+    struct queue_setting *labels = memory_alloc(copy->n_labels * sizeof *labels + 1);
+    for (size_t i = 0; i < copy->n_labels; i++)
+        labels[i] = (struct queue_setting){copy->labels[i]->name, copy->labels[i]->value};
+    e->meta.name = copy->name;
+    e->meta.is_internal = copy->is_internal;
+    e->meta.auto_delete = copy->auto_delete;
+    e->meta.alternate = copy->has_alternate ? copy->alternate : NULL;
+    e->meta.hash_header = copy->hash_header[0] != '\0' ? copy->hash_header : NULL;
+    e->meta.hash_property = copy->hash_property[0] != '\0' ? copy->hash_property : NULL;
+    e->meta.declaration = (struct declaration){copy->declaration.data, copy->declaration.len};
+    e->meta.labels = labels;
+    e->meta.label_count = copy->n_labels;
+    tables_match_exchange(e);
+}
+
+int tables_update_exchange(struct queue_tables *t, struct exchange_entry *e,
+                           const Flotilla__ExchangeRecord *record)
+{
+    Flotilla__ExchangeRecord *former = e->record; /* `record` may point into it. */
+    if (!has_valid_labels(record))
+        return ERR_INVALID_CONFIG;
+    release(t, &former->base);
+    free((void *)e->meta.labels);
+    tables_unmatch_exchange(e);
+    e->generation = 0;
+    adopt_exchange_record(t, e, record);
+    flotilla__exchange_record__free_unpacked(former, NULL);
+    return 0;
 }
 
 int tables_add_exchange(struct queue_tables *t, const Flotilla__ExchangeRecord *record)
@@ -268,22 +348,14 @@ int tables_add_exchange(struct queue_tables *t, const Flotilla__ExchangeRecord *
     if (vhost == NULL)
         return ERR_UNKNOWN_VHOST;
     if (!is_name(record->name) || exchange_type_name(record->type) == NULL ||
-        strlen(record->alternate) > QUEUE_NAME_MAX)
+        strlen(record->alternate) > QUEUE_NAME_MAX || !has_valid_labels(record) ||
+        (record->type == EXCHANGE_SNS && !sns_topic_name_is_valid(record->name)))
         return ERR_INVALID_ARGUMENT;
     if (tables_exchange(vhost, record->name) != NULL)
         return ERR_EXISTS;
 
-    Flotilla__ExchangeRecord *copy = retain(t, &record->base);
-    struct exchange_entry *e = exchange_create(vhost, copy->name, copy->type);
-    e->record = copy;
-    e->meta.is_internal = copy->is_internal;
-    e->meta.auto_delete = copy->auto_delete;
-    e->meta.alternate = copy->has_alternate ? copy->alternate : NULL;
-    e->meta.hash_header = copy->hash_header[0] != '\0' ? copy->hash_header : NULL;
-    e->meta.hash_property = copy->hash_property[0] != '\0' ? copy->hash_property : NULL;
-    e->meta.declaration = (struct declaration){copy->declaration.data, copy->declaration.len};
     vhost->declared_exchanges++;
-    tables_match_exchange(e);
+    adopt_exchange_record(t, exchange_create(vhost, record->name, record->type), record);
     t->exchange_count++;
     return 0;
 }

@@ -68,8 +68,9 @@ struct exchange_entry {
 struct binding_entry {
     struct binding_meta meta; /* Its arguments are sorted. */
     Flotilla__BindingRecord *record;
-    struct selector *selector; /* NULL unless the source has the type x-jms-topic. */
-    uint32_t weight, seed;     /* Only if it has the type x-consistent-hash. */
+    struct selector *selector;         /* NULL unless the source has the type x-jms-topic. */
+    struct subscription *subscription; /* Only if it has the type x-sns. Both destinations are then NULL. */
+    uint32_t weight, seed;             /* Only if it has the type x-consistent-hash. */
     struct exchange_entry *source;
     struct queue_entry *queue; /* The destination is either a queue or an exchange. */
     struct exchange_entry *exchange;
@@ -142,6 +143,9 @@ int tables_add_exchange(struct queue_tables *t, const Flotilla__ExchangeRecord *
 /* Sets the two fields of a declared exchange's record. Routing does not depend on them. */
 void tables_renew_exchange(struct queue_tables *t, struct exchange_entry *exchange, uint64_t version,
                            int64_t time_ms);
+/* Replaces the exchange's record with one that differs only in its labels. */
+int tables_update_exchange(struct queue_tables *t, struct exchange_entry *exchange,
+                           const Flotilla__ExchangeRecord *record);
 void tables_remove_exchange(struct queue_tables *t, struct exchange_entry *exchange);
 
 struct binding_entry *tables_binding(const struct vhost_entry *vhost, const struct binding_meta *binding);
@@ -154,6 +158,19 @@ void tables_remove_binding(struct queue_tables *t, struct binding_entry *binding
 const Flotilla__GroupSettingsRecord *tables_group(const struct queue_tables *t, const char *name);
 /* Replaces the settings of a group. A record without settings removes the entry. */
 int tables_put_group(struct queue_tables *t, const Flotilla__GroupSettingsRecord *record);
+
+/* ---- subscription.c ---- */
+
+enum { SUBSCRIPTION_COST = 200 }; /* The nanoseconds that routing takes for one without a filter policy. */
+
+/* `topic` may be any exchange, or NULL. */
+struct binding_entry *tables_subscription(const struct exchange_entry *topic, const char *queue);
+/* Calls `selected` for the subscriptions that want the record, and adds to the routing's cost until that
+ * exceeds its limit. */
+void tables_select_subscriptions(const struct exchange_entry *topic, const struct record *record,
+                                 struct routing *r,
+                                 void (*selected)(struct routing *r, const struct binding_entry *b));
+uint64_t subscription_cost(const struct binding_meta *binding); /* See binding_cost. */
 
 /* ---- stream_tables.c ---- */
 

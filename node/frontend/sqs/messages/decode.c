@@ -88,7 +88,7 @@ static bool store_attribute(struct sqs_message *m, const struct sqs_attribute *a
                              h->key, HEADER_RESERVED_PREFIX);
     bytes_append(&m->headers, h, sizeof *h);
     if (strcmp(a->type, "String") != 0)
-        add_header(m, SQS_HEADER_DATA_TYPE, h->key, a->type);
+        add_header(m, HEADER_DATA_TYPE, h->key, a->type);
     return true;
 }
 

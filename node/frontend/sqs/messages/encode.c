@@ -99,7 +99,7 @@ static bool add(struct selection *s, const struct record_header *h)
 static size_t add_headers(struct selection *s, const struct record *record, json_t *patterns)
 {
     for (size_t i = 0; i < record->header_count && s->type_count < SQS_ATTRIBUTES_MAX; i++)
-        if (message_header_has_name(&record->headers[i], SQS_HEADER_DATA_TYPE))
+        if (message_header_has_name(&record->headers[i], HEADER_DATA_TYPE))
             s->types[s->type_count++] = &record->headers[i];
     const struct record_header *id = id_header(record);
     size_t examined = 0, omitted = 0;

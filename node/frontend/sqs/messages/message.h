@@ -4,11 +4,10 @@
 #define FRONTEND_SQS_MESSAGES_MESSAGE_H
 
 #include "node/frontend/sqs/messages/attribute.h"
+#include "node/selector/attributes.h"
 #include "node/service/queues/receiver.h"
 
-/* "NAME TYPE", once for each attribute whose data type is not "String". */
-#define SQS_HEADER_DATA_TYPE "flotilla-sqs-type"
-#define SQS_HEADER_TRACE     "flotilla-sqs-trace" /* The system attribute AWSTraceHeader. */
+#define SQS_HEADER_TRACE "flotilla-sqs-trace" /* The system attribute AWSTraceHeader. */
 /* With the value "base64", this attribute marks an encoded body. It is not stored. */
 #define SQS_ATTRIBUTE_ENCODING "flotilla-encoding"
 #define SQS_ATTRIBUTE_OMITTED  "flotilla-omitted-headers"

@@ -54,6 +54,15 @@ const struct queue_meta *sqs_require_queue(struct sqs_call *call)
     return q;
 }
 
+/* A quota delays the response, because SDKs retry only a few times. A client could avoid the delay with more
+ * connections, so requests fail while its debt is large. */
+bool sqs_check_send_quota(const struct session *session, struct sqs_error *error)
+{
+    return session_charge(session, QUOTA_PRODUCE, 0) < QUOTA_WAIT_MAX_MS / 2 ||
+           sqs_error_from_status(error, ERR_OVERLOADED,
+                                 "The client has exceeded its quota. Send less, or raise the quota.");
+}
+
 /* ---- batches ---- */
 
 const struct sqs_parameter sqs_batch_parameters[] = {

@@ -4,7 +4,10 @@
 
 #include "node/frontend/sqs/call.h"
 
-enum { SQS_BATCH_MAX = 10 };
+enum {
+    SQS_BATCH_MAX = 10,
+    SQS_SEND_TIMEOUT_MS = 20 * 1000, /* The Java SDK waits 30 seconds for a response. */
+};
 
 /* These return false for an invalid value. If the parameter is absent, `*value` and `*ms` keep their
  * defaults, and
@@ -14,6 +17,8 @@ bool sqs_get_integer(json_t *object, const char *name, int64_t min, int64_t max,
 bool sqs_get_seconds(json_t *object, const char *name, int64_t max_s, int64_t *ms, struct sqs_error *error);
 bool sqs_get_token(json_t *object, const char *name, const char **token, struct sqs_error *error);
 
+/* Returns false if the session must not send now. */
+bool sqs_check_send_quota(const struct session *session, struct sqs_error *error);
 /* Returns the call's queue, or fails the call and returns NULL. */
 const struct queue_meta *sqs_require_queue(struct sqs_call *call);
 

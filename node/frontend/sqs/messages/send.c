@@ -11,10 +11,6 @@
 enum {
     SEND_BYTES_MAX = 1024 * 1024, /* Limit on a message, and on a batch. */
     QUEUE_DELAY = -1,
-    SEND_TIMEOUT_MS = 20 * 1000, /* The Java SDK waits 30 seconds for a response. */
-    /* A quota delays the response, because SDKs retry only a few times. A client could avoid the delay with
-     * more connections, so requests fail while its debt is this large. */
-    QUOTA_DEBT_MAX_MS = QUOTA_WAIT_MAX_MS / 2,
 };
 
 struct send {
@@ -110,13 +106,6 @@ static bool decode_entries(struct send *s, const struct queue_meta *q, struct de
     return true;
 }
 
-static bool check_quota(const struct session *session, struct sqs_error *error)
-{
-    return session_charge(session, QUOTA_PRODUCE, 0) < QUOTA_DEBT_MAX_MS ||
-           sqs_error_from_status(error, ERR_OVERLOADED,
-                                 "The client has exceeded its quota. Send less, or raise the quota.");
-}
-
 /* ---- publishing ---- */
 
 static void finish_if_done(void *data)
@@ -153,7 +142,7 @@ static void publish(struct send *s, const struct decoded_entry *decoded)
 {
     struct sqs_call *call = s->batch.call;
     struct publisher_options options = {.vhost = VHOST_DEFAULT,
-                                        .timeout_ms = SEND_TIMEOUT_MS,
+                                        .timeout_ms = SQS_SEND_TIMEOUT_MS,
                                         .data = s,
                                         .completed = on_published,
                                         .writable = finish_if_done};
@@ -183,7 +172,7 @@ static void send_entries(struct send *s)
     s->is_fifo = sqs_queue_is_fifo(q);
     struct decoded_entry decoded[SQS_BATCH_MAX] = {0};
     struct sqs_error error;
-    bool is_accepted = check_quota(call->session, &error) && decode_entries(s, q, decoded, &error);
+    bool is_accepted = sqs_check_send_quota(call->session, &error) && decode_entries(s, q, decoded, &error);
     if (is_accepted)
         publish(s, decoded);
     for (size_t i = 0; i < s->batch.count; i++)

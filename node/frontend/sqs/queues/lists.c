@@ -1,6 +1,7 @@
 /* The actions that list queues. A page's token is its last name in hex, so any node can continue the list. */
 #include "node/frontend/sqs/queues/queues.h"
 #include "node/frontend/sqs/queues/translation.h"
+#include "node/service/sns/topics.h"
 #include <sodium.h>
 #include <string.h>
 
@@ -34,8 +35,10 @@ static bool read_position(struct page *p, struct sqs_error *error)
 static void visit(void *data, const struct queue_meta *q)
 {
     struct page *p = data;
-    bool is_exclusive = q->owner.session_id != 0;
-    if (p->has_more || is_exclusive || strcmp(q->name, p->after) <= 0 || !p->selects(p->call, q))
+    /* Other connections cannot use an exclusive queue, and that of an HTTP subscription belongs to SNS. */
+    bool is_hidden =
+        q->owner.session_id != 0 || queue_setting_value(q->set, q->set_count, SNS_LABEL_TOPIC) != NULL;
+    if (p->has_more || is_hidden || strcmp(q->name, p->after) <= 0 || !p->selects(p->call, q))
         return;
     p->has_more = json_array_size(p->urls) == p->limit;
     if (!p->has_more) {

@@ -35,6 +35,12 @@ struct definition_op {
             const struct share_settings_change *change;
             uint64_t last_queue_id;
         } share;
+        struct {
+            const char *id, *token;
+            const struct record_header *changes;
+            size_t count;
+            char *confirmed_id;
+        } subscription;
         enum acl_operation operation;
         bool if_unused;
     };
@@ -131,6 +137,23 @@ void op_describe_settings(const struct queue_setting *set, size_t count, char de
 int op_check_changes_of(const struct definition_op *op, const struct queue_meta *q,
                         const struct queue_setting *changes, size_t count);
 
+/* ---- exchange_calls.c ---- */
+
+/* Checks the arguments and the cost of the call's binding, whose source exists. It never returns OP_PENDING.
+ */
+int op_check_new_binding(struct definition_op *op);
+
+/* ---- sns/topics.c ---- */
+
+/* Checks the labels of the call's exchange. `former` is NULL for a new one. */
+int op_check_labels(struct definition_op *op, const struct exchange_meta *former,
+                    const struct queue_setting *changes, size_t count);
+/* Checks the arguments, and the right on the dead-letter queue. */
+int op_check_subscription(struct definition_op *op, const struct binding_meta *binding);
+/* Returns 0 unless the queue `name`, or with NULL any queue, belongs to an HTTP subscription of the call's
+ * exchange. Otherwise deletes it, returns OP_PENDING, and evaluates the call again. */
+int op_delete_subscription_queue(struct definition_op *op, const char *name);
+
 /* ---- stream_topics.c ---- */
 
 /* Finds the topic for the new stream `op->queue`, and checks the rights on it. If the stream must create its
@@ -170,5 +193,6 @@ int op_require_share(struct definition_op *op, enum definition_kind kind);
  * binding_cost. */
 int op_require_share_of_settings(struct definition_op *op, const struct queue_meta *q);
 int op_require_share_of_routing(struct definition_op *op, uint64_t cost);
+int op_require_share_of_labels(struct definition_op *op, const struct exchange_meta *e); /* Likewise. */
 
 #endif

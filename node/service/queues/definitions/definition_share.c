@@ -137,19 +137,36 @@ int op_require_share(struct definition_op *op, enum definition_kind kind)
         return require_share(op, kind,
                              op->queue.declaration.size +
                                  settings_bytes(op->queue.settings, op->queue.setting_count));
-    return require_share(op, kind, kind == DEFINITION_EXCHANGE ? op->exchange.declaration.size : 0);
+    const struct exchange_meta *e = &op->exchange;
+    return require_share(
+        op, kind,
+        kind == DEFINITION_EXCHANGE ? e->declaration.size + settings_bytes(e->labels, e->label_count) : 0);
+}
+
+/* Returns the size of the settings after the call's changes. */
+static size_t changed_bytes(const struct definition_op *op, const struct queue_setting *set, size_t count)
+{
+    size_t bytes = settings_bytes(op->alter.changes, op->alter.count);
+    for (size_t i = 0; i < count; i++) {
+        bool is_kept = true;
+        for (size_t k = 0; k < op->alter.count; k++)
+            is_kept &= strcmp(set[i].name, op->alter.changes[k].name) != 0;
+        bytes += is_kept ? settings_bytes(&set[i], 1) : 0;
+    }
+    return bytes;
+}
+
+int op_require_share_of_labels(struct definition_op *op, const struct exchange_meta *e)
+{
+    size_t after = changed_bytes(op, e->labels, e->label_count);
+    return after <= settings_bytes(e->labels, e->label_count) ? 0
+                                                              : require_share(op, DEFINITION_EXCHANGE, after);
 }
 
 int op_require_share_of_settings(struct definition_op *op, const struct queue_meta *q)
 {
     const struct queue_setting *changes = op->alter.changes;
-    size_t before = settings_bytes(q->set, q->set_count), after = settings_bytes(changes, op->alter.count);
-    for (size_t i = 0; i < q->set_count; i++) {
-        bool is_kept = true;
-        for (size_t k = 0; k < op->alter.count; k++)
-            is_kept &= strcmp(q->set[i].name, changes[k].name) != 0;
-        after += is_kept ? settings_bytes(&q->set[i], 1) : 0;
-    }
+    size_t before = settings_bytes(q->set, q->set_count), after = changed_bytes(op, q->set, q->set_count);
     bool only_pauses = op->alter.count == 1 && strcmp(changes[0].name, "paused") == 0;
     return after <= before || only_pauses ? 0
                                           : require_share(op, DEFINITION_QUEUE, q->declaration.size + after);

@@ -1,6 +1,7 @@
 /* Declares, finds and deletes exchanges, and adds and removes bindings; see definitions.h. */
 #include "node/selector/selector.h"
 #include "node/service/queues/definitions/definition_op.h"
+#include "node/service/sns/topics.h"
 #include "proto/error.h"
 #include <stdio.h>
 #include <string.h>
@@ -41,6 +42,8 @@ static int create_exchange(struct definition_op *op)
     const struct exchange_meta *e = &op->exchange;
     char detail[AUDITED_DETAIL_SIZE];
     int rc = op_check_new_name(op);
+    if (rc == 0)
+        rc = op_check_labels(op, NULL, e->labels, e->label_count);
     if (rc == 0 && e->alternate != NULL)
         rc = op_require(op, ACL_READ, ACL_EXCHANGE, op->name);
     if (rc == 0 && e->alternate != NULL)
@@ -75,6 +78,12 @@ static int evaluate_declare(struct definition_op *op)
                        QUEUE_NAME_MAX);
     if (exchange_check_hash(e) != NULL)
         return op_fail(op, ERR_INVALID_ARGUMENT, "exchange '%s': %s", op->name, exchange_check_hash(e));
+    if (e->type == EXCHANGE_SNS ? !sns_topic_name_is_valid(op->name) : e->label_count > 0)
+        return op_fail(
+            op, ERR_INVALID_ARGUMENT, "exchange '%s': %s", op->name,
+            e->type == EXCHANGE_SNS
+                ? "the type x-sns needs a name of ASCII letters, digits, - and _, which .fifo may follow"
+                : "labels need the type x-sns");
     if (existing == NULL)
         return create_exchange(op);
     const char *difference = find_difference(e, existing);
@@ -124,6 +133,9 @@ static int evaluate_delete(struct definition_op *op)
                        op->name, op->vhost);
     int rc = op_require(op, ACL_DELETE, ACL_EXCHANGE, op->name);
     if (rc != 0 || (rc = check_exists(op, op->name)) != 0)
+        return rc;
+    if (!op->if_unused && metadata_exchange(op_metadata(op), op->vhost, op->name)->type == EXCHANGE_SNS &&
+        (rc = op_delete_subscription_queue(op, NULL)) != 0)
         return rc;
     op_begin_change(op, "delete-exchange", "");
     cluster_delete_exchange(op->service->cluster, &op->change, op->vhost, op->name, op->if_unused,
@@ -183,6 +195,8 @@ static int check_arguments(struct definition_op *op)
     int rc = type == EXCHANGE_JMS_TOPIC ? binding_compile_selector(b, &selector, reason, sizeof(reason)) : 0;
     if (rc != 0)
         return op_fail(op, rc, "invalid " BINDING_SELECTOR " for exchange '%s': %s", b->source, reason);
+    if (type == EXCHANGE_SNS && (rc = op_check_subscription(op, b)) != 0)
+        return rc;
     uint64_t cost = binding_cost(type, b, selector);
     selector_destroy(selector);
     if (cost == 0 || metadata_has_binding(op_metadata(op), op->vhost, b))
@@ -193,6 +207,14 @@ static int check_arguments(struct definition_op *op)
     return op_require_share_of_routing(op, cost);
 }
 
+int op_check_new_binding(struct definition_op *op)
+{
+    int rc = check_arguments(op);
+    return rc != 0 || metadata_has_binding(op_metadata(op), op->vhost, &op->binding)
+               ? rc
+               : op_require_share(op, DEFINITION_BINDING);
+}
+
 static int evaluate_add(struct definition_op *op)
 {
     const struct binding_meta *b = &op->binding;
@@ -201,14 +223,13 @@ static int evaluate_add(struct definition_op *op)
     if (rc != 0 || (rc = check_exists(op, b->source)) != 0 ||
         (b->to_exchange && (rc = check_exists(op, op->name)) != 0))
         return rc;
-    if (!b->to_exchange && op_queue(op, op->name) == NULL)
+    if (!b->to_exchange && op_queue(op, op->name) == NULL &&
+        metadata_exchange(op_metadata(op), op->vhost, b->source)->type != EXCHANGE_SNS)
         return op_missing(op, ERR_UNKNOWN_QUEUE, op->name);
-    if ((rc = check_arguments(op)) != 0)
+    if ((rc = op_check_new_binding(op)) != 0)
         return rc;
     if (metadata_has_binding(op_metadata(op), op->vhost, b))
         return op_unchanged(op);
-    if ((rc = op_require_share(op, DEFINITION_BINDING)) != 0)
-        return rc;
     describe_binding(b, detail);
     op_begin_creation(op, "bind", detail);
     cluster_add_binding(op->service->cluster, &op->change, op->vhost, b, op_on_changed);

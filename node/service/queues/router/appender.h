@@ -27,6 +27,8 @@ struct append_req {
     bool is_abandoned; /* The owner sets this to allow the appender to give up. */
 };
 
+struct subscription;
+
 /* The queue log that a message goes to. */
 struct append_target {
     uint64_t log_id;
@@ -40,6 +42,7 @@ struct append_target {
     int64_t dedup_window_ms; /* 0 unless the topic must check the message's id. */
     struct stream_conditions conditions;
     int64_t delay_ms; /* The queue's `delay`, if it applies to the message; see placer_copy_for. */
+    const struct subscription *wrapped_for; /* If not NULL, the copy has its envelope. */
 };
 
 /* Copies the record. `size` is its batch_record_size_bound. */

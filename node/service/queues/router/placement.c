@@ -6,6 +6,8 @@
 #include "node/service/queues/queue_access.h"
 #include "node/service/requests/callback_queues.h"
 #include "node/service/requests/requests.h"
+#include "node/service/sns/fan_out.h"
+#include "node/service/sns/topics.h"
 #include "proto/partitioner.h"
 #include "proto/queue/death.h"
 #include "proto/queue/import.h"
@@ -23,6 +25,7 @@ enum { COPIES_BYTES_MAX = 256 * 1024 * 1024 };
 struct placer {
     struct queue_router *router;
     struct routing routing;
+    struct fan_out *fan_out;
     struct bytes headers;   /* An array of struct record_header. */
     struct bytes keys;      /* An array of pointers to the routing keys. */
     struct bytes cc_text;   /* The values of HEADER_CC, each with a terminating zero. */
@@ -184,7 +187,7 @@ static bool is_replaced(const struct record_header *h, const struct attempt *a)
     if (is_named(h, HEADER_EXCHANGE) || is_named(h, HEADER_ROUTING_KEY))
         return !a->is_imported;
     return is_named(h, HEADER_IMPORT) || is_named(h, HEADER_CARRIED) || is_named(h, HEADER_DEAD_CHAIN) ||
-           (a->publication->delay_ms > 0 && is_named(h, HEADER_DUE));
+           is_named(h, HEADER_SNS_PROTOCOL) || (a->publication->delay_ms > 0 && is_named(h, HEADER_DUE));
 }
 
 /* Returns true if the only reader of the message is the queue that its routing key names, or if a message
@@ -274,7 +277,9 @@ static int route(struct attempt *a)
                       in->exchange, in->vhost);
     int status = metadata_route(a->metadata, in, &a->placer->routing);
     a->placement->routing_cost = a->placer->routing.cost;
-    if (status == 0 && a->placer->routing.count > 0)
+    /* It is no mistake if the filters of an SNS topic reject a message. */
+    bool may_vanish = exchange != NULL && exchange->type == EXCHANGE_SNS && !a->publication->is_mandatory;
+    if (status == 0 && (a->placer->routing.count + a->placer->routing.subscription_count > 0 || may_vanish))
         return 0;
     if (status == ERR_TOO_LARGE)
         return reject(
@@ -409,6 +414,16 @@ static int add_routed_target(struct attempt *a, const struct queue_meta *q)
     return add_target(a, q);
 }
 
+static int add_subscriber(void *data, const struct queue_meta *q, const struct subscription *wrapped_for)
+{
+    struct attempt *a = data;
+    struct bytes *targets = &a->placer->targets;
+    int status = add_target(a, q);
+    if (status == 0)
+        ((struct append_target *)(targets->data + targets->size))[-1].wrapped_for = wrapped_for;
+    return status;
+}
+
 static int place_in_queues(struct attempt *a)
 {
     struct placer *p = a->placer;
@@ -422,13 +437,20 @@ static int place_in_queues(struct attempt *a)
     bytes_clear(&p->targets);
     for (size_t i = 0; i < p->routing.count && status == 0; i++)
         status = add_routed_target(a, p->routing.queues[i]);
+    a->placement->is_fanned_out = p->routing.subscription_count + p->routing.filtered_count > 0;
+    if (status == 0 && a->placement->is_fanned_out)
+        status = fan_out_place(p->fan_out, &p->routing, a->placement, add_subscriber, a, p->error,
+                               sizeof p->error);
+    if (status == 0 && p->targets.size == 0 && a->publication->is_mandatory)
+        status = reject(a, ERR_NO_ROUTE, "no subscription of exchange '%s' has a queue for the message",
+                        a->input.exchange);
     p->sticky_bytes += a->placement->size;
     a->placement->targets = (const struct append_target *)p->targets.data;
     a->placement->target_count = p->targets.size / sizeof(struct append_target);
     /* Each queue log gets its own copy of a message, and the node holds all of them until they commit. */
     size_t limit_bytes = min_size(p->router->service->config->produce_bytes, COPIES_BYTES_MAX);
     if (status == 0 && a->placement->target_count > 1 &&
-        a->placement->size * a->placement->target_count > limit_bytes)
+        a->placement->size * a->placement->target_count + a->placement->envelope_bytes > limit_bytes)
         return reject(a, ERR_TOO_LARGE,
                       "%zu copies of a message of %zu bytes exceed the limit of %zu bytes; produce it "
                       "to a topic, whose attached queues share a copy, or raise memory-bytes",
@@ -592,11 +614,17 @@ int placer_place(struct placer *p, const struct session *session, struct write_r
 const struct record *placer_copy_for(struct placer *p, const struct placement *placement,
                                      const struct append_target *target, size_t *size)
 {
+    const struct record *record = &placement->record;
     *size = placement->size;
+    if (target->wrapped_for != NULL) {
+        record = fan_out_wrap(p->fan_out, record, target->wrapped_for);
+        *size = batch_record_size_bound(record->key_size, record->value_size, record->headers,
+                                        record->header_count);
+    }
     if (target->delay_ms == 0)
-        return &placement->record;
+        return record;
     struct record *copy = &p->delayed;
-    *copy = placement->record;
+    *copy = *record;
     snprintf(p->due, sizeof p->due, "%" PRId64, copy->timestamp_ms + target->delay_ms);
     struct record_header due = {HEADER_DUE, strlen(HEADER_DUE), (const unsigned char *)p->due,
                                 strlen(p->due)};
@@ -608,16 +636,30 @@ const struct record *placer_copy_for(struct placer *p, const struct placement *p
     return copy;
 }
 
+void placer_count(struct placer *p, const struct placement *placement)
+{
+    if (placement->is_fanned_out)
+        fan_out_count(p->fan_out);
+}
+
+uint64_t sns_next_sequence(const struct service *s)
+{
+    return fan_out_next_sequence(s->queue_router->placer->fan_out);
+}
+
 struct placer *placer_create(struct queue_router *r)
 {
     struct placer *p = memory_zalloc(sizeof *p);
     p->router = r;
+    p->routing.lists_subscriptions = true;
+    p->fan_out = fan_out_create(r->service);
     return p;
 }
 
 void placer_destroy(struct placer *p)
 {
     routing_close(&p->routing);
+    fan_out_destroy(p->fan_out);
     bytes_close(&p->headers);
     bytes_close(&p->delayed_headers);
     bytes_close(&p->keys);

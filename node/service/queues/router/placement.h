@@ -27,9 +27,10 @@ void write_rights_close(struct write_rights *rights);
 struct placement {
     struct record record;
     size_t size;           /* The record's batch_record_size_bound. */
+    size_t envelope_bytes; /* What the envelopes of SNS add to all copies together. */
     uint64_t routing_cost; /* As in pace.h. It is set after an error too. */
-    bool is_reply;
-    const struct append_target *targets; /* Each log occurs once. */
+    bool is_reply, is_fanned_out;
+    const struct append_target *targets; /* Each log occurs once, except for those of subscriptions. */
     size_t target_count;
     const struct contract_owner *contracts; /* Those of the targets. The caller checks them. */
     size_t contract_count;
@@ -46,6 +47,8 @@ void placer_destroy(struct placer *p);
  * no queue returns ERR_NO_ROUTE. */
 int placer_place(struct placer *p, const struct session *session, struct write_rights *rights,
                  const char *vhost, const struct publication *publication, struct placement *placement);
+/* Reports that the message of the last placement is being stored. */
+void placer_count(struct placer *p, const struct placement *placement);
 /* Returns the record to store in one of the placement's targets, and sets `size` to its
  * batch_record_size_bound. The record is valid until the next call. */
 const struct record *placer_copy_for(struct placer *p, const struct placement *placement,

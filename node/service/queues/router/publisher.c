@@ -384,7 +384,8 @@ static void store(struct message *m, const struct publication *pub, const struct
     m->partition = m->has_one_log ? placement->targets[0].partition : 0;
     m->first_offset = m->has_one_log ? placement->targets[0].first_offset : 0;
     m->open_appends = (uint32_t)placement->target_count;
-    charge(m, placement->size * placement->target_count);
+    charge(m, placement->size * placement->target_count + placement->envelope_bytes);
+    placer_count(m->router->placer, placement);
     for (size_t i = 0; i < placement->target_count; i++) {
         size_t size;
         const struct record *copy =
@@ -453,7 +454,8 @@ static bool pay(struct publisher *p)
 static int find_placement(struct publisher *p, const struct publication *pub, struct placement *placement)
 {
     int status = placer_place(p->router->placer, p->session, &p->rights, p->vhost, pub, placement);
-    uint64_t cost = placement->routing_cost + placement->target_count * (TARGET_COST + placement->size / 2);
+    uint64_t cost = placement->routing_cost + placement->envelope_bytes / 2 +
+                    placement->target_count * (TARGET_COST + placement->size / 2);
     if (cost > ORDINARY_COST + placement->size / 2)
         p->unpaid_cost += cost;
     return status;

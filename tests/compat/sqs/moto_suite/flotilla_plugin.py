@@ -3,6 +3,7 @@ import os
 import pathlib
 
 import boto3
+import botocore.awsrequest
 import botocore.handlers
 import pytest
 
@@ -16,8 +17,15 @@ def strip_attribute_names(params, **_):
         params["Attributes"] = {name.strip(): value for name, value in params["Attributes"].items()}
 
 
+def identify_caller(**_):
+    """Replaces STS for the tests that moto has verified against AWS."""
+    return botocore.awsrequest.AWSResponse("", 200, {}, None), {"Account": ACCOUNT_ID}
+
+
+botocore.handlers.BUILTIN_HANDLERS.append(("before-call.sts.GetCallerIdentity", identify_caller))
 botocore.handlers.BUILTIN_HANDLERS.append(("before-parameter-build.sqs.CreateQueue", strip_attribute_names))
 SQS = boto3.Session("key", "secret").client("sqs", "us-east-1", endpoint_url=os.environ["TEST_SERVER_MODE_ENDPOINT"])
+SNS = boto3.Session("key", "secret").client("sns", "us-east-1", endpoint_url=os.environ["TEST_SERVER_MODE_ENDPOINT"])
 ACCOUNT_ID = SQS.create_queue(QueueName="probe")["QueueUrl"].split("/")[-2]
 
 
@@ -45,6 +53,9 @@ def account_id():
 
 
 @pytest.fixture(autouse=True)
-def without_queues():
+def without_topics_and_queues():
+    for page in SNS.get_paginator("list_topics").paginate():
+        for topic in page["Topics"]:
+            SNS.delete_topic(**topic)
     for url in SQS.list_queues().get("QueueUrls", []):
         SQS.delete_queue(QueueUrl=url)

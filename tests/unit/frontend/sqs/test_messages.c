@@ -371,10 +371,10 @@ static void test_quota_delays_a_sender_and_then_throttles(void **state)
 static void test_record_of_another_protocol_becomes_a_valid_message(void **state)
 {
     (void)state;
-    const struct record_header headers[] = {
-        HEADER("a", "x"),         HEADER("a", "y"),     HEADER("b", "\xc0\x80"),
-        HEADER("odd name", "x"),  {"null", 4, NULL, 0}, HEADER(SQS_HEADER_DATA_TYPE, "a Number"),
-        HEADER("message-id", "7")};
+    const struct record_header headers[] = {HEADER("a", "x"),         HEADER("a", "y"),
+                                            HEADER("b", "\xc0\x80"),  HEADER("odd name", "x"),
+                                            {"null", 4, NULL, 0},     HEADER(HEADER_DATA_TYPE, "a Number"),
+                                            HEADER("message-id", "7")};
     struct delivery delivery = {.record = {.key = (const unsigned char *)"\xff",
                                            .key_size = 1,
                                            .headers = headers,

@@ -1,0 +1,220 @@
+#include "node/service/sns/fan_out.h"
+#include "node/base/log_limit.h"
+#include "node/cluster/cluster.h"
+#include "node/env/sabotage.h"
+#include "node/selector/attributes.h"
+#include "node/service/queues/queue_access.h"
+#include "node/service/sns/documents.h"
+#include "proto/util/memory.h"
+#include <sodium.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+enum {
+    WRAPPED_BODY_MAX = 1024 * 1024, /* The envelope is written on the event loop. */
+    ADDED_HEADER_BYTES = 128,
+    ENVELOPE_BYTE_COST = 10,
+    ENVELOPE_HEADER_COST = 1000,
+};
+
+enum result { ROUTED, FILTERED, REDRIVEN, DROPPED, RESULTS };
+
+struct fan_out {
+    struct service *service;
+    uint64_t totals[RESULTS];
+    struct metric metrics[RESULTS];
+    struct log_limit drop_log;
+    uint64_t last_sequence;
+
+    /* Of the last placement. */
+    size_t counts[RESULTS];
+    const struct subscription *dropped;
+    struct bytes envelope;
+    size_t message_part_size; /* 0 until a subscription needs the envelope. */
+    char id[SUBSCRIPTION_ID_SIZE];
+    struct bytes headers; /* An array of struct record_header. */
+    struct record wrapped;
+};
+
+struct placing {
+    struct fan_out *f;
+    struct placement *placement;
+    fan_out_add add;
+    void *data;
+    char *error;
+    size_t error_size;
+};
+
+/* ---- envelopes ---- */
+
+/* Subscribers parse the id as a UUID, so a message of another protocol may need a new one. */
+static void choose_id(struct fan_out *f, const struct record *message)
+{
+    const struct record_header *h = message_header(message, HEADER_MESSAGE_ID);
+    unsigned char random[16];
+    char hex[2 * sizeof random + 1];
+    memset(f->id, 0, sizeof f->id);
+    if (h != NULL && h->value_size == sizeof f->id - 1)
+        memcpy(f->id, h->value, h->value_size);
+    if (strspn(f->id, "0123456789abcdefABCDEF-") == sizeof f->id - 1)
+        return;
+    env_random_bytes(f->service->env, random, sizeof random);
+    subscription_id("", sodium_bin2hex(hex, sizeof hex, random, sizeof random), f->id);
+}
+
+static void write_envelope(struct fan_out *f, const struct record *message, const struct subscription *s)
+{
+    f->envelope.size = f->message_part_size;
+    if (f->message_part_size == 0) {
+        choose_id(f, message);
+        sns_write_message_part(message, f->id, &f->envelope);
+        f->message_part_size = f->envelope.size;
+    }
+    sns_write_subscription_part(s, &f->envelope);
+}
+
+static void add_header(struct fan_out *f, const char *name, const char *value)
+{
+    const struct record_header h = {name, strlen(name), (const unsigned char *)value, strlen(value)};
+    bytes_append(&f->headers, &h, sizeof h);
+}
+
+/* The attributes move into the envelope, and the headers that describe them go with them. */
+static bool stays_outside(const struct record_header *h)
+{
+    return message_header_is_reserved(h) && !message_header_has_name(h, HEADER_DATA_TYPE) &&
+           !message_header_has_name(h, HEADER_TYPES) && !message_header_has_name(h, HEADER_SNS_TYPE);
+}
+
+const struct record *fan_out_wrap(struct fan_out *f, const struct record *message,
+                                  const struct subscription *s)
+{
+    const struct record_header *id = message_header(message, HEADER_MESSAGE_ID);
+    write_envelope(f, message, s);
+    bytes_clear(&f->headers);
+    if (id != NULL) /* It may serve to detect duplicates. */
+        bytes_append(&f->headers, id, sizeof *id);
+    else
+        add_header(f, HEADER_MESSAGE_ID, f->id);
+    add_header(f, HEADER_SNS_TYPE, SNS_NOTIFICATION);
+    for (size_t i = 0; i < message->header_count; i++)
+        if (stays_outside(&message->headers[i]))
+            bytes_append(&f->headers, &message->headers[i], sizeof message->headers[i]);
+    f->wrapped = *message;
+    f->wrapped.value = f->envelope.data;
+    f->wrapped.value_size = f->envelope.size;
+    f->wrapped.headers = (const struct record_header *)f->headers.data;
+    f->wrapped.header_count = f->headers.size / sizeof *f->wrapped.headers;
+    return &f->wrapped;
+}
+
+/* ---- targets ---- */
+
+static int add_wrapped(struct placing *p, const struct subscription *s, const struct queue_meta *q)
+{
+    struct placement *placement = p->placement;
+    const size_t body_size = placement->record.value_size, size = placement->size;
+    struct contract_owner owner;
+    bool has_contract = contract_of_queue(cluster_metadata(p->f->service->cluster), q, &owner);
+    if (has_contract || body_size > WRAPPED_BODY_MAX) {
+        snprintf(p->error, p->error_size,
+                 "%s, so the subscription of queue '%s' to topic '%s' needs RawMessageDelivery",
+                 has_contract ? "the queue has a contract" : "the body is larger than 1 MiB", q->name,
+                 s->topic);
+        return has_contract ? ERR_INVALID_ARGUMENT : ERR_TOO_LARGE;
+    }
+    if (p->f->message_part_size == 0)
+        placement->routing_cost +=
+            ENVELOPE_BYTE_COST * size + ENVELOPE_HEADER_COST * placement->record.header_count;
+    write_envelope(p->f, &placement->record, s);
+    size_t growth = p->f->envelope.size - body_size + ADDED_HEADER_BYTES;
+    placement->record.value_size = p->f->envelope.size;
+    placement->size = size + growth;
+    int status = p->add(p->data, q, s);
+    placement->record.value_size = body_size;
+    placement->size = size;
+    placement->envelope_bytes += status == 0 ? growth : 0;
+    return status;
+}
+
+/* Returns ERR_NO_ROUTE if the queue is missing, or if its policy does not admit the topic. */
+static int add_queue(struct placing *p, const struct subscription *s, const char *name)
+{
+    const struct service *service = p->f->service;
+    const struct queue_meta *q =
+        name != NULL ? metadata_queue(cluster_metadata(service->cluster), s->vhost, name) : NULL;
+    if (q == NULL || !queue_admits_topic(service, q, s->topic))
+        return ERR_NO_ROUTE;
+    return s->is_raw ? p->add(p->data, q, NULL) : add_wrapped(p, s, q);
+}
+
+static int add_subscription(struct placing *p, const struct subscription *s)
+{
+    int status = add_queue(p, s, s->queue);
+    enum result result = ROUTED;
+    if (status != 0) {
+        int second = add_queue(p, s, s->dead_letter_queue);
+        if (second != 0 && (second != ERR_NO_ROUTE || status != ERR_NO_ROUTE))
+            return second != ERR_NO_ROUTE ? second : status;
+        result = second == 0 ? REDRIVEN : DROPPED;
+    }
+    p->f->counts[result]++;
+    p->f->dropped = result == DROPPED ? s : p->f->dropped;
+    return 0;
+}
+
+int fan_out_place(struct fan_out *f, const struct routing *routing, struct placement *placement,
+                  fan_out_add add, void *data, char *error, size_t error_size)
+{
+    struct placing p = {f, placement, add, data, error, error_size};
+    size_t count = routing->subscription_count;
+    memset(f->counts, 0, sizeof f->counts);
+    f->counts[FILTERED] = routing->filtered_count;
+    f->message_part_size = 0;
+    if (count > 1 && env_sabotaged(f->service->env, SABOTAGE_SUBSCRIPTION_SKIPPED))
+        count--;
+    int status = 0;
+    for (size_t i = 0; i < count && status == 0; i++)
+        status = add_subscription(&p, routing->subscriptions[i]);
+    return status;
+}
+
+void fan_out_count(struct fan_out *f)
+{
+    char queue[2 * QUEUE_NAME_MAX];
+    for (size_t i = 0; i < RESULTS; i++)
+        f->totals[i] += f->counts[i];
+    if (f->counts[DROPPED] > 0)
+        LOG_LIMITED(
+            &f->drop_log, env_now_ms(f->service->env), f->dropped->id, f->service->logger, LOG_WARN,
+            "dropped a subscription's message, because its queue is missing or does not admit the topic",
+            "topic=%s queue=%s", f->dropped->topic, logger_quote(queue, sizeof queue, f->dropped->queue));
+}
+
+uint64_t fan_out_next_sequence(struct fan_out *f)
+{
+    uint64_t now = (uint64_t)cluster_time_ms(f->service->cluster) * 1000000;
+    f->last_sequence = now > f->last_sequence ? now : f->last_sequence + 1;
+    return f->last_sequence;
+}
+
+struct fan_out *fan_out_create(struct service *s)
+{
+    static const char *const labels[RESULTS] = {"result=\"routed\"", "result=\"filtered\"",
+                                                "result=\"redriven\"", "result=\"dropped\""};
+    struct fan_out *f = memory_zalloc(sizeof *f);
+    f->service = s;
+    for (size_t i = 0; i < RESULTS; i++)
+        metrics_add_counter(s->metrics, &f->metrics[i], "flotilla_sns_notifications_total",
+                            "Messages of SNS topics, once for each subscription.", labels[i], &f->totals[i]);
+    return f;
+}
+
+void fan_out_destroy(struct fan_out *f)
+{
+    for (size_t i = 0; i < RESULTS; i++)
+        metrics_remove(&f->metrics[i]);
+    bytes_close(&f->envelope);
+    bytes_close(&f->headers);
+    free(f);
+}

@@ -1,0 +1,34 @@
+/* The part of placement (router/placement.h) that serves the subscriptions of SNS topics. It chooses each
+ * one's queue or dead-letter queue, and wraps the message in SNS's envelope unless the subscription is raw.
+ * Internal to the service. */
+#ifndef SERVICE_SNS_FAN_OUT_H
+#define SERVICE_SNS_FAN_OUT_H
+
+#include "node/cluster/metadata/queues/subscription.h"
+#include "node/service/queues/router/placement.h"
+
+/* It holds the memory that placement reuses, and the metrics. */
+struct fan_out *fan_out_create(struct service *s);
+void fan_out_destroy(struct fan_out *f);
+
+/* Adds a target for `q`, which gets the envelope of `wrapped_for` unless that is NULL. Returns 0, or an error
+ * without having added anything. */
+typedef int (*fan_out_add)(void *data, const struct queue_meta *q, const struct subscription *wrapped_for);
+
+/* Calls `add` for the routing's subscriptions. During each call, the placement has the sizes of that copy.
+ * Returns the first error that no dead-letter queue has absorbed; `add` or this function has then explained
+ * it in `error`. */
+int fan_out_place(struct fan_out *f, const struct routing *routing, struct placement *placement,
+                  fan_out_add add, void *data, char *error, size_t error_size);
+
+/* These two refer to the last fan_out_place. */
+
+/* Reports that its message is being stored. */
+void fan_out_count(struct fan_out *f);
+/* Returns the message in the subscription's envelope, which is valid until the next call. */
+const struct record *fan_out_wrap(struct fan_out *f, const struct record *message,
+                                  const struct subscription *s);
+
+uint64_t fan_out_next_sequence(struct fan_out *f); /* See sns_next_sequence. */
+
+#endif

@@ -1,0 +1,394 @@
+#include "node/service/sns/topics.h"
+#include "node/queue/host.h"
+#include "node/service/access/policy_access.h"
+#include "node/service/metadata_view.h"
+#include "node/service/queues/definitions/definition_op.h"
+#include "node/service/sns/delivery_policy.h"
+#include "proto/error.h"
+#include <sodium.h>
+#include <stdio.h>
+#include <string.h>
+
+/* It begins with the topic's name, so that one prefixed ACL can cover all of a topic's queues. */
+#define OWN_QUEUE_PREFIX "%.200s.sns-"
+
+static const struct exchange_meta *topic_of(const struct metadata *m, const char *vhost, const char *name)
+{
+    const struct exchange_meta *e = metadata_exchange(m, vhost, name);
+    return e != NULL && e->type == EXCHANGE_SNS ? e : NULL;
+}
+
+static void write_digest(const char *text, char hex[SNS_TOKEN_SIZE])
+{
+    unsigned char digest[SNS_TOKEN_SIZE / 2];
+    crypto_generichash(digest, sizeof digest, (const unsigned char *)text, strlen(text), NULL, 0);
+    sodium_bin2hex(hex, SNS_TOKEN_SIZE, digest, sizeof digest);
+}
+
+/* ---- topics ---- */
+
+static int find_topic(struct definition_op *op, enum acl_operation operation,
+                      const struct exchange_meta **topic)
+{
+    int rc = op_require(op, operation, ACL_EXCHANGE, op->name);
+    *topic = topic_of(op_metadata(op), op->vhost, op->name);
+    return rc != 0 || *topic != NULL ? rc : op_missing(op, ERR_UNKNOWN_EXCHANGE, op->name);
+}
+
+static int evaluate_find_topic(struct definition_op *op)
+{
+    const struct exchange_meta *topic;
+    return find_topic(op, op->operation, &topic);
+}
+
+void sns_topic_find(const struct session *session, struct definition_req *req, const char *topic,
+                    enum acl_operation operation, definition_cb cb)
+{
+    const struct definition_op call = {evaluate_find_topic, "exchange", VHOST_DEFAULT, topic,
+                                       .operation = operation};
+    definition_op_start(session, req, &call, cb);
+}
+
+static bool check_label(const struct definition_op *op, const struct queue_setting *label, char *reason,
+                        size_t size)
+{
+    struct delivery_policy policy;
+    if (label->value != NULL && strcmp(label->name, SNS_LABEL_DELIVERY_POLICY) == 0)
+        return delivery_policy_parse_default(&policy, label->value, reason, size);
+    return label->value == NULL || strcmp(label->name, SNS_LABEL_POLICY) != 0 ||
+           policy_check_change(op->session,
+                               &(struct access_policy){ACCESS_POLICY_TOPIC, op->name, label->value}, reason,
+                               size);
+}
+
+static bool is_named(const struct queue_setting *set, size_t count, const char *name)
+{
+    while (count > 0 && strcmp(set[count - 1].name, name) != 0)
+        count--;
+    return count > 0;
+}
+
+int op_check_labels(struct definition_op *op, const struct exchange_meta *former,
+                    const struct queue_setting *changes, size_t count)
+{
+    char reason[384];
+    struct label_usage usage = {0};
+    if (count > 2 * LABELS_MAX)
+        return op_fail(op, ERR_INVALID_CONFIG, "an exchange has at most %d labels", LABELS_MAX);
+    for (size_t i = 0; former != NULL && i < former->label_count; i++)
+        if (!is_named(changes, count, former->labels[i].name))
+            (void)label_usage_add(&usage, former->labels[i].name, former->labels[i].value, NULL, 0);
+    for (const struct queue_setting *c = changes; count > 0 && c < changes + count; c++) {
+        if (label_key(c->name) == NULL)
+            return op_fail(op, ERR_INVALID_CONFIG, "the name of a label must begin with '" LABEL_PREFIX "'");
+        if ((c->value != NULL && label_usage_add(&usage, c->name, c->value, reason, sizeof reason) != 0) ||
+            !check_label(op, c, reason, sizeof reason))
+            return op_fail(op, ERR_INVALID_CONFIG, "%s", reason);
+    }
+    return 0;
+}
+
+static bool changes_labels(const struct exchange_meta *topic, const struct queue_setting *changes,
+                           size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        const char *value = sns_topic_label(topic, changes[i].name);
+        if (value == NULL || changes[i].value == NULL ? value != changes[i].value
+                                                      : strcmp(value, changes[i].value) != 0)
+            return true;
+    }
+    return false;
+}
+
+static int evaluate_alter_topic(struct definition_op *op)
+{
+    const struct exchange_meta *topic;
+    char detail[AUDITED_DETAIL_SIZE];
+    int rc = find_topic(op, ACL_DESCRIBE, &topic);
+    if (rc != 0)
+        return rc;
+    if (!changes_labels(topic, op->alter.changes, op->alter.count))
+        return op_unchanged(op);
+    if ((rc = op_require(op, ACL_ALTER, ACL_EXCHANGE, op->name)) != 0 ||
+        (rc = op_check_labels(op, topic, op->alter.changes, op->alter.count)) != 0 ||
+        (rc = op_require_share_of_labels(op, topic)) != 0)
+        return rc;
+    op_describe_settings(op->alter.changes, op->alter.count, detail);
+    op_begin_change(op, "alter-exchange", detail);
+    cluster_alter_exchange(op->service->cluster, &op->change, op->vhost, op->name, op->alter.changes,
+                           op->alter.count, op_on_changed);
+    return OP_PENDING;
+}
+
+void sns_topic_alter(const struct session *session, struct definition_req *req, const char *vhost,
+                     const char *topic, const struct queue_setting *changes, size_t count, definition_cb cb)
+{
+    const struct definition_op call = {evaluate_alter_topic, "exchange", vhost, topic,
+                                       .alter = {changes, count}};
+    definition_op_start(session, req, &call, cb);
+}
+
+/* ---- the queues of HTTP subscriptions ---- */
+
+void subscription_name_queue(const char *topic, const char *url, char name[QUEUE_NAME_MAX + 1])
+{
+    char id[SUBSCRIPTION_ID_SIZE], digest[SNS_TOKEN_SIZE];
+    write_digest(url, digest);
+    subscription_id(topic, digest, id);
+    snprintf(name, QUEUE_NAME_MAX + 1, OWN_QUEUE_PREFIX "%.18s", topic, id);
+}
+
+struct own_queue_search {
+    const char *topic;
+    const struct queue_meta *found;
+};
+
+static void note_own_queue(void *data, const struct queue_meta *q)
+{
+    struct own_queue_search *search = data;
+    const char *topic = q != NULL ? queue_setting_value(q->set, q->set_count, SNS_LABEL_TOPIC) : NULL;
+    if (topic != NULL && strcmp(topic, search->topic) == 0)
+        search->found = q;
+}
+
+static void on_removed(struct cluster_op *change)
+{
+    access_change_end(((struct definition_op *)change->data)->audit, change->status);
+    if (change->status == ERR_UNKNOWN_QUEUE)
+        change->status = 0;
+    op_on_step(change);
+}
+
+int op_delete_subscription_queue(struct definition_op *op, const char *name)
+{
+    char prefix[QUEUE_NAME_MAX + 1], scoped[ACL_SCOPED_NAME_SIZE];
+    struct own_queue_search search = {op->name, NULL};
+    snprintf(prefix, sizeof prefix, OWN_QUEUE_PREFIX, op->name);
+    if (name != NULL)
+        note_own_queue(&search, metadata_queue(op_metadata(op), op->vhost, name));
+    else
+        metadata_each_queue_with_prefix(op_metadata(op), op->vhost, prefix, note_own_queue, &search);
+    if (search.found == NULL)
+        return 0;
+    acl_scoped_name(op->vhost, search.found->name, scoped);
+    op->audit = access_change_begin(op->session, "delete-queue", "queue", scoped, "");
+    queue_host_end_queue(op->service->queue_host, search.found->id);
+    cluster_delete_queue(op->service->cluster, &op->change, search.found->id, on_removed);
+    return OP_PENDING;
+}
+
+/* ---- subscriptions ---- */
+
+struct subscription *subscription_check(const char *vhost, const struct binding_meta *binding, char *reason,
+                                        size_t reason_size)
+{
+    struct delivery_policy policy;
+    struct subscription *s = subscription_compile(vhost, binding, reason, reason_size);
+    const char *text = s != NULL ? s->arguments[SUBSCRIPTION_DELIVERY] : NULL;
+    if (text == NULL)
+        return s;
+    snprintf(reason, reason_size, "DeliveryPolicy: it applies only to HTTP subscriptions.");
+    if (s->is_http && delivery_policy_parse(&policy, text, reason, reason_size))
+        return s;
+    subscription_destroy(s);
+    return NULL;
+}
+
+int op_check_subscription(struct definition_op *op, const struct binding_meta *binding)
+{
+    char reason[384];
+    struct subscription *s = subscription_check(op->vhost, binding, reason, sizeof reason);
+    int rc = s == NULL                      ? op_fail(op, ERR_INVALID_ARGUMENT, "%s", reason)
+             : s->dead_letter_queue != NULL ? op_require(op, ACL_WRITE, ACL_QUEUE, s->dead_letter_queue)
+                                            : 0;
+    subscription_destroy(s);
+    return rc;
+}
+
+/* It selects by the id, or else by the token's digest. */
+struct subscription_search {
+    const char *id, *digest;
+    const struct subscription *found;
+};
+
+static void note_subscription(void *data, const struct subscription *s)
+{
+    struct subscription_search *search = data;
+    const char *digest = s->arguments[SUBSCRIPTION_TOKEN_DIGEST];
+    if (search->id != NULL ? strcmp(s->id, search->id) == 0
+                           : digest != NULL && strcmp(digest, search->digest) == 0)
+        search->found = s;
+}
+
+static const struct subscription *search_topic(const struct exchange_meta *topic,
+                                               struct subscription_search search)
+{
+    if (topic != NULL)
+        metadata_each_subscription(topic, note_subscription, &search);
+    return search.found;
+}
+
+static int find_subscription(struct definition_op *op, enum acl_operation on_topic,
+                             enum acl_operation on_queue, const struct subscription **s)
+{
+    int rc = op_require(op, on_topic, ACL_EXCHANGE, op->name);
+    *s = search_topic(topic_of(op_metadata(op), op->vhost, op->name),
+                      (struct subscription_search){.id = op->subscription.id});
+    if (rc != 0)
+        return rc;
+    return *s != NULL
+               ? op_require(op, on_queue, ACL_QUEUE, (*s)->queue)
+               : op_confirm(op, op_fail(op, ERR_NOT_FOUND, "topic '%s' has no such subscription", op->name));
+}
+
+static int evaluate_find(struct definition_op *op)
+{
+    const struct subscription *s;
+    return find_subscription(op, ACL_DESCRIBE, ACL_DESCRIBE, &s);
+}
+
+static int submit_changes(struct definition_op *op, const struct subscription *s, const char *operation,
+                          const struct record_header *changes, size_t count)
+{
+    char detail[AUDITED_DETAIL_SIZE];
+    snprintf(detail, sizeof detail, "queue=%s", s->queue);
+    op_begin_change(op, operation, detail);
+    cluster_alter_subscription(op->service->cluster, &op->change, op->vhost,
+                               &(struct binding_meta){s->topic, s->queue, false, "", changes, count},
+                               op_on_changed);
+    return OP_PENDING;
+}
+
+static int evaluate_alter(struct definition_op *op)
+{
+    const struct subscription *s;
+    struct record_header arguments[2 * SUBSCRIPTION_ARGUMENTS];
+    int rc = find_subscription(op, ACL_READ, ACL_WRITE, &s);
+    if (rc != 0)
+        return rc;
+    if (op->subscription.count > SUBSCRIPTION_ARGUMENTS)
+        return op_fail(op, ERR_INVALID_ARGUMENT, "name each argument only once");
+    struct definition_op bind = *op; /* The checks of a binding take it from the call. */
+    bind.name = s->queue;
+    bind.binding = (struct binding_meta){
+        s->topic,  s->queue,
+        false,     "",
+        arguments, subscription_merge(s, op->subscription.changes, op->subscription.count, arguments)};
+    if (metadata_has_binding(op_metadata(op), op->vhost, &bind.binding))
+        return op_unchanged(op);
+    rc = op_check_new_binding(&bind);
+    return rc != 0 ? rc
+                   : submit_changes(op, s, "alter-subscription", op->subscription.changes,
+                                    op->subscription.count);
+}
+
+/* The queue is deleted first, so that a retry finds what a failure has left. */
+static int evaluate_remove(struct definition_op *op)
+{
+    const struct subscription *s;
+    struct record_header arguments[SUBSCRIPTION_ARGUMENTS];
+    char detail[AUDITED_DETAIL_SIZE];
+    int rc = find_subscription(op, ACL_READ, ACL_WRITE, &s);
+    if (rc == ERR_NOT_FOUND)
+        return op_unchanged(op);
+    if (rc != 0 || (rc = op_delete_subscription_queue(op, s->queue)) != 0)
+        return rc;
+    const struct binding_meta binding = {s->topic, s->queue,  false,
+                                         "",       arguments, subscription_merge(s, NULL, 0, arguments)};
+    snprintf(detail, sizeof detail, "queue=%s", s->queue);
+    op_begin_change(op, "unsubscribe", detail);
+    /* After a concurrent change, the binding has other arguments. The next evaluation then finds it again. */
+    cluster_remove_binding(op->service->cluster, &op->change, op->vhost, &binding, on_removed);
+    return OP_PENDING;
+}
+
+static int evaluate_confirm(struct definition_op *op)
+{
+    char digest[SNS_TOKEN_SIZE];
+    const char *name = subscription_argument_name(SUBSCRIPTION_PENDING);
+    write_digest(op->subscription.token, digest);
+    const struct subscription *s = search_topic(topic_of(op_metadata(op), op->vhost, op->name),
+                                                (struct subscription_search){.digest = digest});
+    if (s == NULL)
+        return op_confirm(op, op_fail(op, ERR_NOT_FOUND, "no subscription has this token"));
+    memcpy(op->subscription.confirmed_id, s->id, sizeof s->id);
+    return s->is_pending ? submit_changes(op, s, "confirm-subscription",
+                                          &(struct record_header){name, strlen(name), NULL, 0}, 1)
+                         : op_unchanged(op);
+}
+
+#define START(function, ...)                                                                                 \
+    definition_op_start(                                                                                     \
+        session, req,                                                                                        \
+        &(struct definition_op){function, "exchange", VHOST_DEFAULT, topic, .subscription = {__VA_ARGS__}},  \
+        cb)
+
+void subscription_find(const struct session *session, struct definition_req *req, const char *topic,
+                       const char *id, definition_cb cb)
+{
+    START(evaluate_find, .id = id);
+}
+
+void subscription_alter(const struct session *session, struct definition_req *req, const char *topic,
+                        const char *id, const struct record_header *changes, size_t count, definition_cb cb)
+{
+    START(evaluate_alter, .id = id, .changes = changes, .count = count);
+}
+
+void subscription_remove(const struct session *session, struct definition_req *req, const char *topic,
+                         const char *id, definition_cb cb)
+{
+    START(evaluate_remove, .id = id);
+}
+
+void subscription_confirm(const struct session *session, struct definition_req *req, const char *topic,
+                          const char *token, char id[SUBSCRIPTION_ID_SIZE], definition_cb cb)
+{
+    START(evaluate_confirm, .token = token, .confirmed_id = id);
+}
+
+void subscription_new_token(const struct service *s, char token[SNS_TOKEN_SIZE], char digest[SNS_TOKEN_SIZE])
+{
+    unsigned char random[SNS_TOKEN_SIZE / 2];
+    env_random_bytes(s->env, random, sizeof random);
+    write_digest(sodium_bin2hex(token, SNS_TOKEN_SIZE, random, sizeof random), digest);
+}
+
+/* ---- views ---- */
+
+const struct exchange_meta *view_sns_topic(const struct session *session, const char *name)
+{
+    const struct exchange_meta *e = view_exchange(session, VHOST_DEFAULT, name);
+    return e != NULL && e->type == EXCHANGE_SNS ? e : NULL;
+}
+
+static bool is_visible(const struct session *session, const struct subscription *s)
+{
+    return permits_in_vhost(session, ACL_DESCRIBE, ACL_QUEUE, s->vhost, s->queue);
+}
+
+const struct subscription *view_subscription(const struct session *session, const char *topic, const char *id)
+{
+    const struct subscription *s =
+        search_topic(view_sns_topic(session, topic), (struct subscription_search){.id = id});
+    return s != NULL && is_visible(session, s) ? s : NULL;
+}
+
+struct listing {
+    const struct session *session;
+    void (*each)(void *data, const struct subscription *s);
+    void *data;
+};
+
+static void list_subscription(void *data, const struct subscription *s)
+{
+    const struct listing *l = data;
+    if (is_visible(l->session, s))
+        l->each(l->data, s);
+}
+
+void view_each_subscription(const struct session *session, const struct exchange_meta *topic,
+                            void (*each)(void *data, const struct subscription *s), void *data)
+{
+    metadata_each_subscription(topic, list_subscription, &(struct listing){session, each, data});
+}

@@ -1,0 +1,71 @@
+/* SNS's topics and subscriptions, as far as they are more than exchanges and bindings (decision 147).
+ * exchange_declare, binding_add and exchange_delete create and delete them. The calls here follow the rules
+ * of definitions.h, apply to the default virtual host unless they name one, and treat an exchange of another
+ * type as missing.
+ *
+ * An HTTP subscription has a queue of its own, whose webhook sends its messages. That queue has the label
+ * SNS_LABEL_TOPIC, and is deleted with the subscription or the topic. */
+#ifndef SERVICE_SNS_TOPICS_H
+#define SERVICE_SNS_TOPICS_H
+
+#include "node/cluster/metadata/queues/subscription.h"
+#include "node/service/queues/definitions.h"
+
+#define SNS_LABEL_TOPIC           SNS_LABEL("Topic")
+#define SNS_LABEL_POLICY          SNS_LABEL("Policy")
+#define SNS_LABEL_DELIVERY_POLICY SNS_LABEL("DeliveryPolicy")
+
+enum { SNS_TOKEN_SIZE = 65 }; /* A token and its digest, with the terminating zero. */
+
+/* Errors: ERR_EXCHANGE_DENIED, ERR_UNKNOWN_EXCHANGE. */
+void sns_topic_find(const struct session *session, struct definition_req *req, const char *topic,
+                    enum acl_operation operation, definition_cb cb);
+/* Changes labels, and removes those whose value is NULL. Unless they are as requested already, it needs the
+ * right to alter. Also fails with ERR_INVALID_CONFIG. */
+void sns_topic_alter(const struct session *session, struct definition_req *req, const char *vhost,
+                     const char *topic, const struct queue_setting *changes, size_t count, definition_cb cb);
+
+static inline const char *sns_topic_label(const struct exchange_meta *topic, const char *name)
+{
+    return queue_setting_value(topic->labels, topic->label_count, name);
+}
+
+/* Returns NULL, with the reason, unless binding_add would accept the arguments. subscription_destroy frees
+ * the result. */
+struct subscription *subscription_check(const char *vhost, const struct binding_meta *binding, char *reason,
+                                        size_t reason_size);
+
+/* The first two fail with ERR_NOT_FOUND. The first needs the right to describe the topic and the queue, and
+ * the others need those of binding_add. */
+void subscription_find(const struct session *session, struct definition_req *req, const char *topic,
+                       const char *id, definition_cb cb);
+/* A change with a NULL value removes its argument. Also fails with ERR_INVALID_ARGUMENT. */
+void subscription_alter(const struct session *session, struct definition_req *req, const char *topic,
+                        const char *id, const struct record_header *changes, size_t count, definition_cb cb);
+void subscription_remove(const struct session *session, struct definition_req *req, const char *topic,
+                         const char *id, definition_cb cb);
+
+/* Writes a new token for the confirmation of a subscription, and the value of its SUBSCRIPTION_TOKEN_DIGEST.
+ */
+void subscription_new_token(const struct service *s, char token[SNS_TOKEN_SIZE], char digest[SNS_TOKEN_SIZE]);
+/* Confirms the subscription that has the token, and writes its id. The token replaces all rights. Fails with
+ * ERR_NOT_FOUND, also if the topic is missing. */
+void subscription_confirm(const struct session *session, struct definition_req *req, const char *topic,
+                          const char *token, char id[SUBSCRIPTION_ID_SIZE], definition_cb cb);
+
+/* Writes the name of the queue for the topic's subscription of a URL. */
+void subscription_name_queue(const char *topic, const char *url, char name[QUEUE_NAME_MAX + 1]);
+
+/* ---- this node's view, as in definitions.h ---- */
+
+const struct exchange_meta *view_sns_topic(const struct session *session, const char *name);
+const struct subscription *view_subscription(const struct session *session, const char *topic,
+                                             const char *id);
+void view_each_subscription(const struct session *session, const struct exchange_meta *topic,
+                            void (*each)(void *data, const struct subscription *s), void *data);
+
+/* Returns a number for a message of a FIFO topic. It follows the cluster's clock, and increases on each node.
+ */
+uint64_t sns_next_sequence(const struct service *s);
+
+#endif

@@ -1,0 +1,474 @@
+/* Tests SNS on three simulated nodes. Each request goes to the next node. tests/compat/sqs covers the SDKs.
+ */
+#include "node/env/env_ops.h"
+#include "node/env/http/http_client.h"
+#include "node/service/sns/delivery_policy.h"
+#include "proto/error.h"
+#include "proto/util/memory.h"
+#include "proto/util/units.h"
+#include "tests/unit/support/sqs_client.h"
+#include <setjmp.h>
+#include <stdarg.h>
+
+#include <cmocka.h>
+
+static struct local_nodes cluster;
+static struct sqs_client c = {.cluster = &cluster};
+static struct client native;
+static const char *topic;
+static char subscription[400];
+
+#define ARN                  "arn:aws:sns:us-east-1:000000000000:"
+#define QUEUE_ARN            "arn:aws:sqs:us-east-1:000000000000:"
+#define ENTRY(n, key, value) "&Attributes.entry." #n ".key=" key "&Attributes.entry." #n ".value=" value
+#define RAW                  ENTRY(9, "RawMessageDelivery", "true")
+#define REDRIVE(queue)       "{'deadLetterTargetArn':'" QUEUE_ARN queue "'}"
+#define ATTRIBUTE(name, type, value)                                                                         \
+    "&MessageAttributes.entry.1.Name=" name "&MessageAttributes.entry.1.Value.DataType=" type                \
+    "&MessageAttributes.entry.1.Value.StringValue=" value
+#define FORM(...)               (next_node(), sqs_client_call_form(&c, __VA_ARGS__))
+#define CALL(action, more, ...) FORM("Version=2010-03-31&Action=" action "&TopicArn=" ARN "%s" more, topic, ##__VA_ARGS__)
+#define OK(call)                assert_string_equal(call, "")
+#define SET(name, value)                                                                                     \
+    FORM("Action=SetSubscriptionAttributes&SubscriptionArn=%s&AttributeName=" name "&AttributeValue=%s",     \
+         subscription, value)
+#define RESPONSE sqs_client_element(&c, "")
+
+static void assert_has(const char *text, const char *part)
+{
+    if (strstr(text, part) == NULL)
+        fail_msg("%s is missing in: %s", part, text);
+}
+
+static void next_node(void)
+{
+    sqs_client_close(&c);
+    c.index = (c.index + 1) % cluster.count;
+}
+
+static void create_queue(const char *name, const char *attributes)
+{
+    OK(sqs_client_call(&c, "CreateQueue", "{'QueueName':'%s','Attributes':{%s}}", name, attributes));
+}
+
+static void create_sns_topic(const char *name, const char *more)
+{
+    topic = name;
+    OK(FORM("Action=CreateTopic&Name=%s%s", name, more));
+}
+
+static void subscribe(const char *queue, const char *more)
+{
+    OK(CALL("Subscribe", "&Protocol=sqs&Endpoint=" QUEUE_ARN "%s%s", queue, more));
+    snprintf(subscription, sizeof subscription, "%s", sqs_client_element(&c, "SubscriptionArn"));
+}
+
+/* Takes all messages, and returns their bodies, each followed by a semicolon. */
+static const char *drain(const char *queue)
+{
+    static char bodies[4096];
+    OK(sqs_client_call(
+        &c, "ReceiveMessage",
+        "{'QueueUrl':'%s','MaxNumberOfMessages':10,'VisibilityTimeout':3600,'WaitTimeSeconds':2,"
+        "'MessageAttributeNames':['All']}",
+        queue));
+    json_t *messages = json_object_get(c.output, "Messages");
+    bodies[0] = '\0';
+    for (size_t i = 0; i < json_array_size(messages); i++)
+        snprintf(bodies + strlen(bodies), sizeof bodies - strlen(bodies), "%.1500s;",
+                 json_string_value(json_object_get(json_array_get(messages, i), "Body")));
+    return bodies;
+}
+
+static unsigned notifications(const char *result)
+{
+    char name[96];
+    double sum = 0;
+    snprintf(name, sizeof name, "flotilla_sns_notifications_total{result=\"%s\"}", result);
+    for (unsigned i = 0; i < cluster.count; i++)
+        sum += local_nodes_metric(&cluster, i, name);
+    return (unsigned)sum;
+}
+
+static void test_topic_delivers_raw_wrapped_and_filtered_copies(void **state)
+{
+    (void)state;
+    create_sns_topic("orders", "");
+    create_queue("raw", "");
+    create_queue("wrapped", "'DelaySeconds':'1'");
+    subscribe("raw", RAW ENTRY(1, "FilterPolicy", "{'total':[{'numeric':['>',5]}]}"));
+    subscribe("wrapped", "");
+    OK(CALL("Publish", "&Message=a'&Subject=s" ATTRIBUTE("total", "Number", "6")));
+    char id[64];
+    snprintf(id, sizeof id, "\"MessageId\":\"%s\"", sqs_client_element(&c, "MessageId"));
+    assert_string_equal(drain("raw"), "a\";");
+    const char *envelope = drain("wrapped");
+    assert_has(envelope, id);
+    assert_has(envelope, "\"Subject\":\"s\",\"Message\":\"a\\\"\"");
+    assert_has(envelope,
+               "\"MessageAttributes\":{\"total\":{\"Type\":\"Number\",\"Value\":\"6\"}},\"TopicArn\":\"" ARN
+               "orders\"");
+    assert_has(envelope, subscription);
+    assert_null(
+        json_object_get(json_array_get(json_object_get(c.output, "Messages"), 0), "MessageAttributes"));
+
+    /* The filters and the envelope apply to the publishers of other protocols too. */
+    unsigned filtered = notifications("filtered");
+    assert_int_equal(client_run(&native, NULL, "publishToExchange", "{'exchange':'orders','value':'b'}"), 0);
+    assert_string_equal(drain("raw"), "");
+    assert_has(drain("wrapped"), "\"Message\":\"b\"");
+    assert_int_equal(notifications("filtered"), filtered + 1);
+
+    OK(SET("RawMessageDelivery", "True"));
+    OK(SET("FilterPolicyScope", "MessageBody"));
+    OK(SET("FilterPolicy", "{'a':{'b':[1]}}"));
+    assert_string_equal(SET("FilterPolicyScope", "MessageAttributes"), "InvalidParameter");
+    OK(CALL("Publish", "&MessageStructure=json&Message={'default':'d','sqs':'{\\'a.b\\':1}'}"));
+    OK(CALL("Publish", "&Message={'a.b':2}"));
+    assert_string_equal(drain("wrapped"), "{\"a.b\":1};");
+    OK(FORM("Action=Unsubscribe&SubscriptionArn=%s", subscription));
+    OK(FORM("Action=Unsubscribe&SubscriptionArn=%s", subscription));
+    OK(CALL("Publish", "&Message={'a.b':1}"));
+    assert_string_equal(drain("wrapped"), "");
+}
+
+static void test_undeliverable_message_is_redriven_or_fails_the_publish(void **state)
+{
+    static char large[1100];
+    (void)state;
+    create_sns_topic("failing", "");
+    create_queue("other", "");
+    create_queue("small", "'MaximumMessageSize':'1024'");
+    create_queue("rescue", "");
+    subscribe("other", RAW);
+    subscribe("small", "");
+    memset(large, 'x', 1000); /* Only the envelope exceeds the limit. */
+    assert_string_equal(CALL("Publish", "&Message=%s", large), "InvalidParameter");
+    assert_string_equal(drain("other"), "");
+    OK(SET("RedrivePolicy", REDRIVE("rescue")));
+    OK(CALL("Publish", "&Message=%s", large));
+    assert_has(drain("rescue"), "\"Message\":\"xxx");
+
+    /* The subscription outlives its queue. */
+    OK(sqs_client_call(&c, "DeleteQueue", "{'QueueUrl':'small'}"));
+    OK(CALL("Publish", "&Message=a"));
+    assert_has(drain("rescue"), "\"Message\":\"a\"");
+    assert_int_equal(notifications("redriven"), 2);
+    OK(SET("RedrivePolicy", ""));
+    OK(CALL("Publish", "&Message=b"));
+    assert_int_equal(notifications("dropped"), 1);
+    create_queue("small", "");
+    OK(CALL("Publish", "&Message=c"));
+    assert_has(drain("small"), "\"Message\":\"c\"");
+
+    assert_int_equal(
+        client_run(&native, NULL, "alterQueue",
+                   "{'queue':'small','settings':{'max-length':'0','overflow':'reject-publish'}}"),
+        0);
+    assert_string_equal(CALL("Publish", "&Message=d"), "Throttled");
+    assert_int_equal(
+        client_run(&native, NULL, "alterQueue", "{'queue':'small','settings':{'schema-validation':'id'}}"),
+        0);
+    assert_string_equal(CALL("Publish", "&Message=e"), "InvalidParameter");
+    assert_has(RESPONSE, "needs RawMessageDelivery");
+}
+
+#define SEND_POLICY(source)                                                                                  \
+    "'Policy':'{\\'Statement\\':{\\'Effect\\':\\'Allow\\',\\'Principal\\':\\'*\\',\\'Action\\':\\'sqs:"      \
+    "SendMessage\\',\\'Resource\\':\\'*\\',"                                                                 \
+    "\\'Condition\\':{\\'ArnEquals\\':{\\'aws:SourceArn\\':\\'" ARN source "\\'}}}}'"
+
+static void test_policies_of_the_topic_and_the_queue_are_enforced(void **state)
+{
+    (void)state;
+    create_sns_topic("guarded", "");
+    create_queue("admits", SEND_POLICY("guarded"));
+    create_queue("refuses", SEND_POLICY("elsewhere"));
+    subscribe("admits", RAW);
+    subscribe("refuses", RAW);
+    OK(CALL("Publish", "&Message=a"));
+    assert_string_equal(drain("admits"), "a;");
+    assert_string_equal(drain("refuses"), "");
+    OK(CALL("AddPermission", "&Label=l&AWSAccountId.member.1=000000000001&ActionName.member.1=Publish"));
+    OK(CALL("RemovePermission", "&Label=l"));
+    assert_string_equal(CALL("SetTopicAttributes", "&AttributeName=Policy&AttributeValue={"),
+                        "InvalidParameter");
+    OK(CALL("SetTopicAttributes",
+            "&AttributeName=Policy&AttributeValue={'Statement':{'Effect':'Deny','Principal':'*',"
+            "'Action':'sns:Publish','Resource':'*','Condition':{'Bool':{'aws:SecureTransport':'false'}}}}"));
+    assert_string_equal(CALL("Publish", "&Message=b"), "AuthorizationError");
+}
+
+static void test_fifo_topic_drops_duplicates_for_both_kinds_of_queue(void **state)
+{
+    (void)state;
+    create_sns_topic("t.fifo", ENTRY(1, "FifoTopic", "true"));
+    create_queue("q.fifo", "'FifoQueue':'true'");
+    create_queue("standard", "");
+    subscribe("q.fifo", RAW);
+    subscribe("standard", RAW);
+    assert_string_equal(CALL("Publish", "&Message=a&MessageGroupId=g"), "InvalidParameter");
+    OK(CALL("SetTopicAttributes", "&AttributeName=ContentBasedDeduplication&AttributeValue=true"));
+    assert_string_equal(CALL("Publish", "&Message=a"), "InvalidParameter");
+    for (const char *body = "abac"; *body != '\0'; body++)
+        OK(CALL("Publish", "&Message=%c&MessageGroupId=g", *body));
+    assert_int_equal(strlen(sqs_client_element(&c, "SequenceNumber")), 20);
+    assert_string_equal(drain("q.fifo"), "a;b;c;");
+    assert_string_equal(drain("standard"), "a;b;c;");
+}
+
+static void test_invalid_request_gets_the_error_of_sns(void **state)
+{
+    static const char *const cases[][2] = {
+        {"CreateTopic&Name=a.b", "InvalidParameter"},
+        {"CreateTopic&Name=a.fifo", "InvalidParameter"},
+        {"CreateTopic&Name=a" ENTRY(1, "KmsMasterKeyId", "k"), "InvalidParameter"},
+        {"CreateTopic&Name=a" ENTRY(1, "DeliveryPolicy",
+                                    "{'http':{'defaultThrottlePolicy':{'maxReceivesPerSecond':1}}}"),
+         "InvalidParameter"},
+        {"CreateTopic&Name=e" ENTRY(1, "DisplayName", "other"), "InvalidParameter"},
+        {"CreateTopic&Name=plain", "InvalidParameter"},
+        {"DeleteTopic&TopicArn=" ARN "plain", ""},
+        {"Publish&Message=m&TopicArn=" ARN "plain", "NotFound"},
+        {"Publish&Message=m&TopicArn=e", "InvalidParameter"},
+        {"Publish&Message=m&PhoneNumber=1", "InvalidParameter"},
+        {"Publish&Message=&TopicArn=" ARN "e", "InvalidParameter"},
+        {"Publish&Message=m&TopicArn=" ARN "e" ATTRIBUTE("n", "Number", "x"), "ParameterValueInvalid"},
+        {"Publish&Message={}&MessageStructure=json&TopicArn=" ARN "e", "InvalidParameter"},
+        {"PublishBatch&PublishBatchRequestEntries=&TopicArn=" ARN "e", "EmptyBatchRequest"},
+        {"Subscribe&Protocol=email&Endpoint=a@b&TopicArn=" ARN "e", "InvalidParameter"},
+        {"Subscribe&Protocol=http&Endpoint=http://forbidden/&TopicArn=" ARN "e", "InvalidParameter"},
+        {"Subscribe&Protocol=sqs&Endpoint=" QUEUE_ARN "q.fifo&TopicArn=" ARN "e", "InvalidParameter"},
+        {"ConfirmSubscription&Token=t&TopicArn=" ARN "e", "InvalidParameter"},
+        {"Unsubscribe&SubscriptionArn=" ARN "e", "InvalidParameter"},
+        {"ListTagsForResource&ResourceArn=" ARN "missing", "ResourceNotFound"},
+        {"ListTopics&NextToken=x", "InvalidParameter"},
+    };
+    (void)state;
+    create_sns_topic("e", "");
+    assert_int_equal(client_run(&native, NULL, "putExchange", "{'exchange':'plain','type':'fanout'}"), 0);
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++)
+        if (strcmp(FORM("Action=%s", cases[i][0]), cases[i][1]) != 0)
+            fail_msg("%s: %s", cases[i][0], RESPONSE);
+    assert_int_equal(client_run(&native, NULL, "getExchange", "{'exchange':'plain'}"), 0);
+}
+
+/* ---- HTTP ---- */
+
+static struct {
+    struct http_outcome outcome;
+    unsigned count;
+    uint64_t times_ms[16];
+    char headers[2048], body[2048];
+} endpoint;
+
+struct http_transfer {
+    struct env_timer timer;
+    struct http_outbound request;
+};
+
+static struct endpoint_client {
+    struct http_client base;
+    struct env *env;
+} endpoint_clients[LOCAL_NODES_MAX];
+
+static void on_response_due(struct env_timer *timer)
+{
+    struct http_transfer *t = container_of(timer, struct http_transfer, timer);
+    t->request.done(t->request.data, &endpoint.outcome);
+    free(t);
+}
+
+static struct http_transfer *submit(struct http_client *client, const struct http_outbound *request)
+{
+    struct http_transfer *t = calloc(1, sizeof *t);
+    t->request = *request;
+    endpoint.times_ms[endpoint.count++ % 16] = sim_now_ns(cluster.sim) / NS_PER_MS;
+    snprintf(endpoint.headers, sizeof endpoint.headers, "%s", request->headers);
+    snprintf(endpoint.body, sizeof endpoint.body, "%.*s", (int)request->body_size,
+             (const char *)request->body);
+    env_timer_start(container_of(client, struct endpoint_client, base)->env, &t->timer, 1, on_response_due);
+    return t;
+}
+
+static void cancel(struct http_client *client, struct http_transfer *t)
+{
+    env_timer_stop(container_of(client, struct endpoint_client, base)->env, &t->timer);
+    free(t);
+}
+
+static bool never(void *data)
+{
+    (void)data;
+    return false;
+}
+
+/* Returns the number of requests in the next seconds. */
+static unsigned requests_within(unsigned seconds)
+{
+    sim_run_until(cluster.sim, seconds * NS_PER_S, never, NULL);
+    unsigned count = endpoint.count;
+    endpoint.count = 0;
+    return count;
+}
+
+#define RETRIES                                                                                              \
+    "{'healthyRetryPolicy':{'numRetries':3,'numNoDelayRetries':1,'minDelayTarget':2,'maxDelayTarget':5}}"
+
+static void test_endpoint_confirms_and_then_gets_messages_by_its_policy(void **state)
+{
+    char token[65];
+    (void)state;
+    create_sns_topic("hooks", "");
+    create_queue("undelivered", "");
+    endpoint.outcome.status = 200;
+    OK(CALL("Subscribe", "&Protocol=https&Endpoint=https://hooks.test/?key=secret"));
+    assert_string_equal(sqs_client_element(&c, "SubscriptionArn"), "pending confirmation");
+    OK(CALL("Publish", "&Message=early"));
+    assert_int_equal(requests_within(3), 1);
+    assert_has(endpoint.headers, "x-amz-sns-message-type: SubscriptionConfirmation\n");
+    assert_int_equal(sscanf(strstr(endpoint.body, "&Token="), "&Token=%64[0-9a-f]", token), 1);
+    OK(CALL("ConfirmSubscription", "&Token=%s", token));
+    snprintf(subscription, sizeof subscription, "%s", sqs_client_element(&c, "SubscriptionArn"));
+    OK(CALL("Subscribe", "&Protocol=https&Endpoint=https://hooks.test/?key=secret"));
+    assert_string_equal(sqs_client_element(&c, "SubscriptionArn"), subscription);
+
+    OK(CALL("Publish", "&MessageStructure=json&Message={'default':'d','https':'h'}"));
+    assert_int_equal(requests_within(1), 1);
+    assert_has(endpoint.headers, subscription);
+    assert_has(endpoint.body, "\"Message\":\"h\"");
+
+    OK(SET("RawMessageDelivery", "true"));
+    OK(SET("DeliveryPolicy", RETRIES));
+    OK(SET("RedrivePolicy", REDRIVE("undelivered")));
+    endpoint.outcome.status = 503;
+    OK(CALL("Publish", "&Message=m"));
+    assert_int_equal(requests_within(30), 4);
+    assert_in_range(endpoint.times_ms[1] - endpoint.times_ms[0], 0, 500);
+    assert_in_range(endpoint.times_ms[2] - endpoint.times_ms[1], 1990, 2500);
+    assert_in_range(endpoint.times_ms[3] - endpoint.times_ms[2], 4990, 5500);
+    assert_has(endpoint.headers, "x-amz-sns-rawdelivery: true\n");
+    assert_string_equal(drain("undelivered"), "m;");
+
+    OK(sqs_client_call(&c, "ListQueues", "{'QueueNamePrefix':'hooks'}"));
+    assert_int_equal(json_object_size(c.output), 0);
+}
+
+static char *export_definitions(void)
+{
+    json_t *result;
+    assert_int_equal(client_run(&native, &result, "exportDefinitions", "{}"), 0);
+    char *document = strdup(json_string_value(json_object_get(result, "document")));
+    json_decref(result);
+    return document;
+}
+
+/* It continues with the topic of the previous test. */
+static void test_deleted_topic_returns_with_its_export(void **state)
+{
+    (void)state;
+    OK(FORM("Action=TagResource&ResourceArn=" ARN "hooks&Tags.member.1.Key=team&Tags.member.1.Value=a"));
+    subscribe("absent", ENTRY(1, "FilterPolicy", "{'a':[1]}"));
+    char *before = export_definitions();
+    assert_has(before, "hooks.sns-");
+    OK(CALL("DeleteTopic", ""));
+    char *between = export_definitions();
+    assert_null(strstr(between, "hooks"));
+    for (int round = 0; round < 2; round++) {
+        /* The document must not pass through the replacement of quotes. */
+        json_t *text = json_string(before);
+        char *quoted = json_dumps(text, JSON_ENCODE_ANY);
+        struct bytes escaped = {0};
+        for (const char *at = quoted; *at != '\0'; at++)
+            bytes_append(&escaped, *at == '\'' ? "\\u0027" : at, *at == '\'' ? 6 : 1);
+        assert_int_equal(client_run(&native, NULL, "applyDefinitions", "{'document': %.*s}",
+                                    (int)escaped.size, (char *)escaped.data),
+                         0);
+        bytes_close(&escaped);
+        free(quoted);
+        json_decref(text);
+        char *after = export_definitions();
+        assert_string_equal(after, before);
+        free(after);
+        OK(FORM("Action=TagResource&ResourceArn=" ARN "hooks&Tags.member.1.Key=team&Tags.member.1.Value=b"));
+    }
+    OK(FORM("Action=GetSubscriptionAttributes&SubscriptionArn=%s", subscription));
+    endpoint.outcome.status = 200;
+    OK(CALL("Publish", "&Message=again"));
+    assert_int_equal(requests_within(3), 1);
+    free(before);
+    free(between);
+}
+
+static void test_list_continues_at_another_node(void **state)
+{
+    char queue[16];
+    (void)state;
+    create_sns_topic("many", "");
+    for (int i = 100; i <= 200; i++) {
+        snprintf(queue, sizeof queue, "q%d", i);
+        subscribe(queue, "");
+    }
+    OK(CALL("ListSubscriptionsByTopic", ""));
+    assert_has(RESPONSE, ":q199<");
+    char *token = strdup(sqs_client_element(&c, "NextToken"));
+    OK(CALL("ListSubscriptionsByTopic", "&NextToken=%s", token));
+    assert_string_equal(sqs_client_element(&c, "Endpoint"), QUEUE_ARN "q200");
+    assert_string_equal(sqs_client_element(&c, "NextToken"), "");
+    free(token);
+}
+
+static void test_delays_grow_by_the_backoff_function(void **state)
+{
+    static const int64_t middle_ms[] = {8500, 6000, 4000, 2000};
+    struct delivery_policy p = {1, 16, 6, 1, 1, .max_delay_retries = 1};
+    (void)state;
+    for (p.growth = GROWTH_LINEAR; p.growth <= GROWTH_EXPONENTIAL; p.growth++) {
+        const int64_t expected[] = {
+            0, 1000, 1000, middle_ms[p.growth], p.growth == GROWTH_EXPONENTIAL ? 4000 : 16000, 16000, -1};
+        for (uint32_t attempt = 1; attempt <= 7; attempt++)
+            assert_int_equal(delivery_policy_delay_ms(&p, attempt), expected[attempt - 1]);
+    }
+}
+
+static void allow_host(struct node_config *config)
+{
+    strcpy(config->webhook_hosts, "hooks.test");
+}
+
+static int set_up(void **state)
+{
+    (void)state;
+    local_nodes_open_simulated(&cluster, 1, LOCAL_NODES_MAX, allow_host);
+    local_nodes_connect(&cluster, 0, &native);
+    for (unsigned i = 0; i < cluster.count; i++) {
+        endpoint_clients[i] = (struct endpoint_client){{submit, cancel}, local_nodes_env(&cluster, i)};
+        endpoint_clients[i].env->http = &endpoint_clients[i].base;
+    }
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    (void)state;
+    sqs_client_close(&c);
+    client_close(&native);
+    local_nodes_close(&cluster);
+    return 0;
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_topic_delivers_raw_wrapped_and_filtered_copies),
+        cmocka_unit_test(test_undeliverable_message_is_redriven_or_fails_the_publish),
+        cmocka_unit_test(test_policies_of_the_topic_and_the_queue_are_enforced),
+        cmocka_unit_test(test_fifo_topic_drops_duplicates_for_both_kinds_of_queue),
+        cmocka_unit_test(test_invalid_request_gets_the_error_of_sns),
+        cmocka_unit_test(test_endpoint_confirms_and_then_gets_messages_by_its_policy),
+        cmocka_unit_test(test_deleted_topic_returns_with_its_export),
+        cmocka_unit_test(test_list_continues_at_another_node),
+        cmocka_unit_test(test_delays_grow_by_the_backoff_function),
+    };
+    return cmocka_run_group_tests(tests, set_up, tear_down);
+}
