@@ -278,7 +278,7 @@ void copier_destroy(struct copier *c)
     free(c);
 }
 
-struct copier_stream *copier_add(struct copier *c)
+struct copier_stream *copier_add_stream(struct copier *c)
 {
     struct copier_stream *s = memory_alloc(sizeof(*s));
     pthread_mutex_lock(&c->lock);

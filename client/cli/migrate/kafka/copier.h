@@ -27,7 +27,7 @@ struct copier *copier_create(const struct migration *m, struct kafka_error *e); 
 /* Waits for the batches in flight. Accepts NULL. */
 void copier_destroy(struct copier *c);
 /* Returns a new stream, which the copier owns. */
-struct copier_stream *copier_add(struct copier *c);
+struct copier_stream *copier_add_stream(struct copier *c);
 /* Starts a job on a stream that is not busy. */
 void copier_start(struct copier_stream *s, const struct copier_job *job);
 /* Makes the stream's last job fail. These two accept NULL, which counts as done. */

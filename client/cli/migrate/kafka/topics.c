@@ -196,7 +196,7 @@ static void follow(struct kafka_migration *k, struct moving_topic *t)
         if (!p->is_due)
             continue;
         if (p->stream == NULL)
-            p->stream = copier_add(k->copier);
+            p->stream = copier_add_stream(k->copier);
         p->is_due = false;
         p->followed_end = t->ranges[i].end;
         copier_start(p->stream, &(struct copier_job){
