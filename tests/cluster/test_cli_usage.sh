@@ -26,9 +26,9 @@ eval "$(flotilla local env --dir "my c")"
 
 # ---- units ----
 expect 0 'created t' flotilla topic create t -p 1 -c retention.ms=1h -c retention.bytes=10GiB -c cleanup.policy=delete
-expect 0 '"retention.bytes":"10737418240","retention.ms":"3600000"' flotilla topic describe t --json
+expect 0 '"retention.bytes":"10737418240",.*"retention.ms":"3600000"' flotilla topic describe t --json
 expect 0 altered flotilla topic alter t -c retention.ms=-1 -c segment.bytes=1.5MB
-expect 0 '"retention.ms":"-1","segment.bytes":"1500000"' flotilla topic describe t --json
+expect 0 '"retention.ms":"-1",.*"segment.bytes":"1500000"' flotilla topic describe t --json
 expect 2 'retention.ms takes .* duration .*"1GiB"' flotilla topic alter t -c retention.ms=1GiB
 expect 2 'retention.bytes takes .* size' flotilla topic create u -c segment.ms=1d -c retention.bytes=1h
 expect 0 changed flotilla cluster config set log.retention.ms=2d message.max.bytes=2MiB

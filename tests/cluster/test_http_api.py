@@ -364,6 +364,22 @@ def check_offsets_and_trimming(c, nodes):
     eventually(lambda: ranges(api) == [(1, 1), (1, 2), (1, 3)])
 
 
+def check_subjects(c, nodes):
+    api, url = nodes[0], "/topics/stream"
+    api("POST", "/topics", {"name": "stream", "partitions": 1, "settings": {"label.nats.subjects": "s.>"}})
+    for subject in "s.a", "s.b", "s.a", "s.a":
+        api("POST", url + "/records", {"value": "v", "headers": {"flotilla-routing-key": subject}})
+    for node in nodes:
+        assert node("GET", url + "/subjects?limit=1") == {"items": [{"name": "s.a", "records": 3}], "total": 2}
+        assert node("GET", url + "/last-record?subject=s.b")["record"]["offset"] == 1
+    api("GET", url + "/subjects?subject=s..a", status=400)
+    api("DELETE", url + "/records/1")
+    api("DELETE", url + "/records/1", status=404)
+    api("GET", url + "/last-record?subject=s.b", status=404)
+    assert api("POST", url + "/purge", {"subject": "s.*", "keep": 1}) == {"purged": 2}
+    api("DELETE", url)
+
+
 def check_groups(c, nodes):
     api, names = nodes[0], [f"g{number}" for number in range(6)]
     fill_topic(api, "read")
@@ -643,7 +659,8 @@ def test_open_cluster():
         nodes = [Client(address) for address in c.addresses]
         for check in (check_topics, check_records_through_every_node, check_queues_and_exchanges, check_dead_letters,
                       check_request_is_known_to_every_node,
-                      check_offsets_and_trimming, check_groups, check_transactions, check_defaults_and_upgrade, check_quotas, check_schemas,
+                      check_offsets_and_trimming, check_subjects,
+                      check_groups, check_transactions, check_defaults_and_upgrade, check_quotas, check_schemas,
                       check_tool_runs_any_operation, check_throttle_of_another_node, check_stop_of_another_node,
                       check_bad_input, check_other_sites_are_rejected, check_load_leaves_room_for_health_checks,
                       check_receive_and_settle, check_monitoring, check_survivors_serve_after_a_kill):

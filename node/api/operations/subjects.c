@@ -119,7 +119,7 @@ const struct api_operation subject_operations[] = {
      .result = (const struct field[]){PAGE_RESULT(subject_fields), {0}}, .run = list_subjects},
     {"getLastRecord", "GET", "/v1/topics/{topic}/last-record",
      "Read the last record of a subject in a stream", "read on the topic",
-     .parameters = (const struct field[]){TOPIC_PARAMETER, SUBJECT_FIELD(REQUIRED), {0}},
+     .parameters = (const struct field[]){TOPIC_PARAMETER, SUBJECT_FIELD(OPTIONAL), {0}},
      .result = (const struct field[]){OBJECT("record", REQUIRED, record_fields, "The record."), {0}},
      .messages = "record", .run = get_last_record},
     {"purgeSubject", "POST", "/v1/topics/{topic}/purge", "Delete the records of a subject in a stream",
