@@ -306,6 +306,31 @@ static bool is_text_list(json_t *values)
     return count_of(values) > 0;
 }
 
+/* In AWS, a star in a shorter pattern can span several parts, which arn_matches supports only at the end. */
+static bool check_arns(json_t *arns, char *reason, size_t size)
+{
+    for (size_t i = 0; i < count_of(arns); i++) {
+        const char *last = text_at(arns, i);
+        unsigned parts = 1;
+        for (const char *colon; (colon = strchr(last, ':')) != NULL; last = colon + 1)
+            parts++;
+        if (parts < ARN_PARTS && strcmp(last, "*") != 0)
+            return reject(reason, size, "the ARN %.80s must have six parts, or end with the part *",
+                          text_at(arns, i));
+    }
+    return true;
+}
+
+static bool check_values(struct comparison c, json_t *values, char *reason, size_t size)
+{
+    if (c.kind == COMPARE_ARN)
+        return check_arns(values, reason, size);
+    for (size_t i = 0; i < count_of(values); i++)
+        if (!has_text(item_at(values, i), "true") && !has_text(item_at(values, i), "false"))
+            return reject(reason, size, "the value %.40s must be true or false", text_at(values, i));
+    return true;
+}
+
 /* An Allow may name the accounts and callers that it is for, because it grants them nothing. With any other
  * condition, its author expects a protection. */
 static bool check_conditions(json_t *statement, char *reason, size_t size)
@@ -327,6 +352,8 @@ static bool check_conditions(json_t *statement, char *reason, size_t size)
                 return reject(reason, size,
                               "the condition %.40s on %.40s cannot be enforced; use `flotilla acl`",
                               operation, name);
+            if (!check_values(comparison_of(operation), values, reason, size))
+                return false;
             if (!is_denial(statement) && key_of(name) == KEY_SECURE_TRANSPORT)
                 return reject(reason, size, "an Allow does not restrict clients; use a Deny for %s false",
                               name);
@@ -342,6 +369,8 @@ static bool check_denial(const struct access_policy *policy, json_t *statement, 
                       "a Deny needs the Principal \"*\"; deny rights to users with `flotilla acl`");
     if (json_object_get(statement, "NotResource") != NULL || strstr(policy->text, "${") != NULL)
         return reject(reason, size, "a Deny cannot be enforced with NotResource or variables");
+    if (!check_arns(json_object_get(statement, "Resource"), reason, size))
+        return false;
     json_t *patterns = json_object_get(statement, "Action");
     for (size_t i = 0; i < count_of(patterns); i++) {
         const struct action *a = actions_of(policy);

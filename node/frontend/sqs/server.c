@@ -7,6 +7,7 @@
 #include "node/frontend/sqs/names.h"
 #include "node/frontend/sqs/query/codec.h"
 #include "node/frontend/sqs/signature.h"
+#include "node/frontend/sqs/web_pages.h"
 #include "node/service/access/login.h"
 #include "node/service/pools.h"
 #include "proto/util/memory.h"
@@ -385,22 +386,11 @@ static bool is_public_link(const struct http_request *request)
     return false;
 }
 
-/* A web page could reach an open cluster with an image, a form or DNS rebinding. A browser adds Origin to
- * every POST, but a GET may have only its User-Agent. */
-static bool is_from_browser(const struct http_request *request)
-{
-    const char *agent = http_header(request, "User-Agent");
-    return request->origin != NULL ||
-           (http_is_read(request) &&
-            (request->fetch_site != NULL ||
-             (agent != NULL && strncmp(agent, "Mozilla/", strlen("Mozilla/")) == 0)));
-}
-
 static bool check_headers(struct sqs_request *r, const char *target)
 {
     const struct http_request *request = r->call.request;
-    if (is_from_browser(request) && !r->skips_login)
-        return sqs_error_set(&r->error, "AccessDenied", "Requests from web pages are not allowed.");
+    if (!r->skips_login && !sqs_exclude_web_pages(request, r->server->service->config, &r->error))
+        return false;
     if (strcmp(request->method, "POST") != 0 && (!r->is_query || strcmp(request->method, "GET") != 0))
         return sqs_error_set(&r->error, "InvalidAction", "The method %.16s is not supported.",
                              request->method);

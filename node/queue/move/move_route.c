@@ -115,17 +115,24 @@ static bool lacks_key_for(struct mover *m, const struct routed *r, const struct 
     return true;
 }
 
-/* A definition that names the queue is rejected, but the policy may be newer, or an exchange may lead there.
- */
+/* A definition that names the queue is rejected, but its RedriveAllowPolicy may be newer, and anybody who may
+ * write to an exchange reaches its queues. The client that sent a dead letter is unknown, so only a denial
+ * for clients with TLS can apply. */
 static bool is_rejected_by(struct mover *m, const struct routed *r, const struct queue_meta *q)
 {
     enum { PARSE_BYTE_COST = 20 };
     char queue[2 * QUEUE_NAME_MAX], target[2 * QUEUE_NAME_MAX];
-    const char *policy = queue_setting_value(q->set, q->set_count, LABEL_REDRIVE_ALLOW);
-    if (policy == NULL || r->departure->reason == 0)
+    if (r->departure->reason == 0)
         return false;
-    m->unpaid_cost += strlen(policy) * PARSE_BYTE_COST;
-    if (redrive_policy_allows(policy, r->source->name))
+    const char *sources = queue_setting_value(q->set, q->set_count, LABEL_REDRIVE_ALLOW);
+    const char *text = r->envelope.size > 0 ? queue_setting_value(q->set, q->set_count, LABEL_POLICY) : NULL;
+    if (sources == NULL && text == NULL)
+        return false;
+    m->unpaid_cost +=
+        ((sources != NULL ? strlen(sources) : 0) + (text != NULL ? strlen(text) : 0)) * PARSE_BYTE_COST;
+    uint32_t denied = access_policy_denied(&(struct access_policy){ACCESS_POLICY_QUEUE, q->name, text},
+                                           &(struct access_policy_caller){.is_encrypted = true});
+    if (redrive_policy_allows(sources, r->source->name) && (denied & 1u << ACL_WRITE) == 0)
         return false;
     if (may_warn(m))
         LOG(m->host->logger, LOG_WARN, "a dead letter waits because its target does not allow the source",

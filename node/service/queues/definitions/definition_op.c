@@ -212,12 +212,19 @@ int op_require_declare(struct definition_op *op, enum acl_resource resource, boo
     return op_require(op, ACL_CREATE, resource, op->name);
 }
 
+int op_require_queue_target(struct definition_op *op, const char *name)
+{
+    if (denied_by_policy(op->session, ACL_WRITE, ACL_QUEUE, op->vhost, name))
+        return op_fail(op, ERR_QUEUE_DENIED, "the Policy of queue '%s' denies the right to write", name);
+    return op_require(op, ACL_WRITE, ACL_QUEUE, name);
+}
+
 int op_require_exchange_target(struct definition_op *op, const char *exchange, const char *routing_key)
 {
     if (exchange[0] != '\0')
         return op_require(op, ACL_WRITE, ACL_EXCHANGE, exchange);
     /* Without a routing key, messages can reach any queue. Only a rule for all names covers the name "*". */
-    return op_require(op, ACL_WRITE, ACL_QUEUE, routing_key != NULL ? routing_key : ACL_WILDCARD);
+    return op_require_queue_target(op, routing_key != NULL ? routing_key : ACL_WILDCARD);
 }
 
 /* ---- changes ---- */

@@ -100,6 +100,9 @@ int op_require_declare(struct definition_op *op, enum acl_resource resource, boo
 /* Checks what a declaration or a change asks of protection.h. `settings` is the result of the changes. */
 int op_check_protection(struct definition_op *op, const struct queue_setting *changes, size_t count,
                         const struct queue_settings *settings);
+/* Requires the right to send dead letters to a queue. Unlike op_require, it also applies the queue's policy,
+ * because a dead letter has no session to which that could apply later. */
+int op_require_queue_target(struct definition_op *op, const char *name);
 /* Requires the right to send messages to an exchange, which need not exist. For the default
  * exchange, `routing_key` names the queue; NULL stands for any. */
 int op_require_exchange_target(struct definition_op *op, const char *exchange, const char *routing_key);

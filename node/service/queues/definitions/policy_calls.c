@@ -89,7 +89,7 @@ static int require_destination(struct definition_op *op)
 {
     const char *queue = policy_value(op->policy, "dead-letter-queue");
     const char *exchange = policy_value(op->policy, "dead-letter-exchange");
-    int rc = queue != NULL ? op_require(op, ACL_WRITE, ACL_QUEUE, queue) : 0;
+    int rc = queue != NULL ? op_require_queue_target(op, queue) : 0;
     if (rc != 0 || exchange == NULL)
         return rc;
     return op_require_exchange_target(op, exchange, policy_value(op->policy, "dead-letter-routing-key"));

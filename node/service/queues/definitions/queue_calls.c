@@ -153,9 +153,7 @@ static int require_dead_letter_target(struct definition_op *op, const struct que
                                           settings->dead_letter_routing_key);
     queue_dead_letter_name(op->name, &(struct queue_settings){0}, standard);
     queue_dead_letter_name(op->name, settings, name);
-    return strcmp(name, standard) == 0 && op_queue(op, name) == NULL
-               ? 0
-               : op_require(op, ACL_WRITE, ACL_QUEUE, name);
+    return strcmp(name, standard) == 0 && op_queue(op, name) == NULL ? 0 : op_require_queue_target(op, name);
 }
 
 /* Returns true if the change sends messages to a target that they would not have reached. */
@@ -185,7 +183,7 @@ static int require_default_dead_letters(struct definition_op *op, const struct q
         (settings->topic != NULL && authorize_permits(op->session, ACL_WRITE, ACL_TOPIC, settings->topic));
     bool may_kill = settings->dead_letter_on == DEAD_LETTER_ON_ALL ||
                     permits_in_vhost(op->session, ACL_READ, ACL_QUEUE, op->vhost, op->name);
-    return may_send && may_kill ? op_require(op, ACL_WRITE, ACL_QUEUE, name) : 0;
+    return may_send && may_kill ? op_require_queue_target(op, name) : 0;
 }
 
 static int require_dead_letters_of_new_queue(struct definition_op *op, const struct queue_settings *settings)

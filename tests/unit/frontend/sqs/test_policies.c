@@ -56,6 +56,11 @@ static void test_statement_is_enforced_or_rejected(void **state)
         {ALLOW SEND ",'Condition':{'Bool':{'aws:SecureTransport':true}}", "use a Deny"},
         {"'Effect':'Deny','Principal':{'AWS':'arn:aws:iam::1:root'}," SEND, "Principal"},
         {SEND, "Effect"},
+        {DENY SEND ",'Resource':'*'", "0000"},
+        {DENY SEND ",'Resource':'/000000000000/q'", "six parts"},
+        {DENY SEND ",'Condition':{'StringLike':{'aws:SourceArn':'*:t1'}}", "six parts"},
+        {ALLOW SEND ",'Condition':{'StringLike':{'aws:SourceArn':'arn:aws:sns:*:t*'}}", "six parts"},
+        {DENY SEND ",'Condition':{'Bool':{'aws:SecureTransport':'no'}}", "true or false"},
     };
     (void)state;
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
@@ -171,6 +176,63 @@ static void test_dead_letters_need_an_allowed_source(void **state)
     AWAIT(visitor_describe(&f.at[f.follower], dead).ready == 1);
 }
 
+static void test_dead_letters_do_not_bypass_a_denial(void **state)
+{
+    static const char redrive[] =
+        "{\"maxReceiveCount\":1,\"deadLetterTargetArn\":\"arn:aws:sqs:r:0:closed\"}";
+    (void)state;
+    open_fixture(false, "");
+    visitor_declare(&f.at[f.follower], "closed", "");
+    assert_string_equal(set("closed", "Policy", policy_with(DENY SEND)), "");
+    assert_string_equal(set("q", "RedrivePolicy", redrive), "AccessDenied");
+}
+
+static void test_dead_letters_wait_at_an_exchange_that_leads_to_a_denial(void **state)
+{
+    (void)state;
+    open_fixture(false, "dead-letter-exchange=amq.fanout");
+    uint64_t closed = visitor_declare(&f.at[f.follower], "closed", "");
+    assert_string_equal(set("closed", "Policy", policy_with(DENY SEND)), "");
+    visitor_bind(&f.at[f.follower], "amq.fanout", "closed", "");
+    test_publish(&f.publishers[0], "q", 1);
+    test_consume(&f.receivers[0], &f.at[f.follower], f.queue_id, 1);
+    test_receiver_expect(&f.receivers[0], 1);
+    test_settle(&f.receivers[0], 1, OUTCOME_DEAD);
+    router_fixture_run(&f, 2000);
+    assert_int_equal(visitor_describe(&f.at[f.follower], closed).ready, 0);
+    assert_string_equal(set("closed", "Policy", ""), "");
+    AWAIT(visitor_describe(&f.at[f.follower], closed).ready == 1);
+}
+
+static void list_queues_by_get(struct sqs_client *client)
+{
+    client->request.method = "GET";
+    client->request.header_count = 0;
+    client->request.query[0] = (struct http_parameter){"Action", "ListQueues"};
+    client->request.query_count = 1;
+}
+
+static void list_queues_by_address(struct sqs_client *client)
+{
+    list_queues_by_get(client);
+    client->request.host = "10.0.0.1:9324";
+}
+
+/* After DNS rebinding, a script's GET has no Origin, and a User-Agent of its choice. */
+static void test_get_must_name_the_node(void **state)
+{
+    (void)state;
+    open_fixture(false, "");
+    c.adjust = list_queues_by_get;
+    sqs_client_send_bytes(&c, "", "", 0);
+    AWAIT(c.is_done);
+    assert_int_equal(c.response.status, 403);
+    c.adjust = list_queues_by_address;
+    sqs_client_send_bytes(&c, "", "", 0);
+    AWAIT(c.is_done);
+    assert_int_equal(c.response.status, 200);
+}
+
 static void declare_disks(struct node_config *config)
 {
     config->disks_encrypted = true;
@@ -202,6 +264,9 @@ int main(void)
         cmocka_unit_test_teardown(test_denial_applies_to_every_protocol, tear_down),
         cmocka_unit_test_teardown(test_permission_grants_no_right, tear_down),
         cmocka_unit_test_teardown(test_dead_letters_need_an_allowed_source, tear_down),
+        cmocka_unit_test_teardown(test_dead_letters_do_not_bypass_a_denial, tear_down),
+        cmocka_unit_test_teardown(test_dead_letters_wait_at_an_exchange_that_leads_to_a_denial, tear_down),
+        cmocka_unit_test_teardown(test_get_must_name_the_node, tear_down),
         cmocka_unit_test(test_encryption_is_reported_only_while_every_node_declares_it),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
