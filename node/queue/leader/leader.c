@@ -14,6 +14,7 @@
 #include "node/queue/leader/retention.h"
 #include "node/queue/leader/stats.h"
 #include "node/queue/log/time_search.h"
+#include "node/queue/stream/stream_index.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
@@ -350,6 +351,7 @@ void leader_destroy(struct leader *l)
     time_search_destroy(l->start_search);
     plan_close(&l->plan);
     offset_set_clear(&l->removed);
+    offset_set_clear(&l->purged);
     offset_set_clear(&l->unchecked);
     env_task_cancel(l->log->env, &l->task);
     env_timer_stop(l->log->env, &l->timer);
@@ -513,6 +515,8 @@ void leader_removing(struct leader *l, int64_t first, int64_t end)
     if (l->queues.count == 0)
         return;
     offset_set_add(&l->removed, first, end);
+    if (l->log->index != NULL && stream_index_is_purging(l->log->index))
+        offset_set_add(&l->purged, first, end);
     leader_wake(l);
 }
 

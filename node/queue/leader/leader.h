@@ -35,6 +35,7 @@ struct leader {
     struct record_cache *uncommitted; /* For the queues with `read-uncommitted`; NULL before the first one. */
     struct sorted_set queues;         /* struct served_queue, by id. */
     struct offset_set removed;        /* The offsets whose removal the queues have not seen yet. */
+    struct offset_set purged;         /* The part of `removed` that causes no advisories. */
     struct offset_set unchecked;      /* Private to retention.c, like the next field. */
     int64_t checked_end;
     struct time_search *start_search; /* For the queues with `start-time`. */

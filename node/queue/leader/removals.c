@@ -3,11 +3,12 @@
 #include "node/queue/leader/limits.h"
 #include "node/queue/leader/retention.h"
 
-/* As in NATS, a consumer's message that awaits its acknowledgement ends like a terminated one. */
-static void settle(struct served_queue *q, const struct range *r, int64_t first, int64_t end)
+/* As in NATS, a consumer's message that awaits its acknowledgement ends like a terminated one, unless
+ * it is purged. */
+static void settle(struct served_queue *q, const struct range *r, int64_t first, int64_t end, bool is_purge)
 {
     struct range part = range_in_state(r, first, end, MESSAGE_READY);
-    if (q->advises_removals && r->deliveries > 0)
+    if (q->advises_removals && !is_purge && r->deliveries > 0)
         leases_dead_letter(q, &part, DEATH_REJECTED, "Unacknowledged message was deleted");
     else
         PLAN(q, OPERATION_SETTLE, .settle = {first, end, TOTAL_PURGED});
@@ -15,7 +16,7 @@ static void settle(struct served_queue *q, const struct range *r, int64_t first,
 }
 
 /* The mover decides about the messages that are moving. */
-static void settle_open(struct served_queue *q, const struct offset_set *removed)
+static void settle_open(struct served_queue *q, const struct offset_set *removed, bool is_purge)
 {
     const struct range *r;
     for (int64_t offset = offset_set_from(removed, 0).first;
@@ -24,7 +25,7 @@ static void settle_open(struct served_queue *q, const struct offset_set *removed
         int64_t end = min_i64(run.end, r->end);
         offset = max_i64(run.first, end);
         if (run.first < end && r->state != MESSAGE_MOVING)
-            settle(q, r, run.first, end);
+            settle(q, r, run.first, end, is_purge);
     }
 }
 
@@ -48,14 +49,17 @@ void removals_plan(struct leader *l)
 {
     if (l->removed.runs == 0)
         return;
-    struct offset_set removed = {0};
+    struct offset_set removed = {0}, purged = {0};
     offset_set_move(&removed, &l->removed);
+    offset_set_move(&purged, &l->purged);
     for (size_t i = 0; i < l->queues.count; i++) {
-        settle_open(l->queues.items[i], &removed);
+        settle_open(l->queues.items[i], &purged, true);
+        settle_open(l->queues.items[i], &removed, false);
         count_backlog(l->queues.items[i], &removed);
         retention_note_removed(l->queues.items[i], &removed);
     }
     offset_set_clear(&removed);
+    offset_set_clear(&purged);
 }
 
 void removals_inherit(struct served_queue *q)
@@ -71,6 +75,6 @@ void removals_inherit(struct served_queue *q)
         }
         offset = r->end;
     }
-    settle_open(q, &removed);
+    settle_open(q, &removed, false); /* The log has no causes, and a lost advisory is the greater harm. */
     offset_set_clear(&removed);
 }

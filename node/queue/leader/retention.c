@@ -74,10 +74,14 @@ void retention_note_dead(struct served_queue *q, const struct range *range, enum
         note_dead(q->leader, q->state, range->first, range->end, reason);
 }
 
-void retention_note_late_acknowledgement(struct served_queue *q, int64_t offset)
+void retention_note_late_settlement(struct served_queue *q, int64_t first, int64_t end)
 {
-    if (offset_set_has(&q->state->retained, offset))
-        note_done(q->leader, q->state, offset, offset + 1);
+    for (struct offset_run run;
+         first < end && (run = offset_set_within(&q->state->retained, first, end)).first < end;
+         first = run.end) {
+        note_done(q->leader, q->state, run.first, run.end);
+        plan_checkpoint(&q->leader->plan);
+    }
 }
 
 /* Nobody acknowledges a marker or an aborted record. Each would keep its segment, and the removed runs around

@@ -33,7 +33,8 @@ static void search_topic(void *data, const struct topic_meta *topic)
 {
     struct mover *m = data;
     m->unpaid_cost += TOPIC_COST;
-    if (!topic_captures(topic))
+    const char *sealed = topic_setting(topic, LABEL_PREFIX "nats.sealed");
+    if (!topic_captures(topic) || (sealed != NULL && strcmp(sealed, "true") == 0))
         return;
     struct subject_list list;
     m->unpaid_cost += CAPTURING_TOPIC_COST;

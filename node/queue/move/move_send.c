@@ -48,11 +48,26 @@ static int compose(struct mover *m, const struct leg *leg)
                                                   .target_log_id = leg->target->log_id});
 }
 
+static bool awaits_advisory(const struct move *move)
+{
+    for (const struct leg *leg = move->legs; leg != NULL; leg = leg->next)
+        if (leg->is_advisory && !list_empty(&leg->node))
+            return true;
+    return false;
+}
+
 /* Abandons the target's first legs while their messages no longer exist. */
 static void abandon_lost(struct mover *m, struct move_target *target)
 {
-    for (struct leg *leg; (leg = first_leg(target)) != NULL && mover_has_capacity(m) && compose(m, leg) < 0;)
-        mover_finish(m, leg->move->key, MOVE_DROPPED);
+    for (struct leg *leg;
+         (leg = first_leg(target)) != NULL && mover_has_capacity(m) && compose(m, leg) < 0;) {
+        if (!leg->is_advisory && awaits_advisory(leg->move)) {
+            leg->move->has_lost_record = true;
+            move_table_confirm(&m->ahead, target, leg->sequence);
+        } else {
+            mover_finish(m, leg->move->key, MOVE_DROPPED);
+        }
+    }
 }
 
 /* Adds the letters of the target's first legs, as long as they are committed, consecutive and available. */

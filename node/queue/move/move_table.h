@@ -29,6 +29,7 @@ struct move {
     struct leg *legs;
     unsigned unconfirmed; /* The number of legs that are in a target's list. */
     bool needs_route;     /* True if the move has lost a leg, because its target was deleted. */
+    bool has_lost_record; /* Not replicated. Only the advisory of the move is left to send. */
     struct list node;     /* In move_table.ended, or unlinked. */
     UT_hash_handle hh;
 };

@@ -88,6 +88,8 @@ static void clear_operations(struct mover *m)
 
 static enum move_result result_of(const struct move *move)
 {
+    if (move->has_lost_record)
+        return MOVE_DROPPED;
     for (const struct leg *leg = move->legs; leg != NULL; leg = leg->next)
         if (!leg->is_advisory)
             return MOVE_COMPLETED;

@@ -118,6 +118,7 @@ struct stream_index {
     uint64_t removals, marked_removals, committed_removals;
     uint64_t rebuilt_removals; /* A rebuilt catalog has the messages of these removals until they commit. */
     bool needs_entry;          /* The removals must be proposed now, or may cause no entry by themselves. */
+    bool is_purging;           /* See stream_index_is_purging. */
     bool is_turn_of_calls;
     struct admission admission;
     struct list working, finishing; /* Calls. */

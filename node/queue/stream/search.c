@@ -89,6 +89,14 @@ static void note_change(struct stream_index *x, struct index_search *s, uint64_t
 
 /* ---- messages ---- */
 
+static bool purge_message(struct stream_index *x, int64_t offset)
+{
+    x->is_purging = true;
+    bool is_removed = index_remove(x, offset);
+    x->is_purging = false;
+    return is_removed;
+}
+
 static enum step purge_prefix(struct stream_index *x, struct index_search *s)
 {
     const struct stream_catalog *c = &x->catalog;
@@ -141,7 +149,7 @@ static enum step visit_message(struct stream_index *x, struct index_search *s)
     if (lookup == LOOKUP_NONE || m.offset >= s->high)
         return finish(s, action == STREAM_NEXT ? ERR_NOT_FOUND : 0);
     bool is_match = matches(s, m.subject);
-    if (is_match && action == STREAM_PURGE && !index_remove(x, m.offset))
+    if (is_match && action == STREAM_PURGE && !purge_message(x, m.offset))
         return STEP_BLOCKED;
     s->low = !is_match || !s->is_literal ? m.offset + 1 : m.next >= 0 ? m.next : INT64_MAX;
     if (!is_match)

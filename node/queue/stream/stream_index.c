@@ -93,7 +93,14 @@ bool index_remove(struct stream_index *x, int64_t offset)
 void index_remove_below(struct stream_index *x, int64_t offset)
 {
     x->floor = max_i64(x->floor, offset);
+    x->is_purging = true;
     remove_from_log(x, 0, offset);
+    x->is_purging = false;
+}
+
+bool stream_index_is_purging(const struct stream_index *x)
+{
+    return x->is_purging;
 }
 
 /* A wait keeps the partition alive, and so the index. */

@@ -300,6 +300,19 @@ static bool captures_requests(const char *pattern)
     return false;
 }
 
+/* A consumer's leader stores these two advisories, and applies no transform. */
+static bool transforms_advisories(const char *pattern, const json_t *transform)
+{
+    static const char *const stored[] = {"$JS.EVENT.ADVISORY.CONSUMER.MAX_DELIVERIES.*.*",
+                                         "$JS.EVENT.ADVISORY.CONSUMER.MSG_TERMINATED.*.*"};
+    const char *source =
+        subject_pattern_is_valid(js_string(transform, "src")) ? js_string(transform, "src") : ">";
+    for (size_t i = 0; i < sizeof stored / sizeof *stored && *js_string(transform, "dest") != '\0'; i++)
+        if (subject_patterns_overlap(pattern, stored[i]) && subject_patterns_overlap(source, stored[i]))
+            return true;
+    return false;
+}
+
 static bool check_subjects(const char *name, json_t *body, struct js_error *error)
 {
     if (js_is_empty(json_object_get(body, "subjects")))
@@ -314,6 +327,10 @@ static bool check_subjects(const char *name, json_t *body, struct js_error *erro
                                 "no event has the subject '%.200s'; only the consumer advisories "
                                 "MAX_DELIVERIES, MSG_TERMINATED and MSG_NAKED are sent",
                                 pattern);
+        if (transforms_advisories(pattern, json_object_get(body, "subject_transform")))
+            return js_error_set(
+                error, JS_STREAM_INVALID_CONFIG,
+                "subject_transform cannot apply to consumer advisories; capture them in a stream without it");
         if (captures_requests(pattern) && !js_boolean(body, "no_ack"))
             return js_error_set(error, JS_STREAM_INVALID_CONFIG,
                                 "subjects that overlap with the JetStream or system API require no_ack");

@@ -51,6 +51,12 @@ static void on_listed(struct queue_listing *listing, int status, const struct by
         page->offsets[i] = (int64_t)reader_u64(&r);
 }
 
+/* The setting may lie beyond the log, where a list would leave out the records that arrive later. */
+static int64_t listable_end(const struct served_queue *q)
+{
+    return min_i64(q->settings.latest_before, q->leader->end);
+}
+
 static void load(struct latest *l, int64_t offset)
 {
     struct served_queue *q = l->queue;
@@ -60,7 +66,7 @@ static void load(struct latest *l, int64_t offset)
         l->listing = (struct queue_listing){subjects != NULL ? subjects->patterns : NULL,
                                             subjects != NULL ? subjects->size : 0,
                                             offset,
-                                            q->settings.latest_before,
+                                            listable_end(q),
                                             PAGE_OFFSETS,
                                             .cb = on_listed};
         int status = log->ops->list_latest(log, &l->listing);
@@ -93,7 +99,7 @@ static bool applies(const struct served_queue *q)
 
 enum read_result latest_check(struct served_queue *q, int64_t offset, int64_t *hole_end)
 {
-    if (offset >= q->settings.latest_before || !applies(q))
+    if (offset >= listable_end(q) || !applies(q))
         return READ_DONE;
     const struct range *open = range_set_from(&q->state->open, offset);
     if (open != NULL && open->first <= offset)

@@ -430,6 +430,7 @@ static void acknowledge_below(struct served_queue *q, int64_t end)
         holders_note_done(q, (uint64_t)(offset - first));
         plan_checkpoint(&q->leader->plan);
     }
+    retention_note_late_settlement(q, 0, end);
     q->acknowledged_end = max_i64(q->acknowledged_end, end);
 }
 
@@ -470,10 +471,12 @@ static bool settle_message(struct served_queue *q, const struct holder_id *take,
     bool may_be_late =
         settlement->covers_ended_leases && (is_done || is_dead || settlement->outcome == OUTCOME_RETRY);
     const struct range *r = range_set_at(&q->state->open, offset);
-    if (r == NULL && is_done)
-        retention_note_late_acknowledgement(q, offset);
-    if (r == NULL)
-        return (is_done || (is_dead && may_be_late)) && has_left_queue(q->state, offset);
+    if (r == NULL) {
+        bool counts = (is_done || (is_dead && may_be_late)) && has_left_queue(q->state, offset);
+        if (counts)
+            retention_note_late_settlement(q, offset, offset + 1);
+        return counts;
+    }
     if (r->state == MESSAGE_MOVING)
         return (is_done || is_dead) && may_be_late && r->reason != 0;
     bool is_late = may_be_late && !is_done && is_waiting(r) && r->deliveries > 0;

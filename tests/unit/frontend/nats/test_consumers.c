@@ -459,10 +459,135 @@ static void test_advisories_reach_a_subscriber_and_a_stream(void **state)
                      10052);
 }
 
+static int64_t call_stream(const char *operation, const char *suffix, const char *body)
+{
+    return request(text("$JS.API.STREAM.%s.%s%s", operation, stream, suffix), text("%s", body));
+}
+
+static int64_t count_messages(const char *suffix)
+{
+    pass_seconds(1);
+    assert_int_equal(call_stream("INFO", suffix, ""), 0);
+    return number("state", "messages");
+}
+
+/* Creates or updates the stream STREAMd, which captures the advisories of the consumer. */
+static void capture_advisories(const char *operation, const char *fields)
+{
+    const char *body =
+        text("{'name':'%sd','subjects':['$JS.EVENT.ADVISORY.CONSUMER.*.%s.c']%s}", stream, stream, fields);
+    assert_int_equal(call_stream(operation, "d", body), 0);
+}
+
+static void test_purge_causes_no_advisory(void **state)
+{
+    (void)state;
+    capture_advisories("CREATE", "");
+    publish("abbcde");
+    CREATE(DURABLE);
+    send_pull("in", "6");
+    receive(6);
+    assert_int_equal(call_stream("PURGE", "", "{'filter':'*.b'}"), 0);
+    assert_int_equal(count_messages("d"), 0);
+    assert_int_equal(call_stream("MSG.DELETE", "", "{'seq':5,'no_erase':true}"), 0);
+    assert_int_equal(call_stream("PURGE", "", "{'seq':2}"), 0);
+    assert_int_equal(call_stream("PURGE", "", ""), 0);
+    assert_int_equal(count_messages("d"), 1);
+    call("INFO");
+    assert_int_equal(number(NULL, "num_ack_pending"), 0);
+}
+
+static void test_advisory_respects_the_configuration_of_its_stream(void **state)
+{
+    (void)state;
+    capture_advisories("CREATE", "");
+    capture_advisories("UPDATE", ",'sealed':true");
+    publish("a");
+    CREATE(DURABLE);
+    assert_pull(ALL, "a:1.1.1.0 408");
+    assert_true(ack(acks[1], "+TERM"));
+    assert_int_equal(count_messages("d"), 0);
+    const char *body = text("{'name':'%st','subjects':['$JS.EVENT.ADVISORY.*.*.t.*'],'subject_transform':{'"
+                            "src':'>','dest':'x.>'}}",
+                            stream);
+    assert_int_equal(call_stream("CREATE", "t", body), 10052);
+}
+
+static void test_late_settlement_removes_an_exhausted_message(void **state)
+{
+    (void)state;
+    static const char *const cases[][3] = {{"workqueue", "explicit", "+TERM"}, {"interest", "all", "+ACK"}};
+    for (size_t i = 0; i < 2; i++) {
+        strcat(stream, "w");
+        assert_int_equal(call_stream("CREATE", "",
+                                     text("{'name':'%s','subjects':['%s.*'],'retention':'%s'}", stream,
+                                          stream, cases[i][0])),
+                         0);
+        CREATE(
+            text("'durable_name':'c','ack_policy':'%s','max_deliver':1,'ack_wait':1" SECONDS, cases[i][1]));
+        publish("abc");
+        for (unsigned k = 0; k < 3; k++) {
+            send_pull("in", "");
+            receive(1);
+            pass_seconds(2);
+        }
+        assert_int_equal(count_messages(""), 3);
+        assert_true(ack(acks[2], cases[i][2]));
+        assert_int_equal(count_messages(""), i == 0 ? 2 : 1);
+    }
+}
+
 static void on_altered(struct definition_req *req, int status)
 {
     (void)req;
     assert_int_equal(status, 0);
+}
+
+static void test_latest_before_beyond_the_end_skips_no_new_message(void **state)
+{
+    (void)state;
+    const struct queue_setting settings[] = {{"topic", stream},
+                                             {"start", "earliest"},
+                                             {"latest-before", "100"},
+                                             {"label.nats.ack_policy", "\"all\""}};
+    struct session session;
+    struct definition_req req = {0};
+    publish("aa");
+    session_init_internal(&session, &cluster.nodes[0]->service);
+    queue_declare(
+        &session, &req,
+        &(struct queue_declaration){VHOST_DEFAULT, text("%s:c", stream), settings, .setting_count = 4},
+        on_altered);
+    pass_seconds(1);
+    assert_pull(ALL, "a:1.2.1.0 408");
+    publish("b");
+    assert_pull(ALL, "b:1.3.2.0 408");
+}
+
+static void test_advisory_outlives_a_dead_letter_that_the_stream_removes(void **state)
+{
+    (void)state;
+    static const struct queue_setting full[] = {{"max-length", "1"}, {"overflow", "reject-publish"}};
+    static const struct queue_setting changes[] = {{"dead-letter", "queue"}, {"dead-letter-queue", "full"}};
+    struct session session;
+    struct definition_req req = {0};
+    capture_advisories("CREATE", ",'max_msgs':1,'discard':'new'");
+    CREATE(DURABLE);
+    session_init_internal(&session, &cluster.nodes[0]->service);
+    queue_declare(&session, &req,
+                  &(struct queue_declaration){VHOST_DEFAULT, "full", full, .setting_count = 2}, on_altered);
+    pass_seconds(1);
+    queue_alter(&session, &req, VHOST_DEFAULT, text("%s:c", stream), changes, 2, on_altered);
+    publish("ab");
+    assert_pull(ALL, "a:1.1.1.1 b:1.2.2.0 408");
+    pass_seconds(1);
+    assert_true(ack(acks[1], "+TERM") && count_messages("d") == 1 && ack(acks[2], "+TERM"));
+    pass_seconds(1);
+    assert_int_equal(call_stream("PURGE", "", ""), 0);
+    pass_seconds(5);
+    capture_advisories("UPDATE", "");
+    pass_seconds(10);
+    assert_int_equal(count_messages("d"), 2);
 }
 
 static void test_queue_settings_survive_an_update_that_omits_them(void **state)
@@ -535,6 +660,11 @@ int main(void)
         TEST(test_last_per_subject_starts_with_each_subject_once),
         TEST(test_work_queue_accepts_one_of_two_conflicting_consumers),
         TEST(test_advisories_reach_a_subscriber_and_a_stream),
+        TEST(test_purge_causes_no_advisory),
+        TEST(test_advisory_respects_the_configuration_of_its_stream),
+        TEST(test_late_settlement_removes_an_exhausted_message),
+        TEST(test_latest_before_beyond_the_end_skips_no_new_message),
+        TEST(test_advisory_outlives_a_dead_letter_that_the_stream_removes),
         TEST(test_queue_settings_survive_an_update_that_omits_them),
         TEST(test_pull_and_acknowledgement_survive_an_election),
     };
