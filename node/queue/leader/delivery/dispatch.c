@@ -173,7 +173,8 @@ bool dispatch_peek(struct served_queue *q, const struct range *after, bool is_vi
 bool dispatch_find(struct served_queue *q, const struct range *after, bool is_visibility, struct run *run)
 {
     while (dispatch_peek(q, after, is_visibility, run))
-        if (!run->is_open || !leases_end_grace(q, run->range.first))
+        if (!run->is_open ||
+            !(leases_end_grace(q, run->range.first) || leases_end_exhausted(q, run->range.first)))
             return true;
     return false;
 }

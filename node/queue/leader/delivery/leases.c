@@ -237,6 +237,20 @@ bool leases_end_grace(struct served_queue *q, int64_t offset)
     return true;
 }
 
+/* A breaker leaves exhausted messages ready on purpose. */
+bool leases_end_exhausted(struct served_queue *q, int64_t offset)
+{
+    if (!q->settings.is_jetstream || q->settings.breaker_percent != QUEUE_NO_LIMIT)
+        return false;
+    const struct range *r = range_set_at(&q->state->open, offset);
+    if (r == NULL || r->state != MESSAGE_READY || !is_exhausted(q, r->failures))
+        return false;
+    struct range ready = range_in_state(r, r->first, r->end, MESSAGE_READY);
+    leases_dead_letter(q, &ready, DEATH_DELIVERY_LIMIT, "max-attempts was lowered");
+    plan_checkpoint(&q->leader->plan);
+    return true;
+}
+
 void leases_expire(struct served_queue *q)
 {
     const struct range *r;

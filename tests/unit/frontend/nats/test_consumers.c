@@ -513,6 +513,23 @@ static void test_advisory_respects_the_configuration_of_its_stream(void **state)
     assert_int_equal(call_stream("CREATE", "t", body), 10052);
 }
 
+static void test_lowered_max_deliver_applies_to_a_waiting_message(void **state)
+{
+    (void)state;
+    capture_advisories("CREATE", "");
+    publish("a");
+    CREATE(DURABLE ",'max_deliver':5,'ack_wait':1" SECONDS);
+    for (unsigned i = 0; i < 2; i++) {
+        send_pull("in", "");
+        receive(1);
+    }
+    pass_seconds(2);
+    publish("b");
+    CREATE(DURABLE ",'max_deliver':2");
+    assert_pull(ALL, "b:1.2.3.0 408");
+    assert_int_equal(count_messages("d"), 1);
+}
+
 static void test_late_settlement_removes_an_exhausted_message(void **state)
 {
     (void)state;
@@ -662,6 +679,7 @@ int main(void)
         TEST(test_advisories_reach_a_subscriber_and_a_stream),
         TEST(test_purge_causes_no_advisory),
         TEST(test_advisory_respects_the_configuration_of_its_stream),
+        TEST(test_lowered_max_deliver_applies_to_a_waiting_message),
         TEST(test_late_settlement_removes_an_exhausted_message),
         TEST(test_latest_before_beyond_the_end_skips_no_new_message),
         TEST(test_advisory_outlives_a_dead_letter_that_the_stream_removes),
