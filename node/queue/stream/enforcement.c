@@ -83,6 +83,13 @@ static void follow_limit(struct enforcement *e, int64_t limit)
 
 static enum step roll_up_all(struct stream_index *x, int64_t offset)
 {
+    /* As in NATS, the replacement of a single message is no purge, so its consumers report it. */
+    struct indexed_message previous;
+    enum lookup lookup = stream_catalog_message_before(&x->catalog, offset, &previous);
+    if (lookup == LOOKUP_PENDING)
+        return STEP_BLOCKED;
+    if (lookup == LOOKUP_FOUND && previous.offset == x->catalog.first_offset)
+        return remove_message(x, previous.offset, &x->shared->displaced);
     enum step step = check_permission(x);
     if (step == STEP_TAKEN)
         index_remove_below(x, offset);

@@ -36,7 +36,7 @@ bool stream_index_has_room(struct stream_index *index, const struct slice *batch
 /* Returns true if the leader must not deliver the message yet, because its age has passed and the index may
  * be about to remove it. */
 bool stream_index_may_expire(const struct stream_index *index, int64_t offset, int64_t age_ms);
-/* Returns true while the log reports offsets that a purge, or a rollup of all subjects, is removing. */
+/* Returns true while the log reports offsets that a purge, or a rollup of several messages, is removing. */
 bool stream_index_is_purging(const struct stream_index *index);
 
 #endif
