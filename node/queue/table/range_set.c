@@ -242,9 +242,11 @@ static bool belongs(const struct range_set *set, enum range_order order, const s
         return r->state == MESSAGE_READY && has_returned(set, r);
     case RANGES_MOVING:
         return r->state == MESSAGE_MOVING;
-    default:
-        return true;
+    case RANGES_BY_OFFSET:
+    case RANGE_ORDERS: /* Without a default, a new order must state its rule. */
+        break;
     }
+    return true;
 }
 
 static void update_readiness(struct range_set *set, struct range_node *node)

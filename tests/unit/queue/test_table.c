@@ -25,6 +25,23 @@ static bool is_blocked(const struct range *model, int64_t offset)
     return false;
 }
 
+/* These orders share their links, so a range in two of them makes leased messages appear as ready ones. */
+static void assert_orders_are_disjoint(const struct range_set *set)
+{
+    static const enum message_state states[RANGE_ORDERS] = {[RANGES_BY_HOLDER] = MESSAGE_LEASED,
+                                                            [RANGES_READY] = MESSAGE_READY,
+                                                            [RANGES_RETURNED] = MESSAGE_READY,
+                                                            [RANGES_MOVING] = MESSAGE_MOVING};
+    bool is_listed[OFFSETS] = {false};
+    for (enum range_order order = RANGES_BY_HOLDER; order < RANGE_ORDERS; order++)
+        for (const struct range *r = range_set_first(set, order); r != NULL;
+             r = range_set_next(set, order, r)) {
+            assert_int_equal(r->state, states[order]);
+            assert_false(is_listed[r->first]);
+            is_listed[r->first] = true;
+        }
+}
+
 static void assert_set_equals(const struct range_set *set, const struct range *model)
 {
     uint64_t ranges = 0, messages = 0;
@@ -66,6 +83,7 @@ static void test_range_set_after_random_changes_equals_an_array(void **state)
             range_set_put(&set, &r);
         for (int64_t i = r.first; i < r.end; i++)
             model[i] = removes ? (struct range){0} : r;
+        assert_orders_are_disjoint(&set);
         assert_set_equals(&set, model);
     }
     range_set_clear(&set);
