@@ -43,6 +43,12 @@ bool queue_policy_permits(const struct session *session, const struct queue_meta
     return policy_permits(session, &policy, operation);
 }
 
+bool topic_policy_permits(const struct session *session, const char *vhost, const char *topic,
+                          enum acl_operation operation)
+{
+    return permitted_by_policy(session, operation, ACL_EXCHANGE, vhost, topic);
+}
+
 bool queue_admits_topic(const struct service *s, const struct queue_meta *q, const char *topic)
 {
     const struct access_policy policy = queue_access_policy(q);

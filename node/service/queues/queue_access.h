@@ -26,6 +26,9 @@ bool denied_by_policy(const struct session *session, enum acl_operation operatio
 bool queue_policy_permits(const struct session *session, const struct queue_meta *q,
                           enum acl_operation operation);
 bool queue_admits_topic(const struct service *s, const struct queue_meta *q, const char *topic);
+/* Applies only the policy of an SNS topic. */
+bool topic_policy_permits(const struct session *session, const char *vhost, const char *topic,
+                          enum acl_operation operation);
 /* Returns ERR_QUEUE_LOCKED if the queue is exclusive to another session, otherwise 0. */
 int queue_check_owner(const struct session *session, const struct queue_meta *q);
 

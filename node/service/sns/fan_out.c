@@ -34,6 +34,8 @@ struct fan_out {
     char id[SUBSCRIPTION_ID_SIZE];
     struct bytes headers; /* An array of struct record_header. */
     struct record wrapped;
+    struct bytes scoped_id, scoped_headers;
+    struct record scoped;
 };
 
 struct placing {
@@ -108,7 +110,48 @@ const struct record *fan_out_wrap(struct fan_out *f, const struct record *messag
     return &f->wrapped;
 }
 
+const struct record *fan_out_scope_id(struct fan_out *f, const struct record *message)
+{
+    const struct record_header *exchange = message_header(message, HEADER_EXCHANGE),
+                               *id = message_header(message, HEADER_DEDUP_ID);
+    bytes_clear(&f->scoped_id);
+    bytes_append(&f->scoped_id, exchange->value, exchange->value_size);
+    bytes_put_u8(&f->scoped_id, ' ');
+    bytes_append(&f->scoped_id, id->value, id->value_size);
+    bytes_clear(&f->scoped_headers);
+    bytes_append(&f->scoped_headers, message->headers, message->header_count * sizeof *id);
+    struct record_header *headers = (struct record_header *)f->scoped_headers.data;
+    headers[id - message->headers].value = f->scoped_id.data;
+    headers[id - message->headers].value_size = f->scoped_id.size;
+    f->scoped = *message;
+    f->scoped.headers = headers;
+    return &f->scoped;
+}
+
 /* ---- targets ---- */
+
+static int add_copy(struct placing *p, const struct subscription *s, const struct queue_meta *q)
+{
+    /* A period in a topic's name begins ".fifo". */
+    const struct record_header *id =
+        strchr(s->topic, '.') != NULL ? message_header(&p->placement->record, HEADER_DEDUP_ID) : NULL;
+    bool has_id = id != NULL && id->value_size > 0,
+         has_window = q->settings.dedup_window_ms != QUEUE_NO_LIMIT;
+    if (has_id && q->settings.ordered_by_key && !has_window) {
+        snprintf(p->error, p->error_size,
+                 "queue '%s' cannot detect the duplicates of topic '%s'; set its dedup-window", q->name,
+                 s->topic);
+        return ERR_INVALID_ARGUMENT;
+    }
+    struct append_target *target;
+    int status = p->add(p->data, q, &target);
+    if (status == 0) {
+        target->wrapped_for = s->is_raw ? NULL : s;
+        /* As in SQS, a FIFO queue has one set of ids for all its senders. */
+        target->scopes_id = has_id && has_window && !q->settings.ordered_by_key;
+    }
+    return status;
+}
 
 static int add_wrapped(struct placing *p, const struct subscription *s, const struct queue_meta *q)
 {
@@ -130,7 +173,7 @@ static int add_wrapped(struct placing *p, const struct subscription *s, const st
     size_t growth = p->f->envelope.size - body_size + ADDED_HEADER_BYTES;
     placement->record.value_size = p->f->envelope.size;
     placement->size = size + growth;
-    int status = p->add(p->data, q, s);
+    int status = add_copy(p, s, q);
     placement->record.value_size = body_size;
     placement->size = size;
     placement->envelope_bytes += status == 0 ? growth : 0;
@@ -145,7 +188,7 @@ static int add_queue(struct placing *p, const struct subscription *s, const char
         name != NULL ? metadata_queue(cluster_metadata(service->cluster), s->vhost, name) : NULL;
     if (q == NULL || !queue_admits_topic(service, q, s->topic))
         return ERR_NO_ROUTE;
-    return s->is_raw ? p->add(p->data, q, NULL) : add_wrapped(p, s, q);
+    return s->is_raw ? add_copy(p, s, q) : add_wrapped(p, s, q);
 }
 
 static int add_subscription(struct placing *p, const struct subscription *s)
@@ -163,8 +206,23 @@ static int add_subscription(struct placing *p, const struct subscription *s)
     return 0;
 }
 
-int fan_out_place(struct fan_out *f, const struct routing *routing, struct placement *placement,
-                  fan_out_add add, void *data, char *error, size_t error_size)
+/* The right to write to an exchange covers the topics behind it, but does not override their policies. */
+static int check_policies(struct placing *p, const struct session *session, const struct routing *routing)
+{
+    for (size_t i = 0; i < routing->subscription_count; i++) {
+        const struct subscription *s = routing->subscriptions[i];
+        if ((i == 0 || strcmp(s->topic, routing->subscriptions[i - 1]->topic) != 0) &&
+            !topic_policy_permits(session, s->vhost, s->topic, ACL_WRITE)) {
+            snprintf(p->error, p->error_size, "the Policy of exchange '%s' denies the right to write",
+                     s->topic);
+            return ERR_EXCHANGE_DENIED;
+        }
+    }
+    return 0;
+}
+
+int fan_out_place(struct fan_out *f, const struct session *session, const struct routing *routing,
+                  struct placement *placement, fan_out_add add, void *data, char *error, size_t error_size)
 {
     struct placing p = {f, placement, add, data, error, error_size};
     size_t count = routing->subscription_count;
@@ -173,7 +231,7 @@ int fan_out_place(struct fan_out *f, const struct routing *routing, struct place
     f->message_part_size = 0;
     if (count > 1 && env_sabotaged(f->service->env, SABOTAGE_SUBSCRIPTION_SKIPPED))
         count--;
-    int status = 0;
+    int status = check_policies(&p, session, routing);
     for (size_t i = 0; i < count && status == 0; i++)
         status = add_subscription(&p, routing->subscriptions[i]);
     return status;
@@ -216,5 +274,7 @@ void fan_out_destroy(struct fan_out *f)
         metrics_remove(&f->metrics[i]);
     bytes_close(&f->envelope);
     bytes_close(&f->headers);
+    bytes_close(&f->scoped_id);
+    bytes_close(&f->scoped_headers);
     free(f);
 }

@@ -11,15 +11,15 @@
 struct fan_out *fan_out_create(struct service *s);
 void fan_out_destroy(struct fan_out *f);
 
-/* Adds a target for `q`, which gets the envelope of `wrapped_for` unless that is NULL. Returns 0, or an error
- * without having added anything. */
-typedef int (*fan_out_add)(void *data, const struct queue_meta *q, const struct subscription *wrapped_for);
+/* Appends a target for `q` to those of the placement, and stores its address. Returns 0, or an error without
+ * having added anything. */
+typedef int (*fan_out_add)(void *data, const struct queue_meta *q, struct append_target **target);
 
 /* Calls `add` for the routing's subscriptions. During each call, the placement has the sizes of that copy.
  * Returns the first error that no dead-letter queue has absorbed; `add` or this function has then explained
  * it in `error`. */
-int fan_out_place(struct fan_out *f, const struct routing *routing, struct placement *placement,
-                  fan_out_add add, void *data, char *error, size_t error_size);
+int fan_out_place(struct fan_out *f, const struct session *session, const struct routing *routing,
+                  struct placement *placement, fan_out_add add, void *data, char *error, size_t error_size);
 
 /* These two refer to the last fan_out_place. */
 
@@ -28,6 +28,10 @@ void fan_out_count(struct fan_out *f);
 /* Returns the message in the subscription's envelope, which is valid until the next call. */
 const struct record *fan_out_wrap(struct fan_out *f, const struct record *message,
                                   const struct subscription *s);
+
+/* Returns the message with its exchange before its deduplication id, which is valid until the next call. A
+ * standard queue checks the ids on behalf of its FIFO topics, and those of two topics are unrelated. */
+const struct record *fan_out_scope_id(struct fan_out *f, const struct record *message);
 
 uint64_t fan_out_next_sequence(struct fan_out *f); /* See sns_next_sequence. */
 

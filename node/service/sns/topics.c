@@ -194,6 +194,37 @@ struct subscription *subscription_check(const char *vhost, const struct binding_
     return NULL;
 }
 
+static bool is_new_argument(const struct subscription *s, const struct subscription *former,
+                            enum subscription_argument i)
+{
+    return s->arguments[i] != NULL && (former == NULL || former->arguments[i] == NULL ||
+                                       strcmp(s->arguments[i], former->arguments[i]) != 0);
+}
+
+/* The queue of an HTTP subscription carries out these attributes. SNS's actions set it up, but a plain
+ * binding does not. */
+static int check_own_queue(struct definition_op *op, const struct subscription *s)
+{
+    char reason[8], target[QUEUE_NAME_MAX + 1];
+    struct delivery_policy policy;
+    const struct queue_meta *q = s->is_http ? op_queue(op, s->queue) : NULL;
+    if (q == NULL)
+        return 0;
+    const struct subscription *former = metadata_subscription(op_metadata(op), op->vhost, s->topic, s->queue);
+    queue_dead_letter_name(q->name, &q->settings, target);
+    if (is_new_argument(s, former, SUBSCRIPTION_REDRIVE) &&
+        (q->settings.dead_letter != DEAD_LETTER_QUEUE || strcmp(target, s->dead_letter_queue) != 0))
+        return op_fail(op, ERR_INVALID_ARGUMENT,
+                       "RedrivePolicy: first give queue '%s' dead-letter=queue and dead-letter-queue=%s",
+                       q->name, s->dead_letter_queue);
+    (void)delivery_policy_parse(&policy, s->arguments[SUBSCRIPTION_DELIVERY], reason, sizeof reason);
+    if (is_new_argument(s, former, SUBSCRIPTION_DELIVERY) && policy.rate != 0 &&
+        (q->settings.rate == QUEUE_NO_LIMIT || q->settings.rate > policy.rate))
+        return op_fail(op, ERR_INVALID_ARGUMENT, "DeliveryPolicy: first give queue '%s' rate=%d", q->name,
+                       policy.rate);
+    return 0;
+}
+
 int op_check_subscription(struct definition_op *op, const struct binding_meta *binding)
 {
     char reason[384];
@@ -201,6 +232,8 @@ int op_check_subscription(struct definition_op *op, const struct binding_meta *b
     int rc = s == NULL                      ? op_fail(op, ERR_INVALID_ARGUMENT, "%s", reason)
              : s->dead_letter_queue != NULL ? op_require(op, ACL_WRITE, ACL_QUEUE, s->dead_letter_queue)
                                             : 0;
+    if (s != NULL && rc == 0)
+        rc = check_own_queue(op, s);
     subscription_destroy(s);
     return rc;
 }

@@ -201,7 +201,11 @@ static json_t *encode_system_attributes(const struct delivery *delivery, json_t 
         json_object_set_new(map, "MessageGroupId", encode_token(record->key, record->key_size));
     const struct record_header *dedup = message_header(record, HEADER_DEDUP_ID);
     if (dedup != NULL && dedup->value_size > 0) {
-        size_t at = scope_size(dedup, record->key, record->key_size);
+        /* An SNS topic and then the group may precede the sender's id. */
+        const struct record_header *topic = message_header(record, HEADER_EXCHANGE);
+        size_t at = topic != NULL ? scope_size(dedup, topic->value, topic->value_size) : 0;
+        const struct record_header rest = {.value = dedup->value + at, .value_size = dedup->value_size - at};
+        at += scope_size(&rest, record->key, record->key_size);
         json_object_set_new(map, "MessageDeduplicationId",
                             encode_token(dedup->value + at, dedup->value_size - at));
     }

@@ -43,6 +43,7 @@ struct append_target {
     struct stream_conditions conditions;
     int64_t delay_ms; /* The queue's `delay`, if it applies to the message; see placer_copy_for. */
     const struct subscription *wrapped_for; /* If not NULL, the copy has its envelope. */
+    bool scopes_id;                         /* See fan_out_scope_id. */
 };
 
 /* Copies the record. `size` is its batch_record_size_bound. */

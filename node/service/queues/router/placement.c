@@ -6,6 +6,7 @@
 #include "node/service/queues/queue_access.h"
 #include "node/service/requests/callback_queues.h"
 #include "node/service/requests/requests.h"
+#include "node/service/sns/documents.h"
 #include "node/service/sns/fan_out.h"
 #include "node/service/sns/topics.h"
 #include "proto/partitioner.h"
@@ -186,6 +187,8 @@ static bool is_replaced(const struct record_header *h, const struct attempt *a)
 {
     if (is_named(h, HEADER_EXCHANGE) || is_named(h, HEADER_ROUTING_KEY))
         return !a->is_imported;
+    if (is_named(h, HEADER_SNS_TYPE)) /* A raw subscription would pass the body on as a document of SNS. */
+        return a->publication->exchange[0] != '\0' && a->placer->routing.subscription_count > 0;
     return is_named(h, HEADER_IMPORT) || is_named(h, HEADER_CARRIED) || is_named(h, HEADER_DEAD_CHAIN) ||
            is_named(h, HEADER_SNS_PROTOCOL) || (a->publication->delay_ms > 0 && is_named(h, HEADER_DUE));
 }
@@ -414,13 +417,13 @@ static int add_routed_target(struct attempt *a, const struct queue_meta *q)
     return add_target(a, q);
 }
 
-static int add_subscriber(void *data, const struct queue_meta *q, const struct subscription *wrapped_for)
+static int add_subscriber(void *data, const struct queue_meta *q, struct append_target **target)
 {
     struct attempt *a = data;
     struct bytes *targets = &a->placer->targets;
     int status = add_target(a, q);
     if (status == 0)
-        ((struct append_target *)(targets->data + targets->size))[-1].wrapped_for = wrapped_for;
+        *target = (struct append_target *)(targets->data + targets->size) - 1;
     return status;
 }
 
@@ -439,7 +442,7 @@ static int place_in_queues(struct attempt *a)
         status = add_routed_target(a, p->routing.queues[i]);
     a->placement->is_fanned_out = p->routing.subscription_count + p->routing.filtered_count > 0;
     if (status == 0 && a->placement->is_fanned_out)
-        status = fan_out_place(p->fan_out, &p->routing, a->placement, add_subscriber, a, p->error,
+        status = fan_out_place(p->fan_out, a->session, &p->routing, a->placement, add_subscriber, a, p->error,
                                sizeof p->error);
     if (status == 0 && p->targets.size == 0 && a->publication->is_mandatory)
         status = reject(a, ERR_NO_ROUTE, "no subscription of exchange '%s' has a queue for the message",
@@ -616,8 +619,11 @@ const struct record *placer_copy_for(struct placer *p, const struct placement *p
 {
     const struct record *record = &placement->record;
     *size = placement->size;
-    if (target->wrapped_for != NULL) {
+    if (target->wrapped_for != NULL)
         record = fan_out_wrap(p->fan_out, record, target->wrapped_for);
+    if (target->scopes_id)
+        record = fan_out_scope_id(p->fan_out, record);
+    if (record != &placement->record) {
         *size = batch_record_size_bound(record->key_size, record->value_size, record->headers,
                                         record->header_count);
     }

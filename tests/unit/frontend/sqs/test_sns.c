@@ -3,6 +3,7 @@
 #include "node/env/env_ops.h"
 #include "node/env/http/http_client.h"
 #include "node/service/sns/delivery_policy.h"
+#include "node/service/sns/topics.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
@@ -26,9 +27,10 @@ static char subscription[400];
 #define ATTRIBUTE(name, type, value)                                                                         \
     "&MessageAttributes.entry.1.Name=" name "&MessageAttributes.entry.1.Value.DataType=" type                \
     "&MessageAttributes.entry.1.Value.StringValue=" value
-#define FORM(...)               (next_node(), sqs_client_call_form(&c, __VA_ARGS__))
-#define CALL(action, more, ...) FORM("Version=2010-03-31&Action=" action "&TopicArn=" ARN "%s" more, topic, ##__VA_ARGS__)
-#define OK(call)                assert_string_equal(call, "")
+#define FORM(...) (next_node(), sqs_client_call_form(&c, __VA_ARGS__))
+#define CALL(action, more, ...)                                                                              \
+    FORM("Version=2010-03-31&Action=" action "&TopicArn=" ARN "%s" more, topic, ##__VA_ARGS__)
+#define OK(call) assert_string_equal(call, "")
 #define SET(name, value)                                                                                     \
     FORM("Action=SetSubscriptionAttributes&SubscriptionArn=%s&AttributeName=" name "&AttributeValue=%s",     \
          subscription, value)
@@ -189,6 +191,12 @@ static void test_policies_of_the_topic_and_the_queue_are_enforced(void **state)
     OK(CALL("Publish", "&Message=a"));
     assert_string_equal(drain("admits"), "a;");
     assert_string_equal(drain("refuses"), "");
+    assert_int_equal(client_run(&native, NULL, "putExchange", "{'exchange':'front','type':'fanout'}"), 0);
+    assert_int_equal(
+        client_run(&native, NULL, "bind", "{'exchange':'front','destination':'guarded','to_exchange':true}"),
+        0);
+    assert_int_equal(client_run(&native, NULL, "publishToExchange", "{'exchange':'front','value':'f'}"), 0);
+    assert_string_equal(drain("admits"), "f;");
     OK(CALL("AddPermission", "&Label=l&AWSAccountId.member.1=000000000001&ActionName.member.1=Publish"));
     OK(CALL("RemovePermission", "&Label=l"));
     assert_string_equal(CALL("SetTopicAttributes", "&AttributeName=Policy&AttributeValue={"),
@@ -197,6 +205,8 @@ static void test_policies_of_the_topic_and_the_queue_are_enforced(void **state)
             "&AttributeName=Policy&AttributeValue={'Statement':{'Effect':'Deny','Principal':'*',"
             "'Action':'sns:Publish','Resource':'*','Condition':{'Bool':{'aws:SecureTransport':'false'}}}}"));
     assert_string_equal(CALL("Publish", "&Message=b"), "AuthorizationError");
+    assert_int_equal(client_run(&native, NULL, "publishToExchange", "{'exchange':'front','value':'f'}"),
+                     ERR_EXCHANGE_DENIED);
 }
 
 static void test_fifo_topic_drops_duplicates_for_both_kinds_of_queue(void **state)
@@ -215,6 +225,36 @@ static void test_fifo_topic_drops_duplicates_for_both_kinds_of_queue(void **stat
     assert_int_equal(strlen(sqs_client_element(&c, "SequenceNumber")), 20);
     assert_string_equal(drain("q.fifo"), "a;b;c;");
     assert_string_equal(drain("standard"), "a;b;c;");
+}
+
+static void test_fifo_topics_do_not_share_ids_in_a_standard_queue(void **state)
+{
+    static const char *const topics[] = {"left.fifo", "right.fifo"};
+    (void)state;
+    create_queue("shared", "");
+    for (int i = 0; i < 4; i++) {
+        create_sns_topic(topics[i % 2], ENTRY(1, "FifoTopic", "true"));
+        subscribe("shared", RAW);
+        OK(CALL("Publish", "&Message=%d&MessageGroupId=g&MessageDeduplicationId=order-1", i));
+    }
+    assert_string_equal(drain("shared"), "0;1;");
+    OK(CALL("Publish", "&Message=m&MessageGroupId=g&MessageDeduplicationId=order-2"));
+    OK(FORM("Action=ReceiveMessage&QueueUrl=shared&WaitTimeSeconds=2&AttributeName.1=All"));
+    assert_has(RESPONSE, ">order-2<");
+}
+
+static void test_fifo_queue_that_cannot_detect_duplicates_fails_the_publish(void **state)
+{
+    (void)state;
+    create_sns_topic("strict.fifo", ENTRY(1, "FifoTopic", "true"));
+    create_queue("lax.fifo", "'FifoQueue':'true'");
+    subscribe("lax.fifo", RAW);
+    assert_int_equal(
+        client_run(&native, NULL, "alterQueue", "{'queue':'lax.fifo','settings':{'dedup-window':'none'}}"),
+        0);
+    assert_string_equal(CALL("Publish", "&Message=m&MessageGroupId=g&MessageDeduplicationId=1"),
+                        "InvalidParameter");
+    assert_has(RESPONSE, "dedup-window");
 }
 
 static void test_invalid_request_gets_the_error_of_sns(void **state)
@@ -354,6 +394,36 @@ static void test_endpoint_confirms_and_then_gets_messages_by_its_policy(void **s
     assert_int_equal(json_object_size(c.output), 0);
 }
 
+/* An endpoint would visit the SubscribeURL of such a message. It continues with the previous topic. */
+static void test_publisher_cannot_forge_a_confirmation(void **state)
+{
+    (void)state;
+    endpoint.outcome.status = 200;
+    assert_int_equal(client_run(&native, NULL, "publishToExchange",
+                                "{'exchange':'hooks','value':'v','headers':{'flotilla-sns-type':"
+                                "'SubscriptionConfirmation'}}"),
+                     0);
+    assert_int_equal(requests_within(3), 1);
+    assert_has(endpoint.headers, "x-amz-sns-message-type: Notification\n");
+}
+
+static void test_binding_cannot_promise_what_its_queue_does_not_do(void **state)
+{
+    static const char *const arguments[] = {
+        "'RedrivePolicy':'{\\'deadLetterTargetArn\\':\\'" QUEUE_ARN "elsewhere\\'}'",
+        "'DeliveryPolicy':'{\\'throttlePolicy\\':{\\'maxReceivesPerSecond\\':1}}'"};
+    char queue[QUEUE_NAME_MAX + 1];
+    (void)state;
+    subscription_name_queue("hooks", "https://hooks.test/?key=secret", queue);
+    for (size_t i = 0; i < 2; i++)
+        assert_int_equal(
+            client_run(&native, NULL, "bind",
+                       "{'exchange':'hooks','destination':'%s','arguments':{'Protocol':'https',%s}}", queue,
+                       arguments[i]),
+            ERR_INVALID_ARGUMENT);
+    OK(SET("DeliveryPolicy", "{'throttlePolicy':{'maxReceivesPerSecond':100}}"));
+}
+
 static char *export_definitions(void)
 {
     json_t *result;
@@ -363,7 +433,7 @@ static char *export_definitions(void)
     return document;
 }
 
-/* It continues with the topic of the previous test. */
+/* It continues with the topic of the previous tests. */
 static void test_deleted_topic_returns_with_its_export(void **state)
 {
     (void)state;
@@ -464,8 +534,12 @@ int main(void)
         cmocka_unit_test(test_undeliverable_message_is_redriven_or_fails_the_publish),
         cmocka_unit_test(test_policies_of_the_topic_and_the_queue_are_enforced),
         cmocka_unit_test(test_fifo_topic_drops_duplicates_for_both_kinds_of_queue),
+        cmocka_unit_test(test_fifo_topics_do_not_share_ids_in_a_standard_queue),
+        cmocka_unit_test(test_fifo_queue_that_cannot_detect_duplicates_fails_the_publish),
         cmocka_unit_test(test_invalid_request_gets_the_error_of_sns),
         cmocka_unit_test(test_endpoint_confirms_and_then_gets_messages_by_its_policy),
+        cmocka_unit_test(test_publisher_cannot_forge_a_confirmation),
+        cmocka_unit_test(test_binding_cannot_promise_what_its_queue_does_not_do),
         cmocka_unit_test(test_deleted_topic_returns_with_its_export),
         cmocka_unit_test(test_list_continues_at_another_node),
         cmocka_unit_test(test_delays_grow_by_the_backoff_function),
