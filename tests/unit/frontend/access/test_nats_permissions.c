@@ -98,7 +98,7 @@ static const struct jetstream_row {
     {"$JS.API.CONSUMER.CREATE.t.c", "{\"stream_name\":\"t\",\"config\":{\"durable_name\":\"c\",\"ack_policy\":\"explicit\",\"filter_subject\":\"t\"}}",
      {TOPIC(READ), QUEUE(ALTER)}, "created"},
     {"$JS.API.CONSUMER.MSG.NEXT.t.c", "", {QUEUE(READ)}, "secret"},
-    {"$JS.ACK._.1.t.c.1.1.1.0.0", "+ACK", {QUEUE(READ)}, ""},
+    {"$JS.ACK.t.c.1.1.1.2.0", "+ACK", {QUEUE(READ)}, ""},
     {"$JS.API.CONSUMER.DELETE.t.c", "", {TOPIC(DESCRIBE), QUEUE(DELETE)}, "success"},
     {"$JS.API.CONSUMER.DURABLE.CREATE.t.c", CONSUMER_CONFIG, {TOPIC(READ), QUEUE(CREATE), QUEUE(DESCRIBE)}, "created"},
     {"t", "second", {TOPIC(WRITE)}, "\"seq\":2"},

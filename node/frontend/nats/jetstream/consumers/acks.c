@@ -7,6 +7,7 @@
 #include "proto/error.h"
 #include "proto/nats/advisory.h"
 #include "proto/util/memory.h"
+#include "proto/util/units.h"
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -155,6 +156,18 @@ static bool settle(struct jetstream_client *client, const struct js_ack_subject 
     return true;
 }
 
+/* Returns NULL unless the consumer that has made the delivery still exists. */
+static const struct queue_meta *find_consumer(const struct session *session,
+                                              const struct js_ack_subject *subject)
+{
+    char name[QUEUE_NAME_MAX + 1];
+    const struct queue_meta *q;
+    *strchr(strcpy(name, subject->target), '.') = ':';
+    if (!view_queue_by_name(session, VHOST_DEFAULT, name, &q) || q == NULL)
+        return NULL;
+    return subject->time_ns % NS_PER_MS == js_ack_tag(session->service, q->id) ? q : NULL;
+}
+
 void js_ack_execute(struct jetstream_client *client, const struct subject_message *message)
 {
     struct js_acks *acks = client->js->acks;
@@ -163,12 +176,11 @@ void js_ack_execute(struct jetstream_client *client, const struct subject_messag
     bool is_valid =
         js_ack_subject_parse(message->subject, &subject) &&
         js_ack_parse(message->data + message->headers_size, message->size - message->headers_size, &ack);
-    if (is_valid)
-        subject.ref.queue_id = lease_scramble_queue_id(acks->service, subject.ref.queue_id);
-    const struct queue_meta *q = is_valid ? view_queue(client->session, subject.ref.queue_id) : NULL;
+    const struct queue_meta *q = is_valid ? find_consumer(client->session, &subject) : NULL;
+    subject.ref.queue_id = q != NULL ? q->id : 0;
     bool covers_earlier =
         q != NULL && ack.kind != JS_ACK_NEGATIVE && ack.kind != JS_ACK_PROGRESS && js_consumer_acks_all(q);
-    if (!is_valid ||
+    if (q == NULL ||
         !settle(client, &subject, &ack, covers_earlier, ack.kind != JS_ACK_NEXT ? message->reply : NULL)) {
         acks->counters[REJECTED]++;
         if (message->reply != NULL)

@@ -40,11 +40,11 @@ struct subject_message js_delivery_message(struct js_delivery *delivery, const s
     ack->pending -= d->ref.delivery == 1 && ack->pending > 0;
     ack->consumer_sequence = receive->delivered - (receive->count - index - 1);
     ack->time_ns = d->record.timestamp_ms > 0
-                       ? min_u64((uint64_t)d->record.timestamp_ms, INT64_MAX / NS_PER_MS) * NS_PER_MS
+                       ? min_u64((uint64_t)d->record.timestamp_ms, INT64_MAX / NS_PER_MS - 1) * NS_PER_MS
                        : 0;
-    ack->ref = (struct lease_ref){lease_scramble_queue_id(s, receive->queue_id), d->ref};
+    ack->time_ns += delivery->needs_acks ? js_ack_tag(s, receive->queue_id) : 0;
+    ack->ref = (struct lease_ref){receive->queue_id, d->ref};
     js_ack_subject_format(ack, delivery->reply);
-    ack->ref.queue_id = receive->queue_id;
 
     struct subject_message message = js_message_from_record(&d->record, delivery->stream, buffer);
     message.reply = delivery->reply;

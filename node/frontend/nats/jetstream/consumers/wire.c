@@ -54,12 +54,18 @@ bool js_pull_request_parse(const void *body, size_t size, struct js_pull_request
 
 /* ---- acknowledgements ---- */
 
+uint64_t js_ack_tag(const struct service *s, uint64_t queue_id)
+{
+    enum { PRIME = 999983 };
+    return 1 + lease_scramble_queue_id(s, queue_id) % PRIME;
+}
+
 void js_ack_subject_format(const struct js_ack_subject *ack, char subject[JS_ACK_SUBJECT_SIZE])
 {
     snprintf(subject, JS_ACK_SUBJECT_SIZE,
-             JS_ACK_PREFIX "_.%" PRIu64 ".%s.%" PRIu32 ".%" PRId64 ".%" PRIu64 ".%" PRIu64 ".%" PRIu64 "._",
-             ack->ref.queue_id, ack->target, ack->ref.message.delivery, ack->ref.message.offset + 1,
-             ack->consumer_sequence, ack->time_ns, ack->pending);
+             JS_ACK_PREFIX "%s.%" PRIu32 ".%" PRId64 ".%" PRIu64 ".%" PRIu64 ".%" PRIu64, ack->target,
+             ack->ref.message.delivery, ack->ref.message.offset + 1, ack->consumer_sequence, ack->time_ns,
+             ack->pending);
 }
 
 /* Consumes a decimal number and the character `end`. */
@@ -86,15 +92,13 @@ static bool take_target(const char **text, char target[QUEUE_NAME_MAX + 1])
 
 bool js_ack_subject_parse(const char *subject, struct js_ack_subject *ack)
 {
-    static const char prefix[] = JS_ACK_PREFIX "_.";
-    if (strncmp(subject, prefix, strlen(prefix)) != 0)
+    if (strncmp(subject, JS_ACK_PREFIX, strlen(JS_ACK_PREFIX)) != 0)
         return false;
-    const char *at = subject + strlen(prefix);
+    const char *at = subject + strlen(JS_ACK_PREFIX);
     uint64_t delivery, sequence;
-    if (!take_number(&at, '.', &ack->ref.queue_id) || !take_target(&at, ack->target) ||
-        !take_number(&at, '.', &delivery) || !take_number(&at, '.', &sequence) ||
-        !take_number(&at, '.', &ack->consumer_sequence) || !take_number(&at, '.', &ack->time_ns) ||
-        !take_number(&at, strchr(at, '.') != NULL ? '.' : '\0', &ack->pending))
+    if (!take_target(&at, ack->target) || !take_number(&at, '.', &delivery) ||
+        !take_number(&at, '.', &sequence) || !take_number(&at, '.', &ack->consumer_sequence) ||
+        !take_number(&at, '.', &ack->time_ns) || !take_number(&at, '\0', &ack->pending))
         return false;
     if (delivery == 0 || delivery > UINT32_MAX || sequence == 0 || sequence > INT64_MAX)
         return false;

@@ -17,15 +17,19 @@ bool js_pull_request_parse(const void *body, size_t size, struct js_pull_request
 
 /* The reply subject of a delivery, from which clients read its metadata:
  *
- *      $JS.ACK._.QUEUE_ID.STREAM.CONSUMER.DELIVERIES.STREAM_SEQUENCE.CONSUMER_SEQUENCE.TIME_NS.PENDING._
+ *      $JS.ACK.STREAM.CONSUMER.DELIVERIES.STREAM_SEQUENCE.CONSUMER_SEQUENCE.TIME_NS.PENDING
  *
- * NATS has the hash of an account in the place of the queue's id, and clients ignore it. They ignore the
- * last token too, but the `nats` command misreads a subject without it. Earlier versions have left it out. */
+ * Several clients misread the longer form, which would have a token for the queue's id. So if the consumer
+ * needs acknowledgements, the digits of the time below a millisecond are its js_ack_tag. Parsing leaves the
+ * id unset. */
 struct js_ack_subject {
     struct lease_ref ref;
     char target[QUEUE_NAME_MAX + 1]; /* "STREAM.CONSUMER" */
     uint64_t consumer_sequence, time_ns, pending;
 };
+/* Returns a number below NS_PER_MS that tells a queue from earlier ones of its name, and changes with a
+ * restore. */
+uint64_t js_ack_tag(const struct service *s, uint64_t queue_id);
 enum { JS_ACK_SUBJECT_SIZE = 400 };
 void js_ack_subject_format(const struct js_ack_subject *ack, char subject[JS_ACK_SUBJECT_SIZE]);
 bool js_ack_subject_parse(const char *subject, struct js_ack_subject *ack);
