@@ -1,6 +1,7 @@
 /* Computes checksums that do not depend on the layout of a compacted log; see compacted_logs.h. */
 #include "tests/sim/checkers/compacted_logs.h"
 #include "node/partition/internal.h"
+#include "node/partition/removal/removal.h"
 #include "node/storage/log/log_cleaning.h"
 #include "proto/crc32c.h"
 
@@ -31,6 +32,12 @@ static bool is_ahead_of_horizon(const struct partition *p)
 
 void compacted_range_add(struct compacted_range *range, const struct partition *p)
 {
+    if (p != NULL && topic_config_is_indexed(&p->config) &&
+        partition_next_removed(p, REMOVALS_COMMITTED, 0) != INT64_MAX) {
+        range->target_offset = INT64_MAX;
+        range->stream = p;
+        raise_to(&range->start_offset, partition_start_offset(p));
+    }
     if (p == NULL || p->cleaner.state.target_offset == 0)
         return;
     raise_to(&range->target_offset, p->cleaner.state.target_offset);
@@ -61,7 +68,8 @@ static bool digest_records(const struct compacted_range *range, const struct sli
                                 reader.header.base_sequence, batch_is_transactional(&reader.header)};
     *crc = crc32c(0, producer, sizeof(producer));
     while (batch_reader_next(&reader, &record) > 0) {
-        if (record.offset < range->start_offset)
+        if (record.offset < range->start_offset ||
+            (range->stream != NULL && partition_is_removed(range->stream, REMOVALS_COMMITTED, record.offset)))
             continue;
         *crc = add_record(*crc, &record);
         has_records = true;

@@ -15,6 +15,9 @@ struct compacted_range {
     /* The markers below this offset are not compared. A marker stays as long as a batch of its transaction
      * does, and replicas delete the batches below the log start offset at different times. */
     int64_t marker_offset;
+    /* A replica of a stream, or NULL. The records that it has removed are not compared, because each replica
+     * frees them at its own time. */
+    const struct partition *stream;
 };
 
 /* Returns true if the replica has completed the passes for its target and its horizon. */

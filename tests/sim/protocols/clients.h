@@ -22,6 +22,15 @@ struct ordering_client *ordering_client_create(struct message_history *h, struct
 bool ordering_client_step(struct ordering_client *c, bool has_started); /* Returns true once it is set up. */
 bool ordering_client_is_settled(const struct ordering_client *c, char *why, size_t why_size);
 
+/* Use a key-value bucket and a stream with max_msgs through JetStream, and scan the bucket's replicas. */
+struct key_value_clients *key_value_clients_create(struct message_history *h, struct env *env,
+                                                   unsigned replicas);
+/* Returns true once both exist. */
+bool key_value_clients_step(struct key_value_clients *c, bool has_started);
+void key_value_clients_node_stopping(struct key_value_clients *c, const struct sim_node *n);
+/* Returns true if the bucket works again after the faults, and all its replicas hold what they must. */
+bool key_value_clients_are_settled(struct key_value_clients *c, char *why, size_t why_size);
+
 /* Attach queues to the stream's topic. They then use those through SQS and the HTTP API, redrive dead
  * letters, and read the topic. They also fan messages out through a FIFO topic of SNS. */
 struct http_clients *http_clients_create(struct message_history *h);

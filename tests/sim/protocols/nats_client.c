@@ -3,14 +3,13 @@
  * push consumer, whose subscription it interrupts. */
 #include "node/frontend/nats/jetstream/consumers/wire.h"
 #include "proto/util/memory.h"
-#include "tests/sim/protocols/client_socket.h"
 #include "tests/sim/protocols/clients.h"
+#include "tests/sim/protocols/nats_connection.h"
 #include <inttypes.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { BATCH = 6, PING_MS = 500, RESPONSE_MS = 2000, SET_UP_MS = 100, SET_UP_REQUESTS = 2 };
+enum { BATCH = 6, RESPONSE_MS = 2000, SET_UP_MS = 100, SET_UP_REQUESTS = 2 };
 /* The node forgets a client's unacknowledged messages after ack_wait, which is a second. */
 enum { SAME_BATCH_MS = 800 };
 
@@ -24,12 +23,10 @@ struct ordered_reader {
 };
 
 struct nats_client {
-    struct client_socket socket;
+    struct nats_connection connection;
     unsigned replicas;
-    bool has_greeted;
-    unsigned connections; /* Each has its own inbox. */
-    unsigned set_up;      /* The number of requests that have succeeded. */
-    uint64_t ping_ms, request_ms;
+    unsigned set_up; /* The number of requests that have succeeded. */
+    uint64_t request_ms;
 
     unsigned pull;      /* Names the inbox of the current pull. */
     uint64_t pulled_ms; /* 0 without a pull. */
@@ -40,41 +37,21 @@ struct nats_client {
     struct ordered_reader reader;
 };
 
-/* An operation of the server. */
-struct operation {
-    char subject[SUBJECT_MAX + 1], reply[SUBJECT_MAX + 1];
-    const char *headers, *body;
-    size_t body_size;
-    unsigned sid;
-    bool has_status;
-};
-
 static uint64_t now_ms(const struct nats_client *c)
 {
-    return message_history_now_ms(c->socket.history);
-}
-
-__attribute__((format(printf, 2, 3))) static void send_text(struct nats_client *c, const char *format, ...)
-{
-    char text[2 * SENT_BODY_MAX];
-    va_list arguments;
-    va_start(arguments, format);
-    int size = vsnprintf(text, sizeof text, format, arguments);
-    va_end(arguments);
-    client_socket_send(&c->socket, text, (size_t)size);
+    return message_history_now_ms(c->connection.socket.history);
 }
 
 static void request(struct nats_client *c, const char *subject, const char *inbox, unsigned number,
                     const char *body)
 {
-    send_text(c, "PUB %s in.%s.%u.%u %zu\r\n%s\r\n", subject, inbox, number, c->connections, strlen(body),
-              body);
+    nats_connection_request(&c->connection, subject, inbox, number, "", body);
 }
 
 static void disconnect(struct nats_client *c)
 {
-    client_socket_close(&c->socket);
-    c->has_greeted = c->reader.is_current = false;
+    nats_connection_close(&c->connection);
+    c->reader.is_current = false;
     c->held = 0;
     c->pulled_ms = 0;
 }
@@ -84,7 +61,7 @@ static void disconnect(struct nats_client *c)
 /* A batch with a poison message fails completely. */
 static void end_batch(struct nats_client *c)
 {
-    struct message_history *h = c->socket.history;
+    struct message_history *h = c->connection.socket.history;
     bool fails = false;
     for (unsigned i = 0; i < c->held && !fails; i++)
         fails = message_history_crashes(h, TO_PULL_CONSUMER, c->numbers[i], ATTEMPTS);
@@ -95,16 +72,17 @@ static void end_batch(struct nats_client *c)
     for (unsigned i = 0; i < c->held; i++) {
         if (!fails)
             message_history_process(h, TO_PULL_CONSUMER, c->numbers[i]);
-        send_text(c, "PUB %s 4\r\n%s\r\n", c->acks[i], fails ? "-NAK" : "+ACK");
+        nats_connection_send(&c->connection, "PUB %s 4\r\n%s\r\n", c->acks[i], fails ? "-NAK" : "+ACK");
     }
     c->held = 0;
     c->pulled_ms = 0;
 }
 
 /* The messages of an abandoned pull stay unacknowledged. */
-static void on_delivery(struct nats_client *c, const struct operation *op, const struct js_ack_subject *ack)
+static void on_delivery(struct nats_client *c, const struct nats_message *op,
+                        const struct js_ack_subject *ack)
 {
-    struct message_history *h = c->socket.history;
+    struct message_history *h = c->connection.socket.history;
     unsigned number = message_history_receive(h, TO_PULL_CONSUMER, op->body, op->body_size, false);
     bool is_last_attempt = ack->ref.message.delivery >= ATTEMPTS;
     if (c->pulled_ms == 0)
@@ -128,11 +106,11 @@ static void on_delivery(struct nats_client *c, const struct operation *op, const
 static void read_in_order(struct nats_client *c)
 {
     struct ordered_reader *r = &c->reader;
-    struct message_history *h = c->socket.history;
+    struct message_history *h = c->connection.socket.history;
     char subject[64], body[512];
     if (!r->is_current || now_ms(c) - r->heard_ms > RESPONSE_MS) {
         if (r->is_current)
-            send_text(c, "UNSUB %u\r\n", r->number);
+            nats_connection_send(&c->connection, "UNSUB %u\r\n", r->number);
         r->is_current = !message_history_is_done(h, TO_PUSH_CONSUMER);
         if (!r->is_current)
             return;
@@ -149,14 +127,15 @@ static void read_in_order(struct nats_client *c)
     }
     if (r->remaining == 0 && now_ms(c) >= r->subscribe_ms) {
         r->remaining = 1 + (unsigned)message_history_draw(h, 20);
-        send_text(c, "SUB push.%u %u\r\nUNSUB %u %u\r\n", r->number, r->number, r->number, r->remaining);
+        nats_connection_send(&c->connection, "SUB push.%u %u\r\nUNSUB %u %u\r\n", r->number, r->number,
+                             r->number, r->remaining);
     }
 }
 
 /* A clock that jumps can end the lease of a message that is about to return, which then counts as sent. */
 static bool check_sequence(struct nats_client *c, const char *kind, uint64_t actual, uint64_t expected)
 {
-    struct message_history *h = c->socket.history;
+    struct message_history *h = c->connection.socket.history;
     if (actual > expected && counters_get(h->cluster->counters, "clock_jumps") > 0)
         disconnect(c);
     else if (actual != expected)
@@ -166,10 +145,10 @@ static bool check_sequence(struct nats_client *c, const char *kind, uint64_t act
     return actual == expected;
 }
 
-static void on_pushed(struct nats_client *c, const struct operation *op)
+static void on_pushed(struct nats_client *c, const struct nats_message *op)
 {
     struct ordered_reader *r = &c->reader;
-    struct message_history *h = c->socket.history;
+    struct message_history *h = c->connection.socket.history;
     struct js_ack_subject ack;
     r->heard_ms = now_ms(c);
     if (--r->remaining == 0)
@@ -192,15 +171,16 @@ static void on_pushed(struct nats_client *c, const struct operation *op)
 
 static void on_confirmed(struct nats_client *c, unsigned number)
 {
-    message_history_confirm(c->socket.history, number);
-    message_history_progress(c->socket.history, CLIENT_JETSTREAM_PUBLISHER, "of " STREAM);
+    message_history_confirm(c->connection.socket.history, number);
+    message_history_progress(c->connection.socket.history, CLIENT_JETSTREAM_PUBLISHER, "of " STREAM);
 }
 
-static void on_message(struct nats_client *c, const struct operation *op)
+static void on_message(void *data, const struct nats_message *op)
 {
+    struct nats_client *c = data;
     struct js_ack_subject ack;
     unsigned number;
-    bool is_success = !op->has_status && memmem(op->body, op->body_size, "\"error\"", 7) == NULL;
+    bool is_success = op->status == 0 && memmem(op->body, op->body_size, "\"error\"", 7) == NULL;
     if (op->sid != 0 && op->sid != c->reader.number)
         return;
     if (op->sid != 0)
@@ -213,38 +193,6 @@ static void on_message(struct nats_client *c, const struct operation *op)
         on_confirmed(c, number);
     else if (sscanf(op->subject, "in.api.%u", &number) == 1 && is_success && number == c->set_up)
         c->set_up++;
-}
-
-/* Handles the first operation of the input. Returns its size, or 0 if it is incomplete. */
-static size_t read_operation(struct nats_client *c)
-{
-    enum { WORDS_MAX = 6 };
-    const char *input = (const char *)c->socket.input.data;
-    const char *end = c->socket.input.size > 0 ? memmem(input, c->socket.input.size, "\r\n", 2) : NULL;
-    if (end == NULL)
-        return 0;
-    char line[3 * SUBJECT_MAX], *words[WORDS_MAX] = {line}, *rest = line;
-    size_t count = 0, line_size = (size_t)(end - input) + 2;
-    snprintf(line, sizeof line, "%.*s", (int)(end - input), input);
-    while (count < WORDS_MAX && rest != NULL)
-        words[count++] = strsep(&rest, " ");
-    bool has_headers = strcmp(words[0], "HMSG") == 0;
-    if (strcmp(words[0], "PING") == 0)
-        send_text(c, "PONG\r\n");
-    if (!has_headers && strcmp(words[0], "MSG") != 0)
-        return line_size;
-    size_t size = (size_t)atoi(words[count - 1]), headers = has_headers ? (size_t)atoi(words[count - 2]) : 0;
-    if (c->socket.input.size < line_size + size + 2)
-        return 0;
-    struct operation op = {.headers = input + line_size,
-                           .sid = (unsigned)atoi(words[2]),
-                           .body = input + line_size + headers,
-                           .body_size = size - headers,
-                           .has_status = has_headers && input[line_size + strlen("NATS/1.0")] == ' '};
-    snprintf(op.subject, sizeof op.subject, "%s", words[1]);
-    snprintf(op.reply, sizeof op.reply, "%s", count == 5u + has_headers ? words[3] : "");
-    on_message(c, &op);
-    return line_size + size + 2;
 }
 
 /* ---- output ---- */
@@ -266,7 +214,7 @@ static void set_up(struct nats_client *c)
 
 static void publish(struct nats_client *c)
 {
-    struct message_history *h = c->socket.history;
+    struct message_history *h = c->connection.socket.history;
     char body[SENT_BODY_MAX];
     c->request_ms = now_ms(c) + message_history_draw(h, 80);
     if (message_history_may_send(h, TOPIC_DESTINATIONS))
@@ -279,7 +227,8 @@ static void fetch(struct nats_client *c)
 {
     if (c->pulled_ms != 0 && now_ms(c) - c->pulled_ms > RESPONSE_MS) {
         disconnect(c);
-    } else if (c->pulled_ms == 0 && !message_history_is_done(c->socket.history, TO_PULL_CONSUMER)) {
+    } else if (c->pulled_ms == 0 &&
+               !message_history_is_done(c->connection.socket.history, TO_PULL_CONSUMER)) {
         c->pulled_ms = now_ms(c);
         request(c, "$JS.API.CONSUMER.MSG.NEXT." STREAM ".c", "pull", ++c->pull,
                 "{\"batch\":6,\"expires\":150000000}");
@@ -288,29 +237,18 @@ static void fetch(struct nats_client *c)
 
 bool nats_client_step(struct nats_client *c, bool has_started)
 {
-    for (size_t size; (size = read_operation(c)) > 0 && c->socket.is_open;)
-        client_socket_consume(&c->socket, size);
-    if (client_socket_is_lost(&c->socket))
+    nats_connection_read(&c->connection, on_message, c);
+    if (client_socket_is_lost(&c->connection.socket))
         disconnect(c);
-    client_socket_connect_if_due(&c->socket);
-    if (!c->socket.is_open)
+    if (!nats_connection_maintain(&c->connection))
         return c->set_up == SET_UP_REQUESTS;
-    if (!c->has_greeted)
-        send_text(
-            c, "CONNECT {\"verbose\":false,\"headers\":true,\"no_responders\":true}\r\nSUB in.*.*.%u 0\r\n",
-            ++c->connections);
-    c->has_greeted = true;
-    if (now_ms(c) >= c->ping_ms) {
-        c->ping_ms = now_ms(c) + PING_MS;
-        send_text(c, "PING\r\n");
-    }
     if (now_ms(c) >= c->request_ms && c->set_up < SET_UP_REQUESTS)
         set_up(c);
     else if (now_ms(c) >= c->request_ms && has_started)
         publish(c);
     if (has_started)
         fetch(c);
-    if (has_started && c->socket.is_open)
+    if (has_started && c->connection.socket.is_open)
         read_in_order(c);
     return c->set_up == SET_UP_REQUESTS;
 }
@@ -318,6 +256,6 @@ bool nats_client_step(struct nats_client *c, bool has_started)
 struct nats_client *nats_client_create(struct message_history *h, struct env *env, unsigned replicas)
 {
     struct nats_client *c = memory_alloc(sizeof *c);
-    *c = (struct nats_client){{h, env, .port = CLUSTER_NATS_PORT}, .replicas = replicas};
+    *c = (struct nats_client){{{h, env, .port = CLUSTER_NATS_PORT}, .name = "in"}, .replicas = replicas};
     return c;
 }

@@ -9,6 +9,7 @@ struct protocol_workload {
     struct amqp_clients *amqp;
     struct nats_client *nats;
     struct ordering_client *ordering;
+    struct key_value_clients *key_value;
     struct http_clients *http;
     bool has_started;
 };
@@ -24,6 +25,7 @@ static void on_node_stopping(void *data, struct sim_node *n)
 {
     struct protocol_workload *w = data;
     http_clients_node_stopping(w->http, n);
+    key_value_clients_node_stopping(w->key_value, n);
     if (w->next_observer.stopping != NULL)
         w->next_observer.stopping(w->next_observer.data, n);
 }
@@ -43,6 +45,7 @@ struct protocol_workload *protocol_workload_create(struct sim_cluster *cluster,
     w->amqp = amqp_clients_create(&w->history, env);
     w->nats = nats_client_create(&w->history, env, workload->replicas);
     w->ordering = ordering_client_create(&w->history, env, workload->replicas);
+    w->key_value = key_value_clients_create(&w->history, env, workload->replicas);
     w->http = http_clients_create(&w->history);
     w->next_observer = cluster->observer;
     cluster->observer = (struct cluster_observer){w, on_node_started, on_node_stopping};
@@ -55,7 +58,9 @@ bool protocol_workload_set_up(struct protocol_workload *w)
         return true;
     bool has_queues = amqp_clients_step(w->amqp, false);
     has_queues &= ordering_client_step(w->ordering, false);
-    w->has_started = nats_client_step(w->nats, false) && http_clients_step(w->http, false) && has_queues;
+    bool has_bucket = key_value_clients_step(w->key_value, false);
+    w->has_started =
+        nats_client_step(w->nats, false) && http_clients_step(w->http, false) && has_queues && has_bucket;
     return w->has_started;
 }
 
@@ -66,6 +71,7 @@ void protocol_workload_step(struct protocol_workload *w)
     amqp_clients_step(w->amqp, true);
     nats_client_step(w->nats, true);
     ordering_client_step(w->ordering, true);
+    key_value_clients_step(w->key_value, true);
     http_clients_step(w->http, true);
 }
 
@@ -78,5 +84,6 @@ void protocol_workload_end(struct protocol_workload *w)
 bool protocol_workload_is_settled(struct protocol_workload *w, char *why, size_t why_size)
 {
     return w == NULL || (message_history_is_complete(&w->history, why, why_size) &&
-                         ordering_client_is_settled(w->ordering, why, why_size));
+                         ordering_client_is_settled(w->ordering, why, why_size) &&
+                         key_value_clients_are_settled(w->key_value, why, why_size));
 }

@@ -214,6 +214,9 @@ bool run_has_protocols(const struct run_options *o)
 {
     if (o->protocols != RUN_PROTOCOLS_OF_SEED)
         return o->protocols == RUN_PROTOCOLS_ON;
+    if (is_between(o->sabotage, SABOTAGE_REMOVALS_FORGOTTEN, SABOTAGE_REMOVED_SERVED) ||
+        is_between(o->sabotage, SABOTAGE_STREAM_READ_UNCONFIRMED, SABOTAGE_STREAM_CONDITION_STALE))
+        return true;
     if (o->sabotage != SABOTAGE_NONE || o->guards_off != 0)
         return o->sabotage == SABOTAGE_SUBSCRIPTION_SKIPPED ||
                (is_between(o->sabotage, SABOTAGE_ROUTING_UNLEASED, SABOTAGE_CLEANUP_UNFENCED) &&
