@@ -20,14 +20,14 @@ CLIENT_TIMEOUT_S = 1500  # Only for a hang. Kafka's tools start dozens of JVMs, 
 
 
 class Cluster:
-    """Three local nodes. `environment` holds the given variables and those of `flotilla local env`."""
+    """Local nodes. `environment` holds the given variables and those of `flotilla local env`."""
 
-    def __init__(self, build, variables, *options, retention_check="24h"):
+    def __init__(self, build, variables, *options, retention_check="24h", nodes=3):
         self.directory = tempfile.mkdtemp(prefix="flotilla-compat-")
         self.environment = dict(os.environ, PATH=os.path.abspath(build) + ":" + os.environ["PATH"],
                                 COMPAT_CLUSTER=os.path.join(self.directory, "c"), **variables)
         # Some scenarios write records with old timestamps, which retention would delete before they are read.
-        self.local("start", "--nodes", "3", "--node-option", "--retention-check=" + retention_check,
+        self.local("start", "--nodes", str(nodes), "--node-option", "--retention-check=" + retention_check,
                    "--node-option", "--cleaner-check=200ms", *options)
         evaluated = subprocess.check_output(["sh", "-c", self.local("env") + "env -0"], env=self.environment, text=True)
         self.environment = dict(variable.split("=", 1) for variable in evaluated.split("\0")[:-1])

@@ -6,6 +6,7 @@ import select
 import socket
 import time
 import urllib.parse
+import uuid
 
 RESPONSE_S = 10
 
@@ -21,9 +22,9 @@ class Client:
         self.socket = socket.create_connection((address.hostname, address.port))
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.input, self.pongs, self.inboxes, self.numbers = b"", 0, {}, itertools.count(1)
-        self.prefix = "_INBOX.%d" % self.socket.getsockname()[1]
+        self.prefix = "_INBOX." + uuid.uuid4().hex[:12]
         self.send('CONNECT {"verbose":false,"headers":true,"no_responders":true,"protocol":1}\r\n')
-        self.responses = []
+        self.version, self.responses = None, []
         self.subscribe(self.prefix + ".response.*", self.responses)
         self.flush()
 
@@ -95,6 +96,8 @@ class Client:
             self.inboxes[words[1]].append(Message(words[0], "".join(words[2:]), first[len("NATS/1.0"):].strip(), headers,
                                                   rest[headers_size:size].decode()))
             rest = rest[size + 2:]
+        elif name == "INFO":
+            self.version = json.loads(line[len(name):])["version"]
         elif name == "PING":
             self.send("PONG\r\n")
         elif name == "-ERR":

@@ -1,14 +1,42 @@
-"""The intended differences from NATS. docs/reference/nats.md describes each of them."""
+"""The intended differences from NATS. Most are places where NATS 2.10 departs from its own rules."""
 import re
 
 # Fields of a configuration that Flotilla rejects. The error must name the field, and NATS then does not get the step.
 REJECTED = {
+    "republish": "It is a copy of the stream, like a mirror.",
+    "mirror_direct": "There are no mirrors.",
+    "placement": "The balancer places the replicas.",
+    "first_seq": "A sequence is an offset plus one, and offsets start at 0.",
+    "replay_policy": "The value `original` is not implemented.",
+    "sample_freq": "There are no advisories about acknowledgements.",
 }
 
 # Observations that are not compared, as patterns of their paths.
 IGNORED = {
     r"response\.config\.num_replicas": "0 and 1 select the cluster's default, and the response has the actual number.",
+    r".*\.stream_seq_at_gap": "With a filter or removed messages, a consumer's position may be another sequence of the same gap.",
+    r".*\.ack_floor\.after_purge\..*": "NATS sets the floor by a purge's range, even above unacknowledged messages.",
+    r".*\.consumer_seq_after_redelivery": "With ack_policy all, NATS takes the floor's consumer sequence from the acknowledgement.",
+    r".*\.after_last_delivery\..*": "A message whose deliveries are used up stays in NATS' num_redelivered, and may hold back its floor.",
+    r"state\.deletion_advisories_after_purge.*": "A purge causes an advisory for each unacknowledged message, like any other removal.",
 }
+
+# Calls that the sequences avoid:
+# - NATS gets file storage where Flotilla gets memory storage, which is on disk too, and so counts its bytes as files do.
+# - NATS does not respond to a publish with an invalid Nats-Rollup. Flotilla rejects it.
+# - NATS sends an advisory for +TERM even if the message is settled or removed already. Flotilla sends one for each message,
+#   with the numbers of its last delivery.
+# - NATS notices that a message's deliveries are used up only when it could deliver again, and does not wake a consumer after a
+#   purge or a change of its filters. Flotilla reacts immediately.
+# - With ack_policy all, the removal of an unacknowledged message makes NATS acknowledge all earlier ones. Flotilla keeps them.
+# - NATS does not apply a first max_msgs_per_subject to the existing messages. Flotilla does.
+# - After a change of its filters, a consumer of NATS loses track of the unacknowledged messages that no longer match.
+# - When NATS counts a last_per_subject consumer's pending messages again, it leaves out some that it then delivers.
+# - NATS does not apply a change of the retention policy to all existing consumers.
+# - A purge beyond the end makes NATS skip sequences. In Flotilla, a sequence is an offset.
+# - A purge below the sequence 1 removes all messages in NATS, and none in Flotilla.
+# - Of two reasons to reject one publish or creation, the brokers may report different ones.
+# - NATS accepts a change of deliver_group, but keeps delivering to the former group. Flotilla obeys it.
 
 
 def is_rejection(arguments, response):

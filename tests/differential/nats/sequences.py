@@ -28,7 +28,7 @@ def compare(path, expected, actual):
     if isinstance(expected, dict) and isinstance(actual, dict) and ("error" in expected) == ("error" in actual):
         for name in sorted(expected.keys() | actual.keys()):
             yield from compare("%s.%s" % (path, name), expected.get(name), actual.get(name))
-    elif path.endswith(("received", "advisories", "copies")):
+    elif list in (type(expected), type(actual)) and re.search("received|advisories", path):
         for i, pair in enumerate(itertools.zip_longest(expected or [], actual or [])):
             yield from compare("%s.%d" % (path, i), *pair) if None not in pair else [("%s.%d" % (path, i), *pair)]
     elif {type(expected), type(actual)} == {dict, type(None)} and "error" not in (expected or actual):

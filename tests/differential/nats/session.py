@@ -1,15 +1,18 @@
 """Runs the steps of one sequence against one broker, and returns what a client can observe, without times and random ids."""
 import base64
 import collections
+import contextlib
 import datetime
 import json
 import time
 
+from nats_server import ANNOUNCED
 from raw_client import Client
 from steps import SHORT_NS
 
 VOLATILE = {"created", "ts", "time", "timestamp", "first_ts", "last_ts", "last_active", "opt_start_time", "id", "cluster", "Nats-Time-Stamp"}
 WRONG_LAST_SEQUENCE = 10071  # Clients parse the description of this error.
+DELETED = "Unacknowledged message was deleted"
 SHORT_S = SHORT_NS / 1e9
 
 
@@ -24,24 +27,42 @@ def normalize(value):
     return {name: field for name in value if name not in VOLATILE and (field := normalize(value[name]))}
 
 
+def numbers_of(reply):
+    tokens = reply.split(".")
+    return [int(token) for token in (tokens[4:9] if len(tokens) == 9 else tokens[6:11])]
+
+
+def filters_of(config):
+    return config.get("filter_subject"), config.get("filter_subjects")
+
+
 def describe(message):
     if message is None:
         return {"status": "no response"}
-    fields = dict(status=message.status, headers=dict(message.headers), body=message.body)
+    fields = dict(status=message.status[:3] if message.status.startswith("503") else message.status, headers=dict(message.headers), body=message.body)
     if not message.subject.startswith("_INBOX."):
         fields["subject"] = message.subject
     if message.reply.startswith("$JS.ACK."):
-        tokens = message.reply.split(".")
-        deliveries, stream_seq, consumer_seq, _, pending = map(int, tokens[4:9] if len(tokens) == 9 else tokens[6:11])
-        fields |= dict(deliveries=deliveries, stream_seq=stream_seq, consumer_seq=consumer_seq, pending=pending)
+        fields |= dict(zip(("deliveries", "stream_seq", "consumer_seq", "time", "pending"), numbers_of(message.reply)))
     return normalize(fields)
 
 
 class Consumer:
     def __init__(self):
         self.config, self.subscriptions, self.listens_to = None, [], None
-        self.received, self.settled = [], set()
+        self.received, self.settled, self.first = [], set(), 0  # Messages before `first` are those of a former consumer.
+        self.ended, self.had_filter = set(), False  # The first has the sequences that were acknowledged.
+        self.unacknowledged = self.undelivered = 0
         self.checked, self.raced = 0, set()  # The number of messages before this step, and the indexes of those without a defined count.
+
+    def recounts_wrongly(self):
+        return bool(self.config) and self.config.get("deliver_policy") == "last_per_subject" and self.undelivered > 0
+
+    def deliveries(self):
+        return [message.reply for message in self.received[self.first:] if message.reply.startswith("$JS.ACK.")]
+
+    def was_redelivered(self):
+        return any(numbers_of(reply)[0] > 1 for reply in self.deliveries())
 
     def is_hasty(self):
         return bool(self.config) and SHORT_NS == self.config.get("backoff", [self.config.get("ack_wait")])[0]
@@ -55,11 +76,10 @@ class Session:
         self.clients = self.writer, self.reader, self.worker = [Client(urls[i % len(urls)]) for i in range(3)]
         self.config, self.consumers, self.wait_s, self.restore = None, collections.defaultdict(Consumer), 0, None
         self.last_seq, self.revisions, self.publish_times, self.pulls = 0, {}, [], 0
-        self.events, self.copies = [], []
-        self.method, self.removed, self.removed_before = None, 0, 0
+        self.events, self.has_purged, self.has_purged_deliveries = [], False, False
+        self.method, self.removed, self.removed_before, self.deleted = None, 0, 0, set()
         for kind in "MAX_DELIVERIES", "MSG_TERMINATED":
             self.worker.subscribe("$JS.EVENT.ADVISORY.CONSUMER.%s.%s.*" % (kind, stream), self.events)
-        self.worker.subscribe("copy.%s.>" % prefix, self.copies)
         self.worker.flush()
 
     def close(self):
@@ -86,34 +106,64 @@ class Session:
         self.last_seq = info.get("state", {}).get("last_seq", 0)
         self.removed = self.last_seq - info.get("state", {}).get("messages", 0)
         state = {"stream": info.get("state", info)}
+        if self.last_seq == 0:  # NATS reports the sequence 0 of a new stream as deleted, and starts it at 1 after a purge.
+            state["stream"] |= {"first_seq": None, "deleted": None, "num_deleted": None}
+        self.deleted = {*range(state["stream"].get("first_seq") or 0), *(state["stream"].get("deleted") or ())}
         for name, consumer in self.consumers.items():
             state[name] = self.worker.api("CONSUMER.INFO.%s.%s" % (self.stream, name)) | {"config": None} if consumer.config else {}
         self.worker.flush()
         for name, consumer in self.consumers.items():
+            self.separate_positions(consumer, state[name])
+            consumer.unacknowledged, consumer.undelivered = state[name].get("num_ack_pending", 0), state[name].get("num_pending", 0)
             if self.removed > self.removed_before and self.method != "pull":  # NATS counts while it is still removing.
                 consumer.raced.update(range(consumer.checked, len(consumer.received)))
             state[name]["received"] = [describe(message) | ({"pending": None} if i in consumer.raced else {})
                                        for i, message in enumerate(consumer.received)]
         state["advisories"] = sorted((normalize(json.loads(event.body)) for event in self.events),
                                      key=lambda event: (event["consumer"], event["stream_seq"], event["type"]))
-        return normalize(state | {"copies": [describe(message) for message in self.copies]})
+        state["deletion_advisories" + "_after_purge" * self.has_purged_deliveries] = [event for event in state["advisories"] if event.get("reason") == DELETED]
+        state["advisories"] = [event for event in state["advisories"] if event.get("reason") != DELETED]
+        return normalize(state)
 
-    def with_sequence(self, request, back):
-        return request if back is None else request | {"seq": max(1, self.last_seq - back)}
+    def separate_positions(self, consumer, info):
+        """Renames the stream sequences that can lie anywhere in a gap between two of the consumer's messages."""
+        for position in info.get("delivered", {}), info.get("ack_floor", {}):
+            if "stream_seq" in position and (consumer.had_filter or self.removed):
+                position["stream_seq_at_gap"] = position.pop("stream_seq")
+        if self.has_purged and "ack_floor" in info:
+            info["ack_floor"] = {"after_purge": info["ack_floor"]}
+        if consumer.config and consumer.config.get("ack_policy") == "all" and consumer.was_redelivered():
+            floor = info.get("ack_floor", {})
+            floor["consumer_seq_after_redelivery"] = floor.pop("consumer_seq", None)
+        if any(event.subject.endswith("MAX_DELIVERIES.%s.%s" % (self.stream, info.get("name"))) for event in self.events):
+            info["after_last_delivery"] = {field: info.pop(field, None) for field in ("ack_floor", "num_redelivered")}
+        return info
+
+    def with_sequence(self, request, back, lowest=1):
+        return request if back is None else request | {"seq": max(lowest, self.last_seq - back)}
 
     # ---- streams ----
 
     def configure(self, verb, config):
-        response = self.writer.api("STREAM.%s.%s" % (verb, self.stream), config)
+        storages = {"file": "file", "memory": "memory"}
+        if self.writer.version == ANNOUNCED and (self.config or config).get("storage") == "memory":
+            storages = {"file": "memory", "memory": "file"}  # See differences.py.
+        storage = {"storage": storages[config.get("storage", "file")]} if "memory" in (storages["file"], config.get("storage")) else {}
+        response = self.writer.api("STREAM.%s.%s" % (verb, self.stream), config | storage)
         if "error" not in response:
             self.config = config
+            response["config"]["storage"] = storages[response["config"]["storage"]]
         return response | {"state": None}
 
     def create_stream(self, config, if_missing=False, is_bucket=False):
-        if not (if_missing and self.config):
+        if not (self.config and (if_missing or "subjects" in config)):
             return self.configure("CREATE", {"name": self.stream, "subjects": [self.prefix + ".>"]} | config)
 
     def update_stream(self, changes):
+        if "retention" in changes and any(consumer.config for consumer in self.consumers.values()):
+            return None
+        if changes.get("max_msgs_per_subject", 0) > 0 >= (self.config or {}).get("max_msgs_per_subject", 0) and self.last_seq > 0:
+            return None
         return self.configure("UPDATE", (self.config or {"name": self.stream}) | changes)
 
     def expire(self):
@@ -132,6 +182,10 @@ class Session:
             headers["Nats-Expected-Last-Sequence"] = max(0, self.last_seq - last_back)
         if revision_back is not None:
             headers["Nats-Expected-Last-Subject-Sequence"] = max(0, self.revisions.get(subject, 0) - revision_back)
+        if (self.config or {}).get("max_msg_size", 0) > 0 and headers:
+            headers = {"Color": "red"}
+        if "Nats-Rollup" in headers and not (self.config or {}).get("allow_rollup_hdrs"):
+            headers.pop("Nats-Msg-Id", None)
         self.publish_times.append(time.time() - 0.002)  # Flotilla rounds a message's time down to milliseconds.
         if not has_reply or (self.config or {}).get("no_ack"):
             self.wait_s = SHORT_S / 10
@@ -143,9 +197,16 @@ class Session:
         return response
 
     def purge(self, back=None, **request):
-        return self.reader.api("STREAM.PURGE." + self.stream, self.with_sequence(request, back) or "")
+        if back is not None and self.last_seq == 0 or any(consumer.recounts_wrongly() for consumer in self.consumers.values()):
+            return None
+        self.has_purged_deliveries |= any(consumer.unacknowledged for consumer in self.consumers.values())
+        self.has_purged = True
+        with self.waking(self.consumers):
+            return self.reader.api("STREAM.PURGE." + self.stream, self.with_sequence(request, back, 2) or "")
 
     def delete_message(self, back=0, **request):
+        if any(consumer.recounts_wrongly() for consumer in self.consumers.values()):
+            return None
         return self.reader.api("STREAM.MSG.DELETE." + self.stream, self.with_sequence(request, back))
 
     def get(self, back=None, **request):
@@ -164,15 +225,23 @@ class Session:
         elif back is not None:
             config["opt_start_seq"] = max(1, self.last_seq - back)
         state = self.consumers[consumer]
-        response = self.worker.api("CONSUMER.CREATE.%s.%s" % (self.stream, consumer), {"stream_name": self.stream, "config": config} | request)
+        changes_filters = state.config and filters_of(config) != filters_of(state.config)
+        if changes_filters and (state.unacknowledged or state.recounts_wrongly()):
+            return None
+        if SHORT_NS in (config.get("ack_wait"), *config.get("backoff", ())):
+            config.pop("max_deliver", None)
+        request |= {"stream_name": self.stream, "config": config}
+        with self.waking([consumer] if changes_filters else []):
+            response = self.worker.api("CONSUMER.CREATE.%s.%s" % (self.stream, consumer), request)
         if "error" in response:
             return response
         is_new, state.config = state.config is None, config
+        state.had_filter = state.had_filter and not is_new or any(filters_of(config))
         if is_new:
-            state.settled.update(message.reply for message in state.received)
+            state.settled, state.ended, state.first = set(), set(), len(state.received)
             self.listen(consumer, 1)
         # The counters of an update race with the deliveries that it causes.
-        return response if is_new else {"config": response["config"]}
+        return self.separate_positions(state, response) if is_new else {"config": response["config"]}
 
     def update_consumer(self, consumer, changes):
         if config := self.consumers[consumer].config:
@@ -185,6 +254,18 @@ class Session:
     def unsubscribe(self, state):
         while state.subscriptions:
             self.worker.unsubscribe(state.subscriptions.pop())
+
+    @contextlib.contextmanager
+    def waking(self, names):
+        """NATS does not wake its consumers after a purge or a change of filters, so they are without subscribers meanwhile."""
+        counts = {name: len(self.consumers[name].subscriptions) for name in names}
+        for name in counts:
+            self.unsubscribe(self.consumers[name])
+        self.worker.flush()
+        time.sleep(SHORT_S / 10 if any(counts.values()) else 0)
+        yield
+        for name, count in counts.items():
+            self.listen(name, count)
 
     def listen(self, consumer, subscribers):
         state = self.consumers[consumer]
@@ -225,13 +306,29 @@ class Session:
 
     def acknowledge(self, consumer, body, index=0, is_repeated=False):
         state = self.consumers[consumer]
-        replies = [message.reply for message in state.received
-                   if message.reply.startswith("$JS.ACK.") and (message.reply in state.settled) == is_repeated]
-        if not replies or not state.config or body == "+NXT" and (state.is_hasty() or "deliver_subject" in state.config):
+        delivered = state.deliveries()
+        replies = [reply for reply in delivered if (reply in state.settled) == is_repeated]
+        if not replies or not state.config:
             return None
         reply = replies[index % len(replies)]
+        if state.config.get("ack_policy", "none") == "none":
+            return describe(self.writer.request(reply, body))
+        sequence = numbers_of(reply)[1]
+        deliveries = sum(numbers_of(other)[1] == sequence for other in delivered)
+        advised = {event["stream_seq"] for event in (json.loads(event.body) for event in self.events) if event["consumer"] == consumer}
+        if body == "+NXT" and (state.is_hasty() or "deliver_subject" in state.config) or \
+                body.startswith("+TERM") and (sequence in state.ended | self.deleted | advised or numbers_of(reply)[0] < deliveries):
+            return None
+        is_last = body.startswith("-NAK") and deliveries >= state.config.get("max_deliver", 0) > 0
+        if is_last and (body != "-NAK" or "deliver_subject" in state.config and not state.subscriptions):
+            return None
         if body != "+WPI":
             state.settled.add(reply)
+        if body != "+WPI" and not body.startswith("-NAK"):
+            state.ended.update(range(1 if state.config["ack_policy"] == "all" else sequence, sequence + 1))
         if body == "+NXT":
             return self.send_pull(state, reply, body, {"batch": 1})
-        return describe(self.writer.request(reply, body))
+        response = describe(self.writer.request(reply, body))
+        if is_last and "deliver_subject" not in state.config:
+            self.pull(consumer, {"batch": 1, "no_wait": True})  # Only then does NATS notice that the deliveries are used up.
+        return response

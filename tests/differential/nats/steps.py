@@ -4,6 +4,7 @@ No step depends on a response, so any of them can be left out. @S stands for the
 subjects. A sequence number is given as its distance from the last one. Every duration is either an hour, and never ends, or so
 short that the step waits for its end."""
 import random
+import re
 
 HOUR_NS = 3600 * 10**9
 SHORT_NS = 300 * 10**6
@@ -46,6 +47,7 @@ class Generator:
         weights = BUCKET_WEIGHTS if self.is_bucket else STREAM_WEIGHTS if seed % 5 == 1 else STREAM_WEIGHTS | CONSUMER_WEIGHTS
         self.weights = {kind: weight for kind, weight in weights.items() if weight >= 12 or self.chance(0.65)}
         self.has_consumers = "pull" in weights
+        self.has_ack_all = self.has_consumers and self.chance(0.3)
         self.consumers, self.published = {}, 0
 
     def chance(self, probability):
@@ -67,15 +69,19 @@ class Generator:
     def consumer(self, is_push=None):
         return self.choose(*[name for name, pushes in self.consumers.items() if is_push in (None, pushes)] or [None])
 
+    def is_comparable(self, step):
+        """A sequence has either ack_policy all, or the removal of messages that are not the first; see differences.py."""
+        if self.has_ack_all:
+            return not re.search(r"delete_message|max_msgs_per_subject|'sub'|'filter'", str(step))
+        return "'ack_policy': 'all'" not in str(step)
+
     def sequence(self, count):
-        steps = [self.create_stream(), ["create_stream", dict(config={}, if_missing=True)]]
-        steps += [self.create_consumer()] if self.has_consumers and self.chance(0.5) else []
+        steps = [next(filter(self.is_comparable, iter(self.create_stream, None))), ["create_stream", dict(config={}, if_missing=True)]]
         while len(steps) < count:
-            step = getattr(self, self.random.choices(list(self.weights), self.weights.values())[0])()
-            if step[1].get("consumer", "") is not None:
+            kind = self.random.choices(list(self.weights), self.weights.values())[0]
+            step = self.create_consumer() if self.has_consumers and not self.consumers and self.chance(0.3) else getattr(self, kind)()
+            if step[1].get("consumer", "") is not None and self.is_comparable(step):
                 steps.append(step)
-            elif self.has_consumers and len(self.consumers) < 2 and self.chance(0.3):
-                steps.append(self.create_consumer())
         return steps
 
     # ---- streams ----
@@ -109,7 +115,7 @@ class Generator:
         conditions = {}
         if self.chance(0.25):
             headers |= self.one({"Nats-Expected-Stream": ("@S", "OTHER"), "Nats-Expected-Last-Msg-Id": ("i1", "i2"),
-                                 "Nats-Rollup": ("sub", "sub", "all", "other"), "Nats-Expected-Last-Subject-Sequence": ("0",),
+                                 "Nats-Rollup": ("sub", "sub", "all"), "Nats-Expected-Last-Subject-Sequence": ("0",),
                                  "Nats-Expected-Last-Sequence": ("0", "x"), "Nats-Unknown": ("1",)})
         elif self.chance(0.2):
             conditions = self.one(dict(last_back=(0, 0, 1), revision_back=(0, 0, 1)))
@@ -135,16 +141,18 @@ class Generator:
 
     def create_consumer(self):
         name, is_push = self.choose(*CONSUMERS), self.chance(0.35)
+        if name in self.consumers and self.chance(0.8):
+            name = self.choose(*[other for other in CONSUMERS if other not in self.consumers] or [name])
         self.consumers.setdefault(name, is_push)
-        config = dict(ack_policy=self.choose("explicit", "explicit", "explicit", "all", "none")) | self.some(CONSUMER_FIELDS, 0.35)
-        config |= self.choose(*[dict(durable_name=name)] * 3, dict(name=name, inactive_threshold=HOUR_NS))
+        config = dict(ack_policy=self.choose("explicit", "explicit", "none", *["all" if self.has_ack_all else "explicit"] * 2)) | self.some(CONSUMER_FIELDS, 0.35)
+        config |= dict(name=name, inactive_threshold=HOUR_NS) if name == CONSUMERS[-1] else dict(durable_name=name)
         if config["ack_policy"] != "none":
             is_hasty = not is_push and self.chance(0.1)
             config |= self.choose(dict(ack_wait=SHORT_NS), dict(backoff=[SHORT_NS])) if is_hasty else dict(ack_wait=HOUR_NS)
         elif is_push:
             config.pop("max_ack_pending", None)
         if is_push:
-            config |= dict(deliver_subject="push.@P." + name) | self.some(dict(deliver_group=("workers",)), 0.3)
+            config |= dict(deliver_subject="push.@P." + name) | (dict(deliver_group="workers") if name == CONSUMERS[0] else {})
         start = {}
         if self.chance(0.4):
             config["deliver_policy"] = policy = self.choose("all", "last", "new", "by_start_sequence", "by_start_time", "last_per_subject")

@@ -12,7 +12,8 @@ import pytest
 from raw_client import Client
 
 LINES = pathlib.Path(__file__).with_name("exclusions.txt").read_text().splitlines()
-EXCLUDED = {line for line in LINES if line and not line.startswith("#")}
+EXCLUDED = {line.split()[0] for line in LINES if line and not line.startswith("#")}
+FOR_ONE_NODE = {line.split()[0] for line in LINES if line.endswith(" one-node")}
 TIMEOUT_S = 60
 
 
@@ -24,8 +25,9 @@ def async_test(test):
 
 
 class Plugin:
-    def __init__(self, cluster, runs_all):
-        self.cluster, self.excluded = cluster, set() if runs_all else EXCLUDED
+    def __init__(self, cluster, runs_all, has_one_node):
+        self.cluster = cluster
+        self.is_selected = lambda name: runs_all or (name in FOR_ONE_NODE if has_one_node else name not in EXCLUDED)
         self.urls = cluster.environment["NATS_URL"].split(",")
 
     def stop(self):
@@ -46,8 +48,8 @@ class Plugin:
     def pytest_collection_modifyitems(self, config, items):
         if unknown := EXCLUDED - {item.name for item in items}:
             raise pytest.UsageError("exclusions.txt names tests that do not exist: " + ", ".join(sorted(unknown)))
-        config.hook.pytest_deselected(items=[item for item in items if item.name in self.excluded])
-        items[:] = [item for item in items if item.name not in self.excluded]
+        config.hook.pytest_deselected(items=[item for item in items if not self.is_selected(item.name)])
+        items[:] = [item for item in items if self.is_selected(item.name)]
 
     def pytest_runtest_setup(self):
         client = Client(self.urls[0])
