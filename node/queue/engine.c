@@ -485,6 +485,8 @@ static void on_removing(void *data, int64_t first, int64_t end)
 
 static void on_retention_changed(void *data)
 {
+    if (leader_of(data) != NULL)
+        leader_retention_changed(leader_of(data));
     queue_engine_definitions_changed(data);
 }
 

@@ -87,6 +87,14 @@ int64_t partition_next_removed(const struct partition *p, enum removal_view view
                    offset_set_within(uncommitted(p, view), offset, INT64_MAX).first);
 }
 
+/* The margin is for the removals that the last admitted batches cause. */
+bool partition_may_remove(const struct partition *p, int64_t first, int64_t end)
+{
+    uint64_t runs = p->removals.state.removed.runs + uncommitted(p, REMOVALS_AHEAD)->runs;
+    return runs < REMOVED_RUNS_MAX + REMOVED_RUNS_MAX / 8 ||
+           partition_next_removed(p, REMOVALS_AHEAD, first - 1) <= end;
+}
+
 uint64_t partition_count_removed(const struct partition *p, enum removal_view view, int64_t first,
                                  int64_t end)
 {

@@ -46,10 +46,13 @@ static inline int64_t partition_first_offset(const struct partition *p)
     return partition_next_kept(p, REMOVALS_COMMITTED, 0);
 }
 
-/* A partition with this many separate runs of removed offsets rejects new batches. The snapshot must fit into
- * one message, even if removals then double the number. */
+/* A partition with this many separate runs of removed offsets rejects new batches. */
 enum { REMOVED_RUNS_MAX = 4 * 1024 * 1024 };
 uint64_t partition_removed_runs(const struct partition *p);
+/* Returns false if removing these offsets would add a run to a set that is an eighth above that limit. The
+ * caller must then reject or delay what causes the removal, because the snapshot must fit into one message.
+ */
+bool partition_may_remove(const struct partition *p, int64_t first, int64_t end);
 
 /* A value that the leader stores with its removals, such as the offset up to which it has enforced limits. */
 enum { REMOVAL_MARK_MAX = 64 };
@@ -68,6 +71,7 @@ const struct removal_mark *partition_removal_mark(const struct partition *p, enu
  * iteration's batches and in the same append. They are repeated until they commit or the term ends. A
  * failover can keep a batch and lose the removals that it caused, but then it loses their mark too.
  *
+ * The time grows with the number of removed runs in the range, so the caller must divide a wide one.
  * It may be called from any callback except an observer's `removing`. */
 int partition_remove(struct partition *p, int64_t first, int64_t end);
 /* Works like partition_remove, and makes every replica rewrite its files at the cleaner's next check. */

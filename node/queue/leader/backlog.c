@@ -351,6 +351,11 @@ static const struct range *first_leasable(const struct served_queue *q, unsigned
     return r->state == MESSAGE_READY && !is_blocked ? r : NULL;
 }
 
+static bool may_take(struct served_queue *q, enum purpose purpose, const struct run *run)
+{
+    return purpose != TO_LEASE || run->range.deliveries > 0 || retention_may_deliver(q, run->range.first);
+}
+
 static bool find_by_priority(struct served_queue *q, enum purpose purpose, struct run *run)
 {
     struct survey survey = {0};
@@ -358,11 +363,11 @@ static bool find_by_priority(struct served_queue *q, enum purpose purpose, struc
         const struct range *ready = first_leasable(q, level);
         if (ready == NULL && capacity_for(q, purpose) > 0) {
             if (find_at_cursor(q, level, purpose, &survey, run))
-                return true;
+                return may_take(q, purpose, run);
             ready = first_leasable(q, level); /* The cursor may have passed a range that awaited it. */
         }
         if (ready != NULL)
-            return find_in_range(q, ready, run);
+            return find_in_range(q, ready, run) && may_take(q, purpose, run);
     }
     return false;
 }

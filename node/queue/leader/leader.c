@@ -327,6 +327,7 @@ struct leader *leader_create(struct queue_replica *replica, uint64_t term, const
     for (size_t i = 0; l->log->is_private && i < table->queues.count; i++)
         l->end = max_i64(l->end, queue_state_highest_cursor(table->queues.items[i]));
     l->fresh_end = l->end;
+    retention_inherit(l);
     plan_init(&l->plan, l->log, table);
     l->plan.observer = retention_note_operation;
     l->plan.observer_data = l;
@@ -518,6 +519,11 @@ void leader_removing(struct leader *l, int64_t first, int64_t end)
     if (l->log->index != NULL && stream_index_is_purging(l->log->index))
         offset_set_add(&l->purged, first, end);
     leader_wake(l);
+}
+
+void leader_retention_changed(struct leader *l)
+{
+    retention_inherit(l);
 }
 
 void leader_entry_committed(struct leader *l)

@@ -36,8 +36,10 @@ struct leader {
     struct sorted_set queues;         /* struct served_queue, by id. */
     struct offset_set removed;        /* The offsets whose removal the queues have not seen yet. */
     struct offset_set purged;         /* The part of `removed` that causes no advisories. */
-    struct offset_set unchecked;      /* Private to retention.c, like the next field. */
+    struct offset_set unchecked;      /* Private to retention.c, like the next four fields. */
     int64_t checked_end;
+    int64_t inherited_end;            /* The records below it stay until a queue has consumed them. */
+    uint64_t checks, checks_ns;       /* The checks of one loop iteration, and its time. */
     struct time_search *start_search; /* For the queues with `start-time`. */
 
     struct pace pace; /* For the passes of a log that has many queues. */
@@ -86,6 +88,7 @@ void leader_batch_proposed(struct leader *l, const struct batch_header *header, 
 void leader_batch_committed(struct leader *l);
 void leader_entry_committed(struct leader *l);
 void leader_compacted(struct leader *l);
+void leader_retention_changed(struct leader *l);
 void leader_removing(struct leader *l, int64_t first, int64_t end);
 
 /* Runs a pass now, unless the log has many queues and must wait for a turn. */

@@ -1,9 +1,13 @@
 #include "node/queue/leader/retention.h"
 #include "node/queue/leader/backlog.h"
+#include "proto/util/units.h"
 
 enum {
-    RETAINED_RUNS_MAX = 65536, /* Beyond it, a new run joins the preceding one, which retains too much. */
-    CHECKS_PER_PASS = 16384,   /* One check concerns one queue and one run of offsets. */
+    RETAINED_RUNS_MAX = 65536,    /* Beyond it, a new run joins the preceding one, which retains too much. */
+    CHECKS_PER_ITERATION = 16384, /* One check concerns one queue and one run of offsets. */
+    CHECKS_PER_GAP = 8,           /* The cost of removing the offsets between two removed runs. */
+    REMOVAL_OFFSETS_MAX = 1024,   /* Limits the gaps of one removal. */
+    FULL_POLL_MS = 100,
 };
 
 static enum topic_retention policy_of(const struct leader *l)
@@ -91,8 +95,19 @@ void retention_note_hole(struct served_queue *q, int64_t first, int64_t end)
     struct leader *l = q->leader;
     bool may_have_records = first < q->settings.latest_before;
     bool may_be_wanted = l->uncommitted != NULL && q->records != l->uncommitted; /* By `read-uncommitted`. */
-    if (policy_of(l) == TOPIC_RETAIN_WORK_QUEUE && !may_have_records && !may_be_wanted)
+    if (policy_of(l) == TOPIC_RETAIN_WORK_QUEUE && !may_have_records && !may_be_wanted &&
+        l->log->ops->may_remove(l->log, first, min_i64(end, l->end)))
         l->log->ops->remove(l->log, first, min_i64(end, l->end));
+}
+
+/* An acknowledged message that stayed would be delivered to a later queue. */
+bool retention_may_deliver(struct served_queue *q, int64_t offset)
+{
+    struct leader *l = q->leader;
+    if (policy_of(l) != TOPIC_RETAIN_WORK_QUEUE || l->log->ops->may_remove(l->log, offset, offset + 1))
+        return true;
+    leader_wake_in(l, FULL_POLL_MS * NS_PER_MS);
+    return false;
 }
 
 void retention_note_removed(struct served_queue *q, const struct offset_set *removed)
@@ -107,12 +122,24 @@ void retention_note_removed(struct served_queue *q, const struct offset_set *rem
 
 /* ---- interest ---- */
 
+void retention_inherit(struct leader *l)
+{
+    l->inherited_end = l->replica->proposed_end;
+    l->checked_end = 0;
+}
+
 void retention_check_all(struct leader *l)
+{
+    l->inherited_end = l->checked_end = 0;
+}
+
+void retention_check_again(struct leader *l)
 {
     l->checked_end = 0;
 }
 
-enum interest { UNNEEDED, NEEDED, UNKNOWN };
+/* CONSUMED is UNNEEDED by a queue that has had the record. Only inherited records need that distinction. */
+enum interest { UNNEEDED, CONSUMED, NEEDED, UNKNOWN };
 
 /* Returns whether the queue needs the record at the start of `run`, and shortens the run to the offsets for
  * which the same is known. */
@@ -128,7 +155,14 @@ static enum interest find_interest(struct served_queue *q, struct offset_run *ru
     int64_t unsettled = queue_state_next_unsettled(s, run->first);
     if (unsettled > run->first) {
         run->end = min_i64(retained.first, unsettled);
-        return UNNEEDED;
+        if (run->first >= q->leader->inherited_end)
+            return UNNEEDED;
+        if (run->first < s->floor) {
+            run->end = min_i64(run->end, s->floor);
+            return UNNEEDED;
+        }
+        if (q->filter == NULL)
+            return CONSUMED;
     }
     if (q->filter == NULL && s->skipped.count == 0 && run->first >= queue_state_highest_cursor(s))
         return NEEDED;
@@ -137,19 +171,27 @@ static enum interest find_interest(struct served_queue *q, struct offset_run *ru
     run->end = run->first + 1;
     if (result == READ_LATER)
         return UNKNOWN;
-    return result == READ_DONE && backlog_contains(q, &record) ? NEEDED : UNNEEDED;
+    if (result != READ_DONE)
+        return unsettled > run->first ? CONSUMED : UNNEEDED;
+    if (unsettled <= run->first && backlog_contains(q, &record))
+        return NEEDED;
+    return run->first < q->leader->inherited_end && served_queue_matches(q, &record) ? CONSUMED : UNNEEDED;
 }
 
 static enum interest find_any_interest(struct leader *l, struct offset_run *run)
 {
+    bool awaits_queue = run->first < l->inherited_end;
+    if (awaits_queue)
+        run->end = min_i64(run->end, l->inherited_end);
     for (size_t i = 0; i < l->queues.count; i++) {
         struct offset_run part = *run;
         enum interest interest = find_interest(l->queues.items[i], &part);
         run->end = part.end;
-        if (interest != UNNEEDED)
+        if (interest == NEEDED || interest == UNKNOWN)
             return interest;
+        awaits_queue &= interest != CONSUMED;
     }
-    return UNNEEDED;
+    return awaits_queue ? NEEDED : UNNEEDED;
 }
 
 struct comparison {
@@ -188,6 +230,19 @@ static bool follows_metadata(struct leader *l)
     return c.served == c.defined && c.defined == l->queues.count && c.defined == l->plan.ahead.queues.count;
 }
 
+/* Removes the start of `run`, and shortens it to that. Returns false if the log has too many removed runs. */
+static bool remove_unneeded(struct leader *l, struct offset_run *run)
+{
+    struct queue_log *log = l->log;
+    run->end = min_i64(run->end, run->first + REMOVAL_OFFSETS_MAX);
+    if (!log->ops->may_remove(log, run->first, run->end))
+        return false;
+    uint64_t removed = log->ops->count_removed(log, run->first, run->end);
+    l->checks += CHECKS_PER_GAP * min_u64(removed, (uint64_t)(run->end - run->first) - removed);
+    log->ops->remove(log, run->first, run->end);
+    return true;
+}
+
 void retention_plan(struct leader *l, unsigned records)
 {
     if (policy_of(l) != TOPIC_RETAIN_INTEREST) {
@@ -202,18 +257,23 @@ void retention_plan(struct leader *l, unsigned records)
         return;
     for (size_t i = 0; i < l->queues.count; i++)
         served_queue_begin_step(l->queues.items[i], records);
-    for (size_t checks = 0; offset_set_from(&l->unchecked, 0).first < l->end; checks += l->queues.count + 1) {
+    if (l->checks_ns != env_now_ns(l->log->env)) /* A removal causes another pass in the same iteration. */
+        l->checks = 0;
+    l->checks_ns = env_now_ns(l->log->env);
+    for (; offset_set_from(&l->unchecked, 0).first < l->end; l->checks += l->queues.count + 1) {
         struct offset_run run = offset_set_within(&l->unchecked, 0, l->end);
-        if (checks >= CHECKS_PER_PASS) {
-            leader_wake_in(l, 0);
+        if (l->checks >= CHECKS_PER_ITERATION) {
+            leader_wake_in(l, 1);
             return;
         }
         int64_t kept = l->log->ops->skip_removed(l->log, run.first);
         enum interest interest = kept > run.first ? NEEDED : find_any_interest(l, &run);
         if (interest == UNKNOWN)
             return;
-        if (interest == UNNEEDED)
-            l->log->ops->remove(l->log, run.first, run.end);
+        if (interest == UNNEEDED && !remove_unneeded(l, &run)) {
+            leader_wake_in(l, FULL_POLL_MS * NS_PER_MS);
+            return;
+        }
         offset_set_remove(&l->unchecked, run.first, kept > run.first ? kept : run.end);
     }
 }

@@ -138,8 +138,12 @@ void served_queue_configure(struct served_queue *q, const struct queue_meta *met
     if (meta->settings.expires_ms != QUEUE_NO_LIMIT &&
         (q->settings.expires_ms == QUEUE_NO_LIMIT || meta->settings.expires_ms < q->settings.expires_ms))
         unused_note_use(q);
+    int64_t subjects_hash = q->state->marks.subjects_hash;
     apply_settings(q, meta);
-    retention_check_all(q->leader);
+    if (q->state->marks.subjects_hash != subjects_hash)
+        retention_check_all(q->leader);
+    else
+        retention_check_again(q->leader);
     /* The pause and the resume can arrive as one change. */
     if (q->settings.paused == QUEUE_RUNNING)
         served_queue_set_flag(q, QUEUE_TRIPPED, false);

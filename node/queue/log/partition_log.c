@@ -315,6 +315,11 @@ static uint64_t op_count_removed(const struct queue_log *log, int64_t first, int
     return partition_count_removed(partition_of(log), REMOVALS_AHEAD, first, end);
 }
 
+static bool op_may_remove(const struct queue_log *log, int64_t first, int64_t end)
+{
+    return partition_may_remove(partition_of(log), first, end);
+}
+
 static const struct queue_log_ops ops = {
     .propose = op_propose,
     .propose_tied = op_propose_tied,
@@ -335,6 +340,7 @@ static const struct queue_log_ops ops = {
     .remove = op_remove,
     .skip_removed = op_skip_removed,
     .count_removed = op_count_removed,
+    .may_remove = op_may_remove,
 };
 
 /* ---- leadership ---- */

@@ -139,6 +139,7 @@ struct queue_log_ops {
     void (*remove)(struct queue_log *log, int64_t first, int64_t end);
     int64_t (*skip_removed)(const struct queue_log *log, int64_t offset);
     uint64_t (*count_removed)(const struct queue_log *log, int64_t first, int64_t end);
+    bool (*may_remove)(const struct queue_log *log, int64_t first, int64_t end); /* partition_may_remove */
 };
 
 /* All fields are read-only for the engine. */

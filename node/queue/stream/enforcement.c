@@ -51,6 +51,11 @@ static enum step check_permission(struct stream_index *x)
 static enum step remove_message(struct stream_index *x, int64_t offset, uint64_t *counter)
 {
     enum step step = check_permission(x);
+    if (step == STEP_TAKEN && offset != x->catalog.first_offset &&
+        !partition_may_remove(x->partition, offset, offset + 1)) {
+        index_wake_within(x, PAUSED_POLL_MS);
+        return STEP_IDLE;
+    }
     if (step == STEP_TAKEN && !index_remove(x, offset))
         return STEP_BLOCKED;
     *counter += step == STEP_TAKEN;

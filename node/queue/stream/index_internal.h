@@ -117,8 +117,11 @@ struct stream_index {
     int64_t plain_end_offset; /* The records from here on belong to transactions. */
     uint64_t removals, marked_removals, committed_removals;
     uint64_t rebuilt_removals; /* A rebuilt catalog has the messages of these removals until they commit. */
-    bool needs_entry;          /* The removals must be proposed now, or may cause no entry by themselves. */
-    bool is_purging;           /* See stream_index_is_purging. */
+    int64_t prefix_end;        /* If not 0, the steps are still removing the records below it from the log. */
+    int64_t prefix_next;       /* They continue here, because a search from 0 visits each uncommitted run. */
+    bool is_prefix_purged;
+    bool needs_entry; /* The removals must be proposed now, or may cause no entry by themselves. */
+    bool is_purging;  /* See stream_index_is_purging. */
     bool is_turn_of_calls;
     struct admission admission;
     struct list working, finishing; /* Calls. */
@@ -140,7 +143,8 @@ int64_t index_ignored_offset(const struct stream_index *x);
 int64_t index_reachable(const struct stream_index *x, int64_t offset);
 /* Returns true if the catalog has the records below `offset`, and so may be shown. */
 bool index_has_reached(struct stream_index *x, int64_t offset);
-/* These two remove from the log too. The first returns false if the step must be repeated. */
+/* These two remove from the log too. The first returns false if the step must be repeated, and its
+ * caller must have asked partition_may_remove. */
 bool index_remove(struct stream_index *x, int64_t offset);
 void index_remove_below(struct stream_index *x, int64_t offset);
 

@@ -51,6 +51,15 @@ static enum step finish(struct index_search *s, int status)
     return STEP_TAKEN;
 }
 
+/* Ends the search with an error if the partition has too many removed runs to remove this message. */
+static bool rejects_removal(struct stream_index *x, struct index_search *s, int64_t offset)
+{
+    if (offset == x->catalog.first_offset || partition_may_remove(x->partition, offset, offset + 1))
+        return false;
+    finish(s, s->has_removed ? ERR_OUTCOME_UNKNOWN : ERR_OVERLOADED);
+    return true;
+}
+
 static enum step finish_at(struct index_search *s, int64_t offset)
 {
     s->result.offset = offset;
@@ -149,6 +158,8 @@ static enum step visit_message(struct stream_index *x, struct index_search *s)
     if (lookup == LOOKUP_NONE || m.offset >= s->high)
         return finish(s, action == STREAM_NEXT ? ERR_NOT_FOUND : 0);
     bool is_match = matches(s, m.subject);
+    if (is_match && action == STREAM_PURGE && rejects_removal(x, s, m.offset))
+        return STEP_TAKEN;
     if (is_match && action == STREAM_PURGE && !purge_message(x, m.offset))
         return STEP_BLOCKED;
     s->low = !is_match || !s->is_literal ? m.offset + 1 : m.next >= 0 ? m.next : INT64_MAX;
@@ -319,6 +330,8 @@ static enum step visit_offset(struct stream_index *x, struct index_search *s)
     if (lookup == LOOKUP_NONE || m.offset != offset)
         return finish_at(s, -1);
     if (s->request.action == STREAM_DELETE) {
+        if (rejects_removal(x, s, offset))
+            return STEP_TAKEN;
         if (!index_remove(x, offset))
             return STEP_BLOCKED;
         if (s->request.erases)

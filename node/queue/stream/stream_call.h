@@ -78,6 +78,7 @@ struct stream_call {
      *   ERR_NOT_LEADER, ERR_LEADER_NOT_AVAILABLE   nothing has changed; repeat the call at the leader
      *   ERR_OUTCOME_UNKNOWN    leadership was lost during a change, which may have been made in part
      *   ERR_NOT_PRIMARY, ERR_MIGRATING   the topic accepts no changes
+     *   ERR_OVERLOADED         the removal would add a run to a full set (partition_may_remove)
      *   ERR_INVALID_ARGUMENT   a filter is malformed, or there are too many
      *   ERR_UNKNOWN_TOPIC      the topic is not indexed, as far as this node knows */
     void (*cb)(struct stream_call *call, int status, const struct stream_result *result);

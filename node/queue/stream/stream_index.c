@@ -13,6 +13,8 @@
 
 enum {
     STEP_COST = 400, /* As in pace.h. */
+    GAP_COST = 1600, /* Of removing the offsets between two removed runs, and of applying that. */
+    PAUSED_POLL_MS = 1000,
     STEPS_PER_SLICE = 64,
     SMALL_CACHE_BYTES = 16 * PAGE_SIZE_SMALL,
     FIFO_KEPT_BYTES = 4096,
@@ -71,10 +73,34 @@ bool index_has_reached(struct stream_index *x, int64_t offset)
 
 /* ---- removals ---- */
 
+/* A prefix can span millions of removed runs, so a step removes only the offsets up to the next run. */
+static enum step continue_prefix(struct stream_index *x)
+{
+    int64_t first = partition_next_kept(x->partition, REMOVALS_AHEAD, x->prefix_next);
+    int64_t end = min_i64(x->prefix_end, partition_next_removed(x->partition, REMOVALS_AHEAD, first));
+    if (partition_remove(x->partition, first, end) != 0) {
+        index_wake_within(x, PAUSED_POLL_MS);
+        return STEP_BLOCKED;
+    }
+    int64_t next = x->prefix_next = partition_next_kept(x->partition, REMOVALS_AHEAD, first);
+    x->needs_entry |= next == first; /* The earlier steps' entries lack the mark. */
+    if (next >= x->prefix_end || next == first)
+        x->prefix_end = 0;
+    else
+        pace_charge(x->log->env, GAP_COST);
+    return STEP_TAKEN;
+}
+
 static void remove_from_log(struct stream_index *x, int64_t first, int64_t end)
 {
-    x->needs_entry |= partition_next_kept(x->partition, REMOVALS_AHEAD, first) >= end;
     x->removals++;
+    if (first == 0) {
+        x->prefix_end = end;
+        x->is_prefix_purged = x->is_purging;
+        (void)continue_prefix(x);
+        return;
+    }
+    x->needs_entry |= partition_next_kept(x->partition, REMOVALS_AHEAD, first) >= end;
     int status = partition_remove(x->partition, first, end);
     ASSERT(status == 0); /* The callers have checked the term and the cluster's role. */
 }
@@ -100,7 +126,7 @@ void index_remove_below(struct stream_index *x, int64_t offset)
 
 bool stream_index_is_purging(const struct stream_index *x)
 {
-    return x->is_purging;
+    return x->is_purging || (x->prefix_end > 0 && x->is_prefix_purged);
 }
 
 /* A wait keeps the partition alive, and so the index. */
@@ -114,7 +140,7 @@ static void on_entry_done(struct removal_wait *wait, int status)
 static void mark_removals(struct stream_index *x)
 {
     unsigned char mark[MARK_SIZE];
-    if (x->removals == x->marked_removals)
+    if (x->removals == x->marked_removals || x->prefix_end > 0)
         return;
     x->marked_removals = x->removals;
     store_be64(mark, x->term);
@@ -151,6 +177,7 @@ static void end_term(struct stream_index *x)
     calls_fail(x, ERR_NOT_LEADER);
     admission_end_term(x);
     x->term = 0;
+    x->prefix_end = x->prefix_next = 0;
     x->committed_removals = x->removals;
     if (x->is_loaded && !is_committed) {
         unload(x);
@@ -193,6 +220,8 @@ static bool prepare_catalog(struct stream_index *x)
 
 static enum step take_step(struct stream_index *x, bool may_screen)
 {
+    if (x->prefix_end > 0)
+        return continue_prefix(x);
     enum step step = intake_remove(x);
     if (step == STEP_IDLE)
         step = enforcement_step(x);

@@ -7,6 +7,7 @@
 #include "node/partition/internal.h"
 #include "node/partition/removal/removal.h"
 #include "node/queue/log/batch_walk.h"
+#include "node/queue/stream/stream_call.h"
 #include "node/service/data/positions.h"
 #include "proto/util/units.h"
 #include "tests/sim/env/env_sim.h"
@@ -591,14 +592,41 @@ static void test_interest_removes_what_no_queue_needs(void **state)
     close_cluster();
 }
 
-static void test_change_to_interest_removes_earlier_records(void **state)
+#define TO_INTEREST "{'topic': 't', 'settings': {'retention.policy': 'interest'}}"
+
+static void test_change_to_interest_keeps_earlier_records_for_a_later_queue(void **state)
 {
     (void)state;
     open_topic(8, SMALL_SEGMENTS);
     write_batches(1);
-    CALL("alterTopic", "{'topic': 't', 'settings': {'retention.policy': 'interest'}}");
+    CALL("alterTopic", TO_INTEREST);
     run(2000);
-    assert_kept("..........");
+    write_batches(1);
+    assert_kept("xxxxxxxxxx..........");
+    fail_over();
+    attach("even", EVEN);
+    consume("even", 0, "done");
+    CALL("putQueue", "{'queue': 'late', 'settings': {'topic': 't'}}");
+    fail_over();
+    assert_kept(".xxxxxxxxx..........");
+    CALL("deleteQueue", "{'queue': 'even'}");
+    run(1000);
+    assert_kept("....................");
+    close_cluster();
+}
+
+static void test_change_to_interest_removes_what_was_acknowledged(void **state)
+{
+    (void)state;
+    open_topic(14, SMALL_SEGMENTS);
+    attach("even", EVEN);
+    write_batches(1);
+    consume("even", 0, "done");
+    assert_int_equal(receive("even"), 2);
+    consume("even", 4, "done");
+    CALL("alterTopic", TO_INTEREST);
+    run(2000);
+    assert_kept(".xxx.xxxxx");
     close_cluster();
 }
 
@@ -693,6 +721,167 @@ static void test_alert_precedes_the_limit_of_runs(void **state)
     close_cluster();
 }
 
+/* ---- many runs ---- */
+
+#define INDEXED "'retention.messages': '1000000'"
+
+static struct {
+    struct partition_observer observer;
+    uint64_t iteration_ns;
+    unsigned count, peak;
+} gaps;
+
+static void count_gap(struct partition_observer *o, int64_t first, int64_t end)
+{
+    (void)o, (void)first, (void)end;
+    uint64_t now_ns = env_now_ns(local_nodes_env(&cluster, leader()));
+    gaps.count = now_ns == gaps.iteration_ns ? gaps.count + 1 : 1;
+    gaps.iteration_ns = now_ns;
+    gaps.peak = gaps.count > gaps.peak ? gaps.count : gaps.peak;
+}
+
+/* Removes every second record, and then counts the runs that each loop iteration removes. */
+static void fragment(void)
+{
+    value_size = 1;
+    write_batches(OFFSETS / BATCH_RECORDS * 3 / 4);
+    for (int64_t offset = 1; offset < end_offset(); offset += 2)
+        assert_int_equal(partition_remove(replica(leader()), offset, offset + 1), 0);
+    run(1000);
+    memset(&gaps, 0, sizeof gaps);
+    gaps.observer.removing = count_gap;
+    partition_observe(replica(leader()), &gaps.observer);
+}
+
+static void assert_emptied_in_slices(void)
+{
+    partition_unobserve(&gaps.observer);
+    assert_int_equal(partition_first_offset(replica(leader())), end_offset());
+    assert_in_range(gaps.peak, 1, 3000);
+}
+
+static void on_called(struct stream_call *call, int status, const struct stream_result *found)
+{
+    (void)found;
+    *(int *)call->data = status;
+}
+
+static int call_stream(enum stream_action action, int64_t offset)
+{
+    int status = PENDING;
+    struct stream_call call = {.data = &status};
+    const struct stream_request request = {.action = action, .offset = offset, .end_offset = INT64_MAX};
+    assert_int_equal(stream_call_start(replica(leader()), &call, &request, on_called), 0);
+    WAIT_UNTIL(status != PENDING);
+    return status;
+}
+
+static void test_purge_across_many_runs_is_paced(void **state)
+{
+    (void)state;
+    open_topic(15, INDEXED);
+    fragment();
+    assert_int_equal(call_stream(STREAM_PURGE, 0), 0);
+    assert_emptied_in_slices();
+    close_cluster();
+}
+
+static void test_loss_of_interest_across_many_runs_is_paced(void **state)
+{
+    (void)state;
+    open_topic(16, "'retention.policy': 'interest'");
+    attach("all", ALL);
+    fragment();
+    CALL("deleteQueue", "{'queue': 'all'}");
+    run(1000);
+    assert_emptied_in_slices();
+    close_cluster();
+}
+
+/* These tests raise only the count too. */
+enum { TOO_MANY_RUNS = 5 * 1024 * 1024 };
+
+static void add_runs(int64_t count)
+{
+    replica(leader())->removals.state.removed.runs += (uint64_t)count;
+}
+
+static void test_full_set_rejects_only_a_delete_that_adds_a_run(void **state)
+{
+    (void)state;
+    open_topic(17, INDEXED);
+    write_batches(1);
+    assert_int_equal(call_stream(STREAM_DELETE, 5), 0);
+    add_runs(TOO_MANY_RUNS);
+    assert_int_equal(call_stream(STREAM_DELETE, 2), ERR_OVERLOADED);
+    assert_int_equal(call_stream(STREAM_DELETE, 0), 0);
+    assert_int_equal(call_stream(STREAM_DELETE, 4), 0);
+    assert_int_equal(call_stream(STREAM_DELETE, 6), 0);
+    assert_kept(".xxx...xxx");
+    assert_int_equal(call_stream(STREAM_PURGE, 0), 0);
+    assert_kept("..........");
+    add_runs(-TOO_MANY_RUNS);
+    close_cluster();
+}
+
+static void test_full_set_delays_deliveries_of_a_work_queue_that_add_a_run(void **state)
+{
+    (void)state;
+    open_topic(18, "'retention.policy': 'workqueue'");
+    write_batches(1);
+    attach("even", EVEN);
+    attach("odd", ODD);
+    add_runs(TOO_MANY_RUNS);
+    consume("even", 0, "done");
+    assert_int_equal(receive("even"), -1);
+    consume("odd", 1, "done");
+    consume("even", 2, "done");
+    add_runs(-TOO_MANY_RUNS);
+    consume("even", 4, "done");
+    assert_kept("...x.xxxxx");
+    close_cluster();
+}
+
+static void test_full_set_delays_removals_for_lack_of_interest(void **state)
+{
+    (void)state;
+    open_topic(19, "'retention.policy': 'interest'");
+    attach("even", EVEN);
+    attach("odd", ODD);
+    write_batches(1);
+    add_runs(TOO_MANY_RUNS);
+    consume("even", 0, "done");
+    consume("even", 2, "done");
+    assert_kept(".xxxxxxxxx");
+    add_runs(-TOO_MANY_RUNS);
+    run(2000);
+    assert_kept(".x.xxxxxxx");
+    close_cluster();
+}
+
+static void test_wiped_replica_is_repaired_from_reclaimed_segments_and_leads(void **state)
+{
+    (void)state;
+    open_topic(20, SMALL_SEGMENTS);
+    write_batches(100);
+    remove_randomly(20);
+    remove_with(partition_erase, 5, 700);
+    run(5000);
+    assert_int_equal(count_differences(leader(), true), 0);
+    for (unsigned node = 0; node < NODES; node++) { /* In the end, only repaired copies are left. */
+        crash(node);
+        run(3000);
+        restart(node, true);
+        run(3000);
+    }
+    assert_readers_match();
+    for (unsigned node = 0; node < NODES; node++) {
+        assert_int_equal(count_differences(node, true), 0);
+        assert_true(partition_is_removed(replica(node), REMOVALS_COMMITTED, 699));
+    }
+    close_cluster();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -706,11 +895,18 @@ int main(void)
         cmocka_unit_test(test_queues_count_and_deliver_only_what_remains),
         cmocka_unit_test(test_work_queue_removes_acknowledged_and_rejected_messages),
         cmocka_unit_test(test_interest_removes_what_no_queue_needs),
-        cmocka_unit_test(test_change_to_interest_removes_earlier_records),
+        cmocka_unit_test(test_change_to_interest_keeps_earlier_records_for_a_later_queue),
+        cmocka_unit_test(test_change_to_interest_removes_what_was_acknowledged),
         cmocka_unit_test(test_change_from_interest_keeps_later_records),
         cmocka_unit_test(test_interest_waits_until_the_engine_has_the_current_queues),
         cmocka_unit_test(test_internal_topic_rejects_retention_by_queues),
         cmocka_unit_test(test_alert_precedes_the_limit_of_runs),
+        cmocka_unit_test(test_purge_across_many_runs_is_paced),
+        cmocka_unit_test(test_loss_of_interest_across_many_runs_is_paced),
+        cmocka_unit_test(test_full_set_rejects_only_a_delete_that_adds_a_run),
+        cmocka_unit_test(test_full_set_delays_deliveries_of_a_work_queue_that_add_a_run),
+        cmocka_unit_test(test_full_set_delays_removals_for_lack_of_interest),
+        cmocka_unit_test(test_wiped_replica_is_repaired_from_reclaimed_segments_and_leads),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

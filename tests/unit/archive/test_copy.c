@@ -3,9 +3,9 @@
 #include "node/archive/backup/backup.h"
 #include "node/cluster/recovery/restored_metadata.h"
 #include "node/partition/internal.h"
+#include "node/partition/removal/removal.h"
 #include "node/service/access/access_admin.h"
 #include "node/service/admin/copy.h"
-#include "node/partition/removal/removal.h"
 #include "node/storage/log/log_cleaning.h"
 #include "tests/sim/env/sim_bucket.h"
 #include "tests/unit/seed.h"
@@ -280,6 +280,35 @@ static void test_removed_records_stay_removed_and_the_others_stay(void **state)
     json_decref(expected);
 }
 
+static uint64_t stored_bytes(const char *topic)
+{
+    return log_size_bytes(partition_storage(leading_replica(topic, 0)));
+}
+
+/* The first copy may come from the old extents, and the second comes from a log that had gaps. */
+static void test_topic_with_reclaimed_segments_keeps_its_offsets(void **state)
+{
+    (void)state;
+    RUN("createTopic", "{'name': 't', 'partitions': 1, 'settings': {'segment.bytes': '65536'}}");
+    write_records("t", 1, 200);
+    (void)await_moment();
+    assert_int_equal(partition_erase(leading_replica("t", 0), 2, 150), 0);
+    assert_int_equal(partition_erase(leading_replica("t", 0), 160, 200), 0);
+    AWAIT(stored_bytes("t") < 40000);
+    write_records("t", 1, 1);
+    json_t *expected = read_topic("t");
+    assert_int_equal(json_array_size(json_array_get(expected, 0)), 13);
+    restore(NULL, "t", "copy", await_moment());
+    sim_run_for(cluster->sim, 3000 * MS);
+    assert_topic("copy", expected);
+    AWAIT(stored_bytes("copy") < 40000);
+    restore(NULL, "copy", "second", await_moment());
+    sim_run_for(cluster->sim, 3000 * MS);
+    assert_topic("second", expected);
+    assert_true(partition_is_removed(leading_replica("second", 0), REMOVALS_COMMITTED, 199));
+    json_decref(expected);
+}
+
 /* ---- queues ---- */
 
 static struct test_publisher publisher;
@@ -532,6 +561,7 @@ int main(void)
         TEST(test_open_transactions_end_as_their_coordinators_had_decided),
         TEST(test_compacted_topic_keeps_its_offsets_and_is_compacted_further),
         TEST(test_removed_records_stay_removed_and_the_others_stay),
+        TEST(test_topic_with_reclaimed_segments_keeps_its_offsets),
         TEST(test_purged_queue_has_its_unsettled_messages_also_on_a_new_replica),
         TEST(test_attached_and_dead_letter_queues_are_restored),
         TEST(test_job_resumes_after_power_failures),
