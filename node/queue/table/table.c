@@ -26,7 +26,7 @@ static void destroy_queue(void *item)
 void queue_table_clear(struct queue_table *t)
 {
     sorted_set_clear(&t->queues, destroy_queue);
-    t->highest_dropped = 0;
+    t->highest_dropped = t->size_bytes = 0;
 }
 
 const struct queue_state *queue_table_find(const struct queue_table *t, uint64_t id)
@@ -40,22 +40,32 @@ const struct queue_state *queue_table_from(const struct queue_table *t, uint64_t
     return i < t->queues.count ? t->queues.items[i] : NULL;
 }
 
+const struct queue_state *queue_table_moving_from(const struct queue_table *t, uint64_t id)
+{
+    for (size_t i = sorted_set_position(&t->queues, &id, compare_id); i < t->queues.count; i++) {
+        const struct queue_state *q = t->queues.items[i];
+        if (q->open.messages_in[MESSAGE_MOVING] > 0)
+            return q;
+    }
+    return NULL;
+}
+
 bool queue_table_has_deleted(const struct queue_table *t, uint64_t id)
 {
     return id != 0 && id <= t->highest_dropped && queue_table_find(t, id) == NULL;
 }
 
+static uint64_t state_size_bytes(const struct queue_state *q)
+{
+    uint64_t ranges = q->open.messages / MESSAGES_PER_RANGE;
+    ranges = q->open.count > ranges ? q->open.count : ranges;
+    return (ranges + q->skipped.count) * RANGE_BYTES + q->open.detail_bytes +
+           q->retained.runs * RETAINED_RUN_BYTES;
+}
+
 uint64_t queue_table_size_bytes(const struct queue_table *t)
 {
-    uint64_t size = 0;
-    for (size_t i = 0; i < t->queues.count; i++) {
-        const struct queue_state *q = t->queues.items[i];
-        uint64_t ranges = q->open.messages / MESSAGES_PER_RANGE;
-        ranges = q->open.count > ranges ? q->open.count : ranges;
-        size += (ranges + q->skipped.count) * RANGE_BYTES + q->open.detail_bytes +
-                q->retained.runs * RETAINED_RUN_BYTES;
-    }
-    return size;
+    return t->size_bytes;
 }
 
 int64_t queue_state_lowest_cursor(const struct queue_state *q)
@@ -303,17 +313,9 @@ static int add_to_total(struct queue_state *q, int64_t total, int64_t count)
     return 0;
 }
 
-int queue_table_execute(struct queue_table *t, const struct operation *op)
+static int change(struct queue_state *q, const struct operation *op)
 {
-    struct queue_state *q = sorted_set_find(&t->queues, &op->queue_id, compare_id);
-    if (q == NULL)
-        return op->type == OPERATION_CREATE ? create(t, op) : ERR_CORRUPT;
     switch (op->type) {
-    case OPERATION_DROP:
-        destroy_queue(sorted_set_remove(&t->queues, &op->queue_id, compare_id));
-        if (op->queue_id > t->highest_dropped)
-            t->highest_dropped = op->queue_id;
-        return 0;
     case OPERATION_FLAGS:
         if (op->flags > QUEUE_FLAGS_ALL)
             return ERR_CORRUPT;
@@ -370,6 +372,23 @@ int queue_table_execute(struct queue_table *t, const struct operation *op)
     }
 }
 
+int queue_table_execute(struct queue_table *t, const struct operation *op)
+{
+    struct queue_state *q = sorted_set_find(&t->queues, &op->queue_id, compare_id);
+    if (q == NULL)
+        return op->type == OPERATION_CREATE ? create(t, op) : ERR_CORRUPT;
+    t->size_bytes -= state_size_bytes(q);
+    if (op->type == OPERATION_DROP) {
+        destroy_queue(sorted_set_remove(&t->queues, &op->queue_id, compare_id));
+        if (op->queue_id > t->highest_dropped)
+            t->highest_dropped = op->queue_id;
+        return 0;
+    }
+    int status = change(q, op);
+    t->size_bytes += state_size_bytes(q);
+    return status;
+}
+
 int queue_table_apply(struct queue_table *t, const void *operations, size_t size,
                       void (*dropped)(void *data, uint64_t queue_id), void *data)
 {
@@ -411,8 +430,8 @@ static void snapshot_queue(const struct queue_state *q, struct bytes *out)
     for (unsigned total = 0; total < QUEUE_TOTALS; total++)
         if (total < TOTAL_LEASED || q->totals[total] > 0)
             ENCODE(OPERATION_COUNT, .count = {total, (int64_t)q->totals[total]});
-    OFFSET_SET_FOR_EACH(run, &q->retained, 0, INT64_MAX)
-    ENCODE(OPERATION_RETAIN, .retain = {run.first, run.end, true});
+    OFFSET_SET_FOR_EACH (run, &q->retained, 0, INT64_MAX)
+        ENCODE(OPERATION_RETAIN, .retain = {run.first, run.end, true});
     if (q->marks.delivered_end > 0 || q->marks.polled_end > 0 || q->marks.subjects_hash > 0)
         ENCODE(OPERATION_MARK, .marks = q->marks);
 #undef ENCODE

@@ -79,6 +79,7 @@ struct queue_state {
 struct queue_table {
     struct sorted_set queues; /* Read-only: struct queue_state, by id. */
     uint64_t highest_dropped; /* Read-only: a queue id, or 0. */
+    uint64_t size_bytes;      /* Private. A pass may ask for it once per message. */
 };
 
 void queue_table_clear(struct queue_table *t);
@@ -86,6 +87,8 @@ void queue_table_clear(struct queue_table *t);
 const struct queue_state *queue_table_find(const struct queue_table *t, uint64_t id);
 /* Returns the first queue with at least this id, or NULL. */
 const struct queue_state *queue_table_from(const struct queue_table *t, uint64_t id);
+/* Likewise, among the queues that have a moving message. */
+const struct queue_state *queue_table_moving_from(const struct queue_table *t, uint64_t id);
 /* Returns true if the table proves that the queue is deleted. Ids rise, and a leader drops a queue only after
  * it has created all queues of the log with lower ids. */
 bool queue_table_has_deleted(const struct queue_table *t, uint64_t id);

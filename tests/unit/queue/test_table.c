@@ -126,6 +126,26 @@ static void test_snapshot_restores_every_field(void **state)
     queue_table_clear(&copy);
 }
 
+static void test_size_and_moving_queues_follow_the_operations(void **state)
+{
+    (void)state;
+    struct queue_table t = {0};
+    execute(&t, (struct operation){OPERATION_CREATE, 3, .create = {1, 0}});
+    execute(&t, (struct operation){OPERATION_PUT, 3, .range = {0, 1, MESSAGE_READY}});
+    uint64_t one_range = queue_table_size_bytes(&t);
+    assert_true(one_range > 0);
+    fill(&t);
+    assert_true(queue_table_size_bytes(&t) > 3 * one_range);
+    assert_int_equal(queue_table_moving_from(&t, 0)->id, 7);
+    execute(&t, (struct operation){OPERATION_SETTLE, 7, .settle = {110, 111, TOTAL_PURGED}});
+    assert_int_equal(queue_table_size_bytes(&t), (2 + 8 / MESSAGES_PER_RANGE) * one_range);
+    assert_null(queue_table_moving_from(&t, 0));
+    execute(&t, (struct operation){.type = OPERATION_DROP, .queue_id = 7});
+    assert_int_equal(queue_table_size_bytes(&t), one_range);
+    queue_table_clear(&t);
+    assert_int_equal(queue_table_size_bytes(&t), 0);
+}
+
 static void test_encoding_of_an_entry_is_stable(void **state)
 {
     (void)state;
@@ -192,6 +212,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_range_set_after_random_changes_equals_an_array),
         cmocka_unit_test(test_snapshot_restores_every_field),
+        cmocka_unit_test(test_size_and_moving_queues_follow_the_operations),
         cmocka_unit_test(test_encoding_of_an_entry_is_stable),
         cmocka_unit_test(test_operation_that_does_not_fit_is_corrupt),
         cmocka_unit_test(test_mutated_snapshot_is_rejected_or_gives_a_table_that_can_be_copied),

@@ -4,8 +4,8 @@
 
 bool leader_next_departure(struct leader *l, uint64_t queue_id, int64_t offset, struct departure *departure)
 {
-    const struct queue_state *q = queue_table_from(&l->plan.ahead, queue_id);
-    for (; q != NULL; q = queue_table_from(&l->plan.ahead, q->id + 1)) {
+    const struct queue_state *q = queue_table_moving_from(&l->plan.ahead, queue_id);
+    for (; q != NULL; q = queue_table_moving_from(&l->plan.ahead, q->id + 1)) {
         int64_t from = q->id == queue_id ? offset : 0;
         const struct range *r = range_set_at(&q->open, from);
         if (r == NULL || r->state != MESSAGE_MOVING)
