@@ -41,6 +41,9 @@ static bool has_failed(const struct partition_query *query, int status)
 {
     if (status == ERR_NOT_FOUND || status == ERR_OFFSET_OUT_OF_RANGE)
         api_fail(query->data, ERR_NOT_FOUND, "the topic has no such record");
+    else if (status == ERR_INVALID_TRANSACTION_STATE)
+        api_fail(query->data, status,
+                 "the topic cannot be read beyond an open Kafka transaction; commit or abort that");
     else if (status != 0)
         api_fail(query->data, status, NULL);
     return status != 0;

@@ -14,6 +14,7 @@
 #include "node/env/sabotage.h"
 #include "node/security/access_policy.h"
 #include "proto/partitioner.h"
+#include "proto/queue/stream_record.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
 
@@ -115,6 +116,26 @@ static bool lacks_key_for(struct mover *m, const struct routed *r, const struct 
     return true;
 }
 
+/* The stream would reject the letter forever, or remove it together with all its other messages. */
+static bool is_too_large_for(struct mover *m, const struct routed *r, const struct queue_meta *q)
+{
+    char queue[2 * QUEUE_NAME_MAX], stream[2 * QUEUE_NAME_MAX];
+    if (q->storage != QUEUE_STREAM)
+        return false;
+    const struct topic_meta *topic = metadata_topic_by_id(mover_metadata(m), q->topic_id);
+    if (!topic_config_is_indexed(&topic->config) || topic->config.retention_bytes < 0)
+        return false;
+    struct stream_record letter;
+    stream_record_of(&m->letter.record, topic->name, &letter);
+    if (letter.size < topic->config.retention_bytes)
+        return false;
+    if (may_warn(m))
+        LOG(m->host->logger, LOG_WARN, "a dead letter waits because it exceeds its stream's retention.bytes",
+            "queue=%s offset=%lld stream=%s bytes=%u", logger_quote(queue, sizeof(queue), r->source->name),
+            (long long)r->departure->offset, logger_quote(stream, sizeof(stream), q->name), letter.size);
+    return true;
+}
+
 /* A definition that names the queue is rejected, but its RedriveAllowPolicy may be newer, and anybody who may
  * write to an exchange reaches its queues. The client that sent a dead letter is unknown, so only a denial
  * for clients with TLS can apply. */
@@ -150,7 +171,7 @@ static enum visit choose_queue(struct mover *m, const struct routed *r, const st
     if (r->departure->reason != 0 && queue_name_is_internal(q->name) &&
         !queue_name_is_internal(r->source->name))
         return VISIT_ROUTED;
-    if (lacks_key_for(m, r, q) || is_rejected_by(m, r, q))
+    if (lacks_key_for(m, r, q) || is_too_large_for(m, r, q) || is_rejected_by(m, r, q))
         return VISIT_POSTPONED;
     struct leg_assignment leg = {.log_id = choose_log(m, q)};
     if (leg.log_id == 0)

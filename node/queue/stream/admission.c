@@ -4,6 +4,7 @@
 #include "node/queue/stream/index_internal.h"
 
 #include "node/env/sabotage.h"
+#include "node/partition/transactions/transactions.h"
 #include "proto/util/memory.h"
 #include <stdio.h>
 
@@ -46,6 +47,20 @@ static bool look_up(void *data, const char *name, bool needs_size, struct subjec
     return lookup != LOOKUP_PENDING;
 }
 
+/* The batch does not wait here, where it would delay those of the transaction. Its sender repeats it. */
+static bool has_waited_for_transactions(struct stream_index *x)
+{
+    struct admission *a = &x->admission;
+    uint64_t now_ms = env_now_ms(x->log->env);
+    int64_t offset = partition_last_stable_offset(x->partition);
+    if (a->blocking_offset < 0 ||
+        (a->blocking_offset != offset && now_ms - a->blocked_ms > TRANSACTION_WAIT_MS_MAX))
+        a->blocked_since_ms = now_ms;
+    a->blocking_offset = offset;
+    a->blocked_ms = now_ms;
+    return now_ms - a->blocked_since_ms >= TRANSACTION_WAIT_MS_MAX;
+}
+
 enum step admission_step(struct stream_index *x)
 {
     struct admission *a = &x->admission;
@@ -53,7 +68,10 @@ enum step admission_step(struct stream_index *x)
         return STEP_IDLE;
     struct append_screen *result = a->req->screen != NULL ? a->req->screen : &a->own;
     int64_t offset = raft_group_next_offset(partition_group(x->partition));
-    if (index_reachable(x, offset) < offset)
+    bool is_behind_transaction = index_reachable(x, offset) < offset;
+    if (!is_behind_transaction)
+        a->blocking_offset = -1;
+    else if (result == &a->own || !has_waited_for_transactions(x))
         return give_up(x, "the topic's limits cannot be checked while a transaction is open");
     bool is_ready = index_has_reached(x, offset);
     if (a->screen != NULL &&
@@ -79,6 +97,7 @@ enum step admission_step(struct stream_index *x)
                                      .last_id = &x->intake.last_id,
                                      .lookup = look_up,
                                      .data = x,
+                                     .is_behind_transaction = is_behind_transaction,
                                      .ignores_batch =
                                          env_sabotaged(x->log->env, SABOTAGE_STREAM_CONDITION_STALE)};
     if (!screen_step(a->screen, &view))
@@ -104,16 +123,21 @@ static bool prepare(struct partition_gate *gate, struct produce_req *req, const 
     struct stream_index *x = container_of(gate, struct stream_index, gate);
     struct admission *a = &x->admission;
     struct batch_header header;
-    if (!x->is_open || req->is_copy || !append_screen_needs_index(req->screen, x->config) ||
-        !index_follow_term(x))
+    if (!x->is_open || req->is_copy)
+        return true;
+    bool rejects_transaction = (enforcement_replaces(x) || append_screen_needs_index(NULL, x->config)) &&
+                               batch_header_decode(batch->data, batch->size, batch->size, &header) == 0 &&
+                               batch_is_transactional(&header);
+    if ((!rejects_transaction && !append_screen_needs_index(req->screen, x->config)) || !index_follow_term(x))
         return true;
     a->req = req;
     a->batch = *batch;
     a->deadline_ms = env_now_ms(x->log->env) + WAIT_MS_MAX;
-    if (batch_header_decode(batch->data, batch->size, batch->size, &header) == 0 &&
-        batch_is_transactional(&header))
+    if (rejects_transaction)
         decide(x, ERR_INVALID_ARGUMENT,
-               "a topic that discards new messages at a limit accepts no transactions");
+               enforcement_replaces(x)
+                   ? "a topic with a limit per subject or rollups, such as a bucket, accepts no transactions"
+                   : "a topic that discards new messages at a limit accepts no transactions");
     else
         index_work(x, true);
     index_wake(x);
@@ -141,6 +165,11 @@ bool stream_index_has_room(struct stream_index *x, const struct slice *batch)
     while (screen != NULL && !result.is_done && screen_step(screen, &view))
         continue;
     bool has_room = result.is_done && result.verdicts.size == 0;
+    /* The source holds back a letter that is too large, but the limit may have been lowered since. */
+    if (result.verdicts.size > 0 && result.verdicts.data[0] == REJECTED_BYTES && x->catalog.messages == 0)
+        LOG_LIMITED(&x->shared->log_limit, env_now_ms(x->log->env), "", x->shared->logger, LOG_WARN,
+                    "dead letters wait because the next one does not fit an empty stream",
+                    "group=%s retention_bytes=%lld", x->log->name, (long long)x->config->retention_bytes);
     if (screen != NULL)
         screen_destroy(screen);
     append_screen_close(&result);
@@ -225,6 +254,7 @@ void admission_end_term(struct stream_index *x)
 void admission_init(struct stream_index *x)
 {
     x->gate = (struct partition_gate){prepare, may_acknowledge};
+    x->admission.blocking_offset = -1;
     partition_set_gate(x->partition, &x->gate);
 }
 

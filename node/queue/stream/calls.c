@@ -16,9 +16,11 @@ struct operation {
     struct stream_index *index;
     struct stream_call *call; /* NULL after the callback or the cancellation. */
     struct index_search search;
-    int64_t awaited_offset; /* The end of the proposed batches when the call began. */
-    int64_t needed_offset;  /* The catalog must reach it, even if a transaction has to end for that. */
-    bool is_parked;         /* It waits for that end among the finishing calls. */
+    int64_t awaited_offset;   /* The end of the proposed batches when the call began. */
+    int64_t needed_offset;    /* The catalog must reach it, even if a transaction has to end for that. */
+    int64_t plain_end_offset; /* That of the index when the call began. */
+    uint64_t deadline_ms;     /* For the end of a transaction. */
+    bool is_parked;           /* It waits for that end among the finishing calls. */
     struct index_version version;
     int failure;
     unsigned steps;
@@ -68,6 +70,13 @@ static int check_changeable(const struct stream_index *x, enum stream_action act
     return x->config->is_migrating ? ERR_MIGRATING : 0;
 }
 
+static void reset_search(struct index_search *s)
+{
+    const struct stream_request request = s->request;
+    index_search_close(s);
+    *s = (struct index_search){.request = request};
+}
+
 enum step calls_step(struct stream_index *x)
 {
     if (list_empty(&x->working))
@@ -86,7 +95,11 @@ enum step calls_step(struct stream_index *x)
         return STEP_TAKEN;
     }
     enum step step = index_search_step(x, s);
-    if (step == STEP_IDLE) {
+    if (step == STEP_IDLE && s->request.action == STREAM_NEXT && s->status == ERR_NOT_FOUND &&
+        max_i64(x->end_offset, s->request.offset) < op->plain_end_offset) {
+        op->needed_offset = op->plain_end_offset;
+        reset_search(s);
+    } else if (step == STEP_IDLE) {
         op->version = index_version(x);
         move_to(&x->finishing, op);
     } else if (step == STEP_TAKEN && ++op->steps % STEPS_PER_TURN == 0) {
@@ -116,9 +129,7 @@ static void on_read(struct log_read_req *req, int status)
         s->result.batch = slice_ref(req->slices[0]);
     } else if (status == ERR_OFFSET_OUT_OF_RANGE &&
                op->failure == 0) { /* Retention has deleted the record. */
-        const struct stream_request request = s->request;
-        index_search_close(s);
-        *s = (struct index_search){.request = request};
+        reset_search(s);
         move_to(&x->working, op);
     } else if (op->failure == 0) {
         op->failure = ERR_NOT_LEADER;
@@ -152,6 +163,14 @@ static bool is_finished(struct stream_index *x, struct operation *op)
     if (op->is_parked && x->end_offset >= op->needed_offset) {
         move_to(&x->working, op);
         index_wake(x);
+    }
+    if (op->is_parked && x->end_offset < op->needed_offset) {
+        if (env_now_ms(x->log->env) >= op->deadline_ms &&
+            index_reachable(x, op->needed_offset) < op->needed_offset) {
+            op->failure = ERR_INVALID_TRANSACTION_STATE;
+            return true;
+        }
+        index_wake_within(x, POLL_MS);
     }
     if (op->is_parked || op->is_reading || (op->is_confirming && !skips_waits))
         return false;
@@ -213,9 +232,11 @@ static int64_t needed_offset(const struct stream_index *x, const struct stream_r
 {
     if (r->action == STREAM_GET || r->action == STREAM_DELETE)
         return r->offset < x->plain_end_offset ? r->offset + 1 : 0;
-    if (r->action == STREAM_PURGE)
+    if (r->action == STREAM_PURGE || r->action == STREAM_LAST_OFFSETS ||
+        (r->action == STREAM_STATE && r->limit > 0))
         return min_i64(r->end_offset, x->plain_end_offset);
-    return r->action == STREAM_LAST ? x->plain_end_offset : 0;
+    bool lists_keys = r->action == STREAM_SUBJECTS && enforcement_replaces(x);
+    return r->action == STREAM_LAST || lists_keys ? x->plain_end_offset : 0;
 }
 
 int stream_index_call(struct stream_index *x, struct stream_call *call, const struct stream_request *request,
@@ -246,6 +267,8 @@ int stream_index_call(struct stream_index *x, struct stream_call *call, const st
     op->search.request.filters = op->filters;
     op->awaited_offset = raft_group_next_offset(partition_group(x->partition));
     op->needed_offset = needed_offset(x, request);
+    op->plain_end_offset = x->plain_end_offset;
+    op->deadline_ms = env_now_ms(x->log->env) + TRANSACTION_WAIT_MS_MAX;
     op->is_confirming = true;
     call->cb = cb;
     call->private_ = op;

@@ -24,12 +24,20 @@ static bool is_paused(const struct stream_index *x)
     return x->config->is_migrating || !cluster_is_active(cluster) || cluster_write_rejection(cluster) != NULL;
 }
 
+bool enforcement_is_active(const struct stream_index *x)
+{
+    return !is_paused(x);
+}
+
+bool enforcement_replaces(const struct stream_index *x)
+{
+    return x->config->allows_rollup || x->config->retention_subject_messages >= 0;
+}
+
 bool enforcement_displaces(const struct stream_index *x)
 {
     const struct topic_config *c = x->config;
-    return (c->allows_rollup || c->retention_subject_messages >= 0 || c->retention_messages >= 0 ||
-            byte_limit(c) >= 0) &&
-           !is_paused(x);
+    return (enforcement_replaces(x) || c->retention_messages >= 0 || byte_limit(c) >= 0) && !is_paused(x);
 }
 
 /* Returns STEP_TAKEN if this replica may remove messages now. A node that has just started may not know that

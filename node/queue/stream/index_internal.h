@@ -22,6 +22,9 @@
 /* The result of an attempt to take a step (pager.h). */
 enum step { STEP_BLOCKED, STEP_IDLE, STEP_TAKEN };
 
+/* Most transactions end within this time. A request that waits longer for one fails. */
+enum { TRANSACTION_WAIT_MS_MAX = 2000 };
+
 struct stream_indexes {
     struct page_cache cache;
     struct logger *logger;
@@ -88,6 +91,9 @@ struct admission {
     /* Responses have waited since that time for `settled_offset` to reach this offset. */
     int64_t held_offset;
     uint64_t held_since_ms;
+    /* When open transactions first and last delayed a batch, and where the last one began, or -1. */
+    uint64_t blocked_since_ms, blocked_ms;
+    int64_t blocking_offset;
 };
 
 struct stream_index {
@@ -114,6 +120,7 @@ struct stream_index {
 
     uint64_t term; /* In which this replica leads, or 0. */
     int64_t term_start_offset, committed_offset;
+    uint64_t lost_term;       /* In which this leader has found a checkpoint ahead of the log, or 0. */
     int64_t plain_end_offset; /* The records from here on belong to transactions. */
     uint64_t removals, marked_removals, committed_removals;
     uint64_t rebuilt_removals; /* A rebuilt catalog has the messages of these removals until they commit. */
@@ -168,6 +175,10 @@ void intake_continue(struct stream_index *x);
 
 /* Returns true if a new record can cause the removal of others. */
 bool enforcement_displaces(const struct stream_index *x);
+/* Returns true if messages replace earlier ones of their subject, as in a bucket. */
+bool enforcement_replaces(const struct stream_index *x);
+/* Returns true if the topic accepts changes by its index. */
+bool enforcement_is_active(const struct stream_index *x);
 /* Reports a message that the catalog has just added, and the number of its subject's messages. */
 void enforcement_note_message(struct stream_index *x, const struct indexed_message *m, uint64_t count);
 /* On the leader, STEP_IDLE means that all limits hold, and that the catalog knows its first message. */

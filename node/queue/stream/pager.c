@@ -8,6 +8,8 @@
 #include <stdlib.h>
 
 enum { OPEN_FILES_MAX = 32, WRITE_PAGES_MAX = 256, RETRY_MS = 1000, INLINE_READ_COST = 8000 };
+/* A pager may always have this many unwritten pages, so one whose writes fail or hang stops no other. */
+enum { OWN_PAGES = 8 };
 
 static uint32_t *place_of(const struct pager *p, uint32_t number)
 {
@@ -242,11 +244,23 @@ static bool has_room(const struct page_cache *c)
     return c->dirty_bytes + c->writing_bytes <= c->limit_bytes / 4 * 3;
 }
 
+static unsigned count_own_pages(const struct list *frames)
+{
+    unsigned count = 0;
+    for (const struct list *node = frames->next; node != frames && count < OWN_PAGES; node = node->next)
+        count++;
+    return count;
+}
+
 bool pager_may_change(struct pager *p)
 {
-    if (!has_room(p->cache) && list_empty(&p->waiting_node))
-        list_push(&p->cache->waiting_pagers, &p->waiting_node);
-    return has_room(p->cache);
+    struct page_cache *c = p->cache;
+    if (has_room(c) || count_own_pages(&p->dirty) + count_own_pages(&p->writing) < OWN_PAGES)
+        return true;
+    if (list_empty(&p->waiting_node))
+        list_push(&c->waiting_pagers, &p->waiting_node);
+    env_defer(c->env, &c->task, on_cache_task);
+    return false;
 }
 
 unsigned char *pager_change(struct cached_page *f)
@@ -319,10 +333,10 @@ static void on_cache_task(struct env_task *task)
 {
     struct page_cache *c = container_of(task, struct page_cache, task);
     for (struct list *node = list_first(&c->dirty_pagers), *next;
-         node != &c->dirty_pagers && c->dirty_bytes > c->limit_bytes / 2; node = next) {
+         node != &c->dirty_pagers && (c->dirty_bytes > c->limit_bytes / 2 || !has_room(c)); node = next) {
         struct pager *p = LIST_ITEM(node, struct pager, dirty_node);
         next = node->next;
-        if (!is_busy(p))
+        if (!is_busy(p) && (c->dirty_bytes > c->limit_bytes / 2 || !list_empty(&p->waiting_node)))
             start_job(take_dirty(p, JOB_WRITE, WRITE_PAGES_MAX), on_job_done);
     }
     while (has_room(c) && !list_empty(&c->waiting_pagers)) {

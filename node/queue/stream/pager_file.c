@@ -165,11 +165,12 @@ static int read_checkpoint(struct pager_job *job)
     return status;
 }
 
-/* A file that survives is harmless, because its stamps match no later page. */
+/* The checkpoint may describe records that the log has lost, so a power loss must not restore it. */
 static int remove_files(const struct pager_job *job)
 {
     char path[PATH_MAX];
-    env_remove(job->env, path_of(job, CHECKPOINT_NAME, path));
+    if (env_remove(job->env, path_of(job, CHECKPOINT_NAME, path)) == 0)
+        env_dir_sync(job->env, job->directory);
     env_remove(job->env, path_of(job, PAGES_NAME, path));
     return 0;
 }

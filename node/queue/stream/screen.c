@@ -182,6 +182,9 @@ static void note_accepted(struct screen *s, const struct screen_view *v, struct 
 /* Checks in the order of NATS. */
 static int decide(struct screen *s, const struct screen_view *v, int64_t *end)
 {
+    if (v->is_behind_transaction && (s->wanted.has_subject_end || s->wanted.last_id != NULL ||
+                                     append_screen_needs_index(NULL, v->config)))
+        return VERDICT_BEHIND_TRANSACTION;
     struct touched *t;
     HASH_FIND(hh, s->subjects, s->derived.subject, s->derived.subject_size, t);
     int verdict = s->wanted.has_subject_end ? check_subject_end(s, v, t, end) : ACCEPTED;

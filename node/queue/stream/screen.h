@@ -10,6 +10,9 @@
 #include "node/cluster/metadata/topic_config.h"
 #include "proto/queue/stream_record.h"
 
+/* The verdict on a record that cannot be checked, because the index ends at an open transaction. */
+enum { VERDICT_BEHIND_TRANSACTION = REJECTED_SUBJECT_LIMIT + 1 };
+
 /* The conditions of an append and their result. It starts out zeroed. */
 struct append_screen {
     struct bytes conditions; /* As in QueueAppend. */
@@ -39,7 +42,8 @@ struct screen_view {
     /* Returns false if the facts are not in memory yet. */
     bool (*lookup)(void *data, const char *subject, bool needs_size, struct subject_facts *facts);
     void *data;
-    bool ignores_batch; /* A sabotage. */
+    bool is_behind_transaction; /* Only `end`, `config` and `topic` are current. */
+    bool ignores_batch;         /* A sabotage. */
 };
 
 struct screen;

@@ -14,7 +14,9 @@
 struct partition;
 
 enum stream_action {
-    STREAM_STATE, /* Only `state`, which every other action fills too. */
+    /* Only `state`, which every other action fills too. With a `limit`, it waits for open transactions as a
+     * purge up to `end_offset` would. */
+    STREAM_STATE,
     STREAM_GET,   /* The message at `offset`, or ERR_NOT_FOUND. */
     STREAM_LAST,  /* The last matching message, or ERR_NOT_FOUND. */
     STREAM_NEXT,  /* The first matching message at or after `offset`, or ERR_NOT_FOUND. */
@@ -80,6 +82,7 @@ struct stream_call {
      *   ERR_NOT_PRIMARY, ERR_MIGRATING   the topic accepts no changes
      *   ERR_OVERLOADED         the removal would add a run to a full set (partition_may_remove)
      *   ERR_INVALID_ARGUMENT   a filter is malformed, or there are too many
+     *   ERR_INVALID_TRANSACTION_STATE   the result depends on messages behind a transaction that stays open
      *   ERR_UNKNOWN_TOPIC      the topic is not indexed, as far as this node knows */
     void (*cb)(struct stream_call *call, int status, const struct stream_result *result);
     void *private_;

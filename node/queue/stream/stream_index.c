@@ -18,7 +18,7 @@ enum {
     STEPS_PER_SLICE = 64,
     SMALL_CACHE_BYTES = 16 * PAGE_SIZE_SMALL,
     FIFO_KEPT_BYTES = 4096,
-    MARK_SIZE = 24,
+    MARK_SIZE = 32,
 };
 
 void fifo_pop(struct fifo *f, size_t size)
@@ -41,8 +41,8 @@ struct index_version index_version(const struct stream_index *x)
     return (struct index_version){x->end_offset, x->removals};
 }
 
-/* The mark of the partition's removals has the term, the count and the ignored offset of the index that has
- * set it. */
+/* The mark of the partition's removals has the term, the count, the ignored offset and the lost term of the
+ * index that has set it. */
 bool index_is_committed(struct stream_index *x, struct index_version version)
 {
     const struct removal_mark *mark = partition_removal_mark(x->partition, REMOVALS_COMMITTED);
@@ -57,6 +57,13 @@ int64_t index_ignored_offset(const struct stream_index *x)
     const struct removal_mark *mark = partition_removal_mark(x->partition, REMOVALS_COMMITTED);
     return max_i64(x->enforcement.ignored_offset,
                    mark->size == MARK_SIZE ? (int64_t)load_be64(mark->bytes + 16) : 0);
+}
+
+/* The checkpoints of earlier terms are invalid. */
+static uint64_t lost_term(const struct stream_index *x)
+{
+    const struct removal_mark *mark = partition_removal_mark(x->partition, REMOVALS_COMMITTED);
+    return max_u64(x->lost_term, mark->size == MARK_SIZE ? load_be64(mark->bytes + 24) : 0);
 }
 
 int64_t index_reachable(const struct stream_index *x, int64_t offset)
@@ -146,6 +153,7 @@ static void mark_removals(struct stream_index *x)
     store_be64(mark, x->term);
     store_be64(mark + 8, x->removals);
     store_be64(mark + 16, (uint64_t)index_ignored_offset(x));
+    store_be64(mark + 24, lost_term(x));
     partition_set_removal_mark(x->partition, mark, sizeof mark);
     if (x->needs_entry) {
         struct removal_wait *wait = memory_zalloc(sizeof *wait);
@@ -164,11 +172,19 @@ static void unload(struct stream_index *x)
     intake_init(x);
 }
 
-/* Only the sole replica of a partition, or one that a takeover has overruled, can lose committed records. */
+/* Only the sole replica of a partition, or one that a takeover has overruled, can lose committed records. The
+ * log records that, because it may grow beyond the checkpoint before the removal of that file is durable. */
 static void check_against_log(struct stream_index *x)
 {
-    if (x->is_loaded && x->term > x->intake.loaded_term && x->intake.loaded_end_offset > x->term_start_offset)
-        intake_rebuild(x, PAGE_SIZE_SMALL, "it is ahead of the log");
+    if (!x->is_loaded || x->term <= x->intake.loaded_term ||
+        x->intake.loaded_end_offset <= x->term_start_offset)
+        return;
+    intake_rebuild(x, PAGE_SIZE_SMALL, "it is ahead of the log");
+    if (enforcement_is_active(x)) {
+        x->lost_term = x->term;
+        x->removals++;
+        x->needs_entry = true;
+    }
 }
 
 static void end_term(struct stream_index *x)
@@ -196,6 +212,7 @@ bool index_follow_term(struct stream_index *x)
     x->term_start_offset = x->committed_offset = x->plain_end_offset = partition_high_watermark(x->partition);
     x->enforcement.awaits_removal = false;
     x->enforcement.enforced_offset = x->enforcement.ignored_offset = 0;
+    x->lost_term = 0;
     check_against_log(x);
     index_wake(x);
     return term != 0;
@@ -214,6 +231,8 @@ static bool prepare_catalog(struct stream_index *x)
         intake_load(x);
         check_against_log(x);
     }
+    if (x->intake.loaded_end_offset > 0 && x->intake.loaded_term < lost_term(x))
+        intake_rebuild(x, PAGE_SIZE_SMALL, "it is older than a loss of records");
     x->floor = max_i64(x->floor, partition_first_offset(x->partition));
     return true;
 }

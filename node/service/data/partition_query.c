@@ -131,6 +131,7 @@ static void begin_change(struct pending_query *p)
 {
     const struct stream_state *state = &p->query->state;
     p->stream.action = p->change;
+    p->stream.limit = 0;
     p->stream.end_offset = MIN(p->stream.end_offset, state->end_offset);
     p->change = STREAM_STATE;
     p->may_have_run = false;
@@ -345,7 +346,9 @@ void partition_query_stream(const struct session *session, struct partition_quer
     r->end_offset = request->end_offset;
     r->keep = request->keep;
     r->skip = request->skip;
-    r->limit = request->limit;
+    r->limit = right == ACL_DELETE ? 1 : request->limit; /* See STREAM_STATE. */
+    if (action == STREAM_DELETE && request->offset < INT64_MAX)
+        r->end_offset = request->offset + 1;
     r->erases = request->erases;
     bool scans = action == STREAM_PURGE || action == STREAM_SUBJECTS || action == STREAM_LAST_OFFSETS;
     if (scans && p->deadline_status == ERR_TIMED_OUT) {

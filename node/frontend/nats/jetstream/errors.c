@@ -34,6 +34,7 @@ static enum js_error_code code_of(int status)
     case ERR_STORAGE_QUOTA_EXCEEDED:
         return JS_INSUFFICIENT_RESOURCES;
     case ERR_NOT_PRIMARY:
+    case ERR_INVALID_TRANSACTION_STATE:
         return JS_UNAVAILABLE;
     case ERR_OVERLOADED:
         return JS_TOO_MANY_REQUESTS;
@@ -48,6 +49,9 @@ void js_error_from_status(struct js_error *error, int status, const char *messag
         js_error_set(error, JS_STREAM_NOT_FOUND, "stream not found");
     else if (status == ERR_UNKNOWN_QUEUE)
         js_error_set(error, JS_CONSUMER_NOT_FOUND, "consumer not found");
+    else if (status == ERR_INVALID_TRANSACTION_STATE && (message == NULL || message[0] == '\0'))
+        js_error_set(error, JS_UNAVAILABLE,
+                     "the stream cannot be read beyond an open Kafka transaction; commit or abort that");
     else
         js_error_set(error, code_of(status), "%s",
                      message != NULL && message[0] != '\0' ? message : error_text(status));

@@ -3,6 +3,7 @@
 #include "node/partition/transactions/transactions.h"
 #include "node/queue/stream/index_internal.h"
 #include "node/service/admin/admin.h"
+#include "node/service/data/partition_query.h"
 #include "node/service/metadata_view.h"
 #include "proto/util/memory.h"
 #include "tests/unit/support/router_fixture.h"
@@ -101,11 +102,10 @@ static uint64_t count_messages(void)
     return result.state.messages;
 }
 
-/* The cache then looks as it does after the writes of an index have failed for long. */
 static void stall_leader(bool stalls)
 {
     struct stream_index *x = index_of(leader());
-    x->shared->cache.writing_bytes = stalls ? x->shared->cache.limit_bytes : 0;
+    x->pager.is_loading = stalls;
     index_wake(x);
 }
 
@@ -161,7 +161,103 @@ static void test_read_behind_open_transaction_is_not_stale(void **state)
     AWAIT(result.offset == 2);
 }
 
+static void put_if_new(const char *subject)
+{
+    test_publish_one(p, (struct publication){.routing_key = subject,
+                                             .topic = {.name = "t", .has_expected_subject_end = true}});
+}
+
+static void on_queried(struct partition_query *query, int status)
+{
+    (void)query;
+    outcome = (struct call_outcome){true, status};
+}
+
+static void test_long_transaction_is_named_as_the_cause(void **state)
+{
+    (void)state;
+    const struct stream_request requests[] = {{STREAM_LAST, .end_offset = INT64_MAX},
+                                              {STREAM_NEXT, .end_offset = INT64_MAX},
+                                              {STREAM_GET, .offset = 2},
+                                              {STREAM_LAST_OFFSETS, .end_offset = INT64_MAX},
+                                              {STREAM_PURGE, .end_offset = INT64_MAX}};
+    send_in_transaction(1);
+    put("a", false);
+    put_if_new("b");
+    put("c", false);
+    assert_int_equal(test_publisher_await(p), 0);
+    assert_true(p->status[0] == 0 && p->status[1] == ERR_INVALID_TRANSACTION_STATE);
+    for (size_t i = 0; i < sizeof requests / sizeof *requests; i++) {
+        start_call(requests[i]);
+        assert_int_equal(await_call(cluster, &answer), ERR_INVALID_TRANSACTION_STATE);
+    }
+    for (enum stream_action action = STREAM_DELETE; action <= STREAM_PURGE; action++) {
+        struct partition_query query = {.topic = "t"};
+        const struct stream_request request = {action, .offset = 2, .end_offset = INT64_MAX};
+        partition_query_stream(&f.at[0].session, &query, &request, on_queried);
+        assert_int_equal(await_call(cluster, &outcome), ERR_INVALID_TRANSACTION_STATE);
+    }
+    end_transaction(false);
+    router_fixture_run(&f, 3000);
+    assert_int_equal(count_messages(), 2);
+
+    send_in_transaction(1); /* A short one only delays the publish. */
+    put_if_new("b");
+    router_fixture_run(&f, 300);
+    end_transaction(false);
+    assert_int_equal(test_publisher_await(p), 0);
+}
+
+static void test_bucket_rejects_transactions(void **state)
+{
+    (void)state;
+    send_in_transaction(1);
+    configure("retention.subject.messages", "1");
+    put("a", false);
+    test_publisher_confirm(p);
+    start_call((struct stream_request){STREAM_SUBJECTS, .end_offset = INT64_MAX});
+    assert_int_equal(await_call(cluster, &answer), ERR_INVALID_TRANSACTION_STATE);
+    assert_int_equal(test_producer_send(&producer, "t", 0), ERR_INVALID_ARGUMENT);
+    end_transaction(false);
+    assert_int_equal(count_messages(), 1);
+    configure("retention.subject.messages", "-1");
+    configure("retention.rollup", "true");
+    send_in_transaction(0);
+    assert_int_equal(test_producer_send(&producer, "t", 0), ERR_INVALID_ARGUMENT);
+}
+
 /* ---- dead letters ---- */
+
+static void check_oversized_dead_letter(const char *discard)
+{
+    configure("retention.bytes", "2000");
+    configure("retention.discard", discard);
+    uint64_t id = visitor_declare(&f.at[0], "q", "dead-letter-queue=t");
+    p->padding = 3000;
+    test_publish(p, "q", 1);
+    p->padding = 0;
+    test_publish(p, "q", 1);
+    test_publisher_confirm(p);
+    test_consume(r, &f.at[0], id, 0);
+    test_receiver_expect(r, 2);
+    test_settle(r, 2, OUTCOME_DEAD);
+    AWAIT(partition_high_watermark(leader()) > 0);
+    configure("retention.bytes", "10000");
+    AWAIT(partition_high_watermark(leader()) == 2);
+    assert_int_equal(count_messages(), 2);
+}
+
+static void test_oversized_dead_letter_lets_others_pass(void **state)
+{
+    (void)state;
+    check_oversized_dead_letter("new");
+}
+
+static void test_oversized_dead_letter_is_not_displaced(void **state)
+{
+    (void)state;
+    check_oversized_dead_letter("old");
+}
 
 static void test_dead_letters_enter_as_far_as_they_fit(void **state)
 {
@@ -265,6 +361,64 @@ static void test_index_recovers_from_full_disks(void **state)
         AWAIT(index_of(replica(i))->catalog.messages == (uint64_t)kept);
 }
 
+static void test_failing_file_stops_no_other_index(void **state)
+{
+    (void)state;
+    char text[4200];
+    put("a", false);
+    test_publisher_confirm(p);
+    for (unsigned i = 0; i < LOCAL_NODES_MAX; i++) {
+        struct stream_index *x = index_of(replica(i));
+        x->shared->cache.limit_bytes = 12 * PAGE_SIZE_SMALL;
+        snprintf(text, sizeof text, "%s/subjects.pages", x->log->directory);
+        assert_int_equal(env_dir_create(x->log->env, x->log->directory), 0);
+        assert_int_equal(env_dir_create(x->log->env, text), 0);
+    }
+    const struct topic_config_entry entry = {.name = "retention.messages", .value = "1000"};
+    struct admin_req req = {0};
+    visitor_declare(&f.at[0], "u", "stream=true");
+    admin_alter_topic(&f.at[0].session, &req,
+                      &(struct topic_spec){.name = "u", .config = &entry, .config_count = 1}, on_changed);
+    assert_int_equal(await_call(cluster, &outcome), 0);
+    for (unsigned i = 0; i < 600; i++) {
+        snprintf(text, sizeof text, "%0150u", i);
+        test_publish_one(p,
+                         (struct publication){.routing_key = text, .topic = {.name = i < 300 ? "t" : "u"}});
+        if (i % 300 == 299)
+            test_publisher_confirm(p);
+    }
+    uint64_t id = view_visible_topic(&f.at[0].session, "u", 1)->partitions[0].raft_group_id;
+    for (unsigned i = 0; i < LOCAL_NODES_MAX; i++) {
+        const struct stream_index *x = index_of(broker_partition(f.at[i].session.service->broker, id));
+        AWAIT(x->catalog.messages == 300 && x->shared->cache.write_errors > 0);
+        assert_true(x->shared->cache.dirty_bytes <= 32 * PAGE_SIZE_SMALL);
+    }
+}
+
+/* Gives the leader the state of a restart with a checkpoint of an earlier term. */
+static void load_old_checkpoint(int64_t end_offset)
+{
+    struct stream_index *x = index_of(leader());
+    x->intake.loaded_end_offset = end_offset;
+    x->intake.loaded_term = x->term - 1;
+    x->term = 0;
+    index_follow_term(x);
+}
+
+static void test_checkpoint_of_lost_records_stays_invalid(void **state)
+{
+    (void)state;
+    const struct stream_indexes *shared = index_of(leader())->shared;
+    assert_int_equal(count_messages(), 0);
+    load_old_checkpoint(2);
+    for (unsigned i = 0; i < 3; i++)
+        put("a", false);
+    test_publisher_confirm(p);
+    assert_true(count_messages() == 3 && shared->rebuilds == 1);
+    load_old_checkpoint(2); /* A power loss has undone its removal, and the log has grown beyond it. */
+    assert_true(count_messages() == 3 && shared->rebuilds == 2);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, router_fixture_tear_down)
 
 int main(void)
@@ -277,6 +431,12 @@ int main(void)
         TEST(test_ignored_rollup_stays_ignored_after_a_rebuild),
         TEST(test_index_recovers_from_full_disks),
         TEST(test_read_behind_open_transaction_is_not_stale),
+        TEST(test_long_transaction_is_named_as_the_cause),
+        TEST(test_bucket_rejects_transactions),
+        TEST(test_oversized_dead_letter_lets_others_pass),
+        TEST(test_oversized_dead_letter_is_not_displaced),
+        TEST(test_failing_file_stops_no_other_index),
+        TEST(test_checkpoint_of_lost_records_stays_invalid),
     };
     if (getenv("SEED") != NULL)
         seed = strtoull(getenv("SEED"), NULL, 0);

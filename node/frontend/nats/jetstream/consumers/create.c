@@ -127,6 +127,12 @@ static void find_last(struct js_request *r)
     bytes_close(&filters);
 }
 
+static void on_index_checked(struct partition_query *query, int status)
+{
+    if (!js_request_failed(query->data, status == ERR_NOT_FOUND ? 0 : status, NULL))
+        declare(query->data);
+}
+
 static void on_stream_described(struct partition_query *query, int status)
 {
     struct js_request *r = query->data;
@@ -138,7 +144,10 @@ static void on_stream_described(struct partition_query *query, int status)
         find_last(r);
     } else {
         c->start = (struct js_consumer_start){.time_ms = -1, .latest_before = query->summary.end_offset};
-        declare(r);
+        /* This fails if an open transaction hides later messages. A watcher would take old values as current.
+         */
+        const struct stream_request request = stream_request_of(STREAM_LAST, NULL);
+        partition_query_stream(&r->session, &c->query, &request, on_index_checked);
     }
 }
 
