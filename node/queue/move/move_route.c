@@ -25,6 +25,7 @@ enum {
     STALL_MS = 1000,
     UNPAID_COST_MAX = 100 * 1000, /* As in pace.h. */
     LEG_COST = 500,
+    PARSE_BYTE_COST = 20,
     POSTPONED_RETRY_MS = 1000,
     WARNING_INTERVAL_MS = 60 * 1000,
     /* Once the table has this many legs, each target is limited to its reserve, so stalled targets cannot
@@ -136,24 +137,42 @@ static bool is_too_large_for(struct mover *m, const struct routed *r, const stru
     return true;
 }
 
+/* The client that sent a dead letter is unknown, so only a denial for clients with TLS can apply. */
+static bool denies(struct mover *m, const struct queue_meta *q, enum acl_operation operation)
+{
+    const struct access_policy policy = {ACCESS_POLICY_QUEUE, q->name,
+                                         queue_setting_value(q->set, q->set_count, LABEL_POLICY)};
+    if (policy.text == NULL)
+        return false;
+    m->unpaid_cost += strlen(policy.text) * PARSE_BYTE_COST;
+    return (access_policy_denied(&policy, &(struct access_policy_caller){.is_encrypted = true}) &
+            1u << operation) != 0;
+}
+
+/* The settings that take the message out may be older than the Policy, or even than the queue. */
+static bool is_kept_by_source(struct mover *m, const struct routed *r)
+{
+    char queue[2 * QUEUE_NAME_MAX];
+    if (r->departure->reason == 0 || !denies(m, r->source, ACL_READ))
+        return false;
+    if (may_warn(m))
+        LOG(m->host->logger, LOG_WARN, "a dead letter waits because its queue denies reading",
+            "queue=%s offset=%lld", logger_quote(queue, sizeof(queue), r->source->name),
+            (long long)r->departure->offset);
+    return true;
+}
+
 /* A definition that names the queue is rejected, but its RedriveAllowPolicy may be newer, and anybody who may
- * write to an exchange reaches its queues. The client that sent a dead letter is unknown, so only a denial
- * for clients with TLS can apply. */
+ * write to an exchange reaches its queues. */
 static bool is_rejected_by(struct mover *m, const struct routed *r, const struct queue_meta *q)
 {
-    enum { PARSE_BYTE_COST = 20 };
     char queue[2 * QUEUE_NAME_MAX], target[2 * QUEUE_NAME_MAX];
     if (r->departure->reason == 0)
         return false;
     const char *sources = queue_setting_value(q->set, q->set_count, LABEL_REDRIVE_ALLOW);
-    const char *text = r->envelope.size > 0 ? queue_setting_value(q->set, q->set_count, LABEL_POLICY) : NULL;
-    if (sources == NULL && text == NULL)
-        return false;
-    m->unpaid_cost +=
-        ((sources != NULL ? strlen(sources) : 0) + (text != NULL ? strlen(text) : 0)) * PARSE_BYTE_COST;
-    uint32_t denied = access_policy_denied(&(struct access_policy){ACCESS_POLICY_QUEUE, q->name, text},
-                                           &(struct access_policy_caller){.is_encrypted = true});
-    if (redrive_policy_allows(sources, r->source->name) && (denied & 1u << ACL_WRITE) == 0)
+    m->unpaid_cost += sources != NULL ? strlen(sources) * PARSE_BYTE_COST : 0;
+    if (redrive_policy_allows(sources, r->source->name) &&
+        (r->envelope.size == 0 || !denies(m, q, ACL_WRITE)))
         return false;
     if (may_warn(m))
         LOG(m->host->logger, LOG_WARN, "a dead letter waits because its target does not allow the source",
@@ -192,6 +211,17 @@ static enum visit pass_over_costly(struct mover *m, const struct routed *r)
     return VISIT_POSTPONED;
 }
 
+/* Only a publish gets the envelopes of an SNS topic, and the checks of its policies (decision 147). */
+static enum visit pass_over_topic(struct mover *m, const struct routed *r)
+{
+    char queue[2 * QUEUE_NAME_MAX], exchange[2 * QUEUE_NAME_MAX];
+    if (may_warn(m))
+        LOG(m->host->logger, LOG_WARN, "a dead letter waits because its exchange leads to an SNS topic",
+            "queue=%s offset=%lld exchange=%s", logger_quote(queue, sizeof(queue), r->source->name),
+            (long long)r->departure->offset, logger_quote(exchange, sizeof(exchange), m->letter.exchange));
+    return VISIT_POSTPONED;
+}
+
 /* Returns VISIT_ROUTED if it has chosen all queues. */
 static enum visit choose_by_exchange(struct mover *m, const struct routed *r)
 {
@@ -201,10 +231,13 @@ static enum visit choose_by_exchange(struct mover *m, const struct routed *r)
                                   .routing_key_count = m->letter.routing_key_count,
                                   .record = &m->letter.record};
     enum visit result = VISIT_ROUTED;
+    m->routing.lists_subscriptions = true;
     int status = metadata_route(mover_metadata(m), &input, &m->routing);
     m->unpaid_cost += m->routing.cost + m->routing.count * (LEG_COST + m->letter.record.header_count * 10);
     if (status == ERR_TOO_LARGE)
         return pass_over_costly(m, r);
+    if (m->routing.subscription_count + m->routing.filtered_count > 0)
+        return pass_over_topic(m, r);
     for (size_t i = 0; i < m->routing.count; i++) {
         enum visit visit = choose_queue(m, r, m->routing.queues[i]);
         result = visit != VISIT_ROUTED ? visit : result;
@@ -285,6 +318,8 @@ static enum visit choose_queues(struct mover *m, const struct routed *r, const s
     if (status != 0)
         return status == RECORD_LOADING ? VISIT_WAIT : VISIT_ROUTED;
     m->unpaid_cost += m->letter.record.header_count * 100;
+    if (is_kept_by_source(m, r))
+        return VISIT_POSTPONED;
     return target != NULL         ? choose_queue(m, r, target)
            : r->envelope.size > 0 ? choose_by_exchange(m, r)
                                   : VISIT_ROUTED;

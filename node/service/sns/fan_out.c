@@ -137,7 +137,10 @@ static int add_copy(struct placing *p, const struct subscription *s, const struc
         strchr(s->topic, '.') != NULL ? message_header(&p->placement->record, HEADER_DEDUP_ID) : NULL;
     bool has_id = id != NULL && id->value_size > 0,
          has_window = q->settings.dedup_window_ms != QUEUE_NO_LIMIT;
-    if (has_id && q->settings.ordered_by_key && !has_window) {
+    /* A standard dead-letter queue takes the duplicates, because it is there to keep the publish from
+     * failing. */
+    bool needs_window = q->settings.ordered_by_key || strcmp(q->name, s->queue) == 0;
+    if (has_id && needs_window && !has_window) {
         snprintf(p->error, p->error_size,
                  "queue '%s' cannot detect the duplicates of topic '%s'; set its dedup-window", q->name,
                  s->topic);

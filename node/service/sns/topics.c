@@ -425,3 +425,24 @@ void view_each_subscription(const struct session *session, const struct exchange
 {
     metadata_each_subscription(topic, list_subscription, &(struct listing){session, each, data});
 }
+
+struct fifo_search {
+    const struct metadata *metadata;
+    const char *queue;
+    bool is_found;
+};
+
+static void check_fifo_topic(void *data, const struct exchange_meta *e)
+{
+    struct fifo_search *s = data;
+    /* A period in a topic's name begins ".fifo". */
+    if (e->type == EXCHANGE_SNS && strchr(e->name, '.') != NULL)
+        s->is_found |= metadata_subscription(s->metadata, VHOST_DEFAULT, e->name, s->queue) != NULL;
+}
+
+bool view_has_fifo_subscription(const struct session *session, const char *queue)
+{
+    struct fifo_search s = {view_metadata(session->service), queue, false};
+    metadata_each_exchange(s.metadata, VHOST_DEFAULT, check_fifo_topic, &s);
+    return s.is_found;
+}

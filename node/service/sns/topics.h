@@ -63,6 +63,8 @@ const struct subscription *view_subscription(const struct session *session, cons
                                              const char *id);
 void view_each_subscription(const struct session *session, const struct exchange_meta *topic,
                             void (*each)(void *data, const struct subscription *s), void *data);
+/* Returns true if a FIFO topic has a subscription for the queue, which need not exist. It checks no right. */
+bool view_has_fifo_subscription(const struct session *session, const char *queue);
 
 /* Returns a number for a message of a FIFO topic. It follows the cluster's clock, and increases on each node.
  */

@@ -104,7 +104,7 @@ static void create_queue(struct sqs_call *call)
         end(call, NULL);
         return;
     }
-    sqs_settings_add_defaults(&s->settings, name);
+    sqs_settings_add_defaults(&s->settings, call->session, name);
     const struct queue_declaration declaration = {VHOST_DEFAULT, name, s->settings.items, s->settings.count,
                                                   .compared_count = s->settings.compared_count};
     queue_declare(call->session, &s->definition, &declaration, on_found);

@@ -1,6 +1,7 @@
 #include "node/frontend/sqs/queues/translation.h"
 #include "node/frontend/sqs/queues/attributes.h"
 #include "node/service/queues/protection.h"
+#include "node/service/sns/topics.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -43,14 +44,14 @@ static void add_default(struct sqs_settings *s, const char *name, const char *va
         add(s, name, value);
 }
 
-void sqs_settings_add_defaults(struct sqs_settings *s, const char *name)
+void sqs_settings_add_defaults(struct sqs_settings *s, const struct session *session, const char *name)
 {
     add_default(s, "ttl", "4d");
     add_default(s, "max-message-bytes", "1MiB");
     add_default(s, "max-attempts", "none");
     add_default(s, "backoff-on", "none");
     add_default(s, "dead-letter-on", "failed");
-    if (sqs_name_is_fifo(name))
+    if (sqs_name_is_fifo(name) || view_has_fifo_subscription(session, name))
         add_default(s, "dedup-window", "5m");
 }
 

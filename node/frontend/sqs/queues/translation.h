@@ -23,7 +23,8 @@ bool sqs_settings_add_tags(struct sqs_settings *settings, const char *name, cons
 bool sqs_settings_remove_tags(struct sqs_settings *settings, json_t *keys, struct sqs_error *error);
 void sqs_settings_add_policy(struct sqs_settings *settings, const char *text); /* Empty to remove it. */
 /* Adds the defaults of SQS for the settings that a new queue does not have yet. */
-void sqs_settings_add_defaults(struct sqs_settings *settings, const char *name);
+void sqs_settings_add_defaults(struct sqs_settings *settings, const struct session *session,
+                               const char *name);
 
 /* Checks the parameter AttributeNames, and reports whether it selects a count of messages. */
 bool sqs_check_attribute_names(json_t *names, bool *needs_stats, struct sqs_error *error);

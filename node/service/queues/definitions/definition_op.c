@@ -227,6 +227,18 @@ int op_require_exchange_target(struct definition_op *op, const char *exchange, c
     return op_require_queue_target(op, routing_key != NULL ? routing_key : ACL_WILDCARD);
 }
 
+int op_require_dead_letter_exchange(struct definition_op *op, const char *exchange, const char *routing_key)
+{
+    int rc = op_require_exchange_target(op, exchange, routing_key);
+    const struct exchange_meta *e = metadata_exchange(op_metadata(op), op->vhost, exchange);
+    if (rc != 0 || e == NULL || e->type != EXCHANGE_SNS)
+        return rc;
+    return op_fail(
+        op, ERR_INVALID_CONFIG,
+        "the SNS topic '%s' cannot be a dead-letter exchange; use a queue or another type of exchange",
+        exchange);
+}
+
 /* ---- changes ---- */
 
 void op_begin_change(struct definition_op *op, const char *operation, const char *detail)

@@ -106,6 +106,8 @@ int op_require_queue_target(struct definition_op *op, const char *name);
 /* Requires the right to send messages to an exchange, which need not exist. For the default
  * exchange, `routing_key` names the queue; NULL stands for any. */
 int op_require_exchange_target(struct definition_op *op, const char *exchange, const char *routing_key);
+/* Does the same for dead letters, and rejects an SNS topic. */
+int op_require_dead_letter_exchange(struct definition_op *op, const char *exchange, const char *routing_key);
 
 /* Must precede a call of queue_changes.h with `change` and op_on_changed. `operation` is static, and names
  * the change in the audit log. */

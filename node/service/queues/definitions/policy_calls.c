@@ -1,5 +1,6 @@
 /* Sets, deletes and shows policies; see policies.h. */
 #include "node/cluster/metadata/queues/policies.h"
+#include "node/security/access_policy.h"
 #include "node/service/access/imported_users.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queues/definitions/definition_op.h"
@@ -92,7 +93,40 @@ static int require_destination(struct definition_op *op)
     int rc = queue != NULL ? op_require_queue_target(op, queue) : 0;
     if (rc != 0 || exchange == NULL)
         return rc;
-    return op_require_exchange_target(op, exchange, policy_value(op->policy, "dead-letter-routing-key"));
+    return op_require_dead_letter_exchange(op, exchange, policy_value(op->policy, "dead-letter-routing-key"));
+}
+
+struct unreadable_search {
+    const struct definition_op *op;
+    struct pattern *pattern;
+    const struct queue_meta *found;
+};
+
+static void check_readable(void *data, const struct queue_meta *q)
+{
+    struct unreadable_search *s = data;
+    if (s->found != NULL || queue_setting_value(q->set, q->set_count, LABEL_POLICY) == NULL)
+        return;
+    const struct policy_subject subject = queue_policy_subject(q);
+    struct pattern_name name;
+    pattern_name_init(&name, q->name);
+    if ((s->op->policy->targets & policy_target_of(&subject)) != 0 && pattern_matches(s->pattern, &name) &&
+        !queue_policy_permits(s->op->session, q, ACL_READ))
+        s->found = q;
+}
+
+/* A policy can turn the messages of its queues into dead letters, and no right overrides a queue's Policy. */
+static int require_readable_queues(struct definition_op *op)
+{
+    struct unreadable_search s = {op, pattern_create(op->policy->pattern, NULL, 0), NULL};
+    metadata_each_queue_of_vhost(op_metadata(op), op->vhost, check_readable, &s);
+    pattern_destroy(s.pattern);
+    if (s.found == NULL)
+        return 0;
+    return op_confirm(op, op_fail(op, ERR_QUEUE_DENIED,
+                                  "%s '%s' selects queue '%s', whose Policy denies the right to read; change "
+                                  "the pattern or that Policy",
+                                  op->kind, op->name, s.found->name));
 }
 
 bool view_shows_policies(const struct session *session, const char *vhost)
@@ -172,6 +206,8 @@ static int evaluate_put(struct definition_op *op)
                                   "vhost '%s' would have more than %d policies, or patterns that take too "
                                   "long to match its queues, streams and exchanges; delete or simplify some",
                                   op->vhost, VHOST_POLICIES_MAX));
+    if ((rc = require_readable_queues(op)) != 0)
+        return rc;
     describe(p, detail);
     (former == NULL ? op_begin_creation : op_begin_change)(op, "set-policy", detail);
     cluster_put_policy(op->service->cluster, &op->change, p, false, op_on_changed);

@@ -149,8 +149,8 @@ static int require_dead_letter_target(struct definition_op *op, const struct que
 {
     char standard[QUEUE_NAME_MAX + 1], name[QUEUE_NAME_MAX + 1];
     if (settings->dead_letter == DEAD_LETTER_EXCHANGE)
-        return op_require_exchange_target(op, settings->dead_letter_exchange,
-                                          settings->dead_letter_routing_key);
+        return op_require_dead_letter_exchange(op, settings->dead_letter_exchange,
+                                               settings->dead_letter_routing_key);
     queue_dead_letter_name(op->name, &(struct queue_settings){0}, standard);
     queue_dead_letter_name(op->name, settings, name);
     return strcmp(name, standard) == 0 && op_queue(op, name) == NULL ? 0 : op_require_queue_target(op, name);

@@ -204,6 +204,44 @@ static void test_dead_letters_wait_at_an_exchange_that_leads_to_a_denial(void **
     AWAIT(visitor_describe(&f.at[f.follower], closed).ready == 1);
 }
 
+#define DENY_READING                                                                                         \
+    DENY "'Action':['sqs:ReceiveMessage','sqs:DeleteMessage*','sqs:ChangeMessage*','sqs:*MoveTask']"
+
+static int put_policy(const char *pattern, const char *settings)
+{
+    struct client native;
+    local_nodes_connect(cluster, f.follower, &native);
+    int status = client_run(&native, NULL, "putPolicy", "{'policy':'p','pattern':'%s','settings':{%s}}",
+                            pattern, settings);
+    client_close(&native);
+    return status;
+}
+
+static void test_author_of_a_policy_must_be_able_to_read_its_queues(void **state)
+{
+    (void)state;
+    open_fixture(false, "");
+    c.adjust = use_tls;
+    assert_string_equal(set("q", "Policy", policy_with(NEEDS_TLS)), "");
+    assert_int_equal(put_policy("^q", "'ttl':'1ms'"), ERR_QUEUE_DENIED);
+    assert_int_equal(put_policy("^other", "'ttl':'1ms'"), 0);
+}
+
+static void test_dead_letters_wait_in_a_queue_that_denies_reading(void **state)
+{
+    (void)state;
+    open_fixture(false, "");
+    uint64_t taken = visitor_declare(&f.at[f.follower], "taken", "");
+    assert_int_equal(put_policy("^q", "'ttl':'1ms','dead-letter-queue':'taken'"), 0);
+    assert_string_equal(set("q", "Policy", policy_with(DENY_READING)), "");
+    test_publish(&f.publishers[0], "q", 1);
+    assert_int_equal(test_publisher_await(&f.publishers[0]), 0);
+    router_fixture_run(&f, 3000);
+    assert_int_equal(visitor_describe(&f.at[f.follower], taken).ready, 0);
+    assert_string_equal(set("q", "Policy", ""), "");
+    AWAIT(visitor_describe(&f.at[f.follower], taken).ready == 1);
+}
+
 static void list_queues_by_get(struct sqs_client *client)
 {
     client->request.method = "GET";
@@ -266,6 +304,8 @@ int main(void)
         cmocka_unit_test_teardown(test_dead_letters_need_an_allowed_source, tear_down),
         cmocka_unit_test_teardown(test_dead_letters_do_not_bypass_a_denial, tear_down),
         cmocka_unit_test_teardown(test_dead_letters_wait_at_an_exchange_that_leads_to_a_denial, tear_down),
+        cmocka_unit_test_teardown(test_author_of_a_policy_must_be_able_to_read_its_queues, tear_down),
+        cmocka_unit_test_teardown(test_dead_letters_wait_in_a_queue_that_denies_reading, tear_down),
         cmocka_unit_test_teardown(test_get_must_name_the_node, tear_down),
         cmocka_unit_test(test_encryption_is_reported_only_while_every_node_declares_it),
     };

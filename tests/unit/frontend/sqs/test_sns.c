@@ -257,6 +257,66 @@ static void test_fifo_queue_that_cannot_detect_duplicates_fails_the_publish(void
     assert_has(RESPONSE, "dedup-window");
 }
 
+static void test_queue_that_is_newer_than_its_subscription_gets_no_duplicates(void **state)
+{
+    (void)state;
+    create_sns_topic("early.fifo", ENTRY(1, "FifoTopic", "true"));
+    subscribe("late", RAW);
+    create_queue("late", "");
+    create_queue("late", "");
+    for (int i = 0; i < 2; i++)
+        OK(CALL("Publish", "&Message=m&MessageGroupId=g&MessageDeduplicationId=1"));
+    assert_string_equal(drain("late"), "m;");
+}
+
+static void test_standard_queue_that_cannot_detect_duplicates_fails_the_publish(void **state)
+{
+    (void)state;
+    create_sns_topic("exact.fifo", ENTRY(1, "FifoTopic", "true"));
+    subscribe("native", RAW);
+    assert_int_equal(client_run(&native, NULL, "putQueue", "{'queue':'native'}"), 0);
+    assert_string_equal(CALL("Publish", "&Message=m&MessageGroupId=g&MessageDeduplicationId=1"),
+                        "InvalidParameter");
+    assert_has(RESPONSE, "dedup-window");
+    create_queue("spare", "");
+    OK(SET("RedrivePolicy", REDRIVE("spare")));
+    OK(CALL("Publish", "&Message=m&MessageGroupId=g&MessageDeduplicationId=1"));
+    assert_string_equal(drain("spare"), "m;");
+}
+
+static void test_topic_is_no_dead_letter_exchange(void **state)
+{
+    (void)state;
+    create_sns_topic("named", "");
+    assert_int_equal(
+        client_run(&native, NULL, "putQueue", "{'queue':'n','settings':{'dead-letter-exchange':'named'}}"),
+        ERR_INVALID_CONFIG);
+    assert_int_equal(client_run(&native, NULL, "putPolicy",
+                                "{'policy':'p','pattern':'^n$','settings':{'dead-letter-exchange':'named'}}"),
+                     ERR_INVALID_CONFIG);
+}
+
+static void test_dead_letters_wait_at_an_exchange_that_leads_to_a_topic(void **state)
+{
+    static const char binding[] = "{'exchange':'dlx','destination':'behind','to_exchange':true}";
+    (void)state;
+    create_sns_topic("behind", "");
+    create_queue("subscriber", "");
+    create_queue("bound", "");
+    subscribe("subscriber", "");
+    assert_int_equal(client_run(&native, NULL, "putExchange", "{'exchange':'dlx','type':'fanout'}"), 0);
+    assert_int_equal(client_run(&native, NULL, "bind", "%s", binding), 0);
+    assert_int_equal(client_run(&native, NULL, "bind", "{'exchange':'dlx','destination':'bound'}"), 0);
+    assert_int_equal(client_run(&native, NULL, "putQueue",
+                                "{'queue':'dying','settings':{'ttl':'1ms','dead-letter-exchange':'dlx'}}"),
+                     0);
+    OK(sqs_client_call(&c, "SendMessage", "{'QueueUrl':'dying','MessageBody':'d'}"));
+    assert_string_equal(drain("subscriber"), "");
+    assert_string_equal(drain("bound"), "");
+    assert_int_equal(client_run(&native, NULL, "unbind", "%s", binding), 0);
+    assert_string_equal(drain("bound"), "d;");
+}
+
 static void test_invalid_request_gets_the_error_of_sns(void **state)
 {
     static const char *const cases[][2] = {
@@ -536,6 +596,10 @@ int main(void)
         cmocka_unit_test(test_fifo_topic_drops_duplicates_for_both_kinds_of_queue),
         cmocka_unit_test(test_fifo_topics_do_not_share_ids_in_a_standard_queue),
         cmocka_unit_test(test_fifo_queue_that_cannot_detect_duplicates_fails_the_publish),
+        cmocka_unit_test(test_queue_that_is_newer_than_its_subscription_gets_no_duplicates),
+        cmocka_unit_test(test_standard_queue_that_cannot_detect_duplicates_fails_the_publish),
+        cmocka_unit_test(test_topic_is_no_dead_letter_exchange),
+        cmocka_unit_test(test_dead_letters_wait_at_an_exchange_that_leads_to_a_topic),
         cmocka_unit_test(test_invalid_request_gets_the_error_of_sns),
         cmocka_unit_test(test_endpoint_confirms_and_then_gets_messages_by_its_policy),
         cmocka_unit_test(test_publisher_cannot_forge_a_confirmation),
