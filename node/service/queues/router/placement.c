@@ -1,15 +1,13 @@
-#include "node/service/queues/router/placement.h"
+#include "node/service/queues/router/placement_internal.h"
 
 #include "node/cluster/metadata/topic_subjects.h"
 #include "node/config/config.h"
-#include "node/env/sabotage.h"
 #include "node/service/queues/queue_access.h"
 #include "node/service/requests/callback_queues.h"
 #include "node/service/requests/requests.h"
 #include "node/service/sns/documents.h"
 #include "node/service/sns/fan_out.h"
 #include "node/service/sns/topics.h"
-#include "proto/partitioner.h"
 #include "proto/queue/death.h"
 #include "proto/queue/import.h"
 #include "proto/util/memory.h"
@@ -19,43 +17,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-/* Messages without a key go to one partition for a loop iteration, or until they fill this many bytes. */
-enum { STICKY_BYTES = 64 * 1024 };
 enum { COPIES_BYTES_MAX = 256 * 1024 * 1024 };
 
-struct placer {
-    struct queue_router *router;
-    struct routing routing;
-    struct fan_out *fan_out;
-    struct bytes headers;   /* An array of struct record_header. */
-    struct bytes keys;      /* An array of pointers to the routing keys. */
-    struct bytes cc_text;   /* The values of HEADER_CC, each with a terminating zero. */
-    struct bytes targets;   /* An array of struct append_target. */
-    struct bytes contracts; /* An array of struct contract_owner. */
-    char due[24], ttl[24];
-    struct record delayed; /* The result of placer_copy_for, with `delayed_headers`. */
-    struct bytes delayed_headers;
-    char error[1024];
-
-    uint32_t sticky;
-    size_t sticky_bytes;
-    uint64_t sticky_ns;
-};
-
-/* The arguments and the progress of one placer_place. */
-struct attempt {
-    struct placer *placer;
-    const struct metadata *metadata;
-    const struct session *session;
-    struct write_rights *rights;
-    const struct publication *publication;
-    struct routing_input input;
-    struct placement *placement;
-    bool is_imported; /* See HEADER_IMPORT. */
-};
-
-__attribute__((format(printf, 3, 4))) static int reject(struct attempt *a, int status, const char *format,
-                                                        ...)
+int attempt_reject(struct attempt *a, int status, const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);
@@ -64,118 +28,7 @@ __attribute__((format(printf, 3, 4))) static int reject(struct attempt *a, int s
     return status;
 }
 
-static bool is_named(const struct record_header *header, const char *name)
-{
-    return header->key_size == strlen(name) && memcmp(header->key, name, header->key_size) == 0;
-}
-
-/* ---- rights ---- */
-
-static struct access_decision *cached_decision(struct write_rights *rights, enum acl_resource resource,
-                                               const char *name)
-{
-    for (unsigned i = 0; i < WRITE_RIGHTS_CACHED && rights->entries[i].name != NULL; i++)
-        if (rights->entries[i].resource == resource && strcmp(rights->entries[i].name, name) == 0)
-            return &rights->entries[i].decision;
-    struct cached_right *entry = &rights->entries[rights->next++ % WRITE_RIGHTS_CACHED];
-    free(entry->name);
-    *entry = (struct cached_right){.resource = resource, .name = memory_strdup(name)};
-    return &entry->decision;
-}
-
-void write_rights_close(struct write_rights *rights)
-{
-    for (unsigned i = 0; i < WRITE_RIGHTS_CACHED; i++)
-        free(rights->entries[i].name);
-}
-
-static int authorize_source(struct attempt *a)
-{
-    const struct routing_input *in = &a->input;
-    if (in->exchange[0] != '\0') {
-        int status = authorize_exchange(a->session, cached_decision(a->rights, ACL_EXCHANGE, in->exchange),
-                                        ACL_WRITE, in->vhost, in->exchange);
-        return status == 0 ? 0
-                           : reject(a, status, "user '%s' may not write to exchange '%s' in vhost '%s'",
-                                    a->session->user, in->exchange, in->vhost);
-    }
-    for (size_t i = 0; i < in->routing_key_count; i++) {
-        const char *queue = in->routing_keys[i];
-        int status = authorize_queue(a->session, cached_decision(a->rights, ACL_QUEUE, queue), ACL_WRITE,
-                                     in->vhost, queue);
-        if (status != 0)
-            return reject(a, status, "user '%s' may not write to queue '%s' in vhost '%s'", a->session->user,
-                          queue, in->vhost);
-    }
-    return 0;
-}
-
-static int authorize_topic(struct attempt *a, const char *name)
-{
-    int status =
-        authorize_again(a->session, cached_decision(a->rights, ACL_TOPIC, name), ACL_WRITE, ACL_TOPIC, name);
-    return status == 0 ? 0
-                       : reject(a, status, "user '%s' may not write to topic '%s'", a->session->user, name);
-}
-
-static int check_import(struct attempt *a)
-{
-    if (a->publication->exchange[0] != '\0' || a->publication->topic.name != NULL)
-        return reject(a, ERR_INVALID_ARGUMENT,
-                      "a message with the header " HEADER_IMPORT " must be sent to a queue");
-    int status = authorize_again(a->session, cached_decision(a->rights, ACL_CLUSTER, ACL_CLUSTER_NAME),
-                                 ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME);
-    return status == 0
-               ? 0
-               : reject(a, status, "user '%s' may not import messages, which needs alter on the cluster",
-                        a->session->user);
-}
-
 /* ---- the message ---- */
-
-static int check_header(struct attempt *a, const struct record_header *h)
-{
-    const char *user = a->session->user;
-    /* Without access control there are no users, so a client may call itself by any name. */
-    bool has_users =
-        a->session->is_authenticated || a->session->service->config->security.access_control != ACCESS_OFF;
-    if (has_users && !a->is_imported && is_named(h, HEADER_USER) &&
-        (h->value == NULL || h->value_size != strlen(user) || memcmp(h->value, user, h->value_size) != 0))
-        return reject(a, ERR_INVALID_ARGUMENT, "the message's user id is not the authenticated user '%s'",
-                      user);
-    bool is_origin = a->is_imported && (is_named(h, HEADER_EXCHANGE) || is_named(h, HEADER_ROUTING_KEY));
-    if ((is_origin || is_named(h, HEADER_CC)) &&
-        (h->value == NULL || h->value_size > QUEUE_NAME_MAX || memchr(h->value, 0, h->value_size) != NULL))
-        return reject(a, ERR_INVALID_ARGUMENT, "%s must be text of at most %d bytes",
-                      is_origin ? "an exchange name or a routing key" : "a CC routing key", QUEUE_NAME_MAX);
-    return 0;
-}
-
-static int check_message(struct attempt *a)
-{
-    const struct publication *pub = a->publication;
-    const struct record *record = &pub->record;
-    if (record->value_size > MESSAGE_BODY_MAX)
-        return reject(a, ERR_TOO_LARGE, "message size %zu is larger than the limit of %d bytes",
-                      record->value_size, MESSAGE_BODY_MAX);
-    if (batch_record_size_bound(record->key_size, 0, record->headers, record->header_count) >
-        MESSAGE_HEADER_BYTES_MAX)
-        return reject(a, ERR_TOO_LARGE, "the message's key and headers exceed the limit of %d bytes",
-                      MESSAGE_HEADER_BYTES_MAX);
-    size_t key_max =
-        pub->topic.name != NULL ? SUBJECT_MAX : QUEUE_NAME_MAX; /* A topic only stores the key. */
-    bool is_too_long = strlen(pub->exchange) > QUEUE_NAME_MAX || strlen(pub->routing_key) > key_max;
-    for (size_t i = 0; i < pub->hidden_key_count; i++)
-        is_too_long |= strlen(pub->hidden_keys[i]) > QUEUE_NAME_MAX;
-    if (is_too_long)
-        return reject(a, ERR_INVALID_ARGUMENT, "an exchange name or a routing key has at most %d bytes",
-                      QUEUE_NAME_MAX);
-    a->is_imported = message_header(record, HEADER_IMPORT) != NULL;
-    int status = a->is_imported ? check_import(a) : 0;
-    for (size_t i = 0; i < record->header_count && status == 0; i++)
-        status = check_header(a, &record->headers[i]);
-    return status;
-}
 
 static void add_header(struct placer *p, const char *name, const char *value)
 {
@@ -276,8 +129,8 @@ static int route(struct attempt *a)
     const struct exchange_meta *exchange =
         in->exchange[0] != '\0' ? metadata_exchange(a->metadata, in->vhost, in->exchange) : NULL;
     if (exchange != NULL && exchange->is_internal)
-        return reject(a, ERR_RESERVED_NAME, "cannot publish to internal exchange '%s' in vhost '%s'",
-                      in->exchange, in->vhost);
+        return attempt_reject(a, ERR_RESERVED_NAME, "cannot publish to internal exchange '%s' in vhost '%s'",
+                              in->exchange, in->vhost);
     int status = metadata_route(a->metadata, in, &a->placer->routing);
     a->placement->routing_cost = a->placer->routing.cost;
     /* It is no mistake if the filters of an SNS topic reject a message. */
@@ -285,143 +138,38 @@ static int route(struct attempt *a)
     if (status == 0 && (a->placer->routing.count + a->placer->routing.subscription_count > 0 || may_vanish))
         return 0;
     if (status == ERR_TOO_LARGE)
-        return reject(
+        return attempt_reject(
             a, status,
             "routing the message through exchange '%s' in vhost '%s' takes too long; send fewer headers "
             "and CC keys, or remove bindings",
             in->exchange, in->vhost);
     if (!metadata_has_vhost(a->metadata, in->vhost))
-        return reject(a, ERR_UNKNOWN_VHOST, "no vhost '%s'", in->vhost);
+        return attempt_reject(a, ERR_UNKNOWN_VHOST, "no vhost '%s'", in->vhost);
     if (status != 0)
-        return reject(a, status, "no exchange '%s' in vhost '%s'", in->exchange, in->vhost);
+        return attempt_reject(a, status, "no exchange '%s' in vhost '%s'", in->exchange, in->vhost);
     if (in->exchange[0] == '\0')
-        return reject(a, ERR_NO_ROUTE, "no queue '%s' in vhost '%s'", in->routing_keys[0], in->vhost);
-    return reject(a, ERR_NO_ROUTE, "no binding of exchange '%s' in vhost '%s' matches routing key '%s'",
-                  in->exchange, in->vhost, in->routing_keys[0]);
+        return attempt_reject(a, ERR_NO_ROUTE, "no queue '%s' in vhost '%s'", in->routing_keys[0], in->vhost);
+    return attempt_reject(a, ERR_NO_ROUTE,
+                          "no binding of exchange '%s' in vhost '%s' matches routing key '%s'", in->exchange,
+                          in->vhost, in->routing_keys[0]);
 }
 
-/* ---- partitions ---- */
-
-/* The choice is random, because a counter would send a client that alternates between two queues to the same
- * partitions forever. */
-static uint32_t sticky_partition(struct placer *p, uint32_t partitions)
-{
-    uint64_t now_ns = env_now_ns(p->router->env);
-    if (p->sticky_ns != now_ns || p->sticky_bytes >= STICKY_BYTES) {
-        p->sticky = (uint32_t)env_random(p->router->env);
-        p->sticky_ns = now_ns;
-        p->sticky_bytes = 0;
-    }
-    return p->sticky % partitions;
-}
-
-static uint32_t choose_partition(struct attempt *a, uint32_t partitions, bool drops_duplicates)
-{
-    const struct record *record = &a->placement->record;
-    if (partitions == 1)
-        return 0;
-    if (record->key != NULL)
-        return partition_for_key(record->key, record->key_size, partitions);
-    const struct record_header *id = drops_duplicates ? message_dedup_id(record) : NULL;
-    if (id != NULL)
-        return partition_for_key(id->value, id->value_size, partitions);
-    return sticky_partition(a->placer, partitions);
-}
-
-static bool is_delayed(const struct record *record)
-{
-    int64_t due_ms;
-    return message_header_number(message_header(record, HEADER_DUE), &due_ms) &&
-           due_ms > record->timestamp_ms;
-}
-
-/* Checks the message against the topic's settings, and completes the target. The partition would reject the
- * entire batch, which also has other publishers' messages. */
-static int fit_to_topic(struct attempt *a, const struct topic_meta *topic, struct append_target *target)
-{
-    const struct record *record = &a->placement->record;
-    size_t size = BATCH_HEADER_SIZE + a->placement->size;
-    target->max_batch_bytes = topic->config.max_message_bytes;
-    if (topic->internal)
-        return reject(a, ERR_INVALID_TOPIC, "only the nodes write to the internal topic '%s'", topic->name);
-    if (record->key == NULL && topic_config_compacts(&topic->config))
-        return reject(a, ERR_INVALID_ARGUMENT, "the message needs a key for the compacted topic '%s'",
-                      topic->name);
-    if (size > target->max_batch_bytes)
-        return reject(a, ERR_TOO_LARGE, "a message of %zu bytes is over max.message.bytes=%zu of topic '%s'",
-                      size, target->max_batch_bytes, topic->name);
-    if (topic->config.dedup_window_ms > 0 && message_dedup_id(record) != NULL)
-        target->dedup_window_ms = topic->config.dedup_window_ms;
-    return 0;
-}
-
-static int64_t default_delay_ms(const struct attempt *a, const struct queue_meta *q)
-{
-    if (q->settings.delay_ms == 0 || a->publication->has_delay ||
-        env_sabotaged(a->placer->router->env, SABOTAGE_QUEUE_DELAY_IGNORED))
-        return 0;
-    return message_header(&a->placement->record, HEADER_DUE) == NULL ? q->settings.delay_ms : 0;
-}
-
-static void add_contract(struct attempt *a, const struct contract_owner *owner)
-{
-    bytes_append(&a->placer->contracts, owner, sizeof *owner);
-    a->placement->contracts = (const struct contract_owner *)a->placer->contracts.data;
-    a->placement->contract_count++;
-}
-
-static int add_target(struct attempt *a, const struct queue_meta *q)
-{
-    if (q->settings.ordered_by_key && is_delayed(&a->placement->record))
-        return reject(a, ERR_INVALID_ARGUMENT,
-                      "queue '%s' is ordered by key, so it does not accept delayed messages", q->name);
-    if (q->storage == QUEUE_STREAM && is_delayed(&a->placement->record))
-        return reject(a, ERR_INVALID_ARGUMENT,
-                      "queue '%s' is a stream, so it does not accept delayed messages", q->name);
-    size_t body_size = a->placement->record.value_size;
-    if (q->settings.max_message_bytes != QUEUE_NO_LIMIT && (int64_t)body_size > q->settings.max_message_bytes)
-        return reject(a, ERR_TOO_LARGE,
-                      "a body of %zu bytes is over max-message-bytes=%" PRId64 " of queue '%s'", body_size,
-                      q->settings.max_message_bytes, q->name);
-    uint32_t partition = choose_partition(a, queue_partition_count(a->metadata, q),
-                                          q->settings.dedup_window_ms != QUEUE_NO_LIMIT);
-    bool is_attached = q->storage == QUEUE_ATTACHED;
-    struct append_target target = {.log_id = queue_input_log_id(a->metadata, q, partition),
-                                   .partition = is_attached ? 0 : partition,
-                                   .first_offset = is_attached ? INBOX_FIRST_OFFSET : 0,
-                                   .max_batch_bytes = BATCH_MAX_SIZE,
-                                   .delay_ms = default_delay_ms(a, q),
-                                   .is_screened = queue_settings_screen_publishes(&q->settings)};
-    if (env_sabotaged(a->placer->router->env, SABOTAGE_REDRIVEN_TO_TOPIC))
-        target.log_id = queue_log_id(a->metadata, q, partition);
-    if (target.log_id == 0)
-        a->placement->lacks_inbox = q;
-    if (q->storage == QUEUE_STREAM) {
-        target.is_for_all_queues = true;
-        int status = fit_to_topic(a, metadata_topic_by_id(a->metadata, q->topic_id), &target);
-        if (status != 0)
-            return status;
-    }
-    bytes_append(&a->placer->targets, &target, sizeof target);
-    struct contract_owner owner;
-    if (contract_of_queue(a->metadata, q, &owner))
-        add_contract(a, &owner);
-    return 0;
-}
+/* ---- queues ---- */
 
 /* The right to write to an exchange covers its queues, but does not override their policies. */
 static int add_routed_target(struct attempt *a, const struct queue_meta *q)
 {
     if (a->input.exchange[0] != '\0' && !queue_policy_permits(a->session, q, ACL_WRITE))
-        return reject(a, ERR_QUEUE_DENIED, "the Policy of queue '%s' denies the right to write", q->name);
-    return add_target(a, q);
+        return attempt_reject(a, ERR_QUEUE_DENIED, "the Policy of queue '%s' denies the right to write",
+                              q->name);
+    return attempt_add_target(a, q);
 }
 
 static int add_subscriber(void *data, const struct queue_meta *q, struct append_target **target)
 {
     struct attempt *a = data;
     struct bytes *targets = &a->placer->targets;
-    int status = add_target(a, q);
+    int status = attempt_add_target(a, q);
     if (status == 0)
         *target = (struct append_target *)(targets->data + targets->size) - 1;
     return status;
@@ -431,7 +179,7 @@ static int place_in_queues(struct attempt *a)
 {
     struct placer *p = a->placer;
     collect_routing_keys(a);
-    int status = authorize_source(a);
+    int status = attempt_authorize_source(a);
     if (status == 0)
         status = route(a);
     if (status != 0)
@@ -445,8 +193,9 @@ static int place_in_queues(struct attempt *a)
         status = fan_out_place(p->fan_out, a->session, &p->routing, a->placement, add_subscriber, a, p->error,
                                sizeof p->error);
     if (status == 0 && p->targets.size == 0 && a->publication->is_mandatory)
-        status = reject(a, ERR_NO_ROUTE, "no subscription of exchange '%s' has a queue for the message",
-                        a->input.exchange);
+        status =
+            attempt_reject(a, ERR_NO_ROUTE, "no subscription of exchange '%s' has a queue for the message",
+                           a->input.exchange);
     p->sticky_bytes += a->placement->size;
     a->placement->targets = (const struct append_target *)p->targets.data;
     a->placement->target_count = p->targets.size / sizeof(struct append_target);
@@ -454,10 +203,11 @@ static int place_in_queues(struct attempt *a)
     size_t limit_bytes = min_size(p->router->service->config->produce_bytes, COPIES_BYTES_MAX);
     if (status == 0 && a->placement->target_count > 1 &&
         a->placement->size * a->placement->target_count + a->placement->envelope_bytes > limit_bytes)
-        return reject(a, ERR_TOO_LARGE,
-                      "%zu copies of a message of %zu bytes exceed the limit of %zu bytes; produce it "
-                      "to a topic, whose attached queues share a copy, or raise memory-bytes",
-                      a->placement->target_count, a->placement->size, limit_bytes);
+        return attempt_reject(
+            a, ERR_TOO_LARGE,
+            "%zu copies of a message of %zu bytes exceed the limit of %zu bytes; produce it "
+            "to a topic, whose attached queues share a copy, or raise memory-bytes",
+            a->placement->target_count, a->placement->size, limit_bytes);
     return status;
 }
 
@@ -473,18 +223,18 @@ static bool captures_subject(const struct topic_meta *topic, const char *subject
 static int find_topic(struct attempt *a, const struct topic_meta **topic)
 {
     const struct topic_destination *to = &a->publication->topic;
-    int status = authorize_topic(a, to->name);
+    int status = attempt_authorize_topic(a, to->name);
     if (status != 0)
         return status;
     *topic = metadata_topic(a->metadata, to->name);
     if (*topic == NULL)
-        return reject(a, ERR_UNKNOWN_TOPIC, "no topic '%s'", to->name);
+        return attempt_reject(a, ERR_UNKNOWN_TOPIC, "no topic '%s'", to->name);
     if (to->may_be_stale && !captures_subject(*topic, a->publication->routing_key))
-        return reject(a, ERR_UNKNOWN_TOPIC, "stream '%s' no longer has this subject; send the message again",
-                      to->name);
+        return attempt_reject(a, ERR_UNKNOWN_TOPIC,
+                              "stream '%s' no longer has this subject; send the message again", to->name);
     if (to->partition != PUBLISH_ANY_PARTITION && (uint32_t)to->partition >= (*topic)->partition_count)
-        return reject(a, ERR_UNKNOWN_PARTITION, "topic '%s' has no partition %" PRId32, to->name,
-                      to->partition);
+        return attempt_reject(a, ERR_UNKNOWN_PARTITION, "topic '%s' has no partition %" PRId32, to->name,
+                              to->partition);
     return 0;
 }
 
@@ -498,12 +248,13 @@ static int place_in_topic(struct attempt *a)
         return status;
     if ((to->has_expected_subject_end || to->expected_last_id != NULL) &&
         !topic_config_is_indexed(&topic->config))
-        return reject(a, ERR_INVALID_ARGUMENT,
-                      "topic '%s' has no index by subject, which the condition needs", to->name);
+        return attempt_reject(a, ERR_INVALID_ARGUMENT,
+                              "topic '%s' has no index by subject, which the condition needs", to->name);
     build_record(a);
-    uint32_t partition = to->partition != PUBLISH_ANY_PARTITION
-                             ? (uint32_t)to->partition
-                             : choose_partition(a, topic->partition_count, topic->config.dedup_window_ms > 0);
+    uint32_t partition =
+        to->partition != PUBLISH_ANY_PARTITION
+            ? (uint32_t)to->partition
+            : attempt_choose_partition(a, topic->partition_count, topic->config.dedup_window_ms > 0);
     p->sticky_bytes += a->placement->size;
     bytes_clear(&p->targets);
     struct append_target *target = (struct append_target *)bytes_extend(&p->targets, sizeof *target);
@@ -521,8 +272,8 @@ static int place_in_topic(struct attempt *a)
     a->placement->target_count = 1;
     struct contract_owner owner;
     if (contract_of_topic(topic, &owner))
-        add_contract(a, &owner);
-    return fit_to_topic(a, topic, target);
+        attempt_add_contract(a, &owner);
+    return attempt_fit_to_topic(a, topic, target);
 }
 
 /* ---- the replies to stored requests ---- */
@@ -550,9 +301,10 @@ static void build_result(struct attempt *a, const struct result_address *address
 static int add_internal_target(struct attempt *a, const struct queue_meta *q, const char *contents)
 {
     return q != NULL
-               ? add_target(a, q)
-               : reject(a, ERR_NO_ROUTE,
-                        "the reply's address is invalid, or the queue for its %s has been deleted", contents);
+               ? attempt_add_target(a, q)
+               : attempt_reject(a, ERR_NO_ROUTE,
+                                "the reply's address is invalid, or the queue for its %s has been deleted",
+                                contents);
 }
 
 static int place_result(struct attempt *a)
@@ -564,11 +316,13 @@ static int place_result(struct attempt *a)
                                      ? metadata_queue_by_id(a->metadata, address.queue_id)
                                      : NULL;
     if (q == NULL)
-        return reject(a, ERR_NO_ROUTE, "the reply's address is invalid, or its queue has been deleted");
+        return attempt_reject(a, ERR_NO_ROUTE,
+                              "the reply's address is invalid, or its queue has been deleted");
     int status = authorize_queue(a->session, NULL, ACL_READ, q->vhost, q->name);
     if (status != 0)
-        return reject(a, status, "user '%s' may not reply, which needs the right to read the request's queue",
-                      a->session->user);
+        return attempt_reject(a, status,
+                              "user '%s' may not reply, which needs the right to read the request's queue",
+                              a->session->user);
     build_result(a, &address);
     bytes_clear(&p->targets);
     status = add_internal_target(a, metadata_queue(a->metadata, VHOST_DEFAULT, RESULTS_QUEUE), "result");
@@ -601,7 +355,7 @@ int placer_place(struct placer *p, const struct session *session, struct write_r
         .input = {.vhost = vhost, .exchange = publication->exchange, .record = &publication->record},
         .placement = placement};
     bytes_clear(&p->contracts);
-    int status = check_message(&a);
+    int status = attempt_check_message(&a);
     if (status != 0)
         return status;
     if (publication->topic.name != NULL)
