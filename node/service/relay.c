@@ -127,8 +127,7 @@ void relay_on_cancel(struct relayed_request *r, void (*cancel)(void *data), void
 /* Cancels the request with this id, or all requests if `id` is NULL. */
 static void cancel_requests(struct relay_server *server, const uint64_t *id)
 {
-    LIST_FOR_EACH(node, &server->requests)
-    {
+    LIST_FOR_EACH (node, &server->requests) {
         struct relayed_request *r = LIST_ITEM(node, struct relayed_request, node);
         if (r->cancel != NULL && (id == NULL || r->id == *id))
             r->cancel(r->cancel_data);

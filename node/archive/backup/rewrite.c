@@ -40,11 +40,10 @@ void rewrite_select_objects(struct rewrite_policy *p, const struct catalog *c, i
                             int64_t expired_ms)
 {
     size_t extent_count = 1;
-    LIST_FOR_EACH(node, &c->groups)
-    extent_count += LIST_ITEM(node, struct catalog_group, node)->extent_count + 1;
+    LIST_FOR_EACH (node, &c->groups)
+        extent_count += LIST_ITEM(node, struct catalog_group, node)->extent_count + 1;
     struct usage_table t = {.items = memory_alloc(extent_count * sizeof *t.items)};
-    LIST_FOR_EACH(node, &c->groups)
-    {
+    LIST_FOR_EACH (node, &c->groups) {
         const struct catalog_group *g = LIST_ITEM(node, struct catalog_group, node);
         if (g->snapshot.size > 0)
             count_use(&t, &g->snapshot);

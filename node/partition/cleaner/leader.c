@@ -198,8 +198,8 @@ static void end_check(struct cleaner_leader *l)
 {
     if (l->broker != NULL) {
         broker_each_partition(l->broker, clear_held_by, NULL);
-        LIST_FOR_EACH(node, &l->queries)
-        take_reports(l, LIST_ITEM(node, struct query, node));
+        LIST_FOR_EACH (node, &l->queries)
+            take_reports(l, LIST_ITEM(node, struct query, node));
         broker_each_partition(l->broker, decide, NULL);
     }
     while (!list_empty(&l->queries))
@@ -230,8 +230,7 @@ static void send_query(struct cleaner_leader *l, struct query *q)
 
 static struct query *query_for(struct cleaner_leader *l, uint32_t node_id)
 {
-    LIST_FOR_EACH(node, &l->queries)
-    {
+    LIST_FOR_EACH (node, &l->queries) {
         struct query *q = LIST_ITEM(node, struct query, node);
         if (q->node_id == node_id)
             return q;
@@ -270,8 +269,8 @@ void cleaner_leader_check(struct cleaner_leader *l)
     if (l->pending > 0)
         return;
     broker_each_partition(l->broker, add_to_queries, l);
-    LIST_FOR_EACH(node, &l->queries)
-    send_query(l, LIST_ITEM(node, struct query, node));
+    LIST_FOR_EACH (node, &l->queries)
+        send_query(l, LIST_ITEM(node, struct query, node));
     if (l->pending == 0)
         end_check(l);
 }

@@ -120,8 +120,8 @@ bool thinning_start(struct fetch_req *req, void (*done)(struct fetch_req *req, i
     struct thinning *t = memory_zalloc(sizeof *t);
     t->req = req;
     t->done = done;
-    OFFSET_SET_FOR_EACH(run, removed, first.base_offset, read->next_offset)
-    offset_set_add(&t->removed, run.first, run.end);
+    OFFSET_SET_FOR_EACH (run, removed, first.base_offset, read->next_offset)
+        offset_set_add(&t->removed, run.first, run.end);
     decode_job_start(req->broker->env, &t->job, thin, on_thinned);
     return true;
 }

@@ -114,8 +114,8 @@ uint64_t limits_note_removed(struct served_queue *q, const struct offset_set *re
     if (offset_set_within(removed, cursor, limits->counted_end).first == limits->counted_end)
         return 0;
     uint64_t count = 0;
-    OFFSET_SET_FOR_EACH(run, removed, queue_state_highest_cursor(s), limits->counted_end)
-    count += offset_set_count(&limits->counted, run.first, run.end);
+    OFFSET_SET_FOR_EACH (run, removed, queue_state_highest_cursor(s), limits->counted_end)
+        count += offset_set_count(&limits->counted, run.first, run.end);
     limits->backlog.messages -= (int64_t)count;
     struct offset_run untracked =
         offset_set_within(removed, max_i64(cursor, limits->untracked.first), limits->untracked.end);

@@ -155,8 +155,8 @@ void audiences_review(struct service *s)
 static void on_access_changed(struct access_observer *observer)
 {
     struct audiences *all = container_of(observer, struct audiences, access);
-    LIST_FOR_EACH(node, &all->all)
-    report_later(all, LIST_ITEM(node, struct audience, node));
+    LIST_FOR_EACH (node, &all->all)
+        report_later(all, LIST_ITEM(node, struct audience, node));
 }
 
 static bool is_member(const struct audiences *all, const struct audience *a, const struct interest *interest)

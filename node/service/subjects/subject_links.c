@@ -51,9 +51,9 @@ struct subject_links {
 
 static struct subject_link *find_link(const struct subject_links *links, uint32_t node_id)
 {
-    LIST_FOR_EACH(node, &links->all)
-    if (LIST_ITEM(node, struct subject_link, node)->node_id == node_id)
-        return LIST_ITEM(node, struct subject_link, node);
+    LIST_FOR_EACH (node, &links->all)
+        if (LIST_ITEM(node, struct subject_link, node)->node_id == node_id)
+            return LIST_ITEM(node, struct subject_link, node);
     return NULL;
 }
 
@@ -115,8 +115,8 @@ static void send_all_interests(struct subject_link *link)
 void subject_links_announce(struct subject_links *links, const struct interest *interest)
 {
     links->version++;
-    LIST_FOR_EACH(node, &links->all)
-    send_interest(LIST_ITEM(node, struct subject_link, node), interest);
+    LIST_FOR_EACH (node, &links->all)
+        send_interest(LIST_ITEM(node, struct subject_link, node), interest);
 }
 
 void subject_link_select(struct subject_link *link, const char *group)
@@ -178,8 +178,7 @@ uint32_t subject_link_node_id(const struct subject_link *link)
 static struct subject_link *find_blocker(const struct subject_links *links, enum wait_kind kind,
                                          const struct subject_wait *wait)
 {
-    LIST_FOR_EACH(node, &links->all)
-    {
+    LIST_FOR_EACH (node, &links->all) {
         struct subject_link *link = LIST_ITEM(node, struct subject_link, node);
         bool is_behind = kind == WAIT_INTEREST ? link->synced_version < wait->version
                                                : backlog_bytes(link) >= BACKLOG_PAUSE_BYTES;
@@ -251,8 +250,8 @@ static bool start_wait(struct subject_links *links, enum wait_kind kind, struct 
 
 bool subject_links_wait_for_interest(struct subject_links *links, struct subject_wait *wait)
 {
-    LIST_FOR_EACH(node, &links->all)
-    request_sync(LIST_ITEM(node, struct subject_link, node));
+    LIST_FOR_EACH (node, &links->all)
+        request_sync(LIST_ITEM(node, struct subject_link, node));
     return start_wait(links, WAIT_INTEREST, wait);
 }
 
@@ -373,8 +372,8 @@ static double read_peer_interests(void *data)
 {
     const struct subject_links *links = data;
     double count = 0;
-    LIST_FOR_EACH(node, &links->all)
-    count += HASH_COUNT(LIST_ITEM(node, struct subject_link, node)->interests.table);
+    LIST_FOR_EACH (node, &links->all)
+        count += HASH_COUNT(LIST_ITEM(node, struct subject_link, node)->interests.table);
     return count;
 }
 

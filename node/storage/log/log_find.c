@@ -199,8 +199,7 @@ static void find_search(struct find *f)
 {
     struct log *log = f->req->log;
 
-    LIST_FOR_EACH(node, &log->segments)
-    {
+    LIST_FOR_EACH (node, &log->segments) {
         struct segment *s = LIST_ITEM(node, struct segment, node);
         if (find_candidate(f, s)) {
             const struct log_position *index_entry = segment_index_by_timestamp(&s->index, f->target_ms);
@@ -220,8 +219,7 @@ static bool find_is_inside(const struct find *f, const struct segment *s)
  * those at its ends are scanned. */
 static void find_measure(struct find *f)
 {
-    LIST_FOR_EACH(node, &f->req->log->segments)
-    {
+    LIST_FOR_EACH (node, &f->req->log->segments) {
         struct segment *s = LIST_ITEM(node, struct segment, node);
         if (s->end.offset <= f->next_offset || s->header.base_offset >= f->req->limit_offset)
             continue;

@@ -318,8 +318,7 @@ static bool is_rewritable(const struct log *log, const struct segment *s, uint64
 
 int64_t log_rewritable_offset(const struct log *log, uint64_t limit_index)
 {
-    LIST_FOR_EACH(node, &log->segments)
-    {
+    LIST_FOR_EACH (node, &log->segments) {
         const struct segment *s = LIST_ITEM(node, struct segment, node);
         if (!is_rewritable(log, s, limit_index))
             return s->header.base_offset;
@@ -331,8 +330,7 @@ static void select_segments(struct rewrite *r)
 {
     const struct log_rewrite_req *req = r->req;
 
-    LIST_FOR_EACH(node, &r->log->segments)
-    {
+    LIST_FOR_EACH (node, &r->log->segments) {
         const struct segment *s = LIST_ITEM(node, struct segment, node);
         if (!is_rewritable(r->log, s, req->limit_index) || s->header.base_offset >= req->below_offset)
             return;

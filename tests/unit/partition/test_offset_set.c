@@ -87,7 +87,8 @@ static void test_large_removal_has_its_mark_in_the_last_entry(void **state)
 
 static void test_malformed_entries_are_rejected(void **state)
 {
-    static const unsigned char negative[] = {3, 0, 0, 1, 2}, truncated[] = {3, 0, 0, 2}, long_mark[] = {3, 0, 8, 1};
+    static const unsigned char negative[] = {3, 0, 0, 1, 2}, truncated[] = {3, 0, 0, 2},
+                               long_mark[] = {3, 0, 8, 1};
     struct removal_state s = {0};
     (void)state;
     assert_int_equal(removal_state_apply(&s, negative, sizeof negative, 0, NULL, NULL), ERR_CORRUPT);

@@ -114,8 +114,7 @@ static int on_watch(struct served_queue *q, const struct recipient *from, const 
 
 static void return_take(struct served_queue *q, const struct holder_id *id)
 {
-    LIST_FOR_EACH(node, &q->takes)
-    {
+    LIST_FOR_EACH (node, &q->takes) {
         const struct recipient *from = &take_of(node)->from;
         if (from->peer.boot == id->boot && from->request_id == id->number) {
             destroy_take(q, take_of(node));
@@ -291,17 +290,16 @@ void takes_serve(struct served_queue *q)
 {
     if (!serve_retries(q))
         return;
-    LIST_FOR_EACH(node, &q->takes)
-    if (take_of(node)->result == NULL && (has_active_consumer(q) || !serve(q, take_of(node))))
-        break;
+    LIST_FOR_EACH (node, &q->takes)
+        if (take_of(node)->result == NULL && (has_active_consumer(q) || !serve(q, take_of(node))))
+            break;
     if (!has_active_consumer(q))
         serve_returned(q);
 }
 
 static void respond_without_messages(struct served_queue *q, struct list *list)
 {
-    LIST_FOR_EACH(node, list)
-    {
+    LIST_FOR_EACH (node, list) {
         struct take *t = take_of(node);
         if (t->result == NULL) {
             t->result = output_create(&t->from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);

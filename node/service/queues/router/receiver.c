@@ -477,8 +477,7 @@ static void check_role(struct receiver *r)
 
 void receivers_check_queues(struct queue_router *router)
 {
-    LIST_FOR_EACH(node, &router->receivers)
-    {
+    LIST_FOR_EACH (node, &router->receivers) {
         struct receiver *r = LIST_ITEM(node, struct receiver, node);
         const struct queue_meta *q = find_queue(r);
         check_role(r);
@@ -493,8 +492,7 @@ void receivers_check_access(struct queue_router *router)
 {
     if (env_sabotaged(router->env, SABOTAGE_REVOCATION_IGNORED))
         return;
-    LIST_FOR_EACH(node, &router->receivers)
-    {
+    LIST_FOR_EACH (node, &router->receivers) {
         struct receiver *r = LIST_ITEM(node, struct receiver, node);
         const struct queue_meta *q = r->goal != HOLDER_LEAVE ? find_queue(r) : NULL;
         if (q != NULL)
@@ -504,8 +502,7 @@ void receivers_check_access(struct queue_router *router)
 
 void receivers_stop(struct queue_router *router)
 {
-    LIST_FOR_EACH(node, &router->receivers)
-    {
+    LIST_FOR_EACH (node, &router->receivers) {
         struct receiver *r = LIST_ITEM(node, struct receiver, node);
         end(r, ERR_SHUTTING_DOWN, "%s", error_text(ERR_SHUTTING_DOWN));
         end_holders(r, ERR_SHUTTING_DOWN);

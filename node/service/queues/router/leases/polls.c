@@ -152,8 +152,7 @@ static void deliver(struct lease_poll *poll)
 {
     const struct lease_client *c = poll->client;
     poll->req->count = poll->messages;
-    LIST_FOR_EACH(node, &poll->runs)
-    {
+    LIST_FOR_EACH (node, &poll->runs) {
         const struct taken_run *run = LIST_ITEM(node, struct taken_run, node);
         poll->req->undelivered += run->delivery == 1 ? run->run.count : 0;
     }
@@ -455,8 +454,7 @@ void polls_disconnected(struct lease_partition *p)
 
 void polls_check_access(struct lease_client *c)
 {
-    LIST_FOR_EACH(node, &c->polls)
-    {
+    LIST_FOR_EACH (node, &c->polls) {
         struct lease_poll *poll = LIST_ITEM(node, struct lease_poll, node);
         int status = lease_check_access(&poll->session, c->queue_id);
         if (status != 0)
@@ -477,8 +475,7 @@ void polls_each(struct queue_router *r, uint64_t queue_id,
     HASH_FIND(hh, r->lease_clients, &queue_id, sizeof queue_id, c);
     if (c == NULL)
         return;
-    LIST_FOR_EACH(node, &c->polls)
-    {
+    LIST_FOR_EACH (node, &c->polls) {
         const struct taker taker = taker_of(LIST_ITEM(node, struct lease_poll, node));
         each(data, &taker);
     }
