@@ -14,7 +14,7 @@ REJECTED = {
 # Observations that are not compared, as patterns of their paths.
 IGNORED = {
     r"response\.config\.num_replicas": "0 and 1 select the cluster's default, and the response has the actual number.",
-    r".*\.stream_seq_at_gap": "With a filter or removed messages, a consumer's position may be another sequence of the same gap.",
+    r".*\.stream_seq_at_gap": "Where a consumer skips messages, its position may be another sequence of the same gap.",
     r".*\.ack_floor\.after_purge\..*": "NATS sets the floor by a purge's range, even above unacknowledged messages.",
     r".*\.consumer_seq_after_redelivery": "With ack_policy all, NATS takes the floor's consumer sequence from the acknowledgement.",
     r".*\.after_last_delivery\..*": "A message whose deliveries are used up stays in NATS' num_redelivered, and may hold back its floor.",
@@ -34,6 +34,9 @@ IGNORED = {
 # - When NATS counts a last_per_subject consumer's pending messages again, it leaves out some that it then delivers.
 # - NATS does not apply a change of the retention policy to all existing consumers.
 # - A purge beyond the end makes NATS skip sequences. In Flotilla, a sequence is an offset.
+# - A message's last attempt is alone in its batch in Flotilla, so that it cannot fail because of another message.
+# - NATS ignores a purge up to a removed sequence, can lose track of a subject whose last message was deleted, and counts one
+#   delivery too few in the advisory for a removed message.
 # - A purge below the sequence 1 removes all messages in NATS, and none in Flotilla.
 # - Of two reasons to reject one publish or creation, the brokers may report different ones.
 # - NATS accepts a change of deliver_group, but keeps delivering to the former group. Flotilla obeys it.

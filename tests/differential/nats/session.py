@@ -121,14 +121,16 @@ class Session:
                                        for i, message in enumerate(consumer.received)]
         state["advisories"] = sorted((normalize(json.loads(event.body)) for event in self.events),
                                      key=lambda event: (event["consumer"], event["stream_seq"], event["type"]))
-        state["deletion_advisories" + "_after_purge" * self.has_purged_deliveries] = [event for event in state["advisories"] if event.get("reason") == DELETED]
+        state["deletion_advisories" + "_after_purge" * self.has_purged_deliveries] = [
+            event | {"deliveries": None} for event in state["advisories"] if event.get("reason") == DELETED]
         state["advisories"] = [event for event in state["advisories"] if event.get("reason") != DELETED]
         return normalize(state)
 
     def separate_positions(self, consumer, info):
         """Renames the stream sequences that can lie anywhere in a gap between two of the consumer's messages."""
         for position in info.get("delivered", {}), info.get("ack_floor", {}):
-            if "stream_seq" in position and (consumer.had_filter or self.removed):
+            starts_later = not position.get("consumer_seq") and (consumer.config or {}).get("deliver_policy", "all") != "all"
+            if "stream_seq" in position and (consumer.had_filter or self.removed or starts_later):
                 position["stream_seq_at_gap"] = position.pop("stream_seq")
         if self.has_purged and "ack_floor" in info:
             info["ack_floor"] = {"after_purge": info["ack_floor"]}
@@ -180,7 +182,7 @@ class Session:
         headers = dict(headers)
         if last_back is not None:
             headers["Nats-Expected-Last-Sequence"] = max(0, self.last_seq - last_back)
-        if revision_back is not None:
+        if revision_back is not None and self.revisions.get(subject) not in self.deleted:
             headers["Nats-Expected-Last-Subject-Sequence"] = max(0, self.revisions.get(subject, 0) - revision_back)
         if (self.config or {}).get("max_msg_size", 0) > 0 and headers:
             headers = {"Color": "red"}
@@ -197,7 +199,9 @@ class Session:
         return response
 
     def purge(self, back=None, **request):
-        if back is not None and self.last_seq == 0 or any(consumer.recounts_wrongly() for consumer in self.consumers.values()):
+        if back is not None and (self.last_seq == 0 or self.last_seq - back in self.deleted):
+            return None
+        if any(consumer.recounts_wrongly() for consumer in self.consumers.values()):
             return None
         self.has_purged_deliveries |= any(consumer.unacknowledged for consumer in self.consumers.values())
         self.has_purged = True
@@ -226,8 +230,10 @@ class Session:
             config["opt_start_seq"] = max(1, self.last_seq - back)
         state = self.consumers[consumer]
         changes_filters = state.config and filters_of(config) != filters_of(state.config)
-        if changes_filters and (state.unacknowledged or state.recounts_wrongly()):
+        if changes_filters and (state.unacknowledged or state.config.get("deliver_policy") == "last_per_subject"):
             return None
+        if self.config and self.config.get("retention") == "workqueue" and any(other.config for other in self.consumers.values()):
+            config.pop("deliver_policy", None)
         if SHORT_NS in (config.get("ack_wait"), *config.get("backoff", ())):
             config.pop("max_deliver", None)
         request |= {"stream_name": self.stream, "config": config}
@@ -300,6 +306,8 @@ class Session:
 
     def pull(self, consumer, request):
         state = self.consumers[consumer]
+        if state.config and state.config.get("max_deliver", 0) > 1:
+            request = request | {"batch": 1}
         if state.is_hasty():
             request = {"batch": request.get("batch", 1), "expires": SHORT_NS // 5}
         self.send_pull(state, "$JS.API.CONSUMER.MSG.NEXT.%s.%s" % (self.stream, consumer), request, {"batch": 1} | request)

@@ -416,6 +416,9 @@ bool stream_config_parse(struct stream_config *config, const char *name, json_t 
     /* nats-py sets this for every bucket. It only permits the header Nats-TTL, which is still rejected. */
     if (strncmp(name, "KV_", strlen("KV_")) == 0)
         json_object_del(body, "allow_msg_ttl");
+    if (!is_update && js_boolean(body, "mirror_direct") && !json_is_object(json_object_get(body, "mirror")))
+        return js_error_set(error, JS_STREAM_INVALID_CONFIG,
+                            "stream has no mirror but does have mirror direct");
     if (!js_fields_check(body, fields, JS_STREAM_INVALID_CONFIG, error) ||
         !js_fields_check(limits, consumer_limit_fields, JS_STREAM_INVALID_CONFIG, error) ||
         !check_choices(body, error) || !check_identity(name, body, error))
