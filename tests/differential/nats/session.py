@@ -162,7 +162,7 @@ class Session:
             return self.configure("CREATE", {"name": self.stream, "subjects": [self.prefix + ".>"]} | config)
 
     def update_stream(self, changes):
-        if "retention" in changes and any(consumer.config for consumer in self.consumers.values()):
+        if "retention" in changes and (self.last_seq > 0 or any(consumer.config for consumer in self.consumers.values())):
             return None
         if changes.get("max_msgs_per_subject", 0) > 0 >= (self.config or {}).get("max_msgs_per_subject", 0) and self.last_seq > 0:
             return None
@@ -201,7 +201,7 @@ class Session:
     def purge(self, back=None, **request):
         if back is not None and (self.last_seq == 0 or self.last_seq - back in self.deleted):
             return None
-        if any(consumer.recounts_wrongly() for consumer in self.consumers.values()):
+        if any(consumer.recounts_wrongly() or "filter" in request and consumer.unacknowledged for consumer in self.consumers.values()):
             return None
         self.has_purged_deliveries |= any(consumer.unacknowledged for consumer in self.consumers.values())
         self.has_purged = True
@@ -211,6 +211,8 @@ class Session:
     def delete_message(self, back=0, **request):
         if any(consumer.recounts_wrongly() for consumer in self.consumers.values()):
             return None
+        if any(consumer.had_filter and consumer.config for consumer in self.consumers.values()):
+            request["no_erase"] = True
         return self.reader.api("STREAM.MSG.DELETE." + self.stream, self.with_sequence(request, back))
 
     def get(self, back=None, **request):
@@ -234,6 +236,10 @@ class Session:
             return None
         if self.config and self.config.get("retention") == "workqueue" and any(other.config for other in self.consumers.values()):
             config.pop("deliver_policy", None)
+        if config.get("max_deliver", 0) > 1 and "deliver_subject" not in config and config.get("ack_policy", "none") != "none":
+            if state.unacknowledged > 1:
+                return None
+            config["max_ack_pending"] = 1
         if SHORT_NS in (config.get("ack_wait"), *config.get("backoff", ())):
             config.pop("max_deliver", None)
         request |= {"stream_name": self.stream, "config": config}
