@@ -181,7 +181,9 @@ bool stream_index_may_expire(const struct stream_index *x, int64_t offset, int64
 static enum step check_totals(struct stream_index *x)
 {
     const struct stream_catalog *c = &x->catalog;
-    if (exceeds(c->messages, x->config->retention_messages) || exceeds(c->bytes, byte_limit(x->config)))
+    /* A topic that discards new messages keeps the old ones even if a limit is lowered. */
+    if (x->config->discard == TOPIC_DISCARD_OLD &&
+        (exceeds(c->messages, x->config->retention_messages) || exceeds(c->bytes, byte_limit(x->config))))
         return remove_message(x, c->first_offset, &x->shared->displaced);
     return expire(x);
 }

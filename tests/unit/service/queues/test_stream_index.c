@@ -298,7 +298,8 @@ static void publish_random(unsigned subjects)
     if (kind < 20)
         trim(kind == 0 ? NONE : (int)subject, 1, NONE);
     trim((int)subject, model.subject_messages, NONE);
-    trim(NONE, model.messages, model.bytes);
+    if (model.discard == TOPIC_DISCARD_OLD)
+        trim(NONE, model.messages, model.bytes);
 }
 
 /* This is what all other readers obey. */
@@ -429,7 +430,8 @@ static void change_random_limit(unsigned subjects)
                   draw(4) == 0 ? NONE : 1 + (int)draw(4));
     for (unsigned i = 0; i < subjects; i++)
         trim((int)i, model.subject_messages, NONE);
-    trim(NONE, model.messages, model.bytes);
+    if (model.discard == TOPIC_DISCARD_OLD)
+        trim(NONE, model.messages, model.bytes);
 }
 
 static void run_round(unsigned subjects)
