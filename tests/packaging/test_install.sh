@@ -17,6 +17,8 @@ done
 library=$(find "$prefix" -name libflotilla.so)
 archive=$(find "$prefix" -name libflotilla.a)
 check_hardening "$build" "$prefix/bin/flotilla" "$prefix/sbin/flotillad" "$library"
+# One call from the tool into a file of the service is enough to link all layers below it, which doubles the tool's size.
+[ -z "$(nm "$build/flotilla" | grep -w partition_produce)" ] || fail "the tool contains the node's code"
 readelf -d "$library" | grep -q 'SONAME.*libflotilla\.so\.0' || fail "the library has no soname"
 for symbols in "-D $library" "-g $archive"; do
     # shellcheck disable=SC2086

@@ -179,21 +179,6 @@ int op_delete_subscription_queue(struct definition_op *op, const char *name)
 
 /* ---- subscriptions ---- */
 
-struct subscription *subscription_check(const char *vhost, const struct binding_meta *binding, char *reason,
-                                        size_t reason_size)
-{
-    struct delivery_policy policy;
-    struct subscription *s = subscription_compile(vhost, binding, reason, reason_size);
-    const char *text = s != NULL ? s->arguments[SUBSCRIPTION_DELIVERY] : NULL;
-    if (text == NULL)
-        return s;
-    snprintf(reason, reason_size, "DeliveryPolicy: it applies only to HTTP subscriptions.");
-    if (s->is_http && delivery_policy_parse(&policy, text, reason, reason_size))
-        return s;
-    subscription_destroy(s);
-    return NULL;
-}
-
 static bool is_new_argument(const struct subscription *s, const struct subscription *former,
                             enum subscription_argument i)
 {
@@ -205,7 +190,7 @@ static bool is_new_argument(const struct subscription *s, const struct subscript
  * binding does not. */
 static int check_own_queue(struct definition_op *op, const struct subscription *s)
 {
-    char reason[8], target[QUEUE_NAME_MAX + 1];
+    char reason[256], target[QUEUE_NAME_MAX + 1];
     struct delivery_policy policy;
     const struct queue_meta *q = s->is_http ? op_queue(op, s->queue) : NULL;
     if (q == NULL)

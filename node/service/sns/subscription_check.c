@@ -1,0 +1,19 @@
+/* The tool checks definitions with this function. In topics.c, it would link the whole node into the tool. */
+#include "node/service/sns/delivery_policy.h"
+#include "node/service/sns/topics.h"
+#include <stdio.h>
+
+struct subscription *subscription_check(const char *vhost, const struct binding_meta *binding, char *reason,
+                                        size_t reason_size)
+{
+    struct delivery_policy policy;
+    struct subscription *s = subscription_compile(vhost, binding, reason, reason_size);
+    const char *text = s != NULL ? s->arguments[SUBSCRIPTION_DELIVERY] : NULL;
+    if (text == NULL)
+        return s;
+    snprintf(reason, reason_size, "DeliveryPolicy: it applies only to HTTP subscriptions.");
+    if (s->is_http && delivery_policy_parse(&policy, text, reason, reason_size))
+        return s;
+    subscription_destroy(s);
+    return NULL;
+}
