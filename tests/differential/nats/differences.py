@@ -30,15 +30,23 @@ IGNORED = {
 #   purge or a change of its filters. Flotilla reacts immediately.
 # - With ack_policy all, the removal of an unacknowledged message makes NATS acknowledge all earlier ones. Flotilla keeps them.
 # - NATS does not apply a first max_msgs_per_subject to the existing messages. Flotilla does.
-# - After a change of its filters, a consumer of NATS loses track of the unacknowledged messages that no longer match.
+# - After a change of its filters, a consumer of NATS loses track of the unacknowledged messages that no longer match, and
+#   of all removals if no filter is left.
 # - When NATS counts a last_per_subject consumer's pending messages again, it leaves out some that it then delivers.
 # - NATS does not apply a change of the retention policy to all existing consumers, and removes the earlier messages at other times.
 # - A purge beyond the end makes NATS skip sequences. In Flotilla, a sequence is an offset.
 # - A message's last attempt is alone in its batch in Flotilla, so that it cannot fail because of another message.
 # - NATS ignores a purge up to a removed sequence, can lose track of a subject whose last message was deleted, and counts one
 #   delivery too few in the advisory for a removed message.
-# - A consumer of NATS keeps waiting for some messages that a purge with a filter, or an erasure, has removed.
+# - A consumer of NATS keeps counting some messages that a purge with a filter, or an erasure, has removed.
+# - A longer duplicate_window brings back ids that NATS has forgotten.
+# - An update of a sealed stream must repeat deny_delete and deny_purge in NATS. In Flotilla, they stay set anyway.
 # - A purge below the sequence 1 removes all messages in NATS, and none in Flotilla.
+#
+# The sequences also avoid two faults of Flotilla, which are not intended:
+# - NATS stores a publish whose subject has a wildcard. Flotilla rejects it.
+# - A connection does not learn of acknowledgements through another one. A last attempt, and the messages after it, then wait
+#   for that connection until ack_wait has passed.
 # - Of two reasons to reject one publish or creation, the brokers may report different ones.
 # - NATS accepts a change of deliver_group, but keeps delivering to the former group. Flotilla obeys it.
 

@@ -74,7 +74,8 @@ class Session:
     def __init__(self, urls, stream, prefix):
         self.stream, self.prefix = stream, prefix
         self.clients = self.writer, self.reader, self.worker = [Client(urls[i % len(urls)]) for i in range(3)]
-        self.config, self.consumers, self.wait_s, self.restore = None, collections.defaultdict(Consumer), 0, None
+        self.config, self.consumers = None, collections.defaultdict(Consumer)
+        self.wait_s, self.restore, self.has_expired = 0, None, False
         self.last_seq, self.revisions, self.publish_times, self.pulls = 0, {}, [], 0
         self.events, self.has_purged, self.has_purged_deliveries = [], False, False
         self.method, self.removed, self.removed_before, self.deleted = None, 0, 0, set()
@@ -166,12 +167,15 @@ class Session:
             return None
         if changes.get("max_msgs_per_subject", 0) > 0 >= (self.config or {}).get("max_msgs_per_subject", 0) and self.last_seq > 0:
             return None
-        return self.configure("UPDATE", (self.config or {"name": self.stream}) | changes)
+        config = (self.config or {"name": self.stream}) | changes
+        if self.config and self.config.get("sealed"):
+            config |= {"deny_delete": True, "deny_purge": True}
+        return self.configure("UPDATE", config)
 
     def expire(self):
         """Lowers max_age until all messages and their ids have expired."""
         if self.config:
-            self.restore, self.wait_s = self.config, 2 * SHORT_S
+            self.restore, self.wait_s, self.has_expired = self.config, 2 * SHORT_S, True
             return self.update_stream({"max_age": SHORT_NS, "duplicate_window": 0})
 
     def names(self, subject):
@@ -186,7 +190,7 @@ class Session:
             headers["Nats-Expected-Last-Subject-Sequence"] = max(0, self.revisions.get(subject, 0) - revision_back)
         if (self.config or {}).get("max_msg_size", 0) > 0 and headers:
             headers = {"Color": "red"}
-        if "Nats-Rollup" in headers and not (self.config or {}).get("allow_rollup_hdrs"):
+        if self.has_expired or "Nats-Rollup" in headers and not (self.config or {}).get("allow_rollup_hdrs"):
             headers.pop("Nats-Msg-Id", None)
         self.publish_times.append(time.time() - 0.002)  # Flotilla rounds a message's time down to milliseconds.
         if not has_reply or (self.config or {}).get("no_ack"):
@@ -201,7 +205,8 @@ class Session:
     def purge(self, back=None, **request):
         if back is not None and (self.last_seq == 0 or self.last_seq - back in self.deleted):
             return None
-        if any(consumer.recounts_wrongly() or "filter" in request and consumer.unacknowledged for consumer in self.consumers.values()):
+        if any(consumer.recounts_wrongly() or "filter" in request and (consumer.unacknowledged or consumer.had_filter)
+               for consumer in self.consumers.values()):
             return None
         self.has_purged_deliveries |= any(consumer.unacknowledged for consumer in self.consumers.values())
         self.has_purged = True
@@ -232,7 +237,8 @@ class Session:
             config["opt_start_seq"] = max(1, self.last_seq - back)
         state = self.consumers[consumer]
         changes_filters = state.config and filters_of(config) != filters_of(state.config)
-        if changes_filters and (state.unacknowledged or state.config.get("deliver_policy") == "last_per_subject"):
+        if state.recounts_wrongly() or changes_filters and (state.unacknowledged or not any(filters_of(config)) or
+                                                            state.config.get("deliver_policy") == "last_per_subject"):
             return None
         if self.config and self.config.get("retention") == "workqueue" and any(other.config for other in self.consumers.values()):
             config.pop("deliver_policy", None)
@@ -313,6 +319,8 @@ class Session:
     def pull(self, consumer, request):
         state = self.consumers[consumer]
         if state.config and state.config.get("max_deliver", 0) > 1:
+            if state.unacknowledged and numbers_of(state.deliveries()[-1])[0] >= state.config["max_deliver"]:
+                return
             request = request | {"batch": 1}
         if state.is_hasty():
             request = {"batch": request.get("batch", 1), "expires": SHORT_NS // 5}
@@ -342,7 +350,7 @@ class Session:
             state.ended.update(range(1 if state.config["ack_policy"] == "all" else sequence, sequence + 1))
         if body == "+NXT":
             return self.send_pull(state, reply, body, {"batch": 1})
-        response = describe(self.writer.request(reply, body))
+        response = describe((self.worker if state.config.get("max_deliver", 0) > 0 else self.writer).request(reply, body))
         if is_last and "deliver_subject" not in state.config:
             self.pull(consumer, {"batch": 1, "no_wait": True})  # Only then does NATS notice that the deliveries are used up.
         return response
