@@ -19,6 +19,7 @@ IGNORED = {
     r".*\.consumer_seq_after_redelivery": "With ack_policy all, NATS takes the floor's consumer sequence from the acknowledgement.",
     r".*\.after_last_delivery\..*": "A message whose deliveries are used up stays in NATS' num_redelivered, and may hold back its floor.",
     r"state\.deletion_advisories_after_purge.*": "A purge causes an advisory for each unacknowledged message, like any other removal.",
+    r".*\.no_responders_subject": "The status 503 names the subject, as in later versions of NATS.",
 }
 
 # Calls that the sequences avoid:

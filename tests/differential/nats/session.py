@@ -40,6 +40,8 @@ def describe(message):
     if message is None:
         return {"status": "no response"}
     fields = dict(status=message.status[:3] if message.status.startswith("503") else message.status, headers=dict(message.headers), body=message.body)
+    if fields["status"] == "503":
+        fields["no_responders_subject"] = fields["headers"].pop("Nats-Subject", None)
     if not message.subject.startswith("_INBOX."):
         fields["subject"] = message.subject
     if message.reply.startswith("$JS.ACK."):
