@@ -12,7 +12,7 @@
 enum {
     VHOSTS_MAX = 1000,
     QUEUES_MAX = 50000,
-    TOPIC_QUEUES_MAX = 8192, /* Limit on the queues that are attached to one topic. */
+    TOPIC_QUEUES_MAX = 1024, /* Attached to one topic. Each pass visits them all (decision 146). */
     EXCHANGES_MAX = 50000,   /* The predefined exchanges do not count. */
     BINDINGS_MAX = 200000,
     BINDING_ARGUMENTS_MAX = 256,
