@@ -1,14 +1,22 @@
 #include "proto/subject.h"
+#include "proto/nats/subject_literal.h"
+
+bool subject_literal_is_valid(const char *subject)
+{
+    char previous = '.';
+    for (size_t i = 0; subject[i] != '\0'; previous = subject[i++])
+        if (i == SUBJECT_MAX || (unsigned char)subject[i] <= ' ' || (subject[i] == '.' && previous == '.'))
+            return false;
+    return previous != '.';
+}
 
 static bool is_valid(const char *text, bool allows_wildcards)
 {
-    for (size_t i = 0; text[i] != '\0'; i++)
-        if (i == SUBJECT_MAX || (unsigned char)text[i] <= ' ')
-            return false;
+    if (!subject_literal_is_valid(text))
+        return false;
     while (text != NULL) {
         struct subject_token token = subject_token_next(&text);
-        if (token.size == 0 || (token.wildcard != 0 && !allows_wildcards) ||
-            (token.wildcard == '>' && text != NULL))
+        if ((token.wildcard != 0 && !allows_wildcards) || (token.wildcard == '>' && text != NULL))
             return false;
     }
     return true;

@@ -1,5 +1,6 @@
 #include "proto/queue/stream_record.h"
 
+#include "proto/nats/subject_literal.h"
 #include "proto/queue/message.h"
 #include <strings.h>
 
@@ -14,7 +15,7 @@ static bool take_subject(const struct record_header *h, struct stream_record *ou
         return false;
     memcpy(out->subject, h->value, h->value_size);
     out->subject[out->subject_size = h->value_size] = '\0';
-    return subject_is_valid(out->subject);
+    return subject_literal_is_valid(out->subject);
 }
 
 static enum stream_rollup rollup_of(const struct record_header *h)

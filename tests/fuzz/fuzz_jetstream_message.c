@@ -6,6 +6,7 @@
 #include "node/frontend/nats/jetstream/consumers/wire.h"
 #include "node/frontend/nats/jetstream/message.h"
 #include "node/frontend/nats/jetstream/transform.h"
+#include "proto/nats/subject_literal.h"
 #include "proto/queue/stream_record.h"
 #include "proto/util/memory.h"
 
@@ -19,7 +20,8 @@ static void check_export(const struct record *record)
 {
     struct bytes text = {0};
     struct subject_message message = js_message_from_record(record, "S", &text);
-    ASSERT(subject_is_valid(message.subject) && message.size - message.headers_size == record->value_size);
+    ASSERT(subject_literal_is_valid(message.subject) &&
+           message.size - message.headers_size == record->value_size);
     size_t lines = 0;
     for (size_t i = 0; i < message.headers_size; i++)
         lines += message.data[i] == '\n';

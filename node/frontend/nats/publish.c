@@ -109,6 +109,8 @@ static int route(struct nats_connection *c, const struct subject_message *messag
         if (jetstream_execute(c->jetstream, message))
             return 0;
     }
+    if (c->options.pedantic && !subject_is_valid(message->subject))
+        return ERR_INVALID_ARGUMENT;
     int rv = subject_publish(&c->base.session, message);
     if ((rv == 0 || rv == ERR_NO_ROUTE) && jetstream_capture(c->jetstream, message, c->frontend->is_cut_off))
         return 0;

@@ -1,12 +1,13 @@
 /* Encodes and decodes items; see subject_item.h. */
 #include "node/service/subjects/subject_item.h"
 #include "node/security/acl_table.h"
+#include "proto/nats/subject_literal.h"
 
 bool subject_envelope_is_valid(const struct subject_envelope *e)
 {
     const struct subject_message *m = &e->message;
-    return subject_is_valid(e->address) &&
-           (m->subject == e->address || subject_pattern_is_valid(m->subject)) &&
+    return subject_literal_is_valid(e->address) &&
+           (m->subject == e->address || subject_literal_is_valid(m->subject)) &&
            (m->reply == NULL || subject_pattern_is_valid(m->reply)) && m->headers_size <= m->size &&
            (e->queue == NULL || strlen(e->queue) < ACL_SCOPED_NAME_SIZE) &&
            (e->groups_size == 0 || e->groups[e->groups_size - 1] == '\0');

@@ -1,5 +1,6 @@
 #include "node/frontend/nats/jetstream/message.h"
 
+#include "proto/nats/subject_literal.h"
 #include "proto/queue/stream_record.h"
 #include <strings.h>
 
@@ -46,7 +47,7 @@ static void put_subject(struct bytes *out, const struct record *record, const ch
         memchr(key->value, 0, key->value_size) == NULL) {
         bytes_append(out, key->value, key->value_size);
         bytes_put_u8(out, 0);
-        if (subject_is_valid((const char *)out->data))
+        if (subject_literal_is_valid((const char *)out->data))
             return;
         bytes_clear(out);
     }

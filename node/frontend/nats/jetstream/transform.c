@@ -1,5 +1,6 @@
 #include "node/frontend/nats/jetstream/transform.h"
 
+#include "proto/nats/subject_literal.h"
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -136,7 +137,7 @@ const char *js_transform_apply(const char *transform, const char *subject, char 
     if (m.size > SUBJECT_MAX)
         return NULL;
     buffer[m.size] = '\0';
-    return subject_is_valid(buffer) ? buffer : NULL;
+    return subject_literal_is_valid(buffer) ? buffer : NULL;
 }
 
 bool js_transform_is_valid(const char *transform)

@@ -141,6 +141,22 @@ static void test_jetstream_request_needs_exactly_its_rights(void **state)
     nats_client_close(&c);
 }
 
+static void test_published_wildcard_needs_its_own_right(void **state)
+{
+    struct access_node *node = *state;
+    struct acl rules[] = {alice_may(ACL_WRITE, ACL_SUBJECT, "a.b"), alice_may(ACL_WRITE, ACL_SUBJECT, "c.")};
+    rules[1].pattern = ACL_PREFIXED;
+    access_node_add_rules(node, rules, COUNT(rules));
+    check_nats_response(node, &(struct nats_row){NATS_PUB, "c.> 0\r\n"}, "alice", "PONG");
+    static const char *const denied[] = {"a.*", "*.b", "*", ">", "_INBOX.>"};
+    for (size_t i = 0; i < COUNT(denied); i++) {
+        char arguments[32], denial[128];
+        snprintf(arguments, sizeof arguments, "%s 0\r\n", denied[i]);
+        snprintf(denial, sizeof denial, "-ERR 'Permissions Violation for Publish to \"%s\"'", denied[i]);
+        check_nats_response(node, &(struct nats_row){NATS_PUB, arguments}, "alice", denial);
+    }
+}
+
 static void test_deliver_subject_gives_no_right(void **state)
 {
     struct access_node *node = *state;
@@ -202,6 +218,7 @@ int main(void)
         cmocka_unit_test(test_every_request_type_has_a_documented_rule),
         RIGHTS_TEST(test_nats_operation_needs_exactly_its_right),
         RIGHTS_TEST(test_jetstream_request_needs_exactly_its_rights),
+        RIGHTS_TEST(test_published_wildcard_needs_its_own_right),
         RIGHTS_TEST(test_deliver_subject_gives_no_right),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

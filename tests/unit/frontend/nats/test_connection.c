@@ -115,8 +115,8 @@ static void test_verbose_pedantic_and_echo_change_the_responses(void **state)
         EXPECT(a, "+OK");
     EXPECT(a, "-ERR 'Invalid Publish Subject'");
     EXPECT(a, "-ERR 'Invalid Subject'");
-    nats_client_send(b, "PUB s.* 0\r\n\r\nPUB s 0\r\n\r\n");
-    EXPECT(b, "-ERR 'Permissions Violation for Publish to \"s.*\": invalid subject'");
+    nats_client_send(b, "PUB * 0\r\n\r\nPUB s..t 0\r\n\r\nPUB s 0\r\n\r\n");
+    EXPECT(b, "-ERR 'Permissions Violation for Publish to \"s..t\": invalid subject'");
     EXPECT(a, "MSG s 1 0");
 }
 

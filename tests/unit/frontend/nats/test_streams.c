@@ -468,6 +468,32 @@ static void test_long_subject_is_stored_and_transformed(void **state)
     EXPECT(api("STREAM.MSG.GET.S", "{'last_by_subj':'t.*'}"), expected);
 }
 
+static void test_wildcard_in_a_published_subject_is_an_ordinary_token(void **state)
+{
+    (void)state;
+    start(3);
+    EXPECT(CREATE("S", ",'subjects':['s.>'],'allow_rollup_hdrs':true,'max_msgs_per_subject':1,"
+                       "'subject_transform':{'src':'s.t.*','dest':'s.u.$1'}"),
+           OK);
+    EXPECT(publish("s.a", NULL), "'seq':1}");
+    nats_client_send(&a, "SUB s.a 8\r\nSUB s.* 9\r\n");
+    nats_client_flush(&a);
+    EXPECT(publish("s.*", "Nats-Expected-Last-Subject-Sequence: 0\r\n"), "'seq':2}");
+    EXPECT(publish("s.>", "Nats-Rollup: sub\r\n"), "'seq':3}");
+    EXPECT(nats_client_receive(&a), "MSG s.* 9 ");
+    EXPECT(nats_client_receive(&a), "MSG s.> 9 ");
+    nats_client_send(&a, "UNSUB 9\r\n");
+    nats_client_flush(&a);
+    EXPECT(publish("s.*", NULL), "'seq':4}");
+    EXPECT(publish("s.t.*", NULL), "'seq':5}");
+    EXPECT(publish("s.>.x", NULL), "'seq':6}");
+    EXPECT(api("STREAM.INFO.S", "{'subjects_filter':'s.*'}"), "'subjects':{'s.*':1,'s.>':1,'s.a':1}");
+    EXPECT(api("STREAM.MSG.GET.S", "{'last_by_subj':'s.a'}"), "'seq':1");
+    EXPECT(api("STREAM.MSG.GET.S", "{'seq':5}"), "'subject':'s.u.*'");
+    EXPECT(api("STREAM.MSG.GET.S", "{'last_by_subj':'s.*.x'}"), "'subject':'s.>.x'");
+    EXPECT(api("STREAM.PURGE.S", "{'filter':'s.a'}"), "'purged':1");
+}
+
 static void test_requests_and_events_reach_subscribers_and_streams(void **state)
 {
     (void)state;
@@ -557,6 +583,7 @@ int main(void)
         cmocka_unit_test_teardown(test_subject_is_read_counted_and_removed_from_any_node, tear_down),
         cmocka_unit_test_teardown(test_removal_spares_later_messages_when_the_leader_stops, tear_down),
         cmocka_unit_test_teardown(test_long_subject_is_stored_and_transformed, tear_down),
+        cmocka_unit_test_teardown(test_wildcard_in_a_published_subject_is_an_ordinary_token, tear_down),
         cmocka_unit_test_teardown(test_requests_and_events_reach_subscribers_and_streams, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
