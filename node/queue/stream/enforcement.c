@@ -109,6 +109,21 @@ static enum step roll_up_all(struct stream_index *x, int64_t offset)
     return step;
 }
 
+/* Removes one earlier message. As in roll_up_all, the replacement of several is a purge. */
+static enum step roll_up_subject(struct stream_index *x, int64_t offset, int64_t previous_offset)
+{
+    struct indexed_message previous;
+    enum lookup lookup = stream_catalog_message_from(&x->catalog, previous_offset, &previous);
+    if (lookup == LOOKUP_PENDING)
+        return STEP_BLOCKED;
+    if (lookup == LOOKUP_FOUND && previous.previous >= 0)
+        x->enforcement.purging_offset = offset;
+    x->is_purging = x->enforcement.purging_offset == offset;
+    enum step step = remove_message(x, previous_offset, &x->shared->displaced);
+    x->is_purging = false;
+    return step;
+}
+
 static enum step check_next_message(struct stream_index *x)
 {
     struct enforcement *e = &x->enforcement;
@@ -125,7 +140,7 @@ static enum step check_next_message(struct stream_index *x)
     if (rollup == ROLLUP_ALL && x->catalog.first_offset < m.offset)
         return roll_up_all(x, m.offset);
     if (rollup == ROLLUP_SUBJECT && m.previous >= 0)
-        return remove_message(x, m.previous, &x->shared->displaced);
+        return roll_up_subject(x, m.offset, m.previous);
     if (exceeds(s.count, e->checked_limit))
         return remove_message(x, s.first, &x->shared->displaced);
     e->checked_offset = lookup == LOOKUP_FOUND ? m.offset + 1 : x->end_offset;

@@ -76,6 +76,7 @@ struct enforcement {
     bool knows_limits;       /* This node's metadata has been current. */
     int64_t enforced_offset; /* The leader has made all removals that the records below it cause. */
     int64_t ignored_offset;  /* See index_ignored_offset. It is set by this term's leader. */
+    int64_t purging_offset;  /* The last rollup of a subject that has replaced several messages, or 0. */
 };
 
 struct admission {

@@ -18,7 +18,7 @@ IGNORED = {
     r".*\.ack_floor\.after_purge\..*": "NATS sets the floor by a purge's range, even above unacknowledged messages.",
     r".*\.consumer_seq_after_redelivery": "With ack_policy all, NATS takes the floor's consumer sequence from the acknowledgement.",
     r".*\.after_last_delivery\..*": "A message whose deliveries are used up stays in NATS' num_redelivered, and may hold back its floor.",
-    r"state\.deletion_advisories_after_purge.*": "A purge causes an advisory for each unacknowledged message, like any other removal.",
+    r"state\.deletion_advisories_after_purge.*": "A purge causes no advisory. In NATS, one by filter or keep does if it removes exactly one message.",
     r".*\.no_responders_subject": "The status 503 names the subject, as in later versions of NATS.",
 }
 
@@ -43,11 +43,7 @@ IGNORED = {
 # - A longer duplicate_window brings back ids that NATS has forgotten.
 # - An update of a sealed stream must repeat deny_delete and deny_purge in NATS. In Flotilla, they stay set anyway.
 # - A purge below the sequence 1 removes all messages in NATS, and none in Flotilla.
-#
-# The sequences also avoid two faults of Flotilla, which are not intended:
-# - NATS stores a publish whose subject has a wildcard. Flotilla rejects it.
-# - A connection does not learn of acknowledgements through another one. A last attempt, and the messages after it, then wait
-#   for that connection until ack_wait has passed.
+# - For Nats-Rollup and Nats-Expected-Last-Subject-Sequence, NATS takes a published wildcard as a filter. Flotilla takes it literally.
 # - Of two reasons to reject one publish or creation, the brokers may report different ones.
 # - NATS accepts a change of deliver_group, but keeps delivering to the former group. Flotilla obeys it.
 

@@ -352,7 +352,7 @@ class Session:
             state.ended.update(range(1 if state.config["ack_policy"] == "all" else sequence, sequence + 1))
         if body == "+NXT":
             return self.send_pull(state, reply, body, {"batch": 1})
-        response = describe((self.worker if state.config.get("max_deliver", 0) > 0 else self.writer).request(reply, body))
+        response = describe(self.writer.request(reply, body))
         if is_last and "deliver_subject" not in state.config:
             self.pull(consumer, {"batch": 1, "no_wait": True})  # Only then does NATS notice that the deliveries are used up.
         return response

@@ -170,6 +170,22 @@ static void test_last_attempt_waits_for_the_client_and_ends_its_batch(void **sta
     assert_pull(ALL, "b:2.2.5.0 408");
 }
 
+static void test_last_attempt_follows_acknowledgements_of_another_connection(void **state)
+{
+    (void)state;
+    publish("abc");
+    CREATE(DURABLE ",'max_deliver':2");
+    assert_pull(ALL, "a:1.1.1.2 b:1.2.2.1 c:1.3.3.0 408");
+    assert_true(ack(acks[1], "-NAK") && ack(acks[2], ""));
+    assert_pull(ALL, "404");
+    assert_true(ack(acks[3], ""));
+    assert_pull(ALL, "a:2.1.4.0 408");
+    publish("d");
+    assert_pull(ALL, "404");
+    assert_true(ack(acks[1], ""));
+    assert_pull(ALL, "d:1.4.5.0 408");
+}
+
 static void test_acknowledgements_settle_at_another_node(void **state)
 {
     (void)state;
@@ -497,6 +513,25 @@ static void test_purge_causes_no_advisory(void **state)
     assert_int_equal(number(NULL, "num_ack_pending"), 0);
 }
 
+static void test_rollup_causes_an_advisory_only_for_a_single_message(void **state)
+{
+    (void)state;
+    assert_int_equal(
+        call_stream("UPDATE", "",
+                    text("{'name':'%s','subjects':['%s.*'],'allow_rollup_hdrs':true}", stream, stream)),
+        0);
+    capture_advisories("CREATE", "");
+    publish("aabac");
+    CREATE(DURABLE);
+    send_pull("in", "5");
+    receive(5);
+    nats_client_request(&api, text("%s.a", stream), "Nats-Rollup: sub\r\n", "");
+    assert_int_equal(count_messages("d"), 0);
+    assert_int_equal(count_messages(""), 3);
+    nats_client_request(&api, text("%s.b", stream), "Nats-Rollup: sub\r\n", "");
+    assert_int_equal(count_messages("d"), 1);
+}
+
 static void test_advisory_respects_the_configuration_of_its_stream(void **state)
 {
     (void)state;
@@ -663,6 +698,7 @@ int main(void)
         TEST(test_filtered_consumer_counts_down_to_zero),
         TEST(test_concurrent_pulls_report_zero_pending_only_once),
         TEST(test_last_attempt_waits_for_the_client_and_ends_its_batch),
+        TEST(test_last_attempt_follows_acknowledgements_of_another_connection),
         TEST(test_acknowledgements_settle_at_another_node),
         TEST(test_backoff_sets_the_wait_of_each_delivery),
         TEST(test_pull_reports_its_unused_credit),
@@ -678,6 +714,7 @@ int main(void)
         TEST(test_work_queue_accepts_one_of_two_conflicting_consumers),
         TEST(test_advisories_reach_a_subscriber_and_a_stream),
         TEST(test_purge_causes_no_advisory),
+        TEST(test_rollup_causes_an_advisory_only_for_a_single_message),
         TEST(test_advisory_respects_the_configuration_of_its_stream),
         TEST(test_lowered_max_deliver_applies_to_a_waiting_message),
         TEST(test_late_settlement_removes_an_exhausted_message),

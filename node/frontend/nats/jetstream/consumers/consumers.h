@@ -23,6 +23,7 @@ void js_pulls_destroy(struct js_pulls *pulls); /* Every client's pulls must have
 /* `target` is "STREAM.CONSUMER". The messages and the errors go to `inbox`; without one, nothing happens. */
 void js_pull_start(struct jetstream_client *client, const char *target, const char *inbox, const void *body,
                    size_t size);
+void js_pulls_wake(struct jetstream_client *client);
 void js_pulls_end(struct jetstream_client *client);
 /* Ends the consumer's pulls whose inbox has no subscriber. */
 void js_pulls_end_abandoned(struct js_pulls *pulls, uint64_t queue_id);
@@ -35,6 +36,9 @@ size_t js_pulls_waiting(const struct js_pulls *pulls, uint64_t queue_id);
  * last attempt. The client is then blocked until it has acknowledged all messages, or their leases end. */
 bool js_unacked_admit(struct jetstream_client *client, uint64_t queue_id, const struct delivery *d);
 bool js_unacked_blocks(struct jetstream_client *client, uint64_t queue_id);
+/* Returns true if the queue's leader has been asked at `since_ns` or later whether a blocked client still
+ * holds a message. Otherwise it asks, and calls js_pulls_wake after the response. */
+bool js_unacked_confirm(struct jetstream_client *client, uint64_t queue_id, uint64_t since_ns);
 void js_unacked_add(struct jetstream_client *client, uint64_t queue_id, const struct delivery *d,
                     int64_t lease_ms);
 void js_unacked_remove(struct jetstream_client *client, uint64_t queue_id, int64_t offset);

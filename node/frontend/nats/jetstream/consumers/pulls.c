@@ -51,7 +51,7 @@ struct pull {
 
     int64_t messages_left, bytes_left;
     uint64_t expiry_ns, heartbeat_ns; /* UINT64_MAX if there is none. */
-    uint64_t retry_ns;
+    uint64_t start_ns, retry_ns;
     bool was_blocked;
     bool is_held_back; /* The last result was empty, although the consumer has messages. */
     bool is_receiving;
@@ -250,6 +250,14 @@ static bool wait_for_acks(struct pull *p)
     return true;
 }
 
+/* Another connection may have acknowledged the messages. A pull that ends with messages need not know. */
+static bool awaits_confirmation(const struct pull *p)
+{
+    bool can_end = p->request.expires_ns > 0 || p->request.no_wait;
+    return !(can_end && p->messages_left < p->request.batch) &&
+           !js_unacked_confirm(p->client, p->receive.queue_id, max_u64(p->start_ns, p->retry_ns));
+}
+
 static void advance(struct pull *p, uint64_t now_ns)
 {
     if (now_ns >= end_ns(p) || !subject_has_subscribers(p->pulls->service, p->inbox)) {
@@ -260,8 +268,14 @@ static void advance(struct pull *p, uint64_t now_ns)
         p->heartbeat_ns = UINT64_MAX;
     if (now_ns >= p->heartbeat_ns)
         send_heartbeat(p);
-    if (!p->is_receiving && now_ns >= p->retry_ns && js_unacked_blocks(p->client, p->receive.queue_id) &&
-        !wait_for_acks(p))
+    bool is_blocked =
+        !p->is_receiving && now_ns >= p->retry_ns && js_unacked_blocks(p->client, p->receive.queue_id);
+    if (is_blocked && awaits_confirmation(p)) {
+        uint64_t wait_ns = min_u64(min_u64(end_ns(p), p->heartbeat_ns) - now_ns, RETRY_MS * NS_PER_MS);
+        env_timer_start(env_of(p), &p->timer, wait_ns, on_timer);
+        return;
+    }
+    if (is_blocked && !wait_for_acks(p))
         return;
     bool can_receive = !p->is_receiving && now_ns >= p->retry_ns && !p->client->is_paused && !awaits_turn(p);
     int status = can_receive ? receive(p, now_ns) : 0;
@@ -396,6 +410,7 @@ static void begin(struct pull *p, const struct queue_meta *q)
 
     uint64_t now_ns = env_now_ns(env_of(p));
     js_delivery_configure(&p->delivery, q);
+    p->start_ns = now_ns;
     p->messages_left = p->request.batch;
     p->bytes_left = p->request.max_bytes;
     p->expiry_ns = deadline_after(p, p->request.expires_ns);
@@ -468,13 +483,18 @@ void js_pull_start(struct jetstream_client *client, const char *target, const ch
 
 /* ---- clients and the node ---- */
 
+void js_pulls_wake(struct jetstream_client *client)
+{
+    LIST_FOR_EACH (node, &client->pulls)
+        wake(LIST_ITEM(node, struct pull, client_node));
+}
+
 void jetstream_client_pause(struct jetstream_client *client, bool paused)
 {
     bool resumes = client->is_paused && !paused;
     client->is_paused = paused;
     if (resumes)
-        LIST_FOR_EACH (node, &client->pulls)
-            wake(LIST_ITEM(node, struct pull, client_node));
+        js_pulls_wake(client);
 }
 
 void js_pulls_end(struct jetstream_client *client)
