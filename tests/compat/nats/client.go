@@ -160,7 +160,11 @@ func (c *connection) runManagement(ctx context.Context, command string, w []stri
 	case "consumers":
 		return names(must(c.js.Stream(ctx, w[0])).ConsumerNames(ctx))
 	case "consumer":
-		info := must(must(c.nc.JetStream(nats.MaxWait(timeout))).ConsumerInfo(w[0], w[1])) // The newer API accepts only pull consumers.
+		// Only the newer API reports an error's code, and only the older one accepts push consumers.
+		if _, err := c.js.Consumer(ctx, w[0], w[1]); err != jetstream.ErrNotPullConsumer {
+			check(err)
+		}
+		info := must(must(c.nc.JetStream(nats.MaxWait(timeout))).ConsumerInfo(w[0], w[1]))
 		return []any{info.NumPending, info.NumAckPending, info.Config.MaxDeliver}
 	default:
 		return c.runJetStream(ctx, command, w)
