@@ -7,6 +7,7 @@
 #include "node/service/queues/publisher.h"
 #include "node/service/subjects/captures.h"
 #include "proto/error.h"
+#include "proto/queue/stream_record.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
 
@@ -165,6 +166,15 @@ static bool admit(const struct capture *stream, const struct subject_message *me
     return true;
 }
 
+static bool rolls_up_subject(const struct js_incoming *incoming, const char *topic)
+{
+    struct stream_record stored;
+    if (!incoming->is_rollup)
+        return false;
+    stream_record_of(&incoming->record, topic, &stored);
+    return stored.rollup == ROLLUP_SUBJECT;
+}
+
 static bool store(struct jetstream_client *client, const struct capture *stream,
                   const struct subject_message *message, const char *inbox, bool may_be_stale,
                   struct js_error *error)
@@ -181,6 +191,11 @@ static bool store(struct jetstream_client *client, const struct capture *stream,
                               : message->subject;
     if (subject == NULL)
         return js_error_set(error, JS_BAD_REQUEST, "the stream's subject_transform yields no valid subject");
+    /* NATS would take the subject as a filter, and a stream takes it literally. */
+    if (rolls_up_subject(&incoming, stream->topic) && !subject_is_valid(subject))
+        return js_error_set(
+            error, JS_ROLLUP_FAILED,
+            "rollup of a subject with a wildcard is not supported: purge the stream with a filter");
     const struct record_header *id = incoming.last_id;
     char *last_id = id != NULL ? memcpy(memory_zalloc(id->value_size + 1), id->value, id->value_size) : NULL;
     /* A last sequence equals the next offset. */

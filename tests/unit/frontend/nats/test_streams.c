@@ -479,7 +479,7 @@ static void test_wildcard_in_a_published_subject_is_an_ordinary_token(void **sta
     nats_client_send(&a, "SUB s.a 8\r\nSUB s.* 9\r\n");
     nats_client_flush(&a);
     EXPECT(publish("s.*", "Nats-Expected-Last-Subject-Sequence: 0\r\n"), "'seq':2}");
-    EXPECT(publish("s.>", "Nats-Rollup: sub\r\n"), "'seq':3}");
+    EXPECT(publish("s.>", NULL), "'seq':3}");
     EXPECT(nats_client_receive(&a), "MSG s.* 9 ");
     EXPECT(nats_client_receive(&a), "MSG s.> 9 ");
     nats_client_send(&a, "UNSUB 9\r\n");
@@ -491,7 +491,10 @@ static void test_wildcard_in_a_published_subject_is_an_ordinary_token(void **sta
     EXPECT(api("STREAM.MSG.GET.S", "{'last_by_subj':'s.a'}"), "'seq':1");
     EXPECT(api("STREAM.MSG.GET.S", "{'seq':5}"), "'subject':'s.u.*'");
     EXPECT(api("STREAM.MSG.GET.S", "{'last_by_subj':'s.*.x'}"), "'subject':'s.>.x'");
+    EXPECT(publish("s.*", "Nats-Rollup: sub\r\n"), "10111");
+    EXPECT(publish("s.>", "Nats-Rollup: SUB\r\n"), "wildcard");
     EXPECT(api("STREAM.PURGE.S", "{'filter':'s.a'}"), "'purged':1");
+    EXPECT(publish("s.*", "Nats-Rollup: all\r\n"), "'seq':7}");
 }
 
 static void test_requests_and_events_reach_subscribers_and_streams(void **state)
