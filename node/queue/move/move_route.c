@@ -11,6 +11,7 @@
 #include "node/queue/move/mover_internal.h"
 
 #include "node/cluster/metadata/queues/policies.h"
+#include "node/cluster/metadata/queues/subscription.h"
 #include "node/env/sabotage.h"
 #include "node/security/access_policy.h"
 #include "proto/partitioner.h"
@@ -137,23 +138,25 @@ static bool is_too_large_for(struct mover *m, const struct routed *r, const stru
     return true;
 }
 
-/* The client that sent a dead letter is unknown, so only a denial for clients with TLS can apply. */
-static bool denies(struct mover *m, const struct queue_meta *q, enum acl_operation operation)
+/* The client that sent a dead letter is unknown, so only a denial for clients with TLS can apply. `topic` is
+ * the SNS topic on whose behalf the letter moves, or NULL. */
+static bool denies(struct mover *m, const struct queue_meta *q, enum acl_operation operation,
+                   const char *topic)
 {
     const struct access_policy policy = {ACCESS_POLICY_QUEUE, q->name,
                                          queue_setting_value(q->set, q->set_count, LABEL_POLICY)};
     if (policy.text == NULL)
         return false;
     m->unpaid_cost += strlen(policy.text) * PARSE_BYTE_COST;
-    return (access_policy_denied(&policy, &(struct access_policy_caller){.is_encrypted = true}) &
-            1u << operation) != 0;
+    const struct access_policy_caller caller = {.is_encrypted = true, .source_topic = topic};
+    return (access_policy_denied(&policy, &caller) & 1u << operation) != 0;
 }
 
 /* The settings that take the message out may be older than the Policy, or even than the queue. */
 static bool is_kept_by_source(struct mover *m, const struct routed *r)
 {
     char queue[2 * QUEUE_NAME_MAX];
-    if (r->departure->reason == 0 || !denies(m, r->source, ACL_READ))
+    if (r->departure->reason == 0 || !denies(m, r->source, ACL_READ, NULL))
         return false;
     if (may_warn(m))
         LOG(m->host->logger, LOG_WARN, "a dead letter waits because its queue denies reading",
@@ -163,7 +166,7 @@ static bool is_kept_by_source(struct mover *m, const struct routed *r)
 }
 
 /* A definition that names the queue is rejected, but its RedriveAllowPolicy may be newer, and anybody who may
- * write to an exchange reaches its queues. */
+ * write to an exchange reaches its queues. The queue of an HTTP subscription also sends as its topic. */
 static bool is_rejected_by(struct mover *m, const struct routed *r, const struct queue_meta *q)
 {
     char queue[2 * QUEUE_NAME_MAX], target[2 * QUEUE_NAME_MAX];
@@ -171,8 +174,10 @@ static bool is_rejected_by(struct mover *m, const struct routed *r, const struct
         return false;
     const char *sources = queue_setting_value(q->set, q->set_count, LABEL_REDRIVE_ALLOW);
     m->unpaid_cost += sources != NULL ? strlen(sources) * PARSE_BYTE_COST : 0;
+    const char *topic = queue_setting_value(r->source->set, r->source->set_count, SNS_LABEL("Topic"));
     if (redrive_policy_allows(sources, r->source->name) &&
-        (r->envelope.size == 0 || !denies(m, q, ACL_WRITE)))
+        (r->envelope.size == 0 || !denies(m, q, ACL_WRITE, NULL)) &&
+        (topic == NULL || !denies(m, q, ACL_WRITE, topic)))
         return false;
     if (may_warn(m))
         LOG(m->host->logger, LOG_WARN, "a dead letter waits because its target does not allow the source",

@@ -110,6 +110,21 @@ const struct record *fan_out_wrap(struct fan_out *f, const struct record *messag
     return &f->wrapped;
 }
 
+static const struct record *with_scoped_id(struct fan_out *f, const struct record *message)
+{
+    const struct record_header id = {HEADER_DEDUP_ID, strlen(HEADER_DEDUP_ID), f->scoped_id.data,
+                                     f->scoped_id.size};
+    bytes_clear(&f->scoped_headers);
+    for (size_t i = 0; i < message->header_count; i++)
+        if (!message_header_has_name(&message->headers[i], HEADER_DEDUP_ID))
+            bytes_append(&f->scoped_headers, &message->headers[i], sizeof id);
+    bytes_append(&f->scoped_headers, &id, sizeof id);
+    f->scoped = *message;
+    f->scoped.headers = (const struct record_header *)f->scoped_headers.data;
+    f->scoped.header_count = f->scoped_headers.size / sizeof id;
+    return &f->scoped;
+}
+
 const struct record *fan_out_scope_id(struct fan_out *f, const struct record *message)
 {
     const struct record_header *exchange = message_header(message, HEADER_EXCHANGE),
@@ -118,14 +133,20 @@ const struct record *fan_out_scope_id(struct fan_out *f, const struct record *me
     bytes_append(&f->scoped_id, exchange->value, exchange->value_size);
     bytes_put_u8(&f->scoped_id, ' ');
     bytes_append(&f->scoped_id, id->value, id->value_size);
-    bytes_clear(&f->scoped_headers);
-    bytes_append(&f->scoped_headers, message->headers, message->header_count * sizeof *id);
-    struct record_header *headers = (struct record_header *)f->scoped_headers.data;
-    headers[id - message->headers].value = f->scoped_id.data;
-    headers[id - message->headers].value_size = f->scoped_id.size;
-    f->scoped = *message;
-    f->scoped.headers = headers;
-    return &f->scoped;
+    return with_scoped_id(f, message);
+}
+
+const struct record *fan_out_redriven_id(struct fan_out *f, const struct record *message,
+                                         const struct subscription *s)
+{
+    const struct record_header *id = message_dedup_id(message);
+    if (id == NULL)
+        return message;
+    bytes_clear(&f->scoped_id);
+    bytes_append(&f->scoped_id, id->value, id->value_size);
+    bytes_put_u8(&f->scoped_id, ':');
+    bytes_append(&f->scoped_id, s->id, strlen(s->id));
+    return with_scoped_id(f, message);
 }
 
 /* ---- targets ---- */
@@ -139,7 +160,8 @@ static int add_copy(struct placing *p, const struct subscription *s, const struc
          has_window = q->settings.dedup_window_ms != QUEUE_NO_LIMIT;
     /* A standard dead-letter queue takes the duplicates, because it is there to keep the publish from
      * failing. */
-    bool needs_window = q->settings.ordered_by_key || strcmp(q->name, s->queue) == 0;
+    bool is_redriven = strcmp(q->name, s->queue) != 0,
+         needs_window = q->settings.ordered_by_key || !is_redriven;
     if (has_id && needs_window && !has_window) {
         snprintf(p->error, p->error_size,
                  "queue '%s' cannot detect the duplicates of topic '%s'; set its dedup-window", q->name,
@@ -151,7 +173,8 @@ static int add_copy(struct placing *p, const struct subscription *s, const struc
     if (status == 0) {
         target->wrapped_for = s->is_raw ? NULL : s;
         /* As in SQS, a FIFO queue has one set of ids for all its senders. */
-        target->scopes_id = has_id && has_window && !q->settings.ordered_by_key;
+        target->scopes_id = has_id && has_window && !q->settings.ordered_by_key && !is_redriven;
+        target->redriven_for = is_redriven && (has_window || target->dedup_window_ms > 0) ? s : NULL;
     }
     return status;
 }

@@ -32,6 +32,10 @@ const struct record *fan_out_wrap(struct fan_out *f, const struct record *messag
 /* Returns the message with its exchange before its deduplication id, which is valid until the next call. A
  * standard queue checks the ids on behalf of its FIFO topics, and those of two topics are unrelated. */
 const struct record *fan_out_scope_id(struct fan_out *f, const struct record *message);
+/* Likewise, with the subscription's id after the message's. Several subscriptions can share a dead-letter
+ * queue, where their copies must not count as duplicates of each other. */
+const struct record *fan_out_redriven_id(struct fan_out *f, const struct record *message,
+                                         const struct subscription *s);
 
 uint64_t fan_out_next_sequence(struct fan_out *f); /* See sns_next_sequence. */
 

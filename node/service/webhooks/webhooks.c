@@ -148,6 +148,8 @@ static void on_response(void *data, const struct http_outcome *response)
     struct webhook_settlement settlement = webhook_settlement_of(response);
     if (response->status == 0 && env_sabotaged(env, SABOTAGE_WEBHOOK_UNCONFIRMED))
         settlement.outcome = OUTCOME_DONE;
+    if (response->status == 408 && a->retry.applies) /* SNS retries no client error but 429. */
+        settlement.outcome = OUTCOME_DEAD;
     histogram_record(&h->owner->durations_ns, env_now_ns(env) - a->started_ns);
     settle(h, a->ref, &settlement, a->retry);
     attempt_destroy(a);

@@ -42,8 +42,9 @@ struct append_target {
     int64_t dedup_window_ms; /* 0 unless the topic must check the message's id. */
     struct stream_conditions conditions;
     int64_t delay_ms; /* The queue's `delay`, if it applies to the message; see placer_copy_for. */
-    const struct subscription *wrapped_for; /* If not NULL, the copy has its envelope. */
-    bool scopes_id;                         /* See fan_out_scope_id. */
+    const struct subscription *wrapped_for;  /* If not NULL, the copy has its envelope. */
+    bool scopes_id;                          /* See fan_out_scope_id. */
+    const struct subscription *redriven_for; /* See fan_out_redriven_id. */
 };
 
 /* Copies the record. `size` is its batch_record_size_bound. */

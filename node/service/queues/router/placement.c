@@ -377,6 +377,8 @@ const struct record *placer_copy_for(struct placer *p, const struct placement *p
         record = fan_out_wrap(p->fan_out, record, target->wrapped_for);
     if (target->scopes_id)
         record = fan_out_scope_id(p->fan_out, record);
+    if (target->redriven_for != NULL)
+        record = fan_out_redriven_id(p->fan_out, record, target->redriven_for);
     if (record != &placement->record) {
         *size = batch_record_size_bound(record->key_size, record->value_size, record->headers,
                                         record->header_count);

@@ -284,6 +284,28 @@ static void test_standard_queue_that_cannot_detect_duplicates_fails_the_publish(
     assert_string_equal(drain("spare"), "m;");
 }
 
+static void test_shared_dead_letter_queue_keeps_the_copy_of_each_subscription(void **state)
+{
+    (void)state;
+    create_sns_topic("pair.fifo", ENTRY(1, "FifoTopic", "true"));
+    create_queue("both.fifo", "'FifoQueue':'true'");
+    subscribe("gone1.fifo", RAW ENTRY(1, "RedrivePolicy", REDRIVE("both.fifo")));
+    subscribe("gone2.fifo", ENTRY(1, "RedrivePolicy", REDRIVE("both.fifo")));
+    for (int i = 0; i < 2; i++)
+        OK(CALL("Publish", "&Message=m&MessageGroupId=g&MessageDeduplicationId=1"));
+    assert_has(drain("both.fifo"), "\"Message\":\"m\"");
+    assert_int_equal(json_array_size(json_object_get(c.output, "Messages")), 2);
+
+    /* Here the copies share only their message id. */
+    create_sns_topic("pair", "");
+    assert_int_equal(
+        client_run(&native, NULL, "putQueue", "{'queue':'both','settings':{'dedup-window':'5m'}}"), 0);
+    subscribe("gone1", RAW ENTRY(1, "RedrivePolicy", REDRIVE("both")));
+    subscribe("gone2", RAW ENTRY(1, "RedrivePolicy", REDRIVE("both")));
+    OK(CALL("Publish", "&Message=m"));
+    assert_string_equal(drain("both"), "m;m;");
+}
+
 static void test_topic_is_no_dead_letter_exchange(void **state)
 {
     (void)state;
@@ -467,6 +489,35 @@ static void test_publisher_cannot_forge_a_confirmation(void **state)
     assert_has(endpoint.headers, "x-amz-sns-message-type: Notification\n");
 }
 
+static void test_only_server_errors_and_throttling_are_retried(void **state)
+{
+    static const unsigned attempts[][2] = {{302, 1}, {404, 1}, {408, 1}, {429, 4}};
+    (void)state;
+    for (size_t i = 0; i < sizeof attempts / sizeof attempts[0]; i++) {
+        endpoint.outcome.status = attempts[i][0];
+        OK(CALL("Publish", "&Message=m"));
+        assert_int_equal(requests_within(10), attempts[i][1]);
+        assert_string_equal(drain("undelivered"), "m;");
+    }
+}
+
+static void test_failed_request_waits_for_a_dead_letter_queue_that_admits_the_topic(void **state)
+{
+    (void)state;
+    create_queue("choosy", SEND_POLICY("elsewhere"));
+    OK(SET("RedrivePolicy", REDRIVE("choosy")));
+    endpoint.outcome.status = 404;
+    OK(CALL("Publish", "&Message=m"));
+    assert_int_equal(requests_within(3), 1);
+    assert_string_equal(drain("choosy"), "");
+    OK(sqs_client_call(&c, "SetQueueAttributes", "{'QueueUrl':'choosy','Attributes':{%s}}",
+                       SEND_POLICY("hooks")));
+    assert_int_equal(requests_within(3), 0);
+    assert_string_equal(drain("choosy"), "m;");
+    OK(SET("RedrivePolicy", REDRIVE("undelivered")));
+    OK(sqs_client_call(&c, "DeleteQueue", "{'QueueUrl':'choosy'}"));
+}
+
 static void test_binding_cannot_promise_what_its_queue_does_not_do(void **state)
 {
     static const char *const arguments[] = {
@@ -598,11 +649,14 @@ int main(void)
         cmocka_unit_test(test_fifo_queue_that_cannot_detect_duplicates_fails_the_publish),
         cmocka_unit_test(test_queue_that_is_newer_than_its_subscription_gets_no_duplicates),
         cmocka_unit_test(test_standard_queue_that_cannot_detect_duplicates_fails_the_publish),
+        cmocka_unit_test(test_shared_dead_letter_queue_keeps_the_copy_of_each_subscription),
         cmocka_unit_test(test_topic_is_no_dead_letter_exchange),
         cmocka_unit_test(test_dead_letters_wait_at_an_exchange_that_leads_to_a_topic),
         cmocka_unit_test(test_invalid_request_gets_the_error_of_sns),
         cmocka_unit_test(test_endpoint_confirms_and_then_gets_messages_by_its_policy),
         cmocka_unit_test(test_publisher_cannot_forge_a_confirmation),
+        cmocka_unit_test(test_only_server_errors_and_throttling_are_retried),
+        cmocka_unit_test(test_failed_request_waits_for_a_dead_letter_queue_that_admits_the_topic),
         cmocka_unit_test(test_binding_cannot_promise_what_its_queue_does_not_do),
         cmocka_unit_test(test_deleted_topic_returns_with_its_export),
         cmocka_unit_test(test_list_continues_at_another_node),
