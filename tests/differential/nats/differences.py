@@ -43,7 +43,8 @@ IGNORED = {
 # - A longer duplicate_window brings back ids that NATS has forgotten.
 # - An update of a sealed stream must repeat deny_delete and deny_purge in NATS. In Flotilla, they stay set anyway.
 # - A purge below the sequence 1 removes all messages in NATS, and none in Flotilla.
-# - For Nats-Rollup and Nats-Expected-Last-Subject-Sequence, NATS takes a published wildcard as a filter. Flotilla takes it literally.
+# - For Nats-Rollup: sub and Nats-Expected-Last-Subject-Sequence, NATS takes a published wildcard as a filter. Flotilla rejects
+#   the rollup, and takes the subject of the condition literally.
 # - Of two reasons to reject one publish or creation, the brokers may report different ones.
 # - NATS accepts a change of deliver_group, but keeps delivering to the former group. Flotilla obeys it.
 
