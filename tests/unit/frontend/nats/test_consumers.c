@@ -20,7 +20,7 @@ static struct local_nodes cluster;
 static struct nats_client api, puller;
 static char stream[16];
 static json_t *response;
-static char acks[16][NATS_CLIENT_LINE_SIZE]; /* The last reply subject of each stream sequence. */
+static char acks[64][NATS_CLIENT_LINE_SIZE]; /* The last reply subject of each stream sequence. */
 
 /* Formats a text in which ' stands for ". The last four results stay valid. */
 __attribute__((format(printf, 1, 2))) static const char *text(const char *format, ...)
@@ -88,6 +88,7 @@ static const char *receive(unsigned count)
             sprintf(end, " %.3s", puller.headers + strlen("NATS/1.0 "));
             break;
         }
+        assert_in_range(a.ref.message.offset + 1, 0, sizeof acks / sizeof *acks - 1);
         strcpy(acks[a.ref.message.offset + 1], puller.reply);
         end += sprintf(end, " %s:%u.%" PRId64 ".%" PRIu64 ".%" PRIu64, puller.body, a.ref.message.delivery,
                        a.ref.message.offset + 1, a.consumer_sequence, a.pending);
