@@ -20,8 +20,14 @@ static int64_t byte_limit(const struct topic_config *c)
 
 static bool is_paused(const struct stream_index *x)
 {
-    const struct cluster *cluster = partition_cluster(x->partition);
-    return x->config->is_migrating || !cluster_is_active(cluster) || cluster_write_rejection(cluster) != NULL;
+    return x->config->is_migrating || cluster_write_rejection(partition_cluster(x->partition)) != NULL;
+}
+
+/* The pause after a restore stops only the expiry. The other limits are part of a publish, which it permits.
+ */
+static bool may_expire(const struct stream_index *x)
+{
+    return !is_paused(x) && cluster_is_active(partition_cluster(x->partition));
 }
 
 bool enforcement_is_active(const struct stream_index *x)
@@ -174,6 +180,8 @@ static enum step expire(struct stream_index *x)
             x, (uint64_t)min_i64(c->retention_ms - max_i64(age_ms, 0), EXPIRY_CHECK_MAX_MS - 1) + 1);
     else if (!partition_clock_trusted(x->partition))
         index_wake_within(x, POLL_MS);
+    else if (!may_expire(x))
+        index_wake_within(x, PAUSED_POLL_MS);
     else
         return remove_message(x, x->catalog.first_offset, &x->shared->expired);
     return STEP_IDLE;
@@ -183,7 +191,7 @@ bool stream_index_may_expire(const struct stream_index *x, int64_t offset, int64
 {
     const struct topic_config *c = x->config;
     if (!x->is_open || c->retention_ms < 0 || age_ms < c->retention_ms || !topic_config_deletes(c) ||
-        is_paused(x) || !partition_clock_trusted(x->partition))
+        !may_expire(x) || !partition_clock_trusted(x->partition))
         return false;
     if (!x->is_loaded || offset >= x->end_offset)
         return true;
