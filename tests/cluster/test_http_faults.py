@@ -34,7 +34,9 @@ def checked_cluster(*options):
                            f'--log-file={directory}/%p.log {BUILD}/flotillad "$@"\n')
             os.environ["FLOTILLAD"] = directory + "/flotillad"
         try:
-            with cluster("--timeout", "120s", *options) as c:
+            # Under Valgrind, a large request can stall a node for so long that its peers would suspect it.
+            patient = "--node-option=--heartbeat=1s", "--node-option=--election-timeout=5s"
+            with cluster("--timeout", "120s", *patient, *options) as c:
                 yield c
                 c.local("stop")
                 for node in range(1, len(c.addresses) + 1):
