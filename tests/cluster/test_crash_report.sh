@@ -25,7 +25,8 @@ await_log() {
         sleep 0.01
     done
 }
-start() { launch "$@"; await_log 'msg="started"'; }
+# The node logs "started" before its event loop takes over the signals, so only a response shows that the startup is over.
+start() { launch "$@"; await_log 'msg="started"'; await_client; }
 await_client() { flotilla topic list --bootstrap 127.0.0.1:"$base" --timeout 60s >/dev/null 2>&1 || fail "the node does not respond"; }
 expect_status() {
     local status=0
@@ -127,7 +128,8 @@ if ! grep -Eq '__[at]san_init' "$build/flotillad"; then
         launch "$preload" CRASH_FAULT="overflow $call"
         expect_trace SEGV 'has crashed with SIGSEGV'
     done
-    start "$preload" CRASH_FAULT="overflow accept4"
+    launch "$preload" CRASH_FAULT="overflow accept4"
+    await_log 'msg="started"'
     : <>/dev/tcp/127.0.0.1/$((base + 2))
     expect_trace SEGV 'has crashed with SIGSEGV'
     launch "$preload" CRASH_FAULT="exit listen"
