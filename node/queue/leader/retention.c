@@ -88,8 +88,8 @@ void retention_note_late_settlement(struct served_queue *q, int64_t first, int64
     }
 }
 
-/* Nobody acknowledges a marker or an aborted record. Each would keep its segment, and the removed runs around
- * it from merging. */
+/* No queue acknowledges a marker or an aborted record. Each would keep its segment, and the removed runs
+ * around it from merging. */
 void retention_note_hole(struct served_queue *q, int64_t first, int64_t end)
 {
     struct leader *l = q->leader;
