@@ -43,6 +43,16 @@ static void print_purged(const json_t *result)
     printf("deleted %" PRId64 " record%s\n", count, count == 1 ? "" : "s");
 }
 
+/* Runs the operation with one numeric argument, unless `status`, from deletion_confirm, is an exit status. */
+static int finish_deletion(const struct cli_command *self, struct cli_session *s, int status,
+                           const struct cli_operation *operation, const char *name, int64_t value)
+{
+    if (status < 0)
+        return cli_finish_operation(self, s, operation, json_pack("{sI}", name, (json_int_t)value));
+    cli_end(self, s, 0);
+    return status;
+}
+
 static int purge(const struct cli_command *self, int argc, char **argv)
 {
     static const struct cli_operation operation = {
@@ -59,10 +69,7 @@ static int purge(const struct cli_command *self, int argc, char **argv)
     if (status >= 0)
         return status;
     status = deletion_confirm(self, &s.target, yes, "the records of %s in topic %s", s.rest[1], s.rest[0]);
-    if (status < 0)
-        return cli_finish_operation(self, &s, &operation, json_pack("{sI}", "keep", (json_int_t)keep));
-    cli_end(self, &s, 0);
-    return status;
+    return finish_deletion(self, &s, status, &operation, "keep", keep);
 }
 
 static int delete_record(const struct cli_command *self, int argc, char **argv)
@@ -86,10 +93,7 @@ static int delete_record(const struct cli_command *self, int argc, char **argv)
     status = offset < 0 ? CLI_USAGE
                         : deletion_confirm(self, &s.target, yes, "record %" PRId64 " of topic %s", offset,
                                            s.rest[0]);
-    if (status < 0)
-        return cli_finish_operation(self, &s, &operation, json_pack("{sI}", "offset", (json_int_t)offset));
-    cli_end(self, &s, 0);
-    return status;
+    return finish_deletion(self, &s, status, &operation, "offset", offset);
 }
 
 const struct cli_command topic_subject_commands[] = {

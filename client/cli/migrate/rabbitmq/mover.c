@@ -57,8 +57,8 @@ struct mover {
     int64_t held; /* The messages that stay in the source. They are unacknowledged until the queue is done. */
     int64_t first_offset; /* The first offset that a stream has delivered, or -1. */
     int64_t end_offset;   /* Where a stream ended when its copy began, or INT64_MAX unless it has grown. */
-    int64_t free_messages,
-        free_bytes; /* What is known to fit into the target. Negative once it is used up. */
+    /* The capacity that the target queue is known to have left. Negative once it is used up. */
+    int64_t free_messages, free_bytes;
     bool is_stopped;
     bool has_unknown; /* A message may have been stored without a confirmation. */
 
