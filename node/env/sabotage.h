@@ -100,6 +100,7 @@
     X(WAL_STALE_FRAME, "a frame from a WAL file's previous use is taken for a current one")                  \
     X(WAL_LOSS_IGNORED, "the replicas that lost records in a corrupt WAL keep voting")                       \
     X(WEBHOOK_UNCONFIRMED, "a webhook's message is acknowledged without a response")                         \
+    X(FIFO_DUPLICATE_ROUTED, "a FIFO topic of SNS routes a duplicate like a new message")                    \
     X(SUBSCRIPTION_SKIPPED, "a message for an SNS topic misses the last of its subscriptions")               \
     X(RESULT_SKIPPED, "the search for a request's result starts too late")                                   \
     X(QUIET_FOREVER, "a quiescent follower does not notice that its leader's node is silent")                \

@@ -236,9 +236,7 @@ struct routing {
     const struct queue_meta **queues; /* In id order, each one once. */
     size_t count;
     uint64_t cost; /* Estimated nanoseconds. */
-    /* If the caller sets this, the subscriptions that select the message are listed, and their queues are
-     * not. */
-    bool lists_subscriptions;
+    /* The subscriptions that select the message. Their queues are not among `queues`. */
     const struct subscription **subscriptions;
     size_t subscription_count;
     size_t filtered_count;           /* The subscriptions whose filter policies have rejected the message. */

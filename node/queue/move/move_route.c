@@ -236,7 +236,6 @@ static enum visit choose_by_exchange(struct mover *m, const struct routed *r)
                                   .routing_key_count = m->letter.routing_key_count,
                                   .record = &m->letter.record};
     enum visit result = VISIT_ROUTED;
-    m->routing.lists_subscriptions = true;
     int status = metadata_route(mover_metadata(m), &input, &m->routing);
     m->unpaid_cost += m->routing.cost + m->routing.count * (LEG_COST + m->letter.record.header_count * 10);
     if (status == ERR_TOO_LARGE)

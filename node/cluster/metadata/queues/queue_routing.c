@@ -103,14 +103,6 @@ static void follow_subscription(struct routing *r, const struct binding_entry *b
 {
     struct routing_scratch *s = r->scratch;
     s->has_match = true;
-    if (!r->lists_subscriptions) {
-        const struct queue_entry *q = tables_queue(b->source->vhost, b->subscription->queue);
-        if (q == NULL && b->subscription->dead_letter_queue != NULL)
-            q = tables_queue(b->source->vhost, b->subscription->dead_letter_queue);
-        if (q != NULL)
-            add_queue(r, q);
-        return;
-    }
     if (r->subscription_count == s->subscription_capacity) {
         s->subscription_capacity = 2 * s->subscription_capacity + 8;
         r->subscriptions =

@@ -413,7 +413,6 @@ struct placer *placer_create(struct queue_router *r)
 {
     struct placer *p = memory_zalloc(sizeof *p);
     p->router = r;
-    p->routing.lists_subscriptions = true;
     p->fan_out = fan_out_create(r->service);
     return p;
 }
