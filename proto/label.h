@@ -9,8 +9,10 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#define LABEL_PREFIX   "label."
-#define LABEL_SUBJECTS "label.nats.subjects" /* Patterns, separated by single spaces. */
+#define LABEL_PREFIX    "label."
+#define LABEL_SUBJECTS  "label.nats.subjects"  /* Patterns, separated by single spaces. */
+#define LABEL_STORAGE   "label.nats.storage"   /* "memory", or not set. */
+#define LABEL_REPUBLISH "label.nats.republish" /* See topic_subjects.h. */
 
 /* The attributes of SQS that apply to every protocol. */
 #define LABEL_POLICY        LABEL_PREFIX "sqs.Policy"

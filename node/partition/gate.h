@@ -1,5 +1,6 @@
 /* A gate lets a higher layer delay the two ends of a produce request on the leader: its proposal and its
- * acknowledgement. The index by subject is its only user (node/queue/stream/). */
+ * acknowledgement. It can also delay a fetch on any replica. The index by subject is its only user
+ * (node/queue/stream/). */
 #ifndef PARTITION_GATE_H
 #define PARTITION_GATE_H
 
@@ -13,6 +14,10 @@ struct partition_gate {
     /* Returns true if the records below `end_offset` may be acknowledged. Otherwise they wait for
      * partition_release_responses or the end of the term. */
     bool (*may_acknowledge)(struct partition_gate *gate, int64_t end_offset);
+    /* Returns true if a fetch may have a message that was expired at `time_ms`, and is not in REMOVALS_AHEAD
+     * yet. `timestamp_ms` is that of its first record. */
+    bool (*is_expiring)(struct partition_gate *gate, int64_t timestamp_ms, int64_t end_offset,
+                        int64_t time_ms);
 };
 
 void partition_set_gate(struct partition *p, struct partition_gate *gate); /* `gate` may be NULL. */

@@ -180,6 +180,9 @@ struct fetch_req {
     struct env_task task;
     struct read_index_req read_index;
     struct throttle_req permit;
+    struct env_timer expiry_timer;
+    unsigned expiry_checks;
+    int64_t read_ms, expired_end; /* The time of the read, and the offset below which messages had expired. */
     struct partition *partition;
     struct broker *broker;
     int64_t offset;

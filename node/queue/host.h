@@ -8,6 +8,7 @@
 
 #include "node/base/metrics.h"
 #include "node/queue/engine.h"
+#include "proto/queue/stream_record.h"
 
 struct broker;
 struct cluster;
@@ -30,6 +31,8 @@ struct queue_host_options {
     size_t transient_bytes; /* Memory for the messages of transient queues. */
     batch_admit_fn *admit;  /* For transient queues and for moves. May be NULL. */
     void *admit_data;
+    republish_fn *republish;
+    void *republish_data;
     /* Reports that the cluster has deleted an exclusive queue of this process, whose session has not ended.
      */
     void (*exclusive_queue_lost)(void *data, uint64_t session_id);

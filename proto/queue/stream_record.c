@@ -4,9 +4,15 @@
 #include "proto/queue/message.h"
 #include <strings.h>
 
-/* NATS stores a length, a sequence, a time, the subject's length and a checksum. A header block adds its own
- * length, the line "NATS/1.0" and an empty line. */
-enum { MESSAGE_OVERHEAD = 30, LENGTH_SIZE = 4, BLOCK_OVERHEAD = LENGTH_SIZE + 10 + 2, LINE_OVERHEAD = 4 };
+/* NATS counts a sequence and a time. A file also has two lengths and a checksum, and a third length for
+ * headers. A header block has the line "NATS/1.0" and an empty line. */
+enum {
+    MEMORY_OVERHEAD = 16,
+    FILE_OVERHEAD = 30,
+    LENGTH_SIZE = 4,
+    BLOCK_OVERHEAD = 10 + 2,
+    LINE_OVERHEAD = 4
+};
 
 static bool take_subject(const struct record_header *h, struct stream_record *out)
 {
@@ -38,8 +44,16 @@ void stream_record_of(const struct record *record, const char *topic, struct str
             lines += record->headers[i].key_size + record->headers[i].value_size + LINE_OVERHEAD;
     out->rollup = lines > 0 ? rollup_of(message_header(record, HEADER_ROLLUP)) : ROLLUP_NONE;
     const struct record_header *raw = message_header(record, HEADER_NATS_BLOCK);
-    size_t block = raw != NULL ? LENGTH_SIZE + raw->value_size : lines > 0 ? BLOCK_OVERHEAD + lines : 0;
-    out->size = (uint32_t)(MESSAGE_OVERHEAD + out->subject_size + record->value_size + block);
+    size_t block = raw != NULL ? raw->value_size : lines > 0 ? BLOCK_OVERHEAD + lines : 0;
+    out->has_headers = block > 0;
+    out->content_size = (uint32_t)(out->subject_size + record->value_size + block);
+}
+
+uint32_t stream_record_size(const struct stream_record *record, bool counts_as_memory)
+{
+    if (counts_as_memory)
+        return record->content_size + MEMORY_OVERHEAD;
+    return record->content_size + FILE_OVERHEAD + (record->has_headers ? LENGTH_SIZE : 0);
 }
 
 /* ---- conditions ---- */

@@ -16,10 +16,22 @@ struct stream_record {
     /* HEADER_ROUTING_KEY if that is a valid subject, and otherwise the topic's name. */
     char subject[SUBJECT_MAX + 1];
     size_t subject_size;
-    uint32_t size; /* As the file store of NATS counts the message. */
+    uint32_t content_size; /* Of the subject, the header block and the payload. */
+    bool has_headers;
     enum stream_rollup rollup;
 };
 void stream_record_of(const struct record *record, const char *topic, struct stream_record *out);
+/* Returns the bytes that NATS counts for the message, in its file store or its memory store. */
+uint32_t stream_record_size(const struct stream_record *record, bool counts_as_memory);
+
+/* A committed message of a stream that republishes. */
+struct stored_message {
+    const char *topic;
+    const struct record *record;
+    int64_t previous_offset; /* Of the subject's last message when this one was stored, or -1. */
+};
+/* Returns true if it has sent the message. */
+typedef bool republish_fn(void *data, const struct stored_message *message);
 
 /* The conditions under which a message is stored. An end is the offset after the last message, or 0, and so
  * equals the last sequence of JetStream. */

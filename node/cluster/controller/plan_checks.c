@@ -101,7 +101,8 @@ int plan_check_labels(struct controller_request *r, const struct topic_meta *pla
     const char *subjects = settings_get(&after, LABEL_SUBJECTS);
     if (rc == 0 && subjects != NULL) {
         const char *reason;
-        rc = topic_subjects_check(r->cluster->metadata_log.metadata, planned, subjects, &reason);
+        rc = topic_subjects_check(r->cluster->metadata_log.metadata, planned, subjects,
+                                  settings_get(&after, LABEL_REPUBLISH), &reason);
         rc = rc != 0 ? controller_reject(r, rc, LABEL_SUBJECTS ": %s", reason) : 0;
     }
     rc = rc != 0 ? rc : check_stream(r, planned, &after, set, set_count);

@@ -512,7 +512,8 @@ bool topic_config_equal(const struct topic_config *a, const struct topic_config 
             return false;
         }
     }
-    return a->captures_subjects == b->captures_subjects;
+    return a->captures_subjects == b->captures_subjects && a->counts_as_memory == b->counts_as_memory &&
+           a->republishes == b->republishes;
 }
 
 int topic_config_compression_level(const struct topic_config *config)

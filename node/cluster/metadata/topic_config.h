@@ -53,6 +53,8 @@ struct topic_config {
     bool is_migrating;        /* Only `flotilla migrate` may append (proto/kafka/migration.h). */
     /* These need the index by subject (topic_config_is_indexed). A negative limit means none. */
     bool captures_subjects; /* Derived from LABEL_SUBJECTS. */
+    bool counts_as_memory;  /* Derived from LABEL_STORAGE; see stream_record_size. */
+    bool republishes;       /* Derived from LABEL_REPUBLISH. */
     bool allows_rollup;
     enum topic_discard discard;
     int64_t retention_messages;

@@ -54,6 +54,9 @@ struct topic_config topic_effective_config(const struct topic_meta *topic, const
         (void)topic_config_set(&config, settings->names[i], settings->values[i], reason, sizeof reason);
     }
     config.captures_subjects = settings_get(settings, LABEL_SUBJECTS) != NULL;
+    const char *storage = settings_get(settings, LABEL_STORAGE);
+    config.counts_as_memory = storage != NULL && strcmp(storage, "memory") == 0;
+    config.republishes = config.captures_subjects && settings_get(settings, LABEL_REPUBLISH) != NULL;
     if (topic->queue_id != 0) {
         configure_private(&config);
     }

@@ -43,10 +43,39 @@ bool topic_captures(const struct topic_meta *topic)
     return topic != NULL && can_capture(topic) && topic_setting(topic, LABEL_SUBJECTS) != NULL;
 }
 
+const char *republish_transform(const char *label)
+{
+    size_t size = strlen(REPUBLISH_HEADERS_ONLY);
+    return strncmp(label, REPUBLISH_HEADERS_ONLY, size) == 0 ? label + size : label;
+}
+
+/* Returns true for a token of a destination that a function such as "$1" or "{{wildcard(1)}}" replaces. */
+static bool is_function(struct subject_token token)
+{
+    return (token.size > 1 && token.text[0] == '$' &&
+            strspn(token.text + 1, "0123456789") == token.size - 1) ||
+           (token.size > 4 && strncmp(token.text, "{{", 2) == 0);
+}
+
+bool republish_pattern(const char *label, char pattern[SUBJECT_MAX + 1])
+{
+    const char *space = strchr(republish_transform(label), ' ');
+    if (space == NULL || strlen(space + 1) > SUBJECT_MAX)
+        return false;
+    char *end = pattern;
+    for (const char *rest = space + 1; rest != NULL;) {
+        struct subject_token token = subject_token_next(&rest);
+        end = is_function(token) ? mempcpy(end, "*", 1) : mempcpy(end, token.text, token.size);
+        *end++ = rest != NULL ? '.' : '\0';
+    }
+    return subject_pattern_is_valid(pattern);
+}
+
 struct overlap_search {
     const char *name;
     struct subject_list wanted;
-    bool is_found;
+    char republished[SUBJECT_MAX + 1]; /* A pattern, or empty. */
+    bool is_found, would_copy;
 };
 
 static void search_topic(void *data, const struct topic_meta *other)
@@ -59,6 +88,21 @@ static void search_topic(void *data, const struct topic_meta *other)
     subject_list_parse(&taken, label);
     for (size_t i = 0; i < taken.count && !search->is_found; i++)
         search->is_found = subject_list_overlaps(&search->wanted, taken.patterns[i]);
+    char republished[SUBJECT_MAX + 1];
+    const char *republish = topic_setting(other, LABEL_REPUBLISH);
+    search->would_copy |=
+        (search->republished[0] != '\0' && subject_list_overlaps(&taken, search->republished)) ||
+        (republish != NULL && republish_pattern(republish, republished) &&
+         subject_list_overlaps(&search->wanted, republished));
+}
+
+static const char *check_republish(const char *label, struct overlap_search *search)
+{
+    if (!republish_pattern(label, search->republished))
+        return "the destination of republish is invalid";
+    if (subject_list_overlaps(&search->wanted, search->republished))
+        return "the destination of republish forms a cycle with the stream's subjects";
+    return NULL;
 }
 
 /* Parses the label into `list`. Returns NULL, or the problem. */
@@ -76,13 +120,17 @@ static const char *check_alone(const struct topic_meta *topic, const char *label
 }
 
 int topic_subjects_check(const struct metadata *m, const struct topic_meta *topic, const char *label,
-                         const char **reason)
+                         const char *republish, const char **reason)
 {
     struct overlap_search search = {.name = topic->name};
     *reason = check_alone(topic, label, &search.wanted);
+    if (*reason == NULL && republish != NULL)
+        *reason = check_republish(republish, &search);
     if (*reason != NULL)
         return ERR_INVALID_CONFIG;
     metadata_each_topic(m, search_topic, &search);
-    *reason = "the subjects overlap with those of another topic";
-    return search.is_found ? ERR_IN_USE : 0;
+    *reason = search.is_found ? "the subjects overlap with those of another topic"
+                              : "a stream would capture the destination of another one's republish, and "
+                                "streams cannot copy each other";
+    return search.is_found ? ERR_IN_USE : search.would_copy ? ERR_INVALID_CONFIG : 0;
 }

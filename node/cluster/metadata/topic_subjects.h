@@ -5,6 +5,7 @@
 
 #include "node/cluster/metadata/metadata.h"
 #include "proto/label.h"
+#include "proto/subject.h"
 
 enum { TOPIC_SUBJECTS_MAX = 256 };
 
@@ -19,11 +20,20 @@ struct subject_list {
 bool subject_list_parse(struct subject_list *list, const char *label);
 bool subject_list_overlaps(const struct subject_list *list, const char *pattern);
 
+/* The value of LABEL_REPUBLISH is "SOURCE DESTINATION", as in a subject_transform, after this optional
+ * prefix, which is no valid source. */
+#define REPUBLISH_HEADERS_ONLY ".headers_only "
+/* Returns the part of the label that follows the prefix. */
+const char *republish_transform(const char *label);
+/* Writes a pattern that matches every subject that the label yields. Returns false if it is invalid. */
+bool republish_pattern(const char *label, char pattern[SUBJECT_MAX + 1]);
+
 /* Returns true if the topic, which may be NULL, stores the messages of subjects. */
 bool topic_captures(const struct topic_meta *topic);
-/* Checks that the topic may have this value of the label. Returns 0, ERR_INVALID_CONFIG, or ERR_IN_USE for an
- * overlap with another topic. `reason` is static. */
+/* Checks that the topic may have these values of LABEL_SUBJECTS and LABEL_REPUBLISH, which may be NULL. No
+ * topic may capture a republished message. Returns 0, ERR_INVALID_CONFIG, or ERR_IN_USE for an
+ * overlap with another topic's subjects. `reason` is static. */
 int topic_subjects_check(const struct metadata *m, const struct topic_meta *topic, const char *label,
-                         const char **reason);
+                         const char *republish, const char **reason);
 
 #endif

@@ -129,12 +129,13 @@ static bool is_too_large_for(struct mover *m, const struct routed *r, const stru
         return false;
     struct stream_record letter;
     stream_record_of(&m->letter.record, topic->name, &letter);
-    if (letter.size < topic->config.retention_bytes)
+    uint32_t size = stream_record_size(&letter, topic->config.counts_as_memory);
+    if (size < topic->config.retention_bytes)
         return false;
     if (may_warn(m))
         LOG(m->host->logger, LOG_WARN, "a dead letter waits because it exceeds its stream's retention.bytes",
             "queue=%s offset=%lld stream=%s bytes=%u", logger_quote(queue, sizeof(queue), r->source->name),
-            (long long)r->departure->offset, logger_quote(stream, sizeof(stream), q->name), letter.size);
+            (long long)r->departure->offset, logger_quote(stream, sizeof(stream), q->name), size);
     return true;
 }
 

@@ -253,7 +253,7 @@ void admission_end_term(struct stream_index *x)
 
 void admission_init(struct stream_index *x)
 {
-    x->gate = (struct partition_gate){prepare, may_acknowledge};
+    x->gate = (struct partition_gate){.prepare = prepare, .may_acknowledge = may_acknowledge};
     x->admission.blocking_offset = -1;
     partition_set_gate(x->partition, &x->gate);
 }

@@ -61,6 +61,7 @@ struct intake {
     int64_t end_offset; /* The records below it are in `records` or in the catalog. */
     int64_t last_timestamp_ms;
     struct bytes last_id;
+    bool counts_as_memory; /* Applies to all sizes in `records` and in the catalog. */
     /* A batch below that offset with a higher term proves that the log has been replaced. */
     int64_t loaded_end_offset;
     uint64_t loaded_term;

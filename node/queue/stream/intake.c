@@ -22,6 +22,9 @@ enum {
     SMALL_CHECKPOINT_WORK = 64,
 };
 
+/* A checkpoint has this bit in its term. */
+#define COUNTS_AS_MEMORY (UINT64_C(1) << 63)
+
 struct waiting_record {
     int64_t offset, timestamp_ms;
     uint32_t size;
@@ -57,8 +60,9 @@ static void take_record(struct stream_index *x, const struct record *record, int
     stream_record_of(record, topic, &derived);
     size_t subject_size = strcmp(derived.subject, topic) != 0 ? derived.subject_size + 1 : 0;
     struct waiting_record *w = (void *)bytes_extend(&in->records.bytes, waiting_size(subject_size));
-    *w = (struct waiting_record){record->offset, min_i64(record->timestamp_ms, latest_ms), derived.size,
-                                 (uint16_t)subject_size, (uint8_t)derived.rollup};
+    *w = (struct waiting_record){record->offset, min_i64(record->timestamp_ms, latest_ms),
+                                 stream_record_size(&derived, in->counts_as_memory), (uint16_t)subject_size,
+                                 (uint8_t)derived.rollup};
     memcpy(w->subject, derived.subject, subject_size);
     x->shared->intake_bytes += waiting_size(subject_size);
 
@@ -230,7 +234,8 @@ static void begin_checkpoint(struct stream_index *x)
     struct bytes root = {0};
     stream_catalog_encode(&x->catalog, &root);
     bytes_put_u64(&root, (uint64_t)x->end_offset);
-    bytes_put_u64(&root, raft_group_term(partition_group(x->partition)));
+    bytes_put_u64(&root, raft_group_term(partition_group(x->partition)) |
+                             (in->counts_as_memory ? COUNTS_AS_MEMORY : 0));
     bytes_put_u64(&root, (uint64_t)x->enforcement.checked_offset);
     bytes_put_u64(&root, (uint64_t)x->enforcement.checked_limit);
     bytes_put_u64(&root, (uint64_t)in->last_timestamp_ms);
@@ -263,7 +268,9 @@ void intake_load(struct stream_index *x)
     reader_init(&r, x->pager.root.data, x->pager.root.size);
     stream_catalog_decode(&x->catalog, &r);
     x->end_offset = in->end_offset = in->loaded_end_offset = (int64_t)reader_u64(&r);
-    in->loaded_term = reader_u64(&r);
+    uint64_t term = reader_u64(&r);
+    in->loaded_term = term & ~COUNTS_AS_MEMORY;
+    in->counts_as_memory = (term & COUNTS_AS_MEMORY) != 0;
     x->enforcement.checked_offset = (int64_t)reader_u64(&r);
     x->enforcement.checked_limit = (int64_t)reader_u64(&r);
     in->last_timestamp_ms = (int64_t)reader_u64(&r);
@@ -315,7 +322,8 @@ void intake_continue(struct stream_index *x)
 void intake_init(struct stream_index *x)
 {
     x->intake = (struct intake){.scan = {.log = x->log, .batch = on_scanned_batch, .done = on_scanned},
-                                .last_timestamp_ms = -1};
+                                .last_timestamp_ms = -1,
+                                .counts_as_memory = x->config->counts_as_memory};
 }
 
 void intake_close(struct stream_index *x)

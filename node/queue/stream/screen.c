@@ -25,9 +25,10 @@ struct screen {
     struct append_screen *result;
     struct batch_reader records;
     struct reader conditions;
-    bool has_record; /* The next three fields describe the record that awaits its verdict. */
+    bool has_record; /* The next four fields describe the record that awaits its verdict. */
     struct record record;
     struct stream_record derived;
+    uint32_t size;
     struct stream_conditions wanted;
 
     uint64_t count, bytes; /* This field and the following ones describe the accepted records. */
@@ -138,12 +139,12 @@ static int check_last_id(struct screen *s, const struct screen_view *v)
 }
 
 /* As in NATS, a message that replaces one of its subject may pass the limit on messages, and also that on
- * bytes if it is the smaller one. */
+ * bytes if it is the smaller one. For its memory store, it may also have the same size. */
 static int check_limits(const struct screen *s, const struct screen_view *v, const struct touched *t)
 {
     const struct topic_config *c = v->config;
     bool lacks_messages = reaches(v->messages + s->count, c->retention_messages);
-    bool lacks_bytes = reaches(v->bytes + s->bytes + s->derived.size, c->retention_bytes);
+    bool lacks_bytes = reaches(v->bytes + s->bytes + s->size, c->retention_bytes);
     if (!lacks_messages && !lacks_bytes && !rejects_at_subject_limit(c))
         return ACCEPTED;
     struct subject_facts facts = {0};
@@ -156,7 +157,8 @@ static int check_limits(const struct screen *s, const struct screen_view *v, con
         return REJECTED_SUBJECT_LIMIT;
     if (lacks_messages && !replaces)
         return reject_unless_dependent(s, REJECTED_MESSAGES);
-    if (lacks_bytes && !(replaces && facts.first_size > s->derived.size))
+    bool is_smaller = facts.first_size > s->size || (c->counts_as_memory && facts.first_size == s->size);
+    if (lacks_bytes && !(replaces && is_smaller))
         return reject_unless_dependent(s, REJECTED_BYTES);
     return ACCEPTED;
 }
@@ -168,7 +170,7 @@ static void note_accepted(struct screen *s, const struct screen_view *v, struct 
     s->count++;
     if (v->config == NULL)
         return;
-    s->bytes += s->derived.size;
+    s->bytes += s->size;
     s->has_rollup_of_all |= v->config->allows_rollup && s->derived.rollup == ROLLUP_ALL;
     if (t == NULL) {
         t = memory_zalloc(sizeof *t + s->derived.subject_size);
@@ -184,7 +186,7 @@ static int decide(struct screen *s, const struct screen_view *v, int64_t *end)
 {
     if (v->is_behind_transaction && (s->wanted.has_subject_end || s->wanted.last_id != NULL ||
                                      append_screen_needs_index(NULL, v->config)))
-        return VERDICT_BEHIND_TRANSACTION;
+        return FLOTILLA__APPEND_VERDICT__VERDICT_BEHIND_TRANSACTION;
     struct touched *t;
     HASH_FIND(hh, s->subjects, s->derived.subject, s->derived.subject_size, t);
     int verdict = s->wanted.has_subject_end ? check_subject_end(s, v, t, end) : ACCEPTED;
@@ -229,8 +231,10 @@ bool screen_step(struct screen *s, const struct screen_view *view)
             finish(s);
             return true;
         }
-        if (view->config != NULL)
+        if (view->config != NULL) {
             stream_record_of(&s->record, view->topic, &s->derived);
+            s->size = stream_record_size(&s->derived, view->config->counts_as_memory);
+        }
         s->wanted = stream_conditions_next(&s->conditions);
     }
     int64_t end = -1;

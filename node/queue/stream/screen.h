@@ -10,9 +10,6 @@
 #include "node/cluster/metadata/topic_config.h"
 #include "proto/queue/stream_record.h"
 
-/* The verdict on a record that cannot be checked, because the index ends at an open transaction. */
-enum { VERDICT_BEHIND_TRANSACTION = REJECTED_SUBJECT_LIMIT + 1 };
-
 /* The conditions of an append and their result. It starts out zeroed. */
 struct append_screen {
     struct bytes conditions; /* As in QueueAppend. */

@@ -233,6 +233,8 @@ static bool prepare_catalog(struct stream_index *x)
     }
     if (x->intake.loaded_end_offset > 0 && x->intake.loaded_term < lost_term(x))
         intake_rebuild(x, PAGE_SIZE_SMALL, "it is older than a loss of records");
+    if (x->intake.counts_as_memory != x->config->counts_as_memory)
+        intake_rebuild(x, x->pager.page_size, NULL);
     x->floor = max_i64(x->floor, partition_first_offset(x->partition));
     return true;
 }

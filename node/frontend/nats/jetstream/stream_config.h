@@ -5,11 +5,11 @@
 
 #include "node/frontend/nats/jetstream/fields.h"
 #include "node/service/metadata_view.h"
+#include "proto/label.h"
 
 #define LABEL_CREATED         "label.nats.created" /* In ms since the epoch. */
 #define LABEL_DENY_PURGE      "label.nats.deny_purge"
 #define LABEL_DENY_DELETE     "label.nats.deny_delete"
-#define LABEL_STORAGE         "label.nats.storage" /* "memory", or not set. */
 #define LABEL_MAX_CONSUMERS   "label.nats.max_consumers"
 #define LABEL_CONSUMER_LIMITS "label.nats.consumer_limits" /* The field's JSON object. */
 #define LABEL_ALLOW_DIRECT    "label.nats.allow_direct"

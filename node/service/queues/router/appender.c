@@ -10,7 +10,6 @@
 #include "node/env/sabotage.h"
 #include "node/partition/producer_state.h"
 #include "node/queue/records/original.h"
-#include "node/queue/stream/screen.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
 
@@ -286,7 +285,7 @@ static struct append_outcome rejection_of(const Flotilla__QueueResult *result, s
         [REJECTED_BYTES] = "the topic has reached retention.bytes, and discards new messages",
         [REJECTED_SUBJECT_LIMIT] =
             "the subject has reached retention.subject.messages, and discards new messages"};
-    if (result->verdicts.data[index] == VERDICT_BEHIND_TRANSACTION)
+    if (result->verdicts.data[index] == FLOTILLA__APPEND_VERDICT__VERDICT_BEHIND_TRANSACTION)
         return (struct append_outcome){
             .status = ERR_INVALID_TRANSACTION_STATE,
             .text = "the message was not stored, because its condition or the topic's limits cannot be "
