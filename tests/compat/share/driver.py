@@ -25,7 +25,8 @@ from secure import check
 class Consumer(contextlib.AbstractContextManager):
     """A delivery is a pair of a value and its delivery count.
 
-    Even with a limit, franz-go sometimes sends one more fetch as a poll returns, and holds its records for the next poll."""
+    Even with a limit, both clients sometimes fetch once more as a poll returns. They repeat that fetch until it has records,
+    and hold those for the next poll. A consumer that does not poll can therefore take one delivery from the others."""
 
     def __init__(self, program, group, topic, mode="explicit", limit=0):
         self.program, self.name = program, "consumer-%d" % next(numbers)

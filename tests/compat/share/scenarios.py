@@ -121,9 +121,12 @@ def expiry(case):
     with case.consumer(limit=1) as slow:
         slow.expect(values, then=None)
         with case.consumer(limit=1) as other:
-            other.expect(values, count=2, then=None)
+            deliveries = other.receive()
             fails(lambda: slow.settle(accept=values), "InvalidRecordState|INVALID_RECORD_STATE")
             other.settle(accept=values)
+        if deliveries == [(values[0], 3)]:  # Then `slow` must have fetched the second delivery ahead.
+            deliveries = slow.receive()
+        same(deliveries, [(values[0], 2)])
     case.check_drained()
 
 
@@ -144,7 +147,8 @@ def renew(case):
                 other = stack.enter_context(case.consumer(limit=1))
             elif deliveries:
                 break
-        same(deliveries, [(abandoned, 2)])
+        # Each of the two earlier consumers may have fetched it ahead, and let it expire again.
+        check(deliveries in ([(abandoned, count)] for count in (2, 3, 4)), "received %s" % deliveries)
         other.settle(accept=[abandoned])
         holder.settle(accept=[renewed])
     case.check_drained()
@@ -278,18 +282,32 @@ def altered(case):
             return has(case.cluster.flotilla("queue", "dead", "show", case.queue), rejected[0])
 
 
+def accept_oldest(consumer, keys):
+    """`keys` has the unsettled values of each key. Accepts one poll, which may return only the first of each."""
+    counts = dict(consumer.receive())
+    oldest = {values[0]: values for values in keys if values}
+    check(counts.keys() <= oldest.keys(), "received %s while waiting for %s" % (list(counts), list(oldest)))
+    consumer.settle(accept=counts)
+    for value in counts:
+        oldest[value].pop(0)
+    return counts
+
+
 def key_order(case):
     case.create_queue("--order", "key", "--backoff-min", "100ms", "--lease", "5m")
     ada = case.produce(3, key="ada")
-    with Consumer(case.java, case.group, case.topic, limit=10) as first:  # It must not fetch the other key's records ahead.
+    with Consumer(case.java, case.group, case.topic, limit=1) as first:
         first.expect(ada[:1], then=None)
+        keys = [case.produce(3, key=key) for key in ("bob", "eve")]  # By fetching ahead, `first` can block one of them.
         with case.consumer(limit=10) as second:
-            for value in case.produce(3, key="bob"):
-                second.expect([value])
+            while all(keys):
+                accept_oldest(second, keys)
         first.settle(release=ada[:1])
-        first.expect(ada[:1], count=2)
-        for value in ada[1:]:
-            first.expect([value])
+        keys.append(list(ada))
+        counts = {}
+        while any(keys):
+            counts.update(accept_oldest(first, keys))
+        same([counts[value] for value in ada], [2, 1, 1])
     case.check_drained()
 
 
