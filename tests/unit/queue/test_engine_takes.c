@@ -316,6 +316,40 @@ static void test_key_run_blocks_its_key_until_the_last_lease_ends(void **state)
     rig_stop(r);
 }
 
+static void test_adjacent_acknowledgements_share_an_operation_and_keep_their_verdicts(void **state)
+{
+    (void)state;
+    enum { COUNT = 200, WRONG_DELIVERY = 50, RELEASED = 100, REPEATED = 150 };
+    struct rig *r = rig_start("");
+    rig_publish(r, COUNT, MESSAGE(.key = "a"));
+    rig_await(r);
+    assert_int_equal(count_taken(r, TAKE(.messages = COUNT - 1, .lease_ms = TICK_MS)), COUNT - 1);
+
+    Flotilla__DetachedSettlement settlements[COUNT], *pointers[COUNT];
+    for (int i = 0; i < COUNT; i++) {
+        settlements[i] = DETACHED(.offset = i - (i == REPEATED), .delivery = i == WRONG_DELIVERY ? 2 : 1,
+                                  .outcome = i == RELEASED ? OUTCOME_RELEASE : OUTCOME_DONE);
+        pointers[i] = &settlements[i];
+    }
+    Flotilla__QueueSettleDetached request = FLOTILLA__QUEUE_SETTLE_DETACHED__INIT;
+    request.n_settlements = COUNT;
+    request.settlements = pointers;
+    size_t entries = r->entry_count;
+    rig_send(r, 0, &FRAME(SETTLE_DETACHED, settle_detached, &request), NULL);
+    const Flotilla__QueueResult *result = rig_await(r);
+    assert_int_equal(result->verdicts.len, COUNT);
+    for (int i = 0; i < COUNT; i++) /* The last message was never leased. */
+        assert_int_equal(result->verdicts.data[i], i == WRONG_DELIVERY || i == COUNT - 1);
+
+    const struct range_set *open = &rig_committed_state(r)->open;
+    for (int i = 0; i < COUNT; i++)
+        assert_int_equal(range_set_at(open, i) != NULL,
+                         i == WRONG_DELIVERY || i == RELEASED || i == REPEATED);
+    assert_int_equal(r->entry_count, entries + 1);
+    assert_in_range(r->entries[entries].bytes.size, 1, COUNT);
+    rig_stop(r);
+}
+
 static void test_empty_take_and_watch_write_nothing(void **state)
 {
     (void)state;
@@ -409,6 +443,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_takes_with_random_faults_match_the_model),
         cmocka_unit_test(test_key_run_blocks_its_key_until_the_last_lease_ends),
+        cmocka_unit_test(test_adjacent_acknowledgements_share_an_operation_and_keep_their_verdicts),
         cmocka_unit_test(test_empty_take_and_watch_write_nothing),
         cmocka_unit_test(test_done_for_message_in_backlog_is_lost),
         cmocka_unit_test(test_settlement_without_an_effect_waits_for_a_commit),

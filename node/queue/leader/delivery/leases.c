@@ -531,6 +531,27 @@ bool leases_settle_detached(struct served_queue *q, const struct holder_id *take
     return counts;
 }
 
+size_t leases_acknowledge_adjacent(struct served_queue *q, Flotilla__DetachedSettlement *const *settlements,
+                                   size_t count)
+{
+    int64_t first = settlements[0]->offset;
+    const struct range *r = range_set_at(&q->state->open, first);
+    if (r == NULL || !is_detached(r))
+        return 0;
+    size_t n = 0;
+    for (; n < count && first + (int64_t)n < r->end; n++) {
+        const Flotilla__DetachedSettlement *s = settlements[n];
+        if (s->outcome != OUTCOME_DONE || s->offset != first + (int64_t)n || s->delivery != r->deliveries ||
+            s->covers_earlier_messages || s->reports_held_time)
+            break;
+    }
+    if (n > 0) {
+        PLAN(q, OPERATION_SETTLE, .settle = {first, first + (int64_t)n, TOTAL_ACKNOWLEDGED});
+        holders_note_done(q, n);
+    }
+    return n;
+}
+
 void leases_return_take(struct served_queue *q, const struct holder_id *take)
 {
     const struct range *r;

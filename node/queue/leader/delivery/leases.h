@@ -33,6 +33,11 @@ void leases_return_unsent(struct served_queue *q, const struct holder_id *holder
  * only to the leases of `take`. */
 bool leases_settle_detached(struct served_queue *q, const struct holder_id *take,
                             const Flotilla__DetachedSettlement *settlement);
+/* Executes the leading settlements that acknowledge consecutive messages of one lease, and returns their
+ * number, which may be 0. They share one operation, which all replicas store and apply. `count` is positive.
+ */
+size_t leases_acknowledge_adjacent(struct served_queue *q, Flotilla__DetachedSettlement *const *settlements,
+                                   size_t count);
 /* Takes back all leases of a take, without counting their delivery. */
 void leases_return_take(struct served_queue *q, const struct holder_id *take);
 /* Returns the holder's first lease that begins at or after `offset`, or NULL. */

@@ -124,6 +124,29 @@ static void return_take(struct served_queue *q, const struct holder_id *id)
     leases_return_take(q, id);
 }
 
+/* Executes the first settlement, or several if they acknowledge adjacent messages, and adds their verdicts.
+ */
+static void settle_next(struct served_queue *q, const struct recipient *from,
+                        Flotilla__DetachedSettlement *const *settlements, size_t count,
+                        struct bytes *verdicts)
+{
+    size_t acknowledged = leases_acknowledge_adjacent(q, settlements, count);
+    for (size_t i = 0; i < acknowledged; i++)
+        bytes_put_u8(verdicts, 0);
+    if (acknowledged > 0)
+        return;
+    const Flotilla__DetachedSettlement *s = settlements[0];
+    const struct holder_id take = {0, from->peer.boot, s->take};
+    bool is_whole_take = s->outcome == OUTCOME_UNSENT && s->delivery == 0;
+    if (is_whole_take)
+        return_take(q, &take);
+    bytes_put_u8(verdicts, !is_whole_take && !leases_settle_detached(q, &take, s));
+    /* The lease may come from a successor that this leader does not know yet. Only a commit proves that a
+     * verdict without an effect is based on the current state. */
+    if (s->outcome != OUTCOME_UNSENT && !plan_is_pending(&q->leader->plan))
+        PLAN(q, OPERATION_COUNT, .count = {TOTAL_ACKNOWLEDGED, 0});
+}
+
 static int on_settle(struct served_queue *q, const struct recipient *from,
                      const Flotilla__QueueSettleDetached *request)
 {
@@ -136,17 +159,8 @@ static int on_settle(struct served_queue *q, const struct recipient *from,
         is_urgent |= s->outcome != OUTCOME_DONE;
     }
     struct output *result = output_create(from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
-    for (size_t i = 0; i < request->n_settlements; i++) {
-        const Flotilla__DetachedSettlement *s = request->settlements[i];
-        const struct holder_id take = {0, from->peer.boot, s->take};
-        bool is_whole_take = s->outcome == OUTCOME_UNSENT && s->delivery == 0;
-        if (is_whole_take)
-            return_take(q, &take);
-        bytes_put_u8(&result->verdicts, !is_whole_take && !leases_settle_detached(q, &take, s));
-        /* The lease may come from a successor that this leader does not know yet. Only a commit proves that
-         * a verdict without an effect is based on the current state. */
-        if (s->outcome != OUTCOME_UNSENT && !plan_is_pending(plan))
-            PLAN(q, OPERATION_COUNT, .count = {TOTAL_ACKNOWLEDGED, 0});
+    for (size_t done; (done = result->verdicts.size) < request->n_settlements;) {
+        settle_next(q, from, request->settlements + done, request->n_settlements - done, &result->verdicts);
         plan_checkpoint(plan);
     }
     outputs_push(&q->leader->outputs, result);
