@@ -172,8 +172,7 @@ static char *put_argument(char *at, const char *text)
     return stpcpy(at, text);
 }
 
-/* snprintf would cost more than the rest of a delivery. */
-static char *put_number(char *at, size_t number)
+char *nats_put_number(char *at, char separator, uint64_t number)
 {
     char digits[24], *first = digits + sizeof(digits);
     *--first = '\0';
@@ -181,7 +180,8 @@ static char *put_number(char *at, size_t number)
         *--first = (char)('0' + number % 10);
         number /= 10;
     } while (number > 0);
-    return put_argument(at, first);
+    *--first = separator;
+    return stpcpy(at, first);
 }
 
 size_t nats_delivery_line(const struct nats_delivery *delivery, char line[NATS_DELIVERY_LINE_MAX_BYTES])
@@ -192,7 +192,7 @@ size_t nats_delivery_line(const struct nats_delivery *delivery, char line[NATS_D
     if (delivery->reply != NULL)
         at = put_argument(at, delivery->reply);
     if (delivery->headers_size > 0)
-        at = put_number(at, delivery->headers_size);
-    at = put_number(at, delivery->payload_size);
+        at = nats_put_number(at, ' ', delivery->headers_size);
+    at = nats_put_number(at, ' ', delivery->payload_size);
     return (size_t)(stpcpy(at, "\r\n") - line);
 }

@@ -1,8 +1,8 @@
 #include "node/frontend/nats/jetstream/consumers/wire.h"
 #include "node/frontend/nats/jetstream/consumers/consumers.h"
+#include "proto/nats/operation.h"
 #include "proto/util/units.h"
 #include <ctype.h>
-#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
@@ -62,10 +62,12 @@ uint64_t js_ack_tag(const struct service *s, uint64_t queue_id)
 
 void js_ack_subject_format(const struct js_ack_subject *ack, char subject[JS_ACK_SUBJECT_SIZE])
 {
-    snprintf(subject, JS_ACK_SUBJECT_SIZE,
-             JS_ACK_PREFIX "%s.%" PRIu32 ".%" PRId64 ".%" PRIu64 ".%" PRIu64 ".%" PRIu64, ack->target,
-             ack->ref.message.delivery, ack->ref.message.offset + 1, ack->consumer_sequence, ack->time_ns,
-             ack->pending);
+    const uint64_t numbers[] = {ack->ref.message.delivery, (uint64_t)ack->ref.message.offset + 1,
+                                ack->consumer_sequence, ack->time_ns, ack->pending};
+    _Static_assert(sizeof JS_ACK_PREFIX + sizeof ack->target + 5 * 21 <= JS_ACK_SUBJECT_SIZE, "it must fit");
+    char *at = stpcpy(stpcpy(subject, JS_ACK_PREFIX), ack->target);
+    for (size_t i = 0; i < sizeof numbers / sizeof *numbers; i++)
+        at = nats_put_number(at, '.', numbers[i]);
 }
 
 /* Consumes a decimal number and the character `end`. */
