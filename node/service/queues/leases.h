@@ -15,7 +15,10 @@
 #include "node/service/queues/receiver.h"
 
 enum {
-    LEASE_RECEIVE_MAX = 1024,
+    LEASE_RECEIVE_MAX = 1024, /* Messages for one request of a client. */
+    /* For a caller that receives continuously, and waits for a commit each time. The leader reads this many
+     * records in one step. */
+    LEASE_BATCH_MAX = 4096,
     LEASE_MAX_MS =
         12 * 3600 * 1000, /* It does not limit the setting or an extension of a JetStream consumer. */
     LEASE_FROM_SETTINGS = -1,
@@ -32,7 +35,7 @@ const char *lease_error_text(const struct service *s, int status);
 /* The caller keeps this in place until `done` or lease_abandon. */
 struct lease_receive {
     uint64_t queue_id;     /* From queue_find (definitions.h). */
-    uint32_t max_messages; /* 1 to LEASE_RECEIVE_MAX. The result can have fewer although more are ready. */
+    uint32_t max_messages; /* 1 to LEASE_BATCH_MAX. The result can have fewer although more are ready. */
     /* Positive. The result ends with the encoded record that reaches this size. Each partition contributes at
      * most about 1 MiB. */
     size_t max_bytes;

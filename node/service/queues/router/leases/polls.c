@@ -504,7 +504,7 @@ static size_t max_bytes_of(const struct session *session, const struct lease_rec
 int lease_receive(const struct session *session, struct lease_receive *req)
 {
     struct queue_router *r = session->service->queue_router;
-    if (req->max_messages == 0 || req->max_messages > LEASE_RECEIVE_MAX || req->max_bytes == 0 ||
+    if (req->max_messages == 0 || req->max_messages > LEASE_BATCH_MAX || req->max_bytes == 0 ||
         req->lease_ms < LEASE_FROM_SETTINGS || req->lease_ms > LEASE_MAX_MS)
         return ERR_INVALID_ARGUMENT;
     int status = lease_check_access(session, req->queue_id);

@@ -353,7 +353,7 @@ static int receive(struct pusher *p, uint64_t max_bytes)
     struct run *run = &p->run;
     run->receive = (struct lease_receive){
         .queue_id = p->queue_id,
-        .max_messages = (uint32_t)min_u64(max_bytes / MESSAGE_MIN_BYTES + 1, LEASE_RECEIVE_MAX),
+        .max_messages = (uint32_t)min_u64(max_bytes / MESSAGE_MIN_BYTES + 1, LEASE_BATCH_MAX),
         .max_bytes = max_bytes,
         .wait_ms = run->has_queried ? RECEIVE_WAIT_MS : 0,
         .lease_ms = LEASE_FROM_SETTINGS,
