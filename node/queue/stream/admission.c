@@ -47,6 +47,11 @@ static bool look_up(void *data, const char *name, bool needs_size, struct subjec
     return lookup != LOOKUP_PENDING;
 }
 
+static bool lacks_interest(void *data, const char *subject)
+{
+    return index_lacks_interest(data, subject);
+}
+
 /* The batch does not wait here, where it would delay those of the transaction. Its sender repeats it. */
 static bool has_waited_for_transactions(struct stream_index *x)
 {
@@ -96,6 +101,7 @@ enum step admission_step(struct stream_index *x)
                                      .bytes = x->catalog.bytes,
                                      .last_id = &x->intake.last_id,
                                      .lookup = look_up,
+                                     .lacks_interest = lacks_interest,
                                      .data = x,
                                      .is_behind_transaction = is_behind_transaction,
                                      .ignores_batch =
@@ -161,6 +167,7 @@ bool stream_index_has_room(struct stream_index *x, const struct slice *batch)
                                      .messages = x->catalog.messages,
                                      .bytes = x->catalog.bytes,
                                      .lookup = look_up,
+                                     .lacks_interest = lacks_interest,
                                      .data = x};
     while (screen != NULL && !result.is_done && screen_step(screen, &view))
         continue;

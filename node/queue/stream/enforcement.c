@@ -46,9 +46,7 @@ bool enforcement_displaces(const struct stream_index *x)
     return (enforcement_replaces(x) || c->retention_messages >= 0 || byte_limit(c) >= 0) && !is_paused(x);
 }
 
-/* Returns STEP_TAKEN if this replica may remove messages now. A node that has just started may not know that
- * a limit has been raised. */
-static enum step check_permission(struct stream_index *x)
+enum step enforcement_check_permission(struct stream_index *x)
 {
     if (x->term == 0)
         return STEP_IDLE;
@@ -64,7 +62,7 @@ static enum step check_permission(struct stream_index *x)
 
 static enum step remove_message(struct stream_index *x, int64_t offset, uint64_t *counter)
 {
-    enum step step = check_permission(x);
+    enum step step = enforcement_check_permission(x);
     if (step == STEP_TAKEN && offset != x->catalog.first_offset &&
         !partition_may_remove(x->partition, offset, offset + 1)) {
         index_wake_within(x, PAUSED_POLL_MS);
@@ -109,7 +107,7 @@ static enum step roll_up_all(struct stream_index *x, int64_t offset)
         return STEP_BLOCKED;
     if (lookup == LOOKUP_FOUND && previous.offset == x->catalog.first_offset)
         return remove_message(x, previous.offset, &x->shared->displaced);
-    enum step step = check_permission(x);
+    enum step step = enforcement_check_permission(x);
     if (step == STEP_TAKEN)
         index_remove_below(x, offset);
     return step;

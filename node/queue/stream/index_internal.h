@@ -3,6 +3,7 @@
  *   stream_index.c   events, and the order of the work
  *   intake.c         records and removals on their way into the catalog, and checkpoints
  *   enforcement.c    limits and rollups
+ *   interest.c       new messages that no queue wants
  *   admission.c      the partition's gate
  *   calls.c          the life of a call
  *   search.c         the work of a call */
@@ -124,6 +125,8 @@ struct stream_index {
     int64_t term_start_offset, committed_offset;
     uint64_t lost_term;       /* In which this leader has found a checkpoint ahead of the log, or 0. */
     int64_t plain_end_offset; /* The records from here on belong to transactions. */
+    int64_t new_offset;       /* The records from here on have come under `interest`, and await its check. */
+    uint64_t matching_cost;   /* The work of interest.c that `pace` has not been charged with. */
     uint64_t removals, marked_removals, committed_removals;
     uint64_t rebuilt_removals; /* A rebuilt catalog has the messages of these removals until they commit. */
     int64_t prefix_end;        /* If not 0, the steps are still removing the records below it from the log. */
@@ -156,6 +159,15 @@ bool index_has_reached(struct stream_index *x, int64_t offset);
  * caller must have asked partition_may_remove. */
 bool index_remove(struct stream_index *x, int64_t offset);
 void index_remove_below(struct stream_index *x, int64_t offset);
+/* Removes offsets that the catalog does not have. Its caller must have asked partition_may_remove too. */
+void index_remove_from_log(struct stream_index *x, int64_t first, int64_t end);
+
+/* ---- interest.c ---- */
+
+/* Returns true if this leader removes a new message with the subject before the limits apply. */
+bool index_lacks_interest(struct stream_index *x, const char *subject);
+/* Returns STEP_TAKEN if it has removed the record, and STEP_IDLE if the catalog must add it. */
+enum step index_remove_unless_wanted(struct stream_index *x, int64_t offset, const char *subject);
 
 /* ---- intake.c ---- */
 
@@ -181,6 +193,9 @@ bool enforcement_displaces(const struct stream_index *x);
 bool enforcement_replaces(const struct stream_index *x);
 /* Returns true if the topic accepts changes by its index. */
 bool enforcement_is_active(const struct stream_index *x);
+/* Returns STEP_TAKEN if this replica may remove messages now. A node that has just started may not know that
+ * a limit has been raised. */
+enum step enforcement_check_permission(struct stream_index *x);
 /* Reports a message that the catalog has just added, and the number of its subject's messages. */
 void enforcement_note_message(struct stream_index *x, const struct indexed_message *m, uint64_t count);
 /* On the leader, STEP_IDLE means that all limits hold, and that the catalog knows its first message. */

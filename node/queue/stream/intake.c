@@ -125,6 +125,18 @@ static void drop_records(struct stream_index *x, size_t size)
     fifo_pop(&x->intake.records, size);
 }
 
+/* Returns false if the step must be repeated. */
+static bool add_message(struct stream_index *x, const struct indexed_message *m)
+{
+    enum step step = index_remove_unless_wanted(x, m->offset, m->subject);
+    if (step != STEP_IDLE)
+        return step == STEP_TAKEN;
+    uint64_t count = stream_catalog_add(&x->catalog, m);
+    if (count > 0)
+        enforcement_note_message(x, m, count);
+    return count > 0;
+}
+
 enum step intake_add(struct stream_index *x)
 {
     struct intake *in = &x->intake;
@@ -145,11 +157,10 @@ enum step intake_add(struct stream_index *x)
                                           .rollup = w->rollup,
                                           .subject = w->subject_size > 0 ? w->subject
                                                                          : partition_topic(x->partition)};
-        uint64_t count = stream_catalog_add(&x->catalog, &m);
-        if (count == 0)
+        if (!add_message(x, &m))
             return STEP_BLOCKED;
-        enforcement_note_message(x, &m, count);
     }
+    x->new_offset = max_i64(x->new_offset, w->offset + 1); /* A rebuild must not check it again. */
     x->end_offset = w->offset + 1;
     in->work++;
     drop_records(x, waiting_size(w->subject_size));

@@ -147,6 +147,8 @@ static int check_limits(const struct screen *s, const struct screen_view *v, con
     bool lacks_bytes = reaches(v->bytes + s->bytes + s->size, c->retention_bytes);
     if (!lacks_messages && !lacks_bytes && !rejects_at_subject_limit(c))
         return ACCEPTED;
+    if (v->lacks_interest(v->data, s->derived.subject))
+        return ACCEPTED;
     struct subject_facts facts = {0};
     if (c->retention_subject_messages >= 0 && !v->lookup(v->data, s->derived.subject, lacks_bytes, &facts))
         return NOT_IN_MEMORY;

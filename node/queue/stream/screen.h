@@ -38,6 +38,8 @@ struct screen_view {
     const struct bytes *last_id;
     /* Returns false if the facts are not in memory yet. */
     bool (*lookup)(void *data, const char *subject, bool needs_size, struct subject_facts *facts);
+    /* Returns true if a message with this subject is removed immediately, and so needs no capacity. */
+    bool (*lacks_interest)(void *data, const char *subject);
     void *data;
     bool is_behind_transaction; /* Only `end`, `config` and `topic` are current. */
     bool ignores_batch;         /* A sabotage. */

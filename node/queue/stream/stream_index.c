@@ -98,7 +98,7 @@ static enum step continue_prefix(struct stream_index *x)
     return STEP_TAKEN;
 }
 
-static void remove_from_log(struct stream_index *x, int64_t first, int64_t end)
+void index_remove_from_log(struct stream_index *x, int64_t first, int64_t end)
 {
     x->removals++;
     if (first == 0) {
@@ -119,7 +119,7 @@ bool index_remove(struct stream_index *x, int64_t offset)
     if (!stream_catalog_remove(&x->catalog, offset))
         return false;
     x->intake.work++;
-    remove_from_log(x, is_first ? 0 : offset, offset + 1);
+    index_remove_from_log(x, is_first ? 0 : offset, offset + 1);
     return true;
 }
 
@@ -127,7 +127,7 @@ void index_remove_below(struct stream_index *x, int64_t offset)
 {
     x->floor = max_i64(x->floor, offset);
     x->is_purging = true;
-    remove_from_log(x, 0, offset);
+    index_remove_from_log(x, 0, offset);
     x->is_purging = false;
 }
 
@@ -212,6 +212,7 @@ bool index_follow_term(struct stream_index *x)
     x->term_start_offset = x->committed_offset = x->plain_end_offset = partition_high_watermark(x->partition);
     x->enforcement.awaits_removal = false;
     x->enforcement.enforced_offset = x->enforcement.ignored_offset = 0;
+    x->new_offset = x->term_start_offset;
     x->lost_term = 0;
     check_against_log(x);
     index_wake(x);
@@ -272,9 +273,12 @@ void index_work(struct stream_index *x, bool may_screen)
         return;
     unsigned steps = 0;
     for (enum step step = STEP_TAKEN; step == STEP_TAKEN && !x->admission.is_decided; steps++) {
-        if (steps > 0 && steps % STEPS_PER_SLICE == 0 &&
-            !pace_spend(env, &x->pace, STEPS_PER_SLICE * STEP_COST, on_turn))
-            break;
+        if (steps > 0 && (steps % STEPS_PER_SLICE == 0 || x->matching_cost > STEPS_PER_SLICE * STEP_COST)) {
+            uint64_t cost = STEPS_PER_SLICE * STEP_COST + x->matching_cost;
+            x->matching_cost = 0;
+            if (!pace_spend(env, &x->pace, cost, on_turn))
+                break;
+        }
         if ((step = take_step(x, may_screen)) != STEP_BLOCKED)
             pager_end_step(&x->pager);
     }
@@ -359,6 +363,8 @@ static void on_proposed(struct partition_observer *o, const struct batch_header 
         intake_offer(x, header, batch);
     if (!batch_is_transactional(header))
         x->plain_end_offset = batch_next_offset(header);
+    if (!x->is_open || x->config->retention_policy != TOPIC_RETAIN_INTEREST)
+        x->new_offset = batch_next_offset(header);
 }
 
 static void on_removed(struct partition_observer *o, int64_t first, int64_t end)

@@ -562,6 +562,30 @@ static void test_connection_stops_reading_while_too_much_is_pending(void **state
     EXPECT(api("INFO", ""), "'errors':0");
 }
 
+static void test_message_without_interest_displaces_nothing(void **state)
+{
+    static const char *const limits[] = {"'max_msgs':2", "'max_bytes':100", "'max_msgs':2,'discard':'new'",
+                                         "'max_msgs':2,'compression':'s2'", "'allow_rollup_hdrs':true"};
+    char body[256];
+    (void)state;
+    start(3);
+    for (size_t i = 0; i < sizeof limits / sizeof *limits; i++) {
+        snprintf(body, sizeof body, "{'name':'S','subjects':['s.*'],'retention':'interest',%s}", limits[i]);
+        EXPECT(api("STREAM.CREATE.S", body), OK);
+        EXPECT(api("CONSUMER.CREATE.S.c", "{'stream_name':'S','config':{'durable_name':'c',"
+                                          "'ack_policy':'explicit','filter_subject':'s.a'}}"),
+               "'num_pending':0");
+        EXPECT(publish("s.a", NULL), "'seq':1");
+        EXPECT(publish("s.a", NULL), "'seq':2");
+        for (unsigned n = 0; n < 20; n++)
+            nats_client_publish(&b, "s.b", NULL, NULL, "hi");
+        EXPECT(publish("s.b", strstr(body, "rollup") != NULL ? "Nats-Rollup: all\r\n" : NULL), "'seq':23");
+        EXPECT(api("STREAM.INFO.S", ""), "'messages':2,");
+        EXPECT(api("CONSUMER.INFO.S.c", ""), "'num_pending':2");
+        EXPECT(api("STREAM.DELETE.S", ""), "'success':true");
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -588,6 +612,7 @@ int main(void)
         cmocka_unit_test_teardown(test_long_subject_is_stored_and_transformed, tear_down),
         cmocka_unit_test_teardown(test_wildcard_in_a_published_subject_is_an_ordinary_token, tear_down),
         cmocka_unit_test_teardown(test_requests_and_events_reach_subscribers_and_streams, tear_down),
+        cmocka_unit_test_teardown(test_message_without_interest_displaces_nothing, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
