@@ -25,6 +25,8 @@ void js_pull_start(struct jetstream_client *client, const char *target, const ch
                    size_t size);
 void js_pulls_wake(struct jetstream_client *client);
 void js_pulls_end(struct jetstream_client *client);
+/* Resumes the client's pulls of a consumer once js_unacked_blocks no longer holds. */
+void js_pulls_unblock(struct jetstream_client *client, uint64_t queue_id);
 /* Ends the consumer's pulls whose inbox has no subscriber. */
 void js_pulls_end_abandoned(struct js_pulls *pulls, uint64_t queue_id);
 /* Returns the number of the consumer's pulls at this node. */

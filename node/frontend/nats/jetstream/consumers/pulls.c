@@ -489,6 +489,18 @@ void js_pulls_wake(struct jetstream_client *client)
         wake(LIST_ITEM(node, struct pull, client_node));
 }
 
+void js_pulls_unblock(struct jetstream_client *client, uint64_t queue_id)
+{
+    LIST_FOR_EACH (node, &client->pulls) {
+        struct pull *p = LIST_ITEM(node, struct pull, client_node);
+        if (p->receive.queue_id == queue_id) {
+            p->was_blocked = false;
+            p->retry_ns = 0;
+            wake(p);
+        }
+    }
+}
+
 void jetstream_client_pause(struct jetstream_client *client, bool paused)
 {
     bool resumes = client->is_paused && !paused;

@@ -118,8 +118,12 @@ static void remove_range(struct jetstream_client *client, uint64_t queue_id, int
         return;
     for (struct lease_range range; lease_set_find(&u->offsets, first, end, &range);)
         lease_set_remove(&u->offsets, range);
-    if (u->offsets.size == 0)
-        remove_entry(client, u);
+    if (u->offsets.size > 0)
+        return;
+    bool was_blocking = u->is_blocking;
+    remove_entry(client, u);
+    if (was_blocking)
+        js_pulls_unblock(client, queue_id);
 }
 
 void js_unacked_remove(struct jetstream_client *client, uint64_t queue_id, int64_t offset)
