@@ -4,6 +4,7 @@ import collections
 import contextlib
 import datetime
 import json
+import re
 import time
 
 from nats_server import ANNOUNCED
@@ -77,10 +78,10 @@ class Session:
         self.stream, self.prefix = stream, prefix
         self.clients = self.writer, self.reader, self.worker = [Client(urls[i % len(urls)]) for i in range(3)]
         self.config, self.consumers = None, collections.defaultdict(Consumer)
-        self.wait_s, self.restore, self.has_expired = 0, None, False
+        self.wait_s, self.restore, self.has_expired, self.has_inherited = 0, None, False, False
         self.last_seq, self.revisions, self.publish_times, self.pulls = 0, {}, [], 0
         self.events, self.has_purged, self.has_purged_deliveries = [], False, False
-        self.method, self.removed, self.removed_before, self.deleted = None, 0, 0, set()
+        self.method, self.removed, self.removed_before, self.deleted, self.subjects = None, 0, 0, set(), {}
         for kind in "MAX_DELIVERIES", "MSG_TERMINATED":
             self.worker.subscribe("$JS.EVENT.ADVISORY.CONSUMER.%s.%s.*" % (kind, stream), self.events)
         self.worker.flush()
@@ -111,6 +112,7 @@ class Session:
         state = {"stream": info.get("state", info)}
         if self.last_seq == 0:  # NATS reports the sequence 0 of a new stream as deleted, and starts it at 1 after a purge.
             state["stream"] |= {"first_seq": None, "deleted": None, "num_deleted": None}
+        self.subjects = state["stream"].get("subjects") or {}
         self.deleted = {*range(state["stream"].get("first_seq") or 0), *(state["stream"].get("deleted") or ())}
         for name, consumer in self.consumers.items():
             state[name] = self.worker.api("CONSUMER.INFO.%s.%s" % (self.stream, name)) | {"config": None} if consumer.config else {}
@@ -129,12 +131,19 @@ class Session:
         state["advisories"] = [event for event in state["advisories"] if event.get("reason") != DELETED]
         return normalize(state)
 
+    def next_sequence(self, config, sequence):
+        patterns = config.get("filter_subjects") or [config.get("filter_subject") or ">"]
+        found = [self.get(seq=sequence + 1, next_by_subj=pattern).get("message") for pattern in patterns]
+        return min((message["seq"] for message in found if message), default=None)
+
     def separate_positions(self, consumer, info):
-        """Renames the stream sequences that can lie anywhere in a gap between two of the consumer's messages."""
+        """A stream sequence can lie anywhere in a gap between two of the consumer's messages, so it is replaced by the gap's end."""
         for position in info.get("delivered", {}), info.get("ack_floor", {}):
             starts_later = not position.get("consumer_seq") and (consumer.config or {}).get("deliver_policy", "all") != "all"
+            if starts_later and consumer.config["deliver_policy"].startswith("last"):
+                position["stream_seq_before_last"] = position.pop("stream_seq", None)
             if "stream_seq" in position and (consumer.had_filter or self.removed or starts_later):
-                position["stream_seq_at_gap"] = position.pop("stream_seq")
+                position["next_stream_seq"] = self.next_sequence(consumer.config, position.pop("stream_seq"))
         if self.has_purged and "ack_floor" in info:
             info["ack_floor"] = {"after_purge": info["ack_floor"]}
         if consumer.config and consumer.config.get("ack_policy") == "all" and consumer.was_redelivered():
@@ -143,6 +152,11 @@ class Session:
         if any(event.subject.endswith("MAX_DELIVERIES.%s.%s" % (self.stream, info.get("name"))) for event in self.events):
             info["after_last_delivery"] = {field: info.pop(field, None) for field in ("ack_floor", "num_redelivered")}
         return info
+
+    def has_lost_track(self, pattern):
+        """Returns true if a matching subject has lost its last message, but not all; see differences.py."""
+        expression = re.escape(pattern).replace(r"\*", "[^.]+").replace(">", ".+")
+        return any(re.fullmatch(expression, subject) and self.revisions.get(subject) in self.deleted for subject in self.subjects)
 
     def with_sequence(self, request, back, lowest=1):
         return request if back is None else request | {"seq": max(lowest, self.last_seq - back)}
@@ -161,12 +175,14 @@ class Session:
         return response | {"state": None}
 
     def create_stream(self, config, if_missing=False, is_bucket=False):
-        if not (self.config and (if_missing or "subjects" in config)):
+        if not (self.config and if_missing):
             return self.configure("CREATE", {"name": self.stream, "subjects": [self.prefix + ".>"]} | config)
 
     def update_stream(self, changes):
-        if "retention" in changes and (self.last_seq > 0 or any(consumer.config for consumer in self.consumers.values())):
-            return None
+        if changes.get("retention") == "interest" != (self.config or {}).get("retention"):
+            if any(consumer.config.get("ack_policy", "none") == "none" for consumer in self.consumers.values() if consumer.config):
+                return None
+            self.has_inherited |= self.last_seq > 0
         if changes.get("max_msgs_per_subject", 0) > 0 >= (self.config or {}).get("max_msgs_per_subject", 0) and self.last_seq > 0:
             return None
         config = (self.config or {"name": self.stream}) | changes
@@ -176,7 +192,7 @@ class Session:
 
     def expire(self):
         """Lowers max_age until all messages and their ids have expired."""
-        if self.config:
+        if self.config and not any(consumer.recounts_wrongly() for consumer in self.consumers.values()):
             self.restore, self.wait_s, self.has_expired = self.config, 2 * SHORT_S, True
             return self.update_stream({"max_age": SHORT_NS, "duplicate_window": 0})
 
@@ -188,11 +204,12 @@ class Session:
         headers = dict(headers)
         if last_back is not None:
             headers["Nats-Expected-Last-Sequence"] = max(0, self.last_seq - last_back)
-        if revision_back is not None and self.revisions.get(subject) not in self.deleted:
+        if revision_back is not None and not self.has_lost_track(subject):
             headers["Nats-Expected-Last-Subject-Sequence"] = max(0, self.revisions.get(subject, 0) - revision_back)
-        if (self.config or {}).get("max_msg_size", 0) > 0 and headers:
-            headers = {"Color": "red"}
-        if self.has_expired or "Nats-Rollup" in headers and not (self.config or {}).get("allow_rollup_hdrs"):
+        size = len(body) + len("NATS/1.0\r\n\r\n") + sum(len("%s: %s\r\n" % header) for header in headers.items())
+        if size > (self.config or {}).get("max_msg_size", 0) > 0:  # It must be the only reason for a rejection.
+            headers = {name: value for name, value in headers.items() if not name.startswith("Nats-")}
+        if self.has_expired:
             headers.pop("Nats-Msg-Id", None)
         self.publish_times.append(time.time() - 0.002)  # Flotilla rounds a message's time down to milliseconds.
         if not has_reply or (self.config or {}).get("no_ack"):
@@ -205,13 +222,13 @@ class Session:
         return response
 
     def purge(self, back=None, **request):
-        if back is not None and (self.last_seq == 0 or self.last_seq - back in self.deleted):
+        if back is not None and self.last_seq == 0:
             return None
         if any(consumer.recounts_wrongly() or "filter" in request and (consumer.unacknowledged or consumer.had_filter)
                for consumer in self.consumers.values()):
             return None
         self.has_purged_deliveries |= any(consumer.unacknowledged for consumer in self.consumers.values())
-        self.has_purged = True
+        self.has_purged |= "filter" in request
         with self.waking(self.consumers):
             return self.reader.api("STREAM.PURGE." + self.stream, self.with_sequence(request, back, 2) or "")
 
@@ -223,9 +240,13 @@ class Session:
         return self.reader.api("STREAM.MSG.DELETE." + self.stream, self.with_sequence(request, back))
 
     def get(self, back=None, **request):
+        if self.has_lost_track(request.get("last_by_subj", "")):
+            return None
         return self.reader.api("STREAM.MSG.GET." + self.stream, self.with_sequence(request, back))
 
     def direct_get(self, key=None, back=None, **request):
+        if self.has_lost_track(key or request.get("last_by_subj", "")):
+            return None
         subject = "$JS.API.DIRECT.GET." + self.stream
         return describe(self.reader.request(subject + "." + key) if key else self.reader.request(subject, self.with_sequence(request, back)))
 
@@ -239,7 +260,7 @@ class Session:
             config["opt_start_seq"] = max(1, self.last_seq - back)
         state = self.consumers[consumer]
         changes_filters = state.config and filters_of(config) != filters_of(state.config)
-        if state.recounts_wrongly() or changes_filters and (state.unacknowledged or not any(filters_of(config)) or
+        if state.recounts_wrongly() or changes_filters and (state.unacknowledged or self.has_inherited or not any(filters_of(config)) or
                                                             state.config.get("deliver_policy") == "last_per_subject"):
             return None
         if self.config and self.config.get("retention") == "workqueue" and any(other.config for other in self.consumers.values()):
@@ -268,6 +289,8 @@ class Session:
             return self.create_consumer(consumer, config | changes)
 
     def delete_consumer(self, consumer):
+        if self.has_inherited:
+            return None
         self.consumers[consumer].config = None
         return self.worker.api("CONSUMER.DELETE.%s.%s" % (self.stream, consumer))
 
@@ -332,7 +355,7 @@ class Session:
         state = self.consumers[consumer]
         delivered = state.deliveries()
         replies = [reply for reply in delivered if (reply in state.settled) == is_repeated]
-        if not replies or not state.config:
+        if not replies or not state.config or state.recounts_wrongly():
             return None
         reply = replies[index % len(replies)]
         if state.config.get("ack_policy", "none") == "none":

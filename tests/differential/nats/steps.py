@@ -93,6 +93,8 @@ class Generator:
         config = self.some(STREAM_FIELDS, 0.2 if self.has_consumers else 0.4) | self.some(dict(allow_direct=(True,)), 0.5)
         if self.has_consumers:
             config |= self.some(dict(retention=("interest", "workqueue")), 0.35)
+            if config.get("retention") == "interest":  # Messages without interest must not count against the limits.
+                config |= self.some(dict(max_msgs=(1, 3)), 0.5)
         elif config.get("max_msgs_per_subject", 0) > 0 and self.chance(0.3):
             config |= dict(discard="new", discard_new_per_subject=True)
         return ["create_stream", dict(config=config | (self.one(RARE_STREAM_FIELDS) if self.chance(0.3) else {}))]
