@@ -109,6 +109,11 @@ const struct removal_mark *partition_removal_mark(const struct partition *p, enu
     return view == REMOVALS_AHEAD && r->mark.size > 0 && is_in_term(p) ? &r->mark : &r->state.mark;
 }
 
+const struct offset_set *partition_silent_removals(const struct partition *p)
+{
+    return &p->removals.state.silent;
+}
+
 /* ---- waits ---- */
 
 static void on_report(struct env_task *task)
@@ -148,8 +153,9 @@ static void end_term(struct partition *p)
     r->term = 0;
     offset_set_clear(&r->ahead);
     offset_set_clear(&r->staged);
+    offset_set_clear(&r->staged_silent);
     r->mark.size = 0;
-    r->is_mark_staged = false;
+    r->is_mark_staged = r->replaces_silent = false;
     r->staged_erased_end = r->checked_first_offset = 0;
     env_task_cancel(p->broker->env, &r->propose);
     env_timer_stop(p->broker->env, &r->retry);
@@ -178,8 +184,13 @@ static int propose_entry(struct partition *p)
     static const struct removal_mark no_mark;
     struct removals *r = &p->removals;
     struct bytes bytes = {0};
-    int64_t end = removal_entry_encode(&r->staged, r->is_mark_staged ? &r->mark : &no_mark,
-                                       r->staged_erased_end, &bytes);
+    int64_t end = 0;
+    if (r->staged_silent.runs > REMOVAL_ENTRY_RUNS_MAX) /* No removal may precede its cause. */
+        (void)removal_entry_encode(&(struct offset_set){0}, &no_mark, 0, &bytes);
+    else
+        end = removal_entry_encode(&r->staged, r->is_mark_staged ? &r->mark : &no_mark, r->staged_erased_end,
+                                   &bytes);
+    int64_t silent_end = removal_entry_add_silent(&r->staged_silent, r->replaces_silent, &bytes);
     struct proposed_entry *entry = memory_zalloc(sizeof *entry);
     entry->proposal.data = p;
     list_init(&entry->waits);
@@ -190,6 +201,8 @@ static int propose_entry(struct partition *p)
         return status;
     }
     offset_set_remove(&r->staged, 0, end);
+    offset_set_remove(&r->staged_silent, 0, silent_end);
+    r->replaces_silent = false;
     if (end == INT64_MAX) {
         r->is_mark_staged = false;
         r->staged_erased_end = 0;
@@ -268,6 +281,20 @@ void partition_set_removal_mark(struct partition *p, const void *bytes, size_t s
     p->removals.mark.size = size;
     memcpy(p->removals.mark.bytes, bytes, size);
     p->removals.is_mark_staged = true;
+}
+
+void partition_note_silent(struct partition *p, int64_t first, int64_t end)
+{
+    if (follow_term(p))
+        offset_set_add(&p->removals.staged_silent, first, end);
+}
+
+void partition_release_silent(struct partition *p)
+{
+    if (!follow_term(p))
+        return;
+    offset_set_clear(&p->removals.staged_silent);
+    p->removals.replaces_silent = true;
 }
 
 void partition_await_removals(struct partition *p, struct removal_wait *wait,
@@ -370,6 +397,7 @@ void removals_note_restore(struct partition *p)
     struct removals *r = &p->removals;
     /* The only replica of a partition can have lost its last records, whose offsets are then used again. */
     offset_set_remove(&r->state.removed, p->high_watermark, INT64_MAX);
+    offset_set_remove(&r->state.silent, p->high_watermark, INT64_MAX);
     r->state.erased_end = min_i64(r->state.erased_end, p->high_watermark);
     /* A replica does not store which runs it has reclaimed. */
     offset_set_clear(&r->recent);

@@ -13,6 +13,7 @@
 #include "node/base/list.h"
 #include "proto/batch.h"
 
+struct offset_set;
 struct partition;
 struct topic_config;
 
@@ -62,6 +63,9 @@ struct removal_mark {
 };
 const struct removal_mark *partition_removal_mark(const struct partition *p, enum removal_view view);
 
+/* Returns the committed offsets of partition_note_silent. The set stays in place as long as the partition. */
+const struct offset_set *partition_silent_removals(const struct partition *p);
+
 /* ---- on the ready leader ---- */
 
 /* Removes the offsets from `first` to before `end`, which may be removed already. `end` is lowered to the end
@@ -79,6 +83,13 @@ int partition_erase(struct partition *p, int64_t first, int64_t end);
 /* Sets the mark, which never commits before the earlier removals. It causes no entry of its own, but waits
  * for the next removal or partition_await_removals. */
 void partition_set_removal_mark(struct partition *p, const void *bytes, size_t size);
+
+/* Records that the removal of these offsets must cause no advisory. The queues react to a removal in a later
+ * entry, which a failover can lose, so the next leader needs the cause. Call it before partition_remove or
+ * from `removing`. The offsets then commit no later than their removal. */
+void partition_note_silent(struct partition *p, int64_t first, int64_t end);
+/* Drops all those offsets with the next removal. The queues must have proposed their reaction. */
+void partition_release_silent(struct partition *p);
 
 struct removal_wait {
     void *data;

@@ -4,11 +4,10 @@
 #include "proto/util/minmax.h"
 #include <string.h>
 
-enum { ENTRY_RUNS_MAX = 8192 };
-
 void removal_state_clear(struct removal_state *s)
 {
     offset_set_clear(&s->removed);
+    offset_set_clear(&s->silent);
     *s = (struct removal_state){0};
 }
 
@@ -28,12 +27,8 @@ static int64_t get_number(struct reader *r, int64_t highest)
 }
 
 /* No run may contain both `end` and the offset before it. */
-static void put_body(struct bytes *out, int64_t erased_end, const struct removal_mark *mark,
-                     const struct offset_set *runs, int64_t end)
+static void put_runs(struct bytes *out, const struct offset_set *runs, int64_t end)
 {
-    put_number(out, erased_end);
-    put_number(out, (int64_t)mark->size);
-    bytes_append(out, mark->bytes, mark->size);
     int64_t previous = 0;
     /* A snapshot encodes millions of runs on the event loop. */
     const struct offset_run *run;
@@ -46,6 +41,26 @@ static void put_body(struct bytes *out, int64_t erased_end, const struct removal
             at = varint_store(varint_store(at, run->first - previous), run->end - run->first);
         out->size -= reserved - (size_t)(at - start);
     }
+}
+
+static void put_body(struct bytes *out, int64_t erased_end, const struct removal_mark *mark,
+                     const struct offset_set *runs, int64_t end)
+{
+    put_number(out, erased_end);
+    put_number(out, (int64_t)mark->size);
+    bytes_append(out, mark->bytes, mark->size);
+    put_runs(out, runs, end);
+}
+
+/* An empty run ends the body. */
+static void put_silent(struct bytes *out, const struct offset_set *silent, bool replaces, int64_t end)
+{
+    if (silent->runs == 0 && !replaces)
+        return;
+    put_number(out, 0);
+    put_number(out, 0);
+    put_number(out, replaces);
+    put_runs(out, silent, end);
 }
 
 /* Returns true if the body erases. */
@@ -62,27 +77,49 @@ static bool get_head(struct reader *r, struct removal_state *s)
     return erased_end > 0;
 }
 
-/* Replaces the preceding run with the next one. Returns false at the end, or after an error. */
+/* Replaces the preceding run with the next one. Returns false after the last, or after an error. */
 static bool get_run(struct reader *r, struct offset_run *run)
 {
     if (r->failed || reader_left(r) == 0)
         return false;
     run->first = run->end + get_number(r, INT64_MAX - run->end);
     run->end = run->first + get_number(r, INT64_MAX - run->first);
-    return !r->failed;
+    return !r->failed && run->first < run->end;
+}
+
+static void get_silent(struct reader *r, struct removal_state *s)
+{
+    if (!r->failed && reader_left(r) > 0 && get_number(r, true) != 0)
+        offset_set_clear(&s->silent);
+    for (struct offset_run run = {0}; get_run(r, &run);)
+        offset_set_add(&s->silent, run.first, run.end);
 }
 
 /* ---- entries ---- */
+
+/* Returns the end of the runs that fit into an entry, or INT64_MAX if all do. */
+static int64_t fitting_end(const struct offset_set *runs)
+{
+    int64_t end = runs->runs > REMOVAL_ENTRY_RUNS_MAX ? 0 : INT64_MAX;
+    for (unsigned i = 0; i < REMOVAL_ENTRY_RUNS_MAX && end < INT64_MAX; i++)
+        end = offset_set_from(runs, end).end;
+    return end;
+}
 
 int64_t removal_entry_encode(const struct offset_set *runs, const struct removal_mark *mark,
                              int64_t erased_end, struct bytes *out)
 {
     static const struct removal_mark no_mark;
-    int64_t end = runs->runs > ENTRY_RUNS_MAX ? 0 : INT64_MAX;
-    for (unsigned i = 0; i < ENTRY_RUNS_MAX && end < INT64_MAX; i++)
-        end = offset_set_from(runs, end).end;
+    int64_t end = fitting_end(runs);
     bytes_put_u8(out, REMOVAL_ENTRY_FORMAT);
     put_body(out, erased_end, end == INT64_MAX ? mark : &no_mark, runs, end);
+    return end;
+}
+
+int64_t removal_entry_add_silent(const struct offset_set *silent, bool replaces, struct bytes *out)
+{
+    int64_t end = fitting_end(silent);
+    put_silent(out, silent, replaces, end);
     return end;
 }
 
@@ -103,6 +140,7 @@ int removal_state_apply(struct removal_state *s, const void *entry, size_t size,
                 added(data, part);
         }
     }
+    get_silent(&r, s);
     return r.failed ? ERR_CORRUPT : 0;
 }
 
@@ -122,11 +160,13 @@ void removal_state_apply_start(struct removal_state *s, int64_t start_offset)
 
 void removal_state_encode(const struct removal_state *s, struct bytes *out)
 {
-    if (s->removed.runs == 0 && s->mark.size == 0 && s->erased_end == 0 && s->unreclaimed == 0)
+    if (s->removed.runs + s->silent.runs == 0 && s->mark.size == 0 && s->erased_end == 0 &&
+        s->unreclaimed == 0)
         return;
     put_number(out, (int64_t)s->unreclaimed);
     put_number(out, s->has_erasure);
     put_body(out, s->erased_end, &s->mark, &s->removed, INT64_MAX);
+    put_silent(out, &s->silent, false, INT64_MAX);
 }
 
 int removal_state_decode(struct removal_state *s, const void *data, size_t size)
@@ -141,5 +181,6 @@ int removal_state_decode(struct removal_state *s, const void *data, size_t size)
     (void)get_head(&r, s);
     for (struct offset_run run = {0}; get_run(&r, &run);)
         offset_set_add(&s->removed, run.first, run.end);
+    get_silent(&r, s);
     return r.failed ? ERR_CORRUPT : 0;
 }

@@ -9,6 +9,7 @@
 /* A zeroed state belongs to a partition without removals. */
 struct removal_state {
     struct offset_set removed;
+    struct offset_set silent; /* See partition_note_silent. */
     struct removal_mark mark;
     int64_t erased_end; /* The offset after the highest erased one, or 0. */
     /* Both describe the removals since the last RECLAIM command. */
@@ -19,7 +20,7 @@ struct removal_state {
 void removal_state_clear(struct removal_state *s);
 
 /* The first byte of a state entry is the queue engine's (node/queue/table/state_entry.h), or this one. */
-enum { REMOVAL_ENTRY_FORMAT = 3 };
+enum { REMOVAL_ENTRY_FORMAT = 3, REMOVAL_ENTRY_RUNS_MAX = 8192 };
 static inline bool removal_is_entry(const void *entry, size_t size)
 {
     return size > 0 && *(const unsigned char *)entry == REMOVAL_ENTRY_FORMAT;
@@ -29,6 +30,9 @@ static inline bool removal_is_entry(const void *entry, size_t size)
  * entry has all of them. Only then does it have `mark` too, unless that is empty. */
 int64_t removal_entry_encode(const struct offset_set *runs, const struct removal_mark *mark,
                              int64_t erased_end, struct bytes *out);
+/* Ends that entry with the first runs of `silent`, and returns their end likewise. With `replaces`, they
+ * replace the state's silent offsets instead of joining them. */
+int64_t removal_entry_add_silent(const struct offset_set *silent, bool replaces, struct bytes *out);
 /* Applies an entry, without its offsets below `start_offset`. Calls `added`, unless it is NULL, for each run
  * of offsets that it has just added. Returns 0 or ERR_CORRUPT. */
 int removal_state_apply(struct removal_state *s, const void *entry, size_t size, int64_t start_offset,

@@ -25,6 +25,8 @@ struct removals {
     struct offset_set staged; /* Those that are not proposed yet. */
     struct removal_mark mark; /* Empty until it is set in this term. */
     bool is_mark_staged;
+    struct offset_set staged_silent;
+    bool replaces_silent; /* The next entry drops the earlier silent offsets. */
     int64_t staged_erased_end;
     struct list waits; /* Those whose entry is not proposed yet. */
     struct env_task propose;

@@ -85,6 +85,34 @@ static void test_large_removal_has_its_mark_in_the_last_entry(void **state)
     removal_state_clear(&s);
 }
 
+static void apply_silent(struct removal_state *s, int64_t offset, bool replaces)
+{
+    struct offset_set runs = {0};
+    struct bytes entry = {0};
+    offset_set_add(&runs, offset, offset + 1);
+    removal_entry_encode(&runs, &(struct removal_mark){0}, 0, &entry);
+    assert_int_equal(removal_entry_add_silent(&runs, replaces, &entry), INT64_MAX);
+    assert_int_equal(removal_state_apply(s, entry.data, entry.size, 0, NULL, NULL), 0);
+    bytes_close(&entry);
+    offset_set_clear(&runs);
+}
+
+static void test_silent_offsets_survive_a_snapshot_until_they_are_replaced(void **state)
+{
+    struct removal_state s = {0};
+    struct bytes snapshot = {0};
+    (void)state;
+    apply_silent(&s, 7, false);
+    apply_silent(&s, 0, false);
+    removal_state_encode(&s, &snapshot);
+    assert_int_equal(removal_state_decode(&s, snapshot.data, snapshot.size), 0);
+    assert_true(s.silent.offsets == 2 && offset_set_has(&s.silent, 0) && offset_set_has(&s.silent, 7));
+    apply_silent(&s, 3, true);
+    assert_true(s.silent.offsets == 1 && offset_set_has(&s.silent, 3) && s.removed.offsets == 3);
+    bytes_close(&snapshot);
+    removal_state_clear(&s);
+}
+
 static void test_malformed_entries_are_rejected(void **state)
 {
     static const unsigned char negative[] = {3, 0, 0, 1, 2}, truncated[] = {3, 0, 0, 2},
@@ -102,6 +130,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_random_changes_match_the_model),
         cmocka_unit_test(test_large_removal_has_its_mark_in_the_last_entry),
+        cmocka_unit_test(test_silent_offsets_survive_a_snapshot_until_they_are_replaced),
         cmocka_unit_test(test_malformed_entries_are_rejected),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
