@@ -259,6 +259,7 @@ static void run_pass(struct leader *l, const struct served_queue *only)
         plan_checkpoint(&l->plan);
         mover_plan(l->replica->mover);
         status = propose(l);
+        removals_note_proposal(l);
     }
     if (status != 0)
         leader_wake_in(l, PROPOSE_RETRY_MS * NS_PER_MS);
@@ -516,8 +517,10 @@ void leader_removing(struct leader *l, int64_t first, int64_t end)
     if (l->queues.count == 0)
         return;
     offset_set_add(&l->removed, first, end);
-    if (l->log->index != NULL && stream_index_is_purging(l->log->index))
+    if (l->log->index != NULL && stream_index_is_purging(l->log->index)) {
         offset_set_add(&l->purged, first, end);
+        l->log->ops->note_silent(l->log, first, end);
+    }
     leader_wake(l);
 }
 

@@ -35,6 +35,7 @@ void output_destroy(struct output *o)
     for (size_t i = 0; i < COUNT_OF(o->slices, struct slice); i++)
         slice_unref((struct slice *)o->slices.data + i);
     bytes_close(&o->verdicts);
+    bytes_close(&o->held_ms);
     bytes_close(&o->ranges);
     bytes_close(&o->runs);
     bytes_close(&o->slices);
@@ -214,6 +215,8 @@ void outputs_send_now(struct outputs *outputs, struct output *o)
             result->stats = &stats;
         }
         result->verdicts = (ProtobufCBinaryData){o->verdicts.size, o->verdicts.data};
+        result->held_ms = (int64_t *)o->held_ms.data;
+        result->n_held_ms = COUNT_OF(o->held_ms, int64_t);
         frame.result = result;
     }
     recipient_send(&o->to, outputs->host, outputs->log->id, &frame, (struct slice *)o->slices.data,

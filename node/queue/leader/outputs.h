@@ -30,6 +30,7 @@ struct output {
     char *message;                /* Owned; may be NULL. The subject of an advisory. */
     struct queue_stats *stats;    /* Owned; may be NULL. */
     struct bytes verdicts;        /* Or the body of an advisory. */
+    struct bytes held_ms;         /* Of int64_t. */
     bool is_repeated;
     size_t payload_bytes; /* Read-only. */
 

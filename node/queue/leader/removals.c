@@ -62,19 +62,31 @@ void removals_plan(struct leader *l)
     offset_set_clear(&purged);
 }
 
+/* A queue that this leader does not serve yet has not inherited the earlier removals. */
+void removals_note_proposal(struct leader *l)
+{
+    if (l->log->has_removals && l->purged.runs == 0 && !plan_is_pending(&l->plan) &&
+        l->queues.count == l->plan.ahead.queues.count)
+        l->log->ops->release_silent(l->log);
+}
+
 void removals_inherit(struct served_queue *q)
 {
     const struct queue_log *log = q->leader->log;
-    struct offset_set removed = {0};
+    struct offset_set removed = {0}, silent = {0};
     const struct range *r;
     for (int64_t offset = 0; log->has_removals && (r = range_set_from(&q->state->open, offset)) != NULL;) {
         for (offset = r->first; offset < r->end; offset++) {
             int64_t end = min_i64(log->ops->skip_removed(log, offset), r->end);
             offset_set_add(&removed, offset, end);
+            OFFSET_SET_FOR_EACH (run, log->silent, offset, end)
+                offset_set_add(&silent, run.first, run.end);
             offset = end;
         }
         offset = r->end;
     }
-    settle_open(q, &removed, false); /* The log has no causes, and a lost advisory is the greater harm. */
+    settle_open(q, &silent, true);
+    settle_open(q, &removed, false);
+    offset_set_clear(&silent);
     offset_set_clear(&removed);
 }

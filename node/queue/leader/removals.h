@@ -9,6 +9,8 @@
 /* Settles the open messages among leader.removed, corrects the counts, and empties that set. A queue that has
  * passed all of them costs a few comparisons. */
 void removals_plan(struct leader *l);
+/* Lets the log drop the causes of the removals once the queues' reaction is proposed. */
+void removals_note_proposal(struct leader *l);
 /* Settles the open messages whose removal was committed in an earlier term. */
 void removals_inherit(struct served_queue *q);
 

@@ -1,6 +1,8 @@
 #include "node/queue/leader/retention.h"
 #include "node/queue/leader/backlog.h"
+#include "proto/util/memory.h"
 #include "proto/util/units.h"
+#include <stdlib.h>
 
 enum {
     RETAINED_RUNS_MAX = 65536,    /* Beyond it, a new run joins the preceding one, which retains too much. */
@@ -15,6 +17,13 @@ static enum topic_retention policy_of(const struct leader *l)
     return l->log->retention;
 }
 
+/* The removal precedes the settlement in the log, and a successor must not take it for a deletion. */
+static void remove_settled(struct leader *l, int64_t first, int64_t end)
+{
+    l->log->ops->note_silent(l->log, first, end);
+    l->log->ops->remove(l->log, first, end);
+}
+
 /* ---- settlements ---- */
 
 static void release(struct leader *l, const struct queue_state *s, int64_t first, int64_t end)
@@ -27,7 +36,7 @@ static void note_done(struct leader *l, const struct queue_state *s, int64_t fir
 {
     release(l, s, first, end);
     if (policy_of(l) == TOPIC_RETAIN_WORK_QUEUE)
-        l->log->ops->remove(l->log, first, end);
+        remove_settled(l, first, end);
     else if (policy_of(l) == TOPIC_RETAIN_INTEREST)
         offset_set_add(&l->unchecked, first, end);
 }
@@ -62,7 +71,7 @@ void retention_note_operation(void *data, const struct operation *op)
     if (op->type != OPERATION_SETTLE)
         return;
     const struct range *r = range_set_at(&s->open, op->settle.first);
-    if (op->settle.total == TOTAL_ACKNOWLEDGED)
+    if (op->settle.total == TOTAL_ACKNOWLEDGED || (r != NULL && r->is_acknowledged))
         note_done(l, s, op->settle.first, op->settle.end);
     else if (r != NULL && r->state == MESSAGE_MOVING)
         note_dead(l, s, op->settle.first, op->settle.end, r->reason);
@@ -86,6 +95,24 @@ void retention_note_late_settlement(struct served_queue *q, int64_t first, int64
         note_done(q->leader, q->state, run.first, run.end);
         plan_checkpoint(&q->leader->plan);
     }
+}
+
+/* The record stays until the move ends, because a dead-letter queue may need it. */
+void retention_note_settled_departure(struct served_queue *q, const struct range *r, int64_t first,
+                                      int64_t end)
+{
+    if (policy_of(q->leader) == TOPIC_RETAIN_LIMITS || r->reason != DEATH_DELIVERY_LIMIT ||
+        r->is_acknowledged)
+        return;
+    struct range part = *r;
+    char *detail = r->detail_size > 0 ? memory_dup(r->detail, r->detail_size) : NULL; /* PLAN frees `r`. */
+    part.first = first;
+    part.end = end;
+    part.detail = detail;
+    part.is_acknowledged = true;
+    PLAN(q, OPERATION_PUT, .range = part);
+    plan_checkpoint(&q->leader->plan);
+    free(detail);
 }
 
 /* No queue acknowledges a marker or an aborted record. Each would keep its segment, and the removed runs
@@ -239,7 +266,7 @@ static bool remove_unneeded(struct leader *l, struct offset_run *run)
         return false;
     uint64_t removed = log->ops->count_removed(log, run->first, run->end);
     l->checks += CHECKS_PER_GAP * min_u64(removed, (uint64_t)(run->end - run->first) - removed);
-    log->ops->remove(log, run->first, run->end);
+    remove_settled(l, run->first, run->end);
     return true;
 }
 

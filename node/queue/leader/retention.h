@@ -20,6 +20,9 @@ void retention_note_operation(void *data, const struct operation *op);
 void retention_note_dead(struct served_queue *q, const struct range *range, enum death_reason reason);
 /* Reports the acknowledgement or rejection of messages that may no longer be open. */
 void retention_note_late_settlement(struct served_queue *q, int64_t first, int64_t end);
+/* Reports the same for a part of the moving range `r`. */
+void retention_note_settled_departure(struct served_queue *q, const struct range *r, int64_t first,
+                                      int64_t end);
 /* Reports offsets without a message that a cursor passes. */
 void retention_note_hole(struct served_queue *q, int64_t first, int64_t end);
 void retention_note_removed(struct served_queue *q, const struct offset_set *removed);

@@ -8,6 +8,7 @@
 #include "node/queue/leader/delivery/latest.h"
 #include "node/queue/leader/delivery/leases.h"
 #include "node/queue/leader/delivery/marks.h"
+#include "node/queue/leader/delivery/replay.h"
 #include "node/queue/leader/delivery/takes.h"
 #include "node/queue/leader/delivery/unused.h"
 #include "node/queue/leader/filter.h"
@@ -83,6 +84,7 @@ void served_queue_reset_position(struct served_queue *q)
     q->min_end = queue_state_highest_cursor(q->state);
     for (unsigned level = 0; level < q->state->levels; level++)
         q->heads[level].ready.offset = q->heads[level].cursor.offset = -1;
+    q->replay.timestamp_ms = 0;
     timer_start(q);
     limits_recount(q);
 }
@@ -123,6 +125,7 @@ struct served_queue *served_queue_create(struct leader *l, const struct queue_me
     served_queue_reset_position(q);
     leases_limit_waits(q);
     apply_settings(q, meta);
+    replay_start(q, meta);
     holders_inherit_trip(q);
     removals_inherit(q);
     return q;
@@ -214,6 +217,7 @@ void served_queue_plan(struct served_queue *q, unsigned records)
     takes_finish(q, is_waiting || q->is_dispatching);
     requests_plan(q, is_waiting, records);
     run_step(q, records, carry_plan);
+    replay_check_end(q);
     unused_check(q);
     if (!q->is_dispatching)
         q->last_pass_ms = q->leader->now_ms;

@@ -88,6 +88,12 @@ struct served_queue {
         uint64_t doomed_entry;
         bool is_reported;
     } unused; /* Private to delivery/unused.c. */
+    struct {
+        bool is_active;
+        int64_t end;          /* The queue's end at the start. */
+        int64_t timestamp_ms; /* Of the last message that was leased for the first time, or 0. */
+        uint64_t leased_ns;
+    } replay; /* See delivery/replay.h. */
     struct carry carry;
     struct holders *holders;
     struct limits *limits;

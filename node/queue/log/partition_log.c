@@ -320,6 +320,16 @@ static bool op_may_remove(const struct queue_log *log, int64_t first, int64_t en
     return partition_may_remove(partition_of(log), first, end);
 }
 
+static void op_note_silent(struct queue_log *log, int64_t first, int64_t end)
+{
+    partition_note_silent(partition_of(log), first, end);
+}
+
+static void op_release_silent(struct queue_log *log)
+{
+    partition_release_silent(partition_of(log));
+}
+
 static const struct queue_log_ops ops = {
     .propose = op_propose,
     .propose_tied = op_propose_tied,
@@ -341,6 +351,8 @@ static const struct queue_log_ops ops = {
     .skip_removed = op_skip_removed,
     .count_removed = op_count_removed,
     .may_remove = op_may_remove,
+    .note_silent = op_note_silent,
+    .release_silent = op_release_silent,
 };
 
 /* ---- leadership ---- */
@@ -486,6 +498,7 @@ static void *on_create(void *data, struct partition *p, const struct topic_meta 
         .directory = l->directory,
         .is_private = topic->queue_id != 0,
         .has_holes = topic_config_compacts(&topic->config),
+        .silent = partition_silent_removals(p),
         .retention = topic->config.retention_policy,
     };
     l->observer = (struct partition_observer){.removing = on_removing, .configured = on_settings};

@@ -19,6 +19,7 @@
 
 enum { QUEUE_STATE_ENTRY_MAX = 1024 * 1024 };
 
+struct offset_set;
 struct queue_log;
 
 struct queue_log_listener {
@@ -140,6 +141,9 @@ struct queue_log_ops {
     int64_t (*skip_removed)(const struct queue_log *log, int64_t offset);
     uint64_t (*count_removed)(const struct queue_log *log, int64_t first, int64_t end);
     bool (*may_remove)(const struct queue_log *log, int64_t first, int64_t end); /* partition_may_remove */
+    /* These work like partition_note_silent and partition_release_silent. `removing` may call the first. */
+    void (*note_silent)(struct queue_log *log, int64_t first, int64_t end);
+    void (*release_silent)(struct queue_log *log);
 };
 
 /* All fields are read-only for the engine. */
@@ -155,6 +159,7 @@ struct queue_log {
     bool has_gaps;     /* True if the log also deletes batches behind its start, once they are not held. */
     bool has_holes;    /* Becomes true once the log is known to be compacted or to have transactions. */
     bool has_removals; /* Becomes true, like `has_holes`, with the first removed record. */
+    const struct offset_set *silent; /* partition_silent_removals, if the log can have removals. */
     enum topic_retention retention;
     /* The owner (env/work/turn_queue.h) of the work for all of the log's queues: that of the first one that
      * the leader has served, or 0. */

@@ -27,8 +27,9 @@ static const uint8_t argument_counts[OPERATION_TYPES] = {
     X(12, detail_size, uint32_t, EDITED_BYTES_MAX)                                                           \
     X(13, carried_by, int64_t, (uint64_t)(INT64_MAX - range->end))                                           \
     X(14, sequence_base, uint64_t, UINT64_MAX)                                                               \
-    X(15, is_visibility, bool, 1)
-enum { RANGE_FIELD_COUNT = 16 };
+    X(15, is_visibility, bool, 1)                                                                            \
+    X(16, is_acknowledged, bool, 1)
+enum { RANGE_FIELD_COUNT = 17 };
 
 static bool has_range(enum operation_type type)
 {

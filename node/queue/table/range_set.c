@@ -339,8 +339,8 @@ void range_set_clear(struct range_set *set)
 static bool can_merge(const struct range *a, const struct range *b)
 {
     return a->state == b->state && a->level == b->level && a->reason == b->reason &&
-           a->is_visibility == b->is_visibility && a->deliveries == b->deliveries &&
-           a->failures == b->failures && a->body_size == b->body_size &&
+           a->is_visibility == b->is_visibility && a->is_acknowledged == b->is_acknowledged &&
+           a->deliveries == b->deliveries && a->failures == b->failures && a->body_size == b->body_size &&
            a->sequence_base == b->sequence_base && a->carried_by == b->carried_by && a->key_hash == 0 &&
            b->key_hash == 0 && a->time_ms == b->time_ms && a->duration_ms == b->duration_ms &&
            holder_id_compare(&a->holder, &b->holder) == 0 && a->target_queue_id == b->target_queue_id &&

@@ -26,6 +26,7 @@ struct range {
     /* Leased: the lease is a visibility timeout of SQS (docs/internals/queues.md#detached-leases). Ready or
      * delayed: such a lease has ended without success. */
     bool is_visibility;
+    bool is_acknowledged; /* Moving: a consumer has settled the message after its last attempt had ended. */
     uint32_t deliveries, failures;
     /* Only JetStream consumers record it. Adding a message's offset, modulo 2^64, gives the queue's total of
      * deliveries after its first one. Moving: after the one that the consumer has rejected. */

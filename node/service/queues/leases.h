@@ -109,6 +109,9 @@ struct lease_settlement {
      * except those that a consumer holds. */
     bool covers_earlier_messages;
     uint64_t sequence; /* For the advisory of OUTCOME_DEAD: the consumer sequence of the delivery, or 0. */
+    /* Unless it is NULL, it is set before `done` reports 0: to the time since the message's lease or back-off
+     * has last begun, or to -1 if the message was no longer awaiting a settlement. */
+    int64_t *held_ms;
 };
 
 /* Copies the settlement. A node's settlements for one partition take effect in the order of the calls, and

@@ -4,6 +4,7 @@
 #include "node/queue/leader/delivery/holders.h"
 #include "node/queue/leader/delivery/leases.h"
 #include "node/queue/leader/delivery/marks.h"
+#include "node/queue/leader/delivery/replay.h"
 #include "node/queue/leader/delivery/suspects.h"
 #include "node/queue/leader/delivery/takes.h"
 #include "node/queue/leader/stats.h"
@@ -162,7 +163,7 @@ static bool find_run(struct served_queue *q, const struct range *after, bool is_
 bool dispatch_peek(struct served_queue *q, const struct range *after, bool is_visibility, struct run *run)
 {
     if (is_paused(q) || holders_await_predecessor(q) || in_flight_allowance(q) == 0 ||
-        !find_run(q, after, is_visibility, run) || pending_allowance(q, run) == 0)
+        !find_run(q, after, is_visibility, run) || pending_allowance(q, run) == 0 || !replay_allows(q, run))
         return false;
     if (rate_allowance(q) > 0)
         return true;
@@ -203,9 +204,10 @@ struct range dispatch_lease(struct served_queue *q, const struct lease_terms *te
         output_add_record(delivery, &run->record, &lease);
         credit->messages--;
         credit->bytes -= (int64_t)run->record.encoded.size;
+        replay_note_lease(q, run);
         run_add(q, run);
     } while (range_count(&run->range) < limit && credit_is_left(credit) && !output_is_full(delivery) &&
-             run_find_more(q, run) && !backlog_is_stale(q, &run->record));
+             run_find_more(q, run) && !backlog_is_stale(q, &run->record) && replay_allows(q, run));
     run_take(q, run);
     lease.end = run->range.end;
     PLAN(q, OPERATION_PUT, .range = lease);

@@ -438,6 +438,10 @@ static void acknowledge_below(struct served_queue *q, int64_t end)
          offset < end && (r = range_set_from(&q->state->open, offset)) != NULL && r->first < end;) {
         int64_t first = r->first;
         offset = min_i64(r->end, end);
+        if (r->state == MESSAGE_MOVING) {
+            retention_note_settled_departure(q, r, first, offset);
+            continue;
+        }
         if (r->deliveries == 0 || !(is_detached(r) || is_waiting(r)))
             continue;
         PLAN(q, OPERATION_SETTLE, .settle = {first, offset, TOTAL_ACKNOWLEDGED});
@@ -491,8 +495,12 @@ static bool settle_message(struct served_queue *q, const struct holder_id *take,
             retention_note_late_settlement(q, offset, offset + 1);
         return counts;
     }
-    if (r->state == MESSAGE_MOVING)
-        return (is_done || is_dead) && may_be_late && r->reason != 0;
+    if (r->state == MESSAGE_MOVING) {
+        bool counts = (is_done || is_dead) && may_be_late && r->reason != 0;
+        if (counts)
+            retention_note_settled_departure(q, r, offset, offset + 1);
+        return counts;
+    }
     bool is_late = may_be_late && !is_done && is_waiting(r) && r->deliveries > 0;
     if (settlement->outcome == OUTCOME_EXTEND && settlement->covers_later_deliveries && r->is_visibility &&
         is_waiting(r))
@@ -550,6 +558,17 @@ size_t leases_acknowledge_adjacent(struct served_queue *q, Flotilla__DetachedSet
         holders_note_done(q, n);
     }
     return n;
+}
+
+/* A ready message has no time of its delivery any more. Usually its lease has run out. */
+int64_t leases_held_ms(const struct served_queue *q, int64_t offset)
+{
+    const struct range *r = range_set_at(&q->state->open, offset);
+    if (r == NULL || r->state == MESSAGE_MOVING || r->deliveries == 0)
+        return -1;
+    if (r->state == MESSAGE_READY || r->time_ms == 0)
+        return q->settings.lease_ms;
+    return max_i64(0, q->leader->now_ms - (r->time_ms - r->duration_ms));
 }
 
 void leases_return_take(struct served_queue *q, const struct holder_id *take)

@@ -160,6 +160,9 @@ static int on_settle(struct served_queue *q, const struct recipient *from,
     }
     struct output *result = output_create(from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
     for (size_t done; (done = result->verdicts.size) < request->n_settlements;) {
+        const Flotilla__DetachedSettlement *s = request->settlements[done];
+        if (s->reports_held_time)
+            bytes_append(&result->held_ms, &(int64_t){leases_held_ms(q, s->offset)}, sizeof(int64_t));
         settle_next(q, from, request->settlements + done, request->n_settlements - done, &result->verdicts);
         plan_checkpoint(plan);
     }

@@ -20,6 +20,7 @@ struct settlement {
     lease_cb done;                     /* May be NULL. */
     void *data;
     struct fair_hold hold; /* Closed for a return. */
+    int64_t *held_ms;      /* May be NULL. It is valid until `done` has run. */
 };
 
 struct settle_batch {
@@ -108,8 +109,11 @@ static void on_settled(struct log_request *request, const Flotilla__QueueResult 
         destroy_batch(b);
         return;
     }
-    for (size_t i = 0; i < b->count; i++) {
+    for (size_t i = 0, reported = 0; i < b->count; i++) {
         struct settlement *s = settlement_at(b, i);
+        if (s->held_ms != NULL && s->done != NULL)
+            *s->held_ms = reported < result->n_held_ms ? result->held_ms[reported] : -1;
+        reported += s->held_ms != NULL;
         bool is_lost = result->verdicts.data[i] != 0 && !env_sabotaged(r->env, SABOTAGE_LOST_LEASE_CONFIRMED);
         r->counters.late_settlements += is_lost && s->wire.outcome != OUTCOME_UNSENT;
         report(s, is_lost ? status_of_loss(b, s) : 0);
@@ -222,7 +226,7 @@ int lease_settle(const struct session *session, const struct lease_settlement *s
     uint32_t index;
     if (!queue_logs_find(&c->logs, message->partition, message->offset, &index))
         return view_missing_error(r->service, ERR_INVALID_ARGUMENT);
-    struct settlement s = {FLOTILLA__DETACHED_SETTLEMENT__INIT, done, data, {0}};
+    struct settlement s = {FLOTILLA__DETACHED_SETTLEMENT__INIT, done, data, {0}, settlement->held_ms};
     if (!session_take(session, POOL_SETTLEMENT_BYTES, sizeof s, &s.hold))
         return ERR_OVERLOADED;
     s.wire.offset = message->offset - c->partitions[index]->ref.first_offset +
@@ -234,6 +238,7 @@ int lease_settle(const struct session *session, const struct lease_settlement *s
     s.wire.covers_ended_leases = settlement->covers_ended_leases;
     s.wire.covers_earlier_messages = settlement->covers_earlier_messages;
     s.wire.sequence = settlement->sequence;
+    s.wire.reports_held_time = settlement->held_ms != NULL;
     s.wire.error = copy_error(settlement->error);
     add(c->partitions[index], &s);
     return 0;
