@@ -1,20 +1,21 @@
 #include "proto/nats/advisory.h"
 #include "proto/subject.h"
+#include "proto/util/units.h"
 #include "proto/util/utf8.h"
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <time.h>
 
-#define EVENT_PREFIX    "$JS.EVENT."
-#define CONSUMER_PREFIX EVENT_PREFIX "ADVISORY.CONSUMER."
+#define EVENT_PREFIX "$JS.EVENT."
 
 static const struct {
-    const char *token, *type;
+    const char *tokens, *type;
 } kinds[ADVISORY_KINDS] = {
-    [ADVISORY_MAX_DELIVERIES] = {"MAX_DELIVERIES", "max_deliver"},
-    [ADVISORY_TERMINATED] = {"MSG_TERMINATED", "terminated"},
-    [ADVISORY_NAKED] = {"MSG_NAKED", "nak"},
+    [ADVISORY_MAX_DELIVERIES] = {"ADVISORY.CONSUMER.MAX_DELIVERIES", "advisory.v1.max_deliver"},
+    [ADVISORY_TERMINATED] = {"ADVISORY.CONSUMER.MSG_TERMINATED", "advisory.v1.terminated"},
+    [ADVISORY_NAKED] = {"ADVISORY.CONSUMER.MSG_NAKED", "advisory.v1.nak"},
+    [ADVISORY_ACKED] = {"METRIC.CONSUMER.ACK", "metric.v1.consumer_ack"},
 };
 
 static const char *consumer_of(const struct advisory *a)
@@ -26,8 +27,8 @@ static const char *consumer_of(const struct advisory *a)
 bool advisory_subject(const struct advisory *a, char subject[ADVISORY_SUBJECT_SIZE])
 {
     return consumer_of(a) != NULL && strchr(a->queue, '.') == NULL &&
-           snprintf(subject, ADVISORY_SUBJECT_SIZE, CONSUMER_PREFIX "%s.%s.%s", kinds[a->kind].token,
-                    a->stream, consumer_of(a)) < ADVISORY_SUBJECT_SIZE &&
+           snprintf(subject, ADVISORY_SUBJECT_SIZE, EVENT_PREFIX "%s.%s.%s", kinds[a->kind].tokens, a->stream,
+                    consumer_of(a)) < ADVISORY_SUBJECT_SIZE &&
            subject_is_valid(subject);
 }
 
@@ -36,7 +37,7 @@ bool advisory_pattern_is_futile(const char *pattern)
     bool is_futile = strncmp(pattern, EVENT_PREFIX, strlen(EVENT_PREFIX)) == 0;
     for (size_t i = 0; i < ADVISORY_KINDS && is_futile; i++) {
         char sent[ADVISORY_SUBJECT_SIZE];
-        snprintf(sent, sizeof sent, CONSUMER_PREFIX "%s.*.*", kinds[i].token);
+        snprintf(sent, sizeof sent, EVENT_PREFIX "%s.*.*", kinds[i].tokens);
         is_futile = !subject_patterns_overlap(pattern, sent);
     }
     return is_futile;
@@ -72,7 +73,7 @@ void advisory_encode(const struct advisory *a, struct bytes *out)
     char time[64] = "";
     gmtime_r(&seconds, &parts);
     strftime(time, sizeof time, "%Y-%m-%dT%H:%M:%S", &parts);
-    put(out, "{\"type\":\"io.nats.jetstream.advisory.v1.%s\"", kinds[a->kind].type);
+    put(out, "{\"type\":\"io.nats.jetstream.%s\"", kinds[a->kind].type);
     /* Every leader must compose the same text, so the id is not random. */
     put(out, ",\"id\":\"%" PRIx64 "x%" PRIx64 "x%" PRIx32 "x%d\"", a->queue_id, a->stream_sequence,
         a->deliveries, (int)a->kind);
@@ -82,6 +83,8 @@ void advisory_encode(const struct advisory *a, struct bytes *out)
     if (a->kind != ADVISORY_MAX_DELIVERIES)
         put(out, ",\"consumer_seq\":%" PRIu64, a->consumer_sequence);
     put(out, ",\"stream_seq\":%" PRIu64 ",\"deliveries\":%" PRIu32, a->stream_sequence, a->deliveries);
+    if (a->kind == ADVISORY_ACKED)
+        put(out, ",\"ack_time\":%" PRIu64, (uint64_t)a->held_ms * NS_PER_MS);
     if (a->kind == ADVISORY_TERMINATED && a->reason != NULL && a->reason[0] != '\0')
         put_string(out, "reason", a->reason);
     put(out, "}");

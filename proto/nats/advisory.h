@@ -4,7 +4,13 @@
 
 #include "proto/bytes.h"
 
-enum advisory_kind { ADVISORY_MAX_DELIVERIES, ADVISORY_TERMINATED, ADVISORY_NAKED, ADVISORY_KINDS };
+enum advisory_kind {
+    ADVISORY_MAX_DELIVERIES,
+    ADVISORY_TERMINATED,
+    ADVISORY_NAKED,
+    ADVISORY_ACKED /* NATS calls it a metric. */,
+    ADVISORY_KINDS
+};
 
 enum { ADVISORY_SUBJECT_SIZE = 320 };
 
@@ -16,6 +22,7 @@ struct advisory {
     uint64_t stream_sequence, consumer_sequence;
     uint32_t deliveries;
     const char *reason; /* May be NULL or empty. It ends at the first byte that is not UTF-8. */
+    int64_t held_ms;    /* Of ADVISORY_ACKED. */
 };
 
 /* Returns false if the queue is not named STREAM:CONSUMER, and therefore has no advisories. */

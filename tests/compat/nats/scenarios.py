@@ -307,9 +307,8 @@ def rejections(case):
     js = case.stream()
     for name, value in {"first_seq": 5, "sources": [{"name": case.name}]}.items():
         fails(lambda: js("add-stream", case.config(name="rejected", subjects=["rejected"], **{name: value})), name)
-    fails(lambda: js("add-consumer", case.name, durable("rejected", replay_policy="original")), "replay_policy")
     fails(lambda: js("store", case / "a", "Nats-Rollup=all", "rejected"), "(?i)rollup")
-    same((js("stream", case.name)[0], js("consumers", case.name), "rejected" in js("streams")), ("0", [], False))
+    same((js("stream", case.name)[0], "rejected" in js("streams")), ("0", False))
 
 
 def access_control(case):

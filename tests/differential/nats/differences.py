@@ -7,8 +7,6 @@ REJECTED = {
     "mirror_direct": "There are no mirrors.",
     "placement": "The balancer places the replicas.",
     "first_seq": "A sequence is an offset plus one, and offsets start at 0.",
-    "replay_policy": "The value `original` is not implemented.",
-    "sample_freq": "There are no advisories about acknowledgements.",
 }
 
 # Observations that are not compared, as patterns of their paths.

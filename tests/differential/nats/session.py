@@ -11,7 +11,7 @@ from nats_server import ANNOUNCED
 from raw_client import Client
 from steps import SHORT_NS
 
-VOLATILE = {"created", "ts", "time", "timestamp", "first_ts", "last_ts", "last_active", "opt_start_time", "id", "cluster", "Nats-Time-Stamp"}
+VOLATILE = {"created", "ts", "time", "timestamp", "first_ts", "last_ts", "last_active", "opt_start_time", "ack_time", "id", "cluster", "Nats-Time-Stamp"}
 WRONG_LAST_SEQUENCE = 10071  # Clients parse the description of this error.
 DELETED = "Unacknowledged message was deleted"
 SHORT_S = SHORT_NS / 1e9
@@ -84,6 +84,7 @@ class Session:
         self.method, self.removed, self.removed_before, self.deleted, self.subjects = None, 0, 0, set(), {}
         for kind in "MAX_DELIVERIES", "MSG_TERMINATED":
             self.worker.subscribe("$JS.EVENT.ADVISORY.CONSUMER.%s.%s.*" % (kind, stream), self.events)
+        self.worker.subscribe("$JS.EVENT.METRIC.CONSUMER.ACK.%s.*" % stream, self.events)
         self.worker.flush()
 
     def close(self):

@@ -325,7 +325,7 @@ static bool check_subjects(const char *name, json_t *body, struct js_error *erro
         if (advisory_pattern_is_futile(pattern))
             return js_error_set(error, JS_STREAM_INVALID_CONFIG,
                                 "no event has the subject '%.200s'; only the consumer advisories "
-                                "MAX_DELIVERIES, MSG_TERMINATED and MSG_NAKED are sent",
+                                "MAX_DELIVERIES, MSG_TERMINATED and MSG_NAKED and the metric ACK are sent",
                                 pattern);
         if (transforms_advisories(pattern, json_object_get(body, "subject_transform")))
             return js_error_set(

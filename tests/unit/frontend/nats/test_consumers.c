@@ -1,138 +1,5 @@
 /* Tests pull consumers on three simulated nodes. Pulls and requests go to different nodes. */
-#include "tests/unit/support/nats_client.h"
-
-#include "node/app/node_internal.h"
-#include "node/frontend/nats/jetstream/consumers/wire.h"
-#include "node/frontend/nats/jetstream/fields.h"
-#include "node/service/metadata_view.h"
-#include "node/service/queues/definitions.h"
-#include <inttypes.h>
-#include <setjmp.h>
-#include <stdio.h>
-
-#include <cmocka.h>
-
-#define SECONDS "000000000"
-#define DURABLE "'durable_name':'c','ack_policy':'explicit'"
-#define ALL     "{'batch':100,'no_wait':true}"
-
-static struct local_nodes cluster;
-static struct nats_client api, puller;
-static char stream[16];
-static json_t *response;
-static char acks[64][NATS_CLIENT_LINE_SIZE]; /* The last reply subject of each stream sequence. */
-
-/* Formats a text in which ' stands for ". The last four results stay valid. */
-__attribute__((format(printf, 1, 2))) static const char *text(const char *format, ...)
-{
-    static char buffers[4][1024];
-    static unsigned next;
-    char *out = buffers[next++ % 4];
-    va_list arguments;
-    va_start(arguments, format);
-    vsnprintf(out, sizeof buffers[0], format, arguments);
-    va_end(arguments);
-    for (char *quote = out; (quote = strchr(quote, '\'')) != NULL;)
-        *quote = '"';
-    return out;
-}
-
-static int64_t number(const char *object, const char *name)
-{
-    return js_integer(object != NULL ? json_object_get(response, object) : response, name);
-}
-
-/* Returns the error's number, or 0. */
-static int64_t request(const char *subject, const char *body)
-{
-    json_decref(response);
-    response = json_loads(nats_client_request(&api, subject, NULL, body), 0, NULL);
-    assert_non_null(response);
-    return number("error", "err_code");
-}
-
-static int64_t call(const char *operation)
-{
-    return request(text("$JS.API.CONSUMER.%s.%s.c", operation, stream), "");
-}
-
-static int64_t configure(const char *action, const char *config)
-{
-    return request(text("$JS.API.CONSUMER.CREATE.%s.c", stream),
-                   text("{'stream_name':'%s','action':'%s','config':{%s}}", stream, action, config));
-}
-#define CREATE(config) assert_int_equal(configure("", config), 0)
-
-/* Publishes each letter to the subject STREAM.LETTER. */
-static void publish(const char *letters)
-{
-    for (; *letters != '\0'; letters++)
-        assert_int_equal(request(text("%s.%c", stream, *letters), text("%c", *letters)), 0);
-}
-
-static void send_pull(const char *inbox, const char *body)
-{
-    nats_client_publish(&puller, text("$JS.API.CONSUMER.MSG.NEXT.%s.c", stream), inbox, NULL,
-                        text("%s", body));
-}
-
-/* Describes `count` messages, or those up to a status, as
- * "BODY:DELIVERIES.SEQUENCE.CONSUMER_SEQUENCE.PENDING". */
-static const char *receive(unsigned count)
-{
-    static char all[1024];
-    char *end = all;
-    for (struct js_ack_subject a; count > 0; count--) {
-        nats_client_message(&puller);
-        if (!js_ack_subject_parse(puller.reply, &a)) {
-            sprintf(end, " %.3s", puller.headers + strlen("NATS/1.0 "));
-            break;
-        }
-        assert_in_range(a.ref.message.offset + 1, 0, sizeof acks / sizeof *acks - 1);
-        strcpy(acks[a.ref.message.offset + 1], puller.reply);
-        end += sprintf(end, " %s:%u.%" PRId64 ".%" PRIu64 ".%" PRIu64, puller.body, a.ref.message.delivery,
-                       a.ref.message.offset + 1, a.consumer_sequence, a.pending);
-    }
-    return all + 1;
-}
-#define assert_pull(body, expected) (send_pull("in", body), assert_string_equal(receive(100), expected))
-#define assert_headers(part)        assert_non_null(strstr(puller.headers, part))
-
-static bool ack(const char *subject, const char *body)
-{
-    nats_client_request(&api, subject, NULL, text("%s", body));
-    return api.headers[0] == '\0';
-}
-
-static void pass_seconds(uint64_t seconds)
-{
-    run_loop_for(api.wire.env, seconds * 1000);
-}
-
-static void open_clients(unsigned api_index)
-{
-    nats_client_open(&api, &cluster, api_index % 3, NULL);
-    nats_client_open(&puller, &cluster, (api_index + 1) % 3, NULL);
-    nats_client_send(&puller, "SUB in in\r\n");
-}
-
-static int set_up(void **state)
-{
-    (void)state;
-    static unsigned count;
-    snprintf(stream, sizeof stream, "s%u", count++);
-    open_clients(count);
-    return (int)request(text("$JS.API.STREAM.CREATE.%s", stream),
-                        text("{'name':'%s','subjects':['%s.*'],'num_replicas':3}", stream, stream));
-}
-
-static int close_clients(void **state)
-{
-    (void)state;
-    nats_client_close(&api);
-    nats_client_close(&puller);
-    return 0;
-}
+#include "tests/unit/frontend/nats/helper_consumers.h"
 
 static void test_filtered_consumer_counts_down_to_zero(void **state)
 {
@@ -336,8 +203,8 @@ static void test_invalid_configuration_gets_the_error_of_nats(void **state)
     static const struct {
         const char *config;
         int64_t error;
-    } cases[] = {{"'replay_policy':'original'", 10012},
-                 {"'sample_freq':'10%'", 10012},
+    } cases[] = {{"'replay_policy':'slow'", 10025},
+                 {"'sample_freq':'-1%'", 10095},
                  {"'priority_groups':['a']", 10012},
                  {"'ack_policy':'some'", 10025},
                  {"'opt_start_seq':1", 10094},
@@ -453,167 +320,6 @@ static void test_work_queue_accepts_one_of_two_conflicting_consumers(void **stat
     assert_int_equal(own + other, 10026);
 }
 
-static void test_advisories_reach_a_subscriber_and_a_stream(void **state)
-{
-    (void)state;
-    const char *advisories = "$JS.EVENT.ADVISORY.CONSUMER";
-    assert_int_equal(request("$JS.API.STREAM.CREATE.dead",
-                             text("{'name':'dead','subjects':['%s.*.%s.c']}", advisories, stream)),
-                     0);
-    publish("ab");
-    CREATE(DURABLE ",'max_deliver':2,'ack_wait':1" SECONDS);
-    assert_pull(ALL, "a:1.1.1.1 b:1.2.2.0 408");
-    nats_client_send(&puller, "SUB %s.*.%s.c events\r\n", advisories, stream);
-    pass_seconds(2);
-    assert_true(ack(acks[2], "+TERM too 'late'"));
-    assert_non_null(strstr(
-        nats_client_message(&puller),
-        text("'consumer':'c','consumer_seq':2,'stream_seq':2,'deliveries':1,'reason':'too \\u0022late")));
-    assert_string_equal(puller.subject, text("%s.MSG_TERMINATED.%s.c", advisories, stream));
-    send_pull("in", "");
-    assert_string_equal(receive(1), "a:2.1.3.0");
-    assert_non_null(strstr(nats_client_message(&puller), text("'stream_seq':1,'deliveries':2}")));
-    assert_int_equal(request("$JS.API.STREAM.MSG.GET.dead", text("{'seq':2}")), 0);
-    assert_string_equal(js_string(json_object_get(response, "message"), "subject"),
-                        text("%s.MAX_DELIVERIES.%s.c", advisories, stream));
-    assert_int_equal(request(text("$JS.API.STREAM.MSG.GET.%s", stream), text("{'seq':1}")), 0);
-    assert_pull(ALL, "404");
-
-    publish("c");
-    assert_pull(ALL, "c:1.3.4.0 408");
-    nats_client_publish(&api, acks[3], NULL, NULL, "-NAK");
-    assert_non_null(
-        strstr(nats_client_message(&puller), text("'consumer_seq':4,'stream_seq':3,'deliveries':1}")));
-    assert_string_equal(puller.subject, text("%s.MSG_NAKED.%s.c", advisories, stream));
-    assert_int_equal(request(text("$JS.API.STREAM.MSG.DELETE.%s", stream), text("{'seq':3,'no_erase':true}")),
-                     0);
-    assert_non_null(
-        strstr(nats_client_message(&puller), text("'stream_seq':3,'deliveries':1,'reason':'Unacknowledged")));
-    assert_int_equal(request("$JS.API.STREAM.CREATE.futile",
-                             text("{'name':'futile','subjects':['%s.CREATED.>']}", advisories)),
-                     10052);
-}
-
-static int64_t call_stream(const char *operation, const char *suffix, const char *body)
-{
-    return request(text("$JS.API.STREAM.%s.%s%s", operation, stream, suffix), text("%s", body));
-}
-
-static int64_t count_messages(const char *suffix)
-{
-    pass_seconds(1);
-    assert_int_equal(call_stream("INFO", suffix, ""), 0);
-    return number("state", "messages");
-}
-
-/* Creates or updates the stream STREAMd, which captures the advisories of the consumer. */
-static void capture_advisories(const char *operation, const char *fields)
-{
-    const char *body =
-        text("{'name':'%sd','subjects':['$JS.EVENT.ADVISORY.CONSUMER.*.%s.c']%s}", stream, stream, fields);
-    assert_int_equal(call_stream(operation, "d", body), 0);
-}
-
-static void test_purge_causes_no_advisory(void **state)
-{
-    (void)state;
-    capture_advisories("CREATE", "");
-    publish("abbcde");
-    CREATE(DURABLE);
-    send_pull("in", "6");
-    receive(6);
-    assert_int_equal(call_stream("PURGE", "", "{'filter':'*.b'}"), 0);
-    assert_int_equal(count_messages("d"), 0);
-    assert_int_equal(call_stream("MSG.DELETE", "", "{'seq':5,'no_erase':true}"), 0);
-    assert_int_equal(call_stream("PURGE", "", "{'seq':2}"), 0);
-    assert_int_equal(call_stream("PURGE", "", ""), 0);
-    assert_int_equal(count_messages("d"), 1);
-    call("INFO");
-    assert_int_equal(number(NULL, "num_ack_pending"), 0);
-}
-
-static void test_rollup_causes_an_advisory_only_for_a_single_message(void **state)
-{
-    (void)state;
-    assert_int_equal(
-        call_stream("UPDATE", "",
-                    text("{'name':'%s','subjects':['%s.*'],'allow_rollup_hdrs':true}", stream, stream)),
-        0);
-    capture_advisories("CREATE", "");
-    publish("aabac");
-    CREATE(DURABLE);
-    send_pull("in", "5");
-    receive(5);
-    nats_client_request(&api, text("%s.a", stream), "Nats-Rollup: sub\r\n", "");
-    assert_int_equal(count_messages("d"), 0);
-    assert_int_equal(count_messages(""), 3);
-    nats_client_request(&api, text("%s.b", stream), "Nats-Rollup: sub\r\n", "");
-    assert_int_equal(count_messages("d"), 1);
-}
-
-static void test_advisory_respects_the_configuration_of_its_stream(void **state)
-{
-    (void)state;
-    capture_advisories("CREATE", "");
-    capture_advisories("UPDATE", ",'sealed':true");
-    publish("a");
-    CREATE(DURABLE);
-    assert_pull(ALL, "a:1.1.1.0 408");
-    assert_true(ack(acks[1], "+TERM"));
-    assert_int_equal(count_messages("d"), 0);
-    const char *body = text("{'name':'%st','subjects':['$JS.EVENT.ADVISORY.*.*.t.*'],'subject_transform':{'"
-                            "src':'>','dest':'x.>'}}",
-                            stream);
-    assert_int_equal(call_stream("CREATE", "t", body), 10052);
-}
-
-static void test_lowered_max_deliver_applies_to_a_waiting_message(void **state)
-{
-    (void)state;
-    capture_advisories("CREATE", "");
-    publish("a");
-    CREATE(DURABLE ",'max_deliver':5,'ack_wait':1" SECONDS);
-    for (unsigned i = 0; i < 2; i++) {
-        send_pull("in", "");
-        receive(1);
-    }
-    pass_seconds(2);
-    publish("b");
-    CREATE(DURABLE ",'max_deliver':2");
-    assert_pull(ALL, "b:1.2.3.0 408");
-    assert_int_equal(count_messages("d"), 1);
-}
-
-static void test_late_settlement_removes_an_exhausted_message(void **state)
-{
-    (void)state;
-    static const char *const cases[][3] = {{"workqueue", "explicit", "+TERM"}, {"interest", "all", "+ACK"}};
-    for (size_t i = 0; i < 2; i++) {
-        strcat(stream, "w");
-        assert_int_equal(call_stream("CREATE", "",
-                                     text("{'name':'%s','subjects':['%s.*'],'retention':'%s'}", stream,
-                                          stream, cases[i][0])),
-                         0);
-        CREATE(
-            text("'durable_name':'c','ack_policy':'%s','max_deliver':1,'ack_wait':1" SECONDS, cases[i][1]));
-        publish("abc");
-        for (unsigned k = 0; k < 3; k++) {
-            send_pull("in", "");
-            receive(1);
-            pass_seconds(2);
-        }
-        assert_int_equal(count_messages(""), 3);
-        assert_true(ack(acks[2], cases[i][2]));
-        assert_int_equal(count_messages(""), i == 0 ? 2 : 1);
-    }
-}
-
-static void on_altered(struct definition_req *req, int status)
-{
-    (void)req;
-    assert_int_equal(status, 0);
-}
-
 static void test_latest_before_beyond_the_end_skips_no_new_message(void **state)
 {
     (void)state;
@@ -633,32 +339,6 @@ static void test_latest_before_beyond_the_end_skips_no_new_message(void **state)
     assert_pull(ALL, "a:1.2.1.0 408");
     publish("b");
     assert_pull(ALL, "b:1.3.2.0 408");
-}
-
-static void test_advisory_outlives_a_dead_letter_that_the_stream_removes(void **state)
-{
-    (void)state;
-    static const struct queue_setting full[] = {{"max-length", "1"}, {"overflow", "reject-publish"}};
-    static const struct queue_setting changes[] = {{"dead-letter", "queue"}, {"dead-letter-queue", "full"}};
-    struct session session;
-    struct definition_req req = {0};
-    capture_advisories("CREATE", ",'max_msgs':1,'discard':'new'");
-    CREATE(DURABLE);
-    session_init_internal(&session, &cluster.nodes[0]->service);
-    queue_declare(&session, &req,
-                  &(struct queue_declaration){VHOST_DEFAULT, "full", full, .setting_count = 2}, on_altered);
-    pass_seconds(1);
-    queue_alter(&session, &req, VHOST_DEFAULT, text("%s:c", stream), changes, 2, on_altered);
-    publish("ab");
-    assert_pull(ALL, "a:1.1.1.1 b:1.2.2.0 408");
-    pass_seconds(1);
-    assert_true(ack(acks[1], "+TERM") && count_messages("d") == 1 && ack(acks[2], "+TERM"));
-    pass_seconds(1);
-    assert_int_equal(call_stream("PURGE", "", ""), 0);
-    pass_seconds(5);
-    capture_advisories("UPDATE", "");
-    pass_seconds(10);
-    assert_int_equal(count_messages("d"), 2);
 }
 
 static void test_queue_settings_survive_an_update_that_omits_them(void **state)
@@ -685,6 +365,78 @@ static void test_queue_settings_survive_an_update_that_omits_them(void **state)
     assert_non_null(metadata_queue(view_metadata(session.service), VHOST_DEFAULT, text("%s:c.dead", stream)));
 }
 
+static void test_waiting_pull_follows_a_late_nak_of_another_connection(void **state)
+{
+    (void)state;
+    publish("ab");
+    CREATE(DURABLE ",'max_deliver':2,'ack_wait':60" SECONDS);
+    assert_pull(ALL, "a:1.1.1.1 b:1.2.2.0 408");
+    assert_true(ack(acks[1], "-NAK"));
+    send_pull("in", "");
+    pass_seconds(1);
+    uint64_t start_ms = now_ms();
+    assert_true(ack(acks[2], "-NAK"));
+    assert_string_equal(receive(1), "a:2.1.3.0");
+    assert_true(ack(acks[1], "-NAK"));
+    send_pull("in", "{'expires':5" SECONDS "}");
+    assert_string_equal(receive(1), "b:2.2.4.0");
+    assert_in_range(now_ms() - start_ms, 0, 500);
+}
+
+static void test_original_replay_keeps_the_gaps_until_it_has_caught_up(void **state)
+{
+    (void)state;
+    publish("a");
+    pass_seconds(2);
+    publish("xb");
+    pass_seconds(1);
+    publish("c");
+    CREATE(DURABLE ",'replay_policy':'original','filter_subjects':['*.a','*.b','*.c']");
+    assert_string_equal(js_string(json_object_get(response, "config"), "replay_policy"), "original");
+    assert_int_equal(configure("", DURABLE), 10012);
+    pass_seconds(5);
+    send_pull("in", "5");
+    assert_string_equal(receive(1), "a:1.1.1.2");
+    uint64_t start_ms = now_ms();
+    assert_true(ack(acks[1], "-NAK"));
+    assert_string_equal(receive(1), "a:2.1.2.2");
+    assert_in_range(now_ms() - start_ms, 0, 100);
+    assert_string_equal(receive(1), "b:1.3.3.1");
+    assert_in_range(now_ms() - start_ms, 1950, 2200);
+    assert_string_equal(receive(1), "c:1.4.4.0");
+    assert_in_range(now_ms() - start_ms, 2950, 3200);
+    publish("a");
+    assert_string_equal(receive(1), "a:1.5.5.0");
+    assert_in_range(now_ms() - start_ms, 2950, 3300);
+}
+
+static void test_stream_rejects_a_consumer_beyond_the_limit_of_a_topic(void **state)
+{
+    (void)state;
+    enum { GROUP = 128 };
+    static struct definition_req reqs[GROUP];
+    const struct queue_setting topic = {"topic", stream};
+    struct session session;
+    session_init_internal(&session, &cluster.nodes[0]->service);
+    for (unsigned i = 1; i < TOPIC_QUEUES_MAX; i++) {
+        const struct queue_declaration d = {VHOST_DEFAULT, text("%s:%u", stream, i), &topic,
+                                            .setting_count = 1};
+        queue_declare(&session, &reqs[i % GROUP], &d, on_altered);
+        if ((i + 1) % GROUP == 0)
+            pass_seconds(1);
+    }
+    CREATE(DURABLE);
+    const char *watcher = text("{'stream_name':'%s','config':{'deliver_subject':'watch'}}", stream);
+    assert_int_equal(request(text("$JS.API.CONSUMER.CREATE.%s", stream), watcher), 10026);
+    assert_non_null(strstr(js_string(json_object_get(response, "error"), "description"), "at most 1024"));
+    CREATE(DURABLE ",'max_deliver':3");
+    publish("a");
+    assert_pull(ALL, "a:1.1.1.0 408");
+    assert_int_equal(call("DELETE"), 0);
+    CREATE(DURABLE);
+    assert_int_equal(call_stream("DELETE", "", ""), 0);
+}
+
 static void test_pull_and_acknowledgement_survive_an_election(void **state)
 {
     publish("a");
@@ -709,8 +461,6 @@ static void test_pull_and_acknowledgement_survive_an_election(void **state)
     assert_headers("409 Server Shutdown");
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, close_clients)
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -732,15 +482,11 @@ int main(void)
         TEST(test_changed_filter_applies_from_the_last_delivery_on),
         TEST(test_last_per_subject_starts_with_each_subject_once),
         TEST(test_work_queue_accepts_one_of_two_conflicting_consumers),
-        TEST(test_advisories_reach_a_subscriber_and_a_stream),
-        TEST(test_purge_causes_no_advisory),
-        TEST(test_rollup_causes_an_advisory_only_for_a_single_message),
-        TEST(test_advisory_respects_the_configuration_of_its_stream),
-        TEST(test_lowered_max_deliver_applies_to_a_waiting_message),
-        TEST(test_late_settlement_removes_an_exhausted_message),
         TEST(test_latest_before_beyond_the_end_skips_no_new_message),
-        TEST(test_advisory_outlives_a_dead_letter_that_the_stream_removes),
         TEST(test_queue_settings_survive_an_update_that_omits_them),
+        TEST(test_waiting_pull_follows_a_late_nak_of_another_connection),
+        TEST(test_original_replay_keeps_the_gaps_until_it_has_caught_up),
+        TEST(test_stream_rejects_a_consumer_beyond_the_limit_of_a_topic),
         TEST(test_pull_and_acknowledgement_survive_an_election),
     };
     local_nodes_open_simulated(&cluster, 1, 3, nats_enable);

@@ -32,7 +32,7 @@ struct js_acks {
     struct metric metrics[COUNTERS];
 };
 
-/* A reply, or the advisory of a -NAK, that waits for the commit. */
+/* A reply, or the advisory of a -NAK or a sampled +ACK, that waits for the commit. */
 struct reply {
     struct js_acks *acks; /* NULL after js_acks_destroy. */
     struct list node;
@@ -65,7 +65,7 @@ void js_acks_destroy(struct js_acks *acks)
     free(acks);
 }
 
-static void announce_nak(struct reply *reply)
+static void announce(struct reply *reply)
 {
     char subject[ADVISORY_SUBJECT_SIZE];
     struct bytes body = {0};
@@ -94,8 +94,8 @@ static void on_settled(void *data, int status)
     struct reply *reply = data;
     if (reply->acks != NULL) {
         list_remove(&reply->node);
-        if (status == 0 && reply->advisory.queue != NULL)
-            announce_nak(reply);
+        if (status == 0 && reply->advisory.queue != NULL && reply->advisory.held_ms >= 0)
+            announce(reply);
         if (reply->inbox[0] != '\0')
             send_reply(reply, status);
     }
@@ -107,9 +107,9 @@ static void on_settled(void *data, int status)
 static void prepare_advisory(struct reply *reply, const struct js_ack_subject *subject,
                              const struct queue_meta *q)
 {
-    if (q == NULL || js_consumer_name(q) == NULL)
+    if (js_consumer_name(q) == NULL)
         return;
-    reply->advisory = (struct advisory){ADVISORY_NAKED,
+    reply->advisory = (struct advisory){reply->kind == JS_ACK_NEGATIVE ? ADVISORY_NAKED : ADVISORY_ACKED,
                                         strcpy(reply->stream, q->settings.topic),
                                         strcpy(reply->queue, q->name),
                                         q->id,
@@ -118,9 +118,16 @@ static void prepare_advisory(struct reply *reply, const struct js_ack_subject *s
                                         .deliveries = subject->ref.message.delivery};
 }
 
+static bool is_sampled(const struct service *s, const struct queue_meta *q, enum js_ack_kind kind)
+{
+    int64_t percent = kinds[kind].outcome == OUTCOME_DONE ? js_consumer_sampled_percent(q) : 0;
+    return percent > 0 && (int64_t)(env_random(s->env) % 100) < percent;
+}
+
 /* Returns false if the settlement is rejected. `inbox` may be NULL. */
-static bool settle(struct jetstream_client *client, const struct js_ack_subject *subject,
-                   const struct js_ack *ack, bool covers_earlier, const char *inbox)
+static bool settle(struct jetstream_client *client, const struct queue_meta *q,
+                   const struct js_ack_subject *subject, const struct js_ack *ack, bool covers_earlier,
+                   const char *inbox)
 {
     struct js_acks *acks = client->js->acks;
     struct lease_settlement settlement = {subject->ref,
@@ -137,7 +144,8 @@ static bool settle(struct jetstream_client *client, const struct js_ack_subject 
         settlement.error = reason;
     }
     struct fair_hold slot = {0};
-    bool awaits = inbox != NULL || ack->kind == JS_ACK_NEGATIVE;
+    bool samples = is_sampled(acks->service, q, ack->kind);
+    bool awaits = inbox != NULL || ack->kind == JS_ACK_NEGATIVE || samples;
     if (!awaits || !session_take(client->session, POOL_JETSTREAM_ACKS, 1, &slot))
         return inbox == NULL && lease_settle(client->session, &settlement, NULL, NULL) == 0;
 
@@ -145,8 +153,9 @@ static bool settle(struct jetstream_client *client, const struct js_ack_subject 
     struct reply *reply = memory_alloc(sizeof *reply + strlen(inbox) + 1);
     *reply = (struct reply){.acks = acks, .kind = ack->kind, .slot = slot, .js = client->js};
     strcpy(reply->inbox, inbox);
-    if (ack->kind == JS_ACK_NEGATIVE)
-        prepare_advisory(reply, subject, view_queue(client->session, subject->ref.queue_id));
+    if (ack->kind == JS_ACK_NEGATIVE || samples)
+        prepare_advisory(reply, subject, q);
+    settlement.held_ms = samples ? &reply->advisory.held_ms : NULL;
     if (lease_settle(client->session, &settlement, on_settled, reply) != 0) {
         fair_hold_close(&reply->slot);
         free(reply);
@@ -181,7 +190,7 @@ void js_ack_execute(struct jetstream_client *client, const struct subject_messag
     bool covers_earlier =
         q != NULL && ack.kind != JS_ACK_NEGATIVE && ack.kind != JS_ACK_PROGRESS && js_consumer_acks_all(q);
     if (q == NULL ||
-        !settle(client, &subject, &ack, covers_earlier, ack.kind != JS_ACK_NEXT ? message->reply : NULL)) {
+        !settle(client, q, &subject, &ack, covers_earlier, ack.kind != JS_ACK_NEXT ? message->reply : NULL)) {
         acks->counters[REJECTED]++;
         if (message->reply != NULL)
             js_send_status(acks->service, message->reply, "503", "");

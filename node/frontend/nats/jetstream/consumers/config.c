@@ -37,6 +37,8 @@ static const struct property {
     {FIELD("opt_start_seq"),      .fixed = "start sequence"},
     {FIELD("opt_start_time"),     .fixed = "start time"},
     {FIELD("ack_policy"),         "\"explicit\"", .fixed = "ack policy"},
+    {FIELD("replay_policy"),      "\"instant\"", .fixed = "replay policy"},
+    {FIELD("sample_freq")},
     {FIELD("ack_wait"),           "30000000000", SETTING("lease", lease_ms), .is_duration = true, .needs_acks = true},
     {FIELD("backoff")},
     {FIELD("max_deliver"),        "-1", SETTING("max-attempts", max_attempts), .needs_acks = true},
@@ -321,8 +323,7 @@ static void correct_filters(json_t *config, const struct queue_meta *q)
 
 json_t *js_consumer_config_of(const struct queue_meta *q)
 {
-    json_t *config =
-        json_pack("{s:o, s:s}", "name", value_of_text(js_consumer_name(q)), "replay_policy", "instant");
+    json_t *config = json_pack("{s:o}", "name", value_of_text(js_consumer_name(q)));
     /* Another protocol may have created the queue. A policy's expires does not change its kind. */
     if (stored(q, "expires") == NULL || texts_equal(stored(q, "expires"), "none"))
         json_object_set(config, "durable_name", json_object_get(config, "name"));
@@ -350,6 +351,14 @@ bool js_consumer_acks_all(const struct queue_meta *q)
 bool js_consumer_has_headers_only(const struct queue_meta *q)
 {
     return texts_equal(stored(q, LABEL("headers_only")), "true");
+}
+
+/* As in NATS, only the ack_policy `explicit` has samples. */
+int64_t js_consumer_sampled_percent(const struct queue_meta *q)
+{
+    const char *text = stored(q, LABEL("sample_freq"));
+    bool applies = text != NULL && text[0] == '"' && stored(q, LABEL("ack_policy")) == NULL;
+    return applies ? strtoll(text + 1, NULL, 10) : 0;
 }
 
 int64_t js_consumer_backoff_ms(const struct queue_meta *q, uint32_t delivery)

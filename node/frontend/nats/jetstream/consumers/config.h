@@ -64,6 +64,8 @@ json_t *js_consumer_label(const struct queue_meta *q, const char *field);
 bool js_consumer_needs_acks(const struct queue_meta *q);
 bool js_consumer_acks_all(const struct queue_meta *q);
 bool js_consumer_has_headers_only(const struct queue_meta *q);
+/* Returns the share of acknowledgements that cause a metric. It may exceed 100. */
+int64_t js_consumer_sampled_percent(const struct queue_meta *q);
 /* Returns the time to acknowledge this delivery according to `backoff`, or 0 if that is not set. */
 int64_t js_consumer_backoff_ms(const struct queue_meta *q, uint32_t delivery);
 

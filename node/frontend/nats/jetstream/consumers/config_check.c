@@ -36,8 +36,8 @@ static const struct js_field fields[] = {
     {"flow_control",       .type = JS_BOOLEAN},
     {"idle_heartbeat",     .type = JS_INTEGER},
     {"rate_limit_bps",     .type = JS_INTEGER},
-    {"replay_policy",      .accepted = "instant", .hint = "limit the rate with `flotilla queue alter --rate`"},
-    {"sample_freq",        .accepted = "0%", .hint = "use the metrics of the consumer's queue"},
+    {"replay_policy",      .type = JS_STRING},
+    {"sample_freq",        .type = JS_STRING},
     {"priority_policy",    .accepted = "none"},
     {"pause_until",        .accepted = "0001-01-01T00:00:00Z", .hint = "use `flotilla queue pause`"},
     {0},
@@ -104,6 +104,7 @@ static bool check_values(const json_t *config, struct js_error *error)
     static const char *const starts[] = {
         "all", "last", "new", "by_start_sequence", "by_start_time", "last_per_subject", NULL};
     static const char *const acks[] = {"none", "all", "explicit", NULL};
+    static const char *const replays[] = {"", "instant", "original", NULL};
     int64_t time_ms;
     if (js_integer(config, "opt_start_seq") < 0 || js_integer(config, "rate_limit_bps") < 0)
         return js_error_set(error, JS_INVALID_JSON,
@@ -112,7 +113,8 @@ static bool check_values(const json_t *config, struct js_error *error)
         !js_time_parse(js_string(config, "opt_start_time"), &time_ms))
         return js_error_set(error, JS_INVALID_JSON, "invalid JSON: opt_start_time must be an RFC 3339 time");
     return check_word(config, "deliver_policy", starts, error) &&
-           check_word(config, "ack_policy", acks, error);
+           check_word(config, "ack_policy", acks, error) &&
+           check_word(config, "replay_policy", replays, error);
 }
 
 /* A consumer's state is in the stream's log, so it always has the stream's replicas. 1 selects them too. */
@@ -267,12 +269,19 @@ static bool check_start(const json_t *config, struct js_error *error)
     return true;
 }
 
+static bool check_sampling(const json_t *config, struct js_error *error)
+{
+    const char *text = js_string(config, "sample_freq"), *number = text + (*text == '+');
+    const char *end = number + strspn(number, "0123456789");
+    return *text == '\0' || (end > number && end[*end == '%'] == '\0') ||
+           js_error_set(error, JS_CONSUMER_INVALID_SAMPLING,
+                        "failed to parse consumer sampling configuration: sample_freq must be a percentage");
+}
+
 bool js_consumer_config_check(json_t *config, const struct js_consumer_rules *rules, struct js_error *error)
 {
     if (!json_is_object(config))
         return js_error_set(error, JS_CONSUMER_NO_CONFIG, "consumer config required");
-    if (has_text(config, "sample_freq", "0"))
-        json_object_del(config, "sample_freq");
     if (!js_fields_check(config, fields, JS_CONSUMER_INVALID, error))
         return false;
     add_defaults(config, rules);
@@ -280,7 +289,7 @@ bool js_consumer_config_check(json_t *config, const struct js_consumer_rules *ru
            check_waits(config, error) && check_description(config, error) &&
            (is_push(config) ? check_push(config, error) : check_pull(config, rules, error)) &&
            check_limits(config, rules, error) && js_consumer_config_fits(config, error) &&
-           check_filters(config, error) && check_start(config, error);
+           check_filters(config, error) && check_start(config, error) && check_sampling(config, error);
 }
 
 bool js_consumer_config_check_new(const json_t *config, const struct js_consumer_rules *rules,

@@ -38,7 +38,10 @@ static void on_changed(struct definition_req *req, int status)
     struct js_request *r = req->data;
     bool has_filter = js_consumer_config_filter(((struct creation *)r->state)->config, 0) != NULL;
     if (status == ERR_TOO_LARGE)
-        js_request_fail(r, JS_CONSUMER_LIMIT, "maximum consumers limit reached");
+        js_request_fail(r, JS_CONSUMER_LIMIT,
+                        "maximum consumers limit reached: a stream allows its max_consumers, and at most %d "
+                        "consumers and watchers; delete unused ones",
+                        TOPIC_QUEUES_MAX);
     else if (status == ERR_IN_USE && has_filter)
         js_request_fail(r, JS_WORK_QUEUE_OVERLAP, "filtered consumer not unique on workqueue stream");
     else if (status == ERR_IN_USE)
