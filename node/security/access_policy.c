@@ -269,7 +269,8 @@ static uint32_t rights_of(const struct access_policy *policy, json_t *statement)
         !has_arn(resources, policy->kind == ACCESS_POLICY_QUEUE ? "sqs" : "sns", policy->name))
         return 0;
     for (const struct action *a = actions_of(policy); a->name != NULL; a++)
-        rights |= covers(statement, a) ? 1u << a->right : 0;
+        if (covers(statement, a))
+            rights |= 1u << a->right | (strcmp(a->name, "sns:Receive") == 0 ? ACCESS_POLICY_RECEIVE : 0);
     return rights;
 }
 

@@ -14,6 +14,10 @@
 
 enum { ACCESS_POLICY_BYTES_MAX = 20 * 1024 };
 
+/* A bit of access_policy_denied for the action sns:Receive. A denial of sns:Subscribe alone leaves the
+ * existing subscriptions as they are. */
+#define ACCESS_POLICY_RECEIVE (UINT32_C(1) << 31)
+
 enum access_policy_kind { ACCESS_POLICY_QUEUE, ACCESS_POLICY_TOPIC };
 
 struct access_policy {

@@ -166,8 +166,8 @@ static bool is_kept_by_source(struct mover *m, const struct routed *r)
     return true;
 }
 
-/* A definition that names the queue is rejected, but its RedriveAllowPolicy may be newer, and anybody who may
- * write to an exchange reaches its queues. The queue of an HTTP subscription also sends as its topic. */
+/* A definition that names the queue is rejected, but its policies may be newer, and anybody who may write to
+ * an exchange reaches its queues. The queue of an HTTP subscription sends as its topic. */
 static bool is_rejected_by(struct mover *m, const struct routed *r, const struct queue_meta *q)
 {
     char queue[2 * QUEUE_NAME_MAX], target[2 * QUEUE_NAME_MAX];
@@ -176,8 +176,11 @@ static bool is_rejected_by(struct mover *m, const struct routed *r, const struct
     const char *sources = queue_setting_value(q->set, q->set_count, LABEL_REDRIVE_ALLOW);
     m->unpaid_cost += sources != NULL ? strlen(sources) * PARSE_BYTE_COST : 0;
     const char *topic = queue_setting_value(r->source->set, r->source->set_count, SNS_LABEL("Topic"));
+    bool is_from_topic =
+        topic != NULL && r->envelope.size == 0 &&
+        metadata_subscription(mover_metadata(m), r->source->vhost, topic, r->source->name) != NULL;
     if (redrive_policy_allows(sources, r->source->name) &&
-        (r->envelope.size == 0 || !denies(m, q, ACL_WRITE, NULL)) &&
+        (is_from_topic || !denies(m, q, ACL_WRITE, NULL)) &&
         (topic == NULL || !denies(m, q, ACL_WRITE, topic)))
         return false;
     if (may_warn(m))

@@ -5,16 +5,19 @@
 #include "node/service/metadata_view.h"
 #include "node/service/service.h"
 #include "proto/util/memory.h"
+#include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 enum { CACHE_ENTRIES = 4096 };
 
-/* The address of a text identifies it for as long as the metadata has the same version. */
+/* The address of a text identifies it for as long as the metadata has the same version. After that, the
+ * digest shows whether the policy is still the same. */
 struct cached_result {
     const char *text;
     uint64_t version;
+    unsigned char digest[crypto_generichash_BYTES];
     char *source_topic;
     bool is_encrypted;
     uint32_t denied;
@@ -37,6 +40,16 @@ void policy_cache_destroy(struct policy_cache *cache)
     free(cache);
 }
 
+static void write_digest(const struct access_policy *policy, unsigned char digest[crypto_generichash_BYTES])
+{
+    crypto_generichash_state state;
+    crypto_generichash_init(&state, NULL, 0, crypto_generichash_BYTES);
+    crypto_generichash_update(&state, &(unsigned char){(unsigned char)policy->kind}, 1);
+    crypto_generichash_update(&state, (const unsigned char *)policy->name, strlen(policy->name) + 1);
+    crypto_generichash_update(&state, (const unsigned char *)policy->text, strlen(policy->text));
+    crypto_generichash_final(&state, digest, crypto_generichash_BYTES);
+}
+
 static uint32_t denied_rights(const struct service *s, const struct access_policy *policy,
                               struct access_policy_caller caller)
 {
@@ -48,12 +61,20 @@ static uint32_t denied_rights(const struct service *s, const struct access_polic
     size_t slot =
         hash_bytes(policy->name, strlen(policy->name)) + 2 * (size_t)hash_bytes(topic, strlen(topic));
     struct cached_result *e = &cache->entries[(slot + caller.is_encrypted) % CACHE_ENTRIES];
-    if (e->text != policy->text || e->version != version || e->is_encrypted != caller.is_encrypted ||
-        strcmp(e->source_topic, topic) != 0) {
+    bool has_caller =
+        e->text != NULL && e->is_encrypted == caller.is_encrypted && strcmp(e->source_topic, topic) == 0;
+    if (has_caller && e->text == policy->text && e->version == version)
+        return e->denied;
+    unsigned char digest[sizeof e->digest];
+    write_digest(policy, digest);
+    if (!has_caller || memcmp(e->digest, digest, sizeof digest) != 0) {
         free(e->source_topic);
-        *e = (struct cached_result){policy->text, version, memory_strdup(topic), caller.is_encrypted,
-                                    access_policy_denied(policy, &caller)};
+        *e = (struct cached_result){
+            .source_topic = memory_strdup(topic), caller.is_encrypted, access_policy_denied(policy, &caller)};
+        memcpy(e->digest, digest, sizeof digest);
     }
+    e->text = policy->text;
+    e->version = version;
     return e->denied;
 }
 
@@ -77,6 +98,13 @@ bool policy_admits_topic(const struct service *s, const struct access_policy *po
 {
     const struct access_policy_caller caller = {.is_encrypted = true, .source_topic = topic};
     return policy->text == NULL || (denied_rights(s, policy, caller) & 1u << ACL_WRITE) == 0;
+}
+
+bool policy_admits_receiver(const struct service *s, const struct access_policy *policy, bool is_encrypted)
+{
+    const struct access_policy_caller caller = {.is_encrypted = is_encrypted};
+    uint32_t right = policy->kind == ACCESS_POLICY_QUEUE ? 1u << ACL_READ : ACCESS_POLICY_RECEIVE;
+    return policy->text == NULL || (denied_rights(s, policy, caller) & right) == 0;
 }
 
 bool policy_check_change(const struct session *session, const struct access_policy *policy, char *reason,

@@ -75,6 +75,8 @@ struct publish_result {
     int64_t offset;
     const struct publication *returned;
     enum stream_rejection rejection; /* Explains ERR_CONFLICT, and ERR_QUEUE_FULL from a topic. */
+    /* The message that a FIFO topic of SNS has accepted for this deduplication id, or NULL. */
+    const struct record *original;
 };
 
 struct publisher_options {

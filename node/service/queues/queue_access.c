@@ -4,6 +4,7 @@
 #include "node/service/access/policy_access.h"
 #include "node/service/queues/protection.h"
 #include "node/service/service.h"
+#include "node/service/sns/topics.h"
 #include "proto/error.h"
 #include <string.h>
 
@@ -15,24 +16,24 @@ static bool is_own_generated_queue(const struct session *session, const char *vh
     return q != NULL && q->owner.session_id != 0 && queue_check_owner(session, q) == 0;
 }
 
-static struct access_policy policy_of(const struct session *session, enum acl_resource resource,
-                                      const char *vhost, const char *name)
+static struct access_policy policy_of(const struct service *s, enum acl_resource resource, const char *vhost,
+                                      const char *name)
 {
-    const struct metadata *m = cluster_metadata(session->service->cluster);
+    const struct metadata *m = cluster_metadata(s->cluster);
     if (resource == ACL_QUEUE) {
         const struct queue_meta *q = metadata_queue(m, vhost, name);
         return q != NULL ? queue_access_policy(q) : (struct access_policy){0};
     }
     const struct exchange_meta *e = metadata_exchange(m, vhost, name);
-    return (struct access_policy){
-        ACCESS_POLICY_TOPIC, name,
-        e != NULL ? queue_setting_value(e->labels, e->label_count, LABEL_PREFIX "sns.Policy") : NULL};
+    return (struct access_policy){ACCESS_POLICY_TOPIC, name,
+                                  e != NULL ? queue_setting_value(e->labels, e->label_count, SNS_LABEL_POLICY)
+                                            : NULL};
 }
 
 static bool permitted_by_policy(const struct session *session, enum acl_operation operation,
                                 enum acl_resource resource, const char *vhost, const char *name)
 {
-    const struct access_policy policy = policy_of(session, resource, vhost, name);
+    const struct access_policy policy = policy_of(session->service, resource, vhost, name);
     return policy_permits(session, &policy, operation);
 }
 
@@ -53,6 +54,20 @@ bool queue_admits_topic(const struct service *s, const struct queue_meta *q, con
 {
     const struct access_policy policy = queue_access_policy(q);
     return policy_admits_topic(s, &policy, topic);
+}
+
+bool topic_admits_receiver(const struct service *s, const char *vhost, const char *topic, bool is_encrypted)
+{
+    const struct access_policy policy = policy_of(s, ACL_EXCHANGE, vhost, topic);
+    return policy_admits_receiver(s, &policy, is_encrypted);
+}
+
+bool queue_admits_webhook(const struct service *s, const struct queue_meta *q, bool is_encrypted)
+{
+    const struct access_policy policy = queue_access_policy(q);
+    const char *topic = queue_setting_value(q->set, q->set_count, SNS_LABEL_TOPIC);
+    return policy_admits_receiver(s, &policy, is_encrypted) &&
+           (topic == NULL || topic_admits_receiver(s, q->vhost, topic, is_encrypted));
 }
 
 static int authorize_by_acls(const struct session *session, struct access_decision *last,

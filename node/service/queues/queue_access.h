@@ -29,6 +29,10 @@ bool queue_admits_topic(const struct service *s, const struct queue_meta *q, con
 /* Applies only the policy of an SNS topic. */
 bool topic_policy_permits(const struct session *session, const char *vhost, const char *topic,
                           enum acl_operation operation);
+/* These apply the policies to receivers that have no session, and that may be older than the policy. The
+ * second includes the topic of an HTTP subscription. */
+bool topic_admits_receiver(const struct service *s, const char *vhost, const char *topic, bool is_encrypted);
+bool queue_admits_webhook(const struct service *s, const struct queue_meta *q, bool is_encrypted);
 /* Returns ERR_QUEUE_LOCKED if the queue is exclusive to another session, otherwise 0. */
 int queue_check_owner(const struct session *session, const struct queue_meta *q);
 

@@ -5,7 +5,9 @@
 #include "node/selector/attributes.h"
 #include "node/service/queues/queue_access.h"
 #include "node/service/sns/documents.h"
+#include "node/service/sns/topics.h"
 #include "proto/util/memory.h"
+#include <inttypes.h>
 #include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -16,6 +18,10 @@ enum {
     ENVELOPE_BYTE_COST = 10,
     ENVELOPE_HEADER_COST = 1000,
 };
+
+/* The recipients are stored, as a sorted array. Each is a subscription's id, and then the id of the queue for
+ * its copy, or 0, in big-endian order. */
+enum { RECIPIENT_KEY_SIZE = SUBSCRIPTION_ID_SIZE - 1, RECIPIENT_SIZE = RECIPIENT_KEY_SIZE + 8 };
 
 enum result { ROUTED, FILTERED, REDRIVEN, DROPPED, RESULTS };
 
@@ -29,6 +35,7 @@ struct fan_out {
     /* Of the last placement. */
     size_t counts[RESULTS];
     const struct subscription *dropped;
+    struct bytes recipients;
     struct bytes envelope;
     size_t message_part_size; /* 0 until a subscription needs the envelope. */
     char id[SUBSCRIPTION_ID_SIZE];
@@ -129,9 +136,11 @@ const struct record *fan_out_scope_id(struct fan_out *f, const struct record *me
 {
     const struct record_header *exchange = message_header(message, HEADER_EXCHANGE),
                                *id = message_header(message, HEADER_DEDUP_ID);
+    char time[24];
     bytes_clear(&f->scoped_id);
     bytes_append(&f->scoped_id, exchange->value, exchange->value_size);
-    bytes_put_u8(&f->scoped_id, ' ');
+    bytes_append(&f->scoped_id, time,
+                 (size_t)snprintf(time, sizeof time, ":%" PRId64 " ", message->timestamp_ms));
     bytes_append(&f->scoped_id, id->value, id->value_size);
     return with_scoped_id(f, message);
 }
@@ -151,21 +160,27 @@ const struct record *fan_out_redriven_id(struct fan_out *f, const struct record 
 
 /* ---- targets ---- */
 
-static int add_copy(struct placing *p, const struct subscription *s, const struct queue_meta *q)
+bool fan_out_has_fifo_id(const char *topic, const struct record *message)
 {
     /* A period in a topic's name begins ".fifo". */
     const struct record_header *id =
-        strchr(s->topic, '.') != NULL ? message_header(&p->placement->record, HEADER_DEDUP_ID) : NULL;
-    bool has_id = id != NULL && id->value_size > 0,
+        strchr(topic, '.') != NULL ? message_header(message, HEADER_DEDUP_ID) : NULL;
+    return id != NULL && id->value_size > 0;
+}
+
+/* Each duplicate repeats the fan-out of its original, so a queue must remember an id as long as the topic. */
+static int add_copy(struct placing *p, const struct subscription *s, const struct queue_meta *q)
+{
+    bool has_id = fan_out_has_fifo_id(s->topic, &p->placement->record),
          has_window = q->settings.dedup_window_ms != QUEUE_NO_LIMIT;
     /* A standard dead-letter queue takes the duplicates, because it is there to keep the publish from
      * failing. */
     bool is_redriven = strcmp(q->name, s->queue) != 0,
          needs_window = q->settings.ordered_by_key || !is_redriven;
-    if (has_id && needs_window && !has_window) {
+    if (has_id && needs_window && (!has_window || q->settings.dedup_window_ms < SNS_DEDUP_WINDOW_MS)) {
         snprintf(p->error, p->error_size,
-                 "queue '%s' cannot detect the duplicates of topic '%s'; set its dedup-window", q->name,
-                 s->topic);
+                 "queue '%s' cannot detect the duplicates of topic '%s'; set its dedup-window to at least 5m",
+                 q->name, s->topic);
         return ERR_INVALID_ARGUMENT;
     }
     struct append_target *target;
@@ -206,34 +221,70 @@ static int add_wrapped(struct placing *p, const struct subscription *s, const st
     return status;
 }
 
-/* Returns ERR_NO_ROUTE if the queue is missing, or if its policy does not admit the topic. */
-static int add_queue(struct placing *p, const struct subscription *s, const char *name)
+/* Returns ERR_NO_ROUTE if the queue is missing, or if a policy keeps the topic's messages from it. */
+static int add_queue(struct placing *p, const struct subscription *s, const struct queue_meta *q)
 {
     const struct service *service = p->f->service;
-    const struct queue_meta *q =
-        name != NULL ? metadata_queue(cluster_metadata(service->cluster), s->vhost, name) : NULL;
-    if (q == NULL || !queue_admits_topic(service, q, s->topic))
+    if (q == NULL || !queue_admits_topic(service, q, s->topic) ||
+        !topic_admits_receiver(service, s->vhost, s->topic, true))
         return ERR_NO_ROUTE;
     return s->is_raw ? add_copy(p, s, q) : add_wrapped(p, s, q);
 }
 
+/* `q` is the queue that gets the subscription's copy, or NULL. */
+static void note_recipient(struct placing *p, const struct subscription *s, const struct queue_meta *q)
+{
+    struct fan_out *f = p->f;
+    f->counts[q == NULL ? DROPPED : strcmp(q->name, s->queue) == 0 ? ROUTED : REDRIVEN]++;
+    f->dropped = q == NULL ? s : f->dropped;
+    if (p->placement->needs_claim) {
+        bytes_append(&f->recipients, s->id, RECIPIENT_KEY_SIZE);
+        bytes_put_u64(&f->recipients, q != NULL ? q->id : 0);
+    }
+}
+
 static int add_subscription(struct placing *p, const struct subscription *s)
 {
-    int status = add_queue(p, s, s->queue);
-    enum result result = ROUTED;
+    const struct metadata *m = cluster_metadata(p->f->service->cluster);
+    const struct queue_meta *q = metadata_queue(m, s->vhost, s->queue);
+    int status = add_queue(p, s, q);
     if (status != 0) {
-        int second = add_queue(p, s, s->dead_letter_queue);
+        q = s->dead_letter_queue != NULL ? metadata_queue(m, s->vhost, s->dead_letter_queue) : NULL;
+        int second = add_queue(p, s, q);
         if (second != 0 && (second != ERR_NO_ROUTE || status != ERR_NO_ROUTE))
             return second != ERR_NO_ROUTE ? second : status;
-        result = second == 0 ? REDRIVEN : DROPPED;
+        status = second;
     }
-    p->f->counts[result]++;
-    p->f->dropped = result == DROPPED ? s : p->f->dropped;
+    note_recipient(p, s, status == 0 ? q : NULL);
+    return 0;
+}
+
+static int compare_recipients(const void *a, const void *b)
+{
+    return memcmp(a, b, RECIPIENT_KEY_SIZE);
+}
+
+/* Only the queue that was chosen for the original knows whether it has its copy. */
+static int add_if_claimed(struct placing *p, const struct subscription *s, const struct bytes *claimed)
+{
+    const unsigned char *recipient = claimed->size > 0
+                                         ? bsearch(s->id, claimed->data, claimed->size / RECIPIENT_SIZE,
+                                                   RECIPIENT_SIZE, compare_recipients)
+                                         : NULL;
+    if (recipient == NULL)
+        return 0;
+    const struct queue_meta *q = metadata_queue_by_id(cluster_metadata(p->f->service->cluster),
+                                                      load_be64(recipient + RECIPIENT_KEY_SIZE));
+    int status = add_queue(p, s, q);
+    if (status != 0 && status != ERR_NO_ROUTE)
+        return status;
+    note_recipient(p, s, status == 0 ? q : NULL);
     return 0;
 }
 
 /* The right to write to an exchange covers the topics behind it, but does not override their policies. */
-static int check_policies(struct placing *p, const struct session *session, const struct routing *routing)
+static int check_topics(struct placing *p, const struct session *session, const struct routing *routing,
+                        bool is_claimed)
 {
     for (size_t i = 0; i < routing->subscription_count; i++) {
         const struct subscription *s = routing->subscriptions[i];
@@ -243,23 +294,36 @@ static int check_policies(struct placing *p, const struct session *session, cons
                      s->topic);
             return ERR_EXCHANGE_DENIED;
         }
+        if (!p->placement->needs_claim && !is_claimed &&
+            fan_out_has_fifo_id(s->topic, &p->placement->record)) {
+            snprintf(p->error, p->error_size,
+                     "a message with a deduplication id must be published directly to FIFO topic '%s'",
+                     s->topic);
+            return ERR_INVALID_ARGUMENT;
+        }
     }
     return 0;
 }
 
 int fan_out_place(struct fan_out *f, const struct session *session, const struct routing *routing,
-                  struct placement *placement, fan_out_add add, void *data, char *error, size_t error_size)
+                  const struct bytes *claimed, struct placement *placement, fan_out_add add, void *data,
+                  char *error, size_t error_size)
 {
     struct placing p = {f, placement, add, data, error, error_size};
     size_t count = routing->subscription_count;
     memset(f->counts, 0, sizeof f->counts);
     f->counts[FILTERED] = routing->filtered_count;
     f->message_part_size = 0;
+    bytes_clear(&f->recipients);
     if (count > 1 && env_sabotaged(f->service->env, SABOTAGE_SUBSCRIPTION_SKIPPED))
         count--;
-    int status = check_policies(&p, session, routing);
+    int status = check_topics(&p, session, routing, claimed != NULL);
     for (size_t i = 0; i < count && status == 0; i++)
-        status = add_subscription(&p, routing->subscriptions[i]);
+        status = claimed != NULL ? add_if_claimed(&p, routing->subscriptions[i], claimed)
+                                 : add_subscription(&p, routing->subscriptions[i]);
+    if (f->recipients.size > 0)
+        qsort(f->recipients.data, f->recipients.size / RECIPIENT_SIZE, RECIPIENT_SIZE, compare_recipients);
+    placement->recipients = f->recipients;
     return status;
 }
 
@@ -269,10 +333,10 @@ void fan_out_count(struct fan_out *f)
     for (size_t i = 0; i < RESULTS; i++)
         f->totals[i] += f->counts[i];
     if (f->counts[DROPPED] > 0)
-        LOG_LIMITED(
-            &f->drop_log, env_now_ms(f->service->env), f->dropped->id, f->service->logger, LOG_WARN,
-            "dropped a subscription's message, because its queue is missing or does not admit the topic",
-            "topic=%s queue=%s", f->dropped->topic, logger_quote(queue, sizeof queue, f->dropped->queue));
+        LOG_LIMITED(&f->drop_log, env_now_ms(f->service->env), f->dropped->id, f->service->logger, LOG_WARN,
+                    "dropped a subscription's message, because its queue is missing or a Policy denies it",
+                    "topic=%s queue=%s", f->dropped->topic,
+                    logger_quote(queue, sizeof queue, f->dropped->queue));
 }
 
 uint64_t fan_out_next_sequence(struct fan_out *f)
@@ -298,6 +362,7 @@ void fan_out_destroy(struct fan_out *f)
 {
     for (size_t i = 0; i < RESULTS; i++)
         metrics_remove(&f->metrics[i]);
+    bytes_close(&f->recipients);
     bytes_close(&f->envelope);
     bytes_close(&f->headers);
     bytes_close(&f->scoped_id);

@@ -11,15 +11,19 @@
 struct fan_out *fan_out_create(struct service *s);
 void fan_out_destroy(struct fan_out *f);
 
+/* Returns true if the topic is a FIFO topic, and the message has a deduplication id. */
+bool fan_out_has_fifo_id(const char *topic, const struct record *message);
+
 /* Appends a target for `q` to those of the placement, and stores its address. Returns 0, or an error without
  * having added anything. */
 typedef int (*fan_out_add)(void *data, const struct queue_meta *q, struct append_target **target);
 
 /* Calls `add` for the routing's subscriptions. During each call, the placement has the sizes of that copy.
  * Returns the first error that no dead-letter queue has absorbed; `add` or this function has then explained
- * it in `error`. */
+ * it in `error`. See placer_place for `claimed`. */
 int fan_out_place(struct fan_out *f, const struct session *session, const struct routing *routing,
-                  struct placement *placement, fan_out_add add, void *data, char *error, size_t error_size);
+                  const struct bytes *claimed, struct placement *placement, fan_out_add add, void *data,
+                  char *error, size_t error_size);
 
 /* These two refer to the last fan_out_place. */
 
@@ -29,8 +33,8 @@ void fan_out_count(struct fan_out *f);
 const struct record *fan_out_wrap(struct fan_out *f, const struct record *message,
                                   const struct subscription *s);
 
-/* Returns the message with its exchange before its deduplication id, which is valid until the next call. A
- * standard queue checks the ids on behalf of its FIFO topics, and those of two topics are unrelated. */
+/* Returns the message with its topic and its time before its deduplication id, which is valid until the next
+ * call. A standard queue must drop only the copies of one original. */
 const struct record *fan_out_scope_id(struct fan_out *f, const struct record *message);
 /* Likewise, with the subscription's id after the message's. Several subscriptions can share a dead-letter
  * queue, where their copies must not count as duplicates of each other. */

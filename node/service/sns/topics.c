@@ -4,6 +4,7 @@
 #include "node/service/metadata_view.h"
 #include "node/service/queues/definitions/definition_op.h"
 #include "node/service/sns/delivery_policy.h"
+#include "node/service/sns/fifo_claim.h"
 #include "proto/error.h"
 #include <sodium.h>
 #include <stdio.h>
@@ -177,6 +178,45 @@ int op_delete_subscription_queue(struct definition_op *op, const char *name)
     return OP_PENDING;
 }
 
+/* ---- the queue in which a FIFO topic keeps its originals ---- */
+
+static bool start_deleting_originals(struct definition_op *op, void (*cb)(struct cluster_op *change))
+{
+    char name[QUEUE_NAME_MAX + 1];
+    fifo_claim_name_queue(op->name, name);
+    const struct queue_meta *q = metadata_queue(op_metadata(op), op->vhost, name);
+    if (q == NULL)
+        return false;
+    queue_host_end_queue(op->service->queue_host, q->id);
+    cluster_delete_queue(op->service->cluster, &op->change, q->id, cb);
+    return true;
+}
+
+static void on_leftover_deleted(struct cluster_op *change)
+{
+    if (change->status == ERR_UNKNOWN_QUEUE)
+        change->status = 0;
+    op_on_step(change);
+}
+
+int op_delete_former_originals(struct definition_op *op)
+{
+    return start_deleting_originals(op, on_leftover_deleted) ? OP_PENDING : 0;
+}
+
+static void on_originals_deleted(struct cluster_op *change)
+{
+    change->status = 0; /* The topic is gone in any case. */
+    op_on_changed(change);
+}
+
+/* While the topic exists, a publisher would create the queue again. */
+void op_on_exchange_deleted(struct cluster_op *change)
+{
+    if (change->status != 0 || !start_deleting_originals(change->data, on_originals_deleted))
+        op_on_changed(change);
+}
+
 /* ---- subscriptions ---- */
 
 static bool is_new_argument(const struct subscription *s, const struct subscription *former,
@@ -217,6 +257,10 @@ int op_check_subscription(struct definition_op *op, const struct binding_meta *b
     int rc = s == NULL                      ? op_fail(op, ERR_INVALID_ARGUMENT, "%s", reason)
              : s->dead_letter_queue != NULL ? op_require(op, ACL_WRITE, ACL_QUEUE, s->dead_letter_queue)
                                             : 0;
+    if (s != NULL && rc == 0 &&
+        !topic_admits_receiver(op->service, op->vhost, s->topic, strcmp(s->protocol, "http") != 0))
+        rc = op_fail(op, ERR_EXCHANGE_DENIED,
+                     "the Policy of topic '%s' denies sns:Receive to the protocol %s", s->topic, s->protocol);
     if (s != NULL && rc == 0)
         rc = check_own_queue(op, s);
     subscription_destroy(s);

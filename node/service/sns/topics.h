@@ -15,6 +15,7 @@
 #define SNS_LABEL_POLICY          SNS_LABEL("Policy")
 #define SNS_LABEL_DELIVERY_POLICY SNS_LABEL("DeliveryPolicy")
 
+enum { SNS_DEDUP_WINDOW_MS = 5 * 60 * 1000 };
 enum { SNS_TOKEN_SIZE = 65 }; /* A token and its digest, with the terminating zero. */
 
 /* Errors: ERR_EXCHANGE_DENIED, ERR_UNKNOWN_EXCHANGE. */

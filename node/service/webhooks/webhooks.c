@@ -8,6 +8,7 @@
 #include "node/env/sabotage.h"
 #include "node/queue/host.h"
 #include "node/service/pools.h"
+#include "node/service/queues/queue_access.h"
 #include "node/service/queues/receiver.h"
 #include "node/service/requests/callback_queues.h"
 #include "node/service/sns/delivery_policy.h"
@@ -19,6 +20,7 @@
 #include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <strings.h>
 
 enum {
     REVIEW_DELAY_MS = 50, /* A review visits every queue, so a burst of elections shares one. */
@@ -37,7 +39,7 @@ struct webhooks {
     struct prefetch_pool *pool;
     struct hook *hooks; /* By queue id. */
     struct env_timer review;
-    struct log_limit failure_log;
+    struct log_limit failure_log, denial_log;
     size_t in_flight;
     uint64_t results[RESULTS];
     struct histogram durations_ns;
@@ -98,6 +100,16 @@ static bool read_target(const struct webhooks *w, const struct queue_meta *q, st
     t->secrets = cluster_queue_setting(w->service->cluster, q, "webhook-secret", t->texts[1]);
     return (t->url != NULL || q->settings.webhook_url == NULL) &&
            (t->secrets != NULL || q->settings.webhook_secret == NULL);
+}
+
+/* A webhook counts as a client, which has TLS if its URL has. Decrypting that is rarely necessary. */
+static bool is_denied(const struct webhooks *w, const struct queue_meta *q)
+{
+    char text[SECRET_TEXT_SIZE];
+    if (queue_admits_webhook(w->service, q, false) && queue_admits_webhook(w->service, q, true))
+        return false;
+    const char *url = cluster_queue_setting(w->service->cluster, q, "webhook-url", text);
+    return !queue_admits_webhook(w->service, q, url != NULL && strncasecmp(url, "https:", 6) == 0);
 }
 
 /* ---- attempts ---- */
@@ -281,7 +293,7 @@ static void on_delivery(void *data, const struct delivery *d)
     struct hook *h = data;
     const struct queue_meta *q = find_queue(h->owner, h->queue_id);
     struct target target;
-    if (!has_webhook(q) ||
+    if (!has_webhook(q) || is_denied(h->owner, q) ||
         !cluster_is_active(h->owner->service->cluster)) /* The pending review closes the hook. */
         receiver_settle(h->receiver, d->ref, OUTCOME_UNSENT, -1, NULL);
     else if (!read_target(h->owner, q, &target))
@@ -387,8 +399,13 @@ static void open_if_missing(void *data, const struct queue_meta *q)
     struct hook *h;
     if (!runs_here(w, q))
         return;
+    char queue[2 * QUEUE_NAME_MAX];
     HASH_FIND(hh, w->hooks, &q->id, sizeof(q->id), h);
-    if (h == NULL)
+    if (is_denied(w, q))
+        LOG_LIMITED(&w->denial_log, env_now_ms(w->service->env), q->name, w->service->logger, LOG_WARN,
+                    "a webhook is stopped because a Policy denies it the messages", "queue=%s",
+                    logger_quote(queue, sizeof(queue), q->name));
+    else if (h == NULL)
         hook_open(w, q);
 }
 
@@ -398,7 +415,8 @@ static void on_review(struct env_timer *timer)
     struct hook *h, *next;
     HASH_ITER (hh, w->hooks, h, next) {
         const struct queue_meta *q = find_queue(w, h->queue_id);
-        if (h->is_retiring || !runs_here(w, q) || q->settings.webhook_concurrency != h->concurrency ||
+        if (h->is_retiring || !runs_here(w, q) || is_denied(w, q) ||
+            q->settings.webhook_concurrency != h->concurrency ||
             q->settings.webhook_timeout_ms != h->timeout_ms)
             hook_retire(h);
     }

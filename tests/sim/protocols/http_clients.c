@@ -39,6 +39,7 @@ struct http_client {
     int64_t position;            /* Its meaning depends on the client. */
     json_t *receipts;            /* Of the messages that it must acknowledge. */
     bool repeats;                /* The next call repeats the last one. */
+    bool sends_duplicate;
 };
 
 enum {
@@ -318,16 +319,17 @@ static void work_through_sqs(struct http_client *c)
 }
 
 /* ---- SNS. The publisher's position is the number of its message. It repeats a failed request once, which
- * must complete the fan-out without a duplicate. ---- */
+ * must complete the fan-out without a duplicate. It also follows some confirmed messages with a duplicate
+ * that the other filter selects. ---- */
 
-static void publish_to_topic(struct http_client *c, response_cb cb)
+static void publish_to_topic(struct http_client *c, unsigned rest, response_cb cb)
 {
     unsigned number = (unsigned)c->position;
     call_with_form(c, cb,
                    "Action=Publish" SNS_TOPIC "&Message=%u&MessageDeduplicationId=%u&MessageGroupId=%u"
                    "&MessageAttributes.entry.1.Name=rest&MessageAttributes.entry.1.Value.DataType=Number"
                    "&MessageAttributes.entry.1.Value.StringValue=%u",
-                   number, number, number % 8, number % 3);
+                   number, number, number % 8, rest);
 }
 
 static void on_published(struct http_client *c, unsigned status, json_t *body)
@@ -338,6 +340,7 @@ static void on_published(struct http_client *c, unsigned status, json_t *body)
         return;
     message_history_confirm(c->all->history, (unsigned)c->position);
     message_history_count(c->all->history, "protocol_sns_publishes");
+    c->sends_duplicate = c->position % 3 == 0;
 }
 
 static void publish(struct http_client *c)
@@ -345,11 +348,16 @@ static void publish(struct http_client *c)
     struct message_history *h = c->all->history;
     char body[SENT_BODY_MAX];
     const unsigned both = TO(TO_RAW_SUBSCRIPTION) | TO(TO_FILTERED_SUBSCRIPTION);
+    if (c->sends_duplicate && !h->has_ended) {
+        c->sends_duplicate = false;
+        publish_to_topic(c, 1, NULL);
+        return;
+    }
     if (h->has_ended || (!c->repeats && !message_history_may_send(h, both)))
         return;
     if (!c->repeats)
         c->position = message_history_send(h, h->count % 3 > 0 ? both : TO(TO_RAW_SUBSCRIPTION), 0, body);
-    publish_to_topic(c, on_published);
+    publish_to_topic(c, (unsigned)c->position % 3, on_published);
 }
 
 /* A subscriber's position is its destination. */

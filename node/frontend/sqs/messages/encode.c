@@ -51,6 +51,15 @@ static size_t scope_size(const struct record_header *h, const void *scope, size_
                : 0;
 }
 
+/* The topic's scope is its name, and then a colon and a time unless the record is older than that rule. */
+static size_t topic_scope_size(const struct record_header *id, const struct record_header *topic)
+{
+    const unsigned char *end = memchr(id->value, ' ', id->value_size);
+    size_t size = end != NULL ? (size_t)(end - id->value) : 0, name_size = topic->value_size;
+    bool has_name = name_size > 0 && size >= name_size && memcmp(id->value, topic->value, name_size) == 0;
+    return has_name && (size == name_size || id->value[name_size] == ':') ? size + 1 : 0;
+}
+
 static bool matches(const char *pattern, size_t size, const struct record_header *h)
 {
     if (strcmp(pattern, "All") == 0 || strcmp(pattern, "*") == 0 || strcmp(pattern, ".*") == 0)
@@ -203,7 +212,7 @@ static json_t *encode_system_attributes(const struct delivery *delivery, json_t 
     if (dedup != NULL && dedup->value_size > 0) {
         /* An SNS topic and then the group may precede the sender's id. */
         const struct record_header *topic = message_header(record, HEADER_EXCHANGE);
-        size_t at = topic != NULL ? scope_size(dedup, topic->value, topic->value_size) : 0;
+        size_t at = topic != NULL ? topic_scope_size(dedup, topic) : 0;
         const struct record_header rest = {.value = dedup->value + at, .value_size = dedup->value_size - at};
         at += scope_size(&rest, record->key, record->key_size);
         json_object_set_new(map, "MessageDeduplicationId",

@@ -149,11 +149,25 @@ static void finish_if_done(void *data)
     sqs_batch_finish(&s->batch);
 }
 
+static void copy_header(json_t *output, const char *member, const struct record *record, const char *name)
+{
+    const struct record_header *h = message_header(record, name);
+    json_t *text =
+        h != NULL && h->value_size > 0 ? json_stringn((const char *)h->value, h->value_size) : NULL;
+    if (text != NULL)
+        json_object_set_new(output, member, text);
+}
+
 static void on_published(void *data, const struct publish_result *result)
 {
     struct state *s = data;
-    if (result->status != 0)
-        sns_error_from_status(&s->sent[result->sequence - 1]->error, result->status, result->message);
+    struct sqs_entry *entry = s->sent[result->sequence - 1];
+    if (result->status != 0) {
+        sns_error_from_status(&entry->error, result->status, result->message);
+    } else if (result->original != NULL) {
+        copy_header(entry->output, "MessageId", result->original, HEADER_MESSAGE_ID);
+        copy_header(entry->output, "SequenceNumber", result->original, HEADER_SNS_SEQUENCE);
+    }
     finish_if_done(s);
 }
 
@@ -199,8 +213,8 @@ static void send_entry(struct state *s, struct sqs_entry *entry, const struct de
     if (s->is_fifo)
         json_object_set_new(entry->output, "SequenceNumber",
                             sqs_sequence_number((int64_t)sns_next_sequence(s->batch.call->session->service)));
-    bool differs = false;
-    for (size_t i = 1; d->bodies != NULL && i < PROTOCOLS; i++)
+    bool differs = false; /* A FIFO topic serves only queues, and keeps one message for each id. */
+    for (size_t i = 1; d->bodies != NULL && !s->is_fifo && i < PROTOCOLS; i++)
         differs |= !json_equal(body_for(d->bodies, protocols[i]), body_for(d->bodies, protocols[0]));
     for (size_t i = 0; i < (differs ? PROTOCOLS : 1); i++)
         send_record(s, entry, d->message.record, body_for(d->bodies, protocols[i]),

@@ -271,7 +271,7 @@ static void on_queue_prepared(struct definition_req *req, int status)
             on_bound);
 }
 
-/* A FIFO topic has no log of its own, so each of its queues detects the duplicates. */
+/* A FIFO topic repeats a fan-out that may have been interrupted, so its queues must detect duplicates. */
 static void prepare_queue(struct sqs_call *call)
 {
     static const struct queue_setting window = {"dedup-window", "5m"};
@@ -283,7 +283,9 @@ static void prepare_queue(struct sqs_call *call)
                       &(struct queue_declaration){VHOST_DEFAULT, s->queue, s->settings, s->setting_count,
                                                   .compared_count = s->exists ? 0 : s->setting_count},
                       on_queue_prepared);
-    else if (sqs_name_is_fifo(s->base.topic) && q != NULL && q->settings.dedup_window_ms == QUEUE_NO_LIMIT)
+    else if (sqs_name_is_fifo(s->base.topic) && q != NULL &&
+             (q->settings.dedup_window_ms == QUEUE_NO_LIMIT ||
+              q->settings.dedup_window_ms < SNS_DEDUP_WINDOW_MS))
         queue_alter(call->session, &s->base.definition, VHOST_DEFAULT, s->queue, &window, 1,
                     on_queue_prepared);
     else

@@ -158,6 +158,10 @@ int op_check_subscription(struct definition_op *op, const struct binding_meta *b
 /* Returns 0 unless the queue `name`, or with NULL any queue, belongs to an HTTP subscription of the call's
  * exchange. Otherwise deletes it, returns OP_PENDING, and evaluates the call again. */
 int op_delete_subscription_queue(struct definition_op *op, const char *name);
+/* Works likewise for the queue of fifo_claim.h that a deleted topic of the same name has left. */
+int op_delete_former_originals(struct definition_op *op);
+/* Works like op_on_changed, and also deletes that queue. */
+void op_on_exchange_deleted(struct cluster_op *change);
 
 /* ---- stream_topics.c ---- */
 

@@ -51,6 +51,8 @@ static int create_exchange(struct definition_op *op)
     if (rc == 0)
         rc = op_check_matching_time(op, false);
     if (rc == 0)
+        rc = op_delete_former_originals(op);
+    if (rc == 0)
         rc = op_require_share(op, DEFINITION_EXCHANGE);
     if (rc != 0)
         return rc;
@@ -139,7 +141,7 @@ static int evaluate_delete(struct definition_op *op)
         return rc;
     op_begin_change(op, "delete-exchange", "");
     cluster_delete_exchange(op->service->cluster, &op->change, op->vhost, op->name, op->if_unused,
-                            op_on_changed);
+                            op_on_exchange_deleted);
     return OP_PENDING;
 }
 

@@ -72,7 +72,8 @@ static void build_record(struct attempt *a)
     struct placer *p = a->placer;
     const struct publication *pub = a->publication;
     struct record record = pub->record;
-    record.timestamp_ms = cluster_time_ms(p->router->service->cluster);
+    if (a->claimed == NULL)
+        record.timestamp_ms = cluster_time_ms(p->router->service->cluster);
     const struct record_header *key = record.key == NULL ? message_header(&record, HEADER_KEY) : NULL;
     if (key != NULL) {
         record.key = key->value;
@@ -175,6 +176,30 @@ static int add_subscriber(void *data, const struct queue_meta *q, struct append_
     return status;
 }
 
+/* Applies the rules of an SNS topic to which the message is published directly. */
+static int check_sns_topic(struct attempt *a)
+{
+    const struct routing *routing = &a->placer->routing;
+    const char *name = a->input.exchange;
+    const struct exchange_meta *e =
+        name[0] != '\0' ? metadata_exchange(a->metadata, a->input.vhost, name) : NULL;
+    if (e == NULL || e->type != EXCHANGE_SNS)
+        return 0;
+    bool needs_claim = fan_out_has_fifo_id(name, &a->placement->record);
+    bool takes_alternate = routing->count > 0 || (routing->subscription_count > 0 &&
+                                                  strcmp(routing->subscriptions[0]->topic, name) != 0);
+    if (takes_alternate && needs_claim)
+        return attempt_reject(
+            a, ERR_INVALID_ARGUMENT,
+            "FIFO topic '%s' cannot keep duplicates from its alternate exchange; remove that", name);
+    if (takes_alternate && !topic_admits_receiver(a->session->service, e->vhost, name, true))
+        return attempt_reject(
+            a, ERR_EXCHANGE_DENIED,
+            "the Policy of exchange '%s' denies its alternate exchange the right to receive", name);
+    a->placement->needs_claim = needs_claim && a->claimed == NULL;
+    return 0;
+}
+
 static int place_in_queues(struct attempt *a)
 {
     struct placer *p = a->placer;
@@ -186,12 +211,13 @@ static int place_in_queues(struct attempt *a)
         return status;
     build_record(a);
     bytes_clear(&p->targets);
+    status = check_sns_topic(a);
     for (size_t i = 0; i < p->routing.count && status == 0; i++)
         status = add_routed_target(a, p->routing.queues[i]);
     a->placement->is_fanned_out = p->routing.subscription_count + p->routing.filtered_count > 0;
     if (status == 0 && a->placement->is_fanned_out)
-        status = fan_out_place(p->fan_out, a->session, &p->routing, a->placement, add_subscriber, a, p->error,
-                               sizeof p->error);
+        status = fan_out_place(p->fan_out, a->session, &p->routing, a->claimed, a->placement, add_subscriber,
+                               a, p->error, sizeof p->error);
     if (status == 0 && p->targets.size == 0 && a->publication->is_mandatory)
         status =
             attempt_reject(a, ERR_NO_ROUTE, "no subscription of exchange '%s' has a queue for the message",
@@ -342,7 +368,8 @@ static bool is_addressed_to(const struct publication *pub, const char *prefix)
 }
 
 int placer_place(struct placer *p, const struct session *session, struct write_rights *rights,
-                 const char *vhost, const struct publication *publication, struct placement *placement)
+                 const char *vhost, const struct publication *publication, const struct bytes *claimed,
+                 struct placement *placement)
 {
     *placement =
         (struct placement){.error = p->error, .is_reply = is_addressed_to(publication, REPLY_ADDRESS_PREFIX)};
@@ -352,6 +379,7 @@ int placer_place(struct placer *p, const struct session *session, struct write_r
         .session = session,
         .rights = rights,
         .publication = publication,
+        .claimed = claimed,
         .input = {.vhost = vhost, .exchange = publication->exchange, .record = &publication->record},
         .placement = placement};
     bytes_clear(&p->contracts);

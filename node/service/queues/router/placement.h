@@ -36,6 +36,10 @@ struct placement {
     size_t contract_count;
     const struct queue_meta
         *lacks_inbox; /* If not NULL, that queue must get one before the message is stored. */
+    /* If true, the message has a deduplication id for a FIFO topic, which must claim it first (fifo_claim.h).
+     */
+    bool needs_claim;
+    struct bytes recipients; /* The subscriptions and their queues, in a format of fan_out.c. Not owned. */
     const char *error;
 };
 
@@ -44,9 +48,11 @@ struct placer *placer_create(struct queue_router *r);
 void placer_destroy(struct placer *p);
 
 /* Returns 0, or an error of publish_result with an explanation in `placement->error`. A message that matches
- * no queue returns ERR_NO_ROUTE. */
+ * no queue returns ERR_NO_ROUTE. `claimed` is NULL, unless the record is the original of a claim. It is then
+ * the original's `recipients`, and no other subscription gets a copy. */
 int placer_place(struct placer *p, const struct session *session, struct write_rights *rights,
-                 const char *vhost, const struct publication *publication, struct placement *placement);
+                 const char *vhost, const struct publication *publication, const struct bytes *claimed,
+                 struct placement *placement);
 /* Reports that the message of the last placement is being stored. */
 void placer_count(struct placer *p, const struct placement *placement);
 /* Returns the record to store in one of the placement's targets, and sets `size` to its

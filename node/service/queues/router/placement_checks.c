@@ -80,7 +80,7 @@ static int check_header(struct attempt *a, const struct record_header *h)
     /* Without access control there are no users, so a client may call itself by any name. */
     bool has_users =
         a->session->is_authenticated || a->session->service->config->security.access_control != ACCESS_OFF;
-    if (has_users && !a->is_imported && is_named(h, HEADER_USER) &&
+    if (has_users && !a->is_imported && a->claimed == NULL && is_named(h, HEADER_USER) &&
         (h->value == NULL || h->value_size != strlen(user) || memcmp(h->value, user, h->value_size) != 0))
         return attempt_reject(a, ERR_INVALID_ARGUMENT,
                               "the message's user id is not the authenticated user '%s'", user);

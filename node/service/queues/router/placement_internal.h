@@ -32,6 +32,7 @@ struct attempt {
     const struct session *session;
     struct write_rights *rights;
     const struct publication *publication;
+    const struct bytes *claimed;
     struct routing_input input;
     struct placement *placement;
     bool is_imported; /* See HEADER_IMPORT. */

@@ -1,8 +1,9 @@
 /* A message is placed (placement.h), added to the appenders of its queue logs, and reported when all of them
  * and all earlier messages are done. It is held, with the publisher's later messages, while it needs one of
  * these: a routing lease (routing_lease.h), a catch-up with the metadata log because its exchange or topic is
- * unknown, the creation of an inbox, a check against a contract (publish_check.h), or a turn (pace.h). A
- * publisher has at most one such wait, which serves many messages. */
+ * unknown, the creation of an inbox, a check against a contract (publish_check.h), a turn (pace.h), or
+ * the claim of its id at a FIFO topic (fifo_claim.h). A publisher has at most one such wait. All but the last
+ * serve many messages. */
 #include "node/service/queues/publisher.h"
 
 #include "node/base/assert.h"
@@ -13,6 +14,7 @@
 #include "node/env/work/pace.h"
 #include "node/service/pools.h"
 #include "node/service/queues/router/publish_check.h"
+#include "node/service/sns/fifo_claim.h"
 #include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -58,6 +60,8 @@ struct message {
     bool is_in_check;         /* True while a check reads `copy`. */
     struct publication *copy; /* Set if the message is or was held, or must be returned. */
     struct verdict *verdict;  /* Of the last check, while the message is held. */
+    bool is_claimed;          /* If true, `copy` is the original for its id, and these are its recipients. */
+    struct bytes recipients;
 };
 
 struct publisher {
@@ -86,7 +90,8 @@ struct publisher {
     uint64_t catch_up_sequence; /* The last message that precedes the pending catch-up, or 0. */
     uint64_t known_sequence;    /* The same for the last catch-up that has succeeded. */
     struct cluster_op inbox_creation;
-    uint64_t inbox_sequence; /* The message for which that is pending, or 0. */
+    uint64_t inbox_sequence;  /* The message for which that is pending, or 0. */
+    struct fifo_claim *claim; /* May be NULL. It is for the first held message. */
     struct routing_wait lease_wait;
     uint64_t lease_sequence;  /* The last message that precedes the pending wait. */
     uint64_t leased_sequence; /* The messages up to this one may be routed. */
@@ -102,7 +107,14 @@ static void check_held(struct publisher *p);
 static bool is_waiting(const struct publisher *p)
 {
     return p->catch_up_sequence != 0 || p->inbox_sequence != 0 || routing_wait_is_pending(&p->lease_wait) ||
-           !publish_check_is_empty(&p->check) || pace_is_waiting(&p->pace);
+           !publish_check_is_empty(&p->check) || pace_is_waiting(&p->pace) || p->claim != NULL;
+}
+
+static void cancel_claim(struct publisher *p)
+{
+    if (p->claim != NULL)
+        fifo_claim_cancel(p->claim);
+    p->claim = NULL;
 }
 
 static void report_soon(struct publisher *p)
@@ -196,6 +208,7 @@ static void free_message(struct message *m)
     free(m->error);
     free(m->copy);
     free(m->verdict);
+    bytes_close(&m->recipients);
     free(m);
 }
 
@@ -255,7 +268,8 @@ static struct publish_result result_of(const struct message *m)
                                     .message = "",
                                     .is_duplicate = m->is_duplicate,
                                     .partition = m->partition,
-                                    .offset = m->offset};
+                                    .offset = m->offset,
+                                    .original = m->is_claimed ? &m->copy->record : NULL};
     if (m->status == ERR_NO_ROUTE && (m->copy == NULL || !m->copy->is_mandatory))
         return result;
     result.status = m->status;
@@ -284,6 +298,8 @@ static void report_message(struct publisher *p, struct message *m)
                        : (m->status == ERR_NO_ROUTE ? &counters->unroutable : &counters->rejected));
     if (m->status == ERR_NO_ROUTE && result_of(m).status == 0)
         report_unroutable(p->router, m);
+    if (!list_empty(&m->held_node)) /* It is then the first held one. */
+        cancel_claim(p);
     list_remove(&m->node);
     list_remove(&m->held_node);
     p->reported++;
@@ -385,7 +401,8 @@ static void store(struct message *m, const struct publication *pub, const struct
     m->first_offset = m->has_one_log ? placement->targets[0].first_offset : 0;
     m->open_appends = (uint32_t)placement->target_count;
     charge(m, placement->size * placement->target_count + placement->envelope_bytes);
-    placer_count(m->router->placer, placement);
+    if (!m->is_duplicate)
+        placer_count(m->router->placer, placement);
     for (size_t i = 0; i < placement->target_count; i++) {
         size_t size;
         const struct record *copy =
@@ -437,6 +454,19 @@ static void create_inbox(struct publisher *p, const struct message *m, const str
     cluster_add_inbox(p->router->service->cluster, &p->inbox_creation, q, on_inbox_created);
 }
 
+static void on_claimed(void *data, const struct fifo_outcome *outcome);
+
+/* It follows all checks, so that a rejected message does not use up its id. */
+static void claim(struct publisher *p, const struct publication *pub, const struct placement *placement)
+{
+    if (is_waiting(p))
+        return;
+    struct fifo_message message = {pub->record, placement->recipients};
+    message.record.timestamp_ms = placement->record.timestamp_ms;
+    p->claim = fifo_claim_start(p->session, p->vhost, pub->exchange, &message, p->options.waits_for_disk,
+                                on_claimed, p);
+}
+
 static void on_turn(struct pace *pace);
 
 /* Returns true if the publisher may place another message. Otherwise starts to wait for that. */
@@ -451,9 +481,11 @@ static bool pay(struct publisher *p)
     return true;
 }
 
-static int find_placement(struct publisher *p, const struct publication *pub, struct placement *placement)
+static int find_placement(struct publisher *p, const struct message *m, const struct publication *pub,
+                          struct placement *placement)
 {
-    int status = placer_place(p->router->placer, p->session, &p->rights, p->vhost, pub, placement);
+    int status = placer_place(p->router->placer, p->session, &p->rights, p->vhost, pub,
+                              m->is_claimed ? &m->recipients : NULL, placement);
     uint64_t cost = placement->routing_cost + placement->envelope_bytes / 2 +
                     placement->target_count * (TARGET_COST + placement->size / 2);
     if (cost > ORDINARY_COST + placement->size / 2)
@@ -481,7 +513,7 @@ static bool place(struct publisher *p, struct message *m, const struct publicati
     if (!may_route(p, m) || !pay(p))
         return false;
     struct placement placement;
-    int status = find_placement(p, pub, &placement);
+    int status = find_placement(p, m, pub, &placement);
     if (is_missing(status) && m->sequence > p->known_sequence) {
         catch_up(p);
         return false;
@@ -494,6 +526,10 @@ static bool place(struct publisher *p, struct message *m, const struct publicati
         status = verdict_apply(m->verdict, p->router->service, &placement);
     if (status == VERDICT_UNKNOWN) {
         report_soon(p);
+        return false;
+    }
+    if (status == 0 && placement.needs_claim) {
+        claim(p, pub, &placement);
         return false;
     }
     if (status == 0)
@@ -581,6 +617,34 @@ static void on_inbox_created(struct cluster_op *op)
     place_held(p);
 }
 
+static void replace_with_original(struct message *m, const struct fifo_message *original)
+{
+    struct publication *sent = m->copy, replaced = *sent;
+    replaced.record = original->record;
+    m->copy = publication_copy(&replaced);
+    m->is_claimed = true;
+    bytes_append(&m->recipients, original->recipients.data, original->recipients.size);
+    charge(m, m->recipients.size + (m->is_duplicate ? publication_size(&replaced) : 0));
+    if (m->is_duplicate)
+        set_verdict(m, NULL);
+    free(sent);
+}
+
+static void on_claimed(void *data, const struct fifo_outcome *outcome)
+{
+    struct publisher *p = data;
+    struct message *m = LIST_ITEM(list_first(&p->held), struct message, held_node);
+    p->claim = NULL;
+    m->is_duplicate = outcome->is_duplicate;
+    if (outcome->status == 0) {
+        replace_with_original(m, &outcome->original);
+    } else if (outcome->status != ERR_NOT_READY) {
+        set_error(m, outcome->status, outcome->error);
+        list_remove(&m->held_node);
+    }
+    place_held(p);
+}
+
 static void on_decided(void *message, struct verdict *verdict)
 {
     struct message *m = message;
@@ -601,7 +665,7 @@ static void check_held(struct publisher *p)
     LIST_FOR_EACH (node, &p->held) {
         struct message *m = LIST_ITEM(node, struct message, held_node);
         struct placement placement;
-        int status = find_placement(p, m->copy, &placement);
+        int status = find_placement(p, m, m->copy, &placement);
         m->is_in_check = status == 0 && placement.contract_count > 0;
         if (m->is_in_check)
             publish_check_add(&p->check, m, &placement);
@@ -706,6 +770,7 @@ void publishers_stop(struct queue_router *r)
         struct publisher *p = LIST_ITEM(node, struct publisher, node);
         routing_wait_cancel(&p->lease_wait);
         pace_cancel(r->env, &p->pace);
+        cancel_claim(p);
         place_held(p);
     }
 }

@@ -204,6 +204,22 @@ static void test_dead_letters_wait_at_an_exchange_that_leads_to_a_denial(void **
     AWAIT(visitor_describe(&f.at[f.follower], closed).ready == 1);
 }
 
+static void test_dead_letters_wait_for_a_named_queue_with_a_later_denial(void **state)
+{
+    (void)state;
+    open_fixture(false, "dead-letter-queue=closed");
+    uint64_t closed = visitor_declare(&f.at[f.follower], "closed", "");
+    assert_string_equal(set("closed", "Policy", policy_with(DENY SEND)), "");
+    test_publish(&f.publishers[0], "q", 1);
+    test_consume(&f.receivers[0], &f.at[f.follower], f.queue_id, 1);
+    test_receiver_expect(&f.receivers[0], 1);
+    test_settle(&f.receivers[0], 1, OUTCOME_DEAD);
+    router_fixture_run(&f, 2000);
+    assert_int_equal(visitor_describe(&f.at[f.follower], closed).ready, 0);
+    assert_string_equal(set("closed", "Policy", ""), "");
+    AWAIT(visitor_describe(&f.at[f.follower], closed).ready == 1);
+}
+
 #define DENY_READING                                                                                         \
     DENY "'Action':['sqs:ReceiveMessage','sqs:DeleteMessage*','sqs:ChangeMessage*','sqs:*MoveTask']"
 
@@ -304,6 +320,7 @@ int main(void)
         cmocka_unit_test_teardown(test_dead_letters_need_an_allowed_source, tear_down),
         cmocka_unit_test_teardown(test_dead_letters_do_not_bypass_a_denial, tear_down),
         cmocka_unit_test_teardown(test_dead_letters_wait_at_an_exchange_that_leads_to_a_denial, tear_down),
+        cmocka_unit_test_teardown(test_dead_letters_wait_for_a_named_queue_with_a_later_denial, tear_down),
         cmocka_unit_test_teardown(test_author_of_a_policy_must_be_able_to_read_its_queues, tear_down),
         cmocka_unit_test_teardown(test_dead_letters_wait_in_a_queue_that_denies_reading, tear_down),
         cmocka_unit_test_teardown(test_get_must_name_the_node, tear_down),

@@ -227,6 +227,86 @@ static void test_fifo_topic_drops_duplicates_for_both_kinds_of_queue(void **stat
     assert_string_equal(drain("standard"), "a;b;c;");
 }
 
+#define FIFO_TOPIC  ENTRY(1, "FifoTopic", "true")
+#define WITH_ID(id) "&MessageGroupId=g&MessageDeduplicationId=" id
+
+static bool never(void *data)
+{
+    (void)data;
+    return false;
+}
+
+static void test_duplicate_reaches_no_other_subscription(void **state)
+{
+    char id[64];
+    (void)state;
+    create_sns_topic("once.fifo", FIFO_TOPIC);
+    create_queue("x.fifo", "'FifoQueue':'true'");
+    create_queue("y", "'MaximumMessageSize':'1024'");
+    OK(CALL("Publish", "&Message=unheard" WITH_ID("0") ATTRIBUTE("k", "String", "x")));
+    subscribe("x.fifo", RAW ENTRY(1, "FilterPolicy", "{'k':['x']}"));
+    subscribe("y", RAW ENTRY(1, "FilterPolicy", "{'k':['y']}"));
+    OK(CALL("Publish", "&Message=unheard" WITH_ID("0") ATTRIBUTE("k", "String", "x")));
+    OK(CALL("Publish", "&Message=first" WITH_ID("1") ATTRIBUTE("k", "String", "x")));
+    snprintf(id, sizeof id, "%s", sqs_client_element(&c, "MessageId"));
+    OK(CALL("Publish", "&Message=second" WITH_ID("1") ATTRIBUTE("k", "String", "y")));
+    assert_string_equal(sqs_client_element(&c, "MessageId"), id);
+    assert_string_equal(drain("x.fifo"), "first;");
+
+    /* A rejected message does not use up its id. */
+    assert_string_equal(CALL("Publish", "&Message=%01100d" WITH_ID("2") ATTRIBUTE("k", "String", "y"), 0),
+                        "InvalidParameter");
+    OK(CALL("Publish", "&Message=short" WITH_ID("2") ATTRIBUTE("k", "String", "y")));
+    assert_string_equal(drain("y"), "short;");
+
+    /* The rule holds for other protocols, which cannot go around it. */
+    static const char request[] = "{'exchange':'%s','value':'v','headers':{'k':'y','flotilla-dedup-id':'1'}}";
+    assert_int_equal(client_run(&native, NULL, "publishToExchange", request, "once.fifo"), 0);
+    assert_int_equal(client_run(&native, NULL, "putExchange",
+                                "{'exchange':'upstream','type':'fanout','alternate':'once.fifo'}"),
+                     0);
+    assert_int_equal(client_run(&native, NULL, "publishToExchange", request, "upstream"),
+                     ERR_INVALID_ARGUMENT);
+    assert_string_equal(drain("y"), "");
+
+    OK(CALL("DeleteTopic", ""));
+    create_sns_topic("once.fifo", FIFO_TOPIC);
+    subscribe("y", RAW);
+    OK(CALL("Publish", "&Message=anew" WITH_ID("2")));
+    assert_string_equal(drain("y"), "anew;");
+}
+
+static void test_duplicate_completes_the_fan_out_of_its_original(void **state)
+{
+    (void)state;
+    create_sns_topic("half.fifo", FIFO_TOPIC);
+    create_queue("roomy", "");
+    create_queue("newer", "");
+    assert_int_equal(
+        client_run(&native, NULL, "putQueue",
+                   "{'queue':'tight','settings':{'max-length':'1','overflow':'reject-publish'}}"),
+        0);
+    subscribe("roomy", RAW);
+    subscribe("tight", RAW);
+    OK(CALL("Publish", "&Message=a" WITH_ID("1")));
+    assert_string_equal(CALL("Publish", "&Message=b" WITH_ID("2")), "Throttled");
+    subscribe("newer", RAW);
+    OK(sqs_client_call(&c, "PurgeQueue", "{'QueueUrl':'tight'}"));
+    sim_run_until(cluster.sim, 200 * NS_PER_S, never, NULL);
+    for (int i = 0; i < 2; i++)
+        OK(CALL("Publish", "&Message=other" WITH_ID("2")));
+    assert_string_equal(drain("roomy"), "a;b;");
+    assert_string_equal(drain("tight"), "b;");
+    assert_string_equal(drain("newer"), "");
+
+    /* The topic's window ends first for the queue that has got its copy late. */
+    OK(sqs_client_call(&c, "PurgeQueue", "{'QueueUrl':'tight'}"));
+    sim_run_until(cluster.sim, 101 * NS_PER_S, never, NULL);
+    OK(CALL("Publish", "&Message=c" WITH_ID("2")));
+    assert_string_equal(drain("tight"), "c;");
+    assert_string_equal(drain("newer"), "c;");
+}
+
 static void test_fifo_topics_do_not_share_ids_in_a_standard_queue(void **state)
 {
     static const char *const topics[] = {"left.fifo", "right.fifo"};
@@ -345,6 +425,9 @@ static void test_invalid_request_gets_the_error_of_sns(void **state)
         {"CreateTopic&Name=a.b", "InvalidParameter"},
         {"CreateTopic&Name=a.fifo", "InvalidParameter"},
         {"CreateTopic&Name=a" ENTRY(1, "KmsMasterKeyId", "k"), "InvalidParameter"},
+        {"CreateTopic&Name=a" ENTRY(1, "SignatureVersion", "1"), "InvalidParameter"},
+        {"SetTopicAttributes&AttributeName=SignatureVersion&AttributeValue=2&TopicArn=" ARN "e",
+         "InvalidParameter"},
         {"CreateTopic&Name=a" ENTRY(1, "DeliveryPolicy",
                                     "{'http':{'defaultThrottlePolicy':{'maxReceivesPerSecond':1}}}"),
          "InvalidParameter"},
@@ -419,12 +502,6 @@ static void cancel(struct http_client *client, struct http_transfer *t)
     free(t);
 }
 
-static bool never(void *data)
-{
-    (void)data;
-    return false;
-}
-
 /* Returns the number of requests in the next seconds. */
 static unsigned requests_within(unsigned seconds)
 {
@@ -459,6 +536,7 @@ static void test_endpoint_confirms_and_then_gets_messages_by_its_policy(void **s
     assert_int_equal(requests_within(1), 1);
     assert_has(endpoint.headers, subscription);
     assert_has(endpoint.body, "\"Message\":\"h\"");
+    assert_null(strstr(endpoint.body, "\"Sign"));
 
     OK(SET("RawMessageDelivery", "true"));
     OK(SET("DeliveryPolicy", RETRIES));
@@ -516,6 +594,62 @@ static void test_failed_request_waits_for_a_dead_letter_queue_that_admits_the_to
     assert_string_equal(drain("choosy"), "m;");
     OK(SET("RedrivePolicy", REDRIVE("undelivered")));
     OK(sqs_client_call(&c, "DeleteQueue", "{'QueueUrl':'choosy'}"));
+}
+
+#define DENY(actions, more) "{'Statement':{'Effect':'Deny','Principal':'*','Action':[" actions "]" more "}}"
+#define WITHOUT_TLS         ",'Condition':{'Bool':{'aws:SecureTransport':'false'}}"
+
+static void set_topic_policy(const char *policy)
+{
+    OK(CALL("SetTopicAttributes", "&AttributeName=Policy&AttributeValue=%s", policy));
+}
+
+static void test_later_denial_stops_existing_subscriptions(void **state)
+{
+    char saved[sizeof subscription];
+    (void)state;
+    strcpy(saved, subscription);
+    endpoint.outcome.status = 200;
+    create_queue("heard", "");
+    subscribe("heard", RAW);
+    set_topic_policy(DENY("'sns:Subscribe'", ""));
+    OK(CALL("Publish", "&Message=a"));
+    assert_int_equal(requests_within(3), 1);
+    set_topic_policy(DENY("'sns:Subscribe','sns:Receive'", ""));
+    OK(CALL("Publish", "&Message=b"));
+    set_topic_policy(DENY("'sns:Subscribe','sns:Receive'", WITHOUT_TLS));
+    assert_int_equal(requests_within(3), 0);
+    OK(CALL("Publish", "&Message=c"));
+    assert_int_equal(requests_within(3), 1);
+    assert_string_equal(drain("heard"), "a;c;");
+    set_topic_policy("");
+    OK(FORM("Action=Unsubscribe&SubscriptionArn=%s", subscription));
+    strcpy(subscription, saved);
+}
+
+static void test_later_denial_stops_a_webhook(void **state)
+{
+    static const char *const urls[] = {"http://hooks.test/", "https://hooks.test/"};
+    static const char alter[] = "{'QueueUrl':'hooked%d','Attributes':{'Policy':'%s'}}";
+    static const char needs_tls[] =
+        "{\\'Statement\\':{\\'Effect\\':\\'Deny\\',\\'Principal\\':\\'*\\',\\'Action\\':[\\'sqs:"
+        "ReceiveMessage\\',"
+        "\\'sqs:DeleteMessage\\'],\\'Condition\\':{\\'Bool\\':{\\'aws:SecureTransport\\':false}}}}";
+    (void)state;
+    endpoint.outcome.status = 200;
+    for (int has_tls = 0; has_tls < 2; has_tls++) {
+        assert_int_equal(client_run(&native, NULL, "putQueue",
+                                    "{'queue':'hooked%d','settings':{'webhook-url':'%s'}}", has_tls,
+                                    urls[has_tls]),
+                         0);
+        assert_int_equal(requests_within(2), 0);
+        OK(sqs_client_call(&c, "SetQueueAttributes", alter, has_tls, needs_tls));
+        OK(sqs_client_call(&c, "SendMessage", "{'QueueUrl':'hooked%d','MessageBody':'m'}", has_tls));
+        assert_int_equal(requests_within(3), has_tls);
+        OK(sqs_client_call(&c, "SetQueueAttributes", alter, has_tls, ""));
+        assert_int_equal(requests_within(3), !has_tls);
+        OK(sqs_client_call(&c, "DeleteQueue", "{'QueueUrl':'hooked%d'}", has_tls));
+    }
 }
 
 static void test_binding_cannot_promise_what_its_queue_does_not_do(void **state)
@@ -641,10 +775,12 @@ static int tear_down(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_duplicate_completes_the_fan_out_of_its_original),
         cmocka_unit_test(test_topic_delivers_raw_wrapped_and_filtered_copies),
         cmocka_unit_test(test_undeliverable_message_is_redriven_or_fails_the_publish),
         cmocka_unit_test(test_policies_of_the_topic_and_the_queue_are_enforced),
         cmocka_unit_test(test_fifo_topic_drops_duplicates_for_both_kinds_of_queue),
+        cmocka_unit_test(test_duplicate_reaches_no_other_subscription),
         cmocka_unit_test(test_fifo_topics_do_not_share_ids_in_a_standard_queue),
         cmocka_unit_test(test_fifo_queue_that_cannot_detect_duplicates_fails_the_publish),
         cmocka_unit_test(test_queue_that_is_newer_than_its_subscription_gets_no_duplicates),
@@ -657,6 +793,8 @@ int main(void)
         cmocka_unit_test(test_publisher_cannot_forge_a_confirmation),
         cmocka_unit_test(test_only_server_errors_and_throttling_are_retried),
         cmocka_unit_test(test_failed_request_waits_for_a_dead_letter_queue_that_admits_the_topic),
+        cmocka_unit_test(test_later_denial_stops_existing_subscriptions),
+        cmocka_unit_test(test_later_denial_stops_a_webhook),
         cmocka_unit_test(test_binding_cannot_promise_what_its_queue_does_not_do),
         cmocka_unit_test(test_deleted_topic_returns_with_its_export),
         cmocka_unit_test(test_list_continues_at_another_node),
