@@ -280,7 +280,7 @@ class Session:
         is_new, state.config = state.config is None, config
         state.had_filter = state.had_filter and not is_new or any(filters_of(config))
         if is_new:
-            state.settled, state.ended, state.first = set(), set(), len(state.received)
+            state.settled, state.ended, state.first = set(), set(), state.checked
             self.listen(consumer, 1)
         # The counters of an update race with the deliveries that it causes.
         return self.separate_positions(state, response) if is_new else {"config": response["config"]}
