@@ -46,6 +46,7 @@ IGNORED = {
 # - NATS can lose track of a subject whose last message was deleted, and counts one delivery too few in the advisory for a
 #   removed message.
 # - A consumer of NATS keeps counting some messages that a purge with a filter, or an erasure, has removed.
+# - A new filter applies from where a pull has last reached the end of the stream. In NATS, an empty pull with no_wait does not count.
 # - A longer duplicate_window brings back ids that NATS has forgotten.
 # - An update of a sealed stream must repeat deny_delete and deny_purge in NATS. In Flotilla, they stay set anyway.
 # - A purge below the sequence 1 removes all messages in NATS, and none in Flotilla and NATS 2.15.

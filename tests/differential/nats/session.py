@@ -56,6 +56,7 @@ class Consumer:
         self.received, self.settled, self.first = [], set(), 0  # Messages before `first` are those of a former consumer.
         self.ended, self.had_filter = set(), False  # The first has the sequences that were acknowledged.
         self.unacknowledged = self.undelivered = 0
+        self.has_polled_in_vain = False  # A pull with no_wait has found nothing.
         self.checked, self.raced = 0, set()  # The number of messages before this step, and the indexes of those without a defined count.
 
     def recounts_wrongly(self):
@@ -208,9 +209,9 @@ class Session:
         if revision_back is not None and not self.has_lost_track(subject):
             headers["Nats-Expected-Last-Subject-Sequence"] = max(0, self.revisions.get(subject, 0) - revision_back)
         size = len(body) + len("NATS/1.0\r\n\r\n") + sum(len("%s: %s\r\n" % header) for header in headers.items())
-        if size > (self.config or {}).get("max_msg_size", 0) > 0:  # It must be the only reason for a rejection.
+        if size > (self.config or {}).get("max_msg_size", 0) > 0:  # Here and below, a rejection must have only one reason.
             headers = {name: value for name, value in headers.items() if not name.startswith("Nats-")}
-        if self.has_expired:
+        if self.has_expired or "Nats-Rollup" in headers and not (self.config or {}).get("allow_rollup_hdrs"):
             headers.pop("Nats-Msg-Id", None)
         self.publish_times.append(time.time() - 0.002)  # Flotilla rounds a message's time down to milliseconds.
         if not has_reply or (self.config or {}).get("no_ack"):
@@ -261,7 +262,8 @@ class Session:
             config["opt_start_seq"] = max(1, self.last_seq - back)
         state = self.consumers[consumer]
         changes_filters = state.config and filters_of(config) != filters_of(state.config)
-        if state.recounts_wrongly() or changes_filters and (state.unacknowledged or self.has_inherited or not any(filters_of(config)) or
+        if state.recounts_wrongly() or changes_filters and (state.unacknowledged or self.has_inherited or state.has_polled_in_vain or
+                                                            not any(filters_of(config)) or
                                                             state.config.get("deliver_policy") == "last_per_subject"):
             return None
         if self.config and self.config.get("retention") == "workqueue" and any(other.config for other in self.consumers.values()):
@@ -326,6 +328,7 @@ class Session:
     def send_pull(self, state, subject, body, request):
         """Ends the former pull, because a server may serve several in any order. A hasty consumer's pull must not outlast ack_wait."""
         self.pulls += 1
+        state.has_polled_in_vain |= bool(request.get("no_wait")) and not state.undelivered
         inbox, before = "%s.pull.%d" % (self.worker.prefix, self.pulls), len(state.received)
         if not state.config or "deliver_subject" not in state.config:
             self.unsubscribe(state)
