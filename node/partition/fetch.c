@@ -4,13 +4,19 @@
  *     |  ^
  *     v  |
  *   CONFIRMING (at most once): the offset is beyond the end of the log, so leadership must be confirmed
- *   THROTTLED: the records must be read from the disk, which is background I/O (storage/throttle.h) */
+ *   THROTTLED: the records must be read from the disk, which is background I/O (storage/throttle.h)
+ *
+ * A result that may have an expired message of an indexed topic stays in READING until that removal is
+ * committed. */
 #include "node/partition/internal.h"
 
 #include "node/base/assert.h"
 #include "node/env/sabotage.h"
 #include "proto/util/memory.h"
+#include "proto/util/units.h"
 #include <string.h>
+
+enum { EXPIRY_CHECK_MS = 4, EXPIRY_CHECKS_MAX = 500 };
 
 static void read_more(struct fetch_req *req);
 
@@ -109,8 +115,53 @@ static void on_thinned(struct fetch_req *req, int status)
     partition_unref(p);
 }
 
+/* Returns true until the messages that had expired at the time of the read are removed. Later ones do not
+ * count, because a stream in which some always expire would otherwise never be read. */
+static bool awaits_expiry(struct fetch_req *req)
+{
+    struct partition *p = req->partition;
+    const struct slice *first = &req->read.slices[0];
+    struct batch_header header;
+    if (p->gate == NULL || p->config.retention_ms < 0 || !topic_config_is_indexed(&p->config) ||
+        req->shows_removed || req->is_probe || req->read.n == 0 ||
+        batch_header_decode(first->data, first->size, first->size, &header) != 0)
+        return false;
+    if (req->expiry_checks == 0)
+        req->read_ms = partition_time_ms(p);
+    int64_t timestamp_ms =
+        batch_is_log_append_time(&header) ? header.max_timestamp_ms : header.base_timestamp_ms;
+    if (timestamp_ms > req->read_ms - p->config.retention_ms)
+        return false; /* Messages expire in the order of their offsets. */
+    if (req->expired_end < 0 &&
+        p->gate->is_expiring(p->gate, timestamp_ms, req->read.next_offset, req->read_ms))
+        return true;
+    if (req->expired_end < 0)
+        req->expired_end = partition_next_kept(p, REMOVALS_AHEAD, 0);
+    return partition_next_kept(p, REMOVALS_COMMITTED, req->offset) < req->expired_end;
+}
+
+static void filter(struct fetch_req *req);
+
+static void on_expiry_check(struct env_timer *timer)
+{
+    struct fetch_req *req = container_of(timer, struct fetch_req, expiry_timer);
+    struct partition *p = req->partition;
+    if (req->canceled)
+        finish(req, ERR_CANCELED);
+    else if (!partition_is_running(p) || ++req->expiry_checks == EXPIRY_CHECKS_MAX)
+        finish(req, ERR_NOT_LEADER); /* Every client repeats its fetch after this error. */
+    else
+        filter(req);
+    partition_unref(p);
+}
+
 static void filter(struct fetch_req *req)
 {
+    if (awaits_expiry(req)) {
+        partition_ref(req->partition);
+        env_timer_start(req->broker->env, &req->expiry_timer, EXPIRY_CHECK_MS * NS_PER_MS, on_expiry_check);
+        return;
+    }
     /* The log start offset can overtake a read, and the set then no longer shows what it must hide. */
     int status =
         req->offset < req->partition->removals.dropped_end ? ERR_OFFSET_OUT_OF_RANGE : isolation_apply(req);
@@ -269,6 +320,9 @@ static void start(struct partition *p, struct fetch_req *req, int64_t offset, si
     req->max_bytes = max_bytes;
     req->held_bytes = 0;
     req->hidden_bytes = 0;
+    req->expiry_timer = (struct env_timer){0};
+    req->expiry_checks = 0;
+    req->expired_end = -1;
     req->confirmed = false;
     req->canceled = false;
     p->broker->metrics.fetches++;

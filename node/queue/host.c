@@ -423,7 +423,8 @@ struct queue_host *queue_host_create(const struct queue_host_options *options)
     host->log_owner =
         (struct partition_log_owner){.opened = add_engine, .closed = remove_engine, .data = host};
     host->log_owner.indexes =
-        stream_indexes_create(options->env, options->logger, options->metrics, options->index_bytes);
+        stream_indexes_create(options->env, options->logger, options->metrics, options->index_bytes,
+                              options->republish, options->republish_data);
     partition_logs_register(options->broker, &host->log_owner);
     host_metrics_start(host);
     return host;

@@ -6,6 +6,7 @@
 #include "node/config/memory_budget.h"
 #include "node/consensus/leader/learner_rate.h"
 #include "node/env/limits.h"
+#include "node/frontend/nats/jetstream/republish.h"
 #include "node/queue/host.h"
 #include "node/service/groups/coordinators.h"
 #include "node/service/storage/storage_quota.h"
@@ -196,6 +197,8 @@ static int create_queue_host(struct module_start *s)
                                                .transient_bytes = n->config.queue_transient_bytes,
                                                .admit = storage_quota_admit,
                                                .admit_data = &n->service,
+                                               .republish = js_republish,
+                                               .republish_data = &n->service,
                                                .exclusive_queue_lost = node_on_exclusive_queue_lost,
                                                .data = n};
     n->service.queue_host = queue_host_create(&options);

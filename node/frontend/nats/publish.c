@@ -100,8 +100,8 @@ static void report_no_responders(struct nats_connection *c, const struct subject
                                                       .size = size});
 }
 
-/* Returns the same results as subject_publish. */
-static int route(struct nats_connection *c, const struct subject_message *message)
+/* Returns the same results as subject_publish. See jetstream_capture for `warning`. */
+static int route(struct nats_connection *c, const struct subject_message *message, const char **warning)
 {
     /* JetStream comes first, because the subject of its requests can end in a filter with wildcards. */
     if (jetstream_owns_subject(message->subject) && strlen(message->subject) <= SUBJECT_MAX) {
@@ -112,7 +112,8 @@ static int route(struct nats_connection *c, const struct subject_message *messag
     if (c->options.pedantic && !subject_is_valid(message->subject))
         return ERR_INVALID_ARGUMENT;
     int rv = subject_publish(&c->base.session, message);
-    if ((rv == 0 || rv == ERR_NO_ROUTE) && jetstream_capture(c->jetstream, message, c->frontend->is_cut_off))
+    if ((rv == 0 || rv == ERR_NO_ROUTE) &&
+        jetstream_capture(c->jetstream, message, c->frontend->is_cut_off, warning))
         return 0;
     return rv;
 }
@@ -140,7 +141,8 @@ void nats_publish(struct nats_connection *c, const struct nats_operation *op)
                                             .headers_size = op->headers_size,
                                             .size = op->payload_size};
     c->frontend->has_lagging_subscriber = false;
-    int rv = route(c, &message);
+    const char *warning = NULL;
+    int rv = route(c, &message, &warning);
     bool is_routed = rv == 0 || rv == ERR_NO_ROUTE;
     const char *rejection = view_write_rejection(c->base.server->service);
     /* Clients report a permissions violation without closing their connection, unlike other errors. */
@@ -151,6 +153,8 @@ void nats_publish(struct nats_connection *c, const struct nats_operation *op)
                     "Permissions Violation for Publish to \"%s\": streams may miss this message, because the "
                     "node cannot reach a majority",
                     op->subject);
+    else if (warning != NULL)
+        nats_reject(c, "Permissions Violation for Publish to \"%s\": %s", op->subject, warning);
     else if (is_routed)
         nats_acknowledge(c);
     else if (rv == ERR_SUBJECT_DENIED)

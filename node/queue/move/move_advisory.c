@@ -4,6 +4,7 @@
 
 #include "node/cluster/metadata/topic_subjects.h"
 #include "proto/error.h"
+#include <stdlib.h>
 
 enum { TOPIC_COST = 100, CAPTURING_TOPIC_COST = 2000 }; /* As in pace.h. */
 
@@ -39,8 +40,28 @@ static void search_topic(void *data, const struct topic_meta *topic)
     struct subject_list list;
     m->unpaid_cost += CAPTURING_TOPIC_COST;
     subject_list_parse(&list, topic_setting(topic, LABEL_SUBJECTS));
-    if (subject_list_overlaps(&list, m->advised.subject))
-        m->advised.log_id = topic->partitions[0].raft_group_id;
+    if (!subject_list_overlaps(&list, m->advised.subject))
+        return;
+    const char *limit = topic_setting(topic, LABEL_PREFIX "nats.max_msg_size");
+    m->advised.log_id = topic->partitions[0].raft_group_id;
+    m->advised.max_bytes = limit != NULL ? strtoll(limit, NULL, 10) : 0;
+}
+
+static bool fits_stream(struct mover *m, const struct advisory *advisory)
+{
+    if (m->advised.max_bytes <= 0)
+        return true;
+    struct bytes text = {0};
+    advisory_encode(advisory, &text);
+    size_t size = text.size;
+    bytes_close(&text);
+    if (size <= (uint64_t)m->advised.max_bytes)
+        return true;
+    char subject[2 * ADVISORY_SUBJECT_SIZE];
+    if (mover_may_warn(m))
+        LOG(m->host->logger, LOG_WARN, "a stream does not store an advisory that exceeds its max_msg_size",
+            "subject=%s bytes=%zu", logger_quote(subject, sizeof subject, m->advised.subject), size);
+    return false;
 }
 
 uint64_t move_advisory_target(struct mover *m, const struct departure *d, const struct queue_meta *q)
@@ -57,7 +78,7 @@ uint64_t move_advisory_target(struct mover *m, const struct departure *d, const 
         strcpy(m->advised.subject, subject);
         metadata_each_topic(mover_metadata(m), search_topic, m);
     }
-    return m->advised.log_id;
+    return m->advised.log_id != 0 && fits_stream(m, &advisory) ? m->advised.log_id : 0;
 }
 
 int move_advisory_compose(struct mover *m, const struct departure *d, const struct queue_meta *q)

@@ -96,7 +96,7 @@ static bool has_leg_to(const struct routed *r, uint64_t log_id, bool is_advisory
     return false;
 }
 
-static bool may_warn(struct mover *m)
+bool mover_may_warn(struct mover *m)
 {
     if (mover_now_ms(m) < m->next_warning_ms)
         return false;
@@ -111,7 +111,7 @@ static bool lacks_key_for(struct mover *m, const struct routed *r, const struct 
     if (q->storage != QUEUE_STREAM || m->letter.record.key != NULL ||
         !topic_config_compacts(&metadata_topic_by_id(mover_metadata(m), q->topic_id)->config))
         return false;
-    if (may_warn(m))
+    if (mover_may_warn(m))
         LOG(m->host->logger, LOG_WARN, "a dead letter waits because a compacted stream needs a key",
             "queue=%s offset=%lld stream=%s", logger_quote(queue, sizeof(queue), r->source->name),
             (long long)r->departure->offset, logger_quote(stream, sizeof(stream), q->name));
@@ -132,7 +132,7 @@ static bool is_too_large_for(struct mover *m, const struct routed *r, const stru
     uint32_t size = stream_record_size(&letter, topic->config.counts_as_memory);
     if (size < topic->config.retention_bytes)
         return false;
-    if (may_warn(m))
+    if (mover_may_warn(m))
         LOG(m->host->logger, LOG_WARN, "a dead letter waits because it exceeds its stream's retention.bytes",
             "queue=%s offset=%lld stream=%s bytes=%u", logger_quote(queue, sizeof(queue), r->source->name),
             (long long)r->departure->offset, logger_quote(stream, sizeof(stream), q->name), size);
@@ -159,7 +159,7 @@ static bool is_kept_by_source(struct mover *m, const struct routed *r)
     char queue[2 * QUEUE_NAME_MAX];
     if (r->departure->reason == 0 || !denies(m, r->source, ACL_READ, NULL))
         return false;
-    if (may_warn(m))
+    if (mover_may_warn(m))
         LOG(m->host->logger, LOG_WARN, "a dead letter waits because its queue denies reading",
             "queue=%s offset=%lld", logger_quote(queue, sizeof(queue), r->source->name),
             (long long)r->departure->offset);
@@ -183,7 +183,7 @@ static bool is_rejected_by(struct mover *m, const struct routed *r, const struct
         (is_from_topic || !denies(m, q, ACL_WRITE, NULL)) &&
         (topic == NULL || !denies(m, q, ACL_WRITE, topic)))
         return false;
-    if (may_warn(m))
+    if (mover_may_warn(m))
         LOG(m->host->logger, LOG_WARN, "a dead letter waits because its target does not allow the source",
             "queue=%s offset=%lld target=%s", logger_quote(queue, sizeof(queue), r->source->name),
             (long long)r->departure->offset, logger_quote(target, sizeof(target), q->name));
@@ -213,7 +213,7 @@ static enum visit choose_queue(struct mover *m, const struct routed *r, const st
 static enum visit pass_over_costly(struct mover *m, const struct routed *r)
 {
     char queue[2 * QUEUE_NAME_MAX], exchange[2 * QUEUE_NAME_MAX];
-    if (may_warn(m))
+    if (mover_may_warn(m))
         LOG(m->host->logger, LOG_WARN, "a dead letter waits because routing it takes too long",
             "queue=%s offset=%lld exchange=%s", logger_quote(queue, sizeof(queue), r->source->name),
             (long long)r->departure->offset, logger_quote(exchange, sizeof(exchange), m->letter.exchange));
@@ -224,7 +224,7 @@ static enum visit pass_over_costly(struct mover *m, const struct routed *r)
 static enum visit pass_over_topic(struct mover *m, const struct routed *r)
 {
     char queue[2 * QUEUE_NAME_MAX], exchange[2 * QUEUE_NAME_MAX];
-    if (may_warn(m))
+    if (mover_may_warn(m))
         LOG(m->host->logger, LOG_WARN, "a dead letter waits because its exchange leads to an SNS topic",
             "queue=%s offset=%lld exchange=%s", logger_quote(queue, sizeof(queue), r->source->name),
             (long long)r->departure->offset, logger_quote(exchange, sizeof(exchange), m->letter.exchange));

@@ -52,6 +52,7 @@ struct mover {
     struct {
         char subject[ADVISORY_SUBJECT_SIZE]; /* The last search for a target, and its result. */
         uint64_t version, log_id;
+        int64_t max_bytes; /* The stream's max_msg_size, if positive. */
         struct bytes text; /* The memory of the last letter. */
         struct record_header header;
     } advised; /* Private to move_advisory.c. */
@@ -87,6 +88,8 @@ int mover_compose(struct mover *m, struct letter_input input);
 
 /* ---- move_route.c ---- */
 
+/* Returns true, at a limited rate, if the caller may log a warning. */
+bool mover_may_warn(struct mover *m);
 void move_route_plan(struct mover *m);
 /* Makes routing visit every departure again, because one that it has passed can now be routed. */
 void move_route_restart(struct mover *m);

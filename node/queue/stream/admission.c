@@ -1,14 +1,32 @@
 /* A batch with conditions, or for a topic that discards new messages, waits until the catalog has all earlier
  * ones, and is then screened. A response waits until the removals that its batch causes are committed.
- * Normally neither waits: the pages are in memory, and the removals commit with the batch. */
+ * While the index is far behind, every batch of a topic with limits waits. Normally none waits: the pages are
+ * in memory, and the removals commit with the batch. */
 #include "node/queue/stream/index_internal.h"
 
 #include "node/env/sabotage.h"
 #include "node/partition/transactions/transactions.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include <stdio.h>
 
-enum { WAIT_MS_MAX = 2000, HOLD_MS_MAX = 3000, POLL_MS = 100, DECOMPRESSED_BYTES_MAX = 2 << 20 };
+enum { WAIT_MS_MAX = 2000, STALL_MS = 1000, POLL_MS = 100, DECOMPRESSED_BYTES_MAX = 2 << 20 };
+
+static void drop_committed_versions(struct stream_index *x);
+
+/* Returns true if further batches would exceed the limits for long: the index is still reading the log, or
+ * responses have waited for it for some time. */
+static bool is_behind(struct stream_index *x)
+{
+    const struct admission *a = &x->admission;
+    if (!enforcement_displaces(x))
+        return false;
+    drop_committed_versions(x);
+    return !x->is_loaded ||
+           x->end_offset < index_reachable(x, max_i64(x->term_start_offset, a->settled_offset)) ||
+           (a->settled_offset < index_reachable(x, a->held_offset) &&
+            env_now_ms(x->log->env) - a->held_since_ms >= STALL_MS);
+}
 
 /* ---- screening ---- */
 
@@ -71,6 +89,8 @@ enum step admission_step(struct stream_index *x)
     struct admission *a = &x->admission;
     if (a->req == NULL)
         return STEP_IDLE;
+    if (a->screen == NULL && !append_screen_needs_index(a->req->screen, x->config))
+        return is_behind(x) ? STEP_IDLE : decide(x, 0, "");
     struct append_screen *result = a->req->screen != NULL ? a->req->screen : &a->own;
     int64_t offset = raft_group_next_offset(partition_group(x->partition));
     bool is_behind_transaction = index_reachable(x, offset) < offset;
@@ -134,7 +154,8 @@ static bool prepare(struct partition_gate *gate, struct produce_req *req, const 
     bool rejects_transaction = (enforcement_replaces(x) || append_screen_needs_index(NULL, x->config)) &&
                                batch_header_decode(batch->data, batch->size, batch->size, &header) == 0 &&
                                batch_is_transactional(&header);
-    if ((!rejects_transaction && !append_screen_needs_index(req->screen, x->config)) || !index_follow_term(x))
+    if (!index_follow_term(x) ||
+        (!rejects_transaction && !append_screen_needs_index(req->screen, x->config) && !is_behind(x)))
         return true;
     a->req = req;
     a->batch = *batch;
@@ -155,8 +176,10 @@ static bool prepare(struct partition_gate *gate, struct produce_req *req, const 
 
 bool stream_index_has_room(struct stream_index *x, const struct slice *batch)
 {
-    if (!x->is_open || !append_screen_needs_index(NULL, x->config))
+    if (!x->is_open)
         return true;
+    if (!append_screen_needs_index(NULL, x->config))
+        return !index_follow_term(x) || !is_behind(x);
     if (!x->is_loaded || x->pager.is_damaged || !index_follow_term(x) ||
         !index_has_reached(x, raft_group_next_offset(partition_group(x->partition))))
         return false;
@@ -221,10 +244,6 @@ static bool may_acknowledge(struct partition_gate *gate, int64_t end_offset)
         a->held_offset = end_offset;
         a->held_since_ms = now_ms;
     }
-    /* The records are stored, and a rebuild or a failing file must not stop the producers. Calls still wait.
-     */
-    if (now_ms - a->held_since_ms >= HOLD_MS_MAX)
-        return true;
     index_wake_within(x, POLL_MS); /* A removal below the start of the log commits without an event. */
     return false;
 }
@@ -237,7 +256,7 @@ void admission_continue(struct stream_index *x)
     if (a->req == NULL)
         return;
     if (!a->is_decided && env_now_ms(x->log->env) >= a->deadline_ms)
-        give_up(x, "the topic's index by subject is being rebuilt");
+        give_up(x, "the topic's index by subject is being rebuilt, or cannot use its files");
     if (!a->is_decided) {
         index_wake_within(x, POLL_MS);
         return;
@@ -260,7 +279,7 @@ void admission_end_term(struct stream_index *x)
 
 void admission_init(struct stream_index *x)
 {
-    x->gate = (struct partition_gate){.prepare = prepare, .may_acknowledge = may_acknowledge};
+    x->gate = (struct partition_gate){prepare, may_acknowledge, enforcement_is_expiring};
     x->admission.blocking_offset = -1;
     partition_set_gate(x->partition, &x->gate);
 }

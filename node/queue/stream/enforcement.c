@@ -4,6 +4,7 @@
 #include "node/queue/stream/index_internal.h"
 
 #include "node/cluster/role.h"
+#include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 
 enum { POLL_MS = 100, PAUSED_POLL_MS = 1000, EXPIRY_CHECK_MAX_MS = 60000 };
@@ -185,18 +186,37 @@ static enum step expire(struct stream_index *x)
     return STEP_IDLE;
 }
 
-bool stream_index_may_expire(const struct stream_index *x, int64_t offset, int64_t age_ms)
+/* Returns true if a message of this age may have expired at `time_ms` without the catalog having dropped it.
+ */
+static bool is_due(const struct stream_index *x, int64_t offset, int64_t age_ms, int64_t time_ms)
 {
     const struct topic_config *c = x->config;
-    if (!x->is_open || c->retention_ms < 0 || age_ms < c->retention_ms || !topic_config_deletes(c) ||
-        !may_expire(x) || !partition_clock_trusted(x->partition))
+    if (c->retention_ms < 0 || age_ms < c->retention_ms || !topic_config_deletes(c) || !may_expire(x) ||
+        !partition_clock_trusted(x->partition))
         return false;
-    if (!x->is_loaded || offset >= x->end_offset)
+    if (!x->is_loaded || offset >= x->end_offset || x->prefix_end > 0)
         return true;
-    if (!x->catalog.knows_first)
+    if (!x->catalog.knows_first || x->catalog.messages == 0)
         return x->catalog.messages > 0;
     /* An earlier message with a later time keeps this one. */
-    return partition_time_ms(x->partition) - max_i64(x->catalog.first_timestamp_ms, 0) >= c->retention_ms;
+    return time_ms - max_i64(x->catalog.first_timestamp_ms, 0) >= c->retention_ms;
+}
+
+bool stream_index_may_expire(const struct stream_index *x, int64_t offset, int64_t age_ms)
+{
+    return x->is_open && is_due(x, offset, age_ms, partition_time_ms(x->partition));
+}
+
+bool enforcement_is_expiring(struct partition_gate *gate, int64_t timestamp_ms, int64_t end_offset,
+                             int64_t time_ms)
+{
+    const struct stream_index *x = container_of(gate, struct stream_index, gate);
+    if (!x->is_open)
+        return false;
+    /* The catalog's first message decides. Without one, the catalog must have passed all records of the
+     * fetch. */
+    int64_t offset = x->is_loaded && x->catalog.messages > 0 ? 0 : index_reachable(x, end_offset) - 1;
+    return is_due(x, offset, time_ms - max_i64(timestamp_ms, 0), time_ms);
 }
 
 static enum step check_totals(struct stream_index *x)

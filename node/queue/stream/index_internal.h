@@ -5,6 +5,7 @@
  *   enforcement.c    limits and rollups
  *   interest.c       new messages that no queue wants
  *   admission.c      the partition's gate
+ *   republish.c      the copies of new messages for subscribers
  *   calls.c          the life of a call
  *   search.c         the work of a call */
 #ifndef QUEUE_STREAM_INDEX_INTERNAL_H
@@ -31,8 +32,11 @@ struct stream_indexes {
     struct logger *logger;
     struct log_limit log_limit;
     size_t intake_bytes; /* The records that wait in all indexes. */
-    uint64_t rebuilds, displaced, expired;
-    struct metric metrics[7];
+    size_t copies_bytes; /* Likewise for republish.c. */
+    republish_fn *republish;
+    void *republish_data;
+    uint64_t rebuilds, displaced, expired, republished, unrepublished;
+    struct metric metrics[9];
 };
 
 /* A queue of plain structs. */
@@ -99,6 +103,11 @@ struct admission {
     int64_t blocking_offset;
 };
 
+struct republishing {
+    int64_t next_offset;        /* The earlier records belong to another term, or have been taken. */
+    struct list parsed, linked; /* The copies before and after republish_link, by offset. */
+};
+
 struct stream_index {
     struct stream_indexes *shared;
     struct partition *partition;
@@ -136,6 +145,7 @@ struct stream_index {
     bool is_purging;  /* See stream_index_is_purging. */
     bool is_turn_of_calls;
     struct admission admission;
+    struct republishing republishing;
     struct list working, finishing; /* Calls. */
 };
 
@@ -200,6 +210,9 @@ enum step enforcement_check_permission(struct stream_index *x);
 void enforcement_note_message(struct stream_index *x, const struct indexed_message *m, uint64_t count);
 /* On the leader, STEP_IDLE means that all limits hold, and that the catalog knows its first message. */
 enum step enforcement_step(struct stream_index *x);
+/* See partition_gate. */
+bool enforcement_is_expiring(struct partition_gate *gate, int64_t timestamp_ms, int64_t end_offset,
+                             int64_t time_ms);
 
 /* ---- admission.c ---- */
 
@@ -210,6 +223,16 @@ enum step admission_step(struct stream_index *x);
 void admission_note_enforcement(struct stream_index *x);
 /* Releases responses, and resumes a decided batch. That may destroy the index. */
 void admission_continue(struct stream_index *x);
+
+/* ---- republish.c ---- */
+
+void republish_take(struct stream_index *x, const struct record *record);
+/* Call it before the catalog adds the record. Returns false if the step must be repeated. */
+bool republish_link(struct stream_index *x, int64_t offset, const char *subject);
+/* Sends the copies that are committed. */
+void republish_continue(struct stream_index *x);
+/* Drops all copies except the linked ones below that offset. */
+void republish_drop(struct stream_index *x, int64_t kept_end_offset);
 
 /* ---- calls.c and search.c ---- */
 

@@ -71,6 +71,7 @@ static void take_record(struct stream_index *x, const struct record *record, int
     if (id != NULL)
         bytes_append(&in->last_id, id->value, id->value_size);
     in->last_timestamp_ms = record->timestamp_ms;
+    republish_take(x, record);
 }
 
 /* Only a thinned batch is numbered by its deltas; see log_scan.c. */
@@ -146,8 +147,13 @@ enum step intake_add(struct stream_index *x)
         x->end_offset = in->end_offset;
         return has_advanced ? STEP_TAKEN : STEP_IDLE;
     }
+    const char *subject = w->subject_size > 0 ? w->subject : partition_topic(x->partition);
+    bool needs_large_pages =
+        w->subject_size > SMALL_PAGE_SUBJECT_MAX + 1 && x->pager.page_size < PAGE_SIZE_LARGE;
+    if (!needs_large_pages && !republish_link(x, w->offset, subject))
+        return STEP_BLOCKED;
     if (w->offset >= x->floor && !partition_is_removed(x->partition, REMOVALS_COMMITTED, w->offset)) {
-        if (w->subject_size > SMALL_PAGE_SUBJECT_MAX + 1 && x->pager.page_size < PAGE_SIZE_LARGE) {
+        if (needs_large_pages) {
             intake_rebuild(x, PAGE_SIZE_LARGE, NULL);
             return STEP_TAKEN;
         }
@@ -155,8 +161,7 @@ enum step intake_add(struct stream_index *x)
                                           .timestamp_ms = w->timestamp_ms,
                                           .size = w->size,
                                           .rollup = w->rollup,
-                                          .subject = w->subject_size > 0 ? w->subject
-                                                                         : partition_topic(x->partition)};
+                                          .subject = subject};
         if (!add_message(x, &m))
             return STEP_BLOCKED;
     }

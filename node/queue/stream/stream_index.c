@@ -192,6 +192,7 @@ static void end_term(struct stream_index *x)
     bool is_committed = index_is_committed(x, (struct index_version){x->intake.end_offset, x->removals});
     calls_fail(x, ERR_NOT_LEADER);
     admission_end_term(x);
+    republish_drop(x, x->committed_offset);
     x->term = 0;
     x->prefix_end = x->prefix_next = 0;
     x->committed_removals = x->removals;
@@ -210,6 +211,7 @@ bool index_follow_term(struct stream_index *x)
         end_term(x);
     x->term = term;
     x->term_start_offset = x->committed_offset = x->plain_end_offset = partition_high_watermark(x->partition);
+    x->republishing.next_offset = x->term_start_offset;
     x->enforcement.awaits_removal = false;
     x->enforcement.enforced_offset = x->enforcement.ignored_offset = 0;
     x->new_offset = x->term_start_offset;
@@ -292,6 +294,7 @@ static void run(struct stream_index *x)
     index_work(x, true);
     if (x->is_loaded && partition_storage(x->partition) != NULL)
         intake_continue(x);
+    republish_continue(x);
     calls_continue(x);
     admission_continue(x);
 }
@@ -410,6 +413,7 @@ static void deactivate(struct stream_index *x)
 {
     calls_fail(x, ERR_UNKNOWN_TOPIC);
     admission_end_term(x);
+    republish_drop(x, 0);
     unload(x);
     x->is_open = false;
 }
@@ -421,6 +425,8 @@ static void on_configured(struct partition_observer *o, const struct topic_confi
         if (!x->has_pager)
             pager_open(&x->pager, &x->shared->cache, x->log->directory, x->log->id, &pager_callbacks);
         x->is_open = x->has_pager = true;
+        if (x->term != 0) /* The topic has been indexed before, perhaps in this term. */
+            x->republishing.next_offset = partition_high_watermark(x->partition);
     } else if (!topic_config_is_indexed(config) && x->is_open) {
         deactivate(x);
         pager_reset(&x->pager, PAGE_SIZE_SMALL);
@@ -449,6 +455,8 @@ struct stream_index *stream_index_create(struct stream_indexes *shared, struct p
                                               .before_append = on_before_append};
     list_init(&x->working);
     list_init(&x->finishing);
+    list_init(&x->republishing.parsed);
+    list_init(&x->republishing.linked);
     intake_init(x);
     admission_init(x);
     partition_observe(p, &x->observer);
@@ -475,15 +483,19 @@ void stream_index_destroy(struct stream_index *x)
 static double read_memory_bytes(void *data)
 {
     const struct stream_indexes *s = data;
-    return (double)(s->cache.clean_bytes + s->cache.dirty_bytes + s->cache.writing_bytes + s->intake_bytes);
+    return (double)(s->cache.clean_bytes + s->cache.dirty_bytes + s->cache.writing_bytes + s->intake_bytes +
+                    s->copies_bytes);
 }
 
 struct stream_indexes *stream_indexes_create(struct env *env, struct logger *logger, struct metrics *metrics,
-                                             size_t memory_bytes)
+                                             size_t memory_bytes, republish_fn *republish,
+                                             void *republish_data)
 {
     struct stream_indexes *s = memory_zalloc(sizeof *s);
     struct metric *m = s->metrics;
     s->logger = logger;
+    s->republish = republish;
+    s->republish_data = republish_data;
     page_cache_init(&s->cache, env, env_limit(env, SCALED_LIMIT_SIDE_RUN, memory_bytes, SMALL_CACHE_BYTES));
     metrics_add_gauge(metrics, m++, "flotilla_subject_index_bytes", "Memory of the indexes by subject.", NULL,
                       read_memory_bytes, s);
@@ -503,6 +515,11 @@ struct stream_indexes *stream_indexes_create(struct env *env, struct logger *log
         "Messages that this node has removed for a limit on the messages or bytes of a stream or "
         "subject, or for a rollup.",
         NULL, &s->displaced);
+    metrics_add_counter(metrics, m++, "flotilla_stream_republished_messages_total",
+                        "Messages that this node has republished for a stream.", NULL, &s->republished);
+    metrics_add_counter(metrics, m++, "flotilla_stream_republish_drops_total",
+                        "Messages that were not republished, because too many were waiting.", NULL,
+                        &s->unrepublished);
     metrics_add_counter(metrics, m, "flotilla_stream_expired_messages_total",
                         "Messages that this node has removed for a stream's limit on their age.", NULL,
                         &s->expired);

@@ -12,11 +12,13 @@
 #include "node/base/metrics.h"
 #include "node/queue/log/queue_log.h"
 #include "node/queue/stream/stream_call.h"
+#include "proto/queue/stream_record.h"
 
 struct stream_indexes; /* What the indexes of a node share. */
 
 struct stream_indexes *stream_indexes_create(struct env *env, struct logger *logger, struct metrics *metrics,
-                                             size_t memory_bytes);
+                                             size_t memory_bytes, republish_fn *republish,
+                                             void *republish_data);
 void stream_indexes_destroy(struct stream_indexes *shared);
 
 /* Attaches an index to a replica that has not opened yet. It is small and idle unless the topic is indexed.
@@ -30,8 +32,8 @@ void stream_index_destroy(struct stream_index *index);
 int stream_index_call(struct stream_index *index, struct stream_call *call,
                       const struct stream_request *request,
                       void (*cb)(struct stream_call *call, int status, const struct stream_result *result));
-/* Returns false if the topic discards new messages, and has no room for a valid batch that bypasses its
- * screening. */
+/* Returns false if a valid batch that bypasses the partition's gate must wait, because the index is behind,
+ * or the topic discards new messages and has no room. */
 bool stream_index_has_room(struct stream_index *index, const struct slice *batch);
 /* Returns true if the leader must not deliver the message yet, because its age has passed and the index may
  * be about to remove it. */

@@ -113,7 +113,8 @@ void admin_catch_up(const struct session *session, struct admin_req *req, admin_
 
 /* ---- topics ---- */
 
-/* Returns false, and completes the call, if the topic would capture subjects that the session may not read.
+/* Returns false, and completes the call, if the topic would capture or republish subjects without the
+ * session's right.
  */
 static bool require_subjects(const struct session *session, struct admin_req *req,
                              const struct topic_spec *spec)
@@ -123,6 +124,9 @@ static bool require_subjects(const struct session *session, struct admin_req *re
     for (size_t i = 0; i < spec->config_count && status == 0; i++)
         if (strcmp(spec->config[i].name, LABEL_SUBJECTS) == 0 && spec->config[i].value != NULL)
             status = captures_authorize(session, spec->config[i].value, message, sizeof(message));
+        else if (strcmp(spec->config[i].name, LABEL_REPUBLISH) == 0 && spec->config[i].value != NULL)
+            status = captures_authorize_republish(session, spec->name, spec->config[i].value, message,
+                                                  sizeof(message));
     if (status != 0)
         finish_locally(session->service, req, status, message);
     return status == 0;

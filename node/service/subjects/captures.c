@@ -3,6 +3,7 @@
 #include "node/base/hash.h"
 #include "node/service/metadata_view.h"
 #include "node/service/subjects/subject_access.h"
+#include "proto/error.h"
 #include "proto/util/memory.h"
 #include <stdio.h>
 
@@ -129,7 +130,7 @@ int captures_authorize(const struct session *session, const char *label, char *m
     struct subject_list list;
     subject_list_parse(&list, label); /* The controller rejects an invalid label. */
     for (size_t i = 0; i < list.count; i++) {
-        int denial = subject_authorize_read_all(session, list.patterns[i]);
+        int denial = subject_authorize_all(session, ACL_READ, list.patterns[i]);
         if (denial != 0) {
             snprintf(message, message_size, "user %.100s lacks the right to read all subjects of %.100s",
                      session->user, list.patterns[i]);
@@ -137,4 +138,22 @@ int captures_authorize(const struct session *session, const char *label, char *m
         }
     }
     return 0;
+}
+
+int captures_authorize_republish(const struct session *session, const char *topic, const char *label,
+                                 char *message, size_t message_size)
+{
+    char pattern[SUBJECT_MAX + 1];
+    if (!republish_pattern(label, pattern)) {
+        snprintf(message, message_size, "the destination of republish is invalid");
+        return ERR_INVALID_CONFIG;
+    }
+    int denial = authorize(session, ACL_READ, ACL_TOPIC, topic);
+    if (denial == 0)
+        denial = subject_authorize_all(session, ACL_WRITE, pattern);
+    if (denial != 0)
+        snprintf(message, message_size,
+                 "user %.64s needs the rights to read the topic and to write all subjects of %.100s",
+                 session->user, pattern);
+    return denial;
 }

@@ -33,6 +33,10 @@ void captures_await(const struct service *s, struct routing_wait *wait,
 /* Returns 0 if the session may read every subject that this value of LABEL_SUBJECTS captures, and otherwise
  * ERR_SUBJECT_DENIED with a message. */
 int captures_authorize(const struct session *session, const char *label, char *message, size_t message_size);
+/* Works likewise for LABEL_REPUBLISH, which needs the rights to read the topic and to write every
+ * destination. */
+int captures_authorize_republish(const struct session *session, const char *topic, const char *label,
+                                 char *message, size_t message_size);
 
 /* Returns true if the topic's label has the value "true". */
 bool topic_has_flag(const struct topic_meta *topic, const char *label);

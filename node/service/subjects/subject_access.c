@@ -45,6 +45,7 @@ static bool is_partly_readable(const struct session *session, const char *patter
 
 struct prefix_check {
     const struct session *session;
+    enum acl_operation operation;
     char prefix[SUBJECT_MAX];
     int status;
 };
@@ -54,19 +55,19 @@ static void check_denied_name(void *data, const struct acl *rule)
     struct prefix_check *check = data;
     if (check->status == 0 && rule->resource == ACL_SUBJECT && rule->permission == ACL_DENY &&
         strncmp(rule->name, check->prefix, strlen(check->prefix)) == 0)
-        check->status = authorize(check->session, ACL_READ, ACL_SUBJECT, rule->name);
+        check->status = authorize(check->session, check->operation, ACL_SUBJECT, rule->name);
 }
 
-int subject_authorize_read_all(const struct session *session, const char *pattern)
+int subject_authorize_all(const struct session *session, enum acl_operation operation, const char *pattern)
 {
-    struct prefix_check check = {.session = session};
-    check.status = authorize(session, ACL_READ, ACL_SUBJECT, pattern);
+    struct prefix_check check = {.session = session, .operation = operation};
+    check.status = authorize(session, operation, ACL_SUBJECT, pattern);
     if (check.status == 0 && subject_patterns_overlap(pattern, ALL_INBOXES))
-        check.status = authorize(session, ACL_READ, ACL_SUBJECT, ALL_INBOXES);
+        check.status = authorize(session, operation, ACL_SUBJECT, ALL_INBOXES);
     if (check.status != 0 || !prefix_of(pattern, check.prefix))
         return check.status;
     /* A rule must allow the entire prefix, and no rule may deny this session a name below it. */
-    check.status = authorize(session, ACL_READ, ACL_SUBJECT, check.prefix);
+    check.status = authorize(session, operation, ACL_SUBJECT, check.prefix);
     acl_table_each(metadata_acls(view_metadata(session->service)), NULL, check_denied_name, &check);
     return check.status;
 }

@@ -2,6 +2,7 @@
 #ifndef SERVICE_SUBJECTS_SUBJECT_ACCESS_H
 #define SERVICE_SUBJECTS_SUBJECT_ACCESS_H
 
+#include "node/service/access/authorize.h"
 #include "node/service/subjects/interest.h"
 
 /* Returns 0 or ERR_SUBJECT_DENIED. `interests` shows which users own which inboxes. */
@@ -11,7 +12,7 @@ int subject_authorize_subscribe(const struct session *session, const struct inte
 bool subject_is_readable(const struct service *s, const struct interest_key *key, const char *subject);
 /* Returns true if the interest's reader may now read the queue, which is named as in ACLs. */
 bool subject_queue_is_readable(const struct service *s, const struct interest_key *key, const char *queue);
-/* Returns 0 if the session may read every subject that matches the pattern, or ERR_SUBJECT_DENIED. */
-int subject_authorize_read_all(const struct session *session, const char *pattern);
+/* Returns 0 if the session has the right on every subject that matches the pattern, or ERR_SUBJECT_DENIED. */
+int subject_authorize_all(const struct session *session, enum acl_operation operation, const char *pattern);
 
 #endif

@@ -3,7 +3,6 @@ import re
 
 # Fields of a configuration that Flotilla rejects. The error must name the field, and NATS then does not get the step.
 REJECTED = {
-    "republish": "It is a copy of the stream, like a mirror.",
     "mirror_direct": "There are no mirrors.",
     "placement": "The balancer places the replicas.",
     "first_seq": "A sequence is an offset plus one, and offsets start at 0.",
@@ -26,7 +25,6 @@ IGNORED = {
 # - Where a consumer skips messages, its position may be any sequence of the gap, so the next matching message is compared.
 #
 # Calls that the sequences avoid:
-# - NATS gets file storage where Flotilla gets memory storage, which is on disk too, and so counts its bytes as files do.
 # - NATS does not respond to a publish with an invalid Nats-Rollup. Flotilla rejects it.
 # - NATS sends an advisory for +TERM even if the message is settled or removed already. Flotilla sends one for each message,
 #   with the numbers of its last delivery.
@@ -51,7 +49,7 @@ IGNORED = {
 # - An update of a sealed stream must repeat deny_delete and deny_purge in NATS. In Flotilla, they stay set anyway.
 # - A purge below the sequence 1 removes all messages in NATS, and none in Flotilla and NATS 2.15.
 # - For Nats-Rollup: sub and Nats-Expected-Last-Subject-Sequence, NATS takes a published wildcard as a filter. Flotilla rejects
-#   the rollup, and takes the subject of the condition literally.
+#   both.
 # - Of two reasons to reject one publish or creation, the brokers may report different ones.
 # - NATS accepts a change of deliver_group, but keeps delivering to the former group. Flotilla obeys it.
 

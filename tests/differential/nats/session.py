@@ -7,7 +7,6 @@ import json
 import re
 import time
 
-from nats_server import ANNOUNCED
 from raw_client import Client
 from steps import SHORT_NS
 
@@ -86,6 +85,8 @@ class Session:
         for kind in "MAX_DELIVERIES", "MSG_TERMINATED":
             self.worker.subscribe("$JS.EVENT.ADVISORY.CONSUMER.%s.%s.*" % (kind, stream), self.events)
         self.worker.subscribe("$JS.EVENT.METRIC.CONSUMER.ACK.%s.*" % stream, self.events)
+        self.republished = []
+        self.worker.subscribe("copy.%s.>" % prefix, self.republished)
         self.worker.flush()
 
     def close(self):
@@ -126,6 +127,7 @@ class Session:
                 consumer.raced.update(range(consumer.checked, len(consumer.received)))
             state[name]["received"] = [describe(message) | ({"pending": None} if i in consumer.raced else {})
                                        for i, message in enumerate(consumer.received)]
+        state["republished"] = {str(i): describe(message) for i, message in enumerate(self.republished)}
         state["advisories"] = sorted((normalize(json.loads(event.body)) for event in self.events),
                                      key=lambda event: (event["consumer"], event["stream_seq"], event["type"]))
         state["deletion_advisories" + "_after_purge" * self.has_purged_deliveries] = [
@@ -166,14 +168,9 @@ class Session:
     # ---- streams ----
 
     def configure(self, verb, config):
-        storages = {"file": "file", "memory": "memory"}
-        if self.writer.version == ANNOUNCED and (self.config or config).get("storage") == "memory":
-            storages = {"file": "memory", "memory": "file"}  # See differences.py.
-        storage = {"storage": storages[config.get("storage", "file")]} if "memory" in (storages["file"], config.get("storage")) else {}
-        response = self.writer.api("STREAM.%s.%s" % (verb, self.stream), config | storage)
+        response = self.writer.api("STREAM.%s.%s" % (verb, self.stream), config)
         if "error" not in response:
             self.config = config
-            response["config"]["storage"] = storages[response["config"]["storage"]]
         return response | {"state": None}
 
     def create_stream(self, config, if_missing=False, is_bucket=False):

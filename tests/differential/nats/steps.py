@@ -12,16 +12,19 @@ SUBJECTS = ("@P.a.x", "@P.a.y", "@P.b.x", "@P.c")
 PATTERNS = SUBJECTS + ("@P.a.*", "@P.*.x", "@P.>", "@P.none")
 CONSUMERS = ("c1", "c2", "c3")
 
+REPUBLISH = ({"src": "@P.a.*", "dest": "copy.@P.{{wildcard(1)}}"}, {"src": "@P.>", "dest": "copy.@P.>", "headers_only": True},
+             {"dest": "copy.@P.>"})
 STREAM_FIELDS = dict(
     retention=("limits", "interest", "workqueue"), max_msgs=(-1, 1, 3, 6), max_bytes=(-1, 150, 400), max_age=(0, HOUR_NS),
     max_msgs_per_subject=(-1, 1, 2, 3), max_msg_size=(-1, 60), max_consumers=(-1, 1, 2), discard=("old", "new"),
-    storage=("file", "memory"), duplicate_window=(0, HOUR_NS), allow_direct=(True, True, False), allow_rollup_hdrs=(True, True, False))
+    storage=("file", "memory"), duplicate_window=(0, HOUR_NS), allow_direct=(True, True, False), allow_rollup_hdrs=(True, True, False),
+    republish=REPUBLISH)
 RARE_STREAM_FIELDS = dict(
     description=("", "text"), metadata=({"owner": "a"}, {}), num_replicas=(0, 1, -1), no_ack=(True, False), deny_delete=(True, False),
     deny_purge=(True, False), sealed=(True, False), discard_new_per_subject=(True, False), compression=("none", "s2"), first_seq=(100,),
     subjects=(["@P.a.*", "@P.c"], ["@P.>"], ["@P.>", "@P.c"], ["@P..x"]), mirror_direct=(False, True), max_age=(1,), duplicate_window=(-1, 1),
     consumer_limits=({"max_ack_pending": 2}, {"inactive_threshold": HOUR_NS}), placement=({"tags": ["ssd"]},),
-    republish=({"src": "@P.a.*", "dest": "copy.@P.{{wildcard(1)}}"}, {"src": "@P.>", "dest": "copy.@P.>", "headers_only": True}),
+    republish=REPUBLISH + (None, {"src": "@P.a.*", "dest": "@P.b.$1"}, {"src": "@P.a.*", "dest": "copy.@P.$2"}),
     subject_transform=({"src": "@P.a.*", "dest": "@P.b.{{wildcard(1)}}"},), retention=("unknown",), template_owner=("",))
 CONSUMER_FIELDS = dict(max_deliver=(-1, 1, 2, 3), max_ack_pending=(-1, 1, 2, 4), filter_subject=PATTERNS + ("",))
 RARE_CONSUMER_FIELDS = dict(
@@ -89,7 +92,7 @@ class Generator:
     def create_stream(self):
         if self.is_bucket:
             return ["create_stream", dict(config=BUCKET | dict(max_msgs_per_subject=self.choose(1, 1, 2, 5)) |
-                                          self.some(dict(max_bytes=(400,), max_msg_size=(60,), storage=("memory",)), 0.15), is_bucket=True)]
+                                          self.some(dict(max_bytes=(400,), max_msg_size=(60,), storage=("memory",), republish=REPUBLISH), 0.15), is_bucket=True)]
         config = self.some(STREAM_FIELDS, 0.2 if self.has_consumers else 0.4) | self.some(dict(allow_direct=(True,)), 0.5)
         if self.has_consumers:
             config |= self.some(dict(retention=("interest", "workqueue")), 0.35)

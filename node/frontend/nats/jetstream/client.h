@@ -3,13 +3,22 @@
 #define FRONTEND_NATS_JETSTREAM_CLIENT_H
 
 #include "node/base/id_map.h"
+#include "node/base/log_limit.h"
 #include "node/env/env.h"
 #include "node/frontend/nats/jetstream/jetstream.h"
 
 /* Limits on pending API requests. A connection stops reading at the first, and gets errors at the second. */
 enum { JS_CLIENT_REQUESTS_MAX = 32 };
 
-enum js_counter { JS_REQUESTS, JS_REQUEST_ERRORS, JS_STORED, JS_DUPLICATES, JS_REJECTED, JS_COUNTERS };
+enum js_counter {
+    JS_REQUESTS,
+    JS_REQUEST_ERRORS,
+    JS_STORED,
+    JS_DUPLICATES,
+    JS_REJECTED,
+    JS_IGNORED_HEADERS,
+    JS_COUNTERS
+};
 
 struct jetstream {
     struct service *service;
@@ -21,6 +30,7 @@ struct jetstream {
     struct list requests;
     struct session session; /* The node's own. */
     struct jetstream_client *announcer;
+    struct log_limit log_limit;
     uint64_t counters[JS_COUNTERS];
     struct metric metrics[JS_COUNTERS];
 };

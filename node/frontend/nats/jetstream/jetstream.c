@@ -18,6 +18,9 @@ static const struct {
     [JS_STORED] = {PUBLISHES, "outcome=\"stored\""},
     [JS_DUPLICATES] = {PUBLISHES, "outcome=\"duplicate\""},
     [JS_REJECTED] = {PUBLISHES, "outcome=\"failed\""},
+    [JS_IGNORED_HEADERS] =
+        {"flotilla_jetstream_ignored_headers_total",
+         "Publishes without a response whose headers for servers after NATS 2.10 had no effect.", NULL},
 };
 
 static void on_announcer_writable(void *data)

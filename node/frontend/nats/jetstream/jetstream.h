@@ -30,9 +30,10 @@ bool jetstream_execute(struct jetstream_client *client, const struct subject_mes
 bool jetstream_owns_subject(const char *subject);
 /* Stores a message that subject_publish has accepted, if a stream captures its subject. Returns true in that
  * case, so the caller must not report that there are no responders. `may_be_stale` is true if this node has
- * no routing lease. The message is then stored only once a lease has confirmed its stream. */
+ * no routing lease. The message is then stored only once a lease has confirmed its stream. Unless `warning`
+ * is NULL, it may be set to a static text for a publisher that gets no response. */
 bool jetstream_capture(struct jetstream_client *client, const struct subject_message *message,
-                       bool may_be_stale);
+                       bool may_be_stale, const char **warning);
 /* Passes a message that jetstream_execute is about to handle to the subscribers and the stream of its
  * subject. */
 void jetstream_show(struct jetstream_client *client, const struct subject_message *request,

@@ -74,6 +74,17 @@ static void send_ack(struct service *s, const struct pending_ack *ack, const str
     subject_respond(s, ack->inbox, &message);
 }
 
+/* No response reports this problem to the publisher. */
+static void log_unreported(struct jetstream_client *client, const char *outcome, const char *reason)
+{
+    struct service *s = client->js->service;
+    char user[256], quoted[512];
+    LOG_LIMITED(&client->js->log_limit, env_now_ms(s->env), outcome, s->logger, LOG_WARN,
+                "a stream cannot obey a publish that gets no response", "user=%s outcome=%s reason=%s",
+                logger_quote(user, sizeof user, client->session->user), outcome,
+                logger_quote(quoted, sizeof quoted, reason));
+}
+
 /* ---- the publisher ---- */
 
 static void expect_ack(struct js_publisher *p, uint64_t sequence, const char *inbox, const char *stream)
@@ -98,8 +109,11 @@ static void on_completed(void *data, const struct publish_result *result)
     struct jetstream *js = p->client->js;
     js->counters[result->status != 0 ? JS_REJECTED : result->is_duplicate ? JS_DUPLICATES : JS_STORED]++;
     struct pending_ack *ack = first_ack(p);
-    if (ack == NULL || ack->sequence != result->sequence)
+    if (ack == NULL || ack->sequence != result->sequence) {
+        if (result->status != 0)
+            log_unreported(p->client, "failed", result->message);
         return;
+    }
     if (p->ack_bytes >= ACK_BYTES_MAX)
         js_client_wake(p->client);
     p->ack_bytes -= ack->size;
@@ -166,18 +180,29 @@ static bool admit(const struct capture *stream, const struct subject_message *me
     return true;
 }
 
-static bool rolls_up_subject(const struct js_incoming *incoming, const char *topic)
+/* NATS would take a wildcard in the stored subject as a filter for these headers, and a stream takes it
+ * literally. */
+static bool check_wildcards(const struct js_incoming *incoming, const char *topic, const char *subject,
+                            struct js_error *error)
 {
+    if ((!incoming->is_rollup && incoming->last_subject_sequence < 0) || subject_is_valid(subject))
+        return true;
+    if (incoming->last_subject_sequence >= 0)
+        return js_error_set(
+            error, JS_BAD_REQUEST,
+            "Nats-Expected-Last-Subject-Sequence is not supported for a subject with a wildcard");
     struct stream_record stored;
-    if (!incoming->is_rollup)
-        return false;
     stream_record_of(&incoming->record, topic, &stored);
-    return stored.rollup == ROLLUP_SUBJECT;
+    return stored.rollup != ROLLUP_SUBJECT ||
+           js_error_set(
+               error, JS_ROLLUP_FAILED,
+               "rollup of a subject with a wildcard is not supported: purge the stream with a filter");
 }
 
+/* Sets `difference` if NATS 2.10 or a later server would do something else. */
 static bool store(struct jetstream_client *client, const struct capture *stream,
                   const struct subject_message *message, const char *inbox, bool may_be_stale,
-                  struct js_error *error)
+                  const char **difference, struct js_error *error)
 {
     struct js_incoming incoming;
     char transformed[SUBJECT_MAX + 1];
@@ -191,11 +216,17 @@ static bool store(struct jetstream_client *client, const struct capture *stream,
                               : message->subject;
     if (subject == NULL)
         return js_error_set(error, JS_BAD_REQUEST, "the stream's subject_transform yields no valid subject");
-    /* NATS would take the subject as a filter, and a stream takes it literally. */
-    if (rolls_up_subject(&incoming, stream->topic) && !subject_is_valid(subject))
-        return js_error_set(
-            error, JS_ROLLUP_FAILED,
-            "rollup of a subject with a wildcard is not supported: purge the stream with a filter");
+    if (!check_wildcards(&incoming, stream->topic, subject, error)) {
+        *difference = "not stored, because a rollup or a condition cannot apply to a subject with a wildcard";
+        return false;
+    }
+    if (incoming.newer != NULL) {
+        char name[64];
+        snprintf(name, sizeof name, "%.*s", (int)incoming.newer->key_size, incoming.newer->key);
+        client->js->counters[JS_IGNORED_HEADERS]++;
+        log_unreported(client, "header_ignored", name);
+        *difference = "the stream takes the message, but ignores its headers that are newer than NATS 2.10";
+    }
     const struct record_header *id = incoming.last_id;
     char *last_id = id != NULL ? memcpy(memory_zalloc(id->value_size + 1), id->value, id->value_size) : NULL;
     /* A last sequence equals the next offset. */
@@ -219,7 +250,7 @@ static bool store(struct jetstream_client *client, const struct capture *stream,
 }
 
 bool jetstream_capture(struct jetstream_client *client, const struct subject_message *message,
-                       bool may_be_stale)
+                       bool may_be_stale, const char **warning)
 {
     struct jetstream *js = client->js;
     const struct capture *stream = captures_find(js->captures, message->subject);
@@ -227,10 +258,16 @@ bool jetstream_capture(struct jetstream_client *client, const struct subject_mes
         return false;
     const char *inbox = stream->acknowledges ? message->reply : NULL;
     struct js_error error;
-    if (!store(client, stream, message, inbox, may_be_stale, &error)) {
+    const char *difference = NULL;
+    if (!store(client, stream, message, inbox, may_be_stale, &difference, &error)) {
         js->counters[JS_REJECTED]++;
-        send_error(js->service, inbox, stream->topic, &error);
+        if (inbox != NULL)
+            send_error(js->service, inbox, stream->topic, &error);
+        else
+            log_unreported(client, "failed", error.description);
     }
+    if (inbox == NULL && warning != NULL)
+        *warning = difference;
     return true;
 }
 
@@ -244,7 +281,7 @@ void jetstream_show(struct jetstream_client *client, const struct subject_messag
     struct subject_message stored = *request;
     stored.subject = address;
     stored.reply = NULL;
-    jetstream_capture(client, &stored, may_be_stale);
+    jetstream_capture(client, &stored, may_be_stale, NULL);
 }
 
 void jetstream_announce(struct jetstream *js, const struct subject_message *message)
@@ -252,7 +289,7 @@ void jetstream_announce(struct jetstream *js, const struct subject_message *mess
     if (subject_has_subscribers(js->service, message->subject))
         subject_respond(js->service, message->subject, message);
     if (!jetstream_client_is_full(js->announcer))
-        jetstream_capture(js->announcer, message, !captures_are_current(js->service));
+        jetstream_capture(js->announcer, message, !captures_are_current(js->service), NULL);
 }
 
 bool jetstream_is_unconfirmed_write(struct jetstream_client *client, const struct subject_message *message)

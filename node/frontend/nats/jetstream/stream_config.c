@@ -2,11 +2,10 @@
 
 #include "node/api/values.h"
 #include "node/base/assert.h"
-#include "node/frontend/nats/jetstream/transform.h"
+#include "node/frontend/nats/jetstream/stream_subjects.h"
 #include "node/service/queues/definitions.h"
 #include "node/service/subjects/captures.h"
 #include "node/service/subjects/subjects.h"
-#include "proto/nats/advisory.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
 
@@ -41,10 +40,10 @@ static const struct js_field fields[] = {
     {"compression", .type = JS_STRING},
     {"consumer_limits", .type = JS_OBJECT},
     {"subject_transform", .type = JS_OBJECT},
+    {"republish", .type = JS_OBJECT},
     {"mirror", .hint = NO_COPIES},
     {"mirror_direct", .hint = NO_COPIES},
     {"sources", .hint = NO_COPIES},
-    {"republish", .hint = "subscribe to the stream's subjects, or use a push consumer"},
     {"placement", .hint = "the cluster places the replicas, and `flotilla partition` moves them"},
     {"first_seq", .accepted = "1", .hint = "sequences start at 1"},
     {"persist_mode", .accepted = "default"},
@@ -52,8 +51,6 @@ static const struct js_field fields[] = {
 };
 static const struct js_field consumer_limit_fields[] = {
     {"inactive_threshold", .type = JS_INTEGER}, {"max_ack_pending", .type = JS_INTEGER}, {0}};
-static const struct js_field transform_fields[] = {
-    {"src", .type = JS_STRING}, {"dest", .type = JS_STRING}, {0}};
 
 /* The form in which a setting stores a field. */
 enum form {
@@ -104,6 +101,7 @@ static const struct mapping {
     {"duplicate_window", TOPIC_CONFIG_DEDUP_WINDOW, .form = FORM_DURATION},
     {"subjects", LABEL_SUBJECTS, .form = FORM_SUBJECTS},
     {"subject_transform", LABEL_TRANSFORM, .form = FORM_TRANSFORM},
+    {"republish", LABEL_REPUBLISH, .form = FORM_TRANSFORM},
     {"max_msg_size", LABEL_MAX_MESSAGE_BYTES, .form = FORM_LIMIT},
     {"no_ack", LABEL_NO_ACK, .form = FORM_RARE_FLAG},
     {"allow_direct", LABEL_ALLOW_DIRECT, .form = FORM_FLAG},
@@ -185,23 +183,6 @@ static json_t *decode_consumer_limits(const char *text)
     return limits;
 }
 
-static char *encode_transform(const json_t *transform)
-{
-    const char *source = js_string(transform, "src"), *destination = js_string(transform, "dest");
-    if (destination[0] == '\0')
-        return NULL;
-    char *text = memory_alloc(strlen(source) + strlen(destination) + 2);
-    strcpy(stpcpy(stpcpy(text, source), " "), destination);
-    return text;
-}
-
-static json_t *decode_transform(const char *text)
-{
-    const char *space = text != NULL ? strchr(text, ' ') : NULL;
-    return space != NULL ? json_pack("{s:s%,s:s}", "src", text, (size_t)(space - text), "dest", space + 1)
-                         : NULL;
-}
-
 /* Returns the index of `text`, which may be NULL, in the choices, or -1. */
 static int find_choice(const struct mapping *m, const char *text)
 {
@@ -237,7 +218,7 @@ static char *encode(const struct mapping *m, const json_t *config)
     case FORM_CONSUMER_LIMITS:
         return json_object_size(value) > 0 ? json_dumps(value, JSON_COMPACT) : NULL;
     case FORM_TRANSFORM:
-        return encode_transform(value);
+        return stream_transform_encode(value);
     }
     return NULL;
 }
@@ -268,7 +249,7 @@ static json_t *decode(const struct mapping *m, const char *text)
     case FORM_CONSUMER_LIMITS:
         return decode_consumer_limits(text);
     case FORM_TRANSFORM:
-        return decode_transform(text);
+        return stream_transform_decode(text);
     }
     return NULL;
 }
@@ -285,58 +266,6 @@ static void set_field(json_t *config, const struct mapping *m, const char *text)
 }
 
 /* ---- requests ---- */
-
-/* Returns true if a stream would acknowledge requests that are meant for a server. */
-static bool captures_requests(const char *pattern)
-{
-    static const char *const events[] = {"$JS.EVENT.", "$SYS.ACCOUNT."};
-    static const char *const requests[] = {"$JS.>", "$JSC.>", "$NRG.>", "$SYS.>"};
-    for (size_t i = 0; i < sizeof events / sizeof *events; i++)
-        if (strncmp(pattern, events[i], strlen(events[i])) == 0)
-            return false;
-    for (size_t i = 0; i < sizeof requests / sizeof *requests; i++)
-        if (subject_patterns_overlap(pattern, requests[i]))
-            return true;
-    return false;
-}
-
-/* A consumer's leader stores these two advisories, and applies no transform. */
-static bool transforms_advisories(const char *pattern, const json_t *transform)
-{
-    static const char *const stored[] = {"$JS.EVENT.ADVISORY.CONSUMER.MAX_DELIVERIES.*.*",
-                                         "$JS.EVENT.ADVISORY.CONSUMER.MSG_TERMINATED.*.*"};
-    const char *source =
-        subject_pattern_is_valid(js_string(transform, "src")) ? js_string(transform, "src") : ">";
-    for (size_t i = 0; i < sizeof stored / sizeof *stored && *js_string(transform, "dest") != '\0'; i++)
-        if (subject_patterns_overlap(pattern, stored[i]) && subject_patterns_overlap(source, stored[i]))
-            return true;
-    return false;
-}
-
-static bool check_subjects(const char *name, json_t *body, struct js_error *error)
-{
-    if (js_is_empty(json_object_get(body, "subjects")))
-        json_object_set_new(body, "subjects", json_pack("[s]", name));
-    const json_t *subjects = json_object_get(body, "subjects");
-    for (size_t i = 0; i < json_array_size(subjects); i++) {
-        const char *pattern = json_string_value(json_array_get(subjects, i));
-        if (!subject_pattern_is_valid(pattern))
-            return js_error_set(error, JS_STREAM_INVALID_CONFIG, "invalid subject '%.200s'", pattern);
-        if (advisory_pattern_is_futile(pattern))
-            return js_error_set(error, JS_STREAM_INVALID_CONFIG,
-                                "no event has the subject '%.200s'; only the consumer advisories "
-                                "MAX_DELIVERIES, MSG_TERMINATED and MSG_NAKED and the metric ACK are sent",
-                                pattern);
-        if (transforms_advisories(pattern, json_object_get(body, "subject_transform")))
-            return js_error_set(
-                error, JS_STREAM_INVALID_CONFIG,
-                "subject_transform cannot apply to consumer advisories; capture them in a stream without it");
-        if (captures_requests(pattern) && !js_boolean(body, "no_ack"))
-            return js_error_set(error, JS_STREAM_INVALID_CONFIG,
-                                "subjects that overlap with the JetStream or system API require no_ack");
-    }
-    return true;
-}
 
 static bool check_durations(json_t *body, struct js_error *error)
 {
@@ -373,19 +302,6 @@ static bool check_choices(const json_t *body, struct js_error *error)
     return js_integer(body, "max_msgs_per_subject") > 0 ||
            js_error_set(error, JS_STREAM_INVALID_CONFIG,
                         "discard new per subject requires max msgs per subject > 0");
-}
-
-static bool check_transform(json_t *transform, bool is_update, struct js_error *error)
-{
-    if (!js_fields_check(transform, transform_fields, JS_STREAM_INVALID_CONFIG, error))
-        return false;
-    char *text = encode_transform(transform);
-    bool is_valid =
-        text == NULL || (strchr(js_string(transform, "src"), ' ') == NULL && js_transform_is_valid(text));
-    free(text);
-    return is_valid ||
-           js_error_set(error, is_update ? JS_STREAM_UPDATE_FAILED : JS_STREAM_CREATE_FAILED,
-                        "subject_transform is invalid, or uses a function other than wildcard and partition");
 }
 
 static bool check_identity(const char *name, const json_t *body, struct js_error *error)
@@ -428,8 +344,8 @@ bool stream_config_parse(struct stream_config *config, const char *name, json_t 
                             "stream configuration for create can not be sealed");
     if (js_integer(body, "max_msg_size") > INT32_MAX)
         return js_error_set(error, JS_STREAM_INVALID_CONFIG, "max_msg_size must be at most %d", INT32_MAX);
-    if (!check_subjects(name, body, error) || !check_durations(body, error) ||
-        !check_transform(json_object_get(body, "subject_transform"), is_update, error))
+    if (!stream_check_subjects(name, body, error) || !check_durations(body, error) ||
+        !stream_check_transforms(body, is_update, error))
         return false;
     json_object_set_new(body, "consumer_limits", consumer_limits_of(limits));
     if (js_boolean(body, "sealed"))

@@ -98,6 +98,19 @@ static void test_advisory_respects_the_configuration_of_its_stream(void **state)
     assert_int_equal(call_stream("CREATE", "t", body), 10052);
 }
 
+static void test_advisory_above_max_msg_size_is_not_stored(void **state)
+{
+    (void)state;
+    capture_advisories("CREATE", ",'max_msg_size':300");
+    publish("ab");
+    CREATE(DURABLE);
+    assert_pull(ALL, "a:1.1.1.1 b:1.2.2.0 408");
+    assert_true(ack(acks[1], text("+TERM %0120d", 0)));
+    assert_int_equal(count_messages("d"), 0);
+    assert_true(ack(acks[2], "+TERM"));
+    assert_int_equal(count_messages("d"), 1);
+}
+
 static void test_lowered_max_deliver_applies_to_a_waiting_message(void **state)
 {
     (void)state;
@@ -328,6 +341,7 @@ int main(void)
         TEST(test_purge_causes_no_advisory),
         TEST(test_rollup_causes_an_advisory_only_for_a_single_message),
         TEST(test_advisory_respects_the_configuration_of_its_stream),
+        TEST(test_advisory_above_max_msg_size_is_not_stored),
         TEST(test_lowered_max_deliver_applies_to_a_waiting_message),
         TEST(test_late_settlement_removes_an_exhausted_message),
         TEST(test_advisory_outlives_a_dead_letter_that_the_stream_removes),

@@ -345,6 +345,8 @@ static void test_publish_follows_its_headers(void **state)
     EXPECT(publish("S", "Nats-TTL: 1s\r\n"), "Nats-TTL is not supported");
     EXPECT(publish("S", "Long: 01234567890123456789012345678901234567890123456789\r\n"), "10054");
     nats_client_publish(&b, "S", NULL, "Nats-TTL: 1s\r\n", "without a reply");
+    EXPECT(nats_client_receive(&b), "ignores its headers");
+    assert_int_equal(local_nodes_metric(cluster, 2, "flotilla_jetstream_ignored_headers_total"), 1);
     EXPECT(publish("S", NULL), "'seq':5}");
 
     EXPECT(UPDATE("S", ",'no_ack':true"), OK);
@@ -389,6 +391,7 @@ static void test_update_follows_the_rules_of_nats(void **state)
     EXPECT(CREATE("S", FIELDS ",'discard_new_per_subject':true"), "'storage':'memory'");
     EXPECT(CREATE("S", FIELDS), "10058");
     EXPECT(publish("S", NULL), "'seq':1}");
+    EXPECT(api("STREAM.INFO.S", ""), "'bytes':19,");
     EXPECT(publish("S", NULL), "10077,'description':'maximum messages per subject exceeded'");
     EXPECT(UPDATE("S", ",'max_consumers':2"), "cannot change storage");
     EXPECT(UPDATE("S", ",'storage':'memory'"), "cannot change max_consumers");
@@ -478,7 +481,7 @@ static void test_wildcard_in_a_published_subject_is_an_ordinary_token(void **sta
     EXPECT(publish("s.a", NULL), "'seq':1}");
     nats_client_send(&a, "SUB s.a 8\r\nSUB s.* 9\r\n");
     nats_client_flush(&a);
-    EXPECT(publish("s.*", "Nats-Expected-Last-Subject-Sequence: 0\r\n"), "'seq':2}");
+    EXPECT(publish("s.*", NULL), "'seq':2}");
     EXPECT(publish("s.>", NULL), "'seq':3}");
     EXPECT(nats_client_receive(&a), "MSG s.* 9 ");
     EXPECT(nats_client_receive(&a), "MSG s.> 9 ");
@@ -491,6 +494,9 @@ static void test_wildcard_in_a_published_subject_is_an_ordinary_token(void **sta
     EXPECT(api("STREAM.MSG.GET.S", "{'last_by_subj':'s.a'}"), "'seq':1");
     EXPECT(api("STREAM.MSG.GET.S", "{'seq':5}"), "'subject':'s.u.*'");
     EXPECT(api("STREAM.MSG.GET.S", "{'last_by_subj':'s.*.x'}"), "'subject':'s.>.x'");
+    EXPECT(publish("s.*", "Nats-Expected-Last-Subject-Sequence: 4\r\n"), "wildcard");
+    nats_client_publish(&b, "s.>", NULL, "Nats-Expected-Last-Subject-Sequence: 3\r\n", "");
+    EXPECT(nats_client_receive(&b), "not stored");
     EXPECT(publish("s.*", "Nats-Rollup: sub\r\n"), "10111");
     EXPECT(publish("s.>", "Nats-Rollup: SUB\r\n"), "wildcard");
     EXPECT(api("STREAM.PURGE.S", "{'filter':'s.a'}"), "'purged':1");

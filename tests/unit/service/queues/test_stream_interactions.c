@@ -282,19 +282,104 @@ static void test_dead_letters_enter_as_far_as_they_fit(void **state)
 
 /* ---- an index that is behind ---- */
 
-static void test_stalled_index_delays_responses_only_briefly(void **state)
+static void test_stalled_index_confirms_nothing_beyond_a_limit(void **state)
 {
     (void)state;
     configure("retention.messages", "1");
+    assert_int_equal(count_messages(), 0);
     stall_leader(true);
     put("a", false);
     put("a", false);
-    router_fixture_run(&f, 4000);
+    router_fixture_run(&f, 5000);
     unsigned completed = p->completed;
+    int64_t end = partition_high_watermark(leader());
+    struct test_publisher *other = &f.publishers[1];
+    test_publisher_open(other, &f.at[1], (struct publisher_options){0});
+    test_publish_one(other, (struct publication){.routing_key = "b", .topic = {.name = "t"}});
+    router_fixture_run(&f, 5000);
+    int64_t later_end = partition_high_watermark(leader());
     stall_leader(false);
-    assert_int_equal(completed, 2);
-    assert_int_equal(count_messages(), 1);
+    assert_true(completed == 0 && later_end == end);
     test_publisher_confirm(p);
+    test_publisher_confirm(other);
+    assert_true(count_messages() == 1 && result.state.end_offset == 3);
+}
+
+static void test_nothing_is_appended_during_a_rebuild(void **state)
+{
+    (void)state;
+    configure("retention.messages", "1");
+    put("a", false);
+    test_publisher_confirm(p);
+    intake_rebuild(index_of(leader()), PAGE_SIZE_SMALL, NULL);
+    stall_leader(true);
+    put("a", false);
+    router_fixture_run(&f, 5000);
+    int64_t end = partition_high_watermark(leader());
+    stall_leader(false);
+    assert_int_equal(end, 1);
+    test_publisher_confirm(p);
+    assert_int_equal(partition_first_offset(leader()), 1);
+}
+
+static int64_t fetched_offset; /* Of the first record, or -1. */
+
+static void on_fetched(struct fetch_req *req, int status)
+{
+    struct batch_reader reader;
+    struct record record;
+    const struct slice *first = &req->read.slices[0];
+    fetched_offset = -1;
+    if (req->read.n > 0 && batch_reader_init(&reader, first->data, first->size, first->size) == 0) {
+        fetched_offset = batch_reader_next(&reader, &record) == 1 ? record.offset : -1;
+        batch_reader_close(&reader);
+    }
+    for (unsigned i = 0; i < req->read.n; i++)
+        slice_unref(&req->read.slices[i]);
+    outcome = (struct call_outcome){true, status};
+}
+
+static void start_fetch(unsigned node, int64_t offset)
+{
+    static struct fetch_req req;
+    req = (struct fetch_req){.isolation = {.is_filtered = true}};
+    outcome.is_done = false;
+    (replica(node) == leader() ? partition_fetch : partition_fetch_follower)(replica(node), &req, offset,
+                                                                             1 << 20, NULL, on_fetched);
+}
+
+static void test_fetch_gets_no_expired_message_before_its_removal(void **state)
+{
+    (void)state;
+    configure("retention.ms", "20000");
+    put("old", false);
+    test_publisher_confirm(p);
+    router_fixture_run(&f, 19000);
+    put("new", false);
+    test_publisher_confirm(p);
+    stall_leader(true);
+    router_fixture_run(&f, 2000);
+    for (unsigned i = 0; i < LOCAL_NODES_MAX; i++) {
+        start_fetch(i, 0);
+        assert_int_equal(await_call(cluster, &outcome), ERR_NOT_LEADER);
+        start_fetch(i, 1);
+        assert_true(await_call(cluster, &outcome) == 0 && fetched_offset == 1);
+    }
+    start_fetch(await_partition_leader(cluster, "t", 0), 0);
+    router_fixture_run(&f, 100);
+    stall_leader(false);
+    assert_true(await_call(cluster, &outcome) == 0 && fetched_offset == 1);
+}
+
+static void test_change_of_the_storage_type_counts_the_bytes_again(void **state)
+{
+    (void)state;
+    put("a", false);
+    test_publisher_confirm(p);
+    assert_int_equal(count_messages(), 1);
+    uint64_t file_bytes = result.state.bytes;
+    configure(LABEL_STORAGE, "memory");
+    assert_true(count_messages() == 1 && result.state.bytes < file_bytes);
 }
 
 static void test_consumer_gets_no_expired_message_while_index_is_behind(void **state)
@@ -365,6 +450,8 @@ static void test_failing_file_stops_no_other_index(void **state)
 {
     (void)state;
     char text[4200];
+    configure("retention.discard", "new"); /* Without a limit, the publishers do not wait for the index. */
+    configure("retention.messages", "-1");
     put("a", false);
     test_publisher_confirm(p);
     for (unsigned i = 0; i < LOCAL_NODES_MAX; i++) {
@@ -426,7 +513,10 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_only_committed_transactions_displace_messages),
         TEST(test_dead_letters_enter_as_far_as_they_fit),
-        TEST(test_stalled_index_delays_responses_only_briefly),
+        TEST(test_stalled_index_confirms_nothing_beyond_a_limit),
+        TEST(test_nothing_is_appended_during_a_rebuild),
+        TEST(test_fetch_gets_no_expired_message_before_its_removal),
+        TEST(test_change_of_the_storage_type_counts_the_bytes_again),
         TEST(test_consumer_gets_no_expired_message_while_index_is_behind),
         TEST(test_ignored_rollup_stays_ignored_after_a_rebuild),
         TEST(test_index_recovers_from_full_disks),

@@ -1,0 +1,57 @@
+#include "node/frontend/nats/jetstream/republish.h"
+
+#include "node/frontend/nats/jetstream/fields.h"
+#include "node/frontend/nats/jetstream/message.h"
+#include "node/frontend/nats/jetstream/transform.h"
+#include "node/service/metadata_view.h"
+#include "node/service/subjects/captures.h"
+#include <inttypes.h>
+#include <stdio.h>
+
+static void send_copy(struct service *s, const char *destination, const struct stored_message *stored,
+                      const struct subject_message *m, bool omits_body)
+{
+    const struct record *record = stored->record;
+    char lines[TOPIC_NAME_MAX + SUBJECT_MAX + 256];
+    json_t *time = js_time(record->timestamp_ms);
+    size_t size = (size_t)snprintf(lines, sizeof lines,
+                                   "Nats-Stream: %s\r\nNats-Subject: %s\r\nNats-Sequence: %" PRId64
+                                   "\r\nNats-Time-Stamp: %s\r\nNats-Last-Sequence: %" PRId64 "\r\n",
+                                   stored->topic, m->subject, record->offset + 1, json_string_value(time),
+                                   stored->previous_offset + 1);
+    json_decref(time);
+    if (omits_body)
+        snprintf(lines + size, sizeof lines - size, "Nats-Msg-Size: %zu\r\n", record->value_size);
+    struct bytes out = {0};
+    js_message_extend_headers(m, lines, &out);
+    size_t headers_size = out.size;
+    if (!omits_body)
+        bytes_append(&out, record->value, record->value_size);
+    subject_respond(
+        s, destination,
+        &(struct subject_message){
+            .subject = destination, .data = out.data, .headers_size = headers_size, .size = out.size});
+    bytes_close(&out);
+}
+
+bool js_republish(void *data, const struct stored_message *stored)
+{
+    struct service *s = data;
+    if (s->subjects == NULL) /* The node is stopping, and may have closed its metadata. */
+        return false;
+    struct session session;
+    session_init_internal(&session, s);
+    const struct topic_meta *topic = view_visible_topic(&session, stored->topic, strlen(stored->topic));
+    const char *label = topic != NULL ? topic_setting(topic, LABEL_REPUBLISH) : NULL;
+    if (label == NULL)
+        return false;
+    char destination[SUBJECT_MAX + 1];
+    struct bytes buffer = {0};
+    const struct subject_message m = js_message_from_record(stored->record, stored->topic, &buffer);
+    const char *transform = republish_transform(label);
+    bool is_match = js_transform_apply(transform, m.subject, destination) == destination;
+    if (is_match)
+        send_copy(s, destination, stored, &m, transform != label);
+    bytes_close(&buffer);
+    return is_match;
+}
