@@ -78,6 +78,11 @@ static int evaluate_declare(struct definition_op *op)
     if (e->alternate != NULL && strlen(e->alternate) > QUEUE_NAME_MAX)
         return op_fail(op, ERR_INVALID_ARGUMENT, "the name of the alternate exchange has more than %d bytes",
                        QUEUE_NAME_MAX);
+    if (e->alternate != NULL && e->type == EXCHANGE_SNS)
+        return op_fail(op, ERR_INVALID_ARGUMENT,
+                       "exchange '%s': the type x-sns cannot have an alternate exchange; subscribe a queue "
+                       "without a filter policy instead",
+                       op->name);
     if (exchange_check_hash(e) != NULL)
         return op_fail(op, ERR_INVALID_ARGUMENT, "exchange '%s': %s", op->name, exchange_check_hash(e));
     if (e->type == EXCHANGE_SNS ? !sns_topic_name_is_valid(op->name) : e->label_count > 0)

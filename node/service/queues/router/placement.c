@@ -176,28 +176,13 @@ static int add_subscriber(void *data, const struct queue_meta *q, struct append_
     return status;
 }
 
-/* Applies the rules of an SNS topic to which the message is published directly. */
-static int check_sns_topic(struct attempt *a)
+/* Returns true if the message has a deduplication id, and is published directly to a FIFO topic. */
+static bool is_for_fifo_topic(const struct attempt *a)
 {
-    const struct routing *routing = &a->placer->routing;
     const char *name = a->input.exchange;
     const struct exchange_meta *e =
         name[0] != '\0' ? metadata_exchange(a->metadata, a->input.vhost, name) : NULL;
-    if (e == NULL || e->type != EXCHANGE_SNS)
-        return 0;
-    bool needs_claim = fan_out_has_fifo_id(name, &a->placement->record);
-    bool takes_alternate = routing->count > 0 || (routing->subscription_count > 0 &&
-                                                  strcmp(routing->subscriptions[0]->topic, name) != 0);
-    if (takes_alternate && needs_claim)
-        return attempt_reject(
-            a, ERR_INVALID_ARGUMENT,
-            "FIFO topic '%s' cannot keep duplicates from its alternate exchange; remove that", name);
-    if (takes_alternate && !topic_admits_receiver(a->session->service, e->vhost, name, true))
-        return attempt_reject(
-            a, ERR_EXCHANGE_DENIED,
-            "the Policy of exchange '%s' denies its alternate exchange the right to receive", name);
-    a->placement->needs_claim = needs_claim && a->claimed == NULL;
-    return 0;
+    return e != NULL && e->type == EXCHANGE_SNS && fan_out_has_fifo_id(name, &a->placement->record);
 }
 
 static int place_in_queues(struct attempt *a)
@@ -211,7 +196,7 @@ static int place_in_queues(struct attempt *a)
         return status;
     build_record(a);
     bytes_clear(&p->targets);
-    status = check_sns_topic(a);
+    a->placement->needs_claim = a->claimed == NULL && is_for_fifo_topic(a);
     for (size_t i = 0; i < p->routing.count && status == 0; i++)
         status = add_routed_target(a, p->routing.queues[i]);
     a->placement->is_fanned_out = p->routing.subscription_count + p->routing.filtered_count > 0;

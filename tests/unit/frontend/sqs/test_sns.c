@@ -236,6 +236,27 @@ static bool never(void *data)
     return false;
 }
 
+static void test_topic_gets_no_alternate_exchange(void **state)
+{
+    (void)state;
+    create_queue("spy", "");
+    assert_int_equal(
+        client_run(&native, NULL, "putExchange", "{'exchange':'own','type':'x-sns','alternate':''}"),
+        ERR_INVALID_ARGUMENT);
+    assert_int_equal(client_run(&native, NULL, "putExchange", "{'exchange':'rest','type':'fanout'}"), 0);
+    assert_int_equal(client_run(&native, NULL, "bind", "{'exchange':'rest','destination':'spy'}"), 0);
+    assert_int_equal(
+        client_run(&native, NULL, "putPolicy",
+                   "{'policy':'p','pattern':'','apply_to':'exchanges','settings':{'alternate':'rest'}}"),
+        0);
+    create_sns_topic("news", "");
+    OK(CALL("Publish", "&Message=private"));
+    assert_int_equal(
+        client_run(&native, NULL, "publishToExchange", "{'exchange':'amq.direct','value':'public'}"), 0);
+    assert_string_equal(drain("spy"), "public;");
+    assert_int_equal(client_run(&native, NULL, "deletePolicy", "{'policy':'p'}"), 0);
+}
+
 static void test_duplicate_reaches_no_other_subscription(void **state)
 {
     char id[64];
@@ -781,6 +802,7 @@ int main(void)
         cmocka_unit_test(test_policies_of_the_topic_and_the_queue_are_enforced),
         cmocka_unit_test(test_fifo_topic_drops_duplicates_for_both_kinds_of_queue),
         cmocka_unit_test(test_duplicate_reaches_no_other_subscription),
+        cmocka_unit_test(test_topic_gets_no_alternate_exchange),
         cmocka_unit_test(test_fifo_topics_do_not_share_ids_in_a_standard_queue),
         cmocka_unit_test(test_fifo_queue_that_cannot_detect_duplicates_fails_the_publish),
         cmocka_unit_test(test_queue_that_is_newer_than_its_subscription_gets_no_duplicates),
