@@ -174,6 +174,8 @@ void index_remove_from_log(struct stream_index *x, int64_t first, int64_t end);
 
 /* ---- interest.c ---- */
 
+/* Returns true if this leader's topic has the policy `interest`, and no queue matches the subject. */
+bool index_finds_no_queue(struct stream_index *x, const char *subject);
 /* Returns true if this leader removes a new message with the subject before the limits apply. */
 bool index_lacks_interest(struct stream_index *x, const char *subject);
 /* Returns STEP_TAKEN if it has removed the record, and STEP_IDLE if the catalog must add it. */

@@ -29,9 +29,9 @@ static void match_queue(void *data, const struct queue_meta *q)
     m->is_found = queue_subjects_match(&subjects, m->subject);
 }
 
-bool index_lacks_interest(struct stream_index *x, const char *subject)
+bool index_finds_no_queue(struct stream_index *x, const char *subject)
 {
-    if (x->term == 0 || x->config->retention_policy != TOPIC_RETAIN_INTEREST || !enforcement_displaces(x))
+    if (x->term == 0 || x->config->retention_policy != TOPIC_RETAIN_INTEREST)
         return false;
     const struct metadata *metadata = cluster_metadata(partition_cluster(x->partition));
     const struct partition_meta *partition;
@@ -42,6 +42,12 @@ bool index_lacks_interest(struct stream_index *x, const char *subject)
     metadata_each_queue_of_topic(metadata, topic->id, match_queue, &m);
     x->matching_cost += m.cost;
     return !m.is_found;
+}
+
+bool index_lacks_interest(struct stream_index *x, const char *subject)
+{
+    return x->config->retention_policy == TOPIC_RETAIN_INTEREST && enforcement_displaces(x) &&
+           index_finds_no_queue(x, subject);
 }
 
 enum step index_remove_unless_wanted(struct stream_index *x, int64_t offset, const char *subject)

@@ -66,6 +66,11 @@ bool republish_link(struct stream_index *x, int64_t offset, const char *subject)
         return false;
     /* A rebuild skips the records that have been removed meanwhile. */
     for (; c != NULL && c->offset <= offset; c = first_copy(&r->parsed)) {
+        if (c->offset == offset &&
+            index_finds_no_queue(x, subject)) { /* As in NATS, it counts as not stored. */
+            destroy_copy(x, c);
+            continue;
+        }
         if (c->offset == offset && lookup == LOOKUP_FOUND)
             c->previous_offset = s.last;
         list_remove(&c->node);

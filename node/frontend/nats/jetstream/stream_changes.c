@@ -156,11 +156,18 @@ void js_handle_stream_purge(struct js_request *r)
 const struct js_field js_message_delete_fields[] = {
     {"seq", .type = JS_INTEGER}, {"no_erase", .type = JS_BOOLEAN}, {0}};
 
+/* The memory store of NATS has one error for all missing messages. */
+static bool is_memory_stream(const struct js_request *r)
+{
+    const struct topic_meta *stream = view_visible_topic(&r->session, r->stream, strlen(r->stream));
+    return stream != NULL && stream->config.counts_as_memory;
+}
+
 static void on_message_deleted(struct partition_query *query, int status)
 {
     struct js_request *r = query->data;
     int64_t sequence = js_integer(r->body, "seq");
-    if (status == ERR_NOT_FOUND)
+    if (status == ERR_NOT_FOUND || (status == ERR_OFFSET_OUT_OF_RANGE && is_memory_stream(r)))
         js_request_fail(r, JS_SEQUENCE_NOT_FOUND, "sequence %" PRId64 " not found", sequence);
     else if (status == ERR_OFFSET_OUT_OF_RANGE)
         js_request_fail(r, JS_DELETE_FAILED,
