@@ -12,7 +12,8 @@ REJECTED = {
 IGNORED = {
     r"response\.config\.num_replicas": "0 and 1 select the cluster's default, and the response has the actual number.",
     r".*\.stream_seq_before_last": "Before its first delivery, a consumer of last messages may be at 0, or just before that message.",
-    r".*\.ack_floor\.after_purge\..*": "NATS sets the floor by the range of a purge with a filter, even above unacknowledged messages.",
+    r".*\.ack_floor\.after_purge\..*": "NATS sets the floor by the range of a purge with a filter, even above unacknowledged messages. "
+                                       "With memory storage or after ack_wait, it can stay below purged ones.",
     r".*\.consumer_seq_after_redelivery": "With ack_policy all, NATS takes the floor's consumer sequence from the acknowledgement.",
     r".*\.after_last_delivery\..*": "A message whose deliveries are used up stays in NATS' num_redelivered, and may hold back its floor.",
     r"state\.deletion_advisories_after_purge.*": "A purge causes no advisory. In NATS, one by filter or keep does if it removes exactly one message.",
@@ -35,7 +36,7 @@ IGNORED = {
 # - After a change of its filters, a consumer of NATS loses track of the unacknowledged messages that no longer match, and
 #   of all removals if no filter is left.
 # - Until a last_per_subject consumer has delivered its first messages, NATS miscounts them after a removal or an update, can
-#   ignore an acknowledgement, and does not apply a new filter to them.
+#   ignore an acknowledgement, and does not apply a new filter to them. With memory storage, it stalls if one of them is removed.
 # - After a change to interest, NATS never removes what an existing consumer without acknowledgements receives. When a consumer is
 #   deleted or changes its filter, NATS may keep earlier messages that no consumer needs.
 # - A purge beyond the end makes NATS skip sequences. In Flotilla, a sequence is an offset.
@@ -50,6 +51,9 @@ IGNORED = {
 # - A purge below the sequence 1 removes all messages in NATS, and none in Flotilla and NATS 2.15.
 # - For Nats-Rollup: sub and Nats-Expected-Last-Subject-Sequence, NATS takes a published wildcard as a filter. Flotilla rejects
 #   both.
+# - NATS applies max_msgs and max_bytes before the rollup of a subject, and so removes messages that fit afterwards. Flotilla keeps them.
+# - In an update of consumer_limits, NATS takes a missing limit as 0, which the existing consumers then violate.
+# - After a change to interest, NATS keeps some acknowledged messages. Flotilla removes them.
 # - Of two reasons to reject one publish or creation, the brokers may report different ones.
 # - NATS accepts a change of deliver_group, but keeps delivering to the former group. Flotilla obeys it.
 

@@ -8,7 +8,7 @@ import re
 import time
 
 from raw_client import Client
-from steps import SHORT_NS
+from steps import HOUR_NS, SHORT_NS
 
 VOLATILE = {"created", "ts", "time", "timestamp", "first_ts", "last_ts", "last_active", "opt_start_time", "ack_time", "id", "cluster", "Nats-Time-Stamp"}
 WRONG_LAST_SEQUENCE = 10071  # Clients parse the description of this error.
@@ -179,11 +179,13 @@ class Session:
 
     def update_stream(self, changes):
         if changes.get("retention") == "interest" != (self.config or {}).get("retention"):
-            if any(consumer.config.get("ack_policy", "none") == "none" for consumer in self.consumers.values() if consumer.config):
+            if any(consumer.config.get("ack_policy", "none") == "none" or consumer.ended for consumer in self.consumers.values() if consumer.config):
                 return None
             self.has_inherited |= self.last_seq > 0
         if changes.get("max_msgs_per_subject", 0) > 0 >= (self.config or {}).get("max_msgs_per_subject", 0) and self.last_seq > 0:
             return None
+        if "consumer_limits" in changes and any(consumer.config for consumer in self.consumers.values()):
+            changes = {"consumer_limits": {"max_ack_pending": 1000, "inactive_threshold": 2 * HOUR_NS} | changes["consumer_limits"]}
         config = (self.config or {"name": self.stream}) | changes
         if self.config and self.config.get("sealed"):
             config |= {"deny_delete": True, "deny_purge": True}
@@ -208,6 +210,9 @@ class Session:
         size = len(body) + len("NATS/1.0\r\n\r\n") + sum(len("%s: %s\r\n" % header) for header in headers.items())
         if size > (self.config or {}).get("max_msg_size", 0) > 0:  # Here and below, a rejection must have only one reason.
             headers = {name: value for name, value in headers.items() if not name.startswith("Nats-")}
+        config = self.config or {}
+        if headers.get("Nats-Rollup") == "sub" and config.get("discard") != "new" and max(config.get("max_msgs", 0), config.get("max_bytes", 0)) > 0:
+            del headers["Nats-Rollup"]
         if self.has_expired or "Nats-Rollup" in headers and not (self.config or {}).get("allow_rollup_hdrs"):
             headers.pop("Nats-Msg-Id", None)
         self.publish_times.append(time.time() - 0.002)  # Flotilla rounds a message's time down to milliseconds.
@@ -227,7 +232,8 @@ class Session:
                for consumer in self.consumers.values()):
             return None
         self.has_purged_deliveries |= any(consumer.unacknowledged for consumer in self.consumers.values())
-        self.has_purged |= "filter" in request
+        self.has_purged |= "filter" in request or (self.config or {}).get("storage") == "memory"
+        self.has_purged |= any(consumer.is_hasty() for consumer in self.consumers.values())
         with self.waking(self.consumers):
             return self.reader.api("STREAM.PURGE." + self.stream, self.with_sequence(request, back, 2) or "")
 
@@ -344,6 +350,8 @@ class Session:
 
     def pull(self, consumer, request):
         state = self.consumers[consumer]
+        if state.recounts_wrongly() and self.removed and self.config.get("storage") == "memory":
+            return
         if state.config and state.config.get("max_deliver", 0) > 1:
             if state.unacknowledged and numbers_of(state.deliveries()[-1])[0] >= state.config["max_deliver"]:
                 return
