@@ -42,6 +42,10 @@ static json_t *describe(const struct js_request *r, uint64_t queue_id, struct qu
     json_t *info = json_pack("{s:s, s:o, s:o}", "stream_name", q->settings.topic, "name",
                              value_of_text(js_consumer_name(q)), "config", js_consumer_config_of(q));
     json_object_set_new(info, "created", js_time(q->created_ms));
+    /* The adjustment below cannot count back across the gaps between the first deliveries. */
+    if (is_new && js_consumer_is_push(q) && stats.delivered > 0 &&
+        strcmp(js_string(json_object_get(info, "config"), "deliver_policy"), "all") == 0)
+        stats.delivered_end = 0;
     if (js_consumer_is_push(q) && js_push_adjust_stats(r->js->pushers, queue_id, is_new, &stats))
         json_object_set_new(info, "push_bound", json_true());
     add_progress(info, &stats, js_consumer_needs_acks(q));
