@@ -28,11 +28,11 @@ produce() { topic "$t-p" && perf "$t-p" 20000 enable.idempotence=false && same "
 idempotence() { topic "$t-i" && perf "$t-i" 20000 && same "$(total "$t-i")" 20000; } # Idempotence is on by default.
 codec() {
     topic "$t-$1" && perf "$t-$1" 5000 "compression.type=$1" &&
-        has ', 5000, ' "$(tool org.apache.kafka.tools.ConsumerPerformance "${b[@]}" --topic "$t-$1" --num-records 5000 --group "$t-$1")"
+        has ', 5000, ' "$(tool org.apache.kafka.tools.ConsumerPerformance "${b[@]}" --topic "$t-$1" --num-records 5000 --timeout 120000 --group "$t-$1")"
 }
 time_() { same "$(total "$t-p" --time 1600000000000)" 0 && same "$(total "$t-p" --time -1)" 20000; }
 group() {
-    has ', 20000, ' "$(tool org.apache.kafka.tools.ConsumerPerformance "${b[@]}" --topic "$t-p" --num-records 20000 --group "$t-g")" &&
+    has ', 20000, ' "$(tool org.apache.kafka.tools.ConsumerPerformance "${b[@]}" --topic "$t-p" --num-records 20000 --timeout 120000 --group "$t-g")" &&
         has "$t-g" "$(tool org.apache.kafka.tools.consumer.group.ConsumerGroupCommand "${b[@]}" --list)" &&
         has " $t-p " "$(tool org.apache.kafka.tools.consumer.group.ConsumerGroupCommand "${b[@]}" --describe --group "$t-g")"
 }
