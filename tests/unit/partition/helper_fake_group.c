@@ -385,13 +385,11 @@ uint32_t cluster_self(const struct cluster *c)
 
 const struct metadata *cluster_metadata(const struct cluster *c)
 {
-    return (const struct metadata *)c;
-}
-
-int64_t metadata_recovered_producer_id(const struct metadata *m)
-{
-    (void)m;
-    return 0;
+    static struct metadata *empty;
+    (void)c;
+    if (empty == NULL)
+        empty = metadata_create();
+    return empty;
 }
 
 int64_t cluster_time_ms(const struct cluster *c)
