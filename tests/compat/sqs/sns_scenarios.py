@@ -53,7 +53,7 @@ def fifo_topic(aws):
     subscribe(aws, topic, url)
     entries = [{"Id": str(i), "Message": body, "MessageGroupId": "g"} for i, body in enumerate("abac")]
     numbers = [entry["SequenceNumber"] for entry in aws("sns:PublishBatch", TopicArn=topic, PublishBatchRequestEntries=entries)["Successful"]]
-    assert len(numbers) == 4 and numbers == sorted(set(numbers)), numbers
+    assert len(numbers) == 4 and numbers[0] == numbers[2] < numbers[1] < numbers[3], numbers
     assert [json.loads(m["Body"])["Message"] for m in receive(aws, url)] == ["a", "b", "c"]
 
 

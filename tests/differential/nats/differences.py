@@ -12,7 +12,7 @@ REJECTED = {
 IGNORED = {
     r"response\.config\.num_replicas": "0 and 1 select the cluster's default, and the response has the actual number.",
     r".*\.stream_seq_before_last": "Before its first delivery, a consumer of last messages may be at 0, or just before that message.",
-    r".*\.ack_floor\.after_purge\..*": "NATS sets the floor by the range of a purge with a filter, even above unacknowledged messages. "
+    r".*\.ack_floor\.after_purge\..*": "NATS sets the floor by the range of a partial purge, whatever has been acknowledged. "
                                        "With memory storage or after ack_wait, it can stay below purged ones.",
     r".*\.consumer_seq_after_redelivery": "With ack_policy all, NATS takes the floor's consumer sequence from the acknowledgement.",
     r".*\.after_last_delivery\..*": "A message whose deliveries are used up stays in NATS' num_redelivered, and may hold back its floor.",

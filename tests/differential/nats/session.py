@@ -174,7 +174,8 @@ class Session:
         return response | {"state": None}
 
     def create_stream(self, config, if_missing=False, is_bucket=False):
-        if not (self.config and if_missing):
+        has_cycle = (config.get("republish") or {}).get("dest", "").startswith(self.prefix)
+        if not (self.config and (if_missing or has_cycle)):
             return self.configure("CREATE", {"name": self.stream, "subjects": [self.prefix + ".>"]} | config)
 
     def update_stream(self, changes):
@@ -232,7 +233,7 @@ class Session:
                for consumer in self.consumers.values()):
             return None
         self.has_purged_deliveries |= any(consumer.unacknowledged for consumer in self.consumers.values())
-        self.has_purged |= "filter" in request or (self.config or {}).get("storage") == "memory"
+        self.has_purged |= bool(request) or back is not None or (self.config or {}).get("storage") == "memory"
         self.has_purged |= any(consumer.is_hasty() for consumer in self.consumers.values())
         with self.waking(self.consumers):
             return self.reader.api("STREAM.PURGE." + self.stream, self.with_sequence(request, back, 2) or "")
