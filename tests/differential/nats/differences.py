@@ -54,6 +54,8 @@ IGNORED = {
 # - NATS applies max_msgs and max_bytes before the rollup of a subject, and so removes messages that fit afterwards. Flotilla keeps them.
 # - In an update of consumer_limits, NATS takes a missing limit as 0, which the existing consumers then violate.
 # - After a change to interest, NATS keeps some acknowledged messages. Flotilla removes them.
+# - At max_ack_pending, NATS keeps a pull with no_wait waiting even if it has no further message. Flotilla ends it.
+# - NATS counts a redelivery that max_bytes has prevented. It also redelivers above a lowered max_ack_pending, and Flotilla waits.
 # - Of two reasons to reject one publish or creation, the brokers may report different ones.
 # - NATS accepts a change of deliver_group, but keeps delivering to the former group. Flotilla obeys it.
 

@@ -206,6 +206,8 @@ class Session:
         headers = dict(headers)
         if last_back is not None:
             headers["Nats-Expected-Last-Sequence"] = max(0, self.last_seq - last_back)
+        if (self.config or {}).get("republish") and self.has_lost_track(subject):
+            return None
         if revision_back is not None and not self.has_lost_track(subject):
             headers["Nats-Expected-Last-Subject-Sequence"] = max(0, self.revisions.get(subject, 0) - revision_back)
         size = len(body) + len("NATS/1.0\r\n\r\n") + sum(len("%s: %s\r\n" % header) for header in headers.items())
@@ -276,6 +278,8 @@ class Session:
             if state.unacknowledged > 1:
                 return None
             config["max_ack_pending"] = 1
+        if state.unacknowledged > config.get("max_ack_pending", 0) > 0:
+            return None
         if SHORT_NS in (config.get("ack_wait"), *config.get("backoff", ())):
             config.pop("max_deliver", None)
         request |= {"stream_name": self.stream, "config": config}
@@ -346,6 +350,8 @@ class Session:
             self.worker.wait(has_ended)
         elif request.get("no_wait"):
             self.worker.wait(has_ended, SHORT_S / 3)  # It does wait while max_ack_pending is reached.
+            if not has_ended():
+                self.unsubscribe(state)
         if state.is_hasty():
             self.wait_s = 2 * SHORT_S
 
@@ -359,6 +365,10 @@ class Session:
             request = request | {"batch": 1}
         if state.is_hasty():
             request = {"batch": request.get("batch", 1), "expires": SHORT_NS // 5}
+        if request.get("no_wait") and state.unacknowledged + state.undelivered == (state.config or {}).get("max_ack_pending"):
+            request = {"batch": request.get("batch", 1), "expires": SHORT_NS // 5}
+        if state.unacknowledged or state.recounts_wrongly():
+            request.pop("max_bytes", None)
         self.send_pull(state, "$JS.API.CONSUMER.MSG.NEXT.%s.%s" % (self.stream, consumer), request, {"batch": 1} | request)
 
     def acknowledge(self, consumer, body, index=0, is_repeated=False):
@@ -387,5 +397,5 @@ class Session:
             return self.send_pull(state, reply, body, {"batch": 1})
         response = describe(self.writer.request(reply, body))
         if is_last and "deliver_subject" not in state.config:
-            self.pull(consumer, {"batch": 1, "no_wait": True})  # Only then does NATS notice that the deliveries are used up.
+            self.pull(consumer, {"batch": 1, "expires": SHORT_NS // 5})  # Only then does NATS notice that the deliveries are used up.
         return response
