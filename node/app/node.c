@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 static const struct module_table *const tables[] = {&foundation_modules, &replication_modules,
@@ -143,6 +144,8 @@ static struct node *create(struct env *env, const struct node_config *config)
     struct node *n = memory_zalloc(sizeof(*n));
     n->env = env;
     n->config = *config;
+    n->config.cores = MAX(config->cores, 1);
+    n->config.core_count = MAX(config->core_count, n->config.cores);
     memory_budget_divide(&n->config, env_memory_bytes(env));
     decode_pool_set_share(env, n->config.decoding_bytes);
     decode_pool_set_large(env, memory_budget_large_jobs(&n->config),

@@ -103,6 +103,10 @@ struct archive_config {
     char *const *environment; /* The process's variables, for those that AWS defines. May be NULL. */
 };
 
+struct host_shared;
+
+#define CONFIG_CORES_AUTO UINT32_MAX
+
 struct node_config {
     /* config_identify (identify.h) decides these two ids, unless the operator has set them. */
     uint32_t node_id;
@@ -181,6 +185,9 @@ struct node_config {
     uint32_t max_open_transactions;
     uint64_t shutdown_timeout_ms;
     uint32_t flush_threads;
+    /* The number of cores that the host wants. The setting may also be CONFIG_CORES_AUTO, or 0 if it is not
+     * set. A running node has a number from 1 to HOST_CORES_MAX. Its own core is core_of_node(node_id). */
+    uint32_t cores;
     /* Command-line actions that print text instead of running the node. */
     bool help, version, print_defaults, man;
     enum repair_command repair; /* Set only by the command line, never by a file or the environment. */
@@ -208,6 +215,12 @@ struct node_config {
     uint64_t peer_queue_bytes;   /* Unsent messages for one peer. */
 
     uint64_t file_limit; /* RLIMIT_NOFILE of the process, or 0 for unlimited. This is not a setting. */
+
+    /* app/host.c sets these two. `core_count` is at least `cores`, and includes the surplus cores that still
+     * ran when the process last stopped. `host` is NULL if `core_count` is 1. It is also NULL on a core at or
+     * above `core_count`, which runs only to leave the cluster after the host has lost its disk. */
+    uint32_t core_count;
+    struct host_shared *host;
 
     /* These fields are for the simulator and are not settings. `http_off` disables HTTP, because
      * libmicrohttpd cannot use the simulated network. `guards_off` is a mask of enum consensus_guard: it
