@@ -76,23 +76,31 @@ uint64_t sim_now_ns(const struct sim *sim)
     return sim->now_ns;
 }
 
+static void loop_end(struct sim_process *p, bool silent);
+
+static bool is_busy(struct sim_process *p)
+{
+    return p->open_streams > 0 || p->works_pending > 0 || env_has_deferred(&p->env);
+}
+
 static void iteration_end(struct sim_process *p)
 {
     p->host->sim->now_ns += ITERATION_NS;
     p->host->iterations++;
     if (!p->dead)
         env_run_deferred(&p->env);
+    if (p->end_request.cb != NULL && !p->dead && !is_busy(p))
+        loop_end(p, false);
 }
 
 /* Runs the deferred tasks that were scheduled by the test, or were left over from an earlier loop
  * iteration. */
 static void run_deferred(struct sim *sim)
 {
-    for (unsigned i = 0; i < sim->host_count; i++) {
-        struct sim_process *p = sim->hosts[i]->process;
-        if (p != NULL && !p->frozen && env_has_deferred(&p->env))
-            iteration_end(p);
-    }
+    for (unsigned i = 0; i < sim->host_count; i++)
+        SIM_FOR_EACH_LOOP (p, sim->hosts[i])
+            if (!p->frozen && env_has_deferred(&p->env))
+                iteration_end(p);
 }
 
 enum { RATE_ONE = 1000000 };
@@ -140,13 +148,21 @@ static void set_due(struct sim *sim, unsigned host, uint64_t due_ns)
 }
 
 /* Updates the cached next timer and deferred-task flag of a host. */
-static void refresh_next(struct sim *sim, const struct sim_host *host)
+static void refresh_next(struct sim *sim, struct sim_host *host)
 {
-    struct sim_process *p = host->process;
-    bool runs = p != NULL && !p->frozen;
-    bool has_timer = runs && p->env.timers.size > 0;
-    set_due(sim, host->index, has_timer ? virtual_ns(p, timer_heap_next(&p->env.timers)) : UINT64_MAX);
-    sim->next.deferred |= runs && env_has_deferred(&p->env);
+    uint64_t first_ns = UINT64_MAX;
+    SIM_FOR_EACH_LOOP (p, host) {
+        if (p->frozen)
+            continue;
+        uint64_t due_ns =
+            p->env.timers.size > 0 ? virtual_ns(p, timer_heap_next(&p->env.timers)) : UINT64_MAX;
+        if (due_ns < first_ns) {
+            first_ns = due_ns;
+            host->due_loop = p;
+        }
+        sim->next.deferred |= env_has_deferred(&p->env);
+    }
+    set_due(sim, host->index, first_ns);
 }
 
 static void refresh_next_all(struct sim *sim)
@@ -207,7 +223,7 @@ static bool step(struct sim *sim, uint64_t limit_ns)
     if (event_ns <= timer_ns)
         host = event_fire(sim, sim_event_pop(sim));
     else
-        timers_fire(host->process);
+        timers_fire(host->due_loop);
     if (host != NULL)
         refresh_next(sim, host);
     return true;
@@ -300,7 +316,7 @@ static void work_done(struct sim_event *event)
     struct sim_work *w = container_of(event, struct sim_work, event);
     struct env_work *job = w->job;
     w->process->works_pending--;
-    sim_syncs_close(&w->syncs, w->syncs.count, &w->process->syncing);
+    sim_syncs_close(&w->syncs, w->syncs.count, &w->process->host->syncing);
     free(w);
     job->done(job);
 }
@@ -315,7 +331,7 @@ static void work_run(struct sim_event *event)
     list_remove(&w->node);
     p->job_cost_ns = 0;
     p->job_syncs = &w->syncs;
-    list_push(&p->syncing, &w->syncs.node);
+    list_push(&p->host->syncing, &w->syncs.node);
     w->job->work(w->job);
     p->job_syncs = NULL;
     sim_syncs_end(&w->syncs);
@@ -396,12 +412,17 @@ static struct sim_process *process_create(struct sim_host *host)
     p->clock.rate = (uint64_t)(RATE_ONE + host->drift_ppm);
     list_init(&p->held);
     list_init(&p->works);
-    list_init(&p->syncing);
     list_init(&p->files);
     list_init(&p->streams);
     list_init(&p->listeners);
     list_push(&host->processes, &p->node);
-    host->process = p;
+    if (host->process == NULL) {
+        host->process = p;
+    } else {
+        p->clock = host->process->clock;
+        p->next_loop = host->process->next_loop;
+        host->process->next_loop = p;
+    }
     host->iterations++;
     sim->next.stale = true;
     return p;
@@ -410,22 +431,23 @@ static struct sim_process *process_create(struct sim_host *host)
 /* Completes the syncs in flight when a process dies. After a kill the kernel completes all of them. After a
  * power loss only a random prefix of each job's syncs takes effect. The newest job goes first, because it can
  * force earlier ones to complete. */
-static void syncs_end(struct sim_process *p, bool power_loss)
+static void syncs_end(struct sim_host *host, bool power_loss)
 {
-    while (!list_empty(&p->syncing)) {
-        struct sim_syncs *syncs = LIST_ITEM(list_last(&p->syncing), struct sim_syncs, node);
+    while (!list_empty(&host->syncing)) {
+        struct sim_syncs *syncs = LIST_ITEM(list_last(&host->syncing), struct sim_syncs, node);
         unsigned n = syncs->count;
-        sim_syncs_close(syncs, power_loss ? (unsigned)sim_random(p->host->sim, n + 1) : n, &p->syncing);
+        sim_syncs_close(syncs, power_loss ? (unsigned)sim_random(host->sim, n + 1) : n, &host->syncing);
     }
 }
 
-/* Ends a process. Afterwards the simulator accesses no memory that belongs to the code under test. */
-static void process_end(struct sim_process *p, bool silent)
+static void loop_end(struct sim_process *p, bool silent)
 {
+    struct sim_process **link = &p->host->process;
+    while (*link != p)
+        link = &(*link)->next_loop;
+    *link = p->next_loop;
     p->dead = true;
-    p->host->process = NULL;
     p->host->sim->next.stale = true;
-    syncs_end(p, silent);
     timer_heap_close(&p->env.timers);
     while (!list_empty(&p->env.deferred))
         list_remove(list_first(&p->env.deferred));
@@ -436,6 +458,14 @@ static void process_end(struct sim_process *p, bool silent)
     }
     sim_net_release(p, silent);
     sim_files_release(p);
+}
+
+/* Ends a process. Afterwards the simulator accesses no memory that belongs to the code under test. */
+static void process_end(struct sim_host *host, bool silent)
+{
+    syncs_end(host, silent);
+    while (host->process != NULL)
+        loop_end(host->process, silent);
 }
 
 static void process_free(struct sim_process *p)
@@ -486,11 +516,14 @@ static void process_destroy(struct env *env)
     ASSERT(list_empty(&p->listeners));
     uint64_t end_ns = sim->now_ns + UINT64_C(60000000000);
     sim->next.stale = true;
-    while (p->open_streams > 0 || p->works_pending > 0 || env_has_deferred(env)) {
+    while (is_busy(p)) {
         bool more = step(sim, end_ns);
         ASSERT(more); /* This fails if a stream was left open. */
     }
-    process_end(p, false);
+    if (p == p->host->process)
+        process_end(p->host, false);
+    else
+        loop_end(p, false);
 }
 
 static uint64_t memory_bytes(struct env *env)
@@ -539,6 +572,7 @@ struct sim_host *sim_host_create(struct sim *sim, const char *name)
     host->disk = sim_disk_create(sim);
     host->next_port = 40000;
     list_init(&host->processes);
+    list_init(&host->syncing);
     sim->hosts[sim->host_count++] = host;
     process_create(host);
     return host;
@@ -564,18 +598,43 @@ struct env *sim_host_env(struct sim_host *host)
     return host->process == NULL ? NULL : &host->process->env;
 }
 
+struct sim_host *sim_host_of(struct env *env)
+{
+    return sim_process_of(env)->host;
+}
+
+struct env *sim_host_add_loop(struct sim_host *host)
+{
+    ASSERT(host->process != NULL);
+    struct env *env = &process_create(host)->env;
+    env->sabotage = host->process->env.sabotage;
+    env->small_limits = host->process->env.small_limits;
+    return env;
+}
+
+/* The request only causes a loop iteration, at the end of which an idle loop ends. */
+static void on_end_request(struct env_post *request)
+{
+    (void)request;
+}
+
+void sim_loop_end(struct env *env)
+{
+    struct sim_process *p = sim_process_of(env);
+    ASSERT(p->dead || (p != p->host->process && list_empty(&p->listeners)));
+    env_post(env, &p->end_request, on_end_request);
+}
+
 void sim_host_kill(struct sim_host *host)
 {
-    if (host->process != NULL)
-        process_end(host->process, false);
+    process_end(host, false);
 }
 
 void sim_host_crash(struct sim_host *host)
 {
-    if (host->process != NULL) {
-        works_lose_power(host->process);
-        process_end(host->process, true);
-    }
+    SIM_FOR_EACH_LOOP (p, host)
+        works_lose_power(p);
+    process_end(host, true);
     sim_disk_lose_power(host->disk);
 }
 
@@ -585,12 +644,12 @@ void sim_host_crash_during(struct sim_host *host, void (*run)(void *data), void 
     struct sim_syncs syncs;
     ASSERT(p->works_pending == 0);
     sim_syncs_init(&syncs, host->disk);
-    list_push(&p->syncing, &syncs.node);
+    list_push(&p->host->syncing, &syncs.node);
     p->job_syncs = &syncs;
     run(data);
     p->job_syncs = NULL;
     sim_syncs_end(&syncs);
-    process_end(p, true);
+    process_end(host, true);
     sim_disk_lose_power(host->disk);
 }
 
@@ -606,18 +665,21 @@ struct env *sim_host_restart(struct sim_host *host)
     return &process_create(host)->env;
 }
 
-void sim_host_freeze(struct sim_host *host)
+void sim_loop_freeze(struct env *env)
 {
-    host->sim->next.stale = true;
-    if (host->process != NULL)
-        host->process->frozen = true;
+    sim_of(env)->next.stale = true;
+    sim_process_of(env)->frozen = true;
 }
 
-void sim_host_thaw(struct sim_host *host)
+void sim_host_freeze(struct sim_host *host)
 {
-    struct sim_process *p = host->process;
-    if (p == NULL || !p->frozen)
-        return;
+    SIM_FOR_EACH_LOOP (p, host)
+        sim_loop_freeze(&p->env);
+}
+
+static void loop_thaw(struct sim_process *p)
+{
+    struct sim_host *host = p->host;
     p->frozen = false;
     host->sim->next.stale = true;
     while (!list_empty(&p->held)) {
@@ -625,6 +687,12 @@ void sim_host_thaw(struct sim_host *host)
         list_remove(&event->held);
         sim_event_schedule(host->sim, event, host->sim->now_ns, p, event->fire, event->drop);
     }
+}
+
+void sim_host_thaw(struct sim_host *host)
+{
+    SIM_FOR_EACH_LOOP (p, host)
+        loop_thaw(p);
 }
 
 void sim_freeze_all(struct sim *sim)
@@ -646,13 +714,12 @@ void sim_host_step_wall_clock(struct sim_host *host, int64_t by_ms)
 
 void sim_host_drift(struct sim_host *host, int32_t ppm)
 {
-    struct sim_process *p = host->process;
     host->drift_ppm = ppm;
-    if (p == NULL)
-        return;
-    p->clock.local_ns = local_ns(p);
-    p->clock.since_ns = host->sim->now_ns;
-    p->clock.rate = (uint64_t)(RATE_ONE + ppm);
+    SIM_FOR_EACH_LOOP (p, host) {
+        p->clock.local_ns = local_ns(p);
+        p->clock.since_ns = host->sim->now_ns;
+        p->clock.rate = (uint64_t)(RATE_ONE + ppm);
+    }
     host->sim->next.stale = true;
 }
 

@@ -3,7 +3,8 @@
  * the same events, and therefore the same sim_hash().
  *
  * A `struct sim_host` is a machine with a host name and a disk. It runs at most one simulated process, which
- * the code under test sees as a `struct env`. A restart creates a new env.
+ * the code under test sees as a `struct env`. A restart creates a new env. A process may add further event
+ * loops, which share its disk, ports, clock and fate.
  *
  * After a process is killed, none of its callbacks or timers run, and the memory allocated by the code under
  * test is not freed. Its env stays valid until sim_destroy; calls on it do nothing or return errors. A test
@@ -54,6 +55,13 @@ uint64_t sim_host_iterations(const struct sim_host *host);
 uint64_t sim_host_received_bytes(const struct sim_host *host);
 /* Returns the env of the running process, or NULL if there is none. env_destroy ends a process gracefully. */
 struct env *sim_host_env(struct sim_host *host);
+/* Adds an event loop to the running process, and returns its env. May be called from a callback. */
+struct env *sim_host_add_loop(struct sim_host *host);
+/* Ends an added loop once its streams are closed and its jobs are done. May be called from a callback. */
+void sim_loop_end(struct env *env);
+/* Freezes one loop, as a long computation does. sim_host_thaw thaws it. */
+void sim_loop_freeze(struct env *env);
+struct sim_host *sim_host_of(struct env *env);
 /* Simulates kill -9. The kernel closes the connections, so peers notice immediately, and new connections are
  * refused. All written data survives, whether or not it was synced. */
 void sim_host_kill(struct sim_host *host);
@@ -91,7 +99,8 @@ void sim_host_signal(struct sim_host *host, int signal);
  * order. The default is 30 to 150 us. */
 void sim_network_latency(struct sim *sim, uint64_t min_ns, uint64_t max_ns);
 /* Blocks all traffic from `from` to `to`: connections stall, and connection attempts get no response. Data
- * sent in the meantime arrives after the link is healed, as it would with TCP retransmission. */
+ * sent in the meantime arrives after the link is healed, as it would with TCP retransmission. Traffic
+ * within a host is never blocked. */
 void sim_link_cut(struct sim_host *from, struct sim_host *to);
 void sim_link_heal(struct sim_host *from, struct sim_host *to);
 /* Refuses new connections from `from` to `to`, as a firewall can, until sim_heal_all. */

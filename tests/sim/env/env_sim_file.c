@@ -74,8 +74,9 @@ struct sim_file {
 unsigned sim_host_open_files(struct sim_host *host)
 {
     unsigned count = 0;
-    LIST_FOR_EACH (node, &sim_process_of(sim_host_env(host))->files)
-        count++;
+    SIM_FOR_EACH_LOOP (p, host)
+        LIST_FOR_EACH (node, &p->files)
+            count++;
     return count;
 }
 

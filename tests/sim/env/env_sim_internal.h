@@ -87,8 +87,11 @@ struct sim_host {
     struct sim *sim;
     char *name;
     unsigned index;
-    struct sim_process *process; /* The running process, or NULL. */
-    struct list processes;       /* All processes ever started. Dead ones are kept until sim_destroy. */
+    struct sim_process *process;  /* The first loop of the running process, or NULL. */
+    struct sim_process *due_loop; /* The loop with the timer at sim.next.due_ns, if there is one. */
+    /* List of struct sim_syncs: jobs that have run and are waiting for the disk. */
+    struct list syncing;
+    struct list processes; /* All processes ever started. Dead ones are kept until sim_destroy. */
     struct sim_disk *disk;
     struct sim_bucket *bucket; /* NULL if the host reaches none. */
     bool has_archive_key;
@@ -99,8 +102,11 @@ struct sim_host {
     uint16_t next_port; /* Next ephemeral port, for outgoing connections and listeners on port 0. */
 };
 
+/* One event loop of a process. Most processes have only one. */
 struct sim_process {
     struct env env;
+    struct sim_process *next_loop; /* The process's next loop, or NULL. */
+    struct env_post end_request;   /* Its callback is set once sim_loop_end has been called. */
     struct http_client bucket_client;
     bool dead;
     bool frozen;
@@ -115,12 +121,10 @@ struct sim_process {
     } clock;
     struct list held; /* Events that became due while the process was frozen. */
 
-    struct list works;      /* List of struct sim_work: jobs that have not run yet. */
-    unsigned works_pending; /* Number of jobs whose `done` callback has not run yet. */
-    uint64_t job_cost_ns;   /* Time that the current job has spent on disk I/O. */
-    bool losing_power;      /* True during a power loss, when syncs have no effect. */
-    /* List of struct sim_syncs: jobs that have run and are waiting for the disk. */
-    struct list syncing;
+    struct list works;           /* List of struct sim_work: jobs that have not run yet. */
+    unsigned works_pending;      /* Number of jobs whose `done` callback has not run yet. */
+    uint64_t job_cost_ns;        /* Time that the current job has spent on disk I/O. */
+    bool losing_power;           /* True during a power loss, when syncs have no effect. */
     struct sim_syncs *job_syncs; /* Syncs of the current job, or NULL outside a job. */
 
     struct list files;     /* List of struct sim_file. */
@@ -131,6 +135,8 @@ struct sim_process {
     struct sim_signal signals[SIM_MAX_SIGNALS];
     unsigned signal_count;
 };
+
+#define SIM_FOR_EACH_LOOP(p, host) for (struct sim_process *p = (host)->process; p != NULL; p = p->next_loop)
 
 static inline struct sim_process *sim_process_of(struct env *env)
 {
@@ -146,7 +152,7 @@ void sim_disk_lose_power(struct sim_disk *disk);
 /* The syncs of one worker job, in order. They take effect when the job completes. Until then, their data is
  * still dirty and a power loss may drop it. */
 struct sim_syncs {
-    struct list node; /* Linked into process->syncing. */
+    struct list node; /* Linked into host->syncing. */
     struct sim_disk *disk;
     struct sim_sync {
         struct sim_inode *inode;
@@ -160,7 +166,7 @@ void sim_syncs_init(struct sim_syncs *syncs, struct sim_disk *disk);
 /* Records that the job has finished running. */
 void sim_syncs_end(struct sim_syncs *syncs);
 /* Applies the job's first `n` syncs. If the job had further syncs, power was lost during sync n + 1, so the
- * job's changes after that sync began are dropped. `running` is process->syncing. */
+ * job's changes after that sync began are dropped. `running` is host->syncing. */
 void sim_syncs_close(struct sim_syncs *syncs, unsigned n, struct list *running);
 /* Closes the files of a dead process. */
 void sim_files_release(struct sim_process *process);

@@ -16,7 +16,7 @@ static uint64_t arrival_ns(struct sim *sim)
 
 static bool is_cut(const struct sim_host *from, const struct sim_host *to)
 {
-    return from->sim->cut[from->index][to->index];
+    return from != to && from->sim->cut[from->index][to->index];
 }
 
 /* ---- segments ---- */
@@ -94,11 +94,12 @@ static void arrival_drop(struct sim_event *event)
 /* Creates the accepted stream, as the kernel would. The process receives it in a later event. */
 static void accept_segment(struct sim_side *side)
 {
-    if (sim_listener_find(side->host, side->port) == NULL) {
+    const struct sim_listener *listener = sim_listener_find(side->host, side->port);
+    if (listener == NULL) {
         sim_side_send(side, sim_segment_create(SEGMENT_RESET, 0));
         return;
     }
-    struct sim_stream *s = sim_stream_create(side->host->process);
+    struct sim_stream *s = sim_stream_create(listener->process);
     sim_stream_attach(s, side);
     s->accept_due = side->port;
     sim_stream_wake(s);
@@ -345,12 +346,12 @@ static const struct env_listener_ops listener_ops = {
 
 struct sim_listener *sim_listener_find(struct sim_host *host, uint16_t port)
 {
-    if (host->process == NULL)
-        return NULL;
-    LIST_FOR_EACH (node, &host->process->listeners) {
-        struct sim_listener *l = LIST_ITEM(node, struct sim_listener, node);
-        if (l->port == port)
-            return l;
+    SIM_FOR_EACH_LOOP (p, host) {
+        LIST_FOR_EACH (node, &p->listeners) {
+            struct sim_listener *l = LIST_ITEM(node, struct sim_listener, node);
+            if (l->port == port)
+                return l;
+        }
     }
     return NULL;
 }
