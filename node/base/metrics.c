@@ -292,6 +292,20 @@ bool metrics_read(const struct metrics *m, const char *name, const char *labels,
     return false;
 }
 
+const struct histogram *metrics_read_histogram(const struct metrics *m, const char *name)
+{
+    struct metric_family *family;
+    HASH_FIND_STR(m->families, name, family);
+    if (family == NULL)
+        return NULL;
+    LIST_FOR_EACH (node, &family->metrics) {
+        const struct metric *metric = LIST_ITEM(node, struct metric, node);
+        if (metric->kind == METRIC_HISTOGRAM)
+            return metric->histogram;
+    }
+    return NULL;
+}
+
 double metrics_gauge_sum(const struct metrics *m, const char *name)
 {
     struct metric_family *family;

@@ -6,5 +6,7 @@
 
 /* Returns false if there is no counter or gauge with exactly these labels. */
 bool metrics_read(const struct metrics *m, const char *name, const char *labels, double *value);
+/* Returns the first histogram with this name, or NULL. */
+const struct histogram *metrics_read_histogram(const struct metrics *m, const char *name);
 
 #endif

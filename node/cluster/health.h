@@ -25,6 +25,8 @@ enum problem_severity {
       "Fix the problems of the other nodes: a majority must be able to vote and to write.")                  \
     X(CATCHING_UP, "catching_up", NOT_READY,                                                                 \
       "Wait, and stop no other node until it is done. `flotilla cluster throttle` limits its rate.")         \
+    X(CORE_UNRESPONSIVE, "core_unresponsive", NOT_READY,                                                     \
+      "Read the node's log. If this lasts, check that the core's peer port is open, or restart the node.")   \
     X(DISK_FAILED, "disk_failed", NOT_READY,                                                                 \
       "Check the disk (dmesg), repair or replace it, and restart the node.")                                 \
     X(DISK_STALLED, "disk_stalled", NOT_READY,                                                               \

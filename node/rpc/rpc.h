@@ -246,6 +246,7 @@ enum rpc_request_type {
     RPC_REQUEST_METADATA_COPY = 23,     /* no headers; the response's payload is a snapshot */
     RPC_REQUEST_BACKUP = 24,  /* no headers; the payloads are archive.Request and archive.Response */
     RPC_REQUEST_RESTORE = 25, /* no headers; the request's payload is a restore.Report */
+    RPC_REQUEST_SIBLING = 26, /* monitor.SiblingRequest, monitor.SiblingResponse */
     RPC_REQUEST_TYPE_END
 };
 

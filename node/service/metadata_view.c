@@ -346,6 +346,41 @@ size_t view_nodes(const struct service *s, struct node_view *nodes)
     return list.count;
 }
 
+static struct node_view *find_host(const struct node_list *hosts, uint32_t node_id)
+{
+    const struct node_view key = {.id = host_of_node(node_id)};
+    return hosts->count > 0 ? bsearch(&key, hosts->items, hosts->count, sizeof(key), compare_node_ids) : NULL;
+}
+
+size_t view_hosts(const struct service *s, struct node_view *hosts)
+{
+    size_t node_count = view_nodes(s, hosts);
+    struct node_list list = {hosts, 0};
+    /* The order of the ids puts core 0 of all hosts first. */
+    while (list.count < node_count && core_of_node(hosts[list.count].id) == 0)
+        list.count++;
+    for (size_t i = 0; i < node_count; i++) {
+        const struct node_view core = hosts[i];
+        struct node_view *host = find_host(&list, core.id);
+        if (host == NULL)
+            continue;
+        host->is_alive |= core.is_alive;
+        host->live_cores += core.is_alive;
+        host->unreachable_cores += !core.is_alive && core.meta != NULL && core.meta->state == NODE_ACTIVE;
+        if (core.is_alive && host->live_node_id == 0)
+            host->live_node_id = core.id;
+    }
+    return list.count;
+}
+
+uint32_t view_live_core(const struct service *s, uint32_t host_id)
+{
+    for (uint32_t core = 0; host_id <= HOST_ID_MAX && core < HOST_CORES_MAX; core++)
+        if (view_node_is_alive(s, node_id_of(host_id, core)))
+            return node_id_of(host_id, core);
+    return 0;
+}
+
 /* ---- health ---- */
 
 struct partition_counter {

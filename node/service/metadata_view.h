@@ -18,6 +18,7 @@
 #include "node/cluster/metadata/metadata.h"
 #include "node/partition/cleaner/cleaner_view.h"
 #include "node/service/service.h"
+#include "proto/node_id.h"
 
 /* Returns the metadata without any check. Frontends must not call it (tests/style/test_includes.sh). */
 const struct metadata *view_metadata(const struct service *s);
@@ -168,11 +169,19 @@ struct node_view {
     bool is_learner; /* The node has no vote on the metadata. */
     /* Partition counts, which only view_cluster_status fills. */
     uint32_t replicas, leaders, preferred_leaders;
+    /* Only view_hosts fills these: the cores that this node reaches, and those that it should reach too. */
+    uint32_t live_cores, unreachable_cores;
+    uint32_t live_node_id; /* The node of the first live core, or 0. */
 };
 /* Returns the capacity that view_nodes needs. */
 size_t view_max_nodes(const struct service *s);
 /* Writes all nodes in id order and returns their number. */
 size_t view_nodes(const struct service *s, struct node_view *nodes);
+/* Works like view_nodes, but writes one entry for each host: that of core 0, which is alive if any core is.
+ */
+size_t view_hosts(const struct service *s, struct node_view *hosts);
+/* Returns the node of the host's first live core, or 0. */
+uint32_t view_live_core(const struct service *s, uint32_t host_id);
 
 /* ---- health ---- */
 
@@ -188,7 +197,7 @@ struct cluster_status {
     uint64_t uptime_ms;        /* Uptime of this node. */
     struct problem_list problems;
 };
-/* Lists this node's problems, and counts the partitions, in total and for each of `nodes` (from view_nodes).
+/* Lists this node's problems, and counts the partitions, in total and for each of `nodes` (from view_hosts).
  * All counts are 0 until the view is loaded. Returns 0 or ERR_CLUSTER_DENIED. */
 int view_cluster_status(const struct session *session, struct cluster_status *status, struct node_view *nodes,
                         size_t node_count);

@@ -91,6 +91,8 @@ struct service {
     struct policy_cache *policy_cache;           /* See access/policy_access.h. */
     struct list clients;                         /* See monitor/clients.h. */
     struct monitor *monitor;                     /* See monitor/monitor.h. */
+    struct siblings *siblings;                   /* See host/siblings.h. */
+    struct host_metrics *host_metrics;           /* See host/host_metrics.h. */
     uint64_t sessions;                           /* Number of sessions so far. */
     struct logins *logins;                       /* See access/login.h. */
     struct inspector *inspector;                 /* See backup/inspector.h. */

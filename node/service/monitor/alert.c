@@ -53,6 +53,7 @@ static const struct alert_rule rules[] = {
      NULL},
     {"no_majority", ALERT_ON_NODE, ERROR, 2000, 400, "how-to/lost-majority.md", NULL},
     {"no_controller", ALERT_ON_NODE, ERROR, 5000, 400, "reference/alerts.md#problem-codes", NULL},
+    {"core_unresponsive", ALERT_ON_NODE, ERROR, 5000, 1400, "reference/alerts.md#problem-codes", NULL},
     {"disk_failed", ALERT_ON_NODE, ERROR, 0, 10000, "how-to/repair-corruption.md#a-failing-disk", NULL},
     {"replica_stopped", ALERT_ON_NODE, ERROR, 3000, 10000, "how-to/repair-corruption.md", NULL},
     {"replica_contradicted", ALERT_ON_NODE, ERROR, 0, 10000,
