@@ -1,6 +1,7 @@
 /* Operations on sets of node ids. */
 #include "node/base/node_set.h"
 #include "node/base/assert.h"
+#include "node/base/node_id.h"
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -50,6 +51,27 @@ struct node_set node_set_minus(const struct node_set *a, const struct node_set *
 bool node_set_equal(const struct node_set *a, const struct node_set *b)
 {
     return a->count == b->count && node_set_minus(a, b).count == 0;
+}
+
+uint32_t node_set_on_host(const struct node_set *set, uint32_t id)
+{
+    for (unsigned i = 0; i < set->count; i++)
+        if (nodes_share_host(set->ids[i], id))
+            return set->ids[i];
+    return 0;
+}
+
+struct node_set node_set_hosts(const struct node_set *set)
+{
+    struct node_set hosts = {0};
+    for (unsigned i = 0; i < set->count; i++)
+        node_set_add(&hosts, host_of_node(set->ids[i]));
+    return hosts;
+}
+
+unsigned node_set_host_count(const struct node_set *set)
+{
+    return node_set_hosts(set).count;
 }
 
 const char *node_set_format(const struct node_set *set, char text[NODE_SET_TEXT_SIZE])

@@ -28,6 +28,11 @@ void node_set_remove(struct node_set *set, uint32_t id);
 struct node_set node_set_minus(const struct node_set *a, const struct node_set *b);
 /* Returns true if both sets have the same ids, in any order. */
 bool node_set_equal(const struct node_set *a, const struct node_set *b);
+/* Returns the first member that is on the host of node `id` (node_id.h), or 0. */
+uint32_t node_set_on_host(const struct node_set *set, uint32_t id);
+/* Returns the ids of the members' hosts, in the same order. */
+struct node_set node_set_hosts(const struct node_set *set);
+unsigned node_set_host_count(const struct node_set *set);
 /* Writes the set as "1,4,2" to `text`, and returns that. */
 const char *node_set_format(const struct node_set *set, char text[NODE_SET_TEXT_SIZE]);
 

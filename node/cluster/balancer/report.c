@@ -33,6 +33,7 @@ const char *move_reason_name(enum move_reason reason)
         [MOVE_RACK_SPREAD] = "rack-spread",
         [MOVE_DISK_USAGE] = "disk-usage",
         [MOVE_BALANCE] = "balance",
+        [MOVE_CORES] = "cores",
     };
     return names[reason];
 }

@@ -179,7 +179,8 @@ static int parse_target(const struct metadata *m, const struct partition_meta *p
     if (record->n_replicas == 0)
         *target = current_move(p).origin;
     else if (record->n_replicas > PARTITION_REPLICAS_MAX ||
-             !node_set_parse(target, record->replicas, record->n_replicas))
+             !node_set_parse(target, record->replicas, record->n_replicas) ||
+             node_set_host_count(target) < target->count)
         return ERR_INVALID_REPLICATION;
     for (unsigned i = 0; i < target->count; i++)
         if (tables_node(m, target->ids[i]) == NULL && !partition_has_replica(p, target->ids[i]))

@@ -1,5 +1,6 @@
 /* Stores the nodes, topics and partitions of the cluster metadata, and implements the lookups. */
 #include "node/cluster/metadata/metadata.h"
+#include "node/base/node_id.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/metadata/node_listeners.h"
 #include "proto/error.h"
@@ -227,7 +228,7 @@ static int check_replicas(const struct metadata *m, const Flotilla__PartitionRec
             return ERR_INVALID_REPLICATION;
         }
         for (size_t j = 0; j < i; j++) {
-            if (record->replicas[j] == record->replicas[i]) {
+            if (nodes_share_host(record->replicas[j], record->replicas[i]) && !m->ignores_hosts) {
                 return ERR_INVALID_REPLICATION;
             }
         }
@@ -437,6 +438,11 @@ uint64_t metadata_version(const struct metadata *m)
 uint64_t metadata_version_without_queues(const struct metadata *m)
 {
     return m->version_without_queues;
+}
+
+void metadata_ignore_hosts(struct metadata *m)
+{
+    m->ignores_hosts = true;
 }
 
 void metadata_set_max_feature_level(struct metadata *m, uint32_t level)

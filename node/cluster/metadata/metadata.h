@@ -45,6 +45,7 @@ enum move_reason {
     MOVE_RACK_SPREAD = 5,
     MOVE_DISK_USAGE = 6,
     MOVE_BALANCE = 7,
+    MOVE_CORES = 8, /* Between two cores of one host. */
     MOVE_REASONS
 };
 
@@ -166,6 +167,8 @@ struct metadata *metadata_create(void);
 void metadata_destroy(struct metadata *m);
 /* Sets the highest feature level that commands and snapshots may have. The default is FEATURE_LEVEL_MAX. */
 void metadata_set_max_feature_level(struct metadata *m, uint32_t level);
+/* Accepts new partitions with two replicas on one host. Only for a sabotage. */
+void metadata_ignore_hosts(struct metadata *m);
 
 /* Applies a packed MetadataCommand and returns 0. A command that is no longer valid (for example, the topic
  * already exists) changes nothing and returns the same error on every node.

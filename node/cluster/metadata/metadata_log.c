@@ -67,6 +67,9 @@ static struct metadata *create_metadata(const struct env *env)
 {
     struct metadata *m = metadata_create();
     metadata_set_max_feature_level(m, env_max_feature_level(env));
+    if (env_sabotaged(env, SABOTAGE_HOST_IGNORED)) {
+        metadata_ignore_hosts(m);
+    }
     return m;
 }
 

@@ -67,6 +67,7 @@ struct metadata {
     uint64_t version_without_queues;
     uint32_t feature_level;
     uint32_t max_feature_level; /* The highest that this node supports. It is not replicated. */
+    bool ignores_hosts;         /* See metadata_ignore_hosts. */
     /* The metadata version of the last topic deletion. Restoring a snapshot counts as a deletion. */
     uint64_t deleted;
     uint64_t next_group_id; /* Greater than every Raft group id that was ever assigned. */
