@@ -352,6 +352,16 @@ bool cluster_node_alive(const struct cluster *c, uint32_t node_id)
     return node_id == c->self.id || (node_id != 0 && rpc_peer_is_up(c->options.rpc, node_id));
 }
 
+bool cluster_host_alive(const struct cluster *c, uint32_t host_id)
+{
+    for (uint32_t core = metadata_core_count(cluster_metadata(c), host_id); core > 1; core--) {
+        if (cluster_node_alive(c, node_id_of(host_id, core - 1))) {
+            return true;
+        }
+    }
+    return cluster_node_alive(c, host_id);
+}
+
 /* Returns true if the controller is known to reach the node. It publishes that for voters only. */
 static bool follows_controller(const struct cluster *c, uint32_t node_id)
 {

@@ -64,7 +64,8 @@ struct cluster_options {
     struct journal *journal;
     const char *cluster_id;
     const struct node_meta *self; /* The record that this node publishes in the metadata. */
-    /* The founders, or only this node if it is none. This node's entry gives its current peer address. */
+    /* The founders, or only this node if it is none. This node's entry gives its current peer address. A core
+     * other than 0 ignores the list and `joins`, and has the address in `self`. */
     const struct cluster_peer *peers;
     unsigned peer_count;
     /* The data directory's address book, which overrides `peers`. NULL if there is none, and empty if it is
@@ -100,6 +101,9 @@ struct cluster_options {
     /* Called once if this node must stop for good: with ERR_NODE_RETIRED after that has been recorded in the
      * data directory, or with ERR_NODE_MISMATCH if another process runs as this node. May be NULL. */
     void (*expelled)(void *data, int status, const char *reason);
+    /* Called on core 0 with the number of cores that the host must run: first when the metadata is current
+     * and has this process's registration, and then after each change. May be NULL. */
+    void (*cores_changed)(void *data, uint32_t count);
     void *data;
 };
 
@@ -149,6 +153,8 @@ uint32_t cluster_controller(const struct cluster *c);
 uint32_t cluster_leader(const struct cluster *c, uint64_t raft_group_id, int32_t *leader_epoch);
 /* Returns true for this node and for connected peers. */
 bool cluster_node_alive(const struct cluster *c, uint32_t node_id);
+/* Returns true if that holds for any core of the host. */
+bool cluster_host_alive(const struct cluster *c, uint32_t host_id);
 /* Returns true if this node reaches a majority of the nodes that vote in the metadata log. */
 bool cluster_reaches_majority(const struct cluster *c);
 /* Returns true if this node has been unable to serve queues for several seconds, while a majority may be
@@ -256,9 +262,9 @@ struct cluster_partition_start {
 void cluster_delete_records(struct cluster *c, struct cluster_op *op, const uint8_t topic_id[TOPIC_ID_SIZE],
                             const struct cluster_partition_start *starts, size_t count, uint64_t timeout_ms,
                             void (*cb)(struct cluster_op *op));
-/* Sets or clears a node's draining flag. With `drain`, waits until the node has given up every leadership
- * that can be transferred, and stores the number of remaining ones in `op->still_leads`. */
-void cluster_drain_node(struct cluster *c, struct cluster_op *op, uint32_t node_id, bool drain,
+/* Sets or clears the draining flag of all cores of a host. With `drain`, waits until they have given up every
+ * leadership that can be transferred, and stores the number of remaining ones in `op->still_leads`. */
+void cluster_drain_node(struct cluster *c, struct cluster_op *op, uint32_t host_id, bool drain,
                         uint64_t timeout_ms, void (*cb)(struct cluster_op *op));
 /* Raises the feature level to the highest level that all nodes support. Succeeds without a change if no node
  * supports a higher level. If a node is down or too old, fails with ERR_UPGRADE_BLOCKED, changes nothing, and

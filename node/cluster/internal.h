@@ -13,6 +13,7 @@
 #include "node/cluster/health.h"
 #include "node/cluster/metadata/metadata_log.h"
 #include "node/cluster/moves/replica_mover.h"
+#include "node/cluster/nodes/cores.h"
 #include "node/cluster/nodes/disk_check.h"
 #include "node/cluster/nodes/leave_internal.h"
 #include "node/cluster/nodes/metadata_members.h"
@@ -291,7 +292,7 @@ struct cluster {
     bool is_opening; /* The metadata log is being opened. */
     struct node_meta self;
     char *id;
-    struct peer_state peers[CLUSTER_NODES_MAX]; /* See nodes/peers.h. */
+    struct peer_state *peers; /* See nodes/peers.h. */
     unsigned peer_count;
     struct peer_tracking tracking;
     struct metadata_log metadata_log;
@@ -304,6 +305,7 @@ struct cluster {
     struct membership membership;
     struct metadata_members metadata_members;
     struct departures departures;
+    struct cores cores;
     struct joins joins;
     struct access_state access;
     struct cluster_secrets secrets;

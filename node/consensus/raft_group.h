@@ -254,7 +254,8 @@ int raft_group_read_index(struct raft_group *g, struct read_index_req *req,
  * receives the log, but counts in no quorum. A replica that is being added or was removed may be no member.
  */
 
-enum { RAFT_GROUP_MEMBERS_MAX = 136 }; /* Every node of the largest cluster, and some that await removal. */
+/* Every node of the largest cluster, and some that await removal. */
+enum { RAFT_GROUP_MEMBERS_MAX = 2176 };
 
 /* Both functions return node ids that are valid until the next event of this Raft group. The voters come
  * first, in order of preference, so the result of raft_group_voters is a prefix of raft_group_replicas. */

@@ -41,6 +41,7 @@
 #include <protobuf-c/protobuf-c.h>
 
 struct rpc;
+struct rpc_siblings;
 
 /* A limit of 0 selects the default. A byte limit can be exceeded by one frame: while usage is below the
  * limit, a frame of any size is accepted. This keeps small frames from starving a large one. */
@@ -50,6 +51,9 @@ struct rpc_options {
     struct metrics *metrics; /* May be NULL. */
     const char *cluster_id;  /* Copied. */
     uint32_t node_id;
+    /* Shared by the cores of this host (siblings.h), and must outlive them. With NULL, no other core can run.
+     */
+    struct rpc_siblings *siblings;
     enum peer_security security;
     /* Must have a peer context unless `security` is off, and must stay open until rpc_close has finished. */
     const struct keyring *keyring;

@@ -22,8 +22,8 @@ enum { POLL_MS = 10, TIMEOUT_SECONDS = 3600 };
 struct large_cluster {
     struct sim *sim;
     unsigned count;
-    struct sim_host *hosts[CLUSTER_NODES_MAX];
-    struct node *nodes[CLUSTER_NODES_MAX]; /* NULL for a lost node. The index is the id minus 1. */
+    struct sim_host *hosts[CLUSTER_HOSTS_MAX];
+    struct node *nodes[CLUSTER_HOSTS_MAX]; /* NULL for a lost node. The index is the id minus 1. */
     struct cluster_op op;
     bool is_op_done;
 };
@@ -267,9 +267,9 @@ int main(int argc, char **argv)
     static struct large_cluster c;
     c.count = argc > 1 ? (unsigned)strtoul(argv[1], NULL, 10) : 100;
     unsigned partitions = argc > 2 ? (unsigned)strtoul(argv[2], NULL, 10) : CLUSTER_PARTITIONS_MAX - 100;
-    if (argc > 3 || c.count < RACKS || c.count > CLUSTER_NODES_MAX || partitions == 0) {
+    if (argc > 3 || c.count < RACKS || c.count > CLUSTER_HOSTS_MAX || partitions == 0) {
         fprintf(stderr, "usage: bench_large_cluster [NODES [PARTITIONS]], with %d to %d nodes\n", RACKS,
-                CLUSTER_NODES_MAX);
+                CLUSTER_HOSTS_MAX);
         return 2;
     }
     c.sim = sim_create(1);

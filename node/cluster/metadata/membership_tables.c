@@ -8,7 +8,7 @@
 
 bool metadata_node_is_retired(const struct metadata *m, uint32_t id)
 {
-    return id_set_has(&m->retired, id);
+    return id_set_has(&m->retired, host_of_node(id));
 }
 
 const uint32_t *metadata_retired_nodes(const struct metadata *m, size_t *count)
@@ -19,35 +19,47 @@ const uint32_t *metadata_retired_nodes(const struct metadata *m, size_t *count)
 
 uint32_t metadata_next_node_id(const struct metadata *m)
 {
-    uint32_t highest = m->node_count > 0 ? m->nodes[m->node_count - 1]->id : 0;
-    if (m->retired.count > 0 && m->retired.ids[m->retired.count - 1] > highest)
-        highest = m->retired.ids[m->retired.count - 1];
-    return highest != UINT32_MAX && highest < m->recovery.first_node_id ? m->recovery.first_node_id
-                                                                        : highest + 1;
+    size_t hosts = metadata_host_count(m);
+    uint32_t highest = hosts > 0 ? m->nodes[hosts - 1]->id : 0;
+    for (size_t i = 0; i < m->retired.count; i++)
+        if (host_of_node(m->retired.ids[i]) > highest)
+            highest = host_of_node(m->retired.ids[i]);
+    return highest < m->recovery.first_node_id ? m->recovery.first_node_id : highest + 1;
 }
 
-void tables_retire_node(struct metadata *m, uint32_t id)
+static void retire_core(struct metadata *m, uint32_t id)
 {
     tables_remove_node(m, id);
     id_set_add(&m->retired, id);
     copy_note_retired(m, id);
 }
 
+void tables_retire_node(struct metadata *m, uint32_t id)
+{
+    uint32_t host_id = host_of_node(id);
+    for (uint32_t core = metadata_core_count(m, host_id); core > 1; core--)
+        retire_core(m, node_id_of(host_id, core - 1));
+    retire_core(m, host_id);
+    id_set_add(&m->retired, id); /* A partition may name a core that has no record. */
+}
+
 int membership_apply_add_node(struct metadata *m, const Flotilla__MetadataCommand *message)
 {
     const Flotilla__NodeRecord *record = message->add_node->node;
-    if (record == NULL || metadata_node_is_retired(m, record->id))
+    if (record == NULL || core_of_node(record->id) != 0 || metadata_node_is_retired(m, record->id))
         return ERR_INVALID_ARGUMENT;
     if (tables_node(m, record->id) != NULL)
         return ERR_EXISTS;
-    bool retires = tables_node(m, record->replaces) != NULL;
-    if (m->node_count >= CLUSTER_NODES_MAX && !retires)
+    bool retires = metadata_host(m, record->replaces) != NULL;
+    if ((metadata_host_count(m) >= CLUSTER_HOSTS_MAX || m->node_count >= CLUSTER_NODES_MAX) && !retires)
         return ERR_TOO_LARGE;
     Flotilla__NodeRecord joining = *record;
     joining.state = NODE_JOINING;
     int rc = tables_put_node(m, &joining, false);
     if (rc == 0 && retires)
         tables_retire_node(m, record->replaces);
+    if (rc == 0)
+        hosts_derive_cores(m);
     return rc;
 }
 
@@ -55,7 +67,7 @@ int membership_apply_readmit_node(struct metadata *m, const Flotilla__MetadataCo
 {
     const Flotilla__ReadmitNode *command = message->readmit_node;
     struct node_meta *node = tables_node(m, command->node_id);
-    if (node == NULL)
+    if (node == NULL || core_of_node(node->id) != 0)
         return ERR_NOT_FOUND;
     if (strlen(command->peer_address) > NODE_TEXT_MAX)
         return ERR_INVALID_ARGUMENT;
@@ -72,7 +84,7 @@ int membership_apply_set_node_state(struct metadata *m, const Flotilla__Metadata
 {
     const Flotilla__SetNodeState *command = message->set_node_state;
     struct node_meta *node = tables_node(m, command->node_id);
-    if (node == NULL)
+    if (node == NULL || core_of_node(node->id) != 0)
         return ERR_NOT_FOUND;
     if (command->state >= NODE_STATES)
         return ERR_INVALID_ARGUMENT;
@@ -80,6 +92,7 @@ int membership_apply_set_node_state(struct metadata *m, const Flotilla__Metadata
         return ERR_CONFLICT;
     node->state = (enum node_state)command->state;
     node->may_shrink = command->may_shrink && node->state == NODE_LEAVING;
+    hosts_derive_cores(m);
     return 0;
 }
 
@@ -91,8 +104,11 @@ struct node_search {
 static void find_replica(void *data, const struct topic_meta *topic)
 {
     struct node_search *search = data;
-    for (uint32_t i = 0; i < topic->partition_count && !search->is_named; i++)
-        search->is_named = partition_has_replica(&topic->partitions[i], search->id);
+    for (uint32_t i = 0; i < topic->partition_count && !search->is_named; i++) {
+        const struct partition_meta *p = &topic->partitions[i];
+        for (unsigned k = 0; k < p->replica_count; k++)
+            search->is_named |= p->replicas[k] == search->id || host_of_node(p->replicas[k]) == search->id;
+    }
 }
 
 bool metadata_node_is_vacated(const struct metadata *m, uint32_t id)
@@ -109,7 +125,7 @@ int membership_apply_retire_nodes(struct metadata *m, const Flotilla__MetadataCo
 {
     const Flotilla__RetireNodes *command = message->retire_nodes;
     for (size_t i = 0; i < command->n_node_ids; i++)
-        if (tables_node(m, command->node_ids[i]) == NULL &&
+        if (metadata_host(m, command->node_ids[i]) == NULL &&
             !metadata_node_is_retired(m, command->node_ids[i]))
             return ERR_NOT_FOUND;
     for (size_t i = 0; command->only_if_vacated && i < command->n_node_ids; i++)
@@ -117,6 +133,7 @@ int membership_apply_retire_nodes(struct metadata *m, const Flotilla__MetadataCo
             return ERR_CONFLICT;
     for (size_t i = 0; i < command->n_node_ids; i++)
         tables_retire_node(m, command->node_ids[i]);
+    hosts_derive_cores(m); /* Other hosts may have waited for the space. */
     return 0;
 }
 
@@ -244,12 +261,19 @@ static bool is_newer(const Flotilla__MembersRecord *record, const struct partiti
 
 /* A member has no record only if a recovery has lost the command that added its node. Retiring that node
  * keeps the invariant that a partition names only current and retired nodes, and lets the balancer replace
- * it. */
-static void retire_unknown(struct metadata *m, const struct node_set *members)
+ * it. A leader with old metadata may also have added a core that was removed since. Its host stays, so that
+ * core is listed again. Returns false if that is impossible. */
+static bool account_for_unknown(struct metadata *m, const struct node_set *members)
 {
-    for (unsigned i = 0; i < members->count; i++)
-        if (tables_node(m, members->ids[i]) == NULL)
-            tables_retire_node(m, members->ids[i]);
+    for (const uint32_t *id = members->ids; id < members->ids + members->count; id++) {
+        if (tables_node(m, *id) != NULL)
+            continue;
+        if (metadata_host(m, host_of_node(*id)) == NULL)
+            tables_retire_node(m, *id);
+        else if (!hosts_restore_core(m, *id))
+            return false;
+    }
+    return true;
 }
 
 /* Skips a report that is outdated, invalid or about a deleted partition, because reports of unrelated
@@ -261,10 +285,9 @@ static void put_members(struct metadata *m, const Flotilla__MembersRecord *recor
     if (p == NULL || !is_newer(record, p))
         return;
     struct partition_move move = current_move(p);
-    if (!parse_members(&move, record->voters, record->n_voters, record->learners, record->n_learners))
+    if (!parse_members(&move, record->voters, record->n_voters, record->learners, record->n_learners) ||
+        !account_for_unknown(m, &move.voters) || !account_for_unknown(m, &move.learners))
         return;
-    retire_unknown(m, &move.voters);
-    retire_unknown(m, &move.learners);
     p->members_term = record->term;
     p->members_index = record->index;
     put_move(m, p, &move);
@@ -275,6 +298,7 @@ int membership_apply_report_members(struct metadata *m, const Flotilla__Metadata
 {
     for (size_t i = 0; i < message->report_members->n_partitions; i++)
         put_members(m, message->report_members->partitions[i]);
+    hosts_derive_cores(m);
     return 0;
 }
 

@@ -5,6 +5,7 @@
 #include "node/cluster/metadata/node_listeners.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include <stdlib.h>
 #include <string.h>
 
@@ -22,19 +23,23 @@ struct metadata *metadata_create(void)
 
 /* ---- nodes ---- */
 
-/* Returns the node's index in m->nodes, or the index at which to insert it. */
-static size_t node_position(const struct metadata *m, uint32_t id)
+size_t tables_node_position(const struct metadata *m, uint32_t id)
 {
-    size_t i = 0;
-    while (i < m->node_count && m->nodes[i]->id < id) {
-        i++;
+    size_t low = 0, high = m->node_count;
+    while (low < high) {
+        size_t middle = (low + high) / 2;
+        if (m->nodes[middle]->id < id) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
     }
-    return i;
+    return low;
 }
 
 struct node_meta *tables_node(const struct metadata *m, uint32_t id)
 {
-    size_t i = node_position(m, id);
+    size_t i = tables_node_position(m, id);
     return i < m->node_count && m->nodes[i]->id == id ? m->nodes[i] : NULL;
 }
 
@@ -49,11 +54,11 @@ static void node_clear(struct node_meta *node)
 
 static bool node_record_ok(const Flotilla__NodeRecord *r)
 {
-    return r->id != 0 && strlen(r->peer_address) <= NODE_TEXT_MAX &&
-           strlen(r->client_host) <= NODE_TEXT_MAX && strlen(r->rack) <= NODE_TEXT_MAX &&
-           strlen(r->software) <= NODE_TEXT_MAX && r->client_port <= UINT16_MAX &&
-           r->kafka_port <= UINT16_MAX && r->http_port <= UINT16_MAX && r->state < NODE_STATES &&
-           r->n_secret_key_ids <= SECRET_KEYS_MAX;
+    return host_of_node(r->id) != 0 && core_of_node(r->id) < HOST_CORES_MAX && r->cores <= HOST_CORES_MAX &&
+           strlen(r->peer_address) <= NODE_TEXT_MAX && strlen(r->client_host) <= NODE_TEXT_MAX &&
+           strlen(r->rack) <= NODE_TEXT_MAX && strlen(r->software) <= NODE_TEXT_MAX &&
+           r->client_port <= UINT16_MAX && r->kafka_port <= UINT16_MAX && r->http_port <= UINT16_MAX &&
+           r->state < NODE_STATES && r->n_secret_key_ids <= SECRET_KEYS_MAX;
 }
 
 static struct secret_key_ids key_ids_of(const Flotilla__NodeRecord *r)
@@ -67,7 +72,7 @@ static struct secret_key_ids key_ids_of(const Flotilla__NodeRecord *r)
 
 static struct node_meta *node_insert(struct metadata *m, uint32_t id)
 {
-    size_t at = node_position(m, id);
+    size_t at = tables_node_position(m, id);
     m->nodes = memory_realloc(m->nodes, (m->node_count + 1) * sizeof *m->nodes);
     memmove(m->nodes + at + 1, m->nodes + at, (m->node_count - at) * sizeof *m->nodes);
     m->nodes[at] = memory_zalloc(sizeof **m->nodes);
@@ -94,6 +99,7 @@ int tables_put_node(struct metadata *m, const Flotilla__NodeRecord *record, bool
     }
     *node = (struct node_meta){
         .id = record->id,
+        .cores = core_of_node(record->id) == 0 ? (uint32_t)max_u64(record->cores, 1) : 0,
         .peer_address = memory_strdup(record->peer_address),
         .client_host = memory_strdup(record->client_host),
         .client_port = (uint16_t)record->client_port,
@@ -122,7 +128,7 @@ void tables_remove_node(struct metadata *m, uint32_t id)
     if (node == NULL) {
         return;
     }
-    size_t at = node_position(m, id);
+    size_t at = tables_node_position(m, id);
     memmove(m->nodes + at, m->nodes + at + 1, (--m->node_count - at) * sizeof *m->nodes);
     node_clear(node);
     free(node);

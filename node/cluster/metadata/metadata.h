@@ -8,6 +8,7 @@
 #define CLUSTER_METADATA_METADATA_H
 
 #include "node/base/feature_level.h"
+#include "node/base/node_id.h"
 #include "node/base/node_set.h"
 #include "node/cluster/metadata/defaults.h"
 #include "node/config/listener.h"
@@ -24,7 +25,8 @@ enum {
     PARTITION_REPLICAS_MAX = 7, /* The largest replication factor. */
     /* The most nodes that a partition names during a move: its target and its current members. */
     PARTITION_NODES_MAX = PARTITION_REPLICAS_MAX + NODE_SET_MAX,
-    CLUSTER_NODES_MAX = 128,
+    CLUSTER_HOSTS_MAX = 128,
+    CLUSTER_NODES_MAX = 2048, /* The cores of all hosts together (base/node_id.h). */
     TOPIC_PARTITIONS_MAX = 10000,
     CLUSTER_PARTITIONS_MAX = 100000,
     METADATA_GROUP_ID = 0, /* The Raft group id of the metadata log. */
@@ -133,13 +135,16 @@ enum node_state {
     NODE_STATES
 };
 
+/* The record of core 0 also describes its host. The fields `state`, `may_shrink`, `replaces` and `draining`
+ * of the other cores are derived from it (hosts/host_tables.c). */
 struct node_meta {
     uint32_t id;
+    uint32_t cores; /* The number of cores that the host wants to run; 0 unless this is core 0. */
     enum node_state state;
     bool may_shrink; /* The node is leaving, and replication factors may be lowered to the remaining nodes. */
-    uint64_t directory_id; /* The random id of the data directory with which it joined; 0 for a founder. */
-    uint32_t replaces;     /* The retired node whose replicas this one takes over, or 0. */
-    char *peer_address;
+    uint64_t directory_id;    /* The random id of the data directory with which it joined; 0 for a founder. */
+    uint32_t replaces;        /* The retired host whose replicas this one takes over, or 0. */
+    char *peer_address;       /* Empty for a further core that has not registered yet. */
     uint64_t address_version; /* The node raises it whenever its peer address changes. */
     /* All of the node's listeners. The list is empty until the node has registered. */
     struct endpoint *listeners;
@@ -211,12 +216,22 @@ bool metadata_group_was_skipped(const struct metadata *m, uint64_t raft_group_id
 /* Returns the first producer id that was assigned after the last such recovery, or 0 if there was none. */
 int64_t metadata_recovered_producer_id(const struct metadata *m);
 const struct node_meta *metadata_node(const struct metadata *m, uint32_t id);
-/* A retired node has left the cluster for good, and its id is never used again. */
+/* Returns the record of the host's core 0. Returns NULL for the id of any other core. */
+const struct node_meta *metadata_host(const struct metadata *m, uint32_t host_id);
+/* Returns the number of the host's cores that have a record, or 0 for an unknown host. They are always the
+ * cores from 0 up. The number exceeds the host's `cores` while surplus ones are leaving, and is lower only if
+ * the cluster has CLUSTER_NODES_MAX nodes. */
+uint32_t metadata_core_count(const struct metadata *m, uint32_t host_id);
+/* Returns true if the host and all of its cores that are not surplus have registered. */
+bool metadata_host_is_complete(const struct metadata *m, uint32_t host_id);
+/* A retired node has left the cluster for good, and its id is never used again. All cores of a host are
+ * retired together. A surplus core that was removed is not retired. */
 bool metadata_node_is_retired(const struct metadata *m, uint32_t id);
 const uint32_t *metadata_retired_nodes(const struct metadata *m, size_t *count); /* In id order. */
-/* Returns true if the node is leaving and no partition names it. This may visit every partition. */
+/* Returns true if the node is leaving and no partition names it or, given a host id, any core of that host.
+ * This may visit every partition. */
 bool metadata_node_is_vacated(const struct metadata *m, uint32_t id);
-/* Returns an id above that of every current and retired node, or 0 if there is none. */
+/* Returns an id above that of every current and retired host. */
 uint32_t metadata_next_node_id(const struct metadata *m);
 size_t metadata_move_count(const struct metadata *m); /* The number of partitions that have a move. */
 bool metadata_balancer_is_paused(const struct metadata *m);
@@ -234,6 +249,10 @@ void metadata_each_changed_topic(const struct metadata *m, uint64_t since,
 bool metadata_has_deleted_topics(const struct metadata *m, uint64_t since);
 void metadata_each_node(const struct metadata *m, void (*each)(void *data, const struct node_meta *n),
                         void *data);
+/* Visits core 0 of each host, in id order. */
+void metadata_each_host(const struct metadata *m, void (*each)(void *data, const struct node_meta *n),
+                        void *data);
+size_t metadata_host_count(const struct metadata *m);
 size_t metadata_topic_count(const struct metadata *m); /* Without the private topics. */
 size_t metadata_node_count(const struct metadata *m);
 size_t metadata_partition_count(const struct metadata *m); /* With those of the private topics. */

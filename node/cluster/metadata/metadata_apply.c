@@ -27,8 +27,17 @@ static int apply_register_node(struct metadata *m, const Flotilla__MetadataComma
     if (command->node == NULL) {
         return ERR_INVALID_ARGUMENT;
     }
-    return metadata_node_is_retired(m, command->node->id) ? ERR_NODE_RETIRED
-                                                          : tables_put_node(m, command->node, true);
+    if (metadata_node_is_retired(m, command->node->id)) {
+        return ERR_NODE_RETIRED;
+    }
+    if (core_of_node(command->node->id) != 0 && tables_node(m, command->node->id) == NULL) {
+        return ERR_NOT_FOUND;
+    }
+    int rc = tables_put_node(m, command->node, true);
+    if (rc == 0) {
+        hosts_derive_cores(m);
+    }
+    return rc;
 }
 
 static uint32_t name_hash(const char *name)
@@ -196,10 +205,11 @@ static int apply_drain_node(struct metadata *m, const Flotilla__MetadataCommand 
 {
     const Flotilla__DrainNode *command = message->drain_node;
     struct node_meta *node = tables_node(m, command->node_id);
-    if (node == NULL) {
+    if (node == NULL || core_of_node(node->id) != 0) {
         return ERR_NOT_FOUND;
     }
     node->draining = command->draining;
+    hosts_derive_cores(m);
     return 0;
 }
 
@@ -272,6 +282,7 @@ static const struct command_type {
     {FLOTILLA__METADATA_COMMAND__COMMAND_ENCRYPT_SECRETS, secrets_apply},
     {FLOTILLA__METADATA_COMMAND__COMMAND_SET_ARCHIVE, archive_apply},
     {FLOTILLA__METADATA_COMMAND__COMMAND_CHANGE_COPY, copy_apply},
+    {FLOTILLA__METADATA_COMMAND__COMMAND_REMOVE_CORE, hosts_apply_remove_core},
 };
 
 static const struct command_type *find_type(const Flotilla__MetadataCommand *command)

@@ -12,6 +12,7 @@ static void fill_node(Flotilla__NodeRecord *record, const struct node_meta *node
 {
     flotilla__node_record__init(record);
     record->id = node->id;
+    record->cores = node->cores > 1 ? node->cores : 0;
     record->peer_address = node->peer_address;
     record->client_host = node->client_host;
     record->client_port = node->client_port;
@@ -228,7 +229,7 @@ static int read_nodes(struct metadata *m, const Flotilla__MetadataSnapshot *snap
     for (size_t i = 0; i < snapshot->n_retired_nodes; i++) {
         tables_retire_node(m, snapshot->retired_nodes[i]);
     }
-    return 0;
+    return hosts_are_valid(m) ? 0 : ERR_CORRUPT;
 }
 
 static int read_topic(struct metadata *m, const Flotilla__TopicRecord *topic)

@@ -99,6 +99,8 @@ struct metadata {
  * controller sets: draining, state, directory_id and replaces. Returns 0 or ERR_INVALID_ARGUMENT. */
 int tables_put_node(struct metadata *m, const Flotilla__NodeRecord *record, bool is_registration);
 void tables_remove_node(struct metadata *m, uint32_t id);
+/* Returns the node's index in m->nodes, or the index at which to insert it. */
+size_t tables_node_position(const struct metadata *m, uint32_t id);
 struct node_meta *tables_node(const struct metadata *m, uint32_t id);
 struct topic_entry *tables_topic_by_id(const struct metadata *m, const void *id, size_t size);
 
@@ -144,6 +146,16 @@ int membership_apply_set_targets(struct metadata *m, const Flotilla__MetadataCom
 int membership_apply_report_members(struct metadata *m, const Flotilla__MetadataCommand *message);
 int membership_apply_pause_balancer(struct metadata *m, const Flotilla__MetadataCommand *message);
 
+/* ---- hosts/host_tables.c ---- */
+
+/* Derives the records of all further cores from those of their hosts. Call it after any change of a node. */
+void hosts_derive_cores(struct metadata *m);
+/* Lists a core of a current host again, because a partition names it. Returns false if there is no space. */
+bool hosts_restore_core(struct metadata *m, uint32_t node_id);
+/* Returns true if each further core's record follows that of the core before it. */
+bool hosts_are_valid(const struct metadata *m);
+int hosts_apply_remove_core(struct metadata *m, const Flotilla__MetadataCommand *message);
+
 /* ---- archive/archive_tables.c ---- */
 
 /* These two return false if the cluster's role rules out the change. */
@@ -153,6 +165,7 @@ int archive_apply(struct metadata *m, const Flotilla__MetadataCommand *message);
 /* Fills `record`, which points into `a`. Returns it, or NULL if the state was never set. */
 Flotilla__ArchiveRecord *archive_encode(const struct archive_meta *a, Flotilla__ArchiveRecord *record);
 int archive_decode(struct archive_meta *a, const Flotilla__ArchiveRecord *record);
+/* Retires all cores of the node's host. */
 void tables_retire_node(struct metadata *m, uint32_t id);
 /* Frees the partition's move, if it has one. */
 void tables_end_move(struct metadata *m, struct partition_meta *p);

@@ -49,7 +49,7 @@ static enum setting_class class_of(const char *name)
 static bool has_capacity(const struct settings *s, const char *name)
 {
     static const size_t limits[] = {
-        [ORDINARY] = TOPIC_CONFIG_ENTRIES_MAX, [LABEL] = LABELS_MAX, [OF_NODE] = 2 * CLUSTER_NODES_MAX};
+        [ORDINARY] = TOPIC_CONFIG_ENTRIES_MAX, [LABEL] = LABELS_MAX, [OF_NODE] = 2 * CLUSTER_HOSTS_MAX};
     const enum setting_class wanted = class_of(name);
     size_t count = 0;
     for (size_t i = 0; i < s->count; i++) {

@@ -113,9 +113,16 @@ static int check_new_id(struct controller_request *r, uint32_t id, uint32_t repl
         return controller_reject(r, ERR_INVALID_ARGUMENT,
                                  "node ids end at %d: set node-id to a lower one that was never used",
                                  NODE_ID_MAX);
-    if (metadata_node_count(m) >= CLUSTER_NODES_MAX && metadata_node(m, replaces) == NULL)
+    if (metadata_host(m, replaces) != NULL)
+        return 0;
+    if (metadata_host_count(m) >= CLUSTER_HOSTS_MAX)
         return controller_reject(r, ERR_TOO_LARGE, "the cluster has %d nodes, which is the limit",
-                                 CLUSTER_NODES_MAX);
+                                 CLUSTER_HOSTS_MAX);
+    if (metadata_node_count(m) >= CLUSTER_NODES_MAX)
+        return controller_reject(
+            r, ERR_TOO_LARGE,
+            "the cluster's nodes have %d cores, which is the limit: lower the setting cores on one of them",
+            CLUSTER_NODES_MAX);
     return 0;
 }
 

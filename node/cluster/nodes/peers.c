@@ -63,6 +63,7 @@ static bool add_peer(struct cluster *c, uint32_t node_id, const char *host, uint
     if (c->peer_count == CLUSTER_NODES_MAX)
         return false;
     unsigned at = position_of(c, node_id);
+    c->peers = memory_realloc(c->peers, (c->peer_count + 1) * sizeof *c->peers);
     struct peer_state *peer = &c->peers[at];
     uint64_t now_ns = env_now_ns(c->env);
     memmove(peer + 1, peer, (c->peer_count++ - at) * sizeof *peer);
@@ -478,6 +479,7 @@ void peers_close(struct cluster *c)
         rpc_remove_observer(&c->tracking.observer);
     for (unsigned i = 0; i < c->peer_count; i++)
         free(c->peers[i].host);
+    free(c->peers);
     id_set_close(&c->tracking.retired);
 }
 

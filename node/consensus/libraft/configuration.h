@@ -10,7 +10,7 @@
 #include "node/base/buf.h"
 #include <stdbool.h>
 
-enum { CONFIGURATION_MAX_BYTES = 8192 };
+enum { CONFIGURATION_MAX_BYTES = 64 * 1024 };
 
 /* Encodes a configuration in which all given nodes are voters. The same list gives the same bytes on every
  * node. The caller owns the result. */

@@ -475,7 +475,7 @@ static void test_full_cluster_rejects_a_node(void **state)
     struct world *w = *state;
     found(w, 1);
     struct host *h = joiner(w, 2, 1);
-    for (unsigned nodes = 1; nodes < CLUSTER_NODES_MAX; nodes++) {
+    for (unsigned nodes = 1; nodes < CLUSTER_HOSTS_MAX; nodes++) {
         assert_int_equal(start(with_id(h, nodes + 1)), 0);
         while (h->status == PENDING)
             sim_run_for(w->sim, NS_PER_MS);
@@ -483,7 +483,7 @@ static void test_full_cluster_rejects_a_node(void **state)
         crash(h);
         sim_disk_wipe(h->host);
     }
-    assert_rejected(w, with_id(h, CLUSTER_NODES_MAX + 1), ERR_TOO_LARGE, "which is the limit");
+    assert_rejected(w, with_id(h, CLUSTER_HOSTS_MAX + 1), ERR_TOO_LARGE, "which is the limit");
 }
 
 static void test_plain_text_join_cannot_bypass_access_control(void **state)

@@ -16,7 +16,7 @@
 enum { NODES_MAX = 12, PARTITIONS_MAX = 300 };
 
 static struct prng prng;
-static struct placement_node nodes[CLUSTER_NODES_MAX];
+static struct placement_node nodes[CLUSTER_HOSTS_MAX];
 static struct partition_meta partitions[PARTITIONS_MAX];
 
 static void make_nodes(unsigned count, unsigned racks)
@@ -241,9 +241,9 @@ static void test_extension_prefers_new_rack_then_low_load_within_capacity(void *
 static void test_placement_on_largest_cluster_is_even(void **state)
 {
     (void)state;
-    make_nodes(CLUSTER_NODES_MAX, 0);
-    assert_int_equal(placement_assign(nodes, CLUSTER_NODES_MAX, 3, partitions, 2 * CLUSTER_NODES_MAX), 0);
-    for (unsigned i = 0; i < CLUSTER_NODES_MAX; i++) {
+    make_nodes(CLUSTER_HOSTS_MAX, 0);
+    assert_int_equal(placement_assign(nodes, CLUSTER_HOSTS_MAX, 3, partitions, 2 * CLUSTER_HOSTS_MAX), 0);
+    for (unsigned i = 0; i < CLUSTER_HOSTS_MAX; i++) {
         assert_int_equal(nodes[i].replicas, 6);
         assert_in_range(nodes[i].leaders, 1, 3);
     }

@@ -1,0 +1,82 @@
+#include "node/cluster/nodes/cores.h"
+#include "node/cluster/internal.h"
+#include <inttypes.h>
+
+/* Limits how often a surplus core visits all partitions, or repeats its request. */
+static const uint64_t check_pause_ns = 200 * NS_PER_MS;
+
+/* Returns this node's record if it is core 0, and the metadata has the number of cores that it wants. */
+static const struct node_meta *registered_host(const struct cluster *c)
+{
+    const struct node_meta *host = metadata_host(cluster_metadata(c), c->self.id);
+    return host != NULL && host->cores == c->self.cores ? host : NULL;
+}
+
+bool cores_are_awaited(const struct cluster *c)
+{
+    return c->self.cores > 1 &&
+           (registered_host(c) == NULL || !metadata_host_is_complete(cluster_metadata(c), c->self.id));
+}
+
+void cores_check(const struct cluster *c, struct problem_list *list)
+{
+    uint32_t count = metadata_core_count(cluster_metadata(c), c->self.id);
+    if (registered_host(c) != NULL && count < c->self.cores)
+        problem_add(list, PROBLEM_CORES_LIMITED,
+                    "the node uses %" PRIu32 " of its %" PRIu32 " cores, because a cluster has at most %d",
+                    count, c->self.cores, CLUSTER_NODES_MAX);
+}
+
+/* A restarted node replays old metadata, by which it must neither start nor stop a core. */
+static void report_count(struct cluster *c)
+{
+    uint32_t count = metadata_core_count(cluster_metadata(c), c->self.id);
+    if (count == c->cores.reported || registered_host(c) == NULL || !cluster_metadata_current(c) ||
+        !metadata_log_joined(&c->metadata_log))
+        return;
+    c->cores.reported = count;
+    if (c->options.cores_changed != NULL)
+        c->options.cores_changed(c->options.data, count);
+}
+
+/* ---- a surplus core ---- */
+
+static void on_response(void *data, int status, const Flotilla__ControllerResponse *response, bool uncertain)
+{
+    (void)status, (void)response, (void)uncertain; /* The metadata shows whether to try again. */
+    ((struct cluster *)data)->cores.is_requesting = false;
+}
+
+static bool is_last_surplus_core(const struct cluster *c)
+{
+    const struct node_meta *host = metadata_host(cluster_metadata(c), host_of_node(c->self.id));
+    uint32_t core = core_of_node(c->self.id);
+    return host != NULL && core >= host->cores &&
+           core + 1 == metadata_core_count(cluster_metadata(c), host->id);
+}
+
+/* Only the core itself knows that it has erased its replicas, whose files would otherwise stay for good. */
+static void request_removal(struct cluster *c)
+{
+    Flotilla__RemoveCore body = FLOTILLA__REMOVE_CORE__INIT;
+    Flotilla__ControllerRequest request = FLOTILLA__CONTROLLER_REQUEST__INIT;
+    if (c->cores.is_requesting || env_now_ns(c->env) < c->cores.not_before_ns || !is_last_surplus_core(c) ||
+        !c->reconciler.orphans_checked || c->reconciler.replicas != NULL)
+        return;
+    c->cores.not_before_ns = env_now_ns(c->env) + check_pause_ns;
+    if (!metadata_node_is_vacated(cluster_metadata(c), c->self.id))
+        return;
+    body.node_id = c->self.id;
+    request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_REMOVE_CORE;
+    request.remove_core = &body;
+    c->cores.is_requesting = true;
+    request_send(c, &request, OPERATION_TIMEOUT_MS, on_response, c);
+}
+
+void cores_step(struct cluster *c)
+{
+    if (core_of_node(c->self.id) == 0)
+        report_count(c);
+    else
+        request_removal(c);
+}
