@@ -233,6 +233,12 @@ int env_file_allocate(struct env_file *file, uint64_t position, uint64_t size)
     return file->ops->allocate(file, position, size);
 }
 
+void env_file_discard(struct env_file *file, uint64_t position, uint64_t size)
+{
+    if (file->ops->discard != NULL)
+        file->ops->discard(file, position, size);
+}
+
 int env_file_truncate(struct env_file *file, uint64_t size)
 {
     return file->ops->truncate(file, size);

@@ -87,6 +87,7 @@ struct env_file_ops {
     int (*write)(struct env_file *file, const struct env_iovec *iov, unsigned n, uint64_t position);
     int (*sync)(struct env_file *file);
     int (*allocate)(struct env_file *file, uint64_t position, uint64_t size);
+    void (*discard)(struct env_file *file, uint64_t position, uint64_t size); /* May be NULL. */
     int (*truncate)(struct env_file *file, uint64_t size);
     int (*size)(struct env_file *file, uint64_t *size);
     unsigned (*permissions)(struct env_file *file); /* May be NULL. */

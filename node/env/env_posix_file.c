@@ -177,6 +177,11 @@ static int file_allocate(struct env_file *file, uint64_t position, uint64_t size
     return rv;
 }
 
+static void file_discard(struct env_file *file, uint64_t position, uint64_t size)
+{
+    (void)fallocate(fd_of(file), FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, (off_t)position, (off_t)size);
+}
+
 static unsigned file_permissions(struct env_file *file)
 {
     struct stat status;
@@ -198,6 +203,7 @@ static const struct env_file_ops file_ops = {
     .write = file_write,
     .sync = file_sync,
     .allocate = file_allocate,
+    .discard = file_discard,
     .truncate = file_truncate,
     .size = file_size,
     .permissions = file_permissions,
