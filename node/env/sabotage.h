@@ -167,8 +167,8 @@
     X(RETURN_UNDELAYED, "a returned node gets its leaderships before leader-return-delay has passed")        \
     X(STREAM_READ_UNCONFIRMED, "a stream's leader responds before its state is confirmed and committed")     \
     X(STREAM_CONDITION_STALE, "the condition on a subject ignores the earlier records of its batch")         \
-    X(HOST_IGNORED, "the balancer moves a replica to a host that already has one")                           \
-    X(HOST_VOTES_TWICE, "a move between two cores of a host lets both of them vote")                         \
+    X(HOST_IGNORED, "a new partition gets two replicas on one host")                                         \
+    X(HOST_VOTES_TWICE, "two cores of one host both count towards a commit")                                 \
     X(CORE_VOTES, "a core other than the first can vote in the metadata log")                                \
     X(SURPLUS_CORE_KEPT, "a core stays after the setting cores was lowered")                                 \
     X(COMPLETED_SYNCHRONOUSLY, "an append completes inside the submitting call")                             \
