@@ -1,9 +1,13 @@
 /* Opens, describes and logs the node's listeners. */
 #include "node/app/listeners.h"
 #include "node/app/node_internal.h"
+#include "node/base/node_id.h"
+#include "node/cluster/cluster.h"
 #include "node/config/document.h"
 #include "node/config/security_rules.h"
+#include "node/env/host_shared.h"
 #include "node/frontend/amqp/amqp_frontend.h"
+#include "node/frontend/common/spread.h"
 #include "node/frontend/kafka/kafka_connection.h"
 #include "node/frontend/management/management.h"
 #include "node/frontend/native/native_connection.h"
@@ -152,6 +156,8 @@ static int listen_http(struct node *n, const struct listener_config *l, uint16_t
     options.env = n->env;
     options.host = l->bind.host;
     options.port = l->bind.port;
+    options.spread = n->server.spread;
+    options.index = (unsigned)(l - n->listeners.items);
     options.logger = n->logger;
     options.listener = &l->advertised;
     options.cluster_id = n->config.cluster_id;
@@ -177,9 +183,54 @@ static void size_request_pools(struct node *n, unsigned connections, enum pool_k
     service_pool(&n->service, waits)->capacity = 11 * connections / 16;
 }
 
+/* A core that still catches up with its partitions can serve clients, because any node routes any request. */
+static bool takes_clients(void *data)
+{
+    const struct node *n = data;
+    if (n->stopping || n->cluster == NULL || !cluster_access_ready(n->cluster) ||
+        cluster_metadata_failed(n->cluster) || cluster_dismisses_clients(n->cluster))
+        return false;
+    const struct node_meta *self = metadata_node(cluster_metadata(n->cluster), n->config.node_id);
+    return self != NULL && self->state == NODE_ACTIVE;
+}
+
+static uint64_t read_metadata_version(void *data)
+{
+    const struct node *n = data;
+    return n->cluster != NULL && cluster_metadata_loaded(n->cluster)
+               ? metadata_version(cluster_metadata(n->cluster))
+               : 0;
+}
+
+void listeners_leave_host(struct node *n, void (*left)(void *data))
+{
+    struct spread_member *member = n->server.spread;
+    n->server.spread = NULL;
+    if (member != NULL)
+        spread_leave(member, left, n);
+    else
+        left(n);
+}
+
+static int open_listener(struct node *n, unsigned index, uint16_t *port)
+{
+    const struct listener_config *l = &n->listeners.items[index];
+    enum listener_protocol protocol = l->advertised.protocol;
+    /* Such a core runs only to leave the cluster. */
+    if (n->config.host == NULL && core_of_node(n->config.node_id) > 0 &&
+        !listener_protocol_redirects(protocol))
+        return 0;
+    return protocols[protocol] == NULL ? listen_http(n, l, port)
+                                       : server_listen(&n->server, protocols[protocol], l, index, port);
+}
+
 int listeners_open(struct node *n, char *message, size_t message_size)
 {
     config_listeners(&n->config, &n->listeners);
+    if (n->config.host != NULL)
+        n->server.spread = spread_join(&(struct spread_options){n->config.host->spread, n->env,
+                                                                core_of_node(n->config.node_id),
+                                                                takes_clients, read_metadata_version, n});
     n->endpoints.metrics = &n->metrics;
     n->endpoints.keyring = n->keyring;
     n->endpoints.access_control = n->config.security.access_control;
@@ -193,9 +244,7 @@ int listeners_open(struct node *n, char *message, size_t message_size)
         struct listener_config *l = &n->listeners.items[i];
         char label[LISTENER_LABEL_SIZE];
         uint16_t port = l->bind.port = l->bind.port != 0 ? l->bind.port : n->bound_ports[i];
-        int rv = protocols[l->advertised.protocol] == NULL
-                     ? listen_http(n, l, &port)
-                     : server_listen(&n->server, protocols[l->advertised.protocol], l, &port);
+        int rv = open_listener(n, i, &port);
         if (rv != 0)
             return listeners_report_failure(config_listener_label(&n->config, &l->advertised, label),
                                             l->bind.host, l->bind.port, rv, message, message_size);

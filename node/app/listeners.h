@@ -13,6 +13,8 @@ struct node_meta;
 /* Opens every configured listener and fills n->listeners with the ports in use. Returns 0, or an error and a
  * message; node_stop then closes the listeners that were opened. */
 int listeners_open(struct node *n, char *message, size_t message_size);
+/* Ends the node's part in the ports that the cores share, once its listeners and connections are closed. */
+void listeners_leave_host(struct node *n, void (*left)(void *data));
 /* Sets the client addresses in `self`, which then points into `n`. */
 void listeners_describe(struct node *n, struct node_meta *self);
 /* Logs one line per listener. */

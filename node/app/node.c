@@ -2,8 +2,10 @@
 #include "node/app/join.h"
 #include "node/app/listeners.h"
 #include "node/app/modules/module.h"
+#include "node/config/core_budget.h"
 #include "node/config/identify.h"
 #include "node/config/memory_budget.h"
+#include "node/env/cores/core_count.h"
 #include "node/env/decode_pool.h"
 #include "node/env/watchdog.h"
 #include "proto/error.h"
@@ -146,7 +148,8 @@ static struct node *create(struct env *env, const struct node_config *config)
     n->config = *config;
     n->config.cores = MAX(config->cores, 1);
     n->config.core_count = MAX(config->core_count, n->config.cores);
-    memory_budget_divide(&n->config, env_memory_bytes(env));
+    core_budget_divide(&n->config, env_memory_bytes(env));
+    env_set_core_count(env, core_budget_parts(config));
     decode_pool_set_share(env, n->config.decoding_bytes);
     decode_pool_set_large(env, memory_budget_large_jobs(&n->config),
                           memory_budget_large_job_bytes(&n->config));
@@ -186,6 +189,8 @@ int node_start(struct env *env, const struct node_config *config, struct node **
     struct module_start s = {create(env, config), message, message_size};
     int rv = complete_config(&s);
     s.node->logger = logger_create(STDERR_FILENO, s.node->config.node_id, config->log_level, wall_ms, env);
+    if (rv == 0)
+        rv = core_budget_check(config, env_memory_bytes(env), message, message_size);
     if (rv == 0)
         rv = start_modules(&s);
     if (rv != 0) {

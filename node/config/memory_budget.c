@@ -1,5 +1,7 @@
 /* The shares of memory-bytes. docs/how-to/deploy.md lists them for operators. */
 #include "node/config/memory_budget.h"
+#include "node/config/core_budget.h"
+#include "proto/util/minmax.h"
 
 #define MIB (UINT64_C(1) << 20)
 
@@ -42,7 +44,7 @@ void memory_budget_divide(struct node_config *c, uint64_t host_bytes)
     derive(&c->fetch_sessions_bytes, shared / 64);
 
     /* This rejects clients when it is used up, so even a small node allows tens of thousands of them. */
-    derive(&c->subscriptions_bytes, total / 16 > 64 * MIB ? total / 16 : 64 * MIB);
+    derive(&c->subscriptions_bytes, max_u64(total / 16, core_budget_part(c, 64 * MIB, 16 * MIB)));
 
     /* These limit references to batches that the shares above already count. They are well above
      * requests_bytes, so the node stops reading from producers before it has to delay or drop a batch. */

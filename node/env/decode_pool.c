@@ -2,9 +2,11 @@
 #include "node/env/decode_pool.h"
 #include "node/base/assert.h"
 #include "node/env/compute.h"
+#include "node/env/cores/core_count.h"
 #include "node/env/env_ops.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include <sys/param.h>
 
 enum { DEFAULT_SHARE_BYTES = 16 * 1024 * 1024, SCALED_SMALL_BYTES = 256, RESERVED_SMALL_JOBS = 2 };
@@ -35,15 +37,21 @@ size_t decode_pool_large_bytes(const struct env *env)
     return env->decode_pool.large_bytes;
 }
 
+/* The cores of a host divide the places, but each keeps some beside the reserved ones. */
+static unsigned small_places(const struct env *env)
+{
+    return (unsigned)max_u64(DECODE_SMALL_JOBS / env_core_count(env), 2 * RESERVED_SMALL_JOBS);
+}
+
 static size_t small_bytes(const struct env *env)
 {
-    return env_limit(env, SCALED_LIMIT_DECODE_JOB, env->decode_pool.share_bytes / DECODE_SMALL_JOBS,
+    return env_limit(env, SCALED_LIMIT_DECODE_JOB, env->decode_pool.share_bytes / small_places(env),
                      SCALED_SMALL_BYTES);
 }
 
-static uint64_t places(const struct decode_pool *pool, enum decode_size size)
+static uint64_t places(const struct env *env, enum decode_size size)
 {
-    return size == DECODE_SMALL ? DECODE_SMALL_JOBS : pool->large_places;
+    return size == DECODE_SMALL ? small_places(env) : env->decode_pool.large_places;
 }
 
 uint64_t decode_pool_reserved_bytes(const struct env *env)
@@ -75,22 +83,23 @@ static bool is_served(const struct decode_pool *pool, const struct decode_job *j
 }
 
 /* Returns the job that gets a free place, or NULL. */
-static struct decode_job *next_waiting(const struct decode_pool *pool, enum decode_size size)
+static struct decode_job *next_waiting(const struct env *env, enum decode_size size)
 {
-    if (list_empty(&pool->waiting[size]) || pool->running[size] >= places(pool, size))
+    const struct decode_pool *pool = &env->decode_pool;
+    if (list_empty(&pool->waiting[size]) || pool->running[size] >= places(env, size))
         return NULL;
     LIST_FOR_EACH (node, &pool->waiting[size]) {
         if (!is_served(pool, LIST_ITEM(node, struct decode_job, node)))
             return LIST_ITEM(node, struct decode_job, node);
     }
-    bool is_reserved = size == DECODE_SMALL && pool->running[size] >= DECODE_SMALL_JOBS - RESERVED_SMALL_JOBS;
+    bool is_reserved = size == DECODE_SMALL && pool->running[size] >= small_places(env) - RESERVED_SMALL_JOBS;
     return is_reserved ? NULL : LIST_ITEM(list_first(&pool->waiting[size]), struct decode_job, node);
 }
 
 static void start_waiting(struct env *env, enum decode_size size)
 {
     struct decode_pool *pool = &env->decode_pool;
-    for (struct decode_job *job; (job = next_waiting(pool, size)) != NULL;) {
+    for (struct decode_job *job; (job = next_waiting(env, size)) != NULL;) {
         list_remove(&job->node);
         list_push(&pool->working[size], &job->node);
         pool->running[size]++;

@@ -4,6 +4,7 @@
 #ifndef ENV_ENV_OPS_H
 #define ENV_ENV_OPS_H
 
+#include "node/env/cores/socket.h"
 #include "node/env/decode_pool.h"
 #include "node/env/env.h"
 #include "node/env/limits.h"
@@ -44,6 +45,7 @@ struct env_ops {
                    void *data);
     int (*listen)(struct env *env, const char *host, uint16_t port, struct env_listener **listener,
                   void (*cb)(void *data, struct env_stream *stream), void *data);
+    int (*attach)(struct env *env, struct env_socket socket, struct env_stream **stream);
 
     void (*run)(struct env *env);
     void (*run_once)(struct env *env, bool wait);
@@ -67,6 +69,7 @@ struct env {
     unsigned extra_feature_levels; /* Lets a test imitate a newer binary; otherwise 0. */
     uint64_t limits_exceeded[SCALED_LIMITS];
     struct decode_pool decode_pool;
+    unsigned core_count; /* See cores/core_count.h. */
 };
 
 void env_init(struct env *env, const struct env_ops *ops);
@@ -110,6 +113,7 @@ struct env_stream_ops {
     const char *(*local_host)(const struct env_stream *stream);
     bool (*is_loopback)(const struct env_stream *stream);
     void (*close)(struct env_stream *stream, void (*cb)(void *data), void *data);
+    int (*detach)(struct env_stream *stream, struct env_socket *socket); /* NULL if it wraps another. */
 };
 
 struct env_stream {
@@ -119,6 +123,8 @@ struct env_stream {
 struct env_listener_ops {
     uint16_t (*port)(const struct env_listener *listener);
     void (*close)(struct env_listener *listener);
+    void (*pause)(struct env_listener *listener, bool is_paused); /* These two may be NULL. */
+    void (*await_input)(struct env_listener *listener);
 };
 
 struct env_listener {

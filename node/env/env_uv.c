@@ -311,6 +311,7 @@ static const struct env_ops ops = {
     .process_usage = posix_process_usage,
     .connect = uv_stream_connect,
     .listen = uv_listener_listen,
+    .attach = uv_stream_attach,
     .run = run,
     .run_once = run_once,
     .stop = stop,

@@ -134,6 +134,7 @@ struct uv_stream {
 struct uv_stream *uv_stream_create(struct env_uv *env);
 /* Creates a stream for a connected descriptor. Closes the descriptor on failure. */
 int uv_stream_accepted(struct env_uv *env, int fd, struct uv_stream **stream);
+int uv_stream_attach(struct env *env, struct env_socket socket, struct env_stream **stream);
 /* Marks the stream as connected and records the socket's addresses. */
 void uv_stream_connected(struct uv_stream *s);
 int uv_stream_socket_create(struct uv_stream *s);

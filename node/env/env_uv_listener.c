@@ -7,6 +7,7 @@
 #include <errno.h>
 #include <netdb.h>
 #include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -24,6 +25,7 @@ struct uv_listener {
     uint16_t port;
     uv_poll_t poll;
     struct env_timer pause; /* Runs while the process is out of file descriptors. */
+    bool is_paused;         /* By its owner. */
     bool closing;
     void (*cb)(void *data, struct env_stream *stream);
     void *data;
@@ -50,12 +52,32 @@ static void listener_close(struct env_listener *listener)
     close(l->fd);
 }
 
+static void on_poll(uv_poll_t *poll, int status, int events);
+
+static void listener_pause(struct env_listener *listener, bool is_paused)
+{
+    struct uv_listener *l = (struct uv_listener *)listener;
+    l->is_paused = is_paused;
+    env_timer_stop(&l->env->base, &l->pause);
+    if (is_paused)
+        uv_poll_stop(&l->poll);
+    else
+        uv_poll_start(&l->poll, UV_READABLE, on_poll);
+}
+
+static void listener_await_input(struct env_listener *listener)
+{
+    const int seconds = 1;
+    (void)setsockopt(((struct uv_listener *)listener)->fd, IPPROTO_TCP, TCP_DEFER_ACCEPT, &seconds,
+                     sizeof(seconds));
+}
+
 static const struct env_listener_ops listener_ops = {
     .port = listener_port,
     .close = listener_close,
+    .pause = listener_pause,
+    .await_input = listener_await_input,
 };
-
-static void on_poll(uv_poll_t *poll, int status, int events);
 
 static void on_pause_over(struct env_timer *timer)
 {
@@ -80,7 +102,7 @@ static void on_poll(uv_poll_t *poll, int status, int events)
     (void)status;
     (void)events;
     struct uv_listener *l = container_of(poll, struct uv_listener, poll);
-    for (int i = 0; i < ACCEPTS_PER_EVENT && !l->closing; i++) {
+    for (int i = 0; i < ACCEPTS_PER_EVENT && !l->closing && !l->is_paused; i++) {
         int fd = accept4(l->fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
         if (fd < 0 && (errno == EAGAIN || errno == EWOULDBLOCK))
             return;

@@ -4,6 +4,7 @@
  * half a second or more. A large file is therefore only unlinked immediately. A thread then truncates it in
  * chunks, with pauses proportional to the time that each chunk takes, as RocksDB's DeleteScheduler does. The
  * kernel frees any remainder when the process exits. */
+#include "node/env/cores/core_count.h"
 #include "node/env/env_posix.h"
 #include "node/env/env_uv.h"
 #include "proto/util/memory.h"
@@ -159,10 +160,11 @@ void remover_destroy(struct remover *r)
 
 /* Returns true if the thread can take another file, and starts the thread if necessary. The count is limited
  * to leave enough descriptors for the logs. The caller holds the lock. */
-static bool can_take_file(struct remover *r)
+static bool can_take_file(struct remover *r, unsigned core_count)
 {
     struct rlimit limit;
-    if (getrlimit(RLIMIT_NOFILE, &limit) != 0 || r->count >= limit.rlim_cur / ENV_REMOVAL_FILES_PART)
+    if (getrlimit(RLIMIT_NOFILE, &limit) != 0 ||
+        r->count >= limit.rlim_cur / ENV_REMOVAL_FILES_PART / core_count)
         return false;
     r->started = r->started || thread_start(&r->thread, remover_main, r) == 0;
     return r->started;
@@ -170,10 +172,11 @@ static bool can_take_file(struct remover *r)
 
 /* Passes the file to the thread, or closes it if the thread is at its limit. Takes ownership of the
  * descriptor. */
-static void pass_to_thread(struct remover *r, int fd, uint64_t size)
+static void pass_to_thread(struct env *env, int fd, uint64_t size)
 {
+    struct remover *r = env_uv_of(env)->remover;
     pthread_mutex_lock(&r->lock);
-    bool taken = can_take_file(r);
+    bool taken = can_take_file(r, env_core_count(env));
     if (taken) {
         struct unlinked_file *f = memory_alloc(sizeof(*f));
         *f = (struct unlinked_file){.fd = fd, .size = size};
@@ -206,7 +209,7 @@ int uv_remove(struct env *env, const char *path)
         return rv;
     /* Never truncate a file that has another hard link, which may be a backup. */
     if (rv == 0 && fstat(fd, &status) == 0 && status.st_nlink == 0)
-        pass_to_thread(env_uv_of(env)->remover, fd, (uint64_t)status.st_size);
+        pass_to_thread(env, fd, (uint64_t)status.st_size);
     else
         close(fd);
     return rv;

@@ -4,6 +4,8 @@
 #include "node/env/env_uv.h"
 #include "proto/util/memory.h"
 #include <arpa/inet.h>
+#include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -137,6 +139,26 @@ int uv_stream_accepted(struct env_uv *env, int fd, struct uv_stream **stream)
     uv_stream_connected(s);
     *stream = s;
     return 0;
+}
+
+int uv_stream_attach(struct env *env, struct env_socket socket, struct env_stream **stream)
+{
+    struct uv_stream *s;
+    int rv = uv_stream_accepted(env_uv_of(env), socket.fd, &s);
+    if (rv == 0)
+        *stream = &s->base;
+    return rv;
+}
+
+/* libuv cannot give up a descriptor without closing it. */
+static int stream_detach(struct env_stream *stream, struct env_socket *socket)
+{
+    int fd = -1;
+    (void)uv_fileno((uv_handle_t *)&stream_of(stream)->socket->tcp, &fd);
+    *socket = (struct env_socket){.fd = fcntl(fd, F_DUPFD_CLOEXEC, 0)};
+    int rv = socket->fd < 0 ? error_from_errno(errno) : 0;
+    env_stream_close(stream, NULL, NULL);
+    return rv;
 }
 
 /* ---- read ---- */
@@ -404,4 +426,5 @@ static const struct env_stream_ops stream_ops = {
     .local_host = stream_local_host,
     .is_loopback = stream_is_loopback,
     .close = stream_close,
+    .detach = stream_detach,
 };

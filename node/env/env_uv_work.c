@@ -1,6 +1,7 @@
 /* The worker thread pool. libuv's pool is not used because it has 4 threads unless an environment variable is
  * set, and the fdatasync calls of many files must run concurrently. */
 #include "node/base/assert.h"
+#include "node/env/cores/core_count.h"
 #include "node/env/env_uv.h"
 #include "proto/util/memory.h"
 #include "proto/util/thread.h"
@@ -128,13 +129,21 @@ static bool start_worker(struct work_pool *pool)
     return true;
 }
 
+/* The cores of a host divide half of the threads. Each keeps the other half, so that its slow jobs leave some
+ * to the urgent ones. */
+static unsigned threads_max(const struct work_pool *pool)
+{
+    const struct env_uv *e = container_of(pool->wake.poll.loop, struct env_uv, loop);
+    return MAX_THREADS / 2 + MAX_THREADS / 2 / env_core_count(&e->base);
+}
+
 void work_pool_submit(struct work_pool *pool, struct env_work *job)
 {
     pool->outstanding++;
     pthread_mutex_lock(&pool->lock);
     job_list_push(&pool->waiting, job);
     pool->waiting_count++;
-    bool grow = pool->waiting_count > pool->idle && pool->threads < MAX_THREADS;
+    bool grow = pool->waiting_count > pool->idle && pool->threads < threads_max(pool);
     if (grow)
         pool->idle++;
     pthread_mutex_unlock(&pool->lock);

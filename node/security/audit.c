@@ -1,9 +1,14 @@
 /* Encodes audit events and appends them to a file. The worker opens the file for each batch, so an external
  * tool may also rename or truncate it. */
 #include "node/security/audit.h"
+#include "node/base/node_id.h"
+#include "node/env/host_shared.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include "proto/util/units.h"
 #include <jansson.h>
+#include <pthread.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
@@ -29,11 +34,20 @@ struct batch {
     bool has_change;
 };
 
+struct audit_file {
+    char path[PATH_SIZE];
+    pthread_mutex_t lock; /* Held while a batch is appended, or the file is rotated. */
+    /* The time at which the recorded failures would be within their rate. Failed logins have their own limit,
+     * so a client without credentials cannot hide what a user was denied. */
+    _Atomic uint64_t logins_paid_ns, denials_paid_ns;
+};
+
 struct audit {
     struct env *env;
     struct logger *logger;
     uint32_t node_id;
-    char path[PATH_SIZE];
+    struct audit_file *file;
+    bool owns_file;
     uint64_t rotate_bytes;
 
     struct batch filling;
@@ -45,9 +59,6 @@ struct audit {
     bool failing;
     struct env_timer timer;
 
-    /* The time at which the recorded failures would be within their rate. Failed logins have their own limit,
-     * so a client without credentials cannot hide what a user was denied. */
-    uint64_t logins_paid_ns, denials_paid_ns;
     uint64_t unreported_drops;
     uint64_t written, dropped, write_errors;
     struct metric metrics[3];
@@ -62,19 +73,19 @@ static int rotate(struct audit *a)
 {
     char from[PATH_SIZE + 16], to[PATH_SIZE + 16];
     for (unsigned i = ROTATED_FILES; i > 1; i--) {
-        snprintf(from, sizeof(from), "%s.%u", a->path, i - 1);
-        snprintf(to, sizeof(to), "%s.%u", a->path, i);
+        snprintf(from, sizeof(from), "%s.%u", a->file->path, i - 1);
+        snprintf(to, sizeof(to), "%s.%u", a->file->path, i);
         int rv = env_rename(a->env, from, to);
         if (rv != 0 && rv != ERR_NOT_FOUND)
             return rv;
     }
-    snprintf(to, sizeof(to), "%s.1", a->path);
-    return env_rename(a->env, a->path, to);
+    snprintf(to, sizeof(to), "%s.1", a->file->path);
+    return env_rename(a->env, a->file->path, to);
 }
 
 static int open_at_end(struct audit *a, struct env_file **file, uint64_t *size)
 {
-    int rv = env_file_open(a->env, a->path, ENV_WRITE | ENV_CREATE, file);
+    int rv = env_file_open(a->env, a->file->path, ENV_WRITE | ENV_CREATE, file);
     if (rv == 0 && (rv = env_file_size(*file, size)) != 0)
         env_file_close(a->env, *file);
     return rv;
@@ -109,7 +120,9 @@ static int append(struct audit *a, const struct batch *batch)
 static void write_batch(struct env_work *job)
 {
     struct audit *a = container_of(job, struct audit, job);
+    pthread_mutex_lock(&a->file->lock);
     a->job_status = append(a, &a->writing);
+    pthread_mutex_unlock(&a->file->lock);
 }
 
 /* ---- encoding ---- */
@@ -212,6 +225,13 @@ static void schedule_flush(struct audit *a)
         env_timer_start(a->env, &a->timer, delay_ms * NS_PER_MS, flush);
 }
 
+static void audit_free(struct audit *a)
+{
+    if (a->owns_file)
+        audit_file_destroy(a->file);
+    free(a);
+}
+
 static void destroy(struct audit *a)
 {
     void (*closed)(void *data) = a->closed;
@@ -220,7 +240,7 @@ static void destroy(struct audit *a)
         metrics_remove(&a->metrics[i]);
     bytes_close(&a->filling.lines);
     bytes_close(&a->writing.lines);
-    free(a);
+    audit_free(a);
     closed(data);
 }
 
@@ -237,7 +257,7 @@ static void on_written(struct env_work *job)
         a->write_errors++;
         if (!a->failing)
             LOG(a->logger, LOG_ERROR, "cannot write the audit log", "file=%s error=%s",
-                logger_quote(path, sizeof(path), a->path), error_name(a->job_status));
+                logger_quote(path, sizeof(path), a->file->path), error_name(a->job_status));
     }
     a->failing = a->job_status != 0;
     if (a->closed == NULL)
@@ -253,11 +273,29 @@ static void on_written(struct env_work *job)
 static bool failure_is_within_rate(struct audit *a, enum audit_kind kind)
 {
     const uint64_t cost_ns = NS_PER_S / FAILURES_PER_S, now_ns = env_now_ns(a->env);
-    uint64_t *paid_ns = kind == AUDIT_LOGIN ? &a->logins_paid_ns : &a->denials_paid_ns;
-    if (*paid_ns >= now_ns + FAILURES_BURST * cost_ns)
-        return false;
-    *paid_ns = (*paid_ns > now_ns ? *paid_ns : now_ns) + cost_ns;
-    return true;
+    _Atomic uint64_t *paid_ns = kind == AUDIT_LOGIN ? &a->file->logins_paid_ns : &a->file->denials_paid_ns;
+    for (uint64_t old_ns = *paid_ns; old_ns < now_ns + FAILURES_BURST * cost_ns;)
+        if (atomic_compare_exchange_weak(paid_ns, &old_ns, max_u64(old_ns, now_ns) + cost_ns))
+            return true;
+    return false;
+}
+
+struct audit_file *audit_file_create(const struct node_config *config)
+{
+    struct audit_file *file = memory_zalloc(sizeof(*file));
+    pthread_mutex_init(&file->lock, NULL);
+    /* A core that runs without the host's objects, only to leave, must not write to the host's file. */
+    if (config->security.audit_log_file[0] != '\0' && core_of_node(config->node_id) == 0)
+        snprintf(file->path, sizeof(file->path), "%s", config->security.audit_log_file);
+    else
+        snprintf(file->path, sizeof(file->path), "%s/audit.log", config->data_dir);
+    return file;
+}
+
+void audit_file_destroy(struct audit_file *file)
+{
+    pthread_mutex_destroy(&file->lock);
+    free(file);
 }
 
 bool audit_record(struct audit *a, const struct audit_event *event)
@@ -288,20 +326,18 @@ int audit_open(struct env *env, struct logger *logger, struct metrics *metrics,
     struct audit *a = memory_zalloc(sizeof(*a));
     a->env = env;
     a->logger = logger;
-    a->node_id = config->node_id;
+    a->node_id = host_of_node(config->node_id);
     a->rotate_bytes = security->audit_log_bytes;
-    if (security->audit_log_file[0] != '\0')
-        snprintf(a->path, sizeof(a->path), "%s", security->audit_log_file);
-    else
-        snprintf(a->path, sizeof(a->path), "%s/audit.log", config->data_dir);
+    a->owns_file = config->host == NULL;
+    a->file = a->owns_file ? audit_file_create(config) : config->host->audit;
     struct env_file *file;
-    int rv = env_file_open(env, a->path, ENV_WRITE | ENV_CREATE, &file);
+    int rv = env_file_open(env, a->file->path, ENV_WRITE | ENV_CREATE, &file);
     /* A node must be able to start on a full disk. The worker then reports the error and retries. */
     if (rv != 0 && rv != ERR_NO_SPACE) {
         snprintf(message, message_size,
                  "audit-log-file %s: %s. Choose a regular file in a directory that the node can write to",
-                 a->path, error_text(rv));
-        free(a);
+                 a->file->path, error_text(rv));
+        audit_free(a);
         return rv;
     }
     if (rv == 0)

@@ -36,6 +36,11 @@ struct audit_event {
 
 struct audit;
 
+/* The file of a host, to which all its cores append in batches. It has its own lock, which only workers take.
+ * `config` is that of core 0. */
+struct audit_file *audit_file_create(const struct node_config *config);
+void audit_file_destroy(struct audit_file *file);
+
 /* Opens the file that `config` names. Sets `*audit` to NULL if the node keeps no audit log. Returns 0, or an
  * error and a message. */
 int audit_open(struct env *env, struct logger *logger, struct metrics *metrics,

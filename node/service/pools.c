@@ -1,8 +1,10 @@
 /* The table of a node's shared pools; see pools.h. */
 #include "node/service/pools.h"
+#include "node/config/core_budget.h"
 #include "node/config/memory_budget.h"
 #include "node/service/access/authorize.h"
 #include "node/service/charged_session.h"
+#include "node/service/host_limits.h"
 #include "node/service/service.h"
 #include "proto/batch.h"
 #include "proto/util/memory.h"
@@ -34,7 +36,7 @@ void pools_open(struct service *s)
         const char *name;
         uint64_t capacity;
     } table[POOL_KINDS] = {
-        [POOL_CONNECTIONS] = {"connections", c->max_connections},
+        [POOL_CONNECTIONS] = {"connections", core_budget_part(c, c->max_connections, 1)},
         [POOL_HTTP_REQUESTS] = {"http_requests", UNLISTED_REQUESTS},
         [POOL_HTTP_WAITS] = {"http_waits", UNLISTED_REQUESTS},
         [POOL_SQS_REQUESTS] = {"sqs_requests", UNLISTED_REQUESTS},
@@ -42,7 +44,7 @@ void pools_open(struct service *s)
         /* The reserve holds the largest body of the HTTP API. */
         [POOL_HTTP_BODY_BYTES] = {"http_body_bytes", max_u64(c->requests_bytes / 2, 32 * MIB)},
         [POOL_SQS_UNVERIFIED_BYTES] = {"sqs_unverified_bytes", max_u64(c->requests_bytes / 4, 16 * MIB)},
-        [POOL_HTTP_RESPONSE_BYTES] = {"http_response_bytes", 64 * MIB},
+        [POOL_HTTP_RESPONSE_BYTES] = {"http_response_bytes", core_budget_part(c, 64 * MIB, 32 * MIB)},
         [POOL_PUBLISH_BYTES] = {"publish_bytes", c->queue_publish_bytes},
         [POOL_CONSUMERS] = {"consumers", 65536},
         [POOL_CLIENT_STATE_BYTES] = {"client_state_bytes", c->subscriptions_bytes},
@@ -60,7 +62,7 @@ void pools_open(struct service *s)
         [POOL_SHARE_MEMBER_BYTES] = {"share_member_bytes", memory_budget_table_bytes(c)},
         [POOL_SETTLEMENT_BYTES] = {"settlement_bytes", 16 * MIB},
         [POOL_JETSTREAM_ACKS] = {"jetstream_acks", 32768},
-        [POOL_DECODER_BYTES] = {"decoder_bytes", 64 * MIB},
+        [POOL_DECODER_BYTES] = {"decoder_bytes", core_budget_part(c, 64 * MIB, 16 * MIB)},
         [POOL_WEBHOOK_REQUESTS] = {"webhook_requests", 128}, /* Until webhooks_create sets it. */
         [POOL_DEFINITION_JOBS] = {"definition_jobs", 4},
         [POOL_STREAM_BYTES] = {"stream_bytes", memory_budget_table_bytes(c)},
@@ -110,18 +112,23 @@ bool session_is_admin(const struct session *session)
     return !is_charged(session) && authorize_permits(session, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME);
 }
 
-bool session_take_as(const struct session *session, const char *user, bool is_admin, enum pool_kind kind,
-                     uint64_t amount, struct fair_hold *hold)
+static void log_denial(const struct session *session, const char *user, const struct fair_pool *pool)
 {
     struct service *s = session->service;
-    struct fair_pool *pool = service_pool(s, kind);
     char quoted[USER_NAME_MAX + 3];
-    if (fair_pool_take(pool, user, is_admin, amount, hold))
-        return true;
     LOG_LIMITED(&s->pools->log, env_now_ms(s->env), session->peer, s->logger, LOG_WARN,
                 "a user has reached its share of a pool",
                 "pool=%s user=%s peer=%s used=%" PRIu64 " capacity=%" PRIu64, pool->name,
                 logger_quote(quoted, sizeof(quoted), user), session->peer, pool->used, pool->capacity);
+}
+
+bool session_take_as(const struct session *session, const char *user, bool is_admin, enum pool_kind kind,
+                     uint64_t amount, struct fair_hold *hold)
+{
+    struct fair_pool *pool = service_pool(session->service, kind);
+    if (fair_pool_take(pool, user, is_admin, amount, hold))
+        return true;
+    log_denial(session, user, pool);
     return false;
 }
 
@@ -131,6 +138,28 @@ bool session_take(const struct session *session, enum pool_kind kind, uint64_t a
     /* The ACLs are consulted only if they make a difference. */
     bool needs_reserve = amount > fair_pool_room(service_pool(session->service, kind), user, false);
     return session_take_as(session, user, needs_reserve && session_is_admin(session), kind, amount, hold);
+}
+
+bool session_take_connection(const struct session *session, struct fair_hold *hold, struct host_slot *slot)
+{
+    const struct node_config *c = session->service->config;
+    struct host_limits *host = host_limits_of(c);
+    if (host == NULL)
+        return session_take(session, POOL_CONNECTIONS, 1, hold);
+    /* The core's own pool only counts, for the metrics. */
+    struct fair_pool *pool = service_pool(session->service, POOL_CONNECTIONS);
+    const char *user = session_pool_user(session);
+    if (!host_limits_take_share(host, c->max_connections, user, session_is_admin(session), slot)) {
+        pool->denials++;
+        log_denial(session, user,
+                   &(struct fair_pool){.name = pool->name,
+                                       .used = host_limits_connections(host),
+                                       .capacity = c->max_connections});
+        return false;
+    }
+    fair_hold_open(hold, pool, user);
+    fair_hold_set(hold, 1);
+    return true;
 }
 
 bool session_take_parsed(const struct session *session, const void *text, size_t size, struct fair_hold *hold)

@@ -58,6 +58,11 @@ bool session_take(const struct session *session, enum pool_kind kind, uint64_t a
 bool session_take_as(const struct session *session, const char *user, bool is_admin, enum pool_kind kind,
                      uint64_t amount, struct fair_hold *hold);
 
+struct host_slot;
+/* Works like session_take for one connection. With several cores, the host's table decides, and also fills
+ * `slot`. */
+bool session_take_connection(const struct session *session, struct fair_hold *hold, struct host_slot *slot);
+
 /* Works like session_take, for the memory that a pending request's JSON body takes in parsed form beyond its
  * text. The hold stays closed if that is little. */
 bool session_take_parsed(const struct session *session, const void *text, size_t size,

@@ -2,6 +2,7 @@
 #include "node/service/session.h"
 #include "node/base/peer_host.h"
 #include "node/env/sabotage.h"
+#include "node/service/host_limits.h"
 #include "node/service/metadata_view.h"
 #include "node/service/service.h"
 #include "proto/util/units.h"
@@ -123,8 +124,12 @@ static uint32_t charge(const struct session *session, enum quota_kind kind, uint
         return 0;
     char id[QUOTA_ID_MAX];
     size_t id_size = budget_id(session, &limit, id);
-    uint32_t delay_ms = quota_charge(limit.per_client_id ? &q->clients : &q->users, env_now_ns(s->env), id,
-                                     id_size, limit.bytes_per_s, bytes);
+    struct host_limits *host = host_limits_of(s->config);
+    uint64_t now_ns = env_now_ns(s->env);
+    uint32_t delay_ms = host != NULL ? host_limits_charge(host, kind, limit.per_client_id, now_ns, id,
+                                                          id_size, limit.bytes_per_s, bytes)
+                                     : quota_charge(limit.per_client_id ? &q->clients : &q->users, now_ns, id,
+                                                    id_size, limit.bytes_per_s, bytes);
     return s->draining || env_sabotaged(s->env, SABOTAGE_QUOTA_IGNORED) ? 0 : delay_ms;
 }
 

@@ -1,5 +1,7 @@
 /* Measures the free disk space, and allocates and releases the reserve file. */
 #include "node/storage/disk_reserve.h"
+#include "node/env/cores/core_count.h"
+#include "node/storage/disk_state.h"
 #include "node/storage/format.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
@@ -30,10 +32,10 @@ struct disk_reserve {
     struct env *env;
     struct logger *logger;
     uint64_t configured_bytes;
-    struct measurement current; /* The last measurement, less the bytes charged since it began. */
-    bool was_low;               /* The space was not DISK_SPACE_OK after the last measurement. */
-    uint64_t charged_bytes;     /* Bytes charged since the newest measurement began. */
-    uint64_t unwritten_bytes;
+    struct disk_state *state; /* The host's, or `own_state`. */
+    struct disk_state own_state;
+    int64_t written_bytes;    /* The charged bytes that the newest measurement finds on the disk. */
+    uint64_t unwritten_bytes; /* This core's part of those in `state`. */
     struct env_timer timer;
     bool is_measuring;
     void (*closed)(void *data);
@@ -105,19 +107,38 @@ static void measure(struct env_work *job)
 
 static void on_timer(struct env_timer *timer);
 
+/* Returns the last measurement, less the bytes charged since it began. */
+static struct measurement current(const struct disk_reserve *r)
+{
+    struct measurement m = {.reserve_bytes = r->state->reserve_bytes};
+
+    m.available_bytes = (uint64_t)max_i64(r->state->full_at_bytes - (int64_t)r->state->charged_bytes, 0);
+    return m;
+}
+
+static void begin_measurement(struct disk_reserve *r)
+{
+    r->written_bytes = (int64_t)r->state->charged_bytes;
+    r->written_bytes -= (int64_t)r->state->unwritten_bytes;
+}
+
 static void adopt_measurement(struct disk_reserve *r)
 {
-    r->current = r->next;
-    r->current.available_bytes -= min_u64(r->charged_bytes, r->current.available_bytes);
+    struct disk_state *s = r->state;
+
+    s->full_at_bytes = r->written_bytes + (int64_t)min_u64(r->next.available_bytes, INT64_MAX / 2);
+    s->reserve_bytes = r->next.reserve_bytes;
+    s->free_bytes = r->next.disk.free_bytes;
+    s->size_bytes = r->next.disk.size_bytes;
     bool is_low = disk_reserve_space(r) != DISK_SPACE_OK;
-    if (is_low && !r->was_low)
+    if (is_low && !s->was_low)
         LOG(r->logger, LOG_ERROR, "disk full: only the reserve is left",
-            "available_bytes=%" PRIu64 " reserve_bytes=%" PRIu64, r->current.available_bytes,
-            r->current.reserve_bytes);
-    else if (!is_low && r->was_low)
+            "available_bytes=%" PRIu64 " reserve_bytes=%" PRIu64, current(r).available_bytes,
+            r->next.reserve_bytes);
+    else if (!is_low && s->was_low)
         LOG(r->logger, LOG_INFO, "disk space is available again: the reserve is restored",
-            "available_bytes=%" PRIu64, r->current.available_bytes);
-    r->was_low = is_low;
+            "available_bytes=%" PRIu64, current(r).available_bytes);
+    s->was_low = is_low;
     env_timer_start(r->env, &r->timer, interval_ns, on_timer);
 }
 
@@ -137,23 +158,38 @@ static void on_timer(struct env_timer *timer)
     struct disk_reserve *r = container_of(timer, struct disk_reserve, timer);
 
     r->is_measuring = true;
-    r->charged_bytes = r->unwritten_bytes;
+    begin_measurement(r);
     env_work(r->env, &r->job, measure, on_measured);
 }
 
 /* ---- the interface ---- */
 
-struct disk_reserve *disk_reserve_open(struct env *env, struct logger *logger, const char *data_dir,
-                                       uint64_t bytes)
+struct disk_reserve *disk_reserve_follow(struct env *env, struct disk_state *state)
 {
     struct disk_reserve *r = memory_zalloc(sizeof(*r));
 
     r->env = env;
+    r->state = state != NULL ? state : &r->own_state;
+    return r;
+}
+
+struct disk_reserve *disk_reserve_open(struct env *env, struct logger *logger, const char *data_dir,
+                                       uint64_t bytes)
+{
+    return disk_reserve_open_shared(env, logger, data_dir, bytes, NULL);
+}
+
+struct disk_reserve *disk_reserve_open_shared(struct env *env, struct logger *logger, const char *data_dir,
+                                              uint64_t bytes, struct disk_state *state)
+{
+    struct disk_reserve *r = disk_reserve_follow(env, state);
+
     r->logger = logger;
     r->configured_bytes = bytes;
     snprintf(r->directory, sizeof(r->directory), "%s", data_dir);
     snprintf(r->path, sizeof(r->path), "%s/reserve", data_dir);
     read_file_size(r);
+    begin_measurement(r);
     measure(&r->job);
     adopt_measurement(r);
     return r;
@@ -167,46 +203,51 @@ void disk_reserve_close(struct disk_reserve *r, void (*cb)(void *data), void *da
         r->closed_data = data;
         return;
     }
+    r->state->unwritten_bytes -= r->unwritten_bytes;
     free(r);
     cb(data);
 }
 
 void disk_reserve_charge(struct disk_reserve *r, uint64_t bytes)
 {
-    r->charged_bytes += bytes;
-    r->current.available_bytes -= min_u64(bytes, r->current.available_bytes);
+    r->state->charged_bytes += bytes;
 }
 
 void disk_reserve_note_unwritten(struct disk_reserve *r, int64_t change)
 {
     r->unwritten_bytes += (uint64_t)change;
+    r->state->unwritten_bytes += (uint64_t)change;
 }
 
 enum disk_space disk_reserve_space(const struct disk_reserve *r)
 {
-    const struct measurement *m = &r->current;
+    const struct measurement m = current(r);
 
-    if (m->available_bytes < m->reserve_bytes / 2)
+    if (m.available_bytes < m.reserve_bytes / 2)
         return DISK_SPACE_CRITICAL;
-    return m->available_bytes < (r->was_low ? resume_bytes(m) : m->reserve_bytes) ? DISK_SPACE_LOW
-                                                                                  : DISK_SPACE_OK;
+    return m.available_bytes < (r->state->was_low ? resume_bytes(&m) : m.reserve_bytes) ? DISK_SPACE_LOW
+                                                                                        : DISK_SPACE_OK;
 }
 
 struct env_disk_usage disk_reserve_usage(const struct disk_reserve *r)
 {
-    return r != NULL ? r->current.disk : (struct env_disk_usage){0};
+    if (r == NULL)
+        return (struct env_disk_usage){0};
+    uint64_t size_bytes = r->state->size_bytes;
+    return (struct env_disk_usage){min_u64(r->state->free_bytes, size_bytes), size_bytes};
 }
 
 uint64_t disk_reserve_bytes(const struct disk_reserve *r)
 {
-    return r->current.reserve_bytes;
+    return r->state->reserve_bytes;
 }
 
 uint64_t disk_reserve_preallocation_max(const struct disk_reserve *r)
 {
-    const struct measurement *m = &r->current;
+    const struct measurement m = current(r);
 
-    if (m->reserve_bytes == 0)
+    if (m.reserve_bytes == 0)
         return UINT32_MAX;
-    return (m->available_bytes - min_u64(m->reserve_bytes, m->available_bytes)) / PREALLOCATION_PART;
+    return (m.available_bytes - min_u64(m.reserve_bytes, m.available_bytes)) / PREALLOCATION_PART /
+           env_core_count(r->env);
 }

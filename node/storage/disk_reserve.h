@@ -20,12 +20,18 @@ enum disk_space {
 };
 
 struct disk_reserve;
+struct disk_state;
 
 /* Measures the disk and adjusts the file, blocking. After that, a worker does so periodically. The reserve is
  * `bytes`, but at most 1/32 of the disk; 0 disables it. While the disk cannot be measured, its space counts
  * as sufficient. */
 struct disk_reserve *disk_reserve_open(struct env *env, struct logger *logger, const char *data_dir,
                                        uint64_t bytes);
+/* Works like disk_reserve_open, and publishes the measurements in `state`, unless that is NULL. */
+struct disk_reserve *disk_reserve_open_shared(struct env *env, struct logger *logger, const char *data_dir,
+                                              uint64_t bytes, struct disk_state *state);
+/* Returns the reserve of a core above 0, which has no file and measures nothing. */
+struct disk_reserve *disk_reserve_follow(struct env *env, struct disk_state *state);
 /* Waits for the worker, frees the reserve and calls `cb`, possibly from inside this call. */
 void disk_reserve_close(struct disk_reserve *r, void (*cb)(void *data), void *data);
 

@@ -1,7 +1,9 @@
 /* Implements the rate limit for background I/O. */
 #include "node/storage/throttle.h"
 #include "node/base/assert.h"
+#include "node/env/cores/core_count.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include "proto/util/units.h"
 
 static const uint64_t interval_ns = 100 * NS_PER_MS;
@@ -14,9 +16,10 @@ static const uint64_t burst_ns = 5 * NS_PER_MS;
 
 /* ---- rate control ---- */
 
+/* The limits and the rate are those of the host, and each core runs at its part. */
 static uint64_t rate_of(const struct throttle *t, enum throttle_priority priority)
 {
-    return priority == THROTTLE_URGENT ? t->limits.max : t->rate;
+    return max_u64((priority == THROTTLE_URGENT ? t->limits.max : t->rate) / env_core_count(t->env), 1);
 }
 
 static void set_rate(struct throttle *t, uint64_t rate)

@@ -4,6 +4,8 @@
 #include "node/app/modules/module.h"
 #include "node/app/node_events.h"
 #include "node/archive/bucket/bucket.h"
+#include "node/base/node_id.h"
+#include "node/env/host_shared.h"
 #include "node/storage/disk_probe.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
@@ -107,7 +109,11 @@ static int read_address_book(struct module_start *s)
 static int open_disk_reserve(struct module_start *s)
 {
     struct node *n = s->node;
-    n->reserve = disk_reserve_open(n->env, n->logger, n->config.data_dir, n->config.disk_reserve_bytes);
+    struct disk_state *shared = n->config.host != NULL ? n->config.host->disk : NULL;
+    n->reserve = shared != NULL && core_of_node(n->config.node_id) > 0
+                     ? disk_reserve_follow(n->env, shared)
+                     : disk_reserve_open_shared(n->env, n->logger, n->config.data_dir,
+                                                n->config.disk_reserve_bytes, shared);
     return 0;
 }
 
@@ -134,7 +140,7 @@ static int divide_files(struct module_start *s)
 {
     struct node *n = s->node;
     n->files = file_budget_divide(&n->config);
-    if (n->files.client_connections < n->config.max_connections)
+    if (n->files.client_connections < n->config.max_connections && core_of_node(n->config.node_id) == 0)
         LOG(n->logger, LOG_WARN, "the limit of open files lowers max-connections; raise it (ulimit -n)",
             "file_limit=%" PRIu64 " max_connections=%" PRIu32, n->config.file_limit,
             n->files.client_connections);

@@ -1,5 +1,6 @@
 /* The modules that serve clients or work in the background. */
 #include "node/app/definitions_file.h"
+#include "node/app/listeners.h"
 #include "node/app/modules/module.h"
 #include "node/archive/backup/backup.h"
 #include "node/archive/copy/runner.h"
@@ -207,6 +208,11 @@ static void stop_http(struct node *n)
     stop_next_http(n);
 }
 
+static void leave_shared_ports(struct node *n)
+{
+    listeners_leave_host(n, node_stop_next);
+}
+
 static void drain_clients(struct node *n)
 {
     api_drain(&n->endpoints.api);
@@ -292,6 +298,7 @@ static const struct module modules[] = {
     {.stop_async = stop_contracts},
     {.stop_async = stop_registry},
     {.stop_async = stop_decoder},
+    {.stop_async = leave_shared_ports},
     {.stop_async = stop_http},
     {.stop_async = drain_clients},
     {.start = start_move_tasks, .stop = stop_move_tasks},

@@ -2,6 +2,7 @@
 #include "node/consensus/libraft/heap.h"
 #include "node/base/assert.h"
 #include "proto/util/memory.h"
+#include <pthread.h>
 #include <raft.h>
 #include <stdint.h>
 #include <stdlib.h>
@@ -16,9 +17,8 @@ struct heap_prefix {
     size_t size;
 };
 
-/* This counter is process-wide, like libraft's hooks. It is atomic, because several event loops may allocate
- * concurrently. */
-static size_t live_blocks;
+/* Each event loop frees its own blocks. A common counter would be a cache line that all of them write. */
+static _Thread_local size_t live_blocks;
 
 static struct heap_prefix *prefix_of(const void *block)
 {
@@ -33,7 +33,7 @@ static void *block_create(enum heap_kind kind, uint32_t count, size_t size)
     prefix->kind = kind;
     prefix->count = count;
     prefix->size = size;
-    __atomic_fetch_add(&live_blocks, 1, __ATOMIC_RELAXED);
+    live_blocks++;
     return prefix + 1;
 }
 
@@ -67,7 +67,7 @@ static void hook_free(void *data, void *block)
     for (uint32_t i = 0; prefix->kind == HEAP_BATCH && i < prefix->count; i++)
         slice_unref(&((struct log_entry *)block)[i].bytes);
     prefix->kind = HEAP_FREED;
-    __atomic_fetch_sub(&live_blocks, 1, __ATOMIC_RELAXED);
+    live_blocks--;
     free(prefix);
 }
 
@@ -97,7 +97,7 @@ static void hook_aligned_free(void *data, size_t alignment, void *block)
     free(block);
 }
 
-void heap_install(void)
+static void set_hooks(void)
 {
     static struct raft_heap hooks = {
         .malloc = hook_malloc,
@@ -108,6 +108,12 @@ void heap_install(void)
         .aligned_free = hook_aligned_free,
     };
     raft_heap_set(&hooks);
+}
+
+void heap_install(void)
+{
+    static pthread_once_t once = PTHREAD_ONCE_INIT; /* Other loops already use libraft's pointer. */
+    pthread_once(&once, set_hooks);
 }
 
 struct slice *heap_entry_create(struct slice bytes)
@@ -140,5 +146,5 @@ void heap_entry_adopt(struct slice *copy)
 
 size_t heap_live_blocks(void)
 {
-    return __atomic_load_n(&live_blocks, __ATOMIC_RELAXED);
+    return live_blocks;
 }

@@ -9,9 +9,22 @@
 
 enum { OVERFLOW_HANDSHAKE_TIMEOUT_MS = 1000 };
 
+unsigned admission_client_count(const struct server *s)
+{
+    const struct host_limits *host = host_limits_of(s->config);
+    return host != NULL ? host_limits_connections(host) : s->admitted[ADMISSION_CLIENT];
+}
+
 static bool has_client_slot(const struct server *s)
 {
-    return s->admitted[ADMISSION_CLIENT] < s->config->max_connections;
+    return admission_client_count(s) < s->config->max_connections;
+}
+
+/* Works like has_client_slot, and keeps the slot from the other cores. */
+static bool take_client_slot(const struct server *s, struct host_slot *slot)
+{
+    struct host_limits *host = host_limits_of(s->config);
+    return host != NULL ? host_limits_take_slot(host, s->config->max_connections, slot) : has_client_slot(s);
 }
 
 static void set_admission(struct connection *c, enum admission admission)
@@ -70,14 +83,18 @@ static void accept_overflow(struct listener *listener, struct env_stream *stream
 void admission_accept(struct listener *listener, struct env_stream *stream)
 {
     struct server *s = listener->server;
+    struct host_slot slot = {0};
     if (!has_client_slot(s))
         prelogin_free_slot(s);
     if (s->draining || (listener->protocol->needs_routing && view_dismisses_clients(s->service))) {
         env_stream_close(stream, NULL, NULL);
-    } else if (has_client_slot(s)) {
+    } else if (take_client_slot(s, &slot)) {
         s->counters.accepted++;
         s->connection_count++;
-        connection_create(listener, stream);
+        struct connection *c = connection_create(listener, stream);
+        if (c->state == CONNECTION_CLOSED)
+            host_limits_release(host_limits_of(s->config), &slot);
+        c->host_slot.is_taken = slot.is_taken;
     } else if (listener->protocol->has_admin_clients) {
         accept_overflow(listener, stream);
     } else {
@@ -95,7 +112,7 @@ static void reject_for_share(struct connection *c)
 static bool has_share(struct connection *c)
 {
     return !c->session.is_authenticated || c->slot.account != NULL ||
-           session_take(&c->session, POOL_CONNECTIONS, 1, &c->slot);
+           session_take_connection(&c->session, &c->slot, &c->host_slot);
 }
 
 bool admission_confirm(struct connection *c, bool is_admin)
@@ -105,10 +122,11 @@ bool admission_confirm(struct connection *c, bool is_admin)
     c->is_admin = is_admin;
     if (c->admission == ADMISSION_ADMIN || (is_overflow && is_admin && login_is_required(&c->login)))
         return true;
-    bool has_slot = !is_overflow || has_client_slot(s);
+    bool has_slot = !is_overflow || take_client_slot(s, &c->host_slot);
     if (has_slot && has_share(c)) {
         set_admission(c, ADMISSION_CLIENT);
     } else if (is_admin && s->admitted[ADMISSION_ADMIN] < s->admin_max && session_is_admin(&c->session)) {
+        host_limits_release(host_limits_of(s->config), &c->host_slot);
         set_admission(c, ADMISSION_ADMIN);
     } else {
         if (has_slot)

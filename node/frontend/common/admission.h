@@ -13,6 +13,8 @@
 
 #include "node/frontend/common/connection.h"
 
+/* Returns the connections that count against max-connections, on all cores of the host. */
+unsigned admission_client_count(const struct server *s);
 /* Takes ownership of a newly accepted stream. */
 void admission_accept(struct listener *listener, struct env_stream *stream);
 /* Call this when the handshake arrives, and again after a login. Returns false if the connection was rejected

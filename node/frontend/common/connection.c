@@ -172,7 +172,9 @@ void connection_close(struct connection *c)
     list_remove(&c->overflow_node);
     s->admitted[c->admission]--;
     fair_hold_close(&c->slot);
+    host_limits_release(host_limits_of(s->config), &c->host_slot);
     c->listener->connection_count--;
+    server_report_connections(c->listener);
     env_stream_close(c->stream, on_stream_closed, c);
 }
 

@@ -23,6 +23,7 @@
 #include "node/env/work/pace.h"
 #include "node/frontend/common/server.h"
 #include "node/service/access/login.h"
+#include "node/service/host_limits.h"
 #include "node/service/monitor/clients.h"
 
 enum {
@@ -112,6 +113,7 @@ struct connection {
 
     /* The user's shares. `slot` is open after a login. The others count as FAIR_EVERYONE's until then. */
     struct fair_hold slot, input_hold, output_hold;
+    struct host_slot host_slot;    /* Empty if the host has one core. */
     struct fair_hold request_hold; /* Memory for requests that no `struct request` holds yet. */
 
     /* Authentication; see connection_login.c. */

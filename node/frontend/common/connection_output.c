@@ -2,6 +2,7 @@
  * call. */
 #include "node/base/assert.h"
 #include "node/frontend/common/connection.h"
+#include "node/frontend/common/spread.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
@@ -103,6 +104,8 @@ static void write_output(struct connection *c)
     list_push(&c->writes, &w->node);
     c->server->counters.sent_bytes += size;
     c->entry.bytes_out += size;
+    if (c->server->spread != NULL)
+        spread_note_response(c->server->spread);
     int rv = env_stream_write(c->stream, &w->req, w->slices, n, on_written);
     if (rv == 0)
         return;

@@ -48,24 +48,36 @@ static uint64_t additional_files(const struct node_config *config)
            max_u64(config->flush_threads, FOREGROUND_FLUSHES) - FOREGROUND_FLUSHES;
 }
 
+static uint32_t core_count(const struct node_config *config)
+{
+    return config->core_count > 1 ? config->core_count : 1;
+}
+
+/* Returns the cores of the founders, or of this host alone, if each has as many as this one. */
+static uint64_t known_peers(const struct node_config *config)
+{
+    return core_count(config) > 1 ? max_u64(config->peer_count, 1) * core_count(config) : config->peer_count;
+}
+
 uint64_t file_budget_minimum(const struct node_config *config)
 {
+    uint64_t peer_files = FILES_PER_PEER * (known_peers(config) - config->peer_count);
     /* The factor of 3 leaves descriptors for the connections of HTTP listeners, and for the budget items that
      * grow with the limit. */
-    return FILE_LIMIT_MIN + 3 * additional_files(config);
+    return core_count(config) * (FILE_LIMIT_MIN + 3 * (additional_files(config) + peer_files));
 }
 
 /* HTTP and SQS need a connection for each request in progress, including long polls. They take them from the
  * segments, which work with any number of descriptors, so they never reject a client of another protocol. */
-static void add_http_share(const struct node_config *config, struct file_budget *b)
+static void add_http_share(uint32_t max_connections, struct file_budget *b)
 {
     uint64_t spare = b->segment_files > SEGMENT_FILES_KEPT ? b->segment_files - SEGMENT_FILES_KEPT : 0;
-    uint32_t added = (uint32_t)min_u64(config->max_connections / 2, spare / 3);
+    uint32_t added = (uint32_t)min_u64(max_connections / 2, spare / 3);
     b->http_connections += added;
     b->segment_files -= added;
 }
 
-static void add_sqs_share(const struct node_config *config, struct file_budget *b)
+static void add_sqs_share(const struct node_config *config, uint32_t max_connections, struct file_budget *b)
 {
     uint64_t listeners = listener_list_count(&config->listeners, LISTENER_SQS);
     if (config->listeners.count == 0 && config->sqs_port != 0) {
@@ -74,7 +86,7 @@ static void add_sqs_share(const struct node_config *config, struct file_budget *
     }
     if (listeners == 0)
         return;
-    b->sqs_connections = (uint32_t)max_u64(min_u64(config->max_connections, b->segment_files * 2 / 5),
+    b->sqs_connections = (uint32_t)max_u64(min_u64(max_connections, b->segment_files * 2 / 5),
                                            HTTP_LISTENER_CONNECTIONS_MIN * listeners);
     ASSERT(b->sqs_connections < b->segment_files);
     b->segment_files -= b->sqs_connections;
@@ -83,7 +95,10 @@ static void add_sqs_share(const struct node_config *config, struct file_budget *
 struct file_budget file_budget_divide(const struct node_config *config)
 {
     uint64_t limit = config->file_limit == 0 ? UINT32_MAX : min_u64(config->file_limit, UINT32_MAX);
+    const uint32_t cores = core_count(config),
+                   max_connections = (config->max_connections + cores - 1) / cores;
     ASSERT(limit >= file_budget_minimum(config));
+    limit /= cores;
     uint64_t http_min = HTTP_LISTENER_CONNECTIONS_MIN * count_http_listeners(&config->listeners);
     struct file_budget b = {
         .http_connections = (uint32_t)max_u64(small_share(limit, 128), http_min),
@@ -92,7 +107,7 @@ struct file_budget file_budget_divide(const struct node_config *config)
         .admin_connections = small_share(limit, 16),
         .webhook_requests = config->webhook_hosts[0] != '\0' ? small_share(limit / 2, 128) : 0,
     };
-    uint64_t peers = max_u64(config->peer_count, min_u64(limit / LIMIT_PER_PEER, PEERS_MAX));
+    uint64_t peers = max_u64(known_peers(config), min_u64(limit / LIMIT_PER_PEER, PEERS_MAX * cores));
     uint64_t reserved = PROCESS_FILES + WAL_FILES + FOREGROUND_FLUSHES + BACKGROUND_FLUSHES +
                         additional_files(config) + FILES_PER_PEER * peers + limit / ENV_REMOVAL_FILES_PART +
                         b.http_connections + b.peer_handshakes + b.overflow_connections +
@@ -100,13 +115,14 @@ struct file_budget file_budget_divide(const struct node_config *config)
     ASSERT(reserved < limit);
     /* The segments get a large share, because a segment that cannot stay open costs a sync per write. */
     uint64_t shared = limit - reserved;
-    b.client_connections = (uint32_t)min_u64(config->max_connections, shared * 3 / 5);
+    b.client_connections = (uint32_t)min_u64(max_connections, shared * 3 / 5);
     b.segment_files = (uint32_t)(shared - b.client_connections);
     if (config->archive.url[0] != '\0')
         b.segment_files -= small_share(limit, BUCKET_FILES);
     if (config->listeners.count == 0 && config->management_port != 0)
         b.segment_files -= 1 + HTTP_LISTENER_EXTRA_FILES;
-    add_http_share(config, &b);
-    add_sqs_share(config, &b);
+    add_http_share(max_connections, &b);
+    add_sqs_share(config, max_connections, &b);
+    b.client_connections = (uint32_t)min_u64(config->max_connections, (uint64_t)b.client_connections * cores);
     return b;
 }

@@ -8,7 +8,8 @@
 /* The lowest limit with which a node with the default listeners starts. */
 enum { FILE_LIMIT_MIN = 160 };
 
-/* All fields count descriptors; a connection needs one. */
+/* All fields count descriptors; a connection needs one. They are the part of one core, except that all cores
+ * share `client_connections`. */
 struct file_budget {
     uint32_t http_connections;   /* Total for all HTTP listeners, with at least two for each. */
     uint32_t sqs_connections;    /* Likewise for the SQS listeners. */
@@ -21,8 +22,8 @@ struct file_budget {
     uint32_t segment_files;     /* Segments that stay open between flushes; see flusher_limit_files. */
 };
 
-/* Returns the lowest limit with which this node starts: FILE_LIMIT_MIN, or more with additional listeners or
- * a high flush-threads. */
+/* Returns the lowest limit with which this node starts: FILE_LIMIT_MIN, or more with several cores,
+ * additional listeners or a high flush-threads. */
 uint64_t file_budget_minimum(const struct node_config *config);
 /* Returns the budget for config->file_limit, which must be 0 (unlimited) or at least file_budget_minimum. */
 struct file_budget file_budget_divide(const struct node_config *config);

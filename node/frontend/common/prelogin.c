@@ -1,6 +1,8 @@
 /* Counts, times out and evicts the connections that have not logged in; see prelogin.h. */
 #include "node/frontend/common/prelogin.h"
 #include "node/base/assert.h"
+#include "node/config/core_budget.h"
+#include "node/frontend/common/admission.h"
 #include "node/frontend/common/connection.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
@@ -78,6 +80,7 @@ static unsigned total_limit(const struct node_config *config)
     uint64_t limit = PRELOGIN_CONNECTIONS_MAX;
     if (limit > config->max_connections / 2)
         limit = config->max_connections / 2;
+    limit /= core_budget_parts(config);
     if (limit > config->clients_bytes / 4 / SMALL_BYTES)
         limit = config->clients_bytes / 4 / SMALL_BYTES;
     return limit > CONNECTIONS_MIN ? (unsigned)limit : CONNECTIONS_MIN;
@@ -93,7 +96,7 @@ static bool may_protect(const struct server *s, const struct prelogin_host *host
     const struct prelogin_set *all = &s->prelogin.all;
     /* Protected connections must also leave half of the slots that logged-in clients do not use. */
     bool leaves_slots =
-        s->admitted[ADMISSION_CLIENT] + 2 * all->protected_count < s->config->max_connections + all->count;
+        admission_client_count(s) + 2 * all->protected_count < s->config->max_connections + all->count;
     return leaves_slots && all->protected_count < total_limit(s->config) / 2 &&
            host->set.protected_count < host_limit(s->config) / 2;
 }

@@ -3,6 +3,7 @@
 #include "node/base/assert.h"
 #include "node/frontend/common/admission.h"
 #include "node/frontend/common/request.h"
+#include "node/frontend/common/spread.h"
 #include "proto/error.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
@@ -30,13 +31,42 @@ static void on_accept(void *data, struct env_stream *stream)
     admission_accept(data, stream);
 }
 
+void server_report_connections(const struct listener *l)
+{
+    if (l->shared != NULL && !l->is_stopped)
+        spread_set_connections(l->shared, l->connection_count);
+}
+
+static void on_socket(void *data, struct env_socket socket)
+{
+    struct listener *l = data;
+    struct env_stream *stream;
+    if (env_socket_attach(l->server->env, socket, &stream) == 0)
+        admission_accept(l, stream);
+    server_report_connections(l);
+}
+
+static int open_port(struct listener *l, unsigned index, uint16_t *port)
+{
+    struct server *s = l->server;
+    const struct listener_config *config = l->config;
+    *port = config->bind.port;
+    if (s->spread != NULL && !listener_protocol_redirects(config->advertised.protocol))
+        return spread_open(s->spread, index, config->bind.host, port,
+                           &(struct spread_sink){.accept = on_socket, .data = l}, &l->shared);
+    int rv = env_listen(s->env, config->bind.host, *port, &l->socket, on_accept, l);
+    if (rv == 0)
+        *port = env_listener_port(l->socket);
+    return rv;
+}
+
 int server_listen(struct server *s, const struct connection_protocol *protocol,
-                  const struct listener_config *config, uint16_t *port)
+                  const struct listener_config *config, unsigned index, uint16_t *port)
 {
     ASSERT(s->listener_count < LISTENERS_MAX);
     struct listener *l = &s->listeners[s->listener_count];
     *l = (struct listener){.server = s, .protocol = protocol, .config = config};
-    int rv = env_listen(s->env, config->bind.host, config->bind.port, &l->socket, on_accept, l);
+    int rv = open_port(l, index, port);
     if (rv != 0)
         return rv;
     s->listener_count++;
@@ -44,7 +74,6 @@ int server_listen(struct server *s, const struct connection_protocol *protocol,
     struct frontend *frontend = &s->frontends[config->advertised.protocol];
     if (frontend->protocol == NULL)
         *frontend = (struct frontend){protocol, protocol->start(s)};
-    *port = env_listener_port(l->socket);
     return 0;
 }
 
@@ -61,10 +90,13 @@ void server_stop_listening(struct server *s)
 {
     for (unsigned i = 0; i < s->listener_count; i++) {
         struct listener *l = &s->listeners[i];
-        if (l->socket == NULL)
+        if (l->is_stopped)
             continue;
-        env_listener_close(l->socket);
-        l->socket = NULL;
+        l->is_stopped = true;
+        if (l->shared != NULL)
+            spread_close(l->shared);
+        else
+            env_listener_close(l->socket);
         if (l->protocol->announce_stop != NULL)
             announce_stop(l);
     }

@@ -37,6 +37,8 @@ enum admission { ADMISSION_CLIENT, ADMISSION_OVERFLOW, ADMISSION_ADMIN, ADMISSIO
 
 struct keyring;
 struct server_metrics;
+struct spread_member;
+struct spread_port;
 
 struct connection_protocol;
 
@@ -50,8 +52,11 @@ struct listener {
     struct server *server;
     const struct connection_protocol *protocol;
     const struct listener_config *config;
-    struct env_listener *socket; /* NULL after server_stop_listening. */
-    unsigned connection_count;   /* Number of open connections that this listener accepted. */
+    /* One of these two is set: the second if the cores of the host share the port. */
+    struct env_listener *socket;
+    struct spread_port *shared;
+    bool is_stopped;
+    unsigned connection_count; /* Number of open connections that this listener accepted. */
     struct metric connections_metric;
 };
 
@@ -64,6 +69,7 @@ struct server {
     struct keyring *keyring;
     unsigned overflow_max; /* Limits from struct file_budget. */
     unsigned admin_max;
+    struct spread_member *spread; /* NULL if the host has one core. */
 
     struct frontend frontends[LISTENER_PROTOCOLS]; /* The fields below are private. */
     struct listener listeners[LISTENERS_MAX];
@@ -107,9 +113,12 @@ void server_init(struct server *s);
 void server_open_pools(struct server *s);
 void server_close_pools(struct server *s);
 /* Opens a listener for `protocol`, and starts that frontend if this is its first listener. `config` must
- * outlive the server. Returns 0 and the bound port, or the error of env_listen. */
+ * outlive the server. Returns 0 and the bound port, or the error of env_listen. `index` is the position in
+ * the host's list. */
 int server_listen(struct server *s, const struct connection_protocol *protocol,
-                  const struct listener_config *config, uint16_t *port);
+                  const struct listener_config *config, unsigned index, uint16_t *port);
+/* Must follow a change of the listener's `connection_count`. */
+void server_report_connections(const struct listener *l);
 void server_stop_listening(struct server *s);
 /* Ends the connections whose certificate was revoked or whose CA was removed. */
 void server_recheck_certificates(struct server *s);

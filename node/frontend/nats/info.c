@@ -91,7 +91,7 @@ static json_t *describe_node(const struct connection *base)
     json_object_set_new(info, "auth_required", json_boolean(config->security.access_control != ACCESS_OFF));
     json_object_set_new(info, "tls_required", json_boolean(listener->security != LISTENER_PLAINTEXT));
     json_object_set_new(info, "tls_verify", json_boolean(listener->security == LISTENER_MTLS));
-    if (base->listener->socket == NULL) /* The node is stopping, which NATS calls lame duck mode. */
+    if (base->listener->is_stopped) /* The node is stopping, which NATS calls lame duck mode. */
         json_object_set_new(info, "ldm", json_true());
     return info;
 }

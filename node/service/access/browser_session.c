@@ -5,6 +5,7 @@
 #include "node/env/sabotage.h"
 #include "node/security/user_tag.h"
 #include "node/service/access/login_internal.h"
+#include "node/service/host_limits.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include <inttypes.h>
@@ -122,10 +123,9 @@ struct session_verdict browser_session_check(const struct login *l, struct sasl_
 
 /* ---- logouts ---- */
 
-static bool admit_logout(const struct service *s, uint64_t tag)
+static bool add_logout(struct recent_logout *recent, uint64_t now_ms, uint64_t tag)
 {
-    struct recent_logout *recent = s->logins->recent_logouts, *unused = NULL;
-    uint64_t now_ms = env_now_ms(s->env);
+    struct recent_logout *unused = NULL;
     unsigned own = 0;
     for (size_t i = 0; i < LOGOUTS_PER_WINDOW; i++) {
         if (recent[i].expiry_ms <= now_ms)
@@ -137,6 +137,16 @@ static bool admit_logout(const struct service *s, uint64_t tag)
         return false;
     *unused = (struct recent_logout){tag, now_ms + LOGOUT_WINDOW_MS};
     return true;
+}
+
+static bool admit_logout(const struct service *s, uint64_t tag)
+{
+    struct host_limits *host = host_limits_of(s->config);
+    if (host == NULL)
+        return add_logout(s->logins->recent_logouts, env_now_ms(s->env), tag);
+    bool is_added = add_logout(host_limits_lock_logouts(host), env_now_ms(s->env), tag);
+    host_limits_unlock_logouts(host);
+    return is_added;
 }
 
 static void on_logged_out(struct cluster_op *op)

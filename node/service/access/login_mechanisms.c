@@ -7,6 +7,7 @@
 #include "node/service/access/authorize.h"
 #include "node/service/access/imported_users.h"
 #include "node/service/access/login_internal.h"
+#include "node/service/host_limits.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
 
@@ -189,6 +190,7 @@ struct password_job {
     struct env_work work;
     struct logins *logins;           /* NULL once the service has closed. */
     struct login_exchange *exchange; /* NULL once the exchange has closed. */
+    struct host_limits *host;        /* A reference, or NULL. */
     struct scram_verifier verifier;
     char password[SCRAM_PASSWORD_MAX];
     size_t password_size;
@@ -219,9 +221,9 @@ static bool was_recently_correct(struct login_exchange *x)
     return recent_logins_contain(&x->service->logins->correct_passwords, x->service->env, password_fact(x));
 }
 
-static void check_password(struct env_work *work)
+static void hash_password(void *data)
 {
-    struct password_job *job = container_of(work, struct password_job, work);
+    struct password_job *job = data;
     if (job->hash.algorithm == 0)
         job->matches = scram_password_matches(&job->verifier, job->password, job->password_size);
     else
@@ -232,6 +234,12 @@ static void check_password(struct env_work *work)
         scram_derive_keys(&job->converted[i], job->password, job->password_size);
     explicit_bzero(&job->hash, sizeof(job->hash));
     explicit_bzero(job->password, sizeof(job->password));
+}
+
+static void check_password(struct env_work *work)
+{
+    struct password_job *job = container_of(work, struct password_job, work);
+    host_limits_hash_password(job->host, hash_password, job);
 }
 
 static void on_password_checked(struct env_work *work)
@@ -248,6 +256,7 @@ static void on_password_checked(struct env_work *work)
         job->logins->job = NULL;
         start_next_job(job->logins);
     }
+    host_limits_unref(job->host);
     free(job);
 }
 
@@ -289,6 +298,7 @@ static void start_next_job(struct logins *logins)
     *job = (struct password_job){
         .logins = logins, .exchange = x, .verifier = x->verifier, .password_size = plain.password.size};
     memcpy(job->password, plain.password.data, plain.password.size);
+    job->host = host_limits_ref(host_limits_of(x->service->config));
     job->hash = x->hash;
     job->converts = x->hash.algorithm != 0 && may_convert(x);
     for (unsigned i = 0; job->converts && i < SCRAM_MECHANISMS; i++) {

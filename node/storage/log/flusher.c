@@ -1,6 +1,7 @@
 /* Schedules the flushes of all logs on a node. */
 #include "node/storage/log/flusher.h"
 #include "node/base/assert.h"
+#include "node/env/cores/core_count.h"
 #include "proto/util/memory.h"
 #include <limits.h>
 #include <stdlib.h>
@@ -84,7 +85,8 @@ static void flusher_start_first(struct list *clients)
 static unsigned flusher_concurrency(const struct flusher *f)
 {
     unsigned wanted = f->parallel + f->backlog / BACKLOG_PER_FLUSH;
-    unsigned limit = f->parallel > MAX_CONCURRENCY ? f->parallel : MAX_CONCURRENCY;
+    unsigned part = MAX_CONCURRENCY / env_core_count(f->env);
+    unsigned limit = f->parallel > part ? f->parallel : part;
 
     return wanted < limit ? wanted : limit;
 }

@@ -3,6 +3,7 @@
  *
  * The journal names the files in use, so recovery notices a missing one. A file receives frames only while
  * the journal durably includes it, and is renamed or removed only while the journal durably excludes it. */
+#include "node/env/cores/core_count.h"
 #include "node/storage/wal/wal_internal.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
@@ -28,6 +29,7 @@ void wal_files_init(struct wal *w)
     if (env_disk_usage(w->options.env, data_dir_path(w->options.data_dir), &disk) == 0 &&
         limit > disk.size_bytes / DISK_PART)
         limit = disk.size_bytes / DISK_PART;
+    limit /= env_core_count(w->options.env);
     f->bytes = limit / FILE_COUNT / PAGE_BYTES * PAGE_BYTES;
     if (f->bytes > WAL_FILE_MAX_BYTES)
         f->bytes = WAL_FILE_MAX_BYTES;

@@ -553,6 +553,7 @@ static const struct env_ops process_ops = {
     .disk_usage = sim_disk_usage,
     .connect = sim_connect,
     .listen = sim_listen,
+    .attach = sim_attach,
     .run = process_run,
     .run_once = process_run_once,
     .stop = process_stop,

@@ -197,6 +197,7 @@ int sim_connect(struct env *env, const char *host, uint16_t port, uint64_t timeo
                 void *data);
 int sim_listen(struct env *env, const char *host, uint16_t port, struct env_listener **listener,
                void (*cb)(void *data, struct env_stream *stream), void *data);
+int sim_attach(struct env *env, struct env_socket socket, struct env_stream **stream);
 /* Closes the connections of a dead process. If `silent` is true, its host has lost power and the peers are
  * not notified. */
 void sim_net_release(struct sim_process *process, bool silent);

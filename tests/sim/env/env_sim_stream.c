@@ -347,6 +347,29 @@ static bool stream_is_loopback(const struct env_stream *stream)
     return ((const struct sim_stream *)stream)->loopback;
 }
 
+/* The stream stays with its loop until sim_attach, so that the end of the process still finds the connection.
+ */
+static int stream_detach(struct env_stream *stream, struct env_socket *socket)
+{
+    *socket = (struct env_socket){.fd = -1, .simulated = stream};
+    return 0;
+}
+
+int sim_attach(struct env *env, struct env_socket socket, struct env_stream **stream)
+{
+    struct sim_stream *old = stream_of(socket.simulated);
+    if (old->process->dead)
+        return ERR_CLOSED;
+    struct sim_stream *s = sim_stream_create(sim_process_of(env));
+    sim_stream_attach(s, old->side);
+    s->broken = old->broken;
+    s->side->connection->references--;
+    old->side = NULL;
+    stream_close(&old->base, NULL, NULL);
+    *stream = &s->base;
+    return 0;
+}
+
 static const struct env_stream_ops stream_ops = {
     .read_start = stream_read_start,
     .read_stop = stream_read_stop,
@@ -356,4 +379,5 @@ static const struct env_stream_ops stream_ops = {
     .peer = stream_peer,
     .is_loopback = stream_is_loopback,
     .close = stream_close,
+    .detach = stream_detach,
 };

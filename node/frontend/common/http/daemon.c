@@ -156,6 +156,7 @@ static void client_destroy(struct http *h, struct http_client *client)
     pthread_mutex_lock(&h->lock);
     http_client_unlink(client);
     client->is_closed = true;
+    http_note_socket_closed(h);
     note_ended(h, client);
     pthread_mutex_unlock(&h->lock);
 }
@@ -580,8 +581,13 @@ static void defer_accept(struct MHD_Daemon *daemon)
 static struct MHD_Daemon *start_daemon(struct http *h, const struct sockaddr *address)
 {
     unsigned flags = MHD_USE_INTERNAL_POLLING_THREAD | MHD_USE_EPOLL | MHD_ALLOW_SUSPEND_RESUME;
-    if (address->sa_family == AF_INET6)
+    unsigned connections_max = h->options.connections_max;
+    if (h->options.spread != NULL) {
+        flags |= MHD_USE_NO_LISTEN_SOCKET;
+        connections_max *= 2; /* shared_port.c keeps the limit. */
+    } else if (address->sa_family == AF_INET6) {
         flags |= MHD_USE_DUAL_STACK;
+    }
     char priorities[] = HTTPS_PRIORITIES;
     struct MHD_OptionItem tls_options[] = {{MHD_OPTION_HTTPS_PRIORITIES, 0, priorities},
                                            {MHD_OPTION_HTTPS_CERT_CALLBACK, 0, (void *)on_no_certificate},
@@ -590,12 +596,12 @@ static struct MHD_Daemon *start_daemon(struct http *h, const struct sockaddr *ad
         flags |= MHD_USE_TLS;
     else
         tls_options[0].option = MHD_OPTION_END;
-    return MHD_start_daemon(
-        flags, h->options.port, NULL, NULL, on_request, h, MHD_OPTION_SOCK_ADDR, address,
-        MHD_OPTION_CONNECTION_LIMIT, h->options.connections_max, MHD_OPTION_NOTIFY_CONNECTION, on_connection,
-        h, MHD_OPTION_CONNECTION_TIMEOUT, (unsigned)CONNECTION_TIMEOUT_S, MHD_OPTION_CONNECTION_MEMORY_LIMIT,
-        (size_t)CONNECTION_MEMORY, MHD_OPTION_NOTIFY_COMPLETED, on_completed, h, MHD_OPTION_UNESCAPE_CALLBACK,
-        keep_encoded, NULL, MHD_OPTION_ARRAY, tls_options, MHD_OPTION_END);
+    return MHD_start_daemon(flags, h->options.port, NULL, NULL, on_request, h, MHD_OPTION_SOCK_ADDR, address,
+                            MHD_OPTION_CONNECTION_LIMIT, connections_max, MHD_OPTION_NOTIFY_CONNECTION,
+                            on_connection, h, MHD_OPTION_CONNECTION_TIMEOUT, (unsigned)CONNECTION_TIMEOUT_S,
+                            MHD_OPTION_CONNECTION_MEMORY_LIMIT, (size_t)CONNECTION_MEMORY,
+                            MHD_OPTION_NOTIFY_COMPLETED, on_completed, h, MHD_OPTION_UNESCAPE_CALLBACK,
+                            keep_encoded, NULL, MHD_OPTION_ARRAY, tls_options, MHD_OPTION_END);
 }
 
 static int resolve(const struct http_options *options, struct addrinfo **addresses)
@@ -616,7 +622,7 @@ int http_daemon_start(struct http *h)
     h->daemon = start_daemon(h, addresses->ai_addr);
     if (h->daemon == NULL)
         rv = errno != 0 ? error_from_errno(errno) : ERR_UNKNOWN;
-    else
+    else if (h->options.spread == NULL)
         defer_accept(h->daemon);
     freeaddrinfo(addresses);
     return rv;

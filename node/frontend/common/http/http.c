@@ -276,10 +276,28 @@ static bool run_handler(struct http_call *call)
     return true;
 }
 
+static void on_metadata_current(struct spread_wait *wait)
+{
+    struct http_call *call = container_of(wait, struct http_call, metadata_wait);
+    env_post(call->http->options.env, &call->post, http_call_run);
+}
+
+/* Returns true if a new request must wait, because another core has responded from newer metadata. */
+static bool awaits_metadata(struct http_call *call)
+{
+    struct spread_member *spread = call->http->options.spread;
+    bool is_new = !call->has_started;
+    call->has_started = true;
+    return is_new && spread != NULL &&
+           spread_await_metadata(spread, &call->metadata_wait, on_metadata_current);
+}
+
 void http_call_run(struct env_post *post)
 {
     struct http_call *call = container_of(post, struct http_call, post);
     struct http *h = call->http;
+    if (awaits_metadata(call))
+        return;
     list_remove(&call->node);
     collect_ended_clients(h);
     struct activity activity = {call->request.method, .name = call->request.path};
@@ -297,6 +315,8 @@ void http_call_run(struct env_post *post)
         call->body_state = BODY_ANSWERED;
     else
         call->responded = true;
+    if (h->options.spread != NULL)
+        spread_note_response(h->options.spread);
     MHD_resume_connection(call->connection);
     if (end_post(h))
         finish_stop(&h->deadline_timer);
@@ -420,6 +440,8 @@ void http_stop(struct http *h, void (*stopped)(void *data), void *data)
     if (h->options.metrics != NULL)
         metrics_remove(&h->connections_metric);
     env_timer_stop(h->options.env, &h->deadline_timer);
+    if (h->shared != NULL)
+        spread_close(h->shared);
     h->stopped = stopped;
     h->stopped_data = data;
     pthread_mutex_lock(&h->lock);
@@ -456,13 +478,17 @@ int http_start(const struct http_options *options, struct http **http)
         h->client_name_type = keyring_client_name_type(options->keyring);
     http_reload(h);
     int rv = http_uses_tls(h) && h->credentials == NULL ? ERR_TLS : http_daemon_start(h);
+    if (rv == 0 && options->spread != NULL && (rv = http_share_port(h)) != 0)
+        MHD_stop_daemon(h->daemon);
     if (rv != 0) {
         http_free(h);
         return rv;
     }
     check_deadlines(&h->deadline_timer);
-    const union MHD_DaemonInfo *info = MHD_get_daemon_info(h->daemon, MHD_DAEMON_INFO_BIND_PORT);
-    h->port = info != NULL ? info->port : options->port;
+    if (options->spread == NULL) {
+        const union MHD_DaemonInfo *info = MHD_get_daemon_info(h->daemon, MHD_DAEMON_INFO_BIND_PORT);
+        h->port = info != NULL ? info->port : options->port;
+    }
     if (options->metrics != NULL)
         listener_metric_add(options->metrics, &h->connections_metric, options->listener, read_connections, h);
     *http = h;

@@ -14,6 +14,7 @@
 
 struct http;
 struct metrics;
+struct spread_member;
 
 enum {
     HTTP_PATH_SIZE = 2048,
@@ -90,6 +91,9 @@ struct http_options {
     struct env *env;
     const char *host;
     uint16_t port; /* 0 selects any free port. */
+    /* If not NULL, the cores of the host share the port, which has this index in its list of listeners. */
+    struct spread_member *spread;
+    unsigned index;
     /* Builds the response on the event loop. Returns true if the response is complete. Otherwise it is called
      * again: immediately, in a later loop iteration, or after http_resume. */
     bool (*handler)(void *data, const struct http_request *request, struct http_response *response);

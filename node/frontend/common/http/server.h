@@ -6,6 +6,7 @@
 #include "node/base/log_limit.h"
 #include "node/frontend/common/http/http.h"
 #include "node/frontend/common/http/https.h"
+#include "node/frontend/common/spread.h"
 #include <microhttpd.h>
 #include <pthread.h>
 
@@ -17,6 +18,7 @@ struct http {
     struct http_options options;
     struct MHD_Daemon *daemon;
     uint16_t port;
+    struct spread_port *shared; /* NULL unless the cores of the host share the port. */
     void (*stopped)(void *data);
     void *stopped_data;
     struct env_timer deadline_timer;
@@ -32,6 +34,7 @@ struct http {
     /* Connections, ordered by how long they have been idle or busy, longest first. */
     struct list clients;
     unsigned client_count; /* The length of `clients`. */
+    unsigned socket_count; /* The sockets from `shared` that libmicrohttpd has not closed yet. */
     /* Clients that have closed or ended a request, which the event loop has not seen yet. */
     struct list ended_clients;
     unsigned posted; /* Number of requests and notices that the event loop has not completed yet. */
@@ -80,6 +83,8 @@ struct http_call {
     int fd;
     struct list node;                                             /* Link in `waiting_calls`. */
     enum { BODY_READING, BODY_ASKING, BODY_ANSWERED } body_state; /* See http_options.admit_body. */
+    bool has_started;
+    struct spread_wait metadata_wait;
     bool responded;
     bool continues; /* True if another part follows the body; see http_continue. */
     bool is_canceled;
@@ -105,8 +110,12 @@ void http_client_evict(struct http_client *client);
 
 /* ---- on the event loop ---- */
 
-/* Binds the port, starts the HTTP thread and sets `daemon`. Returns 0 or an error. */
+/* Binds the port unless it is shared, starts the HTTP thread and sets `daemon`. Returns 0 or an error. */
 int http_daemon_start(struct http *h);
+/* Reports that libmicrohttpd has closed a socket, on either thread. Requires the lock. */
+void http_note_socket_closed(struct http *h);
+/* Receives the connections of a port that the cores share. Returns 0 or the error of spread_open. */
+int http_share_port(struct http *h);
 /* The callbacks with which the HTTP thread posts a call and a notice. */
 void http_call_run(struct env_post *post);
 void http_notice_run(struct env_post *post);
