@@ -49,6 +49,7 @@ static void run_steps(struct env_task *task)
     reconciler_run(c);
     if (c->phase == CLUSTER_RUNNING) {
         replica_mover_step(c);
+        cores_step(c);
     }
 }
 
@@ -77,6 +78,7 @@ static char *copy_text(const char *text)
 static void copy_self(struct cluster *c, const struct node_meta *self)
 {
     c->self = *self;
+    c->self.cores = core_of_node(self->id) != 0 ? 0 : self->cores > 1 ? self->cores : 1;
     c->self.peer_address = copy_text(self->peer_address);
     c->self.listeners = memory_alloc((self->listener_count + 1) * sizeof *self->listeners);
     for (unsigned i = 0; i < self->listener_count; i++) {
@@ -95,6 +97,7 @@ static struct cluster *create(const struct cluster_options *options,
     c->options = *options;
     c->options.peers = NULL;
     c->options.addresses = NULL;
+    c->options.joins = options->joins || core_of_node(options->self->id) != 0;
     c->env = options->env;
     c->logger = options->logger;
     c->started = started;

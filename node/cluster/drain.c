@@ -1,5 +1,7 @@
 /* Transfers all leaderships of this node to other replicas before a planned stop, many at a time.
  *
+ * The other cores of its host are stopping too, so they receive none.
+ *
  * The node then waits until the new leaders are ready. A new leader must commit its first entry on a majority
  * of disks. A node that closed its files during that time could not be part of the majority, and its final
  * syncs would slow down any node that shares its disk. */
@@ -30,7 +32,7 @@ static uint32_t best_target(const struct cluster *c, struct raft_group *group)
     const uint32_t *replicas = raft_group_voters(group, &count);
     uint32_t second_best = 0;
     for (unsigned i = 0; i < count; i++) {
-        if (replicas[i] == c->self.id || !cluster_node_alive(c, replicas[i]) ||
+        if (nodes_share_host(replicas[i], c->self.id) || !cluster_node_alive(c, replicas[i]) ||
             !raft_group_replica_can_take_over(group, replicas[i]) ||
             leadership_avoids_returned(c, group, replicas[i])) {
             continue;
@@ -51,7 +53,7 @@ static bool has_live_peer(const struct cluster *c, struct raft_group *group)
     unsigned count;
     const uint32_t *replicas = raft_group_voters(group, &count);
     for (unsigned i = 0; i < count; i++) {
-        if (replicas[i] != c->self.id && cluster_node_alive(c, replicas[i])) {
+        if (!nodes_share_host(replicas[i], c->self.id) && cluster_node_alive(c, replicas[i])) {
             return true;
         }
     }

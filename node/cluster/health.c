@@ -90,15 +90,15 @@ static void check_links(const struct cluster *c, struct problem_list *list)
     for (unsigned i = 0; i < c->peer_count; i++) {
         uint32_t relay = rpc_peer_relay(c->options.rpc, c->peers[i].id);
         if (relay != 0 && count++ < NAMED_MAX)
-            size += (size_t)snprintf(text + size, sizeof text - size,
-                                     "%sto node %" PRIu32 " goes through node %" PRIu32, size > 0 ? ", " : "",
-                                     c->peers[i].id, relay);
+            size +=
+                (size_t)snprintf(text + size, sizeof text - size, "%sto node %s goes through node %" PRIu32,
+                                 size > 0 ? ", " : "", NODE_LABEL(c->peers[i].id), host_of_node(relay));
     }
     if (count > NAMED_MAX)
         snprintf(text + size, sizeof text - size, ", and so on");
     if (count > 0)
         problem_add(list, PROBLEM_LINK_RELAYED, "%u direct link%s failed: traffic from node %" PRIu32 " %s",
-                    count, count == 1 ? " has" : "s have", c->self.id, text);
+                    count, count == 1 ? " has" : "s have", host_of_node(c->self.id), text);
 }
 
 /* Returns true if a move is adding or removing this node's replica, which is then in no in-sync set. */
@@ -167,11 +167,11 @@ static void check_listeners(const struct cluster *c, struct problem_list *list)
             if (other != NULL && other->id != c->self.id &&
                 advertises(other, e->address.host, e->address.port)) {
                 char address[ADDRESS_TEXT_SIZE];
-                problem_add(list, PROBLEM_ADDRESS_CONFLICT,
-                            "%s listener \"%s\" advertises %s, and so does node %" PRIu32
-                            "; clients reach only one of them",
-                            protocol, e->name, address_format(e->address.host, e->address.port, address),
-                            other->id);
+                problem_add(
+                    list, PROBLEM_ADDRESS_CONFLICT,
+                    "%s listener \"%s\" advertises %s, and so does node %s; clients reach only one of them",
+                    protocol, e->name, address_format(e->address.host, e->address.port, address),
+                    NODE_LABEL(other->id));
             }
         }
     }
@@ -193,7 +193,7 @@ void cluster_problems(struct cluster *c, struct problem_list *list)
         return;
     }
     check_disk(c, list);
-    if (c->disk.check.is_slow) {
+    if (c->disk.check.is_slow && core_of_node(c->self.id) == 0) {
         problem_add(list, PROBLEM_DISK_SLOW,
                     "the disk is far slower than the other nodes' (latest write: %" PRIu64
                     " ms); the node avoids leading until it has been fast for %" PRIu64 " s",
@@ -210,6 +210,7 @@ void cluster_problems(struct cluster *c, struct problem_list *list)
         check_listeners(c, list);
         secrets_check(c, list);
         check_encryption(c, list);
+        cores_check(c, list);
     }
     if (upgrade_is_incomplete(c)) {
         problem_add(list, PROBLEM_UPGRADE_INCOMPLETE,

@@ -117,12 +117,8 @@ bool leadership_has_fast_successor(const struct cluster *c, const struct raft_gr
 
 static bool is_connected_for(const struct cluster *c, uint32_t node_id, uint64_t duration_ns)
 {
-    for (const struct peer_state *peer = c->peers; peer < c->peers + c->peer_count; peer++) {
-        if (peer->id == node_id) {
-            return peer->up_since_ns != 0 && env_now_ns(c->env) - peer->up_since_ns >= duration_ns;
-        }
-    }
-    return false;
+    const struct peer_state *peer = cluster_peer_state(c, node_id);
+    return peer != NULL && peer->up_since_ns != 0 && env_now_ns(c->env) - peer->up_since_ns >= duration_ns;
 }
 
 /* A node may have returned with a new IP address. Clients then have the old one in a DNS cache, or wait for a
@@ -156,6 +152,13 @@ static bool must_step_down(const struct cluster *c, const struct raft_group *gro
     return is_unfit(c, group) || raft_group_can_avoid_slow_disk(group);
 }
 
+/* A sibling has the same disk. It is a better leader only than a surplus core, which is draining alone. */
+static bool shares_fate(const struct cluster *c, uint32_t node_id)
+{
+    return node_id == c->self.id ||
+           (nodes_share_host(node_id, c->self.id) && !cluster_node_draining(c, c->self.id));
+}
+
 /* Returns the first of `nodes` that is alive, is not draining and has no slow disk, or this node if there is
  * none. If this node must give up the leadership, it skips nodes that are not in sync instead of waiting for
  * them. */
@@ -166,7 +169,7 @@ static uint32_t choose_leader_node(const struct cluster *c, const struct raft_gr
     uint32_t last_resort = c->self.id;
     for (unsigned i = 0; i < count; i++) {
         if (!cluster_node_alive(c, nodes[i]) || cluster_node_draining(c, nodes[i]) ||
-            (leaves && (nodes[i] == c->self.id || !raft_group_replica_can_take_over(group, nodes[i]) ||
+            (leaves && (shares_fate(c, nodes[i]) || !raft_group_replica_can_take_over(group, nodes[i]) ||
                         leadership_avoids_returned(c, group, nodes[i])))) {
             continue;
         }

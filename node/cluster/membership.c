@@ -22,7 +22,7 @@ static bool is_registered(const struct cluster *c, const struct node_meta *self)
            strcmp(node->client_host, self->client_host) == 0 && strcmp(node->rack, self->rack) == 0 &&
            strcmp(node->software, self->software) == 0 && node->client_port == self->client_port &&
            node->kafka_port == self->kafka_port && node->http_port == self->http_port &&
-           (!publishes_listeners(c) || node_listeners_equal(node, self)) &&
+           (!publishes_listeners(c) || node_listeners_equal(node, self)) && node->cores == self->cores &&
            node->replica_capacity == self->replica_capacity &&
            node->disks_encrypted == self->disks_encrypted &&
            node->feature_levels.min == self->feature_levels.min &&
@@ -62,8 +62,8 @@ static bool has_own_address(const struct cluster *c)
 static bool awaits_registration(const struct cluster *c, const struct peer_state *peer)
 {
     const struct node_meta *node = metadata_node(c->metadata_log.metadata, peer->id);
-    return (node == NULL || node->client_port == 0) && peer->up_since_ns != 0 &&
-           env_now_ns(c->env) - peer->up_since_ns < first_registration_ns;
+    return core_of_node(peer->id) == 0 && (node == NULL || node->client_port == 0) &&
+           peer->up_since_ns != 0 && env_now_ns(c->env) - peer->up_since_ns < first_registration_ns;
 }
 
 void membership_check_loaded(struct cluster *c)
@@ -90,6 +90,14 @@ bool cluster_partition_is_new(const struct cluster *c, const struct partition_me
     return c->membership.is_loaded && partition->raft_group_id >= c->membership.first_new_group_id;
 }
 
+/* Only the metadata adds a further core, so one without a record has been removed. */
+static bool has_left(const struct cluster *c)
+{
+    const struct metadata *m = c->metadata_log.metadata;
+    return core_of_node(c->self.id) != 0 ? metadata_node(m, c->self.id) == NULL
+                                         : metadata_node_is_retired(m, c->self.id);
+}
+
 void membership_step(struct cluster *c)
 {
     membership_check_loaded(c);
@@ -98,9 +106,12 @@ void membership_step(struct cluster *c)
     if (c->options.joins && !metadata_log_joined(&c->metadata_log)) {
         return;
     }
-    if (c->membership.is_registering || metadata_node_is_retired(c->metadata_log.metadata, c->self.id) ||
-        cluster_controller(c) == 0 || is_registered(c, &c->self) ||
-        metadata_version(c->metadata_log.metadata) < c->membership.version ||
+    uint32_t listed = metadata_core_count(c->metadata_log.metadata, c->self.id);
+    if (env_sabotaged(c->env, SABOTAGE_SURPLUS_CORE_KEPT) && listed > c->self.cores) {
+        c->self.cores = listed;
+    }
+    if (c->membership.is_registering || has_left(c) || cluster_controller(c) == 0 ||
+        is_registered(c, &c->self) || metadata_version(c->metadata_log.metadata) < c->membership.version ||
         env_now_ns(c->env) < c->membership.not_before_ns) {
         return;
     }
@@ -108,6 +119,7 @@ void membership_step(struct cluster *c)
     Flotilla__RegisterNode body = FLOTILLA__REGISTER_NODE__INIT;
     Flotilla__NodeRecord node = FLOTILLA__NODE_RECORD__INIT;
     node.id = c->self.id;
+    node.cores = c->self.cores > 1 ? c->self.cores : 0;
     node.peer_address = c->self.peer_address;
     node.client_host = c->self.client_host;
     node.client_port = c->self.client_port;

@@ -167,12 +167,15 @@ bool peer_wait_is_done(struct peer_wait *w)
 
 void peer_wait_name_late(const struct peer_wait *w, char *text, size_t size)
 {
-    size_t used = 0;
+    struct id_set hosts = {0};
     text[0] = '\0';
-    for (const struct announcement *a = w->announcements; a < w->announcements + w->count && used < size; a++)
+    for (const struct announcement *a = w->announcements; a < w->announcements + w->count; a++)
         if (!a->has_applied && cluster_node_alive(w->cluster, a->node_id))
-            used += (size_t)snprintf(text + used, size - used, "%snode %" PRIu32, used > 0 ? ", " : "",
-                                     a->node_id);
+            id_set_add(&hosts, host_of_node(a->node_id));
+    for (size_t i = 0, used = 0; i < hosts.count && used < size; i++)
+        used +=
+            (size_t)snprintf(text + used, size - used, "%snode %" PRIu32, i > 0 ? ", " : "", hosts.ids[i]);
+    id_set_close(&hosts);
 }
 
 void peer_wait_release(struct peer_wait *w)

@@ -278,7 +278,7 @@ static void report_no_controller(const struct cluster *c, struct problem_list *l
                     peers);
     } else if (!cluster_reaches_majority(c)) {
         problem_add(list, PROBLEM_NO_MAJORITY, "no controller: a majority of the %s is unreachable",
-                    voters->count < c->peer_count ? "voting nodes" : "nodes");
+                    voters->count < peers_host_count(c) ? "voting nodes" : "nodes");
     } else if (!raft_group_joined(c->metadata_log.group) && raft_group_catching_up(c->metadata_log.group)) {
         problem_add(list, PROBLEM_NO_CONTROLLER,
                     "no controller: this node has lost its disk and waits for a majority of intact nodes");
@@ -292,7 +292,9 @@ static void report_no_controller(const struct cluster *c, struct problem_list *l
 static bool is_joining(struct cluster *c)
 {
     const struct node_meta *self = metadata_node(c->metadata_log.metadata, c->self.id);
-    bool is_member = self != NULL && self->state != NODE_JOINING;
+    /* A surplus core that was removed must not affect its host while it stops. */
+    bool is_member =
+        self != NULL ? self->state != NODE_JOINING : core_of_node(c->self.id) != 0 && c->membership.is_loaded;
     return c->options.joins && !is_member &&
            (cluster_metadata_current(c) || !metadata_log_joined(&c->metadata_log));
 }
@@ -306,14 +308,18 @@ static bool check_metadata(struct cluster *c, struct problem_list *list)
     access_state_check_ready(c);
     if (is_joining(c)) {
         problem_add(list, PROBLEM_JOINING, "this node is joining the cluster: %s",
-                    cluster_node_alive(c, cluster_controller(c)) ? "it copies the metadata"
-                                                                 : "the controller has not contacted it yet");
+                    cluster_metadata_loaded(c) && cores_are_awaited(c) ? "its other cores are starting"
+                    : cluster_node_alive(c, cluster_controller(c))
+                        ? "it copies the metadata"
+                        : "the controller has not contacted it yet");
     } else if (!has_controller(c)) {
         report_no_controller(c, list);
     } else if (!update_caught_up(c->metadata_log.group, &c->readiness.metadata_caught_up)) {
         problem_add(list, PROBLEM_CATCHING_UP, "the metadata is catching up");
     } else if (!cluster_metadata_loaded(c)) {
         problem_add(list, PROBLEM_STARTING, "the nodes are not registered yet");
+    } else if (cores_are_awaited(c)) {
+        problem_add(list, PROBLEM_STARTING, "the node's other cores are starting");
     } else if (metadata_topic(m, OFFSETS_TOPIC) == NULL) {
         problem_add(list, PROBLEM_STARTING, OFFSETS_TOPIC " is not created yet");
     } else if (!cluster_access_ready(c)) {

@@ -1,5 +1,6 @@
 /* Derives the list of members from libraft's configuration. */
 #include "node/consensus/members.h"
+#include "node/base/node_id.h"
 #include "node/consensus/raft_group_internal.h"
 #include <stdlib.h>
 
@@ -99,7 +100,8 @@ static bool has_among_first(const struct members *m, unsigned count, uint32_t no
 
 bool raft_group_has_replica(const struct raft_group *g, uint32_t node_id)
 {
-    return has_among_first(&g->members, g->members.count, node_id);
+    return node_id == g->consensus->options.node_id ? has_among_first(&g->members, g->members.count, node_id)
+                                                    : followers_find(&g->followers, node_id) != NULL;
 }
 
 bool raft_group_has_voter(const struct raft_group *g, uint32_t node_id)
@@ -119,10 +121,23 @@ const uint32_t *raft_group_voters(const struct raft_group *g, unsigned *count)
     return g->members.ids;
 }
 
+bool members_may_vote(const struct raft_group *g, uint32_t node_id)
+{
+    return !g->detects_wiped_disk || core_of_node(node_id) == 0 || raft_group_has_voter(g, node_id);
+}
+
+bool members_exceed_pair(const struct raft_group *g)
+{
+    unsigned count = 0;
+    for (unsigned i = 0; i < g->members.count && count <= 2; i++)
+        count += members_may_vote(g, g->members.ids[i]);
+    return count > 2;
+}
+
 bool members_is_pair(const struct raft_group *g)
 {
     const struct members *m = &g->members;
-    return m->count == 2 && m->voter_count == 2 && m->expected_count <= 2 &&
+    return m->voter_count == 2 && m->expected_count <= 2 && !members_exceed_pair(g) &&
            raft_group_has_voter(g, g->consensus->options.node_id);
 }
 

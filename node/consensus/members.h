@@ -41,6 +41,11 @@ static inline bool members_is_majority(const struct members *members, unsigned v
     return 2 * voters > members->voter_count;
 }
 
+/* Returns false for a learner that is never promoted: in the metadata log, any core but the first of its
+ * host. */
+bool members_may_vote(const struct raft_group *g, uint32_t node_id);
+/* Returns true if more than two members vote or may come to vote. */
+bool members_exceed_pair(const struct raft_group *g);
 /* Returns true if, as far as this replica and its owner know, the Raft group consists of this voter and one
  * other. Each of the two then has every committed entry. */
 bool members_is_pair(const struct raft_group *g);

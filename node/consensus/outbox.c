@@ -74,7 +74,7 @@ static void annotate(const struct raft_group *g, struct message *message)
         message->commit = libraft_commit_index(g->libraft);
     if (message->type == MESSAGE_REQUEST_VOTE) {
         message->forced = survey_forces(g);
-        message->has_more_peers = g->members.count > 2;
+        message->has_more_peers = members_exceed_pair(g);
     }
     uninitialized_annotate(g, message);
 }

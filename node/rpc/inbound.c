@@ -125,6 +125,8 @@ static void inbound_close(struct inbound *in)
 {
     if (in->peer == NULL)
         end_handshake(in);
+    else
+        in->peer->inbound = NULL;
     if (in->join != NULL)
         in->join->inbound = NULL;
     list_remove(&in->node);
@@ -140,41 +142,30 @@ static void reject(struct inbound *in, enum rejection rejection, const char *rea
     inbound_close(in);
 }
 
-/* Returns the peer's connection, or NULL. */
-static struct inbound *inbound_find(const struct rpc_peer *p)
-{
-    LIST_FOR_EACH (node, &p->rpc->inbounds) {
-        struct inbound *in = LIST_ITEM(node, struct inbound, node);
-        if (in->peer == p)
-            return in;
-    }
-    return NULL;
-}
-
 void inbound_close_other_session(const struct rpc_peer *p)
 {
-    struct inbound *in = inbound_find(p);
+    struct inbound *in = p->inbound;
     if (in != NULL && in->session != p->session)
         inbound_close(in);
 }
 
 void inbound_close_below_level(const struct rpc_peer *p, uint32_t level)
 {
-    struct inbound *in = inbound_find(p);
+    struct inbound *in = p->inbound;
     if (in != NULL && in->max_feature_level < level)
         inbound_close(in);
 }
 
 void inbound_close_peer(const struct rpc_peer *p)
 {
-    struct inbound *in = inbound_find(p);
+    struct inbound *in = p->inbound;
     if (in != NULL)
         inbound_close(in);
 }
 
 const struct env_stream *inbound_stream(const struct rpc_peer *p, const struct tls_context **credentials)
 {
-    const struct inbound *in = inbound_find(p);
+    const struct inbound *in = p->inbound;
     *credentials = in != NULL ? in->credentials : NULL;
     return in != NULL ? in->stream : NULL;
 }
@@ -211,16 +202,16 @@ static int check_hello(const struct rpc *rpc, const Flotilla__PeerHello *hello, 
         return ERR_UNSUPPORTED_VERSION;
     }
     if (peer_is_retired(rpc, hello->node_id)) {
-        snprintf(message, size, "node %u reports that node %u is retired", rpc->options.node_id,
-                 hello->node_id);
+        snprintf(message, size, "node %u reports that node %u is retired", host_of_node(rpc->options.node_id),
+                 host_of_node(hello->node_id));
         return ERR_NODE_RETIRED;
     }
     if (hello->to_node_id != rpc->options.node_id) {
-        snprintf(message, size, "node %u expects node %u at this address, but this is node %u",
-                 hello->node_id, hello->to_node_id, rpc->options.node_id);
+        snprintf(message, size, "node %s expects node %s at this address, but this is node %s",
+                 NODE_LABEL(hello->node_id), NODE_LABEL(hello->to_node_id), NODE_LABEL(rpc->options.node_id));
         return ERR_NODE_MISMATCH;
     }
-    if (hello->node_id == 0 || hello->node_id == rpc->options.node_id) {
+    if (host_of_node(hello->node_id) == 0 || hello->node_id == rpc->options.node_id) {
         snprintf(message, size, "two nodes use id %u", hello->node_id);
         return ERR_NODE_MISMATCH;
     }
@@ -236,14 +227,14 @@ static int check_hello(const struct rpc *rpc, const Flotilla__PeerHello *hello, 
         snprintf(message, size,
                  "node %u runs at %.100s:%u already: check node-id, and never start a copy of a running "
                  "node's data directory",
-                 hello->node_id, peer_target(p)->host, peer_target(p)->port);
+                 host_of_node(hello->node_id), peer_target(p)->host, peer_target(p)->port);
         return ERR_NODE_MISMATCH;
     }
     if (peer_is_outdated(rpc, hello)) {
         snprintf(message, size,
                  "node %u has run on newer data than this copy of its data directory: start it on the "
                  "original, or on an empty directory if the original is lost",
-                 hello->node_id);
+                 host_of_node(hello->node_id));
         return ERR_NODE_MISMATCH;
     }
     return rpc_check_feature_levels(rpc, hello->node_id, hello->min_feature_level, hello->max_feature_level,
@@ -257,6 +248,7 @@ static void attach_to_peer(struct inbound *in, struct rpc_peer *p, uint64_t sess
     inbound_close_peer(p);
     end_handshake(in);
     in->peer = p;
+    p->inbound = in;
     in->session = session;
     expect_next_ping(in);
     in->reader.max_frame_size = FRAME_MAX_SIZE;
@@ -269,10 +261,16 @@ static bool authenticate_hello(struct inbound *in, const Flotilla__PeerHello *he
 {
     struct rpc *rpc = in->rpc;
     char message[400];
+    bool is_own_core = is_sibling(rpc, hello->node_id);
+    if (is_own_core &&
+        !siblings_key_matches(rpc->options.siblings, hello->sibling_key.data, hello->sibling_key.len)) {
+        reject(in, REJECTION_HELLO, "another process uses this node's id: check node-id");
+        return false;
+    }
     if (in->credentials == NULL) {
         const struct rpc_peer *p = peer_find(rpc, hello->node_id);
-        const struct inbound *previous = p != NULL ? inbound_find(p) : NULL;
-        if (p == NULL && rpc->options.guests_need_tls) {
+        const struct inbound *previous = p != NULL ? p->inbound : NULL;
+        if (p == NULL && !is_own_core && rpc->options.guests_need_tls) {
             reject(in, REJECTION_PLAINTEXT,
                    "it is an unknown node without credentials, which would bypass access control");
             return false;

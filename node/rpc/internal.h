@@ -10,6 +10,7 @@
  *   security.c   the identity of a TLS peer, the renewal of connections, reports of rejected handshakes
  *   request.c    requests, responses and flow control
  *   join_request.c   the connection of a node that joins
+ *   siblings.c   the ports and the key that the cores of a process share
  *   liveness.c   the liveness probe */
 #ifndef RPC_INTERNAL_H
 #define RPC_INTERNAL_H
@@ -17,9 +18,11 @@
 #include "node/base/assert.h"
 #include "node/base/id_set.h"
 #include "node/base/log_limit.h"
+#include "node/base/node_id.h"
 #include "node/rpc/join.h"
 #include "node/rpc/restored_peers.h"
 #include "node/rpc/rpc.h"
+#include "node/rpc/siblings.h"
 #include "proto/arena.h"
 #include "proto/error.h"
 #include "proto/schema/peer.pb-c.h"
@@ -145,6 +148,10 @@ struct rpc_peer {
     struct peer_address gossiped; /* The address with the highest version that other nodes have reported. */
     uint64_t gossiped_version;
     enum peer_target target; /* Where the current or next connection goes. */
+    /* For a core of this process, the address that it has bound, which replaces all others. Otherwise not
+     * set. */
+    struct peer_address local;
+    struct inbound *inbound; /* The peer's connection to this node, or NULL. */
     /* The peer has connected without rpc_set_peer. It is removed once it has been unreachable for a while. */
     bool is_guest;
     bool is_removed; /* The struct is freed when its last stream has closed. */
@@ -221,6 +228,7 @@ struct rpc {
     uint64_t session;
     struct feature_range feature_levels;
     struct env_listener *listener;
+    char *local_host;            /* Where this machine reaches `listener`, and so those of the other cores. */
     struct peer_address address; /* This node's own. */
     uint64_t address_version;
     struct generation generation;
@@ -300,6 +308,16 @@ void rpc_stream_closed(struct rpc *rpc);
 
 /* Returns NULL for an unknown node. */
 struct rpc_peer *peer_find(const struct rpc *rpc, uint32_t id);
+/* Returns true if the id names another core of this process. */
+static inline bool is_sibling(const struct rpc *rpc, uint32_t id)
+{
+    return rpc->options.siblings != NULL && id != rpc->options.node_id &&
+           nodes_share_host(id, rpc->options.node_id);
+}
+/* Links a further core to core 0, from which it learns of the other hosts. */
+void peer_add_first_core(struct rpc *rpc);
+/* Updates the local address of a sibling. Returns false if that core does not listen. */
+bool peer_locate_sibling(struct rpc_peer *p);
 bool peer_is_retired(const struct rpc *rpc, uint32_t id);
 void peer_learn_generation(struct rpc_peer *p, struct generation reported);
 /* Returns true if the sender runs on an older copy of a data directory than an earlier process did. */
@@ -318,7 +336,8 @@ struct rpc_peer *peer_accept_hello(struct rpc *rpc, const Flotilla__PeerHello *h
 /* Takes note of the address in the response with which the link has come up. */
 void peer_learn_address(struct rpc_peer *p, const Flotilla__PeerHelloResponse *r);
 
-/* Sends the addresses of the nodes that have moved, if there are any. */
+/* Sends the addresses of the nodes that have moved, if there are any. Core 0 also sends its siblings those of
+ * all hosts. */
 void peer_send_addresses(struct rpc_peer *p);
 /* Handles FRAME_PEER_ADDRESSES. `data` is the struct rpc. */
 void peer_receive_addresses(void *data, uint32_t from, const struct frame *frame);
@@ -329,7 +348,7 @@ void peer_receive_addresses(void *data, uint32_t from, const struct frame *frame
 static inline const struct peer_address *peer_target(const struct rpc_peer *p)
 {
     const struct peer_address *addresses[TARGET_COUNT] = {&p->address, &p->fallback, &p->gossiped};
-    return addresses[p->target];
+    return p->local.host != NULL ? &p->local : addresses[p->target];
 }
 static inline bool peer_is_up(const struct rpc_peer *p)
 {
@@ -429,8 +448,8 @@ void security_close(struct rpc *rpc);
 void security_add_peer(struct rpc_peer *p);
 void security_remove_peer(struct rpc_peer *p);
 /* Checks who is at the other end of a stream whose TLS handshake, if any, has succeeded. A certificate must
- * name this cluster and that node, or any node if `node_id` is 0. Plain text and the shared secret name no
- * node, and pass. Returns true, or false and an explanation in `message`. */
+ * name this cluster and that node's host, or any host if `node_id` is 0. Plain text and the shared secret
+ * name no node, and pass. Returns true, or false and an explanation in `message`. */
 bool security_check_identity(const struct rpc *rpc, const struct env_stream *stream, uint32_t node_id,
                              char *message, size_t size);
 /* Returns the first node of the cluster that the other side's certificate names, or 0. */

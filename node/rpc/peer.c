@@ -131,6 +131,8 @@ void peer_disconnect(struct rpc_peer *p)
 
 void peer_next_target(struct rpc_peer *p)
 {
+    if (is_sibling(p->rpc, p->id))
+        return;
     do
         p->target = (p->target + 1) % TARGET_COUNT;
     while (p->target != TARGET_KNOWN && peer_target(p)->host == NULL);
@@ -237,6 +239,9 @@ static void send_hello(struct rpc_peer *p)
     hello.restore_version = rpc->restore.version;
     hello.to_address_version = p->address_version;
     hello.to_address_has_failed = p->relay == 0 && p->target != TARGET_KNOWN;
+    if (is_sibling(rpc, p->id))
+        hello.sibling_key =
+            (ProtobufCBinaryData){SIBLING_KEY_SIZE, (uint8_t *)siblings_key(rpc->options.siblings)};
     p->state = PEER_HANDSHAKING;
     p->last_ping_ms = env_now_ms(env_of(p));
     peer_write_now(p, FRAME_PEER_HELLO, 1, &hello.base);
@@ -545,14 +550,18 @@ static void peer_connect(struct rpc_peer *p)
 {
     env_timer_stop(env_of(p), &p->timer);
     route_await_response(p);
-    int rv = env_connect(env_of(p), peer_target(p)->host, peer_target(p)->port,
-                         CONNECT_TIMEOUT_MS * NS_PER_MS, &p->stream, on_connected, p);
+    bool has_stopped = is_sibling(p->rpc, p->id) && !peer_locate_sibling(p);
+    int rv = has_stopped ? ERR_CONNECTION_REFUSED
+                         : env_connect(env_of(p), peer_target(p)->host, peer_target(p)->port,
+                                       CONNECT_TIMEOUT_MS * NS_PER_MS, &p->stream, on_connected, p);
     if (rv != 0) {
         p->stream = NULL;
         log_unreachable(p, rv, "connect");
         route_connection_failed(p, rv);
         peer_disconnect(p);
         retry_later(p);
+        if (has_stopped && p->suspect && !p->blocked)
+            peer_report_dead(p);
         return;
     }
     p->state = PEER_CONNECTING;

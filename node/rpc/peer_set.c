@@ -11,7 +11,7 @@
 #include <string.h>
 
 /* A node with an empty disk knows only the founders, so every other node of a cluster can be its guest. */
-enum { GUESTS_MAX = 128 };
+enum { GUESTS_MAX = 2048 };
 /* Addresses that are learned within this time are passed on in one message. */
 enum { GOSSIP_DELAY_MS = 500 };
 
@@ -72,6 +72,7 @@ void peer_free_if_unused(struct rpc_peer *p)
     free(p->address.host);
     free(p->fallback.host);
     free(p->gossiped.host);
+    free(p->local.host);
     free(p->output.slices);
     free(p);
 }
@@ -83,7 +84,8 @@ void peer_remove(struct rpc_peer *p)
     peer_unlink(p);
     route_end_wait(p);
     peer_disconnect(p);
-    if (peer_is_retired(rpc, p->id) && p->ended_session != p->session)
+    /* A further core is removed only when it has stopped. */
+    if ((peer_is_retired(rpc, p->id) || core_of_node(p->id) != 0) && p->ended_session != p->session)
         NOTIFY_OBSERVERS(rpc, peer_dead, p->id);
     NOTIFY_OBSERVERS(rpc, peer_removed, p->id);
     peer_free_if_unused(p);
@@ -110,7 +112,7 @@ void rpc_remove_peer(struct rpc *rpc, uint32_t node_id)
 
 bool peer_is_retired(const struct rpc *rpc, uint32_t id)
 {
-    return id_set_has(&rpc->retired, id);
+    return id_set_has(&rpc->retired, id) || id_set_has(&rpc->retired, host_of_node(id));
 }
 
 void rpc_retire_peer(struct rpc *rpc, uint32_t node_id)
@@ -204,6 +206,27 @@ static void report_address(const struct rpc_peer *p)
     NOTIFY_OBSERVERS(p->rpc, address_changed, p->id, p->address.host, p->address.port, p->address_version);
 }
 
+static void on_gossip_due(struct env_timer *timer);
+
+static void gossip_soon(struct rpc *rpc)
+{
+    if (!env_timer_running(&rpc->gossip))
+        env_timer_start(rpc->options.env, &rpc->gossip, GOSSIP_DELAY_MS * NS_PER_MS, on_gossip_due);
+}
+
+/* A further core may have missed any number of joins, and needs a link to the controller to learn of them. */
+static bool introduces(const struct rpc *rpc, uint32_t to, uint32_t node_id)
+{
+    return is_sibling(rpc, to) && core_of_node(rpc->options.node_id) == 0 && core_of_node(node_id) == 0;
+}
+
+static void introduce_soon(struct rpc *rpc, uint32_t node_id)
+{
+    uint32_t second_core = node_id_of(host_of_node(rpc->options.node_id), 1);
+    if (introduces(rpc, second_core, node_id) && peer_find(rpc, second_core) != NULL)
+        gossip_soon(rpc);
+}
+
 void rpc_set_peer(struct rpc *rpc, uint32_t node_id, const char *host, uint16_t port, uint64_t version)
 {
     ASSERT(node_id != 0 && !rpc->closing);
@@ -227,7 +250,9 @@ void rpc_set_peer(struct rpc *rpc, uint32_t node_id, const char *host, uint16_t 
         return;
     address_set(&p->address, host, port);
     drop_fallbacks(p);
-    peer_connect_anew(p);
+    introduce_soon(rpc, node_id);
+    if (p->local.host == NULL)
+        peer_connect_anew(p);
 }
 
 void rpc_set_fallback_address(struct rpc *rpc, uint32_t node_id, const char *host, uint16_t port)
@@ -235,6 +260,40 @@ void rpc_set_fallback_address(struct rpc *rpc, uint32_t node_id, const char *hos
     struct rpc_peer *p = peer_find(rpc, node_id);
     if (p != NULL && (p->state != PEER_UP || p->relay != 0) && !address_equals(&p->address, host, port))
         address_set(&p->fallback, host, port);
+}
+
+static struct rpc_peer *add_guest(struct rpc *rpc, uint32_t id, const char *host, uint32_t port,
+                                  uint64_t version)
+{
+    struct rpc_peer *p = peer_create(rpc, id);
+    p->is_guest = true;
+    p->address_version = version;
+    address_set(&p->address, host, port);
+    introduce_soon(rpc, id);
+    peer_connect_anew(p);
+    return p;
+}
+
+static bool has_space_for_guest(const struct rpc *rpc)
+{
+    unsigned guests = 0;
+    for (unsigned i = 0; i < rpc->peer_count; i++)
+        guests += rpc->index[i]->is_guest;
+    return guests < GUESTS_MAX;
+}
+
+/* ---- the cores of this process ---- */
+
+void peer_add_first_core(struct rpc *rpc)
+{
+    uint32_t id = host_of_node(rpc->options.node_id);
+    rpc_set_peer(rpc, id, rpc->local_host, siblings_port(rpc->options.siblings, id), 0);
+}
+
+bool peer_locate_sibling(struct rpc_peer *p)
+{
+    address_set(&p->local, p->rpc->local_host, siblings_port(p->rpc->options.siblings, p->id));
+    return p->local.port != 0;
 }
 
 /* ---- gossip: two nodes that have both moved find each other through a third ---- */
@@ -247,7 +306,7 @@ void peer_send_addresses(struct rpc_peer *p)
     message.nodes = memory_alloc(rpc->peer_count * sizeof(Flotilla__PeerAddress *));
     for (unsigned i = 0; i < rpc->peer_count; i++) {
         const struct rpc_peer *moved = rpc->index[i];
-        if (moved == p || moved->address_version == 0)
+        if (moved == p || (moved->address_version == 0 && !introduces(rpc, p->id, moved->id)))
             continue;
         flotilla__peer_address__init(&records[i]);
         records[i].node_id = moved->id;
@@ -275,12 +334,17 @@ void peer_receive_addresses(void *data, uint32_t from, const struct frame *frame
 {
     struct rpc *rpc = data;
     const Flotilla__PeerAddresses *message = rpc_unpack(rpc, &flotilla__peer_addresses__descriptor, frame);
-    (void)from;
+    bool is_introduction = is_sibling(rpc, from) && core_of_node(from) == 0;
     for (size_t i = 0; message != NULL && i < message->n_nodes; i++) {
         const Flotilla__PeerAddress *record = message->nodes[i];
         struct rpc_peer *p = peer_find(rpc, record->node_id);
+        if (!address_is_valid(record->host, record->port))
+            continue;
+        if (p == NULL && is_introduction && core_of_node(record->node_id) == 0 &&
+            !peer_is_retired(rpc, record->node_id) && has_space_for_guest(rpc))
+            (void)add_guest(rpc, record->node_id, record->host, record->port, record->address_version);
         if (p == NULL || record->address_version <= p->address_version ||
-            record->address_version < p->gossiped_version || !address_is_valid(record->host, record->port))
+            record->address_version < p->gossiped_version)
             continue;
         address_set(&p->gossiped, record->host, record->port);
         p->gossiped_version = record->address_version;
@@ -289,27 +353,12 @@ void peer_receive_addresses(void *data, uint32_t from, const struct frame *frame
 
 /* ---- handshakes ---- */
 
-/* A guest must have been a member: it has joined, or it has a generation. That excludes an empty node whose
- * list of founders is wrong. */
+/* A guest must have been a member: it has joined, it has a generation, or it is a core that its host has
+ * found in the metadata. That excludes an empty node whose list of founders is wrong. */
 bool peer_may_be_guest(const struct rpc *rpc, const Flotilla__PeerHello *hello)
 {
-    unsigned guests = 0;
-    for (unsigned i = 0; i < rpc->peer_count; i++)
-        guests += rpc->index[i]->is_guest;
-    return (hello->address_version != 0 || hello->lineage != 0) &&
-           address_is_valid(hello->host, hello->port) && guests < GUESTS_MAX;
-}
-
-static struct rpc_peer *add_guest(struct rpc *rpc, const Flotilla__PeerHello *hello)
-{
-    struct rpc_peer *p = peer_create(rpc, hello->node_id);
-    p->is_guest = true;
-    p->address_version = hello->address_version;
-    address_set(&p->address, hello->host, hello->port);
-    LOG(rpc->options.logger, LOG_INFO, "accepted a peer that this node does not know yet",
-        "peer=%u host=%s port=%u", p->id, p->address.host, p->address.port);
-    peer_connect_anew(p);
-    return p;
+    return (hello->address_version != 0 || hello->lineage != 0 || core_of_node(hello->node_id) != 0) &&
+           address_is_valid(hello->host, hello->port) && has_space_for_guest(rpc);
 }
 
 /* The counter of this node's address is behind that of a peer if it was lost with the disk. */
@@ -327,8 +376,11 @@ struct rpc_peer *peer_accept_hello(struct rpc *rpc, const Flotilla__PeerHello *h
 {
     struct rpc_peer *p = peer_find(rpc, hello->node_id);
     catch_up_own_version(rpc, hello);
-    if (p == NULL)
-        return add_guest(rpc, hello);
+    if (p == NULL) {
+        LOG(rpc->options.logger, LOG_INFO, "accepted a peer that this node does not know yet",
+            "peer=%u host=%s port=%u", hello->node_id, hello->host, hello->port);
+        return add_guest(rpc, hello->node_id, hello->host, hello->port, hello->address_version);
+    }
     if (address_is_valid(hello->host, hello->port))
         rpc_set_fallback_address(rpc, p->id, hello->host, (uint16_t)hello->port);
     return p;
@@ -348,6 +400,5 @@ void peer_learn_address(struct rpc_peer *p, const Flotilla__PeerHelloResponse *r
             r->host, r->port);
     address_set(&p->address, r->host, r->port);
     report_address(p);
-    if (!env_timer_running(&p->rpc->gossip))
-        env_timer_start(p->rpc->options.env, &p->rpc->gossip, GOSSIP_DELAY_MS * NS_PER_MS, on_gossip_due);
+    gossip_soon(p->rpc);
 }

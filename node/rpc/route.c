@@ -70,11 +70,23 @@ static bool is_silent(const struct rpc_peer *p)
 
 /* ---- the search for a relay ---- */
 
+/* The cores of a host share its network. So a sibling of this node knows no better path, and of each other
+ * host one core is enough. A sibling of the peer does help, if a firewall blocks only some ports. */
+static bool adds_path(const struct rpc_peer *relay, const struct rpc_peer *p)
+{
+    uint32_t self = p->rpc->options.node_id;
+    for (unsigned i = 0; i < p->route.asked_count; i++)
+        if (nodes_share_host(p->route.asked[i], relay->id))
+            return false;
+    return !nodes_share_host(self, relay->id) && !nodes_share_host(self, p->id);
+}
+
 static bool can_relay(const struct rpc_peer *relay, const struct rpc_peer *p)
 {
     const struct route *r = &p->route;
     bool is_excluded = relay->id == r->excluded_relay && env_now_ms(env_of(p)) < r->excluded_until_ms;
-    return relay != p && peer_is_direct(relay) && !is_silent(relay) && (!is_excluded || r->is_confirming);
+    return relay != p && peer_is_direct(relay) && !is_silent(relay) && (!is_excluded || r->is_confirming) &&
+           adds_path(relay, p);
 }
 
 /* Each round continues where the last one ended. The start depends on both nodes, which spreads the load. */

@@ -1,7 +1,9 @@
 /* Creation and shutdown of the RPC layer, its observers, dispatch by frame type, and feature level checks. */
+#include "node/config/address.h"
 #include "node/rpc/internal.h"
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 enum {
     DEFAULT_HANDSHAKES_MAX = 64,
@@ -85,7 +87,16 @@ static void on_connection(void *data, struct env_stream *stream)
 
 int rpc_listen(struct rpc *rpc, const char *host, uint16_t port)
 {
-    return env_listen(rpc->options.env, host, port, &rpc->listener, on_connection, rpc);
+    int rv = env_listen(rpc->options.env, host, port, &rpc->listener, on_connection, rpc);
+    if (rv != 0 || rpc->options.siblings == NULL)
+        return rv;
+    rpc->local_host = memory_strdup(!host_is_wildcard(host)     ? host
+                                    : strchr(host, ':') != NULL ? "::1"
+                                                                : "127.0.0.1");
+    siblings_set_port(rpc->options.siblings, rpc->options.node_id, rpc_port(rpc));
+    if (core_of_node(rpc->options.node_id) != 0)
+        peer_add_first_core(rpc);
+    return 0;
 }
 
 uint16_t rpc_port(const struct rpc *rpc)
@@ -109,6 +120,7 @@ static void destroy(struct rpc *rpc)
         for (size_t i = 0; i < sizeof rpc->metrics / sizeof rpc->metrics[0]; i++)
             metrics_remove(&rpc->metrics[i]);
     arena_close(&rpc->arena);
+    free(rpc->local_host);
     free(rpc->cluster_id);
     free(rpc);
     closed(data);
@@ -136,6 +148,8 @@ void rpc_close(struct rpc *rpc, void (*closed)(void *data), void *data)
     liveness_close(rpc);
     security_close(rpc);
     env_timer_stop(rpc->options.env, &rpc->gossip);
+    if (rpc->local_host != NULL)
+        siblings_set_port(rpc->options.siblings, rpc->options.node_id, 0);
     if (rpc->listener != NULL)
         env_listener_close(rpc->listener);
     rpc->listener = NULL;
@@ -219,7 +233,7 @@ int rpc_check_feature_levels(const struct rpc *rpc, uint32_t node_id, uint32_t m
         message, size,
         "the cluster needs feature level %u, but node %u supports only level %u: install the version that "
         "the other nodes run",
-        peer_is_older ? own.min : peer.min, peer_is_older ? node_id : rpc->options.node_id,
+        peer_is_older ? own.min : peer.min, host_of_node(peer_is_older ? node_id : rpc->options.node_id),
         peer_is_older ? peer.max : own.max);
     return ERR_UNSUPPORTED_VERSION;
 }

@@ -23,7 +23,7 @@
  * - All frames that one loop iteration sends to a peer leave in one write. A direct link copies no payload.
  * - No handler sees a frame of a connection that has not passed the handshake.
  * - On a TLS connection, no frame is sent or parsed until the other side has proved its membership. With
- *   certificates it must also be the node that HELLO names. A failure never leads to a retry in plain text.
+ *   certificates it must also be the host that HELLO names. A failure never leads to a retry in plain text.
  * - A TLS connection is closed soon after this node's credentials change or the peer's certificate expires.
  * - The send queue and the requests in flight, sent and received, are limited per peer (struct rpc_options).
  *
@@ -73,7 +73,8 @@ struct rpc_options {
 };
 
 struct rpc *rpc_create(const struct rpc_options *options);
-/* Starts to accept peers. Port 0 selects a free port. Returns 0 or an error of env_listen. */
+/* Starts to accept peers. With `siblings`, it must precede rpc_set_peer. Port 0 selects a free port. Returns
+ * 0 or an error of env_listen. */
 int rpc_listen(struct rpc *rpc, const char *host, uint16_t port);
 /* Returns the listening port, or 0 before rpc_listen. */
 uint16_t rpc_port(const struct rpc *rpc);

@@ -11,8 +11,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* One connection is replaced per interval, so it is back before the next one is closed, and a leader keeps
- * its majority. */
+/* Each interval replaces connections with only one host. They are back before the next ones are closed, so a
+ * leader keeps its majority. */
 enum { RENEWAL_INTERVAL_MS = 250 };
 
 static const char *const rejection_labels[REJECTIONS] = {
@@ -57,13 +57,13 @@ bool security_check_identity(const struct rpc *rpc, const struct env_stream *str
         uint32_t id = rv == 0 ? node_of_uri(name, rpc->cluster_id) : 0;
         if (id == 0)
             continue;
-        if (node_id == 0 || id == node_id)
+        if (node_id == 0 || id == host_of_node(node_id))
             return true;
         named = id;
     }
     if (named != 0)
         snprintf(message, size, "the certificate belongs to node %u, not to node %u: check peers and node-id",
-                 named, node_id);
+                 named, host_of_node(node_id));
     else if (tls_stream_certificate_name(stream, TLS_NAME_URI, 0, name) == 0 ||
              tls_stream_certificate_name(stream, TLS_NAME_SUBJECT, 0, name) == 0)
         snprintf(message, size, "the certificate of %.200s does not belong to a peer in cluster %s", name,
@@ -157,9 +157,11 @@ static void on_renewal(struct env_timer *timer)
 {
     struct rpc *rpc = container_of(timer, struct rpc, security.renewal);
     env_timer_start(rpc->options.env, timer, RENEWAL_INTERVAL_MS * NS_PER_MS, on_renewal);
+    uint32_t first = 0;
     LIST_FOR_EACH (node, &rpc->peers) {
-        if (renew_connection(LIST_ITEM(node, struct rpc_peer, node)))
-            return;
+        struct rpc_peer *p = LIST_ITEM(node, struct rpc_peer, node);
+        if ((first == 0 || nodes_share_host(first, p->id)) && renew_connection(p))
+            first = p->id;
     }
 }
 

@@ -220,6 +220,7 @@ static void describe_self(struct node *n)
     else
         address_format(n->config.advertise_host, node_peer_port(n), n->peer_address);
     n->self = (struct node_meta){.id = n->config.node_id,
+                                 .cores = n->config.cores,
                                  .peer_address = n->peer_address,
                                  .rack = n->config.rack,
                                  .disks_encrypted = n->config.disks_encrypted,

@@ -50,6 +50,7 @@ static void follow_voters(struct cluster *c)
 {
     struct node_set others = c->tracking.voters;
     node_set_remove(&others, c->self.id);
+    node_set_remove(&others, host_of_node(c->self.id)); /* It has the same clock. */
     if (!node_set_equal(&others, &c->clock.others)) {
         int former[NODE_SET_MAX];
         for (unsigned i = 0; i < others.count; i++) {

@@ -58,7 +58,7 @@ static void register_peer(struct cluster *c, const struct peer_state *peer)
 
 static const struct peer_state *first_unknown(const struct cluster *c)
 {
-    for (unsigned i = 0; i < c->peer_count; i++) {
+    for (unsigned i = 0, hosts = peers_host_count(c); i < hosts; i++) {
         if (peers_is_unregistered_founder(c, c->peers[i].id)) {
             return &c->peers[i];
         }
@@ -90,12 +90,14 @@ bool controller_all_in_sync(const struct cluster *c)
     return true;
 }
 
-/* A founder's rack is unknown until it has registered itself, which also publishes its version. */
-static bool knows_racks(const struct cluster *c)
+/* A founder's rack and cores are unknown until it has registered itself, which also publishes its version. */
+static bool knows_layout(const struct cluster *c)
 {
-    for (unsigned i = 0; i < c->peer_count && c->self.rack[0] != '\0'; i++) {
-        const struct node_meta *node = metadata_node(c->metadata_log.metadata, c->peers[i].id);
-        if (node == NULL || (node->rack[0] == '\0' && node->software[0] == '\0')) {
+    const struct metadata *m = c->metadata_log.metadata;
+    for (unsigned i = 0; i < peers_host_count(c) && (c->self.rack[0] != '\0' || c->self.cores > 1); i++) {
+        const struct node_meta *node = metadata_node(m, c->peers[i].id);
+        if (node == NULL || (node->rack[0] == '\0' && node->software[0] == '\0') ||
+            (node->cores > 1 && !metadata_host_is_complete(m, node->id))) {
             return false;
         }
     }
@@ -111,7 +113,7 @@ static void create_offsets_topic(struct cluster *c)
     }
     /* Being reachable is not enough: if the first controller crashes, a node that has stored nothing is
      * treated as wiped, and a partition with a majority of wiped replicas needs manual recovery. */
-    if (!(controller_all_in_sync(c) && knows_racks(c)) &&
+    if (!(controller_all_in_sync(c) && knows_layout(c)) &&
         env_now_ns(c->env) - controller->since_ns < bootstrap_wait_ns) {
         return;
     }

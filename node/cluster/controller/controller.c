@@ -319,7 +319,7 @@ static void serve_delete(struct controller_request *r)
 static void serve_drain(struct controller_request *r)
 {
     Flotilla__DrainNode *body = r->request->drain_node;
-    if (metadata_node(r->cluster->metadata_log.metadata, body->node_id) == NULL) {
+    if (metadata_host(r->cluster->metadata_log.metadata, body->node_id) == NULL) {
         (void)controller_reject(r, ERR_NOT_FOUND, "there is no node %" PRIu32, body->node_id);
         controller_respond(r);
         return;
@@ -499,6 +499,9 @@ static void serve(struct controller_request *r)
         break;
     case FLOTILLA__CONTROLLER_REQUEST__REQUEST_REMOVE_DEAD_NODE:
         leave_serve_remove_dead(r);
+        break;
+    case FLOTILLA__CONTROLLER_REQUEST__REQUEST_REMOVE_CORE:
+        leave_serve_remove_core(r);
         break;
     case FLOTILLA__CONTROLLER_REQUEST__REQUEST_REGISTER_NODE:
         serve_register(r);

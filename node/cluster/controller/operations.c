@@ -93,9 +93,10 @@ static void count_led(void *data, const struct topic_meta *topic)
     struct leadership_count *count = data;
     for (uint32_t i = 0; i < topic->partition_count; i++) {
         const struct partition_meta *partition = &topic->partitions[i];
-        if (cluster_leader(count->cluster, partition->raft_group_id, NULL) == count->node_id) {
+        if (host_of_node(cluster_leader(count->cluster, partition->raft_group_id, NULL)) == count->node_id) {
+            const struct node_set voters = partition_voters(partition);
             count->led++;
-            count->immovable += partition_voters(partition).count == 1 ? 1 : 0;
+            count->immovable += node_set_host_count(&voters) == 1 ? 1 : 0;
         }
     }
 }
@@ -104,7 +105,7 @@ static struct leadership_count leadership_of(const struct cluster *c, uint32_t n
 {
     struct leadership_count count = {.cluster = c, .node_id = node_id};
     metadata_each_stored_topic(c->metadata_log.metadata, count_led, &count);
-    if (cluster_controller(c) == node_id) {
+    if (host_of_node(cluster_controller(c)) == node_id) {
         count.led++;
         count.immovable += c->tracking.voters.count == 1 ? 1 : 0;
     }
@@ -546,15 +547,15 @@ void cluster_delete_records(struct cluster *c, struct cluster_op *op, const uint
     free(records);
 }
 
-void cluster_drain_node(struct cluster *c, struct cluster_op *op, uint32_t node_id, bool drain,
+void cluster_drain_node(struct cluster *c, struct cluster_op *op, uint32_t host_id, bool drain,
                         uint64_t timeout_ms, void (*cb)(struct cluster_op *op))
 {
     struct operation *o = memory_zalloc(sizeof *o);
-    o->node_id = node_id;
+    o->node_id = host_id;
     o->drain = drain;
     Flotilla__ControllerRequest request = FLOTILLA__CONTROLLER_REQUEST__INIT;
     Flotilla__DrainNode body = FLOTILLA__DRAIN_NODE__INIT;
-    body.node_id = node_id;
+    body.node_id = host_id;
     body.draining = drain;
     request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_DRAIN_NODE;
     request.drain_node = &body;

@@ -7,8 +7,6 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { NODE_ID_MAX = 65535 }; /* The limit of the setting node-id. */
-
 /* A node counts as lost after this time, so that a broken connection or a new controller's missing link does
  * not pass for a lost node. */
 static const uint64_t lost_after_ns = 2000 * NS_PER_MS;
@@ -26,14 +24,16 @@ struct matches {
 static void match_node(void *data, const struct node_meta *node)
 {
     struct matches *m = data;
-    m->highest_id = node->id;
+    bool is_host = core_of_node(node->id) == 0;
+    if (is_host)
+        m->highest_id = node->id;
     if (node->directory_id == m->join->directory_id)
         m->same_directory = node;
     if (strcasecmp(node->peer_address, m->join->peer_address) != 0)
         return;
     if (cluster_node_alive(m->cluster, node->id))
         m->same_address = node;
-    else
+    else if (is_host)
         m->down_at_address = node;
 }
 
@@ -68,7 +68,7 @@ static int check_encryption(struct controller_request *r, const Flotilla__JoinRe
 
 static int check_lost(struct controller_request *r, uint32_t id, const char *advice)
 {
-    if (cluster_node_alive(r->cluster, id))
+    if (cluster_host_alive(r->cluster, id))
         return controller_reject(r, ERR_NODE_MISMATCH, "node %" PRIu32 " is running at %.100s: %s", id,
                                  metadata_node(r->cluster->metadata_log.metadata, id)->peer_address, advice);
     if (!cluster_node_down_for(r->cluster, id, lost_after_ns))
@@ -84,7 +84,7 @@ static int check_address(struct controller_request *r, const struct node_meta *o
     return controller_reject(r, ERR_ADDRESS_IN_USE,
                              "node %" PRIu32 " has the peer address %.100s already: give this node its own "
                              "advertise-host or peer-port",
-                             owner->id, owner->peer_address);
+                             host_of_node(owner->id), owner->peer_address);
 }
 
 /* Retiring a node that is down cannot cost the metadata log its majority: the voters that commit the command
@@ -94,7 +94,7 @@ static int check_replaced(struct controller_request *r, uint32_t id)
     const struct metadata *m = r->cluster->metadata_log.metadata;
     if (id == 0 || metadata_node_is_retired(m, id))
         return 0;
-    if (metadata_node(m, id) == NULL)
+    if (metadata_host(m, id) == NULL)
         return controller_reject(r, ERR_NOT_FOUND,
                                  "replaces names node %" PRIu32 ", which the cluster never had", id);
     return check_lost(r, id, "only a node that is down can be replaced; use flotilla cluster decommission");
@@ -109,10 +109,10 @@ static int check_new_id(struct controller_request *r, uint32_t id, uint32_t repl
                                  " has been removed from the cluster, and its id is never used "
                                  "again: omit node-id, or use a certificate for an unused id",
                                  id);
-    if (id == 0 || id > NODE_ID_MAX)
+    if (id == 0 || id > HOST_ID_MAX)
         return controller_reject(r, ERR_INVALID_ARGUMENT,
                                  "node ids end at %d: set node-id to a lower one that was never used",
-                                 NODE_ID_MAX);
+                                 HOST_ID_MAX);
     if (metadata_host(m, replaces) != NULL)
         return 0;
     if (metadata_host_count(m) >= CLUSTER_HOSTS_MAX)
@@ -182,7 +182,8 @@ static bool add_node(struct controller_request *r, const struct matches *found)
     return controller_propose(r, &command);
 }
 
-/* The node keeps its state and its replicas, which it refills as wiped ones (decision 15). */
+/* All cores of the host keep their states and their replicas, which they refill as wiped ones (decision 15).
+ */
 static bool readmit_node(struct controller_request *r, const struct matches *found,
                          const struct node_meta *node)
 {
@@ -246,7 +247,7 @@ static const struct node_meta *find_sender(const struct metadata *m, const struc
     if (found->same_directory != NULL)
         return found->same_directory;
     if (found->join->node_id != 0)
-        return metadata_node(m, found->join->node_id);
+        return metadata_host(m, found->join->node_id);
     return found->join->replaces == 0 ? found->down_at_address : NULL;
 }
 
@@ -263,20 +264,29 @@ bool admit_propose(struct controller_request *r)
 
 /* ---- activation ---- */
 
-static void find_registered(void *data, const struct node_meta *node)
+struct activation {
+    const struct metadata *metadata;
+    uint32_t host_id;
+};
+
+/* Without its other cores, core 0 would receive all of the host's replicas, only to pass them on. */
+static void find_registered(void *data, const struct node_meta *host)
 {
-    if (node->state == NODE_JOINING && node->client_port != 0)
-        *(uint32_t *)data = node->id;
+    struct activation *a = data;
+    if (host->state == NODE_JOINING && metadata_host_is_complete(a->metadata, host->id))
+        a->host_id = host->id;
 }
 
 void admit_step(struct cluster *c)
 {
     Flotilla__SetNodeState body = FLOTILLA__SET_NODE_STATE__INIT;
     Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
+    struct activation found = {c->metadata_log.metadata, 0};
     if (!c->controller.is_activating)
-        metadata_each_node(c->metadata_log.metadata, find_registered, &body.node_id);
-    if (body.node_id == 0)
+        metadata_each_host(found.metadata, find_registered, &found);
+    if (found.host_id == 0)
         return;
+    body.node_id = found.host_id;
     body.state = NODE_ACTIVE;
     body.expected_state = NODE_JOINING;
     command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_SET_NODE_STATE;

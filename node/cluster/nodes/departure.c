@@ -52,7 +52,8 @@ static bool has_successor(const struct inspection *in, const struct node_set *ta
 {
     unsigned taken = 0;
     for (unsigned i = 0; i < target->count; i++) {
-        const struct node_meta *node = metadata_node(cluster_metadata(in->cluster), target->ids[i]);
+        const struct node_meta *node =
+            metadata_host(cluster_metadata(in->cluster), host_of_node(target->ids[i]));
         taken += node != NULL && node->state == NODE_ACTIVE && cluster_node_alive(in->cluster, node->id);
     }
     return taken < in->active_up;
@@ -64,7 +65,7 @@ static uint32_t down_destination(const struct cluster *c, const struct partition
     struct node_set added = partition_awaited(cluster_metadata(c), p);
     for (unsigned i = 0; i < added.count; i++)
         if (!cluster_node_alive(c, added.ids[i]))
-            return added.ids[i];
+            return host_of_node(added.ids[i]);
     return 0;
 }
 
@@ -85,7 +86,7 @@ static void find_obstacle(struct inspection *in, const struct topic_meta *topic,
         (void)snprintf(reason, sizeof reason,
                        "is moving to node %" PRIu32 ", which is down: start it, or remove it with --dead",
                        down);
-    else if (node_set_has(&target, in->node_id) && !will_shrink && !has_successor(in, &target))
+    else if (node_set_on_host(&target, in->node_id) != 0 && !will_shrink && !has_successor(in, &target))
         (void)snprintf(reason, sizeof reason, "has no node to move to: %s",
                        target.count > in->active ? "add a node, or repeat the command with --shrink"
                                                  : "start the nodes that are down, or add one");
@@ -95,16 +96,25 @@ static void find_obstacle(struct inspection *in, const struct topic_meta *topic,
                    p->index, topic_label(cluster_metadata(c), topic, label), reason);
 }
 
+static bool names_host(const struct partition_meta *p, uint32_t host_id)
+{
+    for (unsigned i = 0; i < p->replica_count; i++)
+        if (host_of_node(p->replicas[i]) == host_id)
+            return true;
+    return false;
+}
+
 static void inspect_topic(void *data, const struct topic_meta *topic)
 {
     struct inspection *in = data;
     struct departure *d = in->result;
     for (const struct partition_meta *p = topic->partitions; p < topic->partitions + topic->partition_count;
          p++) {
-        if (!partition_has_replica(p, in->node_id))
+        if (!names_host(p, in->node_id))
             continue;
         d->replicas++;
-        d->leads += !d->is_retired && cluster_leader(in->cluster, p->raft_group_id, NULL) == in->node_id;
+        d->leads += !d->is_retired &&
+                    host_of_node(cluster_leader(in->cluster, p->raft_group_id, NULL)) == in->node_id;
         d->without_majority += partition_lost_majority(cluster_metadata(in->cluster), p);
         if (d->is_leaving && d->obstacle[0] == '\0')
             find_obstacle(in, topic, p);
@@ -114,14 +124,14 @@ static void inspect_topic(void *data, const struct topic_meta *topic)
 int cluster_describe_departure(const struct cluster *c, uint32_t node_id, struct departure *d)
 {
     const struct metadata *m = cluster_metadata(c);
-    const struct node_meta *node = metadata_node(m, node_id);
+    const struct node_meta *node = metadata_host(m, node_id);
     struct inspection in = {.cluster = c, .node_id = node_id, .result = d};
     *d = (struct departure){.is_leaving = node != NULL && node->state == NODE_LEAVING,
                             .is_retired = metadata_node_is_retired(m, node_id),
                             .is_voter = node != NULL && cluster_node_votes(c, node_id)};
     if (node == NULL && !d->is_retired)
         return ERR_NOT_FOUND;
-    metadata_each_node(m, inspect_node, &in);
+    metadata_each_host(m, inspect_node, &in);
     metadata_each_stored_topic(m, inspect_topic, &in);
     if (d->is_leaving && d->replicas == 0 && d->is_voter && in.first_down != 0)
         (void)snprintf(d->obstacle, sizeof d->obstacle,

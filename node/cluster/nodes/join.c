@@ -45,13 +45,13 @@ static void finish(struct join *j)
 /* ---- the controller's response ---- */
 
 struct member_list {
-    Flotilla__JoinMember *pointers[CLUSTER_NODES_MAX];
-    Flotilla__JoinMember records[CLUSTER_NODES_MAX];
-    char addresses[CLUSTER_NODES_MAX][ADDRESS_TEXT_SIZE];
+    Flotilla__JoinMember *pointers[CLUSTER_HOSTS_MAX];
+    Flotilla__JoinMember records[CLUSTER_HOSTS_MAX];
+    char addresses[CLUSTER_HOSTS_MAX][ADDRESS_TEXT_SIZE];
 };
 
 /* The peer table may lag behind the controller. That does no harm, because the other nodes connect to the new
- * one as well. */
+ * one as well. For the same reason, the further cores are left out. */
 static void accept_node(struct join *j, const Flotilla__ControllerResponse *reply)
 {
     const struct cluster *c = j->cluster;
@@ -62,8 +62,8 @@ static void accept_node(struct join *j, const Flotilla__ControllerResponse *repl
     response->feature_level = reply->joined_feature_level;
     response->address_version = reply->joined_address_version;
     response->members = list->pointers;
-    for (const struct peer_state *peer = c->peers; peer < c->peers + c->peer_count; peer++) {
-        if (peer->id == response->node_id)
+    for (const struct peer_state *peer = c->peers; peer < c->peers + peers_host_count(c); peer++) {
+        if (peer->id == response->node_id || response->n_members == CLUSTER_HOSTS_MAX)
             continue;
         size_t i = response->n_members++;
         Flotilla__JoinMember *member = list->pointers[i] = &list->records[i];
@@ -140,7 +140,7 @@ static int check_addresses(struct join *j, const struct rpc_join_sender *sender,
                       "other machines cannot reach node %" PRIu32
                       " at %.100s: restart that node with advertise-host "
                       "set to its machine's name or address",
-                      c->self.id, c->self.peer_address);
+                      host_of_node(c->self.id), c->self.peer_address);
     return 0;
 }
 
@@ -149,7 +149,8 @@ static int check_cluster(struct join *j)
     const struct cluster *c = j->cluster;
     if (c->phase != CLUSTER_RUNNING || metadata_node(c->metadata_log.metadata, c->self.id) == NULL)
         return reject(j, ERR_INTERRUPTED,
-                      "node %" PRIu32 " is starting or stopping, or waits for the other nodes", c->self.id);
+                      "node %" PRIu32 " is starting or stopping, or waits for the other nodes",
+                      host_of_node(c->self.id));
     if (c->joins.pending == JOINS_MAX)
         return reject(j, ERR_OVERLOADED, "%d other nodes are waiting to join", JOINS_MAX);
     return 0;

@@ -5,7 +5,8 @@
  *   2. The controller commits AddNode, or ReadmitNode for a node that has lost its disk (admit.c).
  *   3. The member responds with the node id, the cluster id, the feature level and all addresses.
  *   4. The node starts and copies the metadata log. It registers its listeners only when it has done so.
- *   5. The controller sees the registration, and changes the node from NODE_JOINING to NODE_ACTIVE. */
+ *   5. The registration adds the host's other cores, which start and register in the same way (cores.h).
+ *   6. The controller sees all registrations, and changes the host from NODE_JOINING to NODE_ACTIVE. */
 #ifndef CLUSTER_NODES_JOIN_H
 #define CLUSTER_NODES_JOIN_H
 

@@ -43,8 +43,8 @@ void cluster_refresh_nodes(struct cluster *c, struct cluster_op *op, uint64_t ti
 
 struct remainder {
     const struct cluster *cluster;
-    uint32_t without; /* The node that is asked to leave. */
-    uint32_t nodes;   /* The other active nodes. */
+    uint32_t without; /* The host that is asked to leave. */
+    uint32_t nodes;   /* The other active hosts. */
     uint32_t nodes_up;
     uint32_t first_down;
     uint64_t capacity; /* The replicas that they can hold together. */
@@ -54,7 +54,19 @@ struct remainder {
     uint32_t too_wide_factor;
 };
 
-static void add_node(void *data, const struct node_meta *node)
+/* A host holds at most one replica of each partition. */
+static uint64_t host_capacity(const struct metadata *m, const struct node_meta *host)
+{
+    uint64_t most = metadata_partition_count(m), sum = 0;
+    for (uint32_t core = 0; core < host->cores; core++) {
+        const struct node_meta *node = metadata_node(m, node_id_of(host->id, core));
+        if (node != NULL && node->state == NODE_ACTIVE)
+            sum += node->replica_capacity != 0 ? node->replica_capacity : most;
+    }
+    return sum < most ? sum : most;
+}
+
+static void add_host(void *data, const struct node_meta *node)
 {
     struct remainder *rest = data;
     if (node->id == rest->without || node->state != NODE_ACTIVE)
@@ -64,10 +76,7 @@ static void add_node(void *data, const struct node_meta *node)
         rest->nodes_up++;
     else if (rest->first_down == 0)
         rest->first_down = node->id;
-    /* A node holds at most one replica of each partition. */
-    size_t most = metadata_partition_count(cluster_metadata(rest->cluster));
-    rest->capacity +=
-        node->replica_capacity != 0 && node->replica_capacity < most ? node->replica_capacity : most;
+    rest->capacity += host_capacity(cluster_metadata(rest->cluster), node);
 }
 
 static void add_topic(void *data, const struct topic_meta *topic)
@@ -94,7 +103,7 @@ static int check_remainder(struct controller_request *r, uint32_t node_id, bool 
     const struct metadata *m = cluster_metadata(r->cluster);
     struct remainder rest = {.cluster = r->cluster, .without = node_id};
     char label[TOPIC_LABEL_SIZE];
-    metadata_each_node(m, add_node, &rest);
+    metadata_each_host(m, add_host, &rest);
     metadata_each_stored_topic(m, add_topic, &rest);
     if (rest.nodes == 0)
         return controller_reject(r, ERR_UNSAFE, "node %" PRIu32 " is the last active node: add a node first",
@@ -132,7 +141,7 @@ static int check_remainder(struct controller_request *r, uint32_t node_id, bool 
 static const struct node_meta *find_node(struct controller_request *r, uint32_t node_id)
 {
     const struct metadata *m = cluster_metadata(r->cluster);
-    const struct node_meta *node = metadata_node(m, node_id);
+    const struct node_meta *node = metadata_host(m, node_id);
     if (node == NULL && !metadata_node_is_retired(m, node_id))
         (void)controller_reject(r, ERR_NOT_FOUND, "there is no node %" PRIu32, node_id);
     return node;
@@ -191,7 +200,7 @@ void leave_serve_remove_dead(struct controller_request *r)
 {
     uint32_t id = r->request->remove_dead_node;
     const struct node_meta *node = find_node(r, id);
-    if (node != NULL && cluster_node_alive(r->cluster, id))
+    if (node != NULL && cluster_host_alive(r->cluster, id))
         (void)controller_reject(r, ERR_UNSAFE,
                                 "node %" PRIu32 " is up: use flotilla cluster decommission %" PRIu32
                                 ", which moves its replicas first",
@@ -207,5 +216,16 @@ void leave_serve_remove_dead(struct controller_request *r)
     command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_RETIRE_NODES;
     command.retire_nodes = &body;
     (void)snprintf(r->summary, sizeof r->summary, "change=remove_dead_node node_id=%" PRIu32, id);
+    (void)controller_propose(r, &command);
+}
+
+/* The command is checked when it is applied, because a command in flight may give the core a replica. */
+void leave_serve_remove_core(struct controller_request *r)
+{
+    Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
+    command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_REMOVE_CORE;
+    command.remove_core = r->request->remove_core;
+    (void)snprintf(r->summary, sizeof r->summary, "change=remove_core node_id=%" PRIu32 " core=%" PRIu32,
+                   host_of_node(command.remove_core->node_id), core_of_node(command.remove_core->node_id));
     (void)controller_propose(r, &command);
 }

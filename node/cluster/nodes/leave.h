@@ -4,9 +4,9 @@
  *            <-----cancel-----
  *     any state --remove dead--> retired
  *
- * The operations follow the conventions of cluster.h and may be repeated. They are
- * complete once this node has applied the new state; they do not wait for replicas to move. All of them fail
- * with ERR_NOT_FOUND if the cluster never had the node. */
+ * The operations take the id of a host, and apply to all of its cores. They follow the conventions of
+ * cluster.h and may be repeated. They are complete once this node has applied the new state; they do not wait
+ * for replicas to move. All of them fail with ERR_NOT_FOUND if the cluster never had the node. */
 #ifndef CLUSTER_NODES_LEAVE_H
 #define CLUSTER_NODES_LEAVE_H
 

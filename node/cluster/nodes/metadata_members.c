@@ -2,14 +2,16 @@
  * steps, so a new controller continues where the previous one stopped. */
 #include "node/cluster/nodes/metadata_members.h"
 #include "node/cluster/internal.h"
+#include "node/env/sabotage.h"
 #include <inttypes.h>
+#include <stdlib.h>
 
 /* An attempt to promote delays the proposals, so a step that was given up is not repeated immediately. */
 static const uint64_t repeat_pause_ns = 400 * NS_PER_MS;
 
 struct survey {
     struct cluster *cluster;
-    struct member_view nodes[CLUSTER_NODES_MAX + RAFT_GROUP_MEMBERS_MAX];
+    struct member_view *nodes;
     unsigned count;
     bool has_joined_node;
 };
@@ -19,6 +21,7 @@ static struct member_view *add_view(struct survey *s, uint32_t id)
     const struct raft_group *group = s->cluster->metadata_log.group;
     struct member_view *view = &s->nodes[s->count++];
     *view = (struct member_view){.id = id, .rack = ""};
+    view->only_learns = core_of_node(id) != 0 && !env_sabotaged(s->cluster->env, SABOTAGE_CORE_VOTES);
     if (raft_group_has_replica(group, id)) {
         view->role = raft_group_has_voter(group, id) ? ROLE_VOTER : ROLE_LEARNER;
         view->is_ready = id == s->cluster->self.id || raft_group_replica_is_ready(group, id);
@@ -33,6 +36,8 @@ static void add_node(void *data, const struct node_meta *node)
     struct member_view *view = add_view(s, node->id);
     view->state = node->state;
     view->rack = node->rack;
+    if (view->only_learns)
+        return;
     view->disk_is_slow = cluster_node_disk_is_slow(s->cluster, node->id);
     view->is_lost = delay_ms > 0 && cluster_node_down_for(s->cluster, node->id, delay_ms * NS_PER_MS);
     s->has_joined_node |= node->directory_id != 0;
@@ -48,9 +53,9 @@ static bool add_retired_members(struct survey *s)
     for (unsigned i = 0; i < count; i++) {
         if (metadata_node(m, members[i]) != NULL)
             continue;
-        if (!metadata_node_is_retired(m, members[i]))
+        if (core_of_node(members[i]) == 0 && !metadata_node_is_retired(m, members[i]))
             return false;
-        /* A decommissioned node stays a learner until it disconnects, so that it learns of its retirement. */
+        /* A node that has left stays a learner until it disconnects, so that it learns of its removal. */
         if (!cluster_node_alive(s->cluster, members[i]) || cluster_node_votes(s->cluster, members[i]))
             add_view(s, members[i])->is_retired = true;
     }
@@ -60,15 +65,20 @@ static bool add_retired_members(struct survey *s)
 static struct voter_step plan(struct cluster *c)
 {
     struct survey s = {.cluster = c};
+    struct voter_step step = {VOTER_WAIT, 0};
     size_t retired;
+    unsigned members;
+    (void)raft_group_replicas(c->metadata_log.group, &members);
+    s.nodes = memory_alloc((metadata_node_count(cluster_metadata(c)) + members) * sizeof *s.nodes);
     (void)metadata_retired_nodes(cluster_metadata(c), &retired);
     metadata_each_node(cluster_metadata(c), add_node, &s);
-    if (!add_retired_members(&s))
-        return (struct voter_step){VOTER_WAIT, 0};
-    return voter_plan_next(&(struct members_view){.nodes = s.nodes,
-                                                  .count = s.count,
-                                                  .leader = c->self.id,
-                                                  .is_as_founded = retired == 0 && !s.has_joined_node});
+    if (add_retired_members(&s))
+        step = voter_plan_next(&(struct members_view){.nodes = s.nodes,
+                                                      .count = s.count,
+                                                      .leader = c->self.id,
+                                                      .is_as_founded = retired == 0 && !s.has_joined_node});
+    free(s.nodes);
+    return step;
 }
 
 /* Returns true if the step has started. Otherwise a later check plans again. */

@@ -24,7 +24,7 @@ static const char *find_cause(const struct cluster *c)
     unsigned others = 0, missing = 0, exited = 0;
     for (unsigned i = 0; i < voters->count; i++) {
         bool is_missing = !cluster_node_alive(c, voters->ids[i]);
-        others += voters->ids[i] != c->self.id;
+        others += !nodes_share_host(voters->ids[i], c->self.id);
         missing += is_missing;
         exited += is_missing && has_exited(c, voters->ids[i]);
     }

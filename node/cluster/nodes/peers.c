@@ -26,10 +26,15 @@ static unsigned position_of(const struct cluster *c, uint32_t node_id)
     return low;
 }
 
-struct peer_state *cluster_peer_state(struct cluster *c, uint32_t node_id)
+struct peer_state *cluster_peer_state(const struct cluster *c, uint32_t node_id)
 {
     unsigned at = position_of(c, node_id);
     return at < c->peer_count && c->peers[at].id == node_id ? &c->peers[at] : NULL;
+}
+
+unsigned peers_host_count(const struct cluster *c)
+{
+    return position_of(c, CORE_ID_STRIDE);
 }
 
 static bool is_retired(const struct cluster *c, uint32_t node_id)
@@ -233,27 +238,43 @@ static void load_listed(struct cluster *c, const struct cluster_peer *listed, co
     }
 }
 
+/* Until the metadata log has a configuration, its voters are taken to be the first hosts. */
+static void assume_voters(struct cluster *c)
+{
+    struct node_set *voters = &c->tracking.voters;
+    for (unsigned i = 0; i < c->peer_count && i < FOUNDERS_MAX && core_of_node(c->peers[i].id) == 0; i++)
+        node_set_add(voters, c->peers[i].id);
+    if (voters->count == 0)
+        node_set_add(voters, host_of_node(c->self.id));
+}
+
 int peers_start(struct cluster *c, const struct cluster_options *options)
 {
     struct peer_tracking *t = &c->tracking;
     const struct address_book *book = options->addresses;
-    int status = check_list(c, options);
+    bool is_first_core = core_of_node(c->self.id) == 0;
+    struct address own;
+    int status = is_first_core
+                     ? check_list(c, options)
+                     : address_parse(c->self.peer_address, &own, c->start_message, sizeof c->start_message);
     if (status != 0)
         return status;
-    t->has_book = book != NULL || options->joins;
+    t->has_book = book != NULL || c->options.joins;
     t->observer = (struct rpc_observer){.data = c,
                                         .peer_changed = on_peer_changed,
                                         .clock_sample = clock_on_sample,
                                         .address_changed = on_address_changed,
                                         .expelled = on_expelled};
     rpc_add_observer(options->rpc, &t->observer);
-    add_self(c, find_listed(options, c->self.id), book);
+    add_self(c,
+             is_first_core ? find_listed(options, c->self.id)
+                           : &(struct cluster_peer){c->self.id, own.host, own.port},
+             book);
     if (book != NULL)
         load_book(c, book);
-    for (unsigned i = 0; i < options->peer_count; i++)
+    for (unsigned i = 0; is_first_core && i < options->peer_count; i++)
         load_listed(c, &options->peers[i], book);
-    for (unsigned i = 0; i < c->peer_count && i < FOUNDERS_MAX; i++)
-        node_set_add(&t->voters, c->peers[i].id);
+    assume_voters(c);
     return 0;
 }
 
@@ -291,8 +312,9 @@ int peers_check_founders(struct cluster *c)
 bool peers_is_unregistered_founder(const struct cluster *c, uint32_t node_id)
 {
     const struct metadata *m = c->metadata_log.metadata;
-    return metadata_node(m, node_id) == NULL && !metadata_node_is_retired(m, node_id) &&
-           node_set_has(&c->tracking.voters, node_id) && cluster_has_peer(c, node_id);
+    return core_of_node(node_id) == 0 && metadata_node(m, node_id) == NULL &&
+           !metadata_node_is_retired(m, node_id) && node_set_has(&c->tracking.voters, node_id) &&
+           cluster_has_peer(c, node_id);
 }
 
 static void follow_node(void *data, const struct node_meta *node)
@@ -324,13 +346,31 @@ static void remove_unknown(struct cluster *c)
 {
     for (unsigned i = c->peer_count; i-- > 0;) {
         uint32_t id = c->peers[i].id;
-        if (id != c->self.id && metadata_node(c->metadata_log.metadata, id) == NULL &&
-            !peers_is_unregistered_founder(c, id)) {
+        if (id != c->self.id && core_of_node(id) == 0 &&
+            metadata_node(c->metadata_log.metadata, id) == NULL && !peers_is_unregistered_founder(c, id)) {
             LOG(c->logger, LOG_WARN, "removing a peer that the cluster metadata does not list",
                 "peer=%" PRIu32, id);
             remove_peer(c, &c->peers[i]);
             rpc_remove_peer(c->options.rpc, id);
         }
+    }
+}
+
+/* Removes the cores that have lost their records, once they have stopped and hold no routing lease. */
+static void remove_surplus_cores(struct cluster *c)
+{
+    const struct metadata *m = c->metadata_log.metadata;
+    for (unsigned i = c->peer_count; i-- > 0 && core_of_node(c->peers[i].id) != 0;) {
+        uint32_t id = c->peers[i].id;
+        if (metadata_node(m, id) != NULL || id == c->self.id)
+            continue;
+        if (cluster_node_alive(c, id) || env_uptime_ms(c->env) < c->peers[i].lease_until_ms) {
+            c->tracking.has_parting_peer = true;
+            continue;
+        }
+        LOG(c->logger, LOG_INFO, "peer removed", "peer=%" PRIu32, id);
+        remove_peer(c, &c->peers[i]);
+        rpc_remove_peer(c->options.rpc, id);
     }
 }
 
@@ -372,19 +412,23 @@ static void follow_metadata(struct cluster *c)
         t->is_ready = true;
         remove_unknown(c);
     }
+    if (t->is_ready)
+        remove_surplus_cores(c);
     metadata_each_node(m, follow_node, c);
 }
 
 static void expect_replicas(struct cluster *c)
 {
-    uint32_t ids[CLUSTER_NODES_MAX];
+    uint32_t ids[NODE_SET_MAX];
+    unsigned count = 0;
     if (c->metadata_log.group == NULL)
         c->tracking.is_expected = false; /* The reopened Raft group will need the list again. */
     if (c->metadata_log.group == NULL || c->tracking.is_expected)
         return;
-    for (unsigned i = 0; i < c->peer_count; i++)
-        ids[i] = c->peers[i].id;
-    raft_group_expect_replicas(c->metadata_log.group, ids, c->peer_count);
+    /* Only hosts can vote, and further ones change nothing for the Raft group. */
+    for (; count < NODE_SET_MAX && count < peers_host_count(c); count++)
+        ids[count] = c->peers[count].id;
+    raft_group_expect_replicas(c->metadata_log.group, ids, count);
     c->tracking.is_expected = true;
 }
 
@@ -423,7 +467,7 @@ static void advance_generation(struct cluster *c)
     uint64_t now_ns = env_now_ns(c->env), sequence = journal_durable(c->options.journal);
     bool is_due =
         t->next_generation_ns == 0 || (now_ns >= t->next_generation_ns && sequence != t->generation_sequence);
-    if (!is_due || !t->is_ready || c->peer_count == 1)
+    if (!is_due || !t->is_ready || peers_host_count(c) == 1)
         return;
     while (t->generation.lineage == 0)
         env_random_bytes(c->env, &t->generation.lineage, sizeof t->generation.lineage);

@@ -10,6 +10,7 @@
  * - The RPC layer has a link to each other node in the table, and rejects each retired node.
  * - As an exception to both, a decommissioned node keeps its entry and its link for the few seconds in which
  *   it stops, so that it can complete the requests that it has forwarded for its clients.
+ * - A core enters the table when it has registered. A removed one stays until it has stopped.
  * - Only peers_step adds and removes entries, so a pointer to an entry is valid until the next step. */
 #ifndef CLUSTER_NODES_PEERS_H
 #define CLUSTER_NODES_PEERS_H
@@ -68,7 +69,9 @@ void peers_stop(struct cluster *c);
 void peers_close(struct cluster *c);
 
 /* Returns the node's entry, or NULL if it has none. */
-struct peer_state *cluster_peer_state(struct cluster *c, uint32_t node_id);
+struct peer_state *cluster_peer_state(const struct cluster *c, uint32_t node_id);
+/* Returns the number of hosts. Their cores 0 are the first entries of the table. */
+unsigned peers_host_count(const struct cluster *c);
 /* Returns true if the node is a founder that the metadata does not list yet. */
 bool peers_is_unregistered_founder(const struct cluster *c, uint32_t node_id);
 

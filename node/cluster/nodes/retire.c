@@ -1,6 +1,6 @@
 /* The controller's background work for leaving nodes. The balancer moves their replicas and
  * metadata_members.c takes their votes; this file lowers the replication factors that could not be kept, and
- * retires each node once it holds nothing. */
+ * retires each host once its cores hold nothing. */
 #include "node/cluster/internal.h"
 #include <inttypes.h>
 #include <stdlib.h>
@@ -10,7 +10,7 @@ static const uint64_t scan_pause_ns = 200 * NS_PER_MS;
 
 struct scan {
     const struct cluster *cluster;
-    unsigned active;
+    unsigned active; /* The number of active hosts. */
     bool has_leaving;
     bool may_shrink;
     const struct topic_meta *too_wide;
@@ -43,9 +43,9 @@ static struct node_set narrow(const struct metadata *m, const struct node_set *t
         if (metadata_node(m, target->ids[i]) == NULL)
             node_set_remove(&rest, target->ids[i]);
     for (unsigned i = 0; i < target->count && rest.count > size; i++) {
-        const struct node_meta *node = metadata_node(m, target->ids[i]);
-        if (node != NULL && node->state != NODE_ACTIVE)
-            node_set_remove(&rest, node->id);
+        const struct node_meta *host = metadata_host(m, host_of_node(target->ids[i]));
+        if (host != NULL && host->state != NODE_ACTIVE)
+            node_set_remove(&rest, target->ids[i]);
     }
     return rest;
 }
@@ -125,14 +125,14 @@ void departures_step(struct cluster *c)
     uint64_t now = env_now_ns(c->env);
     if (!c->metadata_log.is_ready || c->departures.is_proposing || now < c->departures.not_before_ns)
         return;
-    metadata_each_node(m, count_node, &scan);
+    metadata_each_host(m, count_node, &scan);
     if (!scan.has_leaving || scan.active == 0)
         return;
     if (scan.may_shrink)
         metadata_each_stored_topic(m, find_too_wide, &scan);
     /* The removal of the node's vote must be committed, not only appended. */
     if (scan.too_wide == NULL && raft_group_settled_members_index(c->metadata_log.group) != 0)
-        metadata_each_node(m, find_vacated, &scan);
+        metadata_each_host(m, find_vacated, &scan);
     if (scan.too_wide != NULL)
         shrink_topic(c, scan.too_wide, scan.active);
     else if (scan.vacated != 0)

@@ -1,4 +1,5 @@
-/* Probes this node's disk, passes the latencies of all nodes to disk_check.h, and publishes the verdict. */
+/* Probes this host's disk, passes the latencies of all hosts to disk_check.h, and publishes the verdict. Core
+ * 0 does this for its host, and the other cores adopt the result. */
 #include "node/cluster/internal.h"
 #include "node/env/sabotage.h"
 #include "node/storage/disk_probe.h"
@@ -34,12 +35,12 @@ static void on_timer(struct env_timer *timer)
 {
     struct cluster *c = container_of(timer, struct cluster, disk.timer);
     struct slow_disk *d = &c->disk;
-    uint64_t peers_us[CLUSTER_NODES_MAX];
-    unsigned count = 0;
+    uint64_t peers_us[CLUSTER_HOSTS_MAX];
+    unsigned count = 0, hosts = peers_host_count(c);
     d->latency_us = disk_probe_latency_us(c->options.disk_probe);
     /* A peer in doubt compares itself with this node, and needs a recent figure. */
     bool is_in_doubt = d->check.is_slow || d->latency_us >= DISK_CHECK_FAST_US;
-    for (unsigned i = 0; i < c->peer_count; i++) {
+    for (unsigned i = 0; i < hosts && count < CLUSTER_HOSTS_MAX; i++) {
         if (rpc_peer_is_up(c->options.rpc, c->peers[i].id)) {
             peers_us[count] = rpc_peer_status(c->options.rpc, c->peers[i].id).disk_latency_us;
             is_in_doubt |= peers_us[count++] >= DISK_CHECK_FAST_US;
@@ -52,14 +53,30 @@ static void on_timer(struct env_timer *timer)
         cluster_wake(c);
     }
     consensus_set_disk_latency(c->options.consensus, d->latency_us, d->check.is_slow);
-    if (c->peer_count > 1 && (d->checks++ % CHECKS_PER_IDLE_PROBE == 0 || is_in_doubt))
+    if (hosts > 1 && (d->checks++ % CHECKS_PER_IDLE_PROBE == 0 || is_in_doubt))
         disk_probe_start(c->options.disk_probe);
     env_timer_start(c->env, timer, DISK_CHECK_INTERVAL_MS * NS_PER_MS, on_timer);
 }
 
+static void follow_first_core(struct env_timer *timer)
+{
+    struct cluster *c = container_of(timer, struct cluster, disk.timer);
+    struct rpc_node_status first = rpc_peer_status(c->options.rpc, host_of_node(c->self.id));
+    if (first.disk_is_slow != c->disk.check.is_slow) {
+        c->leadership.needs_check = true;
+        cluster_wake(c);
+    }
+    c->disk.check.is_slow = first.disk_is_slow;
+    c->disk.latency_us = first.disk_latency_us;
+    consensus_set_disk_latency(c->options.consensus, first.disk_latency_us, first.disk_is_slow);
+    env_timer_start(c->env, timer, DISK_CHECK_INTERVAL_MS * NS_PER_MS, follow_first_core);
+}
+
 void slow_disk_start(struct cluster *c)
 {
-    if (c->options.disk_probe != NULL)
+    if (core_of_node(c->self.id) != 0)
+        follow_first_core(&c->disk.timer);
+    else if (c->options.disk_probe != NULL)
         on_timer(&c->disk.timer);
 }
 

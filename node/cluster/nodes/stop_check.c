@@ -23,20 +23,23 @@ static bool can_be_relied_on(const struct cluster *c, uint64_t raft_group_id, ui
 static bool needs_node(const struct inspection *in, uint64_t raft_group_id, const struct node_set *voters)
 {
     const struct cluster *c = in->cluster;
-    if (!node_set_has(voters, in->node_id))
+    if (node_set_on_host(voters, in->node_id) == 0)
         return false;
     if (!cluster_node_alive(c, cluster_leader(c, raft_group_id, NULL)))
         return true; /* The last in-sync set is outdated. */
-    unsigned others = 0;
+    struct node_set others = {0};
     for (unsigned i = 0; i < voters->count; i++)
-        others += voters->ids[i] != in->node_id && can_be_relied_on(c, raft_group_id, voters->ids[i]);
-    return 2 * others <= voters->count;
+        if (host_of_node(voters->ids[i]) != in->node_id && can_be_relied_on(c, raft_group_id, voters->ids[i]))
+            node_set_add(&others, voters->ids[i]);
+    return 2 * others.count <= voters->count ||
+           2 * node_set_host_count(&others) <= node_set_host_count(voters);
 }
 
 /* Counts a log that needs the node. Returns true if it is to be the example. */
 static bool count_log(struct stop_check *check, const struct node_set *voters)
 {
-    return voters->count >= 3 ? check->blocking++ == 0 : check->small++ == 0 && check->blocking == 0;
+    return node_set_host_count(voters) >= 3 ? check->blocking++ == 0
+                                            : check->small++ == 0 && check->blocking == 0;
 }
 
 static void inspect_topic(void *data, const struct topic_meta *topic)
@@ -57,7 +60,7 @@ int cluster_check_stop(const struct cluster *c, uint32_t node_id, struct stop_ch
     *check = (struct stop_check){0};
     if (!cluster_metadata_loaded(c) || !cluster_metadata_current(c))
         return ERR_LEADER_NOT_AVAILABLE;
-    if (metadata_node(cluster_metadata(c), node_id) == NULL)
+    if (metadata_host(cluster_metadata(c), node_id) == NULL)
         return ERR_NOT_FOUND;
     if (needs_node(&in, METADATA_GROUP_ID, &c->tracking.voters) && count_log(check, &c->tracking.voters))
         (void)snprintf(check->example, sizeof check->example, "the cluster metadata");

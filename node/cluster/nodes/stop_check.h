@@ -1,4 +1,4 @@
-/* Determines what stopping a node would cost now. Any node can do this for any other, from the in-sync sets
+/* Determines what stopping a host would cost now. Any node can do this for any other, from the in-sync sets
  * that the leaders publish. The result reserves nothing, so a caller must stop one node at a time. */
 #ifndef CLUSTER_NODES_STOP_CHECK_H
 #define CLUSTER_NODES_STOP_CHECK_H
@@ -7,11 +7,11 @@
 
 struct cluster;
 
-/* The counts cover the logs in which the node votes, including the metadata log, and whose other in-sync
- * voters are not a majority. */
+/* The counts cover the logs in which any of its cores votes, including the metadata log, and whose other
+ * in-sync voters are not a majority. */
 struct stop_check {
-    uint32_t blocking; /* Those with three or more voters. The stop is safe if there are none. */
-    uint32_t small;    /* Those with one or two voters, for which waiting would not help. */
+    uint32_t blocking; /* Those with voters on three or more hosts. The stop is safe if there are none. */
+    uint32_t small;    /* The others, for which waiting would not help. */
     char example[128]; /* The name of a blocking log, or else of a small one; or empty. */
 };
 

@@ -6,8 +6,10 @@
 #include <string.h>
 
 struct census {
+    unsigned hosts;
     unsigned active;
     unsigned voters;
+    unsigned active_voters;
     unsigned ready_voters;
     unsigned lasting_voters;
     unsigned candidates;
@@ -15,7 +17,7 @@ struct census {
 
 static bool is_active(const struct member_view *n)
 {
-    return !n->is_retired && n->state == NODE_ACTIVE;
+    return !n->is_retired && !n->only_learns && n->state == NODE_ACTIVE;
 }
 
 /* Returns true for a voter that has no reason of its own to give up its vote. */
@@ -33,8 +35,10 @@ static struct census take_census(const struct members_view *v)
 {
     struct census census = {0};
     for (const struct member_view *n = v->nodes; n < v->nodes + v->count; n++) {
+        census.hosts += !n->only_learns;
         census.active += is_active(n);
         census.voters += n->role == ROLE_VOTER;
+        census.active_voters += n->role == ROLE_VOTER && is_active(n);
         census.ready_voters += n->role == ROLE_VOTER && n->is_ready;
         census.lasting_voters += is_lasting_voter(n);
         census.candidates += is_candidate(n);
@@ -162,7 +166,8 @@ struct voter_step voter_plan_next(const struct members_view *v)
     struct census census = take_census(v);
     struct voter_step step = next_for_learners(v);
     /* The operator chose the founders, so an upgrade does not take their votes away. */
-    bool is_untouched = v->is_as_founded && census.voters == v->count && census.active == v->count;
+    bool is_untouched =
+        v->is_as_founded && census.voters == census.hosts && census.active_voters == census.hosts;
     if (step.action != VOTER_WAIT || is_untouched)
         return step;
     const struct member_view *voter = choose_removal(v, &census);

@@ -13,6 +13,9 @@ struct member_view {
     uint32_t id;
     enum member_role role;
     bool is_retired; /* If true, `state` has no meaning and `rack` is empty. */
+    /* The node is not core 0 of its host. Only a recovery makes it a voter, and then it passes the vote on.
+     */
+    bool only_learns;
     enum node_state state;
     const char *rack;
     bool is_ready; /* The member is up and has the log. The leader is always ready. */
@@ -34,7 +37,7 @@ struct voter_step {
     uint32_t node_id; /* For VOTER_TRANSFER, the next leader. */
 };
 
-/* Returns the number of voters for a cluster with this many active nodes: 1, 3 or 5. */
+/* Returns the number of voters for a cluster with this many active hosts: 1, 3 or 5. */
 unsigned voter_plan_wanted(unsigned active_nodes);
 /* Returns the next step. No step removes the leader, or leaves the ready voters without a majority. While the
  * nodes stay as they are, the steps end in VOTER_WAIT. */

@@ -203,6 +203,8 @@ void secrets_start(struct cluster *c)
     char reason[128];
     if (path == NULL)
         return;
+    if (path[0] == '\0' && core_of_node(c->self.id) != 0)
+        return;
     if (path[0] == '\0')
         LOG(c->logger, LOG_WARN,
             "secrets-key-file is not set, so webhook secrets and access keys cannot be encrypted", "");

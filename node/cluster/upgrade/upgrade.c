@@ -188,7 +188,7 @@ static void fail_unprepared(struct upgrade *u)
     for (unsigned i = 0; i < u->participant_count; i++) {
         int status = u->participants[i].status;
         if (status != 0) {
-            explain(u, "; node %" PRIu32 ": %s", u->participants[i].node_id,
+            explain(u, "; node %s: %s", NODE_LABEL(u->participants[i].node_id),
                     error_text(status == ERR_INTERRUPTED ? ERR_TIMED_OUT : status));
         }
     }
@@ -229,16 +229,19 @@ static uint32_t highest_supported(const struct cluster *c)
 static void fail_blocked(struct upgrade *u, uint32_t level, bool after_probe)
 {
     const struct cluster *c = u->cluster;
-    const char *separator = ":";
+    struct id_set named = {0};
     explain(u, "feature level %" PRIu32 " needs every node up and on the new version", level);
     for (unsigned i = 0; i < u->participant_count; i++) {
         const struct participant *p = &u->participants[i];
         uint32_t max = after_probe && p->status != 0 ? 0 : cluster_node_max_feature_level(c, p->node_id);
-        if (max < level && cluster_has_peer(c, p->node_id)) {
-            explain(u, "%s node %" PRIu32 " is %s", separator, p->node_id, max == 0 ? "down" : "too old");
-            separator = ",";
+        uint32_t host_id = host_of_node(p->node_id);
+        if (max < level && cluster_has_peer(c, p->node_id) && !id_set_has(&named, host_id)) {
+            explain(u, "%s node %s is %s", named.count == 0 ? ":" : ",", NODE_LABEL(p->node_id),
+                    max == 0 ? "down" : "too old");
+            id_set_add(&named, host_id);
         }
     }
+    id_set_close(&named);
     if (upgrade_is_incomplete(c)) {
         prepend_rollback_warning(u->op);
     } else {

@@ -1,5 +1,6 @@
 /* Measures the silence of peers, and combines the suspicions of all nodes. */
 #include "node/consensus/election/suspicion.h"
+#include "node/base/node_id.h"
 #include "node/consensus/consensus_internal.h"
 #include "node/env/sabotage.h"
 #include "proto/util/minmax.h"
@@ -9,6 +10,8 @@ enum {
     GAP_PERIOD_MS = 30000, /* A gap raises the limit for one to two such periods. */
     /* A gap of this many election timeouts was an outage. It must not delay the detection of the next one. */
     OUTAGE_TIMEOUTS = 2,
+    /* Counting visits every peer. From this many supporters on, only the ticks do it, and not each report. */
+    PROMPT_SUPPORTERS_MAX = 16,
 };
 
 void suspicion_close(struct suspicion *s)
@@ -87,12 +90,21 @@ bool suspicion_is_held_by(const struct consensus *c, uint32_t by, uint32_t node_
                                     : reports(c, presence_find(c, by), node_id);
 }
 
+/* Returns 0 if only this node's siblings agree about another host, because the fault may be in their common
+ * network. They do count against a frozen loop of their own process. */
 static unsigned count_supporters(const struct consensus *c, uint32_t node_id)
 {
+    uint32_t self = c->options.node_id;
     unsigned count = 0;
-    LIST_FOR_EACH (node, &c->presence.peers)
-        count += reports(c, LIST_ITEM(node, struct watched_peer, node), node_id);
-    return count;
+    bool is_confirmed = nodes_share_host(self, node_id);
+    LIST_FOR_EACH (node, &c->presence.peers) {
+        const struct watched_peer *by = LIST_ITEM(node, struct watched_peer, node);
+        if (reports(c, by, node_id)) {
+            count++;
+            is_confirmed |= !nodes_share_host(self, by->node_id);
+        }
+    }
+    return is_confirmed ? count : 0;
 }
 
 /* Each further supporter may complete the majority of some Raft groups. */
@@ -164,7 +176,7 @@ void suspicion_receive(struct consensus *c, struct watched_peer *from, uint32_t 
     if (suspect == NULL || suspect == from)
         return;
     id_set_add(&from->suspicion.suspects, suspect_id);
-    if (!still_suspects(c, suspect))
+    if (!still_suspects(c, suspect) || suspect->suspicion.supporters >= PROMPT_SUPPORTERS_MAX)
         return;
     /* Only a tick lowers the count, because another node's report may be on its way. */
     unsigned count = count_supporters(c, suspect_id);

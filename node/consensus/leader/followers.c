@@ -1,7 +1,14 @@
 /* Building and searching the array of followers. */
 #include "node/consensus/leader/followers.h"
+#include "node/base/node_set.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
+
+static int compare_followers(const void *left, const void *right)
+{
+    uint32_t a = ((const struct follower *)left)->node_id, b = ((const struct follower *)right)->node_id;
+    return (a > b) - (a < b);
+}
 
 void followers_rebuild(struct followers *followers, const uint32_t *replicas, unsigned count,
                        unsigned voter_count, uint32_t self)
@@ -15,6 +22,9 @@ void followers_rebuild(struct followers *followers, const uint32_t *replicas, un
         *f = old ? *old : (struct follower){.node_id = replicas[i]};
         f->is_voter = i < voter_count;
     }
+    if (rebuilt.count > NODE_SET_MAX)
+        qsort(rebuilt.array + NODE_SET_MAX, rebuilt.count - NODE_SET_MAX, sizeof *rebuilt.array,
+              compare_followers);
     followers_close(followers);
     *followers = rebuilt;
 }
@@ -24,11 +34,14 @@ void followers_close(struct followers *followers)
     free(followers->array);
 }
 
-/* A linear search is the fastest for the few replicas of a Raft group. */
+/* A linear search is the fastest for the few replicas of a partition. Only the metadata log has more. */
 struct follower *followers_find(const struct followers *followers, uint32_t node_id)
 {
-    FOLLOWERS_FOREACH (f, followers)
-        if (f->node_id == node_id)
-            return f;
-    return NULL;
+    for (unsigned i = 0; i < followers->count && i < NODE_SET_MAX; i++)
+        if (followers->array[i].node_id == node_id)
+            return &followers->array[i];
+    if (followers->count <= NODE_SET_MAX)
+        return NULL;
+    return bsearch(&(struct follower){.node_id = node_id}, followers->array + NODE_SET_MAX,
+                   followers->count - NODE_SET_MAX, sizeof *followers->array, compare_followers);
 }

@@ -1,9 +1,9 @@
 /* Everything that a replica records about each of the other replicas of its Raft group, in one array keyed by
  * node id. libraft keeps the match and next indexes itself (libraft_match_index).
  *
- * Invariants: the array has one element per replica except this node, in replica order, in every role. Code
- * identifies a follower by its node id and never stores a position. followers_rebuild invalidates all
- * pointers into the array. */
+ * Invariants: the array has one element per replica except this node, in every role. The first NODE_SET_MAX
+ * are in replica order, and the others in id order. Code identifies a follower by its node id and never
+ * stores a position. followers_rebuild invalidates all pointers into the array. */
 #ifndef CONSENSUS_LEADER_FOLLOWERS_H
 #define CONSENSUS_LEADER_FOLLOWERS_H
 

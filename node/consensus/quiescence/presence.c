@@ -19,16 +19,12 @@ void presence_close(struct presence *presence)
         suspicion_close(&p->suspicion);
         free(p);
     }
+    id_map_close(&presence->peers_by_id);
 }
 
 struct watched_peer *presence_find(const struct consensus *c, uint32_t node_id)
 {
-    LIST_FOR_EACH (node, &c->presence.peers) {
-        struct watched_peer *p = LIST_ITEM(node, struct watched_peer, node);
-        if (p->node_id == node_id)
-            return p;
-    }
-    return NULL;
+    return id_map_find(&c->presence.peers_by_id, node_id);
 }
 
 static struct watched_peer *find_or_add(struct consensus *c, uint32_t node_id)
@@ -39,6 +35,7 @@ static struct watched_peer *find_or_add(struct consensus *c, uint32_t node_id)
     p = memory_zalloc(sizeof *p);
     p->node_id = node_id;
     list_push(&c->presence.peers, &p->node);
+    id_map_add(&c->presence.peers_by_id, node_id, p);
     return p;
 }
 
@@ -52,6 +49,7 @@ void presence_remove_peer(struct consensus *c, uint32_t node_id)
     struct watched_peer *p = presence_find(c, node_id);
     if (p == NULL)
         return;
+    id_map_remove(&c->presence.peers_by_id, node_id);
     list_remove(&p->node);
     suspicion_close(&p->suspicion);
     free(p);

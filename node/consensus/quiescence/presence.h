@@ -15,6 +15,7 @@
 #ifndef CONSENSUS_QUIESCENCE_PRESENCE_H
 #define CONSENSUS_QUIESCENCE_PRESENCE_H
 
+#include "node/base/id_map.h"
 #include "node/base/list.h"
 #include "node/consensus/election/suspicion.h"
 #include "node/consensus/wire/quiescence_message.h"
@@ -41,8 +42,9 @@ struct watched_peer {
 
 struct presence {
     struct list peers; /* read-only */
-    uint64_t tick_ms;  /* Time of the previous presence_tick. */
-    uint64_t sent_ms;  /* Time of the last node heartbeats. */
+    struct id_map peers_by_id;
+    uint64_t tick_ms; /* Time of the previous presence_tick. */
+    uint64_t sent_ms; /* Time of the last node heartbeats. */
 };
 
 void presence_init(struct presence *presence);

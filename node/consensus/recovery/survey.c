@@ -90,6 +90,8 @@ static bool has_moved_away(const struct raft_group *g, const struct follower *f)
 static const char *objection(struct raft_group *g, const struct follower *f)
 {
     bool bootstraps = is_uninitialized(g);
+    if (!members_may_vote(g, f->node_id))
+        return NULL; /* It cannot take over, and after a lost disk it starts only once there is a leader. */
     if (env_now_ms(raft_group_env(g)) >= f->report_expires_ms)
         return (bootstraps ? bootstrap_is_forced(g) : has_moved_away(g, f)) ? NULL : "does not respond";
     if (bootstraps)

@@ -85,6 +85,12 @@ static const struct lag_watermark *need_watermark(struct consumer_lag *lag,
     return w;
 }
 
+/* A request for high watermarks; at most one is in flight to each peer. */
+struct lag_query {
+    struct rpc_request request;
+    uint32_t node_id;
+};
+
 static void invalidate(struct consumer_lag *lag, uint32_t source)
 {
     for (struct lag_watermark *w = lag->watermarks; w != NULL; w = w->hh.next)
@@ -96,8 +102,14 @@ static void on_response(struct rpc_request *req, int status, const struct rpc_re
 {
     struct consumer_lag *lag = req->data;
     struct lag_query *q = container_of(req, struct lag_query, request);
-    q->is_pending = false;
-    invalidate(lag, q->node_id);
+    uint32_t node_id = q->node_id;
+    free(q);
+    id_map_remove(&lag->queries, node_id);
+    if (lag->queries.count == 0) { /* The last response may follow consumer_lag_stop. */
+        id_map_close(&lag->queries);
+        lag->queries = (struct id_map){0};
+    }
+    invalidate(lag, node_id);
     Flotilla__WatermarksResponse *m =
         status == 0 && response->header_size <= 3 * REQUEST_BYTES_MAX
             ? flotilla__watermarks_response__unpack(NULL, response->header_size, response->header)
@@ -106,7 +118,7 @@ static void on_response(struct rpc_request *req, int status, const struct rpc_re
         return;
     for (size_t i = 0; i < m->n_group_ids && i < m->n_high_watermarks && i < m->n_start_offsets; i++) {
         struct lag_watermark *w = find_watermark(lag, m->group_ids[i]);
-        if (w == NULL || w->source != q->node_id)
+        if (w == NULL || w->source != node_id)
             continue;
         w->start = m->start_offsets[i];
         w->end = m->high_watermarks[i];
@@ -114,23 +126,26 @@ static void on_response(struct rpc_request *req, int status, const struct rpc_re
     flotilla__watermarks_response__free_unpacked(m, NULL);
 }
 
-static void query(struct consumer_lag *lag, struct lag_query *q, uint32_t node_id)
+static void query(struct consumer_lag *lag, uint32_t node_id)
 {
     Flotilla__WatermarksRequest m = FLOTILLA__WATERMARKS_REQUEST__INIT;
-    if (q->is_pending || lag->watermarks == NULL || node_id == cluster_self(lag->service->cluster))
+    if (id_map_find(&lag->queries, node_id) != NULL || lag->watermarks == NULL ||
+        node_id == cluster_self(lag->service->cluster))
         return;
     m.group_ids = memory_alloc(HASH_COUNT(lag->watermarks) * sizeof(*m.group_ids));
     for (const struct lag_watermark *w = lag->watermarks; w != NULL; w = w->hh.next)
         if (w->source == node_id)
             m.group_ids[m.n_group_ids++] = w->raft_group_id;
     if (m.n_group_ids > 0) {
-        q->request.data = lag;
-        q->node_id = node_id;
-        q->is_pending =
-            rpc_request_send(lag->rpc, &q->request, node_id, RPC_REQUEST_WATERMARKS,
-                             &(struct rpc_body){.header = &m.base}, QUERY_TIMEOUT_MS, on_response) == 0;
-        if (!q->is_pending)
+        struct lag_query *q = memory_alloc(sizeof(*q));
+        *q = (struct lag_query){.request.data = lag, .node_id = node_id};
+        if (rpc_request_send(lag->rpc, &q->request, node_id, RPC_REQUEST_WATERMARKS,
+                             &(struct rpc_body){.header = &m.base}, QUERY_TIMEOUT_MS, on_response) == 0) {
+            id_map_add(&lag->queries, node_id, q);
+        } else {
+            free(q);
             invalidate(lag, node_id);
+        }
     }
     free(m.group_ids);
 }
@@ -328,7 +343,7 @@ static void on_refresh(struct env_timer *timer)
     }
     sweep(lag);
     for (unsigned i = 0; i < cluster_peer_count(s->cluster); i++)
-        query(lag, &lag->queries[i], cluster_peer_at(s->cluster, i).id);
+        query(lag, cluster_peer_at(s->cluster, i).id);
     env_timer_start(s->env, &lag->timer, CONSUMER_LAG_REFRESH_MS * NS_PER_MS, on_refresh);
 }
 

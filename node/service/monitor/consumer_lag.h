@@ -6,6 +6,7 @@
 #ifndef SERVICE_MONITOR_CONSUMER_LAG_H
 #define SERVICE_MONITOR_CONSUMER_LAG_H
 
+#include "node/base/id_map.h"
 #include "node/base/metrics.h"
 #include "node/cluster/metadata/metadata.h"
 #include "node/rpc/rpc.h"
@@ -14,13 +15,6 @@
 enum {
     CONSUMER_LAG_REFRESH_MS = 2000,
     CONSUMER_LAG_SERIES_MAX = 10000, /* Limit per node. */
-};
-
-/* A request for high watermarks; at most one is in flight to each peer. */
-struct lag_query {
-    struct rpc_request request;
-    uint32_t node_id;
-    bool is_pending;
 };
 
 struct consumer_lag {
@@ -34,7 +28,7 @@ struct consumer_lag {
     uint64_t omitted_groups;
     const char *cut_group; /* The group in which the last refresh has reached the limit, or NULL. */
     struct metric omitted_metric;
-    struct lag_query queries[CLUSTER_NODES_MAX]; /* In the order of cluster_peer_at. */
+    struct id_map queries; /* The requests in flight, by node id. */
 };
 
 /* Starts the periodic refresh. `lag` must be zeroed, and must stay valid until `rpc` is closed, which

@@ -19,7 +19,8 @@ struct model {
 static const char *const racks[] = {"a", "b", "c", "d"};
 
 /* Builds a cluster from one word per node. V is a voter, L a learner and N no member. The letters a to d are
- * racks, and the flags are: > leaving, < joining, x retired and down, ? not ready, ! lost. Node 1 leads. */
+ * racks, and the flags are: > leaving, < joining, x retired and down, ? not ready, ! lost, * a further core.
+ * Node 1 leads. */
 static void parse(struct model *m, const char *text)
 {
     *m = (struct model){.view = {.nodes = m->nodes, .leader = 1}};
@@ -34,6 +35,7 @@ static void parse(struct model *m, const char *text)
         n->state = *text == '>' ? NODE_LEAVING : *text == '<' ? NODE_JOINING : n->state;
         n->is_retired |= *text == 'x';
         n->is_lost |= *text == '!';
+        n->only_learns |= *text == '*';
         n->is_ready &= strchr("x?!", *text) == NULL;
     }
 }
@@ -169,6 +171,23 @@ static void test_plan_founders_keep_their_votes_until_the_nodes_change(void **st
     assert_string_equal(settle(&m), "-7 +7 -6 +6");
 }
 
+static void test_plan_further_cores_only_learn(void **state)
+{
+    (void)state;
+    ASSERT_STEPS("V N* N* N* N*", "+2 +3 +4 +5");
+    ASSERT_STEPS("V V V! L* L*", "");
+    struct model m;
+    parse(&m, "V V V V L* L*");
+    m.view.is_as_founded = true;
+    assert_string_equal(settle(&m), "");
+}
+
+static void test_plan_core_that_took_over_passes_its_vote_on(void **state)
+{
+    (void)state;
+    ASSERT_STEPS("V* L L*", "^2 @2 -1 +1");
+}
+
 static void randomize(struct model *m, struct prng *prng)
 {
     parse(m, "");
@@ -241,6 +260,8 @@ int main(void)
         cmocka_unit_test(test_plan_leaving_voter_stays_while_the_majority_needs_it),
         cmocka_unit_test(test_plan_voters_spread_over_racks),
         cmocka_unit_test(test_plan_founders_keep_their_votes_until_the_nodes_change),
+        cmocka_unit_test(test_plan_further_cores_only_learn),
+        cmocka_unit_test(test_plan_core_that_took_over_passes_its_vote_on),
         cmocka_unit_test(test_plan_random_clusters_settle_safely_and_ideally),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -17,9 +17,8 @@
 #include "node/cluster/metadata/metadata_queues.h"
 #include "proto/queue/policy.h"
 
-/* The number of processes whose last batch is remembered. It is several times the number of nodes, so only
- * processes that have exited are evicted. */
-enum { RECEIPTS_MAX = 32 };
+/* The number of senders whose last batch is remembered. Each core is a sender, and the oldest is evicted. */
+enum { RECEIPTS_MAX = CLUSTER_NODES_MAX };
 
 struct vhost_entry {
     struct sorted_set queues, exchanges; /* By name. */
