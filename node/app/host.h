@@ -16,7 +16,8 @@ struct host;
 /* Only open_loop is required, and only if the host may have several cores. */
 struct host_callbacks {
     /* Returns a running event loop for a core above 0, with the disk and the network of core 0. It is called
-     * at most once for each core. The owner ends the loops after the callback of host_stop. */
+     * at most once for each core, and returns NULL if there is no thread. The owner ends the loops after the
+     * callback of host_stop. */
     struct env *(*open_loop)(void *data, uint32_t core);
     /* [core] Called when the node of a core has started, and just before it begins to stop. A core can start
      * again after it has stopped. The node stays valid until node_stopped. */

@@ -1,6 +1,7 @@
 #include "node/app/join.h"
 #include "node/app/listeners.h"
 #include "node/cluster/metadata/metadata.h"
+#include "node/config/core_budget.h"
 #include "node/config/identify.h"
 #include "node/env/limits.h"
 #include "node/rpc/join.h"
@@ -265,11 +266,15 @@ static int prepare(struct node_join *j, char *message, size_t message_size)
     if (rv == 0)
         rv = config_identify(j->env, &j->config, message, message_size);
     if (rv == 0)
+        rv = core_budget_check(&j->config, env_memory_bytes(j->env), message, message_size);
+    if (rv == 0)
         rv = keyring_open(j->env, j->logger, &j->metrics, &j->config, &j->keyring, message, message_size);
     if (rv == 0)
         rv = data_dir_open_to_join(j->env, j->config.data_dir, &j->data_dir, message, message_size);
     /* A node that could not start afterwards would stay in the cluster as a node that is down. */
-    return rv != 0 ? rv : listeners_check_ports(j->env, &j->config, message, message_size);
+    for (uint32_t core = 0; rv == 0 && (core == 0 || core < j->config.cores); core++)
+        rv = listeners_check_ports(j->env, &j->config, core, message, message_size);
+    return rv;
 }
 
 static int64_t wall_ms(void *data)

@@ -3,6 +3,7 @@
 #include "node/app/node_internal.h"
 #include "node/base/node_id.h"
 #include "node/cluster/cluster.h"
+#include "node/config/cores.h"
 #include "node/config/document.h"
 #include "node/config/security_rules.h"
 #include "node/env/host_shared.h"
@@ -14,7 +15,9 @@
 #include "node/frontend/nats/nats_frontend.h"
 #include "node/service/pools.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
@@ -61,19 +64,29 @@ static int check_port(struct env *env, const char *label, const char *host, uint
     return 0;
 }
 
-int listeners_check_ports(struct env *env, const struct node_config *config, char *message,
-                          size_t message_size)
+int listeners_check_ports(struct env *env, const struct node_config *host_config, uint32_t core,
+                          char *message, size_t message_size)
 {
+    struct node_config *config = memory_alloc(sizeof *config);
     struct listener_list list;
-    char label[LISTENER_LABEL_SIZE];
+    char label[LISTENER_LABEL_SIZE], reason[512];
+    config_of_core(host_config, core, config);
     config_listeners(config, &list);
     int rv =
-        check_port(env, "peer-port", config_peer_bind_host(config), config->peer_port, message, message_size);
+        check_port(env, "peer-port", config_peer_bind_host(config), config->peer_port, reason, sizeof reason);
     for (unsigned i = 0; rv == 0 && i < list.count; i++) {
         const struct listener_config *l = &list.items[i];
-        rv = check_port(env, config_listener_label(config, &l->advertised, label), l->bind.host, l->bind.port,
-                        message, message_size);
+        if (core == 0 || listener_protocol_redirects(l->advertised.protocol))
+            rv = check_port(env, config_listener_label(config, &l->advertised, label), l->bind.host,
+                            l->bind.port, reason, sizeof reason);
     }
+    free(config);
+    if (rv != 0 && core == 0)
+        snprintf(message, message_size, "%s", reason);
+    else if (rv != 0)
+        snprintf(message, message_size,
+                 "core %u, whose ports are the configured ones plus %u, %s, or lower cores", core, core,
+                 reason);
     return rv;
 }
 

@@ -23,9 +23,9 @@ void listeners_log(const struct node *n);
  * setting. */
 int listeners_report_failure(const char *label, const char *host, uint16_t port, int status, char *message,
                              size_t message_size);
-/* Checks that the node could bind its peer port and all listeners now. Returns 0, or an error and a message.
- */
-int listeners_check_ports(struct env *env, const struct node_config *config, char *message,
-                          size_t message_size);
+/* Checks that a core of the host could bind its peer port and its own listeners now. Returns 0, or an error
+ * and a message. */
+int listeners_check_ports(struct env *env, const struct node_config *host_config, uint32_t core,
+                          char *message, size_t message_size);
 
 #endif

@@ -1,11 +1,13 @@
-/* The entry point of flotillad. It parses the command line, handles signals, and runs one node on the libuv
- * environment. */
+/* The entry point of flotillad. It parses the command line, handles signals, and runs a host, with a thread
+ * and a libuv environment for each core. */
 #include "node/app/crash_report.h"
+#include "node/app/host.h"
 #include "node/app/join.h"
-#include "node/app/node.h"
 #include "node/app/repair_command.h"
-#include "node/config/config.h"
-#include "node/env/env.h"
+#include "node/base/node_id.h"
+#include "node/config/cores.h"
+#include "node/env/cores/loop_thread.h"
+#include "node/env/env_posix.h"
 #include "node/env/heap_trim_timer.h"
 #include "node/env/watchdog.h"
 #include "node/frontend/common/file_budget.h"
@@ -42,13 +44,16 @@ enum exit_status {
 enum { CLOSE_TIMEOUT_MS = 20000 };
 
 struct daemon {
-    struct env *env;
-    const struct node_config *config;
-    struct node_join *join; /* Not NULL while the node waits to join its cluster. */
-    struct node *node;
+    struct env *env;                          /* The loop of core 0, on the main thread. */
+    struct loop_thread loops[HOST_CORES_MAX]; /* Those of the other cores. */
+    struct node_config *config;
+    uint32_t suggested_cores; /* The value of `cores: auto` if the setting is missing, and otherwise 0. */
+    struct node_join *join;   /* Not NULL while the node waits to join its cluster. */
+    struct host *host;
     struct heap_trim_timer heap_trim_timer;
     struct env_timer stop_timer;
     bool handles_signals;
+    bool has_started;
     bool stopping;
     const char *stop_signal; /* The name of the signal that began the stop, or NULL. */
     int status;
@@ -57,7 +62,7 @@ struct daemon {
 static void on_stopped(void *data)
 {
     struct daemon *d = data;
-    d->node = NULL;
+    d->host = NULL;
     env_timer_stop(d->env, &d->stop_timer);
     env_stop(d->env);
 }
@@ -77,10 +82,9 @@ static void stop(struct daemon *d, bool planned)
     if (d->stopping)
         return;
     d->stopping = true;
-    watchdog_stop(d->env);
     env_timer_start(d->env, &d->stop_timer, (d->config->shutdown_timeout_ms + CLOSE_TIMEOUT_MS) * NS_PER_MS,
                     on_stop_timeout);
-    node_stop(d->node, planned, on_stopped, d);
+    host_stop(d->host, planned, on_stopped, d);
 }
 
 /* Starts a planned stop. A second signal exits immediately, which is safe because acknowledged records do not
@@ -89,13 +93,13 @@ static void on_signal(void *data, int number)
 {
     struct daemon *d = data;
     const char *name = number == SIGINT ? "SIGINT" : "SIGTERM";
-    if (d->stopping || (d->join == NULL && d->node == NULL)) {
+    if (d->stopping || (d->join == NULL && d->host == NULL)) {
         log_output_fatal("flotillad: stopped immediately by %s, which arrived during the shutdown\n", name);
         _exit(d->status);
     }
     d->stop_signal = name;
-    LOG(d->join != NULL ? node_join_logger(d->join) : node_logger(d->node), LOG_INFO, "signal received",
-        "signal=%d", number);
+    LOG(d->join != NULL ? node_join_logger(d->join) : node_logger(host_first_node(d->host)), LOG_INFO,
+        "signal received", "signal=%d", number);
     if (d->join == NULL) {
         stop(d, true);
         return;
@@ -108,8 +112,8 @@ static void on_hangup(void *data, int number)
 {
     struct daemon *d = data;
     (void)number;
-    if (!d->stopping && d->node != NULL)
-        node_reload(d->node);
+    if (!d->stopping && d->host != NULL)
+        host_reload(d->host);
 }
 
 static void handle_signals(struct daemon *d)
@@ -126,7 +130,9 @@ static void on_fatal(void *data, int status, const char *message)
 {
     struct daemon *d = data;
     log_output_fatal("flotillad: %s\n", message);
-    d->status = status == ERR_NODE_RETIRED || status == ERR_NODE_MISMATCH ? EXIT_EXPELLED : EXIT_FAILED;
+    d->status = status == ERR_NODE_RETIRED || status == ERR_NODE_MISMATCH ? EXIT_EXPELLED
+                : d->has_started                                          ? EXIT_FAILED
+                                                                          : EXIT_NOT_STARTED;
     stop(d, status == ERR_NODE_RETIRED); /* A decommissioned node completes the requests of its clients. */
 }
 
@@ -159,14 +165,15 @@ static bool prepare_file_limit(struct node_config *config)
  * to the kernel, every reuse would cost page faults and page zeroing. A timer still releases memory that
  * stays unused for several seconds.
  *
- * All threads share one arena. A cache holds buffers from the event loop and from the workers that read
- * files, and with an arena per thread, each arena would grow to the size of the whole cache. */
-static void keep_freed_memory(void)
+ * There is one arena for each event loop, and the workers share those. A cache holds buffers from the loop
+ * and from the workers that read files, and with an arena per thread, each arena would grow to the size of
+ * the whole cache. */
+static void keep_freed_memory(uint32_t loops)
 {
     enum { KEEP_BYTES = 32 * 1024 * 1024 };
     mallopt(M_MMAP_THRESHOLD, KEEP_BYTES);
     mallopt(M_TRIM_THRESHOLD, KEEP_BYTES);
-    mallopt(M_ARENA_MAX, 1);
+    mallopt(M_ARENA_MAX, (int)loops);
 }
 
 /* Reports readiness as in sd_notify(3). `systemctl start` waits for this message, and fails if the node exits
@@ -195,19 +202,53 @@ static void report_not_started(struct daemon *d, int status, const char *message
     d->status = status == ERR_NODE_RETIRED ? EXIT_EXPELLED : EXIT_NOT_STARTED;
 }
 
-static void start_node(struct daemon *d)
+static struct env *open_loop(void *data, uint32_t core)
 {
-    char message[1024];
-    int rv = node_start(d->env, d->config, &d->node, message, sizeof(message));
-    if (rv != 0) {
-        report_not_started(d, rv, message);
-        return;
-    }
-    node_on_fatal(d->node, on_fatal, d);
-    node_set_console(d->node, console_files);
-    node_start_watchdog(d->node);
+    struct loop_thread *loop = &((struct daemon *)data)->loops[core];
+    char name[16];
+    snprintf(name, sizeof name, "core-%" PRIu32, core);
+    if (loop->env == NULL)
+        (void)loop_thread_start(loop, name); /* After an error, there is no env. */
+    return loop->env;
+}
+
+static void on_node_started(void *data, uint32_t core, struct node *n)
+{
+    (void)data, (void)core;
+    node_set_console(n, console_files);
+    node_start_watchdog(n);
+}
+
+static void on_node_stopping(void *data, uint32_t core, struct node *n)
+{
+    struct daemon *d = data;
+    (void)n;
+    watchdog_stop(core == 0 ? d->env : d->loops[core].env);
+}
+
+static void on_started(void *data)
+{
+    struct daemon *d = data;
+    d->has_started = true;
+    if (d->suggested_cores > d->config->cores)
+        LOG(node_logger(host_first_node(d->host)), LOG_INFO,
+            "this machine has CPUs for more cores; to use them, open their ports and set cores",
+            "cores=%" PRIu32 " auto=%" PRIu32, d->config->cores, d->suggested_cores);
     handle_signals(d);
     notify_systemd();
+}
+
+static void start_host(struct daemon *d)
+{
+    static const struct host_callbacks callbacks = {.open_loop = open_loop,
+                                                    .node_started = on_node_started,
+                                                    .node_stopping = on_node_stopping,
+                                                    .started = on_started,
+                                                    .fatal = on_fatal};
+    char message[1024];
+    int rv = host_start(d->env, d->config, &callbacks, d, &d->host, message, sizeof(message));
+    if (rv != 0)
+        report_not_started(d, rv, message);
 }
 
 static void on_joined(void *data, int status, const char *message)
@@ -234,18 +275,38 @@ static bool join(struct daemon *d)
     return !d->stopping && d->status == EXIT_STOPPED;
 }
 
-static int run(const struct node_config *config)
+static void serve(struct daemon *d)
+{
+    keep_freed_memory(d->config->core_count);
+    /* The loops start before any worker, because malloc gives its arenas to the first threads. */
+    for (uint32_t core = 1; core < d->config->core_count; core++)
+        (void)open_loop(d, core);
+    if (!node_must_join(d->env, d->config) || join(d))
+        start_host(d);
+    heap_trim_timer_start(&d->heap_trim_timer, d->env, NS_PER_S);
+    while (d->host != NULL)
+        env_run(d->env);
+    heap_trim_timer_stop(&d->heap_trim_timer);
+    for (uint32_t core = 1; core < HOST_CORES_MAX; core++)
+        loop_thread_stop(&d->loops[core]);
+    if (d->stop_signal != NULL) /* The log level may have suppressed the node's own lines. */
+        log_output_fatal("flotillad: stopped by %s\n", d->stop_signal);
+}
+
+static int run(struct node_config *config)
 {
     struct daemon d = {.env = env_uv_create(0), .config = config, .status = EXIT_STOPPED};
-    keep_freed_memory();
-    if (!node_must_join(d.env, config) || join(&d))
-        start_node(&d);
-    heap_trim_timer_start(&d.heap_trim_timer, d.env, NS_PER_S);
-    while (d.node != NULL)
-        env_run(d.env);
-    heap_trim_timer_stop(&d.heap_trim_timer);
-    if (d.stop_signal != NULL) /* The log level may have suppressed the node's own lines. */
-        log_output_fatal("flotillad: stopped by %s\n", d.stop_signal);
+    char message[1024];
+    uint32_t cpus = posix_usable_cpus();
+    d.suggested_cores = config->cores == 0 ? config_auto_cores(d.env, config, cpus) : 0;
+    if (config_choose_cores(d.env, config, cpus, message, sizeof(message)) != 0) {
+        log_output_fatal("flotillad: %s\n", message);
+        d.status = EXIT_CONFIGURATION;
+    } else if (!prepare_file_limit(config)) { /* The minimum depends on the cores. */
+        d.status = EXIT_NOT_STARTED;
+    } else {
+        serve(&d);
+    }
     env_destroy(d.env);
     return d.status;
 }

@@ -43,7 +43,9 @@ static int complete_config(struct module_start *s)
         return ERR_NOT_FOUND;
     }
     int rv = config_complete(&n->config, s->message, s->message_size);
-    return rv != 0 ? rv : config_identify(n->env, &n->config, s->message, s->message_size);
+    return rv != 0 || !node_is_first_core(n)
+               ? rv
+               : config_identify(n->env, &n->config, s->message, s->message_size);
 }
 
 static bool is_present(const struct node *n, size_t index)
@@ -110,7 +112,7 @@ void node_stop_next(void *data)
     }
     metrics_close(&n->metrics);
     if (n->started)
-        LOG(n->logger, LOG_INFO, "stopped", "clean=%d", n->clean);
+        LOG(n->logger, LOG_INFO, node_is_first_core(n) ? "stopped" : "core stopped", "clean=%d", n->clean);
     logger_destroy(n->logger);
     void (*stopped)(void *data) = n->stopped;
     void *stopped_data = n->stopped_data;
@@ -162,7 +164,7 @@ static void on_start_aborted(void *data)
     *(bool *)data = true;
 }
 
-static void abort_start(struct node *n)
+void node_abort(struct node *n)
 {
     struct env *env = n->env;
     bool done = false;
@@ -171,37 +173,65 @@ static void abort_start(struct node *n)
         env_run_once(env, true);
 }
 
+static unsigned count_hosts(const struct node *n)
+{
+    unsigned count = 0;
+    for (unsigned i = 0; i < cluster_peer_count(n->cluster); i++)
+        count += core_of_node(cluster_peer_at(n->cluster, i).id) == 0;
+    return count;
+}
+
 static void log_started(struct node *n)
 {
     char directory[1100];
     LOG(n->logger, LOG_INFO, "started",
         "version=%s cluster=%s data_dir=%s listen=%s client_port=%u kafka_port=%u amqp_port=%u peer_port=%u "
-        "http_port=%u advertise=%s nodes=%u memory_bytes=%llu",
+        "http_port=%u advertise=%s nodes=%u cores=%u memory_bytes=%llu",
         FLOTILLA_VERSION, n->config.cluster_id,
         logger_quote(directory, sizeof(directory), n->config.data_dir), n->config.listen_host,
         node_client_port(n), node_kafka_port(n), node_amqp_port(n), node_peer_port(n), node_http_port(n),
-        n->config.advertise_host, cluster_peer_count(n->cluster), (unsigned long long)n->config.memory_bytes);
+        n->config.advertise_host, count_hosts(n), n->config.cores,
+        (unsigned long long)n->config.memory_bytes * n->config.cores);
+}
+
+int node_open(struct env *env, const struct node_config *config, struct rpc_siblings *siblings,
+              struct node **node, char *message, size_t message_size)
+{
+    struct node *n = *node = create(env, config);
+    struct module_start s = {n, message, message_size};
+    n->siblings = siblings;
+    int rv = complete_config(&s);
+    /* A further core would only repeat what core 0 has logged about its start. */
+    enum log_level level = node_is_first_core(n) ? config->log_level : MAX(config->log_level, LOG_WARN);
+    n->logger = logger_create(STDERR_FILENO, n->config.node_id, level, wall_ms, env);
+    if (rv == 0)
+        rv = core_budget_check(config, env_memory_bytes(env), message, message_size);
+    if (rv == 0)
+        rv = start_modules(&s);
+    logger_set_level(n->logger, config->log_level);
+    if (rv != 0)
+        return rv;
+    n->started = true;
+    if (node_is_first_core(n)) {
+        log_started(n);
+        listeners_log(n);
+    } else {
+        LOG(n->logger, LOG_INFO, "core started", "client_port=%u kafka_port=%u peer_port=%u",
+            node_client_port(n), node_kafka_port(n), node_peer_port(n));
+    }
+    return 0;
 }
 
 int node_start(struct env *env, const struct node_config *config, struct node **node, char *message,
                size_t message_size)
 {
-    struct module_start s = {create(env, config), message, message_size};
-    int rv = complete_config(&s);
-    s.node->logger = logger_create(STDERR_FILENO, s.node->config.node_id, config->log_level, wall_ms, env);
-    if (rv == 0)
-        rv = core_budget_check(config, env_memory_bytes(env), message, message_size);
-    if (rv == 0)
-        rv = start_modules(&s);
-    if (rv != 0) {
-        abort_start(s.node);
-        return rv;
-    }
-    s.node->started = true;
-    log_started(s.node);
-    listeners_log(s.node);
-    *node = s.node;
-    return 0;
+    struct node *n;
+    int rv = node_open(env, config, NULL, &n, message, message_size);
+    if (rv != 0)
+        node_abort(n);
+    else
+        *node = n;
+    return rv;
 }
 
 void node_reload(struct node *n)

@@ -22,8 +22,9 @@ void node_fail(struct node *n, int status, const char *message)
     if (n->failed)
         return;
     n->failed = true;
-    LOG(n->logger, LOG_ERROR, "the node cannot continue", "reason=%s",
-        logger_quote(quoted, sizeof(quoted), message));
+    if (status != ERR_NODE_RETIRED || node_is_first_core(n)) /* Core 0 reports that for the host. */
+        LOG(n->logger, LOG_ERROR, "the node cannot continue", "reason=%s",
+            logger_quote(quoted, sizeof(quoted), message));
     if (n->fatal != NULL)
         n->fatal(n->fatal_data, status, message);
 }
@@ -95,6 +96,13 @@ void node_on_peer_silent(void *data, uint32_t node_id)
         server_announce_silent_node(&n->server, node_id);
 }
 
+void node_on_cores_changed(void *data, uint32_t count)
+{
+    struct node *n = data;
+    if (n->cores_changed != NULL)
+        n->cores_changed(n->host, count);
+}
+
 void node_dismiss_clients(void *data, const char *reason)
 {
     struct node *n = data;
@@ -122,7 +130,7 @@ static void check_super_users(struct node *n)
 {
     const struct security_config *s = &n->config.security;
     char names[sizeof(s->super_users)], quoted[320], *rest;
-    if (s->super_users[0] == '\0' || !access_is_ready(&n->service))
+    if (s->super_users[0] == '\0' || !node_is_first_core(n) || !access_is_ready(&n->service))
         return;
     strcpy(names, s->super_users);
     const char *name = strtok_r(names, ";", &rest);
@@ -172,7 +180,8 @@ void node_on_cluster_started(void *data, int status, const char *message)
 {
     struct node *n = data;
     if (status == 0)
-        LOG(n->logger, LOG_INFO, "cluster metadata open", "cluster=%s", n->config.cluster_id);
+        LOG(n->logger, node_is_first_core(n) ? LOG_INFO : LOG_DEBUG, "cluster metadata open", "cluster=%s",
+            n->config.cluster_id);
     else if (!n->stopping)
         node_fail(n, status, message != NULL && message[0] != '\0' ? message : error_text(status));
 }

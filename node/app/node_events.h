@@ -14,6 +14,7 @@ void node_on_leader_changed(void *data, uint64_t group_id, uint32_t node_id, uin
 bool node_replica_has_moved_away(void *data, uint64_t raft_group_id, uint32_t node_id);
 void node_on_peer_changed(void *data, uint32_t node_id, bool up);
 void node_on_peer_silent(void *data, uint32_t node_id);
+void node_on_cores_changed(void *data, uint32_t count);
 void node_dismiss_clients(void *data, const char *reason);
 void node_on_access_changed(void *data);
 void node_on_queues_changed(void *data);

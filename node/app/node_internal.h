@@ -5,6 +5,7 @@
 #include "node/app/initial_users.h"
 #include "node/app/node.h"
 #include "node/archive/restore/staging.h"
+#include "node/base/node_id.h"
 #include "node/consensus/consensus.h"
 #include "node/frontend/common/file_budget.h"
 #include "node/frontend/common/server.h"
@@ -21,6 +22,7 @@
 #include "node/storage/wal/wal.h"
 
 struct node_metrics;
+struct rpc_siblings;
 
 /* For the switch of a restore, the node stops all modules and starts them again. `struct node` stays in
  * place, and node.c keeps the fields that are marked. */
@@ -31,6 +33,11 @@ struct node {
     struct metrics metrics;
     void (*fatal)(void *data, int status, const char *message);
     void *fatal_data;
+    struct rpc_siblings *siblings; /* NULL for a node without a host. */
+    /* The host sets these on core 0: see struct cluster_options, and the switch to restored data. */
+    void (*cores_changed)(void *host, uint32_t count);
+    void (*switching)(void *host);
+    void *host;
     bool started;
     bool failed;
     uint16_t bound_ports[LISTENERS_MAX]; /* A listener with port 0 returns to the port that it had. */
@@ -85,7 +92,22 @@ struct node {
     bool lacks_super_user;       /* The node has warned that no super user can log in. */
     void (*stopped)(void *data); /* NULL while the node stops only to start again. */
     void *stopped_data;
+    /* If it is set, the stop calls it with `stopped_data` after the clients' last requests, and waits for
+     * node_stop_next. */
+    void (*drained)(void *data);
 };
+
+/* Works like node_start, but never runs the loop, so a callback may call it. It returns a node even after an
+ * error. The caller must then call node_stop or, outside the loop, node_abort. */
+int node_open(struct env *env, const struct node_config *config, struct rpc_siblings *siblings,
+              struct node **node, char *message, size_t message_size);
+void node_abort(struct node *n);
+
+/* Returns true on core 0, which does the work that a host needs only once. */
+static inline bool node_is_first_core(const struct node *n)
+{
+    return core_of_node(n->config.node_id) == 0;
+}
 
 /* Reports an unrecoverable error to the node's owner, unless one has been reported (node_events.c). */
 void node_fail(struct node *n, int status, const char *message);

@@ -1,20 +1,26 @@
 /* The offline repair commands; see repair_command.h. */
 #include "node/app/repair_command.h"
 #include "node/app/join.h"
+#include "node/base/node_id.h"
 #include "node/cluster/metadata/metadata.h"
+#include "node/config/cores.h"
 #include "node/config/identify.h"
 #include "node/storage/address_book.h"
+#include "node/storage/core_dirs.h"
 #include "node/storage/data_dir.h"
 #include "node/storage/format.h"
 #include "node/storage/journal/journal.h"
 #include "proto/error.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <unistd.h>
 
 struct repair {
     struct env *env;
     const struct node_config *config;
+    enum repair_command command;
     struct data_dir *data_dir;
     struct journal *journal;
     unsigned count;    /* Number of replicas that the command changed. */
@@ -48,6 +54,37 @@ static bool holds_data(const struct repair *r)
     return found;
 }
 
+static int repair_directory(struct repair *r);
+
+static bool is_first_core(const struct repair *r)
+{
+    return core_of_node(r->config->node_id) == 0;
+}
+
+/* Runs the command of core 0, which has checked its conditions and holds its lock, on the other cores. */
+static int repair_other_cores(struct repair *r)
+{
+    uint64_t cores = is_first_core(r) ? core_dirs_list(r->env, r->config->data_dir) : 0;
+    struct node_config *config = memory_alloc(sizeof *config);
+    int rv = 0;
+    for (uint32_t core = 1; rv == 0 && core < HOST_CORES_MAX; core++) {
+        struct identity identity;
+        config_of_core(r->config, core, config);
+        if (!(cores & UINT64_C(1) << core) ||
+            data_dir_read_identity(r->env, config->data_dir, &identity) == ERR_NOT_FOUND)
+            continue;
+        struct repair other = {.env = r->env,
+                               .config = config,
+                               .command = r->command,
+                               .message = r->message,
+                               .message_size = r->message_size};
+        rv = repair_directory(&other);
+        r->count += other.count;
+    }
+    free(config);
+    return rv;
+}
+
 /* ---- the commands ---- */
 
 static int force_bootstrap(struct repair *r)
@@ -71,18 +108,23 @@ static int force_bootstrap(struct repair *r)
 static void mark_for_recovery(void *data, uint64_t group_id)
 {
     struct repair *r = data;
+    if (group_id == METADATA_GROUP_ID && !is_first_core(r))
+        return; /* Only core 0 votes on the metadata. */
     r->sequence = journal_put_mark(r->journal, group_id, JOURNAL_MARK_RECOVER);
     r->count++;
 }
 
 static int force_recover(struct repair *r)
 {
-    if (!holds_data(r)) {
+    if (is_first_core(r) && !holds_data(r)) {
         snprintf(r->message, r->message_size,
                  "%s holds no data to recover from: run --force-recover on a node that has kept its disk",
                  r->config->data_dir);
         return ERR_NOT_FOUND;
     }
+    int rv = repair_other_cores(r);
+    if (rv != 0)
+        return rv;
     journal_each(r->journal, mark_for_recovery, r);
     snprintf(r->message, r->message_size,
              "%u replicas of node %" PRIu32 " may now lead without an intact majority; records that only the "
@@ -129,6 +171,10 @@ static int discard_stopped_replicas(struct repair *r)
             r->config->data_dir);
         return ERR_CLUSTER_MISMATCH;
     }
+    int rv = repair_other_cores(r);
+    if (rv != 0)
+        return rv;
+    bool has_other_cores = r->count > 0;
     journal_each(r->journal, discard_if_stopped, r);
     if (r->status != 0)
         snprintf(r->message, r->message_size, "cannot move a replica's directory within %s: %s",
@@ -138,9 +184,9 @@ static int discard_stopped_replicas(struct repair *r)
                  r->config->data_dir);
     else
         snprintf(r->message, r->message_size,
-                 "%u replicas were moved to %s/discarded-*. Start the node without "
+                 "%u replicas were moved to %s/discarded-*%s. Start the node without "
                  "--discard-stopped-replicas: their leaders refill them",
-                 r->count, r->config->data_dir);
+                 r->count, r->config->data_dir, has_other_cores ? " or cores/*/discarded-*" : "");
     return r->status;
 }
 
@@ -149,7 +195,10 @@ static int accept_restored_copy(struct repair *r)
 {
     const char *directory = r->config->data_dir;
     struct address_book book;
-    int rv = address_book_read(r->env, directory, &book);
+    int rv = repair_other_cores(r);
+    if (rv != 0)
+        return rv;
+    rv = address_book_read(r->env, directory, &book);
     book.generation = (struct generation){0};
     if (rv == 0)
         rv = address_book_write(r->env, directory, &book);
@@ -198,7 +247,7 @@ static int sync_journal(struct repair *r)
     return rv;
 }
 
-static int run_on_journal(struct repair *r, enum repair_command command, struct logger *logger)
+static int run_on_journal(struct repair *r, struct logger *logger)
 {
     const struct journal_options options = {.env = r->env,
                                             .logger = logger,
@@ -210,9 +259,9 @@ static int run_on_journal(struct repair *r, enum repair_command command, struct 
     int rv = journal_open(&options, &r->journal, r->message, r->message_size);
     if (rv != 0)
         return rv;
-    rv = command == REPAIR_FORCE_BOOTSTRAP ? force_bootstrap(r)
-         : command == REPAIR_FORCE_RECOVER ? force_recover(r)
-                                           : discard_stopped_replicas(r);
+    rv = r->command == REPAIR_FORCE_BOOTSTRAP ? force_bootstrap(r)
+         : r->command == REPAIR_FORCE_RECOVER ? force_recover(r)
+                                              : discard_stopped_replicas(r);
     if (rv == 0)
         rv = sync_journal(r);
     journal_close(r->journal, on_journal_closed, r);
@@ -226,11 +275,29 @@ static int64_t wall_ms(void *data)
     return env_wall_ms(data);
 }
 
+static int repair_directory(struct repair *r)
+{
+    const struct node_config *c = r->config;
+    int rv = data_dir_open(r->env, c->data_dir, c->node_id, c->cluster_id, &r->data_dir, r->message,
+                           r->message_size);
+    if (rv != 0)
+        return rv;
+    struct logger *logger = logger_create(STDERR_FILENO, c->node_id, c->log_level, wall_ms, r->env);
+    rv = r->command == REPAIR_ACCEPT_COPY ? accept_restored_copy(r) : run_on_journal(r, logger);
+    logger_destroy(logger);
+    data_dir_close(r->data_dir);
+    return rv;
+}
+
 int repair_command_run(struct env *env, const struct node_config *config, enum repair_command command,
                        char *message, size_t message_size)
 {
     struct node_config complete = *config;
-    struct repair r = {.env = env, .config = &complete, .message = message, .message_size = message_size};
+    struct repair r = {.env = env,
+                       .config = &complete,
+                       .command = command,
+                       .message = message,
+                       .message_size = message_size};
     int rv = config_complete(&complete, message, message_size);
     if (rv == 0 && node_must_join(env, &complete)) {
         snprintf(message, message_size,
@@ -239,14 +306,5 @@ int repair_command_run(struct env *env, const struct node_config *config, enum r
     }
     if (rv == 0)
         rv = config_identify(env, &complete, message, message_size);
-    if (rv == 0)
-        rv = data_dir_open(env, complete.data_dir, complete.node_id, complete.cluster_id, &r.data_dir,
-                           message, message_size);
-    if (rv != 0)
-        return rv;
-    struct logger *logger = logger_create(STDERR_FILENO, complete.node_id, complete.log_level, wall_ms, env);
-    rv = command == REPAIR_ACCEPT_COPY ? accept_restored_copy(&r) : run_on_journal(&r, command, logger);
-    logger_destroy(logger);
-    data_dir_close(r.data_dir);
-    return rv;
+    return rv != 0 ? rv : repair_directory(&r);
 }

@@ -10,9 +10,9 @@
 #include "node/config/config.h"
 #include "node/env/env.h"
 
-/* Runs `command` on config->data_dir, which it locks. Blocks, and runs the loop of `env` until the journal is
- * durable. Returns 0 or an error. In both cases `message` describes the result and the operator's next
- * step. */
+/* Runs `command` on config->data_dir, which it locks, and on the directories of all its cores. Blocks, and
+ * runs the loop of `env` until the journal is durable. Returns 0 or an error. In both cases `message`
+ * describes the result and the operator's next step. */
 int repair_command_run(struct env *env, const struct node_config *config, enum repair_command command,
                        char *message, size_t message_size);
 

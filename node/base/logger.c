@@ -1,6 +1,7 @@
 /* Formats log lines and maintains the ring buffer of recent lines. */
 #include "node/base/logger.h"
 #include "node/base/assert.h"
+#include "node/base/node_id.h"
 #include "proto/util/log_output.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
@@ -24,7 +25,7 @@ enum {
  *                            ^ at */
 struct logger {
     int fd;
-    uint32_t node_id;
+    char origin[32]; /* The value of the field `node`, and the field `core` unless that is 0. */
     enum log_level level;
     int64_t (*wall_ms)(void *data);
     void *data;
@@ -44,7 +45,10 @@ struct logger *logger_create(int fd, uint32_t node_id, enum log_level level, int
 {
     struct logger *l = memory_zalloc(sizeof(*l));
     l->fd = fd;
-    l->node_id = node_id;
+    if (core_of_node(node_id) == 0)
+        snprintf(l->origin, sizeof(l->origin), "%u", node_id);
+    else
+        snprintf(l->origin, sizeof(l->origin), "%u core=%u", host_of_node(node_id), core_of_node(node_id));
     l->level = level;
     l->wall_ms = wall_ms;
     l->data = data;
@@ -178,8 +182,8 @@ static const char *date_of(struct logger *l, time_t second)
 static size_t line_begin(struct logger *l, char line[LINE_SIZE], enum log_level level)
 {
     int64_t now_ms = l->wall_ms(l->data);
-    return line_print(line, 0, "time=%s.%03dZ level=%s node=%u", date_of(l, (time_t)(now_ms / 1000)),
-                      (int)(now_ms % 1000), level_names[level], l->node_id);
+    return line_print(line, 0, "time=%s.%03dZ level=%s node=%s", date_of(l, (time_t)(now_ms / 1000)),
+                      (int)(now_ms % 1000), level_names[level], l->origin);
 }
 
 /* Replaces line breaks with spaces, so a field value cannot split a log line. */
@@ -231,7 +235,7 @@ void logger_write(struct logger *l, enum log_level level, const char *message, c
 void logger_dump_recent(const struct logger *l, int fd)
 {
     char heading[64];
-    int n = snprintf(heading, sizeof(heading), "--- recent log of node %u ---\n", l->node_id);
+    int n = snprintf(heading, sizeof(heading), "--- recent log of node %s ---\n", l->origin);
     if (!log_output_write(fd, heading, (size_t)n, LOG_FATAL_WAIT_MS))
         return;
     if (l->wrapped) {

@@ -103,6 +103,9 @@ void setting_range(const struct setting *s, char *out, size_t out_size)
     case SETTING_SWITCH:
         snprintf(out, out_size, "true, false");
         return;
+    case SETTING_CORES:
+        snprintf(out, out_size, "%" PRIu64 " to %" PRIu64 ", auto", s->min, s->max);
+        return;
     case SETTING_LEVEL:
         snprintf(out, out_size, "trace, debug, info, warn, error");
         return;
@@ -292,7 +295,7 @@ static void store_number(const struct setting *s, void *field, uint64_t value)
 {
     if (s->kind == SETTING_PORT)
         *(uint16_t *)field = (uint16_t)value;
-    else if (s->kind == SETTING_NUMBER)
+    else if (s->kind == SETTING_NUMBER || s->kind == SETTING_CORES)
         *(uint32_t *)field = (uint32_t)value;
     else
         *(uint64_t *)field = value;
@@ -349,6 +352,11 @@ int setting_set(const struct setting *s, struct node_config *config, const char 
         return set_peers(config, text, message, message_size);
     case SETTING_SWITCH:
         return set_switch(field, text, message, message_size);
+    case SETTING_CORES:
+        if (strcmp(text, "auto") != 0)
+            return set_number(s, field, text, message, message_size);
+        config->cores = CONFIG_CORES_AUTO;
+        return 0;
     case SETTING_LEVEL:
         return set_level(config, text, message, message_size);
     default:

@@ -1,6 +1,7 @@
 /* The table of all settings, with lookup and assignment by name. */
 #include "node/config/settings.h"
 #include "node/base/assert.h"
+#include "node/base/node_id.h"
 #include "node/config/memory_budget.h"
 #include "proto/error.h"
 #include "proto/util/nearest.h"
@@ -217,6 +218,11 @@ static const struct setting table[] = {
     {"wal-checkpoint", SETTING_DURATION, FIELD(wal_checkpoint_ms), 10, 60 * MINUTE, "30s", NULL,
      "Time after which a partition syncs the records in the write-ahead log to its own files. A longer time "
      "needs fewer syncs, and lengthens the start after a crash."},
+    {"cores", SETTING_CORES, FIELD(cores), 1, HOST_CORES_MAX, "",
+     "auto for a new data directory, or 1 behind mapped ports; afterwards the number of the last start",
+     "Number of event loops. Core N adds N to the peer, native and Kafka ports. auto is the number of CPUs "
+     "that the process may use less one, at most 16 and at most one for each 256MiB of memory-bytes; it is 1 "
+     "if the node listens only on loopback. After a change, the cluster moves replicas between the cores."},
     {"memory-bytes", SETTING_SIZE, FIELD(memory_bytes), MEMORY_BUDGET_MIN_BYTES, 1024 * GIB, "",
      "a quarter of the machine or container, 128MiB to 4GiB",
      "Memory that the node may use, without the page cache. Caches, buffers and requests in flight share it. "

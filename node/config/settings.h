@@ -15,6 +15,7 @@ enum setting_kind {
     SETTING_DURATION, /* Stored as uint64_t milliseconds. Accepts ms, s, min, h and d. */
     SETTING_SWITCH,   /* Stored as bool. Accepts true and false. */
     SETTING_LEVEL,    /* Stored as enum log_level. */
+    SETTING_CORES,    /* A SETTING_NUMBER, or "auto" for CONFIG_CORES_AUTO. */
     SETTING_PEERS,
     SETTING_JOIN,
     SETTING_LISTENERS,

@@ -14,6 +14,8 @@ int posix_rename_exclusive(struct env *env, const char *from, const char *to);
 /* Asks the scheduler for short time slices, which lowers wake-up latency without raising the CPU share.
  * Threads started afterwards inherit it. Has no effect before Linux 6.12. */
 void posix_shorten_time_slice(void);
+/* Returns the CPUs that the process may use, by its affinity and the quotas of its control groups. */
+uint32_t posix_usable_cpus(void);
 
 uint64_t posix_clock_ns(void); /* Reads CLOCK_MONOTONIC. */
 int posix_disk_usage(struct env *env, const char *path, struct env_disk_usage *usage);

@@ -2,6 +2,7 @@
 #include "client/cli/commands/commands.h"
 #include "client/cli/util/record_json.h"
 
+#include "node/base/node_id.h"
 #include "node/storage/inspect/inspect.h"
 #include "proto/marker.h"
 #include "proto/schema/metadata.pb-c.h"
@@ -33,13 +34,16 @@ static bool as_json(const void *data)
 static void print_identity(void *data, const struct inspect_identity *i)
 {
     if (as_json(data)) {
-        print_json(json_pack("{s:s, s:s, s:I, s:s, s:I}", "kind", "identity", "path", i->path, "node",
-                             (json_int_t)i->node_id, "cluster_id", i->cluster_id, "format",
+        print_json(json_pack("{s:s, s:s, s:I, s:I, s:s, s:I}", "kind", "identity", "path", i->path, "node",
+                             (json_int_t)host_of_node(i->node_id), "core",
+                             (json_int_t)core_of_node(i->node_id), "cluster_id", i->cluster_id, "format",
                              (json_int_t)i->version));
         return;
     }
-    printf("identity %s: node %" PRIu32 ", cluster %s, format %" PRIu32 "\n", i->path, i->node_id,
-           i->cluster_id, i->version);
+    printf("identity %s: node %" PRIu32, i->path, host_of_node(i->node_id));
+    if (core_of_node(i->node_id) != 0)
+        printf(", core %" PRIu32, core_of_node(i->node_id));
+    printf(", cluster %s, format %" PRIu32 "\n", i->cluster_id, i->version);
 }
 
 static void print_segment(void *data, const struct inspect_segment *s)

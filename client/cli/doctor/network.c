@@ -1,7 +1,9 @@
 /* Checks that the node's ports are free, and that peers and clients can reach the configured addresses. */
 #include "client/cli/doctor/doctor.h"
 
+#include "node/config/cores.h"
 #include "node/config/identify.h"
+#include "node/env/env_posix.h"
 #include "node/env/env_uv.h"
 #include "node/storage/address_book.h"
 #include <arpa/inet.h>
@@ -108,16 +110,35 @@ static void check_port(struct doctor_report *r, const char *host, uint16_t port,
     freeaddrinfo(list);
 }
 
-void doctor_ports(struct doctor_report *r, const struct node_config *config)
+static void check_ports_of_core(struct doctor_report *r, const struct node_config *config, uint32_t core)
 {
     struct listener_list list;
     config_listeners(config, &list);
     for (unsigned i = 0; i < list.count; i++) {
         const struct listener_config *l = &list.items[i];
         char label[LISTENER_LABEL_SIZE];
-        check_port(r, l->bind.host, l->bind.port, config_listener_label(config, &l->advertised, label));
+        if (core == 0 || listener_protocol_redirects(l->advertised.protocol)) {
+            check_port(r, l->bind.host, l->bind.port, config_listener_label(config, &l->advertised, label));
+        }
     }
     check_port(r, config_peer_bind_host(config), config->peer_port, "peer-port");
+}
+
+void doctor_ports(struct doctor_report *r, const struct node_config *config)
+{
+    struct node_config host = *config, of_core;
+    char message[512];
+    struct env *env = env_uv_create(0);
+    if (config_choose_cores(env, &host, posix_usable_cpus(), message, sizeof(message)) != 0) {
+        doctor_advise(doctor_add(r, DOCTOR_CHANGE, "ports", "%s", message),
+                      "change the ports, or lower cores");
+        host.core_count = 1;
+    }
+    env_destroy(env);
+    for (uint32_t core = 0; core < host.core_count; core++) {
+        config_of_core(&host, core, &of_core);
+        check_ports_of_core(r, &of_core, core);
+    }
 }
 
 /* Returns true if the peers are on more than one host. */

@@ -2,6 +2,8 @@
  * run. */
 #include "client/cli/doctor/doctor.h"
 
+#include "node/base/node_id.h"
+#include "node/storage/core_dirs.h"
 #include "node/storage/inspect/inspect.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
@@ -35,25 +37,40 @@ static void apply_record(void *data, const struct inspect_journal_record *record
     }
 }
 
-void doctor_replicas(struct doctor_report *r, const struct node_config *config)
+static void check_core(struct doctor_report *r, struct env *env, const char *data_dir, uint32_t core)
 {
     static const struct inspect_callbacks callbacks = {.journal_record = apply_record};
     struct stopped_replicas stopped = {NULL, 0};
     struct inspect_summary summary;
-    char path[sizeof(config->data_dir) + 16], message[256];
-    struct env *env = env_uv_create(0);
-    snprintf(path, sizeof(path), "%s/journal", config->data_dir);
+    char directory[FORMAT_PATH_MAX], path[FORMAT_PATH_MAX + 16], prefix[24] = "", message[256];
+    core_dir_path(data_dir, core, directory);
+    if (core > 0) {
+        snprintf(prefix, sizeof(prefix), "cores/%" PRIu32 "/", core);
+    }
+    snprintf(path, sizeof(path), "%s/journal", directory);
     /* A new node has no journal, and doctor_disk reports a directory that is not accessible. */
     (void)inspect_path(env, path, &callbacks, &stopped, &summary, message, sizeof(message));
-    env_destroy(env);
     if (stopped.count > 0) {
         doctor_advise(
             doctor_add(r, DOCTOR_CHANGE, "replicas",
-                       "%zu partitions, such as groups/%016" PRIx64
+                       "%zu partitions, such as %sgroups/%016" PRIx64
                        ", are stopped: their only replica lost records in the write-ahead log",
-                       stopped.count, stopped.ids[0]),
+                       stopped.count, prefix, stopped.ids[0]),
             "stop the node, copy its data directory, and accept the loss with flotillad --force-recover; see "
             "docs/how-to/repair-corruption.md");
     }
     free(stopped.ids);
+}
+
+void doctor_replicas(struct doctor_report *r, const struct node_config *config)
+{
+    struct env *env = env_uv_create(0);
+    bool is_valid = strlen(config->data_dir) <= FORMAT_DIRECTORY_MAX; /* doctor_disk reports it otherwise. */
+    uint64_t cores = is_valid ? core_dirs_list(env, config->data_dir) | 1 : 0;
+    for (uint32_t core = 0; core < HOST_CORES_MAX; core++) {
+        if (cores & UINT64_C(1) << core) {
+            check_core(r, env, config->data_dir, core);
+        }
+    }
+    env_destroy(env);
 }

@@ -158,7 +158,7 @@ static bool make_directory(struct dev *d)
 static bool start_node(struct dev *d)
 {
     const sa_family_t any_name = AF_UNIX; /* The system chooses an abstract name. */
-    char program[PATH_MAX + 32], data[PATH_MAX + 32], *listeners = NULL;
+    char program[PATH_MAX + 32], data[PATH_MAX + 32], cores[32], *listeners = NULL;
     size_t size;
     FILE *out;
     d->notify_fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
@@ -171,9 +171,10 @@ static bool start_node(struct dev *d)
     fclose(out);
     local_program("flotillad", program, sizeof(program));
     snprintf(data, sizeof(data), "%s/data", d->directory);
-    enum { FIXED = 5 };
-    const char *arguments[FIXED + NODE_OPTIONS_MAX + 1] = {program, "--data-dir", data, "--listeners",
-                                                           listeners};
+    snprintf(cores, sizeof(cores), "--cores=%d", (int)d->ports.cores);
+    enum { FIXED = 6 };
+    const char *arguments[FIXED + NODE_OPTIONS_MAX + 1] = {program,       "--data-dir", data,
+                                                           "--listeners", listeners,    cores};
     for (size_t i = 0; i < d->node_options.count; i++)
         arguments[FIXED + i] = d->node_options.items[i];
     bool ok = spawn(d, &d->node, arguments, STDERR_FILENO, prepare_node);
@@ -336,6 +337,8 @@ static int dev(const struct cli_command *self, int argc, char **argv)
          "load this file, in the format of `flotilla apply`", 0, 0},
         {"dir", 'd', CLI_TEXT, &d.kept_directory, "DIR", "keep the data here (default: delete it at the end)",
          0, 0},
+        {"cores", 0, CLI_NUMBER, &d.ports.cores, "N",
+         "event loops; each further one takes the next native and Kafka port", 1, HOST_CORES_MAX},
         dev_ports_option(&d.ports, LISTENER_NATIVE),
         dev_ports_option(&d.ports, LISTENER_KAFKA),
         dev_ports_option(&d.ports, LISTENER_AMQP),

@@ -6,6 +6,7 @@
 #include "client/cli/usage/deletion.h"
 #include "client/cli/util/profile.h"
 
+#include "node/base/node_id.h"
 #include <inttypes.h>
 #include <jansson.h>
 #include <signal.h>
@@ -231,17 +232,30 @@ static void warn_about_ignored(const struct cli_command *self, const struct loca
     }
 }
 
+static bool change_cores(const struct cli_command *self, struct local_cluster *c, unsigned cores)
+{
+    bool ok = local_change_cores(c, cores);
+    for (unsigned id = 1; ok && id <= c->count; id++) {
+        if (local_node_state(c, id, NULL) != LOCAL_DOWN) {
+            cli_error(self, "node %u keeps its cores until `flotilla local restart %u`", id, id);
+        }
+    }
+    return ok;
+}
+
 static int start(const struct cli_command *self, int argc, char **argv)
 {
     const char *directory = NULL, *archive_option = NULL, *key_option = NULL;
-    int64_t nodes = 0, port_base = 0, timeout_ms = READY_TIMEOUT_MS;
+    int64_t nodes = 0, cores = 0, port_base = 0, timeout_ms = READY_TIMEOUT_MS;
     bool json = false, secure = false;
     struct cli_list node_options = {NULL, 0};
     struct cli_option options[] = {
         {"nodes", 0, CLI_NUMBER, &nodes, "N", "number of nodes (default: 3)", 1, LOCAL_FOUNDERS_MAX},
+        {"cores", 0, CLI_NUMBER, &cores, "N", "event loops of each node (default: 1, or as before)", 1,
+         HOST_CORES_MAX},
         directory_option(&directory),
         {"port-base", 'p', CLI_NUMBER, &port_base, "PORT",
-         "first port; each node reserves ten (default: a free range)", 1024, 65000},
+         "first port; ten per node, 30 or more with --cores (default: a free range)", 1024, 65000},
         {"secure", 0, CLI_FLAG, &secure, NULL, "use TLS and access control, with a new CA and administrator",
          0, 0},
         {"archive", 0, CLI_TEXT, &archive_option, "DIR",
@@ -268,8 +282,8 @@ static int start(const struct cli_command *self, int argc, char **argv)
     bool is_prepared = local_prepare_archive(&c, archive_option, key_option, !exists, &archive);
     if (!exists) {
         ok = is_prepared &&
-             local_create(&c, directory, nodes != 0 ? (unsigned)nodes : NODES_DEFAULT, port_base,
-                          &node_options) &&
+             local_create_with_cores(&c, directory, nodes != 0 ? (unsigned)nodes : NODES_DEFAULT,
+                                     (unsigned)cores, port_base, &node_options) &&
              local_use_archive(&c, &archive) && (!secure || local_secure(&c));
     } else if ((secure && !c.secure) || !is_prepared || !local_has_archive(&c, &archive)) {
         ok = local_fail(&c,
@@ -279,6 +293,7 @@ static int start(const struct cli_command *self, int argc, char **argv)
     } else {
         warn_about_ignored(self, &c, nodes, port_base, &node_options);
         warn_about_lost_node(self, &c);
+        ok = cores == 0 || cores == c.cores || change_cores(self, &c, (unsigned)cores);
     }
     cli_list_free(&node_options);
     for (unsigned id = 1; ok && id <= c.count; id++) {

@@ -27,9 +27,9 @@ static const struct {
 
 void dev_ports_init(struct dev_ports *p, const struct cli_command *command)
 {
-    *p = (struct dev_ports){.command = command, .own = {.fd = -1, .ipv6_fd = -1}};
+    *p = (struct dev_ports){.command = command, .cores = 1};
     for (size_t i = 0; i < LISTENER_PROTOCOLS; i++)
-        p->of[i] = (struct dev_port){.bound = DEV_PORT_DEFAULT, .fd = -1, .ipv6_fd = -1};
+        p->of[i] = (struct dev_port){.bound = DEV_PORT_DEFAULT};
 }
 
 struct cli_option dev_ports_option(struct dev_ports *p, enum listener_protocol protocol)
@@ -69,52 +69,77 @@ bool dev_ports_advertise(struct dev_ports *p, const char *text)
 
 /* ---- reserving ---- */
 
-/* Returns NULL, or the reason for the failure. */
-static const char *reserve(struct dev_port *port, const char *host)
+/* Binds one port, and replaces 0 with the port that the system chose. Returns 0 or an errno value. */
+static int bind_port(struct dev_port *port, struct addrinfo *address, uint16_t *number)
 {
+    void *any = address->ai_addr;
+    in_port_t *field = address->ai_family == AF_INET ? &((struct sockaddr_in *)any)->sin_port
+                                                     : &((struct sockaddr_in6 *)any)->sin6_port;
+    int one = 1, fd = socket(address->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    if (fd < 0)
+        return errno;
+    port->fds[port->fd_count++] = fd;
+    *field = htons(*number);
+    if (setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &one, sizeof(one)) != 0 ||
+        bind(fd, address->ai_addr, address->ai_addrlen) != 0 ||
+        getsockname(fd, address->ai_addr, &address->ai_addrlen) != 0)
+        return errno;
+    *number = ntohs(*field);
+    return 0;
+}
+
+static void release_from(struct dev_port *port, unsigned kept)
+{
+    while (port->fd_count > kept)
+        close(port->fds[--port->fd_count]);
+}
+
+/* Binds `count` consecutive ports, or none. Returns 0, or an errno value and the port in `failed`. */
+static int bind_range(struct dev_port *port, struct addrinfo *address, int64_t count, int64_t *failed)
+{
+    unsigned kept = port->fd_count;
+    uint16_t first = (uint16_t)port->bound;
+    int error = bind_port(port, address, &first);
+    *failed = first;
+    for (int64_t i = 1; error == 0 && i < count; i++) {
+        uint16_t next = (uint16_t)(*failed = first + i);
+        error = *failed > UINT16_MAX ? ERANGE : bind_port(port, address, &next);
+    }
+    if (error != 0)
+        release_from(port, kept);
+    else
+        port->bound = first;
+    return error;
+}
+
+/* Returns NULL, or the reason for the failure and the port in `failed`. */
+static const char *reserve(struct dev_port *port, const char *host, int64_t count, int64_t *failed)
+{
+    enum { ATTEMPTS = 100 };
     const struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICSERV};
     struct addrinfo *found;
-    union {
-        struct sockaddr any;
-        struct sockaddr_in v4;
-        struct sockaddr_in6 v6;
-    } bound = {0};
-    socklen_t size = sizeof(bound);
-    char service[8];
-    int one = 1;
-    snprintf(service, sizeof(service), "%u", (unsigned)(uint16_t)port->bound);
-    int rv = getaddrinfo(host, service, &hints, &found);
+    *failed = port->bound;
+    int rv = getaddrinfo(host, "0", &hints, &found);
     if (rv != 0)
         return gai_strerror(rv);
-    port->fd = socket(found->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    bool ok = port->fd >= 0 && setsockopt(port->fd, SOL_SOCKET, SO_REUSEADDR, &one, sizeof(one)) == 0 &&
-              bind(port->fd, found->ai_addr, found->ai_addrlen) == 0 &&
-              getsockname(port->fd, &bound.any, &size) == 0;
-    const char *reason = ok ? NULL : strerror(errno);
+    int error = bind_range(port, found, count, failed);
+    /* The ports after a free one may be taken. */
+    for (unsigned i = 0; error != 0 && port->bound == 0 && count > 1 && i < ATTEMPTS; i++)
+        error = bind_range(port, found, count, failed);
     freeaddrinfo(found);
-    if (ok)
-        port->bound = ntohs(bound.any.sa_family == AF_INET ? bound.v4.sin_port : bound.v6.sin6_port);
-    return reason;
+    return error != 0 ? strerror(error) : NULL;
 }
 
 /* Many clients try ::1 first for "localhost". Without a listener there, they log errors or fail, or reach
- * another program. Returns false if such a program has the port. A host without IPv6 is no error. */
-static bool reserve_ipv6_loopback(struct dev_port *port)
+ * another program. Returns false if such a program has a port. A host without IPv6 is no error. */
+static bool reserve_ipv6_loopback(struct dev_port *port, int64_t count, int64_t *failed)
 {
-    const struct sockaddr_in6 address = {.sin6_family = AF_INET6,
-                                         .sin6_port = htons((uint16_t)port->bound),
-                                         .sin6_addr = IN6ADDR_LOOPBACK_INIT};
-    int one = 1, fd = socket(AF_INET6, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    if (fd < 0)
-        return true;
-    if (setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &one, sizeof(one)) == 0 &&
-        bind(fd, (const struct sockaddr *)&address, sizeof(address)) == 0) {
-        port->ipv6_fd = fd;
-        return true;
-    }
-    bool is_taken = errno == EADDRINUSE;
-    close(fd);
-    return !is_taken;
+    struct sockaddr_in6 address = {.sin6_family = AF_INET6, .sin6_addr = IN6ADDR_LOOPBACK_INIT};
+    struct addrinfo info = {
+        .ai_family = AF_INET6, .ai_addr = (struct sockaddr *)&address, .ai_addrlen = sizeof(address)};
+    int error = bind_range(port, &info, count, failed);
+    port->has_ipv6 = error == 0;
+    return error != EADDRINUSE;
 }
 
 static bool reserve_protocol(struct dev_ports *p, enum listener_protocol protocol)
@@ -123,16 +148,17 @@ static bool reserve_protocol(struct dev_ports *p, enum listener_protocol protoco
     bool is_any = port->bound == 0;
     bool is_mapped =
         p->advertised_host[0] != 0 || port->advertised.host[0] != 0 || port->advertised.port != 0;
-    const char *host = p->listen_host, *reason = reserve(port, host);
-    if (reason == NULL && !is_mapped && strcmp(host, "127.0.0.1") == 0 && !reserve_ipv6_loopback(port) &&
-        !is_any) {
+    int64_t count = listener_protocol_redirects(protocol) ? p->cores : 1, failed;
+    const char *host = p->listen_host, *reason = reserve(port, host, count, &failed);
+    if (reason == NULL && !is_mapped && strcmp(host, "127.0.0.1") == 0 &&
+        !reserve_ipv6_loopback(port, count, &failed) && !is_any) {
         host = "::1";
         reason = strerror(EADDRINUSE);
     }
     if (reason != NULL)
         cli_error(p->command,
                   "cannot listen on port %d of %s: %s. Choose another with --%s, or pass --any-ports",
-                  (int)port->bound, host, reason, protocols[protocol].option);
+                  (int)failed, host, reason, protocols[protocol].option);
     return reason == NULL;
 }
 
@@ -143,6 +169,7 @@ bool dev_ports_reserve(struct dev_ports *p, bool prefers_any)
                        : host_is_wildcard(p->listen_host) ? "127.0.0.1"
                                                           : p->listen_host;
     const char *reason;
+    int64_t failed;
     for (enum listener_protocol i = 0; i < LISTENER_PROTOCOLS; i++) {
         struct dev_port *port = &p->of[i];
         if (port->bound == DEV_PORT_DEFAULT)
@@ -154,21 +181,16 @@ bool dev_ports_reserve(struct dev_ports *p, bool prefers_any)
         if (port->advertised.port == 0)
             port->advertised.port = (uint16_t)port->bound;
     }
-    if ((reason = reserve(&p->own, "127.0.0.1")) != NULL)
+    if ((reason = reserve(&p->own, "127.0.0.1", p->cores, &failed)) != NULL)
         cli_error(p->command, "cannot listen on 127.0.0.1: %s", reason);
     return reason == NULL;
 }
 
 void dev_ports_release(struct dev_ports *p)
 {
-    for (size_t i = 0; i <= LISTENER_PROTOCOLS; i++) {
-        struct dev_port *port = i < LISTENER_PROTOCOLS ? &p->of[i] : &p->own;
-        if (port->fd >= 0)
-            close(port->fd);
-        if (port->ipv6_fd >= 0)
-            close(port->ipv6_fd);
-        port->fd = port->ipv6_fd = -1;
-    }
+    for (size_t i = 0; i < LISTENER_PROTOCOLS; i++)
+        release_from(&p->of[i], 0);
+    release_from(&p->own, 0);
 }
 
 /* ---- output ---- */
@@ -181,7 +203,7 @@ void dev_ports_write_listeners(const struct dev_ports *p, FILE *out)
         fprintf(out, "%s://%s?advertise=%s,", listener_protocol_name(i),
                 address_format(p->listen_host, (uint16_t)port->bound, bound),
                 address_format(port->advertised.host, port->advertised.port, advertised));
-        if (port->ipv6_fd >= 0)
+        if (port->has_ipv6)
             fprintf(out, "ipv6=%s://[::1]:%d,", listener_protocol_name(i), (int)port->bound);
     }
     fprintf(out, "dev=native://127.0.0.1:%d", (int)p->own.bound);

@@ -4,19 +4,22 @@
 #define CLI_LOCAL_DEV_PORTS_H
 
 #include "client/cli/cli.h"
+#include "node/base/node_id.h"
 #include "node/config/listener.h"
 
 enum { DEV_PORT_DEFAULT = -1 };
 
 struct dev_port {
-    int64_t bound;             /* DEV_PORT_DEFAULT, or 0 for any free port, until dev_ports_reserve. */
-    struct address advertised; /* dev_ports_reserve fills the parts that are empty. */
-    int fd;                    /* The socket that reserves the port, or -1. */
-    int ipv6_fd;               /* The one that reserves it on ::1 too, or -1. */
+    int64_t bound;               /* DEV_PORT_DEFAULT, or 0 for any free port, until dev_ports_reserve. */
+    struct address advertised;   /* dev_ports_reserve fills the parts that are empty. */
+    int fds[2 * HOST_CORES_MAX]; /* The sockets that reserve the port, and those of further cores. */
+    unsigned fd_count;
+    bool has_ipv6; /* The ports are reserved on ::1 too. */
 };
 
 struct dev_ports {
     const struct cli_command *command;
+    int64_t cores;
     char listen_host[ADDRESS_HOST_SIZE];
     char advertised_host[ADDRESS_HOST_SIZE]; /* For the protocols without their own. May be empty. */
     struct dev_port of[LISTENER_PROTOCOLS];

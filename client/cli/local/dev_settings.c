@@ -19,6 +19,7 @@ static const struct {
 } reserved[] = {
     {"config", "pass each setting with --node-option", false},
     {"data-dir", "use --dir", false},
+    {"cores", "use --cores", false},
     {"listen-host", "use --listen", false},
     {"advertise-host", "use --advertise", false},
     {"listeners", "use --listener", false},

@@ -15,7 +15,8 @@
 #include <unistd.h>
 
 enum { PORT_FIRST = 19000, PORT_LAST = 30999, PORTS_PER_NODE = 10, PORTS_PER_CLUSTER = 100 };
-enum { AMQP_PORT_OFFSET = 4, SQS_PORT_OFFSET = 5, NATS_PORT_OFFSET = 6, MANAGEMENT_PORT_OFFSET = 7 };
+enum { SQS_PORT_OFFSET = 1, NATS_PORT_OFFSET = 2, MANAGEMENT_PORT_OFFSET = 3 }; /* From the AMQP port. */
+enum { CORES_MAX_LOWEST = 8 };
 
 #define LOOPBACK "127.0.0.1"
 
@@ -61,34 +62,39 @@ static bool port_free(uint16_t port)
     return ok;
 }
 
-static struct local_node node_with_ports(unsigned id, int64_t first)
+static int64_t ports_per_node(const struct local_cluster *c)
 {
+    return c->cores_max == 1 ? PORTS_PER_NODE : 3 * (int64_t)c->cores_max + 6;
+}
+
+/* The native, the peer and the Kafka port are each followed by those of the further cores. */
+static struct local_node node_with_ports(const struct local_cluster *c, unsigned id, int64_t first)
+{
+    int64_t cores = c->cores_max, amqp = first + 3 * cores + 1;
     return (struct local_node){.id = id,
                                .host = LOOPBACK,
                                .client_port = (uint16_t)first,
-                               .peer_port = (uint16_t)(first + 1),
-                               .http_port = (uint16_t)(first + 2),
-                               .kafka_port = (uint16_t)(first + 3),
-                               .amqp_port = (uint16_t)(first + AMQP_PORT_OFFSET),
-                               .sqs_port = (uint16_t)(first + SQS_PORT_OFFSET),
-                               .nats_port = (uint16_t)(first + NATS_PORT_OFFSET),
-                               .management_port = (uint16_t)(first + MANAGEMENT_PORT_OFFSET)};
+                               .peer_port = (uint16_t)(first + cores),
+                               .http_port = (uint16_t)(first + 2 * cores),
+                               .kafka_port = (uint16_t)(first + 2 * cores + 1),
+                               .amqp_port = (uint16_t)amqp,
+                               .sqs_port = (uint16_t)(amqp + SQS_PORT_OFFSET),
+                               .nats_port = (uint16_t)(amqp + NATS_PORT_OFFSET),
+                               .management_port = (uint16_t)(amqp + MANAGEMENT_PORT_OFFSET)};
 }
 
 static void assign_ports(struct local_cluster *c, int64_t base)
 {
     for (unsigned i = 0; i < c->count; i++) {
-        c->nodes[i] = node_with_ports(i + 1, base + (int64_t)i * PORTS_PER_NODE);
+        c->nodes[i] = node_with_ports(c, i + 1, base + (int64_t)i * ports_per_node(c));
     }
 }
 
 static bool node_ports_free(const struct local_node *n, uint16_t *taken)
 {
-    const uint16_t ports[] = {n->client_port, n->peer_port, n->http_port, n->kafka_port,
-                              n->amqp_port,   n->sqs_port,  n->nats_port, n->management_port};
-    for (size_t i = 0; i < CLI_COUNT(ports); i++) {
-        if (!port_free(ports[i])) {
-            *taken = ports[i];
+    for (unsigned port = n->client_port; port <= n->management_port; port++) {
+        if (!port_free((uint16_t)port)) {
+            *taken = (uint16_t)port;
             return false;
         }
     }
@@ -125,6 +131,10 @@ static bool read_port_range(struct local_cluster *c, uint32_t *first, uint32_t *
 static bool choose_ports(struct local_cluster *c, int64_t base)
 {
     uint16_t taken = 0;
+    int64_t needed = c->count * ports_per_node(c);
+    if (base + needed > UINT16_MAX) {
+        return local_fail(c, "the cluster needs %" PRId64 " ports; choose a lower --port-base", needed);
+    }
     if (base != 0) {
         assign_ports(c, base);
         return ports_free(c, &taken) ||
@@ -136,9 +146,10 @@ static bool choose_ports(struct local_cluster *c, int64_t base)
         return false;
     }
     /* The search starts at a range derived from the pid, so concurrently started clusters rarely collide. */
-    int64_t ranges = (last + 1 - first) / PORTS_PER_CLUSTER;
+    int64_t size = (needed + PORTS_PER_CLUSTER - 1) / PORTS_PER_CLUSTER * PORTS_PER_CLUSTER;
+    int64_t ranges = (last + 1 - first) / size;
     for (int64_t i = 0; i < ranges; i++) {
-        assign_ports(c, first + PORTS_PER_CLUSTER * ((getpid() + i) % ranges));
+        assign_ports(c, first + size * ((getpid() + i) % ranges));
         if (ports_free(c, &taken)) {
             return true;
         }
@@ -152,8 +163,9 @@ bool local_save(struct local_cluster *c)
 {
     char path[4200];
     snprintf(path, sizeof(path), "%s/cluster.json", c->directory);
-    json_t *root = json_pack("{s:s, s:b, s:i, s:s, s:o}", "cluster_id", c->cluster_id, "secure", c->secure,
-                             "founders", c->founders, "node_options", c->extra, "nodes", json_array());
+    json_t *root = json_pack("{s:s, s:b, s:i, s:i, s:s, s:o}", "cluster_id", c->cluster_id, "secure",
+                             c->secure, "founders", c->founders, "cores", c->cores, "node_options", c->extra,
+                             "nodes", json_array());
     for (unsigned i = 0; i < c->count; i++) {
         const struct local_node *n = &c->nodes[i];
         json_array_append_new(json_object_get(root, "nodes"),
@@ -179,11 +191,11 @@ static bool load_node(json_t *json, struct local_node *n, unsigned expected_id)
     *n = (struct local_node){.id = (unsigned)json_integer_value(json_object_get(json, "id")),
                              .host = LOOPBACK,
                              .replaces = (unsigned)json_integer_value(json_object_get(json, "replaces"))};
-    bool has_client_port = port_of(json, "client_port", &n->client_port);
-    n->sqs_port = (uint16_t)(n->client_port + SQS_PORT_OFFSET);
-    n->nats_port = (uint16_t)(n->client_port + NATS_PORT_OFFSET);
-    n->management_port = (uint16_t)(n->client_port + MANAGEMENT_PORT_OFFSET);
-    return n->id == expected_id && has_client_port && port_of(json, "amqp_port", &n->amqp_port) &&
+    bool has_amqp_port = port_of(json, "amqp_port", &n->amqp_port);
+    n->sqs_port = (uint16_t)(n->amqp_port + SQS_PORT_OFFSET);
+    n->nats_port = (uint16_t)(n->amqp_port + NATS_PORT_OFFSET);
+    n->management_port = (uint16_t)(n->amqp_port + MANAGEMENT_PORT_OFFSET);
+    return n->id == expected_id && has_amqp_port && port_of(json, "client_port", &n->client_port) &&
            port_of(json, "peer_port", &n->peer_port) && port_of(json, "http_port", &n->http_port) &&
            port_of(json, "kafka_port", &n->kafka_port);
 }
@@ -215,6 +227,9 @@ bool local_load(struct local_cluster *c, const char *directory)
         c->count++;
     }
     c->founders = (unsigned)json_integer_value(json_object_get(root, "founders"));
+    c->cores = (unsigned)json_integer_value(json_object_get(root, "cores"));
+    c->cores += c->cores == 0;
+    c->cores_max = (unsigned)(c->nodes[0].peer_port - c->nodes[0].client_port);
     json_decref(root);
     if (!ok || c->founders < 1 || c->founders > c->count || c->founders > LOCAL_FOUNDERS_MAX) {
         return local_fail(c, "%s is corrupt; remove %s and start a new cluster", path, c->directory);
@@ -267,7 +282,15 @@ void local_make_parents(const char *path)
 bool local_create(struct local_cluster *c, const char *directory, unsigned count, int64_t port_base,
                   const struct cli_list *node_options)
 {
+    return local_create_with_cores(c, directory, count, 0, port_base, node_options);
+}
+
+bool local_create_with_cores(struct local_cluster *c, const char *directory, unsigned count, unsigned cores,
+                             int64_t port_base, const struct cli_list *node_options)
+{
     memset(c, 0, sizeof(*c));
+    c->cores = cores > 0 ? cores : 1;
+    c->cores_max = cores == 0 ? 1 : cores > CORES_MAX_LOWEST ? cores : CORES_MAX_LOWEST;
     c->count = c->founders = count;
     c->is_new = true;
     local_make_parents(directory);
@@ -286,6 +309,19 @@ bool local_create(struct local_cluster *c, const char *directory, unsigned count
              (uint64_t)cli_wall_ms() << 12 ^ (uint64_t)getpid());
     return add_node_options(c, node_options) && choose_ports(c, port_base) && make_directories(c) &&
            local_save(c);
+}
+
+bool local_change_cores(struct local_cluster *c, unsigned cores)
+{
+    if (cores > c->cores_max) {
+        return local_fail(
+            c,
+            "the ports of the cluster in %s leave space for %u core%s. For more, run `flotilla local "
+            "destroy`, and start a new cluster with --cores",
+            c->directory, c->cores_max, c->cores_max > 1 ? "s" : "");
+    }
+    c->cores = cores;
+    return local_save(c);
 }
 
 /* Appends an address to a comma-separated list, unless it does not fit. */
@@ -369,10 +405,9 @@ bool local_admin_profile(struct local_cluster *c, struct cli_profile *profile)
 static bool choose_next_ports(struct local_cluster *c, struct local_node *n)
 {
     uint16_t taken;
-    int64_t last = c->nodes[c->count - 1].client_port;
-    for (int64_t first = last + PORTS_PER_NODE; first + PORTS_PER_NODE <= UINT16_MAX;
-         first += PORTS_PER_NODE) {
-        *n = node_with_ports(c->count + 1, first);
+    int64_t last = c->nodes[c->count - 1].client_port, step = ports_per_node(c);
+    for (int64_t first = last + step; first + step <= UINT16_MAX; first += step) {
+        *n = node_with_ports(c, c->count + 1, first);
         if (node_ports_free(n, &taken)) {
             return true;
         }

@@ -53,6 +53,8 @@ struct local_cluster {
     char cluster_id[64];
     unsigned count;
     unsigned founders;
+    unsigned cores;     /* Of each node. A change applies when a node starts. */
+    unsigned cores_max; /* The number of cores for which the nodes' ports leave space. */
     struct local_node nodes[LOCAL_NODES_MAX];
     char extra[2048];        /* Additional flotillad options, one per line. */
     bool is_new;             /* Set by local_create, until local_wait_ready returns. */
@@ -68,6 +70,12 @@ enum local_state { LOCAL_DOWN, LOCAL_RUNNING, LOCAL_PAUSED };
  * the directory already contains a cluster. */
 bool local_create(struct local_cluster *c, const char *directory, unsigned count, int64_t port_base,
                   const struct cli_list *node_options);
+/* Works like local_create for nodes with `cores` cores, and leaves ports for at least eight. 0 selects the
+ * ten ports of a node that always has one core. */
+bool local_create_with_cores(struct local_cluster *c, const char *directory, unsigned count, unsigned cores,
+                             int64_t port_base, const struct cli_list *node_options);
+/* Stores the number of cores with which nodes start from now on. Fails above `cores_max`. */
+bool local_change_cores(struct local_cluster *c, unsigned cores);
 /* Creates keys, an administrator and the nodes' security settings. Call it before the first start, and after
  * any change of the nodes' hosts, which the certificates contain. */
 bool local_secure(struct local_cluster *c);

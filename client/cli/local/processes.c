@@ -2,6 +2,7 @@
 #include "client/cli/init/cluster_files.h"
 #include "client/cli/local/local_internal.h"
 
+#include "node/config/memory_budget.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -214,7 +215,8 @@ static void memory_argument(const struct local_cluster *c, struct arguments *a)
         return;
     }
     uint64_t mib = (local_host_memory_bytes() >> 20) / 4 / c->count;
-    argument(a, "--memory-bytes=%" PRIu64 "MiB", mib < MIN_MIB ? MIN_MIB : (mib > MAX_MIB ? MAX_MIB : mib));
+    uint64_t min_mib = c->cores > 2 ? c->cores * (MEMORY_BUDGET_MIN_BYTES >> 20) : MIN_MIB;
+    argument(a, "--memory-bytes=%" PRIu64 "MiB", mib < min_mib ? min_mib : (mib > MAX_MIB ? MAX_MIB : mib));
 }
 
 /* Only the programs of this machine reach an open loopback cluster, so its webhooks may call them. */
@@ -275,6 +277,9 @@ static void node_arguments(const struct local_cluster *c, const struct local_nod
         webhook_argument(c, n, a);
         secrets_key_argument(c, a);
         memory_argument(c, a);
+    }
+    if ((!is_other || c->cores_max > 1) && strstr(c->extra, "--cores") == NULL) {
+        argument(a, "--cores=%u", c->cores);
     }
     if (c->secure) {
         char security[4200];

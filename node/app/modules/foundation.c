@@ -28,8 +28,9 @@ static int read_initial_users(struct module_start *s)
 {
     struct node *n = s->node;
     const char *path = n->config.security.initial_users_file;
-    return path[0] == '\0' ? 0
-                           : initial_users_read(&n->initial_users, n->env, path, s->message, s->message_size);
+    return path[0] == '\0' || !node_is_first_core(n)
+               ? 0
+               : initial_users_read(&n->initial_users, n->env, path, s->message, s->message_size);
 }
 
 static void free_initial_users(struct node *n)
@@ -41,7 +42,7 @@ static int read_definitions(struct module_start *s)
 {
     struct node *n = s->node;
     const char *path = n->config.definitions_file;
-    return path[0] == '\0'
+    return path[0] == '\0' || !node_is_first_core(n)
                ? 0
                : definitions_file_read(n->env, path, &n->definitions_file, s->message, s->message_size);
 }

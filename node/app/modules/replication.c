@@ -45,6 +45,7 @@ static int start_rpc(struct module_start *s)
                                         .node_id = c->node_id,
                                         .security = c->security.peer_security,
                                         .keyring = n->keyring,
+                                        .siblings = n->siblings,
                                         .guests_need_tls = is_alone && !accepts_plaintext_nodes(c),
                                         .queue_bytes_max = c->peer_queue_bytes,
                                         .handshakes_max = n->files.peer_handshakes};
@@ -281,6 +282,7 @@ static int start_cluster(struct module_start *s)
                                             .dismiss_clients = node_dismiss_clients,
                                             .describe_space = node_describe_space,
                                             .expelled = node_on_expelled,
+                                            .cores_changed = node_on_cores_changed,
                                             .data = n};
     int rv = cluster_start(&options, &n->cluster, node_on_cluster_started);
     if (rv != 0) {

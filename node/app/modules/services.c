@@ -90,6 +90,8 @@ static void on_switch(void *data, struct rpc_restore order)
     if (n->stopping)
         return; /* The next process learns of the switch again. */
     LOG(n->logger, LOG_INFO, "switching to the restored data", "job=%016" PRIx64, order.id);
+    if (n->switching != NULL)
+        n->switching(n->host);
     n->switch_order = order;
     n->config.peer_port = node_peer_port(n);
     node_begin_stop(n, false);
@@ -213,6 +215,14 @@ static void leave_shared_ports(struct node *n)
     listeners_leave_host(n, node_stop_next);
 }
 
+static void await_other_cores(struct node *n)
+{
+    if (n->drained != NULL)
+        n->drained(n->stopped_data);
+    else
+        node_stop_next(n);
+}
+
 static void drain_clients(struct node *n)
 {
     api_drain(&n->endpoints.api);
@@ -298,6 +308,7 @@ static const struct module modules[] = {
     {.stop_async = stop_contracts},
     {.stop_async = stop_registry},
     {.stop_async = stop_decoder},
+    {.stop_async = await_other_cores},
     {.stop_async = leave_shared_ports},
     {.stop_async = stop_http},
     {.stop_async = drain_clients},

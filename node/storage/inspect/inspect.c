@@ -1,5 +1,7 @@
 /* Determines the kind of path to inspect, and traverses data and replica directories. */
 #include "node/storage/inspect/inspect.h"
+#include "node/base/node_id.h"
+#include "node/storage/core_dirs.h"
 #include "node/storage/identity.h"
 #include "node/storage/inspect/inspect_internal.h"
 #include "proto/util/memory.h"
@@ -260,12 +262,39 @@ static int inspect_data_directory(struct inspect *in, const char *directory)
     return status == 0 ? inspect_groups(in, directory) : status;
 }
 
+/* Each core has a journal and a WAL of its own, which describe only its replicas. */
+static int inspect_host_directory(struct inspect *in, const char *directory)
+{
+    uint64_t cores = core_dirs_list(in->env, directory);
+    int status = inspect_data_directory(in, directory);
+
+    for (uint32_t core = 1; status == 0 && core < HOST_CORES_MAX; core++) {
+        struct inspect other = {.env = in->env,
+                                .callbacks = in->callbacks,
+                                .data = in->data,
+                                .summary = in->summary,
+                                .message = in->message,
+                                .message_size = in->message_size};
+        char path[FORMAT_PATH_MAX];
+        struct listing l = {0};
+
+        core_dir_path(directory, core, path);
+        if (cores & UINT64_C(1) << core && (status = env_dir_list(in->env, path, list_entry, &l)) != 0)
+            inspect_failed(in, status, path);
+        else if (l.has_identity || l.has_groups)
+            status = inspect_data_directory(&other, path);
+        listing_close(&l);
+        inspect_free_replicas(&other);
+    }
+    return status;
+}
+
 static int inspect_directory(struct inspect *in, const char *path, const struct listing *l)
 {
     uint64_t raft_group_id;
 
     if (l->has_identity || l->has_groups)
-        return inspect_data_directory(in, path);
+        return inspect_host_directory(in, path);
     if (l->segment_count > 0 || group_name_parse(base_name(path), &raft_group_id))
         return inspect_group(in, path, l);
     if (l->has_wal_files || strcmp(base_name(path), "wal") == 0)
