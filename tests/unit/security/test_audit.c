@@ -1,5 +1,7 @@
 /* Tests the audit log on a simulated disk. */
 #include "node/security/audit.h"
+#include "node/base/node_id.h"
+#include "node/env/host_shared.h"
 #include "proto/util/memory.h"
 #include "tests/sim/env/env_sim.h"
 #include "tests/unit/run_until.h"
@@ -184,6 +186,35 @@ static void test_start_fails_if_the_file_cannot_be_created(void **state)
     assert_non_null(strstr(f->message, "audit-log-file /missing/audit"));
 }
 
+static void on_other_closed(void *data)
+{
+    (void)data;
+}
+
+static void test_cores_of_a_host_share_the_file_and_the_rate_of_failures(void **state)
+{
+    struct fixture *f = *state;
+    struct metrics metrics;
+    struct audit *other;
+    close_log(f);
+    struct host_shared shared = {.audit = audit_file_create(&f->config)};
+    f->config.host = &shared;
+    assert_int_equal(open_log(f), 0);
+    f->config.node_id = node_id_of(1, 1);
+    metrics_init(&metrics);
+    assert_int_equal(audit_open(sim_host_add_loop(f->host), NULL, &metrics, &f->config, &other, NULL, 0), 0);
+    for (unsigned i = 0; i < 3000; i++)
+        audit_record(i % 2 == 0 ? f->audit : other, &denial);
+    size_t count = read_lines(f, "/audit");
+    assert_int_equal(count, 2000 + 2); /* Each core reports its gap. */
+    for (size_t i = 0; i < count; i++)
+        assert_int_equal(json_integer_value(json_object_get(json_array_get(f->lines, i), "node")), 1);
+    audit_close(other, on_other_closed, NULL);
+    close_log(f);
+    metrics_close(&metrics);
+    audit_file_destroy(shared.audit);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
@@ -195,6 +226,7 @@ int main(void)
         TEST(test_event_survives_close_and_a_partial_last_line),
         TEST(test_rotation_keeps_four_files),
         TEST(test_start_fails_if_the_file_cannot_be_created),
+        TEST(test_cores_of_a_host_share_the_file_and_the_rate_of_failures),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

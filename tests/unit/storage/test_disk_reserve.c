@@ -1,5 +1,6 @@
 /* Tests the disk reserve on a simulated disk. */
 #include "node/storage/disk_reserve.h"
+#include "node/storage/disk_state.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include "tests/sim/env/env_sim.h"
@@ -128,6 +129,31 @@ static void test_setting_is_limited_by_the_disk_and_zero_disables_it(void **stat
     assert_int_equal(leave(f, 0), DISK_SPACE_OK);
 }
 
+static void on_other_closed(void *data)
+{
+    (void)data;
+}
+
+static void test_cores_of_a_host_share_one_file_and_their_charges(void **state)
+{
+    struct fixture *f = *state;
+    static struct disk_state shared;
+    close_reserve(f);
+    f->reserve = disk_reserve_open_shared(f->env, NULL, "/data", RESERVE, &shared);
+    struct disk_reserve *other = disk_reserve_follow(f->env, &shared);
+    assert_int_equal(free_bytes(f), DISK - FILE_BYTES);
+    disk_reserve_charge(f->reserve, DISK - RESERVE);
+    assert_int_equal(disk_reserve_space(other), DISK_SPACE_OK);
+    disk_reserve_charge(other, 1);
+    assert_int_equal(disk_reserve_space(f->reserve), DISK_SPACE_LOW);
+    assert_int_equal(leave(f, RESERVE / 2 - 1), DISK_SPACE_CRITICAL);
+    assert_int_equal(disk_reserve_space(other), DISK_SPACE_CRITICAL);
+    disk_reserve_note_unwritten(other, DISK - RESERVE + 1);
+    assert_int_equal(leave(f, DISK), DISK_SPACE_LOW);
+    disk_reserve_close(other, on_other_closed, NULL);
+    assert_int_equal(leave(f, DISK), DISK_SPACE_OK);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
@@ -138,6 +164,7 @@ int main(void)
         TEST(test_charged_bytes_count_until_the_next_measurement),
         TEST(test_unwritten_bytes_count_in_every_measurement),
         TEST(test_setting_is_limited_by_the_disk_and_zero_disables_it),
+        TEST(test_cores_of_a_host_share_one_file_and_their_charges),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

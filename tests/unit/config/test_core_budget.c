@@ -1,0 +1,101 @@
+/* Tests that the cores of a host divide its settings and its descriptors. */
+#include "node/base/node_id.h"
+#include "node/config/core_budget.h"
+#include "node/frontend/common/file_budget.h"
+#include "proto/error.h"
+#include <setjmp.h>
+#include <stdarg.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#define MIB (UINT64_C(1) << 20)
+#define GIB (UINT64_C(1) << 30)
+
+static struct node_config core_of(uint32_t core, uint32_t cores, uint32_t core_count)
+{
+    struct node_config c;
+    config_defaults(&c);
+    c.node_id = node_id_of(7, core);
+    c.cores = cores;
+    c.core_count = core_count;
+    return c;
+}
+
+static void test_parts_of_all_cores_add_up_to_the_settings(void **state)
+{
+    (void)state;
+    for (uint32_t cores = 1; cores <= HOST_CORES_MAX; cores++) {
+        uint64_t memory = 0, replicas = 0, sessions = 0, scrub = 0;
+        for (uint32_t core = 0; core < cores; core++) {
+            struct node_config c = core_of(core, cores, cores);
+            core_budget_divide(&c, 64 * GIB);
+            memory += c.memory_bytes;
+            replicas += c.max_replicas;
+            sessions += c.max_fetch_sessions;
+            scrub += c.scrub_bytes_per_s;
+            assert_true(c.log_cache_bytes < c.memory_bytes / 4);
+            assert_in_range(c.flush_threads, 2, 4);
+            assert_int_equal(c.max_connections, 10000);
+        }
+        assert_int_equal(memory, 4 * GIB);
+        assert_int_equal(replicas, 20000);
+        assert_int_equal(sessions, 1000);
+        assert_int_equal(scrub, 8 * MIB);
+    }
+}
+
+static void test_remaining_core_can_take_all_replicas_of_the_surplus_ones(void **state)
+{
+    (void)state;
+    struct node_config remaining = core_of(0, 1, 8), surplus = core_of(7, 1, 8);
+    remaining.memory_bytes = surplus.memory_bytes = 128 * MIB;
+    assert_int_equal(core_budget_check(&surplus, 0, NULL, 0), 0);
+    core_budget_divide(&remaining, 0);
+    core_budget_divide(&surplus, 0);
+    assert_int_equal(remaining.max_replicas, 20000);
+    assert_int_equal(surplus.memory_bytes, 64 * MIB);
+}
+
+static void test_too_little_memory_for_the_cores_is_an_error(void **state)
+{
+    (void)state;
+    char message[256];
+    struct node_config c = core_of(0, 8, 8);
+    assert_int_equal(core_budget_check(&c, GIB, message, sizeof message), 0); /* The default grows. */
+    assert_int_equal(core_budget_check(&c, 512 * MIB, message, sizeof message), ERR_INVALID_CONFIG);
+    c.memory_bytes = 256 * MIB;
+    assert_int_equal(core_budget_check(&c, 64 * GIB, message, sizeof message), ERR_INVALID_CONFIG);
+    assert_string_equal(message, "memory-bytes is 256 MiB, but 8 cores need at least 512 MiB; raise "
+                                 "memory-bytes, or set cores to at most 4");
+}
+
+static void test_descriptors_of_all_cores_fit_into_the_limit(void **state)
+{
+    (void)state;
+    for (uint32_t cores = 2; cores <= HOST_CORES_MAX; cores++) {
+        struct node_config c = core_of(0, cores, cores);
+        c.peer_count = cores % (CONFIG_PEERS_MAX + 1);
+        c.sqs_port = 9324;
+        strcpy(c.webhook_hosts, "example.org");
+        for (c.file_limit = file_budget_minimum(&c); c.file_limit < 4 * MIB; c.file_limit += c.file_limit / 2) {
+            const struct file_budget b = file_budget_divide(&c);
+            uint64_t own = 2 * c.peer_count * cores + b.http_connections + b.sqs_connections + b.segment_files +
+                           b.peer_handshakes + b.overflow_connections + b.admin_connections;
+            assert_true(cores * own + b.client_connections < c.file_limit);
+            assert_true(b.segment_files > 0 && b.client_connections > 0);
+        }
+        assert_int_equal(file_budget_divide(&c).client_connections, c.max_connections);
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_parts_of_all_cores_add_up_to_the_settings),
+        cmocka_unit_test(test_remaining_core_can_take_all_replicas_of_the_surplus_ones),
+        cmocka_unit_test(test_too_little_memory_for_the_cores_is_an_error),
+        cmocka_unit_test(test_descriptors_of_all_cores_fit_into_the_limit),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
