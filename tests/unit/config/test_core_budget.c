@@ -78,10 +78,11 @@ static void test_descriptors_of_all_cores_fit_into_the_limit(void **state)
         c.peer_count = cores % (CONFIG_PEERS_MAX + 1);
         c.sqs_port = 9324;
         strcpy(c.webhook_hosts, "example.org");
-        for (c.file_limit = file_budget_minimum(&c); c.file_limit < 4 * MIB; c.file_limit += c.file_limit / 2) {
+        for (c.file_limit = file_budget_minimum(&c); c.file_limit < 4 * MIB;
+             c.file_limit += c.file_limit / 2) {
             const struct file_budget b = file_budget_divide(&c);
-            uint64_t own = 2 * c.peer_count * cores + b.http_connections + b.sqs_connections + b.segment_files +
-                           b.peer_handshakes + b.overflow_connections + b.admin_connections;
+            uint64_t own = 2 * c.peer_count * cores + b.http_connections + b.sqs_connections +
+                           b.segment_files + b.peer_handshakes + b.overflow_connections + b.admin_connections;
             assert_true(cores * own + b.client_connections < c.file_limit);
             assert_true(b.segment_files > 0 && b.client_connections > 0);
         }

@@ -72,6 +72,7 @@ static void test_concurrent_cores_get_the_configured_limits_once(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_concurrent_cores_get_the_configured_limits_once)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_concurrent_cores_get_the_configured_limits_once)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

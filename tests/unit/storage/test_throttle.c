@@ -1,4 +1,5 @@
 /* Tests the throttle with greedy readers, in simulated time. */
+#include "node/env/cores/core_count.h"
 #include "node/storage/throttle.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
@@ -93,6 +94,15 @@ static void test_throttle_starts_at_maximum_rate_while_appends_are_fast(void **s
     assert_about(r->bytes, MAX);
 }
 
+static void test_throttle_of_one_core_runs_at_its_part(void **state)
+{
+    struct fixture *f = *state;
+    env_set_core_count(f->throttle.env, 4);
+    struct greedy_reader *r = start_reader(f, 0, THROTTLE_URGENT);
+    run(f, 1, fast_ns);
+    assert_about(r->bytes, MAX / 4);
+}
+
 static void test_throttle_falls_to_minimum_under_congestion_and_recovers(void **state)
 {
     struct fixture *f = *state;
@@ -168,6 +178,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_throttle_starts_at_maximum_rate_while_appends_are_fast, set_up,
                                         tear_down),
+        cmocka_unit_test_setup_teardown(test_throttle_of_one_core_runs_at_its_part, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_throttle_falls_to_minimum_under_congestion_and_recovers, set_up,
                                         tear_down),
         cmocka_unit_test_setup_teardown(test_throttle_stays_at_maximum_if_disk_is_always_slow, set_up,
