@@ -4,7 +4,7 @@
 #include "node/config/memory_budget.h"
 #include "node/service/access/authorize.h"
 #include "node/service/charged_session.h"
-#include "node/service/host_limits.h"
+#include "node/service/host/host_limits.h"
 #include "node/service/service.h"
 #include "proto/batch.h"
 #include "proto/util/memory.h"

@@ -2,7 +2,7 @@
 #include "node/service/session.h"
 #include "node/base/peer_host.h"
 #include "node/env/sabotage.h"
-#include "node/service/host_limits.h"
+#include "node/service/host/host_limits.h"
 #include "node/service/metadata_view.h"
 #include "node/service/service.h"
 #include "proto/util/units.h"

@@ -23,7 +23,7 @@
 #include "node/env/work/pace.h"
 #include "node/frontend/common/server.h"
 #include "node/service/access/login.h"
-#include "node/service/host_limits.h"
+#include "node/service/host/host_limits.h"
 #include "node/service/monitor/clients.h"
 
 enum {

@@ -5,7 +5,7 @@
 #include "node/env/sabotage.h"
 #include "node/security/user_tag.h"
 #include "node/service/access/login_internal.h"
-#include "node/service/host_limits.h"
+#include "node/service/host/host_limits.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include <inttypes.h>

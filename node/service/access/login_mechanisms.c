@@ -7,7 +7,7 @@
 #include "node/service/access/authorize.h"
 #include "node/service/access/imported_users.h"
 #include "node/service/access/login_internal.h"
-#include "node/service/host_limits.h"
+#include "node/service/host/host_limits.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
 

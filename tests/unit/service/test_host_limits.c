@@ -1,5 +1,5 @@
 /* Tests the limits of a host from several threads. The results do not depend on their order. */
-#include "node/service/host_limits.h"
+#include "node/service/host/host_limits.h"
 #include "proto/util/units.h"
 #include <pthread.h>
 #include <sched.h>

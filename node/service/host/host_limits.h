@@ -3,8 +3,8 @@
  *
  * Any thread may call these functions. No lock is held for longer than a lookup, except that of hashing,
  * which only workers take. */
-#ifndef SERVICE_HOST_LIMITS_H
-#define SERVICE_HOST_LIMITS_H
+#ifndef SERVICE_HOST_HOST_LIMITS_H
+#define SERVICE_HOST_HOST_LIMITS_H
 
 #include "node/config/config.h"
 #include "node/env/host_shared.h"

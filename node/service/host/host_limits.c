@@ -1,5 +1,5 @@
 /* The locks around the tables that the cores of a host share; see host_limits.h. */
-#include "node/service/host_limits.h"
+#include "node/service/host/host_limits.h"
 #include "node/service/access/login_internal.h"
 #include "proto/util/memory.h"
 #include <pthread.h>
