@@ -1,6 +1,8 @@
 /* Starts and stops in-process test nodes, and implements the native requests that most tests need. */
 #include "tests/unit/support/local_nodes.h"
 #include "node/app/node_internal.h"
+#include "node/base/node_id.h"
+#include "node/cluster/cluster.h"
 #include "node/env/env_ops.h"
 #include "node/service/access/access.h"
 #include "proto/batch.h"
@@ -80,11 +82,96 @@ static void configure_users(struct local_nodes *cluster, unsigned index, const s
     assert_int_equal(env_dir_sync(env, cluster->directory), 0);
 }
 
+static struct env *open_loop(void *data, uint32_t core)
+{
+    struct local_host *h = data;
+    assert_true(core < LOCAL_NODES_CORES_MAX);
+    return sim_host_add_loop(h->cluster->hosts[h - h->cluster->processes]);
+}
+
+static void on_core_started(void *data, uint32_t core, struct node *n)
+{
+    struct local_host *h = data;
+    h->cluster->cores[h - h->cluster->processes][core] = n;
+}
+
+static void on_core_stopping(void *data, uint32_t core, struct node *n)
+{
+    (void)n;
+    on_core_started(data, core, NULL);
+}
+
+static void on_host_failed(void *data, int status, const char *message)
+{
+    (void)data;
+    if (status != ERR_NODE_RETIRED)
+        fail_msg("a host has failed: %s", message);
+}
+
+static void start_host(struct local_nodes *cluster, unsigned index)
+{
+    static const struct host_callbacks callbacks = {.open_loop = open_loop,
+                                                    .node_started = on_core_started,
+                                                    .node_stopping = on_core_stopping,
+                                                    .fatal = on_host_failed};
+    struct local_host *h = &cluster->processes[index];
+    char message[1024] = "";
+    assert_non_null(cluster->sim);
+    h->cluster = cluster;
+    if (host_start(local_nodes_env(cluster, index), &cluster->configs[index], &callbacks, h, &h->host,
+                   message, sizeof(message)) != 0)
+        fail_msg("node %u: %s", index + 1, message);
+    cluster->nodes[index] = host_first_node(h->host);
+}
+
+/* Returns true if `n` knows exactly the wanted cores of the host at `index`, and each of them as active. */
+static bool knows_cores(const struct local_nodes *cluster, const struct node *n, unsigned index)
+{
+    for (uint32_t core = 1; core < LOCAL_NODES_CORES_MAX; core++) {
+        const struct node_meta *meta =
+            metadata_node(cluster_metadata(n->cluster), node_id_of(index + 1, core));
+        bool runs = cluster->cores[index][core] != NULL;
+        if (core < cluster->configs[index].cores ? !runs || meta == NULL || meta->state != NODE_ACTIVE
+                                                 : runs || meta != NULL)
+            return false;
+    }
+    return true;
+}
+
+static bool have_wanted_cores(void *data)
+{
+    const struct local_nodes *cluster = data;
+    for (unsigned i = 0; i < cluster->count; i++) {
+        for (unsigned core = 0; core < LOCAL_NODES_CORES_MAX; core++) {
+            const struct node *n = core == 0 ? cluster->nodes[i] : cluster->cores[i][core];
+            for (unsigned k = 0; n != NULL && k < cluster->count; k++)
+                if (cluster->processes[k].host != NULL && !knows_cores(cluster, n, k))
+                    return false;
+        }
+    }
+    return true;
+}
+
+void local_nodes_await_cores(struct local_nodes *cluster)
+{
+    enum { MOVES_MS = 120000 };
+    assert_true(sim_run_until(cluster->sim, MOVES_MS * UINT64_C(1000000), have_wanted_cores, cluster));
+}
+
+void local_nodes_connect_core(const struct local_nodes *cluster, unsigned index, unsigned core,
+                              struct client *c)
+{
+    const struct node *n = core == 0 ? cluster->nodes[index] : cluster->cores[index][core];
+    client_start(c, local_nodes_env(cluster, index), node_client_port(n));
+}
+
 void local_nodes_start_node(struct local_nodes *cluster, unsigned index)
 {
     char message[1024] = "";
-    if (node_start(local_nodes_env(cluster, index), &cluster->configs[index], &cluster->nodes[index], message,
-                   sizeof(message)) != 0)
+    if (cluster->configs[index].cores > 1 || cluster->processes[index].cluster != NULL)
+        start_host(cluster, index);
+    else if (node_start(local_nodes_env(cluster, index), &cluster->configs[index], &cluster->nodes[index],
+                        message, sizeof(message)) != 0)
         fail_msg("node %u: %s", index + 1, message);
 }
 
@@ -202,6 +289,7 @@ static void open_simulated(struct local_nodes *cluster, uint64_t seed, unsigned 
 {
     start_simulated(cluster, seed, count, users, adjust);
     wait_for_controller(cluster);
+    local_nodes_await_cores(cluster);
 }
 
 void local_nodes_start_simulated(struct local_nodes *cluster, uint64_t seed, unsigned count)
@@ -232,6 +320,8 @@ void local_nodes_open_with_users(struct local_nodes *cluster, uint64_t seed, uns
 void local_nodes_kill_node(struct local_nodes *cluster, unsigned index)
 {
     sim_host_kill(cluster->hosts[index]);
+    cluster->processes[index].host = NULL;
+    memset(cluster->cores[index], 0, sizeof(cluster->cores[index]));
     cluster->nodes[index] = NULL;
 }
 
@@ -249,7 +339,11 @@ void local_nodes_stop_node(struct local_nodes *cluster, unsigned index, bool pla
 {
     struct env *env = local_nodes_env(cluster, index);
     bool stopped = false;
-    node_stop(cluster->nodes[index], planned, on_stopped, &stopped);
+    if (cluster->processes[index].host != NULL)
+        host_stop(cluster->processes[index].host, planned, on_stopped, &stopped);
+    else
+        node_stop(cluster->nodes[index], planned, on_stopped, &stopped);
+    cluster->processes[index].host = NULL;
     cluster->nodes[index] = NULL;
     run_until(env, is_true, &stopped, READY_MS);
 }

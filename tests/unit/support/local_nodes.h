@@ -2,11 +2,14 @@
  * local_nodes_close removes.
  *
  * The nodes either share one libuv event loop or run on simulated hosts. In a simulation, waiting takes no
- * real time and timing is deterministic. All functions fail the test on an unexpected error. */
+ * real time and timing is deterministic. All functions fail the test on an unexpected error.
+ *
+ * A simulated node whose configuration sets `cores` above 1 runs as a host (node/app/host.h). Its cores are
+ * started, stopped and killed together. */
 #ifndef UNIT_SUPPORT_LOCAL_NODES_H
 #define UNIT_SUPPORT_LOCAL_NODES_H
 
-#include "node/app/node.h"
+#include "node/app/host.h"
 #include "tests/sim/env/env_sim.h"
 #include "tests/unit/support/native_client.h"
 
@@ -15,6 +18,12 @@
 enum {
     LOCAL_NODES_MAX = 3, /* The size of the usual test cluster. */
     LOCAL_NODES_CAPACITY = 5,
+    LOCAL_NODES_CORES_MAX = 8,
+};
+
+struct local_host {
+    struct local_nodes *cluster; /* NULL unless the node has ever had several cores. */
+    struct host *host;
 };
 
 struct local_nodes {
@@ -25,6 +34,8 @@ struct local_nodes {
     unsigned count;
     struct node *nodes[LOCAL_NODES_CAPACITY]; /* Entry i is node i + 1, or NULL while that node is stopped. */
     struct node_config configs[LOCAL_NODES_CAPACITY];
+    struct local_host processes[LOCAL_NODES_CAPACITY];
+    struct node *cores[LOCAL_NODES_CAPACITY][LOCAL_NODES_CORES_MAX]; /* The running cores of each host. */
     unsigned stopped;
     char directory[64];
     const char *const *users; /* NULL unless the cluster was opened with users. */
@@ -62,6 +73,11 @@ void local_nodes_connect(const struct local_nodes *cluster, unsigned index, stru
 /* Connects `c` and logs in as `user`. Waits until the node can check credentials. */
 void local_nodes_connect_as(const struct local_nodes *cluster, unsigned index, struct client *c,
                             const char *user);
+/* Works like local_nodes_connect in a cluster without users, for any core of a host. */
+void local_nodes_connect_core(const struct local_nodes *cluster, unsigned index, unsigned core,
+                              struct client *c);
+/* Waits until each running host runs exactly the cores of its configuration, and all know them as active. */
+void local_nodes_await_cores(struct local_nodes *cluster);
 void local_nodes_stop_node(struct local_nodes *cluster, unsigned index, bool planned);
 void local_nodes_start_node(struct local_nodes *cluster, unsigned index);
 /* Returns the value of the unlabeled metric `name` on node `index` + 1. */
