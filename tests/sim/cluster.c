@@ -12,6 +12,15 @@
 
 enum { MS = 1000000 };
 #define DATA_DIR "/data"
+/* Visits the cores of a host from core 0, including those that it does not have. */
+#define FOR_EACH_CORE(core, first) for (struct sim_node *core = (first); core != NULL; core = next_core(core))
+
+static struct sim_node *next_core(struct sim_node *n)
+{
+    return core_of_node(n->id) + 1 < n->cluster->options.cores ? n + CLUSTER_MAX_HOSTS : NULL;
+}
+
+static void count(struct sim_node *n);
 
 /* ---- starting ---- */
 
@@ -21,8 +30,9 @@ static void configure_listeners(struct node_config *c, bool has_protocols)
     int size = snprintf(text, sizeof(text),
                         "native://:%d kafka://:%d outside=native://:19192?advertise=gateway:%u "
                         "outside=kafka://:19092?advertise=gateway:%u",
-                        CLUSTER_CLIENT_PORT, CLUSTER_KAFKA_PORT, CLUSTER_OUTSIDE_CLIENT_PORT + c->node_id,
-                        CLUSTER_OUTSIDE_KAFKA_PORT + c->node_id);
+                        CLUSTER_CLIENT_PORT, CLUSTER_KAFKA_PORT,
+                        cluster_outside_port(CLUSTER_OUTSIDE_CLIENT_PORT, c->node_id),
+                        cluster_outside_port(CLUSTER_OUTSIDE_KAFKA_PORT, c->node_id));
     if (has_protocols)
         snprintf(text + size, sizeof(text) - (size_t)size, " amqp://:%d nats://:%d", CLUSTER_AMQP_PORT,
                  CLUSTER_NATS_PORT);
@@ -49,6 +59,9 @@ static void configure(struct sim_node *n, const struct sim_cluster_options *opti
     struct node_config *c = &n->config;
     config_defaults(c);
     c->node_id = n->id;
+    c->cores = options->cores > 1 ? options->cores : 1;
+    if (options->mixes_cores)
+        c->cores = 1 + (uint32_t)sim_random(n->cluster->sim, c->cores);
     c->http_off = true;
     configure_security(&c->security, options);
     c->guards_off = options->guards_off;
@@ -68,7 +81,8 @@ static void configure(struct sim_node *n, const struct sim_cluster_options *opti
     c->leader_return_delay_ms = options->leader_return_delay_ms;
     c->entry_memory_bytes = options->entry_memory_bytes;
     c->cache_bytes = options->cache_bytes;
-    snprintf(c->rack, sizeof(c->rack), CLUSTER_RACK_FORMAT, n->id);
+    if (!options->has_no_racks)
+        snprintf(c->rack, sizeof(c->rack), CLUSTER_RACK_FORMAT, n->id);
     c->max_fetch_sessions = 2 * n->id; /* Some clients get no session. */
     c->shutdown_timeout_ms = 2000;
     c->retention_check_ms = c->cleaner_check_ms = 200;
@@ -105,10 +119,10 @@ static void configure(struct sim_node *n, const struct sim_cluster_options *opti
 
 static void on_fatal(void *data, int status, const char *message)
 {
-    (void)status;
     struct sim_node *n = data;
     (void)message;
-    n->failed = true;
+    FOR_EACH_CORE (core, n)
+        core->failed = true;
     if (status == ERR_NODE_RETIRED || status == ERR_NODE_MISMATCH)
         n->expelled_status = status;
 }
@@ -122,9 +136,13 @@ static uint64_t now_ns(const struct sim_node *n)
 static void end_process(struct sim_node *n, uint64_t down_ns)
 {
     sim_host_kill(n->host);
-    assert_unregister_logger(n->logger);
-    n->node = NULL;
-    n->failed = n->stopped = n->stopping = n->frozen = n->is_joining = n->is_switching = false;
+    FOR_EACH_CORE (core, n) {
+        assert_unregister_logger(core->logger);
+        core->node = NULL;
+        core->failed = core->stopped = core->stopping = core->frozen = core->is_switching = false;
+    }
+    n->process = NULL;
+    n->is_joining = n->has_exited = false;
     n->restart_ns = cluster_node_is_member(n) ? now_ns(n) + down_ns : UINT64_MAX;
 }
 
@@ -140,12 +158,21 @@ static void prepare_process(struct sim_node *n)
         accounts_write_file(env, n->cluster->is_successor); /* A fault may have removed it. */
 }
 
+static struct env *open_loop(void *data, uint32_t core)
+{
+    const struct sim_node *n = data;
+    ASSERT(core < n->cluster->options.cores);
+    return sim_host_add_loop(n->host);
+}
+
 static void start_in_vain(void *data)
 {
+    static const struct host_callbacks callbacks = {.open_loop = open_loop};
     struct sim_node *n = data;
     char message[1024];
-    if (node_start(sim_host_env(n->host), &n->config, &n->node, message, sizeof(message)) == 0)
-        n->logger = node_logger(n->node);
+    if (host_start(sim_host_env(n->host), &n->config, &callbacks, n, &n->process, message, sizeof(message)) ==
+        0)
+        n->logger = node_logger(host_first_node(n->process));
 }
 
 /* Cuts the power during the blocking part of the start, which recovers the journal and replays the WAL. */
@@ -219,8 +246,48 @@ static void observe_start(struct sim_node *n)
         n->cluster->observer.started(n->cluster->observer.data, n);
 }
 
+static void on_core_started(void *data, uint32_t core, struct node *node)
+{
+    struct sim_node *host = data, *n = cluster_node(host->cluster, node_id_of(host->id, core));
+    if (core > 0) {
+        n->config = host->config;
+        snprintf(n->config.data_dir, sizeof(n->config.data_dir), DATA_DIR "/cores/%u", core);
+        n->incarnation++;
+        counters_add(n->cluster->counters, "cores_started", 1);
+    }
+    n->node = node;
+    n->logger = node_logger(node);
+    observe_start(n);
+}
+
+static void on_core_stopping(void *data, uint32_t core, struct node *node)
+{
+    struct sim_node *host = data, *n = cluster_node(host->cluster, node_id_of(host->id, core));
+    (void)node;
+    count(n);
+    counters_add(n->cluster->counters, "cores_removed", host->process != NULL);
+    if (n->cluster->observer.stopping != NULL && !n->is_switching)
+        n->cluster->observer.stopping(n->cluster->observer.data, n);
+    n->stopping = true;
+    n->is_switching = false;
+    n->stop_count++;
+}
+
+static void on_core_stopped(void *data, uint32_t core)
+{
+    struct sim_node *host = data, *n = cluster_node(host->cluster, node_id_of(host->id, core));
+    n->stopped = n->stopping = core == 0;
+    if (core > 0)
+        n->node = NULL;
+}
+
 static bool start(struct sim_node *n)
 {
+    static const struct host_callbacks callbacks = {.open_loop = open_loop,
+                                                    .node_started = on_core_started,
+                                                    .node_stopping = on_core_stopping,
+                                                    .node_stopped = on_core_stopped,
+                                                    .fatal = on_fatal};
     char message[1024] = "";
     prepare_process(n);
     if (n->id > n->cluster->founders)
@@ -229,7 +296,8 @@ static bool start(struct sim_node *n)
         join(n);
         return false;
     }
-    int rv = node_start(sim_host_env(n->host), &n->config, &n->node, message, sizeof(message));
+    int rv =
+        host_start(sim_host_env(n->host), &n->config, &callbacks, n, &n->process, message, sizeof(message));
     if (rv != 0) {
         fail_start(n, rv, message);
         end_process(n, 200 * MS);
@@ -237,23 +305,38 @@ static bool start(struct sim_node *n)
     }
     /* With its id in its settings, a node that has joined keeps that id after the loss of its disk. */
     n->config.node_id_is_set |= n->id > n->cluster->founders;
-    n->logger = node_logger(n->node);
-    node_on_fatal(n->node, on_fatal, n);
-    observe_start(n);
     return true;
+}
+
+/* Links the cores that the hosts may have, in the order of their slots. */
+static void link_nodes(struct sim_cluster *c)
+{
+    struct sim_node *next = NULL;
+    for (unsigned core = cluster_has_cores(c) ? c->options.cores : 1; core-- > 0;) {
+        for (uint32_t id = c->count; id > 0; id--) {
+            struct sim_node *n = &c->nodes[slot_of_node(node_id_of(id, core))];
+            n->cluster = c;
+            n->id = node_id_of(id, core);
+            n->slot = slot_of_node(n->id);
+            n->first_core = &c->nodes[id - 1];
+            n->host = n->first_core->host;
+            n->next = next;
+            next = n;
+        }
+    }
 }
 
 static struct sim_node *create_node(struct sim_cluster *c)
 {
-    ASSERT(c->count < CLUSTER_MAX_NODES);
+    ASSERT(c->count + cluster_has_cores(c) < CLUSTER_MAX_HOSTS);
     struct sim_node *n = &c->nodes[c->count++];
     char name[16];
     snprintf(name, sizeof(name), "n%u", c->count);
-    n->cluster = c;
-    n->id = n->disk_of = c->count;
+    n->disk_of = c->count;
     n->is_lost = false;
     if (n->host == NULL)
         n->host = sim_host_create(c->sim, name);
+    link_nodes(c);
     if (c->options.bucket != NULL)
         sim_bucket_attach(c->options.bucket, n->host);
     configure(n, &c->options);
@@ -349,29 +432,32 @@ static void count(struct sim_node *n)
 
 void cluster_count(struct sim_cluster *c)
 {
-    for (unsigned i = 0; i < c->count; i++)
-        count(&c->nodes[i]);
+    CLUSTER_FOR_EACH_NODE (n, c)
+        count(n);
 }
 
 void cluster_unregister_loggers(struct sim_cluster *c)
 {
-    for (unsigned i = 0; i < c->count; i++)
-        assert_unregister_logger(c->nodes[i].logger);
+    CLUSTER_FOR_EACH_NODE (n, c)
+        assert_unregister_logger(n->logger);
 }
 
 void cluster_kill(struct sim_node *n, uint64_t down_ns)
 {
-    count(n);
-    end_process(n, down_ns);
+    FOR_EACH_CORE (core, n->first_core)
+        count(core);
+    end_process(n->first_core, down_ns);
 }
 
 void cluster_crash(struct sim_node *n, uint64_t down_ns)
 {
-    count(n);
-    if (n->node != NULL && !n->stopping)
-        wal_coverage_count_crash(n->node, n->cluster->counters);
+    FOR_EACH_CORE (core, n->first_core) {
+        count(core);
+        if (core->node != NULL && !core->stopping)
+            wal_coverage_count_crash(core->node, n->cluster->counters);
+    }
     sim_host_crash(n->host);
-    end_process(n, down_ns);
+    end_process(n->first_core, down_ns);
 }
 
 void cluster_crash_all(struct sim_cluster *c, uint64_t down_ns)
@@ -387,8 +473,14 @@ void cluster_destroy_nodes(struct sim_cluster *c)
         cluster_crash(n, 0);
         sim_disk_wipe(n->host);
         sim_host_step_wall_clock(n->host, -n->clock_jump_ms); /* It might not be in the minority any more. */
-        *n = (struct sim_node){
-            .cluster = c, .id = n->id, .host = n->host, .incarnation = n->incarnation, .is_lost = true};
+        FOR_EACH_CORE (core, n)
+            *core = (struct sim_node){.cluster = c,
+                                      .id = core->id,
+                                      .slot = core->slot,
+                                      .first_core = n,
+                                      .host = core->host,
+                                      .incarnation = core->incarnation,
+                                      .is_lost = true};
     }
     c->count = 0;
 }
@@ -396,19 +488,24 @@ void cluster_destroy_nodes(struct sim_cluster *c)
 static void on_stopped(void *data)
 {
     struct sim_node *n = data;
-    n->stopped = true;
+    n->has_exited = true;
 }
 
 void cluster_stop(struct sim_node *n)
 {
-    if (n->stopping || n->failed)
+    n = n->first_core;
+    struct host *process = n->process;
+    if (process == NULL || n->stopping || n->failed)
         return;
-    count(n);
-    if (n->cluster->observer.stopping != NULL)
-        n->cluster->observer.stopping(n->cluster->observer.data, n);
-    n->stopping = true;
-    n->stop_count++;
-    node_stop(n->node, true, on_stopped, n);
+    n->process = NULL;
+    host_stop(process, true, on_stopped, n);
+}
+
+void cluster_wipe(struct sim_node *n)
+{
+    sim_disk_wipe(n->host);
+    FOR_EACH_CORE (core, n->first_core)
+        core->wipe_count++;
 }
 
 void cluster_swap_disks(struct sim_node *a, struct sim_node *b)
@@ -422,13 +519,21 @@ void cluster_swap_disks(struct sim_node *a, struct sim_node *b)
 void cluster_freeze(struct sim_node *n)
 {
     sim_host_freeze(n->host);
+    FOR_EACH_CORE (core, n->first_core)
+        core->frozen = true;
+}
+
+void cluster_freeze_core(struct sim_node *n)
+{
+    sim_loop_freeze(n->node->env);
     n->frozen = true;
 }
 
 void cluster_thaw(struct sim_node *n)
 {
     sim_host_thaw(n->host);
-    n->frozen = false;
+    FOR_EACH_CORE (core, n->first_core)
+        core->frozen = false;
 }
 
 /* ---- restarts ---- */
@@ -438,14 +543,14 @@ static void note_retirements(struct sim_cluster *c, const struct sim_node *n)
     size_t count;
     const uint32_t *ids = metadata_retired_nodes(cluster_metadata(n->node->cluster), &count);
     for (size_t i = 0; i < count; i++)
-        c->nodes[ids[i] - 1].is_retired = true;
+        c->nodes[host_of_node(ids[i]) - 1].is_retired |= core_of_node(ids[i]) == 0;
 }
 
 void cluster_step(struct sim_cluster *c)
 {
-    for (unsigned i = 0; i < c->count; i++)
-        if (c->nodes[i].node != NULL && !c->nodes[i].stopping)
-            note_retirements(c, &c->nodes[i]);
+    CLUSTER_FOR_EACH_NODE (n, c)
+        if (n->node != NULL && !n->stopping)
+            note_retirements(c, n);
     for (unsigned i = 0; i < c->count; i++) {
         struct sim_node *n = &c->nodes[i];
         if (n->is_joining && n->join_crash_ns != 0 && now_ns(n) >= n->join_crash_ns) {
@@ -457,16 +562,18 @@ void cluster_step(struct sim_cluster *c)
                 interrupt_start(n);
             else if (now_ns(n) >= n->restart_ns)
                 start(n);
-        } else if (n->stopped) {
+        } else if (n->has_exited) {
             end_process(n, sim_random(c->sim, 300) * MS);
         } else if (n->failed) {
             counters_add(c->counters, n->is_retired ? "retired_nodes_exited" : "node_fatal_errors", 1);
             cluster_kill(n, 50 * MS + sim_random(c->sim, 500) * MS);
         }
-        n->has_run = n->iterations != sim_host_iterations(n->host);
+        FOR_EACH_CORE (core, n) {
+            core->has_run = n->iterations != sim_host_iterations(n->host);
+            if (core->has_run && cluster_node_is_up(core))
+                wal_coverage_step(&core->wal_coverage, core->node, c->counters);
+        }
         n->iterations = sim_host_iterations(n->host);
-        if (n->has_run && cluster_node_is_up(n))
-            wal_coverage_step(&n->wal_coverage, n->node, c->counters);
     }
 }
 
@@ -480,8 +587,8 @@ static bool has_begun_or_ended_switch(const struct sim_node *n)
 static bool has_switch_event(void *cluster)
 {
     const struct sim_cluster *c = cluster;
-    for (unsigned i = 0; i < c->count; i++)
-        if (has_begun_or_ended_switch(&c->nodes[i]))
+    CLUSTER_FOR_EACH_NODE (n, c)
+        if (has_begun_or_ended_switch(n))
             return true;
     return false;
 }
@@ -489,7 +596,7 @@ static bool has_switch_event(void *cluster)
 void cluster_run_switching(struct sim_cluster *c, uint64_t duration_ns)
 {
     sim_run_until(c->sim, duration_ns, has_switch_event, c);
-    for (struct sim_node *n = c->nodes; n < c->nodes + c->count; n++) {
+    CLUSTER_FOR_EACH_NODE (n, c) {
         if (!has_begun_or_ended_switch(n))
             continue;
         n->stopping = n->is_switching = !n->is_switching;
@@ -497,112 +604,4 @@ void cluster_run_switching(struct sim_cluster *c, uint64_t duration_ns)
         if (!n->is_switching)
             observe_start(n);
     }
-}
-
-/* ---- inspecting nodes ---- */
-
-bool cluster_node_is_up(const struct sim_node *n)
-{
-    return n->node != NULL && !n->frozen && !n->stopping && !n->failed;
-}
-
-bool cluster_node_is_member(const struct sim_node *n)
-{
-    return !n->is_retired && !n->is_lost;
-}
-
-uint32_t cluster_node_bit(const struct sim_node *n)
-{
-    return 1u << (n->id - 1);
-}
-
-uint32_t cluster_members(const struct sim_cluster *c)
-{
-    uint32_t mask = 0;
-    for (unsigned i = 0; i < c->count; i++)
-        mask |= (uint32_t)cluster_node_is_member(&c->nodes[i]) << i;
-    return mask;
-}
-
-uint32_t cluster_frozen_nodes(const struct sim_cluster *c)
-{
-    uint32_t mask = 0;
-    for (unsigned i = 0; i < c->count; i++)
-        mask |= (uint32_t)c->nodes[i].frozen << i;
-    return mask;
-}
-
-uint32_t cluster_mask_of(const struct node_set *set)
-{
-    uint32_t mask = 0;
-    for (unsigned i = 0; i < set->count; i++)
-        mask |= 1u << (set->ids[i] - 1);
-    return mask;
-}
-
-struct sim_node *cluster_draw_node(struct sim_cluster *c, uint32_t mask)
-{
-    if (mask == 0)
-        return NULL;
-    for (uint64_t skipped = sim_random(c->sim, (uint64_t)__builtin_popcount(mask)); skipped > 0; skipped--)
-        mask &= mask - 1;
-    return &c->nodes[__builtin_ctz(mask)];
-}
-
-const struct metadata *cluster_newest_metadata(const struct sim_cluster *c)
-{
-    const struct metadata *newest = NULL;
-    for (const struct sim_node *n = c->nodes; n < c->nodes + c->count; n++) {
-        const struct metadata *m =
-            n->node != NULL && !n->stopping ? cluster_metadata(n->node->cluster) : NULL;
-        if (m != NULL && (newest == NULL || metadata_version(m) > metadata_version(newest)))
-            newest = m;
-    }
-    return newest;
-}
-
-struct raft_group *cluster_replica_on(const struct sim_node *n, uint64_t raft_group_id)
-{
-    if (n->node == NULL || n->stopping)
-        return NULL;
-    if (raft_group_id == METADATA_GROUP_ID)
-        return n->node->cluster->is_opening ? NULL : n->node->cluster->metadata_log.group;
-    const struct partition *p = broker_partition(n->node->broker, raft_group_id);
-    return p != NULL ? partition_group(p) : NULL;
-}
-
-struct each_group {
-    struct sim_node *node;
-    void (*each)(void *data, struct sim_node *n, struct raft_group *g, struct partition *p);
-    void *data;
-};
-
-static void on_partition(void *data, struct partition *p)
-{
-    struct each_group *e = data;
-    struct raft_group *g = partition_group(p);
-    if (g != NULL)
-        e->each(e->data, e->node, g, p);
-}
-
-void cluster_each_group(struct sim_node *n,
-                        void (*each)(void *data, struct sim_node *n, struct raft_group *g,
-                                     struct partition *p),
-                        void *data)
-{
-    struct each_group e = {n, each, data};
-    if (n->node->cluster != NULL && n->node->cluster->metadata_log.group != NULL &&
-        !n->node->cluster->is_opening)
-        each(data, n, n->node->cluster->metadata_log.group, NULL);
-    broker_each_partition(n->node->broker, on_partition, &e);
-}
-
-struct sim_node *cluster_controller_node(struct sim_cluster *c)
-{
-    for (unsigned i = 0; i < c->count; i++) {
-        struct sim_node *n = &c->nodes[i];
-        if (cluster_node_is_up(n) && n->node->cluster != NULL && n->node->cluster->metadata_log.is_ready)
-            return n;
-    }
-    return NULL;
 }

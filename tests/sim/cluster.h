@@ -1,30 +1,35 @@
-/* A simulated cluster. `struct sim_cluster` runs one complete node (node/app/node.h) on each simulated host.
- * Like an init system, it restarts a node that is killed, hits a fatal error or fails to start.
+/* A simulated cluster. `struct sim_cluster` runs one process (node/app/host.h) on each simulated host, with a
+ * complete node for each core. Like an init system, it restarts a process that is killed, hits a fatal error
+ * or fails to start.
+ *
+ * The node of core 0 also stands for its host. `nodes[0]` to `nodes[count - 1]` are therefore the hosts,
+ * which faults hit, and CLUSTER_FOR_EACH_NODE visits all cores, which checkers inspect.
  *
  * The memory of a killed node is never freed (see env_sim.h), so each run needs its own process or a heap
  * reset (heap.h). */
 #ifndef SIM_CLUSTER_H
 #define SIM_CLUSTER_H
 
+#include "node/app/host.h"
 #include "node/app/node_internal.h"
 #include "node/env/sabotage.h"
 #include "tests/sim/counters.h"
 #include "tests/sim/env/env_sim.h"
 #include "tests/sim/env/sim_bucket.h"
+#include "tests/sim/node_slots.h"
 #include "tests/sim/wal_coverage.h"
 
 #define CLUSTER_WEBHOOK_HOST "endpoint"
-#define CLUSTER_RACK_FORMAT  "rack%u" /* Each node has its own rack, which is named after its id. */
+#define CLUSTER_RACK_FORMAT  "rack%u" /* Each host has its own rack, which is named after its id. */
 
 enum {
     CLUSTER_MAX_FOUNDERS = 7,
-    CLUSTER_MAX_NODES = 11, /* The founders and all nodes that join later. */
     CLUSTER_NATS_PORT = 4222,
     CLUSTER_AMQP_PORT = 5672,
     CLUSTER_KAFKA_PORT = 9092,
     CLUSTER_CLIENT_PORT = 9192,
     CLUSTER_PEER_PORT = 9292,
-    /* Node N also has listeners named "outside", which advertise this port plus N. No client uses them. */
+    /* Each node also has listeners named "outside" (cluster_outside_port). No client uses them. */
     CLUSTER_OUTSIDE_KAFKA_PORT = 31100,
     CLUSTER_OUTSIDE_CLIENT_PORT = 31200
 };
@@ -32,16 +37,32 @@ enum {
 struct sim_node {
     struct sim_cluster *cluster;
     uint32_t id;
+    unsigned slot;
+    struct sim_node *first_core; /* Core 0 of its host. */
+    struct sim_node *next;       /* See CLUSTER_FOR_EACH_NODE. */
     struct sim_host *host;
-    struct node_config config;
-    struct node *node;           /* NULL while the node is down. */
-    struct logger *logger;       /* The node's logger. Do not dereference it while the node is down. */
-    unsigned incarnation;        /* Number of times the node has been started. */
-    unsigned stop_count;         /* Number of graceful stops that have begun. */
-    unsigned interrupted_starts; /* This many of the next starts end with a power loss. */
+    struct node_config config; /* Of its host, but with the node's own data directory. */
+    struct node *node;         /* NULL while the node is down. */
+    struct logger *logger;     /* The node's logger. Do not dereference it while the node is down. */
+    unsigned incarnation;      /* Number of times the node has been started. */
+    unsigned stop_count;       /* Number of graceful stops that have begun. */
     bool was_corrupted;  /* True once a log was corrupted here although another disk is the faulty one. */
     unsigned wipe_count; /* Number of times the node's disk has been wiped. */
-    /* Id of the node whose disk is mounted. It equals `id` unless disks were swapped. */
+    bool frozen;
+    bool failed;  /* True if any core of its host has reported a fatal error. */
+    bool stopped; /* True once a graceful stop has freed `node`, until the process has ended. */
+    bool stopping;
+    bool is_switching; /* With `stopping`: the node restarts by itself, on restored data. */
+    /* True if its host ran since the previous cluster_step, or has just been started. cluster_step sets it.
+     */
+    bool has_run;
+    struct wal_coverage wal_coverage;
+
+    /* The remaining fields describe the host, and only core 0 has them. */
+    struct host *process;        /* NULL while the host is down, and once a graceful stop has begun. */
+    bool has_exited;             /* True once a graceful stop is complete, until the next cluster_step. */
+    unsigned interrupted_starts; /* This many of the next starts end with a power loss. */
+    /* Id of the host whose disk is mounted. It equals `id` unless disks were swapped. */
     uint32_t disk_of;
     /* The injected large jump of the wall clock. Small steps of a few minutes are not included. */
     int64_t clock_jump_ms;
@@ -51,17 +72,8 @@ struct sim_node {
     int expelled_status;    /* Not 0 once the cluster has turned the node away. */
     bool is_joining;        /* True while its process asks for a node id. `node` is NULL meanwhile. */
     uint64_t join_crash_ns; /* If not 0, the node loses power at this time if it is still joining. */
-    bool frozen;
-    bool failed;  /* True if the node has reported a fatal error. */
-    bool stopped; /* True once a graceful stop has freed `node`, until the next cluster_step clears it. */
-    bool stopping;
-    bool is_switching; /* With `stopping`: the node restarts by itself, on restored data. */
-    /* True if the node ran since the previous cluster_step, or has just been started. cluster_step sets
-     * it. */
-    bool has_run;
-    uint64_t iterations; /* The host's loop iteration count at the last cluster_step. */
-    uint64_t restart_ns; /* Time at which the node restarts, if it is down. */
-    struct wal_coverage wal_coverage;
+    uint64_t iterations;    /* The host's loop iteration count at the last cluster_step. */
+    uint64_t restart_ns;    /* Time at which the node restarts, if it is down. */
 };
 
 /* Both callbacks may be NULL. */
@@ -80,6 +92,9 @@ struct sim_storage_options {
 
 struct sim_cluster_options {
     unsigned count;
+    unsigned cores;    /* The most cores that a host has, up to CLUSTER_MAX_CORES. 0 means 1. */
+    bool mixes_cores;  /* If true, each host has a random number of cores up to `cores`. */
+    bool has_no_racks; /* Racks would keep replicas on different hosts by themselves. */
     uint64_t heartbeat_ms;
     uint64_t election_timeout_ms;
     uint64_t entry_memory_bytes;
@@ -109,8 +124,8 @@ struct sim_cluster {
     struct sim *sim;
     struct sim_cluster_options options;
     unsigned founders;
-    unsigned count;                           /* It includes the retired and lost nodes. */
-    struct sim_node nodes[CLUSTER_MAX_NODES]; /* Indexed by node id - 1. */
+    unsigned count;                           /* The number of hosts, including retired and lost ones. */
+    struct sim_node nodes[CLUSTER_MAX_NODES]; /* Indexed by slot. */
     struct counters *counters;
     enum sabotage sabotage;
     unsigned small_limits;
@@ -118,6 +133,26 @@ struct sim_cluster {
     struct cluster_observer observer;
     bool is_successor; /* True after cluster_bootstrap_again. */
 };
+
+/* Visits all cores that any host has had, in the order of their slots. Some may not be running. */
+#define CLUSTER_FOR_EACH_NODE(n, c)                                                                          \
+    for (struct sim_node *n = (c)->count > 0 ? (c)->nodes[0].first_core : NULL; n != NULL; n = n->next)
+
+static inline struct sim_node *cluster_node(const struct sim_cluster *c, uint32_t node_id)
+{
+    return c->nodes[host_of_node(node_id) - 1].first_core + core_of_node(node_id) * CLUSTER_MAX_HOSTS;
+}
+
+static inline bool cluster_has_cores(const struct sim_cluster *c)
+{
+    return c->options.cores > 1;
+}
+
+/* Returns the port that a node advertises on an "outside" listener whose ports begin at `base`. */
+static inline uint32_t cluster_outside_port(uint32_t base, uint32_t node_id)
+{
+    return base + CLUSTER_MAX_CORES * host_of_node(node_id) + core_of_node(node_id);
+}
 
 /* Creates the hosts "n1", "n2", ... and starts a node on each. */
 void cluster_init(struct sim_cluster *c, struct sim *sim, const struct sim_cluster_options *options,
@@ -140,8 +175,8 @@ void cluster_step(struct sim_cluster *c);
 /* Replaces sim_run_for during a restore, and counts a node's switch as a restart. It may return early. */
 void cluster_run_switching(struct sim_cluster *c, uint64_t duration_ns);
 
-/* cluster_kill kills a running node's process, and cluster_crash cuts its power. The node restarts after
- * `down_ns`. */
+/* The following functions affect the entire host of `n`. cluster_kill kills its process, and cluster_crash
+ * cuts its power. It restarts after `down_ns`. */
 void cluster_kill(struct sim_node *n, uint64_t down_ns);
 void cluster_crash(struct sim_node *n, uint64_t down_ns);
 /* Stops the node gracefully, as SIGTERM does. It restarts shortly afterwards. */
@@ -152,18 +187,31 @@ void cluster_crash_all(struct sim_cluster *c, uint64_t down_ns);
 void cluster_swap_disks(struct sim_node *a, struct sim_node *b);
 void cluster_freeze(struct sim_node *n);
 void cluster_thaw(struct sim_node *n);
+/* Freezes only the event loop of a running node. */
+void cluster_freeze_core(struct sim_node *n);
+/* Wipes the disk of a host that is down. */
+void cluster_wipe(struct sim_node *n);
 
 /* Returns true if the node is running and is not frozen, stopping or failed. */
 bool cluster_node_is_up(const struct sim_node *n);
-/* Returns true if the node is neither retired nor lost, so it must be running after the faults. */
+/* Returns true if all cores are up that the host of `n` wants or that the metadata lists for it. */
+bool cluster_host_is_up(const struct sim_node *n);
+/* Returns true if the node must be running after the faults: its host is neither retired nor lost, and wants
+ * this core. */
 bool cluster_node_is_member(const struct sim_node *n);
-/* These return sets of nodes as masks of 1 << (id - 1). */
+/* These return sets of nodes as masks of 1 << slot. cluster_members has only the hosts. */
 uint32_t cluster_node_bit(const struct sim_node *n);
 uint32_t cluster_members(const struct sim_cluster *c);
+uint32_t cluster_member_cores(const struct sim_cluster *c);
 uint32_t cluster_frozen_nodes(const struct sim_cluster *c);
 uint32_t cluster_mask_of(const struct node_set *set);
 /* Returns a random node of the mask, or NULL if that is empty. */
 struct sim_node *cluster_draw_node(struct sim_cluster *c, uint32_t mask);
+/* Returns a random core of the host of `n` that is up, or core 0 if there is none. */
+struct sim_node *cluster_draw_core(struct sim_node *n);
+/* Writes the directory of the node's replica of a Raft group. */
+enum { CLUSTER_PATH_SIZE = 64 };
+void cluster_group_directory(const struct sim_node *n, uint64_t raft_group_id, char path[CLUSTER_PATH_SIZE]);
 /* Returns the newest metadata that a running node has, or NULL if no node is running. It is valid until the
  * simulation continues. */
 const struct metadata *cluster_newest_metadata(const struct sim_cluster *c);

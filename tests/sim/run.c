@@ -30,6 +30,7 @@ void run_init_node_checks(struct run *r)
     checks_init(&r->checks, &r->cluster, &r->history);
     metadata_checks_init(&r->metadata_checks, &r->cluster, &r->history);
     placement_checks_init(&r->placement_checks, &r->cluster, &r->history);
+    host_checks_init(&r->host_checks, &r->cluster, &r->history);
     quiescent_groups_init(&r->quiescent_groups, &r->cluster, &r->history);
     stop_checks_init(&r->stop_checks, &r->cluster, &r->history);
     votes_init(&r->votes, &r->cluster, &r->history);
@@ -42,6 +43,7 @@ void run_check_nodes(struct run *r)
     checks_step(&r->checks, r->nemesis.faulty_disk);
     metadata_checks_step(&r->metadata_checks);
     placement_checks_step(&r->placement_checks);
+    host_checks_step(&r->host_checks, r->nemesis.faulty_disk);
     quiescent_groups_step(&r->quiescent_groups);
     stop_checks_step(&r->stop_checks);
     votes_step(&r->votes, r->nemesis.faulty_disk);

@@ -20,9 +20,10 @@ enum run_recovery { RUN_RECOVERY_RESTORE, RUN_RECOVERY_PROMOTION, RUN_RECOVERY_S
 
 struct run_options {
     uint64_t seed;
-    unsigned nodes;         /* Number of nodes, or 0 to derive it from the seed. */
-    uint64_t faults;        /* The allowed faults, as a mask of 1 << enum fault. */
-    unsigned guards_off;    /* The guards to disable, as a mask of enum consensus_guard. */
+    unsigned nodes;      /* Number of hosts, or 0 to derive it from the seed. */
+    unsigned cores;      /* Number of cores with which each host starts, or 0 to derive it from the seed. */
+    uint64_t faults;     /* The allowed faults, as a mask of 1 << enum fault. */
+    unsigned guards_off; /* The guards to disable, as a mask of enum consensus_guard. */
     enum sabotage sabotage; /* The deliberate bug to enable. */
     unsigned clients;       /* Number of client machines, or 0 for the maximum. */
     /* 0 derives the number of native group members from the seed. N selects N - 1 members. */

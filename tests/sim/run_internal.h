@@ -6,6 +6,7 @@
 #include "tests/sim/checkers/access_changes.h"
 #include "tests/sim/checkers/alert_events.h"
 #include "tests/sim/checkers/checks.h"
+#include "tests/sim/checkers/host_checks.h"
 #include "tests/sim/checkers/metadata_checks.h"
 #include "tests/sim/checkers/placement_checks.h"
 #include "tests/sim/checkers/quiescent_groups.h"
@@ -47,6 +48,7 @@ struct run {
     struct checks checks;
     struct metadata_checks metadata_checks;
     struct placement_checks placement_checks;
+    struct host_checks host_checks;
     struct access_changes access_changes;
     bool changes_access;
     struct access_workload security;

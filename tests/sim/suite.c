@@ -191,6 +191,8 @@ void suite_print_replay(const struct run_options *o)
     printf("  replay: ./run sim --seed %" PRIu64 " --verbose", o->seed);
     if (o->nodes != 0)
         printf(" --nodes %u", o->nodes);
+    if (o->cores != 0)
+        printf(" --cores %u", o->cores);
     if (o->clients != 0)
         printf(" --clients %u", o->clients);
     if (o->members != 0)

@@ -22,7 +22,7 @@ bool caller_connect_if_due(struct caller *c)
 {
     if (c->call != NULL || now_ms(c) < c->due_ms)
         return false;
-    c->node = &c->cluster->nodes[sim_random(c->cluster->sim, c->cluster->count)];
+    c->node = cluster_draw_core(&c->cluster->nodes[sim_random(c->cluster->sim, c->cluster->count)]);
     c->incarnation = c->node->incarnation;
     return sessions_open(c->node, &c->session);
 }

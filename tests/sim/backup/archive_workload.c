@@ -118,8 +118,9 @@ struct archive_workload *archive_workload_create(struct sim_cluster *cluster, st
     struct archive_workload *a = memory_alloc(sizeof(*a));
     *a = (struct archive_workload){cluster, history, cluster->observer, verbose, .next_fault_ns = UINT64_MAX};
     cluster->observer = (struct cluster_observer){a, on_node_started, on_node_stopping};
-    for (unsigned i = 0; i < cluster->count; i++)
-        install_probe(a, &cluster->nodes[i]);
+    CLUSTER_FOR_EACH_NODE (n, cluster)
+        if (n->node != NULL)
+            install_probe(a, n);
     return a;
 }
 
@@ -152,7 +153,7 @@ void archive_workload_step(struct archive_workload *a)
     /* A stopping controller still deletes objects, although its clock is not read below. */
     if (sim_wall_ms(a->cluster->sim) > a->latest_ms)
         a->latest_ms = sim_wall_ms(a->cluster->sim);
-    for (const struct sim_node *n = a->cluster->nodes; n < a->cluster->nodes + a->cluster->count; n++)
+    CLUSTER_FOR_EACH_NODE (n, a->cluster)
         if (n->has_run && cluster_node_is_up(n))
             read_clock(a, n);
     if (now_ns(a) < a->next_fault_ns)

@@ -160,8 +160,8 @@ static bool step(void *site)
     cluster_run_switching(&r->cluster, 1 + draw(s, 4 * NS_PER_MS));
     cluster_step(&r->cluster);
     archive_workload_step(r->archive);
-    for (unsigned i = 0; i < r->cluster.count; i++)
-        follow_phase(s, &r->cluster.nodes[i]);
+    CLUSTER_FOR_EACH_NODE (n, &r->cluster)
+        follow_phase(s, n);
     if (run_now_ms(r) >= s->heal_ms)
         heal(s);
     if (s->faults_left > 0 && s->phase != RESTORE_NONE && run_now_ms(r) >= s->fault_ms)
@@ -194,8 +194,8 @@ static bool follow_and_promote(struct site *s, const struct site_plan *plan)
 /* Returns true if all nodes run on the restored data. Otherwise `status` is that of one that does not. */
 static bool has_switched(const struct sim_cluster *c, struct restore_status *status)
 {
-    for (unsigned i = 0; i < c->count; i++)
-        if (!get_status(&c->nodes[i], status) || status->phase != RESTORE_DONE)
+    CLUSTER_FOR_EACH_NODE (n, c)
+        if (cluster_node_is_member(n) && (!get_status(n, status) || status->phase != RESTORE_DONE))
             return false;
     return true;
 }

@@ -320,9 +320,9 @@ static void compare_logs(const struct past *p, struct run *r)
 {
     struct log_comparison c = {.past = p, .history = &r->history};
     archive_audit_catalog(p->audit, p->position, &c.catalog);
-    for (unsigned i = 0; i < r->cluster.count; i++)
-        if (cluster_node_is_up(&r->cluster.nodes[i]))
-            cluster_each_group(&r->cluster.nodes[i], compare_log, &c);
+    CLUSTER_FOR_EACH_NODE (n, &r->cluster)
+        if (cluster_node_is_up(n))
+            cluster_each_group(n, compare_log, &c);
 }
 
 static struct sim_producer *add_producer(struct run *r, struct history *history)
@@ -366,8 +366,8 @@ static void replay_to_snapshots(const struct past *p, struct run *r)
     archive_audit_catalog(p->audit, p->position, &catalog);
     LIST_FOR_EACH (node, &catalog.groups) {
         const struct catalog_group *g = LIST_ITEM(node, struct catalog_group, node);
-        for (unsigned i = 0; i < r->cluster.count; i++) {
-            struct raft_group *replica = cluster_replica_on(&r->cluster.nodes[i], g->id);
+        CLUSTER_FOR_EACH_NODE (n, &r->cluster) {
+            struct raft_group *replica = cluster_replica_on(n, g->id);
             struct log *log = replica != NULL ? raft_group_log(replica) : NULL;
             if (log != NULL && log_last_term(log) == g->last_term &&
                 log_last_index(log) >= g->snapshot.last_index)
@@ -423,7 +423,7 @@ static void continue_after_disaster(const struct past *p, struct run *r)
 
 static bool is_superseded(struct sim_cluster *c)
 {
-    for (const struct sim_node *n = c->nodes; n < c->nodes + c->count; n++)
+    CLUSTER_FOR_EACH_NODE (n, c)
         if (cluster_node_is_up(n) && cluster_node_is_member(n) &&
             metadata_archive(cluster_metadata(n->node->cluster))->role != ROLE_SUPERSEDED)
             return false;

@@ -26,9 +26,8 @@ void access_changes_init(struct access_changes *a, struct sim_cluster *cluster, 
 
 static void check_applied(const struct pending *p)
 {
-    for (unsigned i = 0; i < p->owner->cluster->count; i++) {
-        const struct sim_node *n = &p->owner->cluster->nodes[i];
-        if (n->incarnation == p->incarnations[i] && cluster_node_is_up(n) &&
+    CLUSTER_FOR_EACH_NODE (n, p->owner->cluster) {
+        if (n->incarnation == p->incarnations[n->slot] && cluster_node_is_up(n) &&
             cluster_node_alive(p->cluster, n->id) &&
             metadata_version(cluster_metadata(n->node->cluster)) < p->version_min)
             history_fail(p->owner->history, "a change succeeded without a remark, but node %u lacks it",
@@ -59,8 +58,8 @@ static void submit(struct access_changes *a, struct cluster *c, const Flotilla__
     p->cluster = c;
     p->version_min = metadata_version(cluster_metadata(c)) +
                      (change->change_case == FLOTILLA__CHANGE_ACCESS__CHANGE_ALTER_USER);
-    for (unsigned i = 0; i < a->cluster->count; i++)
-        p->incarnations[i] = a->cluster->nodes[i].incarnation;
+    CLUSTER_FOR_EACH_NODE (n, a->cluster)
+        p->incarnations[n->slot] = n->incarnation;
     cluster_change_access(c, &p->op, change, TIMEOUT_MS, on_done);
 }
 
@@ -129,29 +128,29 @@ static void start_change(struct access_changes *a, struct cluster *c)
 
 static void check_ready_node(struct access_changes *a, const struct sim_node *n)
 {
-    if (a->nodes[n->id - 1].incarnation != n->incarnation) {
-        a->nodes[n->id - 1].incarnation = n->incarnation;
-        a->nodes[n->id - 1].required = a->acknowledged;
+    if (a->nodes[n->slot].incarnation != n->incarnation) {
+        a->nodes[n->slot].incarnation = n->incarnation;
+        a->nodes[n->slot].required = a->acknowledged;
     }
     if (!cluster_node_is_up(n) || !cluster_access_ready(n->node->cluster))
         return;
     uint64_t version = metadata_version(cluster_metadata(n->node->cluster));
-    if (version < a->nodes[n->id - 1].required)
+    if (version < a->nodes[n->slot].required)
         history_fail(a->history,
                      "node %u trusts the ACLs of metadata version %" PRIu64 ", but version %" PRIu64
                      " was acknowledged before it started",
-                     n->id, version, a->nodes[n->id - 1].required);
+                     n->id, version, a->nodes[n->slot].required);
 }
 
 void access_changes_step(struct access_changes *a)
 {
     struct sim_cluster *cluster = a->cluster;
-    for (unsigned i = 0; i < cluster->count; i++)
-        check_ready_node(a, &cluster->nodes[i]);
+    CLUSTER_FOR_EACH_NODE (n, cluster)
+        check_ready_node(a, n);
     if (sim_now_ns(cluster->sim) < a->next_change_ns)
         return;
     a->next_change_ns = sim_now_ns(cluster->sim) + sim_random(cluster->sim, GAP_MAX_MS * NS_PER_MS);
-    struct sim_node *n = &cluster->nodes[sim_random(cluster->sim, cluster->count)];
+    struct sim_node *n = cluster_draw_core(&cluster->nodes[sim_random(cluster->sim, cluster->count)]);
     if (cluster_node_is_up(n))
         start_change(a, n->node->cluster);
 }

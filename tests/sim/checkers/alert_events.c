@@ -34,9 +34,9 @@ static struct partition *led_partition(const struct sim_node *n)
 
 struct sim_node *alert_events_writer(const struct alert_events *e)
 {
-    for (unsigned i = 0; i < e->cluster->count; i++)
-        if (led_partition(&e->cluster->nodes[i]) != NULL)
-            return &e->cluster->nodes[i];
+    CLUSTER_FOR_EACH_NODE (n, e->cluster)
+        if (led_partition(n) != NULL)
+            return n;
     return NULL;
 }
 
@@ -53,7 +53,10 @@ static void check_event(struct alert_events *e, const struct record *r)
                      (int)r->key_size, key, r->offset, state);
     if (!was_firing)
         json_object_setn_new(e->firing, key, r->key_size, json_true());
-    if (strcmp(code, "node_down") == 0)
+    if (node_id > CLUSTER_MAX_HOSTS)
+        history_fail(e->history, "the event of %.*s names the core %d instead of its host", (int)r->key_size,
+                     key, node_id);
+    else if (strcmp(code, "node_down") == 0)
         e->down_nodes ^= 1u << (node_id - 1);
     counters_add(e->history->counters, "alert_events_checked", 1);
     json_decref(event);

@@ -138,12 +138,12 @@ static void count_truncation(struct checks *c, struct checked_group *k, const st
                              const struct raft_group *g)
 {
     uint64_t last_index = log_last_index(raft_group_log(g));
-    if (k->logs[n->id - 1].incarnation == n->incarnation && last_index < k->logs[n->id - 1].last_index)
+    if (k->logs[n->slot].incarnation == n->incarnation && last_index < k->logs[n->slot].last_index)
         counters_add(c->history->counters, "truncations", 1);
-    if (k->logs[n->id - 1].incarnation != n->incarnation)
-        k->logs[n->id - 1].applied = 0;
-    k->logs[n->id - 1].incarnation = n->incarnation;
-    k->logs[n->id - 1].last_index = last_index;
+    if (k->logs[n->slot].incarnation != n->incarnation)
+        k->logs[n->slot].applied = 0;
+    k->logs[n->slot].incarnation = n->incarnation;
+    k->logs[n->slot].last_index = last_index;
 }
 
 /* ---- applied entries ---- */
@@ -178,7 +178,7 @@ static void check_applied_entry(struct checks *c, struct checked_group *k, uint3
 static void check_applied(struct checks *c, struct checked_group *k, const struct sim_node *n,
                           const struct raft_group *g)
 {
-    uint64_t *seen = &k->logs[n->id - 1].applied, applied = raft_group_applied_index(g);
+    uint64_t *seen = &k->logs[n->slot].applied, applied = raft_group_applied_index(g);
     if (*seen == 0 || *seen > applied) /* The replica is new, or was erased and added again. */
         *seen = 1;
     for (; *seen < applied; ++*seen) {
@@ -269,9 +269,9 @@ static void check_nothing_expires(struct checks *c, const struct checked_group *
 static void reset_if_wiped(struct checked_group *k, const struct sim_node *n, const struct raft_group *g)
 {
     unsigned voters;
-    if (k->logs[n->id - 1].wipe_count == n->wipe_count)
+    if (k->logs[n->slot].wipe_count == n->wipe_count)
         return;
-    k->logs[n->id - 1].wipe_count = n->wipe_count;
+    k->logs[n->slot].wipe_count = n->wipe_count;
     raft_group_voters(g, &voters);
     if (voters != 1 || !raft_group_has_voter(g, n->id))
         return;
@@ -300,18 +300,20 @@ static void note_deletions(struct checks *c, const struct sim_node *n)
 static void check_durability(struct checks *c, struct checked_group *k, const struct sim_node *n,
                              const struct raft_group *g)
 {
-    durability_check(&k->logs[n->id - 1].durability, c->history, k->name, n, g,
-                     n == c->faulty || n->was_corrupted);
+    durability_check(&k->logs[n->slot].durability, c->history, k->name, n, g,
+                     n->first_core == c->faulty || n->was_corrupted);
     uint32_t voters = member_history_voters(&k->members);
-    for (unsigned i = 0; i < c->cluster->count && k->id != METADATA_GROUP_ID && voters != 0; i++)
-        k->logs[i].durability.was_intact &= (voters >> i & 1) != 0;
+    if (k->id == METADATA_GROUP_ID || voters == 0)
+        return;
+    CLUSTER_FOR_EACH_NODE (other, c->cluster)
+        k->logs[other->slot].durability.was_intact &= (voters & cluster_node_bit(other)) != 0;
 }
 
 static void check_group(void *data, struct sim_node *n, struct raft_group *g, struct partition *p)
 {
     struct checks *c = data;
     struct checked_group *k = checked_get(c, raft_group_id(g), p);
-    k->logs[n->id - 1].visit = c->visits;
+    k->logs[n->slot].visit = c->visits;
     if (raft_group_log(g) == NULL)
         return;
     if (k->is_deleted && member_history_voters(&k->members) == cluster_node_bit(n))
@@ -344,16 +346,15 @@ static void check_group(void *data, struct sim_node *n, struct raft_group *g, st
 
 static void check_absent(struct checks *c, struct checked_group *k, const struct sim_node *n)
 {
-    member_history_check_absent(&k->members, n, n == c->faulty || n->was_corrupted);
-    k->logs[n->id - 1].durability.was_intact &= !k->members.replicas[n->id - 1].was_erased;
+    member_history_check_absent(&k->members, n, n->first_core == c->faulty || n->was_corrupted);
+    k->logs[n->slot].durability.was_intact &= !k->members.replicas[n->slot].was_erased;
 }
 
 void checks_step(struct checks *c, const struct sim_node *faulty)
 {
     c->faulty = faulty;
-    for (unsigned i = 0; i < c->cluster->count; i++) {
-        struct sim_node *n = &c->cluster->nodes[i];
-        if (n->node != NULL && n->disk_of != n->id)
+    CLUSTER_FOR_EACH_NODE (n, c->cluster) {
+        if (n->node != NULL && n == n->first_core && n->disk_of != n->id)
             history_fail(c->history, "node %u runs on the disk of node %u", n->id, n->disk_of);
         if (n->node == NULL || n->stopping || !n->has_run)
             continue; /* A node that has not run is unchanged since the previous step. */
@@ -362,7 +363,7 @@ void checks_step(struct checks *c, const struct sim_node *faulty)
         c->visits++;
         cluster_each_group(n, check_group, c);
         for (struct checked_group *k = c->groups; k != NULL; k = k->hh.next)
-            if (!k->is_deleted && k->logs[i].visit != 0 && k->logs[i].visit != c->visits)
+            if (!k->is_deleted && k->logs[n->slot].visit != 0 && k->logs[n->slot].visit != c->visits)
                 check_absent(c, k, n);
     }
 }
@@ -411,8 +412,8 @@ static void visit(struct group_visitor *e, struct replicas *r, const uint32_t *n
     /* A partition keeps naming retired nodes while the cluster is too small to replace them. */
     bool lacks_nodes = count > (unsigned)__builtin_popcount(cluster_members(e->checks->cluster));
     for (unsigned i = 0; i < count; i++) {
-        struct sim_node *n = &e->checks->cluster->nodes[nodes[i] - 1];
-        if (cluster_node_is_member(n) ? add_replica(r, n) : n->is_retired && lacks_nodes)
+        struct sim_node *n = cluster_node(e->checks->cluster, nodes[i]);
+        if (cluster_node_is_member(n) ? add_replica(r, n) : n->first_core->is_retired && lacks_nodes)
             continue;
         if (e->why != NULL)
             snprintf(e->why, e->why_size, "node %u is not running %s/%u", nodes[i], r->name, r->index);
@@ -438,9 +439,9 @@ static bool visit_all(struct group_visitor *e, struct sim_node *controller)
 {
     uint32_t ids[CLUSTER_MAX_NODES];
     unsigned count = 0;
-    for (unsigned i = 0; i < e->checks->cluster->count; i++)
-        if (cluster_node_is_member(&e->checks->cluster->nodes[i]))
-            ids[count++] = i + 1;
+    CLUSTER_FOR_EACH_NODE (n, e->checks->cluster)
+        if (cluster_node_is_member(n))
+            ids[count++] = n->id;
     struct replicas r = {.checks = e->checks, .raft_group_id = METADATA_GROUP_ID, .name = "metadata log"};
     e->all = true;
     visit(e, &r, ids, count);
@@ -480,8 +481,7 @@ static bool replicas_are_in_sync(struct replicas *r, void *data)
 
 bool checks_converged(struct checks *c, char *why, size_t why_size)
 {
-    for (unsigned i = 0; i < c->cluster->count; i++) {
-        struct sim_node *n = &c->cluster->nodes[i];
+    CLUSTER_FOR_EACH_NODE (n, c->cluster) {
         if (!cluster_node_is_member(n) || (cluster_node_is_up(n) && !n->node->cluster->is_opening))
             continue;
         snprintf(why, why_size, "node %u is not running", n->id);
@@ -532,7 +532,7 @@ static int add_digest(void *data, const struct log_entry *entry)
 static bool load_digests(const struct replicas *r, unsigned i, uint64_t from, uint64_t to, struct digests *d)
 {
     int rv = from > to ? 0 : log_load(raft_group_log(r->groups[i]), from, to, add_digest, d);
-    if (rv == ERR_CORRUPT && r->nodes[i] == r->corrupt_node) {
+    if (rv == ERR_CORRUPT && r->nodes[i]->first_core == r->corrupt_node) {
         counters_add(r->checks->history->counters, "corruption_found_by_final_check", 1);
         /* The entries before the corruption are still compared, except the last: a misdirected write can have
          * replaced its records, and recovery then discards it too ("Spliced batches" in disk-format.md). */

@@ -1,13 +1,14 @@
 /* Reads libraft's configurations; see configuration_probe.h. */
 #include "tests/sim/checkers/configuration_probe.h"
 #include "node/consensus/libraft/instance.h"
+#include "tests/sim/node_slots.h"
 
 static struct probed_configuration summarize(const struct raft_configuration *c, uint64_t index)
 {
     struct probed_configuration summary = {.index = index};
     for (unsigned i = 0; i < c->n; i++)
         *(c->servers[i].role == RAFT_VOTER ? &summary.voters : &summary.learners) |=
-            1u << (c->servers[i].id - 1);
+            1u << slot_of_node((uint32_t)c->servers[i].id);
     return summary;
 }
 

@@ -1,5 +1,5 @@
 /* Gives the checkers access to the configurations of a Raft group, as libraft has them (see probe.h). Sets of
- * nodes are masks of 1 << (id - 1). */
+ * nodes are masks of 1 << slot. */
 #ifndef SIM_CHECKERS_CONFIGURATION_PROBE_H
 #define SIM_CHECKERS_CONFIGURATION_PROBE_H
 

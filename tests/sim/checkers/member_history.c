@@ -150,7 +150,7 @@ static void check_report(struct member_history *h, const struct sim_node *n)
 
 static void note_replica(struct member_history *h, const struct sim_node *n, const struct raft_group *g)
 {
-    struct replica_history *r = &h->replicas[n->id - 1];
+    struct replica_history *r = &h->replicas[n->slot];
     struct probed_vote now;
     if (!r->has_files || r->incarnation != n->incarnation)
         check_first_entry(h, n, g);
@@ -195,14 +195,14 @@ static void ignore_name(void *data, const char *name)
 
 static bool is_erased(const struct member_history *h, const struct sim_node *n)
 {
-    char directory[64];
-    snprintf(directory, sizeof(directory), "/data/groups/%016" PRIx64, h->raft_group_id);
+    char directory[CLUSTER_PATH_SIZE];
+    cluster_group_directory(n, h->raft_group_id, directory);
     return env_dir_list(n->node->env, directory, ignore_name, NULL) == ERR_NOT_FOUND;
 }
 
 static void check_tombstone(struct member_history *h, const struct sim_node *n)
 {
-    const struct replica_history *r = &h->replicas[n->id - 1];
+    const struct replica_history *r = &h->replicas[n->slot];
     struct journal_group state;
     journal_get(n->node->journal, h->raft_group_id, &state);
     if (state.term < r->term || (state.term == r->term && r->vote != 0 && state.vote != r->vote))
@@ -216,13 +216,13 @@ static void check_tombstone(struct member_history *h, const struct sim_node *n)
 static bool has_missed_removal(const struct member_history *h, const struct sim_node *n)
 {
     const struct partition_meta *p = partition_on(h, n);
-    return h->replicas[n->id - 1].stop_count != n->stop_count ||
+    return h->replicas[n->slot].stop_count != n->stop_count ||
            (p != NULL && p->members_index > h->committed[h->count - 1].index);
 }
 
 void member_history_check_absent(struct member_history *h, const struct sim_node *n, bool disk_is_faulty)
 {
-    struct replica_history *r = &h->replicas[n->id - 1];
+    struct replica_history *r = &h->replicas[n->slot];
     if (r->wipe_count != n->wipe_count ||
         metadata_group_was_deleted(cluster_metadata(n->node->cluster), h->raft_group_id))
         return;

@@ -66,9 +66,9 @@ static void check_identical(struct metadata_checks *c, const struct sim_node *n,
 {
     uint64_t index = raft_group_applied_index(g->group);
     /* While a replica is reloaded or repaired, its metadata can be ahead of its applied index. */
-    if (index == c->checked_index[n->id - 1] || g->reloaded != NULL || probe_is_corrupt(g->group))
+    if (index == c->checked_index[n->slot] || g->reloaded != NULL || probe_is_corrupt(g->group))
         return;
-    c->checked_index[n->id - 1] = index;
+    c->checked_index[n->slot] = index;
     struct metadata_digest now = {n->id, crc_of(g->metadata)}, *first = digest_at(c, index);
     if (first->node_id == 0) {
         *first = now;
@@ -82,8 +82,7 @@ static void check_identical(struct metadata_checks *c, const struct sim_node *n,
 
 void metadata_checks_step(struct metadata_checks *c)
 {
-    for (unsigned i = 0; i < c->cluster->count; i++) {
-        const struct sim_node *n = &c->cluster->nodes[i];
+    CLUSTER_FOR_EACH_NODE (n, c->cluster) {
         if (n->node == NULL || n->stopped || n->stopping || n->node->cluster == NULL)
             continue;
         const struct cluster *cluster = n->node->cluster;
@@ -100,19 +99,21 @@ static bool knows_outside_addresses(struct node *node, uint32_t id)
     struct session session;
     static const struct endpoint outside = {.name = "outside"};
     session_init(&session, &node->service, &outside, "checker");
-    return service_node_address(&session, id, LISTENER_NATIVE).port == CLUSTER_OUTSIDE_CLIENT_PORT + id &&
-           service_node_address(&session, id, LISTENER_KAFKA).port == CLUSTER_OUTSIDE_KAFKA_PORT + id;
+    return service_node_address(&session, id, LISTENER_NATIVE).port ==
+               cluster_outside_port(CLUSTER_OUTSIDE_CLIENT_PORT, id) &&
+           service_node_address(&session, id, LISTENER_KAFKA).port ==
+               cluster_outside_port(CLUSTER_OUTSIDE_KAFKA_PORT, id);
 }
 
 bool metadata_checks_listeners_published(const struct metadata_checks *c, char *why, size_t why_size)
 {
-    for (unsigned i = 0; i < c->cluster->count; i++) {
-        const struct sim_node *n = &c->cluster->nodes[i];
-        for (uint32_t id = 1; id <= c->cluster->count; id++) {
-            if (!cluster_node_is_member(n) || !cluster_node_is_member(&c->cluster->nodes[id - 1]))
+    CLUSTER_FOR_EACH_NODE (n, c->cluster) {
+        CLUSTER_FOR_EACH_NODE (other, c->cluster) {
+            if (!cluster_node_is_member(n) || !cluster_node_is_member(other))
                 continue;
-            if (n->node == NULL || !knows_outside_addresses(n->node, id)) {
-                snprintf(why, why_size, "node %u does not know the outside listeners of node %u", n->id, id);
+            if (n->node == NULL || !knows_outside_addresses(n->node, other->id)) {
+                snprintf(why, why_size, "node %u does not know the outside listeners of node %u", n->id,
+                         other->id);
                 return false;
             }
         }

@@ -40,8 +40,8 @@ static uint64_t link_limit_ms(const struct sim_node *n, uint32_t retired)
 
 static void check_links(struct placement_checks *c, const struct sim_node *n)
 {
-    uint64_t now_ns = sim_now_ns(c->cluster->sim), *since_ns = &c->retired_link_ns[n->id - 1];
-    uint32_t retired = cluster_node_is_up(n) && !n->is_retired ? linked_retired_node(n) : 0;
+    uint64_t now_ns = sim_now_ns(c->cluster->sim), *since_ns = &c->retired_link_ns[n->slot];
+    uint32_t retired = cluster_node_is_up(n) && !n->first_core->is_retired ? linked_retired_node(n) : 0;
     if (retired == 0 || *since_ns == 0)
         *since_ns = retired != 0 ? now_ns : 0;
     else if (now_ns - *since_ns > link_limit_ms(n, retired) * NS_PER_MS)
@@ -51,7 +51,7 @@ static void check_links(struct placement_checks *c, const struct sim_node *n)
 
 void placement_checks_step(struct placement_checks *c)
 {
-    for (const struct sim_node *n = c->cluster->nodes; n < c->cluster->nodes + c->cluster->count; n++) {
+    CLUSTER_FOR_EACH_NODE (n, c->cluster) {
         check_links(c, n);
         if (cluster_node_is_up(n) && n->node->config.node_id != n->id)
             history_fail(c->history, "a new node has received the id %u instead of %u",
@@ -105,8 +105,8 @@ static void survey_topic(void *data, const struct topic_meta *topic)
             object(s, "%s/%u is still moving", topic->name, p->index);
         for (unsigned i = 0; i < target.count; i++) {
             struct probed_configuration c =
-                configuration_on(&s->cluster->nodes[target.ids[i] - 1], p->raft_group_id);
-            s->replicas[target.ids[i] - 1]++;
+                configuration_on(cluster_node(s->cluster, target.ids[i]), p->raft_group_id);
+            s->replicas[slot_of_node(target.ids[i])]++;
             if (c.voters != cluster_mask_of(&target) || c.learners != 0)
                 object(s, "%s/%u has the target 0x%x, but node %u has the voters 0x%x and learners 0x%x",
                        topic->name, p->index, cluster_mask_of(&target), target.ids[i], c.voters, c.learners);
@@ -140,25 +140,27 @@ static void survey_node(struct survey *s, const struct sim_node *n)
     struct probed_configuration c = configuration_on(n, METADATA_GROUP_ID);
     if (meta == NULL || meta->state != NODE_ACTIVE || n->expelled_status != 0)
         object(s, "node %u is not active", n->id);
-    if ((c.voters | c.learners) != cluster_members(s->cluster) || !has_enough_voters(s->cluster, c.voters))
+    if ((c.voters | c.learners) != cluster_member_cores(s->cluster) ||
+        !has_enough_voters(s->cluster, c.voters))
         object(s, "the nodes are 0x%x, but the metadata log has the voters 0x%x and learners 0x%x on node %u",
-               cluster_members(s->cluster), c.voters, c.learners, n->id);
+               cluster_member_cores(s->cluster), c.voters, c.learners, n->id);
     s->node = n;
     data_dir_each_group(n->node->data_dir, survey_directory, s);
 }
 
-static void survey_balance(struct survey *s)
+static void survey_balance(struct survey *s, uint32_t nodes)
 {
     unsigned min = UINT_MAX, max = 0;
-    for (unsigned i = 0; i < s->cluster->count; i++) {
-        const struct node_meta *node = metadata_node(s->metadata, i + 1);
-        if (node == NULL || node->draining) /* A delayed request can leave a node drained. */
+    CLUSTER_FOR_EACH_NODE (n, s->cluster) {
+        const struct node_meta *node = metadata_node(s->metadata, n->id);
+        /* A delayed request can leave a node drained. */
+        if ((nodes & cluster_node_bit(n)) == 0 || node == NULL || node->draining)
             continue;
-        min = s->replicas[i] < min ? s->replicas[i] : min;
-        max = s->replicas[i] > max ? s->replicas[i] : max;
+        min = s->replicas[n->slot] < min ? s->replicas[n->slot] : min;
+        max = s->replicas[n->slot] > max ? s->replicas[n->slot] : max;
     }
-    if (!s->has_pins && max > min + 1)
-        object(s, "the nodes have between %u and %u replicas", min, max);
+    if (!s->has_pins && min != UINT_MAX && max > min + 1)
+        object(s, "the nodes 0x%x have between %u and %u replicas", nodes, min, max);
 }
 
 bool placement_checks_settled(struct placement_checks *c, char *why, size_t why_size)
@@ -169,9 +171,13 @@ bool placement_checks_settled(struct placement_checks *c, char *why, size_t why_
                        .why_size = why_size,
                        .is_settled = true};
     metadata_each_stored_topic(s.metadata, survey_topic, &s);
-    for (const struct sim_node *n = c->cluster->nodes; n < c->cluster->nodes + c->cluster->count; n++)
+    CLUSTER_FOR_EACH_NODE (n, c->cluster)
         if (cluster_node_is_member(n))
             survey_node(&s, n);
-    survey_balance(&s);
+    /* A host has at most one replica of a partition, however many cores it has. */
+    for (uint32_t id = 1; id <= c->cluster->count && cluster_has_cores(c->cluster); id++)
+        survey_balance(&s, cores_mask_of(id));
+    if (!cluster_has_cores(c->cluster))
+        survey_balance(&s, cluster_members(c->cluster));
     return s.is_settled;
 }

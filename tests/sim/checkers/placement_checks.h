@@ -9,7 +9,7 @@
  * - Every replica has the partition's target as its voters, and no learners.
  * - No node has a replica, or the files of one, that the metadata does not assign to it.
  * - The balancer has nothing to do. Unless partitions are pinned, the nodes' numbers of replicas differ by
- * one at most. */
+ * one at most. With several cores, that holds among the cores of each host. */
 #ifndef SIM_CHECKERS_PLACEMENT_CHECKS_H
 #define SIM_CHECKERS_PLACEMENT_CHECKS_H
 

@@ -2,6 +2,7 @@
 #include "tests/sim/checkers/probe.h"
 #include "node/consensus/libraft/instance.h"
 #include "proto/crc32c.h"
+#include "tests/sim/node_slots.h"
 
 bool probe_entry(const struct raft_group *g, uint64_t index, uint64_t *term, uint32_t *crc)
 {
@@ -45,7 +46,7 @@ bool probe_vote(const struct raft_group *g, struct probed_vote *v)
     const struct raft_configuration *c = &g->libraft->raft.configuration;
     for (unsigned i = 0; i < c->n && v->leads; i++)
         if (c->servers[i].role == RAFT_VOTER)
-            v->voters |= 1u << (c->servers[i].id - 1);
+            v->voters |= 1u << slot_of_node((uint32_t)c->servers[i].id);
     return true;
 }
 

@@ -21,7 +21,7 @@ uint64_t probe_repair_sequence(const struct raft_group *g);
 struct probed_vote {
     uint64_t term;
     uint32_t vote;   /* Node id of the chosen candidate, or 0. */
-    uint32_t voters; /* On a leader, the voters of its configuration as a mask of 1 << (id - 1). */
+    uint32_t voters; /* On a leader, the voters of its configuration as a mask of 1 << slot. */
     bool leads;
     bool corrupt;
     bool pending; /* True if some of the group's journal records are not durable yet. */

@@ -45,11 +45,11 @@ static void note_outdated(struct quiescent_groups *q, const struct sim_node *n, 
     struct outdated_replica *r;
     if (other->stopping)
         return; /* Its replicas may still be running, but cannot be inspected. */
-    HASH_FIND(hh, q->outdated[n->id - 1], &id, sizeof id, r);
+    HASH_FIND(hh, q->outdated[n->slot], &id, sizeof id, r);
     if (r == NULL) {
         r = memory_zalloc(sizeof *r);
         r->raft_group_id = id;
-        HASH_ADD(hh, q->outdated[n->id - 1], raft_group_id, sizeof id, r);
+        HASH_ADD(hh, q->outdated[n->slot], raft_group_id, sizeof id, r);
     }
     if (r->last_check + 1 < q->checks) {
         r->since_ms = q->checked_ms;
@@ -66,7 +66,7 @@ static void note_outdated(struct quiescent_groups *q, const struct sim_node *n, 
 static void check_follower(struct quiescent_groups *q, const struct sim_node *n, const struct partition *p,
                            const struct raft_group *g)
 {
-    const struct sim_node *leader_node = &q->cluster->nodes[raft_group_leader(g) - 1];
+    const struct sim_node *leader_node = cluster_node(q->cluster, raft_group_leader(g));
     const struct raft_group *leader = replica_in_same_term(leader_node, g);
     if (leader == NULL || !raft_group_is_ready_leader(leader))
         note_outdated(q, n, p, g, leader_node);
@@ -79,7 +79,7 @@ static void check_leader(struct quiescent_groups *q, const struct sim_node *n, c
     const uint32_t *replicas = raft_group_replicas(g, &count);
     counters_add(q->history->counters, "quiescent_under_replicated", raft_group_under_replicated(g));
     for (unsigned i = 0; i < count; i++) {
-        const struct sim_node *other = &q->cluster->nodes[replicas[i] - 1];
+        const struct sim_node *other = cluster_node(q->cluster, replicas[i]);
         if (other == n || !consensus_in_sync(n->node->consensus, raft_group_id(g), other->id))
             continue;
         const struct raft_group *follower = replica_in_same_term(other, g);
@@ -117,7 +117,7 @@ void quiescent_groups_step(struct quiescent_groups *q)
         return;
     q->checked_ms = now_ms;
     q->checks++;
-    for (unsigned i = 0; i < q->cluster->count; i++)
-        if (cluster_node_is_up(&q->cluster->nodes[i]))
-            cluster_each_group(&q->cluster->nodes[i], check_replica, q);
+    CLUSTER_FOR_EACH_NODE (n, q->cluster)
+        if (cluster_node_is_up(n))
+            cluster_each_group(n, check_replica, q);
 }

@@ -32,7 +32,7 @@ struct scan {
     struct elected {
         struct voted_group *group;
         uint32_t leader;
-        uint32_t voters; /* A mask of 1 << (id - 1). */
+        uint32_t voters; /* A mask of 1 << slot. */
     } elected[64];
     unsigned elections;
 };
@@ -82,7 +82,7 @@ static void check_vote_is_kept(struct votes *v, const struct voted_group *k, uns
                  "%s: node %u has voted for node %u in term %" PRIu64
                  ", which was counted, and has lost that vote: now it is in term %" PRIu64
                  " with a vote for %u",
-                 k->name, i + 1, k->nodes[i].counted_vote, counted, term, k->nodes[i].vote);
+                 k->name, node_of_slot(i), k->nodes[i].counted_vote, counted, term, k->nodes[i].vote);
 }
 
 static void scan_replica(void *data, struct sim_node *n, struct raft_group *g, struct partition *p)
@@ -92,12 +92,12 @@ static void scan_replica(void *data, struct sim_node *n, struct raft_group *g, s
     struct voted_group *k = group_of(r->votes, g, p);
     if (!k->is_checked || !probe_vote(g, &now))
         return;
-    unsigned i = n->id - 1;
+    unsigned i = n->slot;
     k->nodes[i].step = r->votes->steps;
     k->nodes[i].term = now.term;
     k->nodes[i].vote = now.vote;
     k->nodes[i].pending = now.pending;
-    if (n != r->exempt && !now.corrupt)
+    if (n->first_core != r->exempt && !now.corrupt)
         check_vote_is_kept(r->votes, k, i);
     if (!now.leads || now.term <= k->led_term || r->elections == sizeof(r->elected) / sizeof(r->elected[0]))
         return;
@@ -129,7 +129,7 @@ static void count_votes(struct votes *v, const struct elected *e)
         k->nodes[i].counted_term = k->led_term;
         k->nodes[i].counted_vote = e->leader;
         counters_add(v->history->counters, "votes_counted", 1);
-        if (k->nodes[i].pending && i + 1 != e->leader)
+        if (k->nodes[i].pending && node_of_slot(i) != e->leader)
             v->unsynced_voter = &v->cluster->nodes[i];
     }
 }
@@ -142,9 +142,9 @@ void votes_step(struct votes *v, const struct sim_node *exempt)
     r.elections = 0;
     v->steps++;
     v->unsynced_voter = NULL;
-    for (unsigned i = 0; i < v->cluster->count; i++) {
-        struct sim_node *n = &v->cluster->nodes[i];
-        if (n->node == NULL || n->stopping || n->disk_of != n->id) {
+    CLUSTER_FOR_EACH_NODE (n, v->cluster) {
+        unsigned i = n->slot;
+        if (n->node == NULL || n->stopping || n->first_core->disk_of != n->first_core->id) {
             v->seen_step[i] = 0;
             continue;
         }

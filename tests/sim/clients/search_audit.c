@@ -93,8 +93,8 @@ static void audit_topic(void *data, const struct topic_meta *topic)
 
 void search_audit_start(struct sim_cluster *cluster, struct history *history, unsigned *pending)
 {
-    for (unsigned i = 0; i < cluster->count; i++) {
-        struct auditor auditor = {&cluster->nodes[i], .history = history, .pending = pending};
+    CLUSTER_FOR_EACH_NODE (n, cluster) {
+        struct auditor auditor = {n, .history = history, .pending = pending};
         if (sessions_open(auditor.node, &auditor.session))
             view_each_topic(&auditor.session, audit_topic, &auditor);
     }

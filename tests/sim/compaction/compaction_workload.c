@@ -157,9 +157,9 @@ void compaction_workload_step(struct compaction_workload *w)
         return;
     compacted_replicas_step(&w->replicas);
     key_tracer_step(&w->tracer);
-    for (unsigned i = 0; i < w->cluster->count; i++)
-        if (cluster_node_is_up(&w->cluster->nodes[i]))
-            measure_clock(w, &w->cluster->nodes[i]);
+    CLUSTER_FOR_EACH_NODE (n, w->cluster)
+        if (cluster_node_is_up(n))
+            measure_clock(w, n);
 }
 
 void compaction_workload_inject(struct compaction_workload *w, struct nemesis *nemesis)
@@ -180,17 +180,17 @@ void compaction_workload_end(struct compaction_workload *w)
 static unsigned nodes_with_replica(struct compaction_workload *w)
 {
     unsigned nodes = 0;
-    for (unsigned i = 0; i < w->cluster->count; i++)
-        if (compacted_replica_of(&w->replicas, &w->cluster->nodes[i]) != NULL)
-            nodes |= 1u << i;
+    CLUSTER_FOR_EACH_NODE (n, w->cluster)
+        if (compacted_replica_of(&w->replicas, n) != NULL)
+            nodes |= cluster_node_bit(n);
     return nodes;
 }
 
 static int64_t highest_end_offset(struct compaction_workload *w)
 {
     int64_t end_offset = w->history.end_offset;
-    for (unsigned i = 0; i < w->cluster->count; i++) {
-        const struct partition *p = compacted_replica_of(&w->replicas, &w->cluster->nodes[i]);
+    CLUSTER_FOR_EACH_NODE (n, w->cluster) {
+        const struct partition *p = compacted_replica_of(&w->replicas, n);
         if (p != NULL && partition_end_offset(p) > end_offset) /* The log can end with markers. */
             end_offset = partition_end_offset(p);
     }

@@ -46,8 +46,9 @@ static void disturb_pass(struct compaction_faults *f, const struct nemesis *neme
 
 static bool may_lose_data(const struct nemesis *nemesis, const struct sim_node *n)
 {
-    return (nemesis->faulty_disk == NULL || nemesis->faulty_disk == n) && nemesis->swapped[0] == NULL &&
-           nemesis_all_nodes_up(nemesis) && nemesis_all_replicas_intact(nemesis->cluster);
+    return (nemesis->faulty_disk == NULL || nemesis->faulty_disk == n->first_core) &&
+           nemesis->swapped[0] == NULL && nemesis_all_nodes_up(nemesis) &&
+           nemesis_all_replicas_intact(nemesis->cluster);
 }
 
 /* A segment that has been compacted is covered by a durable snapshot, so recovery cannot mistake the loss for
@@ -57,17 +58,17 @@ static void truncate_compacted(struct compaction_faults *f, struct nemesis *neme
 {
     const struct log *log = raft_group_log(partition_group(p));
     const struct segment *first = log_oldest(log);
-    char path[128];
+    char directory[CLUSTER_PATH_SIZE], path[128];
     if (first == NULL || first->end.position == 0 ||
         log_cleaning(log).purged_offset <= first->header.base_offset)
         return;
     f->truncation_ns = next_due_ns(nemesis);
     if (!may_lose_data(nemesis, n))
         return;
-    snprintf(path, sizeof(path), "/data/groups/%016" PRIx64 "/%020" PRIu64 ".log", partition_group_id(p),
-             first->header.base_index);
+    cluster_group_directory(n, partition_group_id(p), directory);
+    snprintf(path, sizeof(path), "%s/%020" PRIu64 ".log", directory, first->header.base_index);
     uint64_t size = sim_random(nemesis->sim, 2) == 0 ? 0 : sim_random(nemesis->sim, first->end.position);
-    nemesis->faulty_disk = n;
+    nemesis->faulty_disk = n->first_core;
     f->interrupts_copy = sim_random(nemesis->sim, 2) == 0;
     crash(nemesis, n, "compaction_logs_truncated", sim_random(nemesis->sim, RESTART_MAX_MS));
     sim_disk_corrupt(n->host, path, size, SIM_TRUNCATED_FILE);
@@ -87,9 +88,8 @@ static bool needs_several_chunks(const struct nemesis *nemesis, const struct par
 void compaction_faults_step(struct compaction_faults *f, const struct compacted_replicas *replicas,
                             struct nemesis *nemesis)
 {
-    for (unsigned i = 0; i < nemesis->cluster->count; i++) {
-        struct sim_node *n = &nemesis->cluster->nodes[i];
-        const struct replica_view *view = &replicas->views[i];
+    CLUSTER_FOR_EACH_NODE (n, nemesis->cluster) {
+        const struct replica_view *view = &replicas->views[n->slot];
         const struct partition *p = n->has_run ? compacted_replica_of(replicas, n) : NULL;
         if (p == NULL)
             continue;

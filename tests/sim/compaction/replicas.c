@@ -37,8 +37,8 @@ static void note_file(void *data, const char *name)
 static struct swap_files list_files(const struct compacted_replicas *r, const struct sim_node *n)
 {
     struct swap_files files = {0};
-    char directory[64];
-    snprintf(directory, sizeof(directory), "/data/groups/%016" PRIx64, r->raft_group_id);
+    char directory[CLUSTER_PATH_SIZE];
+    cluster_group_directory(n, r->raft_group_id, directory);
     env_dir_list(sim_host_env(n->host), directory, note_file, &files);
     return files;
 }
@@ -70,7 +70,7 @@ static void count_changes(struct compacted_replicas *r, const struct replica_vie
 static void observe(struct compacted_replicas *r, const struct sim_node *n, const struct partition *p)
 {
     const struct log *log = raft_group_log(p->group);
-    struct replica_view *view = &r->views[n->id - 1];
+    struct replica_view *view = &r->views[n->slot];
     struct replica_view now = {.incarnation = n->incarnation,
                                .is_open = true,
                                .first_index = log_first_index(log),
@@ -94,14 +94,13 @@ static void observe(struct compacted_replicas *r, const struct sim_node *n, cons
 
 void compacted_replicas_step(struct compacted_replicas *r)
 {
-    for (unsigned i = 0; i < r->cluster->count; i++) {
-        struct sim_node *n = &r->cluster->nodes[i];
+    CLUSTER_FOR_EACH_NODE (n, r->cluster) {
         if (!cluster_node_is_up(n) || !n->has_run)
             continue;
         if (r->raft_group_id == 0)
             cluster_each_group(n, find_topic, &r->raft_group_id);
-        if (r->views[i].incarnation != n->incarnation) {
-            r->views[i] = (struct replica_view){.incarnation = n->incarnation};
+        if (r->views[n->slot].incarnation != n->incarnation) {
+            r->views[n->slot] = (struct replica_view){.incarnation = n->incarnation};
             count_leftovers(r, n);
         }
         const struct partition *p = compacted_replica_of(r, n);
@@ -113,8 +112,8 @@ void compacted_replicas_step(struct compacted_replicas *r)
 bool compacted_replicas_are_at_rest(const struct compacted_replicas *r, bool to_end, char *why,
                                     size_t why_size)
 {
-    for (unsigned i = 0; i < r->cluster->count; i++) {
-        const struct partition *p = compacted_replica_of(r, &r->cluster->nodes[i]);
+    CLUSTER_FOR_EACH_NODE (n, r->cluster) {
+        const struct partition *p = compacted_replica_of(r, n);
         if (p == NULL)
             continue;
         const struct compaction *state = &p->cleaner.state;
@@ -127,7 +126,7 @@ bool compacted_replicas_are_at_rest(const struct compacted_replicas *r, bool to_
         snprintf(why, why_size,
                  "%s on node %u is cleaned to %" PRId64 " of %" PRId64 ", purged to %" PRId64 " of %" PRId64
                  ", and stable to %" PRId64 " of %" PRId64,
-                 COMPACTED_TOPIC, i + 1, progress.cleaned_offset, state->target_offset,
+                 COMPACTED_TOPIC, n->id, progress.cleaned_offset, state->target_offset,
                  progress.purged_offset, state->horizon_offset, partition_last_stable_offset(p), end);
         return false;
     }

@@ -29,7 +29,7 @@ static int64_t wall_ms(const struct key_scanner *s)
 
 int32_t key_scanner_unfinished_node(const struct key_scanner *s)
 {
-    return __builtin_ffs((int)s->unfinished_nodes);
+    return s->unfinished_nodes != 0 ? (int32_t)node_of_slot((unsigned)__builtin_ctz(s->unfinished_nodes)) : 0;
 }
 
 static void choose_node(struct key_scanner *s)
@@ -162,7 +162,7 @@ static void end_scan(struct key_scanner *s)
     model_count(&s->client, s->node == 0 ? "compaction_scans_at_leader" : "compaction_scans_at_replica");
     s->response.scan = NULL;
     if (s->is_pinned)
-        s->unfinished_nodes &= ~(1u << (s->node - 1));
+        s->unfinished_nodes &= ~(1u << slot_of_node((uint32_t)s->node));
     else
         s->due_ms = model_now_ms(&s->client) + model_random(&s->client, SCAN_GAP_MAX_MS);
 }
@@ -245,7 +245,7 @@ static void fetch(struct key_scanner *s, struct model_connection *connection, in
     struct kafka_fetch_request_topic topic = {
         kafka_string_of(COMPACTED_TOPIC), s->client.topics[0].id, {&partition, 1}};
     char rack[16];
-    snprintf(rack, sizeof(rack), CLUSTER_RACK_FORMAT, (unsigned)node);
+    snprintf(rack, sizeof(rack), CLUSTER_RACK_FORMAT, host_of_node((uint32_t)node));
     partition.fetch_offset = s->response.from_offset;
     partition.partition_max_bytes = s->partition_max_bytes;
     request.isolation_level = 1;

@@ -15,7 +15,7 @@ struct key_scanner;
 /* The scanner's memory is never freed. */
 struct key_scanner *key_scanner_create(const struct model_options *client_options,
                                        struct key_history *history);
-/* Makes the scanner read each of `nodes`, a mask of 1 << (id - 1), up to `end_offset` and then stop.
+/* Makes the scanner read each of `nodes`, a mask of 1 << slot, up to `end_offset` and then stop.
  * `is_final` is as in struct key_scan. */
 void key_scanner_finish(struct key_scanner *s, unsigned nodes, int64_t end_offset, bool is_final);
 /* Excuses the scanner from reading any node outside of the mask, whose replica has moved away. */

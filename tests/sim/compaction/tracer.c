@@ -19,9 +19,9 @@ static bool must_be_stored(const struct key_history *h, const struct keyed_recor
 /* A trace does not confirm leadership, so a node that is behind may omit the record. */
 static bool is_everywhere(const struct compacted_replicas *replicas, const struct keyed_record *r)
 {
-    for (unsigned i = 0; i < replicas->cluster->count; i++) {
-        const struct node *n = replicas->cluster->nodes[i].node;
-        if (n == NULL || n->cluster == NULL)
+    CLUSTER_FOR_EACH_NODE (core, replicas->cluster) {
+        const struct node *n = core->node;
+        if (n == NULL || core->stopped || n->cluster == NULL)
             continue;
         const struct partition *p = broker_partition(n->broker, replicas->raft_group_id);
         if (metadata_topic(cluster_metadata(n->cluster), COMPACTED_TOPIC) == NULL ||

@@ -35,9 +35,9 @@ struct disaster {
     struct nemesis *nemesis;
     struct sim_cluster *cluster;
     struct checks *checks;
-    bool is_lost[CLUSTER_MAX_NODES];
+    bool is_lost[CLUSTER_MAX_HOSTS];
     bool is_rollback;
-    bool is_outdated[CLUSTER_MAX_NODES]; /* The node has announced a later generation than its backup has. */
+    bool is_outdated[CLUSTER_MAX_HOSTS]; /* The node has announced a later generation than its backup has. */
     bool has_witness;                    /* A survivor has kept running, and so remembers the generations. */
     struct cluster_op op;                /* The operator's `cluster recover`. */
     struct recovery_report report;
@@ -170,9 +170,9 @@ static void verify_moved_log(void *data, struct sim_node *node, struct raft_grou
 static void for_survivors(struct disaster *d, void (*each)(void *data, struct sim_node *n,
                                                            struct raft_group *g, struct partition *p))
 {
-    for (unsigned i = 0; i < d->cluster->count; i++)
-        if (!d->is_lost[i] && cluster_node_is_up(&d->cluster->nodes[i]))
-            cluster_each_group(&d->cluster->nodes[i], each, d);
+    CLUSTER_FOR_EACH_NODE (n, d->cluster)
+        if (!d->is_lost[n->first_core->slot] && cluster_node_is_up(n))
+            cluster_each_group(n, each, d);
 }
 
 /* An auto-delete queue ends when the disaster disconnects its consumer. */
@@ -184,9 +184,9 @@ static bool is_of_deleted_queue(const struct kept_log *k)
 
 static void check_survivors(struct disaster *d)
 {
-    for (unsigned i = 0; i < d->cluster->count; i++)
-        if (cluster_node_is_up(&d->cluster->nodes[i]))
-            cluster_each_group(&d->cluster->nodes[i], verify_log, d);
+    CLUSTER_FOR_EACH_NODE (n, d->cluster)
+        if (cluster_node_is_up(n))
+            cluster_each_group(n, verify_log, d);
     for (const struct kept_log *k = d->logs; k < d->logs + d->log_count; k++)
         if (!k->is_verified && !is_of_deleted_queue(k))
             report_violation(
@@ -342,9 +342,9 @@ static void lose_disks(struct disaster *d)
         k->is_verified = has_moved_away(k); /* All its remaining copies may be among the lost ones. */
     lose_majority(d);
     /* A restored majority may have moved a replica to the disks that the recovery wipes next. */
-    for (unsigned i = 0; i < d->cluster->count; i++)
-        if (cluster_node_is_up(&d->cluster->nodes[i]))
-            cluster_each_group(&d->cluster->nodes[i], verify_moved_log, d);
+    CLUSTER_FOR_EACH_NODE (n, d->cluster)
+        if (cluster_node_is_up(n))
+            cluster_each_group(n, verify_moved_log, d);
     recover(d);
     check_survivors(d);
 }
@@ -371,7 +371,7 @@ static bool attempt_recovery(struct disaster *d, uint64_t crash_ms)
     struct sim_node *n = cluster_draw_node(d->cluster, survivor_mask(d));
     struct sim_node *victim = cluster_draw_node(d->cluster, survivor_mask(d));
     unsigned incarnation = n->incarnation, count = 0;
-    uint32_t lost[CLUSTER_MAX_NODES];
+    uint32_t lost[CLUSTER_MAX_HOSTS];
     if (!cluster_node_is_up(n))
         return false;
     for (unsigned i = 0; i < d->cluster->count; i++)

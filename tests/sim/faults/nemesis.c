@@ -87,7 +87,7 @@ static struct sim_node *victim(struct nemesis *n)
     if (!cluster_node_is_up(any))
         return NULL;
     if (kind == 2)
-        cluster_each_group(any, find_partition_leader, &leads);
+        cluster_each_group(cluster_draw_core(any), find_partition_leader, &leads);
     return leads ? any : NULL;
 }
 
@@ -105,8 +105,7 @@ static void heal_some(struct nemesis *n)
     nemesis_heal_network(n);
     for (unsigned i = 0; i < n->cluster->count; i++) {
         struct sim_node *node = &n->cluster->nodes[i];
-        if (node->frozen)
-            cluster_thaw(node);
+        cluster_thaw(node);
         if (nemesis_draw(n, 2) == 0)
             nemesis_heal_disk(n, node);
     }
@@ -116,8 +115,7 @@ void nemesis_heal_environment(struct nemesis *n)
 {
     nemesis_heal_network(n);
     for (unsigned i = 0; i < n->cluster->count; i++) {
-        if (n->cluster->nodes[i].frozen)
-            cluster_thaw(&n->cluster->nodes[i]);
+        cluster_thaw(&n->cluster->nodes[i]);
         nemesis_heal_disk(n, &n->cluster->nodes[i]);
         n->cluster->nodes[i].interrupted_starts = 0;
         sim_host_drift(n->cluster->nodes[i].host, 0);

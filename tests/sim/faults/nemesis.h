@@ -20,7 +20,7 @@
     X(KILL, "kill", 3)                         /* A node gets SIGKILL. */                                    \
     X(STOP, "stop", 1)                         /* A node restarts gracefully. */                             \
     X(ROLLING_RESTART, "rolling-restart", 1)   /* All nodes restart, one by one. */                          \
-    X(FREEZE, "freeze", 2)                     /* A node gets SIGSTOP. */                                    \
+    X(FREEZE, "freeze", 2)                     /* A host or one of its loops freezes. */                     \
     X(ISOLATE, "isolate", 3)                   /* All links of a node are cut. */                            \
     X(CUT, "cut", 3)                           /* One link is cut in one direction. */                       \
     X(SPLIT, "split", 2)                       /* One link is cut in both directions. */                     \
@@ -136,7 +136,7 @@ struct nemesis {
     unsigned gap_ms; /* Average interval between actions of the nemesis. */
     uint64_t next_ns;
     unsigned rolling; /* Number of nodes that the rolling restart has yet to restart. */
-    /* The only node whose disk may lose or corrupt data, or NULL if none is chosen yet. */
+    /* The only host whose disk may lose or corrupt data, or NULL if none is chosen yet. */
     struct sim_node *faulty_disk;
     struct pending_corruption corruption;
     bool pair_corrupted; /* True if two replicas were corrupted and are not known to be repaired. */

@@ -38,7 +38,7 @@ void nemesis_heal_disk(struct nemesis *n, struct sim_node *v)
 struct sim_node *nemesis_faulty_disk(struct nemesis *n, struct sim_node *v)
 {
     if (n->faulty_disk == NULL)
-        n->faulty_disk = v;
+        n->faulty_disk = v->first_core;
     return n->faulty_disk;
 }
 
@@ -70,9 +70,9 @@ static void lose_side_files(void *data, struct sim_node *node, struct raft_group
     struct nemesis *n = data;
     struct env *env = sim_host_env(node->host);
     struct bytes names = {0};
-    char directory[64], path[128];
+    char directory[CLUSTER_PATH_SIZE], path[128];
     (void)p;
-    snprintf(directory, sizeof(directory), "/data/groups/%016" PRIx64, raft_group_id(g));
+    cluster_group_directory(node, raft_group_id(g), directory);
     env_dir_list(env, directory, add_side_file, &names);
     for (size_t at = 0; at < names.size; at += strlen((char *)names.data + at) + 1) {
         uint64_t kind = nemesis_draw(n, 3);
@@ -88,7 +88,7 @@ static void lose_side_files(void *data, struct sim_node *node, struct raft_group
 /* A side index is derived from the log, so any number of nodes may lose theirs. */
 void nemesis_lose_side_files(struct nemesis *n, struct sim_node *v)
 {
-    cluster_each_group(v, lose_side_files, n);
+    cluster_each_group(cluster_draw_core(v), lose_side_files, n);
     if (nemesis_draw(n, 3) == 0)
         cluster_kill(v, nemesis_draw_down_ns(n));
 }
@@ -141,6 +141,7 @@ void nemesis_schedule_corruption(struct nemesis *n, struct sim_node *node, enum 
     if (!cluster_node_is_up(node) ||
         n->corruption.node != NULL) /* Only one corruption is pending at a time. */
         return;
+    node = cluster_draw_core(node);
     cluster_each_group(node, choose, &c);
     if (c.group == NULL)
         return;
@@ -234,11 +235,11 @@ void nemesis_corrupt_file(struct nemesis *n)
 {
     static const char *const counters[] = {"bits_flipped", "writes_lost", "writes_misdirected",
                                            "logs_truncated"};
-    char path[128];
+    char directory[CLUSTER_PATH_SIZE], path[128];
     struct pending_corruption *o = &n->corruption;
     bool index = o->kind != SIM_TRUNCATED_FILE && nemesis_draw(n, 4) == 0;
-    snprintf(path, sizeof(path), "/data/groups/%016" PRIx64 "/%020d.%s", o->raft_group_id, 1,
-             index ? "idx" : "log");
+    cluster_group_directory(o->node, o->raft_group_id, directory);
+    snprintf(path, sizeof(path), "%s/%020d.%s", directory, 1, index ? "idx" : "log");
     if (n->verbose)
         fprintf(stderr, "[%7" PRIu64 " ms] node %u: %s in %s\n", sim_now_ns(n->sim) / MS, o->node->id,
                 counters[o->kind], path);
@@ -254,12 +255,13 @@ void nemesis_corrupt_file(struct nemesis *n)
  * journal reveals that entries are missing. */
 void nemesis_truncate_logs(struct nemesis *n)
 {
-    char path[128];
+    char directory[CLUSTER_PATH_SIZE], path[128];
     for (unsigned i = 0; i < n->truncation_point_count; i++) {
         const struct truncation_point *o = &n->truncation_points[i];
         if (!o->is_durable || o->may_be_hidden || o->end == 0) /* Recovery could not detect the loss. */
             continue;
-        snprintf(path, sizeof(path), "/data/groups/%016" PRIx64 "/%020d.log", o->raft_group_id, 1);
+        cluster_group_directory(n->corruption.node, o->raft_group_id, directory);
+        snprintf(path, sizeof(path), "%s/%020d.log", directory, 1);
         uint64_t end = nemesis_draw(n, 4) != 0 ? o->end : nemesis_draw(n, o->end);
         if (sim_disk_corrupt(n->corruption.node->host, path, end, SIM_TRUNCATED_FILE) == 0)
             counters_add(n->counters, "logs_truncated", 1);

@@ -42,8 +42,12 @@ static void stop(struct nemesis *n, struct sim_node *v)
 
 static void freeze(struct nemesis *n, struct sim_node *v)
 {
-    (void)n;
-    cluster_freeze(v);
+    if (cluster_has_cores(n->cluster) && nemesis_draw(n, 2) == 0) {
+        cluster_freeze_core(cluster_draw_core(v));
+        counters_add(n->counters, "cores_frozen", 1);
+    } else {
+        cluster_freeze(v);
+    }
 }
 
 static void roll(struct nemesis *n, struct sim_node *v)

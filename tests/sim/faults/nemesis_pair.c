@@ -51,9 +51,8 @@ static struct sim_node *find_second(struct sim_cluster *c, const struct sim_node
 {
     struct sim_node *second = NULL;
     unsigned up_to_date = 0;
-    for (unsigned i = 0; i < c->count; i++) {
-        struct sim_node *node = &c->nodes[i];
-        const struct log *other = node == first ? NULL : log_of(node, id);
+    CLUSTER_FOR_EACH_NODE (node, c) {
+        const struct log *other = node->host == first->host ? NULL : log_of(node, id);
         if (other == NULL || !is_up_to_date(other, log))
             continue;
         up_to_date++;
@@ -65,8 +64,9 @@ static struct sim_node *find_second(struct sim_cluster *c, const struct sim_node
 
 static void truncate_first_segment(struct sim_node *node, uint64_t id, uint64_t position)
 {
-    char path[128];
-    snprintf(path, sizeof(path), "/data/groups/%016" PRIx64 "/%020d.log", id, 1);
+    char directory[CLUSTER_PATH_SIZE], path[128];
+    cluster_group_directory(node, id, directory);
+    snprintf(path, sizeof(path), "%s/%020d.log", directory, 1);
     sim_disk_corrupt(node->host, path, position, SIM_TRUNCATED_FILE);
 }
 

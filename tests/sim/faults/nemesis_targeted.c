@@ -26,16 +26,16 @@ static bool is_lagging(const struct nemesis *n, unsigned i)
 static bool lagging_node_leads(const struct nemesis *n)
 {
     bool leads = false;
-    for (unsigned i = 0; i < n->cluster->count; i++)
-        if (is_lagging(n, i) && cluster_node_is_up(&n->cluster->nodes[i]))
-            cluster_each_group(&n->cluster->nodes[i], find_any_leader, &leads);
+    CLUSTER_FOR_EACH_NODE (node, n->cluster)
+        if (is_lagging(n, node->first_core->slot) && cluster_node_is_up(node))
+            cluster_each_group(node, find_any_leader, &leads);
     return leads;
 }
 
 bool nemesis_all_nodes_up(const struct nemesis *n)
 {
     for (unsigned i = 0; i < n->cluster->count; i++)
-        if (cluster_node_is_member(&n->cluster->nodes[i]) && !cluster_node_is_up(&n->cluster->nodes[i]))
+        if (cluster_node_is_member(&n->cluster->nodes[i]) && !cluster_host_is_up(&n->cluster->nodes[i]))
             return false;
     return true;
 }
@@ -96,17 +96,16 @@ static void find_unsynced_repair(void *data, struct sim_node *node, struct raft_
  * then isolate. */
 bool nemesis_all_replicas_intact(struct sim_cluster *cluster)
 {
-    bool found = false;
-    for (unsigned i = 0; i < cluster->count && !found; i++) {
-        struct sim_node *node = &cluster->nodes[i];
-        if (!cluster_node_is_up(node) || !cluster_node_is_member(node))
+    CLUSTER_FOR_EACH_NODE (node, cluster) {
+        if (!cluster_node_is_up(node) || !cluster_node_is_member(node->first_core))
             continue;
         struct corruption_search search = {.node = node, .journal = node->node->journal};
         journal_each(search.journal, find_corrupt_flag, &search);
         cluster_each_group(node, find_unsynced_repair, &search);
-        found = search.found;
+        if (search.found)
+            return false;
     }
-    return !found;
+    return true;
 }
 
 static void find_small_move(void *data, struct sim_node *node, struct raft_group *g, struct partition *p)
@@ -120,12 +119,14 @@ static void find_small_move(void *data, struct sim_node *node, struct raft_group
     *(bool *)data |= voters < 3 && (replicas > voters || (meta != NULL && meta->move != NULL));
 }
 
-/* Returns true if the node has a replica of a Raft group that has fewer than three voters and is changing its
+/* Returns true if the host has a replica of a Raft group that has fewer than three voters and is changing its
  * members. Only the operator can recover such a group from the loss of a voter's data. */
-static bool has_small_move(struct sim_node *node)
+static bool has_small_move(const struct sim_node *host)
 {
     bool found = false;
-    cluster_each_group(node, find_small_move, &found);
+    CLUSTER_FOR_EACH_NODE (node, host->cluster)
+        if (node->host == host->host && cluster_node_is_up(node))
+            cluster_each_group(node, find_small_move, &found);
     return found;
 }
 
@@ -135,14 +136,14 @@ static bool begin_targeted_fault(struct nemesis *n, struct sim_node *victim, enu
         !cluster_node_is_member(victim) || !nemesis_all_replicas_intact(n->cluster))
         return false;
     nemesis_heal_environment(n);
-    n->faulty_disk = victim;
+    n->faulty_disk = victim->first_core;
     n->targeted = (struct targeted_fault){.node = victim, .kind = kind};
     /* More truncation points may have become usable, so wait until the journal's current state is on disk. */
     if (kind == TARGETED_CORRUPTION) {
         nemesis_mark_durable_points(n, victim->node->journal);
         n->corruption.journal_sequence = victim->node->journal->sequence;
     }
-    isolate_minority(n, victim);
+    isolate_minority(n, victim->first_core);
     uint64_t leads_at_most_ms = 3 * victim->config.election_timeout_ms;
     n->targeted.due_ns = sim_now_ns(n->sim) + (leads_at_most_ms + nemesis_draw(n, 400)) * MS;
     return true;
@@ -150,8 +151,7 @@ static bool begin_targeted_fault(struct nemesis *n, struct sim_node *victim, enu
 
 static void wipe_now(struct nemesis *n)
 {
-    sim_disk_wipe(n->targeted.node->host);
-    n->targeted.node->wipe_count++;
+    cluster_wipe(n->targeted.node);
     nemesis_heal_disk(n, n->targeted.node);
     counters_add(n->counters, "disks_wiped", 1);
 }
@@ -181,7 +181,8 @@ static void trigger_targeted_fault(struct nemesis *n)
         nemesis_damage_wal(n, n->targeted.node, 20 * MS);
     for (unsigned i = 0; i < n->cluster->count; i++) {
         struct sim_node *node = &n->cluster->nodes[i];
-        uint64_t down_ns = node == n->targeted.node ? 20 * MS : 1000 * (uint64_t)MS + nemesis_draw_down_ns(n);
+        uint64_t down_ns =
+            node == n->targeted.node->first_core ? 20 * MS : 1000 * (uint64_t)MS + nemesis_draw_down_ns(n);
         if (!is_lagging(n, i) && node->node != NULL)
             cluster_crash(node, down_ns);
         if (is_lagging(n, i) && node->frozen)
@@ -275,8 +276,8 @@ void nemesis_step_targeted_fault(struct nemesis *n)
 /* Starts a targeted wipe unless another disk is already faulty, because two faulty disks could lose data. */
 void nemesis_wipe(struct nemesis *n, struct sim_node *v)
 {
-    if (n->faulty_disk == NULL || n->faulty_disk == v)
-        begin_targeted_fault(n, v, TARGETED_WIPE);
+    if (n->faulty_disk == NULL || n->faulty_disk == v->first_core)
+        begin_targeted_fault(n, v->first_core, TARGETED_WIPE);
 }
 
 /* Injects the pending corruption. If two replicas were corrupted earlier, it first waits for their repair,

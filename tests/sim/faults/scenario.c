@@ -121,7 +121,7 @@ static struct sim_node *pick_leader(struct nemesis *n)
     struct scenario *p = &n->scenario;
     struct sim_node *node = cluster_draw_node(n->cluster, cluster_members(n->cluster));
     memset(p->ends, -1, sizeof(p->ends));
-    cluster_each_group(node, record_led_partition, n);
+    cluster_each_group(cluster_draw_core(node), record_led_partition, n);
     for (unsigned t = 0; t < HISTORY_TOPICS; t++)
         for (unsigned i = 0; i < HISTORY_PARTITIONS; i++)
             if (p->ends[t][i] >= 0)
@@ -270,9 +270,9 @@ static struct scan scan_all_replicas(struct nemesis *n,
     const struct sim_producer_options *o = producer_of(n, n->scenario.machine);
     if (o != NULL)
         scan.topic = (int)o->topic;
-    for (unsigned i = 0; i < n->cluster->count && o != NULL; i++)
-        if (cluster_node_is_up(&n->cluster->nodes[i]))
-            cluster_each_group(&n->cluster->nodes[i], each, &scan);
+    CLUSTER_FOR_EACH_NODE (node, n->cluster)
+        if (o != NULL && cluster_node_is_up(node))
+            cluster_each_group(node, each, &scan);
     return scan;
 }
 
@@ -356,9 +356,9 @@ static void add_terms_led(void *data, struct sim_node *node, struct raft_group *
 static unsigned terms_led(const struct nemesis *n)
 {
     unsigned sum = 0;
-    for (unsigned i = 0; i < n->cluster->count; i++)
-        if (cluster_node_is_up(&n->cluster->nodes[i]))
-            cluster_each_group(&n->cluster->nodes[i], add_terms_led, &sum);
+    CLUSTER_FOR_EACH_NODE (node, n->cluster)
+        if (cluster_node_is_up(node))
+            cluster_each_group(node, add_terms_led, &sum);
     return sum;
 }
 
@@ -385,10 +385,9 @@ static void begin_voter_crash(struct nemesis *n)
 /* Cuts the voter off from the leaders that it has elected, and crashes it. */
 static void crash_voter(struct nemesis *n, struct sim_node *voter)
 {
-    for (unsigned i = 0; i < n->cluster->count; i++) {
-        struct sim_node *node = &n->cluster->nodes[i];
+    CLUSTER_FOR_EACH_NODE (node, n->cluster) {
         unsigned leads = 0;
-        if (node != voter && cluster_node_is_up(node))
+        if (node->host != voter->host && cluster_node_is_up(node))
             cluster_each_group(node, add_terms_led, &leads);
         if (leads > 0)
             cut_both_ways(node->host, voter->host);

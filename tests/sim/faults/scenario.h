@@ -41,7 +41,7 @@ struct scenario {
      * partitions. For lost-acks, the last log index of each partition of the producer's topic. */
     int64_t ends[HISTORY_TOPICS][HISTORY_PARTITIONS];
     /* For lost-majority, the hosts that hold the disk copies, or NULL. */
-    struct sim_host *backups[CLUSTER_MAX_NODES];
+    struct sim_host *backups[CLUSTER_MAX_HOSTS];
 };
 
 const char *scenario_name(enum scenario_kind kind);

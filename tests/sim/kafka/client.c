@@ -107,9 +107,9 @@ struct model_connection *model_client_any_broker(struct model_client *c)
     struct model_connection *candidate = NULL;
     if (model_now_ms(c) < c->stalled_until_ms)
         return NULL;
-    uint64_t first = model_random(c, c->options.nodes);
-    for (unsigned i = 0; i < c->options.nodes; i++) {
-        struct model_broker *b = &c->brokers[(first + i) % c->options.nodes];
+    uint64_t first = model_random(c, c->broker_slots);
+    for (unsigned i = 0; i < c->broker_slots; i++) {
+        struct model_broker *b = &c->brokers[(first + i) % c->broker_slots];
         if (!b->is_known || b->connection.has_failed)
             continue;
         if (b->connection.is_ready)
@@ -125,7 +125,11 @@ struct model_connection *model_client_any_broker(struct model_client *c)
 
 static struct model_broker *find_broker(struct model_client *c, int32_t id)
 {
-    return id >= 1 && id <= (int32_t)c->options.nodes ? &c->brokers[id - 1] : NULL;
+    uint32_t host_id = host_of_node((uint32_t)id);
+    if (id < 1 || host_id < 1 || host_id > c->options.nodes ||
+        slot_of_node((uint32_t)id) >= CLUSTER_MAX_NODES)
+        return NULL;
+    return &c->brokers[slot_of_node((uint32_t)id)];
 }
 
 struct model_connection *model_client_leader(struct model_client *c, unsigned topic, unsigned partition)
@@ -166,6 +170,8 @@ void model_client_add_broker(struct model_client *c, int32_t id, struct kafka_st
         return;
     }
     b->is_known = true;
+    if (slot_of_node((uint32_t)id) >= c->broker_slots)
+        c->broker_slots = slot_of_node((uint32_t)id) + 1;
     model_connection_set_address(&b->connection, host, port);
 }
 
@@ -195,13 +201,13 @@ static void update_brokers(struct model_client *c, const struct kafka_metadata_r
         const struct kafka_metadata_response_broker *b = &m->brokers.items[i];
         model_client_add_broker(c, b->node_id, b->host, b->port);
         if (find_broker(c, b->node_id) != NULL)
-            listed[b->node_id - 1] = true;
+            listed[slot_of_node((uint32_t)b->node_id)] = true;
     }
-    for (unsigned i = 0; i < c->options.nodes; i++) {
+    for (unsigned i = 0; i < c->broker_slots; i++) {
         if (listed[i] || !c->brokers[i].is_known || c->profile->omitted_broker == OMITTED_BROKER_KEPT)
             continue;
         model_count(c, "model_brokers_dropped");
-        model_trace(c, "drops broker %u", i + 1);
+        model_trace(c, "drops broker %u", node_of_slot(i));
         c->brokers[i].is_known = false;
         if (c->profile->omitted_broker == OMITTED_BROKER_DISCONNECTED)
             model_connection_close(&c->brokers[i].connection);
@@ -305,7 +311,7 @@ static void on_tick(struct env_timer *timer)
     struct model_client *c = container_of(timer, struct model_client, tick);
     model_connection_tick(&c->bootstrap);
     model_connection_tick(&c->coordinator);
-    for (unsigned i = 0; i < c->options.nodes; i++)
+    for (unsigned i = 0; i < c->broker_slots; i++)
         model_connection_tick(&c->brokers[i].connection);
     env_timer_start(c->env, timer, TICK_MS * NS_PER_MS, on_tick);
     model_client_wake(c);
@@ -317,6 +323,7 @@ void model_client_init(struct model_client *c, const struct model_options *optio
     *c = (struct model_client){.options = *options,
                                .profile = profile,
                                .env = sim_host_env(options->host),
+                               .broker_slots = options->nodes,
                                .metadata_max_age_ms = METADATA_MAX_AGE_MS,
                                .poll = poll,
                                .poll_data = data};
@@ -349,6 +356,6 @@ void model_client_close(struct model_client *c)
     env_timer_stop(c->env, &c->tick);
     model_connection_close(&c->bootstrap);
     model_connection_close(&c->coordinator);
-    for (unsigned i = 0; i < c->options.nodes; i++)
+    for (unsigned i = 0; i < c->broker_slots; i++)
         model_connection_close(&c->brokers[i].connection);
 }

@@ -50,7 +50,8 @@ struct model_client {
     struct model_broker {
         bool is_known;
         struct model_connection connection;
-    } brokers[CLUSTER_MAX_NODES];        /* Indexed by node id - 1. */
+    } brokers[CLUSTER_MAX_NODES];        /* Indexed by slot. */
+    unsigned broker_slots;               /* No later slot has ever had a broker. */
     struct model_connection bootstrap;   /* Used while no known broker is reachable. */
     struct model_connection coordinator; /* Used by a group member, which also sets its address. */
     bool is_closed;

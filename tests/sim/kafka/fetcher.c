@@ -17,7 +17,7 @@ struct position_request {
 
 struct fetch_request {
     struct model_fetcher *fetcher;
-    unsigned broker;                     /* The broker's node id - 1. */
+    unsigned broker;                     /* The broker's slot. */
     unsigned partitions[HISTORY_TOPICS]; /* A bit mask for each topic. */
 };
 
@@ -359,14 +359,15 @@ void model_fetcher_poll(struct model_fetcher *f)
     bool any_due[CLUSTER_MAX_NODES] = {false};
     for (unsigned t = 0; t < HISTORY_TOPICS; t++) {
         for (unsigned p = 0; p < HISTORY_PARTITIONS; p++) {
-            int32_t broker = prepare_position(f, t, p) ? choose_broker(f, t, p) - 1 : -1;
-            if (broker < 0)
+            int32_t id = prepare_position(f, t, p) ? choose_broker(f, t, p) : 0;
+            if (id <= 0)
                 continue;
+            unsigned broker = slot_of_node((uint32_t)id);
             due[broker][t] |= 1u << p;
             any_due[broker] = true;
         }
     }
-    for (unsigned broker = 0; broker < CLUSTER_MAX_NODES; broker++)
+    for (unsigned broker = 0; broker < f->client->broker_slots; broker++)
         if (any_due[broker] && !f->fetch_in_flight[broker])
             fetch(f, broker, due[broker]);
 }

@@ -35,7 +35,7 @@ struct model_fetcher {
     struct model_client *client; /* This and the following fields are private. */
     char name[48];
     int32_t partition_max_bytes;
-    bool fetch_in_flight[CLUSTER_MAX_NODES]; /* Indexed by node id - 1. */
+    bool fetch_in_flight[CLUSTER_MAX_NODES]; /* Indexed by slot. */
     struct model_session sessions[CLUSTER_MAX_NODES];
     char rack[16];
     model_record_cb on_record;

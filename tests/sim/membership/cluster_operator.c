@@ -28,10 +28,12 @@ static const struct {
 static void expose_sabotage(struct operator_plan *plan, enum sabotage sabotage)
 {
     plan->founders = 3;
-    plan->has_small_groups = false;
+    plan->has_small_groups = sabotage == SABOTAGE_HOST_VOTES_TWICE; /* Two cores cannot outvote two hosts. */
     plan->loses_node = sabotage == SABOTAGE_NODE_ID_REUSED || sabotage == SABOTAGE_RETIRED_ACCEPTED;
     plan->actions = plan->loses_node ? A(LOSE) | A(REVIVE)
                                      : A(JOIN) | A(MOVE) | A(REDIRECT) | A(CANCEL) | A(TARGETED) | A(STALL);
+    if (plan->has_small_groups)
+        plan->actions = A(MOVE) | A(FACTOR);
 }
 
 struct operator_plan operator_plan_draw(struct sim *sim, unsigned founders, enum sabotage sabotage)
@@ -49,8 +51,8 @@ struct operator_plan operator_plan_draw(struct sim *sim, unsigned founders, enum
     unsigned joins = plan.founders < 3 ? 2 + (unsigned)sim_random(sim, JOINS_MAX - 1)
                                        : 1 + (unsigned)sim_random(sim, JOINS_MAX);
     plan.machines = plan.founders + joins + SPARE_MACHINES;
-    if (plan.machines > CLUSTER_MAX_NODES)
-        plan.machines = CLUSTER_MAX_NODES;
+    if (plan.machines > CLUSTER_MAX_HOSTS)
+        plan.machines = CLUSTER_MAX_HOSTS;
     return plan;
 }
 
@@ -87,7 +89,7 @@ void operator_note(struct cluster_operator *o, const char *event, uint32_t node_
 
 struct cluster *operator_contact(struct cluster_operator *o)
 {
-    struct sim_node *n = cluster_draw_node(o->cluster, cluster_members(o->cluster));
+    struct sim_node *n = cluster_draw_core(cluster_draw_node(o->cluster, cluster_members(o->cluster)));
     return cluster_node_is_up(n) ? n->node->cluster : NULL;
 }
 
@@ -172,6 +174,7 @@ void cluster_operator_step(struct cluster_operator *o)
     uint64_t now_ns = sim_now_ns(o->cluster->sim);
     move_faults_step(o);
     operator_handle_lost_node(o);
+    operator_change_cores(o);
     if (now_ns < o->next_action_ns || cluster_newest_metadata(o->cluster) == NULL)
         return;
     /* Some actions follow each other closely, so the second one meets a move in its first steps. */

@@ -33,7 +33,7 @@ static void find_change(void *data, struct sim_node *n, struct raft_group *g, st
 static struct change_search search_change(struct cluster_operator *o, enum move_moment moment)
 {
     struct change_search s = {.awaited = moment};
-    for (struct sim_node *n = o->cluster->nodes; n < o->cluster->nodes + o->cluster->count; n++)
+    CLUSTER_FOR_EACH_NODE (n, o->cluster)
         if (cluster_node_is_up(n) && n->has_run)
             cluster_each_group(n, find_change, &s);
     return s;
@@ -43,8 +43,8 @@ static struct change_search search_change(struct cluster_operator *o, enum move_
 static uint32_t removed_replicas(const struct cluster_operator *o, const struct change_search *s)
 {
     uint32_t mask = 0;
-    for (unsigned i = 0; i < o->cluster->count; i++)
-        mask |= (uint32_t)(cluster_replica_on(&o->cluster->nodes[i], s->raft_group_id) != NULL) << i;
+    CLUSTER_FOR_EACH_NODE (n, o->cluster)
+        mask |= (uint32_t)(cluster_replica_on(n, s->raft_group_id) != NULL) << n->slot;
     return mask & ~(s->configuration.voters | s->configuration.learners);
 }
 
@@ -63,7 +63,8 @@ static void crash(struct cluster_operator *o, struct sim_node *n, const char *co
 static void delay_removal(struct cluster_operator *o, const struct change_search *s)
 {
     char path[FORMAT_PATH_MAX];
-    struct sim_node *n = cluster_draw_node(o->cluster, removed_replicas(o, s) & cluster_members(o->cluster));
+    struct sim_node *n =
+        cluster_draw_node(o->cluster, removed_replicas(o, s) & cluster_member_cores(o->cluster));
     const struct raft_group *g = n != NULL ? cluster_replica_on(n, METADATA_GROUP_ID) : NULL;
     const struct log *log = g != NULL ? raft_group_log(g) : NULL;
     if (log == NULL || log_active(log) == NULL)
@@ -104,7 +105,7 @@ static void interrupt_change(struct cluster_operator *o, const struct change_sea
 
 static void interrupt_erasure(struct cluster_operator *o)
 {
-    struct sim_node *n = &o->cluster->nodes[operator_draw(o, o->cluster->count)];
+    struct sim_node *n = cluster_draw_core(&o->cluster->nodes[operator_draw(o, o->cluster->count)]);
     if (cluster_node_is_up(n) && n->node->cluster->reconciler.stopping > 0)
         crash(o, n, "move_erasures_crashed");
 }

@@ -2,7 +2,13 @@
 #include "node/cluster/nodes/leave.h"
 #include "tests/sim/membership/operator_internal.h"
 
-enum { NODES_KEPT = 3, REMOVAL_GAP_MS = 300, ABSENCE_SPREAD_MS = 1500, JOIN_CRASH_MAX_MS = 20 };
+enum {
+    NODES_KEPT = 3,
+    REMOVAL_GAP_MS = 300,
+    ABSENCE_SPREAD_MS = 1500,
+    JOIN_CRASH_MAX_MS = 20,
+    CORES_GAP_MAX_MS = 2000
+};
 
 /* ---- joining ---- */
 
@@ -130,6 +136,24 @@ void operator_keep_node_down(struct cluster_operator *o)
         return;
     operator_note(o, "long_absences", n->id);
     cluster_kill(n, (n->config.replica_refill_delay_ms + operator_draw(o, ABSENCE_SPREAD_MS)) * NS_PER_MS);
+}
+
+void operator_change_cores(struct cluster_operator *o)
+{
+    uint64_t now_ns = sim_now_ns(o->cluster->sim);
+    if (!cluster_has_cores(o->cluster) || now_ns < o->next_cores_ns || !operator_may_inject(o))
+        return;
+    struct sim_node *n = cluster_draw_node(o->cluster, cluster_members(o->cluster));
+    uint32_t cores = 1 + (uint32_t)operator_draw(o, o->cluster->options.cores);
+    if (cores == n->config.cores || n->is_joining)
+        return;
+    o->next_cores_ns = now_ns + operator_draw(o, CORES_GAP_MAX_MS) * NS_PER_MS;
+    operator_note(o, cores > n->config.cores ? "cores_raised" : "cores_lowered", n->id);
+    n->config.cores = cores;
+    if (n->node != NULL && operator_draw(o, 2) == 0)
+        cluster_kill(n, 0);
+    else
+        cluster_stop(n);
 }
 
 /* Only one address changes in a run, so every node knows the address of some other one. */

@@ -47,9 +47,10 @@ struct cluster_operator {
     struct nemesis *nemesis;
     struct sim_cluster *cluster;
     uint64_t next_action_ns;
-    uint64_t next_duty_ns; /* Earliest time for the next attempt of a task that must succeed. */
-    struct sim_node *lost; /* NULL until a node is lost. */
-    bool replaces_lost;    /* A new node with `replaces` retires the lost one. */
+    uint64_t next_duty_ns;  /* Earliest time for the next attempt of a task that must succeed. */
+    uint64_t next_cores_ns; /* Earliest time for the next change of a host's cores. */
+    struct sim_node *lost;  /* NULL until a node is lost. */
+    bool replaces_lost;     /* A new node with `replaces` retires the lost one. */
     bool has_changed_address;
     bool unpins; /* After the faults, the balancer gets all partitions back. */
     enum move_moment awaited;
@@ -92,6 +93,8 @@ void operator_pause_balancer(struct cluster_operator *o, bool paused);
 
 /* Keeps a lost node cut off, and tries to retire it. Returns true while it is not retired. */
 bool operator_handle_lost_node(struct cluster_operator *o);
+/* Now and then restarts a host with another number of cores, if the run has several. */
+void operator_change_cores(struct cluster_operator *o);
 /* Adds a node, unless the previous one has no id yet. */
 void operator_add_node(struct cluster_operator *o, uint32_t replaces);
 

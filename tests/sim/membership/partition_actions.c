@@ -100,9 +100,9 @@ static bool draw_target(struct cluster_operator *o, const struct partition_meta 
 {
     unsigned factor = operator_draw(o, 4) == 0 ? draw_factor(o, nodes) : partition_target(p).count;
     while (target->count < factor && nodes != 0) {
-        const struct sim_node *n = cluster_draw_node(o->cluster, nodes);
-        node_set_add(target, n->id);
+        struct sim_node *n = cluster_draw_node(o->cluster, nodes);
         nodes &= ~cluster_node_bit(n);
+        node_set_add(target, cluster_draw_core(n)->id);
     }
     return target->count == factor;
 }

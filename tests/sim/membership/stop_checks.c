@@ -26,27 +26,27 @@ static bool can_vote(const struct sim_node *n, uint64_t raft_group_id)
 
 static void add_needed(void *needed, struct sim_node *n, struct raft_group *g, struct partition *p)
 {
-    unsigned count, able_count = 0;
-    uint32_t able = 0;
+    unsigned count;
+    uint32_t all = 0, able = 0;
     (void)p;
     if (!raft_group_is_ready_leader(g))
         return;
     const uint32_t *voters = raft_group_voters(g, &count);
     for (unsigned i = 0; i < count; i++) {
-        const struct sim_node *voter = &n->cluster->nodes[voters[i] - 1];
-        if (can_vote(voter, raft_group_id(g))) {
+        const struct sim_node *voter = cluster_node(n->cluster, voters[i]);
+        all |= cluster_node_bit(voter);
+        if (can_vote(voter, raft_group_id(g)))
             able |= cluster_node_bit(voter);
-            able_count++;
-        }
     }
-    if (count >= 3 && able_count <= count / 2 + 1)
-        *(uint32_t *)needed |= able;
+    for (unsigned i = 0; i < count && __builtin_popcount(hosts_of_mask(all)) >= 3; i++)
+        if ((unsigned)__builtin_popcount(able & ~cores_mask_of(voters[i])) <= count / 2)
+            *(uint32_t *)needed |= hosts_of_mask(able & cores_mask_of(voters[i]));
 }
 
 uint32_t stop_checks_needed_nodes(struct sim_cluster *cluster)
 {
     uint32_t needed = 0;
-    for (struct sim_node *n = cluster->nodes; n < cluster->nodes + cluster->count; n++)
+    CLUSTER_FOR_EACH_NODE (n, cluster)
         if (cluster_node_is_up(n))
             cluster_each_group(n, add_needed, &needed);
     return needed;
@@ -62,7 +62,7 @@ bool stop_checks_is_allowed(const struct sim_node *asked, const struct sim_node 
 static void check_verdict(struct stop_checks *s, const struct sim_node *asked, const struct sim_node *n,
                           bool is_needed)
 {
-    uint64_t *since_ms = &s->wrong_since_ms[asked->id - 1][n->id - 1];
+    uint64_t *since_ms = &s->wrong_since_ms[asked->slot][n->slot];
     if (!is_needed || !stop_checks_is_allowed(asked, n))
         *since_ms = 0;
     else if (*since_ms == 0)

@@ -13,7 +13,7 @@ struct stop_checks {
     struct history *history;
     uint64_t checked_ms;
     /* By the node that is asked and the one to stop: since when the verdict is wrong, or 0. */
-    uint64_t wrong_since_ms[CLUSTER_MAX_NODES][CLUSTER_MAX_NODES];
+    uint64_t wrong_since_ms[CLUSTER_MAX_HOSTS][CLUSTER_MAX_HOSTS];
 };
 
 void stop_checks_init(struct stop_checks *s, struct sim_cluster *cluster, struct history *history);
@@ -23,7 +23,7 @@ bool stop_checks_allow_all(const struct stop_checks *s, char *why, size_t why_si
 
 /* Returns true if `asked` is running and allows the stop of `n`. */
 bool stop_checks_is_allowed(const struct sim_node *asked, const struct sim_node *n);
-/* Returns the mask of the nodes without which a Raft group that has a leader and at least three voters would
+/* Returns the mask of the hosts without which a Raft group that has a leader and voters on three hosts would
  * lack a majority of running, intact voters. */
 uint32_t stop_checks_needed_nodes(struct sim_cluster *cluster);
 

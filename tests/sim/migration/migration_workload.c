@@ -329,7 +329,7 @@ static bool find_topic_id(struct migration_workload *w)
 /* A coordinator that has not applied the cutover yet would accept a copied offset. */
 static bool all_know_cutover(const struct migration_workload *w)
 {
-    for (const struct sim_node *n = w->cluster->nodes; n < w->cluster->nodes + w->cluster->count; n++)
+    CLUSTER_FOR_EACH_NODE (n, w->cluster)
         if (cluster_node_is_member(n) && (topic_on(n) == NULL || topic_on(n)->config.is_migrating))
             return false;
     return true;

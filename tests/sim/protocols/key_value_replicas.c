@@ -126,9 +126,10 @@ static void continue_scan(struct kv_replicas *r, struct scan *s, struct partitio
 void kv_replicas_step(struct kv_replicas *r)
 {
     uint64_t now_ns = sim_now_ns(r->cluster->sim);
-    for (unsigned i = 0; i < r->cluster->count && !r->is_settled; i++) {
-        struct sim_node *n = &r->cluster->nodes[i];
-        struct scan *s = &r->scans[i];
+    if (r->is_settled)
+        return;
+    CLUSTER_FOR_EACH_NODE (n, r->cluster) {
+        struct scan *s = &r->scans[n->slot];
         if (s->incarnation != n->incarnation)
             *s = (struct scan){.replicas = r, .node_id = n->id, .incarnation = n->incarnation};
         if (r->raft_group_id == 0 && cluster_node_is_up(n))
@@ -147,7 +148,7 @@ void kv_replicas_step(struct kv_replicas *r)
 
 void kv_replicas_node_stopping(struct kv_replicas *r, const struct sim_node *n)
 {
-    const struct scan *s = &r->scans[n->id - 1];
+    const struct scan *s = &r->scans[n->slot];
     if (s->incarnation == n->incarnation && s->fetch != NULL)
         partition_fetch_cancel(s->fetch);
 }
@@ -168,24 +169,26 @@ static uint64_t find_mistake(const struct kv_history *h, const struct scan *s)
 bool kv_replicas_are_settled(struct kv_replicas *r, char *why, size_t why_size)
 {
     unsigned replicas = 0;
-    for (unsigned i = 0; i < r->cluster->count && !r->is_settled; i++) {
-        const struct scan *s = &r->scans[i];
-        if (replica_of(r, &r->cluster->nodes[i]) == NULL)
+    if (r->is_settled)
+        return true;
+    CLUSTER_FOR_EACH_NODE (n, r->cluster) {
+        const struct scan *s = &r->scans[n->slot];
+        if (replica_of(r, n) == NULL)
             continue;
         replicas++;
         if (!s->is_complete || (uint64_t)s->end_offset != r->history->newest) {
             snprintf(why, why_size, "the scan of " BUCKET_STREAM " on node %u is at %" PRId64 " of %" PRIu64,
-                     i + 1, s->offset, r->history->newest);
+                     n->id, s->offset, r->history->newest);
             return false;
         }
         uint64_t revision = find_mistake(r->history, s);
         if (revision != 0) {
-            snprintf(why, why_size, "node %u wrongly %s revision %" PRIu64 " of " BUCKET_STREAM, i + 1,
+            snprintf(why, why_size, "node %u wrongly %s revision %" PRIu64 " of " BUCKET_STREAM, n->id,
                      s->has_returned[revision - 1] ? "keeps" : "lacks", revision);
             return false;
         }
     }
-    r->is_settled = r->is_settled || replicas > 0;
+    r->is_settled = replicas > 0;
     if (!r->is_settled)
         snprintf(why, why_size, BUCKET_STREAM " has no replica");
     return r->is_settled;

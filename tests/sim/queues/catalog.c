@@ -169,10 +169,15 @@ static uint64_t queue_of_route(const struct metadata *m, const struct destinatio
 const struct definition *catalog_stable_target(const struct catalog *c, const struct route *route,
                                                const struct sim_node *n, uint64_t since_ns)
 {
-    unsigned first = n != NULL ? n->id - 1 : 0, end = n != NULL ? n->id : c->cluster->count;
-    for (unsigned i = first; i < end; i++)
-        if (route->nodes[i].queue_id != route->nodes[first].queue_id || route->nodes[i].since_ns >= since_ns)
+    unsigned first = n != NULL ? n->slot : 0;
+    CLUSTER_FOR_EACH_NODE (other, c->cluster) {
+        unsigned i = other->slot;
+        bool has_existed = other == other->first_core || other->incarnation > 0;
+        if ((n != NULL ? other == n : has_existed) &&
+            (route->nodes[i].queue_id != route->nodes[first].queue_id ||
+             route->nodes[i].since_ns >= since_ns))
             return NULL;
+    }
     const struct definition *d = catalog_find(c, route->nodes[first].queue_id);
     return d != NULL && !d->is_deleted ? d : NULL;
 }
@@ -182,7 +187,7 @@ const struct definition *catalog_stable_target(const struct catalog *c, const st
 void catalog_read_node(struct catalog *c, const struct sim_node *n)
 {
     const struct metadata *m = cluster_metadata(n->node->cluster);
-    unsigned i = n->id - 1;
+    unsigned i = n->slot;
     if (c->seen[i].incarnation == n->incarnation && c->seen[i].version == metadata_queues_version(m))
         return;
     c->seen[i].incarnation = n->incarnation;
@@ -201,7 +206,7 @@ void catalog_read_node(struct catalog *c, const struct sim_node *n)
 
 void catalog_read_all(struct catalog *c)
 {
-    for (const struct sim_node *n = c->cluster->nodes; n < c->cluster->nodes + c->cluster->count; n++)
+    CLUSTER_FOR_EACH_NODE (n, c->cluster)
         if (n->node != NULL && !n->stopped && n->node->cluster != NULL)
             catalog_read_node(c, n);
 }

@@ -92,7 +92,7 @@ void holders_model_detach(struct holder_models *hs, struct queue_verifier *v, ui
 
 bool holders_model_may_revoke(struct holder_models *hs, struct queue_verifier *v, const struct holder_id *id)
 {
-    const struct sim_node *n = &v->cluster->nodes[id->node_id - 1];
+    const struct sim_node *n = cluster_node(v->cluster, id->node_id);
     struct holder_model *h = find_or_add(hs, id);
     check_grace(h, v);
     return h->may_lose_leases || n->node == NULL || n->stopping || !cluster_node_is_member(n) ||

@@ -49,7 +49,7 @@ static unsigned draw(const struct observer *o, unsigned limit)
 static bool has_only_current_leader(const struct sim_cluster *cluster, const struct log_model *log)
 {
     unsigned leaders = 0;
-    for (const struct sim_node *n = cluster->nodes; n < cluster->nodes + cluster->count; n++) {
+    CLUSTER_FOR_EACH_NODE (n, cluster) {
         if (n->node != NULL && !cluster_node_is_up(n))
             return false;
         const struct raft_group *g = cluster_replica_on(n, log->id);
@@ -131,7 +131,8 @@ static void check_holder(struct queue_model *q, int64_t offset, const json_t *ho
 {
     const struct copy *c = replay_copy(q, offset);
     const char *client_id = json_string_value(json_object_get(holder, "client_id"));
-    if (holder == NULL || (c->holder.node_id != 0 && integer_of(holder, "node") != c->holder.node_id))
+    if (holder == NULL ||
+        (c->holder.node_id != 0 && integer_of(holder, "node") != host_of_node(c->holder.node_id)))
         replay_fail(q, offset, "is leased to node %u, but is shown with node %" PRId64, c->holder.node_id,
                     integer_of(holder, "node"));
     if (client_id == NULL || c->client_id == NULL)
@@ -161,12 +162,17 @@ static bool is_unchanged(const struct observer *o)
 
 static void check_consumers(struct observer *o, const json_t *items)
 {
-    int64_t excess[1 + CLUSTER_MAX_NODES] = {0}; /* By node. Moves and detached leases count at 0. */
+    int64_t excess[1 + CLUSTER_MAX_HOSTS] = {0}; /* By host. Moves and detached leases count at 0. */
     for (size_t i = 0; i < json_array_size(items); i++) {
         const json_t *item = json_array_get(items, i), *message = json_object_get(item, "message");
         bool is_consumer = strcmp(json_string_value(json_object_get(item, "kind")), "consumer") == 0;
         int64_t offset;
-        excess[is_consumer ? integer_of(item, "node") : 0] += integer_of(item, "unacknowledged");
+        int64_t host_id = is_consumer ? integer_of(item, "node") : 0;
+        if (host_id > CLUSTER_MAX_HOSTS)
+            VERIFIER_FAIL(o->verifier, "a consumer is shown with the core %" PRId64 " instead of its host",
+                          host_id);
+        else
+            excess[host_id] += integer_of(item, "unacknowledged");
         struct part *p = is_consumer && message != NULL ? locate(o, message, &offset) : NULL;
         if (p != NULL)
             check_holder(p->queue, offset, item);
@@ -174,11 +180,11 @@ static void check_consumers(struct observer *o, const json_t *items)
     for (struct part *p = o->parts; p < o->parts + o->part_count; p++) {
         for (int64_t offset = p->queue->unsettled_from; offset < p->end; offset++) {
             const struct copy *c = replay_copy(p->queue, offset);
-            excess[c->holder.node_id] -= c->fate == MESSAGE_LEASED;
+            excess[host_of_node(c->holder.node_id)] -= c->fate == MESSAGE_LEASED;
             excess[0] -= c->fate == MESSAGE_MOVING;
         }
     }
-    for (unsigned node = 0; node <= CLUSTER_MAX_NODES; node++)
+    for (unsigned node = 0; node <= CLUSTER_MAX_HOSTS; node++)
         if (excess[node] != 0)
             VERIFIER_FAIL(o->verifier, "queue %s: the consumers of node %u are off by %" PRId64 " messages",
                           o->queue->name, node, excess[node]);

@@ -154,7 +154,8 @@ static void list_settings(const struct slot *s, struct queue_setting *settings)
 
 static void declare_transient(struct queue_operator *o)
 {
-    struct sim_node *n = &o->verifier->cluster->nodes[draw(o, o->verifier->cluster->count)];
+    struct sim_node *n =
+        cluster_draw_core(&o->verifier->cluster->nodes[draw(o, o->verifier->cluster->count)]);
     struct declaration_call *c = memory_zalloc(sizeof(*c));
     if (!sessions_open(n, &c->session)) {
         complete(o, ERR_UNREACHABLE);

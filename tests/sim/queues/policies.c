@@ -90,13 +90,13 @@ static void check_queue(void *data, const struct queue_meta *q)
 
 void policies_check(struct queue_verifier *v)
 {
-    for (const struct sim_node *n = v->cluster->nodes; n < v->cluster->nodes + v->cluster->count; n++) {
+    CLUSTER_FOR_EACH_NODE (n, v->cluster) {
         if (n->node == NULL || n->stopped || n->node->cluster == NULL)
             continue;
         const struct metadata *m = cluster_metadata(n->node->cluster);
-        if (v->policy_versions[n->id - 1] == metadata_queues_version(m))
+        if (v->policy_versions[n->slot] == metadata_queues_version(m))
             continue;
-        v->policy_versions[n->id - 1] = metadata_queues_version(m);
+        v->policy_versions[n->slot] = metadata_queues_version(m);
         metadata_each_queue(m, check_queue, &(struct model){v, m, .node_id = n->id});
     }
 }

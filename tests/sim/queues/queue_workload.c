@@ -66,8 +66,9 @@ struct queue_workload *queue_workload_create(struct sim_cluster *cluster, struct
     q->publishing = (struct publishing){.verifier = &q->verifier, .plan = &q->plan};
     q->observers = observers_create(&q->verifier);
     cluster->observer = (struct cluster_observer){q, on_node_started, on_node_stopping};
-    for (unsigned i = 0; i < cluster->count; i++)
-        on_node_started(q, &cluster->nodes[i]);
+    CLUSTER_FOR_EACH_NODE (n, cluster)
+        if (n->node != NULL)
+            on_node_started(q, n);
     return q;
 }
 
@@ -160,7 +161,7 @@ void queue_workload_step(struct queue_workload *q)
     struct sim_cluster *cluster = q->verifier.cluster;
     catalog_read_all(&q->verifier.catalog);
     policies_check(&q->verifier);
-    for (const struct sim_node *n = cluster->nodes; n < cluster->nodes + cluster->count; n++)
+    CLUSTER_FOR_EACH_NODE (n, cluster)
         if (cluster_node_is_up(n) && n->has_run)
             taps_check_node(n);
     if (!q->has_started)

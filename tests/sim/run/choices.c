@@ -15,6 +15,11 @@ static bool one_run_in(const struct run_options *o, unsigned n, unsigned choice)
     return ((x ^ x >> 29) * UINT64_C(0xBF58476D1CE4E5B9) >> 32) % n == 0;
 }
 
+static bool needs_cores(enum sabotage sabotage)
+{
+    return is_between(sabotage, SABOTAGE_HOST_IGNORED, SABOTAGE_SURPLUS_CORE_KEPT);
+}
+
 /* Returns true if the run loses its site. By default, one in eleven without a deliberate bug does. */
 bool run_is_disaster(const struct run_options *o)
 {
@@ -181,7 +186,8 @@ bool run_has_membership(const struct run_options *o)
     if (o->membership != RUN_MEMBERSHIP_OF_SEED)
         return o->membership == RUN_MEMBERSHIP_ON;
     if (o->sabotage != SABOTAGE_NONE || o->guards_off != 0)
-        return is_between(o->sabotage, SABOTAGE_NEWCOMER_BOOTSTRAPS, SABOTAGE_RETIRED_ACCEPTED);
+        return is_between(o->sabotage, SABOTAGE_NEWCOMER_BOOTSTRAPS, SABOTAGE_RETIRED_ACCEPTED) ||
+               needs_cores(o->sabotage);
     return o->seed % 7 % 2 == o->seed / 32 % 2 && o->scenario != SCENARIO_LOST_MAJORITY &&
            takes_part(o, MEMBERSHIP);
 }
@@ -258,6 +264,19 @@ bool run_changes_access(const struct run_options *o)
 bool run_has_relay(const struct run_options *o)
 {
     return run_is_disaster(o) && !run_has_queues(o) && one_run_in(o, 3, RELAY);
+}
+
+/* Sets the cores of the hosts. By default, an eighth of the runs without a deliberate bug have several. */
+void run_choose_cores(const struct run_options *o, struct sim_cluster_options *cluster)
+{
+    unsigned choice = FIRST_OTHER_CHOICE + 8; /* Beyond those of choose_for_disaster. */
+    bool is_plain = o->sabotage == SABOTAGE_NONE && o->guards_off == 0 && !o->judges_pauses;
+    cluster->cores = o->cores;
+    if (o->cores == 0 && (needs_cores(o->sabotage) || (is_plain && one_run_in(o, 8, choice)))) {
+        cluster->mixes_cores = one_run_in(o, 2, choice + 1);
+        cluster->cores = cluster->mixes_cores ? CLUSTER_MAX_CORES : 2;
+    }
+    cluster->has_no_racks = cluster->cores > 1 && (needs_cores(o->sabotage) || one_run_in(o, 2, choice + 2));
 }
 
 /* Adjusts the settings to a deliberate bug that most of them would hide. */

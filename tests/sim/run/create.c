@@ -106,6 +106,9 @@ struct run *run_create(const struct run_options *run_options, struct counters *c
                                           .session_lifetime_ms = lifetime_ms,
                                           .replace_delay_ms = replace_delay_ms};
     options.leader_return_delay_ms = r->options->seed % 13 < 4 ? 3000 : 0;
+    run_choose_cores(r->options, &options);
+    if (options.cores > 1 && r->plan.machines == CLUSTER_MAX_HOSTS)
+        r->plan.machines--;
     draw_archive(r, &options);
     history_init(&r->history, r->counters);
     if (r->options->judges_pauses)

@@ -37,8 +37,7 @@ static void find_failed_replica(void *data, struct sim_node *n, struct raft_grou
 
 void run_restart_failed(struct run *r)
 {
-    for (unsigned i = 0; i < r->cluster.count; i++) {
-        struct sim_node *n = &r->cluster.nodes[i];
+    CLUSTER_FOR_EACH_NODE (n, &r->cluster) {
         bool failed = false;
         if (cluster_node_is_up(n))
             cluster_each_group(n, find_failed_replica, &failed);
@@ -80,8 +79,7 @@ static void heal(struct run *r)
 static void lift_throttles(struct run *r)
 {
     const struct throttle_limits limits = {CONFIG_THROTTLE_HIGHEST, CONFIG_THROTTLE_HIGHEST};
-    for (unsigned i = 0; i < r->cluster.count; i++) {
-        struct sim_node *n = &r->cluster.nodes[i];
+    CLUSTER_FOR_EACH_NODE (n, &r->cluster) {
         n->config.throttle_min_bytes_per_s = limits.min;
         n->config.throttle_max_bytes_per_s = limits.max;
         if (cluster_node_is_up(n))
@@ -103,6 +101,7 @@ static void converge(struct run *r)
         run_restart_failed(r);
         if (!cluster_operator_finish(r->cluster_operator, why, sizeof(why)) ||
             !all_members_are_up(&r->cluster, why, sizeof(why)) ||
+            !host_checks_settled(&r->host_checks, why, sizeof(why)) ||
             !access_workload_is_settled(&r->security, why, sizeof(why)))
             continue;
         if (!workload_is_idle(&r->workload))
@@ -182,7 +181,7 @@ void run_audit_events(struct run *r)
         return;
     cluster_kill(victim, 2 * RUN_CONVERGE_MS * NS_PER_MS);
     run_await_events(r, alert_events_are_current, "report a killed node");
-    victim->restart_ns = sim_now_ns(r->sim);
+    victim->first_core->restart_ns = sim_now_ns(r->sim);
     run_await_events(r, alert_events_are_current, "report the return of a node");
 }
 

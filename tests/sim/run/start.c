@@ -29,9 +29,8 @@ static void crash_bootstrap(struct run *r)
 
 static void check_joined(void *data, struct sim_node *n, struct raft_group *g, struct partition *p)
 {
-    (void)n;
-    if (p == NULL)
-        *(unsigned *)data += raft_group_joined(g);
+    if (p == NULL && raft_group_joined(g))
+        *(uint32_t *)data |= cluster_node_bit(n);
 }
 
 /* Runs until every node has joined the cluster. A node that missed the bootstrap is treated as wiped until it
@@ -40,11 +39,11 @@ static void check_joined(void *data, struct sim_node *n, struct raft_group *g, s
 static void await_all_joined(struct run *r)
 {
     for (uint64_t end_ms = run_now_ms(r) + START_MS; run_now_ms(r) < end_ms && run_step(r);) {
-        unsigned joined = 0;
-        for (unsigned i = 0; i < r->cluster.count; i++)
-            if (cluster_node_is_up(&r->cluster.nodes[i]))
-                cluster_each_group(&r->cluster.nodes[i], check_joined, &joined);
-        if (joined == r->cluster.count && nemesis_all_replicas_intact(&r->cluster))
+        uint32_t joined = 0;
+        CLUSTER_FOR_EACH_NODE (n, &r->cluster)
+            if (cluster_node_is_up(n))
+                cluster_each_group(n, check_joined, &joined);
+        if (joined == cluster_member_cores(&r->cluster) && nemesis_all_replicas_intact(&r->cluster))
             return;
     }
     history_fail(&r->history, "no progress: not all nodes have joined the cluster after %d s",

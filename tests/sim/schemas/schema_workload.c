@@ -236,7 +236,7 @@ bool schema_workload_is_settled(struct schema_workload *w, char *why, size_t why
             return false;
         }
     }
-    for (struct sim_node *n = w->cluster->nodes; n < w->cluster->nodes + w->cluster->count; n++) {
+    CLUSTER_FOR_EACH_NODE (n, w->cluster) {
         for (unsigned i = 0; cluster_node_is_up(n) && n->node->cluster != NULL && i <= w->current; i++) {
             if (!audit_subject(w, cluster_metadata(n->node->cluster), &w->subjects[i])) {
                 snprintf(why, why_size, "node %u lacks a version of %s", n->id, w->subjects[i].name);

@@ -63,20 +63,18 @@ static uint64_t applied_version(const struct sim_node *n)
 
 void access_history_step(struct access_history *h)
 {
-    for (unsigned i = 0; i < h->cluster->count; i++) {
-        const struct sim_node *n = &h->cluster->nodes[i];
-        uint64_t floor = h->incarnations[i] != n->incarnation ? h->acknowledged : applied_version(n);
-        h->incarnations[i] = n->incarnation;
-        if (floor > h->floors[i])
-            h->floors[i] = floor;
+    CLUSTER_FOR_EACH_NODE (n, h->cluster) {
+        uint64_t floor = h->incarnations[n->slot] != n->incarnation ? h->acknowledged : applied_version(n);
+        h->incarnations[n->slot] = n->incarnation;
+        if (floor > h->floors[n->slot])
+            h->floors[n->slot] = floor;
     }
 }
 
 bool access_history_is_applied(const struct access_history *h)
 {
-    for (unsigned i = 0; i < h->cluster->count; i++)
-        if (cluster_node_is_member(&h->cluster->nodes[i]) &&
-            applied_version(&h->cluster->nodes[i]) < h->acknowledged)
+    CLUSTER_FOR_EACH_NODE (n, h->cluster)
+        if (cluster_node_is_member(n) && applied_version(n) < h->acknowledged)
             return false;
     return true;
 }
@@ -120,14 +118,14 @@ void access_history_check_nodes(const struct access_history *h)
 {
     static const char *const names[ATTRIBUTES] = {"password", "right to write", "right to read", "quota",
                                                   "access key"};
-    for (unsigned i = 0; i < h->cluster->count; i++) {
-        if (!cluster_node_is_member(&h->cluster->nodes[i]))
+    CLUSTER_FOR_EACH_NODE (n, h->cluster) {
+        if (!cluster_node_is_member(n))
             continue;
-        const struct metadata *m = cluster_metadata(h->cluster->nodes[i].node->cluster);
+        const struct metadata *m = cluster_metadata(n->node->cluster);
         for (const struct target *t = h->targets; t < h->targets + h->target_count; t++)
             for (enum attribute a = 0; a < ATTRIBUTES; a++)
                 if (!target_may_have(t, a, stored_value(m, t, a), h->acknowledged))
                     history_fail(h->history, "node %u has lost an acknowledged change: the %s of %s is %u",
-                                 i + 1, names[a], t->name, stored_value(m, t, a));
+                                 n->id, names[a], t->name, stored_value(m, t, a));
     }
 }

@@ -51,7 +51,7 @@ struct access_history {
     struct target targets[TARGETS_MAX];
     unsigned target_count;
     uint64_t acknowledged;              /* The highest version of an acknowledged change. */
-    uint64_t floors[CLUSTER_MAX_NODES]; /* Indexed by node id - 1. */
+    uint64_t floors[CLUSTER_MAX_NODES]; /* Indexed by slot. */
     unsigned incarnations[CLUSTER_MAX_NODES];
 };
 

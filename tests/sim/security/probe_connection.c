@@ -61,11 +61,11 @@ static void on_connected(void *data, struct env_stream *stream, int status)
     c->connected(c);
 }
 
-void probe_connection_open(struct probe_connection *c, struct env *env, const char *host)
+void probe_connection_open(struct probe_connection *c, struct env *env, const char *host, uint32_t core)
 {
     bytes_clear(&c->input);
-    int rv = env_connect(env, host, CLUSTER_CLIENT_PORT, CONNECT_TIMEOUT_MS * NS_PER_MS, &c->stream,
-                         on_connected, c);
+    int rv = env_connect(env, host, (uint16_t)(CLUSTER_CLIENT_PORT + core), CONNECT_TIMEOUT_MS * NS_PER_MS,
+                         &c->stream, on_connected, c);
     ASSERT(rv == 0);
 }
 

@@ -22,7 +22,7 @@ struct probe_connection {
     uint64_t correlation;      /* Private. */
 };
 
-void probe_connection_open(struct probe_connection *c, struct env *env, const char *host);
+void probe_connection_open(struct probe_connection *c, struct env *env, const char *host, uint32_t core);
 /* Has no effect on a closed connection. */
 void probe_connection_close(struct probe_connection *c);
 /* `payload` may be NULL. */

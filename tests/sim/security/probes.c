@@ -44,7 +44,7 @@ struct probe_record {
 struct visit {
     const struct target *target;
     enum activity activity;
-    unsigned node; /* Node id - 1. */
+    unsigned node; /* Its slot. */
     unsigned password;
     struct credential credential;
     struct sasl_exchange exchange;
@@ -73,14 +73,14 @@ struct probes {
     struct history *history;
     struct sim *sim;
     uint8_t topic_id[TOPIC_ID_SIZE];
-    unsigned leader;     /* The topic's last known leader, as node id - 1. */
+    unsigned leader;     /* The topic's last known leader, as a slot. */
     int64_t last_offset; /* The offset of the last acknowledged record. */
     struct probe_record *records;
     uint32_t record_count, record_capacity;
     struct arena arena; /* Holds the message that is being handled. */
     struct probe probes[PROBES];
     /* The successes of ROLE_GRANTED. */
-    unsigned login_nodes; /* A mask of 1 << (id - 1). */
+    unsigned login_nodes; /* A mask of 1 << slot. */
     bool has_produced, has_read;
     bool expects_success;
 };
@@ -108,7 +108,7 @@ static bool is_granted_target(const struct probe *p)
 static void fail(const struct probe *p, uint64_t floor, const char *what)
 {
     history_fail(p->all->history, "node %u, at metadata version %" PRIu64 " or later, %s (user %s)",
-                 p->visit.node + 1, floor, what, p->visit.target->name);
+                 node_of_slot(p->visit.node), floor, what, p->visit.target->name);
 }
 
 static void send_request(struct probe *p, uint16_t type, const ProtobufCMessage *message,
@@ -136,7 +136,7 @@ static int take_status(struct probe *p, const Flotilla__Status *status)
     if (status == NULL || status->error == 0)
         return 0;
     if (status->leader_id != 0)
-        p->all->leader = status->leader_id - 1;
+        p->all->leader = slot_of_node(status->leader_id);
     probe_connection_close(&p->connection);
     return status->error;
 }
@@ -270,8 +270,8 @@ static void check_record(struct probe *p, const struct record *record, uint64_t 
     r->is_read = true;
     count(p, "probe_records_read");
     if (r->is_denied || !target_may_have(r->writer, ATTRIBUTE_WRITE, 1, r->floors[r->node]))
-        history_fail(p->all->history, "node %u stored a record that %s had no right to write", r->node + 1,
-                     r->writer->name);
+        history_fail(p->all->history, "node %u stored a record that %s had no right to write",
+                     node_of_slot(r->node), r->writer->name);
     if (!target_may_have(p->visit.target, ATTRIBUTE_READ, 1, floor))
         fail(p, floor, "delivered a record that was produced after the right to read was revoked");
     p->all->has_read |= is_granted_target(p);
@@ -463,7 +463,7 @@ static void start_visit(struct probe *p)
     v->is_waiting = true;
     p->due_ms = now_ms(p) + TIMEOUT_MS;
     probe_connection_open(&p->connection, all->administrator->client->env,
-                          sim_host_name(cluster->nodes[v->node].host));
+                          sim_host_name(cluster->nodes[v->node].host), core_of_node(node_of_slot(v->node)));
 }
 
 static void probe_step(struct probe *p)

@@ -24,16 +24,16 @@ static bool is_accepted(struct service *s, const char *user, const char *secret)
 
 void signatures_check(const struct access_history *h, const struct target *owner)
 {
-    for (unsigned i = 0; i < h->cluster->count; i++) {
-        const struct sim_node *n = &h->cluster->nodes[i];
+    CLUSTER_FOR_EACH_NODE (n, h->cluster) {
         if (!cluster_node_is_up(n) || n->node->service.draining)
             continue;
         struct service *s = &n->node->service;
         if (is_accepted(s, owner->name, "wrong"))
-            history_fail(h->history, "node %u has accepted a signature with a wrong secret", i + 1);
+            history_fail(h->history, "node %u has accepted a signature with a wrong secret", n->id);
         bool accepts = is_accepted(s, owner->name, TARGET_KEY_SECRET);
-        if ((accepts || access_is_ready(s)) && !target_may_have(owner, ATTRIBUTE_KEY, accepts, h->floors[i]))
-            history_fail(h->history, "node %u has %s access key", i + 1,
+        if ((accepts || access_is_ready(s)) &&
+            !target_may_have(owner, ATTRIBUTE_KEY, accepts, h->floors[n->slot]))
+            history_fail(h->history, "node %u has %s access key", n->id,
                          accepts ? "accepted a deleted" : "rejected a valid");
         counters_add(h->history->counters, accepts ? "signatures_accepted" : "signatures_not_accepted", 1);
     }

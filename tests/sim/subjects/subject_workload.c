@@ -120,7 +120,7 @@ void subject_workload_step(struct subject_workload *w)
 {
     if (w == NULL || w->has_ended || draw(w, 8) != 0)
         return;
-    unsigned node = draw(w, w->cluster->count);
+    unsigned node = cluster_draw_core(&w->cluster->nodes[draw(w, w->cluster->count)])->slot;
     struct node_client *c = &w->clients[node];
     if (!c->is_open && sessions_open(&w->cluster->nodes[node], &c->session)) {
         c->is_open = true;
@@ -146,7 +146,7 @@ void subject_workload_end(struct subject_workload *w)
 static unsigned count_receivers(const struct subject_workload *w, unsigned subject)
 {
     unsigned count = 0, seen_groups = 0;
-    for (unsigned node = 0; node < w->cluster->count; node++) {
+    for (unsigned node = 0; node < CLUSTER_MAX_NODES; node++) {
         for (unsigned i = 0; is_active(w, node) && i < SUBSCRIBERS; i++) {
             const struct subscriber *s = &w->clients[node].subscribers[i];
             if ((s->pattern->subjects >> subject & 1) == 0)
@@ -170,7 +170,7 @@ static unsigned count_interests(const struct node_client *c)
 static bool knows_all_interests(const struct subject_workload *w, unsigned node)
 {
     unsigned expected = 0;
-    for (unsigned peer = 0; peer < w->cluster->count; peer++)
+    for (unsigned peer = 0; peer < CLUSTER_MAX_NODES; peer++)
         if (peer != node && is_active(w, peer))
             expected += count_interests(&w->clients[peer]);
     return (unsigned)metrics_gauge_sum(w->clients[node].session.service->metrics,
@@ -184,7 +184,7 @@ bool subject_workload_is_settled(struct subject_workload *w, char *why, size_t w
     if (sim_now_ns(w->cluster->sim) >= w->next_round_ns) {
         w->next_round_ns = sim_now_ns(w->cluster->sim) + ROUND_MS * NS_PER_MS;
         w->round_start = w->count;
-        for (unsigned node = 0; node < w->cluster->count; node++)
+        for (unsigned node = 0; node < CLUSTER_MAX_NODES; node++)
             for (unsigned subject = 0; is_active(w, node) && subject < SUBJECTS; subject++)
                 publish(w, node, subject, sizeof(uint32_t));
     }
@@ -193,14 +193,14 @@ bool subject_workload_is_settled(struct subject_workload *w, char *why, size_t w
         unsigned receivers = count_receivers(w, m->subject);
         if (m->deliveries != receivers || m->is_routed != (receivers > 0)) {
             snprintf(why, why_size, "subject %s has %s route on node %u and reaches %u of %u receivers",
-                     subjects[m->subject], m->is_routed ? "a" : "no", m->publisher + 1, m->deliveries,
-                     receivers);
+                     subjects[m->subject], m->is_routed ? "a" : "no", node_of_slot(m->publisher),
+                     m->deliveries, receivers);
             return false;
         }
     }
-    for (unsigned node = 0; node < w->cluster->count; node++) {
+    for (unsigned node = 0; node < CLUSTER_MAX_NODES; node++) {
         if (is_active(w, node) && !knows_all_interests(w, node)) {
-            snprintf(why, why_size, "node %u has lost or stale interests in subjects", node + 1);
+            snprintf(why, why_size, "node %u has lost or stale interests in subjects", node_of_slot(node));
             return false;
         }
     }
@@ -211,7 +211,7 @@ bool subject_workload_is_settled(struct subject_workload *w, char *why, size_t w
 static void on_node_started(void *data, struct sim_node *n)
 {
     struct subject_workload *w = data;
-    w->clients[n->id - 1] = (struct node_client){0};
+    w->clients[n->slot] = (struct node_client){0};
     if (w->next_observer.started != NULL)
         w->next_observer.started(w->next_observer.data, n);
 }
@@ -219,7 +219,7 @@ static void on_node_started(void *data, struct sim_node *n)
 static void on_node_stopping(void *data, struct sim_node *n)
 {
     struct subject_workload *w = data;
-    struct node_client *c = &w->clients[n->id - 1];
+    struct node_client *c = &w->clients[n->slot];
     for (unsigned i = 0; i < SUBSCRIBERS; i++)
         unsubscribe(&c->subscribers[i]);
     c->is_open = false;

@@ -234,14 +234,18 @@ static int32_t choose_broker(struct txn_fetcher *f, unsigned partition)
 
 void txn_fetcher_poll(struct txn_fetcher *f)
 {
-    unsigned due[CLUSTER_MAX_NODES + 1] = {0}; /* Indexed by node id. */
-    for (unsigned p = 0; p < TXN_PARTITIONS; p++)
-        if (((f->options.partitions & ~f->in_flight) >> p & 1) != 0 &&
-            model_now_ms(f->client) >= f->retry_ms[p])
-            due[choose_broker(f, p)] |= 1u << p;
-    for (unsigned broker = 0; broker < CLUSTER_MAX_NODES; broker++)
-        if (due[broker + 1] != 0 && f->fetches[broker].partitions == 0)
-            send_fetch(f, broker, due[broker + 1]);
+    unsigned due[CLUSTER_MAX_NODES] = {0};
+    for (unsigned p = 0; p < TXN_PARTITIONS; p++) {
+        if (((f->options.partitions & ~f->in_flight) >> p & 1) == 0 ||
+            model_now_ms(f->client) < f->retry_ms[p])
+            continue;
+        int32_t id = choose_broker(f, p);
+        if (id > 0)
+            due[slot_of_node((uint32_t)id)] |= 1u << p;
+    }
+    for (unsigned broker = 0; broker < f->client->broker_slots; broker++)
+        if (due[broker] != 0 && f->fetches[broker].partitions == 0)
+            send_fetch(f, broker, due[broker]);
 }
 
 void txn_fetcher_init(struct txn_fetcher *f, struct model_client *client, struct txn_history *history,

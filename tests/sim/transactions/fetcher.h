@@ -32,7 +32,7 @@ struct txn_fetcher {
     struct txn_fetch {
         struct txn_fetcher *fetcher;
         unsigned partitions;      /* A bit mask; 0 if no Fetch is in flight. */
-    } fetches[CLUSTER_MAX_NODES]; /* Indexed by node id - 1. */
+    } fetches[CLUSTER_MAX_NODES]; /* Indexed by slot. */
 };
 
 void txn_fetcher_init(struct txn_fetcher *f, struct model_client *client, struct txn_history *history,

@@ -38,7 +38,7 @@ static struct partition *leader_of(struct txn_replicas *r, const struct sim_node
 static void check_decision(void *data, const struct producer_record *producer)
 {
     struct txn_replicas *r = data;
-    for (const struct sim_node *n = r->cluster->nodes; n < r->cluster->nodes + r->cluster->count; n++) {
+    CLUSTER_FOR_EACH_NODE (n, r->cluster) {
         const struct topic_meta *topic =
             cluster_node_is_up(n) ? transaction_host_topic(n->node->service.transaction_host) : NULL;
         struct partition *p =
@@ -74,7 +74,7 @@ static void check_leader(struct txn_replicas *r, const struct sim_node *n, struc
 
 void txn_replicas_step(struct txn_replicas *r)
 {
-    for (const struct sim_node *n = r->cluster->nodes; n < r->cluster->nodes + r->cluster->count; n++) {
+    CLUSTER_FOR_EACH_NODE (n, r->cluster) {
         for (unsigned i = 0; i < TXN_PARTITIONS && n->has_run; i++) {
             struct partition *p = leader_of(r, n, i);
             if (p != NULL)
@@ -87,7 +87,7 @@ void txn_replicas_step(struct txn_replicas *r)
 
 struct sim_node *txn_replicas_marker_sender(struct sim_cluster *cluster)
 {
-    for (struct sim_node *n = cluster->nodes; n < cluster->nodes + cluster->count; n++)
+    CLUSTER_FOR_EACH_NODE (n, cluster)
         if (cluster_node_is_up(n) && n->node->service.transaction_host->markers.pending > 0)
             return n;
     return NULL;
@@ -101,7 +101,7 @@ static void on_marker_written(struct marker_req *req, int status)
 
 void txn_replicas_repeat_marker(struct txn_replicas *r, unsigned partition, const struct marker *marker)
 {
-    for (const struct sim_node *n = r->cluster->nodes; n < r->cluster->nodes + r->cluster->count; n++) {
+    CLUSTER_FOR_EACH_NODE (n, r->cluster) {
         struct partition *p = leader_of(r, n, partition);
         if (p == NULL)
             continue;
@@ -132,7 +132,7 @@ static void find_open_transaction(void *data, struct sim_node *n, struct raft_gr
 bool txn_replicas_are_stable(struct txn_replicas *r, char *why, size_t why_size)
 {
     struct search s = {.why = why, .why_size = why_size};
-    for (struct sim_node *n = r->cluster->nodes; n < r->cluster->nodes + r->cluster->count; n++)
+    CLUSTER_FOR_EACH_NODE (n, r->cluster)
         if (cluster_node_is_up(n))
             cluster_each_group(n, find_open_transaction, &s);
     return !s.is_found;
@@ -155,7 +155,7 @@ static void compare_aborts(struct txn_replicas *r, unsigned partition)
 {
     const struct sim_node *first = NULL;
     struct abort_digest expected = {0};
-    for (const struct sim_node *n = r->cluster->nodes; n < r->cluster->nodes + r->cluster->count; n++) {
+    CLUSTER_FOR_EACH_NODE (n, r->cluster) {
         struct partition *p = replica_of(r, n, partition);
         struct abort_digest d = {0};
         if (p == NULL)

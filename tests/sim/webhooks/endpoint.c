@@ -54,7 +54,7 @@ static void cancel(struct http_client *client, struct http_transfer *t)
 void sim_endpoint_connect(struct sim_endpoint *e, struct sim_node *n)
 {
     struct endpoint_client *c = memory_alloc(sizeof(*c));
-    *c = (struct endpoint_client){{submit, cancel}, e, n->cluster->sim, sim_host_env(n->host)};
+    *c = (struct endpoint_client){{submit, cancel}, e, n->cluster->sim, n->node->env};
     c->env->http = &c->base;
 }
 

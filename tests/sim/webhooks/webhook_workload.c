@@ -177,7 +177,8 @@ static void advance(struct job *j)
         end_call(j, false);
     if (j->node != NULL || j->stage >= FETCHED || (j->stage == REPLYING && j->reply_to[0] == '\0'))
         return;
-    struct sim_node *n = cluster_draw_node(c, cluster_members(c));
+    struct sim_node *host = cluster_draw_node(c, cluster_members(c));
+    struct sim_node *n = host != NULL ? cluster_draw_core(host) : NULL;
     if (n == NULL || !sessions_open(n, &j->session))
         return;
     j->node = n;
@@ -208,9 +209,9 @@ struct webhook_workload *webhook_workload_create(struct sim_cluster *cluster, st
     w->history = history;
     w->endpoint.attempted = on_attempted;
     cluster->observer = (struct cluster_observer){w, on_node_started, on_node_stopping};
-    for (unsigned i = 0; i < cluster->count; i++)
-        if (cluster->nodes[i].node != NULL)
-            on_node_started(w, &cluster->nodes[i]);
+    CLUSTER_FOR_EACH_NODE (n, cluster)
+        if (n->node != NULL)
+            on_node_started(w, n);
     return w;
 }
 
