@@ -6,6 +6,10 @@
 # With the argument `dev`, it runs `flotilla dev` instead, which has no TLS and no logins (docs/how-to/develop.md).
 set -euo pipefail
 ulimit -S -c 0 # A core dump would contain keys and records.
+
+# A container that sees a network card or a bridge shares the host's network.
+uses_host_network() { compgen -G '/sys/class/net/*/device' >/dev/null || compgen -G '/sys/class/net/*/bridge' >/dev/null; }
+
 if [ "${1:-}" = dev ]; then
     # The image sets these two for flotillad. The command rejects other values.
     [ "${FLOTILLA_DATA_DIR:-}" != /var/lib/flotilla/data ] || unset FLOTILLA_DATA_DIR
@@ -15,9 +19,9 @@ if [ "${1:-}" = dev ]; then
     marks=/dev/shm/flotilla-dev-$HOSTNAME # See healthcheck.sh.
     mkdir -p "$marks"
     options=(--ready-file "$marks/ready")
-    # Published ports arrive at the container's own address. But a container that sees a network card or a bridge shares the host's
-    # network, where all addresses would include those that other machines reach.
-    if compgen -G '/sys/class/net/*/device' >/dev/null || compgen -G '/sys/class/net/*/bridge' >/dev/null; then
+    # Published ports arrive at the container's own address. But on the host's network, all addresses would include those that other
+    # machines reach.
+    if uses_host_network; then
         echo "flotilla-entrypoint: this container uses a real network, so dev binds only loopback unless you pass --listen" >&2
     else
         echo "flotilla-entrypoint: whoever can reach this container has every right, without a login" >&2
@@ -40,6 +44,11 @@ fi
 if [ "${FLOTILLA_ADVERTISE_HOST:-}" = fqdn ]; then
     FLOTILLA_ADVERTISE_HOST=$(hostname -f)
     export FLOTILLA_ADVERTISE_HOST
+fi
+# Further cores need further ports, which `docker run -p 9092:9092` does not publish. An existing node keeps its number.
+if [[ -z ${FLOTILLA_CORES:-} && ${1:--} == -* ]] && ! uses_host_network && ! compgen -G "${FLOTILLA_DATA_DIR:-}/identity*" >/dev/null &&
+    ! grep -qs '^cores:' "${FLOTILLA_CONFIG:-/dev/null}"; then
+    export FLOTILLA_CORES=1
 fi
 case "${1:-}" in
 '' | -*) exec flotillad "$@" ;;

@@ -69,6 +69,10 @@ else
 fi
 FLOTILLA_ADVERTISE_HOST=$(pod_name "$ordinal")
 export FLOTILLA_ADVERTISE_HOST
+# A pod template cannot compute NodePorts, so the chart writes {FIRST+STEP}.
+while [[ ${FLOTILLA_LISTENERS:-} =~ \{([0-9]+)\+([0-9]+)\} ]]; do
+    FLOTILLA_LISTENERS=${FLOTILLA_LISTENERS/"${BASH_REMATCH[0]}"/$((BASH_REMATCH[1] + ordinal * BASH_REMATCH[2]))}
+done
 if [ -e /run/flotilla/zone ] && read -r zone </run/flotilla/zone && [ -n "$zone" ]; then export FLOTILLA_RACK=$zone; fi
 if [ $# -eq 0 ] && [ -s "$repair" ]; then
     flag=$(<"$repair")

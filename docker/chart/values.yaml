@@ -37,6 +37,10 @@ resources:
   requests: {cpu: "1", memory: 1Gi}
   limits: {memory: 2Gi} # memory-bytes defaults to a quarter of this; the rest is page cache
 
+# The event loops of each pod. With 0, it is one less than the CPU request, between 1 and 16, and at most one per GiB of the
+# memory limit or per 256 MiB of settings.memory-bytes. A change restarts the pods one at a time.
+cores: 0
+
 # "required" gives each pod its own host. "preferred" lets pods share a host, whose failure can then stop the cluster.
 antiAffinity: required
 nodeSelector: {}
@@ -58,5 +62,8 @@ outside:
   domain: "" # with LoadBalancer, the pod RELEASE-0 advertises RELEASE-0.DOMAIN
   annotations: {} # of each Service; $(POD_NAME) in a value becomes the name of its pod
   sourceRanges: [] # with LoadBalancer, the networks that may connect, such as 192.0.2.0/24; by default all
+  # The native and the Kafka ports that each pod publishes. Every core needs its own, so this also limits `cores`. With NodePort,
+  # a change renumbers the ports: choose other nodePorts in the same upgrade.
+  portsPerPod: 1
   # With NodePort, the ports of the first pod, in multiples of 10. Each release in a Kubernetes cluster needs its own.
   nodePorts: {clients: 30190, kafka: 30090, amqp: 30670, http: 30390}

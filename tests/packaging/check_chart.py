@@ -1,8 +1,11 @@
 #!/usr/bin/env python3
 """check_chart.py SOURCE HELM FLOTILLAD: checks that the rendered chart is consistent with the image, the program and itself."""
+import os
+import pathlib
 import re
 import subprocess
 import sys
+import tempfile
 
 import yaml
 
@@ -56,14 +59,46 @@ def check_growth(outside):
     check(small == large, "a change of replicas restarts the pods")
 
 
-def check_outside(values, advertised):
-    specs = render("replicas=4," + values)
+def listeners_of_pod(specs, index):
+    """Runs pod.sh up to the start of the node, and returns the listeners that it passes on."""
+    with tempfile.TemporaryDirectory() as directory:
+        entrypoint = pathlib.Path(directory, "flotilla-entrypoint")
+        entrypoint.write_text('#!/bin/sh\necho "$FLOTILLA_LISTENERS"\n')
+        entrypoint.chmod(0o755)
+        pathlib.Path(directory, "identity").touch()
+        return subprocess.check_output(["bash", f"{source}/docker/pod.sh"], text=True, env={
+            "PATH": f'{directory}:{os.environ["PATH"]}', "HOSTNAME": f"flotilla-{index}", "FLOTILLA_DATA_DIR": directory,
+            "PODS_DOMAIN": "d", "PODS_FOUNDERS": "3", "PODS_REPLICAS": "4",
+            "FLOTILLA_LISTENERS": variables(specs)["FLOTILLA_LISTENERS"].replace("$(POD_INDEX)", str(index))})
+
+
+def check_outside(values, advertised, ports=1):
+    specs = render(f"replicas=4,outside.portsPerPod={ports},{values}")
+    node_ports = []
     for index in range(4):
         service = specs[f"Service/flotilla-{index}-outside"]
         check(service["selector"]["statefulset.kubernetes.io/pod-name"] == f"flotilla-{index}", f"service {index} selects other pods")
-        listeners = variables(specs)["FLOTILLA_LISTENERS"].replace("$(POD_INDEX)", str(index))
-        expected = [(str(p["port"]), advertised.format(index=index, **p)) for p in service["ports"] if p["name"] in ("clients", "kafka")]
-        check(re.findall(r"outside=\w+://:(\d+)\?advertise=(\S+)", listeners) == expected, f"pod {index} advertises {listeners}")
+        listeners = listeners_of_pod(specs, index)
+        published = [(p["port"], advertised.format(index=index, **p)) for p in service["ports"] if p["name"] not in ("amqp", "http")]
+        of_cores = [(int(bound) + core, f"{host}:{int(port) + core}")
+                    for bound, host, port in re.findall(r"outside=\w+://:(\d+)\?advertise=(\S+):(\d+)", listeners) for core in range(ports)]
+        check(of_cores == published and len(published) == 2 * ports, f"pod {index} advertises {listeners}, but has {published}")
+        check(len({p["name"] for p in service["ports"]}) == len(service["ports"]), "two ports have the same name")
+        node_ports += [p["nodePort"] for p in service["ports"] if "nodePort" in p]
+    check(len(set(node_ports)) == len(node_ports), "two cores have the same NodePort")
+
+
+def check_cores():
+    large = "resources.requests.cpu=8,resources.limits.memory=64Gi"
+    for values, cores in (("cores=0", 1), ("cores=null", 1), ("cores=5", 5), (large, 7), (large + ",cores=2", 2),
+                          (large + ",resources.requests.cpu=500m", 1), (large + ",resources.requests.cpu=4500m", 3),
+                          (large + ",resources.requests.cpu=96", 16), ("resources.requests.cpu=8", 2),
+                          (large + ",settings.memory-bytes=768MiB", 3), (large + ",settings.memory-bytes=1073741824", 4),
+                          (large + ",outside.type=NodePort", 1), (large + ",outside.type=NodePort,outside.portsPerPod=4", 4)):
+        found = variables(render(values))["FLOTILLA_CORES"]
+        check(found == str(cores), f"{values} gives {found} cores instead of {cores}")
+    before, after = (render(f"outside.type=NodePort,outside.portsPerPod=4,cores={n}")["Service/flotilla-1-outside"] for n in (4, 1))
+    check(before == after, "lowering cores closes the ports of cores that have not left yet")
 
 
 def check_protocols():
@@ -107,6 +142,7 @@ def check_releases_share_nothing():
 check_load_balancers()
 check_releases_share_nothing()
 check_protocols()
+check_cores()
 check_backup()
 for anti_affinity in ("required", "preferred"):
     check_pod(render("antiAffinity=" + anti_affinity))
@@ -115,6 +151,8 @@ check_growth("outside.type=NodePort")
 check_outside("outside.type=NodePort", "$(HOST_IP):{nodePort}")
 check_outside("outside.type=NodePort,outside.nodePorts.kafka=31000", "$(HOST_IP):{nodePort}")
 check_outside("outside.type=LoadBalancer,outside.domain=example.org", "flotilla-{index}.example.org:{port}")
+check_outside("outside.type=NodePort", "$(HOST_IP):{nodePort}", ports=4)
+check_outside("outside.type=LoadBalancer,outside.domain=example.org", "flotilla-{index}.example.org:{port}", ports=3)
 check(variables(render("settings.memory-bytes=1073741824"))["FLOTILLA_MEMORY_BYTES"] == "1073741824", "settings are not passed on")
 version = yaml.safe_load(open(f"{source}/docker/chart/Chart.yaml"))["appVersion"]
 check(version in subprocess.check_output([flotillad, "--version"], text=True).split(), "appVersion is not the program's version")

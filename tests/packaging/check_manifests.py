@@ -32,7 +32,8 @@ def outside_listeners(text):
 
 
 compose = yaml.safe_load(open(f"{source}/docker/compose.yaml"))
-ids = set()
+CORES = 4  # as docker/README.md promises
+ids, published = set(), []
 init = compose["services"].pop("init")
 operator_volume, keys_volume = init["volumes"]
 check(compose["services"].pop("admin")["volumes"] == [operator_volume], "compose.yaml: admin cannot read the password")
@@ -43,11 +44,15 @@ for name, service in compose["services"].items():
     check(f'{variables["FLOTILLA_NODE_ID"]}@{name}:9292' in init["command"][-1], f"compose.yaml: {name} is not in its peers")
     check(service["volumes"][1:] == [keys_volume + ":ro"], f"compose.yaml: {name} must mount its keys, and not the CA's key")
     for port, address in outside_listeners(variables["FLOTILLA_LISTENERS"]):
-        check(f'{address.replace("localhost", "127.0.0.1")}:{port}' in service["ports"],
-              f"compose.yaml: {name} advertises {address}, which is not mapped to port {port}")
+        first = int(address.removeprefix("localhost:"))
+        check(f"127.0.0.1:{first}-{first + CORES - 1}:{port}-{int(port) + CORES - 1}" in service["ports"],
+              f"compose.yaml: {name} advertises {address}, but does not map the ports of {CORES} cores from there to {port}")
+        published += range(first, first + CORES)
+    check(1 <= variables["FLOTILLA_CORES"] <= CORES, f"compose.yaml: {name} has cores without mapped ports")
     check(all(p.startswith("127.0.0.1:") for p in service["ports"]), f"compose.yaml: {name} is open to other machines")
     volume = service["volumes"][0].split(":")[0]
     check(volume in compose["volumes"], f"compose.yaml: volume {volume}")
+check(len(set(published)) == len(published), "compose.yaml: two cores advertise the same port")
 check(ids == {1, 2, 3}, "compose.yaml: node ids")
 
 dockerfile = open(f"{source}/docker/Dockerfile").read()

@@ -16,5 +16,9 @@ rejects outside.type=LoadBalancer 'needs outside.domain'
 rejects outside.type=NodePort,replicas=11 'ports for 10 pods'
 rejects 'outside.type=NodePort,outside.sourceRanges={192.0.2.0/24}' 'needs outside.type LoadBalancer'
 rejects outside.nodePorts.kafka=30095 kafka
+rejects settings.cores=2 'set the value cores instead'
+rejects cores=65 cores
+rejects cores=2,outside.type=NodePort 'raise outside.portsPerPod to 2'
+rejects outside.type=NodePort,outside.portsPerPod=16,replicas=7 'nodePorts.kafka needs the ports 30090 to 30201'
 rejects settings.rack=a 'takes its rack from'
 python3 "$source/tests/packaging/check_chart.py" "$source" "$helm" "$1/flotillad"

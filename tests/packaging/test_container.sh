@@ -9,8 +9,8 @@ set -euo pipefail
 self=$(realpath "$0") build=$(realpath "$1") work=${2:-} phase=${3:-}
 
 nodes=(node-1 node-2 node-3)
-declare -A native=([inside]=node-1:9192,node-2:9192,node-3:9192 [outside]=localhost:9192,localhost:9193,localhost:9194)
-declare -A kafka=([inside]=node-1:9092,node-2:9092,node-3:9092 [outside]=localhost:9092,localhost:9093,localhost:9094)
+declare -A native=([inside]=node-1:9192,node-2:9192,node-3:9192 [outside]=localhost:9192,localhost:9202,localhost:9212)
+declare -A kafka=([inside]=node-1:9092,node-2:9092,node-3:9092 [outside]=localhost:9092,localhost:9102,localhost:9112)
 
 podman() {
     DISABLE_HC_SYSTEMD=true command podman --root "$work/storage" --runroot "$work/run" --tmpdir "$work/tmp" --network-config-dir "$work/networks" \

@@ -6,6 +6,16 @@
 {{- if and $nodePorts $outside.sourceRanges }}
 {{- fail "outside.sourceRanges needs outside.type LoadBalancer: Kubernetes does not apply it to a NodePort" }}
 {{- end }}
+{{- $perPod := include "flotilla.portsPerPod" . | int }}
+{{- $counts := dict "clients" $perPod "kafka" $perPod "amqp" 1 "http" 1 }}
+{{- range $name, $first := $nodePorts | ternary $outside.nodePorts dict }}
+{{- $end := add $first (mul $.Values.replicas (get $counts $name)) }}
+{{- range $other, $port := $outside.nodePorts }}
+{{- if and (ne $other $name) (ge (int $port) (int $first)) (lt (int $port) $end) }}
+{{- fail (printf "outside.nodePorts.%s needs the ports %d to %d, which include outside.nodePorts.%s" $name (int $first) (sub $end 1) $other) }}
+{{- end }}
+{{- end }}
+{{- end }}
 {{- if ne $outside.type "None" }}
 {{- range $i := until (int .Values.replicas) }}
 {{- $pod := printf "%s-%d" $.Release.Name $i }}
@@ -26,7 +36,14 @@ spec:
   selector: {app: {{ $.Release.Name }}, statefulset.kubernetes.io/pod-name: {{ $pod }}}
   ports:
     {{- range $name, $port := dict "clients" 19192 "kafka" 19092 "amqp" 5672 "http" 9392 }}
-    - {name: {{ $name }}, port: {{ $port }}{{ if $nodePorts }}, nodePort: {{ add (get $outside.nodePorts $name) $i }}{{ end }}}
+    {{- $count := get $counts $name }}
+    {{- range $core := until $count }}
+    - name: {{ $name }}{{ if $core }}-{{ $core }}{{ end }}
+      port: {{ add $port $core }}
+      {{- if $nodePorts }}
+      nodePort: {{ add (get $outside.nodePorts $name) (mul $i $count) $core }}
+      {{- end }}
+    {{- end }}
     {{- end }}
 {{- end }}
 {{- end }}

@@ -75,6 +75,7 @@ spec:
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
             - name: FLOTILLA_LISTENERS
               value: {{ include "flotilla.listeners" . | quote }}
+            - {name: FLOTILLA_CORES, value: {{ include "flotilla.cores" . | quote }}}
             - {name: FLOTILLA_LEADER_RETURN_DELAY, value: {{ .Values.addressDelaySeconds }}s}
             {{- include "flotilla.settings" . | indent 12 }}
           ports:
