@@ -23,7 +23,7 @@ enum {
 
 static void die(const char *operation, const char *reason)
 {
-    (void)fprintf(stderr, "bench_protocols: %s: %s\n", operation, reason);
+    (void)fprintf(stderr, "the producer failed: %s: %s\n", operation, reason);
     exit(1);
 }
 

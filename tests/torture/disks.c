@@ -29,13 +29,26 @@ static void stop_corrupted_node(struct torture *t, bool planned)
     monitor_wait_progress(&t->monitor); /* Every client must fail over while the node is down. */
 }
 
+/* Writes the path of a file in the directory of one core of the corrupted node. */
+static void core_path(struct torture *t, unsigned core, const char *name, char path[CORRUPTION_PATH_MAX])
+{
+    char relative[64];
+    snprintf(relative, sizeof(relative), "cores/%u/%s", core, name);
+    scenario_data_path(t->scenario, t->corrupted_node, core > 0 ? relative : name, path);
+}
+
 /* Lists only the newest `count` segments, so repair time does not grow during the run. Returns false if there
  * are fewer. */
 static bool find_newest(struct torture *t, uint64_t group, unsigned count, struct replica_files *files)
 {
     char data[CORRUPTION_PATH_MAX];
-    scenario_data_path(t->scenario, t->corrupted_node, "", data);
-    if (!replica_files_find_group(data, group, files) || files->count < count) {
+    unsigned cores = t->scenario->cluster.cores, first = random_below(t, cores);
+    bool is_found = false;
+    for (unsigned i = 0; i < cores && !is_found; i++) {
+        core_path(t, (first + i) % cores, "", data);
+        is_found = replica_files_find_group(data, group, files);
+    }
+    if (!is_found || files->count < count) {
         return false;
     }
     memmove(files->base, files->base + files->count - count, count * sizeof(files->base[0]));
@@ -92,8 +105,10 @@ static bool corrupt_node_file(struct torture *t)
     const char *name = ONE_OF(t, names);
     bool is_lost = random_below(t, 3) == 0;
     char path[CORRUPTION_PATH_MAX];
-    scenario_data_path(t->scenario, t->corrupted_node, name, path);
-    log_event(t, "node %u: %s %s", t->corrupted_node, name, is_lost ? "is deleted" : "has a flipped bit");
+    unsigned core = random_below(t, t->scenario->cluster.cores);
+    core_path(t, core, name, path);
+    log_event(t, "node %u, core %u: %s %s", t->corrupted_node, core, name,
+              is_lost ? "is deleted" : "has a flipped bit");
     return is_lost ? unlink(path) == 0
                    : corruption_flip(path, corruption_used_bytes(path) * random_below(t, 100) / 100);
 }
@@ -145,7 +160,7 @@ void disks_scrub(struct torture *t)
     setenv("FLOTILLA_SCRUB_BYTES_PER_SECOND", "1GiB", 1);
     scenario_restart_node(t->scenario, t->corrupted_node);
     /* Wait for two passes, because the current pass may have begun before all replicas were running. */
-    struct scrubbing until = {t, scrub_passes(t) + 2};
+    struct scrubbing until = {t, scrub_passes(t) + 2 * t->scenario->cluster.cores};
     wait_until(is_scrubbed, &until, SCRUBBED_WITHIN_MS,
                "the node has scrubbed and repaired all of its files");
     scenario_wait_settled(t->scenario);
@@ -181,8 +196,13 @@ static bool break_disk(struct torture *t)
         "", "journal", "wal/", "groups/", "groups/0000000000000000/", "groups/0000000000000011/"};
     const struct failure *failure = &ONE_OF(t, failures);
     unsigned node = 1 + random_below(t, NODES);
-    char where[64];
-    snprintf(where, sizeof(where), "node-%u/data/%s", node, ONE_OF(t, paths));
+    char where[96];
+    unsigned core = random_below(t, t->scenario->cluster.cores);
+    if (core > 0) {
+        snprintf(where, sizeof(where), "node-%u/data/cores/%u/%s", node, core, ONE_OF(t, paths));
+    } else {
+        snprintf(where, sizeof(where), "node-%u/data/%s", node, ONE_OF(t, paths));
+    }
     t->failing_node = failure->is_fatal ? node : 0;
     log_event(t, "the disk fails (%s) at %s", failure->how, where);
     scenario_break_disk(t->scenario, failure->how, where);

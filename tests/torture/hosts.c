@@ -33,7 +33,8 @@ static bool plug_in(unsigned node)
     return run("ip netns add host-%u", node) &&
            run("ip link add to-%u up master eth0 type veth peer name eth0 netns host-%u", node, node) &&
            run("ip -n host-%u address add " ADDRESS "/24 dev eth0", node, node) &&
-           run("ip -n host-%u link set eth0 up", node);
+           run("ip -n host-%u link set eth0 up", node) &&
+           run("ip -n host-%u link set lo up", node); /* It carries the traffic between the host's cores. */
 }
 
 bool hosts_create(void)

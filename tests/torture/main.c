@@ -4,7 +4,7 @@
  * An AMQP client uses queues meanwhile (queues.h), and transactional producers move money (bank/bank.h). A
  * fourth node joins and leaves repeatedly (guests.c).
  *
- *     torture [--java CLASSPATH] [--open] MINUTES [SEED]
+ *     torture [--java CLASSPATH] [--open] [--cores N] MINUTES [SEED]
  *
  * Unless --open is given, peers and clients use TLS, and each client logs in as an ordinary user whose
  * sessions expire every few seconds.
@@ -16,6 +16,7 @@
  * exactly reproducible. */
 #include "tests/torture/torture.h"
 
+#include "node/base/node_id.h"
 #include "tests/torture/bank/bank.h"
 #include "tests/torture/queues/queues.h"
 #include <inttypes.h>
@@ -47,7 +48,7 @@ static const struct fault *const faults[] = {&fault_rolling_restart,
 
 enum { FAULTS = COUNT_OF(faults), CONCURRENT_MAX = 3, RATE = 2000, BETWEEN_MS = 500, LASTS_MS = 3000 };
 
-static unsigned minutes = 1;
+static unsigned minutes = 1, cores = 1;
 static const char *java_class_path; /* NULL if the Java client does not take part. */
 static bool is_open;
 static bool own_mounts, own_hosts;
@@ -205,10 +206,11 @@ static void prepare(struct scenario *s)
 
 static void begin(struct torture *t)
 {
+    char memory[40];
+    snprintf(memory, sizeof(memory), "--memory-bytes=%uMiB", 128 + 128 * cores);
     /* The Java client renews a session only if it sends a request in the last 5 to 15 % of its lifetime, and
      * otherwise loses the connection. With a shorter lifetime, it spends its time logging in again. */
-    const char *const options[] = {"--memory-bytes=256MiB", "--allow-fault-injection=true",
-                                   "--cleaner-check=500ms",
+    const char *const options[] = {memory, "--allow-fault-injection=true", "--cleaner-check=500ms",
                                    is_open ? "--access-control=off" : "--session-lifetime=30s"};
     char segment_bytes[24]; /* Scaled so that short and long runs create equally many segments. */
     snprintf(segment_bytes, sizeof(segment_bytes), "%u", minutes * 65536);
@@ -221,6 +223,7 @@ static void begin(struct torture *t)
                                  .config_count = 1,
                                  .node_options = options,
                                  .node_option_count = COUNT_OF(options),
+                                 .cores = cores,
                                  .secure = !is_open,
                                  .prepare = prepare};
     own_mounts = unshare(CLONE_NEWNS) == 0 && mount("none", "/", NULL, MS_REC | MS_PRIVATE, NULL) == 0;
@@ -284,14 +287,19 @@ int main(int argc, char **argv)
         argc--;
         argv++;
     }
+    if (argc > 2 && strcmp(argv[1], "--cores") == 0) {
+        cores = (unsigned)strtoul(argv[2], NULL, 10);
+        argc -= 2;
+        argv += 2;
+    }
     if (argc > 1) {
         minutes = (unsigned)strtoul(argv[1], NULL, 10);
     }
     if (argc > 2) {
         setenv("SCENARIO_SEED", argv[2], 1);
     }
-    if (minutes == 0 || minutes > 10000) {
-        fprintf(stderr, "usage: torture [--java CLASSPATH] [--open] MINUTES [SEED]\n");
+    if (minutes == 0 || minutes > 10000 || cores == 0 || cores > HOST_CORES_MAX) {
+        fprintf(stderr, "usage: torture [--java CLASSPATH] [--open] [--cores N] MINUTES [SEED]\n");
         return 2;
     }
     const struct CMUnitTest tests[] = {cmocka_unit_test(test_cluster_loses_no_record_under_random_faults)};

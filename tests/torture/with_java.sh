@@ -2,14 +2,14 @@
 # Runs torture_pauses and the torture test with the Java clients included. Maven fetches them first, because the tests'
 # network namespace has no external route. Exits with 77 if the client cannot be installed.
 #
-#     with_java.sh BUILD_DIRECTORY [--open] MINUTES [SEED]
+#     with_java.sh BUILD_DIRECTORY [--open] [--cores N] MINUTES [SEED]
 set -euo pipefail
 build=$(realpath "$1")
 drivers=$(dirname "$(realpath "${BASH_SOURCE[0]}")")/drivers
 classes=$build/torture-java
 
 skip() {
-    echo "cannot install the Java client: $1. To run without it: $build/torture [--open] MINUTES [SEED]" >&2
+    echo "cannot install the Java client: $1. To run without it: $build/torture [--open] [--cores N] MINUTES [SEED]" >&2
     exit 77
 }
 

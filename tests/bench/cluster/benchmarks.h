@@ -13,6 +13,19 @@ struct keyed_benchmark {
 };
 /* Produces 10,000 keyed records/s of 1 KiB. Each load replaces `b` with a new scratch cluster. */
 bool bench_keyed(struct bench_cluster *b, struct bench_report *r, const struct keyed_benchmark *plan);
+
+enum { SCALING_STEPS_MAX = 16 };
+struct scaling_benchmark {
+    unsigned cores[SCALING_STEPS_MAX]; /* The first is the reference of the others. */
+    unsigned step_count;
+    double seconds; /* Duration of each load. */
+    uint64_t rate;  /* Records per second and core of the fixed load. */
+};
+/* Measures one node with each number of cores, under a fixed and a saturating load. It starts its own nodes.
+ */
+bool bench_scaling(const struct cli_command *command, const struct scaling_benchmark *plan,
+                   struct bench_report *r);
+
 /* Times three operations: replaying `bytes` of data, catching up a wiped node, and creating a large topic.
  * Each is timed on an idle cluster and again while an open-loop producer runs `load`. */
 bool bench_background(struct bench_cluster *b, struct bench_report *r, const struct bench_load *load,

@@ -4,8 +4,10 @@
 #include "client/cli/bench/runner.h"
 #include "client/cli/commands/commands.h"
 #include "client/cli/util/interrupt.h"
+#include "node/base/node_id.h"
 #include "tests/bench/cluster/benchmarks.h"
 
+#include <sched.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,6 +15,8 @@
 
 enum {
     KEYED_SECONDS = 40, /* Long enough to include a checkpoint of every partition. */
+    SCALING_SECONDS = 10,
+    SCALING_RATE = 5000,
     SALE_SECONDS = 10,
     LIGHT_RATE = 100,
     SCALE_PARTITIONS = 1000,
@@ -188,6 +192,60 @@ static int run_keyed(const struct cli_command *self, int argc, char **argv)
     return ok ? CLI_OK : CLI_FAILED;
 }
 
+/* Parses a list such as "1,2,8". Without one, the numbers double up to the CPUs that this process may use. */
+static bool choose_cores(const char *list, struct scaling_benchmark *plan)
+{
+    cpu_set_t cpus;
+    if (list == NULL) {
+        int count = sched_getaffinity(0, sizeof(cpus), &cpus) == 0 ? CPU_COUNT(&cpus) : 1;
+        for (int cores = 1; cores <= count && cores <= HOST_CORES_MAX; cores *= 2) {
+            plan->cores[plan->step_count++] = (unsigned)cores;
+        }
+        return true;
+    }
+    for (char *end; plan->step_count < SCALING_STEPS_MAX; list = end + 1) {
+        unsigned long cores = strtoul(list, &end, 10);
+        if (cores < 1 || cores > HOST_CORES_MAX) {
+            return false;
+        }
+        plan->cores[plan->step_count++] = (unsigned)cores;
+        if (*end != ',') {
+            return *end == 0;
+        }
+    }
+    return false;
+}
+
+static int run_scaling(const struct cli_command *self, int argc, char **argv)
+{
+    int64_t duration_ms = SCALING_SECONDS * 1000, rate = SCALING_RATE;
+    const char *cores = NULL;
+    bool json = false;
+    const struct cli_option options[] = {
+        {"cores", 'c', CLI_TEXT, &cores, "LIST", "numbers of cores; default: 1,2,4,... up to this machine's",
+         0, 0},
+        {"duration", 'd', CLI_DURATION, &duration_ms, "TIME", "duration of each of the two loads", 100,
+         3600000},
+        {"rate", 'r', CLI_NUMBER, &rate, "N", "records per second and core of the fixed load", 100, 1000000},
+        {"json", 0, CLI_FLAG, &json, NULL, "print JSON instead of text", 0, 0}};
+    char **rest = NULL;
+    int count = 0;
+    int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &rest, 0, &count, 0);
+    if (status >= 0) {
+        return status;
+    }
+    struct scaling_benchmark plan = {.seconds = (double)duration_ms / 1000, .rate = (uint64_t)rate};
+    if (!choose_cores(cores, &plan)) {
+        cli_error(self, "--cores takes up to %d numbers from 1 to %d, such as 1,2,4", SCALING_STEPS_MAX,
+                  HOST_CORES_MAX);
+        return CLI_USAGE;
+    }
+    struct bench_report report = {.count = 0};
+    bool ok = bench_scaling(self, &plan, &report);
+    bench_print(&report, json);
+    return ok ? CLI_OK : CLI_FAILED;
+}
+
 static int run_background(const struct cli_command *self, int argc, char **argv)
 {
     struct bench_options o = bench_default_options();
@@ -284,7 +342,7 @@ static int run_trace(const struct cli_command *self, int argc, char **argv)
 static const struct cli_command cmd_all = {
     .name = "bench all",
     .arguments = "",
-    .summary = "Run every benchmark except security and trace (the default)",
+    .summary = "Run every benchmark except scaling, security and trace (the default)",
     .examples = "  ./run bench all\n  ./run bench all --json --kills 10",
     .run = run_all,
 };
@@ -296,6 +354,15 @@ static const struct cli_command cmd_keyed = {
     .examples = "  ./run bench keyed\n  ./run bench keyed --sync-limit 500 --partitions 1000 --json\n"
                 "  ./run bench keyed --baseline ../previous/build/production/flotillad --json",
     .run = run_keyed,
+};
+
+static const struct cli_command cmd_scaling = {
+    .name = "bench scaling",
+    .arguments = "",
+    .summary = "Measure the throughput and the CPU time per record of one node with 1, 2, 4, ... cores",
+    .examples =
+        "  ./run bench scaling\n  ./run bench scaling --cores 1,2,4,8 --duration 5s --rate 2000 --json",
+    .run = run_scaling,
 };
 
 static const struct cli_command cmd_background = {
@@ -362,21 +429,11 @@ static const struct cli_command cmd_bench_trace = {
     .run = run_trace,
 };
 
-static const struct cli_command *const commands[] = {&cmd_all,
-                                                     &cmd_keyed,
-                                                     &bench_commands[0],
-                                                     &bench_commands[1],
-                                                     &bench_commands[2],
-                                                     &bench_commands[3],
-                                                     bench_groups_commands,
-                                                     &cmd_background,
-                                                     &cmd_growth,
-                                                     &cmd_sale,
-                                                     &cmd_start,
-                                                     &cmd_scale,
-                                                     &cmd_instructions,
-                                                     &cmd_security,
-                                                     &cmd_bench_trace};
+static const struct cli_command *const commands[] = {
+    &cmd_all,           &cmd_keyed,         &cmd_scaling,       &bench_commands[0],
+    &bench_commands[1], &bench_commands[2], &bench_commands[3], bench_groups_commands,
+    &cmd_background,    &cmd_growth,        &cmd_sale,          &cmd_start,
+    &cmd_scale,         &cmd_instructions,  &cmd_security,      &cmd_bench_trace};
 
 static const char *short_name(const struct cli_command *command)
 {

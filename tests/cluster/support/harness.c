@@ -101,7 +101,8 @@ static void start_nodes(struct scenario *s, const struct scenario_options *o)
     snprintf(directory, sizeof(directory), "%s/flotilla-XXXXXX",
              base != NULL && base[0] != 0 ? base : "/tmp");
     assert_non_null(mkdtemp(directory));
-    if (!local_create(&s->cluster, directory, NODES, 0, &node_options)) {
+    if (!local_create_with_cores(&s->cluster, directory, NODES, o->cores > 0 ? o->cores : 1, 0,
+                                 &node_options)) {
         fail_msg("%s", s->cluster.error);
     }
     s->cluster.owned = true;
@@ -302,7 +303,7 @@ static void check_logs(struct scenario *s)
 {
     static const char *const fatal_messages[] = {"assertion failed",     "has crashed with",
                                                  "runtime error:",       "ERROR: AddressSanitizer",
-                                                 "ERROR: LeakSanitizer", "ERROR: ThreadSanitizer"};
+                                                 "ERROR: LeakSanitizer", "ThreadSanitizer:"};
     for (unsigned node = 1; node <= s->cluster.count; node++) {
         for (size_t i = 0; i < sizeof(fatal_messages) / sizeof(fatal_messages[0]); i++) {
             if (scenario_log_has(s, node, 0, fatal_messages[i])) {

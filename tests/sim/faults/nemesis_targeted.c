@@ -152,6 +152,9 @@ static bool begin_targeted_fault(struct nemesis *n, struct sim_node *victim, enu
 static void wipe_now(struct nemesis *n)
 {
     cluster_wipe(n->targeted.node);
+    /* The new disk may be in a machine of another size. */
+    if (n->nodes_may_leave && cluster_has_cores(n->cluster))
+        n->targeted.node->config.cores = 1 + (uint32_t)nemesis_draw(n, n->cluster->options.cores);
     nemesis_heal_disk(n, n->targeted.node);
     counters_add(n->counters, "disks_wiped", 1);
 }
