@@ -1,5 +1,5 @@
 /* Compares targets, voters and commits with the hosts of the nodes; see host_checks.h. */
-#include "tests/sim/checkers/host_checks.h"
+#include "tests/sim/membership/host_checks.h"
 #include "node/cluster/cluster.h"
 #include "proto/util/memory.h"
 #include "tests/sim/checkers/configuration_probe.h"

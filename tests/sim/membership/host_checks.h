@@ -8,8 +8,8 @@
  *
  * After the faults, each host runs exactly the cores that its settings ask for, and the metadata has no
  * others. */
-#ifndef SIM_CHECKERS_HOST_CHECKS_H
-#define SIM_CHECKERS_HOST_CHECKS_H
+#ifndef SIM_MEMBERSHIP_HOST_CHECKS_H
+#define SIM_MEMBERSHIP_HOST_CHECKS_H
 
 #include "tests/sim/checkers/history.h"
 #include "tests/sim/cluster.h"
