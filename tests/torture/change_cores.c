@@ -120,7 +120,7 @@ static void drain(struct scenario *s)
     scenario_command(s, "cluster drain 1");
     for (uint32_t partition = 0; partition < PARTITIONS; partition++)
         assert_in_range(scenario_leader(s, partition), 2, NODES);
-    scenario_command(s, "cluster undrain 1");
+    scenario_command(s, "cluster drain 1 --undo");
 }
 
 static void decommission(struct scenario *s)
