@@ -93,7 +93,7 @@ static void check_protocols(const struct local_node *node)
 
 static void restart_with_cores(struct scenario *s, unsigned cores)
 {
-    s->cluster.cores = cores;
+    assert_true(local_change_cores(&s->cluster, cores));
     for (unsigned node = 1; node <= NODES; node++) {
         scenario_stop_node(s, node);
         scenario_restart_node(s, node);
@@ -164,6 +164,7 @@ static void test_changing_cores_and_nodes_loses_nothing(void **state)
                                              .partitions = PARTITIONS,
                                              .count = MINUTES * 60 * RATE,
                                              .rate = is_slow ? SLOW_RATE : RATE,
+                                             .cores = 1,
                                              .node_options = node_options,
                                              .node_option_count = COUNT_OF(node_options)};
     t.scenario = scenario_start_with(&options);

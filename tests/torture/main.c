@@ -223,7 +223,7 @@ static void begin(struct torture *t)
                                  .config_count = 1,
                                  .node_options = options,
                                  .node_option_count = COUNT_OF(options),
-                                 .cores = cores,
+                                 .cores = cores > 1 ? cores : 0,
                                  .secure = !is_open,
                                  .prepare = prepare};
     own_mounts = unshare(CLONE_NEWNS) == 0 && mount("none", "/", NULL, MS_REC | MS_PRIVATE, NULL) == 0;

@@ -101,8 +101,7 @@ static void start_nodes(struct scenario *s, const struct scenario_options *o)
     snprintf(directory, sizeof(directory), "%s/flotilla-XXXXXX",
              base != NULL && base[0] != 0 ? base : "/tmp");
     assert_non_null(mkdtemp(directory));
-    if (!local_create_with_cores(&s->cluster, directory, NODES, o->cores > 0 ? o->cores : 1, 0,
-                                 &node_options)) {
+    if (!local_create_with_cores(&s->cluster, directory, NODES, o->cores, 0, &node_options)) {
         fail_msg("%s", s->cluster.error);
     }
     s->cluster.owned = true;

@@ -35,7 +35,7 @@ struct scenario_options {
     size_t config_count;             /* Number of name-value pairs in `config`. */
     const char *const *node_options; /* Options of the form "--name=value", passed to every node. */
     size_t node_option_count;
-    unsigned cores; /* With which each node starts. 0 means 1. */
+    unsigned cores; /* As for local_create_with_cores. */
     /* Whether the cluster uses TLS and enforces ACLs. The workload then logs in as an ordinary user. */
     bool secure;
     /* Called after the directories are created and before any node starts. */

@@ -272,7 +272,8 @@ void run_choose_cores(const struct run_options *o, struct sim_cluster_options *c
     unsigned choice = FIRST_OTHER_CHOICE + 8; /* Beyond those of choose_for_disaster. */
     bool is_plain = o->sabotage == SABOTAGE_NONE && o->guards_off == 0 && !o->judges_pauses;
     cluster->cores = o->cores;
-    if (o->cores == 0 && (needs_cores(o->sabotage) || (is_plain && one_run_in(o, 8, choice)))) {
+    if (o->cores == 0 &&
+        (needs_cores(o->sabotage) || (is_plain && one_run_in(o, 8, choice) && o->nodes > 0))) {
         cluster->mixes_cores = one_run_in(o, 2, choice + 1);
         cluster->cores = cluster->mixes_cores ? CLUSTER_MAX_CORES : 2;
     }
