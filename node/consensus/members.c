@@ -13,6 +13,14 @@ static unsigned assumed_servers(const struct members *m, struct member_entry *se
     return m->assumed.count;
 }
 
+static unsigned count_hosts(const uint32_t *ids, unsigned count)
+{
+    struct node_set hosts = {0};
+    for (unsigned i = 0; i < count && i < NODE_SET_MAX; i++)
+        node_set_add(&hosts, host_of_node(ids[i]));
+    return hosts.count;
+}
+
 static void list_members(struct members *m, const struct member_entry *servers, unsigned count)
 {
     m->ids = memory_realloc(m->ids, count * sizeof *m->ids);
@@ -25,6 +33,7 @@ static void list_members(struct members *m, const struct member_entry *servers, 
         if (servers[i].role == SERVER_VOTER && !node_set_has(&m->preferred, servers[i].node_id))
             m->ids[m->count++] = servers[i].node_id;
     m->voter_count = m->count;
+    m->voter_host_count = count_hosts(m->ids, m->voter_count);
     for (unsigned i = 0; i < count; i++)
         if (servers[i].role != SERVER_VOTER)
             m->ids[m->count++] = servers[i].node_id;
@@ -107,6 +116,14 @@ bool raft_group_has_replica(const struct raft_group *g, uint32_t node_id)
 bool raft_group_has_voter(const struct raft_group *g, uint32_t node_id)
 {
     return has_among_first(&g->members, g->members.voter_count, node_id);
+}
+
+bool members_has_voting_sibling(const struct members *m, uint32_t node_id)
+{
+    for (unsigned i = 0; i < m->voter_count; i++)
+        if (m->ids[i] != node_id && nodes_share_host(m->ids[i], node_id))
+            return true;
+    return false;
 }
 
 const uint32_t *raft_group_replicas(const struct raft_group *g, unsigned *count)

@@ -19,7 +19,8 @@ struct members {
     uint32_t *ids; /* The voters in order of preference, followed by the learners. */
     unsigned count;
     unsigned voter_count;
-    uint64_t index; /* The configuration entry that `ids` reflects; 0 if the log has none. */
+    unsigned voter_host_count; /* Lower than `voter_count` during a move between two cores of a host. */
+    uint64_t index;            /* The configuration entry that `ids` reflects; 0 if the log has none. */
     /* The voters from raft_group_options. They are the members while the log has no configuration. */
     struct node_set assumed;
     struct node_set preferred; /* The first nodes passed to raft_group_expect_replicas. */
@@ -46,6 +47,17 @@ static inline bool members_is_majority(const struct members *members, unsigned v
 bool members_may_vote(const struct raft_group *g, uint32_t node_id);
 /* Returns true if more than two members vote or may come to vote. */
 bool members_exceed_pair(const struct raft_group *g);
+
+/* Returns true if a majority of the voters can be on hosts that are no majority of the voters' hosts. */
+static inline bool members_need_host_quorum(const struct members *members)
+{
+    unsigned siblings = members->voter_count - members->voter_host_count;
+    return siblings > 0 && members->voter_count / 2 + 1 <= members->voter_host_count / 2 + siblings;
+}
+
+/* Returns true if another voter is on the host of this node. */
+bool members_has_voting_sibling(const struct members *members, uint32_t node_id);
+
 /* Returns true if, as far as this replica and its owner know, the Raft group consists of this voter and one
  * other. Each of the two then has every committed entry. */
 bool members_is_pair(const struct raft_group *g);

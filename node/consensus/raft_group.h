@@ -150,7 +150,7 @@ bool raft_group_disk_is_full(const struct raft_group *g);
 /* Returns true if the disk of some replica has reached `level`, and the other replicas that can store entries
  * are not a majority. A commit then depends on that disk's reserve. */
 bool raft_group_lacks_space(const struct raft_group *g, enum disk_space level);
-unsigned raft_group_in_sync_count(const struct raft_group *g); /* Counts only voters. */
+unsigned raft_group_in_sync_count(const struct raft_group *g); /* Counts the hosts of the voters in sync. */
 /* Returns true on a ready leader whose published in-sync set (consensus_in_sync) lacks a replica. */
 bool raft_group_under_replicated(const struct raft_group *g);
 /* Returns true on a ready leader, and on a follower that has applied everything that its leader has announced

@@ -1,4 +1,5 @@
 /* Accessors of a Raft group, and the trimming of its log. */
+#include "node/base/node_id.h"
 #include "node/consensus/leader/replica_progress.h"
 #include "node/consensus/raft_group_internal.h"
 
@@ -136,10 +137,11 @@ bool raft_group_lacks_space(const struct raft_group *g, enum disk_space level)
 
 unsigned raft_group_in_sync_count(const struct raft_group *g)
 {
-    unsigned n = 0;
-    for (unsigned i = 0; i < g->members.voter_count; i++)
-        n += raft_group_replica_in_sync(g, g->members.ids[i]);
-    return n;
+    struct node_set hosts = {0};
+    for (unsigned i = 0; i < g->members.voter_count && hosts.count < NODE_SET_MAX; i++)
+        if (raft_group_replica_in_sync(g, g->members.ids[i]))
+            node_set_add(&hosts, host_of_node(g->members.ids[i]));
+    return hosts.count;
 }
 
 bool raft_group_caught_up(const struct raft_group *g)

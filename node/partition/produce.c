@@ -1,5 +1,6 @@
 /* Handles a produce request after validation (produce_queue.c): checks the producer's sequence, proposes the
  * batch and queues the response. */
+#include "node/base/node_set.h"
 #include "node/partition/internal.h"
 
 #include "node/base/assert.h"
@@ -148,10 +149,14 @@ static bool exceeds_in_flight_limit(const struct broker *b, size_t size)
 static int check_in_sync(const struct partition *p, struct produce_req *req)
 {
     unsigned in_sync = raft_group_in_sync_count(p->group);
-    unsigned replicas;
-    raft_group_voters(p->group, &replicas);
+    if (in_sync >= p->config.min_insync_replicas)
+        return 0;
+    unsigned count;
+    const uint32_t *ids = raft_group_voters(p->group, &count);
+    struct node_set voters;
+    unsigned replicas = node_set_parse(&voters, ids, count) ? node_set_host_count(&voters) : count;
     /* As in Kafka, a setting above the number of replicas requires all of them. */
-    if (in_sync < p->config.min_insync_replicas && in_sync < replicas)
+    if (in_sync < replicas)
         return produce_fail(req, ERR_NOT_ENOUGH_REPLICAS, "%u replicas are in sync, min.insync.replicas=%u",
                             in_sync, p->config.min_insync_replicas);
     return 0;

@@ -2,6 +2,7 @@
  * holds and releases the nodes, lets them upload, and writes the next cut. */
 #include "node/archive/backup/internal.h"
 #include "node/archive/backup/plan.h"
+#include "node/base/node_id.h"
 #include "node/cluster/archive_changes.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/metadata/archive/copy_job.h"
@@ -477,7 +478,7 @@ static void on_uploaded(void *data, uint32_t node_id, int status, Flotilla__Arch
     if (uploaded != NULL)
         cut_plan_add_uploaded(c->round.plan, node_id, uploaded);
     if (uploaded == NULL || uploaded->failure[0] != '\0')
-        note_failure(c, "node %" PRIu32 ": %s", node_id,
+        note_failure(c, "node %" PRIu32 ": %s", host_of_node(node_id),
                      uploaded != NULL ? uploaded->failure : error_text(status));
     if (--c->round.pending == 0)
         finish_cut(c);

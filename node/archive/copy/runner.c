@@ -1,5 +1,6 @@
 /* Follows the job in the metadata: starts and stops this node's builder, and reports its progress. */
 #include "node/archive/copy/internal.h"
+#include "node/base/node_id.h"
 #include "node/cluster/archive_changes.h"
 #include "node/cluster/cluster.h"
 #include "proto/util/memory.h"
@@ -46,7 +47,8 @@ static void report_failure(struct copy_runner *r, const char *reason)
 {
     char message[COPY_MESSAGE_SIZE + 32];
     Flotilla__ChangeCopy change = FLOTILLA__CHANGE_COPY__INIT;
-    snprintf(message, sizeof message, "node %" PRIu32 ": %s", cluster_self(r->options.cluster), reason);
+    snprintf(message, sizeof message, "node %" PRIu32 ": %s", host_of_node(cluster_self(r->options.cluster)),
+             reason);
     change.change_case = FLOTILLA__CHANGE_COPY__CHANGE_FAIL;
     change.fail = message;
     send_change(r, &change);

@@ -2,6 +2,7 @@
  * current. A request whose change meets a conflict is planned again. */
 #include "node/archive/backup/backup.h"
 #include "node/archive/restore/internal.h"
+#include "node/base/node_id.h"
 #include "node/cluster/archive_changes.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/metadata/archive/copy_job.h"
@@ -260,7 +261,8 @@ static bool check_nodes(struct restore_change *c)
         uint32_t id = cluster_peer_at(cluster, i).id;
         char message[100];
         if (metadata_node(m, id) == NULL || !cluster_node_alive(cluster, id)) {
-            snprintf(message, sizeof message, "node %" PRIu32 " is down: start all nodes first", id);
+            snprintf(message, sizeof message, "node %" PRIu32 " is down: start all nodes first",
+                     host_of_node(id));
             plan_again(c, ERR_CONFLICT, message);
             return false;
         }

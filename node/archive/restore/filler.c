@@ -9,6 +9,7 @@
 #include "node/archive/catalog/fetch.h"
 #include "node/archive/restore/copy.h"
 #include "node/base/assert.h"
+#include "node/base/node_id.h"
 #include "node/storage/disk_reserve.h"
 #include "node/storage/format.h"
 #include "proto/batch.h"
@@ -115,8 +116,8 @@ static void fail(struct filler *f, int status, uint64_t bad_cut, const char *mes
 static void fail_disk(struct filler *f, int status)
 {
     char message[BUCKET_MESSAGE_SIZE];
-    snprintf(message, sizeof message, "node %" PRIu32 " cannot write to %.200s: %s", f->options.node_id,
-             f->directory,
+    snprintf(message, sizeof message, "node %" PRIu32 " cannot write to %.200s: %s",
+             host_of_node(f->options.node_id), f->directory,
              status == ERR_NO_SPACE ? "the disk is full; free some space, or use larger disks or more nodes"
                                     : error_text(status));
     fail(f, status, 0, message);

@@ -1,6 +1,7 @@
 /* Derives this node's replicas, and the restored cluster's first snapshot, from the archived metadata and the
  * host's. All nodes get matching results from the same version of the host's. */
 #include "node/archive/restore/internal.h"
+#include "node/base/node_id.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/recovery/restored_metadata.h"
 #include "proto/util/memory.h"
@@ -37,7 +38,8 @@ static void add_topic(void *data, const struct topic_meta *topic)
 static void add_voter(void *data, const struct node_meta *node)
 {
     struct planning *p = data;
-    if (metadata_node_count(p->host) <= PARTITION_REPLICAS_MAX || p->voters.count < LARGE_CLUSTER_VOTERS)
+    if (core_of_node(node->id) == 0 &&
+        (metadata_host_count(p->host) <= PARTITION_REPLICAS_MAX || p->voters.count < LARGE_CLUSTER_VOTERS))
         node_set_add(&p->voters, node->id);
 }
 

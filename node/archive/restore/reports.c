@@ -2,6 +2,7 @@
  * answer for the cluster, and a new controller can decide at once. */
 #include "node/archive/backup/backup.h"
 #include "node/archive/restore/internal.h"
+#include "node/base/node_id.h"
 #include "node/cluster/cluster.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
@@ -169,9 +170,9 @@ static void add_node(void *data, const struct node_meta *node)
         note_obstacle(s,
                       "node %" PRIu32 " is down: start it or, if it is lost for good, run `flotilla cluster "
                       "remove %" PRIu32 " --dead`",
-                      node->id, node->id);
+                      host_of_node(node->id), host_of_node(node->id));
     else if (report->failure[0] != '\0' && report->step == sum->job->step)
-        note_obstacle(s, "node %" PRIu32 ": %s", node->id, report->failure);
+        note_obstacle(s, "node %" PRIu32 ": %s", host_of_node(node->id), report->failure);
 }
 
 static void summarize(const struct restore *r, const cluster_job *job, struct restore_status *s)

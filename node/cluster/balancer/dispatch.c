@@ -1,7 +1,8 @@
 /* Starts the moves of the plan, as far as the limit on concurrent moves allows.
  *
- * A move takes a slot on each node that receives the partition, and one on the leader, which sends it. The
+ * A move takes a slot on each host that receives the partition, and one on the leader, which sends it. The
  * node that loses its replica does no work, so all nodes together can rebuild the replicas of a lost one. */
+#include "node/base/node_id.h"
 #include "node/cluster/balancer/driver.h"
 #include <stdlib.h>
 
@@ -38,10 +39,12 @@ static int compare_id(const void *key, const void *node)
     return left < right ? -1 : left > right;
 }
 
+/* The cores of a host share its disk and its network, so they share the slots of core 0. */
 static struct slots *slots_of(const struct dispatch *d, uint32_t node_id)
 {
     const struct balancer *b = d->balancer;
-    const struct balance_node *node = bsearch(&node_id, b->nodes, b->node_count, sizeof *node, compare_id);
+    const struct balance_node *node =
+        bsearch(&(uint32_t){host_of_node(node_id)}, b->nodes, b->node_count, sizeof *node, compare_id);
     return &d->slots[node != NULL ? node - b->nodes : b->node_count];
 }
 

@@ -1,42 +1,62 @@
 /* The planner's working state: the placement of all replicas as it will be after the moves planned so far.
- * The rules change it only through the functions below, which keep the nodes' totals correct. */
+ * Most rules choose only hosts, and layout_put chooses the core, so no rule can put two replicas on one host.
+ * The rules change the state only through the functions below, which keep the totals correct. */
 #ifndef CLUSTER_BALANCER_LAYOUT_H
 #define CLUSTER_BALANCER_LAYOUT_H
 
 #include "node/cluster/balancer/planner.h"
+#include "node/cluster/controller/placement.h"
 
-struct layout_node {
+/* A node of the input. */
+struct layout_core {
     const struct balance_node *input;
+    struct layout_host *host;
+    struct layout_core *next; /* The host's next core, or NULL. */
+    struct balance_load load;
+    uint32_t topic_replicas; /* See struct layout_host. */
+    uint32_t
+        peak_replicas; /* While the plan runs, a core has its old and its new replicas. This only grows. */
+};
+
+struct layout_host {
+    /* That of its first core. The disk is full or slow if any core finds it so, and the capacity is unused.
+     */
+    struct balance_node state;
+    struct layout_core *cores;
+    unsigned
+        weight; /* The number of cores that stay, and at least 1. The host's share is proportional to it. */
     struct balance_load load;
     uint32_t topic_replicas; /* Replicas of the topic that layout_each_partition is visiting. */
-    /* While the plan runs, a node has its old and its new replicas. The peaks only grow. */
-    uint32_t peak_replicas;
-    uint64_t peak_bytes;
-    uint64_t stored_bytes; /* The replicas that the measured disk usage includes. */
+    uint64_t peak_bytes;     /* With the old and the new replicas. This only grows. */
+    uint64_t stored_bytes;   /* The replicas that the measured disk usage includes. */
 };
 
 struct layout_partition {
     const struct balance_partition *input;
-    struct layout_node *replicas[PARTITION_REPLICAS_MAX];
+    struct layout_host *replicas[PARTITION_REPLICAS_MAX];
+    struct layout_core *cores[PARTITION_REPLICAS_MAX]; /* One of each host in `replicas`. */
     unsigned count;
     bool is_changed;
     enum move_reason reason; /* The reason of the first change, which is the most urgent. */
 };
 
 struct layout {
-    struct layout_node *nodes; /* In the order of the input, like the partitions. */
-    unsigned node_count;
+    struct layout_core *cores; /* In the order of the input, like the partitions. */
+    unsigned core_count;
+    struct layout_host *hosts;
+    unsigned host_count;
     struct layout_partition *partitions;
     size_t partition_count;
-    /* The nodes among which the optional rules balance: those that are active and up, are not draining and
+    /* The hosts among which the optional rules balance: those that are active and up, are not draining and
      * have no slow disk. */
-    struct layout_node **peers;
+    struct layout_host **peers;
     unsigned peer_count;
+    unsigned peer_weight; /* The sum of their weights. */
 };
 
 void layout_init(struct layout *l, const struct balance_input *input);
 void layout_close(struct layout *l);
-struct layout_node *layout_find(const struct layout *l, uint32_t id);
+struct layout_core *layout_find(const struct layout *l, uint32_t id);
 /* Calls `each` for every partition, with `topic_replicas` set for its topic. Returns the number of calls that
  * returned true. */
 size_t layout_each_partition(struct layout *l,
@@ -45,34 +65,54 @@ size_t layout_each_partition(struct layout *l,
 
 /* ---- queries ---- */
 
-bool layout_can_receive(const struct layout_node *n); /* The node is active and up. */
-bool layout_is_peer(const struct layout_node *n);
+bool layout_can_receive(const struct layout_host *h); /* The host is active and up. */
+bool layout_is_peer(const struct layout_host *h);
 /* Returns true for a node that is retired, lost or leaving. */
-bool layout_must_vacate(const struct layout_node *n);
-/* Returns true if the optional rules may change the partition. */
+bool layout_must_vacate(const struct balance_node *node);
+bool layout_needs_replacement(const struct layout_partition *p); /* One of its cores must be vacated. */
+/* These two return what one more of `count` replicas or leaders costs on the host, and what one less saves.
+ */
+static inline uint64_t layout_cost(const struct layout_host *h, uint32_t count)
+{
+    return placement_cost(count, h->weight);
+}
+static inline uint64_t layout_saving(const struct layout_host *h, uint32_t count)
+{
+    return count > 0 ? placement_cost(count - 1, h->weight) : 0;
+}
+/* Returns true if the optional rules may change the partition's hosts or their order. */
 bool layout_is_movable(const struct layout_partition *p);
-/* Returns the position of the node among the partition's replicas, or -1. */
-int layout_position(const struct layout_partition *p, const struct layout_node *n);
-/* Returns true if the node runs a replica of the partition before the plan. */
-bool layout_is_holder(const struct layout_partition *p, const struct layout_node *n);
-/* Counts the replicas in the node's rack, except for the one at `position`. */
-unsigned layout_rack_mates(const struct layout_partition *p, unsigned position, const struct layout_node *n);
+/* Returns the position of the host among the partition's replicas, or -1. */
+int layout_position(const struct layout_partition *p, const struct layout_host *h);
+/* Returns true if the host runs a replica of the partition before the plan. */
+bool layout_is_holder(const struct layout_partition *p, const struct layout_host *h);
+/* Counts the replicas in the host's rack, except for the one at `position`. */
+unsigned layout_rack_mates(const struct layout_partition *p, unsigned position, const struct layout_host *h);
 
 enum disk_limit { DISK_LIMIT_BALANCE = 75, DISK_LIMIT_REPAIR = 95 }; /* In percent. */
-/* Returns true if the node lacks the partition, and has the capacity and the disk space for it. */
-bool layout_fits(const struct layout_partition *p, const struct layout_node *n, enum disk_limit limit);
-/* Returns true if an optional rule may move the replica at `position` to the node: it fits there, and the
+/* Returns true if the host lacks the partition, and has the capacity and the disk space for it. */
+bool layout_fits(const struct layout_partition *p, const struct layout_host *h, enum disk_limit limit);
+/* Returns true if the core has the capacity for the partition, and its host the disk space. A move inside a
+ * host needs that space too, until it ends. */
+bool layout_fits_core(const struct layout_partition *p, const struct layout_core *core,
+                      enum disk_limit limit);
+/* Returns the core of the host that should get a replica of the partition, or NULL if it fits on none. */
+struct layout_core *layout_choose_core(const struct layout_partition *p, const struct layout_host *h,
+                                       enum disk_limit limit);
+/* Returns true if an optional rule may move the replica at `position` to the host: it fits there, and the
  * rack spread gets no worse. */
-bool layout_may_move(const struct layout_partition *p, unsigned position, const struct layout_node *n);
+bool layout_may_move(const struct layout_partition *p, unsigned position, const struct layout_host *h);
 /* Returns true if the disk will be more than `percent` full after the plan, and the replicas will take more
  * than the free space divided by `free_part`. */
-bool layout_disk_exceeds(const struct layout_node *n, unsigned percent, unsigned free_part);
+bool layout_disk_exceeds(const struct layout_host *h, unsigned percent, unsigned free_part);
 
 /* ---- changes ---- */
 
-/* Replaces the replica at `position`, or appends one if `position` is p->count. */
-void layout_put(struct layout_partition *p, unsigned position, struct layout_node *n,
+/* Replaces the replica at `position`, or appends one if `position` is p->count. It must fit on the host. */
+void layout_put(struct layout_partition *p, unsigned position, struct layout_host *h,
                 enum move_reason reason);
+void layout_put_core(struct layout_partition *p, unsigned position, struct layout_core *core,
+                     enum move_reason reason);
 void layout_set(const struct layout *l, struct layout_partition *p, const struct node_set *target,
                 enum move_reason reason);
 /* Makes the replica at `position` the preferred leader. */
@@ -86,6 +126,7 @@ void rule_spread_over_racks(struct layout *l);
 void rule_relieve_disks(struct layout *l);
 void rule_even_out_replicas(struct layout *l);
 void rule_even_out_bytes(struct layout *l);
+void rule_even_out_cores(struct layout *l);
 void rule_even_out_leaders(struct layout *l);
 
 #endif

@@ -19,17 +19,17 @@ const struct balance_node *balance_obstacle(const struct balance_node *nodes, un
 
 static struct balance_load *copy_loads(const struct layout *l)
 {
-    struct balance_load *loads = memory_alloc((l->node_count + 1) * sizeof *loads);
-    for (unsigned i = 0; i < l->node_count; i++)
-        loads[i] = l->nodes[i].load;
+    struct balance_load *loads = memory_alloc((l->core_count + 1) * sizeof *loads);
+    for (unsigned i = 0; i < l->core_count; i++)
+        loads[i] = l->cores[i].load;
     return loads;
 }
 
 static uint32_t spare_capacity(const struct layout *l, const struct balance_load *before)
 {
     uint32_t spare = UINT32_MAX;
-    for (unsigned i = 0; i < l->node_count; i++) {
-        const struct layout_node *n = &l->nodes[i];
+    for (unsigned i = 0; i < l->core_count; i++) {
+        const struct layout_core *n = &l->cores[i];
         if (n->input->capacity == 0 || n->peak_replicas <= before[i].replicas)
             continue;
         uint32_t own = n->input->capacity > n->peak_replicas ? n->input->capacity - n->peak_replicas : 0;
@@ -48,7 +48,7 @@ static void add_move(struct balance_plan *plan, const struct layout_partition *p
                                 .is_pinned = p->input->is_pinned,
                                 .partition = position};
     for (unsigned i = 0; i < p->count; i++)
-        node_set_add(&move.to, p->replicas[i]->input->id);
+        node_set_add(&move.to, p->cores[i]->input->id);
     if (!node_set_equal(&move.from, &move.to) || move.from.ids[0] != move.to.ids[0])
         plan->moves[plan->move_count++] = move;
 }
@@ -57,7 +57,7 @@ static void collect_moves(const struct layout *l, struct balance_plan *plan)
 {
     static const enum move_reason by_urgency[] = {
         MOVE_CLEANUP,     MOVE_NODE_LOST,  MOVE_NODE_LEAVING, MOVE_REPLICATION_FACTOR,
-        MOVE_RACK_SPREAD, MOVE_DISK_USAGE, MOVE_BALANCE};
+        MOVE_RACK_SPREAD, MOVE_DISK_USAGE, MOVE_CORES,        MOVE_BALANCE};
     size_t changed = 0;
     for (size_t i = 0; i < l->partition_count; i++)
         changed += l->partitions[i].is_changed;
@@ -81,6 +81,7 @@ void balance_plan_make(const struct balance_input *input, struct balance_plan *p
         rule_relieve_disks(&l);
         rule_even_out_replicas(&l);
         rule_even_out_bytes(&l);
+        rule_even_out_cores(&l);
         rule_even_out_leaders(&l);
     }
     collect_moves(&l, plan);
@@ -116,8 +117,11 @@ static bool apply(struct balance_input *input, const struct balance_plan *plan)
     bool changed = plan->move_count > 0;
     layout_init(&l, input);
     for (unsigned i = 0; i < input->node_count; i++) {
-        uint64_t used = input->nodes[i].disk_used_bytes + plan->after[i].bytes;
-        input->nodes[i].disk_used_bytes = used > l.nodes[i].stored_bytes ? used - l.nodes[i].stored_bytes : 0;
+        const struct layout_host *h = l.cores[i].host;
+        uint64_t used = input->nodes[i].disk_used_bytes;
+        for (const struct layout_core *core = h->cores; core != NULL; core = core->next)
+            used += plan->after[core - l.cores].bytes;
+        input->nodes[i].disk_used_bytes = used > h->stored_bytes ? used - h->stored_bytes : 0;
     }
     layout_close(&l);
     for (size_t i = 0; i < plan->move_count; i++)

@@ -3,15 +3,19 @@
  * and may run on any thread.
  *
  * It applies these rules in order. The first two are repairs, which always apply:
- *   1. Replace the replicas on retired, lost and leaving nodes.
+ *   1. Replace the replicas on retired, lost and leaving nodes, on the same host if that stays.
  *   2. Grow partitions to their wanted replication factor.
  * The others are optional. They apply only while balance_obstacle finds nothing and the balancer is not
  * paused, and they skip the partitions that are pinned or moving:
  *   3. Spread each partition over as many racks as possible.
  *   4. Relieve disks that are more than 85 % full.
- *   5. Even out the numbers of replicas.
- *   6. Even out the bytes, if a node is more than 10 % from the mean.
- *   7. Even out the preferred leaders.
+ *   5. Even out the hosts' numbers of replicas.
+ *   6. Even out the bytes, if a host is more than 10 % from its share.
+ *   7. Even out the cores of each host. This rule includes pinned partitions.
+ *   8. Even out the preferred leaders.
+ *
+ * No target gets two cores of one host, and a host's share is proportional to its cores (decision 150). The
+ * rack, `replaces` and the disk's figures are taken from core 0.
  *
  * A plan changes a partition at most once, and its moves are safe in any order, because none of them relies
  * on space that another one frees. A further plan may therefore find more to do. */

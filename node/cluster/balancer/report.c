@@ -1,6 +1,7 @@
 /* Builds the reports of `flotilla cluster balance` and `flotilla cluster moves` on the controller, and
  * requests them from other nodes. */
 #include "node/base/assert.h"
+#include "node/base/node_id.h"
 #include "node/cluster/balancer/balancer.h"
 #include "node/cluster/balancer/driver.h"
 #include "node/cluster/controller/controller_request.h"
@@ -104,7 +105,7 @@ static char *explain(struct report *r, enum move_problem problem, uint32_t down)
     if (problem != MOVE_PROBLEM_DESTINATION_DOWN)
         return (char *)texts[problem];
     char *text = allocate(r, TEXT_SIZE);
-    (void)snprintf(text, TEXT_SIZE, "node %" PRIu32 " is down; start it, or cancel the move", down);
+    (void)snprintf(text, TEXT_SIZE, "node %s is down; start it, or cancel the move", NODE_LABEL(down));
     return text;
 }
 
@@ -180,7 +181,7 @@ static void add_state(struct report *r)
     for (unsigned i = 0; i < b->node_count; i++)
         awaits_join = awaits_join || (b->nodes[i].is_up && b->nodes[i].state == NODE_JOINING);
     if (obstacle != NULL)
-        (void)snprintf(r->waits_for, sizeof r->waits_for, "node %" PRIu32 " is %s", obstacle->id,
+        (void)snprintf(r->waits_for, sizeof r->waits_for, "node %s is %s", NODE_LABEL(obstacle->id),
                        obstacle->is_up ? "joining" : "down");
     r->message.waits_for = r->waits_for;
     r->message.paused = b->is_paused;

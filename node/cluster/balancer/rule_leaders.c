@@ -3,7 +3,10 @@
  * A node passes a partition to another of its replicas that leads at least two fewer. If the two nodes share
  * no partition, a chain of such steps connects them, and the nodes in between keep their counts. That is a
  * cost-reducing path, and the result is optimal when none is left (Harvey, Ladner, Lovász and Tamir,
- * "Semi-matchings for bipartite graphs and load balancing", 2003). */
+ * "Semi-matchings for bipartite graphs and load balancing", 2003).
+ *
+ * The nodes are cores, so the hosts' shares are proportional to their cores. A last pass settles the
+ * remainder between the hosts. */
 #include "node/cluster/balancer/layout.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
@@ -11,21 +14,26 @@
 
 /* ---- single steps ---- */
 
+static bool may_lead(const struct layout_core *core)
+{
+    return layout_is_peer(core->host) && !layout_must_vacate(core->input);
+}
+
 static bool may_reorder(const struct layout_partition *p)
 {
-    return layout_is_peer(p->replicas[0]) && layout_is_movable(p);
+    return may_lead(p->cores[0]) && layout_is_movable(p);
 }
 
 /* Only a node that leads at least `source_min` partitions gives one up. */
 static bool pass_directly(struct layout_partition *p, uint32_t source_min)
 {
     unsigned best = 0;
-    if (p->replicas[0]->load.leaders < source_min || !may_reorder(p))
+    if (p->cores[0]->load.leaders < source_min || !may_reorder(p))
         return false;
     for (unsigned i = 1; i < p->count; i++)
-        if (layout_is_peer(p->replicas[i]) && p->replicas[i]->load.leaders < p->replicas[best]->load.leaders)
+        if (may_lead(p->cores[i]) && p->cores[i]->load.leaders < p->cores[best]->load.leaders)
             best = i;
-    if (p->replicas[best]->load.leaders + 2 > p->replicas[0]->load.leaders)
+    if (p->cores[best]->load.leaders + 2 > p->cores[0]->load.leaders)
         return false;
     layout_prefer(p, best);
     return true;
@@ -50,26 +58,27 @@ struct graph {
     struct layout_partition **edges;
     unsigned *previous; /* For the search: the node from which each one was reached, or `unreached`. */
     unsigned *queue;
+    bool *is_stuck; /* A search from this node would fail, until the graph is built again. */
 };
 static const unsigned unreached = ~0U;
 
 static void find_edges(struct graph *g)
 {
     const struct layout *l = g->layout;
-    memset(g->edges, 0, (size_t)l->node_count * l->node_count * sizeof *g->edges);
+    memset(g->edges, 0, (size_t)l->core_count * l->core_count * sizeof *g->edges);
     for (size_t i = 0; i < l->partition_count; i++) {
         struct layout_partition *p = &l->partitions[i];
         for (unsigned k = 1; k < p->count && may_reorder(p); k++)
-            if (layout_is_peer(p->replicas[k]))
-                g->edges[(p->replicas[0] - l->nodes) * l->node_count + (p->replicas[k] - l->nodes)] = p;
+            if (may_lead(p->cores[k]))
+                g->edges[(p->cores[0] - l->cores) * l->core_count + (p->cores[k] - l->cores)] = p;
     }
 }
 
 /* Returns NULL if there is no edge, or if an earlier chain has used its partition. */
 static struct layout_partition *edge(const struct graph *g, unsigned from, unsigned to)
 {
-    struct layout_partition *p = g->edges[from * g->layout->node_count + to];
-    return p != NULL && p->replicas[0] == &g->layout->nodes[from] ? p : NULL;
+    struct layout_partition *p = g->edges[from * g->layout->core_count + to];
+    return p != NULL && p->cores[0] == &g->layout->cores[from] ? p : NULL;
 }
 
 /* Searches breadth first for a node that leads at least two fewer than `source`. Returns it, or `unreached`.
@@ -78,20 +87,22 @@ static unsigned search(struct graph *g, unsigned source)
 {
     const struct layout *l = g->layout;
     unsigned queued = 0;
-    for (unsigned i = 0; i < l->node_count; i++)
+    for (unsigned i = 0; i < l->core_count; i++)
         g->previous[i] = unreached;
     g->previous[source] = source;
     g->queue[queued++] = source;
     for (unsigned at = 0; at < queued; at++) {
-        for (unsigned to = 0; to < l->node_count; to++) {
+        for (unsigned to = 0; to < l->core_count; to++) {
             if (g->previous[to] != unreached || edge(g, g->queue[at], to) == NULL)
                 continue;
             g->previous[to] = g->queue[at];
             g->queue[queued++] = to;
-            if (l->nodes[to].load.leaders + 2 <= l->nodes[source].load.leaders)
+            if (l->cores[to].load.leaders + 2 <= l->cores[source].load.leaders)
                 return to;
         }
     }
+    for (unsigned at = 0; at < queued; at++)
+        g->is_stuck[g->queue[at]] |= l->cores[g->queue[at]].load.leaders <= l->cores[source].load.leaders;
     return unreached;
 }
 
@@ -100,7 +111,7 @@ static bool pass_along_chain(struct graph *g, unsigned source)
     unsigned end = search(g, source);
     for (unsigned to = end; end != unreached && to != source; to = g->previous[to]) {
         struct layout_partition *p = edge(g, g->previous[to], to);
-        layout_prefer(p, (unsigned)layout_position(p, &g->layout->nodes[to]));
+        layout_prefer(p, (unsigned)layout_position(p, g->layout->cores[to].host));
     }
     return end != unreached;
 }
@@ -109,20 +120,47 @@ static void pass_along_chains(struct layout *l)
 {
     struct graph g = {
         .layout = l,
-        .edges = memory_alloc((size_t)l->node_count * l->node_count * sizeof *g.edges),
-        .previous = memory_alloc(l->node_count * sizeof *g.previous),
-        .queue = memory_alloc(l->node_count * sizeof *g.queue),
+        .edges = memory_alloc((size_t)l->core_count * l->core_count * sizeof *g.edges),
+        .previous = memory_alloc(l->core_count * sizeof *g.previous),
+        .queue = memory_alloc(l->core_count * sizeof *g.queue),
+        .is_stuck = memory_alloc(l->core_count * sizeof *g.is_stuck),
     };
     for (bool changed = true; changed;) {
         changed = false;
         find_edges(&g);
-        for (unsigned i = 0; i < l->node_count; i++)
-            while (pass_along_chain(&g, i))
+        memset(g.is_stuck, 0, l->core_count * sizeof *g.is_stuck);
+        for (unsigned i = 0; i < l->core_count; i++)
+            while (!g.is_stuck[i] && pass_along_chain(&g, i))
                 changed = true;
     }
     free(g.edges);
     free(g.previous);
     free(g.queue);
+    free(g.is_stuck);
+}
+
+/* ---- hosts ---- */
+
+/* Passes the partition to a core that leads fewer, if that evens out the hosts. The cores get no less even.
+ */
+static bool pass_between_hosts(struct layout *l, struct layout_partition *p, const void *data)
+{
+    (void)l;
+    (void)data;
+    unsigned best = 0;
+    uint64_t best_cost = layout_saving(p->replicas[0], p->replicas[0]->load.leaders);
+    for (unsigned i = 1; i < p->count; i++) {
+        uint64_t cost = layout_cost(p->replicas[i], p->replicas[i]->load.leaders);
+        if (cost < best_cost && p->cores[i]->load.leaders < p->cores[0]->load.leaders &&
+            may_lead(p->cores[i])) {
+            best = i;
+            best_cost = cost;
+        }
+    }
+    if (best == 0 || !may_reorder(p))
+        return false;
+    layout_prefer(p, best);
+    return true;
 }
 
 /* ---- the rule ---- */
@@ -131,9 +169,9 @@ static bool is_even(const struct layout *l)
 {
     uint32_t min = UINT32_MAX;
     uint32_t max = 0;
-    for (unsigned i = 0; i < l->peer_count; i++) {
-        min = l->peers[i]->load.leaders < min ? l->peers[i]->load.leaders : min;
-        max = l->peers[i]->load.leaders > max ? l->peers[i]->load.leaders : max;
+    for (const struct layout_core *core = l->cores; core < l->cores + l->core_count; core++) {
+        min = may_lead(core) && core->load.leaders < min ? core->load.leaders : min;
+        max = may_lead(core) && core->load.leaders > max ? core->load.leaders : max;
     }
     return max - min <= 1;
 }
@@ -144,8 +182,10 @@ void rule_even_out_leaders(struct layout *l)
     for (unsigned i = 0; i < l->peer_count; i++)
         sum += l->peers[i]->load.leaders;
     /* Single steps do most of the work, and only from above the mean, so that none has to be undone. */
-    while (!is_even(l) && sweep(l, sum / l->peer_count + 1) > 0) {
+    while (!is_even(l) && sweep(l, sum / l->peer_weight + 1) > 0) {
     }
     if (!is_even(l))
         pass_along_chains(l);
+    while (l->peer_weight > l->peer_count && layout_each_partition(l, pass_between_hosts, NULL) > 0) {
+    }
 }

@@ -1,5 +1,6 @@
 /* Lists and checks the nodes that may receive new replicas; see candidates.h. */
 #include "node/cluster/controller/candidates.h"
+#include "node/base/node_id.h"
 #include "node/cluster/metadata/archive/copy_job.h"
 #include "proto/error.h"
 #include <inttypes.h>
@@ -79,6 +80,23 @@ struct candidates candidates_list(const struct cluster *c)
     return candidates;
 }
 
+void candidates_note_topic(struct candidates *candidates, const struct topic_meta *topic)
+{
+    for (uint32_t i = 0; i < topic->partition_count; i++) {
+        struct node_set target = partition_target(&topic->partitions[i]);
+        for (unsigned k = 0; k < target.count; k++) {
+            struct placement_node *node = candidates_find(candidates, target.ids[k]);
+            if (node != NULL)
+                node->topic_replicas++;
+        }
+    }
+}
+
+unsigned candidates_count_hosts(const struct candidates *candidates)
+{
+    return placement_count_hosts(candidates->nodes, candidates->count);
+}
+
 void candidates_free(struct candidates *candidates)
 {
     free(candidates->nodes);
@@ -89,9 +107,9 @@ void candidates_free(struct candidates *candidates)
 int candidates_check_factor(struct controller_request *r, const struct candidates *candidates,
                             uint32_t replicas)
 {
-    unsigned nodes = candidates->count;
+    unsigned nodes = candidates_count_hosts(candidates);
     unsigned most = nodes < PARTITION_REPLICAS_MAX ? nodes : PARTITION_REPLICAS_MAX;
-    bool has_others = metadata_node_count(r->cluster->metadata_log.metadata) > nodes;
+    bool has_others = metadata_host_count(r->cluster->metadata_log.metadata) > nodes;
     if (replicas >= 1 && replicas <= most)
         return 0;
     return controller_reject(r, ERR_INVALID_REPLICATION,
@@ -110,41 +128,73 @@ static const char *obstacle(const struct candidates *candidates, uint32_t id)
     if (node->state == NODE_JOINING)
         return "is still joining the cluster; try again when it has caught up";
     if (node->state == NODE_LEAVING)
-        return "is being decommissioned";
+        return core_of_node(id) != 0 && candidates_find(candidates, host_of_node(id)) != NULL
+                   ? "is being emptied, because the setting cores was lowered"
+                   : "is being decommissioned";
     const struct placement_node *candidate = candidates_find(candidates, id);
     bool is_full = candidate->capacity != 0 && candidate->replicas >= candidate->capacity;
     return is_full ? "has as many replicas as its max-replicas allows" : NULL;
 }
 
+/* Returns the core that a host id stands for, or that id if no core can take the replica. */
+static uint32_t choose_core(const struct candidates *candidates, uint32_t host_id,
+                            const struct partition_meta *p)
+{
+    const struct placement_node *best = NULL;
+    unsigned target_count = p != NULL ? partition_target(p).count : 0;
+    for (unsigned i = 0; p != NULL && i < p->replica_count; i++)
+        if (host_of_node(p->replicas[i]) == host_id &&
+            (i < target_count || obstacle(candidates, p->replicas[i]) == NULL))
+            return p->replicas[i];
+    for (uint32_t core = 0; core < HOST_CORES_MAX; core++) {
+        const struct placement_node *n = candidates_find(candidates, node_id_of(host_id, core));
+        if (n != NULL && obstacle(candidates, n->id) == NULL &&
+            (best == NULL || (n->reserve != best->reserve ? best->reserve : n->replicas < best->replicas)))
+            best = n;
+    }
+    return best != NULL ? best->id : host_id;
+}
+
 int candidates_parse_target(struct controller_request *r, const struct candidates *candidates,
-                            const uint32_t *ids, size_t count, const struct node_set *current,
+                            const uint32_t *ids, size_t count, const struct partition_meta *p,
                             struct node_set *target)
 {
+    const struct node_set current = p != NULL ? partition_target(p) : (struct node_set){0};
+    bool names_cores = false;
     *target = (struct node_set){0};
     if (count == 0 || count > PARTITION_REPLICAS_MAX)
         return controller_reject(r, ERR_INVALID_ARGUMENT, "a partition needs 1 to %d replicas",
                                  PARTITION_REPLICAS_MAX);
+    for (size_t i = 0; i < count; i++)
+        names_cores = names_cores || core_of_node(ids[i]) != 0;
     for (size_t i = 0; i < count; i++) {
-        const char *reason = node_set_has(target, ids[i])    ? "is listed twice"
-                             : node_set_has(current, ids[i]) ? NULL
-                                                             : obstacle(candidates, ids[i]);
+        uint32_t id = names_cores ? ids[i] : choose_core(candidates, ids[i], p);
+        uint32_t sibling = node_set_on_host(target, id);
+        const char *reason = sibling == id                ? "is listed twice"
+                             : node_set_has(&current, id) ? NULL
+                                                          : obstacle(candidates, id);
         if (reason != NULL) /* Kafka's node ids are signed. */
             return controller_reject(r, ERR_INVALID_ARGUMENT, "node %" PRId32 " %s", (int32_t)ids[i], reason);
-        node_set_add(target, ids[i]);
+        if (sibling != 0)
+            return controller_reject(r, ERR_INVALID_ARGUMENT,
+                                     "brokers %" PRIu32 " and %" PRIu32 " are cores of node %" PRIu32
+                                     ", and fail together; name each node once",
+                                     sibling, id, host_of_node(id));
+        node_set_add(target, id);
     }
     return 0;
 }
 
 int candidates_check_majority(struct controller_request *r, const struct node_set *target)
 {
-    struct node_set down = {0};
+    struct node_set down = {0}, hosts = node_set_hosts(target);
     char down_text[NODE_SET_TEXT_SIZE], target_text[NODE_SET_TEXT_SIZE];
     for (unsigned i = 0; i < target->count; i++)
         if (!cluster_node_alive(r->cluster, target->ids[i]))
-            node_set_add(&down, target->ids[i]);
+            node_set_add(&down, host_of_node(target->ids[i]));
     if (2 * down.count < target->count)
         return 0;
     return controller_reject(r, ERR_UNSAFE, "the replicas %s would have no majority, because %s %s %s down",
-                             node_set_format(target, target_text), down.count == 1 ? "node" : "nodes",
+                             node_set_format(&hosts, target_text), down.count == 1 ? "node" : "nodes",
                              node_set_format(&down, down_text), down.count == 1 ? "is" : "are");
 }

@@ -22,13 +22,19 @@ struct placement_node *candidates_find(const struct candidates *candidates, uint
 void candidates_note_target(struct candidates *candidates, const struct node_set *from,
                             const struct node_set *to);
 
-/* Fails with ERR_INVALID_REPLICATION unless there are enough candidates for the replication factor. */
+/* Sets `topic_replicas` for a topic that is about to get more partitions. */
+void candidates_note_topic(struct candidates *candidates, const struct topic_meta *topic);
+unsigned candidates_count_hosts(const struct candidates *candidates);
+
+/* Fails with ERR_INVALID_REPLICATION unless there are enough hosts for the replication factor. */
 int candidates_check_factor(struct controller_request *r, const struct candidates *candidates,
                             uint32_t replicas);
-/* Parses a target into `target`. Fails with ERR_INVALID_ARGUMENT if the list is malformed, or if a node that
- * is not in `current` is no candidate or is full. */
+/* Parses a target into `target`. A host id selects the core that has a replica of the partition `p`, or else
+ * the one with the fewest replicas. A list that names any further core comes from Kafka's tools, and is taken
+ * literally. `p` is NULL for a new partition. Fails with ERR_INVALID_ARGUMENT if the list is malformed, has a
+ * host twice, or adds a node that is no candidate or is full. */
 int candidates_parse_target(struct controller_request *r, const struct candidates *candidates,
-                            const uint32_t *ids, size_t count, const struct node_set *current,
+                            const uint32_t *ids, size_t count, const struct partition_meta *p,
                             struct node_set *target);
 /* Fails with ERR_UNSAFE unless a majority of the target's nodes is up. */
 int candidates_check_majority(struct controller_request *r, const struct node_set *target);

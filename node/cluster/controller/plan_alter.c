@@ -108,8 +108,12 @@ enum plan_result plan_alter(struct controller_request *r, struct plan *plan,
     }
     uint32_t before = topic->partition_count;
     uint32_t after = request->partitions != 0 ? request->partitions : before;
-    const struct new_partitions added = {before, after - before, plan_topic_factor(topic),
-                                         request->n_assignment > 0 ? request->assignment : NULL, false};
+    const struct new_partitions added = {before,
+                                         after - before,
+                                         plan_topic_factor(topic),
+                                         request->n_assignment > 0 ? request->assignment : NULL,
+                                         false,
+                                         topic};
     bool needs_space = added.count > 0 || (request->n_set > 0 && r->request->requester[0] != '\0');
     if (needs_space && plan_place_requested(r, plan, &added, topic->owner) != 0) {
         return PLAN_RESPOND;

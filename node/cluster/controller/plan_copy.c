@@ -73,7 +73,8 @@ static int place_copy(struct controller_request *r, struct plan *plan, Flotilla_
         }
     }
     candidates.count = alive;
-    uint32_t replicas = job->topic->wanted_replicas < alive ? job->topic->wanted_replicas : alive;
+    unsigned hosts = candidates_count_hosts(&candidates);
+    uint32_t replicas = job->topic->wanted_replicas < hosts ? job->topic->wanted_replicas : hosts;
     int rc = plan_place_or_reject(
         r, &candidates, plan,
         &(struct new_partitions){.count = (uint32_t)job->n_source_groups, .replicas = replicas});

@@ -1,4 +1,5 @@
 /* Plans the creation of topics: those of clients, the internal ones, and the private topics of queues. */
+#include "node/base/node_id.h"
 #include "node/cluster/controller/plan_internal.h"
 #include "node/cluster/metadata/queues/queue_tables.h"
 #include "proto/error.h"
@@ -8,7 +9,7 @@
 
 static void count_active(void *data, const struct node_meta *node)
 {
-    *(uint32_t *)data += node->state == NODE_ACTIVE;
+    *(uint32_t *)data += node->state == NODE_ACTIVE && core_of_node(node->id) == 0;
 }
 
 /* The replication factor of a new topic. */
@@ -17,7 +18,7 @@ struct factor {
     uint32_t wanted; /* See `wanted_replicas` in struct topic_meta. */
 };
 
-/* Limits a default replication factor to the number of nodes. */
+/* Limits a default replication factor to the number of hosts. */
 static struct factor default_factor(const struct cluster *c, uint32_t usual)
 {
     const struct metadata *m = c->metadata_log.metadata;

@@ -101,7 +101,7 @@ static int check_replicas(const struct metadata *m, const struct defaults *d, ch
                           size_t reason_size)
 {
     int64_t replicas = d->creation[DEFAULT_REPLICAS];
-    size_t nodes = metadata_node_count(m);
+    size_t nodes = metadata_host_count(m);
     if (replicas <= (int64_t)nodes || replicas == metadata_defaults(m)->creation[DEFAULT_REPLICAS]) {
         return 0;
     }

@@ -15,6 +15,7 @@ struct new_partitions {
     uint32_t replicas;
     Flotilla__ReplicaList *const *assignment; /* The nodes of each, or NULL if the controller chooses. */
     bool wants_third;                         /* Two replicas become three if those fit (decision 140). */
+    const struct topic_meta *topic;           /* NULL if the topic is new. */
 };
 
 /* Works like candidates_list for a client's request. In a new cluster, that request may precede the creation

@@ -1,5 +1,7 @@
 /* Places the partitions that a request adds; see plan_internal.h. */
+#include "node/base/node_id.h"
 #include "node/cluster/controller/plan_internal.h"
+#include "node/env/sabotage.h"
 #include "proto/error.h"
 #include <inttypes.h>
 #include <stdlib.h>
@@ -24,11 +26,25 @@ static void fill_records(struct candidates *candidates, struct plan *plan, uint3
     }
 }
 
+/* Puts the second replica on another core of the first one's host. */
+static void sabotage_hosts(const struct candidates *candidates, struct partition_meta *p)
+{
+    for (unsigned i = 0; i < candidates->count && p->replica_count > 1; i++) {
+        uint32_t id = candidates->nodes[i].id;
+        if (id != p->replicas[0] && nodes_share_host(id, p->replicas[0])) {
+            p->replicas[1] = id;
+        }
+    }
+}
+
 int plan_place_partitions(struct candidates *candidates, struct plan *plan, uint32_t first_index,
                           uint32_t count, uint32_t replicas)
 {
     plan->partitions = memory_zalloc(count * sizeof *plan->partitions);
     int rc = placement_assign(candidates->nodes, candidates->count, replicas, plan->partitions, count);
+    if (rc == 0 && env_sabotaged(candidates->cluster->env, SABOTAGE_HOST_IGNORED)) {
+        sabotage_hosts(candidates, &plan->partitions[0]);
+    }
     if (rc == 0) {
         fill_records(candidates, plan, first_index, count);
     }
@@ -47,10 +63,10 @@ static int reject_over_capacity(struct controller_request *r, const struct candi
     }
     return controller_reject(
         r, ERR_INVALID_PARTITIONS,
-        "%" PRIu32 " new partitions with %" PRIu32 " replicas do not fit, only %" PRIu32 " do: node %" PRIu32
+        "%" PRIu32 " new partitions with %" PRIu32 " replicas do not fit, only %" PRIu32 " do: node %s"
         " holds %u of at most %u replicas. Delete topics, or raise the nodes' max-replicas",
         count, replicas, placement_count_fitting(candidates->nodes, candidates->count, replicas, count),
-        fullest->id, fullest->replicas, fullest->capacity);
+        NODE_LABEL(fullest->id), fullest->replicas, fullest->capacity);
 }
 
 struct candidates plan_list_candidates(const struct cluster *c)
@@ -58,7 +74,11 @@ struct candidates plan_list_candidates(const struct cluster *c)
     struct candidates candidates = candidates_list(c);
     if (metadata_topic(c->metadata_log.metadata, OFFSETS_TOPIC) == NULL) {
         for (unsigned i = 0; i < candidates.count; i++) {
-            candidates.nodes[i].replicas += c->options.offsets_partitions;
+            unsigned cores = 0;
+            for (unsigned k = 0; k < candidates.count; k++) {
+                cores += nodes_share_host(candidates.nodes[i].id, candidates.nodes[k].id);
+            }
+            candidates.nodes[i].replicas += (c->options.offsets_partitions + cores - 1) / cores;
         }
     }
     return candidates;
@@ -95,7 +115,7 @@ static int place_assigned(struct controller_request *r, struct candidates *candi
     for (uint32_t i = 0; i < added->count; i++) {
         const Flotilla__ReplicaList *list = added->assignment[i];
         struct node_set target;
-        if (candidates_parse_target(r, candidates, list->node_ids, list->n_node_ids, &none, &target) != 0) {
+        if (candidates_parse_target(r, candidates, list->node_ids, list->n_node_ids, NULL, &target) != 0) {
             return r->reply.error;
         }
         /* The client may have created the topic with two replicas, and not know that it has three. */
@@ -132,8 +152,11 @@ int plan_place_or_reject(struct controller_request *r, struct candidates *candid
     if (rc != 0) {
         return rc;
     }
+    if (added->topic != NULL) {
+        candidates_note_topic(candidates, added->topic);
+    }
     bool gets_third =
-        added->wants_third && added->replicas == 2 && candidates->count >= 3 &&
+        added->wants_third && added->replicas == 2 && candidates_count_hosts(candidates) >= 3 &&
         placement_count_fitting(candidates->nodes, candidates->count, 3, added->count) == added->count;
     rc = plan_place_partitions(candidates, plan, added->first_index, added->count,
                                gets_third ? 3 : added->replicas);

@@ -1,5 +1,6 @@
-/* One token bucket for all that this node sends, and one for each receiver. */
+/* One token bucket for all that this node sends, and one for each receiving host. */
 #include "node/cluster/moves/move_rates.h"
+#include "node/base/node_id.h"
 #include "node/cluster/cluster.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
@@ -25,8 +26,9 @@ struct bucket {
     uint64_t filled_ms;
 };
 
-struct receiver {
-    uint32_t node_id;
+/* This node's part of a host's rate. */
+struct share {
+    uint32_t host_id;
     struct bucket bucket;
     unsigned senders;
     uint64_t recount_ms;
@@ -34,8 +36,8 @@ struct receiver {
 
 struct move_rates {
     struct env *env;
-    struct bucket sent;
-    struct receiver receivers[CLUSTER_NODES_MAX];
+    struct share sent;
+    struct share receivers[CLUSTER_HOSTS_MAX];
 };
 
 bool move_rate_parse_name(const char *name, uint32_t *node_id)
@@ -79,28 +81,37 @@ static bool is_listed(const struct topic_meta *topic, enum side side, uint32_t p
         return at != NULL;
     for (char *end; *(at += strcspn(at, "0123456789")) != '\0'; at = end) {
         bool is_partition = strtoull(at, &end, 10) == partition;
-        if (*end == ':' && strtoull(end + 1, &end, 10) == node_id && is_partition)
+        if (*end == ':' && nodes_share_host((uint32_t)strtoull(end + 1, &end, 10), node_id) && is_partition)
             return true;
     }
     return false;
 }
 
-/* Returns the node's rate in bytes per second, or 0 if this replica on it is not throttled. */
+static const char *own_rate(const struct settings *s, enum side side, uint32_t node_id)
+{
+    char name[64];
+    (void)snprintf(name, sizeof name, "node.%" PRIu32 ".%s", node_id, rate_names[side]);
+    return settings_get(s, name);
+}
+
+/* Returns the rate of the node's host in bytes per second, or 0 if this replica on it is not throttled.
+ * Kafka's tools set the rate for each broker that they name, which may be a core. */
 static double rate_of(const struct metadata *m, const struct topic_meta *topic, enum side side,
                       uint32_t partition, uint32_t node_id)
 {
-    char name[64];
     if (!is_listed(topic, side, partition, node_id))
         return 0;
     const struct settings *s = &metadata_defaults(m)->settings;
-    (void)snprintf(name, sizeof name, "node.%" PRIu32 ".%s", node_id, rate_names[side]);
-    const char *text = settings_get(s, settings_get(s, name) != NULL ? name : rate_names[side]);
+    const char *text = own_rate(s, side, node_id);
+    text = text != NULL ? text : own_rate(s, side, host_of_node(node_id));
+    text = text != NULL ? text : settings_get(s, rate_names[side]);
     return text != NULL ? (double)move_rate_parse_value(text) : 0;
 }
 
 struct census {
     const struct cluster *cluster;
-    uint32_t receiver;
+    enum side side;
+    uint32_t host_id;
     uint32_t senders[CLUSTER_NODES_MAX];
     unsigned count;
 };
@@ -113,9 +124,11 @@ static void add_senders(void *data, const struct topic_meta *topic)
         if (p->move == NULL)
             continue;
         struct node_set awaited = partition_awaited(cluster_metadata(c->cluster), p);
-        if (!node_set_has(&awaited, c->receiver) || !is_listed(topic, FOLLOWER, i, c->receiver))
-            continue;
         uint32_t leader = cluster_leader(c->cluster, p->raft_group_id, NULL);
+        bool is_involved = c->side == LEADER ? awaited.count > 0 && host_of_node(leader) == c->host_id
+                                             : node_set_on_host(&awaited, c->host_id) != 0;
+        if (!is_involved || !is_listed(topic, c->side, i, c->host_id))
+            continue;
         unsigned k = 0;
         while (k < c->count && c->senders[k] != leader)
             k++;
@@ -125,22 +138,26 @@ static void add_senders(void *data, const struct topic_meta *topic)
 }
 
 /* A new receiver replaces the one that has been idle for the longest time. */
-static struct receiver *receiver_of(struct move_rates *r, const struct cluster *c, uint32_t node_id)
+static struct share *receiver_of(struct move_rates *r, uint32_t host_id)
 {
-    const uint64_t now_ms = env_now_ms(r->env);
-    struct receiver *found = r->receivers;
-    for (struct receiver *v = found; v < r->receivers + CLUSTER_NODES_MAX && found->node_id != node_id; v++)
-        if (v->node_id == node_id || v->recount_ms < found->recount_ms)
+    struct share *found = r->receivers;
+    for (struct share *v = found; v < r->receivers + CLUSTER_HOSTS_MAX && found->host_id != host_id; v++)
+        if (v->host_id == host_id || v->recount_ms < found->recount_ms)
             found = v;
-    if (found->node_id != node_id)
-        *found = (struct receiver){.node_id = node_id};
-    if (now_ms >= found->recount_ms) {
-        struct census census = {.cluster = c, .receiver = node_id};
-        metadata_each_topic(cluster_metadata(c), add_senders, &census);
-        found->senders = census.count > 0 ? census.count : 1;
-        found->recount_ms = now_ms + RECOUNT_MS;
-    }
+    if (found->host_id != host_id)
+        *found = (struct share){.host_id = host_id};
     return found;
+}
+
+static unsigned count_senders(struct share *s, const struct cluster *c, enum side side, uint64_t now_ms)
+{
+    if (now_ms >= s->recount_ms) {
+        struct census census = {.cluster = c, .side = side, .host_id = s->host_id};
+        metadata_each_topic(cluster_metadata(c), add_senders, &census);
+        s->senders = census.count > 0 ? census.count : 1;
+        s->recount_ms = now_ms + RECOUNT_MS;
+    }
+    return s->senders;
 }
 
 /* Returns what remains after `bytes`. */
@@ -164,10 +181,16 @@ size_t move_rates_account(struct move_rates *r, const struct cluster *c, uint64_
     const double out_rate = rate_of(m, topic, LEADER, p->index, cluster_self(c));
     const double in_rate = rate_of(m, topic, FOLLOWER, p->index, learner);
     const uint64_t now_ms = env_now_ms(r->env);
-    size_t allowed = out_rate > 0 ? take(&r->sent, out_rate, now_ms, sent_bytes) : SIZE_MAX;
+    size_t allowed = SIZE_MAX;
+    if (out_rate > 0) {
+        r->sent.host_id = host_of_node(cluster_self(c));
+        allowed =
+            take(&r->sent.bucket, out_rate / count_senders(&r->sent, c, LEADER, now_ms), now_ms, sent_bytes);
+    }
     if (in_rate > 0) {
-        struct receiver *v = receiver_of(r, c, learner);
-        size_t accepted = take(&v->bucket, in_rate / v->senders, now_ms, sent_bytes);
+        struct share *v = receiver_of(r, host_of_node(learner));
+        size_t accepted =
+            take(&v->bucket, in_rate / count_senders(v, c, FOLLOWER, now_ms), now_ms, sent_bytes);
         allowed = accepted < allowed ? accepted : allowed;
     }
     return allowed;

@@ -1,9 +1,10 @@
 /* Kafka's replication throttle (KIP-73), which limits the rate at which moves fill their new replicas.
  *
  * The rates are stored with the cluster-wide defaults, under Kafka's name for all nodes, and with the prefix
- * "node.ID." for one. They apply to the replicas that their topic lists as throttled. The sending leader
- * enforces both rates: a receiver's rate is divided among the nodes that send to it. Voters are never
- * throttled, because commits and the repair of a replica must not wait. Everything runs on the event loop. */
+ * "node.ID." for one. They apply to the replicas that their topic lists as throttled, and limit a host's
+ * cores together. The sending leader enforces both: each is divided among the nodes that send. Voters are
+ * never throttled, because commits and the repair of a replica must not wait. Everything runs on the event
+ * loop. */
 #ifndef CLUSTER_MOVES_MOVE_RATES_H
 #define CLUSTER_MOVES_MOVE_RATES_H
 

@@ -33,12 +33,26 @@ static bool has_failed_replacement(const struct partition_move *move, const stru
     return node_set_minus(&added, &view->ready).count > 0;
 }
 
-/* Voters that are not ready go first, and the leader goes last. */
-static struct move_step drop_voter(const struct partition_move *move, const struct move_view *view)
+/* Returns the voters that share their host with another. The target has at most one of two such siblings. */
+static struct node_set siblings(const struct node_set *voters)
 {
-    if (move->voters.count <= move->target.count)
-        return wait;
-    struct node_set unwanted = node_set_minus(&move->voters, &move->target);
+    struct node_set found = {0};
+    for (unsigned i = 0; i < voters->count; i++) {
+        uint32_t first = node_set_on_host(voters, voters->ids[i]);
+        if (first != voters->ids[i]) {
+            node_set_add(&found, first);
+            node_set_add(&found, voters->ids[i]);
+        }
+    }
+    return found;
+}
+
+/* Removes one of the `candidates` that the target lacks. Voters that are not ready go first, and the leader
+ * goes last. */
+static struct move_step drop_voter(const struct partition_move *move, const struct move_view *view,
+                                   const struct node_set *candidates)
+{
+    struct node_set unwanted = node_set_minus(candidates, &move->target);
     struct node_set unready = node_set_minus(&unwanted, &view->ready);
     if (unready.count > 0)
         return (struct move_step){STEP_REMOVE, unready.ids[0]};
@@ -68,7 +82,11 @@ struct move_step move_next_step(const struct partition_move *move, const struct 
     struct move_step step = drop_learner(move);
     if (step.kind == STEP_WAIT)
         step = add_learner(move, view);
-    if (step.kind == STEP_WAIT)
-        step = drop_voter(move, view);
+    /* While a host has two voters, any other change would give it even more weight. */
+    struct node_set pair = siblings(&move->voters);
+    if (step.kind == STEP_WAIT && pair.count > 0)
+        return drop_voter(move, view, &pair);
+    if (step.kind == STEP_WAIT && move->voters.count > move->target.count)
+        step = drop_voter(move, view, &move->voters);
     return step.kind == STEP_WAIT ? promote(move, view) : step;
 }

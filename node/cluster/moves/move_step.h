@@ -19,7 +19,8 @@ struct move_step {
 };
 
 /* A voter is removed only after its replacement has been promoted, even if it is dead. The leader is never
- * removed; it transfers its leadership first. */
+ * removed; it transfers its leadership first. At most one host has two voters, and the next step removes one
+ * of them. */
 struct move_step move_next_step(const struct partition_move *move, const struct move_view *view);
 
 #endif

@@ -115,8 +115,8 @@ static int plan_move(struct reassignment *a, const struct topic_meta *topic, con
 {
     struct controller_request *r = a->request;
     struct node_set current = partition_target(p);
-    int rc = candidates_parse_target(r, &a->candidates, change->replicas, change->n_replicas, &current,
-                                     &target->nodes);
+    int rc =
+        candidates_parse_target(r, &a->candidates, change->replicas, change->n_replicas, p, &target->nodes);
     if (rc != 0)
         return rc;
     if (r->request->move_partitions->keep_replication_factor && target->nodes.count != current.count)
@@ -142,7 +142,8 @@ static struct node_set restorable_origin(const struct reassignment *a, const str
             candidates_find(&a->candidates, origin->ids[i]) != NULL)
             node_set_add(&restored, origin->ids[i]);
     for (unsigned i = 0; i < p->move->voters.count && restored.count < origin->count; i++)
-        node_set_add(&restored, p->move->voters.ids[i]);
+        if (node_set_on_host(&restored, p->move->voters.ids[i]) == 0)
+            node_set_add(&restored, p->move->voters.ids[i]);
     return restored;
 }
 
@@ -286,6 +287,8 @@ static void reduce_target(const struct reassignment *a, const struct partition_m
     while (target->count > replicas)
         drop_replica(a, p, target);
     for (unsigned i = 0; i < outgoing.count; i++) {
+        if (node_set_on_host(target, outgoing.ids[i]) != 0)
+            continue;
         node_set_add(target, outgoing.ids[i]);
         drop_replica(a, p, target);
     }

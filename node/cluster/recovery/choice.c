@@ -21,10 +21,12 @@ const struct surviving_replica *choice_highest_log(const struct surviving_replic
 
 static bool are_intact_majority(const struct surviving_replicas *s, const struct node_set *voters)
 {
-    unsigned intact = 0;
+    struct node_set intact = {0};
     for (unsigned i = 0; i < s->count; i++)
-        intact += s->list[i].position.is_intact && node_set_has(voters, s->list[i].node_id);
-    return 2 * intact > voters->count;
+        if (s->list[i].position.is_intact && node_set_has(voters, s->list[i].node_id))
+            node_set_add(&intact, s->list[i].node_id);
+    /* An election needs a majority of the voters, and a commit also one of their hosts. */
+    return 2 * intact.count > voters->count && 2 * node_set_host_count(&intact) > node_set_host_count(voters);
 }
 
 /* A replica campaigns by its own configuration, which may be older than the newest one. Both need a majority.

@@ -13,7 +13,7 @@ struct recovery {
     struct cluster *cluster;
     struct cluster_op *op; /* NULL once the recovery has ended. It is freed when nothing is in flight. */
     struct recovery_report *report;
-    uint32_t lost[CLUSTER_NODES_MAX];
+    uint32_t lost[CLUSTER_HOSTS_MAX]; /* Host ids. */
     size_t lost_count;
     uint64_t deadline_ns;
     uint64_t responded_ns; /* Time of the last round in which all survivors responded, or of the start. */

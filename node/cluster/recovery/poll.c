@@ -1,5 +1,6 @@
 /* Sends the requests of a recovery, and collects their responses. */
 #include "node/cluster/recovery/poll.h"
+#include "node/base/node_id.h"
 #include "node/cluster/internal.h"
 #include <stdlib.h>
 
@@ -32,12 +33,15 @@ void poll_clear(struct poll *poll)
 
 /* ---- the survivors ---- */
 
+static int compare_with_survivor(const void *key, const void *item)
+{
+    uint32_t a = *(const uint32_t *)key, b = ((const struct survivor *)item)->node_id;
+    return (a > b) - (a < b);
+}
+
 struct survivor *poll_survivor(struct poll *poll, uint32_t node_id)
 {
-    for (unsigned i = 0; i < poll->count; i++)
-        if (poll->survivors[i].node_id == node_id)
-            return &poll->survivors[i];
-    return NULL;
+    return bsearch(&node_id, poll->survivors, poll->count, sizeof *poll->survivors, compare_with_survivor);
 }
 
 struct listing {
@@ -51,9 +55,10 @@ static void list_unless_lost(void *data, const struct node_meta *node)
 {
     struct listing *l = data;
     for (size_t i = 0; i < l->lost_count; i++)
-        if (l->lost[i] == node->id)
+        if (l->lost[i] == host_of_node(node->id))
             return;
-    if (l->count < CLUSTER_NODES_MAX)
+    /* A core that has never registered has no address, and no replicas. */
+    if (l->count < CLUSTER_NODES_MAX && (core_of_node(node->id) == 0 || node->client_port != 0))
         l->ids[l->count++] = node->id;
 }
 

@@ -28,7 +28,8 @@ struct poll {
 
 /* Frees the responses and takeovers. No request may be in flight. */
 void poll_clear(struct poll *poll);
-/* Replaces the survivors with the nodes of `m` that are not in `lost`. Returns true if one of them is new. */
+/* Replaces the survivors with the nodes of `m` whose hosts are not in `lost`. Returns true if one of them is
+ * new. */
 bool poll_set_survivors(struct poll *poll, const struct metadata *m, const uint32_t *lost, size_t lost_count);
 struct survivor *poll_survivor(struct poll *poll, uint32_t node_id); /* Returns NULL if there is none. */
 /* Adds a copy of the takeover to the survivor's next request. */

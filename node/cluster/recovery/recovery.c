@@ -1,4 +1,5 @@
 /* Starts and ends a recovery, runs its rounds, and checks in each that exactly the survivors are alive. */
+#include "node/base/node_id.h"
 #include "node/cluster/recovery/internal.h"
 #include <inttypes.h>
 #include <stdarg.h>
@@ -102,16 +103,16 @@ static int check_nodes(struct recovery *r)
             return recovery_explain(r, ERR_UNSAFE,
                                     "node %" PRIu32 " is not lost: node %" PRIu32
                                     " can reach it. Stop it for good, or do not name it",
-                                    s->response->reachable[0], s->node_id);
+                                    s->response->reachable[0], host_of_node(s->node_id));
     }
     for (unsigned i = 0; i < r->poll.count; i++) {
         const struct survivor *s = &r->poll.survivors[i];
         if (s->status != 0)
-            return recovery_explain(
-                r, now - r->responded_ns < silence_max_ns ? RECOVERY_CONTINUES : ERR_UNSAFE,
-                "node %" PRIu32 " does not respond (%s), and may have records that the others "
-                "lack. Start it, or name it as lost",
-                s->node_id, error_text(s->status));
+            return recovery_explain(r,
+                                    now - r->responded_ns < silence_max_ns ? RECOVERY_CONTINUES : ERR_UNSAFE,
+                                    "node %s does not respond (%s), and may have records that the others "
+                                    "lack. Start it, or name it as lost",
+                                    NODE_LABEL(s->node_id), error_text(s->status));
     }
     r->responded_ns = now;
     return RECOVERY_DONE;
@@ -163,15 +164,17 @@ int recovery_commit(struct recovery *r, Flotilla__Recover *command)
 static int check_request(struct recovery *r)
 {
     struct cluster *c = r->cluster;
-    if (r->lost_count == 0 || r->lost_count > CLUSTER_NODES_MAX)
-        return recovery_explain(r, ERR_INVALID_ARGUMENT, "name 1 to %d lost nodes", CLUSTER_NODES_MAX);
+    if (r->lost_count == 0 || r->lost_count > CLUSTER_HOSTS_MAX)
+        return recovery_explain(r, ERR_INVALID_ARGUMENT, "name 1 to %d lost nodes", CLUSTER_HOSTS_MAX);
     for (size_t i = 0; i < r->lost_count; i++)
-        if (r->lost[i] == c->self.id)
+        if (r->lost[i] == host_of_node(c->self.id))
             return recovery_explain(r, ERR_UNSAFE,
-                                    "node %" PRIu32 " is not lost: it has received this request", c->self.id);
+                                    "node %" PRIu32 " is not lost: it has received this request",
+                                    host_of_node(c->self.id));
     if (list_first(&c->recoveries) != &r->node)
         return recovery_explain(r, ERR_CONFLICT,
-                                "node %" PRIu32 " is running another recovery; try again later", c->self.id);
+                                "node %" PRIu32 " is running another recovery; try again later",
+                                host_of_node(c->self.id));
     return RECOVERY_DONE;
 }
 
@@ -202,7 +205,7 @@ void cluster_recover(struct cluster *c, struct cluster_op *op, const uint32_t *l
     r->op = op;
     r->report = report;
     r->lost_count = lost_count;
-    for (size_t i = 0; i < lost_count && i < CLUSTER_NODES_MAX; i++)
+    for (size_t i = 0; i < lost_count && i < CLUSTER_HOSTS_MAX; i++)
         r->lost[i] = lost[i];
     r->responded_ns = env_now_ns(c->env);
     r->deadline_ns = r->responded_ns + (timeout_ms != 0 ? timeout_ms : OPERATION_TIMEOUT_MS) * NS_PER_MS;

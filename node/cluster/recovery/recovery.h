@@ -18,9 +18,9 @@
 #include "node/cluster/cluster.h"
 #include "node/cluster/recovery/report.h"
 
-/* Recovers from the loss of the nodes in `lost`, which is copied. Retired nodes count as lost too. With
- * `op->only_check`, it changes nothing. Before `cb`, `report` receives the logs that were or would be
- * recovered, also after an error; the caller clears it. The errors are:
+/* Recovers from the loss of the hosts in `lost`, which is copied, with all their cores. Retired nodes count
+ * as lost too. With `op->only_check`, it changes nothing. Before `cb`, `report` receives the logs that were
+ * or would be recovered, also after an error; the caller clears it. The errors are:
  *
  *   ERR_UNSAFE        A lost node is reachable, another node does not respond, or no survivor has metadata.
  *   ERR_NOT_FOUND     A lost node is unknown.

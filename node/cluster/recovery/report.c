@@ -1,4 +1,5 @@
 /* Builds the report of a recovery. */
+#include "node/base/node_id.h"
 #include "node/cluster/metadata/metadata_queues.h"
 #include "node/cluster/recovery/internal.h"
 #include <stdlib.h>
@@ -36,6 +37,20 @@ static struct recovered_log *make_entry(struct recovery_report *report, uint64_t
     return &report->logs[at];
 }
 
+/* A host is listed once, with its longest replica. */
+static void add_survivor(struct recovered_log *log, const struct surviving_replica *r)
+{
+    const struct recovered_replica replica = {host_of_node(r->node_id), r->position.is_intact,
+                                              r->position.end_offset};
+    unsigned at = 0;
+    while (at < log->survivor_count && log->survivors[at].node_id != replica.node_id)
+        at++;
+    if (at == log->survivor_count)
+        log->survivors[log->survivor_count++] = replica;
+    else if (replica.end_offset > log->survivors[at].end_offset)
+        log->survivors[at] = replica;
+}
+
 void recovery_report_put(struct recovery_report *report, const struct metadata *m, uint64_t raft_group_id,
                          const struct surviving_replicas *s, uint32_t chosen)
 {
@@ -50,12 +65,11 @@ void recovery_report_put(struct recovery_report *report, const struct metadata *
         .queue = memory_strdup(queue != NULL ? queue->name : ""),
         .partition = topic != NULL ? partition->index : 0,
         .survivors = memory_alloc((s->count + 1) * sizeof *log->survivors),
-        .chosen = chosen,
+        .chosen = host_of_node(chosen),
     };
     for (unsigned i = 0; i < s->count; i++) {
         const struct surviving_replica *r = &s->list[i];
         if (r->is_running ? r->position.last_index > 0 : r->has_state)
-            log->survivors[log->survivor_count++] =
-                (struct recovered_replica){r->node_id, r->position.is_intact, r->position.end_offset};
+            add_survivor(log, r);
     }
 }

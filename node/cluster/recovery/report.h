@@ -1,5 +1,5 @@
 /* The result of a recovery from a lost majority (recovery.h): the logs that had lost it, and their survivors.
- */
+ * All node ids in it are those of hosts. */
 #ifndef CLUSTER_RECOVERY_REPORT_H
 #define CLUSTER_RECOVERY_REPORT_H
 

@@ -43,7 +43,7 @@ static unsigned chosen_in_rack(const struct metadata *host, const struct node_se
     return count;
 }
 
-/* Returns 0 if all active nodes are chosen. */
+/* Returns 0 if every process with an active node has a replica. */
 static uint32_t next_replica(const struct metadata *host, const struct node_set *chosen,
                              uint64_t raft_group_id)
 {
@@ -51,7 +51,7 @@ static uint32_t next_replica(const struct metadata *host, const struct node_set 
     unsigned best_in_rack = UINT32_MAX;
     for (size_t i = 0; i < host->node_count; i++) {
         const struct node_meta *node = host->nodes[i];
-        if (node->state != NODE_ACTIVE || node_set_has(chosen, node->id))
+        if (node->state != NODE_ACTIVE || node_set_on_host(chosen, node->id) != 0)
             continue;
         unsigned in_rack = chosen_in_rack(host, chosen, node->rack);
         if (in_rack < best_in_rack ||

@@ -6,8 +6,9 @@
 #include "node/cluster/metadata/metadata_archive.h"
 
 /* Returns the voters of an archived partition among the nodes of `host`, the preferred leader first. The
- * choice spreads over the racks, and depends only on the partition and the nodes. Few choices change when a
- * node is added or removed, because a standby has to download the replicas that do. */
+ * choice never has two cores of one process, spreads over the racks, and depends only on the partition and
+ * the nodes. Few choices change when a node is added or removed, because a standby has to download the
+ * replicas that do. */
 struct node_set restored_replicas(const struct metadata *host, const struct topic_meta *topic,
                                   const struct partition_meta *partition);
 

@@ -1,4 +1,5 @@
 /* Derives the next step of a recovery from the survivors' responses. */
+#include "node/base/node_id.h"
 #include "node/cluster/recovery/internal.h"
 #include "node/env/sabotage.h"
 #include <inttypes.h>
@@ -35,7 +36,7 @@ int recovery_adopt_view(struct recovery *r, struct metadata *view)
     r->view = view;
     if (metadata_node_count(view) == 0)
         return recovery_explain(r, ERR_UNSAFE, "node %" PRIu32 " has no metadata; use another survivor",
-                                r->cluster->self.id);
+                                host_of_node(r->cluster->self.id));
     /* A survivor that was unknown so far may have a higher log. */
     r->view_is_stale = poll_set_survivors(&r->poll, view, r->lost, r->lost_count);
     r->groups = memory_realloc(r->groups, size);
@@ -52,14 +53,15 @@ static int fetch_view(struct recovery *r, uint32_t node_id)
     const struct slice *packed = &poll_survivor(&r->poll, node_id)->metadata;
     if (packed->size == 0) {
         r->view_source = node_id;
-        return recovery_explain(r, RECOVERY_CONTINUES, "node %" PRIu32 " has not sent its metadata", node_id);
+        return recovery_explain(r, RECOVERY_CONTINUES, "node %s has not sent its metadata",
+                                NODE_LABEL(node_id));
     }
     struct metadata *view = metadata_create();
     int rc = metadata_restore(view, packed->data, packed->size);
     if (rc == 0)
         return recovery_adopt_view(r, view);
     metadata_destroy(view);
-    return recovery_explain(r, rc, "cannot read the metadata of node %" PRIu32 ": %s", node_id,
+    return recovery_explain(r, rc, "cannot read the metadata of node %s: %s", NODE_LABEL(node_id),
                             error_text(rc));
 }
 
@@ -143,7 +145,8 @@ static void take_over(struct recovery *r, const struct partition_meta *p, const 
 static int check_lost(struct recovery *r)
 {
     for (size_t i = 0; i < r->lost_count; i++)
-        if (metadata_node(r->view, r->lost[i]) == NULL && !metadata_node_is_retired(r->view, r->lost[i]))
+        if (core_of_node(r->lost[i]) != 0 ||
+            (metadata_node(r->view, r->lost[i]) == NULL && !metadata_node_is_retired(r->view, r->lost[i])))
             return recovery_explain(r, ERR_NOT_FOUND, "the surviving metadata has no node %" PRIu32,
                                     r->lost[i]);
     return RECOVERY_DONE;
@@ -170,8 +173,8 @@ static int step_metadata_log(struct recovery *r)
         add_replica(r, &s, &r->poll.survivors[i], METADATA_GROUP_ID, (struct node_set){0});
         if (!s.list[i].is_running)
             return recovery_explain(r, RECOVERY_CONTINUES,
-                                    "the metadata replica of node %" PRIu32 " is not running; read its log",
-                                    s.list[i].node_id);
+                                    "the metadata replica of node %s is not running; read its log",
+                                    NODE_LABEL(s.list[i].node_id));
     }
     const struct surviving_replica *highest = choice_highest_log(&s);
     if (highest == NULL || highest->position.last_index == 0)
@@ -250,9 +253,8 @@ static int explain_partition(struct recovery *r, const struct topic_meta *topic,
     const struct surviving_replica *stopped = find_stopped(r, s);
     if (stopped != NULL)
         return recovery_explain(r, RECOVERY_CONTINUES,
-                                "the replica of %.80s/%" PRIu32 " on node %" PRIu32
-                                " is not running; read its log",
-                                topic->name, p->index, stopped->node_id);
+                                "the replica of %.80s/%" PRIu32 " on node %s is not running; read its log",
+                                topic->name, p->index, NODE_LABEL(stopped->node_id));
     return recovery_explain(r, RECOVERY_CONTINUES, "%.80s/%" PRIu32 " has no majority yet", topic->name,
                             p->index);
 }

@@ -1,4 +1,5 @@
 /* A survivor's part in a recovery: describes and freezes its replicas, and lets them take over. */
+#include "node/base/node_id.h"
 #include "node/cluster/internal.h"
 #include "node/cluster/recovery/poll.h"
 #include "node/cluster/recovery/recovery.h"
@@ -92,15 +93,23 @@ static bool describe(const struct cluster *c, uint64_t raft_group_id, Flotilla__
     return true;
 }
 
+static bool reaches_host(const struct cluster *c, uint32_t host_id)
+{
+    for (uint32_t core = 0; core < HOST_CORES_MAX && host_id <= HOST_ID_MAX; core++)
+        if (cluster_node_alive(c, node_id_of(host_id, core)))
+            return true;
+    return false;
+}
+
 static void pack_response(const struct cluster *c, const Flotilla__Recovery__PeerRequest *request,
                           struct bytes *out)
 {
     Flotilla__Recovery__PeerResponse response = FLOTILLA__RECOVERY__PEER_RESPONSE__INIT;
     Flotilla__Recovery__Replica *replicas = memory_alloc((request->n_describe + 1) * sizeof *replicas);
-    uint32_t reachable[CLUSTER_NODES_MAX];
+    uint32_t reachable[CLUSTER_HOSTS_MAX];
     response.reachable = reachable;
     for (size_t i = 0; i < request->n_lost; i++)
-        if (cluster_node_alive(c, request->lost[i]))
+        if (reaches_host(c, request->lost[i]))
             reachable[response.n_reachable++] = request->lost[i];
     response.replicas = memory_alloc((request->n_describe + 1) * sizeof *response.replicas);
     for (size_t i = 0; i < request->n_describe; i++) {
@@ -130,7 +139,7 @@ static struct slice pack_metadata(const struct cluster *c)
 static bool reaches_lost_node(const struct cluster *c, const Flotilla__Recovery__PeerRequest *request)
 {
     for (size_t i = 0; i < request->n_lost; i++)
-        if (cluster_node_alive(c, request->lost[i]))
+        if (reaches_host(c, request->lost[i]))
             return true;
     return false;
 }
@@ -151,7 +160,7 @@ int survivor_serve(struct cluster *c, const Flotilla__Recovery__PeerRequest *req
 {
     if (c->phase != CLUSTER_RUNNING)
         return ERR_NOT_READY;
-    if (request->n_lost > CLUSTER_NODES_MAX || request->n_describe > CLUSTER_PARTITIONS_MAX + 1)
+    if (request->n_lost > CLUSTER_HOSTS_MAX || request->n_describe > CLUSTER_PARTITIONS_MAX + 1)
         return ERR_TOO_LARGE;
     if (!reaches_lost_node(c, request))
         change_replicas(c, request);

@@ -201,7 +201,11 @@ static bool await_learner(struct raft_group *g)
     uint32_t node_id = g->change.server.node_id;
     bool has_entire_log = libraft_match_index(g->libraft, node_id) == libraft_last_index(g->libraft) &&
                           followers_find(&g->followers, node_id)->incarnation == 0;
-    if (has_entire_log || is_sabotaged(g, SABOTAGE_LAGGING_PROMOTED))
+    /* What a learner has acknowledged is not limited by hosts (libraft/quorum.c), so it must be committed. */
+    bool would_commit = members_has_voting_sibling(&g->members, node_id) &&
+                        libraft_commit_index(g->libraft) < libraft_last_index(g->libraft) &&
+                        !is_sabotaged(g, SABOTAGE_HOST_VOTES_TWICE);
+    if ((has_entire_log && !would_commit) || is_sabotaged(g, SABOTAGE_LAGGING_PROMOTED))
         append_change(g);
     else if (g->change.is_overdue)
         give_up_promotion(g);

@@ -191,6 +191,8 @@ void snapshot_cancel(struct libraft *lr);
 /* Returns the last index that a majority of the voters has stored. `self` is the index to assume for this
  * node. */
 uint64_t quorum_match(const struct libraft *lr, uint64_t self);
+/* Lowers the index in a follower's response, if it would let too few hosts commit. */
+void quorum_limit_sibling(const struct libraft *lr, struct message *message);
 /* Returns true if the append may complete before it is durable on this node. */
 bool quorum_completes_early(const struct libraft *lr, const struct append_op *op);
 /* Returns true if this follower accepts and applies entries without waiting for its disk. */

@@ -3,8 +3,12 @@
  * stall of the leader's disk therefore does not delay producers. Decision 35 explains the consequences.
  *
  * Likewise, a follower with a slow disk applies committed entries before it has stored them, if its node acts
- * on them (decision 118). It still acknowledges only durable entries (guard G1). */
+ * on them (decision 118). It still acknowledges only durable entries (guard G1).
+ *
+ * During a move between two cores of a host, a commit also needs a majority of the hosts (decision 150). */
+#include "node/base/node_id.h"
 #include "node/consensus/libraft/instance.h"
+#include "node/env/sabotage.h"
 
 /* Maximum total size, over all Raft groups, of the entries that are committed but not yet durable on this
  * node. */
@@ -29,6 +33,39 @@ uint64_t quorum_match(const struct libraft *lr, uint64_t self)
     return n > 0 ? matches[n / 2] : 0;
 }
 
+/* Returns the highest index that a majority of the voters' hosts has stored, if the host of `sender` has
+ * stored `index`. The leader counts as complete, because libraft commits only what that has stored. */
+static uint64_t host_quorum_match(const struct libraft *lr, uint32_t sender, uint64_t index)
+{
+    const struct members *m = &lr->group->members;
+    uint64_t highest = 0;
+    for (unsigned i = 0; i < m->voter_count; i++) {
+        uint64_t match = m->ids[i] == sender ? index : libraft_match_index(lr, m->ids[i]);
+        struct node_set hosts = {0};
+        node_set_add(&hosts, host_of_node((uint32_t)lr->raft.id));
+        node_set_add(&hosts, host_of_node(sender));
+        for (unsigned k = 0; k < m->voter_count && hosts.count < NODE_SET_MAX; k++)
+            if (libraft_match_index(lr, m->ids[k]) >= match)
+                node_set_add(&hosts, host_of_node(m->ids[k]));
+        if (2 * hosts.count > m->voter_host_count && match > highest)
+            highest = match;
+    }
+    return highest < index ? highest : index;
+}
+
+/* libraft counts nodes. Every majority that has too few hosts includes a follower with a sibling, so it is
+ * enough to limit what those acknowledge. Their next responses report the rest again. */
+void quorum_limit_sibling(const struct libraft *lr, struct message *message)
+{
+    const struct members *m = &lr->group->members;
+    struct append_entries_result *result = &message->append_entries_result;
+    if (message->type == MESSAGE_APPEND_ENTRIES_RESULT && members_need_host_quorum(m) &&
+        lr->raft.state == RAFT_LEADER && result->rejected == 0 &&
+        raft_group_has_voter(lr->group, message->peer) && members_has_voting_sibling(m, message->peer) &&
+        !env_sabotaged(lr->env, SABOTAGE_HOST_VOTES_TWICE))
+        result->last_log_index = host_quorum_match(lr, message->peer, result->last_log_index);
+}
+
 /* A transfer stops new proposals, so it may commit the pending ones beyond the usual limit. */
 static bool ahead_has_space(const struct libraft *lr, const struct append_op *op)
 {
@@ -40,7 +77,8 @@ static bool ahead_has_space(const struct libraft *lr, const struct append_op *op
 static bool is_reached_without_leader(const struct libraft *lr, const struct append_op *op)
 {
     return lr->group->leader.is_ready && op->last <= quorum_match(lr, 0) &&
-           lr->raft.leader_state.change == NULL && ahead_has_space(lr, op);
+           lr->raft.leader_state.change == NULL && !members_need_host_quorum(&lr->group->members) &&
+           ahead_has_space(lr, op);
 }
 
 bool quorum_follower_runs_ahead(const struct libraft *lr)

@@ -123,6 +123,7 @@ void libraft_receive(struct libraft *lr, struct message *message)
     bool poses_as_voter = guard_learner_vote(lr, message);
     bool waits_for_disk = message->type == MESSAGE_APPEND_ENTRIES && lr->inflight > 0;
     guard_immediate_retry(lr, message);
+    quorum_limit_sibling(lr, message);
     convert(message, &m);
     message_clear(message);
     lr->current = message;

@@ -42,7 +42,7 @@ static int check_quota(const struct service *s, const Flotilla__CopyJob *job, ch
     const char *owner = job->topic->name[0] != '\0' ? job->topic->owner : job->queue->user;
     uint64_t limit = owner[0] != '\0' ? metadata_storage_quota(cluster_metadata(s->cluster), owner) : 0;
     int64_t used = limit != 0 ? storage_quota_used_bytes(s, owner) : 0;
-    uint64_t nodes = metadata_node_count(cluster_metadata(s->cluster)),
+    uint64_t nodes = metadata_host_count(cluster_metadata(s->cluster)),
              replicas = job->topic->wanted_replicas;
     uint64_t needed =
         job->replica_bytes * (replicas < nodes ? replicas : nodes) + (uint64_t)(used > 0 ? used : 0);

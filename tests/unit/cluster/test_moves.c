@@ -1,4 +1,5 @@
 /* Tests the metadata of moves, and the order of their steps. */
+#include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/moves/move_step.h"
 #include "proto/error.h"
 #include <setjmp.h>
@@ -274,6 +275,27 @@ static void test_healthy_voter_stays_while_its_replacement_is_down(void **state)
                      STEP_WAIT);
 }
 
+static void test_old_core_is_removed_right_after_its_sibling_is_promoted(void **state)
+{
+    (void)state;
+    const struct move_view all = {.leader = 1, .ready = SET(1, 2, 3, 4, 100001, 100002)};
+    expect_steps(SET(1), SET(100001), all, "+100001 ^100001 >100001 -1");
+    expect_steps(SET(1, 2, 3), SET(100001, 2, 4), all, "+100001 +4 ^100001 >100001 -1 ^4 -3");
+    expect_steps(SET(1, 3, 2), SET(100002, 1, 4), all, "+100002 +4 ^100002 -2 ^4 -3");
+    expect_steps(SET(1, 2), SET(1, 100002, 3), all, "+100002 +3 ^100002 -2 ^3");
+    expect_steps(SET(1, 2, 100002), SET(1, 3, 4), all, "+3 +4 -2 ^3 ^4 -100002");
+}
+
+static void test_target_with_two_cores_of_a_host_is_rejected(void **state)
+{
+    struct metadata *m = *state;
+    Flotilla__NodeRecord core = FLOTILLA__NODE_RECORD__INIT;
+    core.id = 100001;
+    assert_int_equal(tables_put_node(m, &core, false), 0);
+    assert_int_equal(set_target(m, SET(1, 2, 100001)), ERR_INVALID_REPLICATION);
+    assert_int_equal(set_target(m, SET(3, 2, 100001)), 0);
+}
+
 #define WITH_METADATA(test) cmocka_unit_test_setup_teardown(test, set_up, tear_down)
 
 int main(void)
@@ -288,6 +310,8 @@ int main(void)
         WITH_METADATA(test_invalid_target_is_rejected),
         WITH_METADATA(test_retired_id_stays_named_and_is_never_reused),
         WITH_METADATA(test_reported_member_without_record_is_retired),
+        WITH_METADATA(test_target_with_two_cores_of_a_host_is_rejected),
+        cmocka_unit_test(test_old_core_is_removed_right_after_its_sibling_is_promoted),
         cmocka_unit_test(test_steps_add_before_they_remove),
         cmocka_unit_test(test_dead_voter_is_removed_only_after_its_replacement),
         cmocka_unit_test(test_single_voter_waits_for_both_learners),
