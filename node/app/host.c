@@ -16,13 +16,14 @@
 #include "node/rpc/siblings.h"
 #include "node/storage/core_dirs.h"
 #include "proto/util/memory.h"
+#include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-enum { MESSAGE_SIZE = 1500 };
+enum { MESSAGE_SIZE = 1500, RETRY_S = 10 };
 
 enum core_state { CORE_IDLE, CORE_STARTING, CORE_RUNNING, CORE_STOPPING, CORE_DRAINED, CORE_CLOSING };
 
@@ -39,7 +40,8 @@ struct core {
 
     /* Only the loop of core 0 uses these. */
     enum core_state state;
-    bool has_failed;  /* The core must not start again. */
+    bool has_failed; /* The core must not start again, unless `retry` runs. */
+    struct env_timer retry;
     bool is_outdated; /* Its directory must be removed when it has stopped. */
 
     /* Only the core's own loop uses this. */
@@ -69,6 +71,7 @@ struct host {
     void *stopped_data;
 };
 
+static void follow_members(struct host *h);
 static void review(struct host *h);
 
 /* Passes an order or a report between the loop of core 0 and that of `core`. */
@@ -101,6 +104,25 @@ static void fail(struct host *h, int status, const char *message)
         h->callbacks->fatal(h->data, status, message);
 }
 
+static void on_retry(struct env_timer *timer)
+{
+    struct core *core = container_of(timer, struct core, retry);
+    core->has_failed = false;
+    follow_members(core->host);
+}
+
+/* The other cores keep running, because only they can delete data. */
+static void wait_for_space(struct core *core)
+{
+    const struct core *first = core->host->cores[0];
+    char quoted[320];
+    if (core->host->stopped != NULL)
+        return;
+    LOG(first->node->logger, LOG_WARN, "a core cannot start on a full disk, will try again", "reason=%s",
+        logger_quote(quoted, sizeof quoted, core->message));
+    env_timer_start(first->env, &core->retry, RETRY_S * NS_PER_S, on_retry);
+}
+
 static void on_failure_report(struct env_post *post)
 {
     struct core *core = container_of(post, struct core, failure);
@@ -108,6 +130,8 @@ static void on_failure_report(struct env_post *post)
     /* All cores retire together. Core 0 ends the process when it has recorded that. */
     if (core->index > 0 && core->status == ERR_NODE_RETIRED)
         review(core->host);
+    else if (core->state == CORE_STARTING && core->status == ERR_NO_SPACE)
+        wait_for_space(core);
     else
         fail(core->host, core->status, core->message);
 }
@@ -483,6 +507,9 @@ void host_stop(struct host *h, bool planned, void (*stopped)(void *data), void *
     h->is_stop_planned = planned;
     h->stopped = stopped;
     h->stopped_data = data;
+    for (uint32_t i = 1; i < HOST_CORES_MAX; i++)
+        if (h->cores[i] != NULL)
+            env_timer_stop(h->cores[0]->env, &h->cores[i]->retry);
     continue_stop(h);
 }
 
