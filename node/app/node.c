@@ -173,7 +173,7 @@ void node_abort(struct node *n)
         env_run_once(env, true);
 }
 
-static unsigned count_hosts(const struct node *n)
+unsigned node_count_hosts(const struct node *n)
 {
     unsigned count = 0;
     for (unsigned i = 0; i < cluster_peer_count(n->cluster); i++)
@@ -190,7 +190,7 @@ static void log_started(struct node *n)
         FLOTILLA_VERSION, n->config.cluster_id,
         logger_quote(directory, sizeof(directory), n->config.data_dir), n->config.listen_host,
         node_client_port(n), node_kafka_port(n), node_amqp_port(n), node_peer_port(n), node_http_port(n),
-        n->config.advertise_host, count_hosts(n), n->config.cores,
+        n->config.advertise_host, node_count_hosts(n), n->config.cores,
         (unsigned long long)n->config.memory_bytes * n->config.cores);
 }
 

@@ -103,6 +103,8 @@ int node_open(struct env *env, const struct node_config *config, struct rpc_sibl
               struct node **node, char *message, size_t message_size);
 void node_abort(struct node *n);
 
+/* Returns the number of hosts that the running cluster module knows. */
+unsigned node_count_hosts(const struct node *n);
 /* Returns true on core 0, which does the work that a host needs only once. */
 static inline bool node_is_first_core(const struct node *n)
 {

@@ -6,6 +6,7 @@
  * HELLO. An error or a timeout leads from every state back to DOWN. A tunnel takes the place of the TCP
  * connection if route.c decides so, and skips CONNECTING. */
 #include "node/rpc/internal.h"
+#include "node/rpc/siblings.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdlib.h>
@@ -173,9 +174,11 @@ static void log_unreachable(struct rpc_peer *p, int status, const char *stage)
     if (now_ms < p->unreachable_log_ms)
         return;
     p->unreachable_log_ms = now_ms + UNREACHABLE_LOG_INTERVAL_MS;
-    LOG(p->rpc->options.logger, LOG_WARN, "peer is unreachable",
-        "peer=%u host=%s port=%u for_s=%" PRIu64 " at=%s reason=\"%s\"", p->id, peer_target(p)->host,
-        peer_target(p)->port, (now_ms - p->down_since_ms) / 1000, stage, explain_failure(p, status));
+    /* Core 0 names every port that it cannot reach, because a firewall may block only the further ones. */
+    LOG(p->rpc->options.logger, core_of_node(p->rpc->options.node_id) == 0 ? LOG_WARN : LOG_DEBUG,
+        "peer is unreachable", "peer=%u host=%s port=%u for_s=%" PRIu64 " at=%s reason=\"%s\"", p->id,
+        peer_target(p)->host, peer_target(p)->port, (now_ms - p->down_since_ms) / 1000, stage,
+        explain_failure(p, status));
 }
 
 /* The first reconnect is immediate, because a refused connection shows that the peer's process is dead and
@@ -184,8 +187,8 @@ void peer_fail(struct rpc_peer *p, int status, const char *stage)
 {
     uint64_t now_ms = env_now_ms(env_of(p));
     bool was_up = counts_as_up(p);
-    LOG(p->rpc->options.logger, was_up ? LOG_WARN : LOG_DEBUG, "peer link down", "peer=%u at=%s cause=%s",
-        p->id, stage, error_name(status));
+    LOG(p->rpc->options.logger, link_log_level(p->rpc->options.node_id, p->id, was_up ? LOG_WARN : LOG_DEBUG),
+        "peer link down", "peer=%u at=%s cause=%s", p->id, stage, error_name(status));
     if (status != ERR_UNSUPPORTED_VERSION)
         p->max_feature_level = 0;
     log_unreachable(p, status, stage);
@@ -345,8 +348,9 @@ static void start_link(struct rpc_peer *p, const Flotilla__PeerHelloResponse *r)
     p->suspect = false;
     p->last_response_ms = env_now_ms(env_of(p));
     timer_start(p, PING_INTERVAL_MS);
-    LOG(rpc->options.logger, LOG_INFO, "peer link up", "peer=%u host=%s port=%u encrypted=%s relay=%u", p->id,
-        peer_target(p)->host, peer_target(p)->port, p->credentials != NULL ? "yes" : "no", p->relay);
+    LOG(rpc->options.logger, link_log_level(p->rpc->options.node_id, p->id, LOG_INFO), "peer link up",
+        "peer=%u host=%s port=%u encrypted=%s relay=%u", p->id, peer_target(p)->host, peer_target(p)->port,
+        p->credentials != NULL ? "yes" : "no", p->relay);
     route_link_up(p);
     report_clock(p, r->wall_ms);
     if (was_up) {
@@ -542,7 +546,8 @@ void peer_report_dead(struct rpc_peer *p)
 {
     p->suspect = false;
     p->ended_session = p->session;
-    LOG(p->rpc->options.logger, LOG_WARN, "peer process is dead", "peer=%u", p->id);
+    LOG(p->rpc->options.logger, link_log_level(p->rpc->options.node_id, p->id, LOG_WARN),
+        "peer process is dead", "peer=%u", p->id);
     NOTIFY_OBSERVERS(p->rpc, peer_dead, p->id);
 }
 

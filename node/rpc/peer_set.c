@@ -6,6 +6,7 @@
 #include "node/config/address.h"
 #include "node/env/sabotage.h"
 #include "node/rpc/internal.h"
+#include "node/rpc/siblings.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
 #include <string.h>
@@ -377,8 +378,9 @@ struct rpc_peer *peer_accept_hello(struct rpc *rpc, const Flotilla__PeerHello *h
     struct rpc_peer *p = peer_find(rpc, hello->node_id);
     catch_up_own_version(rpc, hello);
     if (p == NULL) {
-        LOG(rpc->options.logger, LOG_INFO, "accepted a peer that this node does not know yet",
-            "peer=%u host=%s port=%u", hello->node_id, hello->host, hello->port);
+        LOG(rpc->options.logger, link_log_level(rpc->options.node_id, hello->node_id, LOG_INFO),
+            "accepted a peer that this node does not know yet", "peer=%u host=%s port=%u", hello->node_id,
+            hello->host, hello->port);
         return add_guest(rpc, hello->node_id, hello->host, hello->port, hello->address_version);
     }
     if (address_is_valid(hello->host, hello->port))

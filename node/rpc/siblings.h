@@ -9,6 +9,8 @@
 #ifndef RPC_SIBLINGS_H
 #define RPC_SIBLINGS_H
 
+#include "node/base/logger.h"
+#include "node/base/node_id.h"
 #include "node/env/env.h"
 
 enum { SIBLING_KEY_SIZE = 16 };
@@ -19,6 +21,13 @@ struct rpc_siblings;
 struct rpc_siblings *rpc_siblings_create(struct env *env);
 /* The RPC layers of all cores must have closed. Accepts NULL. */
 void rpc_siblings_destroy(struct rpc_siblings *s);
+
+/* Returns the level for a line about a link. Two hosts have a link for each pair of their cores, and the one
+ * between their first cores stands for all. */
+static inline enum log_level link_log_level(uint32_t own_id, uint32_t peer_id, enum log_level level)
+{
+    return core_of_node(own_id) == 0 && core_of_node(peer_id) == 0 ? level : LOG_DEBUG;
+}
 
 /* ---- for the RPC layer ---- */
 

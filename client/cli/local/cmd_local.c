@@ -6,7 +6,7 @@
 #include "client/cli/usage/deletion.h"
 #include "client/cli/util/profile.h"
 
-#include "node/base/node_id.h"
+#include "proto/node_id.h"
 #include <inttypes.h>
 #include <jansson.h>
 #include <signal.h>

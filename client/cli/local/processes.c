@@ -2,7 +2,6 @@
 #include "client/cli/init/cluster_files.h"
 #include "client/cli/local/local_internal.h"
 
-#include "node/config/memory_budget.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -210,12 +209,12 @@ static void join_arguments(const struct local_cluster *c, const struct local_nod
  * otherwise take a quarter. */
 static void memory_argument(const struct local_cluster *c, struct arguments *a)
 {
-    enum { MIN_MIB = 128, MAX_MIB = 4096 };
+    enum { MIN_MIB = 128, MIN_MIB_PER_CORE = 64, MAX_MIB = 4096 };
     if (strstr(c->extra, "--memory-bytes") != NULL || getenv("FLOTILLA_MEMORY_BYTES") != NULL) {
         return;
     }
     uint64_t mib = (local_host_memory_bytes() >> 20) / 4 / c->count;
-    uint64_t min_mib = c->cores > 2 ? c->cores * (MEMORY_BUDGET_MIN_BYTES >> 20) : MIN_MIB;
+    uint64_t min_mib = c->cores > 2 ? c->cores * MIN_MIB_PER_CORE : MIN_MIB;
     argument(a, "--memory-bytes=%" PRIu64 "MiB", mib < min_mib ? min_mib : (mib > MAX_MIB ? MAX_MIB : mib));
 }
 

@@ -280,7 +280,7 @@ static void transfer_leaderships(struct node *n)
     if (n->rpc != NULL)
         rpc_announce_stop(n->rpc);
     uint64_t timeout_ms = n->config.shutdown_timeout_ms;
-    if (n->clean && timeout_ms > 0 && n->cluster != NULL && cluster_peer_count(n->cluster) > 1) {
+    if (n->clean && timeout_ms > 0 && n->cluster != NULL && node_count_hosts(n) > 1) {
         LOG(n->logger, LOG_INFO, "stopping: transferring leaderships", "timeout_ms=%" PRIu64, timeout_ms);
         cluster_transfer_leaderships(n->cluster, timeout_ms, on_leaderships_transferred, n);
     } else {

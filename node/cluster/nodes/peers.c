@@ -1,5 +1,6 @@
 /* Keeps the peer table, the RPC layer's links and the address book in step with the cluster. See peers.h. */
 #include "node/cluster/internal.h"
+#include "node/rpc/siblings.h"
 #include "proto/error.h"
 #include <inttypes.h>
 #include <stdarg.h>
@@ -117,7 +118,8 @@ static void retire(struct cluster *c, uint32_t node_id)
     struct peer_state *peer = cluster_peer_state(c, node_id);
     note_retired(c, node_id);
     if (peer != NULL) {
-        LOG(c->logger, LOG_INFO, "peer retired", "peer=%" PRIu32, node_id);
+        LOG(c->logger, link_log_level(c->self.id, node_id, LOG_INFO), "peer retired", "peer=%" PRIu32,
+            node_id);
         remove_peer(c, peer);
     }
     rpc_retire_peer(c->options.rpc, node_id);
@@ -330,8 +332,8 @@ static void follow_node(void *data, const struct node_meta *node)
         return;
     if (peer == NULL) {
         if (add_peer(c, node->id, address.host, address.port, node->address_version))
-            LOG(c->logger, LOG_INFO, "peer added", "peer=%" PRIu32 " host=%s port=%u", node->id, address.host,
-                address.port);
+            LOG(c->logger, link_log_level(c->self.id, node->id, LOG_INFO), "peer added",
+                "peer=%" PRIu32 " host=%s port=%u", node->id, address.host, address.port);
     } else if (peer->id == c->self.id) { /* The counter was lost with the disk. */
         set_address(c, peer, peer->host, peer->port,
                     node->address_version + !has_address(peer, address.host, address.port));
@@ -368,7 +370,7 @@ static void remove_surplus_cores(struct cluster *c)
             c->tracking.has_parting_peer = true;
             continue;
         }
-        LOG(c->logger, LOG_INFO, "peer removed", "peer=%" PRIu32, id);
+        LOG(c->logger, link_log_level(c->self.id, id, LOG_INFO), "peer removed", "peer=%" PRIu32, id);
         remove_peer(c, &c->peers[i]);
         rpc_remove_peer(c->options.rpc, id);
     }
