@@ -1,6 +1,7 @@
 /* Turns the configured files into TLS contexts; see key_files.h. */
 #include "node/security/key_files.h"
 #include "node/base/assert.h"
+#include "node/base/node_id.h"
 #include "node/config/security_rules.h"
 #include "node/security/keyring.h"
 #include "proto/security/secret.h"
@@ -57,7 +58,7 @@ bool key_source_init(struct key_source *source, const struct node_config *config
     set_file(source, TLS_PART_AUTHORITIES, "peer-ca-file", c->peer_ca_file);
     set_file(source, TLS_PART_PSKS, "peer-secret-file", c->peer_secret_file);
     set_crl_files(source, c->crl_file, "tls-client-ca-file", c->tls_client_ca_file);
-    keyring_peer_uri(config->cluster_id, config->node_id, source->peer_uri);
+    keyring_peer_uri(config->cluster_id, host_of_node(config->node_id), source->peer_uri);
     return c->peer_security != PEER_SECURITY_OFF;
 }
 
