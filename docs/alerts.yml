@@ -18,6 +18,11 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} cannot reach every node"}
+      - alert: FlotillaCoresMissing
+        expr: flotilla_cores < flotilla_cores_wanted
+        for: 1m
+        labels: {severity: critical}
+        annotations: {summary: "a core of {{ $labels.instance }} has not started or does not respond"}
       - alert: FlotillaLinkRelayed
         expr: flotilla_rpc_links_relayed > 0
         for: 1m

@@ -56,8 +56,8 @@ static int call_describe_no_response(struct core *core, const struct core_call *
 
     if (target != NULL) {
         const char *reason = target->state != ENDPOINT_READY ? target->reason : "";
-        snprintf(out, size, "node %u (%s:%u) does not respond%s%s", target->node_id, target->host,
-                 target->port, reason[0] != '\0' ? ": " : "", reason);
+        snprintf(out, size, "node %u (%s:%u) does not respond%s%s", host_of_node(target->node_id),
+                 target->host, target->port, reason[0] != '\0' ? ": " : "", reason);
         return ERR_TIMED_OUT;
     }
     if (call->leader_topic != NULL) {

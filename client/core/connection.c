@@ -21,6 +21,7 @@ void core_endpoint_init(struct core *core, struct core_endpoint *e, const char *
     e->node_id = node_id;
     e->is_bootstrap = node_id == 0;
     e->listed = true;
+    e->is_contact = true;
     e->alive = true;
     e->timer.cb = endpoint_on_timer;
     e->hello.done = on_hello;
@@ -160,7 +161,8 @@ static void on_hello(struct core *core, struct core_request *request, int status
         return;
     }
     if (e->node_id != 0 && hello->node_id != e->node_id) {
-        core_endpoint_fail(e, ERR_NODE_MISMATCH, "is node %u, not node %u", hello->node_id, e->node_id);
+        core_endpoint_fail(e, ERR_NODE_MISMATCH, "is node %s, not node %s", NODE_LABEL(hello->node_id),
+                           NODE_LABEL(e->node_id));
         if (e->is_bootstrap) /* The node may have been replaced, and this may be the only address left. */
             e->node_id = 0;
         return;

@@ -27,7 +27,7 @@ struct accumulator;
 struct inbox;
 
 enum {
-    CORE_MAX_CONNECTIONS = 256,
+    CORE_MAX_CONNECTIONS = 2048 + 64, /* The cores of the largest cluster, and bootstrap addresses. */
     CORE_TOPIC_SIZE = 250,
     CORE_TOPIC_ID_SIZE = 16,
     CORE_MESSAGE_SIZE = 512,

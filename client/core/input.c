@@ -39,7 +39,7 @@ static void dispatch_unknown_request(struct core_endpoint *e, const struct core_
     if (request == NULL)
         return;
     snprintf(text, sizeof(text), "node %u (%s:%u) does not support %s requests: it runs an older version",
-             e->node_id, e->host, e->port, frame_type_name(request->type));
+             host_of_node(e->node_id), e->host, e->port, frame_type_name(request->type));
     status.error = ERR_UNSUPPORTED;
     status.message = text;
     m.status = &status;
@@ -71,7 +71,7 @@ static void dispatch_silent_node(struct core_endpoint *reporter, uint64_t node_i
         struct core_endpoint *e = reporter->core->endpoints[i];
         if (e != reporter && e->node_id == node_id && e->state == ENDPOINT_READY)
             core_endpoint_fail(e, ERR_CONNECTION_LOST, "node %u reports that it is silent",
-                               reporter->node_id);
+                               host_of_node(reporter->node_id));
     }
 }
 

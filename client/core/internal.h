@@ -10,6 +10,7 @@
 #include "proto/arena.h"
 #include "proto/error.h"
 #include "proto/frame.h"
+#include "proto/node_id.h"
 #include "proto/schema/client.pb-c.h"
 #include "proto/util/memory.h"
 #include <stdio.h>
@@ -73,7 +74,9 @@ struct core_endpoint {
     uint32_t node_id;  /* 0 for a bootstrap address whose node is not known. */
     bool is_bootstrap; /* The endpoint keeps its address, also when the node that had it moves or leaves. */
     bool listed;       /* The address is in the bootstrap list or in the latest metadata. */
-    bool alive;        /* Liveness according to the metadata; always true for a bootstrap address. */
+    /* The client connects to it without needing a leader there. That holds for one core of each host. */
+    bool is_contact;
+    bool alive; /* Liveness according to the metadata; always true for a bootstrap address. */
     enum core_endpoint_state state;
     /* Serial number of the current or last connection. It starts at 1 and is unique across endpoints. */
     uint64_t connection;
@@ -305,6 +308,8 @@ struct core {
     struct core_work_list work;
     struct core_endpoint *endpoints[CORE_MAX_CONNECTIONS];
     uint32_t endpoint_count;
+    uint16_t endpoint_hints[4096]; /* By a hash of a node id, the endpoint that was last found for it. */
+    uint64_t contact_seed; /* Selects the core of each host that is a contact; 0 until it is needed. */
     struct core_metadata metadata;
     struct core_call_list calls;
     struct core_producer_list producers;

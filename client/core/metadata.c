@@ -113,8 +113,8 @@ static void metadata_request(struct core *core, struct core_endpoint *e)
     free(names);
 }
 
-/* Sends a metadata request on every ready connection that has none in flight. Also opens more connections,
- * because any node may become the next leader. */
+/* Sends a metadata request on every ready connection that has none in flight. Also opens connections to
+ * more hosts, because any may become the next leader. */
 static void metadata_request_all(struct core *core)
 {
     unsigned connecting = 0;
@@ -126,7 +126,8 @@ static void metadata_request_all(struct core *core)
             metadata_request(core, e);
         } else if (e->state == ENDPOINT_CONNECTING || e->state == ENDPOINT_HANDSHAKE) {
             connecting += !e->slow;
-        } else if (e->state == ENDPOINT_IDLE && e->listed && connecting < MAX_CONCURRENT_CONNECTS) {
+        } else if (e->state == ENDPOINT_IDLE && e->listed && e->is_contact &&
+                   connecting < MAX_CONCURRENT_CONNECTS) {
             core_endpoint_want(e);
             connecting++;
         }
@@ -307,22 +308,44 @@ static void endpoint_set_address(struct core_endpoint *e, const Flotilla__NodeIn
     e->rejection = 0;
 }
 
-/* Returns an endpoint for a new node, or NULL. Once the table is full, it takes one whose node has left. */
+/* Returns an endpoint for a new node, or NULL. Once the table is large, it prefers one whose node has left.
+ */
 static struct core_endpoint *node_add(struct core *core, const Flotilla__NodeInfo *info)
 {
-    if (core->endpoint_count < CORE_MAX_CONNECTIONS) {
-        struct core_endpoint *e = memory_zalloc(sizeof(*e));
-        core_endpoint_init(core, e, info->host, (uint16_t)info->port, info->id);
-        return e;
-    }
-    for (uint32_t i = 0; i < core->endpoint_count; i++) {
+    enum { LARGE_TABLE = 128 };
+
+    for (uint32_t i = 0; core->endpoint_count >= LARGE_TABLE && i < core->endpoint_count; i++) {
         struct core_endpoint *e = core->endpoints[i];
         if (!e->listed && e->state == ENDPOINT_IDLE) {
             endpoint_set_address(e, info);
             return e;
         }
     }
-    return NULL;
+    if (core->endpoint_count == CORE_MAX_CONNECTIONS)
+        return NULL;
+    struct core_endpoint *e = memory_zalloc(sizeof(*e));
+    core_endpoint_init(core, e, info->host, (uint16_t)info->port, info->id);
+    return e;
+}
+
+/* A connection to every core would multiply the connections of each host. The choice is random, so that the
+ * clients together use all cores. */
+static void contacts_choose(struct core *core)
+{
+    for (uint32_t i = 0; i < core->endpoint_count; i++)
+        core->endpoints[i]->is_contact = core->endpoints[i]->is_bootstrap;
+    for (uint32_t i = 0; i < core->endpoint_count; i++) {
+        struct core_endpoint *cores[HOST_CORES_MAX] = {core->endpoints[i]}, *e;
+        uint32_t host_id = cores[0]->node_id, count = 1;
+        if (host_id == 0 || core_of_node(host_id) != 0)
+            continue;
+        while (count < HOST_CORES_MAX && (e = core_node_endpoint(core, node_id_of(host_id, count))) != NULL &&
+               e->listed)
+            cores[count++] = e;
+        if (count > 1 && core->contact_seed == 0)
+            core->contact_seed = core_random(core) >> 32 | UINT64_C(1) << 32;
+        cores[(core->contact_seed + host_id) % count]->is_contact = true;
+    }
 }
 
 static void node_apply(struct core *core, const Flotilla__NodeInfo *info)
@@ -333,7 +356,7 @@ static void node_apply(struct core *core, const Flotilla__NodeInfo *info)
         strlen(info->host) >= sizeof(e->host))
         return;
     if (e != NULL && (strcmp(e->host, info->host) != 0 || e->port != info->port)) {
-        core_endpoint_fail(e, ERR_CONNECTION_LOST, "node %u moved to %s:%u", info->id, info->host,
+        core_endpoint_fail(e, ERR_CONNECTION_LOST, "node %s moved to %s:%u", NODE_LABEL(info->id), info->host,
                            info->port);
         if (e->is_bootstrap) {
             e->node_id = 0;
@@ -369,6 +392,7 @@ static void nodes_apply(struct core *core, const Flotilla__MetadataResponse *m)
     }
     for (size_t i = 0; i < m->n_nodes; i++)
         node_apply(core, m->nodes[i]);
+    contacts_choose(core);
 }
 
 /* Returns true if the node belongs to the same cluster as all earlier nodes. Otherwise closes the connection,
@@ -430,9 +454,17 @@ static void on_metadata(struct core *core, struct core_request *request, int sta
 
 struct core_endpoint *core_node_endpoint(struct core *core, uint32_t node_id)
 {
-    for (uint32_t i = 0; i < core->endpoint_count; i++)
-        if (core->endpoints[i]->node_id == node_id)
+    enum { SMALL_TABLE = 32, HINTS = sizeof(core->endpoint_hints) / sizeof(core->endpoint_hints[0]) };
+    uint16_t *hint = &core->endpoint_hints[(host_of_node(node_id) * 17 + core_of_node(node_id)) % HINTS];
+
+    if (core->endpoint_count > SMALL_TABLE && core->endpoints[*hint]->node_id == node_id)
+        return core->endpoints[*hint];
+    for (uint32_t i = 0; i < core->endpoint_count; i++) {
+        if (core->endpoints[i]->node_id == node_id) {
+            *hint = (uint16_t)i;
             return core->endpoints[i];
+        }
+    }
     return NULL;
 }
 
@@ -525,7 +557,8 @@ const char *core_describe_partition(struct core *core, const struct core_topic *
     const struct core_endpoint *e = core_last_leader(core, topic, partition);
 
     if (e != NULL)
-        snprintf(out, size, "%s/%u at node %u (%s:%u)", topic->name, partition, e->node_id, e->host, e->port);
+        snprintf(out, size, "%s/%u at node %u (%s:%u)", topic->name, partition, host_of_node(e->node_id),
+                 e->host, e->port);
     else
         snprintf(out, size, "%s/%u (no leader known)", topic->name, partition);
     return out;

@@ -260,6 +260,8 @@ static struct driver_connection *connection_get(struct driver *driver, uint32_t 
     c->driver = driver;
     c->number = number;
     driver->connections[number] = c;
+    if (number >= driver->connection_end)
+        driver->connection_end = number + 1;
     return c;
 }
 
@@ -412,7 +414,7 @@ void driver_connections_flush(struct driver *driver)
 {
     while (driver->has_output) {
         driver->has_output = false;
-        for (uint32_t i = 0; i < CORE_MAX_CONNECTIONS; i++)
+        for (uint32_t i = 0; i < driver->connection_end; i++)
             if (driver->connections[i] != NULL && driver->connections[i]->has_output)
                 connection_flush(driver->connections[i]);
     }
@@ -420,7 +422,7 @@ void driver_connections_flush(struct driver *driver)
 
 void driver_connections_close(struct driver *driver)
 {
-    for (uint32_t i = 0; i < CORE_MAX_CONNECTIONS; i++) {
+    for (uint32_t i = 0; i < driver->connection_end; i++) {
         struct driver_connection *c = driver->connections[i];
         if (c == NULL || !c->is_busy)
             continue;
@@ -434,6 +436,6 @@ void driver_connections_close(struct driver *driver)
 
 void driver_connections_free(struct driver *driver)
 {
-    for (uint32_t i = 0; i < CORE_MAX_CONNECTIONS; i++)
+    for (uint32_t i = 0; i < driver->connection_end; i++)
         free(driver->connections[i]);
 }

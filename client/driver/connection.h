@@ -55,6 +55,7 @@ struct driver {
     unsigned char *canary; /* A page that the kernel zeroes in a forked child, used to detect fork(). */
     struct core *core;
     struct driver_connection *connections[CORE_MAX_CONNECTIONS];
+    uint32_t connection_end; /* The entries from this number on are NULL. */
     bool has_output;
     struct client_tls *tls; /* NULL without TLS. */
     char *ciphertext; /* With TLS, the read buffer of all connections. Each read is decrypted immediately. */

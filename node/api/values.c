@@ -1,5 +1,6 @@
 /* Converts values to and from JSON; see values.h. */
 #include "node/api/values.h"
+#include "proto/node_id.h"
 #include "proto/queue/history.h"
 #include "proto/security/base64.h"
 #include "proto/util/memory.h"
@@ -60,8 +61,13 @@ json_t *value_of_text(const char *text)
 json_t *value_of_ids(const uint32_t *ids, size_t count)
 {
     json_t *list = json_array();
-    for (size_t i = 0; i < count; i++)
-        json_array_append_new(list, json_integer(ids[i]));
+    for (size_t i = 0; i < count; i++) {
+        size_t first = 0;
+        while (!nodes_share_host(ids[first], ids[i]))
+            first++;
+        if (first == i)
+            json_array_append_new(list, json_integer(host_of_node(ids[i])));
+    }
     return list;
 }
 

@@ -8,6 +8,7 @@
 
 /* Returns a new string. If `text` is not UTF-8, a question mark replaces each of its non-ASCII bytes. */
 json_t *value_of_text(const char *text);
+/* Returns a new list of the hosts of these nodes, each once. */
 json_t *value_of_ids(const uint32_t *ids, size_t count);
 /* Returns a new object with the members of RECORD_FIELDS, except those that decoding.h adds. */
 json_t *value_of_record(const struct record *record);

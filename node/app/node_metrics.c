@@ -223,7 +223,8 @@ void node_metrics_add(struct node *n)
 {
     struct node_metrics *m = memory_zalloc(sizeof(*m));
     char labels[96];
-    snprintf(labels, sizeof(labels), "version=\"%s\",node=\"%u\"", FLOTILLA_VERSION, n->config.node_id);
+    snprintf(labels, sizeof(labels), "version=\"%s\",node=\"%u\"", FLOTILLA_VERSION,
+             host_of_node(n->config.node_id));
     metrics_add_gauge(&n->metrics, &m->build, "flotilla_build_info",
                       "Always 1. The labels hold the version and the node id.", labels, read_one, NULL);
     metrics_add_gauge(&n->metrics, &m->uptime, "flotilla_uptime_seconds", "Time since this node started.", "",

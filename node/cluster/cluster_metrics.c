@@ -53,7 +53,7 @@ static double read_feature_level_supported(void *data)
 static double read_nodes(void *data)
 {
     const struct cluster *c = data;
-    return (double)metadata_node_count(c->metadata_log.metadata);
+    return (double)metadata_host_count(c->metadata_log.metadata);
 }
 
 struct alive_count {
@@ -64,14 +64,14 @@ struct alive_count {
 static void count_alive(void *data, const struct node_meta *node)
 {
     struct alive_count *count = data;
-    count->alive += cluster_node_alive(count->cluster, node->id) ? 1 : 0;
+    count->alive += cluster_host_alive(count->cluster, node->id) ? 1 : 0;
 }
 
 static double read_nodes_alive(void *data)
 {
     const struct cluster *c = data;
     struct alive_count count = {.cluster = c};
-    metadata_each_node(c->metadata_log.metadata, count_alive, &count);
+    metadata_each_host(c->metadata_log.metadata, count_alive, &count);
     return count.alive;
 }
 
@@ -94,7 +94,7 @@ static void count_role(void *data, const struct node_meta *node)
 static struct role_count count_roles(const struct cluster *c)
 {
     struct role_count count = {.cluster = c};
-    metadata_each_node(c->metadata_log.metadata, count_role, &count);
+    metadata_each_host(c->metadata_log.metadata, count_role, &count);
     return count;
 }
 

@@ -7,6 +7,7 @@
  * connection if route.c decides so, and skips CONNECTING. */
 #include "node/rpc/internal.h"
 #include "node/rpc/siblings.h"
+#include "proto/node_id.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdlib.h>
@@ -80,7 +81,8 @@ void rpc_block_peers(struct rpc *rpc, const uint32_t *node_ids, unsigned count)
         struct rpc_peer *p = LIST_ITEM(node, struct rpc_peer, node);
         p->blocked = false;
         for (unsigned i = 0; i < count; i++)
-            p->blocked = p->blocked || node_ids[i] == p->id;
+            p->blocked |=
+                node_ids[i] == host_of_node(p->id) && !nodes_share_host(p->id, rpc->options.node_id);
         if (p->blocked)
             peer_drop_unflushed(p);
     }

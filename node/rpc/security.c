@@ -6,6 +6,7 @@
  * that was admitted by credentials other than the current ones, or whose peer's certificate has expired. */
 #include "node/base/peer_host.h"
 #include "node/rpc/internal.h"
+#include "proto/node_id.h"
 #include "proto/util/units.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -200,9 +201,16 @@ static void add_encryption_metric(struct rpc_peer *p, struct metric *metric, con
                       "1 if the connection to or from a peer is up and uses TLS.", labels, read, p);
 }
 
+/* The cores of a host share their credentials, so the link to core 0 stands for all of them. */
+static bool has_metrics(const struct rpc_peer *p)
+{
+    return p->rpc->options.metrics != NULL && core_of_node(p->id) == 0 &&
+           !nodes_share_host(p->id, p->rpc->options.node_id);
+}
+
 void security_add_peer(struct rpc_peer *p)
 {
-    if (p->rpc->options.metrics == NULL)
+    if (!has_metrics(p))
         return;
     add_encryption_metric(p, &p->outbound_encrypted, "outbound", read_outbound_encrypted);
     add_encryption_metric(p, &p->inbound_encrypted, "inbound", read_inbound_encrypted);
@@ -210,7 +218,7 @@ void security_add_peer(struct rpc_peer *p)
 
 void security_remove_peer(struct rpc_peer *p)
 {
-    if (p->rpc->options.metrics == NULL)
+    if (!has_metrics(p))
         return;
     metrics_remove(&p->outbound_encrypted);
     metrics_remove(&p->inbound_encrypted);

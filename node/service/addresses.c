@@ -41,7 +41,7 @@ struct node_address service_node_address(const struct session *session, uint32_t
         return no_address;
     if (node->listener_count == 0)
         return primary_address(session, node, protocol);
-    bool use_local_host = node_id == cluster_self(cluster) && session->local_host[0] != '\0';
+    bool use_local_host = nodes_share_host(node_id, cluster_self(cluster)) && session->local_host[0] != '\0';
     for (unsigned i = 0; i < node->listener_count; i++) {
         const struct endpoint *e = &node->listeners[i];
         if (e->protocol == protocol && strcmp(e->name, session->listener) == 0)

@@ -389,14 +389,6 @@ struct partition_counter {
     struct node_list nodes;
 };
 
-static struct node_view *find_node(const struct node_list *nodes, uint32_t id)
-{
-    for (size_t i = 0; i < nodes->count; i++)
-        if (nodes->items[i].id == id)
-            return &nodes->items[i];
-    return NULL;
-}
-
 /* Counts the partition if a move or a retired node affects it. */
 static void count_membership(const struct metadata *m, const struct partition_meta *partition,
                              struct cluster_status *status)
@@ -425,11 +417,11 @@ static void count_partition(struct partition_counter *partition_counter,
         partition_counter->status->under_replicated++;
     count_membership(view_metadata(s), partition, partition_counter->status);
 
-    struct node_view *node = find_node(&partition_counter->nodes, leader_id);
+    struct node_view *node = find_host(&partition_counter->nodes, leader_id);
     if (node != NULL)
         node->leaders++;
     for (unsigned i = 0; i < partition->replica_count; i++) {
-        node = find_node(&partition_counter->nodes, partition->replicas[i]);
+        node = find_host(&partition_counter->nodes, partition->replicas[i]);
         if (node == NULL)
             continue;
         node->replicas++;

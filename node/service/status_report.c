@@ -2,6 +2,7 @@
 #include "node/service/status_report.h"
 #include "node/cluster/role.h"
 #include "node/config/config.h"
+#include "node/service/access/authorize.h"
 #include "node/service/addresses.h"
 #include "node/service/monitor/monitor.h"
 #include "proto/error.h"
@@ -66,7 +67,9 @@ static Flotilla__NodeStatus *describe_node(const struct session *session, enum s
     node->node = info;
     info->id = view->id;
     info->alive = view->is_alive;
-    if (kind == STATUS_REPORT_BRIEF && view->id != session->service->config->node_id)
+    node->cores = view->live_cores;
+    node->unreachable_cores = view->unreachable_cores;
+    if (kind == STATUS_REPORT_BRIEF && !nodes_share_host(view->id, session->service->config->node_id))
         return node;
     status_report_node(session, view, info);
     if (kind != STATUS_REPORT_NATIVE && info->port == 0 && view->meta != NULL &&
@@ -79,6 +82,7 @@ static Flotilla__NodeStatus *describe_node(const struct session *session, enum s
     node->replicas = view->replicas;
     node->preferred = view->preferred_leaders;
     node->state = view->meta != NULL ? view->meta->state : NODE_ACTIVE;
+    node->wanted_cores = view->meta != NULL ? view->meta->cores : 0;
     node->is_learner = view->is_learner;
     if (view->meta != NULL && view->meta->software != NULL)
         node->software = view->meta->software;
@@ -104,7 +108,19 @@ static bool add_problems(struct arena *arena, struct problem_list *list,
     return true;
 }
 
-int status_report_build(const struct session *session, enum status_report_kind kind, struct arena *arena,
+void status_report_prepare(const struct session *session, enum status_report_kind kind, host_health_cb cb,
+                           void *data)
+{
+    /* status_report_build records a denial. */
+    if (!authorize_permits(session, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME))
+        cb(data, NULL);
+    else
+        host_health_query(session->service,
+                          kind == STATUS_REPORT_NATIVE ? HEALTH_STATUS : HEALTH_POLLED_STATUS, cb, data);
+}
+
+int status_report_build(const struct session *session, enum status_report_kind kind,
+                        const struct host_health *health, struct arena *arena,
                         Flotilla__ClusterStatusResponse *report)
 {
     const struct service *s = session->service;
@@ -114,20 +130,25 @@ int status_report_build(const struct session *session, enum status_report_kind k
     report->nodes = arena_alloc(arena, view_max_nodes(s) * sizeof(*report->nodes));
     if (views == NULL || totals == NULL || report->nodes == NULL)
         return ERR_TOO_LARGE;
-    report->n_nodes = view_nodes(s, views);
+    report->n_nodes = view_hosts(s, views);
     int denial = (kind == STATUS_REPORT_NATIVE ? view_cluster_status : monitor_cluster_status)(
         session, totals, views, report->n_nodes);
     if (denial != 0)
         return denial;
+    if (health == NULL)
+        return ERR_CLUSTER_DENIED;
+    uint32_t self = host_of_node(s->config->node_id), utilization = host_health_complete(health, totals);
     for (size_t i = 0; i < report->n_nodes; i++) {
         if ((report->nodes[i] = describe_node(session, kind, arena, &views[i])) == NULL)
             return ERR_TOO_LARGE;
-        if (views[i].id == s->config->node_id)
-            report->nodes[i]->uptime_ms = totals->uptime_ms;
+        if (views[i].id != self)
+            continue;
+        report->nodes[i]->uptime_ms = totals->uptime_ms;
+        report->nodes[i]->utilization_permille = utilization;
     }
     report->cluster_id = (char *)(uintptr_t)s->config->cluster_id;
-    report->answered_by = s->config->node_id;
-    report->controller_id = view_controller(s);
+    report->answered_by = self;
+    report->controller_id = host_of_node(view_controller(s));
     report->feature_level = view_feature_level(s);
     report->metadata_missing = !view_is_loaded(s);
     report->role = (char *)(uintptr_t)role_name(cluster_role(s->cluster));

@@ -79,6 +79,14 @@ static const Flotilla__NodeStatus *own_view(const struct survey *s, const Flotil
     return own != NULL ? own : status;
 }
 
+static bool reports_problem(const Flotilla__ClusterStatusResponse *m, const char *code)
+{
+    for (size_t i = 0; m != NULL && i < m->n_problems; i++)
+        if (strcmp(m->problems[i]->code, code) == 0)
+            return true;
+    return false;
+}
+
 /* A node that knows the controller is on the majority side of any network partition. */
 bool cluster_health_is_authoritative(const Flotilla__ClusterStatusResponse *status)
 {
@@ -102,6 +110,7 @@ static void merge_reports(struct survey *s)
     for (size_t i = 0; i < s->overview->n_nodes; i++) {
         const Flotilla__NodeInfo *node = info_of(s->overview->nodes[i]);
         const Flotilla__ClusterStatusResponse *own = report_of(s, node->id)->status;
+        s->is_under_replicated_partial |= reports_problem(own, "core_unresponsive");
         if (node->alive && own != NULL)
             s->under_replicated += own->under_replicated;
         else if (node->alive && s->overview->nodes[i]->leads > 0)
@@ -200,10 +209,18 @@ static void check_links(struct survey *s, uint32_t node_id, const Flotilla__Clus
     size_t down = 0;
     for (size_t i = 0; i < s->overview->n_nodes; i++) {
         const Flotilla__NodeInfo *peer = info_of(s->overview->nodes[i]);
-        if ((peer->alive || report_of(s, peer->id)->status != NULL) &&
-            s->overview->nodes[i]->state != STATE_JOINING && !reaches(m, peer->id) &&
-            ++down <= LINKS_LISTED_MAX)
-            problem_derive(s, node_id, "link_down", advice, "cannot reach node %u", peer->id);
+        const Flotilla__ClusterStatusResponse *own = report_of(s, peer->id)->status;
+        bool is_reached = reaches(m, peer->id);
+        /* A node reports a core that is stuck or starting itself. */
+        bool lacks_cores = is_reached && peer->id != node_id && view_of(m, peer->id)->unreachable_cores > 0 &&
+                           own != NULL && !reports_problem(own, "core_unresponsive") &&
+                           !reports_problem(own, "starting");
+        if ((peer->alive || own != NULL) && s->overview->nodes[i]->state != STATE_JOINING &&
+            (!is_reached || lacks_cores) && ++down <= LINKS_LISTED_MAX)
+            problem_derive(s, node_id, "link_down", advice,
+                           lacks_cores ? "cannot reach every core of node %u; each has its own peer port"
+                                       : "cannot reach node %u",
+                           peer->id);
     }
     if (down > LINKS_LISTED_MAX)
         problem_derive(s, node_id, "link_down", advice, "cannot reach %zu nodes in all", down);
@@ -357,15 +374,19 @@ static json_t *describe_node(const struct survey *s, const Flotilla__NodeStatus 
     const char *state = status->state == STATE_JOINING   ? "joining"
                         : status->state == STATE_LEAVING ? "leaving"
                                                          : "active";
-    return json_pack("{sI ss so sI sb sb sb sb so so so* so* so* so* so* so}", "id", (json_int_t)node->id,
-                     "state", state, "host", string_of(node->host), "port", (json_int_t)node->port, "alive",
-                     node->alive, "answered", has_answered, "voter", !status->is_learner, "draining",
-                     node->draining, "rack", string_of(node->rack), "version", string_of(status->software),
-                     "max_feature_level", integer_if(own->max_feature_level != 0, own->max_feature_level),
-                     "uptime_ms", integer_if(has_answered, own->uptime_ms), "replicas",
-                     integer_if(has_counts, status->replicas), "leaders",
-                     integer_if(has_counts, status->leads), "preferred_leaders",
-                     integer_if(has_counts, status->preferred), "listeners", describe_listeners(own));
+    /* A node of an earlier version reports no cores. */
+    uint32_t cores = own->cores != 0 ? own->cores : node->alive || has_answered;
+    return json_pack(
+        "{sI ss so sI sb sb sb sb so so so* so* sI so* so* so* so* so* so}", "id", (json_int_t)node->id,
+        "state", state, "host", string_of(node->host), "port", (json_int_t)node->port, "alive", node->alive,
+        "answered", has_answered, "voter", !status->is_learner, "draining", node->draining, "rack",
+        string_of(node->rack), "version", string_of(status->software), "max_feature_level",
+        integer_if(own->max_feature_level != 0, own->max_feature_level), "uptime_ms",
+        integer_if(has_answered, own->uptime_ms), "cores", (json_int_t)cores, "wanted_cores",
+        integer_if(status->wanted_cores != 0, status->wanted_cores), "utilization",
+        own->utilization_permille != 0 ? json_real(own->utilization_permille / 1000.0) : NULL, "replicas",
+        integer_if(has_counts, status->replicas), "leaders", integer_if(has_counts, status->leads),
+        "preferred_leaders", integer_if(has_counts, status->preferred), "listeners", describe_listeners(own));
 }
 
 json_t *cluster_health_describe(const struct health_report *reports, size_t count, bool is_from_peers)

@@ -271,6 +271,7 @@ def check_resources():
         fail(f"{resident} bytes of resident memory")
     for alert, name, healthy_value, alarming_value in (
             ("FlotillaDiskLow", "flotilla_disk_free_bytes", size * 0.2, size * 0.1),
+            ("FlotillaCoresMissing", "flotilla_cores_wanted", 1, 2),
             ("FlotillaMemoryHigh", "flotilla_memory_limit_bytes", resident * 100, resident * 1.1)):
         for value, expected in ((healthy_value, False), (alarming_value, True)):
             for node in NODES:

@@ -1,5 +1,6 @@
 /* Implements the administration calls for topics: create, alter, delete, trim, list and describe. */
 #include "client/api/admin/call.h"
+#include "proto/node_id.h"
 #include <openssl/crypto.h>
 
 /* ---- changing topics ---- */
@@ -108,12 +109,20 @@ static const struct flotilla_partition_info *partition_from_metadata(void *resul
                                                                      const Flotilla__PartitionInfo *m)
 {
     struct flotilla_partition_info *p = client_result_alloc(result, sizeof(*p));
+    uint32_t *hosts = client_result_alloc(result, (m->n_replicas + 1) * sizeof(*hosts));
 
     p->index = m->index;
-    p->leader_id = m->leader_id;
+    p->leader_id = host_of_node(m->leader_id);
     p->leader_epoch = m->leader_epoch;
-    p->replicas = m->replicas;
-    p->replica_count = m->n_replicas;
+    p->replicas = hosts;
+    p->replica_count = 0;
+    for (size_t i = 0; i < m->n_replicas; i++) {
+        size_t k = 0;
+        while (k < p->replica_count && hosts[k] != host_of_node(m->replicas[i]))
+            k++;
+        if (k == p->replica_count) /* A replica may be moving between the cores of a host. */
+            hosts[p->replica_count++] = host_of_node(m->replicas[i]);
+    }
     p->replication_factor = wanted_count(m->n_replicas, m->removing_count);
     p->cleaned_offset = -1;
     p->log_start_offset = p->last_stable_offset = p->high_watermark = p->end_offset = p->size_bytes = -1;

@@ -1,6 +1,7 @@
 /* The `flotilla cluster` commands: status, drain, check-stop, upgrade, log-level and throttle. */
 #include "client/cli/commands/commands.h"
 #include "client/cli/util/operation.h"
+#include "proto/node_id.h"
 
 #include <inttypes.h>
 #include <jansson.h>
@@ -50,6 +51,18 @@ static void rack_cell(struct cli_table *table, const json_t *node)
     cli_table_cell(table, "%s", rack[0] != '\0' ? rack : "-");
 }
 
+static void cores_cell(struct cli_table *table, const json_t *node)
+{
+    int64_t cores = cli_member_integer(node, "cores"), wanted = cli_member_integer(node, "wanted_cores");
+    cli_table_cell(table, wanted > 0 && wanted != cores ? "%" PRId64 "/%" PRId64 : "%" PRId64, cores, wanted);
+}
+
+static void busiest_cell(struct cli_table *table, const json_t *node)
+{
+    const json_t *utilization = cli_member(node, "utilization");
+    cli_table_cell(table, utilization != NULL ? "%.0f%%" : "-", 100 * json_number_value(utilization));
+}
+
 static void print_nodes(const json_t *nodes)
 {
     struct cli_column columns[] = {
@@ -61,9 +74,12 @@ static void print_nodes(const json_t *nodes)
         {"REPLICAS", .path = "replicas", .format = COLUMN_NUMBER},
         {"METADATA", .path = "none", .format = COLUMN_OPTIONAL},
         {"RACK", .path = "rack"},
+        {"CORES", .path = "none", .format = COLUMN_OPTIONAL},
+        {"BUSIEST", .path = "none", .format = COLUMN_OPTIONAL},
         {0},
     };
-    enum { ROLE = 6, RACK = 7 }; /* These columns are empty, and thus omitted, unless a node needs them. */
+    /* These columns are empty, and thus omitted, unless a node needs them. */
+    enum { ROLE = 6, RACK, CORES, BUSIEST };
     const json_t *node;
     size_t i;
     json_array_foreach(nodes, i, node)
@@ -72,6 +88,10 @@ static void print_nodes(const json_t *nodes)
             columns[ROLE].cell = role_cell;
         if (cli_member_text(node, "rack")[0] != '\0')
             columns[RACK].cell = rack_cell;
+        if (cli_member_integer(node, "cores") > 1 || cli_member_integer(node, "wanted_cores") > 1) {
+            columns[CORES].cell = cores_cell;
+            columns[BUSIEST].cell = busiest_cell;
+        }
     }
     cli_print_table(nodes, columns);
 }
@@ -201,7 +221,7 @@ uint32_t cli_parse_node(const struct cli_command *self, const char *text)
 {
     char *end;
     unsigned long id = strtoul(text, &end, 10);
-    if (end == text || *end != 0 || id == 0 || id > INT32_MAX) {
+    if (end == text || *end != 0 || id == 0 || id > HOST_ID_MAX) {
         cli_error(self, "\"%s\" is not a node id; `flotilla cluster status` lists the nodes", text);
         return 0;
     }

@@ -215,6 +215,16 @@ static void leader_cell(struct cli_table *table, const json_t *row)
     cli_table_cell(table, leader > 0 ? "%" PRId64 : "none", leader);
 }
 
+/* The API omits the cores if they are all 0. */
+static void cores_cell(struct cli_table *table, const json_t *row)
+{
+    char text[CLI_IDS_TEXT_SIZE];
+    const json_t *cores = cli_member(row, "cores");
+    if (cores != NULL)
+        cli_value_text(cores, text, sizeof(text));
+    cli_table_cell(table, "%s", cores != NULL ? text : "0");
+}
+
 static void in_sync_cell(struct cli_table *table, const json_t *row)
 {
     char text[CLI_IDS_TEXT_SIZE];
@@ -230,9 +240,10 @@ static void empty_cell(struct cli_table *table, const json_t *row)
 
 static void print_partitions(const json_t *rows)
 {
-    bool has_open_transaction = false;
+    bool has_open_transaction = false, has_cores = false;
     const json_t *row;
     for (size_t i = 0; (row = json_array_get(rows, i)) != NULL; i++) {
+        has_cores |= cli_member(row, "cores") != NULL;
         has_open_transaction |=
             cli_member_integer(row, "last_stable_offset") < cli_member_integer(row, "end_offset");
     }
@@ -241,6 +252,7 @@ static void print_partitions(const json_t *rows)
         {"LEADER", .format = COLUMN_NUMBER, .cell = leader_cell},
         {"EPOCH", "leader_epoch", .format = COLUMN_NUMBER},
         {"REPLICAS", .path = "replicas"},
+        {"CORES", .cell = has_cores ? cores_cell : empty_cell},
         {"IN SYNC", .cell = in_sync_cell},
         {"START", "start_offset", .format = COLUMN_NUMBER},
         {"HIGH WATERMARK", "end_offset", .format = COLUMN_NUMBER},

@@ -8,7 +8,8 @@ import { ask } from './dialog.js';
 import { dataTable, whenLoaded } from './widgets.js';
 
 const replicaBadges = row => [...new Set([...row.replicas, ...row.adding])].map(id => {
-  const badge = (tone, text) => html`<span class="badge ${tone}">${text}</span>`;
+  const core = row.cores?.[row.replicas.indexOf(id)];
+  const badge = (tone, text) => html`<span class="badge ${tone}" title=${core !== undefined && `Core ${core}`}>${text}</span>`;
   if (row.adding.includes(id)) return badge('info', `${id} being added`);
   if (row.removing.includes(id)) return badge('info', `${id} being removed`);
   return row.in_sync.includes(id) ? badge('good', id) : badge('warn', `${id} out of sync`);

@@ -42,7 +42,8 @@ bool core_stream_attach(struct core_stream *stream)
 
 static bool is_other_node(const struct core_stream *stream, const struct core_endpoint *e)
 {
-    return e->listed && e != stream->endpoint && (e->node_id == 0 || e->node_id != stream->endpoint->node_id);
+    return e->listed && e != stream->endpoint &&
+           (e->node_id == 0 || !nodes_share_host(e->node_id, stream->endpoint->node_id));
 }
 
 /* The liveness in the metadata is ignored, because it can come from a node that is cut off. */
@@ -51,7 +52,7 @@ void core_stream_seek_other_nodes(struct core_stream *stream)
     struct core *core = stream->core;
 
     for (uint32_t i = 0; i < core->endpoint_count; i++)
-        if (is_other_node(stream, core->endpoints[i]))
+        if (core->endpoints[i]->is_contact && is_other_node(stream, core->endpoints[i]))
             core_endpoint_want(core->endpoints[i]);
 }
 

@@ -96,6 +96,8 @@ static const struct field listed_fields[] = {
         INTEGER("leader_epoch", REQUIRED, "Grows with each new leader."),                                    \
         INTEGER("replicas", REQUIRED | LIST,                                                                 \
                 "The nodes that have a replica, with the preferred leader first."),                          \
+        INTEGER("cores", OPTIONAL | LIST,                                                                    \
+                "The core of each of the replicas on its node, unless all are 0."),                          \
         INTEGER("in_sync", REQUIRED | LIST, "The replicas that are in sync."),                               \
         INTEGER("adding", REQUIRED | LIST, "The replicas that a move is adding."),                           \
         INTEGER("removing", REQUIRED | LIST, "The replicas that a move is removing."),                       \
@@ -209,17 +211,50 @@ static void add_settings(json_t *result, const struct service *s, const struct t
     json_object_set_new(result, "unused", unused);
 }
 
+/* Lists the hosts of the replicas in `changing`, except those on which the replica only changes its core. */
+static json_t *describe_change(const struct partition_meta *p, const struct node_set *changing)
+{
+    json_t *hosts = json_array();
+    for (unsigned i = 0; i < changing->count; i++) {
+        bool stays = false;
+        for (unsigned k = 0; k < p->replica_count; k++)
+            stays |= p->replicas[k] != changing->ids[i] && nodes_share_host(p->replicas[k], changing->ids[i]);
+        if (!stays)
+            json_array_append_new(hosts, json_integer(host_of_node(changing->ids[i])));
+    }
+    return hosts;
+}
+
+/* Returns NULL if all replicas are on core 0. */
+static json_t *describe_cores(const struct partition_meta *p)
+{
+    json_t *cores = json_array();
+    bool is_needed = false;
+    for (unsigned i = 0; i < p->replica_count; i++) {
+        unsigned first = 0;
+        while (!nodes_share_host(p->replicas[first], p->replicas[i]))
+            first++;
+        if (first == i)
+            json_array_append_new(cores, json_integer(core_of_node(p->replicas[i])));
+        is_needed |= first == i && core_of_node(p->replicas[i]) != 0;
+    }
+    if (is_needed)
+        return cores;
+    json_decref(cores);
+    return NULL;
+}
+
 static json_t *describe_partition(const struct service *s, const struct partition_meta *p)
 {
     struct partition_view view;
     struct node_set adding = view_adding(s, p), removing = partition_removing(p);
     view_partition(s, p, &view);
-    return json_pack("{sI sI si so so so so sb}", "partition", (json_int_t)p->index, "leader",
-                     (json_int_t)(view.leader_is_alive ? view.leader_id : 0), "leader_epoch",
-                     (int)view.leader_epoch, "replicas", value_of_ids(p->replicas, p->replica_count),
-                     "in_sync", value_of_ids(view.in_sync, view.in_sync_count), "adding",
-                     value_of_ids(adding.ids, adding.count), "removing",
-                     value_of_ids(removing.ids, removing.count), "pinned", p->is_pinned);
+    return json_pack("{sI sI si so so* so so so sb}", "partition", (json_int_t)p->index, "leader",
+                     (json_int_t)(view.leader_is_alive ? host_of_node(view.leader_id) : 0), "leader_epoch",
+                     (int)view.leader_epoch, "replicas", value_of_ids(p->replicas, p->replica_count), "cores",
+                     describe_cores(p), "in_sync", value_of_ids(view.in_sync, view.in_sync_count), "adding",
+                     describe_change(p, &adding), "removing", describe_change(p, &removing), "pinned",
+                     p->is_pinned);
 }
 
 /* The leaders and the coordinators are asked concurrently. */

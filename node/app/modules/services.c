@@ -7,6 +7,8 @@
 #include "node/archive/restore/restore.h"
 #include "node/service/backup/inspector.h"
 #include "node/service/data/partition_query.h"
+#include "node/service/host/scrape.h"
+#include "node/service/host/siblings.h"
 #include "node/service/monitor/clients.h"
 #include "node/service/monitor/monitor.h"
 #include "node/service/queues/move_tasks/runner.h"
@@ -181,6 +183,11 @@ static void stop_endpoints(struct node *n)
     sqs_server_stop(&n->sqs);
 }
 
+static void stop_scrapes(struct node *n)
+{
+    scrapes_stop(&n->service, node_stop_next, n);
+}
+
 static void stop_contracts(struct node *n)
 {
     contracts_stop(n->service.contracts, node_stop_next, n);
@@ -305,6 +312,8 @@ static const struct module modules[] = {
     {.start = start_endpoints, .stop = stop_endpoints},
     /* Requests use all of the modules above, so they end first. */
     {.stop_service = service_stop},
+    {.start_service = scrapes_start, .stop_async = stop_scrapes},
+    {.start_service = siblings_start, .stop_service = siblings_stop},
     {.stop_async = stop_contracts},
     {.stop_async = stop_registry},
     {.stop_async = stop_decoder},

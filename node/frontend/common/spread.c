@@ -11,6 +11,7 @@
 
 enum {
     RETRY_MS = 1,
+    DEAD_TICKS = 5000 / SPREAD_TICK_MS, /* See spread_has_stuck_core. */
     /* Clients connect as soon as the host is ready, and would stay away from a core that reported it late. */
     STARTING_RETRY_MS = 10,
 };
@@ -83,6 +84,17 @@ void spread_destroy(struct spread *s)
 {
     pthread_mutex_destroy(&s->lock);
     free(s);
+}
+
+bool spread_has_stuck_core(struct spread *s, uint32_t *core)
+{
+    pthread_mutex_lock(&s->lock);
+    *core = 0;
+    while (*core < s->core_count &&
+           (s->cores[*core].member == NULL || s->cores[*core].missed_ticks < DEAD_TICKS))
+        ++*core;
+    pthread_mutex_unlock(&s->lock);
+    return *core < s->core_count;
 }
 
 /* ---- metadata ---- */
@@ -228,7 +240,7 @@ static void watch_cores(struct spread_member *m)
     struct spread *s = m->spread;
     for (struct core *c = s->cores + 1; c < s->cores + s->core_count; c++) {
         pthread_mutex_lock(&s->lock);
-        bool has_stuck = c->missed_ticks < SPREAD_STUCK_TICKS && ++c->missed_ticks == SPREAD_STUCK_TICKS;
+        bool has_stuck = c->missed_ticks < DEAD_TICKS && ++c->missed_ticks == SPREAD_STUCK_TICKS;
         pthread_mutex_unlock(&s->lock);
         for (unsigned i = 0; has_stuck && i < LISTENERS_MAX; i++)
             redirect(&m->ports[i], c);
@@ -400,6 +412,7 @@ struct spread_member *spread_join(const struct spread_options *options)
         m->ports[i] = (struct spread_port){.member = m, .index = i};
     pthread_mutex_lock(&m->spread->lock);
     m->core->member = m;
+    m->core->missed_ticks = 0;
     pthread_mutex_unlock(&m->spread->lock);
     env_timer_start(options->env, &m->tick, SPREAD_TICK_MS * NS_PER_MS, on_tick);
     retry_after(m, STARTING_RETRY_MS);

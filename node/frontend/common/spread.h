@@ -43,6 +43,9 @@ void spread_leave(struct spread_member *m, void (*left)(void *data), void *data)
 /* Records that a client may learn of the core's present metadata. Call it before a response is sent. */
 void spread_note_response(struct spread_member *m);
 
+/* Returns true, and sets `core`, if the loop of a core has not run for 5 s while that of core 0 has. */
+bool spread_has_stuck_core(struct spread *s, uint32_t *core);
+
 struct spread_sink {
     bool (*has_room)(void *data); /* May be NULL. While it returns false, sockets stay in the inbox. */
     /* Takes ownership of the socket, and calls spread_set_connections. */

@@ -1,9 +1,14 @@
 /* Routes the requests of the HTTP port, and handles /livez, /readyz, /stopz, /metrics and /crl/. */
 #include "node/frontend/http/endpoints.h"
+#include "node/config/config.h"
+#include "node/env/host_shared.h"
+#include "node/frontend/common/spread.h"
 #include "node/frontend/http/auth.h"
 #include "node/frontend/http/registry/confluent.h"
 #include "node/service/access/authorize.h"
 #include "node/service/admin/stopping.h"
+#include "node/service/host/host_health.h"
+#include "node/service/host/scrape.h"
 #include "node/service/metadata_view.h"
 #include "node/service/pools.h"
 #include "proto/error.h"
@@ -16,36 +21,77 @@ static void add_text(struct http_response *response, const char *text)
     bytes_append(&response->body, text, strlen(text));
 }
 
-/* Serves /livez. It always succeeds, because being called proves that the event loop runs. */
+/* Serves /livez. Being called proves that this event loop runs. The other cores are not asked over their
+ * links, because a failed link is no reason to restart the host. */
 static bool serve_livez(struct endpoints *e, const struct http_request *request,
                         struct http_response *response)
 {
-    (void)e;
+    const struct host_shared *host = e->service != NULL ? e->service->config->host : NULL;
+    char text[64] = "ok\n";
+    uint32_t core;
     (void)request;
-    add_text(response, "ok\n");
+    if (host != NULL && spread_has_stuck_core(host->spread, &core)) {
+        response->status = 503;
+        snprintf(text, sizeof(text), "the event loop of core %u is stuck\n", (unsigned)core);
+    }
+    add_text(response, text);
     return true;
 }
 
-/* Serves /readyz. The first line of the body is the result, and each further line describes one problem. The
- * problems name nodes and topics, so they are omitted if clients must log in. */
-static bool serve_readyz(struct endpoints *e, const struct http_request *request,
-                         struct http_response *response)
+/* A response that waits for the other cores of the host. */
+struct host_wait {
+    struct endpoints *endpoints;
+    struct http_response *response;
+    bool is_complete;
+    bool prints; /* True if /metrics does not wait, and prints this core's registry instead. */
+    struct metrics_printer printer;
+};
+
+static struct host_wait *begin_wait(struct endpoints *e, struct http_response *response)
+{
+    const struct host_wait wait = {.endpoints = e, .response = response};
+    return response->state = memory_dup(&wait, sizeof(wait));
+}
+
+static void end_wait(struct host_wait *wait)
+{
+    wait->is_complete = true;
+    if (wait->response->waits)
+        http_resume(wait->response);
+}
+
+/* Returns the result of the handler. */
+static bool poll_wait(struct http_response *response)
+{
+    struct host_wait *wait = response->state;
+    if (!wait->is_complete) {
+        http_wait(response);
+        return false;
+    }
+    free(wait);
+    response->state = NULL;
+    return true;
+}
+
+/* The first line of the body is the result, and each further line describes one problem. The problems name
+ * nodes and topics, so they are omitted if clients must log in. `health` is NULL without a service. */
+static void describe_readiness(const struct endpoints *e, const struct host_health *health,
+                               struct http_response *response)
 {
     struct problem_list list = {.count = 0};
     unsigned next = 0;
-    (void)request;
     const char *reason = e->stopping ? "the node is stopping" : NULL;
-    if (e->service == NULL)
+    if (health == NULL)
         reason = "the cluster's metadata is not open yet";
     else
-        view_problems(e->service, &list);
+        host_health_problems(health, &list);
     if (list.count > 0 && list.items[0].severity == SEVERITY_NOT_READY)
         reason = list.items[next++].message;
     if (reason != NULL)
         response->status = 503;
     if (e->access_control == ACCESS_ENFORCE) {
         add_text(response, reason != NULL ? "not ready\n" : "ready\n");
-        return true;
+        return;
     }
     if (reason != NULL)
         add_text(response, "not ready: ");
@@ -55,7 +101,24 @@ static bool serve_readyz(struct endpoints *e, const struct http_request *request
         add_text(response, list.items[next].message);
     }
     add_text(response, "\n");
-    return true;
+}
+
+static void on_health(void *data, const struct host_health *health)
+{
+    struct host_wait *wait = data;
+    describe_readiness(wait->endpoints, health, wait->response);
+    end_wait(wait);
+}
+
+static bool serve_readyz(struct endpoints *e, const struct http_request *request,
+                         struct http_response *response)
+{
+    (void)request;
+    if (response->state == NULL && e->service == NULL)
+        on_health(begin_wait(e, response), NULL);
+    else if (response->state == NULL)
+        host_health_query(e->service, HEALTH_PROBLEMS, on_health, begin_wait(e, response));
+    return poll_wait(response);
 }
 
 /* Serves /stopz and /stopz?host=HOST. It needs no login, so its texts name and count nothing. */
@@ -95,24 +158,44 @@ static void reject_for_memory(struct http_response *response)
     add_text(response, "unread responses to other clients have used up the memory limit; retry later\n");
 }
 
+static void on_scraped(void *data, int status, const void *page, size_t size)
+{
+    struct host_wait *wait = data;
+    if (status != 0) {
+        wait->response->status = 503;
+        add_text(wait->response, "core 0 of the node, which collects its metrics, does not respond\n");
+    } else if (size > wait->response->max_body_bytes) {
+        reject_for_memory(wait->response);
+    } else {
+        bytes_append(&wait->response->body, page, size);
+    }
+    end_wait(wait);
+}
+
 static bool serve_metrics(struct endpoints *e, const struct http_request *request,
                           struct http_response *response)
 {
-    struct metrics_printer *printer = response->state;
+    struct host_wait *wait = response->state;
     (void)request;
-    if (printer == NULL) {
-        printer = response->state = memory_alloc(sizeof(*printer));
-        metrics_print_start(e->metrics, printer);
+    if (wait == NULL) {
+        wait = begin_wait(e, response);
+        wait->prints = e->service == NULL || !scrape_is_merged(e->service);
         response->content_type = "text/plain; version=0.0.4; charset=utf-8";
+        if (wait->prints)
+            metrics_print_start(e->metrics, &wait->printer);
+        else
+            scrape_host(e->service, on_scraped, wait);
     }
-    bool more = metrics_print_some(printer, &response->body);
-    if (more && response->body.size <= response->max_body_bytes)
-        return false;
-    metrics_print_stop(printer);
-    free(printer);
-    if (more)
-        reject_for_memory(response);
-    return true;
+    if (wait->prints) {
+        bool more = metrics_print_some(&wait->printer, &response->body);
+        if (more && response->body.size <= response->max_body_bytes)
+            return false;
+        metrics_print_stop(&wait->printer);
+        if (more)
+            reject_for_memory(response);
+        wait->is_complete = true;
+    }
+    return poll_wait(response);
 }
 
 /* Serves /crl/HASH.crl, the distribution point in the certificates of `flotilla init`. Each CA has its own

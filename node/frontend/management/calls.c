@@ -7,6 +7,7 @@
 #include "node/frontend/management/routes.h"
 #include "node/service/pools.h"
 #include "node/service/queues/definitions.h"
+#include "proto/node_id.h"
 #include "proto/util/memory.h"
 #include <string.h>
 
@@ -269,5 +270,5 @@ void management_copy(json_t *target, const char *to, const json_t *source, const
 
 json_t *management_node_name(json_int_t node_id)
 {
-    return json_sprintf("flotilla@%" JSON_INTEGER_FORMAT, node_id);
+    return json_sprintf("flotilla@%" JSON_INTEGER_FORMAT, (json_int_t)host_of_node((uint32_t)node_id));
 }

@@ -1,6 +1,7 @@
 /* The routes of AMQP connections, channels and consumers. Each node describes its own (clients.h). */
 #include "node/frontend/management/resources.h"
 #include "node/service/metadata_view.h"
+#include "node/service/monitor/clients.h"
 #include <stdlib.h>
 
 /* ---- asking the nodes ---- */
@@ -12,7 +13,7 @@ static void ask_nodes(struct api_call *call, const char *id, bool with_channels,
     struct node_view *nodes = api_allocate(call, view_max_nodes(call->service) * sizeof(*nodes));
     json_t *arguments = json_array();
     for (size_t i = 0, count = view_nodes(call->service, nodes); i < count; i++)
-        if (nodes[i].is_alive && (name == NULL || strtoul(name, NULL, 10) == nodes[i].id))
+        if (nodes[i].is_alive && (name == NULL || clients_node_of_id(name) == nodes[i].id))
             json_array_append_new(
                 arguments, json_pack("{sI sb}", "node", (json_int_t)nodes[i].id, "channels", with_channels));
     management_try_each(call, operation_by_id(id), arguments, next);

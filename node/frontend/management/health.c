@@ -3,6 +3,7 @@
 #include "node/config/config.h"
 #include "node/frontend/management/resources.h"
 #include "node/service/addresses.h"
+#include "node/service/host/host_health.h"
 #include "node/service/metadata_view.h"
 #include <strings.h>
 
@@ -16,13 +17,18 @@ static void report(struct api_call *call, bool is_ok, const char *reason, json_t
     api_respond_with(call, is_ok ? 200 : 503, result);
 }
 
+static void on_health(void *call, const struct host_health *health)
+{
+    struct problem_list list = {.count = 0};
+    host_health_problems(health, &list);
+    report(call, list.count == 0 || list.items[0].severity != SEVERITY_NOT_READY,
+           "the node is not ready; see flotilla cluster status", NULL);
+}
+
 /* Like /readyz, this needs no right and names nothing. */
 static void check_ready(struct api_call *call)
 {
-    struct problem_list list = {.count = 0};
-    view_problems(call->service, &list);
-    report(call, list.count == 0 || list.items[0].severity != SEVERITY_NOT_READY,
-           "the node is not ready; see flotilla cluster status", NULL);
+    host_health_query(call->service, HEALTH_PROBLEMS, on_health, call);
 }
 
 static void on_vhost_found(struct definition_req *req, int status)
@@ -60,7 +66,7 @@ static void on_cluster(struct api_call *call, json_t *cluster)
 
 static void on_cluster_for_node(struct api_call *call, json_t *cluster)
 {
-    report_alarms(call, cluster, call->service->config->node_id);
+    report_alarms(call, cluster, host_of_node(call->service->config->node_id));
 }
 
 static void check_alarms(struct api_call *call)
@@ -85,7 +91,8 @@ static void on_stop_checked(struct api_call *call, json_t *check)
 
 static void check_quorum(struct api_call *call)
 {
-    management_run(call, "checkStop", json_pack("{sI}", "node", (json_int_t)call->service->config->node_id),
+    management_run(call, "checkStop",
+                   json_pack("{sI}", "node", (json_int_t)host_of_node(call->service->config->node_id)),
                    on_stop_checked);
 }
 
@@ -95,7 +102,7 @@ static void check_port(struct api_call *call)
 {
     uint32_t count;
     const struct endpoint *listeners =
-        service_node_listeners(call->session, call->service->config->node_id, &count);
+        service_node_listeners(call->session, host_of_node(call->service->config->node_id), &count);
     json_int_t port = api_integer(call, "port", 0);
     bool is_found = false;
     for (size_t i = 0; i < count; i++)
@@ -108,7 +115,7 @@ static void check_protocol(struct api_call *call)
 {
     uint32_t count;
     const struct endpoint *listeners =
-        service_node_listeners(call->session, call->service->config->node_id, &count);
+        service_node_listeners(call->session, host_of_node(call->service->config->node_id), &count);
     const char *given = api_string(call, "protocol", "");
     const char *wanted = strcasecmp(given, "amqp091") == 0 || strcasecmp(given, "amqp0-9-1") == 0 ? "amqp"
                          : strcasecmp(given, "amqps") == 0                                        ? "amqp/ssl"

@@ -11,7 +11,7 @@ static json_t *describe_state(struct api_call *call)
 {
     struct node_view *nodes = memory_alloc(view_max_nodes(call->service) * sizeof(*nodes));
     json_t *state = json_object();
-    for (size_t i = 0, count = view_nodes(call->service, nodes); i < count; i++)
+    for (size_t i = 0, count = view_hosts(call->service, nodes); i < count; i++)
         json_object_set_new(state, json_string_value(api_keep(call, management_node_name(nodes[i].id))),
                             json_string(nodes[i].is_alive ? "running" : "nodedown"));
     free(nodes);

@@ -19,7 +19,7 @@ enum { POLL_INTERVAL_MS = 1000 };
 static void digest_node(void *data, const struct node_meta *node)
 {
     uint32_t *digest = data;
-    for (unsigned i = 0; i < node->listener_count; i++) {
+    for (unsigned i = 0; core_of_node(node->id) == 0 && i < node->listener_count; i++) {
         const struct endpoint *e = &node->listeners[i];
         if (e->protocol != LISTENER_NATS)
             continue;
@@ -49,7 +49,7 @@ static void add_url(void *data, const struct node_meta *node)
     struct url_list *list = data;
     char url[ADDRESS_TEXT_SIZE];
     struct node_address address = service_node_address(list->session, node->id, LISTENER_NATS);
-    if (address.port != 0)
+    if (address.port != 0 && core_of_node(node->id) == 0) /* The cores of a host share the port. */
         json_array_append_new(list->urls, json_string(address_format(address.host, address.port, url)));
 }
 
@@ -72,7 +72,7 @@ static json_t *describe_node(const struct connection *base)
     const struct node_config *config = base->server->config;
     const struct endpoint *listener = &base->listener->config->advertised;
     char name[32], client_host[SESSION_PEER_SIZE];
-    snprintf(name, sizeof(name), "flotilla-%u", config->node_id);
+    snprintf(name, sizeof(name), "flotilla-%u", host_of_node(config->node_id));
     session_peer_host(&base->session, client_host);
     json_t *info = json_object();
     json_object_set_new(info, "server_id", json_string(name));

@@ -10,6 +10,7 @@
 #include "node/service/access/imported_users.h"
 #include "node/service/metadata_view.h"
 #include "proto/error.h"
+#include "proto/node_id.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdarg.h>
@@ -129,7 +130,7 @@ static struct change *begin(const struct session *session, struct admin_req *req
     int status = check_call(session, right);
     if (status == ERR_CLUSTER_DENIED)
         reject(c, status, "user %.100s lacks the right to %s on this cluster, according to node %u",
-               session->user, acl_operation_name(right), session->service->config->node_id);
+               session->user, acl_operation_name(right), host_of_node(session->service->config->node_id));
     else if (status == ERR_NOT_READY)
         reject(c, status, "this node has not loaded its users and ACLs yet; try again");
     else if (status != 0)

@@ -12,9 +12,9 @@
 #include "node/cluster/recovery/recovery.h"
 #include "node/config/config.h"
 #include "node/partition/partition.h"
-#include "node/rpc/rpc.h"
 #include "node/service/access/access.h"
 #include "node/service/access/authorize.h"
+#include "node/service/admin/control.h"
 #include "node/service/creators.h"
 #include "node/service/metadata_view.h"
 #include "node/service/router.h"
@@ -29,7 +29,6 @@
 enum {
     TIMEOUT_DEFAULT_MS = 30 * 1000,
     TIMEOUT_MAX_MS = 10 * 60 * 1000,
-    BLOCKED_PEERS_MAX = CLUSTER_NODES_MAX
 };
 
 uint64_t admin_timeout_ms(uint64_t requested_ms)
@@ -573,38 +572,17 @@ void admin_recover_cluster(const struct session *session, struct admin_req *req,
                     admin_timeout_ms(req->timeout_ms), on_done);
 }
 
-static int apply_control(const struct session *session, const struct node_control *control,
-                         const char **message)
-{
-    struct service *s = session->service;
-    bool sets_level = control->log_level[0] != '\0';
-    int level = sets_level ? log_level_parse(control->log_level) : 0;
-    if (!session->is_local) {
-        *message = "node control is allowed from the node's own machine only (loopback)";
-        return ERR_PERMISSION;
-    }
-    /* Requiring a loopback connection is not enough, because it may come through a proxy or a tunnel. */
-    if (control->set_blocked_peers && !s->config->allow_fault_injection) {
-        *message = "blocking peers requires a node that was started with allow-fault-injection";
-        return ERR_PERMISSION;
-    }
-    if (level < 0) {
-        *message = "log_level must be trace, debug, info, warn or error";
-        return ERR_INVALID_ARGUMENT;
-    }
-    if (control->set_blocked_peers && control->blocked_peer_count > BLOCKED_PEERS_MAX)
-        return ERR_TOO_LARGE;
+struct control_call {
+    struct service *service;
+    struct admin_req *req;
+};
 
-    if (sets_level) {
-        logger_set_level(s->logger, (enum log_level)level);
-        LOG(s->logger, LOG_INFO, "log level changed", "log_level=%s", control->log_level);
-    }
-    if (control->set_blocked_peers) {
-        rpc_block_peers(s->rpc, control->blocked_peers, (unsigned)control->blocked_peer_count);
-        LOG(s->logger, LOG_WARN, "traffic with peers blocked by request", "blocked=%zu",
-            control->blocked_peer_count);
-    }
-    return 0;
+static void on_cores_controlled(void *data, const struct sibling_result *results, size_t count)
+{
+    const struct control_call *c = data;
+    char message[200] = "";
+    int status = siblings_check(results, count, message, sizeof(message));
+    finish_locally(c->service, c->req, status, message);
 }
 
 void admin_control_node(const struct session *session, struct admin_req *req,
@@ -616,8 +594,22 @@ void admin_control_node(const struct session *session, struct admin_req *req,
     char detail[96];
     snprintf(detail, sizeof(detail), "log_level=%.16s%s", control->log_level,
              control->set_blocked_peers ? " set_blocked_peers=true" : "");
-    audit_node(session, req, "control-node", s->config->node_id, detail);
+    audit_node(session, req, "control-node", host_of_node(s->config->node_id), detail);
     const char *message = "";
-    int status = apply_control(session, control, &message);
-    finish_locally(s, req, status, message);
+    int status = control_check(session, control, &message);
+    if (status != 0) {
+        finish_locally(s, req, status, message);
+        return;
+    }
+    Flotilla__Monitor__SiblingRequest request = FLOTILLA__MONITOR__SIBLING_REQUEST__INIT;
+    request.kind = FLOTILLA__MONITOR__SIBLING_REQUEST__KIND__CONTROL;
+    request.log_level = (char *)(uintptr_t)control->log_level;
+    request.set_blocked_peers = control->set_blocked_peers;
+    request.blocked_peers = (uint32_t *)(uintptr_t)control->blocked_peers;
+    request.n_blocked_peers = control->set_blocked_peers ? control->blocked_peer_count : 0;
+    control_apply(s, &request);
+    req->scratch = memory_alloc(sizeof(struct control_call));
+    *(struct control_call *)req->scratch = (struct control_call){s, req};
+    siblings_ask(s, siblings_cores(s), &request, SIBLINGS_COMMAND_TIMEOUT_MS, on_cores_controlled,
+                 req->scratch);
 }

@@ -170,8 +170,8 @@ struct node_control {
     const uint32_t *blocked_peers; /* All traffic with these nodes is dropped. Only for tests. */
     size_t blocked_peer_count;
 };
-/* Applies `control` to this node. Fails with ERR_PERMISSION if the client is on another machine, or if peers
- * are to be blocked and the node does not allow fault injection. */
+/* Applies `control` to all cores of this host. Fails with ERR_PERMISSION if the client is on another machine,
+ * or if peers are to be blocked and the node does not allow fault injection. */
 void admin_control_node(const struct session *session, struct admin_req *req,
                         const struct node_control *control, admin_cb cb);
 

@@ -7,8 +7,11 @@
 #include "node/service/service.h"
 #include "node/storage/throttle.h"
 #include "proto/error.h"
+#include "proto/node_id.h"
+#include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 static bool is_in_range(uint64_t limit)
 {
@@ -18,19 +21,15 @@ static bool is_in_range(uint64_t limit)
 static void audit_limits(const struct session *session, const struct throttle_limits *limits)
 {
     char node[16], detail[64];
-    snprintf(node, sizeof(node), "%" PRIu32, session->service->config->node_id);
+    snprintf(node, sizeof(node), "%" PRIu32, host_of_node(session->service->config->node_id));
     snprintf(detail, sizeof(detail), "min=%" PRIu64 " max=%" PRIu64, limits->min, limits->max);
     access_change_end(access_change_begin(session, "throttle-node", "node", node, detail), 0);
 }
 
-int admin_throttle(const struct session *session, uint64_t min, uint64_t max,
-                   struct background_io_state *state, const char **message)
+static int check(const struct session *session, uint64_t min, uint64_t max, const char **message)
 {
-    struct throttle *t = session->service->throttle;
-    struct throttle_limits limits = {min != 0 ? min : t->configured_min, max != 0 ? max : t->limits.max};
-    bool changes = min != 0 || max != 0;
-
-    int denial = authorize(session, changes ? ACL_ALTER : ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME);
+    int denial =
+        authorize(session, min != 0 || max != 0 ? ACL_ALTER : ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME);
     if (denial != 0) {
         *message = error_text(denial);
         return denial;
@@ -39,16 +38,66 @@ int admin_throttle(const struct session *session, uint64_t min, uint64_t max,
         *message = "a throttle limit must be between 1MiB and 64GiB per second";
         return ERR_INVALID_ARGUMENT;
     }
-    if (min > limits.max) {
+    if (min > (max != 0 ? max : session->service->throttle->limits.max)) {
         *message = "the minimum exceeds the maximum; raise the maximum as well";
         return ERR_INVALID_ARGUMENT;
     }
-    if (changes) {
-        throttle_set_limits(t, limits);
-        audit_limits(session, &t->limits);
-        LOG(session->service->logger, LOG_INFO, "throttle limits changed",
-            "min=%" PRIu64 " max=%" PRIu64 " client=%s", t->limits.min, t->limits.max, session->peer);
-    }
-    *state = (struct background_io_state){t->limits.min, t->limits.max, throttle_rate(t)};
     return 0;
+}
+
+void background_io_apply(struct service *s, const Flotilla__Monitor__SiblingRequest *request,
+                         Flotilla__Monitor__SiblingResponse *response)
+{
+    struct throttle *t = s->throttle;
+    uint64_t min = request->throttle_min, max = request->throttle_max;
+    if (min != 0 || max != 0)
+        throttle_set_limits(
+            t, (struct throttle_limits){min != 0 ? min : t->configured_min, max != 0 ? max : t->limits.max});
+    response->throttle_rate = throttle_rate(t);
+}
+
+struct throttle_call {
+    background_io_cb cb;
+    void *data;
+    struct background_io_state state;
+};
+
+/* Each core has the host's limits, and uses its share of its rate. The host's rate is therefore the mean. */
+static void on_cores_throttled(void *data, const struct sibling_result *results, size_t count)
+{
+    struct throttle_call *c = data;
+    char message[200] = "";
+    int status = siblings_check(results, count, message, sizeof(message));
+    for (size_t i = 0; status == 0 && i < count; i++)
+        c->state.rate += results[i].response->throttle_rate;
+    c->state.rate /= count + 1;
+    c->cb(c->data, status, status == 0 ? &c->state : NULL, message);
+    free(c);
+}
+
+void admin_throttle(const struct session *session, uint64_t min, uint64_t max, background_io_cb cb,
+                    void *data)
+{
+    Flotilla__Monitor__SiblingRequest request = FLOTILLA__MONITOR__SIBLING_REQUEST__INIT;
+    Flotilla__Monitor__SiblingResponse own = FLOTILLA__MONITOR__SIBLING_RESPONSE__INIT;
+    struct service *s = session->service;
+    const struct throttle_limits *limits = &s->throttle->limits;
+    const char *message;
+    int status = check(session, min, max, &message);
+    if (status != 0) {
+        cb(data, status, NULL, message);
+        return;
+    }
+    request.kind = FLOTILLA__MONITOR__SIBLING_REQUEST__KIND__THROTTLE;
+    request.throttle_min = min;
+    request.throttle_max = max;
+    background_io_apply(s, &request, &own);
+    if (min != 0 || max != 0) {
+        audit_limits(session, limits);
+        LOG(s->logger, LOG_INFO, "throttle limits changed", "min=%" PRIu64 " max=%" PRIu64 " client=%s",
+            limits->min, limits->max, session->peer);
+    }
+    const struct throttle_call call = {cb, data, {limits->min, limits->max, own.throttle_rate}};
+    siblings_ask(s, siblings_cores(s), &request, SIBLINGS_COMMAND_TIMEOUT_MS, on_cores_throttled,
+                 memory_dup(&call, sizeof(call)));
 }

@@ -1,9 +1,9 @@
-/* Reads and changes this node's limits for background I/O (storage/throttle.h). A change is not persistent: a
+/* Reads and changes this host's limits for background I/O (storage/throttle.h). A change is not persistent: a
  * restart restores the configured limits. */
 #ifndef SERVICE_ADMIN_BACKGROUND_IO_H
 #define SERVICE_ADMIN_BACKGROUND_IO_H
 
-#include "node/service/session.h"
+#include "node/service/host/siblings.h"
 
 #include <stdint.h>
 
@@ -14,10 +14,16 @@ struct background_io_state {
     uint64_t rate; /* The current limit, between `min` and `max`. */
 };
 
-/* Sets the limits and fills `state`; 0 leaves a limit unchanged. A maximum below the minimum also
- * lowers the minimum in effect, until the maximum is raised again. Returns 0, or ERR_CLUSTER_DENIED or
- * ERR_INVALID_ARGUMENT with a static `message` and nothing changed. */
-int admin_throttle(const struct session *session, uint64_t min, uint64_t max,
-                   struct background_io_state *state, const char **message);
+/* `state` and `message` are valid during the call. `state` is NULL after an error. */
+typedef void (*background_io_cb)(void *data, int status, const struct background_io_state *state,
+                                 const char *message);
+/* Sets the limits on all cores; 0 leaves a limit unchanged. A maximum below the minimum also lowers the
+ * minimum in effect, until the maximum is raised again. After ERR_CLUSTER_DENIED or ERR_INVALID_ARGUMENT,
+ * nothing has changed. `cb` runs exactly once, possibly before this function returns. */
+void admin_throttle(const struct session *session, uint64_t min, uint64_t max, background_io_cb cb,
+                    void *data);
+/* Applies a valid request to this core. */
+void background_io_apply(struct service *s, const Flotilla__Monitor__SiblingRequest *request,
+                         Flotilla__Monitor__SiblingResponse *response);
 
 #endif

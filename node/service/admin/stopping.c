@@ -2,6 +2,7 @@
 #include "node/service/admin/stopping.h"
 #include "node/cluster/cluster.h"
 #include "node/service/access/authorize.h"
+#include "proto/node_id.h"
 #include <strings.h>
 
 int stopping_check(const struct session *session, uint32_t node_id, struct stop_check *check)
@@ -16,7 +17,7 @@ static uint32_t node_on_host(const struct cluster *c, const char *host)
     uint32_t id = 0;
     for (unsigned i = 0; i < cluster_peer_count(c); i++) {
         struct cluster_peer peer = cluster_peer_at(c, i);
-        if (strcasecmp(peer.host, host) != 0)
+        if (core_of_node(peer.id) != 0 || strcasecmp(peer.host, host) != 0)
             continue;
         if (id != 0)
             return 0;
@@ -28,7 +29,8 @@ static uint32_t node_on_host(const struct cluster *c, const char *host)
 int stopping_probe(const struct service *s, const char *host, struct stop_check *check)
 {
     const struct cluster *c = s->cluster;
-    int rv = cluster_check_stop(c, host != NULL ? node_on_host(c, host) : cluster_self(c), check);
+    int rv =
+        cluster_check_stop(c, host != NULL ? node_on_host(c, host) : host_of_node(cluster_self(c)), check);
     check->example[0] = '\0';
     return rv;
 }

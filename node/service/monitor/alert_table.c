@@ -1,5 +1,6 @@
 /* Implements the states of the alerts; see alert_table.h. */
 #include "node/service/monitor/alert_table.h"
+#include "proto/node_id.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -10,7 +11,7 @@ static void write_subject(const struct alert_condition *c, char subject[ALERT_SU
     if (scope == ALERT_ON_CLUSTER)
         snprintf(subject, ALERT_SUBJECT_SIZE, "cluster");
     else if (scope == ALERT_ON_NODE)
-        snprintf(subject, ALERT_SUBJECT_SIZE, "node %" PRIu32, c->node_id);
+        snprintf(subject, ALERT_SUBJECT_SIZE, "node %" PRIu32, host_of_node(c->node_id));
     else if (scope == ALERT_ON_GROUP)
         snprintf(subject, ALERT_SUBJECT_SIZE, "group %s", c->name);
     else if (strcmp(c->vhost, "/") == 0)
@@ -41,7 +42,7 @@ static struct alert_entry *add(struct alert_table *t, const struct alert_rule *r
         return NULL;
     struct alert_entry *e = memory_zalloc(sizeof(*e));
     e->alert.rule = rule;
-    e->alert.node_id = c->node_id;
+    e->alert.node_id = host_of_node(c->node_id);
     snprintf(e->alert.vhost, ALERT_NAME_SIZE, "%s", rule->scope == ALERT_ON_QUEUE ? c->vhost : "");
     snprintf(e->alert.name, ALERT_NAME_SIZE, "%s", has_name ? c->name : "");
     write_subject(c, e->alert.subject);
@@ -61,8 +62,15 @@ void alert_table_observe(struct alert_table *t, const struct alert_condition *co
     HASH_FIND_STR(t->entries, key, e);
     if (e == NULL && (e = add(t, rule, condition)) == NULL)
         return;
+    bool is_on_node = rule->scope == ALERT_ON_NODE;
+    if (is_on_node && e->holds)
+        return;
     e->holds = true;
-    snprintf(e->alert.message, sizeof(e->alert.message), "%s", condition->message);
+    if (is_on_node && core_of_node(condition->node_id) != 0)
+        snprintf(e->alert.message, sizeof(e->alert.message), "core %" PRIu32 ": %s",
+                 core_of_node(condition->node_id), condition->message);
+    else
+        snprintf(e->alert.message, sizeof(e->alert.message), "%s", condition->message);
 }
 
 static enum alert_state next_state(const struct alert_entry *e, uint64_t now_ms)

@@ -52,7 +52,7 @@ static inline bool alert_is_shown(const struct alert_entry *entry)
 }
 
 /* Ignores an unknown code, and a new alert beyond the limit. Queues and groups can fill only half of the
- * table. */
+ * table. The cores of a host share one alert, which has the message of the first. */
 void alert_table_observe(struct alert_table *t, const struct alert_condition *condition);
 /* `now_ms` is monotonic, and `time_ms` is the cluster's clock. */
 void alert_table_evaluate(struct alert_table *t, uint64_t now_ms, int64_t time_ms);

@@ -4,6 +4,7 @@
 #include "node/service/access/access.h"
 #include "node/service/access/authorize.h"
 #include "proto/error.h"
+#include "proto/node_id.h"
 #include "proto/schema/client_monitor.pb-c.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
@@ -41,11 +42,22 @@ void clients_close(struct service *s, uint64_t session_id, const char *reason)
     }
 }
 
-/* An id is NODE-PROCESS-SESSION. The random middle part keeps an old id from matching after a restart. */
+/* An id is HOST-PROCESS-SESSION, with .CORE after the host unless that is 0. The random middle part keeps an
+ * old id from matching after a restart. */
 void clients_format_id(const struct service *s, uint64_t session_id, char id[CLIENTS_ID_SIZE])
 {
-    snprintf(id, ID_SIZE, "%" PRIu32 "-%08" PRIx32 "-%" PRIu64, s->config->node_id,
+    char core[12] = "";
+    if (core_of_node(s->config->node_id) != 0)
+        snprintf(core, sizeof(core), ".%" PRIu32, core_of_node(s->config->node_id) % HOST_CORES_MAX);
+    snprintf(id, ID_SIZE, "%" PRIu32 "%.3s-%08" PRIx32 "-%" PRIu64, host_of_node(s->config->node_id), core,
              (uint32_t)rpc_session(s->rpc), session_id);
+}
+
+uint32_t clients_node_of_id(const char *id)
+{
+    char *end;
+    unsigned long host = strtoul(id, &end, 10), core = *end == '.' ? strtoul(end + 1, NULL, 10) : 0;
+    return host <= HOST_ID_MAX && core < HOST_CORES_MAX ? node_id_of((uint32_t)host, (uint32_t)core) : 0;
 }
 
 static const char *id_of(const struct client_entry *entry, char id[ID_SIZE])
@@ -73,7 +85,7 @@ static Flotilla__Monitor__Connection *describe(const struct client_entry *entry)
     Flotilla__Monitor__Connection *c = memory_alloc(sizeof(*c));
     flotilla__monitor__connection__init(c);
     c->id = memory_strdup(id_of(entry, id));
-    c->node_id = session->service->config->node_id;
+    c->node_id = host_of_node(session->service->config->node_id);
     c->protocol = memory_strdup(session->frontend);
     c->listener = memory_strdup(session->listener);
     c->peer = memory_strdup(session->peer);
@@ -139,7 +151,8 @@ static void release_listing(struct listing *l)
     page.missing_nodes = missing;
     for (const struct node_listing *n = l->nodes; n < l->nodes + l->node_count; n++) {
         if (n->page == NULL) {
-            missing[page.n_missing_nodes++] = n->id;
+            if (page.n_missing_nodes == 0 || missing[page.n_missing_nodes - 1] != host_of_node(n->id))
+                missing[page.n_missing_nodes++] = host_of_node(n->id);
             continue;
         }
         for (size_t i = 0; i < n->page->n_connections && page.n_connections < l->limit; i++)
@@ -161,6 +174,14 @@ static void on_listed(struct rpc_request *req, int status, const struct rpc_rece
     release_listing(req->data);
 }
 
+static int compare_by_host(const void *a, const void *b)
+{
+    uint32_t x = ((const struct node_listing *)a)->id, y = ((const struct node_listing *)b)->id;
+    if (!nodes_share_host(x, y))
+        return host_of_node(x) < host_of_node(y) ? -1 : 1;
+    return (x > y) - (x < y);
+}
+
 void clients_list(const struct session *session, const char *search, uint32_t skip, uint32_t limit,
                   clients_list_cb cb, void *data)
 {
@@ -179,9 +200,11 @@ void clients_list(const struct session *session, const char *search, uint32_t sk
     unsigned count = cluster_peer_count(s->cluster);
     struct listing *l = memory_zalloc(sizeof(*l) + count * sizeof(l->nodes[0]));
     *l = (struct listing){cb, data, skip, limit, .pending = 1, .node_count = count};
+    for (unsigned i = 0; i < count; i++)
+        l->nodes[i].id = cluster_peer_at(s->cluster, i).id;
+    qsort(l->nodes, count, sizeof(l->nodes[0]), compare_by_host);
     for (unsigned i = 0; i < count; i++) {
         struct node_listing *n = &l->nodes[i];
-        n->id = cluster_peer_at(s->cluster, i).id;
         n->request.data = l;
         if (n->id == s->config->node_id)
             n->page = list_local(s, &request);
@@ -260,7 +283,7 @@ void clients_disconnect(const struct session *session, const char *id,
     struct disconnection *d = memory_alloc(sizeof(*d));
     *d = (struct disconnection){
         {.data = data}, access_change_begin(session, "close-connection", "connection", id, ""), cb};
-    uint32_t node_id = (uint32_t)strtoul(id, NULL, 10);
+    uint32_t node_id = clients_node_of_id(id);
     if (node_id == s->config->node_id || !cluster_has_peer(s->cluster, node_id) || strlen(id) >= ID_SIZE) {
         on_disconnected(&d->request, disconnect_local(s, id), NULL);
         return;

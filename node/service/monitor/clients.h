@@ -37,13 +37,15 @@ enum { CLIENTS_PAGE_MAX = 1000, CLIENTS_SKIP_MAX = 20000, CLIENTS_TEXT_MAX = 255
 
 /* Writes the id under which the session's connection is listed. */
 void clients_format_id(const struct service *s, uint64_t session_id, char id[CLIENTS_ID_SIZE]);
+/* Returns the node that an id names, or 0. */
+uint32_t clients_node_of_id(const char *id);
 
 struct Flotilla__Monitor__ConnectionsResponse;
 /* `page` (client_monitor.proto) is valid during the call, and NULL after an error. */
 typedef void (*clients_list_cb)(void *data, int status,
                                 const struct Flotilla__Monitor__ConnectionsResponse *page);
 /* Lists the connections whose protocol, listener, address, user or client id contains `search` in either
- * case, by node and then oldest first. A node that does not respond within half a second is reported as
+ * case, by host, core and then oldest first. A node that does not respond within half a second is reported as
  * missing. Needs the right to describe the cluster. `cb` runs exactly once, possibly before this function
  * returns. */
 void clients_list(const struct session *session, const char *search, uint32_t skip, uint32_t limit,

@@ -9,8 +9,10 @@
 #include "proto/error.h"
 #include "proto/schema/monitor_peer.pb-c.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
+#include <math.h>
 #include <stdio.h>
 
 enum {
@@ -49,6 +51,7 @@ struct monitor {
     struct event_writer *events;
     unsigned firing[2]; /* Indexed by is_error. */
     struct metric firing_metrics[2];
+    struct metric cores_metric, wanted_cores_metric, utilization_metric;
     char definitions_failure[ALERT_MESSAGE_SIZE - 40]; /* Empty if there is none. */
 };
 
@@ -294,6 +297,24 @@ static bool is_down(const struct monitor *m, const struct member *member)
     return was_up || (uptime_ms(m) >= STARTUP_MS && (node == NULL || node->state != NODE_JOINING));
 }
 
+/* A host is down only if all its cores are. */
+static void observe_down(struct monitor *m, uint32_t node_id)
+{
+    char message[64];
+    uint32_t host_id = host_of_node(node_id);
+    const struct node_meta *node = view_node(m->service, node_id);
+    if (view_live_core(m->service, host_id) == 0) {
+        if (node_id == host_id)
+            alert_table_observe(&m->alerts,
+                                &(struct alert_condition){"node_down", "the node is down or unreachable",
+                                                          .node_id = host_id});
+    } else if (node != NULL) { /* A core that has been removed stops on purpose. */
+        snprintf(message, sizeof(message), "core %" PRIu32 " does not respond", core_of_node(node_id));
+        alert_table_observe(&m->alerts,
+                            &(struct alert_condition){"core_unresponsive", message, .node_id = host_id});
+    }
+}
+
 static void evaluate_alerts(struct monitor *m)
 {
     const struct service *s = m->service;
@@ -303,9 +324,7 @@ static void evaluate_alerts(struct monitor *m)
         const struct member *member = member_at(m, i);
         const Flotilla__Monitor__Report *report = current_report(m, member);
         if (is_down(m, member))
-            alert_table_observe(&m->alerts,
-                                &(struct alert_condition){"node_down", "the node is down or unreachable",
-                                                          .node_id = member->id});
+            observe_down(m, member->id);
         if (report == NULL)
             continue;
         under_replicated += report->under_replicated;
@@ -326,15 +345,18 @@ static void on_alert_changed(void *data, const struct alert *alert, bool fires)
 {
     struct monitor *m = data;
     char subject[ALERT_SUBJECT_SIZE];
-    logger_quote(subject, sizeof(subject), alert->subject);
-    if (fires) {
+    if (fires)
         m->firing[alert->rule->is_error]++;
-        LOG(m->service->logger, LOG_INFO, "an alert fires", "code=%s subject=%s", alert->rule->code, subject);
-    } else {
+    else
         m->firing[alert->rule->is_error]--;
+    if (core_of_node(m->service->config->node_id) != 0) /* The cores share one log. */
+        return;
+    logger_quote(subject, sizeof(subject), alert->subject);
+    if (fires)
+        LOG(m->service->logger, LOG_INFO, "an alert fires", "code=%s subject=%s", alert->rule->code, subject);
+    else
         LOG(m->service->logger, LOG_INFO, "an alert is resolved", "code=%s subject=%s", alert->rule->code,
             subject);
-    }
 }
 
 /* ---- life cycle ---- */
@@ -362,6 +384,40 @@ static double read_firing(void *data)
     return *(const unsigned *)data;
 }
 
+static double read_cores(void *data)
+{
+    const struct service *s = data;
+    unsigned count = 0;
+    for (uint32_t core = 0; !s->is_stopped && core < HOST_CORES_MAX; core++)
+        count += view_node_is_alive(s, node_id_of(host_of_node(s->config->node_id), core));
+    return count;
+}
+
+static double read_wanted_cores(void *data)
+{
+    return (double)max_u64(1, ((const struct service *)data)->config->cores);
+}
+
+static double read_utilization(void *data)
+{
+    const struct observer *o = data;
+    return o->utilization_permille != 0 ? o->utilization_permille / 1000.0 : NAN;
+}
+
+static void add_core_metrics(struct monitor *m)
+{
+    struct service *s = m->service;
+    char labels[32];
+    snprintf(labels, sizeof(labels), "core=\"%" PRIu32 "\"", core_of_node(s->config->node_id));
+    metrics_add_gauge(s->metrics, &m->cores_metric, "flotilla_cores",
+                      "Cores of this node that run and respond.", "", read_cores, s);
+    metrics_add_gauge(s->metrics, &m->wanted_cores_metric, "flotilla_cores_wanted", "The setting cores.", "",
+                      read_wanted_cores, s);
+    metrics_add_gauge(s->metrics, &m->utilization_metric, "flotilla_event_loop_utilization_ratio",
+                      "Share of the last 5 s in which the event loop of a core was busy.", labels,
+                      read_utilization, &m->observer);
+}
+
 struct monitor *monitor_create(struct service *s)
 {
     struct monitor *m = memory_zalloc(sizeof(*m));
@@ -375,6 +431,7 @@ struct monitor *monitor_create(struct service *s)
                           "Built-in alerts of the whole cluster that fire, by severity.",
                           is_error ? "severity=\"error\"" : "severity=\"warning\"", read_firing,
                           &m->firing[is_error]);
+    add_core_metrics(m);
     rpc_set_request_handler(s->rpc, RPC_REQUEST_REPORT, on_report, m);
     rpc_set_request_handler(s->rpc, RPC_REQUEST_HISTORY, on_history_request, m);
     env_timer_start(s->env, &m->tick, TICK_MS * NS_PER_MS, on_tick);
@@ -396,6 +453,9 @@ void monitor_destroy(struct monitor *m)
         remove_member(m, m->members);
     metrics_remove(&m->firing_metrics[false]);
     metrics_remove(&m->firing_metrics[true]);
+    metrics_remove(&m->cores_metric);
+    metrics_remove(&m->wanted_cores_metric);
+    metrics_remove(&m->utilization_metric);
     event_writer_destroy(m->events);
     alert_table_close(&m->alerts);
     series_table_close(&m->series);
@@ -421,6 +481,18 @@ static int authorize_query(const struct session *session)
     return authorize(session, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME);
 }
 
+void monitor_health(const struct service *s, struct cluster_status *status)
+{
+    observer_refresh(&s->monitor->observer);
+    *status = s->monitor->observer.status;
+    status->uptime_ms = uptime_ms(s->monitor);
+}
+
+uint32_t monitor_utilization_permille(const struct service *s)
+{
+    return s->monitor->observer.utilization_permille;
+}
+
 int monitor_cluster_status(const struct session *session, struct cluster_status *status,
                            struct node_view *nodes, size_t node_count)
 {
@@ -428,9 +500,7 @@ int monitor_cluster_status(const struct session *session, struct cluster_status 
     int denial = authorize_query(session);
     if (denial != 0)
         return denial;
-    observer_refresh(o);
-    *status = o->status;
-    status->uptime_ms = uptime_ms(session->service->monitor);
+    monitor_health(session->service, status);
     for (struct node_view *node = nodes; node < nodes + node_count; node++) {
         for (const struct node_view *counted = o->nodes; counted < o->nodes + o->node_count; counted++) {
             if (counted->id != node->id)
@@ -443,22 +513,36 @@ int monitor_cluster_status(const struct session *session, struct cluster_status 
     return 0;
 }
 
-static struct node_figures figures_of(const struct monitor *m, const struct member *member)
+/* The disk and the memory are those of the process, so one core's report suffices for them. */
+static void add_core(const struct monitor *m, const struct member *member, struct node_figures *host)
 {
     const Flotilla__Monitor__Report *r = current_report(m, member);
+    host->cores++;
+    host->has_reported &= r != NULL;
     if (r == NULL)
-        return (struct node_figures){.id = member->id,
-                                     .is_reachable = view_node_is_alive(m->service, member->id)};
-    return (struct node_figures){.id = member->id,
-                                 .is_reachable = true,
-                                 .has_reported = true,
-                                 .uptime_ms =
-                                     r->uptime_ms + env_now_ms(m->service->env) - member->received_ms,
-                                 .disk_bytes = r->disk_bytes,
-                                 .disk_used_bytes = r->disk_used_bytes,
-                                 .memory_bytes = r->memory_bytes,
-                                 .memory_limit_bytes = r->memory_limit_bytes,
-                                 .connections = r->connections};
+        return;
+    if (host->uptime_ms == 0) {
+        host->uptime_ms = r->uptime_ms + env_now_ms(m->service->env) - member->received_ms;
+        host->disk_bytes = r->disk_bytes;
+        host->disk_used_bytes = r->disk_used_bytes;
+        host->memory_bytes = r->memory_bytes;
+        host->memory_limit_bytes = r->memory_limit_bytes;
+    }
+    host->connections += r->connections;
+    host->utilization_permille = (uint32_t)max_u64(host->utilization_permille, r->utilization_permille);
+}
+
+static struct node_figures figures_of(struct monitor *m, uint32_t host_id)
+{
+    const struct node_meta *node = view_node(m->service, host_id);
+    struct node_figures host = {
+        .id = host_id, .wanted_cores = node != NULL ? node->cores : 0, .has_reported = true};
+    for (uint32_t core = 0; core < HOST_CORES_MAX; core++)
+        if (view_node_is_alive(m->service, node_id_of(host_id, core)))
+            add_core(m, member_of(m, node_id_of(host_id, core)), &host);
+    host.is_reachable = host.cores > 0;
+    host.has_reported &= host.is_reachable;
+    return host;
 }
 
 int monitor_each_node(const struct session *session,
@@ -467,7 +551,10 @@ int monitor_each_node(const struct session *session,
     const struct service *s = session->service;
     int denial = authorize_query(session);
     for (unsigned i = 0; denial == 0 && i < cluster_peer_count(s->cluster); i++) {
-        struct node_figures figures = figures_of(s->monitor, member_at(s->monitor, i));
+        uint32_t id = cluster_peer_at(s->cluster, i).id;
+        if (core_of_node(id) != 0)
+            continue;
+        struct node_figures figures = figures_of(s->monitor, id);
         each(data, &figures);
     }
     return denial;

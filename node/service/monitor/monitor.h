@@ -33,16 +33,25 @@ void monitor_add_problems(const struct monitor *m, struct problem_list *list);
 int monitor_cluster_status(const struct session *session, struct cluster_status *status,
                            struct node_view *nodes, size_t node_count);
 
+/* Returns the same status without a check, for another core. */
+void monitor_health(const struct service *s, struct cluster_status *status);
+/* Returns the part of the last interval in which this core was busy, in thousandths, or 0 if it is unknown.
+ */
+uint32_t monitor_utilization_permille(const struct service *s);
+
+/* Describes a host. */
 struct node_figures {
     uint32_t id;
     bool is_reachable;
-    bool has_reported; /* If false, the following fields are 0. */
+    uint32_t cores, wanted_cores; /* The reachable ones, and the setting; 0 if that is unknown. */
+    bool has_reported; /* False if a reachable core has sent no report. The following fields may be 0. */
+    uint32_t utilization_permille; /* Of the busiest core. */
     uint64_t uptime_ms;
     uint64_t disk_bytes, disk_used_bytes;
     uint64_t memory_bytes, memory_limit_bytes;
     uint32_t connections;
 };
-/* Visits the nodes in id order. */
+/* Visits the hosts in id order. */
 int monitor_each_node(const struct session *session,
                       void (*each)(void *data, const struct node_figures *node), void *data);
 /* Visits the samples after `since_ms`, oldest first. */

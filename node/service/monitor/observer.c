@@ -1,5 +1,6 @@
 /* Builds this node's report; see observer.h. */
 #include "node/service/monitor/observer.h"
+#include "node/base/metrics_read.h"
 #include "node/cluster/metadata/queues/policies.h"
 #include "node/partition/extension.h"
 #include "node/partition/metrics.h"
@@ -11,6 +12,7 @@
 #include "node/service/storage/storage_quota.h"
 #include "proto/schema/monitor_peer.pb-c.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdarg.h>
@@ -137,6 +139,18 @@ static void sample_traffic(struct observer *o, uint64_t elapsed_ms)
     }
 }
 
+/* Only the production environment measures its iterations. */
+static void sample_utilization(struct observer *o, uint64_t elapsed_ms)
+{
+    const struct histogram *iterations =
+        metrics_read_histogram(o->service->metrics, "flotilla_event_loop_iteration_seconds");
+    if (iterations == NULL || elapsed_ms == 0)
+        return;
+    uint64_t busy_us = (iterations->sum_ns - min_u64(o->busy_ns, iterations->sum_ns)) / 1000;
+    o->utilization_permille = (uint32_t)min_u64(1000, max_u64(1, busy_us / elapsed_ms));
+    o->busy_ns = iterations->sum_ns;
+}
+
 static bool sample_if_due(struct observer *o, uint64_t now_ms)
 {
     const struct service *s = o->service;
@@ -147,6 +161,7 @@ static bool sample_if_due(struct observer *o, uint64_t now_ms)
         return false;
     o->sample = (struct sample){.time_ms = time_ms, .values[SAMPLE_COVERED_NODES] = 1};
     sample_traffic(o, now_ms - o->sampled_ms);
+    sample_utilization(o, now_ms - o->sampled_ms);
     sample_backlogs(o);
     free(o->objects);
     o->objects = objects_pack_shares(s, &o->lag, &o->objects_size);
@@ -175,7 +190,7 @@ static void check_health(struct observer *o)
     o->checked_version = view_version(s);
     o->has_new_check = true;
     o->nodes = memory_realloc(o->nodes, view_max_nodes(s) * sizeof(*o->nodes));
-    o->node_count = view_nodes(s, o->nodes);
+    o->node_count = view_hosts(s, o->nodes);
     view_health(s, &o->status, o->nodes, o->node_count);
 }
 
@@ -341,6 +356,7 @@ void *observer_pack_report(struct observer *o, size_t *size)
     report.conditions = conditions.pointers;
     report.n_conditions = conditions.count;
     report.under_replicated = o->status.under_replicated;
+    report.utilization_permille = o->utilization_permille;
     sample.time_ms = o->sample.time_ms;
     sample.values = o->sample.values;
     sample.n_values = SAMPLE_VALUES;

@@ -13,10 +13,13 @@
 enum { REPORT_CONDITIONS_MAX = 100, REPORT_BYTES_MAX = 128 * 1024 + OBJECT_SHARES_BYTES_MAX };
 
 struct observer {
-    /* Read-only: the result of the last health check. Of `nodes`, only the ids and the counts stay valid. */
+    /* Read-only: the result of the last health check. Of `nodes`, which are hosts, only the ids and the
+     * counts stay valid. */
     struct cluster_status status;
     struct node_view *nodes;
     size_t node_count;
+    /* Read-only: the part of the last interval in which the event loop was busy; 0 if unknown. */
+    uint32_t utilization_permille;
 
     struct service *service; /* The remaining fields are private. */
     const struct alert_table *alerts;
@@ -27,7 +30,8 @@ struct observer {
 
     struct sample sample;
     uint64_t sampled_ms;
-    void *objects; /* The result of objects_pack_shares at the last sample, or NULL. */
+    uint64_t busy_ns; /* The total at the last sample. */
+    void *objects;    /* The result of objects_pack_shares at the last sample, or NULL. */
     size_t objects_size;
     uint64_t latencies[HISTOGRAM_BUCKETS];
     uint64_t totals[SAMPLE_COUNTS], latency_totals[HISTOGRAM_BUCKETS]; /* At the last sample. */

@@ -7,6 +7,7 @@
 #include "node/service/trace/log_search.h"
 #include "node/service/trace/traced_log.h"
 #include "node/service/trace/tracer.h"
+#include "proto/node_id.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
@@ -65,7 +66,7 @@ static void on_deadline(struct env_timer *timer)
     findings_add_problem(
         &n->findings,
         "node %u did not finish its search in time; a new trace continues with the index that it has built",
-        (unsigned)n->session.service->config->node_id);
+        host_of_node(n->session.service->config->node_id));
     finish(n);
 }
 
@@ -211,7 +212,7 @@ void node_search_end_all(struct service *s)
 {
     while (!list_empty(&s->tracer->searches)) {
         struct node_search *n = LIST_ITEM(list_first(&s->tracer->searches), struct node_search, node);
-        findings_add_problem(&n->findings, "node %u is stopping", (unsigned)s->config->node_id);
+        findings_add_problem(&n->findings, "node %u is stopping", host_of_node(s->config->node_id));
         finish(n);
     }
 }

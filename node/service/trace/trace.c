@@ -10,6 +10,7 @@
 #include "node/service/trace/timeline.h"
 #include "node/service/trace/traced_log.h"
 #include "node/service/trace/tracer.h"
+#include "proto/node_id.h"
 #include "proto/trace_id.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
@@ -87,9 +88,9 @@ static void on_response(void *data, int status, struct slice response)
         if (status == 0)
             status = merge_response(t, response);
         if (status != 0 && !env_sabotaged(env, SABOTAGE_TRACE_FAILURE_HIDDEN))
-            findings_add_problem(&t->findings, "the %s of node %u are missing: %s",
-                                 t->request.n_partitions > 0 ? "consumer groups" : "messages", part->node_id,
-                                 error_text(status));
+            findings_add_problem(&t->findings, "the %s of node %s are missing: %s",
+                                 t->request.n_partitions > 0 ? "consumer groups" : "messages",
+                                 NODE_LABEL(part->node_id), error_text(status));
         if (list_empty(&t->parts))
             env_defer(env, &t->next, on_step_ended);
     }

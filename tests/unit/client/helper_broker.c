@@ -1,6 +1,7 @@
 /* Implements the model broker's logs, sessions and request handlers; see helper_broker.h. */
 #include "tests/unit/client/helper_broker.h"
 #include "proto/crc32c.h"
+#include "proto/node_id.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -210,8 +211,9 @@ static void on_metadata(struct broker_session *s, const struct frame_head *head,
     struct broker *b = s->broker;
     Flotilla__MetadataRequest *request = flotilla__metadata_request__unpack(NULL, head->header_length, data);
     Flotilla__MetadataResponse m = FLOTILLA__METADATA_RESPONSE__INIT;
-    Flotilla__NodeInfo nodes[BROKER_NODES];
-    Flotilla__NodeInfo *node_list[BROKER_NODES];
+    const uint32_t node_count = BROKER_NODES + b->further_cores;
+    Flotilla__NodeInfo *nodes = calloc(node_count, sizeof(*nodes));
+    Flotilla__NodeInfo **node_list = calloc(node_count, sizeof(*node_list));
     Flotilla__PartitionInfo partitions[BROKER_MAX_PARTITIONS];
     Flotilla__PartitionInfo *partition_list[BROKER_MAX_PARTITIONS];
     Flotilla__TopicInfo topics[8];
@@ -225,11 +227,13 @@ static void on_metadata(struct broker_session *s, const struct frame_head *head,
     unknown.error = broker_denies(b, FRAME_METADATA) ? b->access.denial : ERR_UNKNOWN_TOPIC;
     offsets.leader_id = b->offsets.leader;
     offsets.leader_epoch = b->offsets.epoch;
-    for (uint32_t i = 0; i < BROKER_NODES; i++) {
+    for (uint32_t i = 0; i < node_count; i++) {
+        uint32_t further = i - BROKER_NODES;
         flotilla__node_info__init(&nodes[i]);
-        nodes[i].id = b->id_offset + i + 1;
+        nodes[i].id =
+            i < BROKER_NODES ? b->id_offset + i + 1 : node_id_of(further / 63 + 1, further % 63 + 1);
         nodes[i].host = "127.0.0.1";
-        nodes[i].port = b->ports[i];
+        nodes[i].port = i < BROKER_NODES ? b->ports[i] : BROKER_BASE_PORT;
         nodes[i].alive = true;
         node_list[i] = &nodes[i];
     }
@@ -270,9 +274,11 @@ static void on_metadata(struct broker_session *s, const struct frame_head *head,
     }
     m.cluster_id = "model";
     m.nodes = node_list;
-    m.n_nodes = BROKER_NODES;
+    m.n_nodes = node_count;
     m.topics = topic_list;
     send_metadata(s, head, request->known_view, &m);
+    free(nodes);
+    free(node_list);
     flotilla__metadata_request__free_unpacked(request, NULL);
 }
 

@@ -109,6 +109,8 @@ struct broker {
     uint16_t ports[BROKER_NODES];
     uint32_t
         id_offset; /* Is added to the node ids in handshakes and node lists, but not to those of leaders. */
+    /* Further nodes in the metadata, at the port of node 0: the cores 1 to 63 of hosts 1, 2 and so on. */
+    uint32_t further_cores;
     int64_t next_producer_id;
     bool gives_hints;
     /* If true, the broker accepts any first sequence number, and starts subscriptions one offset too

@@ -175,7 +175,7 @@ void network_close(struct network *n)
         network_close_producer(n);
     core_stop(n->core);
     core_destroy(n->core);
-    for (int i = 0; i < CORE_MAX_CONNECTIONS; i++)
+    for (int i = 0; i < NETWORK_CONNECTIONS; i++)
         if (n->connections[i].used)
             broker_session_close(&n->connections[i].session);
     broker_close(&n->broker);
@@ -277,7 +277,7 @@ static uint64_t next_event(const struct network *n)
 
     if (n->producer_woken || n->consumer_woken)
         return n->now;
-    for (int i = 0; i < CORE_MAX_CONNECTIONS; i++) {
+    for (int i = 0; i < NETWORK_CONNECTIONS; i++) {
         const struct network_connection *c = &n->connections[i];
         if (c->used && (c->ending || !c->connected) && c->ready_ns < next)
             next = c->ready_ns;
@@ -290,7 +290,7 @@ static uint64_t next_event(const struct network *n)
 
 static void collect_all_output(struct network *n)
 {
-    for (uint32_t i = 0; i < CORE_MAX_CONNECTIONS; i++)
+    for (uint32_t i = 0; i < NETWORK_CONNECTIONS; i++)
         if (n->connections[i].used)
             collect_output(n, i);
 }
@@ -313,7 +313,7 @@ void network_step(struct network *n, uint64_t until_ns)
         n->consumer_woken = false;
         core_consumer_wake(n->consumer);
     }
-    for (uint32_t i = 0; i < CORE_MAX_CONNECTIONS; i++)
+    for (uint32_t i = 0; i < NETWORK_CONNECTIONS; i++)
         if (n->connections[i].used)
             step_connection(n, i);
     collect_all_output(n);
@@ -354,7 +354,7 @@ void network_revive_all(struct network *n)
 
 void network_cut(struct network *n, uint32_t node)
 {
-    for (int i = 0; i < CORE_MAX_CONNECTIONS; i++)
+    for (int i = 0; i < NETWORK_CONNECTIONS; i++)
         if (n->connections[i].used && n->connections[i].connected && n->connections[i].node == node)
             end_connection(n, &n->connections[i], ERR_CONNECTION_LOST);
 }
@@ -367,7 +367,7 @@ void network_kill(struct network *n, uint32_t node)
 
 bool network_inject(struct network *n, const void *data, size_t size)
 {
-    for (int i = 0; i < CORE_MAX_CONNECTIONS; i++) {
+    for (int i = 0; i < NETWORK_CONNECTIONS; i++) {
         struct network_connection *c = &n->connections[i];
         if (!c->used || !c->connected || c->ending)
             continue;

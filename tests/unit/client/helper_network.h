@@ -10,6 +10,8 @@
 
 #define MS 1000000ULL
 
+enum { NETWORK_CONNECTIONS = 256 }; /* Fewer than CORE_MAX_CONNECTIONS, which keeps the tests fast. */
+
 struct network_connection {
     bool used;
     bool connected;
@@ -28,7 +30,7 @@ struct network {
     uint64_t latency_ns;
     bool down[BROKER_NODES + 1];   /* By node id: the node refuses connections. */
     bool frozen[BROKER_NODES + 1]; /* By node id: the node accepts connections but never responds. */
-    struct network_connection connections[CORE_MAX_CONNECTIONS];
+    struct network_connection connections[NETWORK_CONNECTIONS];
     unsigned connects;
     int last_reason;
     struct client_settings settings;

@@ -241,7 +241,7 @@ static void test_client_follows_cluster_whose_nodes_are_all_replaced(void **stat
     (void)state;
     struct fixture *f = setup();
 
-    for (unsigned round = 0; round < CORE_MAX_CONNECTIONS; round++) {
+    for (unsigned round = 0; round < NETWORK_CONNECTIONS; round++) {
         for (unsigned i = 0; i < 300 && !reaches_all_nodes(&f->n); i++)
             network_run(&f->n, 100 * MS);
         assert_true(reaches_all_nodes(&f->n));
@@ -252,6 +252,29 @@ static void test_client_follows_cluster_whose_nodes_are_all_replaced(void **stat
     teardown(f);
 }
 
+static void test_client_knows_2048_nodes_but_contacts_one_core_of_each_host(void **state)
+{
+    (void)state;
+    struct fixture *f = setup();
+    unsigned contacted = 0;
+
+    f->n.broker.further_cores = 2048 - BROKER_NODES;
+    f->n.down[0] = true;
+    for (unsigned i = 0; i < 50; i++) {
+        core_metadata_need(f->n.core);
+        network_run(&f->n, 100 * MS);
+    }
+    for (uint32_t i = 0; i < f->n.broker.further_cores; i++) {
+        uint32_t id = node_id_of(i / 63 + 1, i % 63 + 1);
+        const struct core_endpoint *e = core_node_endpoint(f->n.core, id);
+        assert_non_null(e);
+        assert_int_equal(e->node_id, id);
+        contacted += e->connection != 0 || e->failing_since_ns != 0;
+    }
+    assert_in_range(contacted, 1, BROKER_NODES);
+    teardown(f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -259,6 +282,7 @@ int main(void)
         cmocka_unit_test(test_client_logs_reason_from_error_frame),
         cmocka_unit_test(test_client_still_produces_after_receiving_random_frames),
         cmocka_unit_test(test_idle_connection_is_not_pinged),
+        cmocka_unit_test(test_client_knows_2048_nodes_but_contacts_one_core_of_each_host),
         cmocka_unit_test(test_connection_to_frozen_node_times_out),
         cmocka_unit_test(test_connection_stays_open_after_keepalive),
         cmocka_unit_test(test_connection_stays_open_after_client_is_suspended),

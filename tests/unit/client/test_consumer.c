@@ -409,7 +409,7 @@ static unsigned active_subscriptions(const struct network *n)
 {
     unsigned count = 0;
 
-    for (size_t i = 0; i < CORE_MAX_CONNECTIONS; i++)
+    for (size_t i = 0; i < NETWORK_CONNECTIONS; i++)
         for (size_t j = 0; n->connections[i].used && j < BROKER_SUBSCRIPTIONS; j++)
             count += n->connections[i].session.subscriptions[j].active;
     return count;

@@ -64,6 +64,16 @@ static void test_health_without_report_of_running_leader_has_no_total(void **sta
     assert_string_equal(problem_text(1, "code"), "under_replicated");
 }
 
+static void test_core_that_one_node_cannot_reach_is_a_link_problem(void **state)
+{
+    (void)state;
+    views[0][2].unreachable_cores = 1;
+    result = cluster_health_describe(reports, NODES, false);
+    assert_string_equal(problem_text(0, "message"),
+                        "cannot reach every core of node 3; each has its own peer port");
+    assert_null(problem_text(1, "code"));
+}
+
 static void test_health_without_metadata_has_no_counts(void **state)
 {
     (void)state;
@@ -94,6 +104,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_health_without_report_of_running_leader_has_no_total, set_up,
                                         tear_down),
         cmocka_unit_test_setup_teardown(test_health_without_metadata_has_no_counts, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_core_that_one_node_cannot_reach_is_a_link_problem, set_up,
+                                        tear_down),
         cmocka_unit_test_setup_teardown(test_health_prefers_report_of_node_that_knows_the_controller, set_up,
                                         tear_down),
     };

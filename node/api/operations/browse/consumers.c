@@ -60,8 +60,8 @@ static json_t *describe_client(const struct service *s, const struct consumer_vi
                                         [CONSUMER_POLLING] = "get",
                                         [CONSUMER_REQUEST] = "request",
                                         [CONSUMER_WEBHOOK] = "webhook"};
-    json_t *item = json_pack("{ss sI sb s{}}", "kind", kinds[v->kind], "node", (json_int_t)s->config->node_id,
-                             "receiving", false, "ages");
+    json_t *item = json_pack("{ss sI sb s{}}", "kind", kinds[v->kind], "node",
+                             (json_int_t)host_of_node(s->config->node_id), "receiving", false, "ages");
     if (v->prefetch != 0)
         row_set_integer(item, "prefetch", v->prefetch);
     if (v->kind == CONSUMER_WEBHOOK)
@@ -206,7 +206,7 @@ static json_t *describe_hold(const struct queue_hold *hold)
     if (hold->is_moving)
         return json_pack("{ss}", "kind", hold->target_queue_id != 0 ? "redrive" : "dead_letter");
     return json_pack("{ss sb so*}", "kind", hold->node_id != 0 ? "consumer" : "request", "unknown", true,
-                     "node", hold->node_id != 0 ? json_integer(hold->node_id) : NULL);
+                     "node", hold->node_id != 0 ? json_integer(host_of_node(hold->node_id)) : NULL);
 }
 
 static int64_t moving_age_ms(const struct api_call *call, const struct queue_hold *hold)
@@ -308,7 +308,7 @@ static void count_holds(struct api_call *call, const struct listing *l, const js
             count_hold(json_array_get(found, 0), hold, json_integer_value(json_array_get(found, 1)));
             continue;
         }
-        key_of(key, hold->node_id, hold->is_moving ? 1u + (hold->target_queue_id != 0) : 0);
+        key_of(key, host_of_node(hold->node_id), hold->is_moving ? 1u + (hold->target_queue_id != 0) : 0);
         if (json_object_get(others, key) == NULL) {
             json_object_set_new(others, key, describe_hold(hold));
             json_array_append(all, json_object_get(others, key));
@@ -359,16 +359,17 @@ static struct api_page select_page(struct api_call *call, const json_t *all, boo
 
 static json_t *list_missing_nodes(struct api_call *call, const json_t *results)
 {
-    json_t *missing = json_array();
+    uint32_t *missing = api_allocate(call, view_max_nodes(call->service) * sizeof(*missing));
+    size_t missing_count = 0;
     struct node_view *nodes = api_allocate(call, view_max_nodes(call->service) * sizeof(*nodes));
     for (size_t i = 0, count = view_nodes(call->service, nodes); i < count; i++) {
         size_t k = 0;
         while (k < json_array_size(results) && row_integer(json_array_get(results, k), "node") != nodes[i].id)
             k++;
         if (k == json_array_size(results))
-            json_array_append_new(missing, json_integer(nodes[i].id));
+            missing[missing_count++] = nodes[i].id;
     }
-    return missing;
+    return value_of_ids(missing, missing_count);
 }
 
 static void on_nodes_listed(struct api_call *call, json_t *results)

@@ -93,7 +93,7 @@ static json_t *describe_compaction(const struct cleaner_view *c)
                      (json_int_t)c->target_offset, "cleaned_offset", (json_int_t)c->cleaned_offset,
                      "horizon_offset", (json_int_t)c->horizon_offset, "dirty_bytes",
                      (json_int_t)c->dirty_bytes, "error", c->status != 0 ? error_name(c->status) : NULL,
-                     "held_by", c->held_by != 0 ? json_integer(c->held_by) : NULL);
+                     "held_by", c->held_by != 0 ? json_integer(host_of_node(c->held_by)) : NULL);
 }
 
 static json_t *measure_partition(const struct api_call *call, json_t *row)
@@ -243,7 +243,7 @@ static void set_queue_figures(json_t *item, const struct inspect_req *described)
 {
     const struct queue_stats *s = &described->stats;
     uint64_t settled = s->acknowledged + s->dead_lettered + s->dropped + s->purged + s->lost;
-    row_set_integer(item, "leader", described->leader_id);
+    row_set_integer(item, "leader", host_of_node(described->leader_id));
     json_object_set_new(item, "estimated", json_boolean(s->is_estimate));
     if (json_object_get(item, "stream") != NULL) {
         row_set_integer(item, "ready", (int64_t)s->ready);

@@ -204,7 +204,8 @@ static bool is_forwarded(struct api_call *call)
     uint32_t node_id = (uint32_t)api_integer(call, "node", verification_default_node(call->service));
     if (call->is_relayed || node_id == call->service->config->node_id)
         return false;
-    if (api_integer(call, "node", 0) != 0 && view_node(call->service, node_id) == NULL)
+    if (api_integer(call, "node", 0) != 0 &&
+        (core_of_node(node_id) != 0 || view_node(call->service, node_id) == NULL))
         api_fail(call, ERR_INVALID_ARGUMENT,
                  "the cluster has no node with this id; see flotilla cluster status");
     else
@@ -228,12 +229,12 @@ static void respond_with_verification(struct api_call *call, int status, const s
     for (size_t i = 0; i < v->damage_count && i < DAMAGED_OBJECTS_MAX; i++)
         json_array_append_new(damage, json_pack("{so so}", "object", value_of_text(v->damage[i].name),
                                                 "message", value_of_text(v->damage[i].message)));
-    json_t *result = json_pack("{ss sI so sI sI sI sI sI sI sI so}", "state", states[v->state], "node",
-                               (json_int_t)call->service->config->node_id, "url", value_of_text(v->url),
-                               "started_ms", (json_int_t)v->started_ms, "cuts", (json_int_t)v->cuts,
-                               "objects", (json_int_t)v->objects, "bytes", (json_int_t)v->bytes, "moments",
-                               (json_int_t)v->moments, "intact_moments", (json_int_t)v->intact_moments,
-                               "damaged_objects", (json_int_t)v->damage_count, "damage", damage);
+    json_t *result = json_pack(
+        "{ss sI so sI sI sI sI sI sI sI so}", "state", states[v->state], "node",
+        (json_int_t)host_of_node(call->service->config->node_id), "url", value_of_text(v->url), "started_ms",
+        (json_int_t)v->started_ms, "cuts", (json_int_t)v->cuts, "objects", (json_int_t)v->objects, "bytes",
+        (json_int_t)v->bytes, "moments", (json_int_t)v->moments, "intact_moments",
+        (json_int_t)v->intact_moments, "damaged_objects", (json_int_t)v->damage_count, "damage", damage);
     set_known(result, "total_cuts", (int64_t)v->total_cuts);
     set_known(result, "newest_intact_ms", v->newest_intact_ms);
     set_text(result, "failure", v->failure);

@@ -31,6 +31,10 @@ static const struct field node_fields[] = {
     STRING("version", REQUIRED, "Its software version; empty before its first start."),
     INTEGER("max_feature_level", OPTIONAL, "The highest feature level that it supports."),
     INTEGER("uptime_ms", OPTIONAL, "The time since its start."),
+    INTEGER("cores", REQUIRED, "The number of its cores that run and can be reached."),
+    INTEGER("wanted_cores", OPTIONAL, "The number that its setting cores asks for."),
+    NUMBER("utilization", OPTIONAL,
+           "The share of the last 5 s, from 0 to 1, in which its busiest core was busy."),
     INTEGER("replicas", OPTIONAL, "The number of replicas that it holds."),
     INTEGER("leaders", OPTIONAL, "The number of partitions that it leads."),
     INTEGER("preferred_leaders", OPTIONAL, "The number of partitions whose preferred leader it is."),
@@ -67,14 +71,18 @@ static const struct field cluster_fields[] = {
 
 /* ---- one node's report ---- */
 
-static void report_status(struct api_call *call)
+static enum status_report_kind kind_of(const struct api_call *call)
 {
+    return api_boolean(call, "brief") ? STATUS_REPORT_BRIEF : STATUS_REPORT_POLLED;
+}
+
+static void on_prepared(void *data, const struct host_health *health)
+{
+    struct api_call *call = data;
     Flotilla__ClusterStatusResponse report;
     struct arena arena;
     arena_init(&arena, REPORT_ARENA_BYTES);
-    int rv = status_report_build(call->session,
-                                 api_boolean(call, "brief") ? STATUS_REPORT_BRIEF : STATUS_REPORT_POLLED,
-                                 &arena, &report);
+    int rv = status_report_build(call->session, kind_of(call), health, &arena, &report);
     if (rv != 0) {
         api_fail(call, rv, NULL);
     } else {
@@ -85,6 +93,11 @@ static void report_status(struct api_call *call)
         api_respond(call, json_pack("{ss}", "report", text));
     }
     arena_close(&arena);
+}
+
+static void report_status(struct api_call *call)
+{
+    status_report_prepare(call->session, kind_of(call), on_prepared, call);
 }
 
 const struct api_operation status_report_operations[] = {
@@ -117,6 +130,8 @@ static void end_query(struct api_call *call)
     api_respond(call, result);
 }
 
+static void query_others(struct api_call *call);
+
 static void on_report(void *data, unsigned status, json_t *body)
 {
     struct query *q = data;
@@ -130,7 +145,10 @@ static void on_report(void *data, unsigned status, json_t *body)
         q->report->status =
             flotilla__cluster_status_response__unpack(arena_allocator(&s->arena), (size_t)size, packed);
     snprintf(q->report->failure, sizeof(q->report->failure), "%s", detail != NULL ? detail : "");
-    end_query(q->call);
+    if (q->report == s->reports)
+        query_others(q->call);
+    else
+        end_query(q->call);
 }
 
 static void query_node(struct api_call *call, uint32_t node_id, bool is_brief)
@@ -138,14 +156,34 @@ static void query_node(struct api_call *call, uint32_t node_id, bool is_brief)
     struct survey *s = call->state;
     struct query *q = api_allocate(call, sizeof(*q));
     *q = (struct query){call, &s->reports[s->count++]};
-    q->report->node_id = node_id;
+    q->report->node_id = host_of_node(node_id);
     s->pending++;
     api_run_on(call, node_id, status_report_operations, json_pack("{sb}", "brief", is_brief), on_report, q);
 }
 
+/* Continues after this host's own report, which is still pending. */
+static void query_others(struct api_call *call)
+{
+    struct survey *s = call->state;
+    const struct health_report first = s->reports[0];
+    const Flotilla__ClusterStatusResponse *own = first.status;
+    if (own == NULL) {
+        arena_close(&s->arena);
+        api_fail(call, ERR_TOO_LARGE, first.failure);
+        return;
+    }
+    s->reports = api_allocate(call, (own->n_nodes + 1) * sizeof(*s->reports));
+    s->reports[0] = first;
+    for (size_t i = 0; i < own->n_nodes; i++) {
+        uint32_t host_id = own->nodes[i]->node->id, node_id = view_live_core(call->service, host_id);
+        if (own->nodes[i]->node->alive && host_id != first.node_id)
+            query_node(call, node_id != 0 ? node_id : host_id, cluster_health_is_authoritative(own));
+    }
+    end_query(call);
+}
+
 static void get_cluster(struct api_call *call)
 {
-    uint32_t self = call->service->config->node_id;
     struct survey *s = call->state = api_allocate(call, sizeof(*s));
     int denial = authorize(call->session, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME);
     if (denial != 0) {
@@ -153,19 +191,8 @@ static void get_cluster(struct api_call *call)
         return;
     }
     arena_init(&s->arena, REPORTS_ARENA_BYTES);
-    s->reports = api_allocate(call, (view_max_nodes(call->service) + 1) * sizeof(*s->reports));
-    s->pending = 1;
-    query_node(call, self, false); /* Ends before it returns. */
-    const Flotilla__ClusterStatusResponse *own = s->reports[0].status;
-    if (own == NULL) {
-        arena_close(&s->arena);
-        api_fail(call, ERR_TOO_LARGE, s->reports[0].failure);
-        return;
-    }
-    for (size_t i = 0; i < own->n_nodes; i++)
-        if (own->nodes[i]->node->alive && own->nodes[i]->node->id != self)
-            query_node(call, own->nodes[i]->node->id, cluster_health_is_authoritative(own));
-    end_query(call);
+    s->reports = api_allocate(call, sizeof(*s->reports));
+    query_node(call, call->service->config->node_id, false);
 }
 
 const struct api_operation cluster_operations[] = {

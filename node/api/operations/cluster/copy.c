@@ -3,6 +3,7 @@
 #include "node/api/operations/queues.h"
 #include "node/api/values.h"
 #include "node/service/metadata_view.h"
+#include "proto/node_id.h"
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -41,7 +42,7 @@ static json_t *describe_obstacle(const struct service *s, const Flotilla__CopyJo
         bool is_down = !view_node_is_alive(s, n->node_id);
         if (n->is_done || (!is_down && n->obstacle[0] == '\0'))
             continue;
-        snprintf(text, sizeof text, "node %" PRIu32 ": %s", n->node_id,
+        snprintf(text, sizeof text, "node %" PRIu32 ": %s", host_of_node(n->node_id),
                  is_down ? "it is down; start it, or cancel the restore and start it again" : n->obstacle);
         return value_of_text(text);
     }

@@ -149,9 +149,9 @@ static void forward_to_node(struct api_call *call)
     int denial = authorize(call->session, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME);
     if (denial != 0) {
         api_fail(call, denial, NULL);
-    } else if (view_node_is_alive(call->service, node_of(call))) {
-        api_forward(call, node_of(call));
-    } else if (view_node(call->service, node_of(call)) != NULL) {
+    } else if (view_live_core(call->service, node_of(call)) != 0) {
+        api_forward(call, view_live_core(call->service, node_of(call)));
+    } else if (core_of_node(node_of(call)) == 0 && view_node(call->service, node_of(call)) != NULL) {
         api_fail(call, ERR_TIMED_OUT, "the node is down or unreachable");
     } else {
         snprintf(text, sizeof(text), "there is no node %u", node_of(call));
@@ -159,22 +159,23 @@ static void forward_to_node(struct api_call *call)
     }
 }
 
-static void throttle_node(struct api_call *call)
+static void on_throttled(void *call, int status, const struct background_io_state *state, const char *message)
 {
-    struct background_io_state state;
-    const char *reason;
-    if (node_of(call) != call->service->config->node_id) {
-        forward_to_node(call);
-        return;
-    }
-    int rv = admin_throttle(call->session, (uint64_t)api_integer(call, "min_bytes_per_s", 0),
-                            (uint64_t)api_integer(call, "max_bytes_per_s", 0), &state, &reason);
-    if (rv != 0)
-        api_fail(call, rv, reason);
+    if (status != 0)
+        api_fail(call, status, message);
     else
         api_respond(call, json_pack("{sI sI sI sI}", "node", (json_int_t)node_of(call), "min_bytes_per_s",
-                                    (json_int_t)state.min, "max_bytes_per_s", (json_int_t)state.max,
-                                    "bytes_per_s", (json_int_t)state.rate));
+                                    (json_int_t)state->min, "max_bytes_per_s", (json_int_t)state->max,
+                                    "bytes_per_s", (json_int_t)state->rate));
+}
+
+static void throttle_node(struct api_call *call)
+{
+    if (node_of(call) != host_of_node(call->service->config->node_id))
+        forward_to_node(call);
+    else
+        admin_throttle(call->session, (uint64_t)api_integer(call, "min_bytes_per_s", 0),
+                       (uint64_t)api_integer(call, "max_bytes_per_s", 0), on_throttled, call);
 }
 
 /* ---- removing ---- */

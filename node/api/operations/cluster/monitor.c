@@ -27,6 +27,10 @@ static const struct field node_fields[] = {
     BOOLEAN("reachable", REQUIRED,
             "True if the responding node can reach it. The figures are up to 5 s old."),
     INTEGER("uptime_ms", OPTIONAL, "The time since its start."),
+    INTEGER("cores", REQUIRED, "The number of its cores that run and can be reached."),
+    INTEGER("wanted_cores", OPTIONAL, "The number that its setting cores asks for."),
+    NUMBER("utilization", OPTIONAL,
+           "The share of the last 5 s, from 0 to 1, in which its busiest core was busy."),
     INTEGER("disk_bytes", OPTIONAL, "The size of the file system of its data directory."),
     INTEGER("disk_used_bytes", OPTIONAL, "The used part of that file system."),
     INTEGER("memory_bytes", OPTIONAL, "Its resident memory, without the page cache."),
@@ -40,6 +44,10 @@ static void add_node(void *items, const struct node_figures *node)
 {
     json_t *item = json_pack("{sI sb}", "id", (json_int_t)node->id, "reachable", node->is_reachable);
     set_known(item, "uptime_ms", node->uptime_ms);
+    json_object_set_new(item, "cores", json_integer(node->cores));
+    set_known(item, "wanted_cores", node->wanted_cores);
+    if (node->utilization_permille != 0)
+        json_object_set_new(item, "utilization", json_real(node->utilization_permille / 1000.0));
     set_known(item, "disk_bytes", node->disk_bytes);
     set_known(item, "disk_used_bytes", node->disk_used_bytes);
     set_known(item, "memory_bytes", node->memory_bytes);

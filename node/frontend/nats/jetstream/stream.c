@@ -20,7 +20,7 @@ const struct topic_meta *js_stream_require(struct js_request *r, enum acl_operat
 
 static json_t *server_name(uint32_t node_id)
 {
-    return json_sprintf("flotilla-%" PRIu32, node_id);
+    return json_sprintf("flotilla-%" PRIu32, host_of_node(node_id));
 }
 
 static bool is_in_sync(const struct partition_view *view, uint32_t node_id)
@@ -40,7 +40,10 @@ json_t *js_stream_cluster(const struct service *s, const struct topic_meta *stre
     json_t *followers = json_array();
     for (unsigned i = 0; i < partition->replica_count; i++) {
         uint32_t id = partition->replicas[i];
-        if (id != leader)
+        bool is_listed = nodes_share_host(id, leader);
+        for (unsigned k = 0; k < i; k++) /* A replica may be moving between the cores of a host. */
+            is_listed |= nodes_share_host(id, partition->replicas[k]);
+        if (!is_listed)
             json_array_append_new(followers, json_pack("{s:o,s:b,s:b,s:i}", "name", server_name(id),
                                                        "current", is_in_sync(&view, id), "offline",
                                                        !view_node_is_alive(s, id), "active", 0));

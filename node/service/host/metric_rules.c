@@ -1,0 +1,122 @@
+/* Lists the metrics that must not be summed over the cores; see metric_rules.h. */
+#include "node/service/host/metric_rules.h"
+#include <string.h>
+
+#define PREFIX "flotilla_"
+
+const struct metric_rule_row metric_rule_rows[] = {
+    /* The metadata and the cluster. */
+    {"acls", RULE_FIRST},
+    {"alerts_firing", RULE_FIRST},
+    {"backup_behind", RULE_FIRST},
+    {"backup_conflict", RULE_FIRST},
+    {"backup_lag_seconds", RULE_FIRST},
+    {"backup_live_bytes", RULE_FIRST},
+    {"backup_window_seconds", RULE_FIRST},
+    {"balancer_paused", RULE_FIRST},
+    {"bindings", RULE_FIRST},
+    {"controller_id", RULE_FIRST},
+    {"exchanges", RULE_FIRST},
+    {"feature_level", RULE_FIRST},
+    {"feature_level_available", RULE_FIRST},
+    {"feature_level_supported", RULE_FIRST},
+    {"metadata_bytes", RULE_FIRST},
+    {"metadata_version", RULE_FIRST},
+    {"metadata_voters", RULE_FIRST},
+    {"metadata_voters_alive", RULE_FIRST},
+    {"moves_in_progress", RULE_FIRST},
+    {"nodes", RULE_FIRST},
+    {"nodes_alive", RULE_FIRST},
+    {"nodes_joining", RULE_FIRST},
+    {"nodes_leaving", RULE_FIRST},
+    {"partitions", RULE_FIRST},
+    {"partitions_leaderless", RULE_FIRST},
+    {"policies", RULE_FIRST},
+    {"policy_conflicts", RULE_FIRST},
+    {"queues", RULE_FIRST},
+    {"quotas", RULE_FIRST},
+    {"restore_done_bytes", RULE_FIRST},
+    {"restore_size_bytes", RULE_FIRST},
+    {"schema_registry_bytes", RULE_FIRST},
+    {"schema_subjects", RULE_FIRST},
+    {"schemas", RULE_FIRST},
+    {"standby_lag_seconds", RULE_FIRST},
+    {"subject_peer_interests", RULE_FIRST},
+    {"topics", RULE_FIRST},
+    {"users", RULE_FIRST},
+    /* The process, its machine and its files. */
+    {"build_info", RULE_FIRST},
+    {"clock_offset_seconds", RULE_FIRST},
+    {"cores", RULE_FIRST},
+    {"cores_wanted", RULE_FIRST},
+    {"disk_free_bytes", RULE_FIRST},
+    {"disk_reserve_bytes", RULE_FIRST},
+    {"disk_size_bytes", RULE_FIRST},
+    {"insecure", RULE_FIRST},
+    {"max_fds", RULE_FIRST},
+    {"memory_limit_bytes", RULE_FIRST},
+    {"memory_resident_bytes", RULE_FIRST},
+    {"open_fds", RULE_FIRST},
+    {"throttle_max_bytes_per_second", RULE_FIRST},
+    {"throttle_min_bytes_per_second", RULE_FIRST},
+    {"tls_reload_failures_total", RULE_FIRST},
+    {"tls_reloads_total", RULE_FIRST},
+    {"uptime_seconds", RULE_FIRST},
+    /* The worst core. */
+    {"bootstrap_waiting", RULE_MAX},
+    {"cleaner_removed_runs", RULE_MAX},
+    {"clock_skewed", RULE_MAX},
+    {"controller_is_self", RULE_MAX},
+    {"disk_probe_seconds", RULE_MAX},
+    {"disk_reserve_in_use", RULE_MAX},
+    {"disk_slow", RULE_MAX},
+    {"pool_largest_use", RULE_MAX},
+    {"raft_slowdown", RULE_MAX},
+    {"replica_capacity_used_ratio", RULE_MAX},
+    {"restore_stuck", RULE_MAX},
+    {"rpc_links_relayed", RULE_MAX},
+    {"storage_quota_fullest_ratio", RULE_MAX},
+    {"tls_reload_failing", RULE_MAX},
+    {"transaction_oldest_open_seconds", RULE_MAX},
+    {"transaction_overdue_seconds", RULE_MAX},
+    {"clock_trusted", RULE_MIN},
+    {"oauth_keys", RULE_MIN},
+    {"rpc_connection_encrypted", RULE_MIN},
+    {"tls_certificate_expiry_timestamp_seconds", RULE_MIN},
+    {"tls_crl_next_update_timestamp_seconds", RULE_MIN},
+    /* Two cores have these series while a replica or a leadership moves between them. */
+    {"consumer_lag_records", RULE_MAX},
+    {"partition_end_offset", RULE_MAX},
+    {"partition_high_watermark", RULE_MAX},
+    {"partition_leader", RULE_MAX},
+    {"partition_oldest_transaction_seconds", RULE_MAX},
+    {"partition_open_transactions", RULE_MAX},
+    {"partition_stable_offset_lag", RULE_MAX},
+    {"partition_start_offset", RULE_MAX},
+    {"partition_under_replicated", RULE_MAX},
+    {"queue_consumers", RULE_MAX},
+    {"queue_dead_messages", RULE_MAX},
+    {"queue_delayed_messages", RULE_MAX},
+    {"queue_in_flight_messages", RULE_MAX},
+    {"queue_moving_messages", RULE_MAX},
+    {"queue_oldest_message_age_seconds", RULE_MAX},
+    {"queue_paused", RULE_MAX},
+    {"queue_ready_messages", RULE_MAX},
+    {"queue_state_full", RULE_MAX},
+    /* The event loops. */
+    {"throttle_rate_bytes_per_second", RULE_MEAN},
+    {"event_loop_iteration_seconds", RULE_PER_CORE},
+    {"event_loop_stalls_total", RULE_PER_CORE},
+    {"event_loop_utilization_ratio", RULE_PER_CORE},
+    {0},
+};
+
+enum metric_rule metric_rule_of(const char *name)
+{
+    if (strncmp(name, PREFIX, strlen(PREFIX)) != 0)
+        return RULE_SUM;
+    for (const struct metric_rule_row *row = metric_rule_rows; row->name != NULL; row++)
+        if (strcmp(row->name, name + strlen(PREFIX)) == 0)
+            return row->rule;
+    return RULE_SUM;
+}
