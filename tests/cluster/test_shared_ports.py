@@ -26,6 +26,7 @@ CORES = 3
 def node(*options):
     with cluster("--nodes", "1", "--cores", str(CORES), STABLE_LEADERS, *options) as c, contextlib.ExitStack() as c.stack:
         c.node = json.loads(c.tool("local", "status", "--json"))["nodes"][0]
+        c.addresses = [f"127.0.0.1:{c.node['http_port']}"]
         c.tls = ssl.create_default_context(cafile=c.environment["FLOTILLA_CA_FILE"]) if "--secure" in options else None
         yield c
 
