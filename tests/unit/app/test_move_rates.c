@@ -50,7 +50,7 @@ static void fill(const char *name, unsigned node_id)
                                 "{'name': '%s', 'assignment': [{'replicas': [%u]}]}", name, node_id),
                      0);
     sim_run_for(cluster.sim, 2000 * NS_PER_MS);
-    local_nodes_connect(&cluster, node_id - 1, &c);
+    local_nodes_connect_core(&cluster, node_id - 1, core_of_node(topic(name)->partitions[0].replicas[0]), &c);
     for (unsigned i = 0; i < BATCHES; i++)
         assert_int_equal(produce(&c, topic(name)->id, 0, value, BATCH_RECORDS, -1, NULL), 0);
     client_close(&c);
@@ -157,6 +157,28 @@ static void test_unlisted_replica_and_removed_rate_are_not_limited(void **state)
     assert_true(await_moves() < TOPIC_MS / 4);
 }
 
+static void use_two_cores(struct node_config *config)
+{
+    config->cores = 2;
+}
+
+static void test_leader_rate_limits_the_cores_of_a_host_together(void **state)
+{
+    (void)state;
+    local_nodes_open_simulated(&cluster, 7, 3, use_two_cores);
+    local_nodes_connect(&cluster, 0, &admin);
+    kafka_client_open(&kafka, local_nodes_env(&cluster, 0), node_kafka_port(cluster.nodes[0]));
+    fill("a", 1);
+    fill("b", 1);
+    assert_int_not_equal(topic("a")->partitions[0].replicas[0], topic("b")->partitions[0].replicas[0]);
+    configure(BROKER, "1", "leader.replication.throttled.rate", RATE);
+    configure(TOPIC, "a", "leader.replication.throttled.replicas", "0:1");
+    configure(TOPIC, "b", "leader.replication.throttled.replicas", "0:1");
+    move("a", 1);
+    move("b", 1);
+    assert_in_range(await_moves(), 2 * TOPIC_MS * 8 / 10, 3 * TOPIC_MS);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -164,6 +186,7 @@ int main(void)
         cmocka_unit_test_teardown(test_leader_rate_limits_entries_from_files, tear_down),
         cmocka_unit_test_teardown(test_follower_rate_is_shared_by_its_leaders, tear_down),
         cmocka_unit_test_teardown(test_unlisted_replica_and_removed_rate_are_not_limited, tear_down),
+        cmocka_unit_test_teardown(test_leader_rate_limits_the_cores_of_a_host_together, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
