@@ -14,17 +14,14 @@ struct layout_core {
     struct layout_core *next; /* The host's next core, or NULL. */
     struct balance_load load;
     uint32_t topic_replicas; /* See struct layout_host. */
-    uint32_t
-        peak_replicas; /* While the plan runs, a core has its old and its new replicas. This only grows. */
+    uint32_t peak_replicas;  /* With the old and the new replicas. This only grows. */
 };
 
 struct layout_host {
-    /* That of its first core. The disk is full or slow if any core finds it so, and the capacity is unused.
-     */
+    /* That of its first core, except that the disk is full or slow if any core finds it so. */
     struct balance_node state;
     struct layout_core *cores;
-    unsigned
-        weight; /* The number of cores that stay, and at least 1. The host's share is proportional to it. */
+    unsigned weight; /* The number of cores that stay, and at least 1. It determines the share. */
     struct balance_load load;
     uint32_t topic_replicas; /* Replicas of the topic that layout_each_partition is visiting. */
     uint64_t peak_bytes;     /* With the old and the new replicas. This only grows. */
@@ -70,8 +67,7 @@ bool layout_is_peer(const struct layout_host *h);
 /* Returns true for a node that is retired, lost or leaving. */
 bool layout_must_vacate(const struct balance_node *node);
 bool layout_needs_replacement(const struct layout_partition *p); /* One of its cores must be vacated. */
-/* These two return what one more of `count` replicas or leaders costs on the host, and what one less saves.
- */
+/* These two return the cost of one more replica or leader than `count`, and the saving of one less. */
 static inline uint64_t layout_cost(const struct layout_host *h, uint32_t count)
 {
     return placement_cost(count, h->weight);
