@@ -107,6 +107,7 @@ def check_http(c):
     assert call(connections[0], "POST", "/v1/queues/q0/messages", {"value": "a"})[0] == 201
     [message] = call(connections[1], "POST", "/v1/queues/q0/receive", {"wait_ms": 10000})[1]["messages"]
     assert call(connections[2], "POST", "/v1/queues/q0/settle", {"receipt": message["receipt"]})[0] < 300
+    assert all(call(each, "GET", "/api/queues/%2F/q0")[0] == 200 for each in http_per_core(c, "management"))
     with concurrent.futures.ThreadPoolExecutor(60) as pool:  # A burst is far larger than the inboxes.
         burst = list(pool.map(lambda _: connect_http(c), range(60)))
     assert len({loop_of(c, connection.sock) for connection in burst}) == CORES
