@@ -91,6 +91,7 @@ static void print_nodes(const json_t *nodes)
         if (cli_member_integer(node, "cores") > 1 || cli_member_integer(node, "wanted_cores") > 1) {
             columns[CORES].cell = cores_cell;
             columns[BUSIEST].cell = busiest_cell;
+            columns[CORES].format = columns[BUSIEST].format = COLUMN_NUMBER;
         }
     }
     cli_print_table(nodes, columns);

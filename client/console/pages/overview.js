@@ -73,21 +73,20 @@ function stateBadge(node) {
   return node.draining ? badge('info', 'draining') : badge('good', 'up');
 }
 
-function coresText({ cores, wanted_cores: wanted = cores, utilization }) {
-  const load = utilization !== undefined && `${cores > 1 ? 'busiest ' : ''}${Math.round(100 * utilization)}%`;
-  return html`${cores === wanted ? cores : `${cores} of ${wanted}`} <span class="muted">${load}</span>`;
+function coresLine({ cores, wanted_cores: wanted = cores, utilization }) {
+  const load = utilization === undefined ? '' : `, busiest ${Math.round(100 * utilization)}%`;
+  return Math.max(cores, wanted) > 1 && html`<div class="muted">${cores === wanted ? cores : `${cores}/${wanted}`} cores${load}</div>`;
 }
 
 const NodeTable = component(props => {
   const usage = resource(() => 'nodes', { everyMs: 2000 });
   return () => dataTable({
-    columns: 'Node, State, Host, Cores, Disk, Memory, #Leaders, #Replicas, #Clients, #Uptime',
+    columns: 'Node, State, Host, Disk, Memory, #Leaders, #Replicas, #Clients, #Uptime',
     rows: props.cluster.nodes.map(node => ({ ...(node.alive && usage.data?.items.find(item => item.id === node.id)), ...node })),
     cells: row => html`
       <td title=${row.version}><b>Node ${row.id}</b></td>
-      <td>${stateBadge(row)}${row.id === props.cluster.controller && html`<span class="badge">controller</span>`}</td>
+      <td>${stateBadge(row)}${row.id === props.cluster.controller && html`<span class="badge">controller</span>`}${coresLine(row)}</td>
       <td>${row.host} <span class="muted">${row.rack}</span></td>
-      <td>${coresText(row)}</td>
       <td>${usageBar(row.disk_used_bytes, row.disk_bytes)}</td>
       <td>${usageBar(row.memory_bytes, row.memory_limit_bytes)}</td>
       <td class="number">${fmt.count(row.leaders)}</td>
