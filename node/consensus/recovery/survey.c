@@ -2,6 +2,7 @@
 #include "node/consensus/recovery/survey.h"
 #include "node/consensus/raft_group_internal.h"
 #include "node/env/sabotage.h"
+#include "proto/node_id.h"
 #include <stdio.h>
 
 enum {
@@ -106,8 +107,8 @@ static bool describe_objections(struct raft_group *g, char *text, size_t text_si
     FOLLOWERS_FOREACH (f, &g->followers) {
         const char *why = objection(g, f);
         if (why && size < text_size)
-            size += (size_t)snprintf(text + size, text_size - size, "%snode %u %s", size > 0 ? ", " : "",
-                                     f->node_id, why);
+            size += (size_t)snprintf(text + size, text_size - size, "%snode %s %s", size > 0 ? ", " : "",
+                                     NODE_LABEL(f->node_id), why);
     }
     return size > 0;
 }

@@ -1,6 +1,7 @@
 /* The operations that follow and pause the balancer. The controller builds their reports. */
 #include "node/api/operations/admin.h"
 #include "node/api/values.h"
+#include "proto/node_id.h"
 #include "proto/schema/client_balance.pb-c.h"
 
 static const struct field load_fields[] = {
@@ -69,24 +70,44 @@ static json_t *integer_if(bool is_known, int64_t value)
     return is_known ? json_integer(value) : NULL;
 }
 
-static json_t *describe_load(const Flotilla__Balance__Load *load)
+/* Sums the load of the host's cores. Returns NULL if the report has none. */
+static json_t *describe_load(Flotilla__Balance__Node *const *nodes, size_t count, uint32_t host_id,
+                             bool is_planned)
 {
-    return load == NULL ? NULL
-                        : json_pack("{sI sI sI}", "replicas", (json_int_t)load->replicas, "leaders",
-                                    (json_int_t)load->leaders, "bytes", (json_int_t)load->bytes);
+    json_int_t replicas = 0, leaders = 0, bytes = 0;
+    bool is_known = false;
+    for (size_t i = 0; i < count; i++) {
+        const Flotilla__Balance__Load *load = is_planned ? nodes[i]->planned : nodes[i]->load;
+        if (load == NULL || host_of_node(nodes[i]->id) != host_id)
+            continue;
+        is_known = true;
+        replicas += load->replicas;
+        leaders += load->leaders;
+        bytes += (json_int_t)load->bytes;
+    }
+    return is_known ? json_pack("{sI sI sI}", "replicas", replicas, "leaders", leaders, "bytes", bytes)
+                    : NULL;
 }
 
+/* The first core describes its host. That is core 0, unless the host is retired and that core is empty. */
 static json_t *describe_nodes(Flotilla__Balance__Node *const *nodes, size_t count)
 {
     json_t *list = json_array();
     for (size_t i = 0; i < count; i++) {
         const Flotilla__Balance__Node *n = nodes[i];
-        json_array_append_new(
-            list, json_pack("{sI so so so* so* so* so*}", "id", (json_int_t)n->id, "rack",
-                            value_of_text(n->rack), "state", value_of_text(n->state), "load",
-                            describe_load(n->load), "planned", describe_load(n->planned), "disk_bytes",
-                            integer_if(n->disk_bytes > 0, (int64_t)n->disk_bytes), "disk_used_bytes",
-                            integer_if(n->disk_bytes > 0, (int64_t)n->disk_used_bytes)));
+        uint32_t id = host_of_node(n->id);
+        size_t first = 0;
+        while (host_of_node(nodes[first]->id) != id)
+            first++;
+        if (first < i)
+            continue;
+        json_array_append_new(list, json_pack("{sI so so so* so* so* so*}", "id", (json_int_t)id, "rack",
+                                              value_of_text(n->rack), "state", value_of_text(n->state),
+                                              "load", describe_load(nodes, count, id, false), "planned",
+                                              describe_load(nodes, count, id, true), "disk_bytes",
+                                              integer_if(n->disk_bytes > 0, (int64_t)n->disk_bytes),
+                                              "disk_used_bytes",
+                                              integer_if(n->disk_bytes > 0, (int64_t)n->disk_used_bytes)));
     }
     return list;
 }

@@ -93,7 +93,7 @@ void copy_note_retired(struct metadata *m, uint32_t node_id)
     if (metadata_running_copy_job(m) == NULL || copy_job_node(m->copy, node_id) == NULL)
         return;
     snprintf(message, sizeof message, "node %" PRIu32 " has left the cluster; start the restore again",
-             node_id);
+             host_of_node(node_id));
     fail(m, message);
 }
 

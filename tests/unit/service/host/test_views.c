@@ -167,6 +167,14 @@ static void test_every_core_lists_each_host_once(void **state)
         assert_int_equal(leaders, integer(status, "partitions"));
         assert_int_equal(replicas, HOSTS * leaders);
 
+        const json_t *balance = call(n, "getBalance", "{}");
+        assert_int_equal(json_array_size(json_object_get(balance, "nodes")), HOSTS);
+        for (unsigned i = 0; i < HOSTS; i++) {
+            assert_int_equal(integer(item(balance, "nodes", i), "id"), i + 1);
+            assert_int_equal(integer(json_object_get(item(balance, "nodes", i), "load"), "replicas"),
+                             leaders);
+        }
+
         const json_t *figures = call(n, "listNodes", "{}");
         assert_int_equal(json_array_size(json_object_get(figures, "items")), HOSTS);
         assert_int_equal(integer(item(figures, "items", 0), "cores"), CORES);
