@@ -1,7 +1,7 @@
 /* Passes the RPC layer's messages and peer events to the affected Raft groups. */
 #include "node/consensus/consensus_internal.h"
 #include "node/consensus/raft_group_internal.h"
-#include "node/consensus/wire/heartbeat.h"
+#include "node/consensus/wire/compact.h"
 #include <stdio.h>
 
 /* ---- messages ---- */
@@ -38,23 +38,26 @@ static void receive_raft(void *data, uint32_t from, const struct frame *frame)
     consensus_reject(c, from, g ? g->name : NULL, reason);
 }
 
-static void receive_heartbeats(void *data, uint32_t from, const struct frame *frame)
+static void receive_compact(void *data, uint32_t from, const struct frame *frame)
 {
     struct consensus *c = data;
     struct reader r;
-    struct message message;
+    int rv = 0;
     reader_init(&r, frame->header, frame->head.header_length);
-    while (reader_left(&r) > 0) {
+    while (reader_left(&r) > 0 && rv != ERR_PROTOCOL) {
+        struct message message;
+        const char *reason;
         c->counts.messages_received++;
-        if (heartbeat_decode(&r, from, &message) != 0) {
-            consensus_reject(c, from, NULL, "malformed heartbeat");
-            break;
-        }
+        rv = message_compact_decode(&r, from, c->options.max_batch_bytes, &message, &reason);
         struct raft_group *g = consensus_group(c, message.raft_group_id);
-        if (g)
+        if (rv != 0) {
+            consensus_reject(c, from, g ? g->name : NULL, reason);
+        } else if (g) {
             admission_receive(g, &message);
-        else
+        } else {
             c->counts.messages_dropped++;
+            message_clear(&message);
+        }
     }
 }
 
@@ -108,7 +111,7 @@ static const struct {
     rpc_message_handler receive;
 } handlers[] = {
     {FRAME_PEER_RAFT, receive_raft},
-    {FRAME_PEER_HEARTBEATS, receive_heartbeats},
+    {FRAME_PEER_HEARTBEATS, receive_compact},
     {FRAME_PEER_QUIESCENCE, receive_quiescence},
     {FRAME_PEER_LEADERS, receive_leaders},
     {FRAME_PEER_CATCHUP, receive_catchup},

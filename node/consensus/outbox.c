@@ -2,7 +2,7 @@
 #include "node/consensus/outbox.h"
 #include "node/consensus/libraft/guards.h"
 #include "node/consensus/raft_group_internal.h"
-#include "node/consensus/wire/heartbeat.h"
+#include "node/consensus/wire/compact.h"
 #include <stdlib.h>
 #include <string.h>
 
@@ -53,11 +53,11 @@ static int count_dropped(struct consensus *c, int status)
     return status;
 }
 
-static int send_heartbeat(struct consensus *c, uint32_t to, const struct message *message)
+static int send_compact(struct consensus *c, uint32_t to, const struct message *message)
 {
-    unsigned char heartbeat[HEARTBEAT_MAX_SIZE];
-    return count_dropped(c, rpc_send_batched(c->rpc, to, FRAME_PEER_HEARTBEATS, heartbeat,
-                                             heartbeat_encode(message, heartbeat)));
+    unsigned char encoded[COMPACT_MAX_SIZE];
+    return count_dropped(c, rpc_send_batched(c->rpc, to, FRAME_PEER_HEARTBEATS, encoded,
+                                             message_compact_encode(message, encoded)));
 }
 
 static int send_frame(struct consensus *c, uint32_t to, struct rpc_body body)
@@ -90,8 +90,8 @@ int raft_outbox_send(struct raft_group *g, struct message *message)
     }
     g->consensus->counts.messages_sent++;
     annotate(g, message);
-    if (!hold && heartbeat_can_encode(message))
-        return send_heartbeat(g->consensus, to, message);
+    if (!hold && message_compact_can_encode(message))
+        return send_compact(g->consensus, to, message);
     message_encode(e, message);
     if (hold)
         return hold_frame(g, to, e);

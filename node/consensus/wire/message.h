@@ -4,7 +4,7 @@
  *
  * Ownership: a received message owns its entries or its snapshot until message_clear. An outgoing message
  * borrows them and is not cleared. Record batches travel by reference: an outgoing frame consists of the
- * entries' own slices, and received entries are slices of the read buffer unless they are small.
+ * entries' own slices, and received entries are slices of the read buffer, unless they are small (compact.h).
  *
  * A peer controls every field. A message is valid only after message_decode and message_check. */
 #ifndef CONSENSUS_WIRE_MESSAGE_H
@@ -155,8 +155,11 @@ void message_encode(struct message_encoder *e, const struct message *message);
  * ERR_PROTOCOL with a static reason; the message then owns nothing. */
 int message_decode(const Flotilla__RaftMessage *header, const struct slice *payload, uint32_t from,
                    uint32_t max_batch_bytes, struct message *message, const char **reason);
+/* The part of message_decode that adds the `n` entries to `a`, whose other fields must be set. */
+int message_decode_entries(Flotilla__RaftEntryMeta *const *metas, size_t n, const struct slice *payload,
+                           uint32_t max_batch_bytes, struct append_entries *a, const char **reason);
 
-/* Checks the terms, indexes and ids of a decoded message or heartbeat against their limits and against each
+/* Checks the terms, indexes and ids of a decoded message against their limits and against each
  * other. Returns NULL, or a static reason for rejecting the message. */
 const char *message_check(const struct message *message);
 

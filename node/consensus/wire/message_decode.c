@@ -21,14 +21,15 @@ struct entries_decoder {
 };
 
 /* Checks the entries' sizes and kinds before anything is allocated. Returns 0 or ERR_PROTOCOL. */
-static int check_metas(const Flotilla__RaftMessage *h, size_t payload_size, const char **reason)
+static int check_metas(Flotilla__RaftEntryMeta *const *metas, size_t n, size_t payload_size,
+                       const char **reason)
 {
     size_t total = 0;
     *reason = "entry sizes contradict the payload";
-    if (h->n_entries > MAX_ENTRIES)
+    if (n > MAX_ENTRIES)
         return ERR_PROTOCOL;
-    for (size_t i = 0; i < h->n_entries; i++) {
-        const Flotilla__RaftEntryMeta *meta = h->entries[i];
+    for (size_t i = 0; i < n; i++) {
+        const Flotilla__RaftEntryMeta *meta = metas[i];
         total += meta->size;
         if (meta->kind == LOG_DATA)
             continue;
@@ -97,19 +98,19 @@ static int decode_entry(struct entries_decoder *d, const Flotilla__RaftEntryMeta
     return 0;
 }
 
-static int decode_entries(const Flotilla__RaftMessage *h, const struct slice *payload,
-                          uint32_t max_batch_bytes, struct append_entries *a, const char **reason)
+int message_decode_entries(Flotilla__RaftEntryMeta *const *metas, size_t n, const struct slice *payload,
+                           uint32_t max_batch_bytes, struct append_entries *a, const char **reason)
 {
-    int rv = check_metas(h, payload->size, reason);
-    if (rv != 0 || h->n_entries == 0)
+    int rv = check_metas(metas, n, payload->size, reason);
+    if (rv != 0 || n == 0)
         return rv;
     struct entries_decoder d = {
-        .next_offset = -1, .index = h->prev_log_index + 1, .max_batch_bytes = max_batch_bytes};
-    struct log_entry *entries = heap_batch_create((unsigned)h->n_entries);
+        .next_offset = -1, .index = a->prev_log_index + 1, .max_batch_bytes = max_batch_bytes};
+    struct log_entry *entries = heap_batch_create((unsigned)n);
     struct slice at = *payload;
-    for (size_t i = 0; i < h->n_entries && rv == 0; i++) {
-        at.size = h->entries[i]->size;
-        rv = decode_entry(&d, h->entries[i], at, &entries[i]);
+    for (size_t i = 0; i < n && rv == 0; i++) {
+        at.size = metas[i]->size;
+        rv = decode_entry(&d, metas[i], at, &entries[i]);
         at.data += at.size;
         d.index++;
     }
@@ -119,7 +120,7 @@ static int decode_entries(const Flotilla__RaftMessage *h, const struct slice *pa
         return rv;
     }
     a->entries = entries;
-    a->n_entries = (unsigned)h->n_entries;
+    a->n_entries = (unsigned)n;
     return 0;
 }
 
@@ -132,7 +133,7 @@ static int decode_append(const Flotilla__RaftMessage *h, const struct slice *pay
     *reason = "previous entry without a term";
     if ((h->prev_log_index == 0) != (h->prev_log_term == 0))
         return ERR_PROTOCOL;
-    return decode_entries(h, payload, max_batch_bytes, a, reason);
+    return message_decode_entries(h->entries, h->n_entries, payload, max_batch_bytes, a, reason);
 }
 
 static int decode_install(const Flotilla__RaftMessage *h, const struct slice *payload,

@@ -2,7 +2,7 @@
  * be able to elect and commit. These tests run on simulated hosts. */
 #include "node/consensus/raft_group_internal.h"
 #include "node/consensus/recovery/catchup.h"
-#include "node/consensus/wire/heartbeat.h"
+#include "node/consensus/wire/compact.h"
 #include "node/rpc/internal.h"
 #include "tests/unit/consensus/helper_message.h"
 #include "tests/unit/consensus/helper_simulated.h"
@@ -106,10 +106,10 @@ static void test_any_message_with_excessive_term_is_rejected(void **state)
 static void test_heartbeat_with_excessive_term_is_rejected(void **state)
 {
     struct message heartbeat = {.raft_group_id = GROUP_ID, .type = MESSAGE_APPEND_ENTRIES};
-    unsigned char encoded[HEARTBEAT_MAX_SIZE];
+    unsigned char encoded[COMPACT_MAX_SIZE];
     (void)state;
     heartbeat.term = UINT64_MAX;
-    const struct bytes header = {.data = encoded, .size = heartbeat_encode(&heartbeat, encoded)};
+    const struct bytes header = {.data = encoded, .size = message_compact_encode(&heartbeat, encoded)};
     assert_true(deliver(follower, (struct frame){.head.type = FRAME_PEER_HEARTBEATS}, &header));
     assert_int_equal(raft_group_term(group_of(follower)), term);
 }
