@@ -44,19 +44,16 @@ uint64_t ticks_idle_ms(struct raft_group *g)
     return now_ms - g->tick.idle_since_ms;
 }
 
-/* Doubles the interval for a Raft group without recent appends, provided that two heartbeats still fit into
- * an election timeout. */
-static uint64_t heartbeat_interval_ms(struct raft_group *g)
+/* Returns the heartbeat interval for followers that have acknowledged every entry. It is twice as long,
+ * provided that two heartbeats still fit into an election timeout. */
+static uint64_t relaxed_interval_ms(const struct consensus_options *o)
 {
-    enum { IDLE_AFTER_MS = 1000 };
-    const struct consensus_options *o = &g->consensus->options;
-    bool is_idle = ticks_idle_ms(g) >= IDLE_AFTER_MS;
-    return is_idle && 4 * o->heartbeat_ms <= o->election_timeout_ms ? 2 * o->heartbeat_ms : o->heartbeat_ms;
+    return 4 * o->heartbeat_ms <= o->election_timeout_ms ? 2 * o->heartbeat_ms : o->heartbeat_ms;
 }
 
 static uint64_t leader_due_ms(struct raft_group *g)
 {
-    uint64_t interval_ms = heartbeat_interval_ms(g);
+    uint64_t interval_ms = relaxed_interval_ms(&g->consensus->options);
     return g->leader.is_ready ? libraft_idle_leader_deadline_ms(g->libraft, interval_ms) : 0;
 }
 
@@ -90,11 +87,24 @@ static uint64_t earliest_ms(const struct consensus *c, uint64_t now_ms)
     return c->clock.slowdown > 1 ? now_ms + c->options.heartbeat_ms / 2 : 0;
 }
 
+/* Returns true if the tick has become unnecessary, because the leader has sent entries since it was
+ * scheduled. libraft would send a heartbeat after only one interval. */
+static bool postpone(struct tick *tick, uint64_t now_ms)
+{
+    if (tick->due_ms == 0 || !raft_group_leads(tick->group))
+        return false;
+    uint64_t due_ms = due(tick->group);
+    if (due_ms <= now_ms)
+        return false;
+    tick->due_ms = due_ms;
+    return true;
+}
+
 /* Iterates backwards, so the element that replaces a removed group has already been visited. */
 void ticks_run(struct ticks *t, uint64_t now_ms)
 {
     for (size_t i = t->count; i > 0; i--) {
-        if (i > t->count || now_ms < t->ticks[i - 1].due_ms)
+        if (i > t->count || now_ms < t->ticks[i - 1].due_ms || postpone(&t->ticks[i - 1], now_ms))
             continue;
         struct raft_group *g = t->ticks[i - 1].group;
         raft_group_tick(g);

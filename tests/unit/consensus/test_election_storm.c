@@ -14,8 +14,8 @@
 enum {
     NODES = 3,
     GROUPS = 800,
-    /* The heartbeats of all Raft groups then need three times the CPU time that a node has. */
-    MESSAGE_COST_US = 300,
+    /* Even at half their rate, the heartbeats of all Raft groups then need twice a node's CPU time. */
+    MESSAGE_COST_US = 400,
     PATIENCE_MS = 40000,
 };
 

@@ -1,5 +1,5 @@
-/* Idle Raft groups that cannot become quiescent send fewer heartbeats, but still react promptly to appends
- * and failures. These tests run on simulated hosts. */
+/* Raft groups whose followers have every entry send fewer heartbeats, but still react promptly to
+ * failures. These tests run on simulated hosts. */
 #include "helper_simulated.h"
 #include "node/consensus/raft_group_internal.h"
 #include <setjmp.h>
@@ -41,20 +41,32 @@ static void test_idle_group_sends_heartbeats_half_as_often(void **state)
     /* The count includes the node heartbeats, which keep the full rate. */
     assert_in_range(*sent - before - heartbeats, heartbeats * 2 / 5, heartbeats * 3 / 4);
     assert_int_equal(raft_group_term(leader()), term);
-    /* An append restores the full heartbeat rate. */
-    simulated_propose(&simulated, 1, 100);
-    before = *sent;
-    sim_run_for(simulated.sim, 500ull * MS);
-    uint64_t intervals = 500 / cluster->heartbeat_ms;
-    assert_true(*sent - before >= (NODES - 1) * (2 * intervals - 3));
 }
 
-/* Followers learn of a commit as early as they would at the full heartbeat rate. */
-static void test_commit_in_idle_group_reaches_followers_promptly(void **state)
+static void test_appends_within_two_intervals_replace_heartbeats(void **state)
+{
+    enum { APPENDS = 40 };
+    (void)state;
+    struct consensus *c = cluster_leader(cluster, 0)->consensus;
+    uint64_t before = c->counts.messages_sent, began_ms = env_now_ms(c->options.env);
+    for (unsigned i = 0; i < APPENDS; i++) {
+        struct raft_group *g = leader();
+        uint64_t next_ms = env_now_ms(c->options.env) + cluster->heartbeat_ms * 7 / 4;
+        simulated_propose(&simulated, 1, 100);
+        sim_run_for(simulated.sim, (next_ms - env_now_ms(c->options.env)) * MS);
+        assert_ptr_equal(leader(), g);
+    }
+    uint64_t node_heartbeats = (env_now_ms(c->options.env) - began_ms) / cluster->heartbeat_ms;
+    uint64_t messages = (c->counts.messages_sent - before) / (NODES - 1) - node_heartbeats;
+    /* The tick for the leader's check of its majority may still send a heartbeat. */
+    assert_in_range(messages, APPENDS / 2, APPENDS + APPENDS / 4);
+}
+
+static void test_commit_reaches_followers_with_the_next_heartbeat(void **state)
 {
     (void)state;
     simulated_propose(&simulated, 1, 100);
-    assert_true(simulated_run_until(&simulated, 2 * cluster->heartbeat_ms, simulated_is_settled, &simulated));
+    assert_true(simulated_run_until(&simulated, 3 * cluster->heartbeat_ms, simulated_is_settled, &simulated));
 }
 
 static bool is_led_by_another(void *data)
@@ -94,7 +106,8 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down)
     const struct CMUnitTest tests[] = {
         TEST(test_idle_group_sends_heartbeats_half_as_often),
-        TEST(test_commit_in_idle_group_reaches_followers_promptly),
+        TEST(test_appends_within_two_intervals_replace_heartbeats),
+        TEST(test_commit_reaches_followers_with_the_next_heartbeat),
         TEST(test_isolated_idle_leader_is_replaced_in_time),
         TEST(test_isolated_idle_leader_steps_down),
     };
