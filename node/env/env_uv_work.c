@@ -5,7 +5,9 @@
 #include "node/env/env_uv.h"
 #include "proto/util/memory.h"
 #include "proto/util/thread.h"
+#include <errno.h>
 #include <pthread.h>
+#include <semaphore.h>
 #include <stdlib.h>
 
 enum { MAX_THREADS = 16 };
@@ -22,13 +24,15 @@ struct work_pool {
     unsigned threads;
     pthread_t ids[MAX_THREADS];
 
+    /* Counts the waiting jobs, and at the end the threads. A condition variable would need twice the system
+     * calls for each job. */
+    sem_t work_or_end;
+
     pthread_mutex_t lock; /* Protects the following fields. */
-    pthread_cond_t work_or_end;
     struct job_list waiting;
     unsigned waiting_count;
     unsigned idle; /* Number of threads that are waiting for a job or about to. */
     struct job_list finished;
-    bool ending;
 };
 
 static void job_list_push(struct job_list *list, struct env_work *job)
@@ -49,45 +53,42 @@ static struct env_work *job_list_pop(struct job_list *list)
     return job;
 }
 
-/* Waits for the next job and returns it, or NULL when the pool shuts down. The caller holds the lock. */
+/* Waits for the next job and returns it, or NULL when the pool shuts down. */
 static struct env_work *next_job(struct work_pool *pool)
 {
-    while (pool->waiting.first == NULL && !pool->ending)
-        pthread_cond_wait(&pool->work_or_end, &pool->lock);
-    if (pool->waiting.first == NULL)
-        return NULL;
-    pool->idle--;
-    pool->waiting_count--;
-    return job_list_pop(&pool->waiting);
+    while (sem_wait(&pool->work_or_end) != 0)
+        ASSERT(errno == EINTR);
+    pthread_mutex_lock(&pool->lock);
+    struct env_work *job = job_list_pop(&pool->waiting);
+    if (job != NULL) {
+        pool->idle--;
+        pool->waiting_count--;
+    }
+    pthread_mutex_unlock(&pool->lock);
+    return job;
 }
 
-/* Queues the job for completion on the loop. The caller holds the lock, which is released around the wake-up
- * so the loop does not block on it. */
+/* Queues the job for completion on the loop. */
 static void finish_job(struct work_pool *pool, struct env_work *job)
 {
+    pthread_mutex_lock(&pool->lock);
     /* If the list is not empty, a wake-up is already pending. */
     bool wake = pool->finished.first == NULL;
     job_list_push(&pool->finished, job);
     pool->idle++;
-    if (!wake)
-        return;
     pthread_mutex_unlock(&pool->lock);
-    loop_wake_send(&pool->wake);
-    pthread_mutex_lock(&pool->lock);
+    if (wake)
+        loop_wake_send(&pool->wake);
 }
 
 static void *worker_main(void *arg)
 {
     struct work_pool *pool = arg;
     struct env_work *job;
-    pthread_mutex_lock(&pool->lock);
     while ((job = next_job(pool)) != NULL) {
-        pthread_mutex_unlock(&pool->lock);
         job->work(job);
-        pthread_mutex_lock(&pool->lock);
         finish_job(pool, job);
     }
-    pthread_mutex_unlock(&pool->lock);
     return NULL;
 }
 
@@ -116,7 +117,7 @@ struct work_pool *work_pool_create(uv_loop_t *loop)
     struct work_pool *pool = memory_zalloc(sizeof(*pool));
     loop_wake_init(&pool->wake, loop, on_finished);
     pthread_mutex_init(&pool->lock, NULL);
-    pthread_cond_init(&pool->work_or_end, NULL);
+    sem_init(&pool->work_or_end, 0, 0);
     return pool;
 }
 
@@ -148,7 +149,7 @@ void work_pool_submit(struct work_pool *pool, struct env_work *job)
         pool->idle++;
     pthread_mutex_unlock(&pool->lock);
     /* Signal after unlocking, so the woken worker does not block. */
-    pthread_cond_signal(&pool->work_or_end);
+    sem_post(&pool->work_or_end);
 
     if (grow && !start_worker(pool)) {
         /* The pool can work with fewer threads, but it needs at least one to run the job. */
@@ -168,17 +169,15 @@ static void on_closed(struct loop_wake *wake)
 {
     struct work_pool *pool = container_of(wake, struct work_pool, wake);
     pthread_mutex_destroy(&pool->lock);
-    pthread_cond_destroy(&pool->work_or_end);
+    sem_destroy(&pool->work_or_end);
     free(pool);
 }
 
 void work_pool_destroy(struct work_pool *pool)
 {
     ASSERT(pool->outstanding == 0);
-    pthread_mutex_lock(&pool->lock);
-    pool->ending = true;
-    pthread_cond_broadcast(&pool->work_or_end);
-    pthread_mutex_unlock(&pool->lock);
+    for (unsigned i = 0; i < pool->threads; i++)
+        sem_post(&pool->work_or_end);
     for (unsigned i = 0; i < pool->threads; i++)
         pthread_join(pool->ids[i], NULL);
     loop_wake_close(&pool->wake, on_closed);
