@@ -513,15 +513,15 @@ size_t partition_in_flight_bytes(const struct partition *p)
 int partition_check_leader(const struct partition *p, uint32_t *leader_id, int32_t *leader_epoch)
 {
     const struct cluster *cluster = p->broker->cluster;
-    *leader_id = cluster_leader(cluster, p->raft_group_id, leader_epoch);
-    if (!partition_is_running(p))
-        return ERR_NOT_LEADER;
     uint32_t self = cluster_self(cluster);
-    if (raft_group_is_ready_leader(p->group)) {
+    if (partition_is_running(p) && raft_group_is_ready_leader(p->group)) {
         *leader_id = self;
         *leader_epoch = (int32_t)raft_group_term(p->group);
         return 0;
     }
+    *leader_id = cluster_leader(cluster, p->raft_group_id, leader_epoch);
+    if (!partition_is_running(p))
+        return ERR_NOT_LEADER;
     return *leader_id == 0 || *leader_id == self ? ERR_LEADER_NOT_AVAILABLE : ERR_NOT_LEADER;
 }
 
