@@ -4,6 +4,7 @@
 #include "node/env/activity.h"
 #include "node/env/compute.h"
 #include "node/env/env_ops.h"
+#include "node/env/flush_task.h"
 #include "node/env/http/http_client.h"
 #include "node/env/sabotage.h"
 #include "node/env/shared_dir.h"
@@ -16,6 +17,7 @@ void env_init(struct env *env, const struct env_ops *ops)
     env->ops = ops;
     timer_heap_init(&env->timers);
     list_init(&env->deferred);
+    list_init(&env->flushes);
     env->pacer = (struct pacer){0};
     memset(env->costly_jobs, 0, sizeof(env->costly_jobs));
     decode_pool_init(&env->decode_pool);
@@ -129,12 +131,22 @@ static bool task_waiting(const struct env_task *task)
     return task->node.next != NULL && !list_empty(&task->node);
 }
 
-void env_defer(struct env *env, struct env_task *task, void (*cb)(struct env_task *task))
+static void queue_task(struct list *queue, struct env_task *task, void (*cb)(struct env_task *task))
 {
     if (task_waiting(task))
         return;
     task->cb = cb;
-    list_push(&env->deferred, &task->node);
+    list_push(queue, &task->node);
+}
+
+void env_defer(struct env *env, struct env_task *task, void (*cb)(struct env_task *task))
+{
+    queue_task(&env->deferred, task, cb);
+}
+
+void env_defer_flush(struct env *env, struct env_task *task, void (*cb)(struct env_task *task))
+{
+    queue_task(&env->flushes, task, cb);
 }
 
 void env_task_cancel(struct env *env, struct env_task *task)
@@ -144,18 +156,26 @@ void env_task_cancel(struct env *env, struct env_task *task)
         list_remove(&task->node);
 }
 
+/* Runs the tasks that are in the queue now. */
+static void run_tasks(struct list *queue)
+{
+    struct list batch;
+    list_init(&batch);
+    list_move(queue, &batch);
+    while (!list_empty(&batch)) {
+        struct env_task *task = LIST_ITEM(list_first(&batch), struct env_task, node);
+        list_remove(&task->node);
+        task->cb(task);
+    }
+}
+
 void env_run_deferred(struct env *env)
 {
-    enum { MAX_PASSES = 8 };
-    for (int pass = 0; pass < MAX_PASSES && !list_empty(&env->deferred); pass++) {
-        struct list batch;
-        list_init(&batch);
-        list_move(&env->deferred, &batch);
-        while (!list_empty(&batch)) {
-            struct env_task *task = LIST_ITEM(list_first(&batch), struct env_task, node);
-            list_remove(&task->node);
-            task->cb(task);
-        }
+    enum { MAX_PASSES = 8, MAX_PASSES_PER_FLUSH = 4 };
+    for (int pass = 1; pass <= MAX_PASSES && env_has_deferred(env); pass++) {
+        run_tasks(&env->deferred);
+        if (list_empty(&env->deferred) || pass % MAX_PASSES_PER_FLUSH == 0)
+            run_tasks(&env->flushes);
     }
 }
 

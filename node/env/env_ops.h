@@ -60,6 +60,7 @@ struct env {
     struct http_client *http, *trusted_http; /* See http/http_client.h. */
     struct timer_heap timers;
     struct list deferred; /* Queue of struct env_task. */
+    struct list flushes;  /* The same for env_defer_flush. */
     struct pacer pacer;
     struct costly_jobs costly_jobs[2];
     const struct activity *activity; /* The innermost one, or NULL; see activity.h. */
@@ -79,7 +80,7 @@ void env_close(struct env *env);
 void env_run_deferred(struct env *env);
 static inline bool env_has_deferred(const struct env *env)
 {
-    return !list_empty(&env->deferred);
+    return !list_empty(&env->deferred) || !list_empty(&env->flushes);
 }
 
 struct env_file_ops {

@@ -227,7 +227,10 @@ static void settle_dedicated(struct frame_reader *r)
 {
     size_t size = unparsed(r);
     if (size == 0) {
-        if (r->own != NULL && free_space(r) < DEDICATED_MIN_READ)
+        /* Start over in the bytes that the CPU's cache still has, unless a slice needs them. */
+        if (r->own != NULL && r->own->references == 1 && r->own->capacity == DEDICATED_CHUNK_SIZE)
+            r->at = r->end = r->own->data;
+        else if (r->own != NULL && free_space(r) < DEDICATED_MIN_READ)
             frame_reader_close(r);
         return;
     }

@@ -419,6 +419,8 @@ int peer_send(struct rpc_peer *p, const struct rpc_message *message);
 void peer_write_now(struct rpc_peer *p, uint16_t type, uint64_t correlation, const ProtobufCMessage *header);
 /* Schedules the flush of the frames that a handover has held back. */
 void peer_resume_output(struct rpc_peer *p);
+/* Passes the queued frames to the socket now, before the link is closed on purpose. */
+void peer_flush(struct rpc_peer *p);
 /* Drops the frames that have not been passed to the socket. */
 void peer_drop_unflushed(struct rpc_peer *p);
 size_t body_header_size(const struct rpc_body *body);

@@ -81,6 +81,7 @@ void peer_free_if_unused(struct rpc_peer *p)
 void peer_remove(struct rpc_peer *p)
 {
     struct rpc *rpc = p->rpc;
+    peer_flush(p);
     inbound_close_peer(p);
     peer_unlink(p);
     route_end_wait(p);

@@ -140,6 +140,8 @@ void rpc_stream_closed(struct rpc *rpc)
 
 void rpc_close(struct rpc *rpc, void (*closed)(void *data), void *data)
 {
+    LIST_FOR_EACH (node, &rpc->peers)
+        peer_flush(LIST_ITEM(node, struct rpc_peer, node));
     rpc->closing = true;
     rpc->closed = closed;
     rpc->closed_data = data;

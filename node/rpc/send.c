@@ -1,5 +1,6 @@
 /* The send queue of a link. Frame heads and headers are packed into a shared buffer, payloads are referenced,
  * and a deferred task passes everything to the socket in one write at the end of the loop iteration. */
+#include "node/env/flush_task.h"
 #include "node/rpc/internal.h"
 #include <stdlib.h>
 #include <string.h>
@@ -82,7 +83,14 @@ static void on_flush(struct env_task *task)
 void peer_resume_output(struct rpc_peer *p)
 {
     if (p->output.count > 0)
-        env_defer(p->rpc->options.env, &p->output.flush, on_flush);
+        env_defer_flush(p->rpc->options.env, &p->output.flush, on_flush);
+}
+
+void peer_flush(struct rpc_peer *p)
+{
+    env_task_cancel(p->rpc->options.env, &p->output.flush);
+    if (p->output.count > 0)
+        on_flush(&p->output.flush);
 }
 
 static void on_written_now(struct env_write *req, int status)
@@ -139,6 +147,9 @@ static void count_bytes(struct send_queue *q, size_t size)
  * the last slice extend it. */
 static unsigned char *queue_head_bytes(struct send_queue *q, size_t size)
 {
+    /* Once everything is written, start over in the bytes that the CPU's cache still has. */
+    if (q->heads != NULL && q->heads->references == 1)
+        q->heads_used = 0;
     if (q->heads == NULL || q->heads->capacity - q->heads_used < size) {
         buf_unref(q->heads);
         q->heads = buf_create(size > HEADS_BUFFER_SIZE ? size : HEADS_BUFFER_SIZE);
@@ -197,7 +208,7 @@ int peer_send(struct rpc_peer *p, const struct rpc_message *message)
         return rv;
     }
     queue_frame(&p->output, message);
-    env_defer(p->rpc->options.env, &p->output.flush, on_flush);
+    env_defer_flush(p->rpc->options.env, &p->output.flush, on_flush);
     return 0;
 }
 

@@ -1,5 +1,6 @@
 /* Opens and closes the WAL, decides whether it is available, and drives its background work. */
 #include "node/base/assert.h"
+#include "node/env/flush_task.h"
 #include "node/storage/wal/wal_internal.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
@@ -113,7 +114,7 @@ static void advance(struct env_task *task)
 
 void wal_wake(struct wal *w)
 {
-    env_defer(w->options.env, &w->task, advance);
+    env_defer_flush(w->options.env, &w->task, advance);
 }
 
 /* ---- open and close ---- */

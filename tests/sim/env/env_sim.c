@@ -451,6 +451,8 @@ static void loop_end(struct sim_process *p, bool silent)
     timer_heap_close(&p->env.timers);
     while (!list_empty(&p->env.deferred))
         list_remove(list_first(&p->env.deferred));
+    while (!list_empty(&p->env.flushes))
+        list_remove(list_first(&p->env.flushes));
     while (!list_empty(&p->held)) {
         struct sim_event *event = LIST_ITEM(list_first(&p->held), struct sim_event, held);
         list_remove(&event->held);

@@ -1,6 +1,7 @@
 /* Tests timers, deferred tasks, signals and the event loop. */
 #include "node/base/prng.h"
 #include "node/env/env_ops.h"
+#include "node/env/flush_task.h"
 #include "proto/util/memory.h"
 #include "tests/unit/env/helper_env.h"
 #include <signal.h>
@@ -242,6 +243,35 @@ static void test_task_that_defers_itself_does_not_starve_timers(void **state)
     env_task_cancel(env, &p.task);
 }
 
+static void on_defer_next_probe(struct env_task *task)
+{
+    struct probe *p = container_of(task, struct probe, task);
+    env_defer(p->env, &p[1].task, on_task);
+}
+
+static void test_flush_task_runs_after_a_chain_of_tasks(void **state)
+{
+    struct env *env = *state;
+    struct probe flush = {.env = env, .id = 1}, chain[2] = {{.env = env}, {.env = env, .id = 2}};
+    order_size = 0;
+    env_defer_flush(env, &flush.task, on_task);
+    env_defer(env, &chain[0].task, on_defer_next_probe);
+    env_run_deferred(env);
+    assert_true(order_size == 2 && order[0] == 2 && order[1] == 1);
+}
+
+static void test_task_that_defers_itself_does_not_starve_a_flush_task(void **state)
+{
+    struct env *env = *state;
+    struct probe flush = {.env = env, .id = 1}, endless = {.env = env};
+    order_size = 0;
+    env_defer(env, &endless.task, on_defer_again);
+    env_defer_flush(env, &flush.task, on_task);
+    env_run_deferred(env);
+    assert_true(flush.fired == 1 && order[4] == 1);
+    env_task_cancel(env, &endless.task);
+}
+
 static void on_defer_from_timer(struct env_timer *timer)
 {
     struct probe *p = container_of(timer, struct probe, timer);
@@ -316,6 +346,8 @@ int main(void)
         WITH_ENV(test_loop_wakes_up_earlier_when_shorter_timer_starts),
         cmocka_unit_test(test_timer_heap_matches_sorted_list_after_random_operations),
         WITH_ENV(test_task_deferred_twice_runs_once),
+        WITH_ENV(test_flush_task_runs_after_a_chain_of_tasks),
+        WITH_ENV(test_task_that_defers_itself_does_not_starve_a_flush_task),
         WITH_ENV(test_task_that_defers_itself_does_not_starve_timers),
         WITH_ENV(test_event_loop_returns_when_no_events_are_pending),
         WITH_ENV(test_event_loop_returns_when_stopped),
