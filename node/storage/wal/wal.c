@@ -81,6 +81,7 @@ static void on_tick(struct env_timer *timer)
     if (recorded.synced_frame != w->state.synced_frame || recorded.first_frame != w->state.first_frame)
         journal_put_wal_lazy(w->options.journal, &w->state);
     wal_drop_deleted_orphans(w);
+    wal_pins_spread_checkpoints(w);
     wal_wake(w);
 }
 

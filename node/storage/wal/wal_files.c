@@ -342,3 +342,14 @@ uint64_t wal_files_due_frame(const struct wal *w)
 
     return current >= w->state.first_file + kept && kept > 0 ? first_frame_of(w, current - kept + 1) : 0;
 }
+
+double wal_files_fill_since(const struct wal *w, uint64_t frame)
+{
+    const struct wal_frame *current = &w->writer.frame;
+    uint64_t kept = w->files.count_max / 2;
+
+    if (current->file == 0 || kept == 0 || frame >= first_frame_of(w, current->file))
+        return 0;
+    uint64_t bytes = (current->file - wal_files_find(w, frame)) * w->files.bytes + current->position;
+    return (double)bytes / (double)(kept * w->files.bytes);
+}

@@ -111,6 +111,9 @@ struct env_file *wal_files_take_next(struct wal *w, uint64_t first_frame);
 uint64_t wal_files_find(const struct wal *w, uint64_t frame);
 /* Returns the frame below which pins must move to keep the files in use at half of their limit. */
 uint64_t wal_files_due_frame(const struct wal *w);
+/* Returns how much has been written since the start of the frame's file. At 1, a pin of the frame is due. For
+ * the current file it returns 0, because a checkpoint would not move the pin to a later one. */
+double wal_files_fill_since(const struct wal *w, uint64_t frame);
 /* Frees the files before `state.first_frame`, and starts the next chore. */
 void wal_files_advance(struct wal *w);
 /* Declares all files unused, and has them removed. */
@@ -119,6 +122,8 @@ void wal_files_discard(struct wal *w);
 /* ---- wal_pins.c ---- */
 /* Requests the checkpoints that are due, and updates `state.first_frame`. */
 void wal_pins_advance(struct wal *w);
+/* Requests checkpoints early if too many would be due together. It visits every pin. */
+void wal_pins_spread_checkpoints(struct wal *w);
 bool wal_has_pins(const struct wal *w);
 struct wal_orphan *wal_find_orphan(const struct wal *w, uint64_t raft_group_id);
 void wal_add_orphan(struct wal *w, uint64_t raft_group_id, uint64_t frame);

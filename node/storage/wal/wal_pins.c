@@ -42,6 +42,16 @@ static uint64_t oldest_frame(const struct list *pins, uint64_t otherwise)
     return frame < otherwise ? frame : otherwise;
 }
 
+static void request_oldest_checkpoint(struct wal *w)
+{
+    struct wal_client *client = client_of(list_first(&w->pins));
+
+    list_remove(&client->pin_node);
+    insert_pin(&w->due_pins, client);
+    w->stats.checkpoints++;
+    client->callbacks->checkpoint(client);
+}
+
 static void request_checkpoints(struct wal *w)
 {
     uint64_t due_frame = wal_disk_is_low(w) ? UINT64_MAX : wal_files_due_frame(w);
@@ -52,11 +62,40 @@ static void request_checkpoints(struct wal *w)
         if (client->pinned_frame >= due_frame &&
             now_ns - client->pinned_ns < w->options.checkpoint_ms * NS_PER_MS)
             return;
-        list_remove(&client->pin_node);
-        insert_pin(&w->due_pins, client);
-        w->stats.checkpoints++;
-        client->callbacks->checkpoint(client);
+        request_oldest_checkpoint(w);
     }
+}
+
+/* Returns how far the pin is from its checkpoint, by age or by the bytes after it: 1 for a new pin, and 0 for
+ * a due one. */
+static double time_left(const struct wal *w, const struct wal_client *client)
+{
+    double by_age = (double)(env_now_ns(w->options.env) - client->pinned_ns) /
+                    (double)(w->options.checkpoint_ms * NS_PER_MS);
+    double by_bytes = wal_files_fill_since(w, client->pinned_frame);
+    double used = by_age > by_bytes ? by_age : by_bytes;
+
+    return used < 1 ? 1 - used : 0;
+}
+
+/* Keyed traffic pins all logs at about the same time, and thousands of checkpoints in a row would take the
+ * CPU and the disk from the appends. This function requests just enough of them early that the others meet
+ * their deadlines at a steady rate. The rate is a third above the average, so logs that are already spread
+ * over the interval are left alone. */
+void wal_pins_spread_checkpoints(struct wal *w)
+{
+    enum { BURST = 8 }; /* So many checkpoints in a row are harmless. */
+    size_t count = 0, position = 0, early = 0;
+
+    LIST_FOR_EACH (node, &w->pins)
+        count++;
+    LIST_FOR_EACH (node, &w->pins) {
+        size_t in_time = BURST + (size_t)(time_left(w, client_of(node)) * (double)count * 4 / 3);
+        if (++position > in_time + early)
+            early = position - in_time;
+    }
+    for (; early > 0 && !list_empty(&w->pins); early--)
+        request_oldest_checkpoint(w);
 }
 
 void wal_pins_advance(struct wal *w)
