@@ -1,6 +1,6 @@
 /* The send queue of a link. Frame heads and headers are packed into a shared buffer, payloads are referenced,
  * and a deferred task passes everything to the socket in one write at the end of the loop iteration. */
-#include "node/env/flush_task.h"
+#include "node/env/work/flush_task.h"
 #include "node/rpc/internal.h"
 #include <stdlib.h>
 #include <string.h>

@@ -1,6 +1,6 @@
 /* Deferred tasks that hand the output of a loop iteration to the operating system. */
-#ifndef ENV_FLUSH_TASK_H
-#define ENV_FLUSH_TASK_H
+#ifndef ENV_WORK_FLUSH_TASK_H
+#define ENV_WORK_FLUSH_TASK_H
 
 #include "node/env/env.h"
 
