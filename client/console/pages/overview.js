@@ -75,7 +75,7 @@ function stateBadge(node) {
 
 function coresLine({ cores, wanted_cores: wanted = cores, utilization }) {
   const load = utilization === undefined ? '' : `, busiest ${Math.round(100 * utilization)}%`;
-  return Math.max(cores, wanted) > 1 && html`<div class="muted">${cores === wanted ? cores : `${cores}/${wanted}`} cores${load}</div>`;
+  return Math.max(cores, wanted) > 1 && html`<br><small class="muted">${cores === wanted ? cores : `${cores}/${wanted}`} cores${load}</small>`;
 }
 
 const NodeTable = component(props => {
