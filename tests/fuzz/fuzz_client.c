@@ -66,7 +66,8 @@ struct scenario {
     struct client_settings settings;
     uint64_t now;
     enum { LINK_NONE, LINK_WANTED, LINK_UP, LINK_ENDING } links[CORE_MAX_CONNECTIONS];
-    uint32_t up; /* The active connection, or CORE_MAX_CONNECTIONS if there is none. */
+    uint32_t link_end; /* The links from this number on have never been used. */
+    uint32_t up;       /* The active connection, or CORE_MAX_CONNECTIONS if there is none. */
     struct bytes sent;
     struct pending {
         uint16_t type;
@@ -94,6 +95,8 @@ static void on_connect(void *data, uint32_t connection, const char *host, uint16
     (void)host, (void)port;
     ASSERT(s->links[connection] == LINK_NONE);
     s->links[connection] = LINK_WANTED;
+    if (connection >= s->link_end)
+        s->link_end = connection + 1;
 }
 
 static void on_output(void *data, uint32_t connection)
@@ -227,7 +230,7 @@ static void disconnect(struct scenario *s, uint32_t connection, int reason)
  * output. */
 static void serve_links(struct scenario *s)
 {
-    for (uint32_t i = 0; i < CORE_MAX_CONNECTIONS; i++) {
+    for (uint32_t i = 0; i < s->link_end; i++) {
         if (s->links[i] == LINK_ENDING)
             disconnect(s, i, ERR_CLOSED);
         if (s->links[i] != LINK_WANTED || s->up < CORE_MAX_CONNECTIONS)
@@ -563,7 +566,7 @@ static void scenario_close(struct scenario *s)
         queue_script_close(s->queues);
     core_consumer_destroy(s->consumer);
     core_stop(s->core);
-    for (uint32_t i = 0; i < CORE_MAX_CONNECTIONS; i++)
+    for (uint32_t i = 0; i < s->link_end; i++)
         if (s->links[i] != LINK_NONE)
             disconnect(s, i, ERR_CLOSED);
     ASSERT(s->open_calls == 0);
