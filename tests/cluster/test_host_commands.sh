@@ -7,6 +7,7 @@ export FLOTILLA_LOCAL_DIR=$directory/cluster
 trap 'status=$?; flotilla local destroy --yes >/dev/null || status=1; rm -rf "$directory"; exit $status' EXIT
 
 fail() { echo "FAILED: $*" >&2; flotilla cluster status >&2 || true; tail -n 8 "$FLOTILLA_LOCAL_DIR"/node-*/log >&2; exit 1; }
+trap 'fail "line $LINENO"' ERR
 wait_for() { # DESCRIPTION COMMAND...
     local until=$((SECONDS + 90))
     until "${@:2}"; do
@@ -87,3 +88,4 @@ wait_for "the port is taken" listens $((ports[1] + 2))
 flotilla local restart 1 >/dev/null 2>&1 && started=yes || started=no
 kill $holder
 [ $started = no ] && grep -q "core 2.*:$((ports[1] + 2)) (kafka-port)" "$FLOTILLA_LOCAL_DIR/node-1/log" || fail "a port in use is not reported"
+echo "all passed after $SECONDS s"
