@@ -1,6 +1,7 @@
 /* Checks that the node's ports are free, and that peers and clients can reach the configured addresses. */
 #include "client/cli/doctor/doctor.h"
 
+#include "node/base/node_id.h"
 #include "node/config/cores.h"
 #include "node/config/identify.h"
 #include "node/env/env_posix.h"
@@ -304,7 +305,7 @@ static void check_other_peers(struct doctor_report *r, const struct node_config 
         }
     }
     for (size_t i = 0; i < book.node_count; i++) {
-        struct config_peer peer = {.id = book.nodes[i].id, .port = book.nodes[i].port};
+        struct config_peer peer = {.id = host_of_node(book.nodes[i].id), .port = book.nodes[i].port};
         snprintf(peer.host, sizeof(peer.host), "%s", book.nodes[i].host);
         if (peer.id != self.node_id) {
             check_other_peer(r, &peer, is_running(config));
