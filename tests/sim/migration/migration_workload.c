@@ -97,6 +97,11 @@ static bool has_call(const struct caller *c)
     return c->node != NULL && c->node->node != NULL && c->node->incarnation == c->incarnation;
 }
 
+static unsigned draw_slot(struct migration_workload *w)
+{
+    return cluster_draw_core(&w->cluster->nodes[draw(w, w->cluster->count)])->slot;
+}
+
 static bool begin_call(struct migration_workload *w, struct caller *c, unsigned node)
 {
     struct sim_node *n = &w->cluster->nodes[node];
@@ -209,7 +214,7 @@ static void copy(struct migration_workload *w, struct tool *t)
     if (t->position >= source_end(w) || !cluster_node_is_up(&w->cluster->nodes[t->node]))
         t->position = -1;
     if (t->position < 0) {
-        t->node = draw(w, w->cluster->count);
+        t->node = draw_slot(w);
         if (!begin_call(w, &t->caller, t->node))
             return;
         t->lookup = (struct list_offset_call){.data = t, .target_ms = POSITION_END};
@@ -231,7 +236,7 @@ static void produce_other(struct migration_workload *w)
 {
     struct batch_builder builder;
     struct bytes batch = {0};
-    if (!begin_call(w, &w->other.caller, draw(w, w->cluster->count)))
+    if (!begin_call(w, &w->other.caller, draw_slot(w)))
         return;
     batch_builder_init(&builder);
     batch_builder_add(&builder, w->first_ms, NULL, 0, "other", strlen("other"), NULL, 0);
@@ -392,7 +397,7 @@ static void on_fetched(struct fetch_call *call, int status)
 
 static void read_topic(struct migration_workload *w)
 {
-    if (!begin_call(w, &w->reader, draw(w, w->cluster->count)))
+    if (!begin_call(w, &w->reader, draw_slot(w)))
         return;
     w->position = (struct fetch_partition){partition_for(&w->reader), LEADER_EPOCH_ANY, w->position.offset,
                                            .max_bytes = READ_BYTES};

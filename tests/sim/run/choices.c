@@ -273,7 +273,7 @@ void run_choose_cores(const struct run_options *o, struct sim_cluster_options *c
     bool is_plain = o->sabotage == SABOTAGE_NONE && o->guards_off == 0 && !o->judges_pauses;
     cluster->cores = o->cores;
     if (o->cores == 0 &&
-        (needs_cores(o->sabotage) || (is_plain && one_run_in(o, 8, choice) && o->nodes > 0))) {
+        (needs_cores(o->sabotage) || (is_plain && one_run_in(o, 8, choice)))) {
         cluster->mixes_cores = one_run_in(o, 2, choice + 1);
         cluster->cores = cluster->mixes_cores ? CLUSTER_MAX_CORES : 2;
     }

@@ -74,7 +74,7 @@ static bool has_call(const struct client *c)
 /* Returns false if the client is busy, or its random node is down. */
 static bool begin_call(struct checked_queues *w, struct client *c)
 {
-    struct sim_node *n = &w->cluster->nodes[draw(w, w->cluster->count)];
+    struct sim_node *n = cluster_draw_core(&w->cluster->nodes[draw(w, w->cluster->count)]);
     struct session session;
     if (has_call(c) || !sessions_open(n, &session))
         return false;

@@ -64,7 +64,7 @@ static bool has_call(const struct caller *c)
 
 static bool begin_call(struct checked_topic *t, struct caller *c, unsigned node)
 {
-    struct sim_node *n = &t->cluster->nodes[node % t->cluster->count];
+    struct sim_node *n = cluster_draw_core(&t->cluster->nodes[node % t->cluster->count]);
     if (has_call(c) || !sessions_open(n, &c->session))
         return false;
     c->node = n;

@@ -202,7 +202,7 @@ void schema_workload_step(struct schema_workload *w)
     if (w->subjects[w->current].latest >= SYMBOLS - 2 && w->current + 1 < SUBJECTS)
         w->current++;
     for (struct client *c = w->clients; c < w->clients + CLIENTS; c++) {
-        struct sim_node *n = &w->cluster->nodes[draw(w, w->cluster->count)];
+        struct sim_node *n = cluster_draw_core(&w->cluster->nodes[draw(w, w->cluster->count)]);
         struct session session;
         if (has_call(c) || !sessions_open(n, &session))
             continue;
