@@ -272,12 +272,13 @@ void run_choose_cores(const struct run_options *o, struct sim_cluster_options *c
     unsigned choice = FIRST_OTHER_CHOICE + 8; /* Beyond those of choose_for_disaster. */
     bool is_plain = o->sabotage == SABOTAGE_NONE && o->guards_off == 0 && !o->judges_pauses;
     cluster->cores = o->cores;
-    if (o->cores == 0 &&
-        (needs_cores(o->sabotage) || (is_plain && one_run_in(o, 8, choice)))) {
+    if (o->cores == 0 && (needs_cores(o->sabotage) || (is_plain && one_run_in(o, 8, choice)))) {
         cluster->mixes_cores = one_run_in(o, 2, choice + 1);
         cluster->cores = cluster->mixes_cores ? CLUSTER_MAX_CORES : 2;
     }
-    cluster->has_no_racks = cluster->cores > 1 && (needs_cores(o->sabotage) || one_run_in(o, 2, choice + 2));
+    /* The scanner of a compacted topic reads from followers, which needs racks. */
+    cluster->has_no_racks = cluster->cores > 1 && !run_has_compaction(o) &&
+                            (needs_cores(o->sabotage) || one_run_in(o, 2, choice + 2));
 }
 
 /* Adjusts the settings to a deliberate bug that most of them would hide. */
