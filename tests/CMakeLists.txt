@@ -104,6 +104,8 @@ target_link_libraries(sim PRIVATE simulator)
 set_target_properties(sim PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
 test(sim/cluster LONG HEAVY SIMULATED COMMAND sim --ci --jobs 2) # also runs new seeds
 test(sim/cluster_sample HEAVY SIMULATED COMMAND sim --seeds 1..24 --jobs 2)
+test(sim/cores_lost_majority LONG HEAVY SIMULATED
+     COMMAND sim --cores 2 --scenario lost-majority --seeds 1..12 --nodes 3 --duration-ms 1500 --jobs 2 --no-reduce)
 test(sim/pauses LONG HEAVY SIMULATED COMMAND sim --pauses --seeds 1..8 --nodes 3 --jobs 2 --no-reduce)
 test(sim/pauses_more_nodes LONG HEAVY SIMULATED COMMAND sim --pauses --seeds 13..16 --jobs 2 --no-reduce)
 test(sim/pauses_backup LONG HEAVY SIMULATED COMMAND sim --pauses --backup --seeds 1..4 --nodes 3 --jobs 2 --no-reduce)

@@ -108,6 +108,8 @@ bool run_inject_faults(struct run *r, uint64_t duration_ms)
 static void run_random_faults(struct run *r)
 {
     uint64_t duration_ms = 2000 + sim_random(r->sim, 8000);
+    if (cluster_has_cores(&r->cluster) && r->options->cores == 0)
+        duration_ms /= 2; /* Twice the nodes must not make the standard runs slower. */
     run_start_faults(r);
     run_inject_faults(r, r->options->duration_ms != 0 ? r->options->duration_ms : duration_ms);
 }
