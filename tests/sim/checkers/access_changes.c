@@ -1,6 +1,6 @@
 /* Generates changes of users, ACLs and quotas, and checks their outcomes; see access_changes.h. */
 #include "tests/sim/checkers/access_changes.h"
-#include "node/cluster/cluster.h"
+#include "node/cluster/internal.h"
 #include "node/cluster/metadata/access/access_records.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
@@ -58,8 +58,10 @@ static void submit(struct access_changes *a, struct cluster *c, const Flotilla__
     p->cluster = c;
     p->version_min = metadata_version(cluster_metadata(c)) +
                      (change->change_case == FLOTILLA__CHANGE_ACCESS__CHANGE_ALTER_USER);
+    /* A new core has links before it registers, but no client is sent to it until then. */
     CLUSTER_FOR_EACH_NODE (n, a->cluster)
-        p->incarnations[n->slot] = n->incarnation;
+        if (n == n->first_core || n->id == cluster_self(c) || cluster_peer_state(c, n->id) != NULL)
+            p->incarnations[n->slot] = n->incarnation;
     cluster_change_access(c, &p->op, change, TIMEOUT_MS, on_done);
 }
 
