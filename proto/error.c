@@ -1,6 +1,6 @@
 /* Looks up error names, texts and classes, and translates errno values. */
 #include "proto/error.h"
-#include "proto/lower_name.h"
+#include "proto/util/lower_name.h"
 #include <errno.h>
 #include <stddef.h>
 #include <stdlib.h>

@@ -2,7 +2,7 @@
 #include "proto/frame.h"
 #include "proto/bytes.h"
 #include "proto/error.h"
-#include "proto/lower_name.h"
+#include "proto/util/lower_name.h"
 
 enum { HEADER_LENGTH_AT = 4, TYPE_AT = 8, FLAGS_AT = 10, RESERVED_AT = 12, CORRELATION_AT = 16 };
 /* Number of bytes before the protobuf header that `length` includes. */

@@ -11,10 +11,10 @@
 #include "node/app/host_shared.h"
 #include "node/app/listeners.h"
 #include "node/app/modules/module.h"
-#include "node/base/node_id.h"
 #include "node/config/cores.h"
 #include "node/rpc/siblings.h"
 #include "node/storage/core_dirs.h"
+#include "proto/node_id.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <inttypes.h>

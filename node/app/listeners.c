@@ -1,7 +1,6 @@
 /* Opens, describes and logs the node's listeners. */
 #include "node/app/listeners.h"
 #include "node/app/node_internal.h"
-#include "node/base/node_id.h"
 #include "node/cluster/cluster.h"
 #include "node/config/cores.h"
 #include "node/config/document.h"
@@ -15,6 +14,7 @@
 #include "node/frontend/nats/nats_frontend.h"
 #include "node/service/pools.h"
 #include "proto/error.h"
+#include "proto/node_id.h"
 #include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>

@@ -5,7 +5,6 @@
 #include "node/app/initial_users.h"
 #include "node/app/node.h"
 #include "node/archive/restore/staging.h"
-#include "node/base/node_id.h"
 #include "node/consensus/consensus.h"
 #include "node/frontend/common/file_budget.h"
 #include "node/frontend/common/server.h"
@@ -20,6 +19,7 @@
 #include "node/storage/log/log.h"
 #include "node/storage/throttle.h"
 #include "node/storage/wal/wal.h"
+#include "proto/node_id.h"
 
 struct node_metrics;
 struct rpc_siblings;

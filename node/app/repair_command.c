@@ -1,7 +1,6 @@
 /* The offline repair commands; see repair_command.h. */
 #include "node/app/repair_command.h"
 #include "node/app/join.h"
-#include "node/base/node_id.h"
 #include "node/cluster/metadata/metadata.h"
 #include "node/config/cores.h"
 #include "node/config/identify.h"
@@ -11,6 +10,7 @@
 #include "node/storage/format.h"
 #include "node/storage/journal/journal.h"
 #include "proto/error.h"
+#include "proto/node_id.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,7 +1,7 @@
 /* Reports failed assertions and tracks the loggers whose recent lines are dumped. */
 #include "node/base/assert.h"
 #include "node/base/logger.h"
-#include "node/base/node_id.h"
+#include "proto/node_id.h"
 #include "proto/util/log_output.h"
 #include <pthread.h>
 #include <stdatomic.h>

@@ -1,7 +1,7 @@
 /* Formats log lines and maintains the ring buffer of recent lines. */
 #include "node/base/logger.h"
 #include "node/base/assert.h"
-#include "node/base/node_id.h"
+#include "proto/node_id.h"
 #include "proto/util/log_output.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>

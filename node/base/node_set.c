@@ -1,7 +1,7 @@
 /* Operations on sets of node ids. */
 #include "node/base/node_set.h"
 #include "node/base/assert.h"
-#include "node/base/node_id.h"
+#include "proto/node_id.h"
 #include <inttypes.h>
 #include <stdio.h>
 

@@ -1,8 +1,8 @@
 /* The parts of a core. docs/how-to/deploy.md lists them for operators. */
 #include "node/config/core_budget.h"
-#include "node/base/node_id.h"
 #include "node/config/memory_budget.h"
 #include "proto/error.h"
+#include "proto/node_id.h"
 #include "proto/util/minmax.h"
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,8 +1,8 @@
 #include "node/config/cores.h"
-#include "node/base/node_id.h"
 #include "node/config/memory_budget.h"
 #include "node/storage/core_dirs.h"
 #include "node/storage/data_dir.h"
+#include "proto/node_id.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>

@@ -1,9 +1,9 @@
 /* The table of all settings, with lookup and assignment by name. */
 #include "node/config/settings.h"
 #include "node/base/assert.h"
-#include "node/base/node_id.h"
 #include "node/config/memory_budget.h"
 #include "proto/error.h"
+#include "proto/node_id.h"
 #include "proto/util/nearest.h"
 #include <ctype.h>
 #include <stdio.h>

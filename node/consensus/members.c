@@ -1,7 +1,7 @@
 /* Derives the list of members from libraft's configuration. */
 #include "node/consensus/members.h"
-#include "node/base/node_id.h"
 #include "node/consensus/raft_group_internal.h"
+#include "proto/node_id.h"
 #include <stdlib.h>
 
 /* ---- building the list ---- */

@@ -1,7 +1,7 @@
 /* Accessors of a Raft group, and the trimming of its log. */
-#include "node/base/node_id.h"
 #include "node/consensus/leader/replica_progress.h"
 #include "node/consensus/raft_group_internal.h"
+#include "proto/node_id.h"
 
 struct log *raft_group_log(const struct raft_group *g)
 {

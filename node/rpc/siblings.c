@@ -1,6 +1,6 @@
 #include "node/rpc/siblings.h"
 #include "node/base/assert.h"
-#include "node/base/node_id.h"
+#include "proto/node_id.h"
 #include "proto/util/memory.h"
 #include <openssl/crypto.h>
 #include <stdatomic.h>

@@ -1,4 +1,4 @@
-/* Lets the cores of one process (base/node_id.h) find and recognize each other.
+/* Lets the cores of one process (proto/node_id.h) find and recognize each other.
  *
  * A core connects to the port that its sibling has bound, and never to the advertised address, which the
  * machine itself may be unable to reach. Its HELLO contains a random key of the process. No other local
@@ -10,8 +10,8 @@
 #define RPC_SIBLINGS_H
 
 #include "node/base/logger.h"
-#include "node/base/node_id.h"
 #include "node/env/env.h"
+#include "proto/node_id.h"
 
 enum { SIBLING_KEY_SIZE = 16 };
 

@@ -1,9 +1,9 @@
 /* Turns the configured files into TLS contexts; see key_files.h. */
 #include "node/security/key_files.h"
 #include "node/base/assert.h"
-#include "node/base/node_id.h"
 #include "node/config/security_rules.h"
 #include "node/security/keyring.h"
+#include "proto/node_id.h"
 #include "proto/security/secret.h"
 #include "proto/util/memory.h"
 #include <ctype.h>

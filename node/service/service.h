@@ -92,7 +92,7 @@ struct service {
     struct list clients;                         /* See monitor/clients.h. */
     struct monitor *monitor;                     /* See monitor/monitor.h. */
     struct siblings *siblings;                   /* See host/siblings.h. */
-    struct host_metrics *host_metrics;           /* See host/host_metrics.h. */
+    struct scrapes *scrapes;                     /* See host/scrape.h. */
     uint64_t sessions;                           /* Number of sessions so far. */
     struct logins *logins;                       /* See access/login.h. */
     struct inspector *inspector;                 /* See backup/inspector.h. */

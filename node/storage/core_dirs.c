@@ -1,7 +1,7 @@
 #include "node/storage/core_dirs.h"
-#include "node/base/node_id.h"
 #include "node/storage/data_dir.h"
 #include "node/storage/text_file.h"
+#include "proto/node_id.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -5,7 +5,7 @@
 #ifndef SIM_NODE_SLOTS_H
 #define SIM_NODE_SLOTS_H
 
-#include "node/base/node_id.h"
+#include "proto/node_id.h"
 
 enum {
     CLUSTER_MAX_HOSTS = 11, /* The founders and all hosts that join later. */

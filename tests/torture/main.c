@@ -16,7 +16,7 @@
  * exactly reproducible. */
 #include "tests/torture/torture.h"
 
-#include "node/base/node_id.h"
+#include "proto/node_id.h"
 #include "tests/torture/bank/bank.h"
 #include "tests/torture/queues/queues.h"
 #include <inttypes.h>

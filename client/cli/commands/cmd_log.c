@@ -2,9 +2,9 @@
 #include "client/cli/commands/commands.h"
 #include "client/cli/util/record_json.h"
 
-#include "node/base/node_id.h"
 #include "node/storage/inspect/inspect.h"
 #include "proto/marker.h"
+#include "proto/node_id.h"
 #include "proto/schema/metadata.pb-c.h"
 #include <inttypes.h>
 #include <jansson.h>

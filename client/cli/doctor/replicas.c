@@ -2,9 +2,9 @@
  * run. */
 #include "client/cli/doctor/doctor.h"
 
-#include "node/base/node_id.h"
 #include "node/storage/core_dirs.h"
 #include "node/storage/inspect/inspect.h"
+#include "proto/node_id.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdlib.h>

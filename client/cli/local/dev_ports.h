@@ -4,8 +4,8 @@
 #define CLI_LOCAL_DEV_PORTS_H
 
 #include "client/cli/cli.h"
-#include "node/base/node_id.h"
 #include "node/config/listener.h"
+#include "proto/node_id.h"
 
 enum { DEV_PORT_DEFAULT = -1 };
 

@@ -4,10 +4,10 @@
 #include "node/app/modules/module.h"
 #include "node/app/node_events.h"
 #include "node/archive/bucket/bucket.h"
-#include "node/base/node_id.h"
 #include "node/env/host_shared.h"
 #include "node/storage/disk_probe.h"
 #include "proto/error.h"
+#include "proto/node_id.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <inttypes.h>

@@ -1,8 +1,8 @@
 /* Follows the job in the metadata: starts and stops this node's builder, and reports its progress. */
 #include "node/archive/copy/internal.h"
-#include "node/base/node_id.h"
 #include "node/cluster/archive_changes.h"
 #include "node/cluster/cluster.h"
+#include "proto/node_id.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <inttypes.h>

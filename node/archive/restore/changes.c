@@ -2,12 +2,12 @@
  * current. A request whose change meets a conflict is planned again. */
 #include "node/archive/backup/backup.h"
 #include "node/archive/restore/internal.h"
-#include "node/base/node_id.h"
 #include "node/cluster/archive_changes.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/metadata/archive/copy_job.h"
 #include "node/cluster/metadata/metadata_queues.h"
 #include "node/cluster/metadata/schemas/schemas.h"
+#include "proto/node_id.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <inttypes.h>

@@ -1,9 +1,9 @@
 /* Derives this node's replicas, and the restored cluster's first snapshot, from the archived metadata and the
  * host's. All nodes get matching results from the same version of the host's. */
 #include "node/archive/restore/internal.h"
-#include "node/base/node_id.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/recovery/restored_metadata.h"
+#include "proto/node_id.h"
 #include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>

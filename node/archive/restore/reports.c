@@ -2,8 +2,8 @@
  * answer for the cluster, and a new controller can decide at once. */
 #include "node/archive/backup/backup.h"
 #include "node/archive/restore/internal.h"
-#include "node/base/node_id.h"
 #include "node/cluster/cluster.h"
+#include "proto/node_id.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include <inttypes.h>

@@ -2,8 +2,8 @@
  *
  * A move takes a slot on each host that receives the partition, and one on the leader, which sends it. The
  * node that loses its replica does no work, so all nodes together can rebuild the replicas of a lost one. */
-#include "node/base/node_id.h"
 #include "node/cluster/balancer/driver.h"
+#include "proto/node_id.h"
 #include <stdlib.h>
 
 enum {

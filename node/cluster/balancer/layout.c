@@ -1,7 +1,7 @@
 /* Keeps the planner's working state, and decides whether a replica fits on a host. */
 #include "node/cluster/balancer/layout.h"
 #include "node/base/assert.h"
-#include "node/base/node_id.h"
+#include "proto/node_id.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
 

@@ -1,7 +1,6 @@
 /* Builds the reports of `flotilla cluster balance` and `flotilla cluster moves` on the controller, and
  * requests them from other nodes. */
 #include "node/base/assert.h"
-#include "node/base/node_id.h"
 #include "node/cluster/balancer/balancer.h"
 #include "node/cluster/balancer/driver.h"
 #include "node/cluster/controller/controller_request.h"
@@ -9,6 +8,7 @@
 #include "node/consensus/leader/replica_progress.h"
 #include "proto/arena.h"
 #include "proto/error.h"
+#include "proto/node_id.h"
 #include "proto/schema/client_balance.pb-c.h"
 #include <inttypes.h>
 #include <stdio.h>

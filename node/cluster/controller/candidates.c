@@ -1,8 +1,8 @@
 /* Lists and checks the nodes that may receive new replicas; see candidates.h. */
 #include "node/cluster/controller/candidates.h"
-#include "node/base/node_id.h"
 #include "node/cluster/metadata/archive/copy_job.h"
 #include "proto/error.h"
+#include "proto/node_id.h"
 #include <inttypes.h>
 #include <stdlib.h>
 

@@ -10,8 +10,8 @@
  * one chooses a core on each host. */
 #include "node/cluster/controller/placement.h"
 #include "node/base/assert.h"
-#include "node/base/node_id.h"
 #include "proto/error.h"
+#include "proto/node_id.h"
 #include "proto/util/memory.h"
 #include <stdint.h>
 #include <stdlib.h>

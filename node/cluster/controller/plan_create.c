@@ -1,8 +1,8 @@
 /* Plans the creation of topics: those of clients, the internal ones, and the private topics of queues. */
-#include "node/base/node_id.h"
 #include "node/cluster/controller/plan_internal.h"
 #include "node/cluster/metadata/queues/queue_tables.h"
 #include "proto/error.h"
+#include "proto/node_id.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>

@@ -1,8 +1,8 @@
 /* Places the partitions that a request adds; see plan_internal.h. */
-#include "node/base/node_id.h"
 #include "node/cluster/controller/plan_internal.h"
 #include "node/env/sabotage.h"
 #include "proto/error.h"
+#include "proto/node_id.h"
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,9 +1,9 @@
 /* Stores the nodes, topics and partitions of the cluster metadata, and implements the lookups. */
 #include "node/cluster/metadata/metadata.h"
-#include "node/base/node_id.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/metadata/node_listeners.h"
 #include "proto/error.h"
+#include "proto/node_id.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include <stdlib.h>

@@ -8,12 +8,12 @@
 #define CLUSTER_METADATA_METADATA_H
 
 #include "node/base/feature_level.h"
-#include "node/base/node_id.h"
 #include "node/base/node_set.h"
 #include "node/cluster/metadata/defaults.h"
 #include "node/config/listener.h"
 #include "node/security/secret_keys.h"
 #include "proto/bytes.h"
+#include "proto/node_id.h"
 #include "proto/schema/metadata.pb-c.h"
 #include <stdbool.h>
 #include <stddef.h>
@@ -26,7 +26,7 @@ enum {
     /* The most nodes that a partition names during a move: its target and its current members. */
     PARTITION_NODES_MAX = PARTITION_REPLICAS_MAX + NODE_SET_MAX,
     CLUSTER_HOSTS_MAX = 128,
-    CLUSTER_NODES_MAX = 2048, /* The cores of all hosts together (base/node_id.h). */
+    CLUSTER_NODES_MAX = 2048, /* The cores of all hosts together (proto/node_id.h). */
     TOPIC_PARTITIONS_MAX = 10000,
     CLUSTER_PARTITIONS_MAX = 100000,
     METADATA_GROUP_ID = 0, /* The Raft group id of the metadata log. */

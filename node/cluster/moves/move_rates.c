@@ -1,7 +1,7 @@
 /* One token bucket for all that this node sends, and one for each receiving host. */
 #include "node/cluster/moves/move_rates.h"
-#include "node/base/node_id.h"
 #include "node/cluster/cluster.h"
+#include "proto/node_id.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <errno.h>

@@ -1,7 +1,7 @@
 /* Sends the requests of a recovery, and collects their responses. */
 #include "node/cluster/recovery/poll.h"
-#include "node/base/node_id.h"
 #include "node/cluster/internal.h"
+#include "proto/node_id.h"
 #include <stdlib.h>
 
 static void clear_response(struct survivor *s)

@@ -1,6 +1,6 @@
 /* Starts and ends a recovery, runs its rounds, and checks in each that exactly the survivors are alive. */
-#include "node/base/node_id.h"
 #include "node/cluster/recovery/internal.h"
+#include "proto/node_id.h"
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>

@@ -1,7 +1,7 @@
 /* Builds the report of a recovery. */
-#include "node/base/node_id.h"
 #include "node/cluster/metadata/metadata_queues.h"
 #include "node/cluster/recovery/internal.h"
+#include "proto/node_id.h"
 #include <stdlib.h>
 #include <string.h>
 

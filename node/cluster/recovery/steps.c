@@ -1,7 +1,7 @@
 /* Derives the next step of a recovery from the survivors' responses. */
-#include "node/base/node_id.h"
 #include "node/cluster/recovery/internal.h"
 #include "node/env/sabotage.h"
+#include "proto/node_id.h"
 #include <inttypes.h>
 #include <stdlib.h>
 

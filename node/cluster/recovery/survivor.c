@@ -1,8 +1,8 @@
 /* A survivor's part in a recovery: describes and freezes its replicas, and lets them take over. */
-#include "node/base/node_id.h"
 #include "node/cluster/internal.h"
 #include "node/cluster/recovery/poll.h"
 #include "node/cluster/recovery/recovery.h"
+#include "proto/node_id.h"
 #include <stdlib.h>
 
 /* Each request renews the freeze, so it must outlast one round. */

@@ -1,8 +1,8 @@
 /* Measures the silence of peers, and combines the suspicions of all nodes. */
 #include "node/consensus/election/suspicion.h"
-#include "node/base/node_id.h"
 #include "node/consensus/consensus_internal.h"
 #include "node/env/sabotage.h"
+#include "proto/node_id.h"
 #include "proto/util/minmax.h"
 #include <inttypes.h>
 

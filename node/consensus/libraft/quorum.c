@@ -6,9 +6,9 @@
  * on them (decision 118). It still acknowledges only durable entries (guard G1).
  *
  * During a move between two cores of a host, a commit also needs a majority of the hosts (decision 150). */
-#include "node/base/node_id.h"
 #include "node/consensus/libraft/instance.h"
 #include "node/env/sabotage.h"
+#include "proto/node_id.h"
 
 /* Maximum total size, over all Raft groups, of the entries that are committed but not yet durable on this
  * node. */

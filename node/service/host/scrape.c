@@ -19,7 +19,7 @@ enum {
 /* A request for a page. */
 struct scrape {
     struct list node;
-    host_metrics_cb cb;
+    scrape_cb cb;
     void *data;
 };
 
@@ -32,7 +32,7 @@ struct printing {
     struct bytes page;
 };
 
-struct host_metrics {
+struct scrapes {
     struct service *service;
     struct list printings;
     struct list waiting, served; /* The scrapes of the next and of the current collection. */
@@ -84,7 +84,7 @@ static void continue_printing(struct env_timer *timer)
     env_timer_start(p->env, timer, NS_PER_MS, continue_printing);
 }
 
-static void print_own_page(struct host_metrics *h, host_metrics_cb cb, void *data)
+static void print_own_page(struct scrapes *h, scrape_cb cb, void *data)
 {
     struct printing *p = memory_zalloc(sizeof(*p));
     p->scrape = (struct scrape){.cb = cb, .data = data};
@@ -96,15 +96,15 @@ static void print_own_page(struct host_metrics *h, host_metrics_cb cb, void *dat
 
 /* ---- the collection on core 0 ---- */
 
-static void collect(struct host_metrics *h);
+static void collect(struct scrapes *h);
 
-static void release_pages(struct host_metrics *h)
+static void release_pages(struct scrapes *h)
 {
     for (unsigned core = 0; core < HOST_CORES_MAX; core++)
         slice_unref(&h->pages[core]);
 }
 
-static void finish_stop(struct host_metrics *h)
+static void finish_stop(struct scrapes *h)
 {
     void (*stopped)(void *data) = h->stopped;
     void *data = h->stopped_data;
@@ -116,7 +116,7 @@ static void finish_stop(struct host_metrics *h)
 
 static void merge(struct env_work *job)
 {
-    struct host_metrics *h = container_of(job, struct host_metrics, job);
+    struct scrapes *h = container_of(job, struct scrapes, job);
     uint64_t changed = h->updated | (h->previous_members & ~h->members);
     for (uint32_t core = 0; core < HOST_CORES_MAX; core++)
         if (changed >> core & 1)
@@ -127,7 +127,7 @@ static void merge(struct env_work *job)
 
 static void on_merged(struct env_work *job)
 {
-    struct host_metrics *h = container_of(job, struct host_metrics, job);
+    struct scrapes *h = container_of(job, struct scrapes, job);
     h->is_merging = false;
     release_pages(h);
     end_scrapes(&h->served, 0, &h->result);
@@ -139,7 +139,7 @@ static void on_merged(struct env_work *job)
         collect(h);
 }
 
-static void merge_if_complete(struct host_metrics *h)
+static void merge_if_complete(struct scrapes *h)
 {
     if (--h->pending > 0 || h->stopped != NULL)
         return;
@@ -149,7 +149,7 @@ static void merge_if_complete(struct host_metrics *h)
 
 static void on_own_page(void *data, int status, const void *page, size_t size)
 {
-    struct host_metrics *h = data;
+    struct scrapes *h = data;
     if (status == 0 && size > 0) {
         h->pages[0] = slice_copy(page, size);
         h->updated |= 1;
@@ -159,7 +159,7 @@ static void on_own_page(void *data, int status, const void *page, size_t size)
 
 static void on_other_pages(void *data, const struct sibling_result *results, size_t count)
 {
-    struct host_metrics *h = data;
+    struct scrapes *h = data;
     for (size_t i = 0; i < count; i++) {
         if (results[i].status != 0 || results[i].payload.size == 0)
             continue;
@@ -169,7 +169,7 @@ static void on_other_pages(void *data, const struct sibling_result *results, siz
     merge_if_complete(h);
 }
 
-static void collect(struct host_metrics *h)
+static void collect(struct scrapes *h)
 {
     Flotilla__Monitor__SiblingRequest request = FLOTILLA__MONITOR__SIBLING_REQUEST__INIT;
     if (h->is_collecting || list_empty(&h->waiting))
@@ -194,8 +194,8 @@ static void collect(struct host_metrics *h)
 /* After the other cores have left, the table still has what they counted. */
 bool scrape_is_merged(const struct service *s)
 {
-    return s->host_metrics != NULL && (core_of_node(s->config->node_id) != 0 ||
-                                       s->host_metrics->has_collected || siblings_cores(s) != 0);
+    return s->scrapes != NULL &&
+           (core_of_node(s->config->node_id) != 0 || s->scrapes->has_collected || siblings_cores(s) != 0);
 }
 
 static void on_host_page(void *data, const struct sibling_result *results, size_t count)
@@ -206,14 +206,14 @@ static void on_host_page(void *data, const struct sibling_result *results, size_
     free(scrape);
 }
 
-void scrape_host(struct service *s, host_metrics_cb cb, void *data)
+void scrape_host(struct service *s, scrape_cb cb, void *data)
 {
     Flotilla__Monitor__SiblingRequest request = FLOTILLA__MONITOR__SIBLING_REQUEST__INIT;
     struct scrape *scrape = memory_alloc(sizeof(*scrape));
     *scrape = (struct scrape){.cb = cb, .data = data};
     if (core_of_node(s->config->node_id) == 0) {
-        list_push(&s->host_metrics->waiting, &scrape->node);
-        collect(s->host_metrics);
+        list_push(&s->scrapes->waiting, &scrape->node);
+        collect(s->scrapes);
     } else {
         request.kind = FLOTILLA__MONITOR__SIBLING_REQUEST__KIND__HOST_METRICS;
         siblings_ask(s, 1, &request, HOST_TIMEOUT_MS, on_host_page, scrape);
@@ -231,14 +231,14 @@ void scrape_serve(struct service *s, struct rpc_call *call, bool is_for_host)
     if (is_for_host)
         scrape_host(s, respond_to_core, call);
     else
-        print_own_page(s->host_metrics, respond_to_core, call);
+        print_own_page(s->scrapes, respond_to_core, call);
 }
 
 /* ---- life cycle ---- */
 
 void scrapes_start(struct service *s)
 {
-    struct host_metrics *h = s->host_metrics = memory_zalloc(sizeof(*h));
+    struct scrapes *h = s->scrapes = memory_zalloc(sizeof(*h));
     h->service = s;
     list_init(&h->printings);
     list_init(&h->waiting);
@@ -247,8 +247,8 @@ void scrapes_start(struct service *s)
 
 void scrapes_stop(struct service *s, void (*stopped)(void *data), void *data)
 {
-    struct host_metrics *h = s->host_metrics;
-    s->host_metrics = NULL;
+    struct scrapes *h = s->scrapes;
+    s->scrapes = NULL;
     h->stopped = stopped;
     h->stopped_data = data;
     while (!list_empty(&h->printings))

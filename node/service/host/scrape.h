@@ -17,9 +17,9 @@ void scrapes_stop(struct service *s, void (*stopped)(void *data), void *data);
 /* Returns false if this core's registry has all metrics of the host, so that no merge is needed. */
 bool scrape_is_merged(const struct service *s);
 /* `page` is valid during the call. A `status` other than 0 means that core 0 stops or does not respond. */
-typedef void (*host_metrics_cb)(void *data, int status, const void *page, size_t size);
+typedef void (*scrape_cb)(void *data, int status, const void *page, size_t size);
 /* Requires scrape_is_merged. `cb` runs exactly once, possibly before this function returns. */
-void scrape_host(struct service *s, host_metrics_cb cb, void *data);
+void scrape_host(struct service *s, scrape_cb cb, void *data);
 /* Responds to another core with the page of this core, or of the whole host. */
 void scrape_serve(struct service *s, struct rpc_call *call, bool is_for_host);
 

@@ -1,9 +1,9 @@
 /* Determines the kind of path to inspect, and traverses data and replica directories. */
 #include "node/storage/inspect/inspect.h"
-#include "node/base/node_id.h"
 #include "node/storage/core_dirs.h"
 #include "node/storage/identity.h"
 #include "node/storage/inspect/inspect_internal.h"
+#include "proto/node_id.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
 #include <stdarg.h>

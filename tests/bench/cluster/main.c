@@ -4,7 +4,7 @@
 #include "client/cli/bench/runner.h"
 #include "client/cli/commands/commands.h"
 #include "client/cli/util/interrupt.h"
-#include "node/base/node_id.h"
+#include "proto/node_id.h"
 #include "tests/bench/cluster/benchmarks.h"
 
 #include <sched.h>

@@ -3,8 +3,8 @@
  * thread per core sends prebuilt requests (raw_producer.h), which costs far less than a client library. */
 #include "tests/bench/cluster/benchmarks.h"
 
-#include "node/base/node_id.h"
 #include "proto/batch.h"
+#include "proto/node_id.h"
 #include "proto/util/memory.h"
 #include "tests/bench/raw_producer.h"
 #include "tests/cluster/support/raw.h"

@@ -1,9 +1,9 @@
 /* Tests placement and the balancer's planner on hosts that have several cores. */
-#include "node/base/node_id.h"
 #include "node/base/prng.h"
 #include "node/cluster/balancer/planner.h"
 #include "node/cluster/controller/placement.h"
 #include "proto/error.h"
+#include "proto/node_id.h"
 #include "proto/util/memory.h"
 #include <setjmp.h>
 #include <stdarg.h>

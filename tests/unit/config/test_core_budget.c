@@ -1,8 +1,8 @@
 /* Tests that the cores of a host divide its settings and its descriptors. */
-#include "node/base/node_id.h"
 #include "node/config/core_budget.h"
 #include "node/frontend/common/file_budget.h"
 #include "proto/error.h"
+#include "proto/node_id.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <string.h>

@@ -1,7 +1,7 @@
 /* Tests the audit log on a simulated disk. */
-#include "node/base/node_id.h"
 #include "node/env/host_shared.h"
 #include "node/security/audit.h"
+#include "proto/node_id.h"
 #include "proto/util/memory.h"
 #include "tests/sim/env/env_sim.h"
 #include "tests/unit/run_until.h"

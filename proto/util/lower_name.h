@@ -1,7 +1,7 @@
 /* Private macros that convert a table entry's NAME to lowercase at compile time. Each name is then spelled
  * once and needs neither mutable storage nor a caller's buffer. */
-#ifndef PROTO_LOWER_NAME_H
-#define PROTO_LOWER_NAME_H
+#ifndef PROTO_UTIL_LOWER_NAME_H
+#define PROTO_UTIL_LOWER_NAME_H
 
 #define LOWER_NAME_AT(s, i) ((s)[(i) < sizeof(s) ? (i) : sizeof(s) - 1])
 #define LOWER_NAME_CHAR(s, i)                                                                                \
