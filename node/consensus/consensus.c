@@ -1,5 +1,6 @@
 /* Creation, shutdown, metrics and the tick timer of the consensus layer. */
 #include "node/consensus/consensus_internal.h"
+#include "node/consensus/libraft/entry_memory.h"
 #include "node/consensus/libraft/heap.h"
 #include "node/consensus/raft_group_internal.h"
 #include <stdlib.h>
@@ -18,6 +19,7 @@ static void on_tick(struct env_timer *timer)
     elections_tick(c);
     ticks_run(&c->ticks, raft_clock_ms(c));
     leaders_tick(c);
+    entry_memory_tick(c);
 }
 
 static void set_defaults(struct consensus_options *o)

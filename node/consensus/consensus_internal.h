@@ -43,6 +43,8 @@ struct consensus {
     struct list groups;
     struct id_map groups_by_id;
     uint64_t entry_bytes; /* Total size of the applied entries in memory (libraft/entry_memory.h). */
+    uint64_t swept_ms;    /* Raft clock time of the last sweep for expired entries. */
+    bool needs_sweep;     /* Some Raft group may hold enough of them. */
     /* Total size of the appended entries that are not durable on this node yet. */
     uint64_t unstored_bytes;
     uint64_t ahead_bytes;     /* The part of unstored_bytes that is already committed (libraft/quorum.c). */

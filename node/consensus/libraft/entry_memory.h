@@ -3,7 +3,10 @@
  *
  * Each Raft group may use entry_memory_bytes. Once all groups together use more than half of
  * entry_memory_total_bytes, each is limited to an equal share of the other half. Only a snapshot frees
- * entries, so a smaller budget causes more frequent snapshots. */
+ * entries, so a smaller budget causes more frequent snapshots.
+ *
+ * Below those limits, an entry *expires* a second or two after it was applied, unless this node leads and a
+ * follower lacks it. A periodic sweep frees the expired entries (decision 153). */
 #ifndef CONSENSUS_LIBRAFT_ENTRY_MEMORY_H
 #define CONSENSUS_LIBRAFT_ENTRY_MEMORY_H
 
@@ -11,6 +14,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+struct consensus;
 struct libraft;
 
 /* Returns the memory of an entry with `size` bytes. The addition covers its slots in libraft's ring and
@@ -35,5 +39,9 @@ void entry_memory_note_started(struct libraft *lr);
  * budget. libraft must keep one entry, which would cost a full batch for each partition. It never sends that
  * entry, because it lacks the term of the one before. */
 void entry_memory_strip_oldest(struct libraft *lr);
+/* Returns the index up to which the entries have expired, or are not in memory any more. */
+uint64_t entry_memory_expired_index(const struct libraft *lr);
+/* Sweeps all Raft groups if that is due. Call it with each tick of the consensus layer. */
+void entry_memory_tick(struct consensus *c);
 
 #endif

@@ -84,17 +84,18 @@ static bool is_cleaned(const struct raft_entry *entry, int64_t cleaned_offset)
 }
 
 /* Returns how many of the newest applied entries stay in memory, and stores their size in `kept`. They fit
- * into half of the budget and are not cleaned, because a follower that is refilled from memory would get
- * deleted records back. The result is at least 1, because raft_io.snapshot_put treats a count of 0 as a
- * snapshot install. */
+ * into half of the budget and have not expired. They are not cleaned either, because a follower that is
+ * refilled from memory would get deleted records back. The result is at least 1, because raft_io.snapshot_put
+ * treats a count of 0 as a snapshot install. */
 static unsigned trailing_entries(const struct libraft *lr, size_t *kept)
 {
     const uint64_t budget = entry_memory_budget(lr);
     const int64_t cleaned_offset = log_cleaning(lr->group->log).cleaned_offset;
+    const uint64_t expired_index = entry_memory_expired_index(lr);
     size_t bytes = 0;
     unsigned n = 0;
     *kept = 0;
-    for (uint64_t index = lr->raft.last_applied; index > lr->raft.log.offset; index--) {
+    for (uint64_t index = lr->raft.last_applied; index > expired_index; index--) {
         const struct raft_entry *entry = instance_entry(lr, index);
         if (!entry || is_cleaned(entry, cleaned_offset))
             break;

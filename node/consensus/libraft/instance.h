@@ -108,6 +108,9 @@ struct libraft {
     uint64_t snapshot_bytes;  /* Size of the last snapshot. */
     int64_t applied_offset;   /* The first offset after the last snapshot. */
     uint64_t entry_bytes;     /* Size of the applied entries that are still in memory. */
+    uint64_t swept_index;     /* The applied index at the last sweep. */
+    uint64_t old_index;       /* The applied index at the sweep before it. */
+    unsigned idle_sweeps;     /* Number of sweeps in a row that have found no new entry. */
     bool has_uncounted_entry; /* True if the one entry that the last snapshot keeps is over the budget. */
     uint64_t stripped_index;  /* The last entry that entry_memory_strip_oldest reduced, or 0. */
 
@@ -185,6 +188,9 @@ int snapshot_put(struct raft_io *io, unsigned trailing, struct raft_io_snapshot_
                  const struct raft_snapshot *snapshot, raft_io_snapshot_put_cb cb);
 int snapshot_get(struct raft_io *io, struct raft_io_snapshot_get *req, raft_io_snapshot_get_cb cb);
 void snapshot_cancel(struct libraft *lr);
+/* Takes a snapshot of an instance whose entries are all applied and durable, which libraft does only when it
+ * applies an entry. It removes no entry. Returns false if no snapshot is possible now. */
+bool snapshot_take_idle(struct libraft *lr);
 
 /* ---- quorum.c ---- */
 

@@ -155,6 +155,29 @@ static bool complete_put(struct libraft *lr)
     return true;
 }
 
+bool snapshot_take_idle(struct libraft *lr)
+{
+    struct raft *r = &lr->raft;
+    struct raft_snapshot snapshot = {.index = r->last_applied,
+                                     .term = libraft_term_at(lr, r->last_applied),
+                                     .configuration = r->configuration,
+                                     .configuration_index = r->configuration_index};
+    ASSERT(!libraft_is_storing_snapshot(lr) && lr->stored_index >= snapshot.index);
+    if (r->log.snapshot.last_index == snapshot.index)
+        return true;
+    if (lr->fsm.snapshot(&lr->fsm, &snapshot.bufs, &snapshot.n_bufs) != 0)
+        return false;
+    struct slice record = snapshot_pack(&snapshot);
+    note_snapshot(lr, snapshot.index,
+                  journal_put_snapshot_lazy(lr->consensus->options.journal, lr->group->id, record));
+    slice_unref(&record);
+    raft_free(snapshot.bufs->base);
+    raft_free(snapshot.bufs);
+    r->log.snapshot.last_index = snapshot.index;
+    r->log.snapshot.last_term = snapshot.term;
+    return true;
+}
+
 int snapshot_get(struct raft_io *io, struct raft_io_snapshot_get *req, raft_io_snapshot_get_cb cb)
 {
     struct libraft *lr = io->impl;

@@ -218,7 +218,7 @@ static void log_close_start(struct log *log)
 
     env_timer_stop(env, &log->retry_timer);
     env_timer_stop(env, &log->durable_index_timer);
-    env_timer_stop(env, &log->idle_timer);
+    env_timer_stop(env, &log->expiry.timer);
     env_task_cancel(env, &log->reject_task);
     env_task_cancel(env, &log->abandon_task);
     env_task_cancel(env, &log->wake_task);

@@ -30,6 +30,18 @@ struct log_wal {
     bool needs_checkpoint;
 };
 
+/* Decides which entries leave the tail cache before its limits require that (log_memory.c). */
+struct log_expiry {
+    struct env_timer timer;
+    bool is_slow;       /* The timer runs with the long interval. */
+    uint64_t end_index; /* Value of end.index when the timer was started. */
+    uint64_t old_index; /* The entries up to this index are older than one interval. */
+    bool is_unused;     /* Nothing has been appended or read during the long interval. */
+    /* The lowest offsets that were read since `read_ns`, and in the interval with reads before it. */
+    int64_t read_offset, previous_read_offset;
+    uint64_t read_ns;
+};
+
 /* The kinds of flushes. A log runs one at a time, and each begins with the `logged` operations. */
 enum flush_kind {
     FLUSH_NONE,
@@ -50,8 +62,7 @@ struct log {
     int64_t start_offset;
     struct tail tail;
     struct cache_user cache_user;
-    uint64_t idle_index; /* Value of end.index when idle_timer was started. */
-    struct env_timer idle_timer;
+    struct log_expiry expiry;
     /* Incremented whenever data is removed. A failed read is retried if this changed while it ran. */
     uint64_t generation;
 
@@ -170,6 +181,8 @@ struct log_position log_position_after(const struct log *log, uint64_t index);
 void log_memory_init(struct log *log);
 /* Applies the memory limits. Call it after entries were added, written or made durable. */
 void log_limit_memory(struct log *log);
+/* Keeps the entries from `offset` on cached for a while, because a reader has asked for them. */
+void log_note_read(struct log *log, int64_t offset);
 
 /* ---- log_wal.c ---- */
 void log_wal_init(struct log *log);

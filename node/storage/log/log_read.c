@@ -440,6 +440,7 @@ static int read_start(struct log *log, struct log_read_req *req, int64_t offset,
     req->next_offset = offset;
     if (offset >= limit_offset || offset == log->end.offset)
         return 1;
+    log_note_read(log, offset);
     size_t position = tail_position_of_offset(&log->tail, offset);
     if (position < log->tail.count) {
         log_read_tail(log, req, position);

@@ -172,3 +172,16 @@ void tail_evict(struct tail *t, uint64_t limit, uint64_t written_index)
     while (t->bytes > limit && t->count > 0 && tail_at(t, 0)->at.index <= written_index)
         tail_pop_oldest(t);
 }
+
+void tail_expire(struct tail *t, uint64_t limit, uint64_t index, int64_t offset)
+{
+    if (t->bytes <= limit)
+        return;
+    while (t->bytes > limit && tail_at(t, 0)->at.index <= index && tail_at(t, 0)->next_offset <= offset)
+        tail_pop_oldest(t);
+    if (t->count == 0) {
+        free(t->ring);
+        t->ring = NULL;
+        t->capacity = 0;
+    }
+}

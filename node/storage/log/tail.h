@@ -49,5 +49,8 @@ void tail_drop_through(struct tail *t, uint64_t index);
 /* Drops the state entries, and then the oldest entries until at most `limit` bytes are left. Keeps all
  * entries above `written_index`. */
 void tail_evict(struct tail *t, uint64_t limit, uint64_t written_index);
+/* Drops the oldest entries until at most `limit` bytes are left, but none above `index` and none that ends
+ * after `offset`. An empty cache frees its ring. */
+void tail_expire(struct tail *t, uint64_t limit, uint64_t index, int64_t offset);
 
 #endif

@@ -180,9 +180,99 @@ static void test_entry_memory_stays_within_node_limit_after_restart(void **state
     assert_true(load_all(300) <= TOTAL_BYTES);
 }
 
+/* ---- expiry ---- */
+
+enum { SMALL_PAYLOAD = 1000 };
+
+/* The limits are never reached, so only expiry frees entries. */
+static int set_up_roomy(void **state)
+{
+    *state = &simulated;
+    simulated_init(&simulated, NODES, GROUPS);
+    cluster->entry_memory_bytes = 1 << 20;
+    simulated_bring_up(&simulated);
+    return 0;
+}
+
+static uint64_t sweep_ms(void)
+{
+    return 2 * cluster->nodes[0].consensus->options.election_timeout_ms;
+}
+
+/* Returns the bytes that a node has applied per sweep. */
+static uint64_t load_steadily(unsigned sweeps)
+{
+    const uint64_t rounds = 60;
+    for (unsigned i = 0; i < sweeps * rounds; i++) {
+        for (unsigned group = 0; group < GROUPS; group++)
+            if (cluster_leader(cluster, group))
+                cluster_propose(cluster, cluster_leader(cluster, group), group, SMALL_PAYLOAD);
+        sim_run_for(simulated.sim, sweep_ms() * MS / rounds);
+    }
+    return rounds * GROUPS * entry_memory_cost(SMALL_PAYLOAD + BATCH_HEADER_SIZE);
+}
+
+static uint64_t catchups(void)
+{
+    uint64_t count = 0;
+    for (unsigned i = 0; i < NODES; i++)
+        count += cluster->nodes[i].consensus->counts.catchups_done;
+    return count;
+}
+
+static void test_entries_that_all_followers_have_expire_under_load(void **state)
+{
+    (void)state;
+    uint64_t bytes_per_sweep = load_steadily(6);
+    assert_in_range(max_entry_bytes(), bytes_per_sweep / 2, bytes_per_sweep * 5 / 2);
+    assert_int_equal(catchups(), 0);
+}
+
+static void test_idle_groups_free_their_entries_without_appending_and_resume(void **state)
+{
+    (void)state;
+    load_steadily(2);
+    simulated_settle(&simulated);
+    uint64_t last_index = libraft_last_index(cluster->nodes[0].groups[0].group->libraft);
+    assert_true(max_entry_bytes() > cluster->entry_memory_bytes);
+    sim_run_for(simulated.sim, 6 * sweep_ms() * MS);
+    for (unsigned i = 0; i < NODES; i++) {
+        const struct raft_group *g = cluster->nodes[i].groups[0].group;
+        assert_int_equal(cluster->nodes[i].consensus->entry_bytes, 0);
+        assert_int_equal(applied_bytes_in_memory(g), BATCH_HEADER_SIZE);
+        assert_int_equal(libraft_last_index(g->libraft), last_index);
+        assert_int_equal(libraft_durable_snapshot_index(g->libraft), last_index);
+    }
+    load_steadily(2);
+    simulated_settle(&simulated);
+    sim_run_for(simulated.sim, 6 * sweep_ms() * MS);
+    assert_int_equal(cluster->lost + cluster->rejected + catchups(), 0);
+    /* An election, and a start from these snapshots, work as after any other. */
+    unsigned leader = simulated_leader(&simulated);
+    simulated_crash(&simulated, leader);
+    simulated_start(&simulated, leader);
+    simulated_settle(&simulated);
+    simulated_propose(&simulated, 10, SMALL_PAYLOAD);
+    simulated_settle(&simulated);
+}
+
+static void test_leader_keeps_the_entries_that_a_stopped_follower_lacks(void **state)
+{
+    (void)state;
+    unsigned follower = simulated_follower(&simulated), leader = simulated_leader(&simulated);
+    const struct libraft *lr = cluster->nodes[leader].groups[0].group->libraft;
+    uint64_t last_index = libraft_last_index(lr);
+    simulated_kill(&simulated, follower);
+    load_steadily(5);
+    sim_run_for(simulated.sim, 6 * sweep_ms() * MS);
+    assert_true(libraft_last_index(lr) > last_index + 200);
+    assert_true(libraft_compacted_index(lr) < last_index);
+}
+
 int main(void)
 {
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down)
+#define TEST(name)  cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down)
+#define ROOMY(name) cmocka_unit_test_setup_teardown(name, set_up_roomy, simulated_tear_down)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_groups_get_equal_memory_budgets_once_half_of_total_is_used),
         cmocka_unit_test(test_large_snapshot_postpones_next_snapshot),
@@ -190,6 +280,9 @@ int main(void)
         TEST(test_entries_in_memory_are_counted_while_budget_alternates),
         TEST(test_entry_memory_stays_within_node_limit_under_load),
         TEST(test_entry_memory_stays_within_node_limit_after_restart),
+        ROOMY(test_entries_that_all_followers_have_expire_under_load),
+        ROOMY(test_idle_groups_free_their_entries_without_appending_and_resume),
+        ROOMY(test_leader_keeps_the_entries_that_a_stopped_follower_lacks),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,109 @@
+/* Tests that a tail cache keeps what its readers are about to read, and little else. */
+#include "proto/batch.h"
+#include "tests/sim/env/env_sim.h"
+#include "tests/unit/storage/helper_wal.h"
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdlib.h>
+
+#include <cmocka.h>
+
+/* The load is 100 KB/s. The log may cache 1 MiB, and writes behind in steps of 256 KiB. */
+enum { BATCH_BYTES = 2000, BATCHES_PER_S = 50, SECONDS = 9, KIB = 1024 };
+
+static void on_appended(struct log_append_req *req, int status)
+{
+    assert_int_equal(status, 0);
+    free(req);
+}
+
+static void append_batch(struct wal_test *t)
+{
+    struct log *log = t->logs[0].log;
+    const struct batch_header header = {.base_offset = log_end_offset(log),
+                                        .size = BATCH_BYTES,
+                                        .leader_epoch = 1,
+                                        .producer_id = -1,
+                                        .record_count = 1};
+    static unsigned char batch[BATCH_BYTES];
+
+    batch_seal(batch, &header);
+    struct log_entry entry = {log_last_index(log) + 1, 1, LOG_DATA, slice_copy(batch, sizeof(batch))};
+    log_append(log, calloc(1, sizeof(struct log_append_req)), &entry, 1, on_appended);
+    slice_unref(&entry.bytes);
+}
+
+/* Reads to the end of the log, and fails unless the tail cache serves every read. */
+static void read_cached(struct log *log, int64_t *offset)
+{
+    while (*offset < log_end_offset(log)) {
+        struct log_read_req req = {0};
+        assert_int_equal(log_read(log, &req, *offset, log_end_offset(log), 1 << 20, NULL), 1);
+        for (unsigned i = 0; i < req.n; i++)
+            slice_unref(&req.slices[i]);
+        *offset = req.next_offset;
+    }
+}
+
+/* A consumer reads after every `poll_batches` batches, or never if that is 0. Returns the peak memory. */
+static uint64_t run_load(struct wal_test *t, unsigned poll_batches)
+{
+    uint64_t peak_bytes = 0;
+    int64_t offset = 0;
+
+    t->checkpoint_ms = 30000;
+    wal_test_start(t);
+    wal_test_fill(t, 1, 1);
+    for (unsigned i = 0; i < SECONDS * BATCHES_PER_S; i++) {
+        append_batch(t);
+        sim_run_for(t->sim, NS_PER_S / BATCHES_PER_S);
+        if (poll_batches > 0 && i % poll_batches == 0)
+            read_cached(t->logs[0].log, &offset);
+        if (log_cache_bytes(t->cache) > peak_bytes)
+            peak_bytes = log_cache_bytes(t->cache);
+    }
+    return peak_bytes;
+}
+
+static void test_log_without_readers_caches_only_unwritten_and_new_entries(void **state)
+{
+    struct wal_test *t = *state;
+
+    assert_in_range(run_load(t, 0), 200 * KIB, 320 * KIB);
+    assert_in_range(flusher_stats(t->flusher)->write_ns.count, 1, 4);
+}
+
+static void test_tailing_consumer_reads_from_a_small_cache(void **state)
+{
+    assert_in_range(run_load(*state, 1), 200 * KIB, 400 * KIB);
+}
+
+static void test_consumer_that_polls_every_four_seconds_reads_from_the_cache(void **state)
+{
+    (void)run_load(*state, 4 * BATCHES_PER_S);
+}
+
+static void test_unused_log_frees_its_cache_after_the_checkpoint(void **state)
+{
+    struct wal_test *t = *state;
+
+    (void)run_load(t, 1);
+    sim_run_for(t->sim, 45 * NS_PER_S);
+    assert_int_equal(log_cache_bytes(t->cache), 0);
+    assert_int_equal(flusher_stats(t->flusher)->flushes, 1);
+    int64_t offset = log_end_offset(t->logs[0].log);
+    append_batch(t);
+    sim_run_for(t->sim, NS_PER_S);
+    read_cached(t->logs[0].log, &offset);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        WAL_TEST(test_log_without_readers_caches_only_unwritten_and_new_entries),
+        WAL_TEST(test_tailing_consumer_reads_from_a_small_cache),
+        WAL_TEST(test_consumer_that_polls_every_four_seconds_reads_from_the_cache),
+        WAL_TEST(test_unused_log_frees_its_cache_after_the_checkpoint),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
