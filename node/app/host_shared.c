@@ -3,6 +3,7 @@
 #include "node/security/audit.h"
 #include "node/service/host/host_limits.h"
 #include "node/storage/disk_state.h"
+#include "node/storage/wal/wal_shared.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
 
@@ -14,6 +15,7 @@ struct host_shared *host_shared_create(struct env *env, const struct node_config
     shared->limits = host_limits_create(env);
     shared->audit = audit_file_create(config);
     shared->disk = memory_zalloc(sizeof *shared->disk);
+    shared->wal = wal_shared_create(config->data_dir);
     return shared;
 }
 
@@ -23,5 +25,6 @@ void host_shared_destroy(struct host_shared *shared)
     host_limits_unref(shared->limits);
     audit_file_destroy(shared->audit);
     free(shared->disk);
+    wal_shared_destroy(shared->wal);
     free(shared);
 }

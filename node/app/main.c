@@ -167,12 +167,13 @@ static bool prepare_file_limit(struct node_config *config)
  *
  * There is one arena for each event loop, and the workers share those. A cache holds buffers from the loop
  * and from the workers that read files, and with an arena per thread, each arena would grow to the size of
- * the whole cache. */
+ * the whole cache. The timer cannot release the free end of any arena but the first, so malloc keeps less of
+ * it when there are several. */
 static void keep_freed_memory(uint32_t loops)
 {
-    enum { KEEP_BYTES = 32 * 1024 * 1024 };
+    enum { KEEP_BYTES = 32 * 1024 * 1024, KEEP_PER_LOOP_BYTES = 8 * 1024 * 1024 };
     mallopt(M_MMAP_THRESHOLD, KEEP_BYTES);
-    mallopt(M_TRIM_THRESHOLD, KEEP_BYTES);
+    mallopt(M_TRIM_THRESHOLD, loops > 1 ? KEEP_PER_LOOP_BYTES : KEEP_BYTES);
     mallopt(M_ARENA_MAX, (int)loops);
 }
 

@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
-enum { MIN_TRIM_BYTES = 12 * 1024 * 1024, KEEP_BYTES = 4 * 1024 * 1024 };
+enum { MIN_TRIM_BYTES = 4 * 1024 * 1024, KEEP_BYTES = 1024 * 1024 };
 
 size_t heap_anonymous_bytes(void)
 {

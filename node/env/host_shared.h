@@ -18,6 +18,7 @@ struct host_shared {
     struct host_limits *limits; /* service/host/host_limits.h */
     struct audit_file *audit;   /* security/audit.h */
     struct disk_state *disk;    /* storage/disk_state.h */
+    struct wal_shared *wal;     /* storage/wal/wal_shared.h */
 };
 
 #endif

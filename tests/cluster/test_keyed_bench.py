@@ -23,7 +23,7 @@ with tempfile.TemporaryDirectory() as name:
     baseline.chmod(0o755)
     with results.open("w") as output:
         subprocess.run([build / "bench_cluster", "keyed", "--partitions=3", "--duration=2s", f"--sync-limit={SYNC_LIMIT}",
-                        f"--baseline={baseline}", "--json"], stdout=output, check=True, env={**os.environ, "TMPDIR": name})
+                        f"--baseline={baseline}", "--idle=100ms", "--json"], stdout=output, check=True, env={**os.environ, "TMPDIR": name})
     # Each of the baseline's three nodes starts once without the sync meter and once with it.
     assert starts.read_text().count("\n") == 6, "the baseline did not run exactly one of the two loads"
 
@@ -32,6 +32,7 @@ with tempfile.TemporaryDirectory() as name:
         # A sync is counted when it starts, so a few may be pending at the end.
         assert 0 < figures[f"{label}: syncs per node"] < SYNC_LIMIT * 1.1, figures
         assert 1000 / SYNC_LIMIT <= figures[f"{label}: p50"] <= figures[f"{label}: p99"], figures
+        assert figures[f"{label}: memory of all nodes, 0.1 s later"] > 0, figures
 
     svg = subprocess.run([plot, results, "--baseline-name=it's old"], stdout=subprocess.PIPE, check=True).stdout
     texts = {text.strip() for text in ElementTree.fromstring(svg).itertext()}

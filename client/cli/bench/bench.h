@@ -104,6 +104,9 @@ bool bench_cluster_open(struct bench_cluster *b, const struct cli_command *comma
                         const struct cli_target *target);
 /* Opens a scratch cluster regardless of the environment. If it is secure, the client is its administrator. */
 bool bench_cluster_open_scratch(struct bench_cluster *b, const struct cli_command *command, bool secure);
+/* Opens a scratch cluster whose nodes have `cores` cores, or one if that is 0. */
+bool bench_cluster_open_with_cores(struct bench_cluster *b, const struct cli_command *command,
+                                   unsigned cores);
 /* Destroys a scratch cluster, or deletes the benchmark's topics and groups from an existing cluster. If a
  * scratch cluster has lost a node, it keeps the files, prints an error and exits the process. */
 void bench_cluster_close(struct bench_cluster *b);
@@ -213,6 +216,8 @@ bool bench_client_cost(struct bench_cluster *b, struct bench_report *r);
 
 /* Returns the largest current resident memory among the nodes of a scratch cluster. */
 double bench_resident_mib(const struct bench_cluster *b);
+/* Returns the resident memory of all nodes of a scratch cluster together. */
+double bench_total_resident_mib(const struct bench_cluster *b);
 /* Returns the largest peak resident memory among the nodes of a scratch cluster. */
 double bench_peak_resident_mib(const struct bench_cluster *b);
 /* Creates a topic and writes a record to each partition. Sets `led_ms` to the time until all partitions had a

@@ -101,12 +101,13 @@ static void on_interrupt(void *data)
     destroy_cluster(b);
 }
 
-static bool start_scratch(struct bench_cluster *b, bool secure)
+static bool start_scratch(struct bench_cluster *b, bool secure, unsigned cores)
 {
     fprintf(stderr, "starting a temporary%s cluster of %d nodes\n", secure ? " secure" : "", NODES);
     uint64_t began = cli_now_ns();
     /* The profile is replaced, because the user's credentials are not meant for this cluster. */
-    if (!(secure ? local_scratch_secure : local_scratch)(&b->local, NODES) ||
+    if (!(secure ? local_scratch_secure(&b->local, NODES)
+                 : local_scratch_with_cores(&b->local, NODES, cores)) ||
         !local_admin_profile(&b->local, &b->target.profile)) {
         cli_error(b->command, "%s", b->local.error);
         return false;
@@ -120,7 +121,7 @@ static bool start_scratch(struct bench_cluster *b, bool secure)
 }
 
 static bool open_cluster(struct bench_cluster *b, const struct cli_command *command,
-                         const struct cli_target *target, enum cluster_kind kind)
+                         const struct cli_target *target, enum cluster_kind kind, unsigned cores)
 {
     memset(b, 0, sizeof(*b));
     pthread_mutex_init(&b->lock, NULL);
@@ -137,7 +138,7 @@ static bool open_cluster(struct bench_cluster *b, const struct cli_command *comm
         cli_error(command, "cannot start threads");
         return false;
     }
-    if (b->scratch && !start_scratch(b, kind == SCRATCH_SECURE)) {
+    if (b->scratch && !start_scratch(b, kind == SCRATCH_SECURE, cores)) {
         return false;
     }
     b->client = cli_connect(command, &b->target, NULL);
@@ -147,13 +148,19 @@ static bool open_cluster(struct bench_cluster *b, const struct cli_command *comm
 bool bench_cluster_open(struct bench_cluster *b, const struct cli_command *command,
                         const struct cli_target *target)
 {
-    return open_cluster(b, command, target, cli_target_is_explicit(target) ? EXISTING : SCRATCH_OPEN);
+    return open_cluster(b, command, target, cli_target_is_explicit(target) ? EXISTING : SCRATCH_OPEN, 0);
 }
 
 bool bench_cluster_open_scratch(struct bench_cluster *b, const struct cli_command *command, bool secure)
 {
     const struct cli_target target = CLI_TARGET_DEFAULT;
-    return open_cluster(b, command, &target, secure ? SCRATCH_SECURE : SCRATCH_OPEN);
+    return open_cluster(b, command, &target, secure ? SCRATCH_SECURE : SCRATCH_OPEN, 0);
+}
+
+bool bench_cluster_open_with_cores(struct bench_cluster *b, const struct cli_command *command, unsigned cores)
+{
+    const struct cli_target target = CLI_TARGET_DEFAULT;
+    return open_cluster(b, command, &target, SCRATCH_OPEN, cores);
 }
 
 void bench_cluster_close(struct bench_cluster *b)

@@ -81,6 +81,15 @@ double bench_resident_mib(const struct bench_cluster *b)
     return largest_mib(b, "VmRSS:");
 }
 
+double bench_total_resident_mib(const struct bench_cluster *b)
+{
+    double total = 0;
+    for (unsigned i = 0; i < b->local.count; i++) {
+        total += node_field(b, b->local.nodes[i].id, "status", "VmRSS:") / 1024;
+    }
+    return total;
+}
+
 double bench_peak_resident_mib(const struct bench_cluster *b)
 {
     return largest_mib(b, "VmHWM:");

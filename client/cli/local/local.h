@@ -140,6 +140,7 @@ const char *local_scratch_parent(void);
  * local_scratch, the nodes are killed when the calling thread exits, even after a kill -9. With
  * local_scratch_kept, they keep running. local_scratch_secure is local_scratch with local_secure. */
 bool local_scratch(struct local_cluster *c, unsigned count);
+bool local_scratch_with_cores(struct local_cluster *c, unsigned count, unsigned cores);
 bool local_scratch_secure(struct local_cluster *c, unsigned count);
 bool local_scratch_kept(struct local_cluster *c, unsigned count);
 

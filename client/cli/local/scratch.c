@@ -129,7 +129,7 @@ const char *local_scratch_parent(void)
     return base != NULL && base[0] != 0 ? base : "/tmp";
 }
 
-static bool start_scratch(struct local_cluster *c, unsigned count, bool owned, bool secure)
+static bool start_scratch(struct local_cluster *c, unsigned count, unsigned cores, bool owned, bool secure)
 {
     char directory[1024];
     snprintf(directory, sizeof(directory), "%s/flotilla-XXXXXX", local_scratch_parent());
@@ -137,7 +137,7 @@ static bool start_scratch(struct local_cluster *c, unsigned count, bool owned, b
         memset(c, 0, sizeof(*c));
         return local_fail(c, "cannot create %s: %s", directory, strerror(errno));
     }
-    bool ok = local_create(c, directory, count, 0, NULL) && (!secure || local_secure(c));
+    bool ok = local_create_with_cores(c, directory, count, cores, 0, NULL) && (!secure || local_secure(c));
     c->owned = owned;
     for (unsigned id = 1; ok && id <= count; id++) {
         ok = local_start_node(c, id);
@@ -147,17 +147,22 @@ static bool start_scratch(struct local_cluster *c, unsigned count, bool owned, b
 
 bool local_scratch(struct local_cluster *c, unsigned count)
 {
-    return start_scratch(c, count, true, false);
+    return start_scratch(c, count, 0, true, false);
+}
+
+bool local_scratch_with_cores(struct local_cluster *c, unsigned count, unsigned cores)
+{
+    return start_scratch(c, count, cores, true, false);
 }
 
 bool local_scratch_secure(struct local_cluster *c, unsigned count)
 {
-    return start_scratch(c, count, true, true);
+    return start_scratch(c, count, 0, true, true);
 }
 
 bool local_scratch_kept(struct local_cluster *c, unsigned count)
 {
-    return start_scratch(c, count, false, false);
+    return start_scratch(c, count, 0, false, false);
 }
 
 /* ---- the console, and traffic to show in it ---- */

@@ -6,6 +6,7 @@
 #include "node/archive/bucket/bucket.h"
 #include "node/env/host_shared.h"
 #include "node/storage/disk_probe.h"
+#include "node/storage/journal/stagger.h"
 #include "proto/error.h"
 #include "proto/node_id.h"
 #include "proto/util/memory.h"
@@ -218,7 +219,10 @@ static int open_journal(struct module_start *s)
                                             .durable = node_on_journal_durable,
                                             .failed = node_on_journal_failed,
                                             .data = n};
-    return journal_open(&options, &n->journal, s->message, s->message_size);
+    int rv = journal_open(&options, &n->journal, s->message, s->message_size);
+    if (rv == 0)
+        journal_stagger(n->journal, core_of_node(n->config.node_id), n->config.core_count);
+    return rv;
 }
 
 static void stop_journal(struct node *n)
@@ -240,6 +244,8 @@ static int open_wal(struct module_start *s)
                                         .bytes = n->config.wal_bytes,
                                         .checkpoint_ms = n->config.wal_checkpoint_ms,
                                         .replay_files = n->files.segment_files,
+                                        .shared = n->config.host != NULL ? n->config.host->wal : NULL,
+                                        .core = core_of_node(n->config.node_id),
                                         .failed = node_on_wal_failed,
                                         .data = n};
     return wal_open(&options, &n->wal, s->message, s->message_size);

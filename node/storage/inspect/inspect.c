@@ -3,6 +3,7 @@
 #include "node/storage/core_dirs.h"
 #include "node/storage/identity.h"
 #include "node/storage/inspect/inspect_internal.h"
+#include "node/storage/wal/wal_file.h"
 #include "proto/node_id.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
@@ -66,6 +67,7 @@ static bool group_name_parse(const char *name, uint64_t *raft_group_id)
 static bool wal_name_parse(const char *name, uint64_t *number)
 {
     return format_segment_name_parse(name, ".wal", number) ||
+           format_segment_name_parse(name, WAL_POINTER_SUFFIX, number) ||
            format_segment_name_parse(name, ".wal.damaged", number);
 }
 

@@ -3,10 +3,12 @@
  * In a data directory, the journal names the files and the valid records, so the result matches that of a
  * replay. A file that is inspected alone shows all of its records, and its last frame may be torn. */
 #include "node/storage/inspect/inspect_internal.h"
+#include "node/storage/wal/wal_file.h"
 #include "node/storage/wal/wal_scan.h"
 #include "proto/util/memory.h"
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 struct wal_walk {
     struct inspect *in;
@@ -250,14 +252,14 @@ static bool find_first_frame(const struct bytes *content, uint64_t number, struc
     return false;
 }
 
-int inspect_wal_file(struct inspect *in, const char *path, uint64_t number)
+static int inspect_file(struct inspect *in, const char *path, uint64_t number)
 {
     struct wal_walk w = {.in = in, .scan = {.directory = path, .path = path}};
     struct wal_frame first;
     struct bytes content;
 
     bytes_init(&content);
-    int status = segment_read_file(in->env, path, WAL_FILE_MAX_BYTES, &content);
+    int status = wal_file_read_all(in->env, path, &content);
     bool has_frames = status == 0 && find_first_frame(&content, number, &first);
     uint64_t size = content.size;
     bytes_close(&content);
@@ -276,4 +278,15 @@ int inspect_wal_file(struct inspect *in, const char *path, uint64_t number)
                                         .end_file = number + 1,
                                         .first_frame = first.number};
     return walk(&w);
+}
+
+int inspect_wal_file(struct inspect *in, const char *path, uint64_t number)
+{
+    char plain[FORMAT_PATH_MAX];
+    const char *suffix = strrchr(path, '.');
+
+    if (suffix == NULL || strcmp(suffix, ".region") != 0)
+        return inspect_file(in, path, number);
+    snprintf(plain, sizeof(plain), "%.*s", (int)(suffix - path), path);
+    return inspect_file(in, plain, number);
 }

@@ -3,6 +3,7 @@
 #include "node/base/assert.h"
 #include "node/env/limits.h"
 #include "node/storage/journal/journal_internal.h"
+#include "node/storage/journal/stagger.h"
 #include "node/storage/transient.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
@@ -260,10 +261,21 @@ static void journal_flush_retry_later(struct journal *j)
         bytes_clear(&j->pending); /* The journal is closing, so no caller waits for these records. */
 }
 
+void journal_stagger(struct journal *j, uint32_t core, uint32_t core_count)
+{
+    j->is_staggered = core_count > 1;
+    j->slot_ns = j->is_staggered ? lazy_ns / core_count * (core % core_count) : 0;
+}
+
+static uint64_t journal_lazy_delay_ns(const struct journal *j)
+{
+    return j->is_staggered ? lazy_ns - (env_now_ns(j->options.env) + j->slot_ns) % lazy_ns : lazy_ns;
+}
+
 static void journal_start_lazy_timer(struct journal *j)
 {
     if (j->pending.size > 0 && j->flush.jobs == 0 && j->status == 0 && !env_timer_running(&j->timer))
-        env_timer_start(j->options.env, &j->timer, lazy_ns, journal_lazy_due);
+        env_timer_start(j->options.env, &j->timer, journal_lazy_delay_ns(j), journal_lazy_due);
 }
 
 static void journal_flush_done(struct journal *j)

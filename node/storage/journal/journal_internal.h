@@ -62,6 +62,8 @@ struct journal {
     int status;          /* 0, or the error that failed the journal. */
     struct list waiting; /* Queue of struct journal_wait, sorted by sequence. */
     struct env_task task;
+    bool is_staggered; /* Lazy flushes start at `slot_ns` before each full second (stagger.h). */
+    uint64_t slot_ns;
     struct env_timer timer; /* Triggers the flush of lazy records, or a retry. */
 
     bool closing;

@@ -145,7 +145,7 @@ int wal_open(const struct wal_options *options, struct wal **wal, char *message,
 
 void wal_close(struct wal *w, void (*cb)(void *data), void *data)
 {
-    ASSERT(list_empty(&w->queue) && !w->writer.is_running);
+    ASSERT(list_empty(&w->queue) && !w->writer.is_running && !w->writer.awaits_sync);
     w->closed = cb;
     w->closed_data = data;
     wal_drop_deleted_orphans(w);

@@ -22,6 +22,7 @@
 #include "node/storage/wal/wal_format.h"
 
 struct wal;
+struct wal_shared;
 
 struct wal_options {
     struct env *env;
@@ -32,6 +33,10 @@ struct wal_options {
     uint64_t bytes;               /* Limit on the size of all files. With 0, the WAL is only replayed. */
     uint64_t checkpoint_ms;       /* Age at which a pin causes a checkpoint. */
     unsigned replay_files;        /* Number of segment files that the replay may keep open; at least 1. */
+    /* If not NULL, the files are regions of the host's shared file (wal_shared.h). Core 0 must have it
+     * whenever other cores run. */
+    struct wal_shared *shared;
+    uint32_t core;
     /* Called at most once, when a write or sync has failed permanently. The node must stop. */
     void (*failed)(void *data, int status);
     void *data;

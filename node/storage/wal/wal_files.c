@@ -1,5 +1,4 @@
-/* Creates, recycles and removes the WAL's files. A file is filled with zeros once, so a frame's sync has no
- * file system metadata to write.
+/* Decides when the WAL's files are created, recycled and removed.
  *
  * The journal names the files in use, so recovery notices a missing one. A file receives frames only while
  * the journal durably includes it, and is renamed or removed only while the journal durably excludes it. */
@@ -14,7 +13,6 @@ enum {
     FILE_COUNT = 16, /* A small WAL has this many files. */
     FILE_MIN_BYTES = 16 * 1024,
     PAGE_BYTES = 4096,
-    ZEROS_BYTES = 64 * 1024,
 };
 
 /* Under a steady load, each round of checkpoints frees the files that the next one needs. */
@@ -41,17 +39,10 @@ void wal_files_init(struct wal *w)
     w->stats.limit_bytes = f->count_max * f->bytes;
 }
 
-static void close_next(struct wal *w)
-{
-    if (w->files.next != NULL)
-        env_file_close(w->options.env, w->files.next);
-    w->files.next = NULL;
-}
-
 void wal_files_close(struct wal *w)
 {
     journal_wait_cancel(&w->files.wait);
-    close_next(w);
+    wal_file_close(w->options.env, &w->files.next);
     free(w->files.first_frames);
 }
 
@@ -61,119 +52,14 @@ void wal_store_state(struct wal *w)
     w->stats.used_bytes = (w->state.end_file - w->state.first_file) * w->state.file_bytes;
 }
 
-/* ---- chores [worker] ---- */
-
-struct clearing {
-    uint64_t *numbers;
-    size_t count;
-};
-
-static void list_file(void *data, const char *name)
-{
-    struct clearing *c = data;
-    uint64_t number;
-
-    if (!format_segment_name_parse(name, ".wal", &number))
-        return;
-    c->numbers = memory_realloc(c->numbers, (c->count + 1) * sizeof(number));
-    c->numbers[c->count++] = number;
-}
-
-static int remove_file(const struct wal *w, uint64_t number, bool keeps_damaged)
-{
-    char path[FORMAT_PATH_MAX], aside[FORMAT_PATH_MAX];
-
-    wal_file_path(path, w->directory, number);
-    format_segment_path(aside, w->directory, number, ".wal.damaged");
-    int status = keeps_damaged ? ERR_NOT_A_FILE : env_remove(w->options.env, path);
-    if (status == ERR_NOT_A_FILE)
-        status = env_rename(w->options.env, path, aside);
-    return status == ERR_NOT_FOUND ? 0 : status;
-}
-
-static int clear_files(const struct wal *w)
-{
-    struct clearing c = {0};
-    int status = env_dir_list(w->options.env, w->directory, list_file, &c);
-
-    for (size_t i = 0; i < c.count && status == 0; i++)
-        status = remove_file(w, c.numbers[i], w->files.keeps_damaged);
-    if (status == 0 && c.count > 0)
-        status = env_dir_sync(w->options.env, w->directory);
-    free(c.numbers);
-    return status == ERR_NOT_FOUND ? 0 : status;
-}
-
-static int fill_with_zeros(struct env_file *file, uint64_t size)
-{
-    static const unsigned char zeros[ZEROS_BYTES];
-    int status = env_file_allocate(file, 0, size);
-
-    for (uint64_t at = 0; at < size && status == 0; at += sizeof(zeros)) {
-        struct env_iovec part = {zeros, size - at < sizeof(zeros) ? (size_t)(size - at) : sizeof(zeros)};
-        status = env_file_write(file, &part, 1, at);
-    }
-    return status == 0 ? env_file_sync(file) : status;
-}
-
-static int open_file(const struct wal *w, const char *path, int flags, struct env_file **file)
-{
-    int status = env_file_open(w->options.env, path, flags, file);
-
-    if (status != 0)
-        *file = NULL;
-    return status;
-}
-
-static int create_file(struct wal *w, const char *path)
-{
-    int status = 0;
-
-    if (w->files.is_first) {
-        status = env_dir_create(w->options.env, w->directory);
-        if (status == 0)
-            status = env_dir_sync(w->options.env, data_dir_path(w->options.data_dir));
-    }
-    if (status == 0)
-        status = open_file(w, path, ENV_WRITE | ENV_CREATE | ENV_TRUNCATE, &w->files.next);
-    return status == 0 ? fill_with_zeros(w->files.next, w->files.bytes) : status;
-}
-
-static int recycle_file(struct wal *w, const char *path)
-{
-    char spare[FORMAT_PATH_MAX];
-
-    wal_file_path(spare, w->directory, w->files.chore_spare);
-    int status = env_rename(w->options.env, spare, path);
-    return status == 0 ? open_file(w, path, ENV_WRITE, &w->files.next) : status;
-}
-
-static int prepare_file(struct wal *w)
-{
-    char path[FORMAT_PATH_MAX];
-
-    wal_file_path(path, w->directory, w->files.chore_file);
-    int status = w->files.chore_spare != 0 ? recycle_file(w, path) : create_file(w, path);
-    if (status == 0)
-        status = env_dir_sync(w->options.env, w->directory);
-    if (status != 0) {
-        close_next(w);
-        (void)env_remove(w->options.env, path);
-    }
-    return status;
-}
+/* ---- scheduling chores ---- */
 
 static void run_chore(struct env_work *job)
 {
     struct wal *w = container_of(job, struct wal, files.job);
-    struct wal_files *f = &w->files;
 
-    f->chore_status = f->chore == WAL_CHORE_CLEAR     ? clear_files(w)
-                      : f->chore == WAL_CHORE_PREPARE ? prepare_file(w)
-                                                      : remove_file(w, f->chore_spare, false);
+    w->files.chore_status = wal_run_chore(w);
 }
-
-/* ---- scheduling chores ---- */
 
 static void await_state(struct wal *w, void (*cb)(struct journal_wait *wait, int status))
 {
@@ -255,7 +141,7 @@ static bool needs_next(const struct wal *w)
 {
     const struct wal_frame *at = &w->writer.frame;
 
-    return w->files.next == NULL && (at->file == 0 || at->position >= w->files.bytes / 4) &&
+    return w->files.next.file == NULL && (at->file == 0 || at->position >= w->files.bytes / 4) &&
            wal_is_enabled(w) && !is_at_limit(w) && !wal_disk_is_low(w);
 }
 
@@ -308,7 +194,7 @@ void wal_files_discard(struct wal *w)
 {
     bool was_in_use = w->state.first_file < w->state.end_file;
 
-    close_next(w);
+    wal_file_close(w->options.env, &w->files.next);
     if (w->state.end_file == 0)
         w->state.end_file = 1;
     w->files.first_spare = w->state.first_file = w->state.end_file;
@@ -324,16 +210,16 @@ bool wal_files_have_next(const struct wal *w)
     return w->writer.frame.file + 1 < w->state.end_file || !is_at_limit(w);
 }
 
-struct env_file *wal_files_take_next(struct wal *w, uint64_t first_frame)
+bool wal_files_take_next(struct wal *w, uint64_t first_frame, struct wal_file *next)
 {
     struct wal_files *f = &w->files;
 
-    if (f->chore == WAL_CHORE_PREPARE || f->next == NULL || w->status != 0)
-        return NULL;
-    struct env_file *next = f->next;
-    f->next = NULL;
+    if (f->chore == WAL_CHORE_PREPARE || f->next.file == NULL || w->status != 0)
+        return false;
+    *next = f->next;
+    f->next.file = NULL;
     f->first_frames[(w->state.end_file - 1) % f->count_max] = first_frame;
-    return next;
+    return true;
 }
 
 uint64_t wal_files_due_frame(const struct wal *w)

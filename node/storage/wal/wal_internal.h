@@ -3,19 +3,25 @@
 #define STORAGE_WAL_WAL_INTERNAL_H
 
 #include "node/storage/wal/wal.h"
+#include "node/storage/wal/wal_shared.h"
 
-/* The frame that is being collected or written. While `is_running`, a worker owns all but `clients`. */
+/* The frame that is being collected or written. While `is_running`, a worker owns the fields up to `job`,
+ * except `clients`. */
 struct wal_writer {
     struct wal_frame frame; /* Its file is 0 before the first one is in use. */
     struct bytes records;   /* An array of struct wal_record. */
     struct bytes bytes;
     struct bytes directory;
     struct list clients;
-    struct env_file *file;
+    struct wal_file file;
     int status;
     uint64_t duration_ns;
     bool is_running;
     struct env_work job;
+    /* These fields concern the syncs of a shared file (group_sync.h), and only the loop uses them. */
+    bool awaits_sync; /* `post` is pending. */
+    bool is_invited;  /* A sync has just ended, and the next one may be waiting for this core. */
+    struct env_post post;
 };
 
 enum wal_chore {
@@ -33,7 +39,7 @@ struct wal_files {
     uint64_t first_spare;
     uint64_t spare_since_ns;
     uint64_t *first_frames; /* The first frame of each file in use, at its number modulo `count_max`. */
-    struct env_file *next;  /* The prepared file, if the journal knows of it durably and `chore` has ended. */
+    struct wal_file next;   /* The prepared file, if the journal knows of it durably and `chore` has ended. */
     bool needs_clearing;
 
     /* One chore runs at a time. Its worker owns the next fields. */
@@ -105,8 +111,8 @@ void wal_files_close(struct wal *w);
 void wal_store_state(struct wal *w);
 /* Returns true if the next file is ready or will be soon. */
 bool wal_files_have_next(const struct wal *w);
-/* Takes the next file for the frames from `first_frame` on. Returns NULL if it is not ready. */
-struct env_file *wal_files_take_next(struct wal *w, uint64_t first_frame);
+/* Takes the next file for the frames from `first_frame` on. Returns false if it is not ready. */
+bool wal_files_take_next(struct wal *w, uint64_t first_frame, struct wal_file *next);
 /* Returns the file in use that has the frame. */
 uint64_t wal_files_find(const struct wal *w, uint64_t frame);
 /* Returns the frame below which pins must move to keep the files in use at half of their limit. */
@@ -118,6 +124,9 @@ double wal_files_fill_since(const struct wal *w, uint64_t frame);
 void wal_files_advance(struct wal *w);
 /* Declares all files unused, and has them removed. */
 void wal_files_discard(struct wal *w);
+
+/* ---- wal_chores.c ---- */
+int wal_run_chore(struct wal *w); /* Runs `files.chore`, and returns 0 or an I/O error. [worker] */
 
 /* ---- wal_pins.c ---- */
 /* Requests the checkpoints that are due, and updates `state.first_frame`. */

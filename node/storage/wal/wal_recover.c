@@ -2,7 +2,6 @@
  * the journal. All puts of one replay become durable together. */
 #include "node/env/limits.h"
 #include "node/env/sabotage.h"
-#include "node/storage/segment/segment.h"
 #include "node/storage/wal/wal_internal.h"
 #include "node/storage/wal/wal_replay.h"
 #include "proto/util/memory.h"
@@ -185,11 +184,13 @@ static void check_unlisted_file(void *data, const char *name)
     struct bytes content;
     uint64_t number;
 
-    if (!format_segment_name_parse(name, ".wal", &number) || number < w->state.end_file)
+    bool is_file = format_segment_name_parse(name, ".wal", &number) ||
+                   format_segment_name_parse(name, WAL_POINTER_SUFFIX, &number);
+    if (!is_file || number < w->state.end_file)
         return;
     wal_file_path(path, w->directory, number);
     bytes_init(&content);
-    if (segment_read_file(w->options.env, path, WAL_FILE_MAX_BYTES, &content) == 0 &&
+    if (wal_file_read_all(w->options.env, path, &content) == 0 &&
         record_unlisted_frames(w, number, &content)) {
         LOG(w->options.logger, LOG_ERROR,
             "the journal is older than the WAL: the replicas with records in this file are treated as "

@@ -1,6 +1,7 @@
 /* Scans the WAL's files (see wal_scan.h). */
 #include "node/storage/wal/wal_scan.h"
 #include "node/env/sabotage.h"
+#include "node/storage/wal/wal_file.h"
 #include "proto/crc32c.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
@@ -15,7 +16,7 @@ struct scanner {
 
     /* The current file. */
     uint64_t number;
-    struct env_file *file;
+    struct wal_file file;
     unsigned char *content;
     size_t size;
     bool is_uncached; /* The page cache has been dropped for a second read. */
@@ -53,9 +54,9 @@ static int read_again(struct scanner *s, const struct wal_record *record, uint64
     if (position + record->size > s->size)
         return 0;
     if (!s->is_uncached)
-        env_file_drop_cache(s->file, 0, ENV_TO_THE_END);
+        env_file_drop_cache(s->file.file, 0, ENV_TO_THE_END);
     s->is_uncached = true;
-    ssize_t n = env_file_read(s->file, s->content + position, record->size, position);
+    ssize_t n = wal_file_read(&s->file, s->content + position, record->size, position);
     if (n < 0)
         s->scan->failed_file = s->number;
     return n < 0 ? (int)n : 0;
@@ -148,16 +149,13 @@ static int read_file(struct scanner *s)
     char path[FORMAT_PATH_MAX];
 
     wal_file_path(path, s->scan->directory, s->number);
-    s->file = NULL;
     s->size = 0;
     s->is_uncached = false;
     int status =
-        env_file_open(s->scan->env, s->scan->path != NULL ? s->scan->path : path, ENV_READ, &s->file);
-    if (status != 0) {
-        s->file = NULL;
+        wal_file_open(s->scan->env, s->scan->path != NULL ? s->scan->path : path, ENV_READ, &s->file);
+    if (status != 0)
         return status == ERR_NOT_FOUND || status == ERR_NOT_A_FILE ? 0 : status;
-    }
-    ssize_t n = env_file_read(s->file, s->content, (size_t)s->scan->state.file_bytes, 0);
+    ssize_t n = wal_file_read(&s->file, s->content, (size_t)s->scan->state.file_bytes, 0);
     s->size = n > 0 ? (size_t)n : 0;
     return n < 0 ? (int)n : 0;
 }
@@ -171,12 +169,11 @@ static int scan_file(struct scanner *s)
     else
         status = scan_content(s);
     if (status == 0 && s->size < s->scan->state.file_bytes) {
-        enum wal_problem_kind kind = s->file == NULL ? WAL_FILE_MISSING : WAL_FILE_TRUNCATED;
+        enum wal_problem_kind kind = s->file.file == NULL ? WAL_FILE_MISSING : WAL_FILE_TRUNCATED;
         report(s->scan, (struct wal_problem){kind, s->number, s->size, 0});
         s->end_is_unknown = true;
     }
-    if (s->file != NULL)
-        env_file_close(s->scan->env, s->file);
+    wal_file_close(s->scan->env, &s->file);
     return status;
 }
 

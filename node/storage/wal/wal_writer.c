@@ -23,8 +23,7 @@ void wal_writer_init(struct wal *w)
 
 void wal_writer_close(struct wal *w)
 {
-    if (w->writer.file != NULL)
-        env_file_close(w->options.env, w->writer.file);
+    wal_file_close(w->options.env, &w->writer.file);
     bytes_close(&w->writer.records);
     bytes_close(&w->writer.bytes);
     bytes_close(&w->writer.directory);
@@ -112,18 +111,35 @@ static bool may_collect(struct wal *w)
 static void switch_file(struct wal *w)
 {
     struct wal_writer *writer = &w->writer;
-    struct env_file *next = wal_files_take_next(w, w->state.synced_frame + 1);
+    struct wal_file next;
 
-    if (next == NULL)
+    if (!wal_files_take_next(w, w->state.synced_frame + 1, &next))
         return;
-    if (writer->file != NULL)
-        env_file_close(w->options.env, writer->file);
+    wal_file_close(w->options.env, &writer->file);
     writer->file = next;
     writer->frame = (struct wal_frame){
         .wal_id = w->state.id, .file = w->state.end_file - 1, .number = w->state.synced_frame + 1};
 }
 
 /* ---- writing ---- */
+
+static struct group_sync *syncs_of(const struct wal *w)
+{
+    return w->options.shared != NULL ? wal_shared_syncs(w->options.shared) : NULL;
+}
+
+static int write_and_sync(const struct wal *w, const struct env_iovec *parts, unsigned n)
+{
+    const struct wal_file *f = &w->writer.file;
+    struct group_sync *syncs = syncs_of(w);
+    uint64_t ticket = syncs != NULL ? group_sync_begin(syncs) : 0;
+    int status = env_file_write(f->file, parts, n, f->offset + w->writer.frame.position);
+
+    if (status != 0 || env_sabotaged(w->options.env, SABOTAGE_WAL_NOT_SYNCED))
+        return status;
+    return syncs != NULL ? group_sync_commit(syncs, w->options.env, w->options.core, f->file, ticket)
+                         : env_file_sync(f->file);
+}
 
 static void write_frame(struct env_work *job)
 {
@@ -144,9 +160,7 @@ static void write_frame(struct env_work *job)
                                       {writer->bytes.data, writer->bytes.size},
                                       {zeros, (size_t)padding},
                                       {writer->directory.data, writer->directory.size}};
-    writer->status = env_file_write(writer->file, parts, sizeof(parts) / sizeof(parts[0]), frame->position);
-    if (writer->status == 0 && !env_sabotaged(w->options.env, SABOTAGE_WAL_NOT_SYNCED))
-        writer->status = env_file_sync(writer->file);
+    writer->status = write_and_sync(w, parts, sizeof(parts) / sizeof(parts[0]));
     writer->duration_ns = env_clock_ns(w->options.env) - start_ns;
 }
 
@@ -191,6 +205,7 @@ static void on_written(struct env_work *job)
     bytes_clear(&writer->records);
     bytes_clear(&writer->bytes);
     writer->is_running = false;
+    writer->is_invited = syncs_of(w) != NULL;
     wal_wake(w);
     while (!list_empty(&writer->clients)) {
         struct wal_client *client = pop_client(&writer->clients);
@@ -198,12 +213,19 @@ static void on_written(struct env_work *job)
     }
 }
 
-void wal_writer_advance(struct wal *w)
+static void on_sync_ended(struct env_post *post)
+{
+    struct wal *w = container_of(post, struct wal, writer.post);
+
+    w->writer.awaits_sync = false;
+    w->writer.is_invited = true;
+    wal_wake(w);
+}
+
+static void start_frame(struct wal *w)
 {
     struct wal_writer *writer = &w->writer;
 
-    if (writer->is_running || list_empty(&w->queue))
-        return;
     if (!wal_writer_has_room(w))
         switch_file(w);
     while (!list_empty(&w->queue) && may_collect(w)) {
@@ -214,4 +236,21 @@ void wal_writer_advance(struct wal *w)
         return;
     writer->is_running = true;
     env_work(w->options.env, &writer->job, write_frame, on_written);
+}
+
+/* During the sync of another core, the appends queue up as they do during this core's own. */
+void wal_writer_advance(struct wal *w)
+{
+    struct wal_writer *writer = &w->writer;
+
+    if (writer->is_running || writer->awaits_sync)
+        return;
+    if (!list_empty(&w->queue) && syncs_of(w) != NULL && !writer->is_invited)
+        writer->awaits_sync =
+            group_sync_await(syncs_of(w), w->options.env, w->options.core, &writer->post, on_sync_ended);
+    if (!list_empty(&w->queue) && !writer->awaits_sync)
+        start_frame(w);
+    if (writer->is_invited && !writer->is_running)
+        group_sync_decline(syncs_of(w), w->options.core);
+    writer->is_invited = false;
 }

@@ -4,9 +4,11 @@
 
 #include <inttypes.h>
 #include <stdlib.h>
+#include <unistd.h>
 
-enum { RATE = 10000, RECORD_BYTES = 1024, TIMEOUT_MS = 120000, PATH_SIZE = 4400, LABEL_SIZE = 64 };
+enum { RECORD_BYTES = 1024, TIMEOUT_MS = 120000, PATH_SIZE = 4400, LABEL_SIZE = 64 };
 enum { P99_RATIO_TARGET = 3, CPU_TARGET_US = 60, LIMITED_P99_TARGET_MS = 50 };
+enum { LOADED_TARGET_MIB = 300, IDLE_TARGET_MIB = 120 };
 static const double WARM_UP_SECONDS = 2;
 static const uint32_t standard_partitions[] = {12, 120, 1000};
 
@@ -21,11 +23,11 @@ struct keyed_run {
 /* ---- the cluster ---- */
 
 /* Replaces the cluster with a new one, so that no load inherits files or memory from an earlier one. */
-static bool replace_cluster(struct bench_cluster *b)
+static bool replace_cluster(struct bench_cluster *b, unsigned cores)
 {
     const struct cli_command *command = b->command;
     bench_cluster_close(b);
-    return bench_cluster_open_scratch(b, command, false);
+    return bench_cluster_open_with_cores(b, command, cores);
 }
 
 /* Restarts the nodes with sync_meter.so, which counts their syncs and applies the limit. */
@@ -77,7 +79,7 @@ static bool produce(struct bench_cluster *b, const struct keyed_run *run, const 
                                     .record_size = RECORD_BYTES,
                                     .seconds = seconds,
                                     .acks = "all",
-                                    .rate = RATE,
+                                    .rate = run->plan->rate,
                                     .has_keys = true};
     if (!bench_produce(b, topic, &load, result)) {
         cli_error(b->command, "%s: %s", run->label,
@@ -128,6 +130,22 @@ static struct bench_figure *report(const struct bench_cluster *b, struct bench_r
     return p99;
 }
 
+static void report_memory(const struct bench_cluster *b, struct bench_report *r, const struct keyed_run *run)
+{
+    struct bench_figure *loaded =
+        bench_add(r, bench_total_resident_mib(b), "MiB", "%s: memory of all nodes", run->label);
+    for (int tenths = 0; tenths < run->plan->idle_seconds * 10; tenths++) {
+        usleep(100000);
+    }
+    struct bench_figure *idle =
+        bench_add(r, bench_total_resident_mib(b), "MiB", "%s: memory of all nodes, %g s later", run->label,
+                  run->plan->idle_seconds);
+    if (!run->is_baseline) {
+        bench_target_at_most(loaded, LOADED_TARGET_MIB);
+        bench_target_at_most(idle, IDLE_TARGET_MIB);
+    }
+}
+
 /* Returns the row with the p99, or NULL after printing an error. */
 static struct bench_figure *measure(struct bench_cluster *b, struct bench_report *r,
                                     const struct keyed_run *run)
@@ -142,6 +160,9 @@ static struct bench_figure *measure(struct bench_cluster *b, struct bench_report
     struct bench_figure *p99 =
         read_syncs(b, &syncs_after) ? report(b, r, run, &result, syncs_after - syncs_before) : NULL;
     bench_load_close(&result);
+    if (p99 != NULL && run->plan->idle_seconds > 0) {
+        report_memory(b, r, run);
+    }
     return p99;
 }
 
@@ -162,7 +183,7 @@ static struct bench_figure *measure_build(struct bench_cluster *b, struct bench_
     if (plan->baseline != NULL) {
         setenv(LOCAL_NODE_PROGRAM, is_baseline ? plan->baseline : "", 1);
     }
-    return replace_cluster(b) ? measure(b, r, &run) : NULL;
+    return replace_cluster(b, plan->cores) ? measure(b, r, &run) : NULL;
 }
 
 bool bench_keyed(struct bench_cluster *b, struct bench_report *r, const struct keyed_benchmark *plan)

@@ -34,7 +34,7 @@ enum {
 static bool step_keyed(struct bench_cluster *b, const struct bench_options *o, struct bench_report *r)
 {
     (void)o;
-    return bench_keyed(b, r, &(struct keyed_benchmark){.seconds = KEYED_SECONDS});
+    return bench_keyed(b, r, &(struct keyed_benchmark){.seconds = KEYED_SECONDS, .rate = KEYED_RATE});
 }
 
 static bool step_background(struct bench_cluster *b, const struct bench_options *o, struct bench_report *r)
@@ -157,13 +157,17 @@ static int run_all(const struct cli_command *self, int argc, char **argv)
 static int run_keyed(const struct cli_command *self, int argc, char **argv)
 {
     struct keyed_benchmark plan = {.baseline = NULL};
-    int64_t duration_ms = KEYED_SECONDS * 1000, partitions = 0;
+    int64_t duration_ms = KEYED_SECONDS * 1000, partitions = 0, cores = 0, rate = KEYED_RATE, idle_ms = 0;
     bool json = false;
     const struct cli_option options[] = {
         {"duration", 'd', CLI_DURATION, &duration_ms, "TIME", "duration of each load", 100, 3600000},
         {"partitions", 'p', CLI_NUMBER, &partitions, "N", "run only one load, on N partitions", 1, 10000},
         {"sync-limit", 0, CLI_NUMBER, &plan.sync_limit, "N", "limit each node's disk to N syncs per second",
          1, 1000000},
+        {"cores", 'c', CLI_NUMBER, &cores, "N", "event loops of each node (default: 1)", 1, 64},
+        {"rate", 'r', CLI_NUMBER, &rate, "N", "records per second", 1, 1000000},
+        {"idle", 0, CLI_DURATION, &idle_ms, "TIME",
+         "report the memory after each load, and again this much later", 100, 3600000},
         {"baseline", 0, CLI_TEXT, &plan.baseline, "FLOTILLAD",
          "repeat each load with this program of another build", 0, 0},
         {"json", 0, CLI_FLAG, &json, NULL, "print JSON instead of text", 0, 0}};
@@ -184,6 +188,9 @@ static int run_keyed(const struct cli_command *self, int argc, char **argv)
     }
     plan.seconds = (double)duration_ms / 1000;
     plan.partitions = (uint32_t)partitions;
+    plan.cores = (unsigned)cores;
+    plan.rate = (uint64_t)rate;
+    plan.idle_seconds = (double)idle_ms / 1000;
     struct bench_cluster b;
     struct bench_report report = {.count = 0};
     bool ok = bench_cluster_open_scratch(&b, self, false) && bench_keyed(&b, &report, &plan);
@@ -352,6 +359,8 @@ static const struct cli_command cmd_keyed = {
     .arguments = "",
     .summary = "Produce 10,000 keyed records/s of 1 KiB to 12, 120 and 1,000 partitions",
     .examples = "  ./run bench keyed\n  ./run bench keyed --sync-limit 500 --partitions 1000 --json\n"
+                "  ./run bench keyed --sync-limit 500 --partitions 48 --rate 1000 --cores 8\n"
+                "  ./run bench keyed --partitions 120 --duration 10s --idle 1m\n"
                 "  ./run bench keyed --baseline ../previous/build/production/flotillad --json",
     .run = run_keyed,
 };

@@ -31,6 +31,7 @@ struct sim_inode {
     bool locked;
     /* True after a failed sync: `durable` may differ from `live` although nothing is dirty. */
     bool diverged;
+    uint64_t promised_change; /* The last change that a successful sync covers once its job has ended. */
 
     struct content live; /* The two states of a regular file. */
     struct content durable;

@@ -254,11 +254,14 @@ static int file_sync(struct env_file *file)
     if (rv == 0 && disk_of(f)->is_thin && disk_of(f)->used > disk_of(f)->capacity &&
         !list_empty(&f->inode->dirty))
         rv = ERR_NO_SPACE;
-    if (rv == 0)
+    if (rv == 0) {
         sync_inode(f->process, f->inode);
-    /* During a power loss, all dirty data is about to be torn anyway. */
-    else if (!f->process->losing_power)
+        f->inode->promised_change = disk_of(f)->last_change;
+    } else if (!f->process->losing_power) { /* A power loss is about to tear all dirty data anyway. */
+        /* The sync of another job has returned success, so it must end before this one fails. */
+        sim_inode_sync(f->inode, f->inode->promised_change);
         sim_inode_sync_torn(f->inode);
+    }
     return rv;
 }
 

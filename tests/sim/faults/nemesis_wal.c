@@ -13,6 +13,27 @@ static void report(const struct nemesis *n, const struct sim_node *node, const c
     counters_add(n->counters, counter, 1);
 }
 
+/* The bytes of one of a WAL's files, which with several cores are a region of the shared file. */
+struct place {
+    char path[FORMAT_PATH_MAX];
+    uint64_t offset;
+};
+
+static struct place place_of(const struct sim_node *node, const char *directory, uint64_t number)
+{
+    struct place place = {.offset = 0};
+    struct wal_region region;
+    char plain[FORMAT_PATH_MAX];
+    wal_file_path(plain, directory, number);
+    wal_file_path(place.path, directory, number);
+    if (node->node->wal->options.shared != NULL &&
+        wal_pointer_read(sim_host_env(node->host), plain, &region) == 0) {
+        wal_shared_path(place.path, plain, region.core);
+        place.offset = region.offset;
+    }
+    return place;
+}
+
 /* ---- power losses ---- */
 
 void nemesis_crash_in_checkpoint(struct nemesis *n, struct sim_node *v)
@@ -93,7 +114,8 @@ void nemesis_fail_wal_sync(struct nemesis *n, struct sim_node *v)
     if (!choose_pinned_segment(n, node, path))
         return;
     if (nemesis_draw(n, 3) == 0)
-        wal_file_path(path, node->node->wal->directory, node->node->wal->writer.frame.file);
+        snprintf(path, sizeof(path), "%s",
+                 place_of(node, node->node->wal->directory, node->node->wal->writer.frame.file).path);
     sim_disk_fail_next_sync(node->host, path);
 }
 
@@ -155,7 +177,9 @@ struct wal_target {
     /* Recovery would take a later frame for a torn one, as it would the last flush of a segment. */
     uint64_t last_detectable;
     uint64_t visited, count;
-    struct wal_frame frame, other; /* Two random detectable frames, if `count` is not 0. */
+    struct wal_frame frame, other;                 /* Two random detectable frames, if `count` is not 0. */
+    struct place place, other_place, oldest_place; /* Of their files, and of the oldest one. */
+    bool is_region;
 };
 
 static bool select_all(void *data, const struct wal_record *record)
@@ -199,6 +223,12 @@ static void find_target(struct wal_target *t, struct nemesis *n, struct sim_node
     /* After a read error, the frame that proves the target to be complete may be unreadable too. */
     if (wal_scan_run(&scan) != 0 || scan.problem_count > 0)
         t->count = 0;
+    if (t->count == 0)
+        return;
+    t->place = place_of(node, t->directory, t->frame.file);
+    t->other_place = place_of(node, t->directory, t->other.file);
+    t->oldest_place = place_of(node, t->directory, t->oldest_file);
+    t->is_region = w->options.shared != NULL;
 }
 
 /* ---- corruption ---- */
@@ -210,79 +240,83 @@ static uint64_t size_of(const struct wal_frame *frame)
     return wal_frame_end(frame) - frame->position;
 }
 
-static const char *flip_bit(const struct wal_target *t, const char *path)
+static const char *flip_bit(const struct wal_target *t)
 {
     uint64_t position = t->frame.position + nemesis_draw(t->nemesis, size_of(&t->frame));
-    return sim_disk_flip(t->node->host, path, position) == 0 ? "wal_bits_flipped" : NULL;
+    return sim_disk_flip(t->node->host, t->place.path, t->place.offset + position) == 0 ? "wal_bits_flipped"
+                                                                                        : NULL;
 }
 
 /* Replaces the whole frame, or some of its sectors. */
-static int overwrite(const struct wal_target *t, const char *path, const char *from, uint64_t from_position)
+static int overwrite(const struct wal_target *t, const char *from, uint64_t from_position)
 {
     uint64_t sectors = size_of(&t->frame) / WAL_ALIGNMENT, first = 0;
     if (nemesis_draw(t->nemesis, 2) == 0) {
         first = nemesis_draw(t->nemesis, sectors);
         sectors = 1 + nemesis_draw(t->nemesis, sectors - first);
     }
-    return sim_disk_overwrite(t->node->host, path, t->frame.position + first * WAL_ALIGNMENT,
+    return sim_disk_overwrite(t->node->host, t->place.path,
+                              t->place.offset + t->frame.position + first * WAL_ALIGNMENT,
                               (size_t)(sectors * WAL_ALIGNMENT), from, from_position + first * WAL_ALIGNMENT);
 }
 
 /* A lost write leaves zeros in a new file, and old frames at their correct positions in a recycled one. The
  * oldest file stands in for that content. */
-static const char *lose_write(const struct wal_target *t, const char *path)
+static const char *lose_write(const struct wal_target *t)
 {
-    char old[FORMAT_PATH_MAX];
     bool is_recycled = t->oldest_file < t->frame.file && nemesis_draw(t->nemesis, 4) != 0;
-    wal_file_path(old, t->directory, t->oldest_file);
-    if (overwrite(t, path, is_recycled ? old : NULL, t->frame.position) != 0)
+    if (overwrite(t, is_recycled ? t->oldest_place.path : NULL, t->oldest_place.offset + t->frame.position) !=
+        0)
         return NULL;
     return is_recycled ? "wal_stale_frames_kept" : "wal_writes_lost";
 }
 
-static const char *misdirect_write(const struct wal_target *t, const char *path)
+static const char *misdirect_write(const struct wal_target *t)
 {
-    char from[FORMAT_PATH_MAX];
-    wal_file_path(from, t->directory, t->other.file);
-    if (t->other.number == t->frame.number || overwrite(t, path, from, t->other.position) != 0)
+    if (t->other.number == t->frame.number ||
+        overwrite(t, t->other_place.path, t->other_place.offset + t->other.position) != 0)
         return NULL;
     return "wal_writes_misdirected";
 }
 
 /* Loses a frame and all later ones in its file. If those are the last, only the journal reveals the loss. */
-static const char *lose_tail(const struct wal_target *t, const char *path)
+static const char *lose_tail(const struct wal_target *t)
 {
     const struct wal_frame *from = &t->other;
-    char other_path[FORMAT_PATH_MAX];
     if (from->number > t->nemesis->wal.recorded_frame)
-        return lose_write(t, path);
-    wal_file_path(other_path, t->directory, from->file);
+        return lose_write(t);
     size_t size = (size_t)(t->state.file_bytes - from->position);
-    return sim_disk_overwrite(t->node->host, other_path, from->position, size, NULL, 0) == 0
+    return sim_disk_overwrite(t->node->host, t->other_place.path, t->other_place.offset + from->position,
+                              size, NULL, 0) == 0
                ? "wal_tails_lost"
                : NULL;
 }
 
-static const char *truncate_file(const struct wal_target *t, const char *path)
+/* A region loses its pointer. The loss of the shared file would exceed the fault budget of one node. */
+static const char *lose_file(const struct wal_target *t)
 {
+    char path[FORMAT_PATH_MAX];
+    format_segment_path(path, t->directory, t->frame.file, t->is_region ? WAL_POINTER_SUFFIX : ".wal");
+    return sim_disk_lose_file(t->node->host, path) == 0 ? "wal_files_lost" : NULL;
+}
+
+static const char *truncate_file(const struct wal_target *t)
+{
+    if (t->is_region)
+        return lose_file(t);
     uint64_t size = t->frame.position;
     if (nemesis_draw(t->nemesis, 2) == 0)
         size = nemesis_draw(t->nemesis, t->state.file_bytes);
-    return sim_disk_corrupt(t->node->host, path, size, SIM_TRUNCATED_FILE) == 0 ? "wal_files_truncated"
-                                                                                : NULL;
-}
-
-static const char *lose_file(const struct wal_target *t, const char *path)
-{
-    return sim_disk_lose_file(t->node->host, path) == 0 ? "wal_files_lost" : NULL;
+    return sim_disk_corrupt(t->node->host, t->place.path, size, SIM_TRUNCATED_FILE) == 0
+               ? "wal_files_truncated"
+               : NULL;
 }
 
 bool nemesis_damage_wal(struct nemesis *n, struct sim_node *node, uint64_t down_ns)
 {
-    static const char *(*const damages[])(const struct wal_target *t, const char *path) = {
+    static const char *(*const damages[])(const struct wal_target *t) = {
         flip_bit, flip_bit, lose_write, lose_write, misdirect_write, lose_tail, truncate_file, lose_file};
     struct wal_target t;
-    char path[FORMAT_PATH_MAX];
     find_target(&t, n, node);
     if (t.count == 0)
         return false;
@@ -291,8 +325,7 @@ bool nemesis_damage_wal(struct nemesis *n, struct sim_node *node, uint64_t down_
     else
         cluster_crash(node, down_ns);
     node->interrupted_starts = nemesis_draw(n, 4) == 0;
-    wal_file_path(path, t.directory, t.frame.file);
-    const char *counter = damages[nemesis_draw(n, sizeof(damages) / sizeof(damages[0]))](&t, path);
+    const char *counter = damages[nemesis_draw(n, sizeof(damages) / sizeof(damages[0]))](&t);
     if (counter != NULL)
         report(n, node, counter);
     return true;

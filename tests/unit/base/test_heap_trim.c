@@ -32,7 +32,7 @@ static void test_heap_trim_is_not_repeated_for_unreleasable_memory(void **state)
     assert_true(heap_trim_sample(&s, 60 * MIB));
     heap_trim_set_unreleasable(&s, 30 * MIB);
     for (unsigned i = 0; i < 10 * HEAP_TRIM_SAMPLES; i++)
-        assert_false(heap_trim_sample(&s, (30 + i % 10) * MIB));
+        assert_false(heap_trim_sample(&s, (30 + i % 4) * MIB));
     for (unsigned i = 1; i < HEAP_TRIM_SAMPLES; i++)
         assert_false(heap_trim_sample(&s, 60 * MIB)); /* More memory becomes unused. */
     assert_true(heap_trim_sample(&s, 60 * MIB));

@@ -35,6 +35,7 @@ int wal_test_create(void **state)
     t->checkpoint_ms = 3600 * 1000;
     t->cache_bytes = 64 << 20;
     t->files_max = WAL_TEST_LOGS;
+    t->directory = "/data";
     return 0;
 }
 
@@ -121,7 +122,8 @@ static void on_wal_failed(void *data, int status)
 
 static void open_journal(struct wal_test *t)
 {
-    assert_int_equal(data_dir_open(t->env, "/data", 1, "c", &t->data_dir, t->message, sizeof(t->message)), 0);
+    assert_int_equal(
+        data_dir_open(t->env, t->directory, 1, "c", &t->data_dir, t->message, sizeof(t->message)), 0);
     const struct journal_options options = {.env = t->env, .path = data_dir_journal_path(t->data_dir)};
     assert_int_equal(journal_open(&options, &t->journal, t->message, sizeof(t->message)), 0);
 }
@@ -139,6 +141,8 @@ int wal_test_try_start(struct wal_test *t)
                                         .bytes = 16 * WAL_TEST_FILE_BYTES,
                                         .checkpoint_ms = t->checkpoint_ms,
                                         .replay_files = t->files_max,
+                                        .shared = t->shared,
+                                        .core = t->core,
                                         .failed = on_wal_failed,
                                         .data = t};
     int status = wal_open(&options, &t->wal, t->message, sizeof(t->message));
@@ -171,7 +175,7 @@ void wal_test_stop(struct wal_test *t)
     log_cache_destroy(t->cache);
     flusher_destroy(t->flusher);
     data_dir_close(t->data_dir);
-    assert_int_equal(sim_host_open_files(t->host), 0);
+    assert_true(t->shared != NULL || sim_host_open_files(t->host) == 0);
 }
 
 /* ---- entries ---- */

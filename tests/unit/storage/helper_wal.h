@@ -27,6 +27,9 @@ struct wal_test {
     /* These settings apply from the next start. */
     uint64_t checkpoint_ms, cache_bytes;
     unsigned files_max;
+    const char *directory;
+    struct wal_shared *shared; /* Several fixtures may use one host, as its cores. */
+    uint32_t core;
     bool fails_replay; /* All writes fail once the journal is open. */
 
     struct env *env;

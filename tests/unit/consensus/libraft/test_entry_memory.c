@@ -235,7 +235,7 @@ static void test_idle_groups_free_their_entries_without_appending_and_resume(voi
     simulated_settle(&simulated);
     uint64_t last_index = libraft_last_index(cluster->nodes[0].groups[0].group->libraft);
     assert_true(max_entry_bytes() > cluster->entry_memory_bytes);
-    sim_run_for(simulated.sim, 6 * sweep_ms() * MS);
+    sim_run_for(simulated.sim, (6 * sweep_ms() + 2000) * MS); /* The journal flushes lazily. */
     for (unsigned i = 0; i < NODES; i++) {
         const struct raft_group *g = cluster->nodes[i].groups[0].group;
         assert_int_equal(cluster->nodes[i].consensus->entry_bytes, 0);

@@ -70,7 +70,8 @@ static void test_log_without_readers_caches_only_unwritten_and_new_entries(void 
     struct wal_test *t = *state;
 
     assert_in_range(run_load(t, 0), 200 * KIB, 320 * KIB);
-    assert_in_range(flusher_stats(t->flusher)->write_ns.count, 1, 4);
+    const struct flusher_stats *stats = flusher_stats(t->flusher);
+    assert_in_range(stats->write_ns.count - stats->flushes, 1, 3); /* The writes behind. */
 }
 
 static void test_tailing_consumer_reads_from_a_small_cache(void **state)
@@ -90,7 +91,7 @@ static void test_unused_log_frees_its_cache_after_the_checkpoint(void **state)
     (void)run_load(t, 1);
     sim_run_for(t->sim, 45 * NS_PER_S);
     assert_int_equal(log_cache_bytes(t->cache), 0);
-    assert_int_equal(flusher_stats(t->flusher)->flushes, 1);
+    assert_int_equal(flusher_stats(t->flusher)->flushes, wal_stats(t->wal)->checkpoints);
     int64_t offset = log_end_offset(t->logs[0].log);
     append_batch(t);
     sim_run_for(t->sim, NS_PER_S);

@@ -1,0 +1,237 @@
+/* The file operations that create, recycle and remove the WAL's files, as plain files or as regions. A file
+ * is filled with zeros once, so a frame's sync has no file system metadata to write. [worker] */
+#include "node/storage/segment/segment.h"
+#include "node/storage/wal/wal_internal.h"
+#include "proto/util/memory.h"
+#include <stdlib.h>
+
+enum { ZEROS_BYTES = 64 * 1024 };
+
+static int unless_missing(int status)
+{
+    return status == ERR_NOT_FOUND ? 0 : status;
+}
+
+/* ---- removing ---- */
+
+static int remove_plain_file(const struct wal *w, uint64_t number, bool keeps_damaged)
+{
+    char path[FORMAT_PATH_MAX], aside[FORMAT_PATH_MAX];
+
+    wal_file_path(path, w->directory, number);
+    format_segment_path(aside, w->directory, number, ".wal.damaged");
+    int status = keeps_damaged ? ERR_NOT_A_FILE : env_remove(w->options.env, path);
+    if (status == ERR_NOT_A_FILE)
+        status = env_rename(w->options.env, path, aside);
+    return unless_missing(status);
+}
+
+/* Copies whatever can be read of a region to a plain file, because the region will be reused. */
+static int keep_damaged_region(const struct wal *w, uint64_t number)
+{
+    char path[FORMAT_PATH_MAX], aside[FORMAT_PATH_MAX];
+    struct bytes content;
+    int status = 0;
+
+    wal_file_path(path, w->directory, number);
+    format_segment_path(aside, w->directory, number, ".wal.damaged");
+    bytes_init(&content);
+    if (wal_file_read_all(w->options.env, path, &content) == 0 && content.size > 0)
+        status = segment_write_file(w->options.env, aside, &content);
+    bytes_close(&content);
+    return status;
+}
+
+static int remove_pointer(const struct wal *w, uint64_t number, bool keeps_damaged)
+{
+    char pointer[FORMAT_PATH_MAX];
+    int status = keeps_damaged ? keep_damaged_region(w, number) : 0;
+
+    format_segment_path(pointer, w->directory, number, WAL_POINTER_SUFFIX);
+    return status != 0 ? status : unless_missing(env_remove(w->options.env, pointer));
+}
+
+/* After an error, the region stays allocated until the next clearing. */
+static int drop_region(const struct wal *w, uint64_t number, const struct wal_region *region)
+{
+    int status = remove_pointer(w, number, false);
+
+    if (status == 0)
+        status = env_dir_sync(w->options.env, w->directory);
+    if (status == 0)
+        wal_shared_release(w->options.shared, w->options.env, region);
+    return status;
+}
+
+/* Removes a file that this process has created. */
+static int remove_file(const struct wal *w, uint64_t number)
+{
+    char path[FORMAT_PATH_MAX];
+    struct wal_region region;
+
+    if (w->options.shared == NULL)
+        return remove_plain_file(w, number, false);
+    wal_file_path(path, w->directory, number);
+    int status = wal_pointer_read(w->options.env, path, &region);
+    return status == 0 ? drop_region(w, number, &region) : unless_missing(status);
+}
+
+/* ---- clearing ---- */
+
+struct listed_file {
+    uint64_t number;
+    bool is_pointer;
+};
+
+/* An earlier process may have had another number of cores, so both kinds of files can exist. */
+struct clearing {
+    struct listed_file *files;
+    size_t count;
+    bool has_pointers;
+};
+
+static void list_file(void *data, const char *name)
+{
+    struct clearing *c = data;
+    struct listed_file file = {0};
+
+    file.is_pointer = format_segment_name_parse(name, WAL_POINTER_SUFFIX, &file.number);
+    if (!file.is_pointer && !format_segment_name_parse(name, ".wal", &file.number))
+        return;
+    c->files = memory_realloc(c->files, (c->count + 1) * sizeof(file));
+    c->files[c->count++] = file;
+    c->has_pointers |= file.is_pointer;
+}
+
+/* `shared` may be NULL. */
+static int remove_listed(const struct wal *w, const struct clearing *c, struct wal_shared *shared)
+{
+    int status = shared != NULL ? wal_shared_load(shared, w->options.env) : 0;
+
+    for (size_t i = 0; i < c->count && status == 0; i++)
+        status = c->files[i].is_pointer ? remove_pointer(w, c->files[i].number, w->files.keeps_damaged)
+                                        : remove_plain_file(w, c->files[i].number, w->files.keeps_damaged);
+    /* With regions, an earlier attempt may have removed the pointers without a sync. */
+    if (status == 0 && (c->count > 0 || shared != NULL))
+        status = unless_missing(env_dir_sync(w->options.env, w->directory));
+    if (status == 0 && shared != NULL)
+        wal_shared_release_all(shared, w->options.env, w->options.core);
+    return status;
+}
+
+static int clear_files(const struct wal *w)
+{
+    struct clearing c = {0};
+    struct wal_shared *leftover = NULL;
+    int status = unless_missing(env_dir_list(w->options.env, w->directory, list_file, &c));
+
+    /* If core 0 shares nothing, it is the only one, and removes the shared file of an earlier process. */
+    if (c.has_pointers && w->options.shared == NULL && w->options.core == 0)
+        leftover = wal_shared_create(data_dir_path(w->options.data_dir));
+    if (status == 0)
+        status = remove_listed(w, &c, leftover != NULL ? leftover : w->options.shared);
+    if (leftover != NULL)
+        wal_shared_destroy(leftover);
+    free(c.files);
+    return status;
+}
+
+/* ---- preparing ---- */
+
+static int write_zeros(const struct wal_file *f, uint64_t size)
+{
+    static const unsigned char zeros[ZEROS_BYTES];
+    int status = 0;
+
+    for (uint64_t at = 0; at < size && status == 0; at += sizeof(zeros)) {
+        struct env_iovec part = {zeros, size - at < sizeof(zeros) ? (size_t)(size - at) : sizeof(zeros)};
+        status = env_file_write(f->file, &part, 1, f->offset + at);
+    }
+    return status;
+}
+
+static int create_plain_file(struct wal *w, const char *path)
+{
+    struct env_file *file;
+    int status = env_file_open(w->options.env, path, ENV_WRITE | ENV_CREATE | ENV_TRUNCATE, &file);
+
+    if (status != 0)
+        return status;
+    w->files.next = (struct wal_file){file, 0, w->files.bytes};
+    status = env_file_allocate(file, 0, w->files.bytes);
+    if (status == 0)
+        status = write_zeros(&w->files.next, w->files.bytes);
+    if (status == 0)
+        status = env_file_sync(file);
+    return status == 0 ? env_dir_sync(w->options.env, w->directory) : status;
+}
+
+/* The zeros are durable before the pointer exists, so it never leads to the frames of another core. */
+static int create_region(struct wal *w)
+{
+    struct env *env = w->options.env;
+    struct group_sync *syncs = wal_shared_syncs(w->options.shared);
+    struct wal_region region = {.core = w->options.core, .bytes = w->files.bytes};
+    int status = wal_shared_allocate(w->options.shared, env, &region, &w->files.next);
+
+    if (status != 0)
+        return status;
+    uint64_t ticket = group_sync_begin(syncs);
+    status = write_zeros(&w->files.next, region.bytes);
+    if (status == 0)
+        status = group_sync_commit(syncs, env, GROUP_SYNC_NO_CORE, w->files.next.file, ticket);
+    if (status == 0)
+        status = wal_pointer_write(env, w->directory, w->files.chore_file, &region);
+    if (status != 0) {
+        wal_file_close(env, &w->files.next);
+        (void)drop_region(w, w->files.chore_file, &region);
+    }
+    return status;
+}
+
+static int create_file(struct wal *w, const char *path)
+{
+    int status = 0;
+
+    if (w->files.is_first) {
+        status = env_dir_create(w->options.env, w->directory);
+        if (status == 0)
+            status = env_dir_sync(w->options.env, data_dir_path(w->options.data_dir));
+    }
+    if (status != 0)
+        return status;
+    return w->options.shared != NULL ? create_region(w) : create_plain_file(w, path);
+}
+
+static int recycle_file(struct wal *w, const char *path)
+{
+    const char *suffix = w->options.shared != NULL ? WAL_POINTER_SUFFIX : ".wal";
+    char from[FORMAT_PATH_MAX], to[FORMAT_PATH_MAX];
+
+    format_segment_path(from, w->directory, w->files.chore_spare, suffix);
+    format_segment_path(to, w->directory, w->files.chore_file, suffix);
+    int status = env_rename(w->options.env, from, to);
+    if (status == 0)
+        status = wal_file_open(w->options.env, path, ENV_WRITE, &w->files.next);
+    return status == 0 ? env_dir_sync(w->options.env, w->directory) : status;
+}
+
+static int prepare_file(struct wal *w)
+{
+    char path[FORMAT_PATH_MAX];
+
+    wal_file_path(path, w->directory, w->files.chore_file);
+    int status = w->files.chore_spare != 0 ? recycle_file(w, path) : create_file(w, path);
+    if (status != 0) {
+        wal_file_close(w->options.env, &w->files.next);
+        (void)remove_file(w, w->files.chore_file);
+    }
+    return status;
+}
+
+int wal_run_chore(struct wal *w)
+{
+    return w->files.chore == WAL_CHORE_CLEAR     ? clear_files(w)
+           : w->files.chore == WAL_CHORE_PREPARE ? prepare_file(w)
+                                                 : remove_file(w, w->files.chore_spare);
+}
