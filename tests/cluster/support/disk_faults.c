@@ -273,7 +273,7 @@ const struct disk_fault disk_faults[DISK_FAULT_COUNT] = {
 /* ---- the WAL ---- */
 
 /* Stores frame `n` of the file in `frame` if it exists. Returns the number of frames, without those that
- * remain from before the file was recycled. */
+ * remain from before the file was recycled. The shared file of several cores stands for its first region. */
 static unsigned find_frame(const char *path, unsigned n, struct wal_frame *frame)
 {
     uint64_t number = strtoull(strrchr(path, '/') + 1, NULL, 10);
@@ -281,9 +281,12 @@ static unsigned find_frame(const char *path, unsigned n, struct wal_frame *frame
     struct wal_frame next;
     unsigned count = 0;
     assert_true(corruption_read(path, &content));
+    if (number == 0 && wal_directory_decode(content.data, content.size, &next)) {
+        number = next.file;
+    }
     for (uint64_t at = 0;
          at < content.size && wal_directory_decode(content.data + at, content.size - at, &next) &&
-         next.file == number;
+         next.file == number && next.position == at;
          at = wal_frame_end(&next)) {
         if (count++ == n) {
             *frame = next;
@@ -299,7 +302,10 @@ bool scenario_find_wal_file(struct scenario *s, unsigned node, char *out)
     struct wal_frame frame;
     glob_t files = {0};
     bool found = false;
-    scenario_data_path(s, node, "wal/*.wal", pattern);
+    scenario_data_path(s, node, "shared.wal", pattern);
+    if (access(pattern, F_OK) != 0) {
+        scenario_data_path(s, node, "wal/*.wal", pattern);
+    }
     for (size_t i = glob(pattern, 0, NULL, &files) == 0 ? files.gl_pathc : 0; i > 0 && !found; i--) {
         snprintf(out, CORRUPTION_PATH_MAX, "%s", files.gl_pathv[i - 1]);
         found = find_frame(out, 0, &frame) > 0;
