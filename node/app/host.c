@@ -445,21 +445,31 @@ static void on_switching(void *data)
 
 /* ---- the host ---- */
 
+static void record_cores(const struct host *h, struct node *n)
+{
+    int status = core_dirs_write_wanted(n->env, h->config.data_dir, h->config.cores);
+    if (status != 0)
+        LOG(n->logger, LOG_WARN, "cannot record the number of cores; keep the setting cores", "error=%s",
+            error_name(status));
+}
+
 static int start_first(struct host *h, struct env *env, char *message, size_t message_size)
 {
     struct node *n;
+    struct identity identity;
+    bool is_new =
+        h->config.cores > 1 && data_dir_read_identity(env, h->config.data_dir, &identity) == ERR_NOT_FOUND;
     int rv = node_open(env, &h->config, h->siblings, &n, message, message_size);
     /* The cluster must not add a core that cannot start. Core 0 has not registered the number yet. */
     for (uint32_t i = 1; rv == 0 && i < h->config.core_count; i++)
         rv = listeners_check_ports(env, &h->config, i, message, message_size);
+    /* After a failed first start, the next one would find an existing directory, and use one core. */
+    if (rv == 0 || (is_new && n->data_dir != NULL))
+        record_cores(h, n);
     if (rv != 0) {
         node_abort(n);
         return rv;
     }
-    int status = core_dirs_write_wanted(env, h->config.data_dir, h->config.cores);
-    if (status != 0)
-        LOG(n->logger, LOG_WARN, "cannot record the number of cores; keep the setting cores", "error=%s",
-            error_name(status));
     /* The other cores need what core 0 has decided. */
     h->config.node_id = n->config.node_id;
     memcpy(h->config.cluster_id, n->config.cluster_id, sizeof h->config.cluster_id);

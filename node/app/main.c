@@ -123,7 +123,6 @@ static void handle_signals(struct daemon *d)
     d->handles_signals = true;
     env_on_signal(d->env, SIGTERM, on_signal, d);
     env_on_signal(d->env, SIGINT, on_signal, d);
-    env_on_signal(d->env, SIGHUP, on_hangup, d);
 }
 
 static void on_fatal(void *data, int status, const char *message)
@@ -279,6 +278,8 @@ static bool join(struct daemon *d)
 static void serve(struct daemon *d)
 {
     keep_freed_memory(d->config->core_count);
+    /* Core 0 serves clients while the others still start, so a reload must not end the process then. */
+    env_on_signal(d->env, SIGHUP, on_hangup, d);
     /* The loops start before any worker, because malloc gives its arenas to the first threads. */
     for (uint32_t core = 1; core < d->config->core_count; core++)
         (void)open_loop(d, core);

@@ -13,11 +13,13 @@ import struct
 import subprocess
 import sys
 import time
+import types
 
 sys.dont_write_bytecode = True
 import amqp_client as amqp
 from ports import free_range
 from test_http_api import STABLE_LEADERS, Client, cluster, eventually, run_cases
+from tls_node import TlsNode
 
 CORES = 3
 
@@ -81,6 +83,10 @@ class Nats:
         self.socket = socket.create_connection(("127.0.0.1", c.node["nats_port"]), 30)
         self.input = self.socket.makefile("rb")
         self.is_open = self.input.readline().startswith(b"INFO")
+        if self.is_open and c.tls:
+            self.input.close()
+            self.socket = c.tls.wrap_socket(self.socket, server_hostname="127.0.0.1")
+            self.input = self.socket.makefile("rb")
         if self.is_open:
             self.flush('CONNECT {"verbose": false}\r\n')
 
@@ -142,7 +148,7 @@ def check_nats(c):
 
 
 def check_amqp(c):
-    caller, worker, other = one_per_core(c, lambda: amqp.Client(c.node["amqp_port"]), lambda client: client.socket)
+    caller, worker, other = one_per_core(c, lambda: amqp.Client(c.node["amqp_port"], c.tls), lambda client: client.socket)
     exclusive = b"\0\0" + amqp.short("rpc") + b"\x04" + amqp.table({})
     worker.call(amqp.DECLARE, exclusive, amqp.DECLARE_OK)
     other.socket.sendall(amqp.method(amqp.DECLARE, exclusive))
@@ -163,6 +169,8 @@ def check_second_process(c):
         second = subprocess.run(["flotillad", "--data-dir", f"{c.directory}/{setting}", "--cores", "2",
                                  *(f"--{name}-port={port}" for name, port in ports.items())], capture_output=True, text=True, timeout=60)
         assert second.returncode == 1 and f"({setting}-port)" in second.stderr and "another program" in second.stderr, second
+        with open(f"{c.directory}/{setting}/cores/wanted") as file:  # The next attempt must not fall back to one core.
+            assert "cores=2" in file.read()
 
 
 def test_state_is_the_same_on_every_connection():
@@ -211,6 +219,53 @@ def test_session_and_audit_log_over_tls():
                 return [event["node"] for event in map(json.loads, file) if event.get("operation") == "log-out"]
 
         eventually(lambda: logouts() == [1] * CORES)
+
+
+def test_every_core_reloads_its_certificate():
+    server, base = TlsNode(sys.argv[1]), free_range(100)
+    server.peer_port = base
+    server.ports = {("http", "plaintext"): base + 10, ("http", "tls"): base + 11, ("amqp", "tls"): base + 12,
+                    ("nats", "tls"): base + 13, ("kafka", "tls"): base + 20, ("native", "tls"): base + 30,
+                    ("http", "mtls"): base + 14}
+    server.access_options += ["--cores", str(CORES)]
+    with server, contextlib.ExitStack() as stack:
+        ports = {protocol + "_port": port for (protocol, security), port in server.ports.items() if security == "tls"}
+        c = types.SimpleNamespace(node={"pid": server.process.pid, **ports}, stack=stack,
+                                  tls=ssl.create_default_context(cafile=server.path("ca.pem")))
+
+        def served_certificates():
+            sockets = [connection.sock for connection in http_per_core(c)]
+            for connect in (lambda: Nats(c), lambda: amqp.Client(ports["amqp_port"], c.tls)):
+                sockets += [client.socket for client in one_per_core(c, connect, lambda client: client.socket)]
+            for port in (ports[name] + core for name in ("kafka_port", "native_port") for core in range(CORES)):
+                sockets.append(stack.enter_context(
+                    c.tls.wrap_socket(socket.create_connection(("127.0.0.1", port), 30), server_hostname="127.0.0.1")))
+            return {each.getpeercert(binary_form=True) for each in sockets}
+
+        def renew(sends_signal):
+            reloads = server.log().count("reloaded the TLS files")
+            server.issue("node")
+            if sends_signal:
+                server.reload()
+            eventually(lambda: server.log().count("reloaded the TLS files") >= reloads + CORES)
+
+        def check_certificate():
+            with open(server.path("node.pem")) as file:
+                assert served_certificates() == {ssl.PEM_cert_to_DER_cert(file.read())}
+
+        def signal_causes_reloads():
+            """The periodic checks are 5 s apart, so they cannot account for two reloads in less time."""
+            start = time.monotonic()
+            renew(True)
+            renew(True)
+            return time.monotonic() - start < 4
+
+        check_nats(c)
+        check_amqp(c)
+        renew(False)
+        check_certificate()
+        eventually(signal_causes_reloads, 60)
+        check_certificate()
 
 
 if __name__ == "__main__":
