@@ -48,7 +48,8 @@ change() { # CORES: restarts one node gracefully, and kills the others, one of t
     echo "$1 cores after $SECONDS s"
 }
 
-flotilla local start --cores 1 -o --offsets-partitions=3 >/dev/null
+# A small replica gets its directory only at the first checkpoint of the write-ahead log.
+flotilla local start --cores 1 -o --offsets-partitions=3 -o --wal-checkpoint=1s >/dev/null
 eval "$(flotilla local env)"
 ports=(0 "$(field 1 kafka_port)" "$(field 2 kafka_port)" "$(field 3 kafka_port)")
 flotilla topic create replicated --partitions 9 >/dev/null
