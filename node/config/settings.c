@@ -206,8 +206,10 @@ static const struct setting table[] = {
      "replica can take them. Set it on all nodes if they restart with new IP addresses, to the time that "
      "clients need to find a new address."},
     {"heartbeat", SETTING_DURATION, FIELD(heartbeat_ms), 5, 10 * SECOND, "100ms", NULL,
-     "Interval between a leader's Raft heartbeats. A partition that has been idle for two election timeouts "
-     "sends none; one heartbeat per pair of nodes and direction then stands in for all such partitions."},
+     "Interval between a leader's Raft heartbeats. They run at half this rate while the followers have every "
+     "entry, if election-timeout is at least four intervals. A partition that has been idle for two election "
+     "timeouts sends none; one heartbeat per pair of nodes and direction then stands in for all such "
+     "partitions."},
     {"election-timeout", SETTING_DURATION, FIELD(election_timeout_ms), 20, MINUTE, "500ms", NULL,
      "Time without a message from the leader after which a follower starts an election, randomized between "
      "one and two times this value. It must be at least twice the heartbeat interval. A node that a majority "

@@ -280,7 +280,7 @@ static void end_waits(struct spread_member *m)
     }
 }
 
-/* The conditions for which this waits are rare and brief, so it polls them. */
+/* Polls the conditions that it waits for, because such waits are rare and brief. */
 static void make_progress(struct spread_member *m)
 {
     bool is_waiting = false;
