@@ -1,5 +1,7 @@
-/* Fuzzes frames from the network: the fixed-size head and the protobuf header that follows it. */
+/* Fuzzes frames from the network: the fixed-size head and the header that follows it. */
 #include "node/base/assert.h"
+#include "node/consensus/libraft/heap.h"
+#include "node/consensus/wire/compact.h"
 #include "proto/arena.h"
 #include "proto/error.h"
 #include "proto/frame.h"
@@ -48,10 +50,36 @@ static void check_message(const ProtobufCMessageDescriptor *descriptor, const ui
     arena_close(&arena);
 }
 
+static void check_compact_messages(const uint8_t *data, size_t size)
+{
+    struct reader r;
+    int rv = 0;
+
+    heap_install();
+    reader_init(&r, data, size);
+    while (reader_left(&r) > 0 && rv != ERR_PROTOCOL) {
+        unsigned char again[COMPACT_MAX_SIZE];
+        struct message message;
+        const char *reason;
+        size_t left = reader_left(&r);
+        rv = message_compact_decode(&r, 1, FRAME_MAX_SIZE, &message, &reason);
+        ASSERT(rv == 0 || rv == ERR_CORRUPT || rv == ERR_PROTOCOL);
+        if (rv == 0) {
+            (void)message_check(&message);
+            ASSERT(message_compact_can_encode(&message));
+            ASSERT(message_compact_encode(&message, again) <= left - reader_left(&r));
+            message_clear(&message);
+        }
+        ASSERT(heap_live_blocks() == 0);
+    }
+}
+
 static void check_header(const struct frame_head *head, const uint8_t *data)
 {
     bool response = (head->flags & FRAME_RESPONSE) != 0;
 
+    if (head->type == FRAME_PEER_HEARTBEATS)
+        check_compact_messages(data, head->header_length);
     for (size_t i = 0; i < sizeof(messages) / sizeof(messages[0]); i++) {
         const ProtobufCMessageDescriptor *descriptor = response ? messages[i].response : messages[i].request;
         if (messages[i].type == head->type && descriptor != NULL)
