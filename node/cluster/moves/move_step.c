@@ -24,11 +24,12 @@ static struct move_step add_learner(const struct partition_move *move, const str
     return missing.count > 0 && has_space ? (struct move_step){STEP_ADD_LEARNER, missing.ids[0]} : wait;
 }
 
-/* Returns true if a voter that this move has added is not ready, for example because it died right
- * afterwards. */
-static bool has_failed_replacement(const struct partition_move *move, const struct move_view *view)
+/* Returns true if this move has added one of the `voters`, and it is not ready, for example because it died
+ * right afterwards. */
+static bool has_failed_replacement(const struct partition_move *move, const struct move_view *view,
+                                   const struct node_set *voters)
 {
-    struct node_set added = common(&move->target, &move->voters);
+    struct node_set added = common(&move->target, voters);
     added = node_set_minus(&added, &move->origin);
     return node_set_minus(&added, &view->ready).count > 0;
 }
@@ -47,6 +48,12 @@ static struct node_set siblings(const struct node_set *voters)
     return found;
 }
 
+static struct node_set ready_successors(const struct partition_move *move, const struct move_view *view)
+{
+    struct node_set staying = common(&move->target, &move->voters);
+    return common(&staying, &view->ready);
+}
+
 /* Removes one of the `candidates` that the target lacks. Voters that are not ready go first, and the leader
  * goes last. */
 static struct move_step drop_voter(const struct partition_move *move, const struct move_view *view,
@@ -56,16 +63,15 @@ static struct move_step drop_voter(const struct partition_move *move, const stru
     struct node_set unready = node_set_minus(&unwanted, &view->ready);
     if (unready.count > 0)
         return (struct move_step){STEP_REMOVE, unready.ids[0]};
-    if (has_failed_replacement(move, view))
+    if (has_failed_replacement(move, view, candidates))
         return wait;
     node_set_remove(&unwanted, view->leader);
     if (unwanted.count > 0)
         return (struct move_step){STEP_REMOVE, unwanted.ids[0]};
-    struct node_set successors = common(&move->target, &move->voters);
-    successors = common(&successors, &view->ready);
-    struct node_set fast = node_set_minus(&successors, &view->slow);
-    if (fast.count > 0)
-        successors = fast;
+    struct node_set successors = ready_successors(move, view);
+    struct node_set fit = node_set_minus(&successors, &view->avoided);
+    if (fit.count > 0)
+        successors = fit;
     return successors.count > 0 ? (struct move_step){STEP_TRANSFER, successors.ids[0]} : wait;
 }
 
@@ -74,7 +80,17 @@ static struct move_step promote(const struct partition_move *move, const struct 
 {
     struct node_set ready = common(&move->learners, &view->ready);
     unsigned needed = move->voters.count == 1 && move->learners.count > 1 ? 2 : 1;
-    return ready.count >= needed ? (struct move_step){STEP_PROMOTE, ready.ids[0]} : wait;
+    if (ready.count < needed)
+        return wait;
+    /* The partition may not survive the loss of a host while that has two voters, so the transfer must not
+     * prolong that time. Fewer than three voters never survive it. */
+    if (move->voters.count >= 3 && node_set_on_host(&move->voters, ready.ids[0]) == view->leader) {
+        struct node_set successors = ready_successors(move, view);
+        successors = node_set_minus(&successors, &view->avoided);
+        if (successors.count > 0)
+            return (struct move_step){STEP_TRANSFER, successors.ids[0]};
+    }
+    return (struct move_step){STEP_PROMOTE, ready.ids[0]};
 }
 
 struct move_step move_next_step(const struct partition_move *move, const struct move_view *view)

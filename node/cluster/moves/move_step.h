@@ -9,7 +9,7 @@
 struct move_view {
     uint32_t leader;
     struct node_set ready;   /* The members that are in sync and intact, including the leader. */
-    struct node_set slow;    /* The nodes of the target whose disks are slow. */
+    struct node_set avoided; /* The nodes of the target that should not lead, for example with a slow disk. */
     struct node_set retired; /* The nodes of the target that are retired, and can never be added. */
 };
 

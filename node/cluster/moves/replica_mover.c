@@ -156,10 +156,12 @@ static struct move_step next_step(const struct cluster *c, const struct led_part
     add_ready(&view.ready, p->group, &move.voters);
     add_ready(&view.ready, p->group, &move.learners);
     for (unsigned i = 0; i < move.target.count; i++) {
-        if (cluster_node_disk_is_slow(c, move.target.ids[i]))
-            node_set_add(&view.slow, move.target.ids[i]);
-        if (metadata_node_is_retired(c->metadata_log.metadata, move.target.ids[i]))
-            node_set_add(&view.retired, move.target.ids[i]);
+        uint32_t id = move.target.ids[i];
+        if (cluster_node_disk_is_slow(c, id) || cluster_node_draining(c, id) ||
+            leadership_avoids_returned(c, p->group, id))
+            node_set_add(&view.avoided, id);
+        if (metadata_node_is_retired(c->metadata_log.metadata, id))
+            node_set_add(&view.retired, id);
     }
     return move_next_step(&move, &view);
 }
@@ -180,6 +182,28 @@ static void take_step(struct cluster *c, struct replica *replica, const struct l
         (void)leadership_move(c, p->group, &replica->led, step.node_id);
 }
 
+/* Returns true if the members differ from the reported ones only by promotions. */
+static bool is_reported_but_for_roles(const struct led_partition *p)
+{
+    struct node_set voters = partition_voters(p->meta), learners = partition_learners(p->meta);
+    struct node_set promoted = node_set_minus(&learners, &p->learners);
+    struct node_set old_voters = node_set_minus(&p->voters, &promoted);
+    return node_set_equal(&old_voters, &voters) && p->voters.count == voters.count + promoted.count &&
+           p->learners.count + promoted.count == learners.count;
+}
+
+/* Removes one of a host's two voters without waiting for the report of the promotion (decision 150). The
+ * metadata still names every member afterwards. Returns true if the change has started. */
+static bool remove_sibling(const struct cluster *c, const struct led_partition *p)
+{
+    if (p->meta->move == NULL || node_set_host_count(&p->voters) == p->voters.count ||
+        !is_reported_but_for_roles(p))
+        return false;
+    struct move_step step = next_step(c, p);
+    return step.kind == STEP_REMOVE && node_set_has(&p->voters, step.node_id) &&
+           raft_group_change_member(p->group, MEMBER_REMOVE, step.node_id) == 0;
+}
+
 static void check(struct cluster *c, struct replica *replica)
 {
     struct led_partition p;
@@ -188,7 +212,9 @@ static void check(struct cluster *c, struct replica *replica)
         return;
     bool may_step = is_reported(&p) || (env_sabotaged(c->env, SABOTAGE_STALE_MOVE) && p.meta->move != NULL &&
                                         next_step(c, &p).kind != STEP_WAIT);
-    if (!may_step)
+    if (!may_step && remove_sibling(c, &p))
+        check_later(c, replica);
+    else if (!may_step)
         put(&c->mover.unreported, replica);
     else if (p.meta->move != NULL)
         take_step(c, replica, &p);

@@ -3,7 +3,8 @@
  * controller and changing one of them.
  *
  * Invariant: a leader changes a member only while this node's metadata has its current members. Stale
- * metadata therefore causes one wrong step at most, and any later leader can continue the move. */
+ * metadata therefore causes one wrong step at most, and any later leader can continue the move. As the
+ * only exception, the promotion of a core and the removal of its sibling count as one step. */
 #ifndef CLUSTER_MOVES_REPLICA_MOVER_H
 #define CLUSTER_MOVES_REPLICA_MOVER_H
 

@@ -1,6 +1,7 @@
 /* Checks the configurations and the erased replicas of one Raft group; see member_history.h. */
 #include "tests/sim/checkers/member_history.h"
 #include "node/cluster/cluster.h"
+#include "proto/node_id.h"
 #include "proto/util/memory.h"
 #include "tests/sim/checkers/probe.h"
 #include <inttypes.h>
@@ -102,6 +103,26 @@ static void check_is_newest(struct member_history *h, const struct sim_node *n, 
                  known->index);
 }
 
+/* Returns true if the change removes one of two voters on a host, and `p` names exactly the old members. */
+static bool removes_sibling(const struct partition_meta *p, const struct probed_configuration *before,
+                            const struct probed_configuration *now)
+{
+    struct node_set voters = partition_voters(p), learners = partition_learners(p);
+    if ((cluster_mask_of(&voters) | cluster_mask_of(&learners)) != (before->voters | before->learners))
+        return false;
+    for (unsigned i = 0; i < learners.count; i++)
+        node_set_add(&voters, learners.ids[i]);
+    for (unsigned i = 0; i < voters.count; i++) {
+        for (unsigned k = 0; k < i; k++) {
+            uint32_t pair = cluster_mask_of(&(struct node_set){{voters.ids[k], voters.ids[i]}, 2});
+            if (nodes_share_host(voters.ids[k], voters.ids[i]) && (before->voters & pair) == pair &&
+                (now->voters & pair) != pair)
+                return true;
+        }
+    }
+    return false;
+}
+
 /* Checks a configuration that the leader `n` has appended in its own term. */
 static void check_change(struct member_history *h, const struct sim_node *n, const struct raft_group *g,
                          const struct probed_configuration *now)
@@ -125,7 +146,7 @@ static void check_change(struct member_history *h, const struct sim_node *n, con
     /* Adding a learner takes two entries, and the second one changes only its role in libraft. */
     bool is_new_step = before->voters != now->voters || before->learners != now->learners;
     if (p != NULL && is_new_step && before->index > 1 && p->members_index < before->index &&
-        probe_count_configurations(g, before->index, now->index) == 0)
+        probe_count_configurations(g, before->index, now->index) == 0 && !removes_sibling(p, before, now))
         history_fail(h->history,
                      "%s: node %u changes the members of index %" PRIu64
                      ", but its metadata has those of index %" PRIu64,

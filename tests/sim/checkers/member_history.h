@@ -4,7 +4,7 @@
  * - An intact replica uses the newest configuration of its log, also after a restart or a snapshot.
  * - Successive configurations differ by one voter at most, and at most one is uncommitted.
  * - A leader changes the members only after it has committed an entry of its term, and only while the cluster
- *   metadata has its previous configuration.
+ *   metadata has its previous configuration. The removal of one of two voters on a host need not wait.
  * - The members in the metadata are a committed configuration.
  * - No voter of the committed configuration erases its replica.
  * - An erased replica keeps its term and its vote, so it cannot vote twice after it is added again. */

@@ -280,10 +280,30 @@ static void test_old_core_is_removed_right_after_its_sibling_is_promoted(void **
     (void)state;
     const struct move_view all = {.leader = 1, .ready = SET(1, 2, 3, 4, 100001, 100002)};
     expect_steps(SET(1), SET(100001), all, "+100001 ^100001 >100001 -1");
-    expect_steps(SET(1, 2, 3), SET(100001, 2, 4), all, "+100001 +4 ^100001 >100001 -1 ^4 -3");
+    expect_steps(SET(1, 2, 3), SET(100001, 2, 4), all, "+100001 +4 >2 ^100001 -1 ^4 -3");
     expect_steps(SET(1, 3, 2), SET(100002, 1, 4), all, "+100002 +4 ^100002 -2 ^4 -3");
     expect_steps(SET(1, 2), SET(1, 100002, 3), all, "+100002 +3 ^100002 -2 ^3");
     expect_steps(SET(1, 2, 100002), SET(1, 3, 4), all, "+3 +4 -2 ^3 ^4 -100002");
+}
+
+static void test_leader_leaves_before_its_sibling_is_promoted(void **state)
+{
+    (void)state;
+    struct move_view view = {.leader = 1, .ready = SET(1, 2, 3, 100001), .avoided = SET(2)};
+    expect_steps(SET(1, 2, 3), SET(100001, 2, 3), view, "+100001 >3 ^100001 -1");
+    expect_steps(SET(1, 3), SET(100001, 3), view, "+100001 ^100001 >100001 -1");
+    view.avoided = SET(2, 3);
+    expect_steps(SET(1, 2, 3), SET(100001, 2, 3), view, "+100001 ^100001 >100001 -1");
+}
+
+static void test_old_core_does_not_wait_for_a_replacement_on_another_host(void **state)
+{
+    (void)state;
+    const struct partition_move move = {
+        .target = SET(1, 100002, 4), .origin = SET(1, 2, 3), .voters = SET(1, 2, 4, 100002)};
+    struct move_step step =
+        move_next_step(&move, &(struct move_view){.leader = 1, .ready = SET(1, 2, 100002)});
+    assert_true(step.kind == STEP_REMOVE && step.node_id == 2);
 }
 
 static void test_target_with_two_cores_of_a_host_is_rejected(void **state)
@@ -312,6 +332,8 @@ int main(void)
         WITH_METADATA(test_reported_member_without_record_is_retired),
         WITH_METADATA(test_target_with_two_cores_of_a_host_is_rejected),
         cmocka_unit_test(test_old_core_is_removed_right_after_its_sibling_is_promoted),
+        cmocka_unit_test(test_leader_leaves_before_its_sibling_is_promoted),
+        cmocka_unit_test(test_old_core_does_not_wait_for_a_replacement_on_another_host),
         cmocka_unit_test(test_steps_add_before_they_remove),
         cmocka_unit_test(test_dead_voter_is_removed_only_after_its_replacement),
         cmocka_unit_test(test_single_voter_waits_for_both_learners),

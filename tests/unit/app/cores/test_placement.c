@@ -172,17 +172,22 @@ static bool is_true(void *flag)
 }
 
 /* Sets a target that names cores, as Kafka's tools do. */
-static int move_to_cores(uint32_t first, uint32_t other)
+static int move_to_nodes(const uint32_t *ids, unsigned count)
 {
     bool is_done = false;
     struct cluster_op op = {.data = &is_done};
-    struct partition_change change = {.target = {(const uint32_t[]){first, other}, 2}};
+    struct partition_change change = {.target = {ids, count}};
     memcpy(change.topic_id, topic_id, sizeof topic_id);
     cluster_move_partitions(nodes.nodes[0]->cluster, &op, &(struct partition_changes){&change, 1, false}, 0,
                             on_done);
     assert_true(sim_run_until(nodes.sim, PATIENCE_MS * NS_PER_MS, is_true, &is_done));
     assert_int_equal(op.status, 0);
     return change.status;
+}
+
+static int move_to_cores(uint32_t first, uint32_t other)
+{
+    return move_to_nodes((const uint32_t[]){first, other}, 2);
 }
 
 /* Leaves one partition on core 0 of two hosts. */
@@ -206,9 +211,18 @@ static void test_request_names_each_host_once_and_keeps_its_core(void **state)
     assert_target("2,100001");
 }
 
+static bool both_cores_vote(uint32_t host_id, uint32_t seen_by)
+{
+    const struct raft_group *g = replica(&nodes, seen_by, 0);
+    return g != NULL && raft_group_has_voter(g, host_id) && raft_group_has_voter(g, node_id_of(host_id, 1));
+}
+
 static bool has_voting_siblings(void *c)
 {
-    return raft_group_has_voter(replica(c, 1, 0), 100001);
+    for (uint32_t id = 1; id <= ((const struct local_nodes *)c)->count; id++)
+        if (both_cores_vote(1, id))
+            return true;
+    return false;
 }
 
 /* Freezes host 2 while both cores of host 1 vote. Returns true if a record is acknowledged. */
@@ -260,6 +274,56 @@ static void test_producer_continues_through_moves_between_cores(void **state)
         client_close(&client);
     }
     await(&nodes, is_settled);
+}
+
+/* Fails if the time in which a host has two votes includes a leadership transfer or a report. */
+static bool is_settled_without_delay(void *host)
+{
+    uint32_t host_id = *(const uint32_t *)host;
+    assert_int_not_equal(partition_voters(&topic(&nodes)->partitions[0]).count, 4);
+    if (both_cores_vote(host_id, host_id))
+        assert_false(raft_group_is_ready_leader(replica(&nodes, host_id, 0)));
+    return is_settled(&nodes);
+}
+
+static void test_old_core_is_removed_without_a_transfer_or_a_report(void **state)
+{
+    static const uint32_t targets[][3] = {{100001, 2, 3}, {100001, 100002, 3}};
+    (void)state;
+    open_cluster(&nodes, 3, 2);
+    assert_int_equal(call(&nodes, "pauseBalancer", "{}"), 0);
+    fill(&nodes, "{'name': 't', 'assignment': [{'replicas': [1, 2, 3]}]}");
+    assert_target("1,2,3");
+    for (uint32_t host_id = 1; host_id <= 2; host_id++) { /* Host 1 leads, and host 2 follows. */
+        assert_int_equal(move_to_nodes(targets[host_id - 1], 3), 0);
+        assert_true(sim_run_until(nodes.sim, PATIENCE_MS * NS_PER_MS, is_settled_without_delay, &host_id));
+    }
+    expect_records(&nodes);
+}
+
+static void test_move_between_cores_continues_after_a_crash_of_their_host(void **state)
+{
+    static const char *const hosts[] = {"1", "1, 2", "1, 2, 3"};
+    (void)state;
+    for (unsigned count = 1; count <= 3; count++) {
+        char arguments[128];
+        snprintf(arguments, sizeof arguments, "{'name': 't', 'assignment': [{'replicas': [%s]}]}",
+                 hosts[count - 1]);
+        open_cluster(&nodes, count, 2);
+        assert_int_equal(call(&nodes, "pauseBalancer", "{}"), 0);
+        fill(&nodes, arguments);
+        assert_int_equal(move_to_nodes((const uint32_t[]){100001, 2, 3}, count), 0);
+        await(&nodes, has_voting_siblings);
+        local_nodes_kill_node(&nodes, 0);
+        sim_run_for(nodes.sim, 3000 * NS_PER_MS);
+        sim_host_restart(nodes.hosts[0]);
+        nodes.env = local_nodes_env(&nodes, 0);
+        local_nodes_start_node(&nodes, 0);
+        local_nodes_await_cores(&nodes);
+        expect_records(&nodes);
+        assert_int_equal(topic(&nodes)->partitions[0].replicas[0], 100001);
+        local_nodes_close(&nodes);
+    }
 }
 
 static void set_cores(unsigned cores)
@@ -463,6 +527,8 @@ int main(void)
         TEST(test_request_names_each_host_once_and_keeps_its_core),
         cmocka_unit_test(test_two_cores_of_a_host_do_not_commit_alone),
         TEST(test_producer_continues_through_moves_between_cores),
+        TEST(test_old_core_is_removed_without_a_transfer_or_a_report),
+        cmocka_unit_test(test_move_between_cores_continues_after_a_crash_of_their_host),
         TEST(test_only_copies_follow_the_setting_on_a_single_host),
         TEST(test_recovery_takes_hosts_and_covers_all_cores),
         TEST(test_recovery_ends_a_move_between_cores_that_lost_the_other_host),
