@@ -43,14 +43,23 @@ static uint64_t first_index_beyond_candidate(struct raft_group *g, const struct 
     return index <= libraft_last_index(g->libraft) ? index : 0;
 }
 
-/* Returns true if this corrupt replica may vote for the only other replica of its Raft group. An empty
- * candidate gets no vote, because its disk was replaced. If this replica has entries that the candidate
- * lacks, libraft would reject the vote. Those entries were never committed, so a reload removes them, and the
- * candidate's next request succeeds. */
+/* A partition's replica on a replaced disk is marked as wiped, and does not campaign. So a candidate with
+ * only the first entry shows that the partition has never had a leader, unless this replica knows better. */
+static bool is_first_election(const struct raft_group *g, const struct request_vote *vote)
+{
+    return !g->detects_wiped_disk && g->uninitialized.is_wiped && vote->last_log_index == FIRST_INDEX &&
+           libraft_last_index(g->libraft) <= FIRST_INDEX;
+}
+
+/* Returns true if this corrupt replica may vote for the only other replica of its Raft group. Except in a
+ * first election, an empty candidate gets no vote, because its disk was replaced. If this replica has entries
+ * that the candidate lacks, libraft would reject the vote. Those entries were never committed, so a reload
+ * removes them, and the candidate's next request succeeds. */
 static bool may_vote_in_pair(struct raft_group *g, const struct message *message)
 {
     const struct request_vote *vote = &message->request_vote;
-    if (!members_is_pair_with(g, message) || vote->last_log_index <= FIRST_INDEX)
+    if (!members_is_pair_with(g, message) ||
+        (vote->last_log_index <= FIRST_INDEX && !is_first_election(g, vote)))
         return false;
     uint64_t beyond = first_index_beyond_candidate(g, vote);
     if (beyond == 0)
