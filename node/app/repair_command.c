@@ -108,13 +108,6 @@ static int force_bootstrap(struct repair *r)
 static void mark_for_recovery(void *data, uint64_t group_id)
 {
     struct repair *r = data;
-    /* Only core 0 votes on the metadata. The other cores must follow it, even if a majority that was restored
-     * from old copies has contradicted them. */
-    if (group_id == METADATA_GROUP_ID && !is_first_core(r)) {
-        if (mark_of(r, group_id) == JOURNAL_MARK_CONTRADICTED)
-            r->sequence = journal_put_mark(r->journal, group_id, JOURNAL_MARK_NONE);
-        return;
-    }
     r->sequence = journal_put_mark(r->journal, group_id, JOURNAL_MARK_RECOVER);
     r->count++;
 }

@@ -139,7 +139,7 @@ static bool may_campaign(struct raft_group *g)
 
 void raft_group_tick(struct raft_group *g)
 {
-    if (!g->running)
+    if (!g->running || survey_takes_over(g))
         return;
     survey_tick(g);
     election_tick(g);

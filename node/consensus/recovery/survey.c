@@ -3,12 +3,16 @@
 #include "node/consensus/raft_group_internal.h"
 #include "node/env/sabotage.h"
 #include "proto/node_id.h"
+#include "proto/util/minmax.h"
 #include <stdio.h>
+#include <stdlib.h>
 
 enum {
     REPORT_VALID_TIMEOUTS = 2,
     /* This delay gives a running peer time to connect and report its data. */
     FORCED_BOOTSTRAP_DELAY_MS = 5000,
+    /* A forced recovery waits this long for the further cores of a host, which may not run at all. */
+    CORE_WAIT_MS = 5000,
     FIRST_LOG_MS = 1500,
     REPEAT_LOG_MS = 30000,
 };
@@ -26,11 +30,25 @@ static void clear_mark(struct raft_group *g)
 
 /* ---- reports ---- */
 
+static bool only_learns(const struct raft_group *g)
+{
+    return !members_may_vote(g, g->consensus->options.node_id);
+}
+
+/* Returns the index of the last entry with which this replica competes in a forced recovery. */
+static uint64_t reported_index(const struct raft_group *g)
+{
+    if (!only_learns(g))
+        return libraft_last_index(g->libraft);
+    return raft_group_joined(g) ? max_u64(g->contradiction.saved_commit, libraft_commit_index(g->libraft))
+                                : 0;
+}
+
 /* Returns this replica's report. Barriers do not count as data: the cluster's first leader may crash right
  * after storing its barrier, and that must not keep the nodes from bootstrapping again. */
 static struct replica_report own_report(struct raft_group *g)
 {
-    uint64_t last = libraft_last_index(g->libraft);
+    uint64_t last = reported_index(g);
     return (struct replica_report){
         .last_index = last,
         .last_term = libraft_term_at(g->libraft, last),
@@ -67,10 +85,29 @@ static void request_reports(struct raft_group *g)
         send_to(g, f->node_id, (struct message){.type = MESSAGE_SURVEY});
 }
 
-static bool is_ahead(const struct replica_report *report, struct raft_group *g)
+/* Of equal logs, a learner gives way to a voter, and to a learner with a lower id. */
+static bool is_ahead(struct raft_group *g, const struct follower *f)
 {
-    uint64_t last = libraft_last_index(g->libraft), term = libraft_term_at(g->libraft, last);
+    const struct replica_report *report = &f->report;
+    uint64_t last = reported_index(g), term = libraft_term_at(g->libraft, last);
+    if (report->last_term == term && report->last_index == last)
+        return only_learns(g) &&
+               (members_may_vote(g, f->node_id) || f->node_id < g->consensus->options.node_id);
     return report->last_term > term || (report->last_term == term && report->last_index > last);
+}
+
+static bool has_report(const struct raft_group *g, const struct follower *f)
+{
+    return env_now_ms(raft_group_env(g)) < f->report_expires_ms;
+}
+
+/* After a lost disk, the further cores of a host start only once there is a leader. */
+static bool core_may_respond(const struct raft_group *g, uint32_t node_id)
+{
+    const struct follower *host = followers_find(&g->followers, host_of_node(node_id));
+    return (host == NULL || host->report.last_index > FIRST_INDEX) &&
+           env_now_ms(raft_group_env(g)) <
+               max_u64(g->survey.began_ms, g->survey.voter_missed_ms) + CORE_WAIT_MS;
 }
 
 static bool bootstrap_is_forced(const struct raft_group *g)
@@ -91,13 +128,13 @@ static bool has_moved_away(const struct raft_group *g, const struct follower *f)
 static const char *objection(struct raft_group *g, const struct follower *f)
 {
     bool bootstraps = is_uninitialized(g);
-    if (!members_may_vote(g, f->node_id))
-        return NULL; /* It cannot take over, and after a lost disk it starts only once there is a leader. */
-    if (env_now_ms(raft_group_env(g)) >= f->report_expires_ms)
+    if (!members_may_vote(g, f->node_id) && (bootstraps || !has_report(g, f)))
+        return !bootstraps && core_may_respond(g, f->node_id) ? "does not respond" : NULL;
+    if (!has_report(g, f))
         return (bootstraps ? bootstrap_is_forced(g) : has_moved_away(g, f)) ? NULL : "does not respond";
     if (bootstraps)
         return f->report.holds_data ? "holds data" : NULL;
-    return is_ahead(&f->report, g) ? "has a longer log" : NULL;
+    return is_ahead(g, f) ? "has a longer log" : NULL;
 }
 
 /* Lists the objections in `text`, and returns true if there is one. */
@@ -179,6 +216,22 @@ static bool has_intact_majority(struct raft_group *g)
     return members_is_majority(&g->members, intact);
 }
 
+/* The voters cannot elect a leader meanwhile, or only one that this replica would contradict. */
+bool survey_takes_over(struct raft_group *g)
+{
+    if (!survey_forces(g) || !only_learns(g) || raft_group_leader(g) != 0 || reported_index(g) <= FIRST_INDEX)
+        return false;
+    uint32_t *learners = memory_alloc(g->followers.count * sizeof *learners);
+    struct raft_group_takeover takeover = {.term = libraft_term(g->libraft) + RAFT_GROUP_TAKEOVER_TERM_GAP,
+                                           .learners = learners};
+    FOLLOWERS_FOREACH (f, &g->followers)
+        learners[takeover.learner_count++] = f->node_id;
+    raft_group_freeze(g, g->consensus->options.election_timeout_ms);
+    (void)raft_group_take_over(g, &takeover); /* The next tick tries again. */
+    free(learners);
+    return !g->running;
+}
+
 /* ---- periodic work ---- */
 
 bool survey_is_active(const struct raft_group *g)
@@ -205,7 +258,12 @@ void survey_tick(struct raft_group *g)
         return;
     bool was_unanimous = g->survey.is_unanimous;
     request_reports(g);
+    FOLLOWERS_FOREACH (f, &g->followers)
+        if (f->is_voter && !has_report(g, f))
+            g->survey.voter_missed_ms = env_now_ms(raft_group_env(g));
     g->survey.is_unanimous = !describe_objections(g, objections, sizeof objections);
+    if (only_learns(g))
+        return; /* Core 0 logs the wait for its host. */
     if (!g->survey.is_unanimous)
         log_waiting(g, objections);
     else if (is_uninitialized(g) && !was_unanimous)
