@@ -63,6 +63,7 @@ struct host {
     void *data;
     struct core *cores[HOST_CORES_MAX]; /* NULL for a core that has never been listed. */
     uint32_t listed_count;              /* The cores below this number are members of the cluster. */
+    bool is_listing_current;            /* The number comes from current metadata. */
     bool has_started, has_failed;
 
     bool is_stop_planned;
@@ -161,12 +162,27 @@ static void discard_directory(struct host *h, uint32_t index)
             "directory=cores/%" PRIu32 " error=%s", index, error_name(status));
 }
 
+/* The metadata log of a removed core has secrets that no later erasure would reach. A directory with
+ * partitions stays, because a recovery may have lost the core's record, and these may be the last copies. */
+static void discard_removed_cores(struct host *h)
+{
+    struct env *env = h->cores[0]->env;
+    uint64_t directories = core_dirs_list(env, h->config.data_dir);
+    for (uint32_t i = h->listed_count; i < HOST_CORES_MAX; i++)
+        if ((directories & UINT64_C(1) << i) && (h->cores[i] == NULL || h->cores[i]->state == CORE_IDLE) &&
+            core_dir_is_vacant(env, h->config.data_dir, i))
+            discard_directory(h, i);
+}
+
 static void on_stopped_report(struct env_post *post)
 {
     struct core *core = container_of(post, struct core, report);
     if (core->is_outdated)
         discard_directory(core->host, core->index);
     core->is_outdated = false;
+    core->state = CORE_IDLE;
+    if (core->host->is_listing_current && core->host->stopped == NULL)
+        discard_removed_cores(core->host);
     enter(core, CORE_IDLE);
 }
 
@@ -425,8 +441,11 @@ static void on_cores_changed(void *data, uint32_t count)
 {
     struct host *h = data;
     h->listed_count = count;
-    if (h->stopped == NULL)
-        follow_members(h);
+    h->is_listing_current = true;
+    if (h->stopped != NULL)
+        return;
+    discard_removed_cores(h);
+    follow_members(h);
 }
 
 /* The metadata log in the directory of a removed core would contradict the restored one if the core ever

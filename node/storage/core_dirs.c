@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 enum { WANTED_MAX_BYTES = 64 };
 
@@ -54,6 +55,27 @@ int core_dir_create(struct env *env, const char *data_dir, const struct identity
     if (status == 0)
         status = create_durably(env, parent, path);
     return status != 0 ? status : identity_write(env, path, identity);
+}
+
+static void note_partition(void *data, const char *name)
+{
+    *(bool *)data |= name[strspn(name, "0")] != '\0';
+}
+
+static void note_discarded(void *data, const char *name)
+{
+    *(bool *)data |= strncmp(name, "discarded-", strlen("discarded-")) == 0;
+}
+
+bool core_dir_is_vacant(struct env *env, const char *data_dir, uint32_t core)
+{
+    char path[FORMAT_PATH_MAX], groups[FORMAT_PATH_MAX];
+    bool has_data = false;
+    core_dir_path(data_dir, core, path);
+    format_path(groups, path, "groups");
+    int status = env_dir_list(env, groups, note_partition, &has_data);
+    return (status == 0 || status == ERR_NOT_FOUND) &&
+           env_dir_list(env, path, note_discarded, &has_data) == 0 && !has_data;
 }
 
 int core_dir_remove(struct env *env, const char *data_dir, uint32_t core)

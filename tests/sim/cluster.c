@@ -253,6 +253,10 @@ static void on_core_started(void *data, uint32_t core, struct node *node)
         n->config = host->config;
         snprintf(n->config.data_dir, sizeof(n->config.data_dir), DATA_DIR "/cores/%u", core);
         n->incarnation++;
+        /* A removed core loses its directory. */
+        struct journal_group metadata;
+        journal_get(node->journal, METADATA_GROUP_ID, &metadata);
+        n->wipe_count += metadata.term == 0;
         counters_add(n->cluster->counters, "cores_started", 1);
     }
     n->node = node;
