@@ -194,6 +194,8 @@ struct rpc_peer {
     uint64_t unreachable_log_ms;
     uint64_t received_ms; /* See rpc_peer_received_ms. */
     bool is_silent;       /* See rpc_set_peer_silent. */
+    bool is_idle;         /* See idle_links.h, also for the next field. */
+    uint64_t leader_request_ms;
     uint64_t probe_round; /* The liveness round that awaits this peer's response, or 0. */
     struct send_queue output;
     struct request_window sent;     /* Contains struct rpc_request. */

@@ -5,6 +5,7 @@
  * SECURING is the TLS handshake and the check of the peer's identity, and HANDSHAKING is the exchange of
  * HELLO. An error or a timeout leads from every state back to DOWN. A tunnel takes the place of the TCP
  * connection if route.c decides so, and skips CONNECTING. */
+#include "node/rpc/idle_links.h"
 #include "node/rpc/internal.h"
 #include "node/rpc/siblings.h"
 #include "proto/node_id.h"
@@ -23,6 +24,7 @@ enum {
     HANDSHAKE_TIMEOUT_MS = 2000,
     REFRESH_INTERVAL_MS = 50,
     PING_TIMEOUT_MS = 3000, /* Detects a half-open connection. */
+    IDLE_PING_INTERVAL_MS = 3000,
     GUEST_EXPIRY_MS = 60000,
     /* These take much longer than a peer needs to notice that this node's previous process is gone. */
     DUPLICATE_REJECTIONS_MAX = 20,
@@ -413,6 +415,25 @@ static void send_ping(struct rpc_peer *p)
     timer_start(p, PING_INTERVAL_MS);
 }
 
+/* All idle links of a node are pinged in one loop iteration. Only a response postpones a ping, so a lost one
+ * is followed up at the usual rate. */
+static void postpone_ping(struct rpc_peer *p)
+{
+    uint64_t phase_ms =
+        (env_now_ms(env_of(p)) + p->rpc->session % IDLE_PING_INTERVAL_MS) % IDLE_PING_INTERVAL_MS;
+    timer_start(p, IDLE_PING_INTERVAL_MS - phase_ms);
+}
+
+void rpc_set_link_idle(struct rpc *rpc, uint32_t node_id, bool is_idle)
+{
+    struct rpc_peer *p = peer_find(rpc, node_id);
+    if (p == NULL || p->is_idle == is_idle)
+        return;
+    p->is_idle = is_idle;
+    if (!is_idle && p->state == PEER_UP && p->handover == HANDOVER_NONE)
+        timer_start(p, 0);
+}
+
 /* These pings leave the peers' timers alone, which detect half-open connections. */
 void rpc_refresh_status(struct rpc *rpc)
 {
@@ -455,6 +476,8 @@ static void on_ping_response(struct rpc_peer *p, const struct frame *frame)
     p->status.disk_latency_us = r != NULL ? r->disk_latency_us : 0;
     p->status.disk_is_slow = r != NULL && r->disk_is_slow;
     p->status.is_stopping = r != NULL && r->is_stopping;
+    if (p->is_idle && p->handover == HANDOVER_NONE)
+        postpone_ping(p);
     if (r == NULL)
         return;
     peer_learn_generation(p, (struct generation){r->lineage, r->generation});

@@ -6,6 +6,7 @@
  * carries messages that must not wait. The sender limits the number of requests that await a response. The
  * receiver separately limits the requests that its handlers have not finished, including those that have
  * already timed out at the sender. */
+#include "node/rpc/idle_links.h"
 #include "node/rpc/internal.h"
 #include "proto/util/units.h"
 #include <stdio.h>
@@ -135,6 +136,12 @@ void request_expire_for_leader(struct rpc_peer *p)
     }
 }
 
+uint64_t rpc_leader_request_ms(const struct rpc *rpc, uint32_t node_id)
+{
+    const struct rpc_peer *p = peer_find(rpc, node_id);
+    return p != NULL ? p->leader_request_ms : 0;
+}
+
 static int admit_outbound(struct rpc_peer *p, enum rpc_request_type type, const struct rpc_body *body)
 {
     if (!peer_is_up(p) || p->rpc->closing || (p->is_silent && is_for_leader(type)))
@@ -170,6 +177,8 @@ int rpc_request_send(struct rpc *rpc, struct rpc_request *req, uint32_t node_id,
         rpc->counts.outbound_rejections++; /* The send queue is full. */
         return rv;
     }
+    if (is_for_leader(type))
+        p->leader_request_ms = env_now_ms(rpc->options.env);
     window_add(&p->sent, &req->node, req->size);
     env_timer_start(rpc->options.env, &req->timer, timeout_ms * NS_PER_MS, on_timeout);
     return 0;

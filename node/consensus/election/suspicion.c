@@ -166,7 +166,7 @@ void suspicion_send(struct consensus *c, uint32_t to)
 
 void suspicion_receive_heartbeat(struct watched_peer *from)
 {
-    from->suspicion.is_watched = true;
+    from->suspicion.is_watched = from->is_needed;
     id_set_close(&from->suspicion.suspects);
 }
 

@@ -1,8 +1,16 @@
 /* Sends and receives node heartbeats, and tracks which peers are present. */
 #include "node/consensus/quiescence/presence.h"
 #include "node/consensus/raft_group_internal.h"
+#include "node/rpc/idle_links.h"
+#include "proto/node_id.h"
 #include "proto/util/minmax.h"
 #include <stdlib.h>
+
+enum {
+    ALL_NEEDED_PEERS_MAX = 16,
+    REVIEW_INTERVAL_MS = 1000,
+    NEEDED_AFTER_REQUEST_MS = 10000,
+};
 
 /* ---- the set of peers ---- */
 
@@ -34,6 +42,7 @@ static struct watched_peer *find_or_add(struct consensus *c, uint32_t node_id)
         return p;
     p = memory_zalloc(sizeof *p);
     p->node_id = node_id;
+    p->is_needed = true;
     list_push(&c->presence.peers, &p->node);
     id_map_add(&c->presence.peers_by_id, node_id, p);
     return p;
@@ -104,6 +113,7 @@ static void receive_heartbeat(struct consensus *c, struct watched_peer *p,
     p->sent_ms = heartbeat->sent_ms;
     p->slowdown = (unsigned)min_u64(heartbeat->slowdown, RAFT_CLOCK_SLOWDOWN_MAX);
     measure_round_trip(c, p, heartbeat->echo_ms);
+    p->needs_this_node = heartbeat->slowdown != 0;
     suspicion_receive_heartbeat(p);
     if (!is_unchanged)
         quiescence_peer_changed(c, p->node_id);
@@ -120,6 +130,51 @@ void presence_receive(struct consensus *c, uint32_t from, const struct quiescenc
         find_or_add(c, from)->wake_ups_received++;
     else if (message->type == QUIESCENCE_SUSPICION)
         suspicion_receive(c, find_or_add(c, from), message->node_id);
+}
+
+/* ---- the peers that this node needs ---- */
+
+static bool needs_all(const struct consensus *c)
+{
+    return c->presence.peers_by_id.count <= ALL_NEEDED_PEERS_MAX;
+}
+
+/* The learners of the metadata log, which are nearly all nodes, have nothing to do with each other. */
+static void review_groups(struct consensus *c)
+{
+    c->presence.review++;
+    c->presence.review_ms = env_now_ms(c->options.env);
+    LIST_FOR_EACH (node, &c->groups) {
+        const struct raft_group *g = LIST_ITEM(node, struct raft_group, node);
+        bool only_voters = g->detects_wiped_disk && !raft_group_has_voter(g, c->options.node_id);
+        FOLLOWERS_FOREACH (f, &g->followers) {
+            struct watched_peer *p = f->is_voter || !only_voters ? presence_find(c, f->node_id) : NULL;
+            if (p != NULL)
+                p->shared_review = c->presence.review;
+        }
+    }
+}
+
+static bool is_needed(const struct consensus *c, const struct watched_peer *p)
+{
+    uint32_t self = c->options.node_id;
+    /* A further core takes the state of the disk from its core 0, which watches it in turn. */
+    if (needs_all(c) || p->shared_review == c->presence.review || p->node_id == host_of_node(self) ||
+        (core_of_node(self) == 0 && (core_of_node(p->node_id) == 0 || nodes_share_host(self, p->node_id))))
+        return true;
+    uint64_t request_ms = rpc_leader_request_ms(c->rpc, p->node_id);
+    return request_ms != 0 && env_now_ms(c->options.env) - request_ms < NEEDED_AFTER_REQUEST_MS;
+}
+
+static void update_need(struct consensus *c, struct watched_peer *p)
+{
+    bool was_needed = p->is_needed;
+    p->is_needed = is_needed(c, p);
+    if (p->is_needed == was_needed)
+        return;
+    rpc_set_link_idle(c->rpc, p->node_id, !p->is_needed);
+    if (!p->is_needed)
+        suspicion_reset(c, p);
 }
 
 /* ---- periodic work ---- */
@@ -154,8 +209,8 @@ static void send_heartbeat(struct consensus *c, const struct watched_peer *p)
         .wake_ups = p->wake_ups_sent,
         .sent_ms = now_ms,
         .echo_ms = p->is_present && p->sent_ms != 0 ? p->sent_ms + (now_ms - p->contact_ms) : 0,
-        .slowdown = c->clock.needed};
-    if (!rpc_peer_is_up(c->rpc, p->node_id))
+        .slowdown = p->is_needed ? c->clock.needed : 0};
+    if (!(p->is_needed || (p->is_present && p->needs_this_node)) || !rpc_peer_is_up(c->rpc, p->node_id))
         return;
     presence_send(c, p->node_id, &heartbeat);
     suspicion_send(c, p->node_id);
@@ -172,8 +227,11 @@ void presence_tick(struct consensus *c)
     /* This selects every second tick, despite rounding, and every late one. */
     bool sends = 4 * (now_ms - presence->sent_ms) >= 3 * interval_ms;
     presence->tick_ms = now_ms;
+    if (!needs_all(c) && now_ms - presence->review_ms >= REVIEW_INTERVAL_MS)
+        review_groups(c);
     LIST_FOR_EACH (node, &presence->peers) {
         struct watched_peer *p = LIST_ITEM(node, struct watched_peer, node);
+        update_need(c, p);
         check_peer(c, p, running_ms);
         sends |= suspicion_tick(c, p, running_ms, is_late);
     }

@@ -8,6 +8,11 @@
  * It carries the sender's session and the number of those wake-ups. The recipient thus detects a restart,
  * however quick, and a lost wake-up, whatever the cause. Nothing is retransmitted.
  *
+ * In a cluster with many cores, that would grow with the square of their number. There a node *needs* only
+ * the peers with which it shares a partition, those to whose leaders it sends requests, and the metadata's
+ * voters. A voter needs every node, and a core 0 every other core 0. A node sends to the peers that it needs
+ * and to those that need it, and can suspect only the former. The other peers are absent.
+ *
  * The heartbeats also measure the round trip, and carry the data of suspicion.h and raft_clock.h.
  *
  * Invariant: quiescence_peer_changed is called whenever a peer becomes present or absent, has restarted, has
@@ -27,6 +32,9 @@ struct watched_peer {
     uint32_t node_id;
     bool is_present;
     bool can_store; /* The result of consensus_peer_can_store at the previous tick. */
+    bool is_needed;
+    bool needs_this_node;   /* According to its last node heartbeat. */
+    uint64_t shared_review; /* The last review that found a common Raft group. */
     uint64_t session;
     uint64_t wake_ups_sent; /* Includes those that the link has dropped. */
     uint64_t wake_ups_received;
@@ -43,8 +51,9 @@ struct watched_peer {
 struct presence {
     struct list peers; /* read-only */
     struct id_map peers_by_id;
-    uint64_t tick_ms; /* Time of the previous presence_tick. */
-    uint64_t sent_ms; /* Time of the last node heartbeats. */
+    uint64_t review, review_ms; /* The number and the time of the last review of the Raft groups. */
+    uint64_t tick_ms;           /* Time of the previous presence_tick. */
+    uint64_t sent_ms;           /* Time of the last node heartbeats. */
 };
 
 void presence_init(struct presence *presence);

@@ -28,7 +28,7 @@ struct quiescence_message {
     uint64_t sent_ms; /* The sender's env_now_ms. */
     /* The recipient's last `sent_ms`, plus the time since the sender has received it; 0 if there is none. */
     uint64_t echo_ms;
-    uint64_t slowdown; /* The slowdown that the sender needs (raft_clock.h). */
+    uint64_t slowdown; /* As in raft_clock.h, or 0 if the sender does not need the recipient. */
     uint32_t node_id;  /* The node that the sender suspects. */
     uint64_t raft_group_id;
     uint64_t term;
