@@ -64,13 +64,13 @@ static int check_metadata_share(struct controller_request *r, const struct holdi
 int plan_place_within_share(struct controller_request *r, struct candidates *candidates, struct plan *plan,
                             const struct new_partitions *added, struct holdings *h)
 {
-    struct placement_node before[CLUSTER_NODES_MAX];
     if (h == NULL) {
         return plan_place_or_reject(r, candidates, plan, added);
     }
     if (check_metadata_share(r, h, added->count) != 0) {
         return r->reply.error;
     }
+    struct placement_node *before = memory_alloc((candidates->count + 1) * sizeof *before);
     for (unsigned i = 0; i < candidates->count; i++) {
         struct placement_node *node = &candidates->nodes[i];
         unsigned others = node->replicas - h->replicas[i];
@@ -84,6 +84,7 @@ int plan_place_within_share(struct controller_request *r, struct candidates *can
         h->replicas[i] += candidates->nodes[i].replicas - before[i].replicas;
         candidates->nodes[i].capacity = before[i].capacity;
     }
+    free(before);
     h->partitions += rc == 0 ? added->count : 0;
     if (rc != ERR_INVALID_PARTITIONS) {
         return rc;

@@ -17,7 +17,7 @@ struct surviving_replica {
 };
 
 struct surviving_replicas {
-    struct surviving_replica list[CLUSTER_NODES_MAX]; /* In order of preference. */
+    struct surviving_replica *list; /* In order of preference. The caller owns it. */
     unsigned count;
 };
 

@@ -41,6 +41,8 @@ static int compare_with_survivor(const void *key, const void *item)
 
 struct survivor *poll_survivor(struct poll *poll, uint32_t node_id)
 {
+    if (poll->count == 0)
+        return NULL;
     return bsearch(&node_id, poll->survivors, poll->count, sizeof *poll->survivors, compare_with_survivor);
 }
 
@@ -70,6 +72,7 @@ bool poll_set_survivors(struct poll *poll, const struct metadata *m, const uint3
     for (unsigned i = 0; i < l.count; i++)
         has_new = has_new || poll_survivor(poll, l.ids[i]) == NULL;
     poll_clear(poll);
+    poll->survivors = memory_realloc(poll->survivors, (l.count + 1) * sizeof *poll->survivors);
     for (poll->count = 0; poll->count < l.count; poll->count++)
         poll->survivors[poll->count] = (struct survivor){.node_id = l.ids[poll->count], .poll = poll};
     return has_new;

@@ -20,7 +20,7 @@ struct survivor {
 
 struct poll {
     struct cluster *cluster;
-    struct survivor survivors[CLUSTER_NODES_MAX]; /* Sorted by id. */
+    struct survivor *survivors; /* Sorted by id. The owner frees it after poll_clear. */
     unsigned count;
     unsigned in_flight; /* The struct must stay in place until this is 0. */
     void (*done)(struct poll *poll);

@@ -29,6 +29,7 @@ static bool free_if_ended(struct recovery *r)
         return false;
     if (r->poll.in_flight == 0 && !r->is_committing) {
         poll_clear(&r->poll);
+        free(r->poll.survivors);
         metadata_destroy(r->view);
         free(r->groups);
         free(r->frozen);

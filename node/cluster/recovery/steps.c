@@ -166,9 +166,9 @@ static int recover_metadata_log(struct recovery *r, const struct surviving_repli
     return recovery_explain(r, RECOVERY_CONTINUES, "the metadata log has no majority yet");
 }
 
-static int step_metadata_log(struct recovery *r)
+static int compare_metadata_logs(struct recovery *r, struct surviving_replica *list)
 {
-    struct surviving_replicas s = {.count = 0};
+    struct surviving_replicas s = {.list = list};
     for (unsigned i = 0; i < r->poll.count; i++) {
         add_replica(r, &s, &r->poll.survivors[i], METADATA_GROUP_ID, (struct node_set){0});
         if (!s.list[i].is_running)
@@ -181,6 +181,14 @@ static int step_metadata_log(struct recovery *r)
         return recovery_explain(r, ERR_UNSAFE, "no survivor has the metadata");
     int rc = r->view_is_stale ? fetch_view(r, highest->node_id) : check_lost(r);
     return rc != RECOVERY_DONE || choice_has_majority(&s) ? rc : recover_metadata_log(r, &s);
+}
+
+static int step_metadata_log(struct recovery *r)
+{
+    struct surviving_replica *list = memory_alloc((r->poll.count + 1) * sizeof *list);
+    int rc = compare_metadata_logs(r, list);
+    free(list);
+    return rc;
 }
 
 static int retire_lost(struct recovery *r)
@@ -263,8 +271,8 @@ static int step_partition(struct recovery *r, struct pass *pass, uint64_t raft_g
 {
     const struct partition_meta *p;
     const struct topic_meta *topic = metadata_topic_by_group(r->view, raft_group_id, &p);
-    struct surviving_replicas s;
-    s.count = 0;
+    struct surviving_replica list[PARTITION_NODES_MAX];
+    struct surviving_replicas s = {.list = list};
     for (unsigned i = 0; i < p->replica_count; i++) {
         const struct survivor *survivor = poll_survivor(&r->poll, p->replicas[i]);
         if (survivor != NULL)
