@@ -1,247 +1,11 @@
-/* The membership of hosts with several cores, in the simulator. Machine i has the name "n<i>". */
-#include "node/app/host.h"
-#include "node/app/join.h"
-#include "node/app/node_internal.h"
-#include "node/base/assert.h"
-#include "node/cluster/internal.h"
+/* The membership of hosts with several cores, in the simulator. */
+#include "node/app/repair_command.h"
 #include "node/cluster/nodes/leave.h"
 #include "node/cluster/nodes/stop_check.h"
-#include "proto/error.h"
-#include "tests/sim/env/env_sim.h"
+#include "node/storage/core_dirs.h"
+#include "tests/unit/app/cores/machines.h"
 #include "tests/unit/support/keys/certificates.h"
 #include "tests/unit/support/local_nodes.h"
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <cmocka.h>
-
-enum { MACHINES = 4, CORES = 8, PEER_PORT = 9292, PENDING = 1, PATIENCE_S = 60, STEP_MS = 10 };
-
-struct machine {
-    struct sim_host *sim;
-    struct node_config config;
-    struct node_join *join;
-    struct host *host;
-    struct node *cores[CORES];
-    int status; /* PENDING during a join, and afterwards the error of the join or of the host. */
-};
-
-struct world {
-    struct sim *sim;
-    struct machine at[MACHINES + 1]; /* Entry 0 is unused. */
-};
-
-#define RUN_UNTIL(w, condition)                                                                              \
-    for (unsigned ms_ = 0; !(condition); ms_ += STEP_MS) {                                                   \
-        assert_true(ms_ < PATIENCE_S * 1000);                                                                \
-        run_ms(w, STEP_MS);                                                                                  \
-    }
-
-/* ---- processes ---- */
-
-static struct env *env_of(struct machine *m)
-{
-    return sim_host_env(m->sim) != NULL ? sim_host_env(m->sim) : sim_host_restart(m->sim);
-}
-
-static struct env *open_loop(void *data, uint32_t core)
-{
-    (void)core;
-    return sim_host_add_loop(((struct machine *)data)->sim);
-}
-
-static void on_node_started(void *data, uint32_t core, struct node *n)
-{
-    ((struct machine *)data)->cores[core] = n;
-}
-
-static void on_node_stopping(void *data, uint32_t core, struct node *n)
-{
-    (void)n;
-    on_node_started(data, core, NULL);
-}
-
-static void on_result(void *data, int status, const char *message)
-{
-    struct machine *m = data;
-    m->join = NULL;
-    m->status = status;
-    if (status != 0 && status != ERR_NODE_RETIRED)
-        fail_msg("%s", message);
-}
-
-static void start(struct machine *m, uint32_t cores)
-{
-    static const struct host_callbacks callbacks = {.open_loop = open_loop,
-                                                    .node_started = on_node_started,
-                                                    .node_stopping = on_node_stopping,
-                                                    .fatal = on_result};
-    char message[1024];
-    struct env *env = env_of(m);
-    m->config.cores = cores;
-    m->status = node_must_join(env, &m->config) ? PENDING : 0;
-    if (m->status == PENDING
-            ? node_join_start(env, &m->config, &m->join, on_result, m, message, sizeof message)
-            : host_start(env, &m->config, &callbacks, m, &m->host, message, sizeof message))
-        fail_msg("%s", message);
-}
-
-static void crash(struct machine *m)
-{
-    sim_host_crash(m->sim);
-    for (unsigned core = 0; core < CORES; core++)
-        assert_unregister_logger(m->cores[core] != NULL ? node_logger(m->cores[core]) : NULL);
-    memset(m->cores, 0, sizeof m->cores);
-    m->host = NULL;
-}
-
-static void restart(struct machine *m, uint32_t cores)
-{
-    crash(m);
-    start(m, cores);
-}
-
-static void run_ms(struct world *w, uint64_t ms)
-{
-    bool was_joining[MACHINES + 1];
-    for (unsigned i = 1; i <= MACHINES; i++)
-        was_joining[i] = w->at[i].join != NULL;
-    sim_run_for(w->sim, ms * NS_PER_MS);
-    for (unsigned i = 1; i <= MACHINES; i++)
-        if (was_joining[i] && w->at[i].status == 0)
-            start(&w->at[i], w->at[i].config.cores);
-}
-
-/* ---- the cluster ---- */
-
-static struct cluster *cluster_of(struct world *w, unsigned i, unsigned core)
-{
-    return w->at[i].cores[core]->cluster;
-}
-
-/* Returns true if the node is ready, knows and reaches exactly the wanted cores, and only hosts vote. */
-static bool is_settled_at(struct world *w, struct cluster *c)
-{
-    const struct metadata *m = cluster_metadata(c);
-    char reason[400];
-    unsigned members;
-    if (!cluster_ready(c, reason, sizeof reason) || metadata_move_count(m) > 0 ||
-        cluster_peer_count(c) != metadata_node_count(m))
-        return false;
-    (void)raft_group_replicas(c->metadata_log.group, &members);
-    for (unsigned i = 0; i < cluster_peer_count(c); i++) {
-        const struct node_meta *node = metadata_node(m, cluster_peer_at(c, i).id);
-        if (node == NULL || node->state != NODE_ACTIVE || !cluster_node_alive(c, node->id))
-            return false;
-        assert_false(core_of_node(node->id) != 0 && cluster_node_votes(c, node->id));
-    }
-    for (unsigned i = 1; i <= MACHINES; i++)
-        if (w->at[i].host != NULL &&
-            metadata_core_count(m, cluster_self(cluster_of(w, i, 0))) != w->at[i].config.cores)
-            return false;
-    return members == metadata_node_count(m);
-}
-
-static bool is_settled(struct world *w)
-{
-    for (struct machine *m = w->at + 1; m <= w->at + MACHINES; m++) {
-        for (unsigned core = 0; m->host != NULL && core < CORES; core++)
-            if ((m->cores[core] != NULL) != (core < m->config.cores) ||
-                (m->cores[core] != NULL && !is_settled_at(w, m->cores[core]->cluster)))
-                return false;
-        if (m->status == PENDING)
-            return false;
-    }
-    return true;
-}
-
-static void found(struct world *w, unsigned count, uint32_t cores)
-{
-    for (unsigned i = 1; i <= count; i++) {
-        struct node_config *c = &w->at[i].config;
-        c->node_id = i;
-        for (c->peer_count = 0; count > 1 && c->peer_count < count; c->peer_count++) {
-            c->peers[c->peer_count] = (struct config_peer){.id = c->peer_count + 1, .port = PEER_PORT};
-            sprintf(c->peers[c->peer_count].host, "n%u", c->peer_count + 1);
-        }
-        start(&w->at[i], cores);
-    }
-    RUN_UNTIL(w, is_settled(w));
-}
-
-static void join(struct world *w, unsigned i, uint32_t cores)
-{
-    struct node_config *c = &w->at[i].config;
-    c->join[0] = (struct address){"n1", PEER_PORT};
-    c->join_count = 1;
-    start(&w->at[i], cores);
-    RUN_UNTIL(w, is_settled(w));
-}
-
-static void on_done(struct cluster_op *op)
-{
-    op->data = op;
-}
-
-#define EXPECT_OP(w, expected, function, ...)                                                                \
-    do {                                                                                                     \
-        struct cluster_op op_ = {0};                                                                         \
-        function(cluster_of(w, 1, 0), &op_, __VA_ARGS__, 0, on_done);                                        \
-        RUN_UNTIL(w, op_.data != NULL);                                                                      \
-        assert_int_equal(op_.status, expected);                                                              \
-    } while (0)
-
-static void create_orders(struct world *w, uint32_t replicas)
-{
-    EXPECT_OP(w, 0, cluster_create_topic, "orders", 9, replicas, NULL, 0);
-    RUN_UNTIL(w, is_settled(w));
-}
-
-/* Returns the number of the topic's partitions that the nodes `id`, or without a core all of a host, lead. */
-static unsigned count_led(struct cluster *c, uint32_t id)
-{
-    const struct topic_meta *topic = metadata_topic(cluster_metadata(c), "orders");
-    unsigned count = 0;
-    for (uint32_t i = 0; i < topic->partition_count; i++) {
-        uint32_t leader = cluster_leader(c, topic->partitions[i].raft_group_id, NULL);
-        count += leader == id || host_of_node(leader) == id;
-    }
-    return count;
-}
-
-static int set_up(void **state)
-{
-    struct world *w = *state = calloc(1, sizeof *w);
-    w->sim = sim_create(getenv("SEED") != NULL ? strtoull(getenv("SEED"), NULL, 10) : 1);
-    for (unsigned i = 1; i <= MACHINES; i++) {
-        struct node_config *c = &w->at[i].config;
-        config_defaults(c);
-        c->http_off = c->security.insecure = true;
-        c->log_level = getenv("LOCAL_NODES_LOG") != NULL ? LOG_INFO : LOG_ERROR;
-        c->memory_bytes = UINT64_C(4) << 30;
-        c->offsets_partitions = 1;
-        c->disk_reserve_bytes = 256 * 1024;
-        c->peer_port = PEER_PORT;
-        strcpy(c->data_dir, "/data");
-        sprintf(c->listen_host, "n%u", i);
-        w->at[i].sim = sim_host_create(w->sim, c->listen_host);
-    }
-    return 0;
-}
-
-static int tear_down(void **state)
-{
-    struct world *w = *state;
-    for (unsigned i = 1; i <= MACHINES; i++)
-        if (w->at[i].host != NULL)
-            crash(&w->at[i]);
-    sim_destroy(w->sim);
-    free(w);
-    return 0;
-}
 
 /* ---- the life cycle ---- */
 
@@ -255,6 +19,16 @@ static void test_cores_are_raised_lowered_and_raised_again(void **state)
         RUN_UNTIL(w, is_settled(w) &&
                          (*cores == 1 || cluster_of(w, 2, *cores - 1)->reconciler.replicas != NULL));
     }
+}
+
+/* Its metadata log has secrets that a later erasure would not reach. */
+static void test_directory_of_a_removed_core_is_deleted(void **state)
+{
+    struct world *w = *state;
+    found(w, 3, 3);
+    create_orders(w, 3);
+    restart(&w->at[2], 2);
+    RUN_UNTIL(w, is_settled(w) && core_dirs_list(env_of(&w->at[2]), "/data") == 1 << 1);
 }
 
 static void test_changes_of_cores_survive_crashes_at_any_step(void **state)
@@ -326,6 +100,50 @@ static void test_one_of_two_hosts_recovers_from_a_lost_disk(void **state)
     run_ms(w, 5000);
     start(&w->at[2], 2);
     RUN_UNTIL(w, is_settled(w));
+}
+
+static void test_pair_that_loses_a_disk_before_its_first_election_gets_a_leader(void **state)
+{
+    struct world *w = *state;
+    struct cluster_op op = {0};
+    found(w, 2, 1);
+    struct cluster *c = cluster_of(w, 1, 0);
+    cluster_create_topic(c, &op, "orders", 9, 2, NULL, 0, 0, on_done);
+    while (metadata_topic(cluster_metadata(c), "orders") == NULL)
+        sim_run_for(w->sim, NS_PER_MS / 100);
+    crash(&w->at[2]);
+    sim_disk_wipe(w->at[2].sim);
+    run_ms(w, 5000);
+    start(&w->at[2], 1);
+    RUN_UNTIL(w, op.data != NULL && is_settled(w) && count_led(c, 1) + count_led(c, 2) == 9);
+}
+
+static void test_forced_recovery_keeps_metadata_that_only_further_cores_have(void **state)
+{
+    struct world *w = *state;
+    struct cluster_op op = {0};
+    char message[1024];
+    found(w, 3, 3);
+    sim_loop_freeze(w->at[1].cores[0]->env);
+    RUN_UNTIL(w, !cluster_node_alive(cluster_of(w, 2, 0), 1));
+    cluster_create_topic(cluster_of(w, 2, 0), &op, "orders", 9, 3, NULL, 0, 0, on_done);
+    RUN_UNTIL(w, op.data != NULL);
+    assert_int_equal(op.status, 0);
+    run_ms(w, 3000);
+    for (unsigned i = 1; i <= 3; i++)
+        crash(&w->at[i]);
+    sim_disk_wipe(w->at[2].sim);
+    sim_disk_wipe(w->at[3].sim);
+    assert_int_equal(repair_command_run(env_of(&w->at[1]), &w->at[1].config, REPAIR_FORCE_RECOVER, message,
+                                        sizeof message),
+                     0);
+    sim_host_kill(w->at[1].sim);
+    for (unsigned i = 1; i <= 3; i++)
+        start(&w->at[i], 3);
+    RUN_UNTIL(w, is_settled(w));
+    struct cluster *c = cluster_of(w, 1, 0);
+    assert_non_null(metadata_topic(cluster_metadata(c), "orders"));
+    RUN_UNTIL(w, count_led(c, 1) + count_led(c, 2) + count_led(c, 3) == 9 && c->tracking.voters.count == 3);
 }
 
 static void test_host_moves_to_another_address(void **state)
@@ -533,6 +351,48 @@ static void test_idle_host_probes_its_disk_once_for_all_cores(void **state)
     assert_true(count_idle_syncs(w) < 2 * with_one);
 }
 
+static void test_idle_cores_without_a_common_partition_send_little(void **state)
+{
+    struct world *w = *state;
+    unsigned hosts = getenv("HOSTS") != NULL ? (unsigned)atoi(getenv("HOSTS")) : 3;
+    found(w, 3, CORES);
+    for (unsigned i = 4; i <= hosts; i++) {
+        w->at[i].config.join[w->at[i].config.join_count++] = (struct address){"n1", PEER_PORT};
+        start(&w->at[i], CORES);
+    }
+    RUN_UNTIL(w, is_settled(w));
+    run_ms(w, 6000);
+    const struct sim_host *last = w->at[hosts].sim;
+    uint64_t bytes = sim_host_received_bytes(last), iterations = sim_host_iterations(last);
+    run_ms(w, 5000);
+    bytes = (sim_host_received_bytes(last) - bytes) / 5;
+    print_message("%u hosts: %llu bytes and %llu iterations per second and host\n", hosts,
+                  (unsigned long long)bytes,
+                  (unsigned long long)(sim_host_iterations(last) - iterations) / 5);
+    assert_true(bytes < 22000 * hosts); /* Heartbeats between all cores would take 38,000. */
+}
+
+static void test_large_cluster_notices_a_frozen_leader_and_nothing_else(void **state)
+{
+    struct world *w = *state;
+    found(w, 3, 6);
+    create_orders(w, 3);
+    struct cluster *c = cluster_of(w, 1, 1);
+    for (unsigned ms = 0; ms < 15000; ms += 50) {
+        run_ms(w, 50);
+        for (uint32_t pair = 0; pair < 36; pair++)
+            assert_false(rpc_peer_is_silent(w->at[1].cores[pair / 6]->rpc, node_id_of(2, pair % 6)));
+    }
+    uint32_t core = 1;
+    while (count_led(c, node_id_of(2, core)) == 0)
+        assert_true(++core < 6);
+    sim_loop_freeze(w->at[2].cores[core]->env);
+    run_ms(w, 1000);
+    assert_int_equal(count_led(c, node_id_of(2, core)), 0);
+    for (uint32_t other = 0; other < 6; other++)
+        RUN_UNTIL(w, !cluster_node_alive(cluster_of(w, 1, other), node_id_of(2, core)));
+}
+
 int main(int argc, char **argv)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
@@ -543,6 +403,11 @@ int main(int argc, char **argv)
         TEST(test_returning_core_finds_hosts_that_joined_meanwhile),
         TEST(test_host_with_a_new_disk_returns_with_fewer_or_more_cores),
         TEST(test_one_of_two_hosts_recovers_from_a_lost_disk),
+        TEST(test_directory_of_a_removed_core_is_deleted),
+        TEST(test_pair_that_loses_a_disk_before_its_first_election_gets_a_leader),
+        TEST(test_forced_recovery_keeps_metadata_that_only_further_cores_have),
+        TEST(test_idle_cores_without_a_common_partition_send_little),
+        TEST(test_large_cluster_notices_a_frozen_leader_and_nothing_else),
         TEST(test_host_moves_to_another_address),
         TEST(test_drain_and_stop_check_cover_all_cores),
         TEST(test_decommission_counts_hosts_and_retires_all_cores),
