@@ -167,10 +167,11 @@ static void on_start_aborted(void *data)
 void node_abort(struct node *n)
 {
     struct env *env = n->env;
-    bool done = false;
-    node_stop(n, false, on_start_aborted, &done);
-    while (!done)
+    bool *done = memory_zalloc(sizeof *done); /* GCC takes the address of a local for a dangling pointer. */
+    node_stop(n, false, on_start_aborted, done);
+    while (!*done)
         env_run_once(env, true);
+    free(done);
 }
 
 unsigned node_count_hosts(const struct node *n)
