@@ -26,6 +26,9 @@ static void one_rack_each(struct node_config *config)
     config->cache_bytes = 64 * 1024;
 }
 
+/* A follower without readers learns of a commit with the next heartbeat, which may take two intervals. */
+enum { COMMIT_SPREAD_MS = 4 * HEARTBEAT_MS };
+
 static void run_ms(uint64_t ms)
 {
     sim_run_for(cluster.sim, ms * NS_PER_MS);
@@ -53,7 +56,7 @@ static int set_up(void **state)
     client_close(&producer);
     local_nodes_connect(&cluster, leader - 1, &producer);
     add_records(RECORDS);
-    run_ms(2 * HEARTBEAT_MS);
+    run_ms(COMMIT_SPREAD_MS);
     connect_to(&to_leader, leader);
     connect_to(&to_follower, follower);
     return 0;
@@ -207,7 +210,7 @@ static void test_follower_serves_records_that_have_left_its_cache(void **state)
     (void)state;
     for (int i = 0; i < 20; i++)
         add_records(1000);
-    run_ms(2 * HEARTBEAT_MS);
+    run_ms(COMMIT_SPREAD_MS);
     assert_records(fetch(&to_follower, (struct query){.rack_of = follower}), RECORDS + 20000);
 }
 
