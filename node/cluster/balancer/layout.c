@@ -162,6 +162,10 @@ static void count_replica(const struct layout_partition *p, unsigned position, i
     }
     core->topic_replicas += (uint32_t)sign;
     core->host->topic_replicas += (uint32_t)sign;
+    if (p->shares != NULL) {
+        p->shares[core->host->index].replicas.count += (uint32_t)sign;
+        p->shares[core->host->index].leaders.count += position == 0 ? (uint32_t)sign : 0;
+    }
 }
 
 static void add_replica(struct layout_partition *p, unsigned position, struct layout_core *core)
@@ -224,6 +228,14 @@ void layout_prefer(struct layout_partition *p, unsigned position)
 
 /* ---- visiting ---- */
 
+size_t layout_topic_end(const struct layout *l, size_t first)
+{
+    size_t end = first;
+    while (end < l->partition_count && l->partitions[end].input->topic == l->partitions[first].input->topic)
+        end++;
+    return end;
+}
+
 /* Resets `topic_replicas` after a topic. The cost depends on the topic's size, and not on the cluster's. */
 static void uncount_topic(struct layout *l, size_t first, size_t end)
 {
@@ -235,12 +247,11 @@ static void uncount_topic(struct layout *l, size_t first, size_t end)
 /* Sets `topic_replicas` for the topic that begins at `first`, and returns the end of that topic. */
 static size_t count_topic(struct layout *l, size_t first)
 {
-    size_t end = first;
-    for (; end < l->partition_count && l->partitions[end].input->topic == l->partitions[first].input->topic;
-         end++) {
-        for (unsigned i = 0; i < l->partitions[end].count; i++) {
-            l->partitions[end].cores[i]->topic_replicas++;
-            l->partitions[end].replicas[i]->topic_replicas++;
+    size_t end = layout_topic_end(l, first);
+    for (const struct layout_partition *p = l->partitions + first; p < l->partitions + end; p++) {
+        for (unsigned i = 0; i < p->count; i++) {
+            p->cores[i]->topic_replicas++;
+            p->replicas[i]->topic_replicas++;
         }
     }
     return end;
@@ -324,6 +335,7 @@ void layout_init(struct layout *l, const struct balance_input *input)
     for (unsigned i = 0; i < l->core_count; i++)
         init_core(l, &l->cores[i], &input->nodes[i]);
     for (unsigned i = 0; i < l->host_count; i++) {
+        l->hosts[i].index = i;
         if (layout_is_peer(&l->hosts[i])) {
             l->peers[l->peer_count++] = &l->hosts[i];
             l->peer_weight += l->hosts[i].weight;
@@ -339,4 +351,5 @@ void layout_close(struct layout *l)
     free(l->hosts);
     free(l->partitions);
     free(l->peers);
+    free(l->shares);
 }

@@ -21,6 +21,7 @@ struct layout_host {
     /* That of its first core, except that the disk is full or slow if any core finds it so. */
     struct balance_node state;
     struct layout_core *cores;
+    unsigned index;  /* In layout.hosts. */
     unsigned weight; /* The number of cores that stay, and at least 1. It determines the share. */
     struct balance_load load;
     uint32_t topic_replicas; /* Replicas of the topic that layout_each_partition is visiting. */
@@ -28,7 +29,17 @@ struct layout_host {
     uint64_t stored_bytes;   /* The replicas that the measured disk usage includes. */
 };
 
+/* A topic's replicas or leaders on one host, and the host's share of them, rounded down and up. */
+struct layout_quota {
+    uint32_t count, low, high;
+};
+
+struct layout_share {
+    struct layout_quota replicas, leaders;
+};
+
 struct layout_partition {
+    struct layout_share *shares; /* Those of its topic, by layout_host.index, or NULL (layout_set_shares). */
     const struct balance_partition *input;
     struct layout_host *replicas[PARTITION_REPLICAS_MAX];
     struct layout_core *cores[PARTITION_REPLICAS_MAX]; /* One of each host in `replicas`. */
@@ -48,7 +59,8 @@ struct layout {
      * have no slow disk. */
     struct layout_host **peers;
     unsigned peer_count;
-    unsigned peer_weight; /* The sum of their weights. */
+    unsigned peer_weight;        /* The sum of their weights. */
+    struct layout_share *shares; /* Owns those of the partitions. */
 };
 
 void layout_init(struct layout *l, const struct balance_input *input);
@@ -101,6 +113,20 @@ bool layout_may_move(const struct layout_partition *p, unsigned position, const 
 /* Returns true if the disk will be more than `percent` full after the plan, and the replicas will take more
  * than the free space divided by `free_part`. */
 bool layout_disk_exceeds(const struct layout_host *h, unsigned percent, unsigned free_part);
+
+/* ---- the shares of the topics ---- */
+
+/* Computes each topic's shares if the peers differ in weight. Otherwise there are none, and the next two
+ * functions return true. Afterwards, replicas and leaders may move only between peers. */
+void layout_set_shares(struct layout *l);
+/* These return true if the change takes the topic no further from its shares than rounding requires. The
+ * first is for a leader of the partition's topic, and the second for the replica at `position`. */
+bool layout_lead_keeps_shares(const struct layout_partition *p, const struct layout_host *from,
+                              const struct layout_host *to);
+bool layout_move_keeps_shares(const struct layout_partition *p, unsigned position,
+                              const struct layout_host *to);
+/* Returns the position after the last partition of the topic that begins at `first`. */
+size_t layout_topic_end(const struct layout *l, size_t first);
 
 /* ---- changes ---- */
 

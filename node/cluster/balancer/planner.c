@@ -79,6 +79,7 @@ void balance_plan_make(const struct balance_input *input, struct balance_plan *p
         balance_obstacle(input->nodes, input->node_count) == NULL) {
         rule_spread_over_racks(&l);
         rule_relieve_disks(&l);
+        layout_set_shares(&l);
         rule_even_out_replicas(&l);
         rule_even_out_bytes(&l);
         rule_even_out_cores(&l);

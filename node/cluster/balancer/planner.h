@@ -15,7 +15,8 @@
  *   8. Even out the preferred leaders.
  *
  * No target gets two cores of one host, and a host's share is proportional to its cores (decision 150). The
- * rack, `replaces` and the disk's figures are taken from core 0.
+ * rack, `replaces` and the disk's figures are taken from core 0. Between hosts of different sizes, rules 5, 6
+ * and 8 take no topic further from its own shares than rounding requires, even if the totals stay uneven.
  *
  * A plan changes a partition at most once, and its moves are safe in any order, because none of them relies
  * on space that another one frees. A further plan may therefore find more to do. */

@@ -58,11 +58,14 @@ static void stocks_destroy(struct stock *stocks, unsigned count)
     free(stocks);
 }
 
-static bool may_move(const struct layout_partition *p, const struct layout_host *from,
-                     const struct layout_host *to)
+/* `other` is the partition that would move in the opposite direction. */
+static bool may_move(const struct layout_partition *p, const struct layout_partition *other,
+                     const struct layout_host *from, const struct layout_host *to)
 {
     int position = layout_position(p, from);
-    return position >= 0 && layout_may_move(p, (unsigned)position, to);
+    bool is_made_up = p->input->topic == other->input->topic && (position == 0) == (other->replicas[0] == to);
+    return position >= 0 && layout_may_move(p, (unsigned)position, to) &&
+           (is_made_up || layout_move_keeps_shares(p, (unsigned)position, to));
 }
 
 static void move(struct layout_partition *p, const struct layout_host *from, struct layout_host *to)
@@ -100,13 +103,13 @@ static void exchange(const struct stock *heavy, const struct stock *light, const
         uint64_t difference = (uint64_t)(excess(heavy->host, goal) - excess(light->host, goal));
         if (large->input->bytes < 2 * small->input->bytes + goal->gain_min_bytes)
             return;
-        if (!may_move(small, light->host, heavy->host)) {
+        if (!may_move(small, large, light->host, heavy->host)) {
             small_at++;
             continue;
         }
         large_end--;
         if (large->input->bytes - small->input->bytes <= difference / 4 * 3 &&
-            may_move(large, heavy->host, light->host)) {
+            may_move(large, small, heavy->host, light->host)) {
             move(large, heavy->host, light->host);
             move(small, light->host, heavy->host);
         }

@@ -6,7 +6,7 @@
  * "Semi-matchings for bipartite graphs and load balancing", 2003).
  *
  * The nodes are cores, so the hosts' shares are proportional to their cores. A last pass settles the
- * remainder between the hosts. */
+ * remainder between the hosts. Between hosts of different sizes, the shares of the topics limit the steps. */
 #include "node/cluster/balancer/layout.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
@@ -24,6 +24,11 @@ static bool may_reorder(const struct layout_partition *p)
     return may_lead(p->cores[0]) && layout_is_movable(p);
 }
 
+static bool may_pass(const struct layout_partition *p, unsigned position)
+{
+    return may_lead(p->cores[position]) && layout_lead_keeps_shares(p, p->replicas[0], p->replicas[position]);
+}
+
 /* Only a node that leads at least `source_min` partitions gives one up. */
 static bool pass_directly(struct layout_partition *p, uint32_t source_min)
 {
@@ -31,7 +36,7 @@ static bool pass_directly(struct layout_partition *p, uint32_t source_min)
     if (p->cores[0]->load.leaders < source_min || !may_reorder(p))
         return false;
     for (unsigned i = 1; i < p->count; i++)
-        if (may_lead(p->cores[i]) && p->cores[i]->load.leaders < p->cores[best]->load.leaders)
+        if (may_pass(p, i) && p->cores[i]->load.leaders < p->cores[best]->load.leaders)
             best = i;
     if (p->cores[best]->load.leaders + 2 > p->cores[0]->load.leaders)
         return false;
@@ -54,6 +59,10 @@ static size_t sweep(struct layout *l, uint32_t source_min)
 
 struct graph {
     struct layout *layout;
+    struct layout_partition *first, *end; /* The partitions that chains may use. */
+    /* They are those of one topic. The steps of a chain then cancel out, and only its ends affect the shares.
+     */
+    bool is_one_topic;
     /* Entry [a][b] is a partition that node a led when the graph was built, and could pass to node b. */
     struct layout_partition **edges;
     unsigned *previous; /* For the search: the node from which each one was reached, or `unreached`. */
@@ -66,10 +75,9 @@ static void find_edges(struct graph *g)
 {
     const struct layout *l = g->layout;
     memset(g->edges, 0, (size_t)l->core_count * l->core_count * sizeof *g->edges);
-    for (size_t i = 0; i < l->partition_count; i++) {
-        struct layout_partition *p = &l->partitions[i];
+    for (struct layout_partition *p = g->first; p < g->end; p++) {
         for (unsigned k = 1; k < p->count && may_reorder(p); k++)
-            if (may_lead(p->cores[k]))
+            if (g->is_one_topic ? may_lead(p->cores[k]) : may_pass(p, k))
                 g->edges[(p->cores[0] - l->cores) * l->core_count + (p->cores[k] - l->cores)] = p;
     }
 }
@@ -97,41 +105,75 @@ static unsigned search(struct graph *g, unsigned source)
                 continue;
             g->previous[to] = g->queue[at];
             g->queue[queued++] = to;
-            if (l->cores[to].load.leaders + 2 <= l->cores[source].load.leaders)
+            if (l->cores[to].load.leaders + 2 <= l->cores[source].load.leaders &&
+                (!g->is_one_topic ||
+                 layout_lead_keeps_shares(g->first, l->cores[source].host, l->cores[to].host)))
                 return to;
         }
     }
     for (unsigned at = 0; at < queued; at++)
-        g->is_stuck[g->queue[at]] |= l->cores[g->queue[at]].load.leaders <= l->cores[source].load.leaders;
+        g->is_stuck[g->queue[at]] |=
+            l->cores[g->queue[at]].load.leaders <= l->cores[source].load.leaders &&
+            (!g->is_one_topic || l->cores[g->queue[at]].host == l->cores[source].host);
     return unreached;
+}
+
+/* Makes the steps from `source` to `to`, the last one first. Steps that the shares allow singly may be too
+ * much together. It then changes nothing and returns false. */
+static bool make_steps(struct graph *g, unsigned source, unsigned to)
+{
+    if (to == source)
+        return true;
+    struct layout_partition *p = edge(g, g->previous[to], to);
+    unsigned position = (unsigned)layout_position(p, g->layout->cores[to].host);
+    if (!g->is_one_topic && !may_pass(p, position))
+        return false;
+    layout_prefer(p, position);
+    if (make_steps(g, source, g->previous[to]))
+        return true;
+    layout_prefer(p, position);
+    return false;
 }
 
 static bool pass_along_chain(struct graph *g, unsigned source)
 {
     unsigned end = search(g, source);
-    for (unsigned to = end; end != unreached && to != source; to = g->previous[to]) {
-        struct layout_partition *p = edge(g, g->previous[to], to);
-        layout_prefer(p, (unsigned)layout_position(p, g->layout->cores[to].host));
+    return end != unreached && make_steps(g, source, end);
+}
+
+static void exhaust_chains(struct graph *g)
+{
+    const struct layout *l = g->layout;
+    for (bool changed = true; changed;) {
+        changed = false;
+        find_edges(g);
+        memset(g->is_stuck, 0, l->core_count * sizeof *g->is_stuck);
+        for (unsigned i = 0; i < l->core_count; i++)
+            while (!g->is_stuck[i] && pass_along_chain(g, i))
+                changed = true;
     }
-    return end != unreached;
 }
 
 static void pass_along_chains(struct layout *l)
 {
     struct graph g = {
         .layout = l,
+        .first = l->partitions,
+        .end = l->partitions + l->partition_count,
         .edges = memory_alloc((size_t)l->core_count * l->core_count * sizeof *g.edges),
         .previous = memory_alloc(l->core_count * sizeof *g.previous),
         .queue = memory_alloc(l->core_count * sizeof *g.queue),
         .is_stuck = memory_alloc(l->core_count * sizeof *g.is_stuck),
     };
-    for (bool changed = true; changed;) {
-        changed = false;
-        find_edges(&g);
-        memset(g.is_stuck, 0, l->core_count * sizeof *g.is_stuck);
-        for (unsigned i = 0; i < l->core_count; i++)
-            while (!g.is_stuck[i] && pass_along_chain(&g, i))
-                changed = true;
+    exhaust_chains(&g);
+    g.is_one_topic = true;
+    for (size_t first = 0, end; l->shares != NULL && first < l->partition_count; first = end) {
+        end = layout_topic_end(l, first);
+        g.first = l->partitions + first;
+        g.end = l->partitions + end;
+        /* The shares of smaller topics leave room for single steps, and there can be very many of them. */
+        if (end - first >= l->peer_count)
+            exhaust_chains(&g);
     }
     free(g.edges);
     free(g.previous);
@@ -151,8 +193,7 @@ static bool pass_between_hosts(struct layout *l, struct layout_partition *p, con
     uint64_t best_cost = layout_saving(p->replicas[0], p->replicas[0]->load.leaders);
     for (unsigned i = 1; i < p->count; i++) {
         uint64_t cost = layout_cost(p->replicas[i], p->replicas[i]->load.leaders);
-        if (cost < best_cost && p->cores[i]->load.leaders < p->cores[0]->load.leaders &&
-            may_lead(p->cores[i])) {
+        if (cost < best_cost && p->cores[i]->load.leaders < p->cores[0]->load.leaders && may_pass(p, i)) {
             best = i;
             best_cost = cost;
         }

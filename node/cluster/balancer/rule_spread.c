@@ -165,7 +165,8 @@ static struct layout_host *choose_emptier(const struct layout *l, const struct l
         struct layout_host *h = l->peers[i];
         if (layout_cost(h, h->load.replicas) < saving &&
             !(sweep->crosses_share && is_above_share(l, h, sweep)) && suits_topic(source, h, sweep) &&
-            is_emptier(h, best) && layout_may_move(p, position, h))
+            is_emptier(h, best) && layout_move_keeps_shares(p, position, h) &&
+            layout_may_move(p, position, h))
             best = h;
     }
     return best;

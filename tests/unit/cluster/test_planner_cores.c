@@ -386,6 +386,109 @@ static void test_plans_for_random_failures_and_limits_keep_the_rules_and_end(voi
     }
 }
 
+/* ---- topics on hosts of different sizes ---- */
+
+enum { HOSTS_MAX = 8, TOPICS_MAX = 8 };
+
+/* Returns how many of the topic's replicas or leaders are beyond the hosts' shares, rounded either way. */
+static unsigned beyond_rounding(const struct model *m, uint32_t topic, bool of_leaders)
+{
+    unsigned cores[HOSTS_MAX] = {0}, counts[HOSTS_MAX] = {0}, partitions = 0, total = 0, weight = 0, sum = 0;
+    bool has_all[HOSTS_MAX] = {0};
+    EACH_NODE (m, n) {
+        struct balance_load own = load(m, n->id, topic);
+        cores[host_of_node(n->id)]++;
+        counts[host_of_node(n->id)] += of_leaders ? own.leaders : own.replicas;
+        total += of_leaders ? own.leaders : own.replicas;
+        partitions += own.leaders;
+        weight++;
+    }
+    for (unsigned i = 0; i < HOSTS_MAX * HOSTS_MAX; i++) {
+        unsigned h = i % HOSTS_MAX;
+        if (!has_all[h] && total * cores[h] > partitions * weight) {
+            has_all[h] = true;
+            total -= partitions;
+            weight -= cores[h];
+        }
+    }
+    for (unsigned h = 0; h < HOSTS_MAX; h++) {
+        unsigned low = has_all[h] ? partitions : total * cores[h] / weight;
+        unsigned high = has_all[h] ? partitions : (total * cores[h] + weight - 1) / weight;
+        sum += counts[h] < low ? low - counts[h] : counts[h] > high ? counts[h] - high : 0;
+    }
+    return sum;
+}
+
+static void test_one_more_core_does_not_attract_a_whole_topic(void **state)
+{
+    (void)state;
+    struct model m = create(3, 2, 1);
+    add_topic(&m, 12, 3, 0);
+    add_topic(&m, 6, 1, 0);
+    add_topic(&m, 6, 3, 0);
+    set_cores(&m, 1, 3);
+    converge(&m);
+    for (uint32_t topic = 1; topic <= m.topics; topic++) {
+        assert_int_equal(beyond_rounding(&m, topic, false), 0);
+        assert_int_equal(beyond_rounding(&m, topic, true), 0);
+    }
+    EACH_NODE (&m, n)
+        assert_in_range(load(&m, n->id, ALL_TOPICS).leaders, 3, 4);
+    balance_input_free(&m.in);
+}
+
+static void test_small_topics_still_fill_a_new_small_host(void **state)
+{
+    (void)state;
+    struct model m = create(3, 4, 1);
+    for (unsigned i = 0; i < 28; i++)
+        add_topic(&m, 1, 3, 0);
+    set_cores(&m, 4, 2);
+    converge(&m);
+    assert_int_equal(host_load(&m, 4).replicas, 12);
+    assert_int_equal(host_load(&m, 4).leaders, 4);
+    balance_input_free(&m.in);
+}
+
+static void test_leaders_even_out_inside_hosts_that_have_their_exact_shares(void **state)
+{
+    (void)state;
+    static const struct node_set targets[] = {{{1, 2}, 2}, {{1, 2}, 2}, {{2, 100001}, 2}};
+    struct model m = create(2, 1, 1);
+    set_cores(&m, 1, 2);
+    add_topic(&m, 3, 2, 0);
+    for (unsigned i = 0; i < 3; i++)
+        m.in.partitions[i].target = targets[i];
+    converge(&m);
+    EACH_NODE (&m, n)
+        assert_int_equal(load(&m, n->id, 1).leaders, 1);
+    balance_input_free(&m.in);
+}
+
+static void test_totals_take_no_topic_from_its_share_in_random_layouts(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 1; seed <= SEEDS; seed++) {
+        struct model m = create(0, 0, seed);
+        unsigned hosts = 2 + draw(&m, 4), before[TOPICS_MAX][2];
+        for (uint32_t host = 1; host <= hosts; host++)
+            set_cores(&m, host, 1 + draw(&m, 3));
+        for (unsigned topics = 1 + draw(&m, 6); topics > 0; topics--)
+            add_topic(&m, 1 + draw(&m, 24), 1 + draw(&m, hosts < 3 ? hosts : 3), GIB >> draw(&m, 8));
+        set_cores(&m, 1 + draw(&m, hosts + 1), 4 + draw(&m, 5));
+        for (size_t round = 0, moves = 1; moves > 0; round++) {
+            assert_in_range(round, 0, ROUNDS_MAX);
+            for (unsigned i = 0; i < 2 * m.topics; i++)
+                before[i / 2][i % 2] = beyond_rounding(&m, 1 + i / 2, i % 2);
+            moves = run_plan(&m, 100);
+            for (unsigned i = 0; i < 2 * m.topics; i++)
+                assert_in_range(beyond_rounding(&m, 1 + i / 2, i % 2), 0, before[i / 2][i % 2]);
+        }
+        assert_cores_even(&m);
+        balance_input_free(&m.in);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -400,6 +503,10 @@ int main(void)
         cmocka_unit_test(test_lost_host_is_not_replaced_by_a_core_of_another_replica),
         cmocka_unit_test(test_plans_for_random_cores_end_even),
         cmocka_unit_test(test_plans_for_random_failures_and_limits_keep_the_rules_and_end),
+        cmocka_unit_test(test_one_more_core_does_not_attract_a_whole_topic),
+        cmocka_unit_test(test_small_topics_still_fill_a_new_small_host),
+        cmocka_unit_test(test_leaders_even_out_inside_hosts_that_have_their_exact_shares),
+        cmocka_unit_test(test_totals_take_no_topic_from_its_share_in_random_layouts),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
