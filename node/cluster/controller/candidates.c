@@ -160,6 +160,7 @@ int candidates_parse_target(struct controller_request *r, const struct candidate
                             struct node_set *target)
 {
     const struct node_set current = p != NULL ? partition_target(p) : (struct node_set){0};
+    const struct metadata *m = candidates->cluster->metadata_log.metadata;
     bool names_cores = false;
     *target = (struct node_set){0};
     if (count == 0 || count > PARTITION_REPLICAS_MAX)
@@ -173,6 +174,11 @@ int candidates_parse_target(struct controller_request *r, const struct candidate
         const char *reason = sibling == id                ? "is listed twice"
                              : node_set_has(&current, id) ? NULL
                                                           : obstacle(candidates, id);
+        if (reason != NULL && metadata_node(m, id) == NULL && metadata_node(m, host_of_node(id)) != NULL)
+            return controller_reject(r, ERR_INVALID_ARGUMENT,
+                                     "broker %" PRId32 " does not exist: node %" PRIu32
+                                     " has no core %" PRIu32,
+                                     (int32_t)id, host_of_node(id), core_of_node(id));
         if (reason != NULL) /* Kafka's node ids are signed. */
             return controller_reject(r, ERR_INVALID_ARGUMENT, "node %" PRId32 " %s", (int32_t)ids[i], reason);
         if (sibling != 0)

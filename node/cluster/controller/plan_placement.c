@@ -51,14 +51,27 @@ int plan_place_partitions(struct candidates *candidates, struct plan *plan, uint
     return rc;
 }
 
+/* Returns the sums over the cores of a node's host, because max-replicas is a setting of the host. */
+static struct placement_node host_totals(const struct candidates *candidates, uint32_t id)
+{
+    struct placement_node host = {.id = host_of_node(id)};
+    for (unsigned i = 0; i < candidates->count; i++) {
+        if (nodes_share_host(candidates->nodes[i].id, id)) {
+            host.replicas += candidates->nodes[i].replicas;
+            host.capacity += candidates->nodes[i].capacity;
+        }
+    }
+    return host;
+}
+
 static int reject_over_capacity(struct controller_request *r, const struct candidates *candidates,
                                 uint32_t count, uint32_t replicas)
 {
-    const struct placement_node *fullest = &candidates->nodes[0];
+    struct placement_node fullest = host_totals(candidates, candidates->nodes[0].id);
     for (unsigned i = 1; i < candidates->count; i++) {
-        const struct placement_node *n = &candidates->nodes[i];
-        if ((int64_t)n->capacity - n->replicas < (int64_t)fullest->capacity - fullest->replicas) {
-            fullest = n;
+        struct placement_node host = host_totals(candidates, candidates->nodes[i].id);
+        if ((int64_t)host.capacity - host.replicas < (int64_t)fullest.capacity - fullest.replicas) {
+            fullest = host;
         }
     }
     return controller_reject(
@@ -66,7 +79,7 @@ static int reject_over_capacity(struct controller_request *r, const struct candi
         "%" PRIu32 " new partitions with %" PRIu32 " replicas do not fit, only %" PRIu32 " do: node %s"
         " holds %u of at most %u replicas. Delete topics, or raise the nodes' max-replicas",
         count, replicas, placement_count_fitting(candidates->nodes, candidates->count, replicas, count),
-        NODE_LABEL(fullest->id), fullest->replicas, fullest->capacity);
+        NODE_LABEL(fullest.id), fullest.replicas, fullest.capacity);
 }
 
 struct candidates plan_list_candidates(const struct cluster *c)

@@ -20,11 +20,12 @@ enum { RECORDS = 20, PATIENCE_MS = 120000, BACKUP_INTERVAL_MS = 500 };
 
 static struct local_nodes nodes, second;
 static uint8_t topic_id[16];
-static unsigned wanted_cores;
+static unsigned wanted_cores, max_replicas;
 
 static void adjust(struct node_config *config)
 {
     config->cores = wanted_cores;
+    config->max_replicas = max_replicas != 0 ? max_replicas : config->max_replicas;
     config->log_level = getenv("LOCAL_NODES_LOG") != NULL ? LOG_INFO : LOG_ERROR + 1;
 }
 
@@ -38,6 +39,7 @@ static int tear_down(void **state)
 {
     (void)state;
     local_nodes_close(&nodes);
+    max_replicas = 0;
     return 0;
 }
 
@@ -209,6 +211,20 @@ static void test_request_names_each_host_once_and_keeps_its_core(void **state)
     expect_records(&nodes);
     assert_int_equal(move("2, 1"), 0);
     assert_target("2,100001");
+}
+
+static void test_limit_on_replicas_is_reported_for_the_host(void **state)
+{
+    (void)state;
+    struct client client;
+    max_replicas = 40;
+    open_cluster(&nodes, 1, 4);
+    local_nodes_connect(&nodes, 0, &client);
+    assert_int_equal(client_run(&client, NULL, "createTopic", "{'name': 'u', 'partitions': 41}"),
+                     ERR_INVALID_PARTITIONS);
+    assert_non_null(strstr(client.message, "node 1 holds"));
+    assert_non_null(strstr(client.message, "of at most 40 replicas"));
+    client_close(&client);
 }
 
 static bool both_cores_vote(uint32_t host_id, uint32_t seen_by)
@@ -525,6 +541,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_request_names_each_host_once_and_keeps_its_core),
+        TEST(test_limit_on_replicas_is_reported_for_the_host),
         cmocka_unit_test(test_two_cores_of_a_host_do_not_commit_alone),
         TEST(test_producer_continues_through_moves_between_cores),
         TEST(test_old_core_is_removed_without_a_transfer_or_a_report),
