@@ -220,9 +220,12 @@ static void cores_cell(struct cli_table *table, const json_t *row)
 {
     char text[CLI_IDS_TEXT_SIZE];
     const json_t *cores = cli_member(row, "cores");
-    if (cores != NULL)
-        cli_value_text(cores, text, sizeof(text));
-    cli_table_cell(table, "%s", cores != NULL ? text : "0");
+    json_t *zeros = json_array();
+    for (size_t i = 0; i < json_array_size(cli_member(row, "replicas")); i++)
+        json_array_append_new(zeros, json_integer(0));
+    cli_value_text(cores != NULL ? cores : zeros, text, sizeof(text));
+    json_decref(zeros);
+    cli_table_cell(table, "%s", text);
 }
 
 static void in_sync_cell(struct cli_table *table, const json_t *row)
