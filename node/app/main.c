@@ -4,7 +4,9 @@
 #include "node/app/host.h"
 #include "node/app/join.h"
 #include "node/app/repair_command.h"
+#include "node/config/core_budget.h"
 #include "node/config/cores.h"
+#include "node/config/memory_budget.h"
 #include "node/env/cores/loop_thread.h"
 #include "node/env/env_posix.h"
 #include "node/env/heap_trim_timer.h"
@@ -226,6 +228,25 @@ static void on_node_stopping(void *data, uint32_t core, struct node *n)
     watchdog_stop(core == 0 ? d->env : d->loops[core].env);
 }
 
+static uint64_t large_job_bytes(const struct daemon *d, uint32_t cores)
+{
+    struct node_config config = *d->config;
+    config.cores = cores;
+    core_budget_divide(&config, env_memory_bytes(d->env));
+    return memory_budget_large_job_bytes(&config);
+}
+
+/* Clients whose data one core accepted may get errors after a mere change of `cores`. */
+static void warn_of_smaller_jobs(const struct daemon *d)
+{
+    uint64_t bytes = large_job_bytes(d, d->config->cores), undivided_bytes = large_job_bytes(d, 1);
+    if (bytes < undivided_bytes)
+        LOG(node_logger(host_first_node(d->host)), LOG_WARN,
+            "cores lowers the limits on decompressed batches and parsed values; raise memory-bytes",
+            "cores=%" PRIu32 " large_job_bytes=%" PRIu64 " with_one_core=%" PRIu64, d->config->cores, bytes,
+            undivided_bytes);
+}
+
 static void on_started(void *data)
 {
     struct daemon *d = data;
@@ -234,6 +255,7 @@ static void on_started(void *data)
         LOG(node_logger(host_first_node(d->host)), LOG_INFO,
             "this machine has CPUs for more cores; to use them, open their ports and set cores",
             "cores=%" PRIu32 " auto=%" PRIu32, d->config->cores, d->suggested_cores);
+    warn_of_smaller_jobs(d);
     handle_signals(d);
     notify_systemd();
 }

@@ -88,7 +88,7 @@ static int reject_expansion(struct validation *v, size_t max_bytes)
 {
     return reject(v, ERR_TOO_LARGE,
                   "the records exceed %zu bytes after decompression; send smaller batches%s", max_bytes,
-                  max_bytes < BATCH_MAX_SIZE ? ", or raise memory-bytes" : "");
+                  max_bytes < BATCH_MAX_SIZE ? ", raise memory-bytes or lower cores" : "");
 }
 
 static int decompress(struct validation *v, struct records *records, const struct validation_options *options)

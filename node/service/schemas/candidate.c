@@ -34,10 +34,10 @@ static int compile_job(struct schema_op *op)
     /* A comparison holds a second schema. */
     const size_t max_bytes = decode_pool_large_bytes(op->session.service->env) / 2;
     if (schema_unit_parse_memory(op->attempt.candidate) > max_bytes)
-        return SCHEMA_OP_FAIL(op, ERR_INVALID_SCHEMA,
-                              "the schema's JSON needs more than %zu MiB of memory; use a smaller schema%s",
-                              max_bytes >> 20,
-                              max_bytes < DECODE_LARGE_BYTES / 2 ? ", or raise memory-bytes" : "");
+        return SCHEMA_OP_FAIL(
+            op, ERR_INVALID_SCHEMA,
+            "the schema's JSON needs more than %zu MiB of memory; use a smaller schema%s", max_bytes >> 20,
+            max_bytes < DECODE_LARGE_BYTES / 2 ? ", or raise memory-bytes or lower cores" : "");
     struct schema_attempt *a = &op->attempt;
     const struct schema_format *format = schema_format_of(a->change.schema.type);
     struct schema_problem problem;

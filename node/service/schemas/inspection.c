@@ -107,8 +107,9 @@ static int validate(struct inspection *in, enum schema_type type, struct schema_
     }
     if (type == SCHEMA_JSON &&
         json_text_exceeds(payload, size, MAX(in->parsed_bytes_max, size + PARSED_BYTES_MIN))) {
-        work->problem = (struct schema_problem){
-            .message = "the JSON needs too much memory; send fewer values at a time, or raise memory-bytes"};
+        work->problem =
+            (struct schema_problem){.message = "the JSON needs too much memory; send fewer values at a time, "
+                                               "raise memory-bytes or lower cores"};
         return ERR_TOO_LARGE;
     }
     const void *compiled = schema_unit_compile(unit, &work->problem);
