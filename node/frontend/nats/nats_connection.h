@@ -106,6 +106,8 @@ void nats_deliver_to_self(struct nats_connection *c, const struct subject_messag
 
 /* ---- output.c: these functions send nothing once the connection is closing ---- */
 
+/* Returns true if the client keeps reading, but is halfway to being closed as a slow consumer. */
+bool nats_is_lagging(const struct nats_connection *c);
 void nats_send_text(struct nats_connection *c, const char *text);
 void nats_send_error(struct nats_connection *c, const char *text);
 /* Sends +OK if the client is verbose. */

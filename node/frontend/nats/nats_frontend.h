@@ -28,8 +28,7 @@ struct nats_frontend {
     uint64_t
         last_payload_ns; /* Identifies the loop iteration, because a later message may have that address. */
     size_t payload_repeats;
-    bool has_lagging_subscriber; /* Set by a delivery, so that the publish that caused it can slow down. */
-    bool is_cut_off;             /* The node has waited in vain for a routing lease, and still has none. */
+    bool is_cut_off; /* The node has waited in vain for a routing lease, and still has none. */
 
     uint64_t operations[NATS_VERBS], failures[NATS_FAILURES];
     uint64_t deliveries, rejections, no_responders;

@@ -15,6 +15,7 @@ enum {
     REPEATED_PAYLOAD_BYTES = 256,
     /* A subscriber is stalled if it has accepted no output for this long. */
     STALLED_SUBSCRIBER_MS = 250,
+    BETWEEN_CORES_BYTES = 6 << 20, /* Covers the window and the backlog of a link between two cores. */
 };
 
 _Static_assert((int)SUBJECT_MAX < (int)NATS_LINE_MAX_BYTES, "nats_delivery_line needs shorter subjects");
@@ -81,30 +82,48 @@ static void on_close_slow(struct env_task *task)
     connection_close(&c->base);
 }
 
+static bool is_stalled(const struct connection *c)
+{
+    return env_now_ms(c->server->env) >= c->output_progress_ms + STALLED_SUBSCRIBER_MS;
+}
+
 /* Fetches routinely fill the node's memory for clients. A subscriber that keeps reading is limited to its
  * fair share only when that memory is exceeded by half. */
-static size_t unsent_limit(const struct connection *c, bool is_stalled)
+static bool is_memory_short(const struct connection *c)
 {
     const struct server *s = c->server;
-    size_t half = s->config->clients_bytes / 2;
-    bool is_short =
-        is_stalled ? connection_is_full(c) : connection_is_full(c) && server_buffered_bytes(s) > 3 * half;
-    size_t limit = is_short ? server_fair_share(s) : half;
+    return connection_is_full(c) &&
+           (is_stalled(c) || server_buffered_bytes(s) > s->config->clients_bytes / 2 * 3);
+}
+
+static size_t unsent_limit(const struct connection *c)
+{
+    size_t limit = is_memory_short(c) ? server_fair_share(c->server) : c->server->config->clients_bytes / 2;
     return limit < NATS_UNSENT_MAX_BYTES ? limit : NATS_UNSENT_MAX_BYTES;
+}
+
+/* A publisher on another core slows down late, so the subscriber needs room for what is already on its way.
+ */
+static bool is_over_limit(const struct connection *c)
+{
+    size_t limit = unsent_limit(c);
+    bool has_room = c->server->config->cores > 1 && !is_memory_short(c) &&
+                    c->unsent_bytes <= limit / 2 + BETWEEN_CORES_BYTES;
+    return c->unsent_bytes > limit && !has_room;
+}
+
+bool nats_is_lagging(const struct nats_connection *c)
+{
+    return !c->is_slow && !is_stalled(&c->base) && c->base.unsent_bytes > unsent_limit(&c->base) / 2;
 }
 
 /* Returns false if the client is a slow consumer. Closing is deferred, because the caller may be executing an
  * operation of the same connection. */
 static bool admit_message(struct nats_connection *c)
 {
-    const struct server *s = c->base.server;
-    bool is_stalled = env_now_ms(s->env) >= c->base.output_progress_ms + STALLED_SUBSCRIBER_MS;
-    size_t limit = unsent_limit(&c->base, is_stalled);
-    if (c->base.unsent_bytes > limit) {
+    if (is_over_limit(&c->base)) {
         c->is_slow = true;
-        env_defer(s->env, &c->close_slow, on_close_slow);
-    } else if (c->base.unsent_bytes > limit / 2 && !is_stalled) {
-        c->frontend->has_lagging_subscriber = true;
+        env_defer(c->base.server->env, &c->close_slow, on_close_slow);
     }
     return !c->is_slow;
 }

@@ -44,7 +44,7 @@ static void apply_backpressure(struct nats_connection *c)
         nats_connection_begin_wait(c, NATS_WAIT_SPACE);
     if (jetstream_client_is_full(c->jetstream))
         nats_connection_begin_wait(c, NATS_WAIT_JETSTREAM);
-    delay_reading(c, c->frontend->has_lagging_subscriber ? LAGGING_SUBSCRIBER_DELAY_MS : 0);
+    delay_reading(c, subject_take_lag(c->base.server->service) ? LAGGING_SUBSCRIBER_DELAY_MS : 0);
 }
 
 /* ---- the routing lease ---- */
@@ -140,7 +140,7 @@ void nats_publish(struct nats_connection *c, const struct nats_operation *op)
                                             .data = op->payload,
                                             .headers_size = op->headers_size,
                                             .size = op->payload_size};
-    c->frontend->has_lagging_subscriber = false;
+    (void)subject_take_lag(c->base.server->service); /* Only this message's subscribers count. */
     const char *warning = NULL;
     int rv = route(c, &message, &warning);
     bool is_routed = rv == 0 || rv == ERR_NO_ROUTE;

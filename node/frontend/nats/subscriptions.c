@@ -47,6 +47,11 @@ static bool is_full(void *data)
     return ((const struct nats_subscription *)data)->connection->pulls_paused;
 }
 
+static bool is_lagging(void *data)
+{
+    return nats_is_lagging(((const struct nats_subscription *)data)->connection);
+}
+
 /* Returns the same results as subject_subscribe. */
 static int create(struct nats_connection *c, const struct nats_operation *op)
 {
@@ -68,7 +73,8 @@ static int create(struct nats_connection *c, const struct nats_operation *op)
                                                          .skips_own_session = !c->options.echo,
                                                          .data = s,
                                                          .deliver = deliver,
-                                                         .is_full = is_full};
+                                                         .is_full = is_full,
+                                                         .is_lagging = is_lagging};
     int rv = subject_subscribe(&c->base.session, &options, &s->subscription);
     if (rv != 0) {
         fair_hold_close(&s->memory);

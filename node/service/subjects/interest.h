@@ -23,6 +23,8 @@ struct interest {
     struct interest_set *set;
     uint32_t count;      /* The number of subscriptions. For a peer, it is exact only in a queue group. */
     uint32_t full_count; /* Those that can take no pushed message. For a peer, it is 0 or `count`. */
+    int64_t credit;      /* In a queue group, the interest with the most gets the next message. */
+    uint64_t lagging_until_ms; /* For a core of this host: until then, one of its subscribers lags. */
     struct list subscriptions; /* Empty for a peer. In a queue group, the next receiver comes first. */
     struct subject_trie_entry entry;
     UT_hash_handle hh;

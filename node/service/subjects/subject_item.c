@@ -42,6 +42,7 @@ void subject_item_encode(struct bytes *out, const struct subject_item *item)
     switch (item->type) {
     case SUBJECT_ITEM_INTEREST:
     case SUBJECT_ITEM_FULL_INTEREST:
+    case SUBJECT_ITEM_LAGGING_INTEREST:
         put_string(out, item->interest.key.pattern);
         put_string(out, item->interest.key.group);
         put_string(out, item->interest.key.user);
@@ -90,6 +91,7 @@ bool subject_item_decode(struct reader *r, struct subject_item *item)
     switch (item->type) {
     case SUBJECT_ITEM_INTEREST:
     case SUBJECT_ITEM_FULL_INTEREST:
+    case SUBJECT_ITEM_LAGGING_INTEREST:
         item->interest.key.pattern = read_string(r, "");
         item->interest.key.group = read_string(r, "");
         item->interest.key.user = read_string(r, "");

@@ -25,8 +25,9 @@ enum subject_item_type {
     SUBJECT_ITEM_MESSAGE,
     SUBJECT_ITEM_SYNC,
     SUBJECT_ITEM_SYNCED,
-    SUBJECT_ITEM_FULL_INTEREST, /* An interest whose subscriptions are all full. */
-    SUBJECT_ITEM_PUSHED_MESSAGE /* A message with a `queue`. */
+    SUBJECT_ITEM_FULL_INTEREST,   /* An interest whose subscriptions are all full. */
+    SUBJECT_ITEM_PUSHED_MESSAGE,  /* A message with a `queue`. */
+    SUBJECT_ITEM_LAGGING_INTEREST /* Only between the cores of a host, which have the same version. */
 };
 
 struct subject_item {

@@ -1,10 +1,12 @@
 /* The links to the other nodes; see subject_links.h. */
 #include "node/service/subjects/subject_links.h"
 #include "node/base/assert.h"
+#include "node/cluster/cluster.h"
 #include "node/env/sabotage.h"
 #include "node/rpc/channel.h"
 #include "node/service/metadata_view.h"
 #include "node/service/subjects/subjects_internal.h"
+#include "proto/node_id.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
@@ -16,6 +18,7 @@ enum {
     BACKLOG_DROP_BYTES = 64 << 20,
     BACKLOG_RESET_BYTES = BACKLOG_DROP_BYTES + INTEREST_BYTES_MAX,
     WAIT_MAX_MS = 500,
+    LAG_REPORT_MS = 250, /* A report that is neither renewed nor withdrawn holds this long. */
 };
 
 enum wait_kind { WAIT_INTEREST, WAIT_SPACE, WAIT_KINDS };
@@ -36,7 +39,7 @@ struct subject_link {
 struct subject_links {
     struct service *service;
     const struct interest_set *local;
-    void (*received)(void *data, const struct subject_envelope *e);
+    subject_received_fn *received;
     void *data;
     struct rpc_channel *channel;
     struct list all, selected;
@@ -119,6 +122,12 @@ void subject_links_announce(struct subject_links *links, const struct interest *
         send_interest(LIST_ITEM(node, struct subject_link, node), interest);
 }
 
+void subject_link_report_lag(struct subject_link *link, const struct interest *interest, bool lags)
+{
+    send_item(link, &(struct subject_item){SUBJECT_ITEM_LAGGING_INTEREST, .interest = {interest->key, lags}});
+    flush(link); /* Otherwise acknowledgements would overtake it, and admit another window of messages. */
+}
+
 void subject_link_select(struct subject_link *link, const char *group)
 {
     if (list_empty(&link->selection))
@@ -172,6 +181,11 @@ bool subject_link_is_congested(const struct subject_link *link)
 uint32_t subject_link_node_id(const struct subject_link *link)
 {
     return link->node_id;
+}
+
+bool subject_link_is_sibling(const struct subject_link *link)
+{
+    return nodes_share_host(link->node_id, cluster_self(link->links->service->cluster));
 }
 
 /* Returns a link that keeps the wait from ending, or NULL. */
@@ -291,6 +305,15 @@ static void set_interest(struct subject_link *link, const struct interest_key *k
         interest_remove(interest);
 }
 
+static void note_lag(struct subject_link *link, const struct interest_key *key, bool lags)
+{
+    struct interest *interest = interest_obtain(&link->interests, key);
+    if (interest != NULL && interest->count == 0)
+        interest_remove(interest);
+    else if (interest != NULL)
+        interest->lagging_until_ms = lags ? env_now_ms(link->links->service->env) + LAG_REPORT_MS : 0;
+}
+
 static void on_item(struct subject_link *link, const struct subject_item *item)
 {
     switch (item->type) {
@@ -299,9 +322,12 @@ static void on_item(struct subject_link *link, const struct subject_item *item)
         set_interest(link, &item->interest.key, item->interest.count,
                      item->type == SUBJECT_ITEM_FULL_INTEREST);
         break;
+    case SUBJECT_ITEM_LAGGING_INTEREST:
+        note_lag(link, &item->interest.key, item->interest.count > 0);
+        break;
     case SUBJECT_ITEM_MESSAGE:
     case SUBJECT_ITEM_PUSHED_MESSAGE:
-        link->links->received(link->links->data, &item->envelope);
+        link->links->received(link->links->data, link, &item->envelope);
         break;
     case SUBJECT_ITEM_SYNC:
         send_item(link, &(struct subject_item){SUBJECT_ITEM_SYNCED, .version = item->version});
@@ -393,8 +419,7 @@ static void add_metrics(struct subject_links *links, struct metrics *m)
 }
 
 struct subject_links *subject_links_create(struct service *s, const struct interest_set *local,
-                                           void (*received)(void *data, const struct subject_envelope *e),
-                                           void *data)
+                                           subject_received_fn *received, void *data)
 {
     struct subject_links *links = memory_alloc(sizeof *links);
     *links = (struct subject_links){.service = s, .local = local, .received = received, .data = data};

@@ -10,10 +10,11 @@
 
 struct subject_links;
 
+typedef void subject_received_fn(void *data, struct subject_link *from, const struct subject_envelope *e);
+
 /* `local` must outlive the links, which add the peers' interests to its trie. */
 struct subject_links *subject_links_create(struct service *s, const struct interest_set *local,
-                                           void (*received)(void *data, const struct subject_envelope *e),
-                                           void *data);
+                                           subject_received_fn *received, void *data);
 void subject_links_destroy(struct subject_links *links);
 
 /* Sends the present count of a local interest to all peers. */
@@ -29,6 +30,10 @@ bool subject_link_is_stalled(const struct subject_link *link);
 /* Returns true if the peer is stalled, or so far behind that publishers pause. */
 bool subject_link_is_congested(const struct subject_link *link);
 uint32_t subject_link_node_id(const struct subject_link *link);
+/* Returns true if the peer is another core of this host. */
+bool subject_link_is_sibling(const struct subject_link *link);
+/* Tells a sibling that a subscriber of the local interest lags behind its messages, or has caught up. */
+void subject_link_report_lag(struct subject_link *link, const struct interest *interest, bool lags);
 
 /* See subject_wait_for_interest and subject_wait_for_space. */
 bool subject_links_wait_for_interest(struct subject_links *links, struct subject_wait *wait);

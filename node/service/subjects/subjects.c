@@ -101,7 +101,8 @@ int subject_subscribe(const struct session *session, const struct subject_subscr
                                            .skips_own_session = options->skips_own_session,
                                            .data = options->data,
                                            .deliver = options->deliver,
-                                           .is_full = options->is_full};
+                                           .is_full = options->is_full,
+                                           .is_lagging = options->is_lagging};
     /* With users, each subscription pays for its whole interest, which any one of them keeps alive. */
     size_t cost = key.user[0] != '\0' ? interest_cost(interest) : 0;
     bool is_over = interest->count == 0 &&
@@ -149,7 +150,7 @@ struct route {
     struct subjects *subjects;
     struct subject_envelope envelope;
     const struct session *publisher; /* NULL unless it is a client of this node. */
-    bool is_from_peer;               /* Such a message is never forwarded again. */
+    struct subject_link *from;       /* Not NULL for a message from a peer, which is never forwarded again. */
     size_t candidate_count;
     struct list receivers;
 };
@@ -175,19 +176,25 @@ static void add_candidate(struct route *r, struct interest *interest)
     subjects->candidates[r->candidate_count++] = interest;
 }
 
+static void select_peer(const struct route *r, const struct interest *interest)
+{
+    subject_link_select(interest->set->link, interest->key.group);
+    r->subjects->has_met_lag |= env_now_ms(r->subjects->service->env) < interest->lagging_until_ms;
+}
+
 static void on_match(void *data, struct subject_trie_entry *entry)
 {
     struct route *r = data;
     struct interest *interest = container_of(entry, struct interest, entry);
     struct subject_link *link = interest->set->link;
-    if ((link != NULL && r->is_from_peer) ||
+    if ((link != NULL && r->from != NULL) ||
         !subject_is_readable(r->subjects->service, &interest->key, r->envelope.address) ||
         (is_pushed(r) && !subject_queue_is_readable(r->subjects->service, &interest->key, r->envelope.queue)))
         return;
     if (is_in_group(interest)) {
         add_candidate(r, interest);
     } else if (link != NULL) {
-        subject_link_select(link, "");
+        select_peer(r, interest);
     } else {
         LIST_FOR_EACH (node, &interest->subscriptions) {
             struct subject_subscription *subscription = LIST_ITEM(node, struct subject_subscription, node);
@@ -209,42 +216,51 @@ static struct subject_subscription *next_member(const struct route *r, const str
     return NULL;
 }
 
-enum rank { RANK_NONE, RANK_STALLED_PEER, RANK_PEER, RANK_LOCAL };
+enum rank { RANK_NONE, RANK_STALLED_PEER, RANK_PEER, RANK_HOST };
 
-/* One node sends all messages of a push consumer, so it must not prefer its own members. */
+/* A client cannot choose its core, so all cores of the host rank alike. One node sends all messages of a push
+ * consumer, so it must not prefer its own members. */
 static enum rank rank_of(const struct route *r, struct interest *interest)
 {
     if (is_pushed(r))
         return subjects_interest_is_full(interest) ? RANK_STALLED_PEER : RANK_PEER;
-    if (interest->set->link != NULL)
-        return subject_link_is_stalled(interest->set->link) ? RANK_STALLED_PEER : RANK_PEER;
-    return next_member(r, interest) != NULL ? RANK_LOCAL : RANK_NONE;
+    if (interest->set->link == NULL)
+        return next_member(r, interest) != NULL ? RANK_HOST : RANK_NONE;
+    if (subject_link_is_stalled(interest->set->link))
+        return RANK_STALLED_PEER;
+    return subject_link_is_sibling(interest->set->link) ? RANK_HOST : RANK_PEER;
 }
 
-/* Selects one member of a queue group. All members of the highest rank have the same chance (weighted
- * reservoir sampling; Chao, 1982), and those of one interest take turns. */
+/* Selects one member of a queue group. The interests of the highest rank take turns in proportion to their
+ * members (smooth weighted round robin), and so do the members of one interest. */
 static void select_member(struct route *r, struct interest *const *candidates, size_t count)
 {
     struct interest *chosen = NULL;
-    enum rank best = RANK_NONE;
-    uint64_t members = 0;
+    enum rank best = RANK_STALLED_PEER;
+    int64_t members = 0;
     for (size_t i = 0; i < count; i++) {
         enum rank rank = rank_of(r, candidates[i]);
-        if (rank < best)
+        best = rank > best ? rank : best;
+    }
+    for (size_t i = 0; i < count; i++) {
+        if (rank_of(r, candidates[i]) != best)
             continue;
-        members = candidates[i]->count + (rank == best ? members : 0);
-        best = rank;
-        if (env_random(r->subjects->service->env) % members < candidates[i]->count)
+        members += candidates[i]->count;
+        candidates[i]->credit += candidates[i]->count;
+        if (chosen == NULL || candidates[i]->credit > chosen->credit)
             chosen = candidates[i];
     }
-    if (best != RANK_NONE && chosen->set->link == NULL) {
-        struct subject_subscription *member = next_member(r, chosen);
-        list_remove(&member->node);
-        list_push(&chosen->subscriptions, &member->node);
-        list_push(&r->receivers, &member->selection);
-    } else if (best != RANK_NONE) {
-        subject_link_select(chosen->set->link, chosen->key.group);
+    if (chosen == NULL)
+        return;
+    chosen->credit -= members;
+    if (chosen->set->link != NULL) {
+        select_peer(r, chosen);
+        return;
     }
+    struct subject_subscription *member = next_member(r, chosen);
+    list_remove(&member->node);
+    list_push(&chosen->subscriptions, &member->node);
+    list_push(&r->receivers, &member->selection);
 }
 
 /* Skips the envelope's groups that sort before `group`. Returns true if that one is next. */
@@ -274,7 +290,7 @@ static void select_members(struct route *r)
         const char *group = candidates[first]->key.group;
         while (end < r->candidate_count && strcmp(candidates[end]->key.group, group) == 0)
             end++;
-        if (!r->is_from_peer || advance_to_group(&r->envelope, group) ||
+        if (r->from == NULL || advance_to_group(&r->envelope, group) ||
             env_sabotaged(r->subjects->service->env, SABOTAGE_GROUP_SERVED_TWICE))
             select_member(r, candidates + first, end - first);
     }
@@ -288,7 +304,7 @@ static bool admit_delivery(const struct route *r, const struct session *receiver
     const struct subject_message *m = &r->envelope.message;
     if (is_pushed(r))
         return true;
-    if (r->is_from_peer ? strcmp(m->subject, r->envelope.address) != 0 : r->publisher == NULL)
+    if (r->from != NULL ? strcmp(m->subject, r->envelope.address) != 0 : r->publisher == NULL)
         return true;
     if (session_fetch_limit(receiver) == SIZE_MAX)
         return true;
@@ -296,6 +312,24 @@ static bool admit_delivery(const struct route *r, const struct session *receiver
         return false;
     session_charge(receiver, QUOTA_FETCH, strlen(m->subject) + m->size);
     return true;
+}
+
+static void check_lag(const struct route *r, struct subject_subscription *receiver)
+{
+    bool lags = receiver->is_lagging != NULL && receiver->is_lagging(receiver->data);
+    if (r->from == NULL) {
+        r->subjects->has_met_lag |= lags;
+    } else if ((lags || receiver->has_reported_lag) && subject_link_is_sibling(r->from)) {
+        subject_link_report_lag(r->from, receiver->interest, lags);
+        receiver->has_reported_lag = lags;
+    }
+}
+
+bool subject_take_lag(struct service *s)
+{
+    bool has_met_lag = s->subjects->has_met_lag;
+    s->subjects->has_met_lag = false;
+    return has_met_lag;
 }
 
 /* Returns false if the message has no receiver. */
@@ -319,6 +353,8 @@ static bool route_message(struct route *r)
         }
         if (is_pushed(r))
             is_full(receiver); /* Reports it to the node that delivers. */
+        else
+            check_lag(r, receiver);
         subjects->delivered++;
         receiver->deliver(receiver->data, &r->envelope.message);
     }
@@ -326,9 +362,9 @@ static bool route_message(struct route *r)
     return is_routed;
 }
 
-static void on_received(void *data, const struct subject_envelope *e)
+static void on_received(void *data, struct subject_link *from, const struct subject_envelope *e)
 {
-    route_message(&(struct route){.subjects = data, .envelope = *e, .is_from_peer = true});
+    route_message(&(struct route){.subjects = data, .envelope = *e, .from = from});
 }
 
 int subject_publish(const struct session *session, const struct subject_message *message)

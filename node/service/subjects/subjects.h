@@ -31,7 +31,7 @@ struct subject_subscription;
 struct subject_subscription_options {
     const char *pattern; /* Copied, like `group`. */
     /* If not NULL, one subscription of this queue group gets each message, preferably on the publisher's
-     * node. */
+     * host. */
     const char *group;
     bool skips_own_session; /* Leaves out the messages that the same session publishes. */
     void *data;
@@ -41,6 +41,8 @@ struct subject_subscription_options {
     /* Returns true while the messages of push consumers must wait (audiences.h). The subscription then counts
      * as full until subject_resume. May be NULL. */
     bool (*is_full)(void *data);
+    /* Returns true while the publishers on this host should slow down for the subscriber. May be NULL. */
+    bool (*is_lagging)(void *data);
 };
 
 /* Returns 0, ERR_INVALID_ARGUMENT, ERR_SUBJECT_DENIED, ERR_OVERLOADED at the limit on subscriptions, or
@@ -58,6 +60,8 @@ int subject_authorize_publish(const struct session *session, const char *subject
 /* Checks the rights, charges the quota, and sends. Returns 0, ERR_NO_ROUTE if no subscription is known,
  * ERR_INVALID_ARGUMENT or ERR_SUBJECT_DENIED. */
 int subject_publish(const struct session *session, const struct subject_message *message);
+/* Returns true if a message since the last call went to a lagging subscriber on any core of this host. */
+bool subject_take_lag(struct service *s);
 /* Sends the node's own message to the subscribers of `inbox`, who see it under its own subject. Returns false
  * if none is known. */
 bool subject_respond(struct service *s, const char *inbox, const struct subject_message *message);

@@ -15,9 +15,11 @@ struct subject_subscription {
     const struct session *session;
     struct overlap_claim claim;
     bool skips_own_session;
+    bool has_reported_lag;
     void *data;
     void (*deliver)(void *data, const struct subject_message *message);
     bool (*is_full)(void *data);
+    bool (*is_lagging)(void *data);
 };
 
 struct subjects {
@@ -30,6 +32,7 @@ struct subjects {
     unsigned subscriptions;
     struct overlaps overlaps;
     bool is_delivering;
+    bool has_met_lag;             /* See subject_take_lag. */
     struct interest **candidates; /* The interests in queue groups that match the current message. */
     size_t candidates_capacity;
     struct traffic published;

@@ -1,4 +1,5 @@
 /* Tests subjects on three simulated nodes that enforce access control. */
+#include "node/app/node_internal.h"
 #include "node/service/access/access_admin.h"
 #include "node/service/subjects/subjects.h"
 #include "tests/sim/env/env_sim.h"
@@ -10,7 +11,7 @@
 
 #include <cmocka.h>
 
-enum { SEED = 5, SUBSCRIBERS = 1024 };
+enum { SEED = 5, SUBSCRIBERS = 1024, CORES = 3 };
 
 struct subscriber {
     struct subject_subscription *subscription;
@@ -20,7 +21,7 @@ struct subscriber {
 };
 
 static struct router_fixture f;
-static struct visitor alice, *const at = f.at;
+static struct visitor alice, *const at = f.at, at_core[2][CORES];
 static struct subscriber subscribers[SUBSCRIBERS];
 static unsigned subscriber_count, ended_waits;
 static struct call_outcome outcome;
@@ -45,6 +46,26 @@ static int set_up(void **state)
     visitor_init(&alice, &f.cluster, 1, "alice");
     memset(subscribers, 0, sizeof subscribers);
     subscriber_count = ended_waits = 0;
+    *state = &f;
+    return 0;
+}
+
+static void use_cores(struct node_config *config)
+{
+    config->cores = CORES;
+}
+
+static int set_up_cores(void **state)
+{
+    memset(&f, 0, sizeof f);
+    local_nodes_open_simulated(&f.cluster, SEED, 2, use_cores);
+    run(1000);
+    for (unsigned i = 0; i < 2 * CORES; i++) {
+        struct node *n = f.cluster.cores[i / CORES][i % CORES];
+        session_init(&at_core[i / CORES][i % CORES].session, &n->service, &n->advertised[0], "127.0.0.1:1");
+    }
+    memset(subscribers, 0, sizeof subscribers);
+    subscriber_count = 0;
     *state = &f;
     return 0;
 }
@@ -177,6 +198,59 @@ static void test_group_is_fair_and_prefers_local_members(void **state)
         publish(&at[0], "a");
     assert_int_equal(local->received, 20);
     assert_int_equal(metric(0, "flotilla_subject_forwarded_total"), 400);
+}
+
+static void test_group_is_even_among_the_cores_of_the_publishers_host(void **state)
+{
+    static const unsigned core_of_member[] = {0, 1, 1, 2};
+    (void)state;
+    for (unsigned i = 0; i < 4; i++)
+        subscribe(&at_core[0][core_of_member[i]], "a", "g");
+    struct subscriber *remote = subscribe(&at_core[1][1], "a", "g");
+    for (unsigned i = 0; i < 400; i++)
+        publish(&at_core[0][0], "a");
+    run(10);
+    for (unsigned i = 0; i < 4; i++)
+        assert_int_equal(subscribers[i].received, 100);
+    for (unsigned i = 0; i < 20; i++)
+        publish(&at_core[1][0], "a");
+    run(10);
+    assert_int_equal(remote->received, 20);
+}
+
+static bool is_lagging(void *data)
+{
+    return ((struct subscriber *)data)->received < 2;
+}
+
+static bool meets_lag(struct visitor *v, const char *subject)
+{
+    publish(v, subject);
+    run(4);
+    return subject_take_lag(v->session.service);
+}
+
+static void test_lagging_subscriber_slows_the_publishers_of_its_host(void **state)
+{
+    struct visitor *sibling = &at_core[0][0], *remote = &at_core[1][0];
+    (void)state;
+    assert_int_equal(TRY(&at_core[0][1], "a", .is_lagging = is_lagging), 0);
+    assert_int_equal(TRY(&at_core[0][1], "b", .is_lagging = is_lagging), 0);
+    assert_int_equal(TRY(&at_core[0][1], "c", "g", .is_lagging = is_lagging), 0);
+    run(10);
+    assert_true(meets_lag(&at_core[0][1], "a"));
+    assert_false(meets_lag(sibling, "a")); /* This message causes the report. */
+    assert_true(meets_lag(sibling, "a"));
+    assert_false(meets_lag(sibling, "c"));
+    assert_true(meets_lag(sibling, "c"));
+    assert_true(meets_lag(sibling, "c")); /* The subscriber has caught up, and withdraws the report. */
+    assert_false(meets_lag(sibling, "c"));
+    assert_false(meets_lag(remote, "b") || meets_lag(remote, "b"));
+    assert_int_equal(TRY(&at_core[0][1], "d", .is_lagging = is_lagging), 0);
+    run(10);
+    assert_false(meets_lag(sibling, "d"));
+    run(300);
+    assert_false(meets_lag(sibling, "d"));
 }
 
 static void test_interest_follows_reachability_and_restarts(void **state)
@@ -353,7 +427,8 @@ static void test_user_has_a_limited_number_of_overlapping_subscriptions(void **s
     assert_int_equal(TRY(&at[0], "*.*.>"), 0);
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+#define TEST(name)       cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+#define CORES_TEST(name) cmocka_unit_test_setup_teardown(name, set_up_cores, tear_down)
 
 int main(void)
 {
@@ -362,6 +437,8 @@ int main(void)
         TEST(test_publish_sends_one_copy_to_each_interested_node),
         TEST(test_delivery_may_end_subscriptions),
         TEST(test_group_is_fair_and_prefers_local_members),
+        CORES_TEST(test_group_is_even_among_the_cores_of_the_publishers_host),
+        CORES_TEST(test_lagging_subscriber_slows_the_publishers_of_its_host),
         TEST(test_interest_follows_reachability_and_restarts),
         TEST(test_wait_for_interest_waits_once_for_a_frozen_node),
         TEST(test_congested_link_pauses_its_publishers_until_it_stalls),
