@@ -269,7 +269,9 @@ static void node_arguments(const struct local_cluster *c, const struct local_nod
     } else {
         join_arguments(c, n, a);
     }
-    if (!is_other) { /* An older program does not know these settings. */
+    /* Another program may be too old for these settings, unless it is meant to run several cores. */
+    bool is_recent = !is_other || c->cores_max > 1;
+    if (is_recent) {
         argument(a, "--sqs-port=%u", n->sqs_port);
         argument(a, "--nats-port=%u", n->nats_port);
         argument(a, "--management-port=%u", n->management_port);
@@ -277,7 +279,7 @@ static void node_arguments(const struct local_cluster *c, const struct local_nod
         secrets_key_argument(c, a);
         memory_argument(c, a);
     }
-    if ((!is_other || c->cores_max > 1) && strstr(c->extra, "--cores") == NULL) {
+    if (is_recent && strstr(c->extra, "--cores") == NULL) {
         argument(a, "--cores=%u", c->cores);
     }
     if (c->secure) {
