@@ -150,12 +150,24 @@ int uv_stream_attach(struct env *env, struct env_socket socket, struct env_strea
     return rv;
 }
 
+static int duplicate(int fd)
+{
+#ifdef __SANITIZE_THREAD__
+    /* ThreadSanitizer sees neither fcntl nor libuv's close, and would take the copy for the file that last
+     * had its number. It does see a new socket. */
+    int copy = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    return copy < 0 ? -1 : dup3(fd, copy, O_CLOEXEC);
+#else
+    return fcntl(fd, F_DUPFD_CLOEXEC, 0);
+#endif
+}
+
 /* libuv cannot give up a descriptor without closing it. */
 static int stream_detach(struct env_stream *stream, struct env_socket *socket)
 {
     int fd = -1;
     (void)uv_fileno((uv_handle_t *)&stream_of(stream)->socket->tcp, &fd);
-    *socket = (struct env_socket){.fd = fcntl(fd, F_DUPFD_CLOEXEC, 0)};
+    *socket = (struct env_socket){.fd = duplicate(fd)};
     int rv = socket->fd < 0 ? error_from_errno(errno) : 0;
     env_stream_close(stream, NULL, NULL);
     return rv;
