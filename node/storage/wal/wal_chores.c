@@ -87,7 +87,6 @@ struct listed_file {
 struct clearing {
     struct listed_file *files;
     size_t count;
-    bool has_pointers;
 };
 
 static void list_file(void *data, const char *name)
@@ -100,7 +99,6 @@ static void list_file(void *data, const char *name)
         return;
     c->files = memory_realloc(c->files, (c->count + 1) * sizeof(file));
     c->files[c->count++] = file;
-    c->has_pointers |= file.is_pointer;
 }
 
 /* `shared` may be NULL. */
@@ -119,14 +117,27 @@ static int remove_listed(const struct wal *w, const struct clearing *c, struct w
     return status;
 }
 
+static bool has_shared_file(const struct wal *w)
+{
+    char path[FORMAT_PATH_MAX];
+    struct env_file *file;
+
+    format_path(path, data_dir_path(w->options.data_dir), WAL_SHARED_NAME);
+    if (env_file_open(w->options.env, path, ENV_READ, &file) != 0)
+        return false;
+    env_file_close(w->options.env, file);
+    return true;
+}
+
 static int clear_files(const struct wal *w)
 {
     struct clearing c = {0};
     struct wal_shared *leftover = NULL;
     int status = unless_missing(env_dir_list(w->options.env, w->directory, list_file, &c));
 
-    /* If core 0 shares nothing, it is the only one, and removes the shared file of an earlier process. */
-    if (c.has_pointers && w->options.shared == NULL && w->options.core == 0)
+    /* If core 0 shares nothing, no core does. It removes the shared file of an earlier process, unless
+     * another core has pointers. Its own may be gone already, for example after a crash during this chore. */
+    if (w->options.shared == NULL && w->options.core == 0 && has_shared_file(w))
         leftover = wal_shared_create(data_dir_path(w->options.data_dir));
     if (status == 0)
         status = remove_listed(w, &c, leftover != NULL ? leftover : w->options.shared);

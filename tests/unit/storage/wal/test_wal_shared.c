@@ -171,6 +171,23 @@ static void test_replay_works_after_the_number_of_cores_has_changed(void **state
     assert_int_equal(shared_bytes(), 0);
 }
 
+/* A core that the address book did not list at the start has a WAL of plain files. */
+static void test_single_core_removes_a_shared_file_without_pointers(void **state)
+{
+    (void)state;
+    start_process(2, 2);
+    fill(2, 50);
+    crash_and_check(1);
+    fill(1, 1);
+    start_core(1);
+    check(2);
+    fill(2, 1);
+    assert_true(shared_bytes() > 0);
+    crash_and_check(1);
+    fill(1, 1);
+    assert_int_equal(shared_bytes(), 0);
+}
+
 static void test_last_clean_stop_removes_the_shared_file(void **state)
 {
     (void)state;
@@ -315,6 +332,7 @@ int main(void)
         TEST(test_power_loss_during_frames_of_all_cores_loses_nothing_acknowledged),
         TEST(test_core_that_starts_late_finds_its_regions_intact),
         TEST(test_replay_works_after_the_number_of_cores_has_changed),
+        TEST(test_single_core_removes_a_shared_file_without_pointers),
         TEST(test_last_clean_stop_removes_the_shared_file),
         TEST(test_failed_sync_fails_its_core_and_loses_nothing_acknowledged),
         TEST(test_full_thin_disk_acknowledges_nothing_and_the_wal_resumes),
