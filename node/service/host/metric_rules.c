@@ -103,6 +103,15 @@ const struct metric_rule_row metric_rule_rows[] = {
     {"queue_paused", RULE_MAX},
     {"queue_ready_messages", RULE_MAX},
     {"queue_state_full", RULE_MAX},
+    /* These counters are replicated, so a new leader continues with the value of the old one. */
+    {"queue_acknowledged_total", RULE_MAX},
+    {"queue_dead_lettered_total", RULE_MAX},
+    {"queue_dropped_total", RULE_MAX},
+    {"queue_expired_total", RULE_MAX},
+    {"queue_lost_total", RULE_MAX},
+    {"queue_retried_total", RULE_MAX},
+    /* Each core scrubs only its own replicas. */
+    {"scrub_passes_total", RULE_MEAN},
     /* The event loops. */
     {"throttle_rate_bytes_per_second", RULE_MEAN},
     {"event_loop_iteration_seconds", RULE_PER_CORE},

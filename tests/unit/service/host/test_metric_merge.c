@@ -84,6 +84,32 @@ static void test_series_continues_on_another_core_and_ends_with_the_last(void **
     assert_string_equal(print(), "");
 }
 
+/* These counters are replicated, so a new leader continues with the value of the old one. */
+static void test_totals_of_a_queue_do_not_grow_when_its_leader_changes_cores(void **state)
+{
+    static const char *const pages[] = {
+        PAGE("queue_acknowledged_total", "counter", "7"), PAGE("queue_dead_lettered_total", "counter", "7"),
+        PAGE("queue_dropped_total", "counter", "7"),      PAGE("queue_expired_total", "counter", "7"),
+        PAGE("queue_lost_total", "counter", "7"),         PAGE("queue_retried_total", "counter", "7")};
+    (void)state;
+    for (size_t i = 0; i < sizeof(pages) / sizeof(pages[0]); i++) {
+        update(0, pages[i]);
+        update(1, pages[i]);
+        assert_string_equal(print(), pages[i]);
+        update(0, "");
+        assert_string_equal(print(), pages[i]);
+        update(1, "");
+    }
+}
+
+static void test_scrub_pass_of_every_core_is_one_pass_of_the_host(void **state)
+{
+    (void)state;
+    update(0, PAGE("scrub_passes_total", "counter", "1"));
+    update(1, PAGE("scrub_passes_total", "counter", "1"));
+    assert_string_equal(print(), PAGE("scrub_passes_total", "counter", "1"));
+}
+
 #define HISTOGRAM(small, all, sum)                                                                           \
     FAMILY("t", "histogram")                                                                                 \
     "flotilla_t_bucket{le=\"1\"} " small "\nflotilla_t_bucket{le=\"+Inf\"} " all "\nflotilla_t_sum " sum     \
@@ -138,6 +164,8 @@ int main(void)
         TEST(test_unknown_value_makes_only_a_sum_unknown),
         TEST(test_counter_keeps_what_a_core_counted_before_it_restarted_or_left),
         TEST(test_series_continues_on_another_core_and_ends_with_the_last),
+        TEST(test_totals_of_a_queue_do_not_grow_when_its_leader_changes_cores),
+        TEST(test_scrub_pass_of_every_core_is_one_pass_of_the_host),
         TEST(test_histograms_are_summed_by_bucket),
         TEST(test_series_of_a_loop_have_one_core_label),
         TEST(test_every_rule_names_a_documented_metric),
