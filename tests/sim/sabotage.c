@@ -136,9 +136,12 @@ static bool causes_pauses(enum sabotage sabotage)
 static double average_seeds_until_caught(const struct suite_options *o, const struct sabotage_test *p,
                                          unsigned tries, char *violation)
 {
+    /* The cores of a host sync their WALs with other code, so that sabotage has further tries with two. */
+    const unsigned all_tries = p->sabotage == SABOTAGE_WAL_NOT_SYNCED ? 2 * tries : tries;
     unsigned sum = 0;
-    for (unsigned t = 0; t < tries; t++) {
+    for (unsigned t = 0; t < all_tries; t++) {
         struct run_options run = {.seed = o->run.seed + t * 100000,
+                                  .cores = t < tries ? 0 : 2,
                                   .faults = p->faults,
                                   .profile = p->profile,
                                   .scenario = p->scenario,
@@ -153,7 +156,7 @@ static double average_seeds_until_caught(const struct suite_options *o, const st
             return 0;
         sum += seeds;
     }
-    return (double)sum / tries;
+    return (double)sum / all_tries;
 }
 
 int suite_sabotage(const struct suite_options *o, unsigned tries, const char *only)

@@ -1,6 +1,7 @@
 /* Implements the group commit of a host's cores (see group_sync.h). */
 #include "node/env/work/group_sync.h"
 #include "node/base/assert.h"
+#include "node/env/sabotage.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include "proto/util/units.h"
@@ -29,6 +30,7 @@ struct group_sync {
     uint64_t deadline_ns;  /* Of the invitations. */
     /* Sets of cores, with one bit for each. */
     uint64_t joined; /* Their writes need the next sync. */
+    uint64_t served; /* The last sync that has begun covers their writes. */
     uint64_t waiting;
     uint64_t invited;
     struct waiter waiters[HOST_CORES_MAX];
@@ -95,7 +97,7 @@ static void lead(struct group_sync *g, struct env *env, struct env_file *file)
 {
     g->has_leader = true;
     await_invited(g);
-    const uint64_t served = g->joined;
+    g->served = g->joined;
     g->joined = 0;
     g->begun++;
     pthread_mutex_unlock(&g->lock);
@@ -111,8 +113,8 @@ static void lead(struct group_sync *g, struct env *env, struct env_file *file)
     }
     g->is_slow = end_ns - start_ns >= g->slow_ns;
     g->deadline_ns = end_ns + min_u64((end_ns - start_ns) / 2, invitation_max_ns);
-    if (g->is_slow && __builtin_popcountll(served | g->waiting | g->joined) > 1)
-        g->invited = served | g->waiting;
+    if (g->is_slow && __builtin_popcountll(g->served | g->waiting | g->joined) > 1)
+        g->invited = g->served | g->waiting;
     release_waiters(g);
     pthread_cond_broadcast(&g->sync_ended);
 }
@@ -131,7 +133,10 @@ int group_sync_commit(struct group_sync *g, struct env *env, uint32_t core, stru
                       uint64_t ticket)
 {
     pthread_mutex_lock(&g->lock);
-    const uint64_t needed = g->begun + 1; /* A sync that is running may have missed the writes. */
+    uint64_t needed = g->begun + 1; /* A sync that is running may have missed the writes. */
+    if (env_sabotaged(env, SABOTAGE_WAL_NOT_SYNCED) && core != GROUP_SYNC_NO_CORE &&
+        (g->served & ~bit_of(core)) != 0)
+        needed--;
     g->joined |= bit_of(core);
     respond(g, core);
     while (g->ended < needed) {

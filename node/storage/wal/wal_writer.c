@@ -135,10 +135,11 @@ static int write_and_sync(const struct wal *w, const struct env_iovec *parts, un
     uint64_t ticket = syncs != NULL ? group_sync_begin(syncs) : 0;
     int status = env_file_write(f->file, parts, n, f->offset + w->writer.frame.position);
 
-    if (status != 0 || env_sabotaged(w->options.env, SABOTAGE_WAL_NOT_SYNCED))
+    if (status != 0)
         return status;
-    return syncs != NULL ? group_sync_commit(syncs, w->options.env, w->options.core, f->file, ticket)
-                         : env_file_sync(f->file);
+    if (syncs != NULL)
+        return group_sync_commit(syncs, w->options.env, w->options.core, f->file, ticket);
+    return env_sabotaged(w->options.env, SABOTAGE_WAL_NOT_SYNCED) ? 0 : env_file_sync(f->file);
 }
 
 static void write_frame(struct env_work *job)
