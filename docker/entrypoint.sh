@@ -46,8 +46,18 @@ if [ "${FLOTILLA_ADVERTISE_HOST:-}" = fqdn ]; then
     export FLOTILLA_ADVERTISE_HOST
 fi
 # Further cores need further ports, which `docker run -p 9092:9092` does not publish. An existing node keeps its number.
-if [[ -z ${FLOTILLA_CORES:-} && ${1:--} == -* ]] && ! uses_host_network && ! compgen -G "${FLOTILLA_DATA_DIR:-}/identity*" >/dev/null &&
-    ! grep -qs '^cores:' "${FLOTILLA_CONFIG:-/dev/null}"; then
+# The variable would override the file, so both the file and the directory must be those that the node will use.
+config=${FLOTILLA_CONFIG:-/dev/null} data=${FLOTILLA_DATA_DIR:-} previous=
+for argument; do
+    [[ $previous != --config && $previous != --data-dir ]] || argument=$previous=$argument
+    case $argument in
+    --config=*) config=${argument#*=} ;;
+    --data-dir=*) data=${argument#*=} ;;
+    esac
+    previous=$argument
+done
+if [[ -z ${FLOTILLA_CORES:-} && ${1:--} =~ ^(-|flotillad$) ]] && ! uses_host_network && ! compgen -G "$data/identity*" >/dev/null &&
+    ! grep -qsE "^([^#]*[ ,{])?[\"']?cores[\"']? *:" "$config"; then
     export FLOTILLA_CORES=1
 fi
 case "${1:-}" in

@@ -492,7 +492,9 @@ endforeach()
 foreach(name container debian_13 dist kubernetes pods three_hosts)
   test(packaging/${name} LONG HEAVY NEEDS ${INSTALLED} COMMAND packaging/test_${name}.sh ${BUILD})
 endforeach()
-test(packaging/dev_image LONG HEAVY NEEDS ${PROGRAMS} COMMAND packaging/test_dev_image.sh ${BUILD})
+foreach(name dev_image mapped_ports)
+  test(packaging/${name} LONG HEAVY NEEDS ${PROGRAMS} COMMAND packaging/test_${name}.sh ${BUILD})
+endforeach()
 test(packaging/release LONG HEAVY NEEDS ${INSTALLED} COMMAND packaging/test_release.sh ${BUILD})
 # These run ninja, cpack or `cmake --install`, which write to the build directory.
 set_tests_properties(packaging/debian packaging/dist packaging/install packaging/release packaging/three_hosts
