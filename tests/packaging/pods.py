@@ -17,6 +17,8 @@ work = Path.cwd()
 PODMAN = (f"podman --root {work}/storage --runroot {work}/run --tmpdir {work}/tmp --runtime runc --cgroup-manager cgroupfs "
           "--events-backend none")
 DOMAIN = "flotilla-nodes.default.svc.cluster.local"
+HOST_IP = "10.78.0.1"
+PARTITIONS = 12
 serials = itertools.count(2)  # Every new pod gets another IP address.
 
 
@@ -38,13 +40,13 @@ class Pod:
         self.process, self.exits = None, []
         run(f"ip netns add {self.id}")
         run(f"ip link add {self.id} up master bridge type veth peer name eth0 netns {self.id}")
-        for command in ("link set lo up", "link set eth0 up", f"address add {self.address}/24 dev eth0"):
+        for command in ("link set lo up", "link set eth0 up", f"address add {self.address}/24 dev eth0", f"route add default via {HOST_IP}"):
             run(f"ip -netns {self.id} {command}")
 
     def variables(self, container):
         image = re.search(r"^ENV (.*)", Path(source, "docker/Dockerfile").read_text(), re.M)[1]
         values = dict(pair.split("=") for pair in image.split())
-        fields = {"status.hostIP": "10.78.0.1", "metadata.labels['apps.kubernetes.io/pod-index']": str(self.index)}
+        fields = {"status.hostIP": HOST_IP, "metadata.labels['apps.kubernetes.io/pod-index']": str(self.index)}
         for entry in container["env"]:
             origin = entry.get("valueFrom", {})
             if reference := origin.get("configMapKeyRef"):
@@ -91,12 +93,13 @@ class Pod:
 class Release:
     """An installed chart, with its keys, volume claims and pods."""
 
-    def __init__(self, founders):
-        self.founders, self.pods, self.records = founders, {}, []
+    def __init__(self, founders, cores):
+        self.founders, self.cores, self.pods, self.records, self.rules = founders, cores, {}, [], None
         self.directory = work / f"release-{founders}"
         self.directory.mkdir()
         guide = Path(source, "docs/how-to/kubernetes.md").read_text().replace("\\\n", "")
-        run(re.search(r"^    (flotilla init .*)", guide, re.M)[1], cwd=self.directory)
+        run(re.search(r"^    (flotilla init .*)", guide, re.M)[1] + f" --san {HOST_IP}", cwd=self.directory)
+        self.admin = self.directory / "flotilla-cluster/admin"
         # Kubernetes gives the files of a Secret to root and to the pod's fsGroup.
         self.secret = self.directory / "flotilla-cluster/node"
         run(f"chown -R 0:10001 {self.secret}")
@@ -108,7 +111,8 @@ class Release:
 
     def upgrade(self, replicas):
         text = run(f"{helm} template flotilla {source}/docker/chart --namespace default --set outside.type=NodePort,zoneLabel=,addressDelaySeconds=0 "
-                   f"--set founders={self.founders},replicas={replicas},settings.memory-bytes=128MiB,settings.offsets-partitions=2")
+                   f"--set founders={self.founders},replicas={replicas},settings.memory-bytes=128MiB,settings.offsets-partitions=2 "
+                   f"--set cores={self.cores},outside.portsPerPod=2")
         self.objects = {d["kind"] + "/" + d["metadata"]["name"]: d for d in yaml.safe_load_all(text) if d}
         self.stateful = self.objects["StatefulSet/flotilla"]["spec"]
         self.delete_pods(*(i for i in self.pods if i >= replicas))
@@ -129,8 +133,17 @@ class Release:
         names = "127.0.0.1 localhost\n" + "".join(f"{p.address} {p.name}.{DOMAIN}\n" for p in self.pods.values())
         with open(work / "hosts", "r+") as hosts:  # Truncating would hide all names for a moment.
             hosts.write(names.ljust(1000, "\n"))
+        self.map_node_ports()
         for pod in self.pods.values():
             pod.keep_running()
+
+    def map_node_ports(self):
+        """Forwards the NodePorts of the Services to their pods, as kube-proxy does."""
+        rules = "".join(f"-A PREROUTING -d {HOST_IP} -p tcp --dport {port['nodePort']} -j DNAT --to {pod.address}:{port['port']}\n"
+                        for pod in self.pods.values() for port in self.objects[f"Service/{pod.name}-outside"]["spec"]["ports"])
+        if rules != self.rules:
+            run("iptables-restore", input=f"*nat\n{rules}COMMIT\n")
+            self.rules = rules
 
     def wait_until(self, description, condition, pending=()):
         deadline = time.monotonic() + 120
@@ -141,11 +154,40 @@ class Release:
             check(time.monotonic() < deadline, "timed out waiting until " + description)
             time.sleep(0.3)
 
-    def tool(self, arguments, **options):
-        bootstrap = ",".join(f"{pod.name}.{DOMAIN}:9192" for pod in self.pods.values())
-        admin = self.directory / "flotilla-cluster/admin"
-        return run(f"env FLOTILLA_CA_FILE={admin}/ca.crt FLOTILLA_USER=admin FLOTILLA_PASSWORD_FILE={admin}/password "
+    def client(self, protocol, is_outside):
+        """Returns the prefix that runs a client on that side, and its bootstrap addresses. Outside, it knows only one port."""
+        if is_outside:
+            return "ip netns exec outside", f"{HOST_IP}:{dict(native=30190, kafka=30090)[protocol]}"
+        return "", ",".join(f"{pod.name}.{DOMAIN}:{dict(native=9192, kafka=9092)[protocol]}" for pod in self.pods.values())
+
+    def tool(self, arguments, is_outside=False, **options):
+        prefix, bootstrap = self.client("native", is_outside)
+        return run(f"{prefix} env FLOTILLA_CA_FILE={self.admin}/ca.crt FLOTILLA_USER=admin FLOTILLA_PASSWORD_FILE={self.admin}/password "
                    f"flotilla {arguments} --bootstrap {bootstrap}", **options)
+
+    def kcat(self, arguments, is_outside, **options):
+        prefix, bootstrap = self.client("kafka", is_outside)
+        return run(f"{prefix} kcat -b {bootstrap} -X security.protocol=SASL_SSL -X sasl.mechanism=SCRAM-SHA-256 -X sasl.username=admin "
+                   f"-X ssl.ca.location={self.admin}/ca.crt -X sasl.password={(self.admin / 'password').read_text()} {arguments}", **options)
+
+    def leading_cores(self):
+        (topic,) = json.loads(self.kcat("-L -J -t orders", True))["topics"]
+        return {partition["leader"] // 100000 for partition in topic["partitions"]}
+
+    def exchange_records(self, step):
+        """Has a native and a Kafka client on each side write to all partitions, and then read all records so far."""
+        for is_outside, (client, command) in itertools.product((False, True), (
+                (self.tool, "produce orders --key-separator ="), (self.kcat, "-P -t orders -K = -X enable.idempotence=true"))):
+            added = [f"{step} {client.__name__} {is_outside} {i}" for i in range(100)]
+            client(command, is_outside, input="".join(f"{i}={record}\n" for i, record in enumerate(added)))
+            self.records += added
+        for is_outside, (client, command) in itertools.product((False, True), (
+                (self.tool, "consume orders --from beginning --exit-at-end --format"), (self.kcat, "-C -t orders -e -q -f"))):
+            read = [line.split(" ", 1) for line in client(command + r" '%p %s\n'", is_outside).splitlines()]
+            check(sorted(record for _, record in read) == sorted(self.records),
+                  f"{step}: {client.__name__}, outside: {is_outside}, read {len(read)} of {len(self.records)} records")
+        writes = {(partition, record.rsplit(" ", 1)[0]) for partition, record in read if record in self.records[-400:]}
+        check(len(writes) == 4 * PARTITIONS, f"{step}: the keys missed a partition")
 
     def ids(self):
         """Returns the node ids in the order of their pods, or None unless the cluster is settled with one node per pod."""
@@ -155,6 +197,7 @@ class Release:
             return None
         nodes = sorted(status["nodes"], key=lambda node: node["host"])
         is_settled = status.get("moving") == status.get("under_replicated") == 0 and all(node["alive"] for node in nodes)
+        is_settled = is_settled and all(node.get("cores") == self.cores for node in nodes)
         has_all = [node["host"] for node in nodes] == [f"flotilla-{i}.{DOMAIN}" for i in sorted(self.pods)]
         return [node["id"] for node in nodes] if is_settled and has_all else None
 
@@ -168,14 +211,19 @@ class Release:
 
         self.wait_until(f"the nodes are {expected_ids} after: {step}", is_settled)
         if not self.records:
-            self.tool(f"topic create orders --partitions 6 --replicas {self.founders}")
-        added = [f"{step} {i}" for i in range(100)]
-        self.tool("produce orders", input="\n".join(added) + "\n")
-        self.records += added
-        read = self.tool(r"consume orders --from beginning --exit-at-end --format '%s\n'").splitlines()
-        check(sorted(read) == sorted(self.records), f"{step}: read {len(read)} of {len(self.records)} records")
-        print(f"{step}: nodes {ids}, {len(read)} records")
+            self.tool(f"topic create orders --partitions {PARTITIONS} --replicas {self.founders}")
+        self.wait_until(f"{self.cores} cores lead partitions after: {step}", lambda: self.leading_cores() == set(range(self.cores)))
+        self.exchange_records(step)
+        print(f"{step}: nodes {ids}, {len(self.records)} records")
         return ids
+
+    def change_cores(self, cores, ids):
+        self.cores = cores
+        self.upgrade(len(ids))
+        for index in reversed(range(len(ids))):
+            self.delete_pods(index)
+            self.wait_until(f"pod {index} is ready with {cores} cores", lambda: self.pods[index].is_ready())
+        self.settle(f"change to {cores} cores", ids)
 
     def grow(self, replicas, expected_ids):
         before = [pod.process for pod in self.pods.values()]
@@ -232,9 +280,12 @@ def from_one(release):
     check(not any(release.claim(0).iterdir()), "the founder has written to its empty volume")
     check(release.settle("the only founder loses its volume while the others are down", ids) == ids, "a pod has changed its id")
 
+    release.change_cores(2, ids)
+    release.change_cores(1, ids)
 
-for founders, scenario in ((3, from_three), (1, from_one)):
-    installed = Release(founders)
+
+for founders, cores, scenario in ((3, 2, from_three), (1, 1, from_one)):
+    installed = Release(founders, cores)
     try:
         scenario(installed)
     except BaseException:

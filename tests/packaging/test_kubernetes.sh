@@ -137,17 +137,48 @@ part_enlarge() {
     [ "$(uids --selector app=flotilla)" = "$all" ] || fail "the new StatefulSet restarted a pod"
 }
 
+admin=flotilla-cluster/admin
+native_client() { command flotilla "${@:2}" --bootstrap "$1" --ca-file $admin/ca.crt --user admin --password-file $admin/password; }
+kafka_client() {
+    timeout 60 kcat -b "$@" -X security.protocol=SASL_SSL -X ssl.ca.location=$admin/ca.crt -X sasl.mechanism=SCRAM-SHA-256 \
+        -X sasl.username=admin -X "sasl.password=$(<$admin/password)"
+}
+
 # The function guide puts the addresses of the lab's hosts into the certificate.
 part_outside() {
-    local hosts=(203.0.113.1{1..3}) admin=flotilla-cluster/admin
+    local hosts=(203.0.113.1{1..3})
     guide 'command flotilla cert renew' 3
     kubectl rollout status deployment/flotilla-rollout --timeout 10m
     eventually is_complete 3
-    [ "$(command flotilla consume orders --exit-at-end --bootstrap "${hosts[0]}:30191" --ca-file $admin/ca.crt --user admin \
-        --password-file $admin/password)" = hello ] || fail "a native client outside"
-    [ "$(kcat -C -e -q -t orders -b "${hosts[1]}:30090" -X security.protocol=SASL_SSL -X ssl.ca.location=$admin/ca.crt \
-        -X sasl.mechanism=SCRAM-SHA-256 -X sasl.username=admin -X "sasl.password=$(<$admin/password)")" = hello ] || fail "a Kafka client outside"
+    [ "$(native_client "${hosts[0]}:30191" consume orders --exit-at-end)" = hello ] || fail "a native client outside"
+    [ "$(kafka_client "${hosts[1]}:30090" -C -e -q -t orders)" = hello ] || fail "a Kafka client outside"
     curl --silent --show-error --fail --cacert $admin/ca.crt "https://${hosts[2]}:30392/readyz"
+}
+
+inside_kcat() { kafka_client flotilla-nodes:9092 "$@"; }
+outside_kcat() { kafka_client 203.0.113.12:31090 "$@"; }
+inside_tool() { eval 'flotilla "$@"'; }
+outside_tool() { native_client 203.0.113.11:31192 "$@"; }
+all_cores_lead() { [ "$(outside_kcat -L -t wide | grep -oP 'leader \K[0-9]+' | sort -u | wc -l)" = 6 ]; }
+
+# The later parts run with two cores.
+part_cores() {
+    local side
+    change --wait --timeout 10m --set cores=2,outside.portsPerPod=2,outside.nodePorts.clients=31190,outside.nodePorts.kafka=31090
+    eventually is_complete 3
+    eventually eval '[ "$(outside_kcat -L | grep -c "^  broker ")" = 6 ]'
+    tool topic create wide --partitions 6
+    eventually all_cores_lead
+    for side in inside outside; do
+        seq -f "%g=$side-native" 100 | ${side}_tool produce wide --key-separator =
+        seq -f "%g=$side-kafka" 100 | ${side}_kcat -P -t wide -K = -X enable.idempotence=true
+    done
+    for side in inside outside; do
+        ${side}_tool consume wide --from beginning --exit-at-end --format '%p %s\n' </dev/null | sort >native
+        ${side}_kcat -C -t wide -e -q -f '%p %s\n' | sort | cmp - native || fail "the clients $side read different records"
+        [ "$(wc -l <native) $(uniq native | wc -l)" = "400 24" ] || fail "the clients $side did not read all clients' records in all partitions"
+    done
+    fails_with 'the pods run 2 cores' helm upgrade flotilla docker/chart --reuse-values --set cores=0,outside.portsPerPod=1
 }
 
 # The last pod gets its leaderships back after the rollout is complete.
@@ -223,7 +254,7 @@ show_state() {
 trap '[ $? -eq 0 ] || show_state' EXIT
 parts=("${@:2}")
 [ $# -gt 1 ] || parts=(install zones mistakes pod_down scaled_without_helm grow_and_shrink backup lost_majority restarted_survivor
-    repair outside traffic enlarge dead_host)
+    repair outside cores traffic enlarge dead_host)
 for part in "${parts[@]}"; do
     echo "$(date +%T) == $part"
     "part_$part"

@@ -36,6 +36,14 @@
 {{- if gt (int .Values.cores) $limit }}
 {{- fail (printf "clients outside Kubernetes need a port for each core: raise outside.portsPerPod to %d" (int .Values.cores)) }}
 {{- end }}
+{{- /* Without its own port, a running core would advertise that of another pod until it has left. */}}
+{{- range lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name | dig "spec" "template" "spec" "containers" list }}
+{{- range .env }}
+{{- if and (eq .name "FLOTILLA_CORES") (gt (int .value) $limit) }}
+{{- fail (printf "the pods run %s cores, and clients outside Kubernetes need a port for each: set outside.portsPerPod to %s, or first lower cores" .value .value) }}
+{{- end }}
+{{- end }}
+{{- end }}
 {{- .Values.cores | default (min $limit (include "flotilla.suitableCores" .)) }}
 {{- end }}
 
