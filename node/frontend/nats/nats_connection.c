@@ -98,6 +98,7 @@ static void on_ping_timer(struct env_timer *timer)
 
 static void send_pong(struct nats_connection *c)
 {
+    nats_end_withdrawn(c);
     nats_send_text(c, "PONG\r\n");
     nats_info_start_updates(c);
 }
@@ -108,11 +109,13 @@ static void on_interest_known(struct subject_wait *wait)
     nats_connection_end_wait(wait->data, NATS_WAIT_INTEREST);
 }
 
-/* Clients flush with PING, and then expect their subscriptions to get what any other client publishes. */
+/* Clients flush with PING, and then expect their subscriptions to get what any other client publishes. They
+ * drain with UNSUB and PING, and expect all earlier messages before PONG. */
 static void handle_ping(struct nats_connection *c)
 {
     c->interest_wait = (struct subject_wait){.data = c, .cb = on_interest_known};
-    if (c->has_new_subscriptions && subject_wait_for_interest(c->base.server->service, &c->interest_wait))
+    if ((c->has_new_subscriptions || !list_empty(&c->withdrawn)) &&
+        subject_wait_for_interest(c->base.server->service, &c->interest_wait))
         nats_connection_begin_wait(c, NATS_WAIT_INTEREST);
     else
         send_pong(c);
@@ -232,6 +235,7 @@ static void open(struct connection *base)
     c->frontend = s->frontends[LISTENER_NATS].state;
     c->options = (struct nats_options){.verbose = true, .pedantic = true, .echo = true};
     list_init(&c->informed_node);
+    list_init(&c->withdrawn);
     frame_reader_init(&base->input, &s->pool, find_end, NATS_OPERATION_MAX_BYTES);
     env_timer_start(s->env, &base->timer, HANDSHAKE_TIMEOUT_MS * NS_PER_MS, on_handshake_timeout);
 }

@@ -42,7 +42,8 @@ struct nats_connection {
     struct nats_options options;
     struct jetstream_client *jetstream;      /* NULL in the state CONNECTION_NEW. */
     struct nats_subscription *subscriptions; /* Hash table by sid. */
-    bool has_new_subscriptions;              /* True if the client has subscribed since its last PING. */
+    struct list withdrawn;      /* Those that wait for the messages that were on their way at UNSUB. */
+    bool has_new_subscriptions; /* True if the client has subscribed since its last PING. */
 
     unsigned waits; /* Bits of enum nats_wait. */
     struct discovery metadata_wait;
@@ -100,6 +101,8 @@ bool nats_may_route(struct nats_connection *c);
 void nats_publish(struct nats_connection *c, const struct nats_operation *op);
 void nats_subscribe(struct nats_connection *c, const struct nats_operation *op);
 void nats_unsubscribe(struct nats_connection *c, const struct nats_operation *op);
+/* Ends the subscriptions that have had their UNSUB. */
+void nats_end_withdrawn(struct nats_connection *c);
 void nats_unsubscribe_all(struct nats_connection *c);
 /* Delivers the message to one matching subscription of this connection, if there is one. */
 void nats_deliver_to_self(struct nats_connection *c, const struct subject_message *message);

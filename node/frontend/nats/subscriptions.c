@@ -15,6 +15,8 @@ struct nats_subscription {
     uint64_t delivered;
     uint64_t limit;      /* The subscription ends when `delivered` reaches this. */
     const char *pattern; /* Stored after `sid`. */
+    struct list withdrawn_node;
+    struct subject_wait withdrawal;
     UT_hash_handle hh;
     char sid[];
 };
@@ -29,9 +31,39 @@ static struct nats_subscription *find(const struct nats_connection *c, const cha
 static void destroy(struct nats_connection *c, struct nats_subscription *s)
 {
     subject_unsubscribe(s->subscription);
+    subject_wait_cancel(&s->withdrawal);
+    list_remove(&s->withdrawn_node);
     HASH_DEL(c->subscriptions, s);
     fair_hold_close(&s->memory);
     free(s);
+}
+
+static bool is_withdrawn(const struct nats_subscription *s)
+{
+    return !list_empty(&s->withdrawn_node);
+}
+
+static void on_withdrawal_known(struct subject_wait *wait)
+{
+    struct nats_subscription *s = wait->data;
+    destroy(s->connection, s);
+}
+
+/* A client that drains still takes the messages that are on their way from other nodes. */
+static void withdraw(struct nats_connection *c, struct nats_subscription *s)
+{
+    s->withdrawal = (struct subject_wait){.data = s, .cb = on_withdrawal_known};
+    if (subject_withdraw(s->subscription) &&
+        subject_wait_for_interest(c->base.server->service, &s->withdrawal))
+        list_push(&c->withdrawn, &s->withdrawn_node);
+    else
+        destroy(c, s);
+}
+
+void nats_end_withdrawn(struct nats_connection *c)
+{
+    while (!list_empty(&c->withdrawn))
+        destroy(c, LIST_ITEM(list_first(&c->withdrawn), struct nats_subscription, withdrawn_node));
 }
 
 static void deliver(void *data, const struct subject_message *message)
@@ -66,6 +98,7 @@ static int create(struct nats_connection *c, const struct nats_operation *op)
     s->memory = memory;
     s->connection = c;
     s->limit = UINT64_MAX;
+    list_init(&s->withdrawn_node);
     memcpy(s->sid, op->sid, sid_size);
     s->pattern = strcpy(s->sid + sid_size, op->subject);
     const struct subject_subscription_options options = {.pattern = op->subject,
@@ -92,8 +125,15 @@ void nats_subscribe(struct nats_connection *c, const struct nats_operation *op)
         nats_reject(c, "a subscription id may have at most %d bytes", SID_MAX);
         return;
     }
+    struct nats_subscription *previous = find(c, op->sid);
+    if (previous != NULL && is_withdrawn(previous))
+        destroy(c, previous);
     /* A client that subscribes while it reconnects may send the same SUB twice. */
     int rv = find(c, op->sid) != NULL ? 0 : create(c, op);
+    if (rv == ERR_OVERLOADED || rv == ERR_TOO_LARGE) { /* The client counts the withdrawn ones as free. */
+        nats_end_withdrawn(c);
+        rv = create(c, op);
+    }
     if (rv == 0)
         nats_acknowledge(c);
     else if (rv == ERR_OVERLOADED)
@@ -115,10 +155,14 @@ void nats_subscribe(struct nats_connection *c, const struct nats_operation *op)
 void nats_unsubscribe(struct nats_connection *c, const struct nats_operation *op)
 {
     struct nats_subscription *s = find(c, op->sid);
-    if (s != NULL && s->delivered >= op->count)
-        destroy(c, s);
-    else if (s != NULL)
-        s->limit = op->count;
+    if (s != NULL && !is_withdrawn(s)) {
+        if (op->count == 0)
+            withdraw(c, s);
+        else if (s->delivered >= op->count)
+            destroy(c, s);
+        else
+            s->limit = op->count;
+    }
     nats_acknowledge(c);
 }
 
@@ -131,7 +175,7 @@ void nats_unsubscribe_all(struct nats_connection *c)
 void nats_deliver_to_self(struct nats_connection *c, const struct subject_message *message)
 {
     struct nats_subscription *s = c->subscriptions;
-    while (s != NULL && !subject_matches(s->pattern, message->subject))
+    while (s != NULL && (is_withdrawn(s) || !subject_matches(s->pattern, message->subject)))
         s = s->hh.next;
     if (s != NULL)
         deliver(s, message);

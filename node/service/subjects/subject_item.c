@@ -9,7 +9,7 @@ bool subject_envelope_is_valid(const struct subject_envelope *e)
     return subject_literal_is_valid(e->address) &&
            (m->subject == e->address || subject_literal_is_valid(m->subject)) &&
            (m->reply == NULL || subject_pattern_is_valid(m->reply)) && m->headers_size <= m->size &&
-           (e->queue == NULL || strlen(e->queue) < ACL_SCOPED_NAME_SIZE) &&
+           (e->queue == NULL || strlen(e->queue) < ACL_SCOPED_NAME_SIZE) && e->hops <= SUBJECT_HOPS_MAX &&
            (e->groups_size == 0 || e->groups[e->groups_size - 1] == '\0');
 }
 
@@ -51,9 +51,12 @@ void subject_item_encode(struct bytes *out, const struct subject_item *item)
         break;
     case SUBJECT_ITEM_MESSAGE:
     case SUBJECT_ITEM_PUSHED_MESSAGE:
+    case SUBJECT_ITEM_REROUTED_MESSAGE:
         put_envelope(out, &item->envelope);
-        if (item->type == SUBJECT_ITEM_PUSHED_MESSAGE)
-            put_string(out, item->envelope.queue);
+        if (item->type != SUBJECT_ITEM_MESSAGE)
+            put_string(out, item->envelope.queue != NULL ? item->envelope.queue : "");
+        if (item->type == SUBJECT_ITEM_REROUTED_MESSAGE)
+            bytes_put_u8(out, item->envelope.hops);
         break;
     case SUBJECT_ITEM_SYNC:
     case SUBJECT_ITEM_SYNCED:
@@ -100,8 +103,12 @@ bool subject_item_decode(struct reader *r, struct subject_item *item)
         return !r->failed && interest_key_is_valid(&item->interest.key);
     case SUBJECT_ITEM_MESSAGE:
     case SUBJECT_ITEM_PUSHED_MESSAGE:
+    case SUBJECT_ITEM_REROUTED_MESSAGE:
         read_envelope(r, &item->envelope);
-        item->envelope.queue = item->type == SUBJECT_ITEM_PUSHED_MESSAGE ? read_string(r, "") : NULL;
+        item->envelope.queue = item->type == SUBJECT_ITEM_MESSAGE
+                                   ? NULL
+                                   : read_string(r, item->type == SUBJECT_ITEM_PUSHED_MESSAGE ? "" : NULL);
+        item->envelope.hops = item->type == SUBJECT_ITEM_REROUTED_MESSAGE ? reader_u8(r) : 0;
         return !r->failed && subject_envelope_is_valid(&item->envelope);
     case SUBJECT_ITEM_SYNC:
     case SUBJECT_ITEM_SYNCED:

@@ -6,6 +6,8 @@
 
 #include "node/service/subjects/interest.h"
 
+enum { SUBJECT_HOPS_MAX = 8 }; /* Even, so that the last hop leads to a member. */
+
 /* A message, and the subscriptions that get it. */
 struct subject_envelope {
     const char *address; /* The subject that patterns must match. It differs from the message's only in
@@ -17,6 +19,9 @@ struct subject_envelope {
     size_t groups_size;
     const char
         *queue; /* For a pushed message, the queue that a receiver must be allowed to read; else NULL. */
+    /* The links that the message has crossed before this one. If not 0, only `groups` get it. If odd, it is
+     * returning to the publisher's node. */
+    uint8_t hops;
 };
 
 /* These numbers are part of the wire format. */
@@ -25,9 +30,10 @@ enum subject_item_type {
     SUBJECT_ITEM_MESSAGE,
     SUBJECT_ITEM_SYNC,
     SUBJECT_ITEM_SYNCED,
-    SUBJECT_ITEM_FULL_INTEREST,   /* An interest whose subscriptions are all full. */
-    SUBJECT_ITEM_PUSHED_MESSAGE,  /* A message with a `queue`. */
-    SUBJECT_ITEM_LAGGING_INTEREST /* Only between the cores of a host, which have the same version. */
+    SUBJECT_ITEM_FULL_INTEREST,    /* An interest whose subscriptions are all full. */
+    SUBJECT_ITEM_PUSHED_MESSAGE,   /* A message with a `queue`. */
+    SUBJECT_ITEM_LAGGING_INTEREST, /* Only between the cores of a host, which have the same version. */
+    SUBJECT_ITEM_REROUTED_MESSAGE  /* A message with `hops`. */
 };
 
 struct subject_item {

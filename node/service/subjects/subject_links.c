@@ -43,7 +43,7 @@ struct subject_links {
     void *data;
     struct rpc_channel *channel;
     struct list all, selected;
-    uint64_t version;              /* The number of announcements. */
+    uint64_t version;              /* Rises with each announcement. */
     bool has_met_congestion;       /* A message has joined a long backlog since the last wait for space. */
     struct list waits[WAIT_KINDS]; /* Oldest first. */
     struct env_task check_waits;
@@ -122,6 +122,11 @@ void subject_links_announce(struct subject_links *links, const struct interest *
         send_interest(LIST_ITEM(node, struct subject_link, node), interest);
 }
 
+void subject_links_outdate(struct subject_links *links)
+{
+    links->version++;
+}
+
 void subject_link_report_lag(struct subject_link *link, const struct interest *interest, bool lags)
 {
     send_item(link, &(struct subject_item){SUBJECT_ITEM_LAGGING_INTEREST, .interest = {interest->key, lags}});
@@ -146,11 +151,11 @@ static void forward(struct subject_link *link, const struct subject_envelope *e)
         return;
     }
     links->forwarded++;
-    const struct subject_envelope copy = {e->address, e->message, (const char *)link->groups.data,
-                                          link->groups.size, e->queue};
+    const struct subject_envelope copy = {e->address,        e->message, (const char *)link->groups.data,
+                                          link->groups.size, e->queue,   e->hops};
+    enum subject_item_type type = e->queue != NULL ? SUBJECT_ITEM_PUSHED_MESSAGE : SUBJECT_ITEM_MESSAGE;
     send_item(link,
-              &(struct subject_item){e->queue != NULL ? SUBJECT_ITEM_PUSHED_MESSAGE : SUBJECT_ITEM_MESSAGE,
-                                     .envelope = copy});
+              &(struct subject_item){e->hops > 0 ? SUBJECT_ITEM_REROUTED_MESSAGE : type, .envelope = copy});
 }
 
 bool subject_links_forward(struct subject_links *links, const struct subject_envelope *e)
@@ -327,6 +332,7 @@ static void on_item(struct subject_link *link, const struct subject_item *item)
         break;
     case SUBJECT_ITEM_MESSAGE:
     case SUBJECT_ITEM_PUSHED_MESSAGE:
+    case SUBJECT_ITEM_REROUTED_MESSAGE:
         link->links->received(link->links->data, link, &item->envelope);
         break;
     case SUBJECT_ITEM_SYNC:

@@ -19,6 +19,8 @@ void subject_links_destroy(struct subject_links *links);
 
 /* Sends the present count of a local interest to all peers. */
 void subject_links_announce(struct subject_links *links, const struct interest *interest);
+/* Makes the next wait for interest need a new response from every peer, as an announcement does. */
+void subject_links_outdate(struct subject_links *links);
 
 /* Selects the peer for the next subject_links_forward and, unless `group` is empty, to serve that queue
  * group. Groups must be selected in the order of strcmp. */

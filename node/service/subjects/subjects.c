@@ -19,6 +19,11 @@ static bool is_in_group(const struct interest *interest)
     return interest->key.group[0] != '\0';
 }
 
+static bool is_withdrawn(const struct subjects *subjects, const struct interest *interest)
+{
+    return interest->set == &subjects->withdrawn;
+}
+
 /* ---- subscriptions that are full ---- */
 
 static void change_full_count(struct subjects *subjects, struct interest *interest, int change)
@@ -36,7 +41,7 @@ static bool is_full(struct subject_subscription *subscription)
 {
     struct subjects *subjects = subscription->session->service->subjects;
     if (list_empty(&subscription->full_node) && subscription->is_full != NULL &&
-        subscription->is_full(subscription->data)) {
+        !is_withdrawn(subjects, subscription->interest) && subscription->is_full(subscription->data)) {
         list_push(&subjects->full, &subscription->full_node);
         change_full_count(subjects, subscription->interest, 1);
     }
@@ -125,23 +130,46 @@ int subject_subscribe(const struct session *session, const struct subject_subscr
     return 0;
 }
 
+static void leave_interest(struct subjects *subjects, struct subject_subscription *subscription)
+{
+    struct interest *interest = subscription->interest;
+    list_remove(&subscription->node);
+    interest->full_count -= !list_empty(&subscription->full_node);
+    list_remove(&subscription->full_node);
+    interest->count--;
+    if (!is_withdrawn(subjects, interest)) {
+        if (interest->count == interest->full_count || is_in_group(interest))
+            subject_links_announce(subjects->links, interest);
+        audiences_note_interest(subjects, interest, true);
+    }
+    if (interest->count == 0)
+        interest_remove(interest);
+}
+
+bool subject_withdraw(struct subject_subscription *subscription)
+{
+    struct subjects *subjects = subscription->session->service->subjects;
+    ASSERT(!is_withdrawn(subjects, subscription->interest));
+    struct interest *withdrawn = interest_obtain(&subjects->withdrawn, &subscription->interest->key);
+    if (withdrawn == NULL)
+        return false;
+    subject_links_outdate(subjects->links); /* Also if the interest stays, and the peers need no update. */
+    leave_interest(subjects, subscription);
+    subscription->interest = withdrawn;
+    list_push(&withdrawn->subscriptions, &subscription->node);
+    withdrawn->count++;
+    return true;
+}
+
 void subject_unsubscribe(struct subject_subscription *subscription)
 {
     struct subjects *subjects = subscription->session->service->subjects;
-    struct interest *interest = subscription->interest;
-    list_remove(&subscription->node);
+    leave_interest(subjects, subscription);
     list_remove(&subscription->selection);
-    interest->full_count -= !list_empty(&subscription->full_node);
-    list_remove(&subscription->full_node);
     overlaps_remove(&subjects->overlaps, &subscription->claim);
     fair_hold_close(&subscription->hold);
     free(subscription);
     subjects->subscriptions--;
-    if (--interest->count == interest->full_count || is_in_group(interest))
-        subject_links_announce(subjects->links, interest);
-    audiences_note_interest(subjects, interest, true);
-    if (interest->count == 0)
-        interest_remove(interest);
 }
 
 /* ---- routing ---- */
@@ -150,7 +178,7 @@ struct route {
     struct subjects *subjects;
     struct subject_envelope envelope;
     const struct session *publisher; /* NULL unless it is a client of this node. */
-    struct subject_link *from;       /* Not NULL for a message from a peer, which is never forwarded again. */
+    struct subject_link *from;       /* Not NULL for a message from a peer. */
     size_t candidate_count;
     struct list receivers;
 };
@@ -160,9 +188,18 @@ static bool is_pushed(const struct route *r)
     return r->envelope.queue != NULL;
 }
 
+/* Returns true if this is the publisher's node, which alone selects among the nodes. The message then cannot
+ * overtake the interest in its reply. */
+static bool is_at_origin(const struct route *r)
+{
+    return r->from == NULL || r->envelope.hops % 2 == 1;
+}
+
+/* A returned message does not name its session, so it could be that of any subscription here. */
 static bool accepts(const struct route *r, const struct subject_subscription *subscription)
 {
-    return !subscription->skips_own_session || subscription->session != r->publisher;
+    return !subscription->skips_own_session ||
+           (r->from == NULL ? subscription->session != r->publisher : !is_at_origin(r));
 }
 
 static void add_candidate(struct route *r, struct interest *interest)
@@ -187,7 +224,7 @@ static void on_match(void *data, struct subject_trie_entry *entry)
     struct route *r = data;
     struct interest *interest = container_of(entry, struct interest, entry);
     struct subject_link *link = interest->set->link;
-    if ((link != NULL && r->from != NULL) ||
+    if ((link != NULL && !is_at_origin(r)) || (r->envelope.hops > 0 && !is_in_group(interest)) ||
         !subject_is_readable(r->subjects->service, &interest->key, r->envelope.address) ||
         (is_pushed(r) && !subject_queue_is_readable(r->subjects->service, &interest->key, r->envelope.queue)))
         return;
@@ -216,27 +253,32 @@ static struct subject_subscription *next_member(const struct route *r, const str
     return NULL;
 }
 
-enum rank { RANK_NONE, RANK_STALLED_PEER, RANK_PEER, RANK_HOST };
+enum rank { RANK_NONE, RANK_WITHDRAWN, RANK_STALLED_PEER, RANK_PEER, RANK_HOST };
 
 /* A client cannot choose its core, so all cores of the host rank alike. One node sends all messages of a push
  * consumer, so it must not prefer its own members. */
 static enum rank rank_of(const struct route *r, struct interest *interest)
 {
+    if (interest->set->link == NULL && next_member(r, interest) == NULL)
+        return RANK_NONE;
+    if (is_withdrawn(r->subjects, interest))
+        return RANK_WITHDRAWN;
     if (is_pushed(r))
         return subjects_interest_is_full(interest) ? RANK_STALLED_PEER : RANK_PEER;
     if (interest->set->link == NULL)
-        return next_member(r, interest) != NULL ? RANK_HOST : RANK_NONE;
+        return RANK_HOST;
     if (subject_link_is_stalled(interest->set->link))
         return RANK_STALLED_PEER;
     return subject_link_is_sibling(interest->set->link) ? RANK_HOST : RANK_PEER;
 }
 
 /* Selects one member of a queue group. The interests of the highest rank take turns in proportion to their
- * members (smooth weighted round robin), and so do the members of one interest. */
-static void select_member(struct route *r, struct interest *const *candidates, size_t count)
+ * members (smooth weighted round robin), and so do the members of one interest. Returns false if there is
+ * none. */
+static bool select_member(struct route *r, struct interest *const *candidates, size_t count)
 {
     struct interest *chosen = NULL;
-    enum rank best = RANK_STALLED_PEER;
+    enum rank best = RANK_WITHDRAWN;
     int64_t members = 0;
     for (size_t i = 0; i < count; i++) {
         enum rank rank = rank_of(r, candidates[i]);
@@ -251,27 +293,29 @@ static void select_member(struct route *r, struct interest *const *candidates, s
             chosen = candidates[i];
     }
     if (chosen == NULL)
-        return;
+        return false;
     chosen->credit -= members;
     if (chosen->set->link != NULL) {
         select_peer(r, chosen);
-        return;
+        return true;
     }
     struct subject_subscription *member = next_member(r, chosen);
     list_remove(&member->node);
     list_push(&chosen->subscriptions, &member->node);
     list_push(&r->receivers, &member->selection);
+    return true;
 }
 
-/* Skips the envelope's groups that sort before `group`. Returns true if that one is next. */
-static bool advance_to_group(struct subject_envelope *e, const char *group)
+/* Handles a peer's message for a queue group that has no member for it. The peer gets this node's withdrawal
+ * first, so it selects another node. */
+static void return_to_origin(struct route *r, const char *group)
 {
-    while (e->groups_size > 0 && strcmp(e->groups, group) < 0) {
-        size_t size = strlen(e->groups) + 1;
-        e->groups += size;
-        e->groups_size -= size;
+    if (is_at_origin(r) || r->envelope.hops == SUBJECT_HOPS_MAX) {
+        r->subjects->abandoned++;
+        return;
     }
-    return e->groups_size > 0 && strcmp(e->groups, group) == 0;
+    r->subjects->returned++;
+    subject_link_select(r->from, group);
 }
 
 static int compare_groups(const void *a, const void *b)
@@ -280,19 +324,43 @@ static int compare_groups(const void *a, const void *b)
     return strcmp((*x)->key.group, (*y)->key.group);
 }
 
+/* Returns the position after the candidates of `group`, which begin at `first` if there are any. */
+static size_t find_group_end(const struct route *r, size_t first, const char *group)
+{
+    while (first < r->candidate_count && strcmp(r->subjects->candidates[first]->key.group, group) == 0)
+        first++;
+    return first;
+}
+
+/* Serves the groups that a peer's message names. */
+static void select_named_members(struct route *r)
+{
+    struct interest **candidates = r->subjects->candidates;
+    size_t first = 0;
+    for (size_t at = 0; at < r->envelope.groups_size; at += strlen(r->envelope.groups + at) + 1) {
+        const char *group = r->envelope.groups + at;
+        while (first < r->candidate_count && strcmp(candidates[first]->key.group, group) < 0)
+            first++;
+        size_t end = find_group_end(r, first, group);
+        if (end == first || !select_member(r, candidates + first, end - first))
+            return_to_origin(r, group);
+        first = end;
+    }
+}
+
 /* As in NATS, the name alone identifies a queue group, whatever the patterns of its members. */
 static void select_members(struct route *r)
 {
     struct interest **candidates = r->subjects->candidates;
     if (r->candidate_count > 1)
         qsort(candidates, r->candidate_count, sizeof candidates[0], compare_groups);
+    if (r->from != NULL && !env_sabotaged(r->subjects->service->env, SABOTAGE_GROUP_SERVED_TWICE)) {
+        select_named_members(r);
+        return;
+    }
     for (size_t first = 0, end = 0; first < r->candidate_count; first = end) {
-        const char *group = candidates[first]->key.group;
-        while (end < r->candidate_count && strcmp(candidates[end]->key.group, group) == 0)
-            end++;
-        if (r->from == NULL || advance_to_group(&r->envelope, group) ||
-            env_sabotaged(r->subjects->service->env, SABOTAGE_GROUP_SERVED_TWICE))
-            select_member(r, candidates + first, end - first);
+        end = find_group_end(r, first, candidates[first]->key.group);
+        select_member(r, candidates + first, end - first);
     }
 }
 
@@ -339,7 +407,11 @@ static bool route_message(struct route *r)
     ASSERT(!subjects->is_delivering);
     list_init(&r->receivers);
     subject_trie_match(&subjects->trie, r->envelope.address, on_match, r);
+    if (r->from != NULL && subjects->withdrawn.table != NULL)
+        subject_trie_match(&subjects->withdrawn_trie, r->envelope.address, on_match, r);
     select_members(r);
+    if (r->from != NULL)
+        r->envelope.hops++; /* It now describes the copies. */
     bool is_routed = subject_links_forward(subjects->links, &r->envelope) || !list_empty(&r->receivers);
     subjects->unrouted += !is_routed;
     subjects->is_delivering = true;
@@ -460,6 +532,7 @@ void subjects_open(struct service *s)
     subjects->service = s;
     list_init(&subjects->full);
     subjects->local.trie = &subjects->trie;
+    subjects->withdrawn.trie = &subjects->withdrawn_trie;
     subjects->local.reservations = inbox_reservations_create(s->env);
     subjects->links = subject_links_create(s, &subjects->local, on_received, subjects);
     metrics_add_gauge(s->metrics, &m[0], "flotilla_subject_subscriptions",
@@ -475,6 +548,12 @@ void subjects_open(struct service *s)
     metrics_add_counter(s->metrics, &m[5], "flotilla_subject_over_quota_total",
                         "Subject messages that a subscription missed because of its fetch quota.", "",
                         &subjects->over_quota);
+    metrics_add_counter(s->metrics, &m[6], "flotilla_subject_group_returned_total",
+                        "Messages for a queue group that were returned to select another member.", "",
+                        &subjects->returned);
+    metrics_add_counter(s->metrics, &m[7], "flotilla_subject_group_abandoned_total",
+                        "Messages for a queue group that were lost because its members had left.", "",
+                        &subjects->abandoned);
 }
 
 void subjects_close(struct service *s)

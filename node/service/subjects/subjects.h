@@ -3,7 +3,10 @@
  * A subject consists of tokens that dots separate. In a pattern, the token `*` matches one token, and a final
  * `>` matches one or more. Each node tells the others its patterns, and sends a message only to the nodes
  * that want it. A subscriber gets the messages of one publisher in order. A subscription reaches another node
- * before any message that its own node publishes later, so a reply always finds the inbox of its request. */
+ * before any message that its own node publishes later, so a reply always finds the inbox of its request.
+ *
+ * A node returns a message for a queue group whose last member there has left, and the publisher's node
+ * selects another. Only such a message can arrive after later ones. */
 #ifndef SERVICE_SUBJECTS_SUBJECTS_H
 #define SERVICE_SUBJECTS_SUBJECTS_H
 
@@ -51,6 +54,10 @@ struct subject_subscription_options {
 int subject_subscribe(const struct session *session, const struct subject_subscription_options *options,
                       struct subject_subscription **subscription);
 void subject_unsubscribe(struct subject_subscription *subscription);
+/* Starts to end a subscription. It then gets only the messages that other nodes sent before they knew, which
+ * have all arrived at the end of a subject_wait_for_interest. Returns false, and changes nothing, if too many
+ * are ending. subject_unsubscribe must follow in either case. */
+bool subject_withdraw(struct subject_subscription *subscription);
 /* Reports that the session's subscriptions are no longer full. */
 void subject_resume(const struct session *session);
 

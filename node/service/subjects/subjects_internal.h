@@ -26,6 +26,8 @@ struct subjects {
     struct service *service;
     struct subject_trie trie; /* The interests of all nodes. */
     struct interest_set local;
+    struct subject_trie withdrawn_trie;
+    struct interest_set withdrawn; /* See subject_withdraw. The peers do not know these. */
     struct subject_links *links;
     struct audiences *audiences; /* NULL without an observer. */
     struct list full;            /* The subscriptions that wait for subject_resume. */
@@ -36,8 +38,8 @@ struct subjects {
     struct interest **candidates; /* The interests in queue groups that match the current message. */
     size_t candidates_capacity;
     struct traffic published;
-    uint64_t delivered, unrouted, over_quota;
-    struct metric metrics[6];
+    uint64_t delivered, unrouted, over_quota, returned, abandoned;
+    struct metric metrics[8];
 };
 
 /* Sends the node's own message. Returns false if it is invalid or has no receiver. */

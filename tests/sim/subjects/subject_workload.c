@@ -46,7 +46,8 @@ struct subject_workload {
     struct node_client clients[CLUSTER_MAX_NODES];
     struct message *messages;
     uint32_t count, capacity;
-    bool has_ended, is_settled;
+    bool has_ended, has_converged, is_settled;
+    struct node_client *departed; /* The node whose members of queue groups have left in this round. */
     uint32_t round_start;
     uint64_t next_round_ns;
     unsigned char body[LARGE_BYTES];
@@ -68,7 +69,7 @@ static void on_message(void *data, const struct subject_message *received)
         (s->pattern->subjects >> m->subject & 1) == 0)
         history_fail(w->history, "subject message %u is corrupt or does not match %s", index,
                      s->pattern->text);
-    if (index < s->next[m->publisher])
+    if (s->group == 0 && index < s->next[m->publisher]) /* A returned message arrives late. */
         history_fail(w->history, "subject message %u arrived twice or out of order", index);
     if (s->group != 0 && (m->served_groups >> s->group & 1) != 0)
         history_fail(w->history, "subject message %u reached two members of a queue group", index);
@@ -85,15 +86,20 @@ static void unsubscribe(struct subscriber *s)
     s->subscription = NULL;
 }
 
+static void subscribe(struct node_client *c, struct subscriber *s)
+{
+    const struct subject_subscription_options options = {s->pattern->text, groups[s->group], .data = s,
+                                                         .deliver = on_message};
+    int rv = subject_subscribe(&c->session, &options, &s->subscription);
+    ASSERT(rv == 0);
+}
+
 static void resubscribe(struct subject_workload *w, struct node_client *c, struct subscriber *s)
 {
     unsubscribe(s);
     *s = (struct subscriber){.workload = w, .group = draw(w, 1 + GROUPS)};
     s->pattern = &patterns[draw(w, sizeof patterns / sizeof patterns[0])];
-    const struct subject_subscription_options options = {s->pattern->text, groups[s->group], .data = s,
-                                                         .deliver = on_message};
-    int rv = subject_subscribe(&c->session, &options, &s->subscription);
-    ASSERT(rv == 0);
+    subscribe(c, s);
 }
 
 static void publish(struct subject_workload *w, unsigned node, unsigned subject, size_t size)
@@ -177,17 +183,19 @@ static bool knows_all_interests(const struct subject_workload *w, unsigned node)
                                        "flotilla_subject_peer_interests") == expected;
 }
 
-bool subject_workload_is_settled(struct subject_workload *w, char *why, size_t why_size)
+static void start_round(struct subject_workload *w)
 {
-    if (w == NULL || w->is_settled)
-        return true;
-    if (sim_now_ns(w->cluster->sim) >= w->next_round_ns) {
-        w->next_round_ns = sim_now_ns(w->cluster->sim) + ROUND_MS * NS_PER_MS;
-        w->round_start = w->count;
-        for (unsigned node = 0; node < CLUSTER_MAX_NODES; node++)
-            for (unsigned subject = 0; is_active(w, node) && subject < SUBJECTS; subject++)
-                publish(w, node, subject, sizeof(uint32_t));
-    }
+    w->next_round_ns = sim_now_ns(w->cluster->sim) + ROUND_MS * NS_PER_MS;
+    w->round_start = w->count;
+    for (unsigned node = 0; node < CLUSTER_MAX_NODES; node++)
+        for (unsigned subject = 0; is_active(w, node) && subject < SUBJECTS; subject++)
+            publish(w, node, subject, sizeof(uint32_t));
+}
+
+static bool has_converged(struct subject_workload *w, char *why, size_t why_size)
+{
+    if (sim_now_ns(w->cluster->sim) >= w->next_round_ns)
+        start_round(w);
     for (uint32_t i = w->round_start; i < w->count; i++) {
         const struct message *m = &w->messages[i];
         unsigned receivers = count_receivers(w, m->subject);
@@ -204,8 +212,62 @@ bool subject_workload_is_settled(struct subject_workload *w, char *why, size_t w
             return false;
         }
     }
-    w->is_settled = true;
     return true;
+}
+
+/* Starts a round, and ends the first active node's memberships while its messages are on their way. */
+static void start_departure(struct subject_workload *w)
+{
+    start_round(w);
+    for (unsigned node = 0; node < CLUSTER_MAX_NODES && w->departed == NULL; node++)
+        w->departed = is_active(w, node) ? &w->clients[node] : NULL;
+    for (unsigned i = 0; w->departed != NULL && i < SUBSCRIBERS; i++)
+        if (w->departed->subscribers[i].group != 0)
+            unsubscribe(&w->departed->subscribers[i]);
+}
+
+static bool remaining_members_are_served(const struct subject_workload *w)
+{
+    for (unsigned node = 0; node < CLUSTER_MAX_NODES; node++) {
+        for (unsigned i = 0; is_active(w, node) && i < SUBSCRIBERS; i++) {
+            const struct subscriber *s = &w->clients[node].subscribers[i];
+            for (uint32_t k = w->round_start; s->subscription != NULL && k < w->count; k++)
+                if ((s->pattern->subjects >> w->messages[k].subject & 1) != 0 &&
+                    (w->messages[k].served_groups >> s->group & 1) == 0)
+                    return false;
+        }
+    }
+    return true;
+}
+
+/* A late reset of a link may lose a message, so a departure that fails is undone and repeated. */
+static void undo_departure(struct subject_workload *w)
+{
+    struct node_client *c = w->departed;
+    for (unsigned i = 0; c != NULL && is_active(w, (unsigned)(c - w->clients)) && i < SUBSCRIBERS; i++)
+        if (c->subscribers[i].subscription == NULL)
+            subscribe(c, &c->subscribers[i]);
+    w->departed = NULL;
+    w->has_converged = false;
+}
+
+bool subject_workload_is_settled(struct subject_workload *w, char *why, size_t why_size)
+{
+    if (w == NULL || w->is_settled)
+        return true;
+    if (!w->has_converged) {
+        w->has_converged = has_converged(w, why, why_size);
+        if (!w->has_converged)
+            return false;
+        start_departure(w);
+    }
+    w->is_settled = remaining_members_are_served(w);
+    if (w->is_settled)
+        return true;
+    snprintf(why, why_size, "a queue group has lost a message when its members on one node left");
+    if (sim_now_ns(w->cluster->sim) >= w->next_round_ns)
+        undo_departure(w);
+    return false;
 }
 
 static void on_node_started(void *data, struct sim_node *n)

@@ -11,7 +11,7 @@ void subject_workload_step(struct subject_workload *w);
 /* Ends the random messages and the changes of subscriptions, which would repair lost interests. */
 void subject_workload_end(struct subject_workload *w);
 /* Publishes every subject on every node, repeatedly. Returns true once all messages of a round have reached
- * all of their receivers. */
+ * all of their receivers, also in a round during which one node's members leave their queue groups. */
 bool subject_workload_is_settled(struct subject_workload *w, char *why, size_t why_size);
 
 #endif

@@ -93,6 +93,59 @@ static void test_pong_waits_until_other_nodes_know_the_subscription(void **state
     EXPECT(a, "PONG");
 }
 
+static void use_cores(struct node_config *config)
+{
+    nats_enable(config);
+    config->cores = 2;
+}
+
+/* A publisher uses the service directly, so that its message is still on its way when the next call begins.
+ */
+static int publish_on_other_core(void)
+{
+    struct session session;
+    unsigned core = local_nodes_metric(&cluster, 0, "flotilla_subject_subscriptions") > 0;
+    session_init_internal(&session, &cluster.cores[0][core]->service);
+    return subject_publish(&session, &(struct subject_message){.subject = "s"});
+}
+
+static void test_drain_gets_every_message_that_another_core_has_routed(void **state)
+{
+    static const char *const subscriptions[] = {"s 1", "s workers 1"};
+    (void)state;
+    local_nodes_open_simulated(&cluster, unit_seed(), 1, use_cores);
+    run_loop_for(cluster.env, 2000);
+    nats_client_open(a, &cluster, 0, NULL);
+    subscribe(a, "marks.the.core 9");
+    for (unsigned round = 0; round < 20; round++) {
+        unsigned routed = 0;
+        subscribe(a, subscriptions[round % 2]);
+        nats_client_send(a, "UNSUB 1\r\nPING\r\n");
+        for (; publish_on_other_core() == 0; routed++)
+            sim_run_for(cluster.sim, 5000);
+        assert_true(routed > 0); /* The other core knew the subscription at the first PONG. */
+        while (routed-- > 0)
+            EXPECT(a, "MSG s 1 0");
+        EXPECT(a, "PONG");
+    }
+}
+
+static void test_unsubscribe_ends_without_ping_and_frees_its_id(void **state)
+{
+    (void)state;
+    start(2, nats_enable);
+    run_loop_for(cluster.env, 2000);
+    nats_client_send(a, "SUB s 1\r\nSUB s 2\r\nUNSUB 1\r\nUNSUB 2\r\nUNSUB 2\r\nPUB s 0\r\n\r\nSUB * 1\r\n");
+    run_loop_for(cluster.env, 50);
+    assert_int_equal(local_nodes_metric(&cluster, 0, "flotilla_subject_subscriptions"), 1);
+    nats_client_publish(b, "s", NULL, NULL, "x");
+    EXPECT(a, "MSG s 1 1");
+    nats_client_flush(a);
+    nats_client_send(a, "UNSUB 1\r\nnonsense\r\n"); /* The connection ends during the withdrawal. */
+    run_loop_for(cluster.env, 50);
+    assert_int_equal(local_nodes_metric(&cluster, 0, "flotilla_subject_subscriptions"), 0);
+}
+
 static void test_unsubscribe_count_includes_earlier_messages(void **state)
 {
     (void)state;
@@ -313,6 +366,10 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_message_crosses_nodes_with_headers_only_if_supported, set_up,
                                         tear_down),
         cmocka_unit_test_setup_teardown(test_pong_waits_until_other_nodes_know_the_subscription, set_up,
+                                        tear_down),
+        cmocka_unit_test_setup_teardown(test_drain_gets_every_message_that_another_core_has_routed, set_up,
+                                        tear_down),
+        cmocka_unit_test_setup_teardown(test_unsubscribe_ends_without_ping_and_frees_its_id, set_up,
                                         tear_down),
         cmocka_unit_test_setup_teardown(test_unsubscribe_count_includes_earlier_messages, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_verbose_pedantic_and_echo_change_the_responses, set_up,

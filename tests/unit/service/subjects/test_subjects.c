@@ -218,6 +218,57 @@ static void test_group_is_even_among_the_cores_of_the_publishers_host(void **sta
     assert_int_equal(remote->received, 20);
 }
 
+/* The messages are in flight when the function returns. */
+static void publish_burst(unsigned count)
+{
+    for (unsigned i = 0; i < count; i++)
+        assert_int_equal(subject_publish(&at_core[0][0].session, &(struct subject_message){.subject = "a"}),
+                         0);
+}
+
+static void test_group_message_whose_member_has_left_reaches_another_once(void **state)
+{
+    (void)state;
+    struct subscriber *first = subscribe(&at_core[0][1], "a", "g"),
+                      *second = subscribe(&at_core[0][2], "a", "g"),
+                      *last = subscribe(&at_core[1][0], "a", "g");
+    const unsigned bystanders = subscriber_count;
+    subscribe(&at_core[0][0], "a", NULL);
+    subscribe(&at_core[0][1], "a", NULL);
+    subscribe(&at_core[1][0], "a", NULL);
+    subscribe(&at_core[0][1], "a", "f");
+    subscribe(&at_core[1][0], "a", "h");
+    assert_int_equal(TRY(&at_core[0][0], "a", "g", .skips_own_session = true), 0);
+    run(10);
+    publish_burst(10);
+    unsubscribe(first);
+    second->victim = second;
+    run(50);
+    assert_int_equal(second->received, 1);
+    assert_int_equal(last->received, 9);
+    for (unsigned i = bystanders; i < subscriber_count - 1; i++)
+        assert_int_equal(subscribers[i].received, 10);
+    assert_int_equal(subscribers[subscriber_count - 1].received, 0);
+    assert_int_equal(metric(0, "flotilla_subject_group_abandoned_total"), 0);
+
+    publish_burst(3);
+    unsubscribe(last);
+    struct subscriber *own = subscribe(&at_core[0][0], "a", "g");
+    run(50);
+    assert_int_equal(own->received, 3);
+}
+
+static void test_group_message_without_any_member_is_counted(void **state)
+{
+    (void)state;
+    struct subscriber *only = subscribe(&at_core[1][0], "a", "g");
+    publish_burst(3);
+    unsubscribe(only);
+    run(50);
+    assert_int_equal(metric(1, "flotilla_subject_group_returned_total"), 3);
+    assert_int_equal(metric(0, "flotilla_subject_group_abandoned_total"), 3);
+}
+
 static bool is_lagging(void *data)
 {
     return ((struct subscriber *)data)->received < 2;
@@ -438,6 +489,8 @@ int main(void)
         TEST(test_delivery_may_end_subscriptions),
         TEST(test_group_is_fair_and_prefers_local_members),
         CORES_TEST(test_group_is_even_among_the_cores_of_the_publishers_host),
+        CORES_TEST(test_group_message_whose_member_has_left_reaches_another_once),
+        CORES_TEST(test_group_message_without_any_member_is_counted),
         CORES_TEST(test_lagging_subscriber_slows_the_publishers_of_its_host),
         TEST(test_interest_follows_reachability_and_restarts),
         TEST(test_wait_for_interest_waits_once_for_a_frozen_node),
