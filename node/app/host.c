@@ -294,6 +294,10 @@ static struct core_start *describe_start(const struct host *h, uint32_t index)
     config_of_core(&h->config, index, &start->config);
     if (index >= h->config.core_count)
         start->config.host = NULL;
+    /* An operator may have changed these since the process started. */
+    start->config.log_level = logger_level(first->logger);
+    start->config.throttle_min_bytes_per_s = first->throttle.configured_min;
+    start->config.throttle_max_bytes_per_s = first->throttle.limits.max;
     start->identity = (struct identity){.feature_level = data_dir_feature_level(first->data_dir),
                                         .node_id = start->config.node_id,
                                         .directory_id = data_dir_directory_id(first->data_dir)};

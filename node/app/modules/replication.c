@@ -119,6 +119,9 @@ static void free_consensus(struct node *n)
 {
     flusher_destroy(n->flusher);
     log_cache_destroy(n->log_cache);
+    /* A restore starts the modules again, and all cores must keep the limits that an operator has set. */
+    n->config.throttle_min_bytes_per_s = n->throttle.configured_min;
+    n->config.throttle_max_bytes_per_s = n->throttle.limits.max;
     throttle_close(&n->throttle);
     move_rates_destroy(n->move_rates);
 }

@@ -2,6 +2,7 @@
 #include "node/api/operations.h"
 #include "node/app/node_internal.h"
 #include "node/service/admin/admin.h"
+#include "node/service/admin/background_io.h"
 #include "node/service/metadata_view.h"
 #include "proto/util/units.h"
 #include "tests/sim/env/env_sim.h"
@@ -261,6 +262,40 @@ static void test_commands_reach_all_cores_of_a_host(void **state)
     }
 }
 
+static void on_throttled(void *data, int status, const struct background_io_state *state, const char *message)
+{
+    (void)state, (void)message;
+    *(int *)data = status;
+}
+
+static void test_core_that_starts_late_obeys_earlier_commands(void **state)
+{
+    struct session session;
+    int status = 1;
+    struct admin_req req = {.data = &status};
+    (void)state;
+    local_nodes_stop_node(&cluster, 0, true);
+    cluster.configs[0].cores = CORES + 1;
+    sim_host_isolate(cluster.hosts[0]); /* The controller cannot add the core yet. */
+    local_nodes_start_node(&cluster, 0);
+    sim_run_for(cluster.sim, NS_PER_S);
+    session_init_internal(&session, &cluster.cores[0][1]->service);
+    session_set_local(&session);
+    admin_control_node(&session, &req, &(struct node_control){.log_level = "warn"}, on_controlled);
+    AWAIT(status == 0);
+    assert_int_not_equal(cluster.configs[0].log_level, LOG_WARN);
+    status = 1;
+    admin_throttle(&session, 3000000, 50000000, on_throttled, &status);
+    AWAIT(status == 0);
+    assert_null(cluster.cores[0][CORES]);
+    sim_host_rejoin(cluster.hosts[0]);
+    AWAIT(cluster.cores[0][CORES] != NULL);
+    const struct node *late = cluster.cores[0][CORES];
+    assert_int_equal(late->throttle.limits.min, 3000000);
+    assert_int_equal(late->throttle.limits.max, 50000000);
+    assert_int_equal(logger_level(late->logger), LOG_WARN);
+}
+
 static void test_host_that_is_down_is_one_problem_and_one_alert(void **state)
 {
     (void)state;
@@ -328,6 +363,7 @@ int main(void)
         TEST(test_partitions_name_hosts_and_have_their_cores_as_a_detail),
         TEST(test_metrics_of_any_core_describe_the_host),
         TEST(test_commands_reach_all_cores_of_a_host),
+        TEST(test_core_that_starts_late_obeys_earlier_commands),
         TEST(test_host_that_is_down_is_one_problem_and_one_alert),
         TEST(test_stuck_core_is_reported_and_keeps_its_counters),
         TEST(test_counters_do_not_decrease_when_surplus_cores_stop),
