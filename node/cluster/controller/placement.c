@@ -6,7 +6,8 @@
  * - The successor, which is the second replica and takes over if the leader fails, is the member that is
  *   least often the successor of that leader.
  *
- * The counts of a host are weighted by its cores. One more pass balances the preferred leaders, and the last
+ * The counts of a host are weighted by its cores. If the hosts differ in those, the topic's own shares come
+ * before the totals (decision 150). One more pass balances the preferred leaders, and the last
  * one chooses a core on each host. */
 #include "node/cluster/controller/placement.h"
 #include "node/base/assert.h"
@@ -21,7 +22,7 @@
 struct host {
     uint32_t id;
     const char *rack;
-    unsigned replicas, leaders;
+    unsigned replicas, leaders, topic_replicas;
     uint64_t free_replicas;
     bool reserve;
     unsigned core_count;
@@ -35,6 +36,9 @@ struct spread {
     struct host *hosts;
     unsigned host_count;
     unsigned replicas;
+    uint64_t topic_replicas; /* Their number after the placement. */
+    unsigned
+        sharing_cores;    /* The cores that divide those; 0 if the hosts are equal, and only totals count. */
     uint32_t *together;   /* Entry [a][b] counts the partitions with replicas on both a and b. */
     uint32_t *successors; /* Entry [a][b] counts the partitions led by host a that fail over to host b. */
 };
@@ -63,6 +67,7 @@ static struct host *list_hosts(const struct placement_node *nodes, unsigned node
         h->cores[h->core_count++] = (struct placement_node *)n;
         h->replicas += n->replicas;
         h->leaders += n->leaders;
+        h->topic_replicas += n->topic_replicas;
         h->free_replicas += free_replicas(n);
         h->reserve = h->reserve && n->reserve;
     }
@@ -122,7 +127,7 @@ static uint64_t shared_with(const struct spread *s, const struct partition_meta 
 
 /* The cost of choosing a host. The parts are compared in order, and the lowest cost wins. */
 struct cost {
-    uint64_t parts[4];
+    uint64_t parts[5];
 };
 
 static bool cheaper(const struct cost *a, const struct cost *b)
@@ -182,11 +187,38 @@ static int64_t large_hosts_needed(const struct spread *s, uint32_t left)
 
 /* ---- choosing the replica set ---- */
 
+static void set_shares(struct spread *s, uint32_t count)
+{
+    bool are_equal = true;
+    unsigned cores = 0;
+    s->topic_replicas = (uint64_t)count * s->replicas;
+    for (const struct host *h = s->hosts; h < s->hosts + s->host_count; h++) {
+        s->topic_replicas += h->topic_replicas;
+        cores += h->reserve ? 0 : h->core_count;
+        are_equal = are_equal && h->core_count == s->hosts[0].core_count;
+    }
+    s->sharing_cores = are_equal ? 0 : cores;
+}
+
+/* The host that is furthest below its share of the topic costs least. All hosts that lack less than one
+ * replica cost the same, so the totals decide the rounding. */
+static uint64_t share_cost(const struct spread *s, const struct host *h)
+{
+    const uint64_t rounding = UINT64_C(1) << 40;
+    if (s->sharing_cores == 0) {
+        return 0;
+    }
+    uint64_t share = s->topic_replicas * h->core_count; /* Both are multiplied by `sharing_cores`. */
+    uint64_t held = (uint64_t)h->topic_replicas * s->sharing_cores;
+    return held < share ? rounding - (share - held) / s->sharing_cores
+                        : rounding + placement_cost(h->topic_replicas, h->core_count);
+}
+
 static struct cost replica_cost(const struct spread *s, const struct partition_meta *p, unsigned host)
 {
     const struct host *n = &s->hosts[host];
-    return (struct cost){
-        {n->reserve, has_rack(s, p, n->rack), next_replica_cost(n), shared_with(s, p, host)}};
+    return (struct cost){{n->reserve, has_rack(s, p, n->rack), share_cost(s, n), next_replica_cost(n),
+                          shared_with(s, p, host)}};
 }
 
 /* Adds the lowest-cost host that has capacity for `min_free` more replicas to the set. Returns its index. */
@@ -217,6 +249,7 @@ static void choose_set(struct spread *s, struct partition_meta *p, uint32_t left
         struct host *chosen = &s->hosts[choose_replica(s, p, must_be_large ? left : 1)];
         needed -= usable_capacity(chosen, left) == left;
         chosen->replicas++;
+        chosen->topic_replicas++;
         chosen->free_replicas--;
         chosen->unassigned++;
     }
@@ -376,6 +409,7 @@ static void assign(struct spread *s, struct partition_meta *partitions, uint32_t
     size_t pairs = (size_t)s->host_count * s->host_count;
     s->together = memory_zalloc(pairs * sizeof *s->together);
     s->successors = memory_zalloc(pairs * sizeof *s->successors);
+    set_shares(s, count);
     for (uint32_t i = 0; i < count; i++) {
         choose_set(s, &partitions[i], count - i);
         choose_leader(s, &partitions[i]);

@@ -437,6 +437,24 @@ static void test_one_more_core_does_not_attract_a_whole_topic(void **state)
     balance_input_free(&m.in);
 }
 
+static void test_new_topic_is_placed_in_proportion_whatever_the_totals(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 1; seed <= SEEDS; seed++) {
+        struct model m = create(0, 0, seed);
+        unsigned hosts = 3 + draw(&m, 3);
+        for (uint32_t host = 1; host <= hosts; host++)
+            set_cores(&m, host, host == 1 ? 4 + draw(&m, 5) : 1 + draw(&m, 3));
+        add_topic(&m, 24, 3, 0);
+        add_topic(&m, 1 + draw(&m, 24), 1, 0);
+        assert_int_equal(beyond_rounding(&m, 2, false), 0);
+        add_topic(&m, 1 + draw(&m, 24), 2 + draw(&m, 2), 0);
+        /* The choices are greedy, so one replica may be a surplus on one host and missing on another. */
+        assert_in_range(beyond_rounding(&m, 3, false), 0, 2);
+        balance_input_free(&m.in);
+    }
+}
+
 static void test_small_topics_still_fill_a_new_small_host(void **state)
 {
     (void)state;
@@ -504,6 +522,7 @@ int main(void)
         cmocka_unit_test(test_plans_for_random_cores_end_even),
         cmocka_unit_test(test_plans_for_random_failures_and_limits_keep_the_rules_and_end),
         cmocka_unit_test(test_one_more_core_does_not_attract_a_whole_topic),
+        cmocka_unit_test(test_new_topic_is_placed_in_proportion_whatever_the_totals),
         cmocka_unit_test(test_small_topics_still_fill_a_new_small_host),
         cmocka_unit_test(test_leaders_even_out_inside_hosts_that_have_their_exact_shares),
         cmocka_unit_test(test_totals_take_no_topic_from_its_share_in_random_layouts),
