@@ -153,9 +153,10 @@ static void complete_step(struct scenario *s, unsigned step)
     wait_for_progress(s);
 }
 
-static struct scenario *start(void)
+static struct scenario *start(void **cores)
 {
-    return scenario_start("orders", PARTITIONS, SCENARIO_ENDLESS, 1000);
+    return scenario_start_with(&(struct scenario_options){"orders", PARTITIONS, SCENARIO_ENDLESS, 1000,
+                                                          .cores = *(unsigned *)*cores});
 }
 
 static void end(struct scenario *s)
@@ -168,9 +169,8 @@ static void end(struct scenario *s)
 
 static void test_migration_and_ca_rotation_lose_nothing(void **state)
 {
-    (void)state;
     struct certificate old, new;
-    struct scenario *s = start();
+    struct scenario *s = start(state);
     certificate_create_authority(&old, "old");
     certificate_create_authority(&new, "new");
     install_all(s, "ca.pem", old.pem, "");
@@ -192,9 +192,8 @@ static void test_migration_and_ca_rotation_lose_nothing(void **state)
 
 static void test_migration_and_secret_rotation_lose_nothing(void **state)
 {
-    (void)state;
     char old[66], new[66];
-    struct scenario *s = start();
+    struct scenario *s = start(state);
     create_secret(old);
     create_secret(new);
     install_all(s, "secret", old, "");
@@ -213,9 +212,12 @@ static void test_migration_and_secret_rotation_lose_nothing(void **state)
 
 int main(void)
 {
+    static unsigned one_core = 1, two_cores = 2;
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_migration_and_ca_rotation_lose_nothing),
-        cmocka_unit_test(test_migration_and_secret_rotation_lose_nothing),
+        cmocka_unit_test_prestate(test_migration_and_ca_rotation_lose_nothing, &one_core),
+        cmocka_unit_test_prestate(test_migration_and_secret_rotation_lose_nothing, &one_core),
+        cmocka_unit_test_prestate(test_migration_and_ca_rotation_lose_nothing, &two_cores),
+        cmocka_unit_test_prestate(test_migration_and_secret_rotation_lose_nothing, &two_cores),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

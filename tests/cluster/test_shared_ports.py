@@ -1,9 +1,11 @@
 #!/usr/bin/env python3
 """test_shared_ports.py BUILD_DIR [CASE...]: tests that the cores of a node behave like one server behind its ports."""
+import base64
 import concurrent.futures
 import contextlib
 import glob
 import http.client
+import http.server
 import json
 import os
 import re
@@ -12,8 +14,11 @@ import ssl
 import struct
 import subprocess
 import sys
+import tempfile
+import threading
 import time
 import types
+import urllib.parse
 
 sys.dont_write_bytecode = True
 import amqp_client as amqp
@@ -219,6 +224,73 @@ def test_session_and_audit_log_over_tls():
                 return [event["node"] for event in map(json.loads, file) if event.get("operation") == "log-out"]
 
         eventually(lambda: logouts() == [1] * CORES)
+
+
+class Provider(http.server.BaseHTTPRequestHandler):
+    """An identity provider for which the code is the nonce. The server's `key` names its signing key."""
+
+    def do_GET(self):
+        url = self.server.url
+        if self.path == "/keys":
+            modulus = openssl("rsa", "-in", self.server.key, "-noout", "-modulus").decode().split("=")[1]
+            self.respond({"keys": [{"kty": "RSA", "kid": self.server.key[-1], "e": "AQAB", "n": base64url(bytes.fromhex(modulus))}]})
+        else:
+            self.respond({"issuer": url, "authorization_endpoint": url + "/login", "token_endpoint": url + "/token", "jwks_uri": url + "/keys"})
+
+    def do_POST(self):
+        form = urllib.parse.parse_qs(self.rfile.read(int(self.headers["Content-Length"])).decode())
+        self.respond({"id_token": sign(self.server, aud="console", nonce=form["code"][0])})
+
+    def respond(self, value):
+        self.send_response_only(200)
+        self.end_headers()
+        self.wfile.write(json.dumps(value).encode())
+
+
+def openssl(*arguments, data=None):
+    return subprocess.run(["openssl", *arguments], input=data, capture_output=True, check=True).stdout
+
+
+def base64url(data):
+    return base64.urlsafe_b64encode(data).decode().rstrip("=")
+
+
+def sign(provider, **claims):
+    now = int(time.time())
+    parts = {"alg": "RS256", "kid": provider.key[-1]}, {"iss": provider.url, "sub": "ada", "iat": now, "exp": now + 600, **claims}
+    text = ".".join(base64url(json.dumps(part).encode()) for part in parts)
+    return f"{text}.{base64url(openssl('dgst', '-sha256', '-sign', provider.key, data=text.encode()))}"
+
+
+def check_oidc_login(c, connections, first):
+    """Begins on one core, and finishes on another."""
+    page = {"X-Requested-With": "console", "Origin": "https://" + c.addresses[0]}
+    body = {"redirect_uri": page["Origin"] + "/"}
+    status, result, headers = call(connections[first], "POST", "/auth/oidc/begin", body, page)
+    assert status == 200, result
+    query = urllib.parse.parse_qs(urllib.parse.urlsplit(result["url"]).query)
+    status, result, headers = call(connections[first - 1], "POST", "/auth/oidc/finish", {**body, "code": query["nonce"][0], "state": query["state"][0]},
+                                   {**page, "Cookie": headers["Set-Cookie"].split(";")[0]})
+    assert status == 200, result
+    [cookie] = [text.split(";")[0] for text in headers.get_all("Set-Cookie") if "flotilla-session" in text]
+    assert [call(each, "GET", "/auth/session", headers={**page, "Cookie": cookie})[1]["user"] for each in connections] == ["sso:ada"] * CORES
+
+
+def test_every_core_accepts_tokens_and_oidc_logins():
+    with tempfile.TemporaryDirectory() as keys, http.server.ThreadingHTTPServer(("127.0.0.1", 0), Provider) as provider:
+        for name in "12":
+            openssl("genrsa", "-out", f"{keys}/{name}", "2048")
+        provider.url, provider.key = f"http://127.0.0.1:{provider.server_port}", keys + "/1"
+        threading.Thread(target=provider.serve_forever, daemon=True).start()
+        settings = {"issuer": provider.url, "audience": "flotilla", "client-id": "console", "user-prefix": "sso:"}
+        with node("--secure", *(f"--node-option=--oauth-{name}={value}" for name, value in settings.items())) as c:
+            connections = http_per_core(c)
+            for provider.key in keys + "/1", keys + "/2":  # Each core must notice the new key.
+                bearer = {"Authorization": "Bearer " + sign(provider, aud="flotilla")}
+                eventually(lambda: [call(each, "GET", "/v1/whoami", headers=bearer)[0] for each in connections] == [200] * CORES, 90)
+                for core in range(CORES):
+                    check_oidc_login(c, connections, core)
+        provider.shutdown()
 
 
 def test_every_core_reloads_its_certificate():
