@@ -136,12 +136,13 @@ static void keep_last_entry(struct libraft *lr)
     log->refs_size = 1;
 }
 
-/* Returns true if every entry is applied, durable and replicated, and nothing is in flight. */
+/* Returns true if every entry is applied, durable and replicated, and nothing is in flight. The first entry
+ * of a new replica counts as stored before it is durable (load.c), so it must not be the last. */
 static bool is_settled(const struct libraft *lr)
 {
     const uint64_t last_index = libraft_last_index(lr);
     return lr->raft.last_applied == last_index && lr->stored_index == last_index &&
-           log_last_index(lr->group->log) == last_index && last_index > lr->raft.log.offset &&
+           log_last_index(lr->group->log) == last_index && last_index > max_u64(lr->raft.log.offset, 1) &&
            entry_memory_expired_index(lr) + 1 >= last_index && !libraft_is_writing(lr) &&
            !libraft_is_storing_snapshot(lr) && !lr->group->repair.is_corrupt;
 }

@@ -269,6 +269,21 @@ static void test_leader_keeps_the_entries_that_a_stopped_follower_lacks(void **s
     assert_true(libraft_compacted_index(lr) < last_index);
 }
 
+/* The first entry counts as stored before it is durable. If a power loss took it and left a snapshot of it,
+ * the replica would be corrupt. */
+static void test_group_without_a_first_leader_takes_no_snapshot(void **state)
+{
+    *state = &simulated;
+    simulated_init(&simulated, NODES, GROUPS);
+    cluster->entry_memory_bytes = 1024;
+    simulated_start(&simulated, 0);
+    sim_run_for(simulated.sim, 100 * MS);
+    sim_run_for(simulated.sim, 8 * sweep_ms() * MS);
+    const struct libraft *lr = cluster->nodes[0].groups[0].group->libraft;
+    assert_int_equal(libraft_last_index(lr), 1);
+    assert_int_equal(lr->snapshot_index, 0);
+}
+
 int main(void)
 {
 #define TEST(name)  cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down)
@@ -283,6 +298,7 @@ int main(void)
         ROOMY(test_entries_that_all_followers_have_expire_under_load),
         ROOMY(test_idle_groups_free_their_entries_without_appending_and_resume),
         ROOMY(test_leader_keeps_the_entries_that_a_stopped_follower_lacks),
+        cmocka_unit_test_teardown(test_group_without_a_first_leader_takes_no_snapshot, simulated_tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
