@@ -1,5 +1,6 @@
 /* Computes a Raft group's memory budget, and decides when it needs a snapshot. */
 #include "node/consensus/libraft/entry_memory.h"
+#include "node/base/varied_limit.h"
 #include "node/consensus/libraft/instance.h"
 #include "proto/batch.h"
 #include "proto/util/minmax.h"
@@ -165,7 +166,7 @@ static uint64_t release_idle(struct libraft *lr)
 static void release_expired(struct libraft *lr)
 {
     const uint64_t offset = lr->raft.log.offset;
-    if (lr->entry_bytes > lr->group->entry_memory_bytes / BUSY_PART &&
+    if (lr->entry_bytes > varied_limit(lr->group->entry_memory_bytes / BUSY_PART, lr->group->id) &&
         lr->applied_bytes > APPENDED_PER_SNAPSHOT * lr->snapshot_bytes &&
         3 * (entry_memory_expired_index(lr) - offset) >= lr->raft.last_applied - offset)
         raft_set_snapshot_threshold(&lr->raft, 1);

@@ -1,5 +1,6 @@
 /* Keeps a log's memory within its own limit and the shared one, and evicts the entries that no reader is
  * about to read (decision 153). The page cache serves the readers that come later. */
+#include "node/base/varied_limit.h"
 #include "node/storage/log/log_internal.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
@@ -8,7 +9,7 @@
 enum {
     IDLE_CACHE_BYTES = 64 * 1024,
     NEGLIGIBLE_BYTES = 4 * 1024,
-    WRITE_BEHIND_BYTES = 256 * 1024, /* Larger writes would save almost no more CPU time. */
+    WRITE_BEHIND_BYTES = 256 * 1024, /* On average. Larger writes would save almost no more CPU time. */
 };
 
 static const uint64_t interval_ns = NS_PER_S;
@@ -61,7 +62,7 @@ static void evict(struct log *log, uint64_t limit)
     tail_expire(&log->tail, log->expiry.is_unused ? 0 : IDLE_CACHE_BYTES,
                 min_u64(log->expiry.old_index, log->written_index), wanted_offset(log));
     uint64_t unwritten = log->wal.logged_memory;
-    if (unwritten > limit || unwritten >= WRITE_BEHIND_BYTES)
+    if (unwritten > limit || unwritten >= varied_limit(WRITE_BEHIND_BYTES, log->options.raft_group_id))
         log_request_write(log);
     log_cache_account(log->options.cache, &log->cache_user, memory_of(log));
 }

@@ -3,9 +3,17 @@
 #include "node/storage/segment/segment.h"
 #include "node/storage/wal/wal_internal.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
+#include "proto/util/units.h"
 #include <stdlib.h>
 
-enum { ZEROS_BYTES = 64 * 1024 };
+enum {
+    ZEROS_BYTES = 64 * 1024,
+    /* A frame's sync waits for whatever the disk is writing, so a new file is synced in steps. */
+    STEP_BYTES = 1024 * 1024,
+};
+
+static const uint64_t steps_max_ns = 100 * NS_PER_MS;
 
 static int unless_missing(int status)
 {
@@ -149,14 +157,36 @@ static int clear_files(const struct wal *w)
 
 /* ---- preparing ---- */
 
-static int write_zeros(const struct wal_file *f, uint64_t size)
+static int write_zeros(const struct wal_file *f, uint64_t begin, uint64_t end)
 {
     static const unsigned char zeros[ZEROS_BYTES];
     int status = 0;
 
-    for (uint64_t at = 0; at < size && status == 0; at += sizeof(zeros)) {
-        struct env_iovec part = {zeros, size - at < sizeof(zeros) ? (size_t)(size - at) : sizeof(zeros)};
+    for (uint64_t at = begin; at < end && status == 0; at += sizeof(zeros)) {
+        struct env_iovec part = {zeros, (size_t)min_u64(end - at, sizeof(zeros))};
         status = env_file_write(f->file, &part, 1, f->offset + at);
+    }
+    return status;
+}
+
+/* Fills the next file with durable zeros. If the steps are slow, it syncs the rest together, because all
+ * appends would wait if the current file ran out. */
+static int fill_next(const struct wal *w)
+{
+    const struct wal_file *f = &w->files.next;
+    struct group_sync *syncs = w->options.shared != NULL ? wal_shared_syncs(w->options.shared) : NULL;
+    uint64_t start_ns = env_clock_ns(w->options.env);
+    int status = 0;
+
+    for (uint64_t at = 0, end; at < w->files.bytes && status == 0; at = end) {
+        bool is_late = env_clock_ns(w->options.env) - start_ns > steps_max_ns;
+        end = is_late ? w->files.bytes : min_u64(at + STEP_BYTES, w->files.bytes);
+        uint64_t ticket = syncs != NULL ? group_sync_begin(syncs) : 0;
+        status = write_zeros(f, at, end);
+        if (status == 0)
+            status = syncs != NULL
+                         ? group_sync_commit(syncs, w->options.env, GROUP_SYNC_NO_CORE, f->file, ticket)
+                         : env_file_sync(f->file);
     }
     return status;
 }
@@ -171,9 +201,7 @@ static int create_plain_file(struct wal *w, const char *path)
     w->files.next = (struct wal_file){file, 0, w->files.bytes};
     status = env_file_allocate(file, 0, w->files.bytes);
     if (status == 0)
-        status = write_zeros(&w->files.next, w->files.bytes);
-    if (status == 0)
-        status = env_file_sync(file);
+        status = fill_next(w);
     return status == 0 ? env_dir_sync(w->options.env, w->directory) : status;
 }
 
@@ -181,16 +209,12 @@ static int create_plain_file(struct wal *w, const char *path)
 static int create_region(struct wal *w)
 {
     struct env *env = w->options.env;
-    struct group_sync *syncs = wal_shared_syncs(w->options.shared);
     struct wal_region region = {.core = w->options.core, .bytes = w->files.bytes};
     int status = wal_shared_allocate(w->options.shared, env, &region, &w->files.next);
 
     if (status != 0)
         return status;
-    uint64_t ticket = group_sync_begin(syncs);
-    status = write_zeros(&w->files.next, region.bytes);
-    if (status == 0)
-        status = group_sync_commit(syncs, env, GROUP_SYNC_NO_CORE, w->files.next.file, ticket);
+    status = fill_next(w);
     if (status == 0)
         status = wal_pointer_write(env, w->directory, w->files.chore_file, &region);
     if (status != 0) {

@@ -34,6 +34,7 @@ int wal_test_create(void **state)
     t->host = sim_host_create(t->sim, "node");
     t->checkpoint_ms = 3600 * 1000;
     t->cache_bytes = 64 << 20;
+    t->wal_bytes = 16 * WAL_TEST_FILE_BYTES;
     t->files_max = WAL_TEST_LOGS;
     t->directory = "/data";
     return 0;
@@ -138,7 +139,7 @@ int wal_test_try_start(struct wal_test *t)
     const struct wal_options options = {.env = t->env,
                                         .data_dir = t->data_dir,
                                         .journal = t->journal,
-                                        .bytes = 16 * WAL_TEST_FILE_BYTES,
+                                        .bytes = t->wal_bytes,
                                         .checkpoint_ms = t->checkpoint_ms,
                                         .replay_files = t->files_max,
                                         .shared = t->shared,

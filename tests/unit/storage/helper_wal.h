@@ -25,7 +25,7 @@ struct wal_test {
     struct sim *sim;
     struct sim_host *host;
     /* These settings apply from the next start. */
-    uint64_t checkpoint_ms, cache_bytes;
+    uint64_t checkpoint_ms, cache_bytes, wal_bytes;
     unsigned files_max;
     const char *directory;
     struct wal_shared *shared; /* Several fixtures may use one host, as its cores. */

@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-/* The load is 100 KB/s. The log may cache 1 MiB, and writes behind in steps of 256 KiB. */
+/* The load is 100 KB/s. The log may cache 1 MiB, and writes behind in steps of about 280 KiB. */
 enum { BATCH_BYTES = 2000, BATCHES_PER_S = 50, SECONDS = 9, KIB = 1024 };
 
 static void on_appended(struct log_append_req *req, int status)

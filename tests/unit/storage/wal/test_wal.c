@@ -288,6 +288,54 @@ static void test_failed_replay_prevents_the_start_and_loses_nothing(void **state
     crash_and_check(t);
 }
 
+/* Returns the number of syncs from the first start until the first append is durable. */
+static uint64_t syncs_until_first_append(uint64_t file_bytes, uint64_t sync_ns)
+{
+    void *state;
+
+    wal_test_create(&state);
+    struct wal_test *t = state;
+    t->wal_bytes = 16 * file_bytes;
+    sim_disk_latency(t->host, sync_ns, sync_ns);
+    wal_test_start(t);
+    wal_test_fill(t, 1, 1);
+    uint64_t syncs = sim_disk_sync_count(t->host);
+    crash_and_check(t);
+    wal_test_destroy(&state);
+    return syncs;
+}
+
+static uint64_t extra_syncs_of_large_file(uint64_t sync_ns)
+{
+    return syncs_until_first_append(8 << 20, sync_ns) - syncs_until_first_append(1 << 20, sync_ns);
+}
+
+static void test_new_file_is_synced_in_steps_unless_the_disk_is_slow(void **state)
+{
+    (void)state;
+    assert_int_equal(extra_syncs_of_large_file(NS_PER_MS), 7);
+    assert_int_equal(extra_syncs_of_large_file(60 * NS_PER_MS), 2);
+}
+
+static void test_logs_that_fill_together_write_behind_at_different_times(void **state)
+{
+    enum { ENTRY_BYTES = 4096, ROUNDS = 100 };
+    struct wal_test *t = *state;
+    uint64_t writes = 0;
+
+    t->wal_bytes = 128 << 20;
+    wal_test_start(t);
+    for (unsigned round = 0; round < ROUNDS; round++) {
+        for (unsigned i = 0; i < WAL_TEST_LOGS; i++)
+            wal_test_append(t, i, 1, ENTRY_BYTES);
+        wal_test_settle(t);
+        sim_run_for(t->sim, 50 * NS_PER_MS);
+        assert_in_range(flusher_stats(t->flusher)->write_ns.count - writes, 0, WAL_TEST_LOGS / 8);
+        writes = flusher_stats(t->flusher)->write_ns.count;
+    }
+    assert_in_range(writes, WAL_TEST_LOGS, 2 * WAL_TEST_LOGS);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -297,6 +345,8 @@ int main(void)
         WAL_TEST(test_checkpoints_keep_a_steady_load_within_a_few_recycled_files),
         WAL_TEST(test_idle_wal_is_checkpointed_by_age_and_gives_up_its_spare_files),
         WAL_TEST(test_logs_that_start_together_have_their_checkpoints_spread_out),
+        WAL_TEST(test_logs_that_fill_together_write_behind_at_different_times),
+        cmocka_unit_test(test_new_file_is_synced_in_steps_unless_the_disk_is_slow),
         WAL_TEST(test_memory_and_open_files_stay_within_their_limits),
         WAL_TEST(test_checkpoint_preallocates_no_disk_space),
         WAL_TEST(test_direct_append_after_a_checkpoint_preallocates_only_the_first_step),
