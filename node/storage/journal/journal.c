@@ -98,7 +98,7 @@ static void journal_add_frame(struct journal *j, const struct bytes *body)
  * frame must not hold state that is already durable. */
 static void journal_encode_file(struct journal *j)
 {
-    const struct journal_entry *next = j->groups;
+    const struct list *next = list_first(&j->groups);
     struct bytes body;
 
     bytes_init(&body);
@@ -111,10 +111,10 @@ static void journal_encode_file(struct journal *j)
         journal_record_encode(&body, record.type, record.raft_group_id, payload, sizeof(payload));
     }
     do {
-        next = journal_encode_groups(next, j->options.frame_bytes, &body);
+        next = journal_encode_groups(j, next, j->options.frame_bytes, &body);
         journal_add_frame(j, &body);
         bytes_clear(&body);
-    } while (next != NULL);
+    } while (next != &j->groups);
     if (j->flush.frames > 1)
         journal_add_frame(j, &body);
     bytes_close(&body);
@@ -350,6 +350,7 @@ int journal_open(const struct journal_options *options, struct journal **journal
     }
     j->directory = directory_of(options->path);
     j->next_frame_number = 1;
+    list_init(&j->groups);
     list_init(&j->waiting);
     int status = journal_recover(j, message, message_size);
     if (status != 0) {

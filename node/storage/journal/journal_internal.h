@@ -2,14 +2,14 @@
 #ifndef STORAGE_JOURNAL_JOURNAL_INTERNAL_H
 #define STORAGE_JOURNAL_JOURNAL_INTERNAL_H
 
-#include "node/base/hash.h"
+#include "node/base/id_map.h"
 #include "node/storage/journal/journal.h"
 #include "node/storage/journal/journal_format.h"
 
 struct journal_entry {
     uint64_t raft_group_id;
     struct journal_group state; /* Holds a reference to its snapshot. */
-    UT_hash_handle hh;
+    struct list node;           /* Link in journal.groups. */
 };
 
 /* One of the two identical journal files. */
@@ -42,7 +42,8 @@ struct journal {
     struct journal_copy copies[JOURNAL_COPIES];
     uint64_t position; /* End of the valid frames in the file. */
     uint64_t next_frame_number;
-    struct journal_entry *groups;
+    struct list groups; /* In the order of their creation. */
+    struct id_map groups_by_id;
     struct journal_wal wal;
     uint64_t live_bytes; /* Size that a compacted file would have. */
     /* After a compaction failed for lack of space, the file size at which to retry; otherwise 0. */
@@ -78,10 +79,10 @@ uint64_t journal_put(struct journal *j, const struct journal_record *record, boo
 
 /* ---- journal_state.c ---- */
 void journal_apply(struct journal *j, const struct journal_record *record);
-/* Encodes groups, starting with `e`, until `out` holds `enough` bytes. Returns the next group to encode, or
- * NULL if all are done. */
-const struct journal_entry *journal_encode_groups(const struct journal_entry *e, size_t enough,
-                                                  struct bytes *out);
+/* Encodes groups, starting with `node`, until `out` holds `enough` bytes. Returns the next group to encode,
+ * or &j->groups if all are done. */
+const struct list *journal_encode_groups(const struct journal *j, const struct list *node, size_t enough,
+                                         struct bytes *out);
 void journal_cleaning_encode(unsigned char payload[JOURNAL_CLEANING_SIZE], struct log_cleaning cleaning);
 /* Returns the record of `wal`, whose payload is stored in `payload`. */
 struct journal_record journal_wal_record(unsigned char payload[JOURNAL_WAL_SIZE],

@@ -12,10 +12,7 @@ enum {
 
 static struct journal_entry *journal_find(const struct journal *j, uint64_t raft_group_id)
 {
-    struct journal_entry *e;
-
-    HASH_FIND(hh, j->groups, &raft_group_id, sizeof(raft_group_id), e);
-    return e;
+    return id_map_find(&j->groups_by_id, raft_group_id);
 }
 
 /* Returns the group's entry, creating it if necessary. */
@@ -27,7 +24,8 @@ static struct journal_entry *journal_entry(struct journal *j, uint64_t raft_grou
         return e;
     e = memory_zalloc(sizeof(*e));
     e->raft_group_id = raft_group_id;
-    HASH_ADD(hh, j->groups, raft_group_id, sizeof(e->raft_group_id), e);
+    list_push(&j->groups, &e->node);
+    id_map_add(&j->groups_by_id, raft_group_id, e);
     j->live_bytes += GROUP_BYTES;
     return e;
 }
@@ -35,7 +33,8 @@ static struct journal_entry *journal_entry(struct journal *j, uint64_t raft_grou
 static void journal_drop(struct journal *j, struct journal_entry *e)
 {
     j->live_bytes -= GROUP_BYTES + e->state.snapshot.size;
-    HASH_DEL(j->groups, e);
+    list_remove(&e->node);
+    id_map_remove(&j->groups_by_id, e->raft_group_id);
     slice_unref(&e->state.snapshot);
     free(e);
 }
@@ -176,20 +175,19 @@ static void encode_group(struct bytes *out, const struct journal_entry *e)
         journal_record_encode(out, JOURNAL_MEMBERS, e->raft_group_id, numbers, JOURNAL_MEMBERS_SIZE);
 }
 
-const struct journal_entry *journal_encode_groups(const struct journal_entry *e, size_t enough,
-                                                  struct bytes *out)
+const struct list *journal_encode_groups(const struct journal *j, const struct list *node, size_t enough,
+                                         struct bytes *out)
 {
-    for (; e != NULL && out->size < enough; e = e->hh.next)
-        encode_group(out, e);
-    return e;
+    for (; node != &j->groups && out->size < enough; node = node->next)
+        encode_group(out, LIST_ITEM(node, struct journal_entry, node));
+    return node;
 }
 
 void journal_free_state(struct journal *j)
 {
-    struct journal_entry *e, *next;
-
-    HASH_ITER (hh, j->groups, e, next)
-        journal_drop(j, e);
+    while (!list_empty(&j->groups))
+        journal_drop(j, LIST_ITEM(list_first(&j->groups), struct journal_entry, node));
+    id_map_close(&j->groups_by_id);
     j->wal = (struct journal_wal){0};
 }
 
@@ -207,10 +205,8 @@ void journal_get(const struct journal *j, uint64_t raft_group_id, struct journal
 
 void journal_each(const struct journal *j, void (*each)(void *data, uint64_t raft_group_id), void *data)
 {
-    const struct journal_entry *next;
-
-    for (const struct journal_entry *e = j->groups; e != NULL; e = next) {
-        next = e->hh.next;
-        each(data, e->raft_group_id);
+    for (const struct list *node = list_first(&j->groups), *next; node != &j->groups; node = next) {
+        next = node->next;
+        each(data, LIST_ITEM(node, struct journal_entry, node)->raft_group_id);
     }
 }
