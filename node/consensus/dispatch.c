@@ -1,5 +1,6 @@
 /* Passes the RPC layer's messages and peer events to the affected Raft groups. */
 #include "node/consensus/consensus_internal.h"
+#include "node/consensus/libraft/prefetch.h"
 #include "node/consensus/raft_group_internal.h"
 #include "node/consensus/wire/compact.h"
 #include <stdio.h>
@@ -38,27 +39,54 @@ static void receive_raft(void *data, uint32_t from, const struct frame *frame)
     consensus_reject(c, from, g ? g->name : NULL, reason);
 }
 
+enum { RUN_MESSAGES = 16 }; /* The state of this many Raft groups fits into a CPU's second-level cache. */
+
+/* Decodes up to RUN_MESSAGES valid messages, and returns their number. */
+static size_t decode_run(struct consensus *c, uint32_t from, struct reader *r, struct message *messages)
+{
+    size_t count = 0;
+    while (count < RUN_MESSAGES && reader_left(r) > 0) {
+        const char *reason;
+        c->counts.messages_received++;
+        int rv = message_compact_decode(r, from, c->options.max_batch_bytes, &messages[count], &reason);
+        if (rv == 0) {
+            count++;
+            continue;
+        }
+        const struct raft_group *g = consensus_group(c, messages[count].raft_group_id);
+        consensus_reject(c, from, g ? g->name : NULL, reason);
+        if (rv == ERR_PROTOCOL)
+            reader_init(r, NULL, 0); /* The start of the next message is unknown. */
+    }
+    return count;
+}
+
+static void deliver_run(struct consensus *c, struct message *messages, size_t count)
+{
+    struct raft_group *groups[RUN_MESSAGES];
+    for (size_t i = 0; i < count; i++)
+        groups[i] = consensus_group(c, messages[i].raft_group_id);
+    prefetch_groups(groups, count);
+    for (size_t i = 0; i < count; i++) {
+        /* An earlier message may have closed the Raft group. */
+        struct raft_group *g = consensus_group(c, messages[i].raft_group_id);
+        if (g) {
+            admission_receive(g, &messages[i]);
+        } else {
+            c->counts.messages_dropped++;
+            message_clear(&messages[i]);
+        }
+    }
+}
+
 static void receive_compact(void *data, uint32_t from, const struct frame *frame)
 {
     struct consensus *c = data;
+    struct message messages[RUN_MESSAGES];
     struct reader r;
-    int rv = 0;
     reader_init(&r, frame->header, frame->head.header_length);
-    while (reader_left(&r) > 0 && rv != ERR_PROTOCOL) {
-        struct message message;
-        const char *reason;
-        c->counts.messages_received++;
-        rv = message_compact_decode(&r, from, c->options.max_batch_bytes, &message, &reason);
-        struct raft_group *g = consensus_group(c, message.raft_group_id);
-        if (rv != 0) {
-            consensus_reject(c, from, g ? g->name : NULL, reason);
-        } else if (g) {
-            admission_receive(g, &message);
-        } else {
-            c->counts.messages_dropped++;
-            message_clear(&message);
-        }
-    }
+    while (reader_left(&r) > 0)
+        deliver_run(c, messages, decode_run(c, from, &r, messages));
 }
 
 static void receive_quiescence(void *data, uint32_t from, const struct frame *frame)

@@ -1,6 +1,7 @@
 /* Admission, batching and completion of a leader's proposals. */
 #include "node/consensus/leader/proposals.h"
 #include "node/consensus/image.h"
+#include "node/consensus/libraft/prefetch.h"
 #include "node/consensus/raft_group_internal.h"
 #include "node/env/sabotage.h"
 
@@ -72,6 +73,7 @@ static void append_batched(struct raft_group *g)
 static void on_iteration_end(struct env_task *task)
 {
     struct raft_group *g = container_of(task, struct raft_group, proposals.append_task);
+    prefetch_groups(&g, 1);
     if (g->callbacks->before_append && g->proposals.batched_count > 0 && may_append(g))
         g->callbacks->before_append(g->data);
     while (g->proposals.batched_count > 0 && may_append(g))

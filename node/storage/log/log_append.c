@@ -1,7 +1,9 @@
 /* Appends entries to a log and rolls its segments. */
 #include "node/base/assert.h"
+#include "node/base/prefetch.h"
 #include "node/storage/disk_reserve.h"
 #include "node/storage/log/log_internal.h"
+#include "node/storage/log/log_prefetch.h"
 #include "proto/util/memory.h"
 
 /* Larger appends are split into several operations, so a flush can stop at its size limit. */
@@ -194,6 +196,18 @@ unsigned log_continues(const struct log *log, const struct log_entry *entries, u
     while (fitting < n && entry_continues(log, &entries[fitting], &end))
         fitting++;
     return fitting;
+}
+
+void log_prefetch(const struct log *log)
+{
+    prefetch_bytes(log, offsetof(struct log, reject_task)); /* An append needs no later field. */
+}
+
+void log_prefetch_end(const struct log *log)
+{
+    prefetch_bytes(log_active(log), sizeof(struct segment));
+    if (log->tail.capacity > 0)
+        prefetch_bytes(tail_at(&log->tail, log->tail.count), sizeof(struct tail_entry));
 }
 
 void log_append(struct log *log, struct log_append_req *req, const struct log_entry *entries, unsigned n,
