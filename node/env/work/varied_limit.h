@@ -1,7 +1,7 @@
 /* Keyed traffic fills all partitions at the same rate. With equal limits, all of them would reach theirs
  * together, and the work that follows would stall the node (decision 154). */
-#ifndef BASE_VARIED_LIMIT_H
-#define BASE_VARIED_LIMIT_H
+#ifndef ENV_WORK_VARIED_LIMIT_H
+#define ENV_WORK_VARIED_LIMIT_H
 
 #include <stdint.h>
 

@@ -1,7 +1,7 @@
 /* Hints that load memory into the CPU's cache ahead of its use (decision 154). They have no other effect, and
  * accept any address, including NULL. */
-#ifndef BASE_PREFETCH_H
-#define BASE_PREFETCH_H
+#ifndef ENV_WORK_PREFETCH_H
+#define ENV_WORK_PREFETCH_H
 
 #include <stddef.h>
 #include <stdint.h>

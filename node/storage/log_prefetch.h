@@ -1,6 +1,6 @@
-/* Loads what the next append needs into the CPU's cache (base/prefetch.h). */
-#ifndef STORAGE_LOG_LOG_PREFETCH_H
-#define STORAGE_LOG_LOG_PREFETCH_H
+/* Loads what the next append needs into the CPU's cache (env/work/prefetch.h). */
+#ifndef STORAGE_LOG_PREFETCH_H
+#define STORAGE_LOG_PREFETCH_H
 
 struct log;
 
