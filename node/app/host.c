@@ -444,10 +444,15 @@ static void review(struct host *h)
 static void on_cores_changed(void *data, uint32_t count)
 {
     struct host *h = data;
+    char message[MESSAGE_SIZE];
     h->listed_count = count;
     h->is_listing_current = true;
     if (h->stopped != NULL)
         return;
+    /* A host that has just joined learns the size of the cluster only now. */
+    unsigned cluster_cores = cluster_peer_count(h->cores[0]->node->cluster);
+    if (config_check_links(&h->config, cluster_cores, message, sizeof message) != 0)
+        fail(h, ERR_INVALID_CONFIG, message);
     discard_removed_cores(h);
     follow_members(h);
 }

@@ -129,6 +129,44 @@ void config_of_core(const struct node_config *config, uint32_t core, struct node
     }
 }
 
+/* ---- links ---- */
+
+enum {
+    LINKS_MAX = 2048, /* The cores of the largest cluster. */
+    /* Nodes can join at any time, so the reserve covers one core per this many files of the process's limit,
+     * but takes at most a quarter of a core's part. */
+    LIMIT_PER_LINK = 128,
+    CORE_LIMIT_PER_LINK = 4 * FILES_PER_LINK,
+    OTHER_FILES_MIN = 128, /* For each core. */
+};
+
+uint32_t config_founder_cores(const struct node_config *config)
+{
+    return config->core_count > 1 ? MAX(config->peer_count, 1) * config->core_count : config->peer_count;
+}
+
+uint32_t config_reserved_links(const struct node_config *config)
+{
+    uint64_t limit = config->file_limit != 0 ? config->file_limit : UINT32_MAX;
+    uint64_t links = limit / MAX(LIMIT_PER_LINK, CORE_LIMIT_PER_LINK * config->core_count);
+    return MAX(config_founder_cores(config), (uint32_t)MIN(links, LINKS_MAX));
+}
+
+int config_check_links(const struct node_config *config, uint32_t cluster_cores, char *message,
+                       size_t message_size)
+{
+    uint64_t needed =
+        MAX(config->core_count, 1) * (FILES_PER_LINK * (uint64_t)cluster_cores + OTHER_FILES_MIN);
+    if (config->file_limit == 0 || config->file_limit >= needed)
+        return 0;
+    snprintf(message, message_size,
+             "too few open files are allowed: %" PRIu64 ", but this node needs at least %" PRIu64
+             " to connect to the cluster's %" PRIu32
+             " cores; raise the limit to 1048576 (ulimit -n, or LimitNOFILE= in a systemd unit)",
+             config->file_limit, needed, cluster_cores);
+    return ERR_INVALID_CONFIG;
+}
+
 /* ---- the number ---- */
 
 /* Returns true for a node that does not have the machine to itself: one that only local programs can reach,
@@ -180,8 +218,9 @@ static bool has_mapped_ports(const struct node_config *config)
     return own != NULL && own->port != config->peer_port;
 }
 
-/* Returns the number of cores up to the highest that the address book lists for the host. */
-static uint32_t count_listed_cores(struct env *env, const char *data_dir, uint32_t host_id)
+/* Returns the number of cores up to the highest that the address book lists for the host, and stores the
+ * number of all its entries. */
+static uint32_t count_listed_cores(struct env *env, const char *data_dir, uint32_t host_id, uint32_t *total)
 {
     struct address_book book = {0};
     uint32_t count = 1;
@@ -189,6 +228,7 @@ static uint32_t count_listed_cores(struct env *env, const char *data_dir, uint32
     for (size_t i = 0; i < book.node_count; i++)
         if (host_of_node(book.nodes[i].id) == host_id && core_of_node(book.nodes[i].id) < HOST_CORES_MAX)
             count = MAX(count, core_of_node(book.nodes[i].id) + 1);
+    *total = (uint32_t)book.node_count;
     address_book_close(&book);
     return count;
 }
@@ -198,7 +238,8 @@ int config_choose_cores(struct env *env, struct node_config *config, uint32_t cp
 {
     struct identity identity;
     int status = data_dir_read_identity(env, config->data_dir, &identity);
-    uint32_t listed = status == 0 ? count_listed_cores(env, config->data_dir, identity.node_id) : 1;
+    uint32_t total = 0;
+    uint32_t listed = status == 0 ? count_listed_cores(env, config->data_dir, identity.node_id, &total) : 1;
     if (config->cores == 0 && status != ERR_NOT_FOUND) {
         uint32_t stored = status != ERR_INVALID_ARGUMENT ? core_dirs_read_wanted(env, config->data_dir) : 0;
         config->cores = stored != 0 ? stored : listed;
@@ -208,5 +249,6 @@ int config_choose_cores(struct env *env, struct node_config *config, uint32_t cp
         config->cores = config_auto_cores(env, config, cpus);
     }
     config->core_count = MAX(config->cores, listed);
-    return config_check_cores(config, config->core_count, message, message_size);
+    status = total > 0 ? config_check_links(config, total, message, message_size) : 0;
+    return status != 0 ? status : config_check_cores(config, config->core_count, message, message_size);
 }

@@ -1,6 +1,7 @@
 /* Computes the shares of the open file limit; see file_budget.h. */
 #include "node/frontend/common/file_budget.h"
 #include "node/base/assert.h"
+#include "node/config/cores.h"
 #include "node/env/env.h"
 #include "proto/util/minmax.h"
 
@@ -13,10 +14,6 @@ enum {
      * flusher runs up to this many flushes, unless flush-threads is higher, and its background flushes. */
     FOREGROUND_FLUSHES = 12,
     BACKGROUND_FLUSHES = 5,
-    FILES_PER_PEER = 2,
-    /* Nodes can join at any time, so the budget includes one peer per this many files of the limit. */
-    LIMIT_PER_PEER = 128,
-    PEERS_MAX = 128,
     /* Besides its socket, an HTTP listener has an epoll descriptor and an eventfd. */
     HTTP_LISTENER_EXTRA_FILES = 2,
     HTTP_LISTENER_CONNECTIONS_MIN = 2,
@@ -53,15 +50,9 @@ static uint32_t core_count(const struct node_config *config)
     return config->core_count > 1 ? config->core_count : 1;
 }
 
-/* Returns the cores of the founders, or of this host alone, if each has as many as this one. */
-static uint64_t known_peers(const struct node_config *config)
-{
-    return core_count(config) > 1 ? max_u64(config->peer_count, 1) * core_count(config) : config->peer_count;
-}
-
 uint64_t file_budget_minimum(const struct node_config *config)
 {
-    uint64_t peer_files = FILES_PER_PEER * (known_peers(config) - config->peer_count);
+    uint64_t peer_files = (uint64_t)FILES_PER_LINK * (config_founder_cores(config) - config->peer_count);
     /* The factor of 3 leaves descriptors for the connections of HTTP listeners, and for the budget items that
      * grow with the limit. */
     return core_count(config) * (FILE_LIMIT_MIN + 3 * (additional_files(config) + peer_files));
@@ -107,9 +98,9 @@ struct file_budget file_budget_divide(const struct node_config *config)
         .admin_connections = small_share(limit, 16),
         .webhook_requests = config->webhook_hosts[0] != '\0' ? small_share(limit / 2, 128) : 0,
     };
-    uint64_t peers = max_u64(known_peers(config), min_u64(limit / LIMIT_PER_PEER, PEERS_MAX * cores));
+    uint64_t peers = config_reserved_links(config);
     uint64_t reserved = PROCESS_FILES + WAL_FILES + FOREGROUND_FLUSHES + BACKGROUND_FLUSHES +
-                        additional_files(config) + FILES_PER_PEER * peers + limit / ENV_REMOVAL_FILES_PART +
+                        additional_files(config) + FILES_PER_LINK * peers + limit / ENV_REMOVAL_FILES_PART +
                         b.http_connections + b.peer_handshakes + b.overflow_connections +
                         b.admin_connections + FILES_PER_WEBHOOK * b.webhook_requests;
     ASSERT(reserved < limit);

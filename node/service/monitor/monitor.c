@@ -2,6 +2,7 @@
 #include "node/service/monitor/monitor.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/metadata/metadata_queues.h"
+#include "node/config/cores.h"
 #include "node/coordinator/offsets/offsets.h"
 #include "node/service/access/authorize.h"
 #include "node/service/monitor/events.h"
@@ -469,7 +470,16 @@ void monitor_set_definitions_failure(struct monitor *m, const char *reason)
 
 void monitor_add_problems(const struct monitor *m, struct problem_list *list)
 {
-    if (m != NULL && m->definitions_failure[0] != '\0')
+    if (m == NULL)
+        return;
+    const struct node_config *config = m->service->config;
+    unsigned cores = cluster_peer_count(m->service->cluster);
+    if (core_of_node(config->node_id) == 0 && cores > config_reserved_links(config))
+        problem_add(list, PROBLEM_CORES_LIMITED,
+                    "the cluster has %u cores, but the limit of %" PRIu64
+                    " open files covers links to %" PRIu32 "; raise it to 1048576 (ulimit -n)",
+                    cores, config->file_limit, config_reserved_links(config));
+    if (m->definitions_failure[0] != '\0')
         problem_add(list, PROBLEM_DEFINITIONS_FAILED, "cannot apply definitions-file: %s",
                     m->definitions_failure);
 }

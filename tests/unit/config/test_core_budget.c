@@ -1,4 +1,5 @@
 /* Tests that the cores of a host divide its settings and its descriptors. */
+#include "node/cluster/metadata/metadata.h"
 #include "node/config/core_budget.h"
 #include "node/frontend/common/file_budget.h"
 #include "proto/error.h"
@@ -87,6 +88,11 @@ static void test_descriptors_of_all_cores_fit_into_the_limit(void **state)
             assert_true(b.segment_files > 0 && b.client_connections > 0);
         }
         assert_int_equal(file_budget_divide(&c).client_connections, c.max_connections);
+
+        c.file_limit = MIB; /* The documented limit covers the largest cluster. */
+        const struct file_budget b = file_budget_divide(&c);
+        uint64_t own = 2 * CLUSTER_NODES_MAX + b.http_connections + b.sqs_connections + b.segment_files;
+        assert_true(cores * own + b.client_connections < c.file_limit);
     }
 }
 

@@ -68,7 +68,7 @@ static inline void on_result(void *data, int status, const char *message)
     struct machine *m = data;
     m->join = NULL;
     m->status = status;
-    if (status != 0 && status != ERR_NODE_RETIRED)
+    if (status != 0 && status != (m->config.file_limit != 0 ? ERR_INVALID_CONFIG : ERR_NODE_RETIRED))
         fail_msg("%s", message);
 }
 

@@ -2,6 +2,8 @@
 #include "node/app/repair_command.h"
 #include "node/cluster/nodes/leave.h"
 #include "node/cluster/nodes/stop_check.h"
+#include "node/config/cores.h"
+#include "node/service/metadata_view.h"
 #include "node/storage/core_dirs.h"
 #include "tests/unit/app/cores/machines.h"
 #include "tests/unit/support/keys/certificates.h"
@@ -372,6 +374,38 @@ static void test_idle_cores_without_a_common_partition_send_little(void **state)
     assert_true(bytes < 22000 * hosts); /* Heartbeats between all cores would take 38,000. */
 }
 
+static bool reports_limited_cores(const struct node *n)
+{
+    static struct problem_list list;
+    view_problems(&n->service, &list);
+    return list.count == 1 && strcmp(list.items[0].code, "cores_limited") == 0;
+}
+
+static void test_host_with_too_few_files_for_its_links_stops_or_warns(void **state)
+{
+    struct world *w = *state;
+    struct machine *m = &w->at[4];
+    char message[1024];
+    found(w, 3, 6);
+    m->config.file_limit = FILE_LIMIT_MIN;
+    m->config.join[m->config.join_count++] = (struct address){"n1", PEER_PORT};
+    start(m, 1);
+    RUN_UNTIL(w, m->status == ERR_INVALID_CONFIG);
+    run_ms(w, 200);
+    crash(m);
+    assert_int_equal(config_choose_cores(env_of(m), &m->config, 1, message, sizeof message),
+                     ERR_INVALID_CONFIG);
+    assert_non_null(strstr(message, "needs at least 166 to connect to the cluster's 19 cores"));
+
+    m->config.file_limit = 19 * 128 - 1;
+    start(m, 1);
+    RUN_UNTIL(w, is_settled(w) && reports_limited_cores(m->cores[0]));
+    m->config.file_limit++;
+    restart(m, 1);
+    RUN_UNTIL(w, is_settled(w));
+    assert_false(reports_limited_cores(m->cores[0]));
+}
+
 static void test_large_cluster_notices_a_frozen_leader_and_nothing_else(void **state)
 {
     struct world *w = *state;
@@ -407,6 +441,7 @@ int main(int argc, char **argv)
         TEST(test_pair_that_loses_a_disk_before_its_first_election_gets_a_leader),
         TEST(test_forced_recovery_keeps_metadata_that_only_further_cores_have),
         TEST(test_idle_cores_without_a_common_partition_send_little),
+        TEST(test_host_with_too_few_files_for_its_links_stops_or_warns),
         TEST(test_large_cluster_notices_a_frozen_leader_and_nothing_else),
         TEST(test_host_moves_to_another_address),
         TEST(test_drain_and_stop_check_cover_all_cores),
